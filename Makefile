@@ -6,6 +6,7 @@ STEPS ?= 200
 GOFUMPT := mvdan.cc/gofumpt@v0.12.0
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
+AZURITE := azurite@3.35.0
 
 # The packages of tests with real processes have the build tag long.
 TEST := go test -tags long -count=1 -v
@@ -117,10 +118,11 @@ compat.connect = test/compat/run.sh connect flink
 compat.groups = test/compat/run.sh --install confluent-kafka aiokafka && CHRONIK_FULL=1 \
 	CHRONIK_TEST_CLIENTS='java confluent-kafka aiokafka franz-go sarama' $(TEST) -timeout 60m ./test/compat/groups
 # The same requests to Apache Kafka get the same answers.
-compat.kafka = $(KAFKA) -p 1 ./test/compat/peers ./test/harness/apache
+compat.kafka = $(KAFKA) -p 1 ./test/compat/peers ./test/harness/apache && \
+	$(KAFKA) ./test/secure -run '^TestImportFromKafka$$'
 # The commands of docs/migrating.md against Apache Kafka.
 compat.migrating = $(KAFKA) -vet=off ./test/cluster/mirror -run '^TestManual'
-# Takeovers of Apache Kafka 2.2, 3.9 and 4.4 and of Chronik under load, with many clients.
+# Takeovers of Apache Kafka 2.2, 3.9 and 4.4 and of Chronik under load, with many clients, and the way back.
 compat.mirror = test/compat/run.sh --install java kafka-python confluent-kafka && \
 	CHRONIK_TEST_NIGHTLY=1 $(KAFKA) ./test/cluster/mirror
 # Where another schema registry, which must be empty, answers differently.
@@ -129,10 +131,14 @@ compat.registry = CHRONIK_TEST_REGISTRY='$(or $(REGISTRY),$(error name an empty 
 # Backups and tiers in a real S3 server program.
 compat.s3 = bin=$$(mktemp -d) && trap 'rm -rf "$$bin"' EXIT && GOBIN=$$bin go install $(VERSITYGW) && \
 	CHRONIK_TEST_S3_SERVER=$$bin/versitygw $(TEST) ./test/cluster/objstore -run '^TestS3'
+# Backups and tiers in Microsoft's emulator of Azure Blob Storage.
+compat.azure = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
+	npm install --prefix "$$dir" --ignore-scripts --no-audit --no-fund $(AZURITE) && \
+	CHRONIK_TEST_AZURITE=$$dir/node_modules/.bin/azurite-blob $(TEST) -timeout 20m ./test/cluster/objstore -run '^TestAzure'
 # The serializers of five libraries while the registry's leader is killed. One of them needs cc.
 compat.schemas = test/compat/run.sh --install schemas-python schemas-kafkajs schemas-java schemas-go && \
 	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/compat/schemas -run '^TestClients$$'
-compat: ## with python3, java, mvn, npm (WHAT=clients|connect|groups|kafka|migrating|mirror|registry|s3|schemas)
+compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka|migrating|mirror|registry|s3|schemas)
 	$(call variant,clients)
 
 examples: ## run the programs of Getting started (python3, java, mvn, npm)
@@ -169,7 +175,7 @@ bench: ## measure (WHAT=disk|guard|peers|reads|scale|schemas|search|secure|size|
 release: ## static builds for linux on amd64 and arm64 with checksums, into dist
 	@deploy/release.sh
 
-nightly: ## the tests named TestNightly..., limits of time, the race detector, fuzzing, new simulation seeds, S3
+nightly: ## the tests named TestNightly..., limits of time, the race detector, fuzzing, new simulation seeds, stores
 	CHRONIK_TEST_NIGHTLY=1 $(TEST) -timeout 60m -run '^TestNightly' $(call packages,^func TestNightly)
 	CHRONIK_TEST_NIGHTLY=1 CHRONIK_TEST_LONG=1 $(TEST) -parallel 1 -timeout 60m ./test/chaos ./internal/server/kafka
 	CHRONIK_TEST_NIGHTLY=1 $(TEST) ./test/cluster/nodes -run '^TestFirstRecord'
@@ -177,6 +183,7 @@ nightly: ## the tests named TestNightly..., limits of time, the race detector, f
 	$(MAKE) fuzz
 	$(MAKE) sim WHAT=new
 	$(MAKE) compat WHAT=s3
+	$(MAKE) compat WHAT=azure
 
 full: lint test console race long examples ## everything; takes hours
 	for what in clients connect groups schemas kafka mirror; do $(MAKE) compat WHAT=$$what || exit; done

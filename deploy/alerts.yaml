@@ -237,6 +237,14 @@ groups:
           summary: "{{ $labels.instance }} has partitions of the mirror {{ $labels.mirror }} that have not caught up"
           action: "'chronik mirror status' shows the reason. A first copy and a pause cause this, too."
 
+      - alert: ChronikWayBackBehind
+        expr: chronik_mirror_way_back_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The source of the mirror {{ $labels.mirror }} lacks new records, so a revert would be slow or impossible"
+          action: "'chronik mirror status' shows the reason."
+
       - alert: ChronikMirrorLateWrites
         expr: increase(chronik_mirror_late_records_total[10m]) > 0
         labels: {severity: warning}

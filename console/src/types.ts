@@ -8,7 +8,7 @@ export type DiskState = "ok" | "nearly-full" | "full";
 export type GroupKind = "classic" | "consumer" | "share";
 export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" | "Stable" | "Dead";
 export type Level = "error" | "warning" | "note";
-export type MirrorState = "copying" | "mirroring" | "paused" | "stopped" | "promoting" | "promoted" | "failed over";
+export type MirrorState = "copying" | "mirroring" | "paused" | "stopped" | "promoting" | "promoted" | "failed over" | "reverting" | "reverted";
 export type NodeState = "up" | "starting" | "unreachable" | "unknown";
 export type Outcome = "aborted" | "open" | "unknown";
 export type Pattern = "Literal" | "Prefixed";
@@ -860,6 +860,10 @@ export interface MirrorPartition {
   open_transaction?: boolean;
   switched?: boolean;
   problem?: string;
+  /** `late_from` is the source's offset of the first late record, if there is one. */
+  late_from?: number;
+  /** `way_back` is set while new records go to the source. */
+  way_back?: WayBackPartition;
 }
 
 /** MirrorPlan is the answer to a request that creates or alters a mirror. */
@@ -917,6 +921,8 @@ export interface MirrorTopic {
   closing?: boolean;
   /** `late_records` counts the source's offsets after the cutover. */
   late_records: number;
+  /** `way_back` is set if new records go to the source, or have done so. */
+  way_back?: WayBack;
   /** `details` has each partition, if the request asks for them. */
   details?: MirrorPartition[];
 }
@@ -1797,5 +1803,35 @@ export interface Waiting {
   /** `seconds` is how long the oldest of them has been waiting. */
   seconds: number;
   /** `problem` is the error of the last attempt, if that failed. */
+  problem?: string;
+}
+
+/** WayBack describes the copy of a promoted topic's new records to the source. */
+export interface WayBack {
+  /** `step` is "copying", "ended", or one of a revert: "catching up", "draining", "moving groups" and "reverted". */
+  step: string;
+  /** `until` is the time at which it ends, or has ended. */
+  until: string;
+  /** `lag_records` counts the offsets here that are not copied yet. `lag_seconds` is the longest time since the source had all committed records of a partition; it counts from the last change of its leader at most. */
+  lag_records: number;
+  lag_seconds: number;
+  /** `late_records` counts the offsets that others have written in the source. */
+  late_records: number;
+  /** `reason` says in a word or two why a partition has stopped. `problem` is the text for that, or for why it waits. */
+  reason?: string;
+  problem?: string;
+  /** `failure` is why the last revert has given up, or why the way back has ended early. */
+  failure?: string;
+}
+
+/** WayBackPartition is the way back of a partition as its leader sees it. */
+export interface WayBackPartition {
+  /** `end` is that of the log here. The source has the committed records below `copied_to`, up to its offset `source_end`. */
+  end: number;
+  copied_to: number;
+  source_end: number;
+  lag_seconds: number;
+  late_records: number;
+  reason?: string;
   problem?: string;
 }

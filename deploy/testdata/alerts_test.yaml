@@ -159,7 +159,15 @@ tests:
       - {series: 'chronik_mirror_stopped_partitions{job="x",instance="a:1",mirror="old",reason="deleted"}', values: 0x10 3x50}
       - {series: 'chronik_mirror_stopped_partitions{job="x",instance="a:1",mirror="old",reason="damaged"}', values: 0x60}
       - {series: 'chronik_mirror_late_records_total{job="x",instance="a:1",mirror="old"}', values: 0x20 7x40}
+      - {series: 'chronik_mirror_way_back_lag_seconds{job="x",instance="a:1",mirror="old"}', values: 0x10 90x50}
     alert_rule_test:
+      - eval_time: 25m
+        alertname: ChronikWayBackBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old}
+            exp_annotations:
+              summary: "The source of the mirror old lacks new records, so a revert would be slow or impossible"
+              action: "'chronik mirror status' shows the reason."
       - eval_time: 25m
         alertname: ChronikMirrorBehind
         exp_alerts: []

@@ -1611,7 +1611,7 @@ paths:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorResume
-      summary: Go on with paused or stopped topics, or cancel a promotion
+      summary: Go on with paused or stopped topics, or cancel a promotion or a revert
       description: |-
         The request needs either `topic` or `all`.
 
@@ -1650,7 +1650,7 @@ paths:
       operationId: postMirrorsMirrorPromote
       summary: Take topics over from the source without a loss
       description: |-
-        The request needs either `topic` or `all`. It begins the cutover, and the state of the mirror shows the progress. There is no way back after the cutover.
+        The request needs either `topic` or `all`. It begins the cutover, and the state of the mirror shows the progress. The source gets no new records afterwards.
 
         Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
@@ -1723,6 +1723,182 @@ paths:
         - name: timeout_seconds
           in: query
           description: Give up if the topics have not cut over in this time.
+          schema: {type: integer, minimum: 1, maximum: 31536000, default: 300}
+        - name: topic
+          in: query
+          description: The name of a mirrored topic.
+          schema: {type: array, items: {type: string}}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorChanged'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/mirrors/{mirror}/promote/keep-source:
+    post:
+      tags: [Mirrors]
+      operationId: postMirrorsMirrorPromoteKeepSource
+      summary: Take topics over, and copy their new records back to the source
+      description: |-
+        It is a promotion with a way back. For a promoted topic, it begins the way back or sets its end.
+
+        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+      parameters:
+        - name: mirror
+          in: path
+          description: The name of the mirror.
+          required: true
+          schema: {type: string}
+        - name: keep_seconds
+          in: query
+          description: The duration of the way back. 0 ends it now.
+          required: true
+          schema: {type: integer, minimum: 0, maximum: 31536000}
+        - name: abort_open
+          in: query
+          description: Abort the transactions here that are still open in the source.
+          schema: {type: boolean}
+        - name: all
+          in: query
+          description: Choose all topics of the mirror for which this is possible.
+          schema: {type: boolean}
+        - name: close_source
+          in: query
+          description: After the cutover, change the topics in the source so that forgotten producers get an error.
+          schema: {type: boolean}
+        - name: dry_run
+          in: query
+          description: Check the request, but change nothing.
+          schema: {type: boolean}
+        - name: timeout_seconds
+          in: query
+          description: Give up if the topics have not cut over in this time.
+          schema: {type: integer, minimum: 1, maximum: 31536000, default: 300}
+        - name: topic
+          in: query
+          description: The name of a mirrored topic.
+          schema: {type: array, items: {type: string}}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorChanged'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/mirrors/{mirror}/promote/keep-source/dry-run:
+    post:
+      tags: [Mirrors]
+      operationId: postMirrorsMirrorPromoteKeepSourceDryRun
+      summary: Check a promotion with a way back
+      description: 'Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.'
+      parameters:
+        - name: mirror
+          in: path
+          description: The name of the mirror.
+          required: true
+          schema: {type: string}
+        - name: keep_seconds
+          in: query
+          description: The duration of the way back. 0 ends it now.
+          required: true
+          schema: {type: integer, minimum: 0, maximum: 31536000}
+        - name: abort_open
+          in: query
+          description: Abort the transactions here that are still open in the source.
+          schema: {type: boolean}
+        - name: all
+          in: query
+          description: Choose all topics of the mirror for which this is possible.
+          schema: {type: boolean}
+        - name: close_source
+          in: query
+          description: After the cutover, change the topics in the source so that forgotten producers get an error.
+          schema: {type: boolean}
+        - name: timeout_seconds
+          in: query
+          description: Give up if the topics have not cut over in this time.
+          schema: {type: integer, minimum: 1, maximum: 31536000, default: 300}
+        - name: topic
+          in: query
+          description: The name of a mirrored topic.
+          schema: {type: array, items: {type: string}}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorChanged'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/mirrors/{mirror}/revert:
+    post:
+      tags: [Mirrors]
+      operationId: postMirrorsMirrorRevert
+      summary: Give promoted topics back to the source without a loss
+      description: |-
+        The request needs either `topic` or `all`. It begins the revert, and the state of the mirror shows the progress.
+
+        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+      parameters:
+        - name: mirror
+          in: path
+          description: The name of the mirror.
+          required: true
+          schema: {type: string}
+        - name: all
+          in: query
+          description: Choose all topics of the mirror for which this is possible.
+          schema: {type: boolean}
+        - name: dry_run
+          in: query
+          description: Check the request, but change nothing.
+          schema: {type: boolean}
+        - name: timeout_seconds
+          in: query
+          description: Give up, and take writes here again, if the source does not have everything in this time.
+          schema: {type: integer, minimum: 1, maximum: 31536000, default: 300}
+        - name: topic
+          in: query
+          description: The name of a mirrored topic.
+          schema: {type: array, items: {type: string}}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/MirrorChanged'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/mirrors/{mirror}/revert/dry-run:
+    post:
+      tags: [Mirrors]
+      operationId: postMirrorsMirrorRevertDryRun
+      summary: Check a revert
+      description: 'Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.'
+      parameters:
+        - name: mirror
+          in: path
+          description: The name of the mirror.
+          required: true
+          schema: {type: string}
+        - name: all
+          in: query
+          description: Choose all topics of the mirror for which this is possible.
+          schema: {type: boolean}
+        - name: timeout_seconds
+          in: query
+          description: Give up, and take writes here again, if the source does not have everything in this time.
           schema: {type: integer, minimum: 1, maximum: 31536000, default: 300}
         - name: topic
           in: query
@@ -3508,6 +3684,13 @@ components:
         open_transaction: {type: boolean}
         switched: {type: boolean}
         problem: {type: string}
+        late_from:
+          description: '`late_from` is the source''s offset of the first late record, if there is one.'
+          type: integer
+          format: int64
+        way_back:
+          description: '`way_back` is set while new records go to the source.'
+          $ref: '#/components/schemas/WayBackPartition'
     MirrorPlan:
       description: MirrorPlan is the answer to a request that creates or alters a mirror.
       type: object
@@ -3555,7 +3738,7 @@ components:
           format: int64
     MirrorState:
       type: string
-      enum: [copying, mirroring, paused, stopped, promoting, promoted, failed over]
+      enum: [copying, mirroring, paused, stopped, promoting, promoted, failed over, reverting, reverted]
     MirrorTopic:
       description: MirrorTopic is a topic of a mirror.
       type: object
@@ -3590,6 +3773,9 @@ components:
           description: '`late_records` counts the source''s offsets after the cutover.'
           type: integer
           format: int64
+        way_back:
+          description: '`way_back` is set if new records go to the source, or have done so.'
+          $ref: '#/components/schemas/WayBack'
         details:
           description: '`details` has each partition, if the request asks for them.'
           type: array
@@ -4859,3 +5045,46 @@ components:
         problem:
           description: '`problem` is the error of the last attempt, if that failed.'
           type: string
+    WayBack:
+      description: WayBack describes the copy of a promoted topic's new records to the source.
+      type: object
+      required: [step, until, lag_records, lag_seconds, late_records]
+      properties:
+        step:
+          description: '`step` is "copying", "ended", or one of a revert: "catching up", "draining", "moving groups" and "reverted".'
+          type: string
+        until:
+          description: '`until` is the time at which it ends, or has ended.'
+          type: string
+          format: date-time
+        lag_records:
+          description: '`lag_records` counts the offsets here that are not copied yet. `lag_seconds` is the longest time since the source had all committed records of a partition; it counts from the last change of its leader at most.'
+          type: integer
+          format: int64
+        lag_seconds: {type: number}
+        late_records:
+          description: '`late_records` counts the offsets that others have written in the source.'
+          type: integer
+          format: int64
+        reason:
+          description: '`reason` says in a word or two why a partition has stopped. `problem` is the text for that, or for why it waits.'
+          type: string
+        problem: {type: string}
+        failure:
+          description: '`failure` is why the last revert has given up, or why the way back has ended early.'
+          type: string
+    WayBackPartition:
+      description: WayBackPartition is the way back of a partition as its leader sees it.
+      type: object
+      required: [end, copied_to, source_end, lag_seconds, late_records]
+      properties:
+        end:
+          description: '`end` is that of the log here. The source has the committed records below `copied_to`, up to its offset `source_end`.'
+          type: integer
+          format: int64
+        copied_to: {type: integer, format: int64}
+        source_end: {type: integer, format: int64}
+        lag_seconds: {type: number}
+        late_records: {type: integer, format: int64}
+        reason: {type: string}
+        problem: {type: string}

@@ -104,6 +104,8 @@ chronik mirror check old
 chronik mirror check old orders --step consumers
 chronik mirror promote old orders --close-source
 chronik mirror promote old --all --if-ready
+chronik mirror promote old orders --keep-source 7d
+chronik mirror revert old orders
 chronik mirror failover old --all
 chronik mirror forward old on
 chronik mirror pause old --all

@@ -49,7 +49,7 @@ type action struct {
 	verb string
 	// possible reports whether the action suits a Mirroring, also if it has had its effect already.
 	possible func(*metadata.Mirroring) bool
-	edit     func(*metadata.Mirroring)
+	edit     func(*metadata.Topic, *metadata.Mirroring)
 }
 
 // choose returns the topics of an action. If it does not suit a named one, the error is for all.
@@ -80,7 +80,7 @@ func (o *operator) act(ctx context.Context, name string, req api.MirrorAction, a
 		return api.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
 	}
 	changed, err := o.opt.change(ctx, name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
-		a.edit(&c.Mirroring)
+		a.edit(t, &c.Mirroring)
 		return a.possible(t.Mirroring)
 	})
 	if len(changed) > 0 {
@@ -94,15 +94,22 @@ func beforeCutover(c *metadata.Mirroring) bool { return c.Live() && c.State != m
 
 // Pause stops the mirroring of topics until Resume.
 func (o *operator) Pause(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
-	return o.act(ctx, name, req, action{"pause", beforeCutover, func(c *metadata.Mirroring) {
+	return o.act(ctx, name, req, action{"pause", beforeCutover, func(_ *metadata.Topic, c *metadata.Mirroring) {
 		c.State, c.Promotion = metadata.Paused, metadata.Promotion{}
 	}})
 }
 
-// Resume lets paused and stopped topics go on, and cancels promotions that have not cut over a partition yet.
+// Resume lets paused and stopped topics go on, and cancels promotions that have not cut over a partition yet. It does
+// the same for ways back and reverts.
 func (o *operator) Resume(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	var warnings []string
-	done, err := o.act(ctx, name, req, action{"resume", (*metadata.Mirroring).Live, func(c *metadata.Mirroring) {
+	leaders := o.gather(ctx, name, false)
+	possible := func(c *metadata.Mirroring) bool { return c.Live() || c.CopiesBack() }
+	done, err := o.act(ctx, name, req, action{"resume", possible, func(t *metadata.Topic, c *metadata.Mirroring) {
+		if !c.Live() {
+			warnings = append(warnings, resumeWayBack(t.Name, c, leaders.partitions(t))...)
+			return
+		}
 		if c.Stopped.Reason == tooOld && !req.All { // the operator has accepted the risk for this topic
 			c.CaughtUpAt = o.opt.Wall().UnixMilli()
 			warnings = []string{"keys that the source has deleted may stay here; 'chronik mirror verify' finds them"}
@@ -118,7 +125,9 @@ func (o *operator) Resume(ctx context.Context, name string, req api.MirrorAction
 
 // Promote begins the cutover of topics. The manager does the rest.
 func (o *operator) Promote(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
-	possible := func(c *metadata.Mirroring) bool { return isFetching(c) || c.State == metadata.Promoted }
+	possible := func(c *metadata.Mirroring) bool {
+		return isFetching(c) || c.State == metadata.Promoted && !c.Reverting() && c.Step() != metadata.Reverted
+	}
 	names, err := o.choose(ctx, name, req, action{verb: "promote", possible: possible})
 	if err != nil {
 		return api.MirrorChanged{}, err
@@ -130,13 +139,21 @@ func (o *operator) Promote(ctx context.Context, name string, req api.MirrorActio
 	if req.DryRun {
 		warnings = append(warnings, o.warnOfObstacles(ctx, name, names, req.AbortOpen)...)
 	}
-	done, err := o.act(ctx, name, req, action{"promote", possible, func(c *metadata.Mirroring) {
+	done, err := o.act(ctx, name, req, action{"promote", possible, func(_ *metadata.Topic, c *metadata.Mirroring) {
 		if c.State == metadata.Following {
 			c.State = metadata.Promoting
 		}
 		c.Promotion = metadata.Promotion{ // the wishes of an earlier command stay until they are carried out
 			Until:     o.opt.Wall().Add(req.Timeout).UnixMilli(),
 			AbortOpen: req.AbortOpen || c.Promotion.AbortOpen, CloseSource: req.CloseSource || c.Promotion.CloseSource,
+			KeepMs: c.Promotion.KeepMs,
+		}
+		switch {
+		case req.KeepSource == nil:
+		case c.State == metadata.Promoting:
+			c.Promotion.KeepMs = req.KeepSource.Milliseconds()
+		case c.CopiesBack() || c.Step() == "" && *req.KeepSource > 0:
+			keep(c, o.opt.Wall().Add(*req.KeepSource))
 		}
 	}})
 	done.Warnings = warnings
@@ -160,7 +177,8 @@ func (o *operator) Failover(ctx context.Context, name string, req api.MirrorActi
 		return api.MirrorChanged{}, err
 	}
 	warnings := o.warnOfFailover(ctx, name, names)
-	done, err := o.act(ctx, name, req, action{"fail over", possible, func(c *metadata.Mirroring) {
+	done, err := o.act(ctx, name, req, action{"fail over", possible, func(_ *metadata.Topic, c *metadata.Mirroring) {
+		c.Back = metadata.WayBack{}
 		c.State, c.Promotion, c.Stopped = metadata.FailedOver, metadata.Promotion{}, metadata.Stop{}
 	}})
 	if err == nil {
@@ -169,10 +187,13 @@ func (o *operator) Failover(ctx context.Context, name string, req api.MirrorActi
 	return done, err
 }
 
+// mayRecopy reports whether the source owns a topic.
+func mayRecopy(c *metadata.Mirroring) bool { return beforeCutover(c) || c.Step() == metadata.Reverted }
+
 // Recopy deletes the copies of topics and begins new ones. With All, these are the stopped topics.
 func (o *operator) Recopy(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	names, err := o.choose(ctx, name, req, action{verb: "recopy", possible: func(c *metadata.Mirroring) bool {
-		return beforeCutover(c) && (!req.All || c.Stopped.Reason != "")
+		return mayRecopy(c) && (!req.All || c.Stopped.Reason != "")
 	}})
 	if err != nil || len(names) == 0 {
 		return api.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
@@ -182,7 +203,7 @@ func (o *operator) Recopy(ctx context.Context, name string, req api.MirrorAction
 		return api.MirrorChanged{}, forOperator(errStarting)
 	}
 	s := &survey{opt: o.opt, src: l.src, mirror: l.settings(), img: img, replaces: func(t *metadata.Topic) bool {
-		return beforeCutover(t.Mirroring) && t.Mirroring.Mirror == name
+		return mayRecopy(t.Mirroring) && t.Mirroring.Mirror == name
 	}}
 	layout, err := l.src.Layout(ctx, names)
 	if err == nil {

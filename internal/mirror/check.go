@@ -143,10 +143,29 @@ func (c *checker) result(names []string) api.MirrorCheck {
 	return out
 }
 
+// checkKept adds the reasons why the source cannot get the new records of promoted topics.
+func (c *checker) checkKept(names []string) {
+	for _, name := range names {
+		t, advice := c.states[name], "'chronik mirror status "+c.name+"' shows the commands that go on"
+		switch {
+		case t == nil || t.State == api.MirrorStateReverted:
+		case t.WayBack != nil && t.WayBack.Step == api.WayBackEnded:
+			c.add(api.StepWayBack, notReady("the way back has ended", "it cannot begin again"), name)
+		case t.WayBack != nil && t.WayBack.Problem+t.Problem != "":
+			c.add(api.StepWayBack, notReady(cmp.Or(t.WayBack.Problem, t.Problem), advice), name)
+		case t.LateRecords > 0:
+			c.add(api.StepWayBack, notReady("the source has late records, which stop a way back", advice), name)
+		}
+	}
+}
+
 // stepResult sums up the findings of a step, and puts its result into each row.
 func (c *checker) stepResult(step string, names []string) api.CheckedStep {
 	s := api.CheckedStep{Step: step, Result: api.CheckDone}
 	ahead := names
+	if step == api.StepWayBack {
+		c.checkKept(names)
+	}
 	if step != api.StepCloseSource && step != api.StepWayBack {
 		ahead = only(names, c.isLive)
 	}

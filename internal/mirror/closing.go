@@ -56,6 +56,43 @@ func (l *link) closeTopics(ctx context.Context, names []string, dry bool) (errs 
 	return errs, slices.DeleteFunc(bySize, func(name string) bool { return errs[name] != nil })
 }
 
+// openTopics gives closed topics of the source the values that they have here, or only lets the source check that. It
+// returns the topics that were closed, and the errors by topic.
+func (l *link) openTopics(
+	ctx context.Context, img *metadata.Image, names []string, dry bool,
+) (closed []string, errs map[string]error) {
+	all, err := l.src.Settings(ctx, names)
+	errs = map[string]error{}
+	for _, name := range names {
+		errs[name] = cmp.Or(err, all[name].Err)
+		values, open := map[string]string{}, withoutClosing(all[name].Values)
+		for setting := range all[name].Values {
+			if _, stays := open[setting]; !stays && img.Topic(name) != nil {
+				values[setting] = img.Topic(name).Configs[setting]
+			}
+		}
+		if len(values) > 0 {
+			closed, errs[name] = append(closed, name), l.src.Set(ctx, []string{name}, values, dry)[name]
+		}
+	}
+	return closed, errs
+}
+
+// openSources opens topics for their way back, and commits that. They are closed again when it ends.
+func (mg *manager) openSources(ctx context.Context, names []string) {
+	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	l := mg.link
+	others, _, err := l.identify(asking, names) // rule M26. The way back reports such a source
+	names = only(names, func(name string) bool { return err == nil && others[name] == nil })
+	closed, errs := l.openTopics(asking, l.opt.Metadata.Image(), names, false)
+	_, _ = l.opt.change(ctx, l.name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool { // or later
+		c.Mirroring.Back.Open = false
+		c.Mirroring.Promotion.CloseSource = t.Mirroring.Promotion.CloseSource || slices.Contains(closed, t.Name)
+		return errs[t.Name] == nil
+	})
+}
+
 // refusal reports whether the source has answered with an error that does not pass by itself.
 func refusal(err error) bool {
 	k, ok := errors.AsType[*kerr.Error](err)
@@ -113,17 +150,18 @@ func only(names []string, cond func(string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !cond(name) })
 }
 
-// watchClosing closes promoted topics in the source, if the operator has asked for it.
+// watchClosing closes promoted topics in the source, if the operator has asked for it. It opens those with a way back.
 func (mg *manager) watchClosing(ctx context.Context) {
 	var tried []string
 	var triedAt, repairAt time.Time
 	mg.poll(ctx, func() bool {
-		names := mg.topics(func(c *metadata.Mirroring) bool {
-			return c.State == metadata.Promoted && c.Promotion.CloseSource
-		})
-		if !slices.Equal(names, tried) || time.Since(triedAt) >= lateEvery {
+		closing := mg.topics((*metadata.Mirroring).ClosesSource)
+		opening := mg.topics(func(c *metadata.Mirroring) bool { return c.Back.Open && c.State == metadata.Promoted })
+		if names := slices.Concat(closing, []string{""}, opening); !slices.Equal(names, tried) ||
+			time.Since(triedAt) >= lateEvery {
 			tried, triedAt = names, time.Now()
-			mg.closeSources(ctx, names)
+			mg.closeSources(ctx, closing)
+			mg.openSources(ctx, opening)
 		}
 		if time.Now().After(repairAt) {
 			repairAt = time.Now().Add(mg.repairClosed(ctx))
@@ -139,7 +177,7 @@ func (mg *manager) closeSources(ctx context.Context, names []string) {
 	errs := mg.tryClosing(ctx, names)
 	_, err := mg.link.opt.change(ctx, mg.link.name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		c.Mirroring.Promotion.CloseSource = false
-		return errs[t.Name] == nil || errors.Is(errs[t.Name], errDeleted)
+		return t.Mirroring.ClosesSource() && (errs[t.Name] == nil || errors.Is(errs[t.Name], errDeleted))
 	})
 	mg.mu.Lock()
 	defer mg.mu.Unlock()
@@ -184,7 +222,7 @@ func (mg *manager) repairClosed(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	l := mg.link
-	names := mg.topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoted })
+	names := mg.topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoted && c.Step() == "" })
 	img := l.opt.Metadata.Image()
 	names = only(names, func(name string) bool {
 		t := img.Topic(name)

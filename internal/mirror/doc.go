@@ -16,6 +16,7 @@
 //	groups     consumer groups: offsets follow, members that join here wait (arrival), and offsets go back (writeback)
 //	manager    the work of the node that leads the metadata: new topics (survey), settings, and the cutover (promote)
 //	closing    the settings with which the source refuses producers after the cutover
+//	wayback    the copy of new records (wayback_write) and offsets (wayback_groups) to the source; revert has its end
 //	identity   whether a name in the source still stands for the topic that was copied
 //	problems   the faults that stop no copy, for status and health
 //	create, actions, status, verify   the requests of operators; plan, warnings and readers name their effects first
@@ -39,6 +40,28 @@
 //  4. The manager commits Promoted, with the offset at which each partition has cut over.
 //
 // A failover commits FailedOver, and each leader ends its mirror wherever the log ends.
+//
+// # The way back
+//
+// The metadata has its step (metadata.WayBack), and each partition's state has its anchors (ADR 45). A leader writes a
+// batch to the source, gets the answer, and commits an anchor within a second. A revert has these steps:
+//
+//  1. CatchingUp is committed. Each leader checks the source's log and is near the end, and the source takes the
+//     offsets of all consumer groups. Clients notice nothing.
+//  2. Draining is committed. Each partition is closed by an entry, waits for its open transactions, and commits an
+//     anchor at its end.
+//  3. MovingGroups is committed. Commits are refused. Each coordinator waits for pending offsets, and commits all
+//     offsets in the source.
+//  4. Reverted is committed. Before that, a timeout, a stop or the operator may commit Copying, which opens everything.
+//
+// These invariants hold at all times. wayback_model_test.go searches all histories of a model for them.
+//
+//   - The way back's records in the source are the first committed records after the cutover, in order and each once.
+//   - Each anchor is right, and no offset that it commits in the source is ahead of the group's offset here.
+//   - With Reverted, the source has each acknowledged record and each acknowledged offset.
+//
+// The first one needs a source that remembers the producer. If it forgets it while a former leader's batch is still on
+// its way, it stores that batch twice. Rule M30 then stops the way back.
 //
 // # Rules
 //
@@ -77,4 +100,17 @@
 //     and after a read. Otherwise an offset of the old topic makes a consumer skip records of a new one.
 //   - M27: While a restored topic is held, only an operator's new request changes the source. Otherwise a drill would
 //     move the offsets of running consumers there, or close a topic.
+//   - M28: All leaders write as one idempotent producer, and the sequence of a record follows from the log. So the
+//     source refuses each batch that does not continue its log, whichever leader sends it, and at whichever time.
+//   - M29: The producer's id and epoch are committed before its first write. Otherwise the next leader would take its
+//     records for those of somebody else.
+//   - M30: After a change of leaders or an error, the leader reads the source's log after its anchor. It skips its own
+//     records, and stops at others until an operator accepts them. Otherwise it would leave out as many of its own.
+//   - M31: Retention, compaction and DeleteRecords spare the records after the newest anchor. A leader that finds a
+//     newer anchor than its own reads no more. Otherwise two leaders would give a sequence to different records.
+//   - M32: A translated offset may be too low, but never too high. It is at most the newest anchor.
+//   - M33: The entry that closes a partition names the topic's revision, and only that of the present one counts. Each
+//     entry names the state that it replaces. Otherwise the late entry of a cancelled revert could open the partition.
+//   - M34: A commit is answered only if the metadata still allows it after it is stored. A step of a revert needs two
+//     rounds, so all nodes know it before the offsets are read. Otherwise an acknowledged offset could stay behind.
 package mirror

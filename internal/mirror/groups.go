@@ -315,7 +315,7 @@ func (g *groups) changes(
 	follows := func(topic string) bool {
 		c := g.mirroringOf(img, topic)
 		same := c != nil && there.others[topic] == nil && c.Stopped.Reason != deleted && c.Stopped.Reason != replaced
-		return same && c.State != metadata.FailedOver
+		return same && c.State != metadata.FailedOver && !c.RefusesCommits()
 	}
 	here := map[source.Key]group.Offset{}
 	for _, o := range p.Offsets {

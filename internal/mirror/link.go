@@ -48,6 +48,9 @@ type link struct {
 	progress task.Signal
 	// cutOff has the nodes that do not reach the source, with the time of their last question.
 	cutOff leaders.Vetoes
+	// back and offsets serve the ways back.
+	back    backLinks
+	offsets returnOffsets
 
 	mu         sync.Mutex
 	mirror     *metadata.Mirror
@@ -80,6 +83,7 @@ func newLink(ctx context.Context, m *Mirrors, mirror *metadata.Mirror) (*link, e
 		yield: m.opt.Yield(), stale: make(chan struct{}, 1), mirror: mirror,
 		partitions: map[ident.RaftGroupID]*fetchedPartition{},
 		fetchers:   map[fetcherKey]*fetcher{}, senders: map[senderKey]*sender{}, stopping: map[string]bool{},
+		back: backLinks{asking: make(chan struct{}, 1), idle: map[string]chan *source.Conn{}},
 	}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	l.groups = newGroups(l, m.operator)
@@ -94,6 +98,7 @@ func (l *link) run() {
 	clear(l.partitions)
 	l.mu.Unlock()
 	l.tasks.Wait()
+	l.back.close()
 	l.src.Close()
 }
 
@@ -130,11 +135,13 @@ func (l *link) lead(mirror *metadata.Mirror, led []ledPartition) {
 		if kept[group] != f {
 			f.gone = true
 			f.steer()
+			f.steerCopy()
 		}
 	}
 	l.partitions = kept
 	for _, f := range kept {
 		f.steer()
+		f.steerCopy()
 	}
 }
 

@@ -44,6 +44,8 @@ type manager struct {
 	// closing has the errors of the attempts to close topics in the source, and harmful those of repairClosed.
 	closing map[string]failure
 	harmful map[string]error
+	// unreturned has the topics with a way back whose offsets do not arrive in the source.
+	unreturned map[string]failure
 }
 
 func (mg *manager) leads() bool {
@@ -52,7 +54,7 @@ func (mg *manager) leads() bool {
 
 // run has a goroutine for each kind of work, so that a slow answer of the source delays no other kind.
 func (mg *manager) run(ctx context.Context) {
-	task.Run(ctx, mg.watchSource, mg.watchPromotions, mg.watchTopics, mg.watchClosing)
+	task.Run(ctx, mg.watchSource, mg.watchPromotions, mg.watchTopics, mg.watchClosing, mg.watchWayBack)
 }
 
 func (mg *manager) watchSource(ctx context.Context) {
@@ -83,6 +85,7 @@ func (mg *manager) watchSource(ctx context.Context) {
 			}
 		}
 		if due(&late, lateEvery) {
+			mg.noteSourceEnds(ctx)
 			mg.watchLate(ctx)
 		}
 	}
@@ -181,7 +184,7 @@ func (mg *manager) watchLate(ctx context.Context) {
 	var asks []source.Ask
 	var atCutover []int64
 	for _, t := range mg.link.opt.Metadata.Image().MirroredTopics(mg.link.name) {
-		for i, end := range t.Mirroring.Ends {
+		for i, end := range t.Mirroring.LateFrom() {
 			asks = append(asks, source.Ask{Key: source.Key{Topic: t.Name, Partition: int32(i)}, Epoch: -1})
 			atCutover = append(atCutover, end)
 		}
@@ -192,7 +195,7 @@ func (mg *manager) watchLate(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	ends, _ := source.Offsets(ctx, mg.link.src, asks, source.Latest) // the old cluster may be switched off
-	names := mg.topics(func(c *metadata.Mirroring) bool { return len(c.Ends) > 0 })
+	names := mg.topics(func(c *metadata.Mirroring) bool { return len(c.LateFrom()) > 0 })
 	others, _, err := mg.link.identify(ctx, names) // rule M26
 	if err != nil {
 		return
@@ -247,15 +250,18 @@ func (mg *manager) report(img *metadata.Image) *managerReport {
 		r.Problem = "new topics and settings do not follow: " + err.Error()
 	}
 	for _, t := range img.MirroredTopics(mg.link.name) {
-		ends := slices.Clone(t.Mirroring.Ends)
+		ends := slices.Clone(t.Mirroring.LateFrom())
 		for i := range ends {
 			ends[i] = max(ends[i], mg.sourceEnds[source.Key{Topic: t.Name, Partition: int32(i)}])
 		}
-		if !slices.Equal(ends, t.Mirroring.Ends) {
+		if !slices.Equal(ends, t.Mirroring.LateFrom()) {
 			r.SourceEnds[t.Name] = ends
 		}
+		if f := mg.unreturned[t.Name]; t.Mirroring.CopiesBack() && f.lasts(time.Second) {
+			r.Notes[t.Name] = f.err.Error()
+		}
 		f := mg.closing[t.Name]
-		if f.err != nil && t.Mirroring.Promotion.CloseSource && (!errors.Is(f.err, errLagging) || f.lasts(stopDelay)) {
+		if f.err != nil && t.Mirroring.ClosesSource() && (!errors.Is(f.err, errLagging) || f.lasts(stopDelay)) {
 			r.Closing[t.Name] = f.err.Error()
 		}
 	}

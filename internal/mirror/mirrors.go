@@ -63,14 +63,14 @@ type Mirrors struct {
 
 	mu    sync.Mutex
 	links map[string]*link
-	// ending has the groups for which abandon runs.
-	ending map[ident.RaftGroupID]bool
-	tasks  sync.WaitGroup
+	// proposing has the groups for which propose runs.
+	proposing map[ident.RaftGroupID]bool
+	tasks     sync.WaitGroup
 }
 
 // New returns Mirrors that copy nothing before Run.
 func New(opt Options) *Mirrors {
-	m := &Mirrors{opt: opt, links: map[string]*link{}, ending: map[ident.RaftGroupID]bool{}, promises: &promises{}}
+	m := &Mirrors{opt: opt, links: map[string]*link{}, proposing: map[ident.RaftGroupID]bool{}, promises: &promises{}}
 	m.operator = &operator{opt: &m.opt, link: m.link}
 	m.gates = &gates{opt: &m.opt, link: m.link, of: map[ident.RaftGroupID]*gate{}}
 	return m
@@ -82,6 +82,8 @@ func (m *Mirrors) AddMethods(methods peers.Methods) {
 	methodTry.Handle(methods, m.serveTry)
 	methodOldProducers.Handle(methods, m.serveOldProducers)
 	methodReaders.Handle(methods, m.serveReaders)
+	methodReturnOffsets.Handle(methods, m.serveReturnOffsets)
+	methodTranslate.Handle(methods, m.serveTranslate)
 	methodReach.Name.Handle(methods.Methods, m.serveReach)
 }
 
@@ -138,6 +140,13 @@ func (m *Mirrors) pass(ctx context.Context, img *metadata.Image) (busy bool) {
 			m.abandon(ctx, p)
 			busy = true
 		}
+		if !followsMetadata(t, p.Partition) {
+			_, term := p.Leader()
+			m.propose(ctx, p.RaftGroup, func(ctx context.Context) error {
+				return m.opt.steerWayBack(ctx, p.Partition, p.RaftGroup, term)
+			})
+			busy = true
+		}
 		if t.Mirroring != nil {
 			led[t.Mirroring.Mirror] = append(led[t.Mirroring.Mirror], ledPartition{p.Partition, mp, t})
 		}
@@ -185,28 +194,35 @@ const proposeTimeout = 10 * time.Second
 // abandon ends the mirror of a partition without asking the source. If a consumer may be ahead of the mirrored topic, a
 // new term comes first: then clients compare their positions again (rule M8).
 func (m *Mirrors) abandon(ctx context.Context, p replicas.LedPartition) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	_, term := p.Leader()
-	if m.ending[p.RaftGroup] {
-		return
-	}
-	if m.promises.close(p.RaftGroup, term) {
+	m.propose(ctx, p.RaftGroup, func(ctx context.Context) error {
+		if !m.promises.close(p.RaftGroup, term) {
+			return p.AbandonMirror(ctx, term)
+		}
 		if r := m.opt.Host.Replica(p.RaftGroup); r != nil {
 			r.NextTerm()
 		}
+		return nil
+	})
+}
+
+// propose runs a change of a partition on a goroutine, unless another one runs. The next pass repeats it if needed.
+func (m *Mirrors) propose(ctx context.Context, group ident.RaftGroupID, change func(context.Context) error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.proposing[group] {
 		return
 	}
-	m.ending[p.RaftGroup] = true
+	m.proposing[group] = true
 	m.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 		defer cancel()
-		if err := p.AbandonMirror(ctx, term); err != nil && ctx.Err() == nil {
-			m.opt.Log.Debug("mirror not ended yet", "group", uint64(p.RaftGroup), "err", err) // the next pass retries
+		if err := change(ctx); err != nil && ctx.Err() == nil {
+			m.opt.Log.Debug("partition of a mirror not changed yet", "group", uint64(group), "err", err)
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		delete(m.ending, p.RaftGroup)
+		delete(m.proposing, group)
 	})
 }
 

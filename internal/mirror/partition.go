@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/mirror/source"
@@ -56,6 +57,7 @@ type fetchedPartition struct {
 	// slow is the wait of the next fetch, after answers without the missing records.
 	slow       time.Duration
 	forwarding forwardFailure
+	back       *backCopy // nil: the partition has no way back
 
 	marks
 	gap   gapSearch
@@ -89,8 +91,12 @@ func newFetchedPartition(l *link, p ledPartition, term int32) *fetchedPartition 
 }
 
 func (f *fetchedPartition) setTopic(t *metadata.Topic) {
-	if f.topic != t {
-		f.topic, f.set = t, f.link.opt.settings(t.Configs)
+	if f.topic == t {
+		return
+	}
+	f.topic, f.set = t, f.link.opt.settings(t.Configs)
+	if f.back != nil {
+		task.Nudge(f.back.changed)
 	}
 }
 

@@ -36,6 +36,7 @@ func (m *Mirrors) Problems() (all []api.MirrorProblem) {
 			api.MirrorForwards: problemsOf(l.failingForwards()),
 			api.MirrorGroups:   l.groups.alarms(img, copying),
 			api.MirrorSource:   problemsOf(l.manager.alarms(img, copying)),
+			api.MirrorWayBack:  problemsOf(append(l.wayBackAlarms(), l.manager.unreturnedOffsets(img)...)),
 			api.MirrorLate:     problemsOf(l.manager.lateWrites()),
 		} {
 			slices.SortFunc(some, api.WorstFirst)
@@ -144,12 +145,24 @@ func (mg *manager) alarms(img *metadata.Image, copying bool) (all []string) {
 		all = append(all, "the mirror's user lacks the rights to copy "+list(mg.unreadable))
 	}
 	for name, f := range mg.closing {
-		if c := mg.link.groups.mirroringOf(img, name); c != nil && c.Promotion.CloseSource && f.lasts(alarmAfter) {
+		if c := mg.link.groups.mirroringOf(img, name); c.ClosesSource() && f.lasts(alarmAfter) {
 			all = append(all, fmt.Sprintf("the source still takes writes to %s: %v", name, f.err))
 		}
 	}
 	for name, err := range mg.harmful {
 		all = append(all, name+": "+harmfulText(err))
+	}
+	return all
+}
+
+// unreturnedOffsets reports the topics with a way back whose offsets do not arrive in the source.
+func (mg *manager) unreturnedOffsets(img *metadata.Image) (all []string) {
+	mg.mu.Lock()
+	defer mg.mu.Unlock()
+	for name, f := range mg.unreturned {
+		if mg.leads() && mg.link.groups.mirroringOf(img, name).CopiesBack() && f.lasts(alarmAfter) {
+			all = append(all, fmt.Sprintf("the way back of %s: %v", name, f.err))
+		}
 	}
 	return all
 }
@@ -270,7 +283,7 @@ func (g *groups) noteBlindStart(p local, subscribed []string, answered bool) {
 func (g *groups) leftBehind(img *metadata.Image, n *groupNotes) string {
 	topics := only(n.there.Topics, func(topic string) bool {
 		c := g.mirroringOf(img, topic)
-		return c != nil && c.State == metadata.Promoted
+		return c != nil && c.State == metadata.Promoted && !c.CopiesBack() && c.Step() != metadata.Reverted
 	})
 	if len(topics) == 0 || time.Since(n.seenAt) > lookCountsFor {
 		return ""
@@ -298,8 +311,10 @@ func (g *groups) problem(img *metadata.Image, n *groupNotes, writesBack bool) st
 	case n.problem.err != nil:
 		all = append(all, unseen(n.problem.err))
 	}
-	return strings.Join(only(all, func(text string) bool { return text != "" }), "; ")
+	return strings.Join(only(all, isText), "; ")
 }
+
+func isText(text string) bool { return text != "" }
 
 // The urgencies of the problems of consumer groups.
 const (

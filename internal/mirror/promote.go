@@ -116,6 +116,10 @@ func (mg *manager) decide(ctx context.Context, names []string) {
 			return false
 		case configs[t.Name] != nil:
 			c.Mirroring.State, c.Configs = metadata.CuttingOver, configs[t.Name]
+			if ms := t.Mirroring.Promotion.KeepMs; ms > 0 {
+				keep(&c.Mirroring, now.Add(time.Duration(ms)*time.Millisecond))
+				c.Mirroring.Promotion.KeepMs = 0
+			}
 			return true
 		}
 		why := append(obstacles(t.Mirroring, all.partitions(t)), hindrance[t.Name]...)

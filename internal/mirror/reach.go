@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"net"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -59,7 +60,7 @@ func (m *Mirrors) CutOff(group ident.RaftGroupID, node ident.NodeID) bool {
 	for _, l := range m.allLinks() {
 		l.mu.Lock()
 		f := l.partitions[group]
-		cutOff := f != nil && f.active() && l.cutOff.Has(node, cutOffFor)
+		cutOff := f != nil && (f.active() || f.back != nil) && l.cutOff.Has(node, cutOffFor)
 		l.mu.Unlock()
 		if cutOff {
 			return true
@@ -104,9 +105,17 @@ func (l *link) unreached() map[string][]ident.RaftGroupID {
 			all[f.fetcher.addr] = append(all[f.fetcher.addr], group)
 		case f.fetcher == nil && f.active() && l.layout.lasts(cutOffAfter):
 			all[""] = append(all[""], group)
+		case f.back != nil && f.back.trouble.lasts(cutOffAfter) && isUnanswered(f.back.trouble.err):
+			all[f.back.state.addr] = append(all[f.back.state.addr], group)
 		}
 	}
 	return all
+}
+
+// isUnanswered reports whether an error means that a broker could not be reached, or was silent.
+func isUnanswered(err error) bool {
+	_, is := errors.AsType[net.Error](err)
+	return is
 }
 
 // nodesThatReach asks the other nodes to connect to an address, and returns those that can.

@@ -45,6 +45,12 @@ type partitionReport struct {
 	Term      int32             `json:"term"`
 	// Unsure: the source's partition of this name may be another one than that which is copied.
 	Unsure bool `json:"unsure,omitempty"`
+	// Removed: some of the records after the cutover are gone.
+	Removed bool `json:"removed,omitempty"`
+	// Checked is the topic's revision at which the way back has looked at the source's log. Drained is that at which
+	// the partition was closed, if the source has all its records.
+	Checked ident.Index `json:"checked,omitempty"`
+	Drained ident.Index `json:"drained,omitempty"`
 	api.MirrorPartition
 }
 
@@ -59,7 +65,16 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 	}
 	l.mu.Lock()
 	for group, f := range l.partitions {
-		r.Partitions = append(r.Partitions, partitionReport{group, f.term, f.doubtsSource(), f.describe(time.Now())})
+		p := partitionReport{
+			RaftGroup: group, Term: f.term, Unsure: f.doubtsSource(),
+			MirrorPartition: f.describe(time.Now()),
+		}
+		p.Removed = p.CutOver && !f.p.Back().HasAllFrom(cutoverOf(f.topic, f.mp, f.p))
+		if f.back != nil {
+			p.WayBack, p.Drained = f.back.describe(time.Now())
+			p.Checked, p.OpenTransaction = f.back.state.checked, f.openTransaction()
+		}
+		r.Partitions = append(r.Partitions, p)
 	}
 	r.BytesPerSecond = l.rate.perSecond()
 	l.mu.Unlock()
@@ -216,6 +231,9 @@ func (o *operator) Status(ctx context.Context, name string, topics []string, det
 	slices.SortFunc(status.Groups, func(a, b api.MirrorGroup) int { return strings.Compare(a.Group, b.Group) })
 	for _, t := range chosen {
 		row := describeTopic(t, all.partitions(t), manager)
+		if t.Mirroring.Reverting() {
+			row.Obstacles = revertObstacles(t, &all)
+		}
 		if !details {
 			row.Details = nil
 		}
@@ -253,7 +271,7 @@ func describeTopic(t *metadata.Topic, parts []api.MirrorPartition, manager *mana
 	row := api.MirrorTopic{
 		Topic: t.Name, Partitions: len(parts), Reason: c.Stopped.Reason, Problem: c.Stopped.Text, Percent: 100,
 		Failure: c.Promotion.Failure, CutOver: len(c.Ends) > 0, Details: parts,
-		Closing: c.State == metadata.Promoted && c.Promotion.CloseSource,
+		Closing: c.ClosesSource(), WayBack: wayBackOf(c, parts),
 	}
 	if !c.Live() {
 		row.Problem = cmp.Or(row.Problem, manager.Notes[t.Name])
@@ -265,9 +283,9 @@ func describeTopic(t *metadata.Topic, parts []api.MirrorPartition, manager *mana
 	caughtUp := true
 	for i := range parts {
 		p := &parts[i]
-		if ends := manager.SourceEnds[t.Name]; i < len(ends) {
-			p.SourceEnd = ends[i]
-			row.LateRecords += ends[i] - p.End
+		if ends := manager.SourceEnds[t.Name]; i < min(len(ends), len(c.LateFrom())) {
+			p.SourceEnd, p.LateFrom = ends[i], c.LateFrom()[i]
+			row.LateRecords += ends[i] - p.LateFrom
 		}
 		if p.CutOver {
 			continue
@@ -292,6 +310,10 @@ func describeTopic(t *metadata.Topic, parts []api.MirrorPartition, manager *mana
 
 func stateOf(c *metadata.Mirroring, caughtUp bool) string {
 	switch {
+	case c.Reverting():
+		return api.MirrorStateReverting
+	case c.Step() == metadata.Reverted:
+		return api.MirrorStateReverted
 	case c.State == metadata.Promoted:
 		return api.MirrorStatePromoted
 	case c.State == metadata.FailedOver:
@@ -328,8 +350,13 @@ func (m *Mirrors) Waiting(group ident.RaftGroupID) string {
 func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
 	img := m.opt.Metadata.Image()
 	for _, l := range m.allLinks() {
-		lag, stopped := 0.0, map[string]int{diverged: 0, deleted: 0, replaced: 0, tooOld: 0, refused: 0, damaged: 0}
+		var lag, backLag float64
+		stopped := map[string]int{diverged: 0, deleted: 0, replaced: 0, tooOld: 0, refused: 0, damaged: 0, lateWrite: 0}
 		for _, p := range m.ownReport(reportRequest{Mirror: l.name}).Partitions {
+			if back := p.WayBack; back != nil {
+				backLag = max(backLag, back.LagSeconds)
+				stopped[back.Reason]++
+			}
 			mp := img.Partition(p.RaftGroup)
 			if mp == nil || p.CutOver || img.Topic(mp.Topic).Mirroring == nil {
 				continue
@@ -344,6 +371,10 @@ func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
 		}
 		metric.Gauge(ch, "chronik_mirror_lag_seconds{mirror}",
 			"The longest time since a partition that this node leads had all records of the source.", lag, l.name)
+		metric.Gauge(ch, "chronik_mirror_way_back_lag_seconds{mirror}",
+			"The longest time since the source had all records of a partition with a way back that this node leads.",
+			backLag, l.name)
+		delete(stopped, "")
 		for reason, n := range stopped {
 			metric.Gauge(ch, "chronik_mirror_stopped_partitions{mirror,reason}",
 				"Partitions that this node leads, and whose copy needs an operator.", n, l.name, reason)
@@ -360,7 +391,7 @@ func lateRecords(img *metadata.Image, r *managerReport) (n int64) {
 	}
 	for topic, ends := range r.SourceEnds {
 		for i, end := range ends {
-			n += end - img.Topic(topic).Mirroring.Ends[i]
+			n += end - img.Topic(topic).Mirroring.LateFrom()[i]
 		}
 	}
 	return n

@@ -44,14 +44,24 @@ func (o *operator) checkPromotion(
 	if err := l.checkIdentity(asking, names); err != nil {
 		return nil, err
 	}
-	readers := l.warnOfReaders(asking, names)
+	keeps := req.KeepSource != nil && *req.KeepSource > 0
+	readers := l.warnOfReaders(asking, names, keeps)
 	var closing []string
 	if req.CloseSource {
 		if closing, err = l.checkClosing(ctx, names); err != nil {
 			return nil, err
 		}
 	}
-	warnings = slices.Concat(readers, closing, o.oldProducers(ctx))
+	var back []string
+	if keeps {
+		if back, err = o.checkWayBack(ctx, name, names, false); err != nil {
+			return nil, err
+		}
+		if req.CloseSource {
+			back = append(back, "the way back needs an open source, so the topics are closed there only when it ends")
+		}
+	}
+	warnings = slices.Concat(readers, closing, back, o.oldProducers(ctx))
 	_, topics, err := o.find(name, nil)
 	var left []string
 	for _, t := range topics {
@@ -80,7 +90,7 @@ func (l *link) checkIdentity(ctx context.Context, names []string) error {
 }
 
 // warnOfReaders names the consumer groups that read some of the topics in the source.
-func (l *link) warnOfReaders(ctx context.Context, names []string) (warnings []string) {
+func (l *link) warnOfReaders(ctx context.Context, names []string, keeps bool) (warnings []string) {
 	found := surveyGroups(ctx, l.src, l.settings())
 	var readers []string
 	for _, id := range slices.Sorted(maps.Keys(found.groups)) {
@@ -89,8 +99,11 @@ func (l *link) warnOfReaders(ctx context.Context, names []string) (warnings []st
 		}
 	}
 	if len(readers) > 0 {
-		warnings = append(warnings, "these consumer groups still read from the source, and get no new records there: "+
-			list(readers))
+		effect := "and get no new records there"
+		if keeps {
+			effect = "and repeat all records since the cutover if they move here later"
+		}
+		warnings = append(warnings, "these consumer groups still read from the source, "+effect+": "+list(readers))
 	}
 	return append(warnings, found.warnings()...)
 }
@@ -151,11 +164,16 @@ func (o *operator) warnOfDeletion(ctx context.Context, name string, live []strin
 	ctx, cancel := context.WithTimeout(ctx, lossesTimeout)
 	defer cancel()
 	status, _ := o.Status(ctx, name, nil, false) // a mirror that was deleted meanwhile has no risks
-	var late, open []string
+	var late, open, back, reverted []string
 	for i := range status.Topics {
 		t := &status.Topics[i]
 		if t.LateRecords > 0 {
 			late = append(late, t.Topic)
+		}
+		if t.State == api.MirrorStateReverted {
+			reverted = append(reverted, t.Topic)
+		} else if t.WayBack != nil && t.WayBack.Step != api.WayBackEnded {
+			back = append(back, t.Topic)
 		}
 		if t.Closing {
 			open = append(open, t.Topic)
@@ -163,6 +181,13 @@ func (o *operator) warnOfDeletion(ctx context.Context, name string, live []strin
 	}
 	if len(late) > 0 {
 		warnings = append(warnings, "only the source has the late records of "+list(late))
+	}
+	if len(back) > 0 {
+		warnings = append(warnings, "the way back of these topics ends: "+list(back))
+	}
+	if len(reverted) > 0 {
+		warnings = append(warnings,
+			"these topics have returned to the source, and take writes here again: "+list(reverted))
 	}
 	if len(open) > 0 {
 		warnings = append(warnings, "these topics are not closed in the source yet: "+list(open))

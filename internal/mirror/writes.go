@@ -52,6 +52,7 @@ const (
 	hold
 	forward
 	refuse
+	refuseReturned
 	redirect
 )
 
@@ -77,6 +78,10 @@ func (g *gates) wayOf(w *write) (way, *metadata.Topic) {
 	switch {
 	case t == nil || !leads:
 		return redirect, t
+	case t.Mirroring.Step() == metadata.Reverted, t.Mirroring.RefusesWrites() && w.batch.IsTransactional():
+		return refuseReturned, t // a revert waits for open transactions, so they must not wait for it
+	case t.Mirroring.RefusesWrites() || w.p.Back().State().Closed:
+		return hold, t
 	case w.p.MirrorEnded():
 		return appendHere, t
 	case !t.Mirroring.Live() && !w.p.IsMirror():
@@ -156,6 +161,8 @@ func (g *gates) pass(w *write, way way, t *metadata.Topic) bool {
 		w.p.Append(w.batch.Bytes(), w.opt, w.done)
 	case refuse:
 		w.fail(t.Mirrored())
+	case refuseReturned:
+		w.fail(t.Returned())
 	case redirect:
 		w.fail(partition.ErrNotLeader)
 	case forward:
@@ -197,7 +204,7 @@ func (g *gates) drain(ctx context.Context, group ident.RaftGroupID, q *gate, p *
 			case <-moved:
 			case <-image:
 			case <-time.After(time.Until(w.until)):
-				w.fail(repeat("the cutover of %s is under way", w.mp.Topic))
+				w.fail(repeat("the cutover or revert of %s is under way", w.mp.Topic))
 				waits = false
 			case <-ctx.Done():
 				w.fail(partition.ErrNotLeader)

@@ -99,6 +99,7 @@ var enums = map[string]enum{
 		[]string{
 			api.MirrorStateCopying, api.MirrorStateMirroring, api.MirrorStatePaused, api.MirrorStateStopped,
 			api.MirrorStatePromoting, api.MirrorStatePromoted, api.MirrorStateFailedOver,
+			api.MirrorStateReverting, api.MirrorStateReverted,
 		},
 		[]string{"api.MirrorTopic.State"},
 	},

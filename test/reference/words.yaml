@@ -484,14 +484,14 @@ sections:
       - route: POST /v1/mirrors/{mirror}/pause
         summary: Stop copying topics for a while
         description: &either The request needs either `topic` or `all`.
-        ignored: &promotion [abort_open, close_source, timeout_seconds]
+        ignored: &promotion [abort_open, close_source, keep_seconds, timeout_seconds]
         parameters:
           <<: &topics
             topic: The name of a mirrored topic.
             all: Choose all topics of the mirror for which this is possible.
           dry_run: &oldDryRun Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
       - route: POST /v1/mirrors/{mirror}/resume
-        summary: Go on with paused or stopped topics, or cancel a promotion
+        summary: Go on with paused or stopped topics, or cancel a promotion or a revert
         description: *either
         ignored: *promotion
         parameters: {<<: *topics, dry_run: *oldDryRun}
@@ -499,7 +499,8 @@ sections:
         summary: Take topics over from the source without a loss
         description: >-
           The request needs either `topic` or `all`. It begins the cutover, and the state of the mirror shows the
-          progress. There is no way back after the cutover.
+          progress. The source gets no new records afterwards.
+        ignored: [keep_seconds]
         parameters:
           <<: &promote
             <<: *topics
@@ -510,8 +511,37 @@ sections:
       - route: POST /v1/mirrors/{mirror}/promote/dry-run
         summary: Check a promotion
         description: &dry It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
-        ignored: [dry_run]
+        ignored: [keep_seconds, dry_run]
         parameters: *promote
+      - route: POST /v1/mirrors/{mirror}/promote/keep-source
+        summary: Take topics over, and copy their new records back to the source
+        description: It is a promotion with a way back. For a promoted topic, it begins the way back or sets its end.
+        required: [keep_seconds]
+        parameters:
+          <<: &keep
+            <<: *promote
+            keep_seconds: The duration of the way back. 0 ends it now.
+          dry_run: &newDryRun Check the request, but change nothing.
+      - route: POST /v1/mirrors/{mirror}/promote/keep-source/dry-run
+        summary: Check a promotion with a way back
+        required: [keep_seconds]
+        ignored: [dry_run]
+        parameters: *keep
+      - route: POST /v1/mirrors/{mirror}/revert
+        summary: Give promoted topics back to the source without a loss
+        description: >-
+          The request needs either `topic` or `all`. It begins the revert, and the state of the mirror shows the
+          progress.
+        ignored: [abort_open, close_source, keep_seconds]
+        parameters:
+          <<: &revert
+            <<: *topics
+            timeout_seconds: Give up, and take writes here again, if the source does not have everything in this time.
+          dry_run: *newDryRun
+      - route: POST /v1/mirrors/{mirror}/revert/dry-run
+        summary: Check a revert
+        ignored: [abort_open, close_source, keep_seconds, dry_run]
+        parameters: *revert
       - route: POST /v1/mirrors/{mirror}/failover
         summary: Take topics over from a source that is lost
         description: The request needs either `topic` or `all`. The topics keep only the records that they have now.
@@ -520,7 +550,7 @@ sections:
       - route: POST /v1/mirrors/{mirror}/failover/dry-run
         summary: Check a failover
         description: *dry
-        ignored: [abort_open, close_source, timeout_seconds, dry_run]
+        ignored: [abort_open, close_source, keep_seconds, timeout_seconds, dry_run]
         parameters: *topics
       - route: POST /v1/mirrors/{mirror}/recopy
         summary: Delete mirrored topics, and copy them again
@@ -530,7 +560,7 @@ sections:
       - route: POST /v1/mirrors/{mirror}/recopy/dry-run
         summary: Check a recopy
         description: *dry
-        ignored: [abort_open, close_source, timeout_seconds, dry_run]
+        ignored: [abort_open, close_source, keep_seconds, timeout_seconds, dry_run]
         parameters: *topics
       - route: POST /v1/mirrors/{mirror}/verify
         summary: Compare the partitions that this node leads with the source

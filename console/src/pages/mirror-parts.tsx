@@ -11,11 +11,13 @@ export const copyLink = (mirror: string, topic: string): string => `#/mirrors/${
 export const tones: Record<MirrorState, Tone> = {
   stopped: "bad",
   promoting: "warning",
+  reverting: "warning",
   copying: "plain",
   paused: "warning",
   mirroring: "good",
   "failed over": "plain",
   promoted: "good",
+  reverted: "plain",
 };
 
 export const State = (props: { state: MirrorState }) => <Badge tone={tones[props.state] ?? "warning"}>{props.state}</Badge>;
@@ -47,6 +49,7 @@ export function MirrorNote(props: { topic: string }) {
 const ways = {
   resume: "When the cause is removed in the source, this goes on:",
   recopy: "This deletes the records here, and copies the topic again:",
+  revert: "This stops the writes here, and gives the topic back to the source:",
   failover: "This ends the mirroring at once, and keeps the topic in this cluster. Records that were not copied are missing:",
 };
 
@@ -80,7 +83,18 @@ export function notesOf(t: MirrorTopic): string[] {
   else if (t.closing) notes.push("The source still takes writes.");
   if (t.failure) notes.push(sentence("The last promotion gave up", t.failure));
   if (t.late_records > 0) notes.push(`${counted(t.late_records, "late record")} only in the source.`);
-  return [...notes, ...(t.obstacles ?? []).map((text) => sentence("The promotion waits", text))];
+  const waits = t.state === "reverting" ? "The revert waits" : "The promotion waits";
+  return [...notes, ...wayBackNotes(t), ...(t.obstacles ?? []).map((text) => sentence(waits, text))];
+}
+
+function wayBackNotes({ way_back: back, state }: MirrorTopic): string[] {
+  if (!back) return [];
+  if (state === "reverted") return ["The source owns the topic again."];
+  if (back.step === "ended") return [sentence("There is no way back", back.failure ?? "its time is over")];
+  const notes = [`There is a way back until ${new Date(back.until).toLocaleString()}. The source is ${back.lag_seconds.toFixed(1)} s behind.`];
+  if (back.problem) notes.push(sentence(back.reason ? "The way back has stopped" : "The way back waits", back.problem));
+  if (back.failure) notes.push(sentence("The last revert gave up", back.failure));
+  return notes;
 }
 
 export function Notes(props: { mirror: string; topic: MirrorTopic }) {

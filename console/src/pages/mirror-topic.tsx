@@ -50,7 +50,7 @@ const partitionColumns: Column<MirrorPartition>[] = [
 ];
 
 function TopicView({ mirror, topic: t, choose }: { mirror: Mirror; topic: MirrorTopic; choose: Choose }) {
-  const live = t.state !== "promoted" && t.state !== "failed over";
+  const live = !["promoted", "failed over", "reverting", "reverted"].includes(t.state);
   return (
     <div class="mirror">
       <Problems mirror={mirror} />
@@ -60,6 +60,7 @@ function TopicView({ mirror, topic: t, choose }: { mirror: Mirror; topic: Mirror
           <a href={topicLink(t.topic)}>Show the records</a>
         </p>
         <Notes mirror={mirror.name} topic={t} />
+        {t.way_back?.step === "copying" && <Ways mirror={mirror.name} topic={t.topic} ways={["revert"]} />}
         {live && !t.reason && (
           <details>
             <summary>Commands that fail over or copy again</summary>
@@ -83,18 +84,20 @@ function TopicView({ mirror, topic: t, choose }: { mirror: Mirror; topic: Mirror
   );
 }
 
+const lateFrom = (p: MirrorPartition): number => p.late_from ?? p.end;
+
 function LateRecords({ mirror, topic: t }: { mirror: Mirror; topic: MirrorTopic }) {
   const source = ["--bootstrap", items(mirror.from)[0] ?? "", "--client", mirror.login ? `${mirror.name}.properties` : "/dev/null"];
-  const read = (p: MirrorPartition): string => command(["consume"], [t.topic], [...source, "--partition", String(p.partition), "--offset", String(p.end), "--exit-at-end"]);
+  const read = (p: MirrorPartition): string => command(["consume"], [t.topic], [...source, "--partition", String(p.partition), "--offset", String(lateFrom(p)), "--exit-at-end"]);
   const columns: Column<MirrorPartition>[] = [
     { title: "Partition", cell: (p) => p.partition },
-    { title: "Records", cell: (p) => count(p.source_end - p.end), number: true },
+    { title: "Records", cell: (p) => count(p.source_end - lateFrom(p)), number: true },
     { title: "Command", cell: (p) => <Command line={read(p)} />, width: "rest" },
   ];
   return (
     <Section title="Late records">
       <p>The source has these records beyond the cutover. They are never copied. The commands read them there. Their --client names the client file for the source, or /dev/null if it needs none.</p>
-      <Table label="Late records" columns={columns} rows={(t.details ?? []).filter((p) => p.source_end > p.end)} rowKey={(p) => p.partition} empty="" />
+      <Table label="Late records" columns={columns} rows={(t.details ?? []).filter((p) => p.source_end > lateFrom(p))} rowKey={(p) => p.partition} empty="" />
     </Section>
   );
 }

@@ -14,6 +14,8 @@ const (
 	MirrorStatePromoting  = "promoting"
 	MirrorStatePromoted   = "promoted"
 	MirrorStateFailedOver = "failed over"
+	MirrorStateReverting  = "reverting"
+	MirrorStateReverted   = "reverted" // the source owns it again
 )
 
 // MirrorSettings are the settings of a mirror that a request names. The others are nil.
@@ -161,6 +163,8 @@ type MirrorTopic struct {
 	Closing bool `json:"closing,omitempty"`
 	// LateRecords counts the source's offsets after the cutover.
 	LateRecords int64 `json:"late_records"`
+	// WayBack is set if new records go to the source, or have done so.
+	WayBack *WayBack `json:"way_back,omitempty"`
 	// Details has each partition, if the request asks for them.
 	Details []MirrorPartition `json:"details,omitempty"`
 }
@@ -186,6 +190,44 @@ type MirrorPartition struct {
 	OpenTransaction bool    `json:"open_transaction,omitempty"`
 	CutOver         bool    `json:"switched,omitempty"`
 	Problem         string  `json:"problem,omitempty"`
+	// LateFrom is the source's offset of the first late record, if there is one.
+	LateFrom int64 `json:"late_from,omitempty"`
+	// WayBack is set while new records go to the source.
+	WayBack *WayBackPartition `json:"way_back,omitempty"`
+}
+
+// WayBackEnded is the Step of a way back that copies nothing any more, although the topic has stayed here.
+const WayBackEnded = "ended"
+
+// WayBack describes the copy of a promoted topic's new records to the source.
+type WayBack struct {
+	// Step is "copying", "ended", or one of a revert: "catching up", "draining", "moving groups" and "reverted".
+	Step string `json:"step"`
+	// Until is the time at which it ends, or has ended.
+	Until time.Time `json:"until"`
+	// LagRecords counts the offsets here that are not copied yet. LagSeconds is the longest time since the source had
+	// all committed records of a partition; it counts from the last change of its leader at most.
+	LagRecords int64   `json:"lag_records"`
+	LagSeconds float64 `json:"lag_seconds"`
+	// LateRecords counts the offsets that others have written in the source.
+	LateRecords int64 `json:"late_records"`
+	// Reason says in a word or two why a partition has stopped. Problem is the text for that, or for why it waits.
+	Reason  string `json:"reason,omitempty"`
+	Problem string `json:"problem,omitempty"`
+	// Failure is why the last revert has given up, or why the way back has ended early.
+	Failure string `json:"failure,omitempty"`
+}
+
+// WayBackPartition is the way back of a partition as its leader sees it.
+type WayBackPartition struct {
+	// End is that of the log here. The source has the committed records below CopiedTo, up to its offset SourceEnd.
+	End         int64   `json:"end"`
+	CopiedTo    int64   `json:"copied_to"`
+	SourceEnd   int64   `json:"source_end"`
+	LagSeconds  float64 `json:"lag_seconds"`
+	LateRecords int64   `json:"late_records"`
+	Reason      string  `json:"reason,omitempty"`
+	Problem     string  `json:"problem,omitempty"`
 }
 
 // Lag returns the number of the source's offsets that are known to be missing here.
@@ -211,9 +253,11 @@ type MirrorAction struct {
 	All    bool
 	// DryRun: the request is checked, and changes nothing.
 	DryRun bool
-	// These are for a promotion.
-	Timeout                time.Duration
+	// Timeout limits a promotion or a revert.
+	Timeout time.Duration
+	// These are for a promotion. KeepSource is the duration of the way back; nil: no change.
 	AbortOpen, CloseSource bool
+	KeepSource             *time.Duration
 }
 
 // MirrorChanged has the topics that an action on a mirror has changed, or would change.
@@ -231,6 +275,7 @@ const (
 	MirrorGroups   = "mirror_groups"   // consumer groups that may skip records, or get none
 	MirrorSource   = "mirror_source"   // rights and settings in the source
 	MirrorLate     = "mirror_late"     // records that the source has got after the cutover
+	MirrorWayBack  = "mirror_way_back" // records or offsets that do not arrive in the source
 )
 
 // MirrorProblem is a problem that stops no mirrored topic, as one node knows it.

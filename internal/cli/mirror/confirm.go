@@ -61,7 +61,7 @@ func (m *Mirror) confirm(
 // cutoverQuestion returns the question before topics cut over.
 func cutoverQuestion(verb, more string) func([]string) string {
 	return func(topics []string) string {
-		return "there is no way back to the source: " + verb + " " +
+		return "the source gets no new records afterwards: " + verb + " " +
 			ui.Either(len(topics) > 0, ui.SomeOf(topics), "all topics") + more
 	}
 }

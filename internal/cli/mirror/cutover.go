@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/server/admin"
 	"chronik/internal/server/operate"
 )
 
@@ -27,14 +28,16 @@ const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n"
 	"The topics cut over when they have all records, no transaction is open, and the source has had no write for " +
 	"10 s. Then the waiting writes are appended. If that does not happen within `--timeout`, the topics stay " +
 	"mirrors.\n\n" +
-	"There is no way back, so at a terminal the command shows `chronik mirror check` and its warnings, and asks " +
+	"With `--keep-source 7d`, the source gets all new records and offsets for 7 days, so that " +
+	"`chronik mirror revert` takes seconds. For a promoted topic, the flag sets a new end, and 0 ends it now.\n\n" +
+	"At a terminal the command shows `chronik mirror check` and its warnings, and asks " +
 	"first. `--dry-run` only shows them. With `--if-ready`, nothing changes unless the check says that all the " +
 	"topics are ready.\n\n" +
 	"The cluster goes on if the command is interrupted. `chronik mirror resume` cancels a promotion that still waits."
 
 func newPromote(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
-	var timeout time.Duration
+	var timeout, keep time.Duration
 	var abort, closeSource, dry, ifReady bool
 	var consent ui.Consent
 	c := a.command("promote", "take topics over from the source", promoteLong,
@@ -46,13 +49,21 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 			if closeSource {
 				check.steps = append(check.steps, api.StepCloseSource)
 			}
+			action := "promote"
+			if c.Flags().Changed("keep-source") {
+				action = admin.KeepSource
+				q.Set("keep_seconds", wholeSeconds(keep))
+			}
+			if keep > 0 {
+				check.steps = append(check.steps, api.StepWayBack)
+			}
 			if dry || consent.Needed(c) {
 				if _, err := check.show(c, m, q); err != nil {
 					return err
 				}
 			}
 			if dry {
-				would, err := m.dryRun(c.Context(), "promote", q)
+				would, err := m.dryRun(c.Context(), action, q)
 				m.warn(c.ErrOrStderr(), would.Warnings)
 				if err != nil {
 					return err
@@ -60,14 +71,17 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 				return a.out.Print(c.OutOrStdout(), would, "%s", wouldPromoteText(would, closeSource))
 			}
 			question := cutoverQuestion("promote", ui.Either(closeSource, ", and close the source", ""))
-			if err := m.confirm(c, &consent, "promote", q, question); err != nil {
+			if keep > 0 {
+				question = func(topics []string) string { return "promote " + ui.SomeOf(topics) + ", with a way back" }
+			}
+			if err := m.confirm(c, &consent, action, q, question); err != nil {
 				return err
 			}
 			requests, err := check.allow(c, m, q)
 			if err != nil {
 				return err
 			}
-			topics, err := m.cutOverTopics(c, "promote", timeout+cutoverGrace, requests...)
+			topics, err := m.cutOverTopics(c, action, timeout+cutoverGrace, requests...)
 			if topics == nil {
 				return err
 			}
@@ -75,6 +89,8 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 				promotionError(m.name, topics), err)
 		})
 	ui.DurationVar(c.Flags(), &timeout, "timeout", 5*time.Minute, "give up if the topics have not cut over by then")
+	ui.DurationVar(c.Flags(), &keep, "keep-source", 0,
+		"copy new records and offsets back to the source for this long, such as 7d")
 	c.Flags().BoolVar(&abort, "abort-open", false, "abort transactions here that are still open in the source")
 	c.Flags().BoolVar(&closeSource, "close-source", false,
 		"after the cutover, set max.message.bytes=78 and compression.type=gzip in the source, so that forgotten "+
@@ -148,24 +164,34 @@ func (m *Mirror) cutOverTopics(
 func waitingFor(topics []api.MirrorTopic) string {
 	open := slices.DeleteFunc(slices.Clone(topics), func(t api.MirrorTopic) bool {
 		closing := t.Closing && t.Problem == ""
-		return t.State != api.MirrorStatePromoting && (t.State != api.MirrorStateFailedOver || t.CutOver) && !closing
+		moving := t.State == api.MirrorStatePromoting || t.State == api.MirrorStateReverting
+		return !moving && (t.State != api.MirrorStateFailedOver || t.CutOver) && !closing
 	})
 	if len(open) == 0 {
 		return ""
 	}
 	why := strings.Join(open[0].Obstacles, "; ")
+	if open[0].State == api.MirrorStateReverting {
+		why = open[0].WayBack.Step + ui.Either(open[0].Problem != "", "; "+open[0].Problem, "") +
+			ui.Either(why != "", "; "+why, "")
+	}
 	return ui.Either(len(open) > 1, ui.Counted(len(open), "topic")+", such as ", "") + open[0].Topic + ": " +
 		ui.Either(why == "", "its cutover is running", why)
 }
 
 func promotedText(topics []api.MirrorTopic) string {
 	var names []string
+	var back string
 	for i := range topics {
 		if topics[i].State == api.MirrorStatePromoted {
 			names = append(names, topics[i].Topic)
 		}
+		if b := topics[i].WayBack; b != nil && b.Step != api.WayBackEnded {
+			back = ui.Either(time.Until(b.Until) > 0,
+				"\n'chronik mirror revert' can go back until "+localMinute(b.Until), "\nthe way back ends now")
+		}
 	}
-	return ui.Either(len(names) > 0, "promoted "+ui.Counted(len(names), "topic")+": "+ui.SomeOf(names), "")
+	return ui.Either(len(names) > 0, "promoted "+ui.Counted(len(names), "topic")+": "+ui.SomeOf(names)+back, "")
 }
 
 // promotionError names the topics that were not promoted, or whose source still takes writes.

@@ -23,7 +23,8 @@ import (
 const long = "Copy the topics of a running Kafka or Chronik cluster with the same offsets, and take them " +
 	"over.\n\n" +
 	"A mirror is a named connection to that cluster, the source. Consumers can move at any time. `promote` moves the " +
-	"producers of a topic without a loss, and `failover` does so if the source is lost. " +
+	"producers of a topic without a loss, and `failover` does so if the source is lost. `revert` gives a " +
+	"topic back. " +
 	"docs/migrating.md has the steps."
 
 // Command returns 'chronik mirror' with the commands below it.
@@ -34,7 +35,7 @@ func Command() *cobra.Command {
 	}
 	b.Register(c)
 	c.AddCommand(
-		newCreate(&b), newStatus(&b), newVerify(&b), newPromote(&b), newFailover(&b),
+		newCreate(&b), newStatus(&b), newVerify(&b), newPromote(&b), newRevert(&b), newFailover(&b),
 		newForward(&b), newPause(&b), newResume(&b), newRecopy(&b), newAlter(&b),
 		newDelete(&b), newCheck(&b),
 	)
@@ -140,10 +141,11 @@ func newPause(b *connect.Bootstrap) *cobra.Command {
 
 func newResume(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
-	return a.command("resume", "go on with paused or stopped topics, or cancel a promotion",
+	return a.command("resume", "go on with paused or stopped topics, or cancel a promotion or a revert",
 		"Go on copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is "+
 			"too old goes on if it is named: then keys that the source has deleted may stay here.\n\n"+
-			"The command also cancels a promotion that still waits.",
+			"The command also cancels a promotion or a revert that still waits. If late records have stopped a "+
+			"way back, it goes on, and only the source has these records.",
 		a.simple("resume", "resumed"))
 }
 
@@ -151,7 +153,8 @@ func newRecopy(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	var consent ui.Consent
 	c := a.command("recopy", "delete mirrored topics here, and copy them again",
-		"Delete the records of topics here, and copy them from the source again. `--all` means all stopped topics.\n\n"+
+		"Delete the records of topics here, and copy them from the source again. `--all` means all stopped topics. "+
+			"A topic that was reverted becomes a mirrored one again.\n\n"+
 			"Records that only this cluster has are lost. Stop the consumers of the topics first: one that runs keeps "+
 			"its position, and may skip records. The command names their groups, and at a terminal it asks first.",
 		func(c *cobra.Command, m *Mirror, q url.Values) error {

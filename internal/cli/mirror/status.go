@@ -77,7 +77,8 @@ func listMirrors(c *cobra.Command, m *Mirror, l *ui.Listing) error {
 // mirrorStates are the states of topics in the order of the summary.
 var mirrorStates = []string{
 	api.MirrorStateMirroring, api.MirrorStateCopying, api.MirrorStatePaused, api.MirrorStateStopped,
-	api.MirrorStatePromoting, api.MirrorStatePromoted, api.MirrorStateFailedOver,
+	api.MirrorStatePromoting, api.MirrorStatePromoted, api.MirrorStateFailedOver, api.MirrorStateReverting,
+	api.MirrorStateReverted,
 }
 
 // linesOfState is the number of topics of one state that the summary names.
@@ -150,6 +151,7 @@ func topicNote(m *api.Mirror, t *api.MirrorTopic) string {
 		notes = append(notes, fmt.Sprintf("%.0f %%", t.Percent)+
 			ui.Either(t.SecondsLeft >= 1, ", "+ui.ShortTime(t.SecondsLeft)+" left", ""))
 	}
+	notes = append(notes, wayBackNotes(t)...)
 	if t.Problem != "" {
 		notes = append(notes, ui.Either(t.Reason != "", t.Reason+": ", "")+t.Problem)
 	}
@@ -234,6 +236,21 @@ func sourceEndOf(p *api.MirrorPartition) (end, age string) {
 func printMirrorTopic(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 	note := topicNote(m, t)
 	fmt.Fprintf(w, "%s  %s%s\n\n", t.Topic, t.State, ui.Either(note != "", "  "+note, ""))
+	table := printCopy
+	if t.WayBack != nil && t.WayBack.Step != api.WayBackEnded && t.State != api.MirrorStateReverted {
+		table = printWayBack
+	}
+	err := table(w, m, t)
+	groups := slices.DeleteFunc(m.Groups, func(g api.MirrorGroup) bool { return !slices.Contains(g.Topics, t.Topic) })
+	if len(groups) == 0 {
+		return err
+	}
+	fmt.Fprintln(w)
+	return cmp.Or(err, printGroupTable(w, groups))
+}
+
+// printCopy prints how far each partition is copied, and the commands that read late records.
+func printCopy(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 	var rows [][]string
 	var late []string
 	client := ui.Either(m.Login, m.Name+".properties", os.DevNull) // CHRONIK_CLIENT is for this cluster
@@ -245,9 +262,9 @@ func printMirrorTopic(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 			ui.Either(p.CutOver, "-", age), fmt.Sprint(p.Lag()),
 			ui.Either(p.CutOver, "switched", ui.Either(p.OpenTransaction, "open transaction", ui.OrDash(p.Problem))),
 		})
-		if t.LateRecords > 0 && p.SourceEnd > p.End {
+		if from := cmp.Or(p.LateFrom, p.End); t.LateRecords > 0 && p.SourceEnd > from {
 			const command = "  chronik consume %s --bootstrap %s --client %s --partition %d --offset %d --exit-at-end\n"
-			late = append(late, fmt.Sprintf(command, t.Topic, ui.ShellWord(m.From[0]), client, p.Partition, p.End))
+			late = append(late, fmt.Sprintf(command, t.Topic, ui.ShellWord(m.From[0]), client, p.Partition, from))
 		}
 	}
 	err := ui.Table(w, []string{"PARTITION", "LEADER", "COPIED TO", "SOURCE END", "SEEN", "LAG", "NOTE"}, rows)
@@ -256,10 +273,5 @@ func printMirrorTopic(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 		fmt.Fprintf(w, "--client names the client file for the source, or %s if it needs none. The nodes look for "+
 			"%s.properties in the directory of their setting mirror.clients.\n", os.DevNull, m.Name)
 	}
-	groups := slices.DeleteFunc(m.Groups, func(g api.MirrorGroup) bool { return !slices.Contains(g.Topics, t.Topic) })
-	if len(groups) == 0 {
-		return err
-	}
-	fmt.Fprintln(w)
-	return cmp.Or(err, printGroupTable(w, groups))
+	return err
 }

@@ -27,7 +27,8 @@ import (
 //	9  tiered storage and topics from the object store, in all groups: metadata.TierEntries
 //	10 the release of topics that are held after a restore or recovery: metadata.HoldEntries
 //	11 restores that keep the settings of a topic, in all groups: metadata.RestoreEntries
-const KnownEntries = 11
+//	12 the way back of promoted topics, in all groups: metadata.WayBackEntries
+const KnownEntries = 12
 
 // upgrades remembers the nodes of older releases.
 //

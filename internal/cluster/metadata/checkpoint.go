@@ -143,7 +143,7 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
-	if i.usesRestores() {
+	if i.usesRestores() || i.hasWayBack() {
 		return imageVersion
 	}
 	if len(i.Held()) > 0 {

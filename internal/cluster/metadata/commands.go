@@ -115,6 +115,7 @@ const (
 	TierEntries     = 9  // the entries of tiered storage and of topics from the object store, in all groups
 	HoldEntries     = 10 // the release of topics that are held after a restore or recovery
 	RestoreEntries  = 11 // the entries of restores that keep the settings of a topic, in all groups
+	WayBackEntries  = 12 // the way back of promoted topics, in all groups
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).
@@ -139,6 +140,10 @@ func Entries(c Command) int {
 		}
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Mirroring != nil }) {
 			return MirrorEntries
+		}
+	case *MirrorTopics:
+		if slices.ContainsFunc(c.Topics, func(t MirroringChange) bool { return t.Mirroring.hasWayBack() }) {
+			return WayBackEntries
 		}
 	case *CreatePartitions:
 		if slices.ContainsFunc(c.Topics, func(t MorePartitions) bool { return t.FirstTerm != 0 }) {

@@ -142,7 +142,7 @@ func fullImage(t *testing.T) *Image {
 	full := m.change("orders", CuttingOver)
 	c := &full.Topics[0].Mirroring
 	c.SourceID, c.Stopped, c.Ends = topicID(13), Stop{"refused", "a text"}, []int64{14, 15}
-	c.Complete, c.CaughtUpAt, c.Promotion = true, 16, Promotion{17, "a failure", true, true}
+	c.Complete, c.CaughtUpAt, c.Promotion = true, 16, Promotion{17, "a failure", true, true, 0}
 	m.must(full)
 	m.configure("billing \"ä\"", op("share.auto.offset.reset", OpSet, "earliest"), op("of.a.later.release", OpSet, "1"))
 	m.must(&SetObjectStore{ID: "store-1"})

@@ -71,7 +71,7 @@ const (
 	Following   MirrorState = "following"   // the leaders copy
 	Paused      MirrorState = "paused"      // they do not
 	Promoting   MirrorState = "promoting"   // they copy, and writes wait. The topic may return to Following
-	CuttingOver MirrorState = "switching"   // each leader copies the rest and ends its mirror. There is no way back
+	CuttingOver MirrorState = "switching"   // each leader copies the rest and ends its mirror. It cannot be cancelled
 	Promoted    MirrorState = "promoted"    // all have done that
 	FailedOver  MirrorState = "failed over" // each leader ends its mirror without the source
 )
@@ -94,6 +94,7 @@ type Mirroring struct {
 	Promotion Promotion `json:"promotion,omitzero"`
 	// Ends has, for each partition, the offset after the source's records. It is empty until all have cut over.
 	Ends []int64 `json:"ends,omitempty"`
+	Back WayBack `json:"way_back,omitzero"`
 	// ChangedAt is the metadata index of the last change.
 	ChangedAt ident.Index `json:"changed_at,omitempty"`
 }
@@ -113,20 +114,28 @@ type Promotion struct {
 	AbortOpen bool `json:"abort_open,omitempty"`
 	// CloseSource: the source's topic shall refuse writes after the cutover. It is cleared when it does.
 	CloseSource bool `json:"close_source,omitempty"`
+	// KeepMs is the duration of the way back that shall begin with the cutover.
+	KeepMs int64 `json:"keep_ms,omitempty"`
 }
 
 // Live reports whether the source still owns the topic, or some of its partitions. c may be nil.
 func (c *Mirroring) Live() bool { return c != nil && c.State != Promoted && c.State != FailedOver }
 
 // afterRescue returns the Mirroring for a restored cluster, which may be a drill beside the running one. It has no
-// promotion that still waits, and no wish to close the source. c may be nil.
+// promotion that still waits, and no wish to close the source. Its way back has ended, because the source may have
+// records that it lacks. c may be nil.
 func (c *Mirroring) afterRescue() *Mirroring {
-	if c == nil || c.State != Promoting && !c.Promotion.CloseSource {
-		return c
+	if c == nil {
+		return nil
 	}
 	after := *c
-	after.Promotion.CloseSource = false
-	after.Promotion.Failure = "the cluster was restored before the source was closed"
+	if c.CopiesBack() {
+		after.Back = WayBack{Step: Ended, Failure: "the cluster was restored"}
+	}
+	if c.Promotion.CloseSource {
+		after.Promotion.CloseSource = false
+		after.Promotion.Failure = "the cluster was restored before the source was closed"
+	}
 	if c.State == Promoting {
 		after.State, after.Promotion = Following, Promotion{Failure: "the cluster was restored"}
 	}

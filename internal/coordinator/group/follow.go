@@ -74,6 +74,20 @@ func (c *following) Position(group string) (p Position, ok bool) {
 // Stored returns the ids of the consumer groups that the shard has stored.
 func (c *following) Stored() []string { return c.sm.view().groups.Keys() }
 
+// PendingTopics returns the topics of which open transactions have offsets. Without an error, the state has all entries
+// that were committed before the call.
+func (c *following) PendingTopics(ctx context.Context) (topics []string, _ error) {
+	if err := c.shard.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	c.sm.mu.RLock()
+	defer c.sm.mu.RUnlock()
+	for _, key := range c.sm.st.pending.Keys() {
+		topics = append(topics, decodeKey(key).topic)
+	}
+	return topics, nil
+}
+
 // Follow stores offsets of the source, and returns when they are replicated. It returns ErrGroupIsLocal for a consumer
 // group of this cluster. With giveBack, such a group belongs to the source again, unless it has members or an open
 // transaction.

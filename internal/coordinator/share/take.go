@@ -9,7 +9,6 @@ import (
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
-	"chronik/internal/storage/segment"
 )
 
 // Request describes the records that still fit into a response.
@@ -214,34 +213,10 @@ func (q *queue) readBatches(p *plan, limit int) (partition.ReadResult, []sharest
 		return res, []sharestate.Batch{{First: p.from, End: res.HighWatermark, Void: true}}, nil
 	}
 	var batches []sharestate.Batch
-	aborted := abortedBatches{later: res.Aborted}
-	for data := res.Data; len(data) > 0; {
-		b, err := record.Header(data)
-		if err != nil {
-			return res, nil, err
-		}
-		void := b.IsControl() || aborted.contain(b)
+	for b, void := range res.All() {
 		batches = append(batches, sharestate.Batch{First: b.BaseOffset(), End: b.NextOffset(), Void: void})
-		data = data[b.Size():]
 	}
 	return res, batches, nil
-}
-
-// abortedBatches finds the batches of aborted transactions among batches that are passed in order.
-type abortedBatches struct {
-	later []segment.Aborted // in order of their first offsets
-	// until has, for each producer, the marker of its last aborted transaction that has begun.
-	until map[int64]int64
-}
-
-func (a *abortedBatches) contain(b record.Batch) bool {
-	for ; len(a.later) > 0 && a.later[0].First < b.NextOffset(); a.later = a.later[1:] {
-		if a.until == nil {
-			a.until = map[int64]int64{}
-		}
-		a.until[a.later[0].ProducerID] = a.later[0].Marker
-	}
-	return b.IsTransactional() && b.BaseOffset() < a.until[b.ProducerID()]
 }
 
 // batchesOf returns the batches of data that have locked records. Markers between them stay, so that the batches of

@@ -54,7 +54,8 @@ type Conn struct {
 	count    int32
 	out, in  []byte
 	// worn is the time from which the login may end soon; zero: it does not end.
-	worn time.Time
+	worn   time.Time
+	failed bool
 }
 
 // handshake logs in and learns the broker's versions and cluster id. login may be nil.
@@ -136,6 +137,9 @@ func (e *textError) Unwrap() error { return e.error }
 // Worn reports whether the login ends soon. The caller then takes a new connection.
 func (c *Conn) Worn() bool { return !c.worn.IsZero() && time.Now().After(c.worn) }
 
+// Failed reports whether an error has closed the connection.
+func (c *Conn) Failed() bool { return c.failed }
+
 // Serves returns the oldest and the newest version of an API that the broker serves; -1 if it has none.
 func (c *Conn) Serves(key kmsg.Key) (oldest, newest int16) {
 	for _, k := range c.versions.ApiKeys {
@@ -174,6 +178,7 @@ func (c *Conn) requestUpTo(ctx context.Context, req kmsg.Request, limit int16) (
 	resp, err := c.exchange(req)
 	if err != nil {
 		_ = c.Close()
+		c.failed = true
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}

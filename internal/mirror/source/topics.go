@@ -53,8 +53,8 @@ func (c *Client) Settings(ctx context.Context, topics []string) (map[string]Sett
 	return all, nil
 }
 
-// Set gives topics the same values of some settings, and returns the result for each. With dry, the source only checks
-// the request.
+// Set gives topics the same values of some settings, and returns the result for each. An empty value removes the
+// setting. With dry, the source only checks the request.
 func (c *Client) Set(ctx context.Context, topics []string, values map[string]string, dry bool) map[string]error {
 	errs, set := map[string]error{}, c.setSome
 	if !c.Serves(kmsg.IncrementalAlterConfigs) {
@@ -80,7 +80,11 @@ func (c *Client) setSome(
 			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
 		}
 		for name, value := range values {
-			r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
+			change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value}
+			if value == "" {
+				change.Op, change.Value = kmsg.IncrementalAlterConfigOpDelete, nil
+			}
+			r.Configs = append(r.Configs, change)
 		}
 		req.Resources = append(req.Resources, r)
 	}
@@ -109,7 +113,7 @@ func (c *Client) setWithOthers(
 			continue
 		}
 		for name, value := range values {
-			settings.Values[name] = Setting{value, true}
+			settings.Values[name] = Setting{value, value != ""}
 		}
 		r := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}
 		for name, s := range settings.Values {
@@ -166,6 +170,18 @@ func (c *Client) DeleteRecords(ctx context.Context, key Key, before int64) (int6
 		}
 	}
 	return -1, errNoAnswer
+}
+
+// NewProducer returns a new id for an idempotent producer; -1 after an error.
+func (c *Client) NewProducer(ctx context.Context) (id int64, epoch int16, err error) {
+	resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, c)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return -1, 0, err
+	}
+	return resp.ProducerID, resp.ProducerEpoch, nil
 }
 
 // Write is a batch for Produce.

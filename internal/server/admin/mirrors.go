@@ -28,6 +28,7 @@ type Mirrors interface {
 	Promote(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
 	Failover(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
 	Recopy(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
+	Revert(ctx context.Context, name string, a api.MirrorAction) (api.MirrorChanged, error)
 	Verify(ctx context.Context, name, topic string) ([]api.Verified, error)
 }
 
@@ -75,6 +76,10 @@ func (s *Server) mirrorRoutes() []route {
 		{"POST /v1/mirrors/{mirror}/promote", administrator, with(onTopics(Mirrors.Promote))},
 		{"POST /v1/mirrors/{mirror}/failover", administrator, with(onTopics(Mirrors.Failover))},
 		{"POST /v1/mirrors/{mirror}/recopy", administrator, with(onTopics(Mirrors.Recopy))},
+		{"POST /v1/mirrors/{mirror}/revert", administrator, with(onTopics(Mirrors.Revert))},
+		{"POST /v1/mirrors/{mirror}/" + KeepSource, administrator, with(onTopics(Mirrors.Promote))},
+		{"POST /v1/mirrors/{mirror}/revert" + DryRunPath, administrator, with(onTopics(Mirrors.Revert))},
+		{"POST /v1/mirrors/{mirror}/" + KeepSource + DryRunPath, administrator, with(onTopics(Mirrors.Promote))},
 		{"POST /v1/mirrors/{mirror}/delete" + DryRunPath, administrator, with(deleteMirror)},
 		{"POST /v1/mirrors/{mirror}/promote" + DryRunPath, administrator, with(onTopics(Mirrors.Promote))},
 		{"POST /v1/mirrors/{mirror}/failover" + DryRunPath, administrator, with(onTopics(Mirrors.Failover))},
@@ -89,6 +94,10 @@ func (s *Server) mirrorRoutes() []route {
 // DryRunPath follows the path of an action to ask for its dry run. A node of release 0.6.0 refuses this path, while it
 // would ignore the parameter dry_run and carry the action out.
 const DryRunPath = "/dry-run"
+
+// KeepSource is the action that promotes topics with a way back. A node of release 0.6.0 refuses it, while it would
+// ignore a parameter of "promote".
+const KeepSource = "promote/keep-source"
 
 func isDryRun(r *http.Request) (bool, error) {
 	dry, err := boolParam(r, "dry_run")
@@ -179,16 +188,23 @@ func onTopics(
 ) func(*http.Request, Mirrors) (any, error) {
 	return func(r *http.Request, m Mirrors) (any, error) {
 		a := api.MirrorAction{Topics: r.URL.Query()["topic"]}
-		var errs [5]error
-		var seconds int64
+		var errs [6]error
+		var seconds, keep int64
 		a.All, errs[0] = boolParam(r, "all")
 		a.AbortOpen, errs[1] = boolParam(r, "abort_open")
 		a.CloseSource, errs[2] = boolParam(r, "close_source")
 		seconds, errs[3] = intParam(r, "timeout_seconds", 300, 1, maxSeconds)
 		a.DryRun, errs[4] = isDryRun(r)
+		keep, errs[5] = intParam(r, "keep_seconds", -1, 0, maxSeconds)
 		a.Timeout = time.Duration(seconds) * time.Second
+		if keep >= 0 {
+			a.KeepSource = new(time.Duration(keep) * time.Second)
+		}
 		if err := errors.Join(errs[:]...); err != nil {
 			return nil, err
+		}
+		if strings.Contains(r.Pattern, KeepSource) != (keep >= 0) {
+			return nil, wrong("want keep_seconds for the action " + KeepSource + ", and for no other")
 		}
 		if a.All == (len(a.Topics) > 0) {
 			return nil, wrong("want either topic=NAME or all=true")

@@ -51,6 +51,8 @@ var mirrorAdvice = map[string]string{
 		"'chronik mirror alter --groups' leaves groups out",
 	api.MirrorLate: "move the producers that still write there; 'chronik mirror status' counts these records. " +
 		"This warning ends ten minutes after the last one",
+	api.MirrorWayBack: "a revert is not possible until this is solved; 'chronik mirror status' shows the commands " +
+		"that go on, and 'chronik mirror promote --keep-source 0' gives the way back up",
 	api.MirrorSource: "docs/migrating.md lists the rights in the source; 'chronik mirror alter' leaves topics " +
 		"and groups out",
 }

@@ -37,6 +37,11 @@ func offsetCommit(
 		if req.Generation < 0 { // it is not from a member
 			h.tellMirrors(req.Group, func(topic string) bool { return hasStored(resp, topic) })
 		}
+		for i, img := 0, h.cluster.Image(); i < len(resp.Topics); i++ {
+			for j, p := range resp.Topics[i].Partitions {
+				resp.Topics[i].Partitions[j].ErrorCode = commitCode(img, resp.Topics[i].Topic, p.ErrorCode)
+			}
+		}
 		if len(refused) > 0 {
 			resp = mergeCommit(req, resp, refused)
 		}
@@ -79,6 +84,9 @@ func (h *groupRequests) committable(
 		rt := req.Topics[i]
 		at := committed{topic: rt.Topic, id: rt.TopicID}
 		t, err := h.topic(r, img, rt.Topic, rt.TopicID, req.Version >= 10)
+		if err == nil {
+			err = commitRefusal(img, t.Name)
+		}
 		all := rt.Partitions
 		rt.Partitions = make([]kmsg.OffsetCommitRequestTopicPartition, 0, len(all))
 		for j := range all {

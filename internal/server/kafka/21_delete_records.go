@@ -76,6 +76,9 @@ func (h *offsetRequests) deleteBefore(
 	if offset < 0 || offset > high {
 		return -1, kerr.OffsetOutOfRange
 	}
+	if t.Mirroring.CopiesBack() {
+		defer waits(ctx)()
+	}
 	if offset > p.LogStartOffset() {
 		if err := p.SetLogStart(ctx, offset); err != nil {
 			return -1, err

@@ -81,7 +81,9 @@ func txnOffsetCommit(
 		return
 	}
 	c.TxnCommit(ctx, known, t, func(resp *kmsg.TxnOffsetCommitResponse) {
-		answer(func(i, j int) int16 { return resp.Topics[i].Partitions[j].ErrorCode })
+		answer(func(i, j int) int16 {
+			return commitCode(h.cluster.Image(), resp.Topics[i].Topic, resp.Topics[i].Partitions[j].ErrorCode)
+		})
 	})
 }
 
@@ -96,6 +98,9 @@ func (h *txnRequests) existingOffsets(
 	for i := range known.Topics {
 		t := &known.Topics[i]
 		mt, err := h.topic(r, img, t.Topic, metadata.TopicID{}, false)
+		if err == nil {
+			err = commitRefusal(img, t.Topic)
+		}
 		all := t.Partitions
 		t.Partitions = nil
 		for _, p := range all {

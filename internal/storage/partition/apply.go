@@ -41,7 +41,8 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		origin        origin
 		begun         bool
 		closed        ident.Index
-	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin, s.begun, s.closed}
+		back          wayBack
+	}{s.cfg, s.maxTime, s.epochs, s.transactional, s.marks, s.origin, s.begun, s.closed, s.back}
 	if len(entries) > 1 && slices.ContainsFunc(entries, func(e raftgroup.Entry) bool { return s.Alone(e.Data) }) {
 		invariant.Check(false, "partition in %s: an entry that replaces segments came with others", s.dir)
 	}
@@ -78,6 +79,7 @@ func (s *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		s.origin = before.origin
 		s.begun = before.begun
 		s.closed = before.closed
+		s.back = before.back
 		s.log.SetLimits(s.cfg.SegmentBytes, s.cfg.SegmentMs)
 		s.producers.restoreMaxAge(s.cfg.ProducerMaxAgeMs)
 		return nil, err
@@ -162,6 +164,8 @@ func (s *StateMachine) applyEntry(e *raftgroup.Entry, place *raftlog.Place, o *o
 		return s.applyLoaded(d.payload, o)
 	case KindClosed:
 		return s.applyClosed(d.payload)
+	case KindWayBack:
+		return s.applyWayBack(d.payload, o)
 	default:
 		return fmt.Errorf("%w: entry of kind %d: %w", ErrCorrupt, d.kind, codec.ErrNewer)
 	}
@@ -225,6 +229,8 @@ func (s *StateMachine) admitBatch(h record.Batch, b entryBatch) (batchRef, error
 	switch {
 	case s.origin == mirroring:
 		return batchRef{}, ErrMirror
+	case s.back.Closed:
+		return batchRef{}, errReverting
 	case s.isClosedFor(h):
 		return batchRef{}, errClosed
 	case h.ProducerID() < 0:

@@ -24,6 +24,7 @@ const (
 	blobMirror        = 4
 	blobTiered        = 5
 	blobClosed        = 6
+	blobWayBack       = 7
 )
 
 // The flags of version 3 and later.
@@ -71,12 +72,15 @@ type state struct {
 	origin origin
 	begun  bool
 	closed ident.Index
+	back   wayBack
 }
 
 // version returns the lowest version of a blob that can hold the state.
 func (s *state) version() byte {
 	passed := func(i segment.Info) bool { return i.Term != 0 || i.Count != 0 || i.Clean != 0 }
 	switch {
+	case s.back.Version != 0:
+		return blobWayBack
 	case s.closed != 0:
 		return blobClosed
 	case s.begun || slices.ContainsFunc(s.segments, segment.Info.IsRemote):
@@ -161,6 +165,11 @@ func (s *state) writeTo(w io.Writer) (int64, error) {
 		err = flush(piece)
 		return err == nil
 	})
+	if version >= blobWayBack {
+		b = appendFixed(b, s.back.WayBack)
+		u32(len(s.back.anchors))
+		b = appendFixed(b, s.back.anchors)
+	}
 	if err == nil {
 		err = flush(0)
 	}
@@ -293,8 +302,8 @@ func (r *blobReader) count(size int) int {
 func decodeState(b []byte) (*state, error) {
 	r := &blobReader{b: b}
 	version := r.u8()
-	if version < blobPlain || version > blobClosed {
-		if err := codec.CheckVersion(version, blobClosed); err != nil {
+	if version < blobPlain || version > blobWayBack {
+		if err := codec.CheckVersion(version, blobWayBack); err != nil {
 			return nil, fmt.Errorf("%w: blob, byte 0: %w", ErrCorrupt, err)
 		}
 	}
@@ -323,6 +332,11 @@ func decodeState(b []byte) (*state, error) {
 	}
 	if err := s.decodeProducers(r); err != nil {
 		return nil, err
+	}
+	if version >= blobWayBack && !r.bad {
+		if err := s.decodeWayBack(r); err != nil {
+			return nil, err
+		}
 	}
 	if r.bad {
 		return nil, fmt.Errorf("%w: blob ends at byte %d", ErrCorrupt, r.at)

@@ -103,7 +103,7 @@ func (c *pass) run(ctx context.Context, v *view) error {
 func (c *pass) look(ctx context.Context, v *view) ([]segment.Info, error) {
 	pin := v.log.Capture()
 	defer pin.Release()
-	todo := newPlan(pin.SealedFiles(), pin.StartOffset, v.stable, latest(c.o.MinLag))
+	todo := newPlan(pin.SealedFiles(), pin.StartOffset, min(v.stable, v.back.needed()), latest(c.o.MinLag))
 	s, err := readKeys(ctx, pin, todo.from, todo.to, c.o.KeyBytes, c.o.Wait)
 	if err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 
 // TestNewerStopsTheReplica: the replica stops at entries and checkpoints of a newer release.
 func TestNewerStopsTheReplica(t *testing.T) {
-	if _, err := decodeState([]byte{blobClosed + 1, 0, 0}); !errors.Is(err, codec.ErrNewer) ||
+	if _, err := decodeState([]byte{blobWayBack + 1, 0, 0}); !errors.Is(err, codec.ErrNewer) ||
 		!errors.Is(err, ErrCorrupt) {
 		t.Errorf("blob: %v", err)
 	}

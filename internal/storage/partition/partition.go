@@ -335,8 +335,12 @@ func (p *Partition) ReadIndex(ctx context.Context) error {
 
 // SetLogStart moves the log start to offset on all replicas (DeleteRecords) and
 // returns when this replica has applied it. An offset at or below the current start changes
-// nothing. Errors: those of Append; ErrOffsetOutOfRange above the high watermark.
+// nothing. It waits until a way back has copied the records. Errors: those of Append; ErrOffsetOutOfRange above the
+// high watermark.
 func (p *Partition) SetLogStart(ctx context.Context, offset int64) error {
+	if err := p.Back().await(ctx, offset); err != nil {
+		return err
+	}
 	return p.command(ctx, KindLogStart, binary.BigEndian.AppendUint64(nil, uint64(offset)))
 }
 

@@ -2,7 +2,10 @@ package partition
 
 import (
 	"fmt"
+	"iter"
 
+	"chronik/internal/base/invariant"
+	"chronik/internal/storage/record"
 	"chronik/internal/storage/segment"
 )
 
@@ -28,6 +31,25 @@ type ReadResult struct {
 	LastStableOffset int64
 	LogStartOffset   int64
 	LeaderEpoch      int32
+}
+
+// All returns the batches in Data. A void batch has no records for readers of committed data: it is a marker, or it
+// belongs to one of the aborted transactions.
+func (r *ReadResult) All() iter.Seq2[record.Batch, bool] {
+	return func(yield func(b record.Batch, void bool) bool) {
+		later, until := r.Aborted, map[int64]int64{} // the marker of each producer's last aborted transaction
+		for data := r.Data; len(data) > 0; {
+			b, err := record.Header(data)
+			invariant.Check(err == nil, "a batch that the read has checked: %v", err)
+			for ; len(later) > 0 && later[0].First < b.NextOffset(); later = later[1:] {
+				until[later[0].ProducerID] = later[0].Marker
+			}
+			data = data[b.Size():]
+			if !yield(b, b.IsControl() || b.IsTransactional() && b.BaseOffset() < until[b.ProducerID()]) {
+				return
+			}
+		}
+	}
 }
 
 // Read is Fetch of a copy from the leader.

@@ -159,6 +159,7 @@ type StateMachine struct {
 	origin        origin
 	begun         bool        // with the state of another partition
 	closed        ident.Index // see Closed
+	back          wayBack
 
 	arrivals arrivals
 	txnRefs  txnRefs
@@ -190,6 +191,7 @@ type view struct {
 	origin          origin
 	begun           bool
 	closed          ident.Index
+	back            wayBack
 	// end is that of the log after the entries up to index, and after later ones that Apply does not get.
 	end   segment.End
 	index ident.Index
@@ -233,6 +235,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 	s.origin = st.origin
 	s.begun = st.begun
 	s.closed = st.closed
+	s.back = st.back
 	s.loadProducers(st)
 	s.publish()
 	return nil
@@ -278,6 +281,7 @@ func (s *StateMachine) publish() {
 		origin:        s.origin,
 		begun:         s.begun,
 		closed:        s.closed,
+		back:          s.back,
 		end:           s.log.End(),
 		index:         s.index,
 	})
@@ -340,6 +344,7 @@ func (s *StateMachine) Capture() (raftgroup.Capture, error) {
 		origin:        s.origin,
 		begun:         s.begun,
 		closed:        s.closed,
+		back:          s.back,
 	}}, nil
 }
 

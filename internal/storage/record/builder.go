@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 )
 
 // Builder collects records and builds one batch of them. The zero value builds
@@ -71,6 +72,12 @@ func appendBytes(dst, b []byte) []byte {
 // Len is the number of records so far.
 func (b *Builder) Len() int { return int(b.n) }
 
+// Size is the size of the batch so far, without compression.
+func (b *Builder) Size() int { return HeaderSize + len(b.body) }
+
+// Grow makes room for n more bytes of records.
+func (b *Builder) Grow(n int) { b.body = slices.Grow(b.body, n) }
+
 // Build returns the batch. Errors: ErrInvalidRecord without records, ErrTooLarge, ErrUnsupportedCodec.
 func (b *Builder) Build() ([]byte, error) {
 	if b.n == 0 {
@@ -136,6 +143,14 @@ func (h header) put(out []byte) {
 	putProducer(out, h.producerID, h.producerEpoch, h.baseSequence)
 	be.PutUint32(out[offNumRecords:], uint32(h.records))
 	putCRC(out)
+}
+
+// SetProducer makes b, which is one batch, a new batch of an idempotent producer, outside of any transaction.
+func SetProducer(b []byte, id int64, epoch int16, baseSequence int32) {
+	Stamp(b, 0, -1)
+	binary.BigEndian.PutUint16(b[offAttributes:], uint16(be16(b, offAttributes)&^attrTransactional))
+	putProducer(b, id, epoch, baseSequence)
+	putCRC(b)
 }
 
 func putProducer(out []byte, id int64, epoch int16, baseSequence int32) {

@@ -22,7 +22,7 @@ import (
 
 const secondSite = "A second site"
 
-// TestManual runs the numbered steps of docs/migrating.md word for word, against Kafka with logins and ACLs.
+// TestManual runs the takeover of docs/migrating.md word for word, against Kafka with logins and ACLs.
 func TestManual(t *testing.T) {
 	needKafka(t)
 	t.Parallel()
@@ -51,6 +51,7 @@ func TestManual(t *testing.T) {
 	m.next("4. Copy and compare", "created mirror old")
 	old.await(api.MirrorStateMirroring)
 	m.next("4. Copy and compare", "no difference in 5 records")
+	m.next("4. Copy and compare", "ready")
 	if out := m.next("5. Move the consumers"); !strings.HasPrefix(out, "paid-3\npaid-4\n") {
 		t.Error("the group has not gone on at its offset")
 	}
@@ -64,10 +65,14 @@ func TestManual(t *testing.T) {
 	m.next("6. Move the producers")
 	m.next("6. Move the producers", "promoted 1 topic: orders")
 	m.run("chronik consume orders --group billing --exit-at-end --client billing.properties", "forwarded\npromoted\n")
+	m.next("Go back to Kafka", "way back until", "reverted 1 topic: orders")
 	there := k.read(kgo.ReadUncommitted(), "orders")[part{"orders", 0}]
-	if last := there[len(there)-1]; string(last.Value) != "forwarded" {
-		t.Errorf("the source ends with %q", last.Value)
+	offsets, err := k.committed("billing")
+	if len(there) != 7 || string(there[6].Value) != "promoted" || offsets[part{"orders", 0}] != 7 {
+		t.Errorf("the source has %d records and the offsets %v, %v", len(there), offsets, err)
 	}
+	m.run("! echo refused | chronik produce orders --client billing.properties", "has returned to the source")
+	m.next("Go back to Kafka", "copying again 1 topic")
 	m.next("7. Clean up", "2 promoted", "deleted mirror old")
 }
 

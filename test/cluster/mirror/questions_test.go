@@ -54,7 +54,7 @@ func TestQuestions(t *testing.T) {
 	west.run("create", "--from", east.bootstrap())
 	west.await(api.MirrorStateMirroring)
 	for line, warning := range map[string]string{
-		"promote --all --close-source": "no way back", "failover a": "the source still answers",
+		"promote --all --close-source": "the source gets no new records", "failover a": "the source still answers",
 		"delete": "not promoted", "recopy a": "delete the mirrored records of a",
 	} {
 		words := strings.Fields(line)

@@ -292,8 +292,8 @@ func TestTakeoverOfChronik(t *testing.T) {
 	s.takeOver()
 }
 
-// TestWayBack loses the first site and fails over. When the site is back, it copies the second one and takes over.
-func TestWayBack(t *testing.T) {
+// TestSecondSite loses the first site and fails over. When the site is back, it copies the second one and takes over.
+func TestSecondSite(t *testing.T) {
 	t.Parallel()
 	first := startChronikSource(t)
 	s := newScene(t, first.site)

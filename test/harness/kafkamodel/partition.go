@@ -233,6 +233,12 @@ func (pr *producer) nextSequence(epoch int16) int32 {
 	return addSequence(pr.recent[len(pr.recent)-1].lastSequence(), 1)
 }
 
+// ForgetProducers lets the state of all producers expire.
+func (p *Partition) ForgetProducers() {
+	defer p.c.change()()
+	clear(p.producers)
+}
+
 // MoveLeader elects a broker in the next epoch.
 func (p *Partition) MoveLeader(broker int32) {
 	defer p.c.change()()

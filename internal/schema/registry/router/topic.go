@@ -59,6 +59,8 @@ func (c cluster) Prepare(ctx context.Context) error {
 	case t.Mirroring.Live():
 		return refuse("the mirror %s still copies the topic %s: run 'chronik mirror promote' for it first",
 			t.Mirroring.Mirror, t.Name)
+	case t.Mirroring.RefusesWrites():
+		return refuse("%v", t.Returned())
 	case len(t.Partitions) > 1:
 		return refuse("the topic %s has %d partitions, and the registry needs exactly one", t.Name, len(t.Partitions))
 	case onlyCompacted(settings):

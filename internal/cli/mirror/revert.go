@@ -1,0 +1,142 @@
+package mirror
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+const revertLong = "Give promoted topics back to the source, without a loss.\n\n" +
+	"The topics stop taking writes here. The source gets the rest of their records, and the offsets of all consumer " +
+	"groups. Then restart the clients with the source's addresses. The records stay readable here. Share groups keep " +
+	"no position.\n\n" +
+	"After `chronik mirror promote --keep-source` this takes seconds. Without it, all records since the cutover are " +
+	"copied first, and a source that was closed is opened.\n\n" +
+	"If the command does not succeed within `--timeout`, the topics take writes here again. The cluster goes on if " +
+	"the command is interrupted. `chronik mirror resume` cancels it."
+
+func newRevert(b *connect.Bootstrap) *cobra.Command {
+	a := &topicsAction{b: b}
+	var timeout time.Duration
+	var dry bool
+	var consent ui.Consent
+	c := a.command("revert", "give promoted topics back to the source", revertLong,
+		func(c *cobra.Command, m *Mirror, q url.Values) error {
+			q.Set("timeout_seconds", wholeSeconds(timeout))
+			if dry {
+				would, err := m.dryRun(c.Context(), "revert", q)
+				m.warn(c.ErrOrStderr(), would.Warnings)
+				if err != nil {
+					return err
+				}
+				return a.out.Print(c.OutOrStdout(), would, "would revert %s: %s",
+					ui.Counted(len(would.Topics), "topic"),
+					ui.SomeOf(would.Topics))
+			}
+			question := func(topics []string) string {
+				return "stop all writes to " + ui.SomeOf(topics) + " here, and go back to the source"
+			}
+			if err := m.confirm(c, &consent, "revert", q, question); err != nil {
+				return err
+			}
+			topics, err := m.cutOverTopics(c, "revert", timeout+cutoverGrace, q)
+			if topics == nil {
+				return err
+			}
+			text, failed := revertedText(m.name, topics)
+			return cmp.Or(a.out.Print(c.OutOrStdout(), map[string]any{"topics": topics}, "%s", text), failed, err)
+		})
+	ui.DurationVar(c.Flags(), &timeout, "timeout", 5*time.Minute, "give up if the source does not have all by then")
+	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and only check the topics and the source")
+	consent.Register(c)
+	return c
+}
+
+// revertedText names the topics that were reverted. The error names the others.
+func revertedText(mirror string, topics []api.MirrorTopic) (text string, _ error) {
+	var names []string
+	var errs []error
+	for i := range topics {
+		switch t := &topics[i]; {
+		case t.State == api.MirrorStateReverted:
+			names = append(names, t.Topic)
+		case t.State == api.MirrorStateReverting:
+			errs = append(errs, errors.New("the revert of "+t.Topic+" has not ended yet: "+strings.Join(t.Obstacles,
+				"; ")))
+		case t.WayBack != nil:
+			errs = append(errs, errors.New(t.Topic+" is not reverted, and takes writes here: "+t.WayBack.Failure))
+		}
+	}
+	if len(names) > 0 {
+		text = "reverted " + ui.Counted(len(names), "topic") + ": " + ui.SomeOf(names) +
+			"\nrestart the clients with the addresses of the source"
+	}
+	if len(errs) == 0 {
+		return text, nil
+	}
+	return text, hint.With(operate.JoinErrors(errs), "'chronik mirror status "+mirror+"' shows more")
+}
+
+func localMinute(t time.Time) string { return t.Local().Format("2006-01-02 15:04") }
+
+// wayBackAdvice has the commands that go on after a way back has stopped, by the reason.
+var wayBackAdvice = map[string]string{
+	"late records": "stop that producer; then 'mirror resume' leaves these records only in the source, and goes on",
+	"refused":      "it goes on when the source takes the writes",
+}
+
+// wayBackNotes describes the way back of a topic.
+func wayBackNotes(t *api.MirrorTopic) (notes []string) {
+	b := t.WayBack
+	if b == nil {
+		return nil
+	}
+	until := localMinute(b.Until)
+	switch {
+	case b.Step == api.WayBackEnded:
+		return []string{"no way back: " + cmp.Or(b.Failure, "it has ended on "+until)}
+	case t.State == api.MirrorStateReverted:
+		return nil
+	case b.Reason != "":
+		advice := cmp.Or(wayBackAdvice[b.Reason], "'mirror promote --keep-source 0' gives it up")
+		notes = append(notes, "the way back has stopped: "+b.Problem, advice)
+	default:
+		notes = append(notes, fmt.Sprintf("way back until %s, %.1f s behind", until, b.LagSeconds))
+		if b.Problem != "" {
+			notes = append(notes, b.Problem)
+		}
+	}
+	if b.LateRecords > 0 {
+		notes = append(notes, ui.Counted(b.LateRecords, "late record")+" only in the source")
+	}
+	if b.Failure != "" {
+		notes = append(notes, "the last revert gave up, because "+b.Failure)
+	}
+	return notes
+}
+
+// printWayBack prints how far the way back of each partition is.
+func printWayBack(w io.Writer, _ *api.Mirror, t *api.MirrorTopic) error {
+	var rows [][]string
+	for i := range t.Details {
+		p := &t.Details[i]
+		b := cmp.Or(p.WayBack, &api.WayBackPartition{Problem: "it has no leader here"})
+		rows = append(rows, []string{
+			fmt.Sprint(p.Partition), fmt.Sprint(p.End), fmt.Sprint(b.End), fmt.Sprint(b.CopiedTo),
+			fmt.Sprint(b.SourceEnd), fmt.Sprint(b.LateRecords), ui.OrDash(b.Problem),
+		})
+	}
+	return ui.Table(w, []string{"PARTITION", "CUTOVER", "END", "COPIED BACK TO", "SOURCE OFFSET", "LATE", "NOTE"}, rows)
+}

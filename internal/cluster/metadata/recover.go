@@ -52,6 +52,9 @@ func (i *Image) Recovered(r Recovery) *Image {
 	w.img.ClusterID, w.img.Index, w.img.NextReplica = r.ClusterID, r.Index, next
 	w.img.NextProducerID += producerIDGap
 	w.img.Tiers.Ancestors = r.Ancestors
+	if len(r.Ancestors) == 0 { // the new folder could not inherit the id, and no remote segment depends on it
+		w.img.Tiers.StoreID = ""
+	}
 	for _, old := range i.Brokers() {
 		b := old.withoutAddresses()
 		if b.Node == r.Node {

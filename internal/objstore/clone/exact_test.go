@@ -54,6 +54,23 @@ func (s *shop) awaitStatus(text string) {
 	})
 }
 
+// The first restore gives the store an id. A restored cluster without remote segments does not inherit it.
+func TestRestoredClusterRestoresTopics(t *testing.T) {
+	run(t, 1, func(s *shop) {
+		s.create("orders", 1)
+		s.write("orders", 0, 3)
+		s.delete("orders")
+		s.restore("orders", "")
+		s.awaitCopied("orders")
+		old := s.restoreCluster()
+		s.restorePoint()
+		s.restore("orders", "as=earlier&cluster="+old)
+		if got := s.read("earlier"); len(got.Records) != 3 {
+			s.t.Fatalf("the topic has %+v", got)
+		}
+	})
+}
+
 // TestExactRestore: a compacted topic with transactions comes back, while the store fails and its leaders die.
 func TestExactRestore(t *testing.T) {
 	run(t, 3, func(s *shop) {

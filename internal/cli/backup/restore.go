@@ -63,6 +63,8 @@ func newRestore() *cobra.Command {
 // path checks the command line, and returns the request for it.
 func (f *restoreFlags) path(c *cobra.Command, args []string) (string, error) {
 	switch {
+	case len(args) == 0 && f.store.From != "":
+		return "", ui.Usagef("--from is for a whole cluster, which also needs --node-id and --data-dir")
 	case len(args) == 0:
 		return "", ui.Usagef("name a topic; 'chronik backup list' shows those in the backup")
 	case args[0] == "" || args[0] == "." || args[0] == "..":

@@ -13,7 +13,7 @@ func TestWrongTierFlags(t *testing.T) {
 		"--segment-bytes 1KiB": "want a size from 1MiB to 1GiB",
 		"--bytes 1GB":          "at least 1536 MiB, four segments for each partition",
 		"--bytes much":         `--bytes "much"`,
-		"--store gs://bucket":  "want file:///directory or s3://bucket/prefix",
+		"--store gs://bucket":  "want file:///directory, s3://bucket/prefix or azure://",
 	} {
 		c := newTier()
 		c.SetArgs(strings.Fields(args))

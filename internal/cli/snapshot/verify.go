@@ -39,7 +39,8 @@ func Remedy(rows []Verified) string {
 		return "the nodes have no copy of remote records, so a new backup does not repair them; put these objects " +
 			"back from a copy or an earlier version"
 	}
-	return "'chronik backup now' makes new backups; 'chronik backup verify --all' shows whether older ones are good"
+	return "new backups use the same objects, so move the damaged ones out of the store; the nodes upload missing " +
+		"bytes again within minutes, and 'chronik backup now' makes missing backups"
 }
 
 func newVerify() *cobra.Command {

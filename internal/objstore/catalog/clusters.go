@@ -22,6 +22,11 @@ func Choose(ctx context.Context, s *layout.Store, id string) (*layout.Cluster, e
 	switch {
 	case err != nil:
 		return nil, err
+	case slices.Contains(ids, "groups") && slices.Contains(ids, "nodes"):
+		return nil, &hint.Error{
+			Msg:  fmt.Sprintf("%s is the folder of one cluster, and not an object store", s),
+			Hint: "leave out the last part of the URL, and give it with --cluster",
+		}
 	case id == "" && len(ids) == 1:
 		id = ids[0]
 	case len(ids) == 0:

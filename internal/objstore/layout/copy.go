@@ -159,7 +159,7 @@ func ChooseTopic(topics []StoredTopic, name string, live func(id string) bool) (
 	switch len(found) {
 	case 0:
 		return StoredTopic{}, hint.With(fmt.Errorf("the object store has no topic %s", name),
-			"'chronik backup list' shows those that it has")
+			"'chronik backup list' shows those that it has; --cluster chooses the backups of an earlier cluster")
 	case 1:
 		return found[0], nil
 	}
@@ -169,5 +169,6 @@ func ChooseTopic(topics []StoredTopic, name string, live func(id string) bool) (
 			t.Newest().UTC().Format(time.RFC3339), t.Partitions, t.Records()))
 	}
 	return StoredTopic{}, hint.With(fmt.Errorf("the object store has %d deleted topics %s: %s", len(found), name,
-		strings.Join(ids, ", ")), "give the id in place of the name: chronik backup restore -- ID")
+		strings.Join(ids, ", ")), "--at chooses the topic that had this name at a time; or give the id in place of "+
+		"the name: chronik backup restore -- ID")
 }

@@ -300,8 +300,11 @@ func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadat
 	}
 	for _, g := range slices.Sorted(maps.Keys(left)) {
 		m := r.newest[g]
-		r.rep.note("left out: %s up to offset %d: %s", cmp.Or(m.Name, fmt.Sprintf("group %d", g)), m.NextOffset,
-			left[g])
+		why := left[g]
+		if whole.Topic(m.Topic) != nil {
+			why += "; a later topic of this name is restored"
+		}
+		r.rep.note("left out: %s up to offset %d: %s", cmp.Or(m.Name, fmt.Sprintf("group %d", g)), m.NextOffset, why)
 	}
 	if len(left) > 0 {
 		r.rep.note("deleted topics can be restored when the new cluster "+

@@ -860,9 +860,9 @@ export interface MirrorPartition {
   open_transaction?: boolean;
   switched?: boolean;
   problem?: string;
-  /** `late_from` is the source's offset of the first late record, if there is one. */
+  /** `late_from` is the source's offset from which on it has late records. Those of a way back may lie between them. */
   late_from?: number;
-  /** `way_back` is set while new records go to the source. */
+  /** `way_back` is set while new records go to the source, and after a revert. */
   way_back?: WayBackPartition;
 }
 

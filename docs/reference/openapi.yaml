@@ -3685,11 +3685,11 @@ components:
         switched: {type: boolean}
         problem: {type: string}
         late_from:
-          description: '`late_from` is the source''s offset of the first late record, if there is one.'
+          description: '`late_from` is the source''s offset from which on it has late records. Those of a way back may lie between them.'
           type: integer
           format: int64
         way_back:
-          description: '`way_back` is set while new records go to the source.'
+          description: '`way_back` is set while new records go to the source, and after a revert.'
           $ref: '#/components/schemas/WayBackPartition'
     MirrorPlan:
       description: MirrorPlan is the answer to a request that creates or alters a mirror.

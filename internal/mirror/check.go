@@ -53,7 +53,9 @@ func (o *operator) Check(ctx context.Context, name string, req api.MirrorCheckRe
 		}
 	}
 	names, err := o.choose(ctx, name, api.MirrorAction{Topics: req.Topics, All: len(req.Topics) == 0}, action{
-		verb: "check", possible: func(c *metadata.Mirroring) bool { return c.State != metadata.FailedOver },
+		verb: "check", possible: func(c *metadata.Mirroring) bool {
+			return c.State != metadata.FailedOver && c.Step() != metadata.Reverted
+		},
 	})
 	if err != nil {
 		return api.MirrorCheck{}, err
@@ -148,7 +150,7 @@ func (c *checker) checkKept(names []string) {
 	for _, name := range names {
 		t, advice := c.states[name], "'chronik mirror status "+c.name+"' shows the commands that go on"
 		switch {
-		case t == nil || t.State == api.MirrorStateReverted:
+		case t == nil:
 		case t.WayBack != nil && t.WayBack.Step == api.WayBackEnded:
 			c.add(api.StepWayBack, notReady("the way back has ended", "it cannot begin again"), name)
 		case t.WayBack != nil && t.WayBack.Problem+t.Problem != "":
@@ -244,7 +246,8 @@ func (c *checker) checkStates(names []string) {
 	if len(names) == 0 {
 		for _, step := range api.MirrorSteps {
 			c.add(step, notReady("the mirror has no topic to take over",
-				"'"+c.command("alter", "--topics")+"' adds some"))
+				"'"+c.command("alter", "--topics")+"' adds some; 'mirror recopy' copies a reverted one again, and "+
+					"'mirror create --replace' one whose name exists here"))
 		}
 	}
 	for _, s := range c.status.Skipped {

@@ -78,22 +78,25 @@ func (o *operator) checkWayBack(
 	}
 	names = only(names, func(topic string) bool { return l.groups.mirroringOf(img, topic).Step() != metadata.Reverted })
 	leaders := o.gather(ctx, name, false)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
 	for _, t := range img.MirroredTopics(name) {
 		if !slices.Contains(names, t.Name) {
 			continue
 		}
-		why := lacksWayBack(t, &leaders)
-		if stop := wayBackOf(t.Mirroring, leaders.partitions(t)); why == "" && revert && stop != nil &&
-			stop.Reason != "" {
-			why = "it has stopped: " + stop.Problem
-		}
-		if why != "" {
+		if why := lacksWayBack(t, &leaders); why != "" {
 			return nil, conflict("'chronik mirror status "+name+" "+t.Name+"' shows its state",
 				"nothing was changed: topic %s has no way back: %s", t.Name, why)
 		}
+		if !revert {
+			continue
+		}
+		more, err := l.checkRevert(ctx, t, leaders.partitions(t))
+		if err != nil {
+			return nil, err
+		}
+		warnings = append(warnings, more...)
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
 	layout, err := l.src.LayoutWithRights(ctx, orEmpty(names))
 	if err != nil {
 		return nil, conflict("repeat the command when it answers",
@@ -122,6 +125,51 @@ func (o *operator) checkWayBack(
 		}
 	}
 	return warnings, nil
+}
+
+// checkRevert returns the warnings for the revert of a topic, or the reason why it would give up at once.
+func (l *link) checkRevert(
+	ctx context.Context, t *metadata.Topic, parts []api.MirrorPartition,
+) (warnings []string, _ error) {
+	words, back := l.name+" "+t.Name, wayBackOf(t.Mirroring, parts)
+	switch {
+	case back == nil:
+		if ends := l.sourceEnds(ctx, t); ends != nil && !slices.Equal(ends, t.Mirroring.Ends) {
+			return nil, conflict("stop their producer; then 'chronik mirror promote "+words+" --keep-source 7d' begins the "+
+				"way back, and its status says how to go on", "nothing was changed: the source has late records of %s", t.Name)
+		}
+	case back.Reason != "":
+		return nil, conflict("'chronik mirror status "+words+"' shows how to go on",
+			"nothing was changed: the way back of %s has stopped: %s", t.Name, back.Problem)
+	case back.LateRecords > 0:
+		warnings = append(warnings,
+			fmt.Sprintf("%s: consumer groups that have passed its %d late records do not get them "+
+				"in the source; 'chronik mirror status %s' shows where they are", t.Name, back.LateRecords, words))
+	}
+	if slices.ContainsFunc(parts, func(p api.MirrorPartition) bool { return p.OpenTransaction }) {
+		warnings = append(warnings,
+			t.Name+" has an open transaction: its further writes will fail, and the revert waits "+
+				"for its end"+txnAdvice)
+	}
+	return warnings, nil
+}
+
+const txnAdvice = " ('chronik txn list' names it, and 'chronik txn abort' ends it)"
+
+// sourceEnds returns the source's ends of the partitions that have cut over; nil unless it names all.
+func (l *link) sourceEnds(ctx context.Context, t *metadata.Topic) (all []int64) {
+	var asks []source.Ask
+	for i := range t.Mirroring.Ends {
+		asks = append(asks, source.Ask{Key: source.Key{Topic: t.Name, Partition: int32(i)}, Epoch: -1})
+	}
+	ends, _ := source.Offsets(ctx, l.src, asks, source.Latest) // each partition has its error
+	for _, end := range ends {
+		if end.Err != nil {
+			return nil
+		}
+		all = append(all, end.Offset)
+	}
+	return all
 }
 
 // lacksWayBack returns why the records of a topic cannot be copied to the source, whatever that does; "" if they can.
@@ -211,13 +259,13 @@ func revertObstacles(t *metadata.Topic, leaders *reports) (all []string) {
 		}
 	}
 	if t.Mirroring.Back.Open {
-		all = append(all, "the topic may still be closed in the source")
+		all = append(all, "the source has not confirmed that the topic is open")
 	}
 	if len(behind) > 0 {
 		all = append(all, "the source has not confirmed the records of these partitions: "+list(behind))
 	}
 	if len(open) > 0 {
-		all = append(all, "these partitions have an open transaction: "+list(open))
+		all = append(all, "these partitions have an open transaction: "+list(open)+txnAdvice)
 	}
 	return all
 }
@@ -293,7 +341,9 @@ func (mg *manager) advance(
 		case len(why) == 0 && t.Revision() <= known:
 			c.Back.Step = nextStep[c.Step()]
 			c.Promotion.CloseSource = c.Promotion.CloseSource && c.Step() != metadata.Reverted
-		case len(why) > 0 && now >= c.Back.RevertUntil, back.Reason != "" && c.Step() != metadata.MovingGroups:
+		case back.Reason != "" && c.Step() != metadata.MovingGroups:
+			cancelRevert(c, "the way back has stopped: "+back.Problem)
+		case len(why) > 0 && now >= c.Back.RevertUntil:
 			cancelRevert(c, strings.Join(why, "; "))
 		default:
 			return false
@@ -313,14 +363,7 @@ func (mg *manager) noteSourceEnds(ctx context.Context) {
 	defer cancel()
 	img := l.opt.Metadata.Image()
 	mg.commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
-		var asks []source.Ask
-		for i := range c.Mirroring.Ends {
-			asks = append(asks, source.Ask{Key: source.Key{Topic: t.Name, Partition: int32(i)}, Epoch: -1})
-		}
-		ends, _ := source.Offsets(asking, l.src, asks, source.Latest) // the old cluster may be switched off
-		for _, end := range ends {
-			c.Mirroring.Back.SourceEnds = append(c.Mirroring.Back.SourceEnds, end.Offset)
-		}
-		return len(ends) > 0 && !slices.ContainsFunc(ends, func(end source.Offset) bool { return end.Err != nil })
+		c.Mirroring.Back.SourceEnds = l.sourceEnds(asking, t) // the old cluster may be switched off
+		return c.Mirroring.Back.SourceEnds != nil
 	})
 }

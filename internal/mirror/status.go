@@ -72,7 +72,15 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 		p.Removed = p.CutOver && !f.p.Back().HasAllFrom(cutoverOf(f.topic, f.mp, f.p))
 		if f.back != nil {
 			p.WayBack, p.Drained = f.back.describe(time.Now())
-			p.Checked, p.OpenTransaction = f.back.state.checked, f.openTransaction()
+			p.Checked = f.back.state.checked
+		} else if f.topic.Mirroring.Step() == metadata.Reverted {
+			p.WayBack = describeReverted(f.p)
+		}
+		if p.WayBack != nil && p.WayBack.LateRecords > 0 {
+			p.LateFrom = lateFrom(f.p)
+		}
+		if f.topic.Mirroring.State == metadata.Promoted {
+			p.OpenTransaction = f.openTransaction()
 		}
 		r.Partitions = append(r.Partitions, p)
 	}

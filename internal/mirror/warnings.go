@@ -165,6 +165,7 @@ func (o *operator) warnOfDeletion(ctx context.Context, name string, live []strin
 	defer cancel()
 	status, _ := o.Status(ctx, name, nil, false) // a mirror that was deleted meanwhile has no risks
 	var late, open, back, reverted []string
+	var lacking int64
 	for i := range status.Topics {
 		t := &status.Topics[i]
 		if t.LateRecords > 0 {
@@ -173,7 +174,7 @@ func (o *operator) warnOfDeletion(ctx context.Context, name string, live []strin
 		if t.State == api.MirrorStateReverted {
 			reverted = append(reverted, t.Topic)
 		} else if t.WayBack != nil && t.WayBack.Step != api.WayBackEnded {
-			back = append(back, t.Topic)
+			back, lacking = append(back, t.Topic), lacking+t.WayBack.LagRecords
 		}
 		if t.Closing {
 			open = append(open, t.Topic)
@@ -184,6 +185,10 @@ func (o *operator) warnOfDeletion(ctx context.Context, name string, live []strin
 	}
 	if len(back) > 0 {
 		warnings = append(warnings, "the way back of these topics ends: "+list(back))
+	}
+	if lacking > 0 {
+		warnings = append(warnings, fmt.Sprintf("offsets that the way back has not copied to the source yet: %d",
+			lacking))
 	}
 	if len(reverted) > 0 {
 		warnings = append(warnings,

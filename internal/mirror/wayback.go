@@ -203,6 +203,22 @@ func (b *backCopy) describe(now time.Time) (_ *api.WayBackPartition, drained ide
 	return row, drained
 }
 
+// describeReverted returns the last state of a partition's way back.
+func describeReverted(p *partition.Partition) *api.WayBackPartition {
+	at := p.Back().State()
+	return &api.WayBackPartition{End: at.Offset, CopiedTo: at.Offset, SourceEnd: at.Source, LateRecords: at.Late}
+}
+
+// lateFrom returns an offset of the source before which it has no late record.
+func lateFrom(p *partition.Partition) (offset int64) {
+	for _, a := range p.Back().Anchors() {
+		if a.Late == 0 {
+			offset = a.Source
+		}
+	}
+	return offset
+}
+
 // wayBackAlarms returns the problems of the copies on this node.
 func (l *link) wayBackAlarms() (all []string) {
 	l.mu.Lock()

@@ -251,8 +251,15 @@ func TestWriteOfSomebodyElseStopsTheWayBack(t *testing.T) {
 			x.do("resume", "topic=orders")
 			x.expectThere("c", "forgotten", "d", "e")
 			x.commitHere(4) // before e
+			if text := x.answer("revert/dry-run", "all=true"); !strings.Contains(text, "its 1 late records") {
+				x.t.Fatalf("the dry run answers %s", text)
+			}
 			x.revert()
 			x.expectOffsetThere(5)
+			got, err := x.topic("orders")
+			if err != nil || got.WayBack.LateRecords != 1 || got.Details[0].LateFrom > 3 {
+				x.t.Fatalf("after the revert, the topic is %+v, %v", got, err)
+			}
 		})
 	}
 }
@@ -365,7 +372,9 @@ func TestRevertWaitsForTransactionsAndCanBeCancelled(t *testing.T) {
 	takeoverOptions{nodes: 3}.run(t, func(x *takeover) {
 		x.promoteAndKeep()
 		commit := x.transaction("t", "c")
-		x.do("revert", "topic=orders")
+		if text := x.answer("revert", "topic=orders"); !strings.Contains(text, "orders has an open transaction") {
+			x.t.Fatalf("the revert answers %s", text)
+		}
 		x.awaitStep("draining")
 		x.shows("these partitions have an open transaction: 0", statusPath)
 		x.expectError(x.send(sent{value: "too slow"}), kerr.NotEnoughReplicas)
@@ -473,10 +482,12 @@ func TestRevertOpensAClosedSource(t *testing.T) {
 	}
 }
 
-func TestRevertIsRefusedIfRecordsAreGone(t *testing.T) {
+func TestRevertWithoutAWayBackIsChecked(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.promote()
 		x.writeHere("c", "d")
+		x.orders.Partition(0).Append("forgotten")
+		x.expectRefusal("the source has late records", "revert/dry-run")
 		_, err := kadm.NewClient(x.Client()).DeleteRecords(x.t.Context(), kadm.Offsets{"orders": {0: {At: 3}}})
 		must(x.t, err)
 		x.expectRefusal("has removed records", "revert")

@@ -69,7 +69,7 @@ function TopicView({ mirror, topic: t, choose }: { mirror: Mirror; topic: Mirror
         )}
       </Section>
       {t.late_records > 0 && <LateRecords mirror={mirror} topic={t} />}
-      {t.state !== "failed over" && (
+      {t.state !== "failed over" && t.state !== "reverted" && (
         <Section title="Takeover">
           <Checklist mirror={mirror.name} topic={t.topic} states={t.state} />
         </Section>

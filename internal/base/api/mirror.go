@@ -190,9 +190,9 @@ type MirrorPartition struct {
 	OpenTransaction bool    `json:"open_transaction,omitempty"`
 	CutOver         bool    `json:"switched,omitempty"`
 	Problem         string  `json:"problem,omitempty"`
-	// LateFrom is the source's offset of the first late record, if there is one.
+	// LateFrom is the source's offset from which on it has late records. Those of a way back may lie between them.
 	LateFrom int64 `json:"late_from,omitempty"`
-	// WayBack is set while new records go to the source.
+	// WayBack is set while new records go to the source, and after a revert.
 	WayBack *WayBackPartition `json:"way_back,omitempty"`
 }
 

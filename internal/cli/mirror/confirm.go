@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/server/admin"
@@ -29,7 +30,10 @@ func (m *Mirror) dryRun(ctx context.Context, action string, q url.Values) (would
 	return would, err
 }
 
-func (m *Mirror) noTopic() error { return fmt.Errorf("the mirror %s has no topic for this", m.name) }
+func (m *Mirror) noTopic() error {
+	return hint.With(fmt.Errorf("the mirror %s has no topic for this", m.name),
+		"'chronik mirror status "+m.name+"' shows the states of its topics")
+}
 
 // warn prints the warnings that the command has not printed yet.
 func (m *Mirror) warn(w io.Writer, warnings []string) {

@@ -108,7 +108,7 @@ func wayBackNotes(t *api.MirrorTopic) (notes []string) {
 	case b.Step == api.WayBackEnded:
 		return []string{"no way back: " + cmp.Or(b.Failure, "it has ended on "+until)}
 	case t.State == api.MirrorStateReverted:
-		return nil
+		notes = append(notes, "the source owns it, and 'mirror recopy' begins another takeover")
 	case b.Reason != "":
 		advice := cmp.Or(wayBackAdvice[b.Reason], "'mirror promote --keep-source 0' gives it up")
 		notes = append(notes, "the way back has stopped: "+b.Problem, advice)
@@ -128,8 +128,9 @@ func wayBackNotes(t *api.MirrorTopic) (notes []string) {
 }
 
 // printWayBack prints how far the way back of each partition is.
-func printWayBack(w io.Writer, _ *api.Mirror, t *api.MirrorTopic) error {
+func printWayBack(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 	var rows [][]string
+	var late []string
 	for i := range t.Details {
 		p := &t.Details[i]
 		b := cmp.Or(p.WayBack, &api.WayBackPartition{Problem: "it has no leader here"})
@@ -137,6 +138,11 @@ func printWayBack(w io.Writer, _ *api.Mirror, t *api.MirrorTopic) error {
 			fmt.Sprint(p.Partition), fmt.Sprint(p.End), fmt.Sprint(b.End), fmt.Sprint(b.CopiedTo),
 			fmt.Sprint(b.SourceEnd), fmt.Sprint(b.LateRecords), ui.OrDash(b.Problem),
 		})
+		if b.LateRecords > 0 {
+			late = append(late, lateCommand(m, t, p.Partition, p.LateFrom))
+		}
 	}
-	return ui.Table(w, []string{"PARTITION", "CUTOVER", "END", "COPIED BACK TO", "SOURCE OFFSET", "LATE", "NOTE"}, rows)
+	err := ui.Table(w, []string{"PARTITION", "CUTOVER", "END", "COPIED BACK TO", "SOURCE OFFSET", "LATE", "NOTE"}, rows)
+	printLateCommands(w, m, "the late records, and those of the way back after them,", late)
+	return err
 }

@@ -237,7 +237,7 @@ func printMirrorTopic(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 	note := topicNote(m, t)
 	fmt.Fprintf(w, "%s  %s%s\n\n", t.Topic, t.State, ui.Either(note != "", "  "+note, ""))
 	table := printCopy
-	if t.WayBack != nil && t.WayBack.Step != api.WayBackEnded && t.State != api.MirrorStateReverted {
+	if t.WayBack != nil && t.WayBack.Step != api.WayBackEnded {
 		table = printWayBack
 	}
 	err := table(w, m, t)
@@ -253,7 +253,6 @@ func printMirrorTopic(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 func printCopy(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 	var rows [][]string
 	var late []string
-	client := ui.Either(m.Login, m.Name+".properties", os.DevNull) // CHRONIK_CLIENT is for this cluster
 	for i := range t.Details {
 		p := &t.Details[i]
 		end, age := sourceEndOf(p)
@@ -263,15 +262,25 @@ func printCopy(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 			ui.Either(p.CutOver, "switched", ui.Either(p.OpenTransaction, "open transaction", ui.OrDash(p.Problem))),
 		})
 		if from := cmp.Or(p.LateFrom, p.End); t.LateRecords > 0 && p.SourceEnd > from {
-			const command = "  chronik consume %s --bootstrap %s --client %s --partition %d --offset %d --exit-at-end\n"
-			late = append(late, fmt.Sprintf(command, t.Topic, ui.ShellWord(m.From[0]), client, p.Partition, from))
+			late = append(late, lateCommand(m, t, p.Partition, from))
 		}
 	}
 	err := ui.Table(w, []string{"PARTITION", "LEADER", "COPIED TO", "SOURCE END", "SEEN", "LAG", "NOTE"}, rows)
-	if len(late) > 0 {
-		fmt.Fprintf(w, "\nThese commands read the late records from the source:\n%s", strings.Join(late, ""))
+	printLateCommands(w, m, "the late records", late)
+	return err
+}
+
+// lateCommand returns the command that reads a partition of the source from an offset on.
+func lateCommand(m *api.Mirror, t *api.MirrorTopic, partition int32, from int64) string {
+	client := ui.Either(m.Login, m.Name+".properties", os.DevNull) // CHRONIK_CLIENT is for this cluster
+	return fmt.Sprintf("  chronik consume %s --bootstrap %s --client %s --partition %d --offset %d --exit-at-end\n",
+		t.Topic, ui.ShellWord(m.From[0]), client, partition, from)
+}
+
+func printLateCommands(w io.Writer, m *api.Mirror, records string, commands []string) {
+	if len(commands) > 0 {
+		fmt.Fprintf(w, "\nThese commands read %s from the source:\n%s", records, strings.Join(commands, ""))
 		fmt.Fprintf(w, "--client names the client file for the source, or %s if it needs none. The nodes look for "+
 			"%s.properties in the directory of their setting mirror.clients.\n", os.DevNull, m.Name)
 	}
-	return err
 }

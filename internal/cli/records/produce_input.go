@@ -178,7 +178,8 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 func explainRefusal(err error) error {
 	if errors.Is(err, kerr.PolicyViolation) {
 		return hint.With(err, "a topic that a mirror copies takes no writes, unless the mirror forwards them and "+
-			"its user may write to the source: 'chronik mirror status' shows the topics and the forwarding")
+			"its user may write to the source; a reverted one takes them only in the source: 'chronik mirror status' "+
+			"shows the topics and the forwarding")
 	}
 	return err
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func TestWayBackNeedsNewNodesAndEndsAtARestore(t *testing.T) {
-	m := cluster(t, 1)
+	m := cluster(t, 3)
 	m.must(&PutMirror{Mirror{Name: "old", From: []string{"kafka1:9092"}, Cluster: "source", Topics: []string{"*"}}})
 	if err := m.mirrored("orders", 0); err != nil {
 		t.Fatal(err)

@@ -70,19 +70,20 @@ func (m manager) onlyReads(password string) {
 
 // changes has parameters with which each route would change something, if the user had the right.
 var changes = map[string]string{
-	"/v1/topics":                       "topic=new",
-	"/v1/topics/{topic}/partitions":    "partitions=9",
-	"/v1/topics/{topic}/settings":      "config=retention.ms=1",
-	"/v1/topics/{topic}/records/again": "partition=0&offset=0",
-	"/v1/topics/{topic}/clone":         "as=new",
-	"/v1/topics/{topic}/restore":       "as=new&at=last",
-	"/v1/groups/reset":                 "group=constructor&topic=orders&to=latest",
-	"/v1/groups/reset-all":             "group=constructor&to=latest",
-	"/v1/groups/settings":              "group=constructor&config=share.auto.offset.reset=earliest",
-	"/v1/transactions/abort":           "transactional_id=open",
-	"/v1/users":                        "user=new",
-	"/v1/acls":                         "user=viewer&right=All:Cluster",
-	"/v1/acls/remove":                  "user=viewer&right=Read:Topic:*",
+	"/v1/topics":                        "topic=new",
+	"/v1/topics/{topic}/partitions":     "partitions=9",
+	"/v1/topics/{topic}/settings":       "config=retention.ms=1",
+	"/v1/topics/{topic}/records/again":  "partition=0&offset=0",
+	"/v1/topics/{topic}/clone":          "as=new",
+	"/v1/topics/{topic}/restore":        "as=new&at=last",
+	"/v1/backup/topics/{topic}/restore": "as=new&at=last",
+	"/v1/groups/reset":                  "group=constructor&topic=orders&to=latest",
+	"/v1/groups/reset-all":              "group=constructor&to=latest",
+	"/v1/groups/settings":               "group=constructor&config=share.auto.offset.reset=earliest",
+	"/v1/transactions/abort":            "transactional_id=open",
+	"/v1/users":                         "user=new",
+	"/v1/acls":                          "user=viewer&right=All:Cluster",
+	"/v1/acls/remove":                   "user=viewer&right=Read:Topic:*",
 }
 
 // changesNothing sends a request to each POST route of package admin, as a script with a password does.

@@ -36,8 +36,8 @@ var notWalked = map[string]string{
 	"raft/raftgroup/salvage":                       "objstore/restore: TestLongRecoverCrash",
 	"storage/segment/log.go Open":                  "raftgroup creates a replica's directories before",
 	"raft/snapshot/fetch.go run":                   "as segment/log.go",
-	"storage/partition/load.go Load":               "it makes the directory of prepared files, as the walked pass of compaction does",
-	"objstore/backup/drills.go":                    "a power cut can lose only the date of a drill, and the next drill writes it again",
+	"storage/partition/load.go Load":               "it makes the same directory as the pass of compaction",
+	"objstore/backup/drills.go":                    "a power cut can lose only the date of the last drill",
 	"raft/snapshot/prepared.go":                    "raft/snapshot: TestFetchFile",
 	"raft/snapshot/stage.go write":                 "raft/snapshot: TestFetchCrashInLargeFile",
 }

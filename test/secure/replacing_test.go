@@ -156,7 +156,9 @@ func startRevoking(t *testing.T, c *harness.Cluster) *revoking {
 	f := fileOf(t, newUser(t, c, "guest"))
 	cl, err := kgo.NewClient(append(f.Options(), // not that of the cluster, which logs in as the administrator
 		kgo.SeedBrokers(c.Bootstrap()...), kgo.DefaultProduceTopic("now-and-then"),
-		kgo.MetadataMinAge(20*time.Millisecond), kgo.AlwaysRetryEOF())...)
+		kgo.MetadataMinAge(20*time.Millisecond), kgo.AlwaysRetryEOF(),
+		// A node that does not know the new right yet would refuse a producer id, and the client would give up for good.
+		kgo.DisableIdempotentWrite())...)
 	if err != nil {
 		t.Fatal(err)
 	}

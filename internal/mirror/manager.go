@@ -257,7 +257,7 @@ func (mg *manager) report(img *metadata.Image) *managerReport {
 		if !slices.Equal(ends, t.Mirroring.LateFrom()) {
 			r.SourceEnds[t.Name] = ends
 		}
-		if f := mg.unreturned[t.Name]; t.Mirroring.CopiesBack() && f.lasts(time.Second) {
+		if f := mg.unreturned[t.Name]; t.Mirroring.CopiesBack() && f.lasts(3*passEvery) {
 			r.Notes[t.Name] = f.err.Error()
 		}
 		f := mg.closing[t.Name]

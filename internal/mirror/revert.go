@@ -285,9 +285,11 @@ func (mg *manager) watchWayBack(ctx context.Context) {
 		if len(names) == 0 || !busy && time.Since(lookedAt) < writeBackEvery {
 			return false
 		}
-		lookedAt = time.Now()
-		img := mg.link.opt.Metadata.Image()
+		began, img := time.Now(), mg.link.opt.Metadata.Image()
 		problems := mg.returnOffsets(ctx, img, names)
+		if len(problems) == 0 { // otherwise the next poll tries again
+			lookedAt = began
+		}
 		mg.advance(ctx, known, img, names, problems)
 		known = img.Index
 		return busy

@@ -71,7 +71,7 @@ func TestManual(t *testing.T) {
 	if len(there) != 7 || string(there[6].Value) != "promoted" || offsets[part{"orders", 0}] != 7 {
 		t.Errorf("the source has %d records and the offsets %v, %v", len(there), offsets, err)
 	}
-	m.run("! echo refused | chronik produce orders --client billing.properties", "has returned to the source")
+	m.run("! echo refused | chronik produce orders --client billing.properties", "a reverted one")
 	m.next("Go back to Kafka", "copying again 1 topic")
 	m.next("7. Clean up", "2 promoted", "deleted mirror old")
 }

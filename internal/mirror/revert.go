@@ -135,8 +135,9 @@ func (l *link) checkRevert(
 	switch {
 	case back == nil:
 		if ends := l.sourceEnds(ctx, t); ends != nil && !slices.Equal(ends, t.Mirroring.Ends) {
-			return nil, conflict("stop their producer; then 'chronik mirror promote "+words+" --keep-source 7d' begins the "+
-				"way back, and its status says how to go on", "nothing was changed: the source has late records of %s", t.Name)
+			advice := "stop their producer; then 'chronik mirror promote " + words + " --keep-source 7d' begins " +
+				"the way back, and its status says how to go on"
+			return nil, conflict(advice, "nothing was changed: the source has late records of %s", t.Name)
 		}
 	case back.Reason != "":
 		return nil, conflict("'chronik mirror status "+words+"' shows how to go on",

@@ -264,28 +264,32 @@ func TestWriteOfSomebodyElseStopsTheWayBack(t *testing.T) {
 	}
 }
 
+// The source removes a batch whose answer is lost. Only Kafka 4 still says who has written it.
 func TestWayBackGoesOnAfterTheSourceHasRemovedItsRecords(t *testing.T) {
-	takeoverOptions{}.run(t, func(x *takeover) {
-		x.promoteAndKeep()
-		time.Sleep(5 * time.Second)
-		x.onRequest(kmsg.Produce, func(kafkamodel.Call) kafkamodel.Action {
-			return kafkamodel.Action{
-				DropAnswer: true,
-				Edit:       func(kmsg.Response) { go x.orders.Partition(0).MoveStart(3) },
+	for flavour, want := range [][]string{kafkamodel.Kafka4: {"d"}, kafkamodel.Kafka22: {"c", "d"}} {
+		takeoverOptions{flavour: kafkamodel.Flavour(flavour)}.run(t, func(x *takeover) {
+			x.promoteAndKeep()
+			time.Sleep(5 * time.Second)
+			remove := func(kmsg.Response) { go x.orders.Partition(0).MoveStart(3) }
+			x.onRequest(kmsg.Produce, func(kafkamodel.Call) kafkamodel.Action {
+				return kafkamodel.Action{DropAnswer: true, Edit: remove}
+			})
+			x.writeHere("c")
+			time.Sleep(5 * time.Second)
+			x.old.Hook(nil)
+			if len(want) > 1 {
+				if stop := x.awaitBackStop("late records"); !strings.Contains(stop.Problem, "unknown who wrote them") {
+					x.t.Fatalf("the way back is %+v", stop)
+				}
+				x.do("resume", "topic=orders")
+			}
+			x.writeHere("d")
+			x.revert()
+			if got := x.valuesThere(); !slices.Equal(got, want) {
+				x.t.Fatalf("the source has %q, want %q", got, want)
 			}
 		})
-		x.writeHere("c")
-		if stop := x.awaitBackStop("late records"); !strings.Contains(stop.Problem, "unknown who wrote them") {
-			x.t.Fatalf("the way back is %+v", stop)
-		}
-		x.old.Hook(nil)
-		x.do("resume", "topic=orders")
-		x.writeHere("d")
-		x.revert()
-		if got := x.valuesThere(); !slices.Equal(got, []string{"c", "d"}) {
-			x.t.Fatalf("the source has %q", got)
-		}
-	})
+	}
 }
 
 func TestOldKafkaForgetsTheProducerOfTheWayBack(t *testing.T) {

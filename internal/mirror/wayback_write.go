@@ -174,6 +174,9 @@ func (w *backWriter) check(ctx context.Context, conn *source.Conn, t *metadata.T
 			return err
 		}
 	}
+	if size := w.seen.size(); size > w.seen.own && w.wroteAll(ctx, conn, size) {
+		w.seen = sourceTail{own: size}
+	}
 	w.late = w.Late + w.seen.others + w.seen.missing
 	if err := w.accept(t); err != nil {
 		return err
@@ -190,6 +193,13 @@ func (w *backWriter) check(ctx context.Context, conn *source.Conn, t *metadata.T
 	}
 	w.seen, w.sureAt, w.checked = sourceTail{}, time.Now(), t.Revision()
 	return nil
+}
+
+// wroteAll reports whether the source's last sequence of the producer shows that it has written the next n offsets. The
+// log cannot show that if the source has removed or compacted their batches.
+func (w *backWriter) wroteAll(ctx context.Context, conn *source.Conn, n int64) bool {
+	last, known := source.LastSequence(ctx, conn, w.key, w.Producer, w.Epoch)
+	return known && int64(last) == (int64(w.Sequence)+n-1)&math.MaxInt32
 }
 
 // accept returns an error if the source has late offsets that no operator has accepted.

@@ -64,7 +64,7 @@ func TestMirror(t *testing.T) {
 	p.waitFor("End in the source", "Move the consumers", "Check again")
 	p.inspect("mirror-topic")
 	p.press("Promote orders")
-	p.waitFor("Promote orders?", "For a way back, run the command with --keep-source 7d", "chronik mirror promote old orders")
+	p.waitFor("Promote orders?", "--keep-source 7d", "chronik mirror promote old orders")
 	p.waitFor("Before the promotion:")
 	p.pictures("mirror-promote")
 	p.confirm("The promotion of 1 topic has begun.")

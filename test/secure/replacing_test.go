@@ -157,7 +157,7 @@ func startRevoking(t *testing.T, c *harness.Cluster) *revoking {
 	cl, err := kgo.NewClient(append(f.Options(), // not that of the cluster, which logs in as the administrator
 		kgo.SeedBrokers(c.Bootstrap()...), kgo.DefaultProduceTopic("now-and-then"),
 		kgo.MetadataMinAge(20*time.Millisecond), kgo.AlwaysRetryEOF(),
-		// A node that does not know the new right yet would refuse a producer id, and the client would give up for good.
+		// A node that does not know the new right yet would refuse a producer id, and the client would give up.
 		kgo.DisableIdempotentWrite())...)
 	if err != nil {
 		t.Fatal(err)

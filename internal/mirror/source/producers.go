@@ -82,3 +82,19 @@ func (c *Client) Transactions(ctx context.Context) (map[int64]Transaction, error
 	}
 	return all, cmp.Or(err, kerr.ErrorForCode(resp.ErrorCode))
 }
+
+// LastSequence returns the sequence of a producer's last record in a partition. known is false if the broker has
+// forgotten the producer, or does not say it. Kafka does so from 2.8 on.
+func LastSequence(ctx context.Context, c *Conn, key Key, id int64, epoch int16) (last int32, known bool) {
+	topics := []kmsg.DescribeProducersRequestTopic{{Topic: key.Topic, Partitions: []int32{key.Partition}}}
+	resp, err := (&kmsg.DescribeProducersRequest{Topics: topics}).RequestWith(ctx, c)
+	if err != nil || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+		return 0, false
+	}
+	for _, p := range resp.Topics[0].Partitions[0].ActiveProducers {
+		if p.ProducerID == id && p.ProducerEpoch == int32(epoch) {
+			return p.LastSequence, true
+		}
+	}
+	return 0, false
+}

@@ -135,8 +135,13 @@ func (d *drillCommand) open(ctx context.Context, c *cobra.Command) (err error) {
 		}
 		s.ClusterID = cmp.Or(s.ClusterID, s.Running.ClusterID)
 	}
+	ownBackup := s.From == "" && s.ClusterID == ""
 	_, backup, err := s.Open(ctx)
 	if err != nil {
+		if ownBackup && backup != nil && ctx.Err() == nil { // the cluster has a store, and its backup cannot be read
+			d.opt.Running = s.Running
+			d.tellNodes(ctx, c, "problem", err.Error())
+		}
 		return err
 	}
 	if u, err := url.Parse(s.From); err == nil && u.Scheme == "file" {

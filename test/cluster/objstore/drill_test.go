@@ -107,6 +107,33 @@ func TestManualDrill(t *testing.T) {
 	c.Must("snapshot", "verify")
 }
 
+// TestDrillOfUnreadableStore checks that the nodes learn of a drill that fails before it begins to restore.
+func TestDrillOfUnreadableStore(t *testing.T) {
+	t.Parallel()
+	disk := filepath.Join(t.TempDir(), "disk")
+	if err := os.Mkdir(disk, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	c := harness.Start(t, harness.Options{
+		Set: []string{"object_store.url=file://" + disk + "/store", "object_store.upload_interval=1s"},
+	})
+	awaitRestorePoint(t, c)
+	// A link to itself makes every path in the store an error, also for root.
+	if err := errors.Join(os.Symlink(disk, disk+".link"), os.Rename(disk, disk+".old"),
+		os.Rename(disk+".link", disk)); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := c.CLI("backup", "drill"); err == nil {
+		t.Fatalf("the drill has passed:\n%s", out)
+	}
+	for _, n := range c.Nodes() {
+		metrics, err := c.GetText(n.ID, "/metrics")
+		if err != nil || !strings.Contains(string(metrics), "\nchronik_archive_last_failed_drill_timestamp_seconds 1") {
+			t.Errorf("node %d has no failed drill: %v", n.ID, err)
+		}
+	}
+}
+
 // writeTransactions commits and aborts transactions in turn, from before its return until stop is called.
 func writeTransactions(t *testing.T, c *harness.Cluster, topic string) (stop func()) {
 	t.Helper()

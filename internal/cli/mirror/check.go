@@ -22,8 +22,9 @@ import (
 
 const checkLong = "Say for each topic and each step of a takeover whether it is ready, and if not, why and what " +
 	"to do. Without topics, it checks all. It changes nothing.\n\n" +
-	"It looks at rights on both sides, at consumer groups and where they read, at the producers that still write to " +
-	"the source, at settings that change, and at sizes and disk space. What it cannot check is `unknown`.\n\n" +
+	"It checks the rights on both sides, the sizes and the disk space. It looks where consumer groups read, and " +
+	"which producers still write to the source. It names the settings that change. What it cannot check is " +
+	"`unknown`.\n\n" +
 	"The exit code is 1 unless the steps of `--step` are ready."
 
 func newCheck(b *connect.Bootstrap) *cobra.Command {

@@ -67,7 +67,7 @@
 // The oldest segments of the list may have no file. Tiers.Offload exchanges a segment for a remote one with the same
 // bytes, as Replace does, and reads then go to the log's Store. They check each batch like a local one. Reads for
 // fetches never wait for the Store. Searches by time and EachBatch do, because they may need more bytes than its cache
-// keeps. Tiers.Load is the way back: it exchanges the newest remote segment for a file that Download has written.
+// keeps. Tiers.Load does the opposite: it exchanges the newest remote segment for a file that Download has written.
 //
 // # Mirrors
 //

@@ -62,6 +62,9 @@ func MaxBasePort(nodes int) int { return 65535 - 199 - nodes }
 
 // New describes a cluster. It starts nothing and writes nothing.
 func New(o Options) (*Cluster, error) {
+	if err := supported(); err != nil {
+		return nil, err
+	}
 	exe, err := os.Executable()
 	if err != nil {
 		return nil, err

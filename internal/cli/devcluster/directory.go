@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 
 	"chronik/internal/base/hint"
 )
@@ -24,12 +23,16 @@ func Lock(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		_ = f.Close()
-		return nil, hint.With(fmt.Errorf("a dev cluster already runs on %s", dir),
-			"stop it, or choose another --data-dir and --base-port")
+	free, err := tryLock(f)
+	if free {
+		return f, nil
 	}
-	return f, nil
+	_ = f.Close()
+	if err != nil {
+		return nil, fmt.Errorf("lock %s: %w", f.Name(), err)
+	}
+	return nil, hint.With(fmt.Errorf("a dev cluster already runs on %s", dir),
+		"stop it, or choose another --data-dir and --base-port")
 }
 
 // running reports whether a dev process holds the lock of the directory.
@@ -48,12 +51,10 @@ func lockFile(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	for {
-		if err = syscall.Flock(int(d.Fd()), syscall.LOCK_EX); !errors.Is(err, syscall.EINTR) {
-			break
-		}
+	if err := awaitLock(d); err != nil {
+		return nil, errors.Join(err, d.Close())
 	}
-	return d, err
+	return d, nil
 }
 
 // MarkEphemeral allows RemoveEphemeral to remove the cluster's files. It refuses a directory that

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"syscall"
 	"time"
 )
 
@@ -33,7 +32,7 @@ func (c *Cluster) StartGuard(remove bool) (*Guard, error) {
 	}
 	cmd := exec.Command(exe, "dev", "guard", "--data-dir", c.dir, "--remove="+strconv.FormatBool(remove))
 	cmd.Stdin = r
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = ownGroup()
 	if err := cmd.Start(); err != nil {
 		return nil, errors.Join(err, r.Close(), w.Close())
 	}

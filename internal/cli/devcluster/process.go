@@ -32,7 +32,7 @@ func (c *Cluster) Start(i int) error {
 	}
 	cmd := exec.Command(n.Argv[0], n.Argv[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = ownGroup()
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -209,32 +209,11 @@ func (c *Cluster) LastError(n *Node) string {
 
 // Alive reports whether the node's process runs. It compares the command line, because the system
 // may have given the pid to another process.
-func (n *Node) Alive() bool {
-	if n.PID <= 0 {
-		return false
-	}
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", n.PID))
-	if errors.Is(err, os.ErrNotExist) {
-		if _, perr := os.Stat("/proc/self"); perr == nil {
-			return false
-		}
-		return syscall.Kill(n.PID, 0) == nil // this system has no /proc
-	}
-	if err != nil || len(b) > 0 {
-		return err == nil && strings.Contains(string(b), n.Dir)
-	}
-	// The process is ending. Its ports are free once its last thread has ended, and only a zombie is left.
-	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", n.PID))
-	if err != nil || len(threads) > 1 {
-		return err == nil
-	}
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.PID))
-	return err == nil && !strings.Contains(string(stat), ") Z ")
-}
+func (n *Node) Alive() bool { return n.PID > 0 && alive(n.PID, n.Dir) }
 
 // Kill sends SIGKILL and waits until the process has ended.
 func (n *Node) Kill() error {
-	if err := syscall.Kill(n.PID, syscall.SIGKILL); err != nil {
+	if err := send(n.PID, syscall.SIGKILL); err != nil {
 		return err
 	}
 	for range 500 {
@@ -250,7 +229,7 @@ func (n *Node) Kill() error {
 func (c *Cluster) KillAll() {
 	for _, n := range c.Nodes {
 		if n.Alive() {
-			_ = syscall.Kill(n.PID, syscall.SIGKILL) // an error means that it has just ended
+			_ = send(n.PID, syscall.SIGKILL) // an error means that it has just ended
 		}
 	}
 	for i := range c.Nodes {
@@ -267,7 +246,7 @@ func (c *Cluster) StopAll() error {
 	}
 	for _, n := range c.Nodes {
 		if n.Alive() {
-			_ = syscall.Kill(n.PID, syscall.SIGTERM) // an error means that it has just ended
+			_ = send(n.PID, syscall.SIGTERM) // an error means that it has just ended
 		}
 	}
 	deadline := time.Now().Add(10 * time.Second)

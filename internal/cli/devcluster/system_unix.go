@@ -1,0 +1,74 @@
+//go:build unix
+
+package devcluster
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// supported returns an error if nodes cannot run on this system.
+func supported() error { return nil }
+
+// send sends a signal to a process, or to the process group -pid.
+func send(pid int, sig syscall.Signal) error { return syscall.Kill(pid, sig) }
+
+// ownGroup gives a new process its own process group.
+func ownGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+
+// tryLock locks a file until it is closed. It returns false if the file is locked already.
+func tryLock(f *os.File) (bool, error) {
+	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// awaitLock waits until it can lock a file.
+func awaitLock(f *os.File) error {
+	for {
+		if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); !errors.Is(err, syscall.EINTR) {
+			return err
+		}
+	}
+}
+
+// alive reports whether pid is a process with the directory dir in its command line, or one that is just ending.
+func alive(pid int, dir string) bool {
+	if _, err := os.Stat("/proc/self/cmdline"); err != nil {
+		return aliveByPs(pid, dir)
+	}
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	if err != nil || len(b) > 0 {
+		return err == nil && strings.Contains(string(b), dir)
+	}
+	// The process is ending. Its ports are free once its last thread has ended, and only a zombie is left.
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
+	if err != nil || len(threads) > 1 {
+		return err == nil
+	}
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return err == nil && !strings.Contains(string(stat), ") Z ")
+}
+
+// aliveByPs is alive for a system without /proc, such as macOS. It compares only the last part of dir, because ps
+// escapes some characters. For a process that is just ending, ps shows only the program's name, in brackets.
+func aliveByPs(pid int, dir string) bool {
+	if send(pid, 0) != nil {
+		return false
+	}
+	out, err := exec.Command("/bin/ps", "-ww", "-o", "stat=", "-o", "args=", "-p", strconv.Itoa(pid)).Output()
+	fields := strings.Fields(string(out))
+	if err != nil || len(fields) < 2 { // the process has just ended, or ps does not work
+		return send(pid, 0) == nil
+	}
+	ending := strings.ContainsAny(fields[1][:1], "([")
+	return fields[0][0] != 'Z' && (ending || strings.Contains(string(out), filepath.Base(dir)))
+}

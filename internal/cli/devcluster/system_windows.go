@@ -1,0 +1,20 @@
+package devcluster
+
+import (
+	"errors"
+	"os"
+	"syscall"
+
+	"chronik/internal/base/hint"
+)
+
+// supported returns an error, because nodes do not run on Windows. So the other functions have nothing to do.
+func supported() error {
+	return hint.With(errors.New("nodes do not run on Windows"), "run the program for Linux in WSL")
+}
+
+func send(int, syscall.Signal) error { return supported() }
+func ownGroup() *syscall.SysProcAttr { return nil }
+func tryLock(*os.File) (bool, error) { return false, supported() }
+func awaitLock(*os.File) error       { return supported() }
+func alive(int, string) bool         { return false }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,7 +11,6 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
-	"chronik/internal/objstore/layout"
 )
 
 const nowLong = "Back up the cluster or one topic now, with the offsets of the groups, and wait until the object " +
@@ -29,7 +27,7 @@ func newNow() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(c.Context(), limit)
 			defer cancel()
-			rows, err := upload(ctx, &b, args)
+			rows, err := snapshot.Create(ctx, &b, url.Values{"upload": {"true"}, "topic": args})
 			if err != nil {
 				return err
 			}
@@ -52,19 +50,4 @@ func newNow() *cobra.Command {
 	out.Register(c)
 	ui.DurationVar(c.Flags(), &limit, "timeout", 10*time.Minute, "how long to wait")
 	return c
-}
-
-// uploadTries is the number of requests while leaderships move, as they do after a restart or a restore.
-const uploadTries = 3
-
-// upload has the leaders upload the topic in args, or all topics.
-func upload(ctx context.Context, b *connect.Bootstrap, args []string) (rows []snapshot.Created, err error) {
-	moved := func(r snapshot.Created) bool { return strings.Contains(r.Error, layout.ErrNotLed.Error()) }
-	for range uploadTries {
-		rows, err = snapshot.Create(ctx, b, url.Values{"upload": {"true"}, "topic": args})
-		if !slices.ContainsFunc(rows, moved) {
-			break
-		}
-	}
-	return rows, err
 }

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
+	"chronik/internal/objstore/layout"
 	"chronik/internal/raft/raftgroup"
 )
 
@@ -133,6 +134,12 @@ func (b *Service) takeCheckpoint(ctx context.Context, r *raftgroup.Replica, uplo
 		return
 	}
 	ref, err := m.Upload(ctx, ledOf(r))
+	if errors.Is(err, layout.ErrNotLed) { // the next leader may have answered its own request as a follower
+		var refs map[ident.RaftGroupID]layout.Ref
+		group := ident.RaftGroupID(row.RaftGroupID)
+		refs, err = b.UploadNow(ctx, []ident.RaftGroupID{group})
+		ref = refs[group]
+	}
 	row.Uploaded = uint64(ref.Index)
 	if err != nil {
 		row.Error = strings.TrimSpace(err.Error())

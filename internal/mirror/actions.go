@@ -107,7 +107,7 @@ func (o *operator) Resume(ctx context.Context, name string, req api.MirrorAction
 	possible := func(c *metadata.Mirroring) bool { return c.Live() || c.CopiesBack() }
 	done, err := o.act(ctx, name, req, action{"resume", possible, func(t *metadata.Topic, c *metadata.Mirroring) {
 		if !c.Live() {
-			warnings = append(warnings, resumeWayBack(t.Name, c, leaders.partitions(t))...)
+			warnings = append(warnings, resumeWayBack(t.Name, !req.All, c, leaders.partitions(t))...)
 			return
 		}
 		if c.Stopped.Reason == tooOld && !req.All { // the operator has accepted the risk for this topic

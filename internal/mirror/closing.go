@@ -83,14 +83,30 @@ func (mg *manager) openSources(ctx context.Context, names []string) {
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	l := mg.link
-	others, _, err := l.identify(asking, names) // rule M26. The way back reports such a source
-	names = only(names, func(name string) bool { return err == nil && others[name] == nil })
-	closed, errs := l.openTopics(asking, l.opt.Metadata.Image(), names, false)
-	_, _ = l.opt.change(ctx, l.name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool { // or later
+	others, _, unknown := l.identify(asking, names) // rule M26
+	same := only(names, func(name string) bool { return unknown == nil && others[name] == nil })
+	closed, errs := l.openTopics(asking, l.opt.Metadata.Image(), same, false)
+	_, err := l.opt.change(ctx, l.name, same, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		c.Mirroring.Back.Open = false
 		c.Mirroring.Promotion.CloseSource = t.Mirroring.Promotion.CloseSource || slices.Contains(closed, t.Name)
 		return errs[t.Name] == nil
 	})
+	mg.noteFailures(&mg.opening, names, func(name string) error {
+		return cmp.Or(unknown, others[name], errs[name], err)
+	})
+}
+
+// noteFailures records the results of an attempt for some topics, and forgets those of all other topics.
+func (mg *manager) noteFailures(failures *map[string]failure, names []string, result func(name string) error) {
+	mg.mu.Lock()
+	defer mg.mu.Unlock()
+	next := map[string]failure{}
+	for _, name := range names {
+		f := (*failures)[name]
+		f.set(result(name))
+		next[name] = f
+	}
+	*failures = next
 }
 
 // refusal reports whether the source has answered with an error that does not pass by itself.
@@ -179,15 +195,7 @@ func (mg *manager) closeSources(ctx context.Context, names []string) {
 		c.Mirroring.Promotion.CloseSource = false
 		return t.Mirroring.ClosesSource() && (errs[t.Name] == nil || errors.Is(errs[t.Name], errDeleted))
 	})
-	mg.mu.Lock()
-	defer mg.mu.Unlock()
-	closing := map[string]failure{}
-	for _, name := range names {
-		f := mg.closing[name]
-		f.set(cmp.Or(errs[name], err))
-		closing[name] = f
-	}
-	mg.closing = closing
+	mg.noteFailures(&mg.closing, names, func(name string) error { return cmp.Or(errs[name], err) })
 }
 
 // tryClosing closes the topics that may be closed now, and returns the errors of the others.

@@ -44,7 +44,9 @@ type manager struct {
 	// closing has the errors of the attempts to close topics in the source, and harmful those of repairClosed.
 	closing map[string]failure
 	harmful map[string]error
-	// unreturned has the topics with a way back whose offsets do not arrive in the source.
+	// opening has the errors of the attempts to open topics in the source for their way back, and unreturned those of
+	// the attempts to commit their offsets there.
+	opening    map[string]failure
 	unreturned map[string]failure
 }
 
@@ -257,8 +259,8 @@ func (mg *manager) report(img *metadata.Image) *managerReport {
 		if !slices.Equal(ends, t.Mirroring.LateFrom()) {
 			r.SourceEnds[t.Name] = ends
 		}
-		if f := mg.unreturned[t.Name]; t.Mirroring.CopiesBack() && f.lasts(3*passEvery) {
-			r.Notes[t.Name] = f.err.Error()
+		if text := mg.wayBackProblem(t, 3*passEvery); text != "" {
+			r.Notes[t.Name] = text
 		}
 		f := mg.closing[t.Name]
 		if f.err != nil && t.Mirroring.ClosesSource() && (!errors.Is(f.err, errLagging) || f.lasts(stopDelay)) {

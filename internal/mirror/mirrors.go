@@ -217,7 +217,11 @@ func (m *Mirrors) propose(ctx context.Context, group ident.RaftGroupID, change f
 	m.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 		defer cancel()
-		if err := change(ctx); err != nil && ctx.Err() == nil {
+		switch err := change(ctx); {
+		case err == nil:
+		case errors.Is(ctx.Err(), context.DeadlineExceeded):
+			m.opt.Log.Warn("partition of a mirror not changed in time", "group", uint64(group), "err", err)
+		case ctx.Err() == nil: // the leadership has moved, or another change was first
 			m.opt.Log.Debug("partition of a mirror not changed yet", "group", uint64(group), "err", err)
 		}
 		m.mu.Lock()

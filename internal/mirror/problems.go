@@ -36,7 +36,7 @@ func (m *Mirrors) Problems() (all []api.MirrorProblem) {
 			api.MirrorForwards: problemsOf(l.failingForwards()),
 			api.MirrorGroups:   l.groups.alarms(img, copying),
 			api.MirrorSource:   problemsOf(l.manager.alarms(img, copying)),
-			api.MirrorWayBack:  problemsOf(append(l.wayBackAlarms(), l.manager.unreturnedOffsets(img)...)),
+			api.MirrorWayBack:  problemsOf(append(l.wayBackAlarms(), l.manager.wayBackAlarms(img)...)),
 			api.MirrorLate:     problemsOf(l.manager.lateWrites()),
 		} {
 			slices.SortFunc(some, api.WorstFirst)
@@ -155,16 +155,31 @@ func (mg *manager) alarms(img *metadata.Image, copying bool) (all []string) {
 	return all
 }
 
-// unreturnedOffsets reports the topics with a way back whose offsets do not arrive in the source.
-func (mg *manager) unreturnedOffsets(img *metadata.Image) (all []string) {
+// wayBackAlarms returns the problems of the manager's part in the ways back.
+func (mg *manager) wayBackAlarms(img *metadata.Image) (all []string) {
+	if !mg.leads() {
+		return nil
+	}
 	mg.mu.Lock()
 	defer mg.mu.Unlock()
-	for name, f := range mg.unreturned {
-		if mg.leads() && mg.link.groups.mirroringOf(img, name).CopiesBack() && f.lasts(alarmAfter) {
-			all = append(all, fmt.Sprintf("the way back of %s: %v", name, f.err))
+	for _, t := range img.MirroredTopics(mg.link.name) {
+		if text := mg.wayBackProblem(t, alarmAfter); text != "" {
+			all = append(all, fmt.Sprintf("the way back of %s: %s", t.Name, text))
 		}
 	}
 	return all
+}
+
+// wayBackProblem describes an error that has lasted for some time; "" if there is none. The lock is held.
+func (mg *manager) wayBackProblem(t *metadata.Topic, d time.Duration) string {
+	switch opening, offsets := mg.opening[t.Name], mg.unreturned[t.Name]; {
+	case !t.Mirroring.CopiesBack():
+	case t.Mirroring.Back.Open && opening.lasts(d):
+		return "the source does not open the topic: " + opening.err.Error()
+	case offsets.lasts(d):
+		return offsets.err.Error()
+	}
+	return ""
 }
 
 // lateShownFor is how long the cluster is not healthy after the source has got a late record.

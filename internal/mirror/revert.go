@@ -72,7 +72,7 @@ func (o *operator) Revert(ctx context.Context, name string, req api.MirrorAction
 func (o *operator) checkWayBack(
 	ctx context.Context, name string, names []string, revert bool,
 ) (warnings []string, _ error) {
-	img, l := o.opt.Metadata.Image(), o.link(name)
+	img, l := o.opt.Metadata.Image(), o.awaitLink(ctx, name)
 	if l == nil {
 		return nil, forOperator(errStarting)
 	}
@@ -196,18 +196,20 @@ func lacksWayBack(t *metadata.Topic, leaders *reports) string {
 	return ""
 }
 
-// resumeWayBack accepts the late records that have stopped a way back, and cancels a revert.
-func resumeWayBack(topic string, c *metadata.Mirroring, parts []api.MirrorPartition) (warnings []string) {
+// resumeWayBack cancels a revert. If the operator has named the topic, it also accepts the late records that have
+// stopped its way back.
+func resumeWayBack(topic string, named bool, c *metadata.Mirroring, parts []api.MirrorPartition) (warnings []string) {
 	accepted := make([]int64, len(parts))
 	copy(accepted, c.Back.Accepted)
 	for i := range parts {
-		if back := parts[i].WayBack; back != nil {
+		if back := parts[i].WayBack; back != nil && named {
 			accepted[i] = max(accepted[i], back.LateRecords)
 		}
 	}
 	c.Back.Accepted = accepted
 	if c.Reverting() {
 		cancelRevert(c, "it was cancelled")
+		warnings = append(warnings, topic+": its revert is cancelled")
 	}
 	back := wayBackOf(c, parts)
 	if back.LateRecords > 0 {
@@ -300,27 +302,26 @@ func (mg *manager) watchWayBack(ctx context.Context) {
 // returnOffsets lets all nodes commit offsets in the source. It returns the problems by topic.
 func (mg *manager) returnOffsets(ctx context.Context, img *metadata.Image, names []string) map[string]string {
 	problems, done := map[string]string{}, map[ident.RaftGroupID]bool{}
+	cause := "" // for a shard that no node has handled
 	for _, reply := range methodReturnOffsets.AskAll(ctx, mg.link.opt.Self, mg.link.name) {
+		if reply.Err != nil {
+			cause += fmt.Sprintf("; node %d: %v", reply.Node, reply.Err)
+		}
 		maps.Copy(problems, reply.Answer.Problems)
 		for _, shard := range reply.Answer.Shards {
 			done[shard] = true
 		}
 	}
 	missing := slices.ContainsFunc(img.Coordinators, func(p *metadata.Partition) bool { return !done[p.RaftGroup] })
-	mg.mu.Lock()
-	defer mg.mu.Unlock()
-	failures := map[string]failure{}
-	for _, name := range names {
+	mg.noteFailures(&mg.unreturned, names, func(name string) error {
 		if missing {
-			problems[name] = cmp.Or(problems[name], "a coordinator of consumer groups does not answer")
+			problems[name] = cmp.Or(problems[name], "a coordinator of consumer groups does not answer"+cause)
 		}
-		if problems[name] != "" {
-			f := mg.unreturned[name]
-			f.set(errors.New(problems[name]))
-			failures[name] = f
+		if problems[name] == "" {
+			return nil
 		}
-	}
-	mg.unreturned = failures
+		return errors.New(problems[name])
+	})
 	return problems
 }
 

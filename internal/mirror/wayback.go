@@ -141,7 +141,9 @@ func (b *backCopy) run(ctx context.Context) {
 		case <-time.After(pause):
 		case <-b.changed:
 		case <-wake:
-			b.noteNews(w)
+			if w.begun {
+				b.noteNews(w)
+			}
 			task.Sleep(ctx, lingerFor)
 		}
 	}
@@ -188,8 +190,9 @@ func (b *backCopy) describe(now time.Time) (_ *api.WayBackPartition, drained ide
 	row := &api.WayBackPartition{
 		End: end, CopiedTo: at.Offset, SourceEnd: at.Source, LateRecords: max(b.state.late, at.Late), Reason: b.stopped,
 	}
-	if saved.Version == 0 { // it begins in a moment
-		row.CopiedTo, row.SourceEnd = end, end
+	if saved.Version == 0 { // it has not begun yet
+		row.CopiedTo = cutoverOf(b.f.topic, b.f.mp, p)
+		row.SourceEnd = row.CopiedTo
 	}
 	if row.CopiedTo < p.LastStable() {
 		row.LagSeconds = now.Sub(b.state.reachedAt).Seconds()

@@ -248,6 +248,11 @@ func TestWriteOfSomebodyElseStopsTheWayBack(t *testing.T) {
 			}
 			x.expectRefusal("somebody else has written", "revert")
 
+			if text := x.answer("resume", "all=true"); !strings.Contains(text, "the way back stays stopped") {
+				x.t.Fatalf("resume of all topics answers %s", text)
+			}
+			time.Sleep(time.Minute)
+			x.awaitBackStop("late records")
 			x.do("resume", "topic=orders")
 			x.expectThere("c", "forgotten", "d", "e")
 			x.commitHere(4) // before e
@@ -484,6 +489,24 @@ func TestRevertOpensAClosedSource(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The source accepts the check of the settings, and then refuses the change.
+func TestSourceThatStaysClosedIsNamed(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.promote("close_source=true")
+		x.awaitClosed()
+		x.old.Hook(func(c kafkamodel.Call) kafkamodel.Action {
+			req, alters := c.Request.(*kmsg.IncrementalAlterConfigsRequest)
+			return kafkamodel.Action{DropRequest: alters && !req.ValidateOnly}
+		})
+		x.do(keepSource, "topic=orders", "keep_seconds=86400")
+		x.shows("the source does not open the topic: ", statusPath, healthPath)
+		x.old.Hook(nil)
+		x.writeHere("c")
+		x.expectThere("c")
+		x.awaitHealth()
+	})
 }
 
 func TestRevertWithoutAWayBackIsChecked(t *testing.T) {

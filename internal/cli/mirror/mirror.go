@@ -145,7 +145,7 @@ func newResume(b *connect.Bootstrap) *cobra.Command {
 		"Go on copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is "+
 			"too old goes on if it is named: then keys that the source has deleted may stay here.\n\n"+
 			"The command also cancels a promotion or a revert that still waits. If late records have stopped a "+
-			"way back, it goes on, and only the source has these records.",
+			"way back, it goes on if the topic is named. Then only the source has these records.",
 		a.simple("resume", "resumed"))
 }
 

@@ -1454,6 +1454,8 @@ export interface Replicas {
   /** `certificate_files` are those of the node, and `refused_certificates` are the reasons why it is not connected with other nodes. */
   certificate_files?: CertificateFile[];
   refused_certificates?: RefusedCertificate[];
+  /** `unknown_variables` has a sentence for each variable of the node that looks like a setting and is none. */
+  unknown_variables?: string[];
 }
 
 /** RequestedCheckpoints are the checkpoints that one node has written on request. */

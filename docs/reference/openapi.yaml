@@ -4574,6 +4574,10 @@ components:
           type: array
           items: {$ref: '#/components/schemas/CertificateFile'}
         refused_certificates: {type: array, items: {$ref: '#/components/schemas/RefusedCertificate'}}
+        unknown_variables:
+          description: '`unknown_variables` has a sentence for each variable of the node that looks like a setting and is none.'
+          type: array
+          items: {type: string}
     RequestedCheckpoints:
       description: RequestedCheckpoints are the checkpoints that one node has written on request.
       type: object

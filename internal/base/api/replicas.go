@@ -26,6 +26,8 @@ type Replicas struct {
 	// other nodes.
 	CertificateFiles    []CertificateFile    `json:"certificate_files,omitempty"`
 	RefusedCertificates []RefusedCertificate `json:"refused_certificates,omitempty"`
+	// UnknownVariables has a sentence for each variable of the node that looks like a setting and is none.
+	UnknownVariables []string `json:"unknown_variables,omitempty"`
 }
 
 // Replica is a replica on the answering node. Its counters begin with the process.

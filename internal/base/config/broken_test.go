@@ -357,15 +357,6 @@ func TestBroken(t *testing.T) {
 			msg:  "environment CHRONIK_NODE_ID: node.id: want an integer, got \"one\"",
 			hint: "the default is 1",
 		},
-		{
-			env:  "CHRONIK_NODEID=1",
-			msg:  "environment: CHRONIK_NODEID is no setting; did you mean CHRONIK_NODE_ID?",
-			hint: "underscores for dots",
-		},
-		{
-			env: "CHRONIK_ADVERTISED_ADR=h:1",
-			msg: "environment: CHRONIK_ADVERTISED_ADR is no setting; did you mean CHRONIK_ADVERTISED_ADDR?",
-		},
 		{env: "CHRONIK_NODE_ID=", msg: "environment CHRONIK_NODE_ID: node.id: want an integer, got \"\""},
 		{
 			env: "CHRONIK_TOPIC_AUTO_CREATE=1",

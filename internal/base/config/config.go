@@ -5,6 +5,7 @@ import (
 	"net"
 	"time"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 )
 
@@ -30,6 +31,8 @@ type Config struct {
 
 	// origins has the origin of each value that is not the default, by the name of the setting.
 	origins map[string]string
+	// ignored has a warning for each unknown variable.
+	ignored []*hint.Error
 }
 
 // Node is the section node.

@@ -194,10 +194,13 @@ func TestForeignEnvironment(t *testing.T) {
 		"CHRONIK_SERVICE_HOST", "CHRONIK_SERVICE_PORT", "CHRONIK_SERVICE_PORT_KAFKA", "CHRONIK_PORT",
 		"CHRONIK_PORT_9092_TCP",
 		"CHRONIK_PORT_9092_TCP_ADDR", "CHRONIK_HEADLESS_SERVICE_HOST", "CHRONIK_ADMIN_PORT_9292_TCP_PROTO",
-		"CHRONIK_TEST_ANYTHING", "CHRONIK_SEED",
+		"CHRONIK_TEST_ANYTHING", "CHRONIK_SEED", "CHRONIK_BOOTSTRAP", "CHRONIK_CLIENT", "CHRONIK_REGISTRY",
+		"CHRONIK_DEV_URL", "CHRONIK_DEV_DIR",
 	} {
-		if _, err := load(t, "", []string{name + "=tcp://10.0.0.1:9092"}, nil); err != nil {
+		if c, err := load(t, "", []string{name + "=tcp://10.0.0.1:9092"}, nil); err != nil {
 			t.Errorf("%s: %v", name, err)
+		} else if len(c.Warnings()) > 0 {
+			t.Errorf("%s: %v", name, c.Warnings())
 		}
 	}
 }

@@ -6,9 +6,9 @@
 //	default → TOML file → CHRONIK_* environment → flags
 //
 // Loading is strict. An unknown key, a value of the wrong type and a repeated key are errors that name the file and
-// line, the variable or the flag, and the most similar name. A loaded Config is valid: it has passed Validate, and the
-// values that depend on other settings are filled in (kafka.advertised, snapshot.keep_entries, raft.listen in a
-// cluster).
+// line, the variable or the flag, and the most similar name. Only an unknown variable is just a warning, because other
+// programs share the environment. A loaded Config is valid: it has passed Validate, and the values that depend on other
+// settings are filled in (kafka.advertised, snapshot.keep_entries, raft.listen in a cluster).
 //
 // # Ownership
 //

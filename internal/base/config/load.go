@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,20 +28,10 @@ type LoadOptions struct {
 
 const envPrefix = "CHRONIK_"
 
-// otherEnv are variables that are not settings. The client commands and the test harness use them, and nodes that the
-// harness starts inherit them. CHRONIK_TEST_* is ignored too.
-var otherEnv = []string{
-	"CHRONIK_BOOTSTRAP", "CHRONIK_CLIENT", "CHRONIK_REGISTRY", "CHRONIK_FULL", "CHRONIK_ROUNDS", "CHRONIK_SEED",
-}
-
-// serviceEnv matches the variables that Kubernetes adds to every container if there is a service with the name chronik
-// or chronik-something.
-var serviceEnv = regexp.MustCompile(`^CHRONIK_([A-Z0-9_]+_)?(SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)|PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
-
 // Load merges the defaults, the file, the environment and the flags, computes the values that depend on other settings,
 // and checks the result. Its errors are *hint.Error or *FlagError.
 func Load(opt LoadOptions) (*Config, error) {
-	l := &loader{c: &Config{origins: map[string]string{}}}
+	l := &loader{c: &Config{origins: map[string]string{}, ignored: UnknownVariables(opt.Env)}}
 	for i := range settings {
 		if err := settings[i].parse(l.c, settings[i].def); err != nil {
 			return nil, &hint.Error{Msg: fmt.Sprintf("default of %s: %v", settings[i].name, err)}
@@ -107,29 +96,10 @@ func (l *loader) env(env []string) error {
 	env = slices.Clone(env)
 	slices.Sort(env) // an alias sorts before the full name, so the full name takes precedence
 	for _, kv := range env {
-		name, value, _ := strings.Cut(kv, "=")
-		name = strings.TrimPrefix(name, "\ufeff") // the mark at the beginning of an environment file
-		if !strings.HasPrefix(name, envPrefix) || strings.HasPrefix(name, envPrefix+"TEST_") ||
-			slices.Contains(otherEnv, name) {
-			continue
-		}
+		name, value := cutVariable(kv)
 		s := findEnv(name)
 		if s == nil {
-			if serviceEnv.MatchString(name) {
-				continue
-			}
-			var names []string
-			for i := range settings {
-				names = append(names, settings[i].envName())
-				if settings[i].alias != "" {
-					names = append(names, settings[i].alias)
-				}
-			}
-			return &hint.Error{
-				Msg: fmt.Sprintf("environment: %s is no setting%s", name, didYouMean(name, names)),
-				Hint: "a variable is CHRONIK_ and a setting with underscores for dots; 'chronik config print' lists " +
-					"them",
-			}
+			continue
 		}
 		if err := withoutComment(s, value); err != nil {
 			return &hint.Error{Msg: fmt.Sprintf("environment %s: %s: %v", name, s.name, err), Hint: s.advice()}
@@ -141,11 +111,20 @@ func (l *loader) env(env []string) error {
 	return nil
 }
 
+// cutVariable splits NAME=value. It drops the byte-order mark with which an environment file may begin.
+func cutVariable(text string) (name, value string) {
+	name, value, _ = strings.Cut(strings.TrimPrefix(text, "\ufeff"), "=")
+	return name, value
+}
+
 func (s *setting) envName() string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(s.name, ".", "_"))
 }
 
 func findEnv(name string) *setting {
+	if !strings.HasPrefix(name, envPrefix) {
+		return nil
+	}
 	for i := range settings {
 		if s := &settings[i]; s.envName() == name || s.alias == name {
 			return s
@@ -363,16 +342,21 @@ func describe(v *unstable.Node) string {
 
 // didYouMean proposes the most similar name, if there is a similar one.
 func didYouMean(name string, names []string) string {
+	if near := nearest(name, names); near != "" {
+		return "; did you mean " + near + "?"
+	}
+	return ""
+}
+
+// nearest returns the most similar name, or "" if none is similar.
+func nearest(name string, names []string) string {
 	best, at := len(name)/2+1, ""
 	for _, n := range names {
 		if d := distance(name, n); d < best {
 			best, at = d, n
 		}
 	}
-	if at == "" {
-		return ""
-	}
-	return "; did you mean " + at + "?"
+	return at
 }
 
 // distance returns how many insertions, deletions, replacements and swaps of neighbours are needed to turn

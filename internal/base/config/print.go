@@ -102,7 +102,8 @@ The last source in this list that has a value wins:
 1. The default.
 2. The TOML file that ´--config FILE´ names. It is UTF-8 or UTF-16.
 3. The environment. Write ´CHRONIK_´ and the name in capitals, with underscores for dots: ´CHRONIK_NODE_ID´ sets
-   ´node.id´.
+   ´node.id´. A variable that begins with ´CHRONIK_´ and is no setting has no effect. The log of the node,
+   ´chronik config check´ and ´chronik status´ name it, with the most similar setting.
 4. The flags of ´chronik start´. ´--set name=value´ sets any setting.
 
 ´´´toml

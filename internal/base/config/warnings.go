@@ -11,7 +11,7 @@ import (
 // Warnings returns mistakes that do not prevent a start, because there are rare setups in which the values are right.
 // Each has advice.
 func (c *Config) Warnings() []*hint.Error {
-	var all []*hint.Error
+	all := slices.Clone(c.ignored)
 	for _, check := range []func() *hint.Error{c.warnAdmin, c.warnRaft} {
 		if w := check(); w != nil {
 			all = append(all, w)

@@ -57,7 +57,7 @@ func Config() *cobra.Command {
 }
 
 func newConfigCheck() *cobra.Command {
-	var s ui.NodeSettings
+	s := ui.NodeSettings{OwnWarnings: true}
 	var r ui.Result
 	try := false
 	c := &cobra.Command{

@@ -17,7 +17,7 @@ import (
 
 // Start returns the command that runs a node. version is the release that the node reports.
 func Start(version string) *cobra.Command {
-	var s ui.NodeSettings
+	s := ui.NodeSettings{OwnWarnings: true}
 	c := &cobra.Command{
 		Use:   "start",
 		Short: "run one node; without settings it is a cluster of its own on 127.0.0.1:9092 with data in ./data",

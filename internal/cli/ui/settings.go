@@ -2,6 +2,7 @@ package ui
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 
@@ -36,6 +37,8 @@ type NodeSettings struct {
 	set    []string
 	// NoCertificates: the settings may need certificates that do not exist yet.
 	NoCertificates bool
+	// OwnWarnings: the command shows the warnings of the loaded configuration itself.
+	OwnWarnings bool
 }
 
 // Register adds the flags to c.
@@ -49,7 +52,8 @@ func (s *NodeSettings) Register(c *cobra.Command) {
 		"any setting as key=value, repeatable (docs/reference/node-settings.md)")
 }
 
-// Load merges the defaults, the file, the environment and the flags. Later ones take precedence.
+// Load merges the defaults, the file, the environment and the flags. Later ones take precedence. It warns of
+// unknown variables also if it fails, because a mistyped one may be the cause.
 func (s *NodeSettings) Load(c *cobra.Command) (*config.Config, error) {
 	flags := map[string]string{}
 	for _, f := range startFlags {
@@ -67,6 +71,11 @@ func (s *NodeSettings) Load(c *cobra.Command) (*config.Config, error) {
 	cfg, err := config.Load(config.LoadOptions{
 		File: s.File, Env: os.Environ(), Flags: flags, NoCertificates: s.NoCertificates,
 	})
+	if err != nil || !s.OwnWarnings {
+		for _, w := range config.UnknownVariables(os.Environ()) {
+			fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: %s\n", w.Msg)
+		}
+	}
 	if fe := (*config.FlagError)(nil); errors.As(err, &fe) {
 		return nil, Usagef("%w", err)
 	}

@@ -49,6 +49,7 @@ const (
 	Clock              = "clock"               // nodes whose clock differs from that of the object store
 	DifferentVersions  = "different_version"   // nodes with different versions
 	AdminAddress       = "admin_address"       // admin addresses that are only reached on the node's own machine
+	UnknownVariable    = "unknown_variable"    // variables of nodes that look like settings and are none
 )
 
 // States of a replica in the answers of the nodes, and stateUnreachable for those of nodes that do not answer.
@@ -83,6 +84,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(damageNotes(answers)...)
 	add(versionNote(h.Nodes)...)
 	add(adminNote(v.Cluster)...)
+	add(variableNotes(answers)...)
 	h.Problems = v.withHold(h.Problems)
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
 	slices.SortStableFunc(h.Problems, func(a, b api.Problem) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
@@ -340,6 +342,28 @@ func adminNote(cl *api.Cluster) []api.Problem {
 		p.Advice = "set admin.listen or admin.advertised on each node to an address that the others reach, in a " +
 			"private network"
 		out = append(out, p)
+	}
+	return out
+}
+
+// variableNotes reports the variables that nodes ignore. One of them may be a mistyped setting that was meant to
+// protect the node.
+func variableNotes(answers []Answer) []api.Problem {
+	nodes := map[string][]int32{}
+	for _, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, text := range a.State.Replicas.UnknownVariables {
+			nodes[text] = append(nodes[text], a.State.Replicas.Node)
+		}
+	}
+	var out []api.Problem
+	for _, text := range slices.Sorted(maps.Keys(nodes)) {
+		out = append(out, api.Problem{
+			Kind: UnknownVariable, Level: api.LevelNote, Nodes: nodes[text],
+			Text: "on " + nodesText(nodes[text]) + ", " + text, Advice: "correct or remove it before the next start",
+		})
 	}
 	return out
 }

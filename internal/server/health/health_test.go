@@ -255,6 +255,10 @@ func TestVerdict(t *testing.T) {
 		{name: "a node without object store", change: func(s state) {
 			s.answers[0].State.Replicas.ObjectStore = &api.ObjectStore{Absent: []int32{3}}
 		}, kinds: []string{ObjectStore}, text: "because of node 3: they do not use the object store of the others"},
+		{name: "a mistyped variable", change: func(s state) {
+			s.answers[0].State.Replicas.UnknownVariables = []string{"X is no setting"}
+			s.answers[2].State.Replicas.UnknownVariables = []string{"X is no setting"}
+		}, kinds: []string{UnknownVariable}, healthy: true, text: "on nodes 1, 3, X is no setting"},
 		{
 			name:    "two versions",
 			change:  func(s state) { s.answers[1].State.Replicas.Version = "" },

@@ -68,6 +68,8 @@ type Options struct {
 	Cloning func(ident.RaftGroupID) *api.CloneProgress
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.
 	Starting func() string
+	// UnknownVariables has the warnings about the environment of the node.
+	UnknownVariables []string
 }
 
 // View is a node as operators see it.

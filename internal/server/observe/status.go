@@ -152,6 +152,7 @@ func (v *View) replicasHead() api.Replicas {
 		Damage:              v.opt.Damage.Recent(),
 		CertificateFiles:    v.opt.Certificates.Files(),
 		RefusedCertificates: v.refusedCertificates(),
+		UnknownVariables:    v.opt.UnknownVariables,
 	}
 }
 

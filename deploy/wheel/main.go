@@ -1,0 +1,156 @@
+// Command wheel writes a Python wheel with the program and the package in python/chronik, without Python's tools:
+//
+//	go run ./deploy/wheel -binary chronik -version 0.7.0 -out dist
+//
+// Run it in the root of the checkout. The same binary and sources give the same bytes.
+package main
+
+import (
+	"archive/zip"
+	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"flag"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// metadata has the version as its argument. The name "chronik" in the public index belongs to another project, and
+// that index refuses a wheel with the classifier "Private".
+const metadata = `Metadata-Version: 2.1
+Name: chronik
+Version: %s
+Summary: A Kafka-compatible broker for tests, with a pytest fixture
+License: Apache-2.0
+Classifier: Framework :: Pytest
+Classifier: Private :: Do Not Upload
+Classifier: Typing :: Typed
+Requires-Python: >=3.10
+`
+
+const entryPoints = "[pytest11]\nchronik = chronik.pytest_plugin\n"
+
+// pythonVersion matches the versions that pip accepts, and leaves as they are.
+var pythonVersion = regexp.MustCompile(`^\d+(\.\d+)*((a|b|rc|\.dev)\d+)?$`)
+
+// file is one file in a wheel.
+type file struct {
+	name    string
+	mode    fs.FileMode
+	content []byte
+}
+
+func main() {
+	binary := flag.String("binary", "", "the program, for Linux or macOS")
+	version := flag.String("version", "", "its version")
+	out := flag.String("out", "", "the directory for the wheel")
+	flag.Parse()
+	if err := run(*binary, *version, *out); err != nil {
+		fmt.Fprintln(os.Stderr, "wheel:", err)
+		os.Exit(1)
+	}
+}
+
+func run(binary, version, out string) error {
+	if slices.Contains([]string{binary, version, out}, "") || flag.NArg() > 0 {
+		return errors.New("want -binary FILE -version VERSION -out DIRECTORY")
+	}
+	program, err := os.ReadFile(binary)
+	if err != nil {
+		return err
+	}
+	name, wheel, err := build(os.DirFS("."), program, version)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(out, name), wheel, 0o644)
+}
+
+// build returns the file name and the content of the wheel.
+func build(checkout fs.FS, program []byte, version string) (string, []byte, error) {
+	if !pythonVersion.MatchString(version) {
+		return "", nil, fmt.Errorf("version %q: want one like 0.7.0 or 0.7.0rc1", version)
+	}
+	platforms, err := platformsOf(program)
+	if err != nil {
+		return "", nil, err
+	}
+	files, err := sources(checkout)
+	if err != nil {
+		return "", nil, err
+	}
+	license, err := fs.ReadFile(checkout, "LICENSE")
+	if err != nil {
+		return "", nil, err
+	}
+	tags := "Wheel-Version: 1.0\nGenerator: chronik\nRoot-Is-Purelib: false\n"
+	for _, platform := range platforms {
+		tags += "Tag: py3-none-" + platform + "\n"
+	}
+	name := "chronik-" + version
+	info := name + ".dist-info/"
+	files = append(files,
+		// pip installs this directory beside python, so the command starts without an interpreter.
+		file{name + ".data/scripts/chronik", 0o755, program},
+		file{info + "LICENSE", 0o644, license},
+		file{info + "METADATA", 0o644, fmt.Appendf(nil, metadata, version)},
+		file{info + "WHEEL", 0o644, []byte(tags)},
+		file{info + "entry_points.txt", 0o644, []byte(entryPoints)},
+	)
+	wheel, err := pack(append(files, record(info+"RECORD", files)))
+	return name + "-py3-none-" + strings.Join(platforms, ".") + ".whl", wheel, err
+}
+
+// sources returns the files of the Python package.
+func sources(checkout fs.FS) ([]file, error) {
+	paths, err := fs.Glob(checkout, "python/chronik/*.py")
+	if err != nil {
+		return nil, err
+	}
+	var files []file
+	for _, path := range append(paths, "python/chronik/py.typed") {
+		content, err := fs.ReadFile(checkout, path)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file{strings.TrimPrefix(path, "python/"), 0o644, content})
+	}
+	return files, nil
+}
+
+// record returns the file that lists all files of the wheel with their checksums.
+func record(name string, files []file) file {
+	var lines []byte
+	for _, f := range files {
+		sum := sha256.Sum256(f.content)
+		digest := base64.RawURLEncoding.EncodeToString(sum[:])
+		lines = fmt.Appendf(lines, "%s,sha256=%s,%d\n", f.name, digest, len(f.content))
+	}
+	return file{name, 0o644, fmt.Appendf(lines, "%s,,\n", name)}
+}
+
+// pack returns a ZIP archive. All its files have the earliest time that the format knows.
+func pack(files []file) ([]byte, error) {
+	var buf bytes.Buffer
+	archive := zip.NewWriter(&buf)
+	for _, f := range files {
+		h := &zip.FileHeader{Name: f.name, Method: zip.Deflate, Modified: time.Date(1980, 1, 1, 0, 0, 0, 0, time.UTC)}
+		h.SetMode(f.mode)
+		w, err := archive.CreateHeader(h)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := w.Write(f.content); err != nil {
+			return nil, err
+		}
+	}
+	err := archive.Close()
+	return buf.Bytes(), err
+}

@@ -1,0 +1,200 @@
+"""The cluster with its addresses and its faults."""
+
+import http.client
+import json
+import os
+from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlencode, urlsplit
+
+from ._process import ChronikError, Process, installed_program
+
+# Chronik's own limits are shorter, so this one ends only the wait for a process that hangs.
+ANSWER_SECONDS = 300
+
+
+@dataclass(frozen=True)
+class Node:
+    """The addresses of one node. They stay the same when the node starts again."""
+
+    id: int
+    kafka: str
+    admin: str
+    registry: str
+
+
+class Cluster:
+    """A running cluster on free ports. stop(), or the end of a with block, removes it with its data.
+
+    A fault takes one of: the id of a node, a topic (the leader of its partition, by default of partition 0), or a group
+    (its coordinator). It returns the id of that node when the fault is in effect. ChronikError says why it is not.
+    """
+
+    bootstrap: str
+    """The value for a client's setting bootstrap.servers."""
+    registry: str
+    """The URL of the schema registry."""
+    admin: str
+    """The URL of the admin API and the web console."""
+    control: str
+    """The URL that takes requests for faults."""
+    dir: Path
+    """The directory with the data and the logs of the nodes."""
+    client_file: Path | None
+    """In a secure cluster, the file with the administrator's login."""
+    nodes: tuple[Node, ...]
+    env: dict[str, str]
+    """The variables that "chronik dev run" gives to its command."""
+
+    def __init__(
+        self,
+        *,
+        nodes: int = 3,
+        apply: str | os.PathLike[str] | None = None,
+        settings: Mapping[str, str | int | bool] | None = None,
+        secure: bool = False,
+        program: str | os.PathLike[str] | None = None,
+    ) -> None:
+        """Starts the cluster, and waits until it is ready.
+
+        apply is a file with topics, schemas and sample records. settings are those of the nodes. secure turns on TLS,
+        logins and ACLs. program replaces the one of the wheel.
+        """
+        command = [os.fspath(program or installed_program()), "dev", "--base-port=0", "--json", f"--nodes={nodes}"]
+        if apply is not None:
+            command.append(f"--apply={os.fspath(apply)}")
+        for key, value in (settings or {}).items():
+            command.append(f"--set={key}={value if isinstance(value, str) else json.dumps(value)}")
+        if secure:
+            command.append("--secure")
+        self._process = Process(command)
+        ready = self._process.wait_ready()
+        self.bootstrap = ready["bootstrap"]
+        self.registry = ready["registry"]
+        self.admin = ready["admin"]
+        self.control = ready["control"]
+        self.dir = Path(ready["dir"])
+        self.client_file = Path(ready["client_file"]) if secure else None
+        self.nodes = tuple(Node(n["id"], n["kafka"], n["admin"], n["registry"]) for n in ready["nodes"])
+        self.env = ready["env"]
+
+    def __enter__(self) -> "Cluster":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    def __repr__(self) -> str:
+        return f"<Cluster {self.bootstrap}>"
+
+    def stop(self) -> None:
+        """Stops the nodes, and removes their data. A second call does nothing."""
+        if not self._process.stopped:
+            self._process.stop()
+
+    def logs(self, lines: int = 10) -> str:
+        """Returns the last messages of "chronik dev" and of each node."""
+        texts = {"chronik dev": self._process.messages()}
+        for path in sorted(self.dir.glob("node-*.log")):
+            texts[path.name] = path.read_text(errors="replace")
+        return "\n".join(f"{name}: {line}" for name, text in texts.items() for line in text.splitlines()[-lines:])
+
+    def kill(
+        self,
+        node: int | None = None,
+        *,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+    ) -> int:
+        """Kills a node with SIGKILL."""
+        return self._fault("kill", node=node, topic=topic, partition=partition, group=group)
+
+    def restart(
+        self,
+        node: int | None = None,
+        *,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+    ) -> int:
+        """Starts a node again. If it runs, it is killed first."""
+        return self._fault("restart", node=node, topic=topic, partition=partition, group=group)
+
+    def wipe(self, node: int) -> int:
+        """Removes the data of a node that was killed."""
+        return self._fault("wipe", node=node)
+
+    def freeze(
+        self,
+        node: int | None = None,
+        *,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+    ) -> int:
+        """Pauses a node. Its connections stay open, but it does not answer."""
+        return self._fault("freeze", node=node, topic=topic, partition=partition, group=group)
+
+    def cut_off(
+        self,
+        node: int | None = None,
+        *,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+    ) -> int:
+        """Separates a node from the other nodes."""
+        return self._fault("cut-off", node=node, topic=topic, partition=partition, group=group)
+
+    def slow_down(
+        self,
+        node: int | None = None,
+        *,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+        seconds: float = 0.2,
+    ) -> int:
+        """Delays the answers of a node."""
+        return self._fault("slow-down", node=node, topic=topic, partition=partition, group=group, delay=f"{seconds:f}s")
+
+    def move_leader(self, topic: str, partition: int = 0, *, to: int | None = None) -> int:
+        """Lets another node lead a partition, and returns its id."""
+        return self._fault("move-leader", topic=topic, partition=partition, to=to)
+
+    def move_coordinator(self, group: str, *, to: int | None = None) -> int:
+        """Lets another node coordinate a group, and returns its id."""
+        return self._fault("move-coordinator", group=group, to=to)
+
+    def heal(self, node: int | None = None) -> None:
+        """Undoes freeze, cut_off and slow_down, of one node or of all."""
+        self._post("heal", node=node)
+
+    def reset(self) -> None:
+        """Heals all nodes, starts those that do not run, and waits until they are ready. Topics and records stay."""
+        self._post("reset")
+
+    def _fault(self, action: str, **parameters: str | int | None) -> int:
+        node: int = self._post(action, **parameters)["node"]
+        return node
+
+    def _post(self, action: str, **parameters: str | int | None) -> Any:
+        if self._process.stopped:  # by now, the port may belong to another cluster
+            raise ChronikError(f"{action}: the cluster is stopped")
+        url = urlsplit(self.control)
+        query = urlencode({name: value for name, value in parameters.items() if value is not None})
+        try:
+            # urllib would send the request to the proxy that the environment names.
+            with closing(http.client.HTTPConnection(url.netloc, timeout=ANSWER_SECONDS)) as connection:
+                connection.request("POST", f"{url.path}/{action}?{query}")
+                response = connection.getresponse()
+                answer = json.load(response)
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            raise ChronikError(f"{action}: no answer from chronik dev: {error}") from error
+        if response.status >= 400:
+            raise ChronikError(f"{action}: {answer['error']}")
+        return answer

@@ -1,0 +1,102 @@
+"""The fixtures for pytest 7 or later. pytest loads them by itself when the wheel is installed."""
+
+from collections.abc import Generator, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from . import ChronikError, Cluster
+
+_SHARED = pytest.StashKey[Cluster]()
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addini("chronik_nodes", "the number of Chronik's nodes", default="3")
+    parser.addini("chronik_apply", "a file with topics, schemas and sample records for Chronik")
+    parser.addini("chronik_settings", "settings of Chronik's nodes, one KEY=VALUE on each line", type="linelist")
+    parser.addini("chronik_secure", "whether Chronik uses TLS, logins and ACLs", type="bool", default=False)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers", "chronik(nodes, apply, settings, secure): the fixture chronik is a new cluster for this test"
+    )
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    """Adds the end of the logs to the report of a failed test, because they are removed with the cluster."""
+    report = (yield).get_result()
+    if report.failed and report.when == "call":
+        for cluster in {value for value in getattr(item, "funcargs", {}).values() if isinstance(value, Cluster)}:
+            report.sections.append(("Captured log of Chronik", cluster.logs()))
+
+
+def _options(config: pytest.Config) -> dict[str, Any]:
+    """Returns the arguments for Cluster that the configuration of pytest has."""
+    settings = {}
+    for line in config.getini("chronik_settings"):
+        key, equals, value = line.partition("=")
+        if not equals:
+            pytest.fail(f"chronik_settings has the line {line!r}: want KEY=VALUE", pytrace=False)
+        settings[key.strip()] = value.strip()
+    return {
+        "nodes": _nodes(config),
+        "apply": config.getini("chronik_apply") or None,
+        "settings": settings,
+        "secure": config.getini("chronik_secure"),
+    }
+
+
+def _nodes(config: pytest.Config) -> int:
+    text = str(config.getini("chronik_nodes"))
+    if not text.isdecimal():
+        pytest.fail(f"chronik_nodes is {text!r}: want a number", pytrace=False)
+    return int(text)
+
+
+def _start(config: pytest.Config, **changes: Any) -> Cluster:
+    options = _options(config) | changes
+    if options["apply"] is not None:
+        base: Path = config.inipath.parent if config.inipath else config.rootpath
+        options["apply"] = base / options["apply"]
+    try:
+        return Cluster(**options)
+    except ChronikError as error:
+        # Chronik's message names the cause. A traceback of this package would hide it.
+        raise pytest.fail.Exception(str(error), pytrace=False) from None
+
+
+@pytest.fixture(scope="session")
+def chronik_session(pytestconfig: pytest.Config) -> Iterator[Cluster]:
+    """The cluster that all tests share, for fixtures with a wider scope. Each worker of pytest-xdist has its own."""
+    with _start(pytestconfig) as cluster:
+        pytestconfig.stash[_SHARED] = cluster
+        yield cluster
+        del pytestconfig.stash[_SHARED]
+
+
+@pytest.fixture
+def chronik(request: pytest.FixtureRequest) -> Iterator[Cluster]:
+    """The shared cluster, or a new one for a test with the mark "chronik". The environment has its addresses."""
+    mark = request.node.get_closest_marker("chronik")
+    if mark is None:
+        cluster: Cluster = request.getfixturevalue("chronik_session")
+    elif mark.args:
+        pytest.fail("the mark chronik takes only named arguments, such as nodes=1", pytrace=False)
+    else:
+        cluster = _start(request.config, **mark.kwargs)
+        request.addfinalizer(cluster.stop)
+    with pytest.MonkeyPatch.context() as patch:
+        for name, value in cluster.env.items():
+            patch.setenv(name, value)
+        yield cluster
+
+
+@pytest.fixture(autouse=True)
+def _chronik_undo_faults(pytestconfig: pytest.Config) -> Iterator[None]:
+    """Undoes the faults of the shared cluster after each test, whichever fixture the test has got it from."""
+    yield
+    if _SHARED in pytestconfig.stash:
+        pytestconfig.stash[_SHARED].reset()

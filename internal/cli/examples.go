@@ -9,6 +9,9 @@ import (
 // examples has at least one line for each command. exampleOrder in test/cli names the commands whose examples a test
 // runs on the cluster of 'chronik dev'.
 const examples = `chronik dev --nodes 3
+chronik dev --base-port 0 --json
+chronik dev run -- pytest
+chronik dev run --nodes 1 -- go test ./...
 chronik dev ps
 chronik user create admin --superuser --local /var/lib/chronik
 chronik user create billing --print java

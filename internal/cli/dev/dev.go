@@ -4,12 +4,15 @@ package dev
 import (
 	"cmp"
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,43 +20,61 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
 )
 
 type devFlags struct {
 	devcluster.Options
 	ephemeral bool
 	secure    bool
+	json      bool
 }
+
+// dirVariable names the directory of the cluster on which the commands below 'chronik dev' act.
+const dirVariable = "CHRONIK_DEV_DIR"
 
 // Command returns 'chronik dev' with the commands below it.
 func Command() *cobra.Command {
 	f := devFlags{Options: devcluster.Options{Registry: true}}
 	c := &cobra.Command{
 		Use: "dev", Short: "run a local cluster; Ctrl-C stops it", Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return f.run(c.Context(), c.OutOrStdout()) },
+		RunE: func(c *cobra.Command, _ []string) error { return f.serve(c) },
 	}
-	c.PersistentFlags().StringVar(&f.Dir, "data-dir", "data/dev", "directory for the data of the nodes")
-	c.Flags().IntVar(&f.Nodes, "nodes", 3, "number of nodes")
+	c.PersistentFlags().StringVar(&f.Dir, "data-dir", "data/dev",
+		"directory for the data of the nodes; commands that act on a running cluster also take it from "+dirVariable)
+	c.PersistentPreRunE = func(sub *cobra.Command, args []string) error {
+		if sub != c && !sub.Flags().Changed("data-dir") {
+			f.Dir = cmp.Or(os.Getenv(dirVariable), f.Dir)
+		}
+		return connect.ReadClientFile(sub, args)
+	}
+	f.register(c)
 	c.Flags().IntVar(&f.BasePort, "base-port", devcluster.DefaultBasePort,
 		"first port; node i uses this port +i-1 for Kafka, +99+i for Raft, +199+i for admin, and +299+i for the "+
-			"schema registry (8080+i with the default)")
+			"schema registry (8080+i with the default); 0 starts a fixture for tests, which takes free ports, ends "+
+			"with its parent process, and has a temporary directory unless --data-dir is given")
 	c.Flags().IntVar(&f.SnapshotThreshold, "snapshot-threshold", 0,
 		"value of snapshot.threshold_entries (0: the default)")
 	c.Flags().BoolVar(&f.ephemeral, "ephemeral", false, "remove the data at the end")
+	c.Flags().BoolVar(&f.json, "json", false, "print one line of JSON with all addresses when the cluster is ready")
+	c.AddCommand(faultCommands(&f)...)
+	c.AddCommand(newRun(), newPs(&f), newGuard(&f))
+	return c
+}
+
+// register adds the flags that 'dev' and 'dev run' share.
+func (f *devFlags) register(c *cobra.Command) {
+	c.Flags().IntVar(&f.Nodes, "nodes", 3, "number of nodes")
 	c.Flags().BoolVar(&f.secure, "secure", false, "use TLS, logins and ACLs; a cluster that was secure once stays so")
 	c.Flags().StringArrayVar(&f.Set, "set", nil, "any setting of the nodes as key=value, repeatable")
-	c.AddCommand(faultCommands(&f)...)
-	c.AddCommand(newPs(&f), newGuard(&f))
-	return c
 }
 
 func (f *devFlags) check() error {
 	if f.Nodes < 1 || f.Nodes > 99 {
 		return ui.Usagef("--nodes %d: want 1 to 99", f.Nodes)
 	}
-	if last := devcluster.MaxBasePort(f.Nodes); f.BasePort < 1 || f.BasePort > last {
-		return ui.Usagef("--base-port %d: want 1 to %d with %s", f.BasePort, last, ui.Counted(f.Nodes, "node"))
+	if last := devcluster.MaxBasePort(f.Nodes); f.BasePort < 0 || f.BasePort > last {
+		return ui.Usagef("--base-port %d: want 1 to %d with %s, or 0 for free ports", f.BasePort, last,
+			ui.Counted(f.Nodes, "node"))
 	}
 	if f.SnapshotThreshold < 0 {
 		return ui.Usagef("--snapshot-threshold %d: want 0 or higher", f.SnapshotThreshold)
@@ -61,67 +82,37 @@ func (f *devFlags) check() error {
 	return nil
 }
 
-func (f *devFlags) run(ctx context.Context, out io.Writer) error {
-	if err := f.check(); err != nil {
-		return err
+// serve runs the cluster until a signal arrives. A fixture also ends with its parent.
+func (f *devFlags) serve(c *cobra.Command) error {
+	ctx, out, began := c.Context(), c.OutOrStdout(), time.Now()
+	if f.json {
+		out = c.ErrOrStderr()
 	}
-	dc, err := devcluster.New(f.Options)
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(dc.Dir(), 0o755); err != nil {
-		return err
-	}
-	lock, err := devcluster.Lock(dc.Dir())
-	if err != nil {
-		return err
-	}
-	defer func() { _ = lock.Close() }() // the lock ends with the process anyway
-	if f.ephemeral {
-		if err := dc.MarkEphemeral(); err != nil {
+	use := func(ctx context.Context, cl *running) error {
+		if !f.json {
+			f.writeReady(out, cl.Cluster, time.Since(began))
+		} else if err := json.NewEncoder(c.OutOrStdout()).Encode(cl.describe()); err != nil {
 			return err
 		}
-		defer dc.RemoveEphemeral()
-	} else if err := dc.UnmarkEphemeral(); err != nil {
-		return err
-	}
-	if err := dc.CheckPorts(); err != nil {
-		return err
-	}
-	for _, reason := range dc.DropBlockedRegistries() {
-		fmt.Fprintln(out, reason)
-	}
-	f.secure = f.secure || dc.Secure()
-	if f.secure {
-		if err := dc.MakeSecure(); err != nil {
-			return err
+		<-ctx.Done()
+		if !f.json {
+			fmt.Fprintln(out, "\nstopping")
 		}
+		return nil
 	}
-	defer dc.KillAll()
-	if err := dc.StartAll(); err != nil {
-		return err
+	if f.BasePort != 0 {
+		return f.withFixedPorts(c, out, use)
 	}
-	guard, err := dc.StartGuard(false)
-	if err != nil {
-		return err
+	ctx, stop := devcluster.WithParent(ctx)
+	defer stop()
+	// A second signal must not end this process before it has cleaned up, which takes only a moment.
+	signals := slices.DeleteFunc([]os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP}, signal.Ignored)
+	ctx, stop = signal.NotifyContext(ctx, signals...)
+	defer stop()
+	if f.json {
+		out = io.Discard // the output of tests shows only problems
 	}
-	defer guard.Close()
-	began := time.Now()
-	if err := dc.WaitReady(ctx, out, 60*time.Second); err != nil {
-		if ctx.Err() != nil {
-			return errors.Join(ui.ErrInterrupted, dc.StopAll())
-		}
-		return err
-	}
-	if f.secure {
-		if err := turnOnACLs(ctx, dc); err != nil { // the password may have changed since the first start
-			fmt.Fprintf(out, "The ACLs may be off: %s\n", operate.Text(err))
-		}
-	}
-	f.writeReady(out, dc, time.Since(began))
-	<-ctx.Done()
-	fmt.Fprintln(out, "\nstopping")
-	return dc.StopAll()
+	return f.withFixture(ctx, c, out, use)
 }
 
 // writeReady prints the addresses of the cluster and the first commands.
@@ -201,7 +192,11 @@ func newGuard(f *devFlags) *cobra.Command {
 	remove := false
 	c := &cobra.Command{
 		Use: "guard", Hidden: true, Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error { return devcluster.RunGuard(c.InOrStdin(), f.Dir, remove) },
+		RunE: func(c *cobra.Command, _ []string) error {
+			signal.Ignore(syscall.SIGHUP, syscall.SIGINT,
+				syscall.SIGTERM) // it ends soon after the process that it guards
+			return devcluster.RunGuard(c.InOrStdin(), f.Dir, remove)
+		},
 	}
 	c.Flags().BoolVar(&remove, "remove", false, "remove the directory afterwards")
 	return c

@@ -39,7 +39,7 @@ func turnOnACLs(ctx context.Context, dc *devcluster.Cluster) error {
 		if err == nil {
 			return nil
 		}
-		if !task.Sleep(ctx, 100*time.Millisecond) {
+		if !task.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("turn on the ACLs: %w", err)
 		}
 	}

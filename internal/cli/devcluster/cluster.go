@@ -3,17 +3,17 @@
 package devcluster
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"chronik/internal/base/hint"
 )
@@ -29,17 +29,19 @@ type Node struct {
 	Argv  []string `json:"argv"`
 	// Registry is the address of the schema registry. It is empty if the node has none.
 	Registry string `json:"registry,omitempty"`
+	// LogFrom is the size of the log file when this process was started.
+	LogFrom int64 `json:"log_from,omitempty"`
 
 	// Notice is the reason why Restart has started the node without its registry.
 	Notice error `json:"-"`
-
-	logFrom int64 // size of the log file when this process was started
 }
 
 // Cluster is the content of dev.json.
 type Cluster struct {
 	Nodes []Node `json:"nodes"`
-	dir   string // absolute
+	// Isolated is Options.Isolated.
+	Isolated bool   `json:"isolated,omitempty"`
+	dir      string // absolute
 }
 
 // Options describe a new cluster.
@@ -55,13 +57,31 @@ type Options struct {
 	SnapshotThreshold int
 	// Set holds further settings as key=value.
 	Set []string
+	// Isolated hides the variables that begin with CHRONIK_ from the nodes, so that they take no settings from them.
+	Isolated bool
 }
 
 // MaxBasePort returns the highest base port for a cluster of this many nodes.
 func MaxBasePort(nodes int) int { return 65535 - 199 - nodes }
 
 // New describes a cluster. It starts nothing and writes nothing.
-func New(o Options) (*Cluster, error) {
+func New(o Options) (*Cluster, error) { return describe(o, o.ports) }
+
+// ports are those of one node.
+type ports struct{ kafka, raft, admin, registry int }
+
+// ports returns the ports of a node that follow from the base port.
+func (o Options) ports(id int) ports {
+	p := ports{o.BasePort + id - 1, o.BasePort + 99 + id, o.BasePort + 199 + id, o.BasePort + 299 + id}
+	if o.BasePort == DefaultBasePort {
+		p.registry = defaultRegistryPort - 1 + id
+	}
+	return p
+}
+
+func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
+
+func describe(o Options, portsOf func(id int) ports) (*Cluster, error) {
 	if err := supported(); err != nil {
 		return nil, err
 	}
@@ -75,15 +95,14 @@ func New(o Options) (*Cluster, error) {
 	}
 	var peers []string
 	for i := 1; i <= o.Nodes; i++ {
-		peers = append(peers, fmt.Sprintf("%d@127.0.0.1:%d", i, o.BasePort+99+i))
+		peers = append(peers, fmt.Sprintf("%d@%s", i, loopback(portsOf(i).raft)))
 	}
-	c := &Cluster{dir: dir}
+	c := &Cluster{dir: dir, Isolated: o.Isolated}
 	for i := 1; i <= o.Nodes; i++ {
+		p := portsOf(i)
 		n := Node{
 			ID: i, Dir: filepath.Join(dir, fmt.Sprintf("node-%d", i)),
-			Kafka: fmt.Sprintf("127.0.0.1:%d", o.BasePort+i-1),
-			Raft:  fmt.Sprintf("127.0.0.1:%d", o.BasePort+99+i),
-			Admin: fmt.Sprintf("127.0.0.1:%d", o.BasePort+199+i),
+			Kafka: loopback(p.kafka), Raft: loopback(p.raft), Admin: loopback(p.admin),
 		}
 		n.Argv = []string{
 			exe, "start", "--node-id", strconv.Itoa(i), "--data-dir", n.Dir, "--kafka-addr", n.Kafka,
@@ -96,7 +115,7 @@ func New(o Options) (*Cluster, error) {
 			n.Argv = append(n.Argv, "--set", "snapshot.threshold_entries="+strconv.Itoa(o.SnapshotThreshold))
 		}
 		if o.Registry {
-			n.addRegistry(o)
+			n.addRegistry(o.Set, p.registry)
 		}
 		for _, s := range o.Set {
 			n.Argv = append(n.Argv, "--set", s)
@@ -104,25 +123,6 @@ func New(o Options) (*Cluster, error) {
 		c.Nodes = append(c.Nodes, n)
 	}
 	return c, nil
-}
-
-// newOnFreePorts describes a cluster in dir on unused ports, with three nodes if o.Nodes is 0. It ignores o.BasePort.
-// The ports are below the range that the system uses for outgoing connections, so that the ports of a stopped node stay
-// free.
-func newOnFreePorts(o Options) (*Cluster, error) {
-	o.Nodes = cmp.Or(o.Nodes, 3)
-	var err error
-	for range 50 {
-		o.BasePort = 10_000 + rand.IntN(22_000-400)
-		var c *Cluster
-		if c, err = New(o); err != nil {
-			return nil, err
-		}
-		if err = c.CheckPorts(); err == nil {
-			return c, nil
-		}
-	}
-	return nil, err
 }
 
 // CheckPorts returns an error if a port of the cluster is in use.
@@ -148,6 +148,11 @@ func (n *Node) checkPorts() error {
 // checkPort returns an error if another program uses the address. A node in another network namespace has addresses
 // that this process does not have: then the node itself reports a port in use.
 func checkPort(addr string) error {
+	if runtime.GOOS != "linux" { // there, a program may listen on one address while another listens on all
+		if conn, err := net.DialTimeout("tcp", addr, 100*time.Millisecond); err == nil {
+			return errors.Join(syscall.EADDRINUSE, conn.Close())
+		}
+	}
 	l, err := net.Listen("tcp", addr)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		return nil

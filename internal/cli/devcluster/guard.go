@@ -1,23 +1,30 @@
 package devcluster
 
 import (
-	"context"
-	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
-	"time"
+	"strings"
+	"syscall"
 )
 
-// keepFiles is the text that a guard process receives if it must not remove the directory.
-const keepFiles = "keep\n"
+// The lines that a guard process receives.
+const (
+	// keepFiles means that it must not remove the directory.
+	keepFiles = "keep\n"
+	// alsoKill comes before the pid of one more process to kill. The last such line counts.
+	alsoKill = "kill "
+)
 
-// Guard is the connection to the guard process. That process survives a SIGKILL of this process, and then
-// kills the nodes that dev.json names.
-type Guard struct{ pipe io.WriteCloser }
+// Guard is the connection to the guard process. That process survives a SIGKILL of this process and of its process
+// group, and then kills the nodes that dev.json names.
+type Guard struct {
+	pipe io.WriteCloser
+	cmd  *exec.Cmd
+}
 
 // StartGuard starts the guard process. Its standard input is a pipe that is closed when this process
 // ends, also after a crash. With remove it also removes the cluster's directory then.
@@ -26,78 +33,65 @@ func (c *Cluster) StartGuard(remove bool) (*Guard, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, w, err := os.Pipe()
-	if err != nil {
-		return nil, err
-	}
 	cmd := exec.Command(exe, "dev", "guard", "--data-dir", c.dir, "--remove="+strconv.FormatBool(remove))
-	cmd.Stdin = r
 	cmd.SysProcAttr = ownGroup()
-	if err := cmd.Start(); err != nil {
-		return nil, errors.Join(err, r.Close(), w.Close())
-	}
-	go func() { _ = cmd.Wait() }()
-	return &Guard{w}, r.Close()
-}
-
-// Close ends the guard process. It kills the nodes that still run.
-func (g *Guard) Close() { _ = g.pipe.Close() }
-
-// Temporary is a cluster for one run of a benchmark or of the demo.
-type Temporary struct {
-	*Cluster
-	// Keep makes Stop leave the directory in place.
-	Keep  bool
-	guard *Guard
-}
-
-// TempDir returns the path of a directory in parent that does not exist yet.
-func TempDir(parent, prefix string) string { return filepath.Join(parent, prefix+"-"+rand.Text()[:10]) }
-
-// StartTemporary creates the directory o.Dir, starts a cluster on free ports in it, and waits until its nodes are
-// ready. Unless keep is set, the directory is removed after an error, and also if this process is killed.
-func StartTemporary(ctx context.Context, o Options, keep bool) (*Temporary, error) {
-	c, err := newOnFreePorts(o)
+	pipe, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
-	if err := os.Mkdir(c.dir, 0o700); err != nil {
-		return nil, err
-	}
-	t := &Temporary{Cluster: c, Keep: keep}
-	if t.guard, err = c.StartGuard(!keep); err != nil {
-		return nil, errors.Join(err, os.Remove(c.dir))
-	}
-	if err = c.StartAll(); err == nil {
-		err = c.WaitReady(ctx, io.Discard, time.Minute)
-	}
-	if err != nil {
-		return nil, errors.Join(err, t.Stop())
-	}
-	return t, nil
+	return &Guard{pipe, cmd}, cmd.Start()
 }
 
-// Stop kills the nodes and removes the directory.
-func (t *Temporary) Stop() error {
-	t.KillAll()
-	defer t.guard.Close()
-	if t.Keep {
-		_, _ = io.WriteString(t.guard.pipe, keepFiles) // a guard process that has died removes nothing
-		return nil
-	}
-	return os.RemoveAll(t.dir)
+// AlsoKill names a process, or with -pid a process group, that the guard kills with the nodes. 0 takes that back.
+func (g *Guard) AlsoKill(pid int) { g.tell(fmt.Sprintf("%s%d\n", alsoKill, pid)) }
+
+func (g *Guard) tell(line string) {
+	_, _ = io.WriteString(g.pipe, line) // a guard process that has died needs to know nothing
+}
+
+// Close makes the guard process do its work, and waits until it has ended.
+func (g *Guard) Close() {
+	_ = g.pipe.Close()
+	_ = g.cmd.Wait() // this process has done the same work before
 }
 
 // RunGuard is the guard process. It waits for the end of in and kills the cluster's nodes then.
 func RunGuard(in io.Reader, dir string, remove bool) error {
 	text, _ := io.ReadAll(in)
-	c, err := Load(dir)
+	other := 0
+	for line := range strings.Lines(string(text)) {
+		remove = remove && line != keepFiles
+		if pid, ok := strings.CutPrefix(line, alsoKill); ok {
+			other, _ = strconv.Atoi(strings.TrimSpace(pid))
+		}
+	}
+	if other > 1 || other < -1 { // the others would mean all processes, or the first one
+		_ = send(other, syscall.SIGKILL) // an error means that it has ended
+	}
+	return cleanUp(dir, remove)
+}
+
+// cleanUp kills the nodes that dev.json names, and removes the directory if remove is set. It has the lock of dev.json
+// meanwhile, so Restart has either named its node before, or finds no running cluster afterwards.
+func cleanUp(dir string, remove bool) error {
+	lock, err := lockFile(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
-		return nil // --ephemeral has removed dev.json after an orderly stop
+		return err
+	}
+	defer func() { _ = lock.Close() }()
+	c, err := Load(dir)
+	if err != nil { // no node has been started, or the removal has begun
+		if remove {
+			(&Cluster{dir: dir}).RemoveEphemeral()
+		}
+		return nil
 	}
 	c.KillAll()
-	if remove && string(text) != keepFiles {
-		return os.RemoveAll(c.dir)
+	if remove {
+		return os.RemoveAll(dir)
 	}
 	return nil
 }

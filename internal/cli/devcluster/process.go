@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -27,18 +28,44 @@ func (c *Cluster) Start(i int) error {
 		return err
 	}
 	defer func() { _ = log.Close() }() // the child has its own copy
-	if n.logFrom, err = log.Seek(0, io.SeekEnd); err != nil {
+	if n.LogFrom, err = log.Seek(0, io.SeekEnd); err != nil {
 		return err
 	}
 	cmd := exec.Command(n.Argv[0], n.Argv[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = ownGroup()
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return c.Isolated && strings.HasPrefix(strings.TrimPrefix(v, "\ufeff"), "CHRONIK_")
+	})
+	cmd.Env = append(cmd.Env, heldVariable+"=1")
+	release, err := cmd.StdinPipe()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = release.Close() }()
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	n.PID = cmd.Process.Pid
 	go func() { _ = cmd.Wait() }() // reaps the process; the reason for its end is in the node's log
-	return c.save()
+	if err := c.save(); err != nil {
+		return err
+	}
+	_, _ = io.WriteString(release, "\n") // if the node has ended, its log has the reason
+	return nil
+}
+
+// heldVariable is set for a node that Start has started. Older releases would refuse a name that begins with CHRONIK_.
+const heldVariable = "HELD_BY_CHRONIK_DEV"
+
+// AwaitRelease lets a node that Start has started wait until dev.json names it. It returns false if that will not
+// happen, because Start has failed or its process was killed. Then the node must end, because nobody would stop it.
+func AwaitRelease(stdin io.Reader) bool {
+	if os.Getenv(heldVariable) == "" {
+		return true
+	}
+	_, err := io.ReadFull(stdin, make([]byte, 1))
+	return err == nil
 }
 
 // StartAll starts all nodes.
@@ -120,16 +147,17 @@ var ErrNotReady = errors.New("not ready yet")
 // WaitNode waits until a node serves clients. It returns ErrNotReady at the limit, and another error if the process has
 // ended.
 func (c *Cluster) WaitNode(ctx context.Context, n *Node, limit time.Duration) error {
-	deadline := time.Now().Add(limit)
+	began := time.Now()
 	for !n.Ready(ctx) {
 		if !n.Alive() {
 			return hint.With(fmt.Errorf("node %d ended at start%s", n.ID, c.LastError(n)),
 				"see its log: "+c.LogPath(n.ID))
 		}
-		if time.Now().After(deadline) {
+		if time.Since(began) > limit {
 			return ErrNotReady
 		}
-		if !task.Sleep(ctx, 50*time.Millisecond) {
+		// Most nodes are ready within a moment. One that is not gets fewer and fewer requests.
+		if !task.Sleep(ctx, min(2*time.Millisecond+time.Since(began)/20, 50*time.Millisecond)) {
 			return ctx.Err()
 		}
 	}
@@ -182,7 +210,7 @@ func (c *Cluster) recentLog(n *Node) string {
 	if err != nil {
 		return ""
 	}
-	from := max(n.logFrom, end-64<<10)
+	from := max(n.LogFrom, end-64<<10)
 	b := make([]byte, max(end-from, 0))
 	if _, err := f.ReadAt(b, from); err != nil {
 		return ""
@@ -198,14 +226,23 @@ func (c *Cluster) LogEnd(n *Node) string {
 
 // LastError returns ": " and the last error that the node logged since its start, or "".
 func (c *Cluster) LastError(n *Node) string {
-	text := c.recentLog(n)
-	_, text, ok := strings.Cut(text[max(0, strings.LastIndex(text, "chronik: error: ")):], "chronik: error: ")
-	if !ok {
+	found := fatalLine.FindAllString(c.recentLog(n), -1)
+	if found == nil {
 		return ""
 	}
-	line, _, _ := strings.Cut(text, "\n")
-	return ": " + line
+	return ": " + strings.TrimPrefix(found[len(found)-1], "chronik: error: ")
 }
+
+// fatalLine matches the line with which a node or Go's runtime ends.
+var fatalLine = regexp.MustCompile(`(?m)(chronik: error|^panic|^fatal error): .*`)
+
+// Died reports whether the node's process has ended although Kill was not called.
+func (c *Cluster) Died(n *Node) bool {
+	return n.PID > 0 && !n.Alive() && !strings.Contains(c.recentLog(n), n.killNote())
+}
+
+// killNote is the line that Kill adds to the node's log.
+func (n *Node) killNote() string { return fmt.Sprintf("chronik dev kills pid %d\n", n.PID) }
 
 // Alive reports whether the node's process runs. It compares the command line, because the system
 // may have given the pid to another process.
@@ -213,14 +250,18 @@ func (n *Node) Alive() bool { return n.PID > 0 && alive(n.PID, n.Dir) }
 
 // Kill sends SIGKILL and waits until the process has ended.
 func (n *Node) Kill() error {
+	if log, err := os.OpenFile(n.Dir+".log", os.O_APPEND|os.O_WRONLY, 0); err == nil {
+		_, _ = log.WriteString(n.killNote()) // without it, the user gets a needless warning
+		_ = log.Close()
+	}
 	if err := send(n.PID, syscall.SIGKILL); err != nil {
 		return err
 	}
-	for range 500 {
+	for range 2500 {
 		if !n.Alive() {
 			return nil
 		}
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(2 * time.Millisecond)
 	}
 	return fmt.Errorf("node %d (pid %d) does not go away", n.ID, n.PID)
 }
@@ -247,6 +288,7 @@ func (c *Cluster) StopAll() error {
 	for _, n := range c.Nodes {
 		if n.Alive() {
 			_ = send(n.PID, syscall.SIGTERM) // an error means that it has just ended
+			_ = resume(n.PID)                // it may be frozen
 		}
 	}
 	deadline := time.Now().Add(10 * time.Second)

@@ -15,19 +15,15 @@ const (
 	registrySetting = "registry.listen="
 )
 
-// addRegistry gives the node a schema registry, unless the options have their own value of the setting.
-func (n *Node) addRegistry(o Options) {
-	for _, s := range slices.Backward(o.Set) {
+// addRegistry gives the node a schema registry, unless set has its own value of the setting.
+func (n *Node) addRegistry(set []string, port int) {
+	for _, s := range slices.Backward(set) {
 		if addr, ok := strings.CutPrefix(s, registrySetting); ok {
 			n.Registry = addr
 			return
 		}
 	}
-	port := o.BasePort + 299 + n.ID
-	if o.BasePort == DefaultBasePort {
-		port = defaultRegistryPort - 1 + n.ID
-	}
-	n.Registry = fmt.Sprintf("127.0.0.1:%d", port)
+	n.Registry = loopback(port)
 	n.Argv = append(n.Argv, "--set", registrySetting+n.Registry)
 }
 

@@ -1,0 +1,142 @@
+package dev
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/devcluster"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+// running is a cluster of this process that is ready.
+type running struct {
+	*devcluster.Cluster
+	fixture *devcluster.Temporary // nil with fixed ports
+	control string                // the URL for faults
+}
+
+// user uses a cluster. The cluster stops when the function returns.
+type user func(context.Context, *running) error
+
+// withFixedPorts runs a cluster on the ports that follow from --base-port.
+func (f *devFlags) withFixedPorts(c *cobra.Command, out io.Writer, use user) error {
+	if err := f.check(); err != nil {
+		return err
+	}
+	dc, err := devcluster.New(f.Options)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dc.Dir(), 0o755); err != nil {
+		return err
+	}
+	lock, err := devcluster.Lock(dc.Dir())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lock.Close() }() // the lock ends with the process anyway
+	if f.ephemeral {
+		if err := dc.MarkEphemeral(); err != nil {
+			return err
+		}
+		defer dc.RemoveEphemeral()
+	} else if err := dc.UnmarkEphemeral(); err != nil {
+		return err
+	}
+	if err := dc.CheckPorts(); err != nil {
+		return err
+	}
+	for _, reason := range dc.DropBlockedRegistries() {
+		fmt.Fprintln(out, reason)
+	}
+	guard, err := dc.StartGuard(false)
+	if err != nil {
+		return err
+	}
+	defer guard.Close()
+	defer dc.KillAll()
+	err = f.start(c.Context(), &running{Cluster: dc}, out, c.ErrOrStderr(), use)
+	if c.Context().Err() != nil {
+		return errors.Join(err, dc.StopAll())
+	}
+	return err
+}
+
+// start starts the nodes, and calls use when they are ready. It writes a line for each node to out. The caller stops
+// the nodes.
+func (f *devFlags) start(ctx context.Context, cl *running, out, errw io.Writer, use user) error {
+	f.secure = f.secure || cl.Secure()
+	if f.secure {
+		if err := cl.MakeSecure(); err != nil {
+			return err
+		}
+	}
+	if err := cl.StartAll(); err != nil {
+		return err
+	}
+	err := cl.WaitReady(ctx, out, time.Minute)
+	if err == nil && f.secure {
+		err = turnOnACLs(ctx, cl.Cluster)
+		if err != nil && cl.fixture == nil { // the password may have changed since the first start
+			fmt.Fprintf(out, "The ACLs may be off: %s\n", operate.Text(err))
+			err = nil
+		}
+	}
+	switch {
+	case errors.Is(context.Cause(ctx), devcluster.ErrParentEnded):
+		return devcluster.ErrParentEnded
+	case ctx.Err() != nil:
+		return ui.ErrInterrupted
+	case err != nil:
+		return err
+	}
+	return use(ctx, cl)
+}
+
+// description is the line that --json prints.
+type description struct {
+	Bootstrap  string            `json:"bootstrap"`
+	Registry   string            `json:"registry"`
+	Admin      string            `json:"admin"`
+	Control    string            `json:"control"`
+	Dir        string            `json:"dir"`
+	PID        int               `json:"pid"`
+	ClientFile string            `json:"client_file,omitempty"`
+	Nodes      []nodeDescription `json:"nodes"`
+	Env        map[string]string `json:"env"`
+}
+
+type nodeDescription struct {
+	ID       int    `json:"id"`
+	PID      int    `json:"pid"`
+	Kafka    string `json:"kafka"`
+	Admin    string `json:"admin"`
+	Registry string `json:"registry"`
+}
+
+func (cl *running) describe() description {
+	d := description{Bootstrap: cl.Bootstrap(), Control: cl.control, Dir: cl.Dir(), PID: os.Getpid()}
+	url := func(addr string) string { return ui.Either(addr == "", "", cl.AdminScheme()+"://"+addr) }
+	for _, n := range cl.Nodes {
+		d.Nodes = append(d.Nodes, nodeDescription{n.ID, n.PID, n.Kafka, url(n.Admin), url(n.Registry)})
+		d.Admin, d.Registry = cmp.Or(d.Admin, url(n.Admin)), cmp.Or(d.Registry, url(n.Registry))
+	}
+	if cl.Secure() {
+		d.ClientFile = cl.ClientFile()
+	}
+	// An empty value replaces one that would lead to another cluster.
+	d.Env = map[string]string{
+		"KAFKA_BOOTSTRAP_SERVERS": d.Bootstrap, "SCHEMA_REGISTRY_URL": d.Registry,
+		"CHRONIK_BOOTSTRAP": d.Bootstrap, "CHRONIK_REGISTRY": cl.RegistryURLs(), "CHRONIK_CLIENT": d.ClientFile,
+		"CHRONIK_DEV_URL": d.Control, dirVariable: d.Dir,
+	}
+	return d
+}

@@ -160,6 +160,8 @@ type Raftlog struct {
 type Group struct {
 	Partitions       int
 	OffsetsRetention time.Duration
+	// InitialRebalanceDelay is 0 if the first rebalance does not wait.
+	InitialRebalanceDelay time.Duration
 }
 
 // Mirror is the section mirror.

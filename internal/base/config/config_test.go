@@ -76,8 +76,10 @@ func TestDefaults(t *testing.T) {
 		},
 		ObjectStore: ObjectStore{Keep: 24 * time.Hour, Grace: time.Hour, CacheBytes: 128 << 20},
 		Raftlog:     Raftlog{MaxBytes: 512 << 20, FileBytes: 64 << 20, WriteOnceBytes: 96 << 10},
-		Group:       Group{Partitions: 8, OffsetsRetention: 7 * 24 * time.Hour},
-		Txn:         Txn{Partitions: 8, MaxTimeout: 15 * time.Minute, IDRetention: 7 * 24 * time.Hour},
+		Group: Group{
+			Partitions: 8, OffsetsRetention: 7 * 24 * time.Hour, InitialRebalanceDelay: 500 * time.Millisecond,
+		},
+		Txn: Txn{Partitions: 8, MaxTimeout: 15 * time.Minute, IDRetention: 7 * 24 * time.Hour},
 		Topic: Topic{
 			AutoCreate:        true,
 			DefaultPartitions: 1,

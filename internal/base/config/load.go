@@ -139,7 +139,7 @@ func (l *loader) flags(flags map[string]string) error {
 		s := find(name)
 		if s == nil {
 			return &FlagError{&hint.Error{
-				Msg:  fmt.Sprintf("flag --set %s: no such setting%s", name, didYouMean(name, settingNames())),
+				Msg:  fmt.Sprintf("flag --set %s: no such setting%s", name, DidYouMean(name, settingNames())),
 				Hint: "'chronik config print' lists all settings",
 			}}
 		}
@@ -258,7 +258,7 @@ func (d *document) section(path []string, line int) error {
 		}
 	}
 	return d.errorf(line, "the sections are "+strings.Join(names, ", "), "no such section [%s]%s", name,
-		didYouMean(name, names))
+		DidYouMean(name, names))
 }
 
 func (d *document) value(path []string, line int, v *unstable.Node) error {
@@ -280,7 +280,7 @@ func (d *document) value(path []string, line int, v *unstable.Node) error {
 	}
 	if s == nil {
 		return d.errorf(line, "'chronik config print' lists all settings", "no such setting %s%s", name,
-			didYouMean(name, settingNames()))
+			DidYouMean(name, settingNames()))
 	}
 	if first, ok := d.lines[name]; ok {
 		return d.errorf(line, "", "%s is set in line %d already", name, first)
@@ -340,8 +340,8 @@ func describe(v *unstable.Node) string {
 	}
 }
 
-// didYouMean proposes the most similar name, if there is a similar one.
-func didYouMean(name string, names []string) string {
+// DidYouMean proposes the most similar name, if there is a similar one.
+func DidYouMean(name string, names []string) string {
 	if near := nearest(name, names); near != "" {
 		return "; did you mean " + near + "?"
 	}

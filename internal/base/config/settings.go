@@ -241,6 +241,9 @@ var settings = []setting{
 		"How long committed offsets are kept after their consumer group stops using them. Kafka calls this "+
 			"`offsets.retention.minutes`."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.Group.OffsetsRetention }),
+	durationSetting("group.initial_rebalance_delay", "500ms", 0, time.Minute, "How long the first rebalance of an "+
+		"empty classic group waits for more members. Kafka calls this `group.initial.rebalance.delay.ms`.",
+		func(c *Config) *time.Duration { return &c.Group.InitialRebalanceDelay }),
 	intSetting("txn.partitions", "8", 1, 1000, "The number of internal partitions for transactions. It is fixed when "+
 		"a client begins the cluster's first transaction.",
 		func(c *Config) intPtr { return ref(&c.Txn.Partitions) }),

@@ -37,6 +37,12 @@ func UnknownVariables(env []string) []*hint.Error {
 	return all
 }
 
+// IsSetting reports whether an entry of os.Environ sets a setting of a node.
+func IsSetting(variable string) bool {
+	name, _ := cutVariable(variable)
+	return findEnv(name) != nil
+}
+
 // Ignored returns the messages of UnknownVariables for the environment from which c was loaded.
 func (c *Config) Ignored() []string {
 	var all []string

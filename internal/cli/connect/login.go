@@ -21,6 +21,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
 	"chronik/internal/security/clientconfig"
+	"chronik/internal/server/auth"
 )
 
 // clientFileKey is the key of the client file in the context of a command. All requests of the command need it, those
@@ -66,22 +67,22 @@ func ReadClientFile(c *cobra.Command, _ []string) error {
 func localOptions(dir string) []kgo.Opt {
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.ApiVersions), 4) // with version 5, a client names the node that it wants
-	return []kgo.Opt{kgo.Dialer(dialLocal(dir)), kgo.MaxVersions(versions)}
+	return []kgo.Opt{kgo.Dialer(DialLocal(dir, auth.KafkaSocket)), kgo.MaxVersions(versions)}
 }
 
-// localSeed is the address that a client names to dialLocal, which ignores it.
+// localSeed is the address that a client names to DialLocal, which ignores it.
 const localSeed = "localhost:9092"
 
-// dialLocal returns a dialer that connects to the socket of the node with this data directory. It ignores the address.
-func dialLocal(dir string) func(context.Context, string, string) (net.Conn, error) {
+// DialLocal returns a dialer that connects to a socket of the node with this data directory. It ignores the address.
+func DialLocal(dir, name string) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {
 		folder, err := os.Open(filepath.Join(dir, "local"))
 		if err != nil {
 			return nil, err
 		}
 		defer func() { _ = folder.Close() }()
-		path := filepath.Join(dir, "local", "kafka.sock")
-		short := fmt.Sprintf("/proc/self/fd/%d/kafka.sock", folder.Fd())
+		path := filepath.Join(dir, "local", name)
+		short := fmt.Sprintf("/proc/self/fd/%d/%s", folder.Fd(), name)
 		if len(path) > 100 { // a socket's address has 108 bytes
 			path = short
 		}

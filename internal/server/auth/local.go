@@ -9,15 +9,21 @@ import (
 	"path/filepath"
 )
 
-// localDir is the directory of the local socket, below the data directory.
+// localDir is the directory of the local sockets, below the data directory.
 const localDir = "local"
+
+// The names of the local sockets.
+const (
+	KafkaSocket   = "kafka.sock"   // it speaks Kafka's protocol
+	ControlSocket = "control.sock" // it speaks HTTP
+)
 
 // maxSocketPath is the longest path that every system accepts as the address of a socket.
 const maxSocketPath = 100
 
-// ListenLocal opens the socket. Only the owner of the data directory can open its directory. The data directory is
+// ListenLocal opens a socket. Only the owner of the data directory can open its directory. The data directory is
 // locked, so an existing socket belongs to a process that has ended.
-func ListenLocal(dataDir string) (net.Listener, error) {
+func ListenLocal(dataDir, name string) (net.Listener, error) {
 	dir := filepath.Join(dataDir, localDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -25,7 +31,7 @@ func ListenLocal(dataDir string) (net.Listener, error) {
 	if err := os.Chmod(dir, 0o700); err != nil { // it may be older
 		return nil, err
 	}
-	path := filepath.Join(dir, "kafka.sock")
+	path := filepath.Join(dir, name)
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
@@ -35,7 +41,7 @@ func ListenLocal(dataDir string) (net.Listener, error) {
 			return nil, err
 		}
 		defer func() { _ = folder.Close() }()
-		path = fmt.Sprintf("/proc/self/fd/%d/kafka.sock", folder.Fd())
+		path = fmt.Sprintf("/proc/self/fd/%d/%s", folder.Fd(), name)
 	}
 	l, err := (&net.ListenConfig{}).Listen(context.Background(), "unix", path)
 	if err != nil {

@@ -150,7 +150,7 @@ func (s *session) serveLocal() {
 	if s.b.fs != vfs.Default {
 		return // a simulated disk has no sockets
 	}
-	l, err := auth.ListenLocal(s.cfg.Node.DataDir)
+	l, err := auth.ListenLocal(s.cfg.Node.DataDir, auth.KafkaSocket)
 	if err != nil {
 		s.log.Warn("no local socket: 'chronik --local' cannot reach this node", "err", err)
 		return

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -42,7 +43,8 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	s.served = &served{
 		groupOptions: group.Options{
 			Wall: b.opt.Wall, OffsetsRetention: cfg.Group.OffsetsRetention,
-			Cluster: cluster{s}, NodeMembers: new(atomic.Int64), Ends: cluster{s}.ends,
+			InitialDelay: cmp.Or(cfg.Group.InitialRebalanceDelay, -1), // 0 would be the default
+			Cluster:      cluster{s}, NodeMembers: new(atomic.Int64), Ends: cluster{s}.ends,
 		},
 		txnOptions: s.txnOptions,
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"runtime"
 	"strings"
 	"syscall"
 
@@ -104,6 +105,7 @@ func newRoot() *cobra.Command {
 	addExamples(root)
 	completeAll(root)
 	wrapUsage(root)
+	refuseOn(runtime.GOOS, root)
 	return root
 }
 

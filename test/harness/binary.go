@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"chronik/internal/base/vfs"
 )
 
 // Binary builds chronik, once per test process.
@@ -49,6 +51,9 @@ func build(root, exe string) error {
 	args, kind := []string{"build", "-buildvcs=false", "-ldflags=-s -w"}, "" // stack traces need no debug information
 	if os.Getenv("CHRONIK_TEST_RACE") != "" {
 		args, kind = append(args, "-race"), "race" // checkLogs finds a reported race in the node's log
+	}
+	if vfs.Portable {
+		args, kind = append(args, "-tags=portable"), kind+"portable"
 	}
 	tree := sha256.Sum256([]byte(root))
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("%stree-%d-%x%s", binaryDir, os.Getuid(), tree[:6], kind))

@@ -16,6 +16,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -491,6 +492,9 @@ func (c *Cluster) Stop(id int) {
 
 // Alive reports whether the node's process runs or still holds its ports.
 func (n Node) Alive() bool {
+	if runtime.GOOS != "linux" {
+		return n.PID > 0 && syscall.Kill(n.PID, 0) == nil
+	}
 	proc := fmt.Sprintf("/proc/%d/", n.PID)
 	b, err := os.ReadFile(proc + "cmdline")
 	if err != nil {

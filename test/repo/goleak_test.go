@@ -15,7 +15,6 @@ import (
 var noLeakTest = map[string]string{
 	"internal/objstore/bucket/buckettest": "internal/objstore/bucket",
 	"internal/mirror/source":              "internal/mirror",
-	"internal/cli/user":                   "none: a command, which ends",
 	"cmd/chronik":                         "none: a program, which ends",
 	"test/sim/guest":                      "none: a program, which ends",
 	"test/sim/machine/testdata/guest":     "none: a program, which ends",

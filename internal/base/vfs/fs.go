@@ -27,7 +27,8 @@ type FS interface {
 	// MkdirAll makes a directory and its missing parents.
 	MkdirAll(name string, perm os.FileMode) error
 	// Lock creates an empty file and locks it until Close, or until the process ends. It does not wait: if this
-	// process or another one holds the lock, it returns an error that is no *os.PathError.
+	// process or another one holds the lock, it returns an error that is no *os.PathError. A node locks each
+	// directory that it writes to, so Lock also refuses a file system whose syncs do not reach the disk.
 	Lock(name string) (io.Closer, error)
 	// List returns the names in a directory, in no order.
 	List(name string) ([]string, error)
@@ -63,6 +64,15 @@ type File interface {
 
 // InvalidFd is the descriptor of a file that the operating system does not know.
 const InvalidFd = ^uintptr(0)
+
+// Inode has the facts about a file that os.FileInfo lacks. See InodeOf.
+type Inode struct {
+	User, Group int
+	// Device is equal for the files of one disk. Its type depends on the system.
+	Device any
+	// DiskBytes is the room that the file takes.
+	DiskBytes int64
+}
 
 // DiskUsage describes a disk. Used and available bytes may be fewer than the total: the rest is reserved for root.
 type DiskUsage struct {

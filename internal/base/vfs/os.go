@@ -2,9 +2,11 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 )
 
@@ -44,8 +46,14 @@ func (osFS) OpenReadWrite(name string) (File, error) {
 	return openFile(name, os.O_RDWR|os.O_CREATE)
 }
 
+func (osFS) OpenDir(name string) (File, error) {
+	if runtime.GOOS == "windows" {
+		return nil, fmt.Errorf("Windows cannot make the directory %s durable: run the program for Linux in WSL", name)
+	}
+	return openFile(name, os.O_RDONLY)
+}
+
 func (osFS) Open(name string) (File, error)               { return openFile(name, os.O_RDONLY) }
-func (osFS) OpenDir(name string) (File, error)            { return openFile(name, os.O_RDONLY) }
 func (osFS) Link(old, name string) error                  { return os.Link(old, name) }
 func (osFS) Rename(old, name string) error                { return os.Rename(old, name) }
 func (osFS) Remove(name string) error                     { return os.Remove(name) }
@@ -72,7 +80,10 @@ var locks sync.Map
 
 var errLockedHere = errors.New("lock held by current process")
 
-func (osFS) Lock(name string) (io.Closer, error) {
+func (osFS) Lock(name string) (io.Closer, error) { return lock(name, flushDrive) }
+
+// lock is Lock. flush returns an error if the syncs of a file leave bytes in the cache of the drive.
+func lock(name string, flush func(fd uintptr) error) (io.Closer, error) {
 	if _, held := locks.LoadOrStore(name, nil); held {
 		return nil, errLockedHere
 	}
@@ -88,6 +99,11 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	if err := lockFile(f); err != nil {
 		_ = unlock() // nothing was written
 		return nil, err
+	}
+	if err := flush(f.Fd()); err != nil {
+		_ = unlock() // nothing was written
+		return nil, &os.PathError{Op: "sync", Path: name, Err: fmt.Errorf("%w: a power loss could take acknowledged "+
+			"records from this file system; choose a directory on a local disk with APFS", err)}
 	}
 	return unlock, nil
 }

@@ -2,91 +2,12 @@ package vfs
 
 import (
 	"errors"
-	"io"
 	"os"
 	"path"
-	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
-
-func noErr(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// onBoth runs a test on the file system of the operating system and on one in memory.
-func onBoth(t *testing.T, test func(t *testing.T, fs FS, dir string)) {
-	t.Run("os", func(t *testing.T) { test(t, Default, t.TempDir()) })
-	t.Run("memory", func(t *testing.T) { test(t, NewCrashableMem(), "/") })
-}
-
-// Checkpoints share files by hard links. A new file under one name must leave the other name alone.
-func TestCreateLeavesHardLinksAlone(t *testing.T) {
-	onBoth(t, func(t *testing.T, fs FS, dir string) {
-		a, b := path.Join(dir, "a"), path.Join(dir, "b")
-		noErr(t, write(fs, a, []byte("old"), 0, false))
-		noErr(t, fs.Link(a, b))
-		f, err := fs.Create(a)
-		noErr(t, err)
-		noErr(t, f.Close())
-		noErr(t, write(fs, b, []byte("er"), 3, false)) // OpenReadWrite keeps the bytes
-		for name, want := range map[string]string{a: "", b: "older"} {
-			if got, err := ReadFile(fs, name, 100); err != nil || string(got) != want {
-				t.Errorf("%s has %q, %v, want %q", name, got, err, want)
-			}
-		}
-	})
-}
-
-func TestErrorsOfNames(t *testing.T) {
-	onBoth(t, func(t *testing.T, fs FS, dir string) {
-		sub, file, gone := path.Join(dir, "d"), path.Join(dir, "d", "f"), path.Join(dir, "gone")
-		noErr(t, fs.MkdirAll(sub, 0o755))
-		noErr(t, write(fs, file, nil, 0, false))
-		second := func(_ any, err error) error { return err }
-		for i, c := range []struct{ got, want error }{
-			{second(fs.Open(gone)), os.ErrNotExist},
-			{second(fs.OpenDir(gone)), os.ErrNotExist},
-			{second(fs.Stat(gone)), os.ErrNotExist},
-			{second(fs.List(gone)), os.ErrNotExist},
-			{second(fs.Create(gone + "/f")), os.ErrNotExist},
-			{second(fs.Lock(gone + "/f")), os.ErrNotExist},
-			{second(fs.Lock(gone + "/f")), os.ErrNotExist}, // the first attempt holds nothing
-			{fs.Rename(gone, file), os.ErrNotExist},
-			{fs.Remove(gone), os.ErrNotExist},
-			{fs.RemoveAll(gone), nil},
-			{fs.Link(file, file), os.ErrExist},
-			{fs.Remove(sub), syscall.ENOTEMPTY},
-		} {
-			if !errors.Is(c.got, c.want) {
-				t.Errorf("call %d: got %v, want %v", i, c.got, c.want)
-			}
-		}
-	})
-}
-
-func TestLockWithinAProcess(t *testing.T) {
-	onBoth(t, func(t *testing.T, fs FS, dir string) {
-		name := path.Join(dir, "lock")
-		lock := func() io.Closer {
-			l, err := fs.Lock(name)
-			noErr(t, err)
-			return l
-		}
-		first := lock()
-		noErr(t, first.Close())
-		second := lock()
-		noErr(t, first.Close()) // does not end the second lock
-		if _, err := fs.Lock(name); err == nil || errors.As(err, new(*os.PathError)) {
-			t.Errorf("got %v for a lock that is held", err)
-		}
-		noErr(t, second.Close())
-	})
-}
 
 // A lock of an open file description stands for a second process, because the kernel gives it another owner.
 func TestLockBetweenProcesses(t *testing.T) {
@@ -113,26 +34,4 @@ func TestLockBetweenProcesses(t *testing.T) {
 	}
 	noErr(t, lock.Close())
 	noErr(t, set(unix.F_WRLCK))
-}
-
-func TestPreallocateTakesRoomAndKeepsTheSize(t *testing.T) {
-	dir := t.TempDir()
-	f, err := Default.Create(path.Join(dir, "f"))
-	noErr(t, err)
-	defer func() { noErr(t, f.Close()) }()
-	err = f.Preallocate(0, 1<<20)
-	if errors.Is(err, errors.ErrUnsupported) {
-		t.Skip(err)
-	}
-	noErr(t, errors.Join(err, f.SyncData()))
-	st, err := f.Stat()
-	noErr(t, err)
-	if taken := st.Sys().(*syscall.Stat_t).Blocks * 512; st.Size() != 0 || taken < 1<<20 {
-		t.Errorf("the file has %d bytes and takes %d", st.Size(), taken)
-	}
-	u, err := Default.GetDiskUsage(dir)
-	noErr(t, err)
-	if u.UsedBytes < 1<<20 || u.AvailBytes == 0 || u.UsedBytes+u.AvailBytes > u.TotalBytes {
-		t.Errorf("%+v", u)
-	}
 }

@@ -1,4 +1,4 @@
-//go:build !(linux || darwin || dragonfly || freebsd)
+//go:build !linux && !darwin
 
 package vfs
 
@@ -7,8 +7,12 @@ import (
 	"os"
 )
 
-// No node runs on these systems. The packages compile there, and their tests can use a MemFS.
+// No node runs on these systems. The client commands compile there.
 
-func lockFile(*os.File) error { return errors.ErrUnsupported }
+func (*osFile) Preallocate(_, _ int64) error { return errors.ErrUnsupported }
+func lockFile(*os.File) error                { return errors.ErrUnsupported }
+func diskUsage(string) (DiskUsage, error)    { return DiskUsage{}, errors.ErrUnsupported }
+func flushDrive(uintptr) error               { return errors.ErrUnsupported }
 
-func diskUsage(string) (DiskUsage, error) { return DiskUsage{}, errors.ErrUnsupported }
+// InodeOf returns false, because files have no inodes here.
+func InodeOf(os.FileInfo) (_ Inode, ok bool) { return Inode{}, false }

@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux || portable
 
 package vfs
 
@@ -6,13 +6,36 @@ import (
 	"errors"
 	"net"
 	"os"
+	"path/filepath"
 )
 
-// This file has the simple ways for systems without the calls of Linux.
+// This file has the simple ways for systems without the calls of Linux. The build tag portable chooses it on Linux,
+// too, so that tests run it there.
 
-func (f *osFile) SyncData() error            { return f.Sync() }
-func (*osFile) Preallocate(_, _ int64) error { return nil }
-func (*osFile) Prefetch(_, _ int64) error    { return nil }
+// Portable is true in a build that does without the calls of Linux.
+const Portable = true
+
+func (f *osFile) SyncData() error         { return f.Sync() }
+func (*osFile) Prefetch(_, _ int64) error { return nil }
+
+// withShortName calls use with a symbolic link to the directory. No other user can replace the link. It is not in
+// TMPDIR, because that path may be too long itself.
+func withShortName(dir *os.File, use func(string) error) error {
+	target, err := filepath.Abs(dir.Name())
+	if err != nil {
+		return err
+	}
+	private, err := os.MkdirTemp("/tmp", "chronik-link-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(private) }() // it does not follow the link
+	link := filepath.Join(private, "to")
+	if err := os.Symlink(target, link); err != nil {
+		return err
+	}
+	return use(link)
+}
 
 // OpenDirect returns nil: direct writes exist only on Linux.
 func OpenDirect(FS, string) *Direct { return nil }
@@ -35,8 +58,8 @@ func StartWriteBack(File, int64, int64) {}
 // IsCached returns false, so that all bytes count as read from the disk.
 func IsCached(File, int64, int64) bool { return false }
 
-// CheckIsCached says that IsCached never returns true.
-func CheckIsCached() error { return errors.ErrUnsupported }
+// CheckIsCached returns nil, because IsCached needs no system call.
+func CheckIsCached() error { return nil }
 
 // Uncache does nothing.
 func Uncache(File, int64, int64) {}

@@ -115,6 +115,11 @@ func (d *drillCommand) readFlags(c *cobra.Command) (err error) {
 			return err
 		}
 	}
+	if d.keep {
+		if err := drill.CheckKeep(); err != nil {
+			return fmt.Errorf("--keep: %w", err)
+		}
+	}
 	d.opt.Version = c.Root().Version
 	dir, err := filepath.Abs(cmp.Or(d.opt.Dir, os.TempDir()))
 	if err == nil {

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -19,6 +18,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/task"
+	"chronik/internal/base/vfs"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/ui"
@@ -277,7 +277,8 @@ func (b *cluster) diskBytes(id int) (sum int64, err error) {
 		}
 		info, err := d.Info()
 		if err == nil {
-			sum += info.Sys().(*syscall.Stat_t).Blocks * 512
+			inode, _ := vfs.InodeOf(info)
+			sum += inode.DiskBytes
 		}
 		return ignoreGone(err)
 	})

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"chronik/internal/base/crc"
+	"chronik/internal/base/vfs"
 )
 
 // shortPart limits the parts that do not use the disk, because their figures are stable after a second.
@@ -85,29 +85,23 @@ func (c clock) read(bytes int64) measured {
 	}
 }
 
-// processorTime returns the processor time that this process has used.
-func processorTime() time.Duration {
-	var ru unix.Rusage
-	if unix.Getrusage(unix.RUSAGE_SELF, &ru) != nil {
-		return 0 // never fails
-	}
-	return time.Duration(ru.Utime.Nano() + ru.Stime.Nano())
-}
-
 // bareLoop writes and syncs for the duration d. With single it leaves out the second file.
 func bareLoop(dir string, size int, d time.Duration, single bool) (loopResult, error) {
 	var r loopResult
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return r, err
 	}
-	synced, err1 := os.Create(filepath.Join(dir, "synced"))
+	name := filepath.Join(dir, "synced")
+	synced, err1 := vfs.Default.Create(name)
 	plain, err2 := os.Create(filepath.Join(dir, "plain"))
 	if err := errors.Join(err1, err2); err != nil {
 		return r, err
 	}
 	defer func() { _, _ = synced.Close(), plain.Close() }()
-	const ring = 1 << 30                             // both files are overwritten from their start after so many bytes
-	_ = unix.Fallocate(int(synced.Fd()), 0, 0, ring) // only an optimisation: an error changes nothing
+	const ring = 1 << 30 // both files are overwritten from their start after so many bytes
+	if synced.Preallocate(0, ring) == nil {
+		_ = os.Truncate(name, ring) // only an optimisation: an error changes nothing
+	}
 	buf := make([]byte, size)
 	_, _ = rand.Read(buf)
 	var took []time.Duration
@@ -121,7 +115,7 @@ func bareLoop(dir string, size int, d time.Duration, single bool) (loopResult, e
 			return r, err
 		}
 		t := time.Now()
-		if err := unix.Fdatasync(int(synced.Fd())); err != nil {
+		if err := synced.SyncData(); err != nil {
 			return r, err
 		}
 		took = append(took, time.Since(t))

@@ -6,7 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"chronik/internal/base/vfs"
 )
 
 // Root often creates the files of a node that runs as another user. So a new file gets the owner and the group of the
@@ -50,11 +51,8 @@ func ownerOf(path string) (uid, gid int, ok bool) {
 	if err != nil || os.Geteuid() != 0 {
 		return 0, 0, false
 	}
-	st, ok := info.Sys().(*syscall.Stat_t)
-	if !ok {
-		return 0, 0, false
-	}
-	return int(st.Uid), int(st.Gid), true
+	inode, ok := vfs.InodeOf(info)
+	return inode.User, inode.Group, ok
 }
 
 // readableText is the advice for a key that only root can read.

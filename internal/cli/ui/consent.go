@@ -39,15 +39,10 @@ func (q *Consent) Get(c *cobra.Command, question string) error {
 	return q.ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question)
 }
 
-// IsTerminalInput reports whether a person can answer a question. /dev/null is a device, too.
+// IsTerminalInput reports whether a person can answer a question.
 func IsTerminalInput(r io.Reader) bool {
 	f, ok := r.(*os.File)
-	if !ok {
-		return false
-	}
-	st, err := f.Stat()
-	null, err2 := os.Stat(os.DevNull)
-	return errors.Join(err, err2) == nil && st.Mode()&os.ModeCharDevice != 0 && !os.SameFile(st, null)
+	return ok && isTerminal(f)
 }
 
 // ask asks a question. It returns an error unless the answer is yes.

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -17,7 +16,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"chronik/internal/base/task"
 	"chronik/internal/server/operate"
@@ -121,37 +119,13 @@ func Table(w io.Writer, header []string, rows [][]string) error {
 	return tw.Flush()
 }
 
-// Watch calls gone when the reader of the output pipe has closed it. Otherwise the command would notice that only
-// when it prints the next record.
-func (o *Output) Watch(gone func()) {
-	f, ok := o.W.(*os.File)
-	if !ok {
-		return
-	}
-	fds := []unix.PollFd{{Fd: int32(f.Fd())}}
-	for {
-		_, err := unix.Poll(fds, -1)
-		if errors.Is(err, unix.EINTR) {
-			continue
-		}
-		if err == nil && fds[0].Revents&unix.POLLERR != 0 {
-			gone()
-		}
-		return
-	}
-}
-
 // IsTerminal reports whether w is a terminal that understands control characters.
 func IsTerminal(w io.Writer) bool {
 	if o, ok := w.(*Output); ok {
 		w = o.W
 	}
 	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	st, err := f.Stat()
-	return err == nil && st.Mode()&os.ModeCharDevice != 0 && os.Getenv("TERM") != "dumb"
+	return ok && takesControls(f) && os.Getenv("TERM") != "dumb"
 }
 
 // Output remembers the first failed write, because most callers ignore it.

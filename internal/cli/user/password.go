@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/connect"
@@ -81,17 +80,11 @@ func plainPassword(data []byte) (string, error) {
 
 // typePassword asks for a password twice, without showing it.
 func typePassword(ctx context.Context, in *os.File, w io.Writer) ([]byte, error) {
-	fd := int(in.Fd())
-	before, err := unix.IoctlGetTermios(fd, termiosGet)
+	restore, err := ui.HideInput(in)
 	if err != nil {
 		return nil, err
 	}
-	hidden := *before
-	hidden.Lflag &^= unix.ECHO
-	if err := unix.IoctlSetTermios(fd, termiosSet, &hidden); err != nil {
-		return nil, err
-	}
-	defer func() { _ = unix.IoctlSetTermios(fd, termiosSet, before) }()
+	defer restore()
 	typed := make(chan string)
 	go func() { // a read of a terminal does not end with ctx
 		defer close(typed)

@@ -8,7 +8,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"syscall"
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
@@ -255,9 +254,8 @@ func (h *LockedDataDir) OutsideLogs() (map[ident.DirectoryID]string, error) {
 func mountPoint(fsys vfs.FS, dir string) string {
 	device := func(name string) any {
 		if info, err := fsys.Stat(name); err == nil {
-			if st, ok := info.Sys().(*syscall.Stat_t); ok {
-				return st.Dev
-			}
+			inode, _ := vfs.InodeOf(info)
+			return inode.Device
 		}
 		return nil
 	}

@@ -8,9 +8,9 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
-	"syscall"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/vfs"
 )
 
 // systemd gives a service with DynamicUser a user with an id in this range, and only while the service runs.
@@ -31,12 +31,13 @@ func explainPermission(name string, err error) error {
 	if serr != nil {
 		return err
 	}
-	uid := os.Getuid()
-	text := fmt.Sprintf("the user %s of this process may not read %s: %s has the mode %#o",
-		userName(uid), name, closed, info.Mode().Perm())
-	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		text += " and belongs to " + userName(int(st.Uid))
+	inode, ok := vfs.InodeOf(info)
+	if !ok { // on Windows, modes and owners say nothing
+		return err
 	}
+	uid := os.Getuid()
+	text := fmt.Sprintf("the user %s of this process may not read %s: %s has the mode %#o and belongs to %s",
+		userName(uid), name, closed, info.Mode().Perm(), userName(inode.User))
 	owner, advice := userName(uid), ""
 	if uid >= firstDynamic && uid <= lastDynamic {
 		owner, advice = "chronik",

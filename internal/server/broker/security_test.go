@@ -251,16 +251,15 @@ func TestLoginsOfANode(t *testing.T) {
 		t.Errorf("PLAIN without TLS: %v", err)
 	}
 
-	local := client(t, cfg, kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
-		folder, err := os.Open(filepath.Join(dir, "local"))
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = folder.Close() }()
-		if info, err := folder.Stat(); err != nil || info.Mode().Perm() != 0o700 {
-			t.Errorf("the directory of the socket: %v, %v", info.Mode(), err)
-		}
-		return (&net.Dialer{}).DialContext(ctx, "unix", fmt.Sprintf("/proc/self/fd/%d/kafka.sock", folder.Fd()))
+	if mode := testkit.Must(os.Stat(filepath.Join(dir, "local"))).Mode(); mode.Perm() != 0o700 {
+		t.Errorf("the directory of the socket: %v", mode)
+	}
+	local := client(t, cfg, kgo.Dialer(func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
+		err = vfs.WithShortPath(filepath.Join(dir, "local", "kafka.sock"), func(short string) (err error) {
+			conn, err = (&net.Dialer{}).DialContext(ctx, "unix", short)
+			return err
+		})
+		return conn, err
 	}))
 	if topics, err := kadm.NewClient(local).ListTopics(t.Context()); err != nil || !topics.Has("t") {
 		t.Errorf("the local socket: %v, %v", topics, err)

@@ -2,14 +2,11 @@ package drill
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"os"
-	"strconv"
-	"strings"
 	"time"
 
 	"chronik/internal/base/config"
@@ -80,42 +77,4 @@ func (d *Drill) awaitNode(ctx context.Context, restored *restore.Report) (err er
 		}
 	}
 	return fmt.Errorf("the restored node is not ready: %w", errors.Join(err, ctx.Err()))
-}
-
-// ownListener accepts only the connections of one user of this machine.
-type ownListener struct {
-	net.Listener
-	uid int
-}
-
-// Accept implements net.Listener.
-func (l ownListener) Accept() (net.Conn, error) {
-	for {
-		conn, err := l.Listener.Accept()
-		// The kernel may skip a row while other sockets close, so a refusal needs a second look.
-		if err != nil || l.owns(conn) || l.owns(conn) {
-			return conn, err
-		}
-		_ = conn.Close()
-	}
-}
-
-// owns looks for the client's socket in the tables of the kernel. Java connects to IPv4 with sockets of IPv6.
-func (l ownListener) owns(conn net.Conn) bool {
-	text := func(addr net.Addr) string {
-		a := addr.(*net.TCPAddr)
-		return fmt.Sprintf("%08X:%04X", binary.NativeEndian.Uint32(a.IP.To4()), a.Port)
-	}
-	const established = "01"
-	for file, prefix := range map[string]string{"/proc/net/tcp": "", "/proc/net/tcp6": "0000000000000000FFFF0000"} {
-		table, _ := os.ReadFile(file) // a machine may lack IPv6
-		socket := fmt.Sprint(" ", prefix, text(conn.RemoteAddr()), " ", prefix, text(conn.LocalAddr()), " ",
-			established)
-		_, rest, _ := strings.Cut(string(table), socket)
-		row, _, _ := strings.Cut(rest, "\n")
-		if fields := strings.Fields(row); len(fields) > 3 {
-			return fields[3] == strconv.Itoa(l.uid)
-		}
-	}
-	return false
 }

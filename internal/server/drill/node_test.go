@@ -5,10 +5,12 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/testkit"
 )
 
 func TestListenerAcceptsOnlyItsUser(t *testing.T) {
@@ -34,6 +36,26 @@ func TestListenerAcceptsOnlyItsUser(t *testing.T) {
 			t.Errorf("the listener of user %d has sent %q, %v", uid, got, err)
 		}
 		<-served
+	}
+}
+
+// The node's own end of a connection belongs to its user, too. It must not count for the client's.
+func TestOwnerOnMacOS(t *testing.T) {
+	if _, err := exec.LookPath("lsof"); err != nil {
+		t.Skip("needs lsof")
+	}
+	l := testkit.Must(net.Listen("tcp4", "127.0.0.1:0"))
+	defer func() { _ = l.Close() }()
+	client := testkit.Must(net.Dial("tcp", l.Addr().String()))
+	server := testkit.Must(l.Accept())
+	defer func() { _ = server.Close() }()
+	owns := func(uid int) bool { return ownListener{l, uid}.inOpenFiles(server.RemoteAddr(), server.LocalAddr()) }
+	if !owns(os.Geteuid()) || owns(os.Geteuid()+1) {
+		t.Error("the client does not belong to this user alone")
+	}
+	testkit.NoErr(t, client.Close())
+	if owns(os.Geteuid()) {
+		t.Error("the node's own socket counts")
 	}
 }
 

@@ -51,6 +51,9 @@ func JoinErrors(errs []error) error {
 	return api.Errorf(errors.Join(errs...), "%s", strings.Join(text, "; "))
 }
 
+// refusedOnWindows is WSAECONNREFUSED, which Go does not take for ECONNREFUSED.
+const refusedOnWindows = syscall.Errno(10061)
+
 // missingParts splits the error of a request that every broker answers for its own part. If some have answered, their
 // parts are worth showing, and missing names the others. With movable, a node that refuses the connection lacks
 // nothing: it does not run, so other nodes have taken over its part.
@@ -61,7 +64,7 @@ func missingParts(err error, movable bool) (missing, failed error) {
 	}
 	var errs []error
 	for _, e := range all.Errs {
-		if !movable || !errors.Is(e.Err, syscall.ECONNREFUSED) {
+		if !movable || !errors.Is(e.Err, syscall.ECONNREFUSED) && !errors.Is(e.Err, refusedOnWindows) {
 			errs = append(errs, fmt.Errorf("node %d: %w", e.Broker.NodeID, e.Err))
 		}
 	}

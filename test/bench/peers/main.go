@@ -1,3 +1,5 @@
+//go:build linux
+
 // Command peers measures Chronik beside Apache Kafka and NATS JetStream: clusters of the same size on loopback, in
 // interleaved rounds, with the same client and data. It keeps every round's values as JSON and prints Markdown tables
 // of all results that are kept; progress goes to stderr. The tables show the median of the rounds' ratios.

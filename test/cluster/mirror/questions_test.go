@@ -6,16 +6,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
-	"os"
 	"os/exec"
 	"regexp"
 	"strings"
 	"sync"
 	"testing"
-
-	"golang.org/x/sys/unix"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
@@ -25,17 +21,8 @@ import (
 // atTerminal runs a command of the mirror whose input is a terminal, at which the answer was typed.
 func (m *mirror) atTerminal(answer, action string, args ...string) (string, error) {
 	m.t.Helper()
-	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	testkit.NoErr(m.t, err)
-	defer func() { _ = keyboard.Close() }()
-	testkit.NoErr(m.t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
-	number, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
-	testkit.NoErr(m.t, err)
-	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	testkit.NoErr(m.t, err)
-	defer func() { _ = terminal.Close() }()
-	_, err = keyboard.WriteString(answer + "\n")
-	testkit.NoErr(m.t, err)
+	keyboard, terminal := harness.Terminal(m.t)
+	testkit.Must(keyboard.WriteString(answer + "\n"))
 	args = append([]string{"mirror", action, m.name, "--bootstrap", m.bootstrap()}, args...)
 	cmd := exec.CommandContext(m.t.Context(), harness.Binary(m.t), args...)
 	cmd.Stdin = terminal

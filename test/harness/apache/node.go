@@ -7,8 +7,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
+
+	"chronik/test/harness"
 )
 
 const (
@@ -46,7 +47,7 @@ func (n *node) path(name string) string { return filepath.Join(n.dir, name) }
 // command returns a command whose process dies with this one.
 func command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	harness.DiesWithParent(cmd)
 	return cmd
 }
 

@@ -2,5 +2,7 @@
 
 package pagecache
 
-// Drop does nothing on this system.
-func Drop(string) (int64, error) { return 0, nil }
+import "errors"
+
+// Drop returns an error, because the reads that follow it would not be those of the disk.
+func Drop(string) (int64, error) { return 0, errors.New("only Linux drops files from its page cache") }

@@ -1,30 +1,21 @@
 package cli
 
 import (
-	"fmt"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sys/unix"
 
 	"chronik/internal/base/testkit"
+	"chronik/test/harness"
 )
 
 // answering runs a command at a terminal on which an answer was typed. It compares the exit code and the output.
 func (o *operator) answering(answer, line string, wantCode int, text string) {
 	o.t.Helper()
-	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		o.t.Skip("there is no terminal:", err)
-	}
-	defer func() { _ = keyboard.Close() }()
-	testkit.NoErr(o.t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
-	number := testkit.Must(unix.IoctlGetUint32(int(keyboard.Fd()), unix.TIOCGPTN))
-	input := testkit.Must(os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDONLY|unix.O_NOCTTY, 0))
-	defer func() { _ = input.Close() }()
+	keyboard, input := harness.Terminal(o.t)
 	testkit.Must(keyboard.WriteString(answer + "\n"))
 	var out strings.Builder
 	code := Run(o.t.Context(), strings.Fields(line), input, &out, &out)

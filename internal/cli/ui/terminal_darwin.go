@@ -1,6 +1,4 @@
-//go:build !linux
-
-package main
+package ui
 
 import "golang.org/x/sys/unix"
 

@@ -1,4 +1,4 @@
-package user
+package ui
 
 import "golang.org/x/sys/unix"
 

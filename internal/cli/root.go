@@ -19,6 +19,7 @@ import (
 	"chronik/internal/cli/cluster"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/dev"
+	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/group"
 	"chronik/internal/cli/mirror"
 	"chronik/internal/cli/node"
@@ -34,8 +35,11 @@ import (
 	"chronik/internal/server/operate"
 )
 
-// Run executes one command line and returns its exit code: 0, 1, or 2 for wrong usage.
+// Run executes one command line and returns its exit code: 0, 1, 2 for wrong usage, or that of a ui.ExitError.
 func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) int {
+	if !devcluster.AwaitRelease(in) {
+		return 1
+	}
 	root, out := newRoot(), &ui.Output{W: w}
 	root.SetArgs(args)
 	root.SetIn(in)
@@ -54,6 +58,10 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 	if err == nil {
 		return 0
 	}
+	exit, ownCode := errors.AsType[*ui.ExitError](err)
+	if ownCode && exit.Err == nil {
+		return exit.Code
+	}
 	_, wrong := errors.AsType[*ui.UsageError](err)
 	advice := connect.HintOf(err)
 	if advice == "" {
@@ -69,7 +77,10 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 	if advice != "" {
 		fmt.Fprintf(errw, "chronik: hint: %s\n", advice)
 	}
-	if wrong {
+	switch {
+	case ownCode:
+		return exit.Code
+	case wrong:
 		return 2
 	}
 	return 1

@@ -83,6 +83,13 @@ chronik cluster rebalance --dry-run
 chronik bench produce orders --seconds 2
 chronik topic clone orders orders-test
 chronik topic delete orders
+chronik dev move-leader --topic orders --partition 0 --to 2
+chronik dev move-coordinator --group billing
+chronik dev slow-down 3 --delay 50ms
+chronik dev cut-off 3
+chronik dev freeze --topic orders
+chronik dev heal
+chronik dev reset
 chronik dev kill 3
 chronik dev wipe 3
 chronik dev restart 3

@@ -11,7 +11,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
 
@@ -50,14 +49,15 @@ func Command() *cobra.Command {
 	f.register(c)
 	c.Flags().IntVar(&f.BasePort, "base-port", devcluster.DefaultBasePort,
 		"first port; node i uses this port +i-1 for Kafka, +99+i for Raft, +199+i for admin, and +299+i for the "+
-			"schema registry (8080+i with the default); 0 starts a fixture for tests, which takes free ports, ends "+
-			"with its parent process, and has a temporary directory unless --data-dir is given")
+			"schema registry (8080+i with the default); +99 takes faults over HTTP; 0 starts a fixture for tests, "+
+			"which takes free ports, ends with its parent process, and has a temporary directory unless --data-dir "+
+			"is given")
 	c.Flags().IntVar(&f.SnapshotThreshold, "snapshot-threshold", 0,
 		"value of snapshot.threshold_entries (0: the default)")
 	c.Flags().BoolVar(&f.ephemeral, "ephemeral", false, "remove the data at the end")
 	c.Flags().BoolVar(&f.json, "json", false, "print one line of JSON with all addresses when the cluster is ready")
 	c.AddCommand(faultCommands(&f)...)
-	c.AddCommand(newRun(), newPs(&f), newGuard(&f))
+	c.AddCommand(newRun(), newGuard(&f))
 	return c
 }
 
@@ -90,7 +90,7 @@ func (f *devFlags) serve(c *cobra.Command) error {
 	}
 	use := func(ctx context.Context, cl *running) error {
 		if !f.json {
-			f.writeReady(out, cl.Cluster, time.Since(began))
+			f.writeReady(out, cl, time.Since(began))
 		} else if err := json.NewEncoder(c.OutOrStdout()).Encode(cl.describe()); err != nil {
 			return err
 		}
@@ -116,10 +116,10 @@ func (f *devFlags) serve(c *cobra.Command) error {
 }
 
 // writeReady prints the addresses of the cluster and the first commands.
-func (f *devFlags) writeReady(out io.Writer, dc *devcluster.Cluster, took time.Duration) {
+func (f *devFlags) writeReady(out io.Writer, dc *running, took time.Duration) {
 	fmt.Fprintf(out, "ready after %.1fs\n\nbootstrap servers: %s\nadmin:             %s://%s\n"+
-		"schema registry:   %s\ndata and logs:     %s\n\n", took.Seconds(), dc.Bootstrap(),
-		dc.AdminScheme(), dc.Nodes[0].Admin, cmp.Or(dc.RegistryURLs(), "none"), dc.Dir())
+		"schema registry:   %s\nfaults on request: %s\ndata and logs:     %s\n\n", took.Seconds(), dc.Bootstrap(),
+		dc.AdminScheme(), dc.Nodes[0].Admin, cmp.Or(dc.RegistryURLs(), "none"), dc.control, dc.Dir())
 	if f.secure {
 		writeSecureSteps(out, programName(os.Args[0]), dc.ClientFile())
 	} else {
@@ -151,40 +151,6 @@ func programName(arg0 string) string {
 		return "go run ./cmd/chronik"
 	}
 	return arg0
-}
-
-func newPs(f *devFlags) *cobra.Command {
-	var l ui.Listing
-	ps := &cobra.Command{
-		Use: "ps", Short: "show the processes of a dev cluster", Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			dc, err := devcluster.Load(f.Dir)
-			if err != nil {
-				return err
-			}
-			type row struct {
-				devcluster.Node
-				Alive bool `json:"alive"`
-				Ready bool `json:"ready"`
-			}
-			list := []row{}
-			var rows [][]string
-			for _, n := range dc.Nodes {
-				r := row{Node: n, Alive: n.Alive()}
-				r.Ready = r.Alive && n.Ready(c.Context())
-				list = append(list, r)
-				state := ui.Either(r.Ready, "ready", ui.Either(r.Alive, "starting", "dead"))
-				rows = append(rows, []string{
-					strconv.Itoa(n.ID), strconv.Itoa(n.PID), state, n.Kafka, n.Raft, n.Admin, n.Dir, dc.LogPath(n.ID),
-					ui.OrDash(n.Registry),
-				})
-			}
-			return l.PrintWide(c.OutOrStdout(), list, []string{"NODE", "PID", "STATE", "KAFKA", "RAFT", "ADMIN"},
-				[]string{"DIR", "LOG", "REGISTRY"}, rows)
-		},
-	}
-	l.Register(ps)
-	return ps
 }
 
 // newGuard is the process that devcluster.StartGuard starts.

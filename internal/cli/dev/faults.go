@@ -1,121 +1,101 @@
 package dev
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"net/url"
+	"slices"
 	"strconv"
-	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
-	"chronik/internal/base/hint"
+	"chronik/internal/base/api"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/ui"
 )
 
-// faultCommands returns the commands that disturb a dev cluster.
+// faultCommands returns the commands that disturb a dev cluster, and the one that shows its nodes.
 func faultCommands(f *devFlags) []*cobra.Command {
-	return []*cobra.Command{newKill(f), newRestart(f), newWipe(f)}
+	commands := []*cobra.Command{psCommand(f)}
+	for _, a := range devcluster.Actions {
+		commands = append(commands, actionCommand(f, a))
+	}
+	return commands
 }
 
-// node finds the node that args[0] names in the dev cluster.
-func (f *devFlags) node(args []string) (*devcluster.Cluster, *devcluster.Node, error) {
-	id, err := strconv.Atoi(args[0])
-	if err != nil {
-		return nil, nil, ui.Usagef("node %q: want a number", args[0])
-	}
-	dc, err := devcluster.Load(f.Dir)
-	if err != nil {
-		return nil, nil, err
-	}
-	n, err := dc.Node(id)
-	return dc, n, err
-}
-
-func newKill(f *devFlags) *cobra.Command {
+func actionCommand(f *devFlags, a devcluster.Action) *cobra.Command {
 	var r ui.Result
 	c := &cobra.Command{
-		Use: "kill N", Short: "kill node N with SIGKILL", Args: cobra.ExactArgs(1),
+		Use: a.Name, Short: a.Summary, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, args []string) error {
-			_, n, err := f.node(args)
+			params := url.Values{}
+			for _, node := range args {
+				params.Add("node", node)
+			}
+			c.Flags().Visit(func(flag *pflag.Flag) {
+				if slices.Contains(a.Params, flag.Name) {
+					params.Set(flag.Name, flag.Value.String())
+				}
+			})
+			result, err := a.Do(c.Context(), f.Dir, params)
+			fmt.Fprint(c.ErrOrStderr(), result.Notes)
+			if errors.Is(err, api.ErrInput) {
+				return ui.Usagef("%w", err)
+			}
 			if err != nil {
 				return err
 			}
-			if !n.Alive() {
-				return hint.With(fmt.Errorf("node %d does not run", n.ID),
-					fmt.Sprintf("'chronik dev restart %d' starts it", n.ID))
-			}
-			if err := n.Kill(); err != nil {
-				return err
-			}
-			return r.Print(c.OutOrStdout(), map[string]any{"node": n.ID, "pid": n.PID}, "killed node %d (pid %d)", n.ID,
-				n.PID)
+			return r.Print(c.OutOrStdout(), result.Fields, "%s", result.Text)
 		},
+	}
+	instead := ""
+	if slices.Contains(a.Params, "node") {
+		c.Use, c.Args, instead = a.Name+" [N]", cobra.MaximumNArgs(1), "instead of N, "
+	}
+	if a.Name == "restart" {
+		c.Aliases = []string{"start"}
+	}
+	all := pflag.NewFlagSet("", pflag.ContinueOnError)
+	all.String("topic", "", instead+"the leader of a partition of this topic")
+	all.Int32("partition", 0, "the partition of --topic (default 0)")
+	all.String("group", "", instead+"the coordinator of this group")
+	all.Int32("to", 0, "the node that takes over; default: the next one with a replica")
+	all.Bool("clients", false, "cut the node off from its clients, too")
+	all.Duration("delay", devcluster.DefaultDelay, "how much later everything arrives")
+	all.Duration("wait", devcluster.DefaultWait, "how long to wait until the node is ready (0s: do not wait)")
+	for _, name := range a.Params {
+		if flag := all.Lookup(name); flag != nil {
+			c.Flags().AddFlag(flag)
+		}
 	}
 	r.Register(c)
 	return c
 }
 
-func newRestart(f *devFlags) *cobra.Command {
-	var r ui.Result
-	var wait time.Duration
+func psCommand(f *devFlags) *cobra.Command {
+	var l ui.Listing
 	c := &cobra.Command{
-		Use:     "restart N",
-		Aliases: []string{"start"},
-		Short:   "start node N again; kill it first if it runs",
-		Args:    cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			dc, n, err := f.node(args)
+		Use: "ps", Short: "show the processes of a dev cluster, and their faults", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			dc, err := devcluster.Load(f.Dir)
 			if err != nil {
 				return err
 			}
-			started, err := devcluster.Restart(f.Dir, n.ID)
-			if err != nil {
-				return err
+			list := dc.Status(c.Context())
+			var rows [][]string
+			for _, n := range list {
+				state := cmp.Or(n.Faults.String(), ui.Either(n.Ready, "ready", ui.Either(n.Alive, "starting", "dead")))
+				rows = append(rows, []string{
+					strconv.Itoa(n.ID), strconv.Itoa(n.PID), state, n.Kafka, n.Raft, n.Admin, n.Dir, dc.LogPath(n.ID),
+					ui.OrDash(n.Registry),
+				})
 			}
-			if started.Notice != nil {
-				fmt.Fprintln(c.ErrOrStderr(), "chronik:", started.Notice)
-			}
-			state := devcluster.ErrNotReady.Error()
-			if wait > 0 {
-				err = dc.WaitNode(c.Context(), &started, wait)
-			}
-			switch {
-			case wait > 0 && err == nil:
-				state = "ready"
-			case err != nil && !errors.Is(err, devcluster.ErrNotReady):
-				fmt.Fprint(c.ErrOrStderr(), dc.LogEnd(&started))
-				return err
-			}
-			return r.Print(c.OutOrStdout(),
-				map[string]any{"node": started.ID, "pid": started.PID, "ready": state == "ready"},
-				"started node %d (pid %d): %s", started.ID, started.PID, state)
+			return l.PrintWide(c.OutOrStdout(), list, []string{"NODE", "PID", "STATE", "KAFKA", "RAFT", "ADMIN"},
+				[]string{"DIR", "LOG", "REGISTRY"}, rows)
 		},
 	}
-	c.Flags().DurationVar(&wait, "wait", 10*time.Second, "how long to wait until the node is ready (0s: do not wait)")
-	r.Register(c)
-	return c
-}
-
-func newWipe(f *devFlags) *cobra.Command {
-	var r ui.Result
-	c := &cobra.Command{
-		Use: "wipe N", Short: "remove the data of node N, which must not run", Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			_, n, err := f.node(args)
-			if err != nil {
-				return err
-			}
-			if n.Alive() {
-				return hint.With(fmt.Errorf("node %d runs", n.ID), fmt.Sprintf("'chronik dev kill %d' first", n.ID))
-			}
-			if err := n.Wipe(); err != nil {
-				return err
-			}
-			return r.Print(c.OutOrStdout(), map[string]any{"node": n.ID, "dir": n.Dir}, "wiped node %d (%s)", n.ID,
-				n.Dir)
-		},
-	}
-	r.Register(c)
+	l.Register(c)
 	return c
 }

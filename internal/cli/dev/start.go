@@ -98,6 +98,16 @@ func (f *devFlags) start(ctx context.Context, cl *running, out, errw io.Writer, 
 	case err != nil:
 		return err
 	}
+	port := 0
+	if cl.fixture == nil {
+		port = f.BasePort + 99 // after the Kafka ports of 99 nodes
+	}
+	control, err := cl.ServeControl(port)
+	if err != nil {
+		return err
+	}
+	defer control.Close()
+	cl.control = control.URL
 	return use(ctx, cl)
 }
 

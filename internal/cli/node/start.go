@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/config"
+	"chronik/internal/cli/devnode"
 	"chronik/internal/cli/ui"
 	"chronik/internal/server/broker"
 )
@@ -44,7 +45,7 @@ func runNode(ctx context.Context, cfg *config.Config, log *slog.Logger, version 
 	for _, w := range cfg.Warnings() {
 		log.Warn(w.Msg, "hint", w.Hint)
 	}
-	b, err := broker.Start(ctx, broker.Options{
+	b, err := devnode.Start(ctx, broker.Options{
 		Config: cfg, Log: log, Version: version, Memory: int64(memoryLimit(os.ReadFile)),
 	})
 	if err != nil {

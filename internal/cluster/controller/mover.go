@@ -73,6 +73,12 @@ type mover struct {
 
 	overloaded map[ident.NodeID]time.Time // since when each look has found a relief for a node: see relieve
 	relieved   atomic.Uint64              // leaderships that were moved for their load
+	paused     atomic.Pointer[time.Time]  // no leaders are planned before this time; nil: there was no pause
+}
+
+// PauseBalancing keeps this node from planning the preferred leaders for a time.
+func (c *Controller) PauseBalancing(pause time.Duration) {
+	c.mover.paused.Store(new(time.Now().Add(pause)))
 }
 
 // run carries out the moves that the metadata stores, and plans those that need no request: see situation.next. It
@@ -114,6 +120,9 @@ func (m *mover) run(ctx context.Context) {
 // leadersDue reports whether the leaders are to be planned now. While all groups are idle, their number decides, and
 // that changes only with the Image and with the nodes that are away.
 func (m *mover) leadersDue(ctx context.Context, img *metadata.Image, calm bool) bool {
+	if until := m.paused.Load(); until != nil && time.Now().Before(*until) {
+		return false
+	}
 	if !m.balance || time.Since(m.asked) < leadersEvery {
 		return false
 	}

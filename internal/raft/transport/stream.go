@@ -121,6 +121,9 @@ func (l *link) drain(box *outbox, token uint64, write func(net.Buffers) error) {
 // writerTo returns a function that writes to conn. Without TLS, it copies nothing. With TLS, it collects the pieces
 // first, because each write costs a record.
 func writerTo(conn net.Conn) func(net.Buffers) error {
+	if wrapped, ok := conn.(interface{ WriteBuffers(net.Buffers) error }); ok { // in a node of 'chronik dev'
+		return wrapped.WriteBuffers
+	}
 	if _, ok := conn.(*secured); !ok {
 		return func(bufs net.Buffers) error {
 			_, err := bufs.WriteTo(conn)

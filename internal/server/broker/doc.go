@@ -10,6 +10,7 @@
 //	cluster                     the node as the handlers of Kafka requests see it
 //	groups, controlled, peers   the node as its groups, its controller and the other nodes see it
 //	tiers                       connects the parts for remote segments and copies of topics
+//	leadership                  the node as the faults of 'chronik dev' see it
 //	metrics                     all metrics
 //	parts                       makes and connects the parts
 //	run                         starts a session and stops it

@@ -92,12 +92,21 @@ type pending struct {
 func newConn(s *Server, nc net.Conn, l *Listener) *Conn {
 	c := &Conn{srv: s, listener: l, nc: nc, remote: nc.RemoteAddr().String(), br: bufio.NewReaderSize(nc, 4<<10)}
 	c.client.Store(&acl.Client{Listener: l.Name, Addr: addrOf(nc.RemoteAddr()), Local: isLocal(nc)})
-	if tcp, ok := nc.(*net.TCPConn); ok && addrOf(nc.RemoteAddr()).IsLoopback() {
+	if tcp, ok := tcpOf(nc); ok && addrOf(nc.RemoteAddr()).IsLoopback() {
 		_ = tcp.SetWriteBuffer(loopbackBuffer) // without it, the connection is only slower
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.readable, c.writable = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
 	return c
+}
+
+// tcpOf returns the socket of a connection, for all but reads. A node of 'chronik dev' wraps its sockets.
+func tcpOf(nc net.Conn) (*net.TCPConn, bool) {
+	if wrapped, ok := nc.(interface{ TCP() *net.TCPConn }); ok {
+		return wrapped.TCP(), true
+	}
+	tcp, ok := nc.(*net.TCPConn)
+	return tcp, ok
 }
 
 // RemoteAddr is the client's address.

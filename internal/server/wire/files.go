@@ -91,7 +91,7 @@ func (c *Conn) sendExtent(p *progress, e Extent) error {
 
 // sendPart writes bytes of e from at on. It copies them only if the connection or the file system needs that.
 func sendPart(to net.Conn, e Extent, at int) (int, error) {
-	if tcp, ok := to.(*net.TCPConn); ok {
+	if tcp, ok := tcpOf(to); ok {
 		f, pos, err := e.File()
 		if err != nil {
 			return 0, fmt.Errorf("%w: %w", errExtent, err)

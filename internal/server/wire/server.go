@@ -208,7 +208,7 @@ func (s *Server) isClosed() bool {
 
 // add starts a connection, or refuses it.
 func (s *Server) add(nc net.Conn, as *Listener) {
-	if tc, ok := nc.(*net.TCPConn); ok {
+	if tc, ok := tcpOf(nc); ok {
 		_ = tc.SetNoDelay(true) // a failure shows in the first read
 	}
 	addr, wait := addrOf(nc.RemoteAddr()), time.Duration(0)

@@ -110,7 +110,7 @@ func (c *Conn) identify(client *acl.Client, state tls.ConnectionState) (err erro
 // client might lose the last message.
 func (c *Conn) awaitEnd() {
 	if err := c.nc.SetDeadline(time.Now().Add(refusalTimeout)); err == nil {
-		if tcp, ok := c.nc.(*net.TCPConn); ok {
+		if tcp, ok := tcpOf(c.nc); ok {
 			_ = tcp.CloseWrite()
 		}
 		_, _ = io.CopyN(io.Discard, c.br, growthStep)

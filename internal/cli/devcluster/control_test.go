@@ -1,0 +1,151 @@
+package devcluster
+
+import (
+	"encoding/json"
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
+	"chronik/internal/server/broker"
+)
+
+// serveDead starts the control server of a cluster whose only node does not run.
+func serveDead(t *testing.T, port int, secure bool) *Control {
+	t.Helper()
+	c := &Cluster{dir: t.TempDir(), Nodes: []Node{{ID: 1}}}
+	testkit.NoErr(t, c.save())
+	if secure {
+		testkit.NoErr(t, os.Mkdir(c.securePath(""), 0o700))
+		testkit.NoErr(t, c.writeSecure("ca.crt", nil))
+	}
+	s, err := c.ServeControl(port)
+	testkit.NoErr(t, err)
+	t.Cleanup(s.Close)
+	return s
+}
+
+func wantAnswer(t *testing.T, r *http.Request, status int, text string) {
+	t.Helper()
+	r.Close = true
+	resp, err := http.DefaultClient.Do(r)
+	testkit.NoErr(t, err)
+	defer func() { _ = resp.Body.Close() }()
+	var answer struct{ Error string }
+	testkit.NoErr(t, json.NewDecoder(resp.Body).Decode(&answer))
+	if resp.StatusCode != status || !strings.Contains(answer.Error, text) {
+		t.Errorf("%s %s: %d %q, want %d %q", r.Method, r.URL, resp.StatusCode, answer.Error, status, text)
+	}
+}
+
+func post(t *testing.T, target, body string) *http.Request {
+	t.Helper()
+	r, err := http.NewRequest(http.MethodPost, target, strings.NewReader(body))
+	testkit.NoErr(t, err)
+	return r
+}
+
+func TestControlRefusesBadRequests(t *testing.T) {
+	s := serveDead(t, 0, false)
+	for _, c := range []struct {
+		route  string
+		status int
+		text   string
+	}{
+		{"/heal", 200, ""},
+		{"/heal?nod=1", 400, `heal has no parameter "nod"`},
+		{"/heal?node=", 400, `node "": want a number`},
+		{"/heal?node=1;x", 400, "semicolon"},
+		{"/heal?partition=1", 400, "a partition needs a topic"},
+		{"/heal?node=0", 404, "no node 0"},
+		{"/heal?node=1", 409, "node 1 does not run"},
+		{"/kill", 400, "kill needs a node or a topic or a group"},
+		{"/kill?topic=", 400, "want a name"},
+		{"/kill?node=1&node=2", 400, "node is given more than once"},
+		{"/kill?node=1&topic=t", 400, "want only one of them"},
+		{"/kill?topic=t&partition=4294967296", 400, "want a number"},
+		{"/kill?node=1&delay=1s", 400, `kill has no parameter "delay"`},
+		{"/kill?topic=t", 409, "no node can say who leads: node 1 does not run"},
+		{"/slow-down?node=1&delay=200", 400, "such as 200ms"},
+		{"/slow-down?node=1&delay=-1s", 400, "from 1ms to 1m"},
+		{"/slow-down?node=1&delay=2m", 400, "from 1ms to 1m"},
+		{"/cut-off?node=1&clients=perhaps", 400, "want true or false"},
+		{"/cut-off?node=1", 409, "the cluster has one node"},
+		{"/move-leader?to=1", 400, "move-leader needs a topic"},
+		{"/move-leader?group=g", 400, `no parameter "group"`},
+		{"/cutoff?node=1", 404, "/cut-off"},
+		{"", 404, "there is no route"},
+	} {
+		wantAnswer(t, post(t, s.URL+c.route, ""), c.status, c.text)
+	}
+	wantAnswer(t, post(t, s.URL+"/heal", "node=1"), 400, "parameters belong in the URL")
+	r := post(t, s.URL+"/heal", "")
+	r.Method = http.MethodGet
+	wantAnswer(t, r, 405, "wants POST")
+}
+
+// TestControlAdmits checks that web pages are refused, and that only a plain cluster on a fixed port has no secret.
+func TestControlAdmits(t *testing.T) {
+	addr, err := net.ResolveTCPAddr("tcp", testkit.Addr(t))
+	testkit.NoErr(t, err)
+	t.Run("secure", func(t *testing.T) {
+		s := serveDead(t, addr.Port, true)
+		wantAnswer(t, post(t, s.URL+"/heal", ""), 200, "")
+		wantAnswer(t, post(t, "http://"+addr.String()+"/heal", ""), 403, "the whole one")
+	})
+	plain := serveDead(t, addr.Port, false)
+	if plain.URL != "http://"+addr.String() {
+		t.Fatalf("the URL is %s", plain.URL)
+	}
+	r := post(t, plain.URL+"/heal", "")
+	r.Header.Set("Origin", "null")
+	wantAnswer(t, r, 403, "web page")
+	r = post(t, plain.URL+"/heal", "")
+	r.Host = "rebound.example:9191"
+	wantAnswer(t, r, 403, "the host is")
+
+	second := serveDead(t, addr.Port, false) // the port is in use now
+	wantAnswer(t, post(t, second.URL+"/heal", ""), 200, "")
+	wantAnswer(t, post(t, strings.TrimSuffix(second.URL, second.secret)+"/heal", ""), 403, "the whole one")
+}
+
+func TestAgreedLeader(t *testing.T) {
+	names := func(node, leader int) view { return view{node: node, Leadership: broker.Leadership{Leader: leader}} }
+	missing := view{node: 3, err: api.ErrNotFound}
+	for name, c := range map[string]struct {
+		views  []view
+		leader int
+		err    error
+	}{
+		"all agree":                   {[]view{names(1, 2), names(2, 2), names(3, 2)}, 2, nil},
+		"one does not know":           {[]view{names(1, 2), names(2, 2), names(3, 0)}, 2, nil},
+		"the leader is not available": {[]view{names(1, 2), names(3, 2)}, 0, nil},
+		"a former leader is back":     {[]view{names(1, 1), names(2, 2), names(3, 2)}, 0, nil},
+		"only the leader believes it": {[]view{names(1, 1), names(2, 0)}, 0, nil},
+		"the topic is new":            {[]view{names(1, 0), missing}, 0, nil},
+		"no such topic":               {[]view{{node: 1, err: errors.New("starting")}, missing}, 0, api.ErrNotFound},
+	} {
+		if got := agreed(c.views); got.node != c.leader || !errors.Is(got.err, c.err) {
+			t.Errorf("%s: node %d, %v", name, got.node, got.err)
+		}
+	}
+}
+
+// FuzzParams checks that accepted parameters select at most one thing.
+func FuzzParams(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Add([]byte("topic=orders&partition=1&delay=1s"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		defer testkit.Bound(t, len(b))()
+		params, _ := url.ParseQuery(string(b))
+		r, err := Action{Params: ofNode("delay", "wait", "clients", "to")}.parseParams(params)
+		if err == nil && params.Has("node") == (r.subject != broker.Subject{}) {
+			t.Errorf("%q selects node %d and %+v", b, r.node, r.subject)
+		}
+	})
+}

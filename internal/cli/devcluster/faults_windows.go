@@ -1,0 +1,5 @@
+package devcluster
+
+import "context"
+
+func freeze(context.Context, int) error { return supported() }

@@ -1,0 +1,238 @@
+//go:build long
+
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
+	"chronik/test/harness"
+)
+
+// faulty is a cluster with the topic orders and the group billing, and a client whose connections outlast the faults.
+type faulty struct {
+	*harness.Cluster
+	t       *testing.T
+	control string
+	client  *kgo.Client
+	acked   int
+}
+
+// faultAnswer is an answer of the control server.
+type faultAnswer struct {
+	Node, From int
+	Nodes      []int
+	Error      string
+}
+
+// TestFaults checks the effect of each fault on a secure cluster, and that no acknowledged record is lost.
+func TestFaults(t *testing.T) {
+	t.Parallel()
+	f := &faulty{Cluster: harness.Start(t, harness.Options{Secure: true}), t: t}
+	f.Eventually(time.Minute, "dev names the control server", func() error {
+		out, err := os.ReadFile(filepath.Join(f.Dir, "dev.out"))
+		if f.control = string(regexp.MustCompile(`http://\S+/\w{26}`).Find(out)); f.control == "" {
+			return fmt.Errorf("dev has printed %q: %w", out, err)
+		}
+		return nil
+	})
+	f.CreateTopic("orders", 1)
+	f.client = f.Client()
+	f.write(f.client)
+	offsets := kadm.Offsets{}
+	offsets.AddOffset("orders", 0, 1, -1)
+	testkit.NoErr(t, kadm.NewClient(f.client).CommitAllOffsets(t.Context(), "billing", offsets))
+
+	f.refused("/kill?topic=order", `there is no topic "order"`)
+	f.refused("/kill?topic=orders&partition=1", "topic orders has no partition 1")
+	f.refused("/kill?group=biling", `there is no group "biling"`)
+	f.refused("/move-leader?topic=orders&to=4", "no node 4")
+	f.moves()
+	f.slowDown()
+	f.cutOff()
+	f.freeze()
+	f.restart()
+	f.write(f.client)
+	testkit.NoErr(t, f.CheckRecords("orders", 0, f.acked, func(n int) string { return fmt.Sprint(n) }))
+}
+
+func (f *faulty) try(route string) (a faultAnswer) {
+	f.t.Helper()
+	resp, err := http.Post(f.control+route, "", nil)
+	testkit.NoErr(f.t, err)
+	defer func() { _ = resp.Body.Close() }()
+	testkit.NoErr(f.t, json.NewDecoder(resp.Body).Decode(&a))
+	if (resp.StatusCode == http.StatusOK) != (a.Error == "") {
+		f.t.Errorf("%s: status %d with %+v", route, resp.StatusCode, a)
+	}
+	return a
+}
+
+func (f *faulty) post(format string, args ...any) faultAnswer {
+	f.t.Helper()
+	a := f.try(fmt.Sprintf(format, args...))
+	if a.Error != "" {
+		f.t.Fatalf("%s: %s", fmt.Sprintf(format, args...), a.Error)
+	}
+	return a
+}
+
+func (f *faulty) refused(route, text string) {
+	f.t.Helper()
+	if a := f.try(route); !strings.Contains(a.Error, text) {
+		f.t.Errorf("%s: %+v, want the error %q", route, a, text)
+	}
+}
+
+func (f *faulty) dev(args ...any) string {
+	f.t.Helper()
+	return f.Must(append(strings.Fields("dev "+fmt.Sprintln(args...)), "--data-dir", f.Dir)...)
+}
+
+// wantState checks the state of a node in 'dev ps', and that its log names the fault.
+func (f *faulty) wantState(node int, state string) {
+	f.t.Helper()
+	if ps := f.dev("ps"); strings.Fields(strings.Split(ps, "\n")[node])[2] != state {
+		f.t.Errorf("node %d is not %s:\n%s", node, state, ps)
+	}
+	if state != "ready" && !strings.Contains(f.NodeLog(node), "faults="+state+"\n") {
+		f.t.Errorf("the log of node %d does not say %s", node, state)
+	}
+}
+
+func (f *faulty) write(cl *kgo.Client) {
+	f.t.Helper()
+	ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
+	defer cancel()
+	record := &kgo.Record{Topic: "orders", Value: fmt.Append(nil, f.acked)}
+	testkit.NoErr(f.t, cl.ProduceSync(ctx, record).FirstErr())
+	f.acked++
+}
+
+// ping sends a request that a node answers alone.
+func (f *faulty) ping(node int, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(f.t.Context(), limit)
+	defer cancel()
+	_, err := f.client.Broker(node).Request(ctx, kmsg.NewPtrMetadataRequest())
+	return err
+}
+
+// moves checks that the new leader and the new coordinator serve a client as soon as the answer has come.
+func (f *faulty) moves() {
+	a := f.post("/move-leader?topic=orders")
+	meta, err := kmsg.NewPtrMetadataRequest().RequestWith(f.t.Context(), f.client.Broker(a.From))
+	testkit.NoErr(f.t, err)
+	if got := meta.Topics[0].Partitions[0]; a.Node == a.From || int(got.Leader) != a.Node ||
+		got.Replicas[0] != got.Leader {
+		f.t.Errorf("after %+v, clients see %+v", a, got)
+	}
+	f.refused(fmt.Sprintf("/move-leader?topic=orders&to=%d", a.Node), "is the leader of orders-0 already")
+	f.write(f.client)
+
+	a = f.post("/move-coordinator?group=billing")
+	fetch := kmsg.NewPtrOffsetFetchRequest()
+	fetch.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "billing", MemberEpoch: -1}}
+	for node, serves := range map[int]bool{a.Node: true, a.From: false} {
+		got, err := fetch.RequestWith(f.t.Context(), f.client.Broker(node))
+		if err != nil || (got.Groups[0].ErrorCode == 0) != serves {
+			f.t.Errorf("after %+v, node %d answers %+v, %v", a, node, got, err)
+		}
+	}
+}
+
+func (f *faulty) slowDown() {
+	const delay = 150 * time.Millisecond
+	node := f.post("/slow-down?topic=orders&delay=%v", delay).Node
+	f.wantState(node, "slow+150ms")
+	began := time.Now()
+	f.write(f.client)
+	if took := time.Since(began); took < 2*delay { // the request is late, and so are the answers of the followers
+		f.t.Errorf("a write took only %v", took)
+	}
+	f.dev("heal", node)
+	f.wantState(node, "ready")
+}
+
+// cutOff checks that the others replace a leader that still answers its clients.
+func (f *faulty) cutOff() {
+	node := f.post("/cut-off?topic=orders").Node
+	f.wantState(node, "cut-off")
+	testkit.NoErr(f.t, f.ping(node, time.Minute))
+	f.write(f.client)
+	if leader := f.post("/heal?topic=orders").Node; leader == node {
+		f.t.Errorf("node %d is cut off, and still counts as the leader", node)
+	}
+	f.refused(fmt.Sprintf("/move-leader?topic=orders&to=%d", node), "is cut-off")
+	f.dev("cut-off --clients", node)
+	if f.ping(node, 100*time.Millisecond) == nil {
+		f.t.Error("a node that is cut off from its clients has answered")
+	}
+	if healed := f.post("/heal").Nodes; !slices.Equal(healed, []int{node}) {
+		f.t.Errorf("healed %v, want node %d", healed, node)
+	}
+	if a := f.try(fmt.Sprintf("/move-leader?topic=orders&to=%d", node)); a.Node != node &&
+		!strings.Contains(a.Error, "already") { // it is the preferred leader, so it may have taken over by itself
+		f.t.Errorf("the healed node does not lead: %+v", a)
+	}
+}
+
+func (f *faulty) freeze() {
+	node := f.post("/freeze?topic=orders").Node
+	f.wantState(node, "frozen")
+	if f.ping(node, 100*time.Millisecond) == nil {
+		f.t.Error("a frozen node has answered")
+	}
+	f.refused(fmt.Sprintf("/cut-off?node=%d", node), "is frozen")
+	leader := f.post("/heal?topic=orders").Node
+	if leader == node {
+		f.t.Fatalf("node %d is frozen, and still counts as the leader", node)
+	}
+	f.dev("heal", node)
+	testkit.NoErr(f.t, f.ping(node, time.Minute))
+	f.write(f.client)
+}
+
+// restart checks that a new process has no faults, and that reset repairs all.
+func (f *faulty) restart() {
+	f.dev("freeze 1")
+	f.dev("restart 1 --wait 1m")
+	f.wantState(1, "ready")
+	killed := f.post("/kill?group=billing").Node
+	f.refused(fmt.Sprintf("/freeze?node=%d", killed), "does not run")
+	slow := f.post("/slow-down?node=%d", killed%3+1).Node
+	if changed := f.post("/reset").Nodes; !slices.Equal(changed, []int{min(killed, slow), max(killed, slow)}) {
+		f.t.Errorf("reset has changed %v, want nodes %d and %d", changed, killed, slow)
+	}
+	f.wantState(killed, "ready")
+}
+
+// TestNoFaultsOutsideDev checks that a node of 'chronik start' takes no faults, even if a dev.json names it.
+func TestNoFaultsOutsideDev(t *testing.T) {
+	t.Parallel()
+	exe, dir := harness.Binary(t), t.TempDir()
+	n := harness.Run(t, harness.NewNode(t, exe, filepath.Join(dir, "node-1"))).Node
+	n.ID = 1
+	text, err := json.Marshal(map[string]any{"nodes": []harness.Node{n}})
+	testkit.NoErr(t, err)
+	testkit.NoErr(t, os.WriteFile(filepath.Join(dir, "dev.json"), text, 0o600))
+	for _, command := range []string{"freeze 1", "cut-off 1 --clients", "slow-down 1", "move-leader --topic t"} {
+		r := run(t, exe, nil, nil, append(strings.Fields("dev "+command), "--data-dir", dir)...)
+		if r.code != 1 || !strings.Contains(r.errs, "node 1 takes no faults") {
+			t.Errorf("%s: %+v", command, r)
+		}
+	}
+}

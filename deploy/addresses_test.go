@@ -3,12 +3,12 @@
 package deploy
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +28,7 @@ func TestNodePorts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, page, _ = bytes.Cut(page, []byte("\n## Kubernetes\n"))
 	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(page, -1)
 	if len(blocks) != 2 {
 		t.Fatalf("%d blocks of YAML", len(blocks))
@@ -62,54 +63,6 @@ func TestNodePorts(t *testing.T) {
 	got := advertisedAt(t, outside)
 	if got != "kafka.example.com:31091" || service.Spec.Ports[0].NodePort != "31091" {
 		t.Errorf("clients get %s, the service has the port %s", got, service.Spec.Ports[0].NodePort)
-	}
-}
-
-// TestCompose starts a node with the settings of compose.yaml and of the image, on free ports. Clients on the host and
-// in other services get addresses that they reach, and the health check passes.
-func TestCompose(t *testing.T) {
-	var file struct {
-		Services map[string]struct {
-			Image       string
-			Environment map[string]string
-			Ports       []string
-			Healthcheck struct{ Test []string }
-		}
-	}
-	if err := yaml.Unmarshal(testkit.Must(os.ReadFile("compose.yaml")), &file); err != nil {
-		t.Fatal(err)
-	}
-	service := file.Services["chronik"]
-	// TestKubernetes checks the version of this image.
-	if want := manifest(t)["StatefulSet chronik"].Spec.Template.Spec.Containers[0].Image; service.Image != want {
-		t.Errorf("the image is %s, want %s", service.Image, want)
-	}
-	if want := []string{"127.0.0.1:9092:9092", "127.0.0.1:9292:9292"}; !slices.Equal(service.Ports, want) {
-		t.Errorf("the published ports are %q, want %q", service.Ports, want)
-	}
-
-	host, services, admin := testkit.Addr(t), testkit.Addr(t), testkit.Addr(t)
-	free := strings.NewReplacer("0.0.0.0:9092", host, "127.0.0.1:9092", host, "0.0.0.0:19092", services,
-		"0.0.0.0:9292", admin, "127.0.0.1:9292", admin, "0.0.0.0:9192", testkit.Addr(t))
-	env := imageSettings(t)
-	for name, value := range service.Environment {
-		env = append(env, name+"="+value)
-	}
-	check := exec.Command(harness.Binary(t), "config", "check")
-	check.Env = env
-	if out, err := check.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	startNode(t, strings.Fields(free.Replace(strings.Join(env, " "))))
-	if got := advertisedAt(t, host); got != host {
-		t.Fatalf("clients on the host get %s, want %s", got, host)
-	}
-	if got := advertisedAt(t, services); got != "chronik:19092" {
-		t.Errorf("other services get %s", got)
-	}
-	args := slices.Concat(service.Healthcheck.Test[2:], []string{"--wait", "1m", "--bootstrap", host})
-	if out, err := exec.Command(harness.Binary(t), args...).CombinedOutput(); err != nil {
-		t.Errorf("the health check: %v: %s", err, out)
 	}
 }
 

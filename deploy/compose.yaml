@@ -1,10 +1,10 @@
 # One Chronik node for development, without TLS and logins. `make release` builds the image.
 #
 #   docker load -i dist/chronik-0.6.1-image-amd64.tar
-#   docker compose -f deploy/compose.yaml up
+#   docker compose -f deploy/compose.yaml up --wait
 #
 # Programs on this machine connect to 127.0.0.1:9092, and other services of this file to chronik:19092.
-# The web console is at http://127.0.0.1:9292.
+# The schema registry has port 8081 for both. The web console is at http://127.0.0.1:9292.
 name: chronik
 services:
   chronik:
@@ -14,16 +14,18 @@ services:
     environment:
       CHRONIK_KAFKA_ADVERTISED: "127.0.0.1:9092"
       CHRONIK_KAFKA_LISTENERS: "services=plaintext://0.0.0.0:19092?advertised=chronik:19092"
-      CHRONIK_ADMIN_ADVERTISED: "127.0.0.1:9292"
+      CHRONIK_REGISTRY_LISTEN: "0.0.0.0:8081"
     # Only this machine reaches the ports, because they need no login.
     ports:
       - "127.0.0.1:9092:9092"
+      - "127.0.0.1:8081:8081"
       - "127.0.0.1:9292:9292"
     volumes:
       - data:/data
     # Other services wait for this with "depends_on: {chronik: {condition: service_healthy}}".
     healthcheck:
-      test: [CMD, /chronik, health]
-      interval: 5s
+      test: [CMD, /chronik, ready]
+      interval: 2s
+      start_period: 2m
 volumes:
   data:

@@ -86,6 +86,10 @@ func TestImage(t *testing.T) {
 		!slices.Equal(append(s.Entrypoint, s.Cmd...), []string{"/chronik", "start"}) || len(s.Env) == 0 {
 		t.Errorf("settings %+v", s)
 	}
+	const check = `"Healthcheck":{"Test":["CMD","/chronik","ready"],"Interval":5000000000,`
+	if text := blob(manifest.Config); !bytes.Contains(text, []byte(check)) {
+		t.Errorf("no health check in Docker's form: %s", text)
+	}
 	layer := unpacked(t, blob(manifest.Layers[0]))
 	if config.Rootfs.DiffIDs[0] != digest(layer) {
 		t.Errorf("diff_ids %v, the layer has %s", config.Rootfs.DiffIDs, digest(layer))

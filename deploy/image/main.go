@@ -52,15 +52,24 @@ type settings struct {
 	Volumes      map[string]struct{} `json:"Volumes"`
 	Labels       map[string]string   `json:"Labels"`
 	StopSignal   string              `json:"StopSignal"`
+	Healthcheck  healthcheck         `json:"Healthcheck"`
+}
+
+// healthcheck is Docker's addition to the format of OCI. Failures within StartPeriod do not count. From Docker 25 on,
+// the check runs every StartInterval until it has passed once.
+type healthcheck struct {
+	Test                                          []string
+	Interval, Timeout, StartPeriod, StartInterval time.Duration
+	Retries                                       int
 }
 
 func settingsOf(version string) settings {
 	return settings{
 		User:         fmt.Sprintf("%d:%d", user, user),
-		ExposedPorts: map[string]struct{}{"9092/tcp": {}, "9192/tcp": {}, "9292/tcp": {}},
+		ExposedPorts: map[string]struct{}{"8081/tcp": {}, "9092/tcp": {}, "9192/tcp": {}, "9292/tcp": {}},
 		Env: []string{
 			"CHRONIK_NODE_DATA_DIR=/data", "CHRONIK_KAFKA_LISTEN=0.0.0.0:9092", "CHRONIK_RAFT_LISTEN=0.0.0.0:9192",
-			"CHRONIK_ADMIN_LISTEN=0.0.0.0:9292",
+			"CHRONIK_ADMIN_LISTEN=0.0.0.0:9292", "CHRONIK_NODE_CONTAINER=true",
 		},
 		Entrypoint: []string{"/chronik"},
 		Cmd:        []string{"start"},
@@ -70,6 +79,11 @@ func settingsOf(version string) settings {
 			"org.opencontainers.image.licenses": "Apache-2.0",
 		},
 		StopSignal: "SIGTERM",
+		Healthcheck: healthcheck{
+			Test:     []string{"CMD", "/chronik", "ready"},
+			Interval: 5 * time.Second, Timeout: 5 * time.Second, Retries: 3,
+			StartPeriod: 2 * time.Minute, StartInterval: 500 * time.Millisecond,
+		},
 	}
 }
 

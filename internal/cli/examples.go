@@ -142,6 +142,9 @@ chronik cert client billing --ca ca --out billing
 chronik cert show node-1/node.crt
 chronik cert revoke billing/client.pem
 chronik start --data-dir data --kafka-addr 127.0.0.1:9092
+chronik start --kafka-addr 127.0.0.1:0 --raft-addr 127.0.0.1:0 --admin-addr 127.0.0.1:0
+chronik ready --data-dir data --wait 1m
+chronik advertise 127.0.0.1:32768 --admin 127.0.0.1:32770
 chronik demo
 chronik bench limit --seconds 1
 chronik bench compact --bytes 100MB --distinct 0.01

@@ -110,7 +110,7 @@ func newRoot() *cobra.Command {
 		snapshot.Command(), cluster.Command(), cluster.Restore(), node.Config(), node.Debug(), bench.Command(),
 		newVersion(), newReference(),
 		newCompletion(),
-		cert.Command(),
+		cert.Command(), node.Ready(), node.Advertise(),
 	)
 	root.AddCommand(user.Command(), security.Command(), mirror.Command(), schema.Command(), backup.Command())
 	addExamples(root)

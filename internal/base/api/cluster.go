@@ -40,6 +40,8 @@ type Node struct {
 	Draining bool `json:"draining,omitempty"`
 	// Cluster is the id of the cluster that a command expects at the node's addresses.
 	Cluster string `json:"-"`
+	// Outside is set if a command has given Admin the host of a further listener, through which it reaches the node.
+	Outside bool `json:"-"`
 }
 
 // Reachable returns the admin address addr. If it has no specific host, the result has the host of the address kafka.

@@ -149,7 +149,16 @@ func TestBroken(t *testing.T) {
 			hint: "the default is 127.0.0.1:9092",
 		},
 		{toml: "[kafka]\nlisten = ''\n", msg: "chronik.toml:2: kafka.listen: want host:port, got \"\""},
-		{toml: "[kafka]\nlisten = ':0'\n", msg: "chronik.toml:2: kafka.listen: \":0\": the port must be 1 to 65535"},
+		{toml: "[kafka]\nlisten = 'a b:0'\n", msg: "chronik.toml:2: kafka.listen: \"a b:0\": \"a b\" is no host name"},
+		{
+			toml: "[kafka]\nadvertised = 'h:0'\n",
+			msg:  "kafka.advertised (chronik.toml:2): \"h:0\": the port must be 1 to 65535",
+		},
+		{
+			toml: "[raft]\nlisten = 'h:0'\n[cluster]\npeers = '2@h:1'\n",
+			msg: "raft.listen (chronik.toml:2) is h:0, but the nodes of cluster.peers (chronik.toml:4) must know " +
+				"this port, also after a restart",
+		},
 		{
 			toml: "[kafka]\nlisten = 'h:70000'\n",
 			msg:  "chronik.toml:2: kafka.listen: \"h:70000\": the port must be 1 to 65535",

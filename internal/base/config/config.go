@@ -33,6 +33,8 @@ type Config struct {
 	origins map[string]string
 	// ignored has a warning for each unknown variable.
 	ignored []*hint.Error
+	// guessed: kafka.advertised is the address of the container, because nobody has set it.
+	guessed bool
 }
 
 // Node is the section node.
@@ -42,6 +44,7 @@ type Node struct {
 	Rack    string
 	// ScrubInterval is the time in which the node checks all records on its disk once. 0: never.
 	ScrubInterval time.Duration
+	Container     bool // the node runs in the container image
 }
 
 // Kafka is the section kafka.
@@ -250,6 +253,7 @@ func (c *Config) derive() {
 			c.origins["raft.listen"] = "from cluster.peers"
 		}
 	}
+	c.deriveContainer()
 	switch host, port, err := net.SplitHostPort(c.Kafka.Listen); {
 	case err != nil: // Validate reports it
 	case c.Kafka.Advertised == "" && !isWildcard(host):

@@ -12,8 +12,8 @@
 //
 // # Ownership
 //
-// A Config is made once at start and never changed. The settings of single topics are not here: they belong to the
-// metadata group.
+// A Config is made once at start, and never changed after TakeFreePorts. The settings of single topics are not here:
+// they belong to the metadata group.
 //
 // # Non-goals
 //

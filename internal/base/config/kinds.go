@@ -295,14 +295,19 @@ func notEmpty(text string) error {
 
 // checkAddr checks host:port; the host may be empty.
 func checkAddr(text string) error {
-	host, port, err := net.SplitHostPort(text)
+	_, port, err := net.SplitHostPort(text)
 	if err != nil {
 		return fmt.Errorf("want host:port, got %q", text)
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
 		return fmt.Errorf("%q: the port must be 1 to 65535", text)
 	}
-	if !isHost(host) {
+	return checkHost(text)
+}
+
+// checkHost checks the host of host:port.
+func checkHost(text string) error {
+	if host, _, _ := net.SplitHostPort(text); !isHost(host) {
 		return fmt.Errorf("%q: %q is no host name", text, host)
 	}
 	return nil

@@ -112,7 +112,7 @@ func parseListener(text string) (l Listener, err error) {
 	}
 	addr, parameters, _ := strings.Cut(rest, "?")
 	l.Listen = strings.TrimSuffix(addr, "/")
-	if err := checkAddr(l.Listen); err != nil {
+	if err := checkListen(l.Listen); err != nil {
 		return l, fmt.Errorf("listener %s: %w", l.Name, err)
 	}
 	for _, parameter := range strings.Split(parameters, "&") {
@@ -210,7 +210,7 @@ func (c *Config) checkListeners() error {
 			return c.errorf(how, "%s: listener %s is at %s, and no client can connect to that address",
 				c.at("kafka.listeners"), l.Name, l.Listen)
 		}
-		if err := checkAddr(l.Advertised); err != nil {
+		if err := checkAdvertisedFor(l.Listen, l.Advertised); err != nil {
 			return c.errorf(how, "%s: listener %s: advertised: %v", c.at("kafka.listeners"), l.Name, err)
 		}
 		if host, _, _ := net.SplitHostPort(l.Advertised); isWildcard(host) {

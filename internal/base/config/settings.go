@@ -38,9 +38,13 @@ var settings = []setting{
 	durationSetting("node.scrub_interval", "168h", 0, maxDuration,
 		"In this time, the node reads and checks all its records once. `0s` means never.",
 		func(c *Config) *time.Duration { return &c.Node.ScrubInterval }),
+	boolSetting("node.container", "false", "The container image sets this. A node without `kafka.advertised` and "+
+		"`cluster.peers` then runs as a [single node for tests](../deploy.md#a-container-for-tests).",
+		func(c *Config) *bool { return &c.Node.Container }),
 
-	addrSetting("kafka.listen", "127.0.0.1:9092", "The address for Kafka clients.",
-		func(c *Config) *string { return &c.Kafka.Listen }).withFlag("kafka-addr").check(checkAddr),
+	addrSetting("kafka.listen", "127.0.0.1:9092", "The address for Kafka clients. In this and the other "+
+		"addresses on which a node listens, port 0 means a free port.",
+		func(c *Config) *string { return &c.Kafka.Listen }).withFlag("kafka-addr").check(checkListen),
 	addrSetting("kafka.advertised", "", "The address that Kafka clients use to reach this node: `host:port`, or a "+
 		"host, which gets the port of `kafka.listen`. All clients must reach it. Empty means `kafka.listen`, which "+
 		"must then contain a host.",
@@ -75,7 +79,7 @@ var settings = []setting{
 		func(c *Config) *time.Duration { return &c.Kafka.Reauth }),
 
 	addrSetting("raft.listen", "", "The address for other nodes. Empty means the address of this node in "+
-		"`cluster.peers`, or 127.0.0.1:9192 without peers.",
+		"`cluster.peers`, or 127.0.0.1:9192 without peers. Port 0 is possible only without peers.",
 		func(c *Config) *string { return &c.Raft.Listen }).withFlag("raft-addr"),
 	durationSetting("raft.election_timeout", "1s", 10*time.Millisecond, time.Minute,
 		"The time without a message from the leader after which a follower starts an election. It is at least twice "+
@@ -100,7 +104,7 @@ var settings = []setting{
 	addrSetting("admin.listen", "127.0.0.1:9292",
 		"The address of the web console, the metrics and the [admin API](openapi.yaml). `admin.security` decides "+
 			"whether it asks for a login.",
-		func(c *Config) *string { return &c.Admin.Listen }).withFlag("admin-addr").check(checkAddr),
+		func(c *Config) *string { return &c.Admin.Listen }).withFlag("admin-addr").check(checkListen),
 	addrSetting("admin.advertised", "", "The address at which commands like `chronik status` reach this node: "+
 		"`host:port`, or a host, which gets the port of `admin.listen`. Empty means `admin.listen`.",
 		func(c *Config) *string { return &c.Admin.Advertised }),

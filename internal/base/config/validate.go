@@ -35,24 +35,22 @@ func (c *Config) errorf(advice, format string, args ...any) error {
 }
 
 func (c *Config) checkAddresses() error {
-	type listener struct{ name, addr string }
-	ls := []listener{{"kafka.listen", c.Kafka.Listen}, {"raft.listen", c.Raft.Listen}, {"admin.listen", c.Admin.Listen}}
-	for _, l := range c.Kafka.Listeners {
-		ls = append(ls, listener{"kafka.listeners", l.Listen})
-	}
-	if c.Registry.Listen != "" {
-		ls = append(ls, listener{"registry.listen", c.Registry.Listen})
-	}
-	for i, l := range ls {
-		if err := checkAddr(l.addr); err != nil {
-			return c.errorf(find(l.name).advice(), "%s: %v", c.at(l.name), err)
+	all := c.addresses()
+	for i, a := range all {
+		if err := checkListen(*a.listen); err != nil {
+			return c.errorf(find(a.setting).advice(), "%s: %v", c.at(a.setting), err)
 		}
-		for _, other := range ls[:i] {
-			if clash(l.addr, other.addr) {
-				return c.errorf("give each its own port", "%s and %s both listen on %s", c.at(other.name), c.at(l.name),
-					l.addr)
+		for _, other := range all[:i] {
+			if clash(*a.listen, *other.listen) {
+				return c.errorf("give each its own port", "%s and %s both listen on %s", c.at(other.setting),
+					c.at(a.setting), *a.listen)
 			}
 		}
+	}
+	if wantsFreePort(c.Raft.Listen) && len(c.Cluster.Peers) > 0 {
+		return c.errorf("give raft.listen a fixed port; 'chronik dev --base-port 0' starts a cluster on free ports",
+			"%s is %s, but the nodes of %s must know this port, also after a restart", c.at("raft.listen"),
+			c.Raft.Listen, c.at("cluster.peers"))
 	}
 	return nil
 }
@@ -61,7 +59,8 @@ func (c *Config) checkAddresses() error {
 func clash(a, b string) bool {
 	ha, pa, _ := net.SplitHostPort(a)
 	hb, pb, _ := net.SplitHostPort(b)
-	return pa == pb && (ha == hb || isWildcard(ha) || isWildcard(hb))
+	sameHost := ha == hb || isWildcard(ha) || isWildcard(hb)
+	return sameHost && pa == pb && !wantsFreePort(a)
 }
 
 func (c *Config) checkAdvertised() error {
@@ -71,7 +70,7 @@ func (c *Config) checkAdvertised() error {
 		return c.errorf(how, "%s is %s, and no client can connect to that address", c.at("kafka.listen"),
 			c.Kafka.Listen)
 	}
-	if err := checkAddr(c.Kafka.Advertised); err != nil {
+	if err := checkAdvertisedFor(c.Kafka.Listen, c.Kafka.Advertised); err != nil {
 		return c.errorf(how, "%s: %v", c.at("kafka.advertised"), err)
 	}
 	if host, _, _ := net.SplitHostPort(c.Kafka.Advertised); isWildcard(host) {
@@ -87,7 +86,7 @@ func (c *Config) checkAdminAdvertised() error {
 	if c.Admin.Advertised == "" {
 		return nil
 	}
-	if err := checkAddr(c.Admin.Advertised); err != nil {
+	if err := checkAdvertisedFor(c.Admin.Listen, c.Admin.Advertised); err != nil {
 		return c.errorf(how, "%s: %v", c.at("admin.advertised"), err)
 	}
 	if host, _, _ := net.SplitHostPort(c.Admin.Advertised); isWildcard(host) {

@@ -12,7 +12,7 @@ import (
 // Each has advice.
 func (c *Config) Warnings() []*hint.Error {
 	all := slices.Clone(c.ignored)
-	for _, check := range []func() *hint.Error{c.warnAdmin, c.warnRaft} {
+	for _, check := range []func() *hint.Error{c.warnAdmin, c.warnRaft, c.warnGuessed} {
 		if w := check(); w != nil {
 			all = append(all, w)
 		}

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -59,6 +60,16 @@ func (b *Bootstrap) Cluster(ctx context.Context) (*api.Cluster, error) {
 	}, nil)
 	if cl == nil {
 		return nil, noAdmin(ctx, errs, "is admin.listen reachable from here?")
+	}
+	// The listener that this command uses has the hosts that are reachable from here.
+	hosts := map[int32]string{}
+	for _, br := range md.Brokers {
+		hosts[br.NodeID] = net.JoinHostPort(br.Host, "0")
+	}
+	for i := range cl.Nodes {
+		n := &cl.Nodes[i]
+		addr := api.Reachable(n.Admin, cmp.Or(hosts[n.ID], n.Kafka))
+		n.Admin, n.Outside = addr, addr != api.Reachable(n.Admin, n.Kafka)
 	}
 	addressNodes(cl)
 	return cl, nil

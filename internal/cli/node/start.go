@@ -1,9 +1,12 @@
-// Package node has the commands for one node and its files: start, config and debug.
+// Package node has the commands for one node and its files: start, ready, advertise, config and debug.
 package node
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"strconv"
@@ -11,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
 	"chronik/internal/cli/devnode"
 	"chronik/internal/cli/ui"
 	"chronik/internal/server/broker"
@@ -19,28 +23,40 @@ import (
 // Start returns the command that runs a node. version is the release that the node reports.
 func Start(version string) *cobra.Command {
 	s := ui.NodeSettings{OwnWarnings: true}
+	needsRack := false
 	c := &cobra.Command{
 		Use:   "start",
 		Short: "run one node; without settings it is a cluster of its own on 127.0.0.1:9092 with data in ./data",
-		Args:  cobra.NoArgs,
+		Long: "Run one node. Without settings it is a cluster of its own on 127.0.0.1:9092 with data in ./data. An " +
+			"address with port 0 gets a free port. The node then prints its addresses as one line of JSON.",
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := s.Load(c)
 			if err != nil {
 				return err
 			}
+			if needsRack && cfg.Node.Rack == "" {
+				return &hint.Error{
+					Msg: "node.rack is empty, but --require-rack is given",
+					Hint: "on Kubernetes, the pod lacks the label topology.kubernetes.io/zone: see " +
+						"docs/kubernetes.md#zones",
+				}
+			}
 			log, err := newLogger(cfg)
 			if err != nil {
 				return err
 			}
-			return runNode(c.Context(), cfg, log, version)
+			return runNode(c.Context(), cfg, log, version, c.OutOrStdout())
 		},
 	}
 	s.Register(c)
+	c.Flags().BoolVar(&needsRack, "require-rack", false, "do not start if node.rack is empty")
 	return c
 }
 
 // runNode runs the node until ctx ends. It returns an error if the node had to stop.
-func runNode(ctx context.Context, cfg *config.Config, log *slog.Logger, version string) error {
+func runNode(ctx context.Context, cfg *config.Config, log *slog.Logger, version string, out io.Writer) error {
+	free := cfg.HasFreePort()
 	tuneCollector()
 	for _, w := range cfg.Warnings() {
 		log.Warn(w.Msg, "hint", w.Hint)
@@ -51,7 +67,28 @@ func runNode(ctx context.Context, cfg *config.Config, log *slog.Logger, version 
 	if err != nil {
 		return err
 	}
+	if free {
+		if err := printAddresses(out, cfg); err != nil {
+			b.Stop() // nobody would find the node
+			return errors.Join(err, b.Wait(ctx))
+		}
+	}
 	return b.Wait(ctx)
+}
+
+// printAddresses prints the addresses of a node that has opened its ports.
+func printAddresses(out io.Writer, cfg *config.Config) error {
+	line := struct {
+		Kafka     string            `json:"kafka"`
+		Raft      string            `json:"raft"`
+		Admin     string            `json:"admin"`
+		Registry  string            `json:"registry,omitempty"`
+		Listeners map[string]string `json:"listeners,omitempty"`
+	}{cfg.AdvertisedAddr(), cfg.Raft.Listen, cfg.AdminAddr(), cfg.Registry.Listen, map[string]string{}}
+	for _, l := range cfg.Kafka.Listeners {
+		line.Listeners[l.Name] = l.Advertised
+	}
+	return json.NewEncoder(out).Encode(line)
 }
 
 func newLogger(cfg *config.Config) (*slog.Logger, error) {

@@ -18,6 +18,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/config"
@@ -62,6 +63,8 @@ type Member struct {
 	upgrades upgrades
 	seen     *seenNodes
 	tasks    sync.WaitGroup
+	// advertised is nil until Advertise.
+	advertised atomic.Pointer[advertised]
 }
 
 // New returns a Member that does nothing before Join.

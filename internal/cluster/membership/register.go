@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,9 +59,19 @@ func (m *Member) dropOldListeners(ctx context.Context, img *metadata.Image, node
 	return err
 }
 
+// advertised are the addresses that clients get for a node.
+type advertised struct{ kafka, admin string }
+
+// Advertise registers other addresses than those of the settings. An empty admin address means that of the settings.
+func (m *Member) Advertise(ctx context.Context, kafka, admin string) error {
+	m.advertised.Store(&advertised{kafka, admin})
+	return m.Register(ctx)
+}
+
 // Registration returns the command that registers this node in the metadata.
 func (m *Member) Registration() (*metadata.RegisterBroker, error) {
-	host, port, err := net.SplitHostPort(m.opt.Config.AdvertisedAddr())
+	late := cmp.Or(m.advertised.Load(), &advertised{})
+	host, port, err := net.SplitHostPort(cmp.Or(late.kafka, m.opt.Config.AdvertisedAddr()))
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +81,7 @@ func (m *Member) Registration() (*metadata.RegisterBroker, error) {
 	}
 	return &metadata.RegisterBroker{
 		Node: m.opt.Node, DirectoryID: m.opt.DataDir.ID(), KafkaHost: host, KafkaPort: int32(n),
-		RaftAddr: m.raftAddr(), AdminAddr: m.opt.Config.AdminAddr(), Rack: m.opt.Config.Node.Rack,
+		RaftAddr: m.raftAddr(), AdminAddr: cmp.Or(late.admin, m.opt.Config.AdminAddr()), Rack: m.opt.Config.Node.Rack,
 	}, nil
 }
 

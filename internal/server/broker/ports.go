@@ -11,9 +11,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
-	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/server/auth"
 	"chronik/internal/server/wire"
 )
 
@@ -90,6 +88,33 @@ func furtherListeners(cfg *config.Config) []metadata.Listener {
 	return all
 }
 
+// takeFreePorts opens the addresses with port 0, and writes their ports into the settings. They stay open, so that no
+// other program can take them. The next call of Net.listen for such an address gets its listener.
+func takeFreePorts(opt *Options) (release func(), _ error) {
+	network, taken := opt.Net, map[string]net.Listener{}
+	opt.Net.Listen = func(addr string) (net.Listener, error) {
+		if l := taken[addr]; l != nil {
+			delete(taken, addr)
+			return l, nil
+		}
+		return network.listen(addr)
+	}
+	release = func() {
+		for _, l := range taken {
+			_ = l.Close() // no connection was accepted yet
+		}
+	}
+	return release, opt.Config.TakeFreePorts(func(setting, addr string) (int, error) {
+		l, err := network.listen(addr)
+		if err != nil {
+			return 0, listenError(setting, addr, err)
+		}
+		port := l.Addr().(*net.TCPAddr).Port
+		taken[net.JoinHostPort(hostOf(addr), strconv.Itoa(port))] = l
+		return port, nil
+	})
+}
+
 // listen opens all ports.
 func (b *Broker) listen() (*listeners, error) {
 	ls, err := b.listenAgain()
@@ -142,25 +167,6 @@ func (ls *listeners) close() {
 			_ = l.Close() // no connection was accepted yet
 		}
 	}
-}
-
-// serveLocal serves clients that open the socket in the data directory. They may do everything, because they could also
-// change the files there. The node works without this socket.
-func (s *session) serveLocal() {
-	if s.b.fs != vfs.Default {
-		return // a simulated disk has no sockets
-	}
-	l, err := auth.ListenLocal(s.cfg.Node.DataDir, auth.KafkaSocket)
-	if err != nil {
-		s.log.Warn("no local socket: 'chronik --local' cannot reach this node", "err", err)
-		return
-	}
-	s.tasks.Go(func() {
-		if err := s.wire.Serve(l); err != nil && !errors.Is(err, wire.ErrServerClosed) {
-			s.log.Warn("local socket stopped", "err", err)
-		}
-		_ = l.Close()
-	})
 }
 
 // fewFiles is the limit of open files below which a node with many replicas or clients may run out of them.

@@ -18,8 +18,13 @@ import (
 
 // Start opens the ports and the data directory and begins to serve. It returns once these are open. The rest of the
 // start, such as waiting for peers, is visible in the log and in /readyz. To stop the node, end ctx or call Stop; then
-// call Wait.
+// call Wait. Start replaces each port 0 in opt.Config with the port that the node has taken.
 func Start(ctx context.Context, opt Options) (*Broker, error) {
+	release, err := takeFreePorts(&opt)
+	defer release()
+	if err != nil {
+		return nil, err
+	}
 	b, err := newBroker(opt)
 	if err != nil {
 		return nil, err
@@ -39,6 +44,7 @@ func Start(ctx context.Context, opt Options) (*Broker, error) {
 	b.wg.Go(func() { b.certs.Reloader.Run(ctx) })
 	b.serveHTTP("admin", b.admin, ls.admin)
 	b.serveHTTP("registry", b.schemas, ls.registry)
+	b.serveControl()
 	b.wg.Go(func() { b.supervise(ctx, s) })
 	return b, nil
 }

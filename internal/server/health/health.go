@@ -322,7 +322,7 @@ func adminNote(cl *api.Cluster) []api.Problem {
 	remote := false
 	for _, n := range cl.Nodes {
 		remote = remote || n.Raft != "" && !isLoopback(n.Raft)
-		if addr := api.Reachable(n.Admin, n.Kafka); addr != "" {
+		if addr := api.Reachable(n.Admin, n.Kafka); addr != "" && !n.Outside {
 			users[addr] = append(users[addr], n.ID)
 		}
 	}

@@ -140,6 +140,9 @@ func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []sho
 	if node == h.cluster.Self() && c.DataDir != "" {
 		static["log.dirs"] = c.DataDir
 	}
+	if addr := img.Broker(node).AdminAddr; node == h.cluster.Self() && addr != "" {
+		static["admin.advertised"] = addr // 'chronik advertise' can change it
+	}
 	if rack := img.Broker(node).Rack; rack != "" {
 		static["broker.rack"] = rack
 	}

@@ -1,13 +1,26 @@
-# A Chronik cluster of three nodes on Kubernetes 1.28 or later.
+# A Chronik cluster of three nodes on Kubernetes 1.28 or later. See docs/kubernetes.md.
+# 'make chart WHAT=write' makes this file from the Helm chart in deploy/helm/chronik.
 #
 #   kubectl apply -f kubernetes.yaml
 #   kubectl rollout status statefulset/chronik
 #
-# Clients in the cluster connect to chronik:9092. `make release` builds the image: push it to your registry, and write its name
-# below. The storage class is the default of your cluster: local SSDs are best.
+# Clients in the cluster connect to chronik:9092. 'make release' builds the image: push it to your registry, and write its
+# name below. The storage class is the default of your cluster: local SSDs are best.
 #
-# More nodes: kubectl scale statefulset/chronik --replicas=5, then chronik cluster rebalance. Leave CHRONIK_CLUSTER_PEERS as
-# it is. Before you scale down, remove the node with the highest number: chronik cluster remove-node 5.
+# For more nodes, raise replicas, and run 'chronik cluster rebalance'. Leave CHRONIK_CLUSTER_PEERS as it is. Before you
+# lower replicas, remove the node with the highest number: chronik cluster remove-node 5.
+---
+# Two of three nodes are a majority, so Kubernetes may evict only one at a time.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: chronik
+  labels: {app.kubernetes.io/name: chronik}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: chronik}
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -34,17 +47,6 @@ spec:
     - {name: raft, port: 9192, targetPort: raft}
     - {name: admin, port: 9292, targetPort: admin}
 ---
-# Two of three nodes are a majority, so Kubernetes may evict only one at a time.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: chronik
-  labels: {app.kubernetes.io/name: chronik}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: chronik}
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -62,15 +64,16 @@ spec:
     matchLabels: {app.kubernetes.io/name: chronik}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: chronik}
+      labels:
+        app.kubernetes.io/name: chronik
       annotations:
-        prometheus.io/scrape: "true"
         prometheus.io/port: "9292"
+        prometheus.io/scrape: "true"
     spec:
       # The node hands over its leaderships first.
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
-      # Else Kubernetes would set variables such as CHRONIK_PORT, which the node refuses because they are no settings.
+      # Else Kubernetes would set variables such as CHRONIK_PORT, which are no settings.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -89,6 +92,15 @@ spec:
       containers:
         - name: chronik
           image: chronik:0.6.1
+          resources:
+            requests: {cpu: "1", memory: 2Gi}
+            limits: {memory: 2Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /data}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -98,8 +110,6 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: CHRONIK_NODE_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-            - name: CHRONIK_CLUSTER_PEERS
-              value: 1@chronik-1.chronik-nodes:9192,2@chronik-2.chronik-nodes:9192,3@chronik-3.chronik-nodes:9192
             - name: CHRONIK_KAFKA_ADVERTISED
               value: $(POD_NAME).chronik-nodes.$(POD_NAMESPACE).svc:9092
             - name: CHRONIK_ADMIN_ADVERTISED
@@ -107,8 +117,10 @@ spec:
             # Later nodes are not in the list of peers. The others reach them at this address.
             - name: CHRONIK_RAFT_LISTEN
               value: "[$(POD_IP)]:9192"
-            # Go's garbage collector works more when the memory comes near this value, which is 90 % of the limit below.
+            # Go's garbage collector works more when the memory comes near this value, which is 90 % of the limit.
             - {name: GOMEMLIMIT, value: 1843MiB}
+            - name: CHRONIK_CLUSTER_PEERS
+              value: 1@chronik-1.chronik-nodes:9192,2@chronik-2.chronik-nodes:9192,3@chronik-3.chronik-nodes:9192
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: raft, containerPort: 9192}
@@ -129,15 +141,6 @@ spec:
             httpGet: {path: "/readyz?replicas=caught-up", port: admin}
             periodSeconds: 2
             timeoutSeconds: 5
-          resources:
-            requests: {cpu: "1", memory: 2Gi}
-            limits: {memory: 2Gi}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: data, mountPath: /data}
   volumeClaimTemplates:
     - metadata:
         name: data

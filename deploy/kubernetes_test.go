@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 
@@ -21,28 +21,62 @@ import (
 type object struct {
 	Kind     string
 	Metadata struct{ Name string }
+	Data     map[string]string
 	Spec     struct {
 		ServiceName string `yaml:"serviceName"`
 		Replicas    int
 		Ordinals    struct{ Start int }
-		Selector    any
+		Selector    map[string]any
 		Ports       []struct {
 			Port       int
+			NodePort   int    `yaml:"nodePort"`
 			TargetPort string `yaml:"targetPort"`
 		}
 		Template struct {
 			Metadata struct{ Labels map[string]string }
-			Spec     struct {
-				EnableServiceLinks *bool `yaml:"enableServiceLinks"`
-				Containers         []container
+			Spec     podSpec
+		}
+		SecretName string   `yaml:"secretName"`
+		DNSNames   []string `yaml:"dnsNames"`
+		Usages     []string
+		Endpoints  []struct {
+			Scheme    string
+			TLSConfig struct {
+				ServerName string `yaml:"serverName"`
+			} `yaml:"tlsConfig"`
+		}
+	}
+}
+
+type podSpec struct {
+	EnableServiceLinks *bool `yaml:"enableServiceLinks"`
+	SecurityContext    struct {
+		FSGroup int `yaml:"fsGroup"`
+	} `yaml:"securityContext"`
+	InitContainers []container `yaml:"initContainers"`
+	Containers     []container
+	Volumes        []volume
+}
+
+type volume struct {
+	Name      string
+	Projected struct {
+		DefaultMode os.FileMode `yaml:"defaultMode"`
+		Sources     []struct {
+			ConfigMap struct{ Name string } `yaml:"configMap"`
+			Secret    struct {
+				Name  string
+				Items []struct{ Key, Path string }
 			}
 		}
 	}
 }
 
 type container struct {
-	Image string
-	Env   []struct {
+	Image           string
+	ImagePullPolicy string `yaml:"imagePullPolicy"`
+	Args            []string
+	Env             []struct {
 		Name, Value string
 		ValueFrom   struct {
 			FieldRef struct {
@@ -50,28 +84,39 @@ type container struct {
 			} `yaml:"fieldRef"`
 		} `yaml:"valueFrom"`
 	}
+	EnvFrom []struct {
+		SecretRef struct{ Name string } `yaml:"secretRef"`
+	} `yaml:"envFrom"`
 	Ports []struct {
 		Name          string
 		ContainerPort int `yaml:"containerPort"`
 	}
+	VolumeMounts []struct {
+		Name      string
+		MountPath string `yaml:"mountPath"`
+	} `yaml:"volumeMounts"`
 	StartupProbe   probe `yaml:"startupProbe"`
 	LivenessProbe  probe `yaml:"livenessProbe"`
 	ReadinessProbe probe `yaml:"readinessProbe"`
+	// zone is the label that Kubernetes copies from the machine to the pod.
+	zone string
 }
 
 type probe struct {
 	HTTPGet struct{ Path, Port string } `yaml:"httpGet"`
 }
 
-// manifest returns the objects of kubernetes.yaml by kind and name.
+// manifest returns the objects of kubernetes.yaml.
 func manifest(t *testing.T) map[string]object {
 	t.Helper()
-	text, err := os.ReadFile("kubernetes.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	return objectsOf(t, string(testkit.Must(os.ReadFile("kubernetes.yaml"))))
+}
+
+// objectsOf returns objects by kind and name.
+func objectsOf(t *testing.T, text string) map[string]object {
+	t.Helper()
 	all := map[string]object{}
-	for dec := yaml.NewDecoder(bytes.NewReader(text)); ; {
+	for dec := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var o object
 		if err := dec.Decode(&o); errors.Is(err, io.EOF) {
 			return all
@@ -84,25 +129,35 @@ func manifest(t *testing.T) map[string]object {
 
 var reference = regexp.MustCompile(`\$\((\w+)\)`)
 
+// expand replaces each $(NAME) by the value of that variable.
+func expand(t *testing.T, text string, env []string) string {
+	t.Helper()
+	return reference.ReplaceAllStringFunc(text, func(ref string) string {
+		for _, e := range env {
+			if value, ok := strings.CutPrefix(e, ref[2:len(ref)-1]+"="); ok {
+				return value
+			}
+		}
+		t.Fatalf("%s refers to an unknown variable", text)
+		return ""
+	})
+}
+
 // environment returns the environment that Kubernetes gives to pod number id: values may refer to the variables before
 // them.
-func (c container) environment(t *testing.T, id int, ip string) []string {
+func (c container) environment(t *testing.T, id int, ip string) (all []string) {
 	t.Helper()
 	fields := map[string]string{
 		"metadata.name": fmt.Sprintf("chronik-%d", id), "metadata.namespace": "default", "status.podIP": ip,
 		"metadata.labels['apps.kubernetes.io/pod-index']": strconv.Itoa(id),
+		"metadata.labels['topology.kubernetes.io/zone']":  c.zone,
 	}
-	values, all := map[string]string{}, []string(nil)
 	for _, e := range c.Env {
-		value := reference.ReplaceAllStringFunc(e.Value, func(ref string) string { return values[ref[2:len(ref)-1]] })
-		if path := e.ValueFrom.FieldRef.FieldPath; path != "" {
-			value = fields[path]
-		}
-		if value == "" {
+		value, known := fields[e.ValueFrom.FieldRef.FieldPath]
+		if !known && e.Value == "" {
 			t.Fatalf("%s has no value", e.Name)
 		}
-		values[e.Name] = value
-		all = append(all, e.Name+"="+value)
+		all = append(all, e.Name+"="+value+expand(t, e.Value, all))
 	}
 	return all
 }
@@ -119,16 +174,6 @@ func imageSettings(t *testing.T) []string {
 		t.Errorf("the image has only the settings %q", env)
 	}
 	return env
-}
-
-// TestNightlySchema checks the manifest against the types of Kubernetes' API.
-func TestNightlySchema(t *testing.T) {
-	harness.Nightly(t)
-	cmd := exec.Command("go", "run", ".", "../kubernetes.yaml")
-	cmd.Dir = "schema"
-	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "4 objects are valid") {
-		t.Errorf("%v: %s", err, out)
-	}
 }
 
 // TestKubernetes checks the settings of each pod with the program, and that the names in the manifest belong together.
@@ -165,9 +210,13 @@ func TestKubernetes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if version, _ := strings.CutPrefix(c.Image, "chronik:"); !strings.Contains(string(source),
-		`const version = "`+version+`"`) {
+	version := strings.TrimPrefix(c.Image, "chronik:")
+	if !strings.Contains(string(source), `const version = "`+version+`"`) {
 		t.Errorf("the image is %s, not that of this version", c.Image)
+	}
+	if !strings.Contains(string(testkit.Must(os.ReadFile(chart+"/Chart.yaml"))),
+		"version: "+version+"\nappVersion: "+version+"\n") {
+		t.Errorf("the chart does not have the version %s", version)
 	}
 	env := imageSettings(t)
 	if links := set.Spec.Template.Spec.EnableServiceLinks; links == nil || *links {

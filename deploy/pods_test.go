@@ -1,192 +1,302 @@
+//go:build linux
+
 package deploy
 
 import (
-	"archive/tar"
 	"bufio"
 	"bytes"
-	"compress/gzip"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
-)
 
-// image is an unpacked container image: its settings, and the path of its layer.
-type image struct {
-	User            string
-	Env             []string
-	Entrypoint, Cmd []string
-	layer           []byte
-}
+	"chronik/internal/base/testkit"
+	"chronik/test/harness"
+)
 
 // pods runs containers of an image as Kubernetes would run those of the StatefulSet, in a network of their own. Each
 // container has the files of the image in a directory, which is its root.
 type pods struct {
-	t         *testing.T
-	dir       string
-	image     image
-	container container
-	starts    int
-	running   map[int]*pod
+	t     *testing.T
+	dir   string
+	image image
+	// unpack writes the files of the image.
+	unpack  func(root string)
+	objects map[string]object
+	// secrets has the keys of each secret. zones has the label of each pod.
+	secrets map[string]map[string]string
+	zones   map[int]string
+	starts  int
+	running map[int]*pod
 }
 
 type pod struct {
 	ip  string
-	cmd *exec.Cmd
 	log *os.File
+	cmd *exec.Cmd
+	// next are the containers that follow the one of cmd.
+	next []container
 }
 
-// tryImage starts three pods at once, restarts them one by one with new addresses as a StatefulSet does, and adds a
-// fourth.
-func tryImage(t *testing.T, file string) {
+// outsideIP is the address of kafka.example.com.
+const outsideIP = "10.1.0.1"
+
+// newPods moves this thread to a new network. The processes that it starts, and its connections, use that network. The
+// thread ends with the test.
+func newPods(t *testing.T, objects map[string]object) *pods {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
+	if err := harness.NamespacesMissing(); err != nil {
+		t.Skip(err)
 	}
-	// The processes that this thread starts, and its connections, use the new network. The thread ends with the test.
 	runtime.LockOSThread()
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Skipf("needs network namespaces: %v", err)
 	}
 	command(t, "ip", "link", "set", "lo", "up")
-	set := manifest(t)["StatefulSet chronik"]
 	p := &pods{
-		t:         t,
-		dir:       t.TempDir(),
-		image:     readImage(t, file),
-		container: set.Spec.Template.Spec.Containers[0],
-		running:   map[int]*pod{},
+		t: t, dir: t.TempDir(), objects: objects, secrets: map[string]map[string]string{}, running: map[int]*pod{},
 	}
-	t.Cleanup(p.stopAll)
-	for id := 1; id <= 4; id++ {
-		unpackLayer(t, p.image.layer, p.root(id))
-	}
-	for id := 1; id <= 3; id++ {
-		p.start(id)
-	}
-	for id := 1; id <= 3; id++ {
-		p.waitReady(id)
-	}
+	t.Cleanup(p.killAll)
+	return p
+}
+
+// tryImage runs the pods of kubernetes.yaml with the image of a release.
+func tryImage(t *testing.T, file string) {
+	t.Helper()
+	p := newPods(t, manifest(t))
+	p.image = readImage(t, file)
+	p.unpack = func(root string) { unpackLayer(t, p.image.layer, root) }
+	p.restartAndGrow()
+}
+
+// restartAndGrow starts three pods at once, restarts them one by one with new addresses as a StatefulSet does, and adds
+// a fourth.
+func (p *pods) restartAndGrow() {
+	p.t.Helper()
+	p.startReady(1, 2, 3)
 	p.chronik("", "topic", "create", "orders", "--partitions", "3")
 	for id := 3; id >= 1; id-- {
 		p.stop(id)
 		p.chronik(fmt.Sprintf("while node %d is away\n", id), "produce", "orders")
-		p.start(id)
-		p.waitReady(id)
+		p.startReady(id)
 	}
-	p.start(4)
-	p.waitReady(4)
+	p.startReady(4)
 	p.stop(4)
-	p.start(4)
-	p.waitReady(4)
-	p.chronik("", "health", "--wait", "60s")
-	if got := p.chronik("", "consume", "orders", "--from-beginning", "--exit-at-end"); strings.Count(got,
-		"is away\n") != 3 {
-		t.Errorf("read %q", got)
-	}
+	p.startReady(4)
+	p.wantRecords(3)
 	if got := p.chronik("", "status"); !strings.Contains(got, "chronik-4.chronik-nodes.default.svc:9092") {
-		t.Errorf("node 4 did not join:\n%s", got)
+		p.t.Errorf("node 4 did not join:\n%s", got)
+	}
+}
+
+// wantRecords waits until the cluster is healthy, and counts the records of the topic orders.
+func (p *pods) wantRecords(n int) {
+	p.t.Helper()
+	p.chronik("", "health", "--wait", "2m")
+	if got := p.chronik("", "consume", "orders", "--from-beginning", "--exit-at-end"); strings.Count(got, "\n") != n {
+		p.t.Fatalf("read %q, want %d records", got, n)
 	}
 }
 
 func (p *pods) root(id int) string { return filepath.Join(p.dir, fmt.Sprint(id)) }
 
-// start starts a pod with an address that no pod had before, and publishes it.
+func (p *pods) spec() podSpec { return p.objects["StatefulSet chronik"].Spec.Template.Spec }
+
+// startReady starts pods at once, and waits until they are ready.
+func (p *pods) startReady(ids ...int) {
+	p.t.Helper()
+	for _, id := range ids {
+		p.start(id)
+	}
+	for _, id := range slices.Backward(ids) { // a restore on node 1 waits for the others
+		p.passInit(id)
+	}
+	for _, id := range ids {
+		p.waitReady(id)
+	}
+}
+
+// start gives a pod an address that no pod had before, publishes it, and starts its first container.
 func (p *pods) start(id int) {
 	p.t.Helper()
+	if _, err := os.Stat(p.root(id)); err != nil {
+		p.unpack(p.root(id))
+	}
 	p.starts++
 	ip := fmt.Sprintf("10.244.0.%d", p.starts)
 	command(p.t, "ip", "addr", "add", ip+"/32", "dev", "lo")
-	log, err := os.Create(filepath.Join(p.dir, fmt.Sprintf("start-%d.log", p.starts)))
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	p.running[id] = &pod{ip: ip, log: log}
+	log := testkit.Must(os.Create(filepath.Join(p.dir, fmt.Sprintf("start-%d.log", p.starts))))
+	p.running[id] = &pod{ip: ip, log: log, next: slices.Concat(p.spec().InitContainers, p.spec().Containers)}
 	p.publish()
-	cmd := p.command(id, append(p.image.Entrypoint[1:], p.image.Cmd...)...)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		p.t.Fatal(err)
-	}
-	p.running[id].cmd = cmd
+	p.mount(id)
+	p.startNext(id)
 }
 
-// publish writes the names of the headless service into the hosts file of each pod.
+func (p *pods) startNext(id int) {
+	p.t.Helper()
+	pod := p.running[id]
+	c := pod.next[0]
+	pod.next, pod.cmd = pod.next[1:], p.command(id, c, slices.Concat(p.image.Entrypoint[1:], c.Args)...)
+	if len(c.Args) == 0 {
+		pod.cmd.Args = append(pod.cmd.Args, p.image.Cmd...)
+	}
+	pod.cmd.Stdout, pod.cmd.Stderr = pod.log, pod.log
+	testkit.NoErr(p.t, pod.cmd.Start())
+}
+
+// passInit waits for the init containers of a pod, and starts its node.
+func (p *pods) passInit(id int) {
+	p.t.Helper()
+	for len(p.running[id].next) > 0 {
+		if err := p.wait(id); err != nil {
+			p.t.Fatalf("the init container of pod %d: %v\n%s", id, err, p.log(id))
+		}
+		p.startNext(id)
+	}
+}
+
+// wait waits for the end of the container that runs in a pod. It kills one that does not end.
+func (p *pods) wait(id int) error {
+	cmd := p.running[id].cmd
+	defer time.AfterFunc(2*time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
+	return cmd.Wait()
+}
+
+func (p *pods) log(id int) string { return string(testkit.Must(os.ReadFile(p.running[id].log.Name()))) }
+
+// publish writes the names of the services into the hosts file of each pod.
 func (p *pods) publish() {
 	p.t.Helper()
-	var hosts strings.Builder
+	hosts := outsideIP + " kafka.example.com\n"
 	for id, pod := range p.running {
-		fmt.Fprintf(&hosts, "%s chronik-%d.chronik-nodes chronik-%d.chronik-nodes.default.svc\n", pod.ip, id, id)
+		hosts += fmt.Sprintf("%s chronik-%d.chronik-nodes chronik-%d.chronik-nodes.default.svc chronik\n", pod.ip, id,
+			id)
 	}
-	for id := 1; id <= 4; id++ {
-		if err := os.WriteFile(filepath.Join(p.root(id), "etc/hosts"), []byte(hosts.String()), 0o644); err != nil {
-			p.t.Fatal(err)
+	for id := range p.running {
+		p.write(id, "/etc/hosts", hosts)
+	}
+}
+
+// write replaces a file of a pod in one step.
+func (p *pods) write(id int, path, content string) {
+	p.t.Helper()
+	path = filepath.Join(p.root(id), path)
+	testkit.NoErr(p.t, os.MkdirAll(filepath.Dir(path), 0o755))
+	testkit.NoErr(p.t, os.WriteFile(path+".new", []byte(content), 0o644))
+	testkit.NoErr(p.t, os.Rename(path+".new", path))
+}
+
+// mount writes the files of the projected volumes.
+func (p *pods) mount(id int) {
+	p.t.Helper()
+	for _, m := range p.spec().Containers[0].VolumeMounts {
+		for _, v := range p.spec().Volumes {
+			if v.Name != m.Name {
+				continue
+			}
+			for name, content := range p.files(v) {
+				path := filepath.Join(m.MountPath, name)
+				p.write(id, path, strings.ReplaceAll(content, "0.0.0.0", p.running[id].ip))
+				testkit.NoErr(p.t, os.Chown(filepath.Join(p.root(id), path), 0, p.spec().SecurityContext.FSGroup))
+				testkit.NoErr(p.t, os.Chmod(filepath.Join(p.root(id), path), v.Projected.DefaultMode))
+			}
 		}
 	}
 }
 
-// command returns a command of the image that runs in a pod. The pods share a network, so none listens on all
-// addresses.
-func (p *pods) command(id int, args ...string) *exec.Cmd {
+func (p *pods) files(v volume) map[string]string {
+	p.t.Helper()
+	files := map[string]string{}
+	for _, source := range v.Projected.Sources {
+		if name := source.ConfigMap.Name; name != "" {
+			if p.objects["ConfigMap "+name].Kind == "" {
+				p.t.Fatalf("there is no ConfigMap %s", name)
+			}
+			maps.Copy(files, p.objects["ConfigMap "+name].Data)
+		}
+		for _, item := range source.Secret.Items {
+			if files[item.Path] = p.secrets[source.Secret.Name][item.Key]; files[item.Path] == "" {
+				p.t.Fatalf("the secret %s has no key %s", source.Secret.Name, item.Key)
+			}
+		}
+	}
+	return files
+}
+
+// command returns a command of the image that runs in a container of a pod. The pods share a network, so none listens
+// on all addresses.
+func (p *pods) command(id int, c container, args ...string) *exec.Cmd {
 	p.t.Helper()
 	var uid, gid uint32
 	if _, err := fmt.Sscanf(p.image.User, "%d:%d", &uid, &gid); err != nil {
 		p.t.Fatal(err)
 	}
-	cmd := exec.Command(p.image.Entrypoint[0], args...)
+	cmd := exec.Command(p.image.Entrypoint[0])
 	cmd.Dir = "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: p.root(id), Credential: &syscall.Credential{Uid: uid, Gid: gid}}
+	for _, from := range c.EnvFrom {
+		for name, value := range p.secrets[from.SecretRef.Name] {
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
+	}
 	ip := p.running[id].ip
-	for _, e := range append(p.image.Env, p.container.environment(p.t, id, ip)...) {
+	c.zone = p.zones[id]
+	for _, e := range slices.Concat(p.image.Env, c.environment(p.t, id, ip)) {
 		cmd.Env = append(cmd.Env, strings.ReplaceAll(e, "0.0.0.0", ip))
+	}
+	for _, arg := range args {
+		cmd.Args = append(cmd.Args, expand(p.t, arg, cmd.Env))
 	}
 	return cmd
 }
 
-// chronik runs a command in pod 1 and returns its output.
-func (p *pods) chronik(input string, args ...string) string {
+// exec runs a command in the first pod, as 'kubectl exec' does. The error has the command's messages.
+func (p *pods) exec(input string, args ...string) (string, error) {
 	p.t.Helper()
+	id := slices.Min(slices.Collect(maps.Keys(p.running)))
 	var errs bytes.Buffer
-	cmd := p.command(1, args...)
-	if p.running[1].cmd.ProcessState != nil { // pod 1 is away
-		cmd = p.command(2, args...)
-	}
-	cmd.Env = append(cmd.Env, "CHRONIK_BOOTSTRAP=chronik-1.chronik-nodes:9092,chronik-2.chronik-nodes:9092")
+	cmd := p.command(id, p.spec().Containers[0], args...)
+	cmd.Env = append([]string{"CHRONIK_BOOTSTRAP=" + p.running[id].ip + ":9092"}, cmd.Env...) // for 127.0.0.1
 	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &errs
 	out, err := cmd.Output()
 	if err != nil {
-		p.t.Fatalf("chronik %v: %v\n%s%s", args, err, out, errs.String())
+		return "", fmt.Errorf("chronik %v: %w\n%s%s", args, err, out, errs.String())
 	}
-	return string(out)
+	return string(out), nil
 }
 
-// waitReady waits until the readiness probe of a pod succeeds.
+// chronik is exec for a command that must succeed.
+func (p *pods) chronik(input string, args ...string) string {
+	p.t.Helper()
+	out, err := p.exec(input, args...)
+	testkit.NoErr(p.t, err)
+	return out
+}
+
+// waitReady waits until the probes of a pod succeed.
 func (p *pods) waitReady(id int) {
 	p.t.Helper()
-	began, last := time.Now(), ""
-	for time.Since(began) < time.Minute {
-		code, text, err := get(p.running[id].ip+":9292", p.container.ReadinessProbe.HTTPGet.Path)
-		if code == http.StatusOK {
-			p.t.Logf("node %d is ready after %v", id, time.Since(began).Round(time.Millisecond))
-			return
-		}
-		last = fmt.Sprintf("%d %s %v", code, text, err)
-		time.Sleep(20 * time.Millisecond)
+	c := p.spec().Containers[0]
+	for _, probe := range []probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
+		until(p.t, func() error {
+			if code, text, err := get(p.running[id].ip+":9292", probe.HTTPGet.Path); code != http.StatusOK {
+				return fmt.Errorf("node %d is not ready: %d %s %w\n%s", id, code, text, err, p.log(id))
+			}
+			return nil
+		})
 	}
-	log, _ := os.ReadFile(p.running[id].log.Name()) // only for the message
-	p.t.Fatalf("node %d is not ready: %s\n%s", id, last, log)
 }
 
 // get sends a request from this thread. The client of net/http would connect in another one, which has another network.
@@ -214,91 +324,25 @@ func get(addr, path string) (int, string, error) {
 // stop ends a pod as Kubernetes does.
 func (p *pods) stop(id int) {
 	p.t.Helper()
+	testkit.NoErr(p.t, p.running[id].cmd.Process.Signal(syscall.SIGTERM))
+	if err := p.wait(id); err != nil {
+		p.t.Errorf("node %d: %v\n%s", id, err, p.log(id))
+	}
+	p.kill(id)
+}
+
+// kill removes a pod at once. Its volume stays.
+func (p *pods) kill(id int) {
 	pod := p.running[id]
-	if err := pod.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		p.t.Fatal(err)
+	if pod.cmd != nil && pod.cmd.Process != nil && pod.cmd.ProcessState == nil {
+		_, _ = pod.cmd.Process.Kill(), pod.cmd.Wait() // Wait reports the signal
 	}
-	if err := pod.cmd.Wait(); err != nil {
-		p.t.Errorf("node %d: %v", id, err)
-	}
-	command(p.t, "ip", "addr", "del", pod.ip+"/32", "dev", "lo")
+	_ = pod.log.Close()
+	delete(p.running, id)
 }
 
-func (p *pods) stopAll() {
-	for _, pod := range p.running {
-		if pod.cmd != nil && pod.cmd.ProcessState == nil {
-			_ = pod.cmd.Process.Kill()
-			_ = pod.cmd.Wait()
-		}
-		_ = pod.log.Close()
-	}
-}
-
-// readImage follows the references in an image from its index to the layer.
-func readImage(t *testing.T, file string) image {
-	t.Helper()
-	content, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := map[string][]byte{}
-	eachFile(t, content, func(h *tar.Header, content []byte) { files[h.Name] = content })
-	type ref struct{ Digest string }
-	var index, manifest struct {
-		Manifests, Layers []ref
-		Config            ref
-	}
-	var config struct{ Config image }
-	decode := func(text []byte, v any) {
-		t.Helper()
-		if err := json.Unmarshal(text, v); err != nil {
-			t.Fatal(err)
-		}
-	}
-	blob := func(r ref) []byte { return files["blobs/"+strings.ReplaceAll(r.Digest, ":", "/")] }
-	decode(files["index.json"], &index)
-	decode(blob(index.Manifests[0]), &manifest)
-	decode(blob(manifest.Config), &config)
-	gz, err := gzip.NewReader(bytes.NewReader(blob(manifest.Layers[0])))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if config.Config.layer, err = io.ReadAll(gz); err != nil {
-		t.Fatal(err)
-	}
-	return config.Config
-}
-
-func unpackLayer(t *testing.T, layer []byte, root string) {
-	t.Helper()
-	eachFile(t, layer, func(h *tar.Header, content []byte) {
-		path := filepath.Join(root, h.Name)
-		err := os.MkdirAll(filepath.Dir(path), 0o755)
-		if h.Typeflag == tar.TypeDir {
-			err = errors.Join(err, os.Mkdir(path, h.FileInfo().Mode().Perm()))
-		} else {
-			err = errors.Join(err, os.WriteFile(path, content, h.FileInfo().Mode().Perm()))
-		}
-		if err = errors.Join(err, os.Chown(path, h.Uid, h.Gid)); err != nil {
-			t.Fatal(err)
-		}
-	})
-}
-
-func eachFile(t *testing.T, archive []byte, f func(*tar.Header, []byte)) {
-	t.Helper()
-	for tr := tar.NewReader(bytes.NewReader(archive)); ; {
-		h, err := tr.Next()
-		if errors.Is(err, io.EOF) {
-			return
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		content, err := io.ReadAll(tr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		f(h, content)
+func (p *pods) killAll() {
+	for id := range p.running {
+		p.kill(id)
 	}
 }

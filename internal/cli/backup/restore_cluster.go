@@ -25,6 +25,8 @@ func withClusterForm(c *cobra.Command) *cobra.Command {
 		switch whole := given("data-dir") || given("config"); {
 		case !whole && (given("node-id") || given("allow-older")):
 			return ui.Usagef("--node-id and --allow-older are for a whole cluster, and need --data-dir or --config")
+		case !whole && (given("if-empty") || given("again")):
+			return ui.Usagef("--if-empty and --again are for a whole cluster, and need --data-dir or --config")
 		case !whole:
 			return topicForm(c, args)
 		case len(args) > 0 || slices.ContainsFunc([]string{"as", "no-wait"}, given):

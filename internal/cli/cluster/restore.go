@@ -51,6 +51,8 @@ func Restore() *cobra.Command {
 type Restoring struct {
 	settings   ui.NodeSettings
 	allowOlder bool
+	ifEmpty    bool
+	again      bool
 }
 
 // Register adds the flags to c, which must also have --from, --cluster, --at and --dry-run.
@@ -60,6 +62,11 @@ func (r *Restoring) Register(c *cobra.Command) {
 		"the node that will use the data directory (node.id)")
 	c.Flags().BoolVar(&r.allowOlder, "allow-older", false,
 		"with --at and a data directory: take older backups of the partitions that the point in time lacks")
+	c.Flags().BoolVar(&r.ifEmpty, "if-empty", false, "for a step before each start of a node: restore only on the "+
+		"first node of cluster.peers, and only if none of them belongs to a cluster. It waits for the others, and "+
+		"asks them at the port of admin.listen")
+	c.Flags().BoolVar(&r.again, "again", false,
+		"with --if-empty: restore although the store has a cluster that was restored from this one")
 }
 
 // Run restores the cluster. table prints what has come back.
@@ -81,6 +88,9 @@ func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err
 	} else if o.AllowOlder {
 		return ui.Usagef("--allow-older needs --at")
 	}
+	if r.again && !r.ifEmpty {
+		return ui.Usagef("--again needs --if-empty")
+	}
 	cfg, err := r.settings.Load(c)
 	if err != nil {
 		return err
@@ -90,6 +100,11 @@ func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err
 		return ui.Usagef("%w", err)
 	}
 	o.Archive, o.Dir, o.Node = layout.New(b), cfg.Node.DataDir, cfg.Node.ID
+	if r.ifEmpty {
+		if due, err := r.isDue(c, cfg, &o); !due {
+			return err
+		}
+	}
 	rep, err := restore.Restore(c.Context(), o)
 	if err != nil && rep == nil {
 		return fmt.Errorf("restore: %w", err)

@@ -1,0 +1,179 @@
+package deploy
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/security/certs/certstest"
+)
+
+// until waits until check returns no error.
+func until(t *testing.T, check func() error) {
+	t.Helper()
+	began := time.Now()
+	for err := check(); err != nil; err = check() {
+		if time.Since(began) > 2*time.Minute {
+			t.Fatal(err)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+// serve runs a program until the test ends. It returns the file with its log.
+func (k *tools) serve(name string, args ...string) string {
+	k.t.Helper()
+	log := testkit.Must(os.Create(filepath.Join(k.home, name+".log")))
+	cmd := k.command(name, args...)
+	cmd.Stdout, cmd.Stderr = log, log
+	testkit.NoErr(k.t, cmd.Start())
+	k.t.Cleanup(func() { _, _, _ = cmd.Process.Kill(), cmd.Wait(), log.Close() }) // Wait reports the signal
+	return log.Name()
+}
+
+// startAPIServer starts etcd and the API server on free ports of this machine. No controller runs.
+func (k *tools) startAPIServer() {
+	k.t.Helper()
+	etcd, peer, addr := "http://"+testkit.Addr(k.t), "http://"+testkit.Addr(k.t), testkit.Addr(k.t)
+	k.serve("etcd", "--data-dir="+filepath.Join(k.home, "etcd"), "--listen-client-urls="+etcd,
+		"--advertise-client-urls="+etcd, "--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer,
+		"--initial-cluster=default="+peer)
+	ca, token := certstest.New(k.t), rand.Text()
+	cert, key := ca.Node(1)
+	_, port, _ := net.SplitHostPort(addr)
+	log := k.serve("kube-apiserver", "--etcd-servers="+etcd, "--bind-address=127.0.0.1", "--secure-port="+port,
+		"--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
+		"--tls-cert-file="+cert, "--tls-private-key-file="+key, "--authorization-mode=RBAC",
+		"--token-auth-file="+k.file("tokens", token+",test,test,system:masters"),
+		"--service-account-issuer=test", "--service-account-key-file="+cert, "--service-account-signing-key-file="+key,
+		"--disable-admission-plugins=ServiceAccount", "--feature-gates=PodTopologyLabelsAdmission=true")
+	k.file("kubeconfig", fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: test,
+clusters: [{name: test, cluster: {server: "https://%s", certificate-authority: %q}}],
+users: [{name: test, user: {token: %s}}], contexts: [{name: test, context: {cluster: test, user: test}}]}`,
+		addr, ca.File, token))
+	until(k.t, func() error {
+		if out, err := k.command("kubectl", "get", "--raw=/readyz").CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s\n%s", err, out, testkit.Must(os.ReadFile(log)))
+		}
+		return nil
+	})
+	k.run("kubectl", "label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
+}
+
+// addCRDs takes the definitions of cert-manager and of the Prometheus Operator from their Go modules.
+func (k *tools) addCRDs() {
+	k.t.Helper()
+	const prometheus = "example/prometheus-operator-crd/monitoring.coreos.com_"
+	for module, files := range map[string][]string{
+		"github.com/cert-manager/cert-manager@v1.21.3": {"deploy/crds/cert-manager.io_certificates.yaml"},
+		"github.com/prometheus-operator/prometheus-operator@v0.85.0": {
+			prometheus + "servicemonitors.yaml", prometheus + "prometheusrules.yaml",
+		},
+	} {
+		download := exec.Command("go", "mod", "download", "-json", module)
+		download.Dir = k.home
+		out, err := download.Output()
+		var m struct{ Dir string }
+		if err != nil || json.Unmarshal(out, &m) != nil {
+			k.t.Fatalf("%s: %v\n%s", module, err, out)
+		}
+		for _, file := range files {
+			k.run("kubectl", "create", "-f", filepath.Join(m.Dir, file))
+		}
+	}
+	k.run("kubectl", "wait", "--for=condition=Established", "--timeout=2m", "crd", "--all")
+}
+
+// addPod creates a pod of the StatefulSet, as its controller does.
+func (k *tools) addPod(name string) {
+	k.t.Helper()
+	var pod map[string]any
+	template := k.run("kubectl", "get", "statefulset/chronik", "-o=jsonpath={.spec.template}")
+	testkit.NoErr(k.t, yaml.Unmarshal([]byte(template), &pod))
+	pod["apiVersion"], pod["kind"], pod["metadata"] = "v1", "Pod", map[string]any{"name": name}
+	spec := pod["spec"].(map[string]any)
+	volumes, _ := spec["volumes"].([]any)
+	spec["volumes"] = append(volumes, map[string]any{"name": "data", "emptyDir": map[string]any{}})
+	k.run("kubectl", "create", "-f", k.file("pod.json", string(testkit.Must(json.Marshal(pod)))))
+}
+
+// TestAPIServer installs and upgrades the chart in a real API server.
+func TestAPIServer(t *testing.T) {
+	k := newTools(t)
+	k.startAPIServer()
+	k.addCRDs()
+	k.fromReleasedManifest()
+	k.shrink()
+	k.run("helm", "uninstall", "chronik")
+	k.installExamples()
+}
+
+// upgrade returns the arguments of 'helm upgrade'.
+func upgrade(flags ...string) []string {
+	return append([]string{"upgrade", "chronik", chart}, flags...)
+}
+
+// fromReleasedManifest applies the new file over the released one, and then goes on with Helm.
+func (k *tools) fromReleasedManifest() {
+	k.t.Helper()
+	k.run("kubectl", "apply", "--validate=strict", "-f", "testdata/kubernetes-0.6.yaml")
+	k.run("kubectl", "apply", "--validate=strict", "-f", "kubernetes.yaml")
+	k.run("helm", "install", "chronik", chart, "--take-ownership", "--server-side=false")
+	k.refused("cannot reach each other", "helm", upgrade("--set=tls.secret=a")...)
+	k.run("helm", upgrade("--set=tls.secret=a,tls.keepPlaintext=true")...)
+	k.run("helm", upgrade("--set=tls.secret=a")...)
+	k.refused("cannot reach each other", "helm", upgrade("--reset-values")...)
+	k.refused("no effect on nodes that exist", "helm", upgrade(k.examples("tls", "objectStore", "restore")...)...)
+}
+
+func (k *tools) shrink() {
+	k.t.Helper()
+	k.run("helm", upgrade("--reuse-values", "--set=replicas=5")...)
+	k.addPod("chronik-5")
+	ready := func(status string) {
+		k.run("kubectl", "patch", "pod/chronik-5", "--subresource=status",
+			`--patch={"status": {"conditions": [{"type": "Ready", "status": "`+status+`"}]}}`)
+	}
+	ready("True")
+	k.refused("node 4 would stop", "helm", upgrade("--reuse-values", "--set=replicas=3")...)
+	k.refused("node 5 would stop", "helm", upgrade("--reuse-values", "--set=replicas=3,removedNodes={4}")...)
+	both := upgrade("--reuse-values", "--set=replicas=3,removedNodes={4,5}")
+	k.refused("node 5, but it still serves", "helm", both...)
+	ready("False")
+	k.run("helm", both...)
+}
+
+// installExamples installs all examples of the manual, and then changes the values that they leave out.
+func (k *tools) installExamples() {
+	k.t.Helper()
+	all := append(k.examples(), "--set-file=monitoring.alerts=alerts.yaml", "--set=storage.class=fast")
+	others := slices.Concat(all, []string{"--values=testdata/other-values.yaml"})
+	for _, flags := range [][]string{all, others} { // Helm 3 only warns of unknown fields
+		objects := k.file("objects.yaml", k.run("helm", slices.Concat(template, flags)...))
+		k.run("kubectl", "create", "--dry-run=server", "--validate=strict", "-f", objects)
+	}
+	k.run("helm", upgrade(append(all, "--install")...)...)
+	k.run("helm", upgrade(others...)...)
+
+	k.run("kubectl", "create", "-f", k.file("node.yaml",
+		"{apiVersion: v1, kind: Node, metadata: {name: machine, labels: {topology.kubernetes.io/zone: zone-a}}}"))
+	k.addPod("chronik-1")
+	k.run("kubectl", "create", "--raw=/api/v1/namespaces/default/pods/chronik-1/binding", "-f", k.file("binding.json",
+		`{"apiVersion": "v1", "kind": "Binding", "metadata": {"name": "chronik-1"},
+		"target": {"kind": "Node", "name": "machine"}}`))
+	labels := k.run("kubectl", "get", "pod/chronik-1", "-o=jsonpath={.metadata.labels}")
+	if !strings.Contains(labels, `"topology.kubernetes.io/zone":"zone-a"`) {
+		k.t.Errorf("the pod has the labels %s", labels)
+	}
+}

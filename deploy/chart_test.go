@@ -1,0 +1,172 @@
+package deploy
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"chronik/internal/base/testkit"
+)
+
+const chart = "helm/chronik"
+
+// tools runs the programs of Kubernetes. They get a home directory of their own, so they know no cluster of the user.
+type tools struct {
+	t    *testing.T
+	home string
+}
+
+// newTools skips the test, unless a make target has installed Helm.
+func newTools(t *testing.T) *tools {
+	t.Helper()
+	if os.Getenv("CHRONIK_TEST_HELM") == "" {
+		t.Skip("needs Helm: run 'make chart' or 'make compat WHAT=kubernetes'")
+	}
+	t.Parallel()
+	k := &tools{t: t, home: t.TempDir()}
+	k.file("kubeconfig", "{apiVersion: v1, kind: Config}")
+	return k
+}
+
+func (k *tools) file(name, content string) string {
+	k.t.Helper()
+	path := filepath.Join(k.home, name)
+	testkit.NoErr(k.t, os.WriteFile(path, []byte(content), 0o600))
+	return path
+}
+
+func (k *tools) command(name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(name, args...)
+	cmd.Env = []string{"HOME=" + k.home, "KUBECONFIG=" + filepath.Join(k.home, "kubeconfig")}
+	return cmd
+}
+
+// run returns the output of a command that must succeed.
+func (k *tools) run(name string, args ...string) string {
+	k.t.Helper()
+	out, err := k.command(name, args...).CombinedOutput()
+	if err != nil {
+		k.t.Fatalf("%s %v: %v\n%s", name, args, err, out)
+	}
+	return string(out)
+}
+
+// refused runs a command that must fail with this cause.
+func (k *tools) refused(cause, name string, args ...string) {
+	k.t.Helper()
+	if out, err := k.command(name, args...).CombinedOutput(); err == nil || !strings.Contains(string(out), cause) {
+		k.t.Errorf("%s %v: want an error with %q, got %v\n%.500s", name, args, cause, err, out)
+	}
+}
+
+func manual() string { return string(testkit.Must(os.ReadFile("../docs/kubernetes.md"))) }
+
+// examples returns Helm's flags for the blocks of the manual that begin with these keys. Without keys it takes all.
+func (k *tools) examples(keys ...string) (flags []string) {
+	k.t.Helper()
+	for _, m := range regexp.MustCompile("(?s)```yaml\n( *(\\w+):.*?)```").FindAllStringSubmatch(manual(), -1) {
+		if len(keys) == 0 || slices.Contains(keys, m[2]) {
+			flags = append(flags, "--values="+k.file(m[2]+".yaml", m[1]))
+		}
+	}
+	if len(flags) < max(len(keys), 1) {
+		k.t.Fatalf("the manual has only the examples %v of %v", flags, keys)
+	}
+	return flags
+}
+
+var template = []string{"template", "chronik", chart, "--kube-version=1.35.0"}
+
+func (k *tools) render(flags ...string) map[string]object {
+	k.t.Helper()
+	return objectsOf(k.t, k.run("helm", slices.Concat(template, flags)...))
+}
+
+const manifestHead = `# A Chronik cluster of three nodes on Kubernetes 1.28 or later. See docs/kubernetes.md.
+# 'make chart WHAT=write' makes this file from the Helm chart in deploy/helm/chronik.
+#
+#   kubectl apply -f kubernetes.yaml
+#   kubectl rollout status statefulset/chronik
+#
+# Clients in the cluster connect to chronik:9092. 'make release' builds the image: push it to your registry, and write its
+# name below. The storage class is the default of your cluster: local SSDs are best.
+#
+# For more nodes, raise replicas, and run 'chronik cluster rebalance'. Leave CHRONIK_CLUSTER_PEERS as it is. Before you
+# lower replicas, remove the node with the highest number: chronik cluster remove-node 5.
+`
+
+// TestChartManifest compares kubernetes.yaml with the chart. With CHRONIK_TEST_UPDATE it writes the file.
+func TestChartManifest(t *testing.T) {
+	k := newTools(t)
+	out := k.run("helm", slices.Concat(template, []string{"--set=image.repository=chronik"})...)
+	want := manifestHead + regexp.MustCompile(`(?m)^(# Source: .*)?\n`).ReplaceAllString(out, "")
+	if os.Getenv("CHRONIK_TEST_UPDATE") != "" {
+		testkit.NoErr(t, os.WriteFile("kubernetes.yaml", []byte(want), 0o644))
+	}
+	if string(testkit.Must(os.ReadFile("kubernetes.yaml"))) != want {
+		t.Error("kubernetes.yaml differs from the chart: change the chart, and run 'make chart WHAT=write'")
+	}
+}
+
+func TestChartExamples(t *testing.T) {
+	k := newTools(t)
+	all := append(k.examples(), "--set-file=monitoring.alerts=alerts.yaml")
+	k.run("helm", "lint", "--strict", chart)
+	k.run("helm", append([]string{"lint", "--strict", chart, "--kube-version=1.35.0"}, all...)...)
+	if objects := k.render(all...); len(objects) != 11 {
+		t.Errorf("the examples of the manual make %d objects", len(objects))
+	}
+	numbers := k.file("numbers.yaml", "settings: {topic: {retention_bytes: 5000000000}, kafka.mechanisms: [A, B]}")
+	c := k.render("--values=" + numbers)["StatefulSet chronik"].Spec.Template.Spec.Containers[0]
+	if got := fmt.Sprint(c.Args); got != "[start --set=kafka.mechanisms=A,B --set=topic.retention_bytes=5000000000]" {
+		t.Errorf("the arguments are %s", got)
+	}
+	if c.ImagePullPolicy != "Never" {
+		t.Errorf("by default the pods pull %s, which is not our image", c.Image)
+	}
+}
+
+func TestChartRefuses(t *testing.T) {
+	k := newTools(t)
+	const one = "replicas=1,outside.addresses[0].host=a,outside.addresses[0].port=1"
+	const secure = "tls.secret=a,logins.secret=b"
+	for values, cause := range map[string]string{
+		"replica=5":                              "replica",
+		"tls.secretName=a":                       "secretName",
+		"zones.enabled=yes":                      "boolean",
+		"memory=2GB":                             "memory",
+		"image.repository=example.com/chronik:1": "repository",
+		"objectStore.url=gs://a":                 "url",
+		"restore.cluster=a,restore.from=s3://a,restore.at=1h": "does not match",
+		"tls=null":                                             "missing property 'tls'",
+		"replicas=2":                                           "two nodes stop",
+		"removedNodes={3}":                                     "removedNodes has node 3",
+		"zones.enabled=true":                                   "does not tell a pod its zone",
+		"tls.secret=a,tls.issuer.name=b":                       "choose one",
+		"logins.secret=a":                                      "need TLS",
+		"tls.keepPlaintext=true":                               "need TLS",
+		one:                                                    "everyone do everything",
+		one + ",tls.secret=a":                                  "everyone do everything",
+		one + ",replicas=3," + secure:                          "each node needs one",
+		secure + ",outside.withoutLogins=true":                 "choose one",
+		"outside.sourceRanges={10.0.0.0/8}":                    "only with outside.type=LoadBalancer",
+		"restore.from=s3://a":                                  "needs restore.cluster",
+		"restore.cluster=a":                                    "needs objectStore.url",
+		"objectStore.secret=a":                                 "no backups",
+		"objectStore.url=file:///data/backups":                 "must share",
+		secure + ",monitoring.serviceMonitor=true":             "Prometheus needs a user",
+		"monitoring.alerts=deploy/alerts.yaml":                 "--set-file",
+		"settings.kafka.listeners=a":                           "which the chart sets itself",
+		"env[0].name=CHRONIK_KAFKA_SECURITY":                   "give the settings of the nodes in settings",
+		"serviceAccount.name=a,serviceAccount.annotations.b=c": "both set",
+	} {
+		k.refused(cause, "helm", "template", "chronik", chart, "--kube-version=1.33.0", "--set="+values)
+	}
+	twice := k.file("twice.yaml", "outside: {addresses: [{host: a, port: 1}, {host: b, port: 2}, {host: c, port: 1}]}")
+	k.refused("the port 1 twice", "helm", "template", "chronik", chart, "--set="+secure, "--values="+twice)
+}

@@ -1,0 +1,88 @@
+{{/* The labels of all objects, and the selector of the pods. Kubernetes cannot change a selector. */}}
+{{- define "chronik.labels" -}}
+{app.kubernetes.io/name: {{ .Release.Name }}}
+{{- end }}
+
+{{/* The secret with the certificate. It is empty without TLS. */}}
+{{- define "chronik.tlsSecret" -}}
+{{ if .Values.tls.issuer.name }}{{ .Release.Name }}-tls{{ else }}{{ .Values.tls.secret }}{{ end }}
+{{- end }}
+
+{{/* The setting raft.tls. */}}
+{{- define "chronik.raftTLS" -}}
+{{ if not (include "chronik.tlsSecret" .) }}off{{ else if .Values.tls.keepPlaintext }}optional{{ else }}required{{ end }}
+{{- end }}
+
+{{/* What the listeners for Kafka clients ask for. */}}
+{{- define "chronik.security" -}}
+{{ if .Values.logins.secret }}sasl_ssl{{ else if include "chronik.tlsSecret" . }}ssl{{ else }}plaintext{{ end }}
+{{- end }}
+
+{{/* The setting cluster.peers, for a list of the release's name and the number of nodes. */}}
+{{- define "chronik.peers" -}}
+{{- $name := first . }}
+{{- range $i := until (int (last .)) }}
+{{- if $i }},{{ end }}{{ add1 $i }}@{{ $name }}-{{ add1 $i }}.{{ $name }}-nodes:9192
+{{- end }}
+{{- end }}
+
+{{/* A list of name=value, for a list of a prefix and a map. Nested maps give names with dots. */}}
+{{- define "chronik.settings" -}}
+{{- $prefix := first . }}
+{{- range $key, $value := last . }}
+{{- if kindIs "map" $value }}
+{{- include "chronik.settings" (list (print $prefix $key ".") $value) }}
+{{- else if kindIs "slice" $value }}
+- {{ print $prefix $key "=" (join "," $value) | quote }}
+{{- else if kindIs "string" $value }}
+- {{ print $prefix $key "=" $value | quote }}
+{{- else if not (kindIs "invalid" $value) }}
+- {{ print $prefix $key "=" (toJson $value) | quote }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* What the container of the node and that of the restore have in common. It ends within the list env. */}}
+{{- define "chronik.container" -}}
+image: {{ .Values.image.repository | default "chronik" }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- if not .Values.image.repository }}
+imagePullPolicy: Never
+{{- end }}
+resources:
+  requests: {cpu: {{ quote .Values.cpu }}, memory: {{ .Values.memory }}}
+  limits: {memory: {{ .Values.memory }}}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+volumeMounts:
+  - {name: data, mountPath: /data}
+  {{- if or (include "chronik.tlsSecret" .) .Values.outside.addresses }}
+  - {name: config, mountPath: /etc/chronik, readOnly: true}
+  {{- end }}
+  {{- with .Values.volumeMounts }}{{ toYaml . | nindent 2 }}{{ end }}
+{{- with .Values.objectStore.secret }}
+envFrom:
+  - secretRef: {name: {{ quote . }}}
+{{- end }}
+env:
+  - name: POD_NAME
+    valueFrom: {fieldRef: {fieldPath: metadata.name}}
+  - name: POD_NAMESPACE
+    valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+  - name: POD_IP
+    valueFrom: {fieldRef: {fieldPath: status.podIP}}
+  - name: CHRONIK_NODE_ID
+    valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+  - name: CHRONIK_KAFKA_ADVERTISED
+    value: $(POD_NAME).{{ .Release.Name }}-nodes.$(POD_NAMESPACE).svc:9092
+  - name: CHRONIK_ADMIN_ADVERTISED
+    value: $(POD_NAME).{{ .Release.Name }}-nodes.$(POD_NAMESPACE).svc:9292
+  # Later nodes are not in the list of peers. The others reach them at this address.
+  - name: CHRONIK_RAFT_LISTEN
+    value: "[$(POD_IP)]:9192"
+  {{- $mebibytes := mul (regexFind "[0-9]+" .Values.memory) (ternary 1024 1 (hasSuffix "Gi" .Values.memory)) }}
+  # Go's garbage collector works more when the memory comes near this value, which is 90 % of the limit.
+  - {name: GOMEMLIMIT, value: {{ div (mul $mebibytes 9) 10 }}MiB}
+  {{- with .Values.env }}{{ toYaml . | nindent 2 }}{{ end }}
+{{- end }}

@@ -1,0 +1,129 @@
+{{- /* This file makes no object. It refuses values that contradict each other, or the running cluster. */}}
+{{- $v := .Values }}
+{{- $replicas := int $v.replicas }}
+{{- $tls := include "chronik.tlsSecret" . }}
+
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,44}$" .Release.Name) }}
+{{- fail "the name of the release becomes a host name: begin it with a letter, and use at most 45 letters, digits and dashes" }}
+{{- end }}
+{{- if eq $replicas 2 }}
+{{- fail "replicas is 2, but two nodes stop when one of them does: use 1, or at least 3" }}
+{{- end }}
+{{- $removed := list }}
+{{- range $v.removedNodes }}
+{{- $removed = append $removed (int .) }}
+{{- if le (int .) $replicas }}
+{{- fail (printf "removedNodes has node %v, but replicas is %d: lower replicas, or delete the volume of that node and take it off the list" . $replicas) }}
+{{- end }}
+{{- end }}
+{{- if and $v.zones.enabled $v.zones.asRacks (semverCompare "<1.34.0-0" .Capabilities.KubeVersion.Version) }}
+{{- fail (printf "Kubernetes %s does not tell a pod its zone: upgrade it to 1.35, or set zones.asRacks=false to spread the nodes without racks" .Capabilities.KubeVersion.Version) }}
+{{- end }}
+
+{{- if and $v.tls.secret $v.tls.issuer.name }}
+{{- fail "tls.secret and tls.issuer.name are both set: choose one" }}
+{{- end }}
+{{- if and (not $tls) (or $v.logins.secret $v.tls.keepPlaintext) }}
+{{- fail "logins.secret and tls.keepPlaintext need TLS: set tls.secret or tls.issuer.name" }}
+{{- end }}
+
+{{- with $v.outside }}
+{{- if and .addresses (ne (len .addresses) $replicas) }}
+{{- fail (printf "outside.addresses has %d entries, but replicas is %d: each node needs one" (len .addresses) $replicas) }}
+{{- end }}
+{{- if and .addresses (not $v.logins.secret) (not .withoutLogins) }}
+{{- fail "outside.addresses would let everyone do everything: set logins.secret, or outside.withoutLogins=true if you want that" }}
+{{- end }}
+{{- if and .withoutLogins $v.logins.secret }}
+{{- fail "outside.withoutLogins and logins.secret are both set: choose one" }}
+{{- end }}
+{{- if and .sourceRanges (ne .type "LoadBalancer") }}
+{{- fail "outside.sourceRanges has an effect only with outside.type=LoadBalancer" }}
+{{- end }}
+{{- $taken := list }}
+{{- range .addresses }}
+{{- $address := ternary (print "the port " .port) (print .host ":" .port) (eq $v.outside.type "NodePort") }}
+{{- if has $address $taken }}
+{{- fail (printf "outside.addresses has %s twice: each node needs its own" $address) }}
+{{- end }}
+{{- $taken = append $taken $address }}
+{{- end }}
+{{- end }}
+
+{{- with $v.restore }}
+{{- if and (not .cluster) (or .from .at .allowOlder .again) }}
+{{- fail "a restore needs restore.cluster: 'chronik backup list --from URL' shows the ids" }}
+{{- end }}
+{{- if and .cluster (not .from) (not $v.objectStore.url) }}
+{{- fail "restore.cluster needs objectStore.url or restore.from" }}
+{{- end }}
+{{- if and .allowOlder (not .at) }}
+{{- fail "restore.allowOlder needs restore.at" }}
+{{- end }}
+{{- end }}
+{{- if and $v.objectStore.secret (not $v.objectStore.url) (not $v.restore.from) }}
+{{- fail "objectStore.secret is set, but there would be no backups: set objectStore.url" }}
+{{- end }}
+{{- if and (hasPrefix "file:" $v.objectStore.url) (not $v.volumeMounts) }}
+{{- fail "objectStore.url is a directory, which all nodes must share: add it to volumes and volumeMounts" }}
+{{- end }}
+{{- if and $v.serviceAccount.name $v.serviceAccount.annotations }}
+{{- fail "serviceAccount.name and serviceAccount.annotations are both set, but the chart changes no account that exists" }}
+{{- end }}
+
+{{- with $v.monitoring }}
+{{- if and .serviceMonitor $v.logins.secret (not .secret) }}
+{{- fail "with logins, Prometheus needs a user: set monitoring.secret" }}
+{{- end }}
+{{- if and .alerts (not (fromYaml .alerts).groups) }}
+{{- fail "monitoring.alerts has no rules: give it the text of a file, with --set-file monitoring.alerts=deploy/alerts.yaml" }}
+{{- end }}
+{{- end }}
+
+{{- $own := dict "node.id" "replicas" "node.data_dir" "storage" "node.rack" "zones" "cluster.peers" "replicas"
+  "kafka.listen" "outside" "kafka.advertised" "outside" "kafka.listeners" "outside" "kafka.security" "tls and logins"
+  "raft.listen" "replicas" "raft.tls" "tls" "raft.names" "tls" "tls.cert" "tls" "tls.key" "tls" "tls.ca" "tls"
+  "admin.listen" "replicas" "admin.advertised" "replicas" "admin.security" "logins" "auth.first_user" "logins"
+  "registry.listen" "schemaRegistry" "object_store.url" "objectStore" }}
+{{- range include "chronik.settings" (list "" $v.settings) | fromYamlArray }}
+{{- $name := first (splitList "=" .) }}
+{{- if hasKey $own $name }}
+{{- fail (printf "settings has %s, which the chart sets itself: see %s in its values" $name (get $own $name)) }}
+{{- end }}
+{{- end }}
+{{- range $v.env }}
+{{- if hasPrefix "CHRONIK_" .name }}
+{{- fail (printf "env has %s: give the settings of the nodes in settings" .name) }}
+{{- end }}
+{{- end }}
+{{- if hasKey ($v.podLabels | default dict) "app.kubernetes.io/name" }}
+{{- fail "podLabels has app.kubernetes.io/name, by which the services find the pods" }}
+{{- end }}
+
+{{- /* Only 'helm install' and 'helm upgrade' see the running cluster. */}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- range $id := untilStep (int (add1 $replicas)) (int (add1 .spec.replicas)) 1 }}
+{{- if not (has $id $removed) }}
+{{- fail (printf "replicas is %d, so node %d would stop with its data: run 'chronik cluster remove-node %d', and add %d to removedNodes" $replicas $id $id $id) }}
+{{- end }}
+{{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace (print $.Release.Name "-" $id)) }}
+{{- if and (eq .type "Ready") (eq .status "True") }}
+{{- fail (printf "removedNodes has node %d, but it still serves: run 'chronik cluster remove-node %d'" $id $id) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $before := "off" }}
+{{- range (first .spec.template.spec.containers).env }}
+{{- if eq .name "CHRONIK_RAFT_TLS" }}{{ $before = .value }}{{ end }}
+{{- end }}
+{{- if has (print $before " " (include "chronik.raftTLS" $)) (list "off required" "required off") }}
+{{- fail "nodes with and without TLS cannot reach each other: first upgrade with TLS and tls.keepPlaintext=true" }}
+{{- end }}
+{{- $restores := false }}
+{{- range .spec.template.spec.initContainers }}
+{{- if eq .name "restore" }}{{ $restores = true }}{{ end }}
+{{- end }}
+{{- if and $v.restore.cluster (not $restores) }}
+{{- fail "restore.cluster would have no effect on nodes that exist: uninstall the release, delete its volumes, and install it again" }}
+{{- end }}
+{{- end }}

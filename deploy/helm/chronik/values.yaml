@@ -1,0 +1,122 @@
+# The values of the chart. docs/kubernetes.md has an example for each part.
+# All objects get the name of the release.
+
+image:
+  # The image is in no public registry. Push it to yours, and name it here: registry.example.com/chronik.
+  # Without a name, the pods pull nothing, and use the image chronik that you have loaded into the machines.
+  repository: ""
+  # Empty means the version of the chart.
+  tag: ""
+  # The names of secrets with the login for the registry.
+  pullSecrets: []
+
+# The number of nodes: 1, or at least 3.
+replicas: 3
+# Before you lower replicas, run 'chronik cluster remove-node' for each node that goes, and list its id here.
+removedNodes: []
+
+# The processors that each node requests. It may use more.
+cpu: 1
+# The request and the limit of each node, in Mi or Gi.
+memory: 2Gi
+
+# The volume of each node. Kubernetes cannot change these values after the installation.
+storage:
+  size: 100Gi
+  # Empty means the default class.
+  class: ""
+
+# Two nodes on one machine would fail together. To try Chronik on a single machine, set this to false.
+oneNodePerMachine: true
+# Lets Kubernetes evict only one node at a time.
+disruptionBudget: true
+
+zones:
+  # Spreads the nodes evenly over the zones.
+  enabled: false
+  # With fewer zones than this, some pods stay pending.
+  atLeast: 3
+  # Gives each node its zone as node.rack. This needs Kubernetes 1.35. A node that gets no zone does not start.
+  asRacks: true
+
+# TLS for clients, between nodes, and for the admin address and the registry. Set either secret or issuer.
+tls:
+  # A secret with tls.crt, tls.key and ca.crt.
+  secret: ""
+  # An issuer of cert-manager.
+  issuer:
+    name: ""
+    kind: Issuer
+    group: cert-manager.io
+  # Also accepts connections without TLS and without a login, while you secure a running cluster.
+  keepPlaintext: false
+
+logins:
+  # A secret with the keys first-user and client.properties. Clients must then log in. This needs TLS.
+  secret: ""
+
+# Access from outside of Kubernetes, with a service for each node. This needs logins.
+outside:
+  # One entry for each node, in the order of the ids: the host and the port at which clients reach it. An entry may also
+  # have annotations for its service.
+  addresses: []
+  # NodePort, LoadBalancer, or ClusterIP behind a TCP proxy of your own.
+  type: NodePort
+  # For all these services.
+  annotations: {}
+  # The networks that a LoadBalancer accepts.
+  sourceRanges: []
+  # Lets everyone who reaches the addresses do everything.
+  withoutLogins: false
+
+objectStore:
+  # The setting object_store.url: s3://bucket/prefix?region=eu-1 or azure://account/container/prefix.
+  url: ""
+  # A secret whose keys become variables, such as AWS_ACCESS_KEY_ID. For an identity, use serviceAccount.
+  secret: ""
+
+# Restores a backup if the volumes of all nodes are empty. Otherwise it does nothing.
+restore:
+  # The id of the lost cluster, as 'chronik backup list' shows it.
+  cluster: ""
+  # The object store with the backup. Empty means objectStore.url.
+  from: ""
+  # A point in time, such as 2026-12-24T18:00:00Z. Empty means the newest backup.
+  at: ""
+  # With at: takes older backups of the partitions that the point in time lacks.
+  allowOlder: false
+  # Restores although the store has a cluster that was restored from this one.
+  again: false
+
+schemaRegistry:
+  # Serves the schema registry on port 8081.
+  enabled: false
+
+# Objects for the Prometheus Operator.
+monitoring:
+  serviceMonitor: false
+  # The rules for a PrometheusRule: --set-file monitoring.alerts=deploy/alerts.yaml.
+  alerts: ""
+  # The labels by which your Prometheus selects both.
+  labels: {}
+  # With logins: a secret with the username and the password of Prometheus.
+  secret: ""
+
+# Further settings of the nodes, such as topic.auto_create: false. See docs/reference/node-settings.md.
+settings: {}
+
+serviceAccount:
+  # An account that exists.
+  name: ""
+  # Without a name, the chart creates an account with these annotations, such as eks.amazonaws.com/role-arn.
+  annotations: {}
+
+# These go into the pods unchanged.
+podLabels: {}
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+env: []
+volumes: []
+volumeMounts: []

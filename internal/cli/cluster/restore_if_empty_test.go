@@ -1,0 +1,130 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
+	"chronik/internal/server/admin"
+)
+
+// emptyCase is a start of a node with --if-empty.
+type emptyCase struct {
+	node ident.NodeID
+	// own is the state of the node's directory: "", "blank", "member" or "interrupted".
+	own string
+	// peers has the clusters of nodes 2 and 3. With "silent", that node gives no valid answer.
+	peers            [2]string
+	successor, again bool
+	due              bool
+	says             string
+}
+
+func TestRestoreIfEmpty(t *testing.T) {
+	for name, c := range map[string]emptyCase{
+		"all are empty":          {node: 1, due: true},
+		"another node":           {node: 2, says: "only the first node"},
+		"a restart":              {node: 1, own: "member", says: "belongs to cluster new"},
+		"an interrupted restore": {node: 1, own: "interrupted", peers: [2]string{"silent"}, due: true},
+		// The restore then refuses the directory. The node would found an empty cluster.
+		"a start without a cluster": {node: 1, own: "blank", due: true},
+		"one volume is lost": {
+			node: 1, peers: [2]string{"silent", "new"},
+			says: "node 3 belongs to cluster new",
+		},
+		"a node is silent":   {node: 1, peers: [2]string{"", "silent"}, again: true, says: "waiting for node 3"},
+		"all are lost again": {node: 1, successor: true, says: "cluster new may have newer records"},
+		"again on purpose":   {node: 1, successor: true, again: true, due: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			due, said := c.run(t)
+			if due != c.due || !strings.Contains(said, c.says) {
+				t.Errorf("due is %v, and it says %q", due, said)
+			}
+		})
+	}
+}
+
+// interrupter ends a command that waits for node 3.
+type interrupter struct {
+	strings.Builder
+	cancel func()
+}
+
+func (i *interrupter) Write(b []byte) (int, error) {
+	if strings.HasPrefix(string(b), "waiting for node 3") {
+		i.cancel()
+	}
+	return i.Builder.Write(b)
+}
+
+func (c emptyCase) run(t *testing.T) (due bool, said string) {
+	t.Helper()
+	// All nodes have one admin port, so one server answers under two names.
+	peers := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		id, cluster := "2", c.peers[0]
+		if strings.HasPrefix(r.Host, "localhost") {
+			id, cluster = "3", c.peers[1]
+		}
+		w.Header().Set(admin.NodeHeader, id)
+		if cluster != "silent" {
+			w.Header().Set(admin.ClusterHeader, cluster)
+		}
+	}))
+	defer peers.Close()
+	cfg := &config.Config{}
+	cfg.Node.ID, cfg.Admin.Listen = c.node, peers.Listener.Addr().(*net.TCPAddr).String()
+	cfg.Cluster.Peers = []config.Peer{
+		{ID: 1, Addr: "127.0.0.1:1"}, {ID: 2, Addr: "127.0.0.1:2"}, {ID: 3, Addr: "localhost:3"},
+	}
+	store := layout.New(testkit.Must(bucket.Open("file://"+t.TempDir(), bucket.Options{})))
+	if c.successor {
+		testkit.NoErr(t, layout.PutParent(t.Context(), testkit.Must(store.Cluster("new")),
+			layout.Parent{Cluster: "old"}))
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	cmd, out := &cobra.Command{}, &interrupter{cancel: cancel}
+	cmd.SetContext(ctx)
+	cmd.SetErr(out)
+	r := Restoring{again: c.again}
+	due, err := r.isDue(cmd, cfg, &restore.Options{Archive: store, From: "old", Dir: c.directory(t), Node: c.node})
+	if err != nil && !errors.Is(err, context.Canceled) {
+		return due, err.Error()
+	}
+	return due, out.String()
+}
+
+func (c emptyCase) directory(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	if c.own == "" {
+		return dir
+	}
+	data := testkit.Must(identity.OpenDataDir(vfs.Default, dir, "", c.node))
+	if c.own != "blank" {
+		testkit.NoErr(t, data.Join("new"))
+	}
+	testkit.NoErr(t, data.Close())
+	if c.own == "interrupted" { // just before the last step
+		id := filepath.Join(dir, "store.id")
+		testkit.NoErr(t, os.Link(id, id+identity.RecoveredSuffix))
+	}
+	return dir
+}

@@ -136,6 +136,11 @@ chronik schema delete orders-value --version 2
 chronik schema verify --against http://old:8081
 chronik schema takeover
 chronik schema import --from https://old:8081 --from-client old.properties
+chronik apply -f chronik.yaml --dry-run
+chronik apply -f chronik.yaml
+chronik apply -f chronik.yaml --prune=settings,acls --yes
+chronik export
+chronik export --only topics,schemas
 chronik cert ca --out ca
 chronik cert node --ca ca --node-id 1 --advertised-addr kafka-1.example.com --out node-1
 chronik cert client billing --ca ca --out billing

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/cli/acl"
+	"chronik/internal/cli/apply"
 	"chronik/internal/cli/backup"
 	"chronik/internal/cli/bench"
 	"chronik/internal/cli/cert"
@@ -113,6 +114,7 @@ func newRoot() *cobra.Command {
 		cert.Command(), node.Ready(), node.Advertise(),
 	)
 	root.AddCommand(user.Command(), security.Command(), mirror.Command(), schema.Command(), backup.Command())
+	root.AddCommand(apply.Command(), apply.Export())
 	addExamples(root)
 	completeAll(root)
 	wrapUsage(root)

@@ -23,6 +23,7 @@ var notFuzzed = map[string]string{
 	"bench.splitPage":             "reads docs/benchmarks.md, which belongs to the caller",
 	"ident.UnmarshalText":         "encoding/json calls it; FuzzParseDirectoryID covers the function that it calls",
 	"metadata.UnmarshalText":      "encoding/json calls it in FuzzDecodeCommand",
+	"quota.ParseLimit":            "FuzzFile of package apply reaches it",
 }
 
 // isDecoder is what the functions that decoderName matches use besides real names.

@@ -35,8 +35,8 @@ func Command() *cobra.Command {
 	return c
 }
 
-// quotaLimits are the limits in the order of the list, with their flags.
-var quotaLimits = []struct{ name, flag, header, help string }{
+// Limits are the limits in the order of the list, with their flags.
+var Limits = []struct{ Name, Flag, header, help string }{
 	{
 		quota.ProducerBytes, "produce", "PRODUCE B/S",
 		"bytes that producers may send a second to each node, such as 10MB",
@@ -80,23 +80,23 @@ func (q *quotaFlags) check() error {
 func newSet(b *connect.Bootstrap) *cobra.Command {
 	var q quotaFlags
 	var r ui.Result
-	values := make([]string, len(quotaLimits))
+	values := make([]string, len(Limits))
 	c := &cobra.Command{
 		Use: "set", Short: "set a quota", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			q.Limits = map[string]float64{}
-			for i, l := range quotaLimits {
+			for i, l := range Limits {
 				if values[i] == "" {
 					continue
 				}
-				n, err := limitFrom(l.name, values[i])
+				n, err := ParseLimit(l.Name, values[i])
 				if err != nil {
-					return ui.Usagef("--%s %q: %w", l.flag, values[i], err)
+					return ui.Usagef("--%s %q: %w", l.Flag, values[i], err)
 				}
-				if (l.name == quota.Connections) != (q.IP != "") {
+				if (l.Name == quota.Connections) != (q.IP != "") {
 					return ui.Usagef("--connections is for --ip, and the other limits are for --user and --client-id")
 				}
-				q.Limits[l.name] = n
+				q.Limits[l.Name] = n
 			}
 			if len(q.Limits) == 0 {
 				return ui.Usagef(
@@ -107,14 +107,14 @@ func newSet(b *connect.Bootstrap) *cobra.Command {
 	}
 	q.register(c)
 	r.Register(c)
-	for i, l := range quotaLimits {
-		c.Flags().StringVar(&values[i], l.flag, "", l.help)
+	for i, l := range Limits {
+		c.Flags().StringVar(&values[i], l.Flag, "", l.help)
 	}
 	return c
 }
 
-// limitFrom reads the value of a limit: a size with an optional "/s", or a number with an optional "%".
-func limitFrom(name, text string) (n float64, err error) {
+// ParseLimit reads the value of a limit: a size with an optional "/s", or a number with an optional "%".
+func ParseLimit(name, text string) (n float64, err error) {
 	if name == quota.ProducerBytes || name == quota.ConsumerBytes {
 		var size config.Size
 		size, err = config.ParseSize(strings.TrimSuffix(text, "/s"))
@@ -135,9 +135,9 @@ func newRemove(b *connect.Bootstrap) *cobra.Command {
 		Use: "remove", Short: "remove a quota", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var limits []string
-			for _, l := range quotaLimits {
-				if (l.name == quota.Connections) == (q.IP != "") {
-					limits = append(limits, l.name)
+			for _, l := range Limits {
+				if (l.Name == quota.Connections) == (q.IP != "") {
+					limits = append(limits, l.Name)
 				}
 			}
 			return q.alter(c, b, &r, "removed", limits...)
@@ -160,10 +160,11 @@ func (q *quotaFlags) alter(c *cobra.Command, b *connect.Bootstrap, r *ui.Result,
 		return err
 	}
 	return r.Print(c.OutOrStdout(), map[string]any{"user": q.User, "client_id": q.ClientID, "ip": q.IP, "quota": what},
-		"%s the quota of %s", what, q)
+		"%s the quota of %s", what, Clients(&q.Quota))
 }
 
-func (q *quotaFlags) String() string {
+// Clients names the clients of a quota.
+func Clients(q *api.Quota) string {
 	var parts []string
 	if q.User != "" {
 		parts = append(parts, "user "+q.User)
@@ -179,7 +180,7 @@ func (q *quotaFlags) String() string {
 
 func newList(b *connect.Bootstrap) *cobra.Command {
 	header := []string{"USER", "CLIENT-ID", "IP"}
-	for _, l := range quotaLimits {
+	for _, l := range Limits {
 		header = append(header, l.header)
 	}
 	return (&connect.ListCommand[api.Quota]{
@@ -188,8 +189,8 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 		Header: header,
 		Row: func(q *api.Quota) []string {
 			row := []string{ui.OrDash(q.User), ui.OrDash(q.ClientID), ui.OrDash(q.IP)}
-			for _, l := range quotaLimits {
-				row = append(row, rateText(q.Limits, l.name))
+			for _, l := range Limits {
+				row = append(row, rateText(q.Limits, l.Name))
 			}
 			return row
 		},
@@ -209,9 +210,9 @@ func SetCommand(q api.Quota) string {
 	for _, who := range [][2]string{{"user", q.User}, {"client-id", q.ClientID}, {"ip", q.IP}} {
 		text += ui.Either(who[1] != "", " --"+who[0]+" "+ui.ShellWord(who[1]), "")
 	}
-	for _, l := range quotaLimits {
-		if n, ok := q.Limits[l.name]; ok {
-			text += " --" + l.flag + " " + strconv.FormatFloat(n, 'f', -1, 64)
+	for _, l := range Limits {
+		if n, ok := q.Limits[l.Name]; ok {
+			text += " --" + l.Flag + " " + strconv.FormatFloat(n, 'f', -1, 64)
 		}
 	}
 	return text

@@ -66,15 +66,21 @@ func (f *schemaFile) read(in io.Reader, args []string) (s schemaclient.Schema, e
 	if s.Text, err = readSchemaText(in, args[1]); err != nil || s.Type != "" {
 		return s, err
 	}
-	switch {
-	case extension == ".proto":
-		s.Type = schema.Protobuf
-	case extension == ".avsc" || onlyAvro(s.Text):
-		s.Type = schema.Avro
-	default:
-		s.Type = schema.JSON
-	}
+	s.Type = FormatOf(args[1], s.Text)
 	return s, nil
+}
+
+// FormatOf returns the format of a file with this name and text, or "" if they do not show it.
+func FormatOf(name, text string) schema.Format {
+	switch extension := strings.ToLower(filepath.Ext(name)); {
+	case extension == ".proto":
+		return schema.Protobuf
+	case extension == ".avsc" || onlyAvro(text):
+		return schema.Avro
+	case extension == ".json":
+		return schema.JSON
+	}
+	return ""
 }
 
 // onlyAvro reports whether a text can be a schema of Avro, and cannot be a JSON Schema.
@@ -115,18 +121,24 @@ func acceptsAll(text string) bool {
 	return err == nil && len(parsed.Reads(anything, false)) == 0
 }
 
-// parseReference reads NAME=SUBJECT[:VERSION]. A subject may have colons, too: those of its context.
+// ParsePlace reads SUBJECT[:VERSION]. A subject may have colons, too: those of its context.
+func ParsePlace(text string) (schemaclient.Place, error) {
+	if at := strings.LastIndexByte(text, ':'); at >= 0 {
+		if last := text[at+1:]; last == "latest" || strings.Trim(last, "-0123456789") == "" {
+			version, err := parseVersion(last)
+			return schemaclient.Place{Subject: text[:at], Version: version}, err
+		}
+	}
+	return schemaclient.Place{Subject: text, Version: schemaclient.Latest}, nil
+}
+
+// parseReference reads NAME=SUBJECT[:VERSION].
 func parseReference(text string) (schemaclient.Reference, error) {
 	name, subject, _ := strings.Cut(text, "=")
-	ref := schemaclient.Reference{Name: name, Place: schemaclient.Place{Subject: subject, Version: schemaclient.Latest}}
-	if at := strings.LastIndexByte(subject, ':'); at >= 0 {
-		if last := subject[at+1:]; last == "latest" || strings.Trim(last, "-0123456789") == "" {
-			version, err := parseVersion(last)
-			if err != nil {
-				return ref, ui.Usagef("--reference %s: %w", text, err)
-			}
-			ref.Subject, ref.Version = subject[:at], version
-		}
+	place, err := ParsePlace(subject)
+	ref := schemaclient.Reference{Name: name, Place: place}
+	if err != nil {
+		return ref, ui.Usagef("--reference %s: %w", text, err)
 	}
 	if ref.Name == "" || ref.Subject == "" {
 		return ref, ui.Usagef("--reference %s: want NAME=SUBJECT or NAME=SUBJECT:VERSION", text)
@@ -134,7 +146,7 @@ func parseReference(text string) (schemaclient.Reference, error) {
 	return ref, nil
 }
 
-// readSchemaText reads a file, or standard input for the name -. The result is the same for each way to save it.
+// readSchemaText reads a file, or standard input for the name -.
 func readSchemaText(in io.Reader, name string) (string, error) {
 	if name == "-" {
 		name = "standard input"
@@ -146,6 +158,11 @@ func readSchemaText(in io.Reader, name string) (string, error) {
 		defer func() { _ = file.Close() }() // read only
 		in = file
 	}
+	return ReadText(in, name)
+}
+
+// ReadText reads the schema of the file with this name. The result is the same for each way to save it.
+func ReadText(in io.Reader, name string) (string, error) {
 	data, err := io.ReadAll(io.LimitReader(in, maxSchemaFile+1))
 	if err != nil {
 		return "", err

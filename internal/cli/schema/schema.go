@@ -86,6 +86,12 @@ func (f *RegistryFlags) Open(c *cobra.Command) (*schemaclient.Client, error) {
 	return openRegistry("the default", scheme+defaultRegistry, file, brokers)
 }
 
+// OpenAt returns a client of the registry at URLs, which belongs to the cluster with these brokers.
+func OpenAt(ctx context.Context, urls, brokers string) (*schemaclient.Client, error) {
+	file := connect.ClientFileOf(ctx)
+	return openRegistry("the registry", urls, file, brokersOf(file, brokers))
+}
+
 // openRegistry returns a client with the settings of the file, which may be nil. origin names the place of the URLs.
 func openRegistry(origin, urls string, file *clientconfig.File, brokers []string) (*schemaclient.Client, error) {
 	if plain, err := config.Plain(urls); err == nil {

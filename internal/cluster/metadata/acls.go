@@ -9,6 +9,9 @@ import (
 	"chronik/internal/security/acl"
 )
 
+// CheckACL returns why the cluster refuses an ACL, or nil. It gives the host the form that is stored.
+func CheckACL(a *acl.ACL) error { return asError(checkACL(a)) }
+
 // checkACL checks a and writes its address in the only form that is stored. Without that, one address could have
 // several ACLs, and only one of them would be deleted.
 func checkACL(a *acl.ACL) *Error {

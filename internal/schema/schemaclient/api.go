@@ -178,6 +178,15 @@ func (c *Client) Register(ctx context.Context, s Schema, normalize bool) (int32,
 	return answer.ID, err
 }
 
+// Find returns the version that has a schema, or 0 if its subject lacks it.
+func (c *Client) Find(ctx context.Context, s Schema) (int32, error) {
+	found, err := post[Schema](ctx, c, subjectPath(s.Subject), s)
+	if HasCode(err, CodeNoSubject, CodeNoSchema) {
+		return 0, nil
+	}
+	return found.Version, err
+}
+
 // VersionOf returns the version that a schema has in its subject. id is the result of Register.
 func (c *Client) VersionOf(ctx context.Context, s Schema, id int32, normalize bool) (int32, error) {
 	found, err := post[Schema](ctx, c, subjectPath(s.Subject)+flag("normalize", normalize), s)
@@ -229,7 +238,7 @@ func (c *Client) Check(ctx context.Context, s Schema, normalize bool) ([]string,
 	}
 	switch {
 	case HasCode(err, CodeNoSubject, CodeNoVersion): // the server has not parsed the first schema of a subject
-		_, err := load(ctx, c, &s)
+		_, err := Load(ctx, c, &s)
 		return nil, err
 	case err != nil:
 		return nil, err

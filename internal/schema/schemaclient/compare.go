@@ -81,8 +81,8 @@ func differentPart(ctx context.Context, a, b *Contents, x, y *Schema) string {
 	case x.Text == y.Text:
 		return ""
 	}
-	first, err1 := load(ctx, a, x)
-	second, err2 := load(ctx, b, y)
+	first, err1 := Load(ctx, a, x)
+	second, err2 := Load(ctx, b, y)
 	if err1 != nil || err2 != nil || !sameText(first, second) {
 		return "another text"
 	}

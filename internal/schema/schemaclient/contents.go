@@ -180,6 +180,27 @@ func (all *Contents) inForce(owner, name string) any {
 // Len returns the number of versions.
 func (all *Contents) Len() int { return len(all.versions) }
 
+// Live returns the versions that are not deleted, by subject and number.
+func (all *Contents) Live() (live []*Schema) {
+	for _, p := range all.places() {
+		if v := all.versions[p]; !v.deleted {
+			live = append(live, v.Schema)
+		}
+	}
+	return live
+}
+
+// Levels returns the compatibility levels of subjects that have their own, and of contexts. The global one is at "".
+func (all *Contents) Levels() map[string]string {
+	levels := map[string]string{}
+	for owner, settings := range all.settings {
+		if level, ok := settings[Level.field].(string); ok {
+			levels[owner] = level
+		}
+	}
+	return levels
+}
+
 // places returns all versions by subject and number.
 func (all *Contents) places() []Place {
 	return slices.SortedFunc(maps.Keys(all.versions), func(a, b Place) int {

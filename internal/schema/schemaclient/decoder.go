@@ -42,8 +42,8 @@ type loader struct {
 	bytes  int
 }
 
-// load parses a schema with its references.
-func load(ctx context.Context, finder VersionFinder, s *Schema) (schema.Schema, error) {
+// Load parses a schema with its references.
+func Load(ctx context.Context, finder VersionFinder, s *Schema) (schema.Schema, error) {
 	return (&loader{finder: finder}).load(ctx, s)
 }
 

@@ -12,8 +12,8 @@ import (
 // not know the path, so they cannot carry out the request by mistake.
 const dryRunPath = "/chronik/dry-run"
 
-// dryRuns returns a client whose requests are dry runs, or nil if the registry has none. It needs no Close.
-func (c *Client) dryRuns(ctx context.Context) (*Client, error) {
+// DryRuns returns a client whose requests are dry runs, or nil if the registry has none. It needs no Close.
+func (c *Client) DryRuns(ctx context.Context) (*Client, error) {
 	dry := &Client{servers: slices.Clone(c.servers), http: c.http}
 	dry.current.Store(c.current.Load())
 	for i, s := range dry.servers {

@@ -56,7 +56,7 @@ func PlanImport(ctx context.Context, source *Contents, to *Client) (im *Import, 
 	if im.target, err = to.Contents(ctx); err != nil {
 		return nil, err
 	}
-	if im.dry, err = to.dryRuns(ctx); err != nil {
+	if im.dry, err = to.DryRuns(ctx); err != nil {
 		return nil, err
 	}
 	if err := im.findDropped(ctx); err != nil {

@@ -41,6 +41,11 @@ func (c *Cluster) Quotas(ctx context.Context) ([]api.Quota, error) {
 
 // SetQuota sets the limits of the clients that q names, and removes others.
 func (c *Cluster) SetQuota(ctx context.Context, q *api.Quota, remove ...string) error {
+	return c.AlterQuota(ctx, q, remove, false)
+}
+
+// AlterQuota is SetQuota. With dryRun, the cluster only checks the change.
+func (c *Cluster) AlterQuota(ctx context.Context, q *api.Quota, remove []string, dryRun bool) error {
 	entry := kmsg.NewAlterClientQuotasRequestEntry()
 	for typ, name := range quotaNames(q) {
 		one := kmsg.AlterClientQuotasRequestEntryEntity{Type: typ, Name: name}
@@ -58,7 +63,7 @@ func (c *Cluster) SetQuota(ctx context.Context, q *api.Quota, remove ...string) 
 		entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: limit, Remove: true})
 	}
 	req := kmsg.NewPtrAlterClientQuotasRequest()
-	req.Entries = append(req.Entries, entry)
+	req.Entries, req.ValidateOnly = append(req.Entries, entry), dryRun
 	resp, err := req.RequestWith(ctx, c.client)
 	if err != nil {
 		return err

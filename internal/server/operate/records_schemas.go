@@ -122,11 +122,23 @@ func shareAField(a, b []byte) bool {
 	return false
 }
 
+// namesSchema reports whether the key or value b of a record has the id of a schema, in its bytes or in a header.
+func namesSchema(r *kgo.Record, part int, b []byte) bool {
+	_, _, hasID := schema.Split(b)
+	return hasID || slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == idHeaders[part] })
+}
+
+// LacksSchema reports whether the part "key" or "value" of a record has bytes that name no schema.
+func LacksSchema(r *kgo.Record, name string) bool {
+	part := slices.Index(partNames[:], name)
+	b := [2][]byte{partKey: r.Key, partValue: r.Value}[part]
+	return len(b) > 0 && !namesSchema(r, part, b)
+}
+
 // lookUp adds a warning to a record whose key or value names no schema, if its topic has a subject for that part.
 func (c *SchemaCheck) lookUp(ctx context.Context, g *Given, part int, b []byte) {
 	name := partNames[part]
-	_, _, hasID := schema.Split(b)
-	if hasID || slices.ContainsFunc(g.Headers, func(h kgo.RecordHeader) bool { return h.Key == idHeaders[part] }) {
+	if namesSchema(g.Record, part, b) {
 		return
 	}
 	c.asked[part] = true

@@ -1,0 +1,192 @@
+package apply
+
+import (
+	"encoding/binary"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"go.yaml.in/yaml/v3"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/cli/ui"
+	"chronik/internal/cluster/topicconfig"
+)
+
+const examplePath = "testdata/chronik.yaml"
+
+func example() string { return string(testkit.Must(os.ReadFile(examplePath))) }
+
+func parseText(text string) (*File, error) {
+	return parse("f", []byte(text), true, func(name string) ([]byte, error) { return os.ReadFile("testdata/" + name) })
+}
+
+func TestFilesAsPeopleSaveThem(t *testing.T) {
+	clean := example()
+	var wide []byte
+	for _, unit := range utf16.Encode([]rune("\ufeff" + clean)) {
+		wide = binary.LittleEndian.AppendUint16(wide, unit)
+	}
+	want := testkit.Must(parseText(clean))
+	for name, text := range map[string]string{
+		"byte-order mark": "\ufeff" + clean,
+		"UTF-16":          string(wide),
+		"CRLF":            strings.ReplaceAll(clean, "\n", "\r\n"),
+		"CR":              strings.ReplaceAll(clean, "\n", "\r"),
+		"blanks":          strings.ReplaceAll(clean, "\n", "  \n"),
+		"tabs at the end": strings.ReplaceAll(clean, "\n", "\t\n"),
+		"no last newline": strings.TrimSpace(clean),
+		"milliseconds":    strings.NewReplacer("7d", "604800000", "1GiB", `"1073741824"`).Replace(clean),
+		"documents":       strings.ReplaceAll(clean, "\n\n", "\n---\n"),
+		"joined files":    strings.ReplaceAll(clean, "\n\n", "\n\n\ufeff"),
+	} {
+		if got, err := parseText(text); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: the file is read differently: %v", name, err)
+		}
+	}
+	if s := want.topics[0].Settings; s["retention.ms"] != "604800000" || s["retention.bytes"] != "1073741824" {
+		t.Errorf("settings: %v", s)
+	}
+}
+
+func TestMistakesHaveLineAndCause(t *testing.T) {
+	const setting, record = "topics:\n  a:\n    settings:\n      ", "topics:\n  a:\n    records:\n      - "
+	bomb := "x-0: &a0 [x, x]\n"
+	for i := range 60 {
+		bomb += fmt.Sprintf("x-%d: &a%d [*a%d, *a%d]\n", i+1, i+1, i, i)
+	}
+	for _, c := range [][2]string{
+		{"# nothing\n", "f: the file is empty"},
+		{"topics:\n", "f:1: topics: want lines"},
+		{"acls:\n", "f:1: acls: want lines"},
+		{"topics:\n  - name: a\n", "f:2: topics: want lines"},
+		{"topcis: {}\n", `f:1: the file has no key "topcis"; did you mean topics?`},
+		{"topics:\n  a:\n\tpartitions: 1\n  b: {}\n", "f:3: the line is indented with a tab"},
+		{"topics:\n  a:\n    partitions: 1\n\treplicas: 1\n", "f:4: the line is indented with a tab"},
+		{"topics:\n  a: {}\n  b: {}\n c: {}\n  d: {}\n", "f:4: this is not valid YAML"},
+		{"topics:\n  a: {}\n  b: *c\n", "f:3: this is not valid YAML: unknown anchor"},
+		{"topics:\n  a: {}\n  \xe4: {}\n", "f:3: byte 0xE4 is not UTF-8"},
+		{"topics:\n  a: {}\n\x1a", "f:3: the control character"},
+		{"topics:\n  a: {}\n  a: {}\n", `f:3: "a" is there twice: first in line 2`},
+		{"topics:\n  a: {}\n---\ntopics:\n  a: {}\n", "f:5: topic a is there twice: first in line 2"},
+		{"topics:\n  a.b: {}\n  a_b: {}\n", "f:3: topic a_b ('.' and '_' count as equal) is there twice"},
+		{"topics:\n  _schemas: {}\n", "f:2: topic _schemas is internal"},
+		{"topics:\n  a: {partitions: 0}\n  b: {replicas: x}\n", "2 mistakes:\nf:2: partitions: \"0\" is not a number"},
+		{setting + "retention.ms:\n", "f:4: retention.ms: want one value"},
+		{setting + "retention.ms: 7 days\n", "f:4: retention.ms: \"7 days\" is not a number"},
+		{setting + "retention.ms: 500us\n", "a time may also be written as"},
+		{setting + "retention.ms: -1ms\n", "a time may also be written as"},
+		{setting + "retension.ms: 1\n", "f:4: a topic has no setting \"retension.ms\"; did you mean retention.ms?"},
+		{setting + "retention.ms: !env DAYS\n", "f:4: the tag !env has no meaning"},
+		{"settings: {retention.ms: 1}\n", "its name is log.retention.ms"},
+		{"settings: {acl.mode: on}\n", "'chronik acl mode' does that"},
+		{record + "key: a\n", "f:4: the field value is missing"},
+		{record + "value:\n", "f:4: the value is missing"},
+		{"topics:\n  a: {records: money.avsc}\n", "f:2: money.avsc:1: "},
+		{"schemas:\n  a: {file: no.avsc}\n", "f:2: open testdata/no.avsc"},
+		{"schemas:\n  a: {schema: {type: string}}\n", "f:2: the schema needs a format"},
+		{"schemas:\n  a: {schema: {type: record, name: A}}\n", "f:2: subject a: "},
+		{"schemas:\n  a: {file: money.avsc, references: {A: a}}\n", "f:2: the references of a and a form a circle"},
+		{"acls:\n  - {user: a, allow: Read, topic: a*}\n", "f:2: \"a*\": a star inside a name"},
+		{"acls:\n  - user: *\n", `f:2: this is not valid YAML: did not find expected alphabetic`},
+		{"acls:\n  - {user: “a”, allow: Read, topic: a}\n", "has a curly quote"},
+		{"acls:\n  - {user: a, allow: Read, deny: Write, topic: a}\n", "f:2: an ACL needs a user, either allow or"},
+		{"acls:\n  - {user: a, allow: Read, topic: a, host: db}\n", `"db" is neither an IP address`},
+		{"quotas:\n  - {user: a}\n", "f:2: a quota needs"},
+		{"x-a: &a [*a]\n", "nested too deeply"},
+		{bomb, "aliases repeat too much"},
+	} {
+		if _, err := parseText(c[0]); err == nil || !strings.Contains(err.Error(), c[1]) {
+			t.Errorf("%.80q: %v\nwant %s", c[0], err, c[1])
+		}
+	}
+}
+
+func TestExamplesOfTheManual(t *testing.T) {
+	blocks := strings.Split(string(testkit.Must(os.ReadFile("../../../docs/apply.md"))), "```yaml\n")[1:]
+	for _, block := range blocks {
+		text, _, _ := strings.Cut(block, "```")
+		_, err := parse("apply.md", []byte(text), true, func(name string) ([]byte, error) {
+			return []byte(ui.Either(strings.HasSuffix(name, ".proto"), "message A {}", `{"type":"fixed","name":"`+
+				strings.TrimSuffix(filepath.Base(name), ".avsc")+`","size":1}`)), nil
+		})
+		testkit.NoErr(t, err)
+	}
+}
+
+func TestAnchors(t *testing.T) {
+	f := testkit.Must(parseText("x-big: &big {partitions: 9, replicas: 3}\ntopics:\n  a: {partitions: 2, <<: *big}\n"))
+	if a := f.topics[0]; a.Partitions != 2 || a.Replicas != 3 {
+		t.Errorf("%+v", a)
+	}
+}
+
+func TestRecordsAreAsWritten(t *testing.T) {
+	f := testkit.Must(parseText(`topics:
+  a:
+    records:
+      - {key: 1e3, value: {z: 1.50, a: [no, 007, "1", null, True], big: 12345678901234567890}, partition: 0}
+      - {value: "", headers: [{h: 1}, {h: null}]}
+      - {key: "null", value_base64: AAE=}
+`))
+	var got string
+	for _, s := range f.topics[0].records {
+		got += fmt.Sprintf("%d %#q %v %#q %q\n", s.Partition, s.Key, s.Value == nil, s.Value, s.Headers)
+	}
+	want := "0 `1e3` false `{\"z\":1.50,\"a\":[\"no\",\"007\",\"1\",null,true],\"big\":12345678901234567890}` []\n" +
+		"-1 `` false `` [{\"h\" \"1\"} {\"h\" \"\"}]\n-1 `null` false \"\\x00\\x01\" []\n"
+	if got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+func TestLosses(t *testing.T) {
+	values := func(setting string) topicconfig.Values {
+		name, value, _ := strings.Cut(setting, "=")
+		return valuesOf(nil, nil, map[string]string{name: value})
+	}
+	for _, c := range [][3]string{
+		{"", "retention.ms=3600000", "older than 1h"},
+		{"retention.ms=-1", "", "older than 7d"},
+		{"", "retention.bytes=1024", "larger than 1KiB"},
+		{"cleanup.policy=compact", "", "older than 7d"},
+		{"", "cleanup.policy=compact,delete", "compaction"},
+		{"", "retention.ms=-1", ""},
+		{"retention.bytes=1", "retention.bytes=2", ""},
+	} {
+		got := strings.Join(losses(values(c[0]), values(c[1])), "; ")
+		if !strings.Contains(got, c[2]) || c[2] == "" && got != "" {
+			t.Errorf("%v: %q", c, got)
+		}
+	}
+}
+
+// FuzzFile reads any text as a file. It also writes the text as a name and a value, which must be read back unchanged.
+func FuzzFile(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Add([]byte(example()))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		defer testkit.Bound(t, len(b))()
+		if len(b) > 16<<10 { // the parser of YAML needs a few hundred bytes for each node
+			return
+		}
+		_, _ = parse("f", b, true, func(string) ([]byte, error) { return b, nil })
+		text := strings.ToValidUTF8(string(b), "?") + "x"[:max(0, 1-len(b))]
+		var m mapping
+		m.add(text, text)
+		written := testkit.Must(yaml.Marshal(node(m)))
+		r := &reader{}
+		tops, _ := r.documents(written)
+		if len(tops) != 1 {
+			t.Fatalf("%q: %v", written, r.err())
+		}
+		p := r.pairs(tops[0], "")[0]
+		if r.text(p.key, "") != text || r.text(p.value, "") != text || p.value.Tag != "!!str" {
+			t.Errorf("%q is written as %q", text, written)
+		}
+	})
+}

@@ -1,0 +1,159 @@
+package apply
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/cli/ui"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/schema/registry"
+	"chronik/internal/server/operate"
+)
+
+// limits are what the records of a topic must fit. 0 partitions mean the cluster's default.
+type limits struct {
+	partitions int
+	topicconfig.Values
+}
+
+// planRecords loads the sample records into the topics that have never had any.
+func (p *plan) planRecords(ctx context.Context) error {
+	var skipped []string
+	var b batch[*topic]
+	for _, t := range p.file.topics {
+		if _, known := p.values[t.Name]; !t.hasRecords || !known {
+			continue
+		}
+		skip, err := p.producer == nil, error(nil)
+		if _, exists := p.present[t.Name]; exists && !skip {
+			skip, err = p.cluster.WasWritten(ctx, t.Name)
+		}
+		if err == nil && !skip {
+			err = p.checkRecords(ctx, t)
+		}
+		switch {
+		case err != nil:
+			return fmt.Errorf("topic %s: %w", t.Name, err)
+		case skip:
+			skipped = append(skipped, t.Name)
+		case len(t.records) > 0:
+			b.add(&change{Action: actionCreate, Kind: "records", Name: t.Name, line: t.line}, t, 0)
+		}
+	}
+	if len(skipped) > 0 {
+		p.note("the sample records of %s are skipped: %s", ui.SomeOf(skipped), ui.Either(p.producer == nil,
+			"only 'chronik dev --apply' loads them", "they are loaded only into a topic that has never had records"))
+	}
+	p.steps = append(p.steps, b.steps(p.produce)...)
+	return nil
+}
+
+// checkRecords adds a mistake for the first record that the topic or its consumers would not accept.
+func (p *plan) checkRecords(ctx context.Context, t *topic) error {
+	var bound []string // the parts of records that have a schema
+	for _, part := range []string{"key", "value"} {
+		has, err := p.hasSchema(ctx, t.Name+"-"+part)
+		if err != nil {
+			return err
+		}
+		if has && !t.plain {
+			bound = append(bound, part)
+		}
+	}
+	for _, s := range t.records {
+		if problem := p.values[t.Name].refuses(s.Record, t.Name, bound); problem != "" {
+			p.mistakes.add(s.line, "%s%s", s.origin, problem)
+			break
+		}
+	}
+	return nil
+}
+
+// batchOverhead is more than a batch of one record adds to its key, value and headers.
+const batchOverhead = 128
+
+// refuses returns what is wrong with a record, or "".
+func (l limits) refuses(r *kgo.Record, topic string, bound []string) string {
+	size := batchOverhead + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value) + 8
+	}
+	switch {
+	case r.Partition >= int32(max(l.partitions, 1)):
+		return fmt.Sprintf("the record is for partition %d, so topic %s needs 'partitions: %d' or more", r.Partition,
+			topic, r.Partition+1)
+	case r.Key == nil && l.Compact:
+		return fmt.Sprintf("topic %s is compacted, so each record needs a key", topic)
+	case size > l.MaxMessageBytes:
+		return fmt.Sprintf("the record is too large for max.message.bytes of topic %s", topic)
+	}
+	for _, part := range bound {
+		if operate.LacksSchema(r, part) {
+			return fmt.Sprintf("the subject %s-%s has a schema, and Chronik cannot encode a record with it, so "+
+				"consumers that use it could not read this one; give the encoded bytes in %s_base64, or add "+
+				"'plain_records: true' to the topic", topic, part, part)
+		}
+	}
+	return ""
+}
+
+// hasSchema reports whether a subject has a schema in the file or in the registry.
+func (p *plan) hasSchema(ctx context.Context, name string) (bool, error) {
+	for _, s := range p.file.subjects {
+		if s.name == name && len(s.versions) > 0 {
+			return true, nil
+		}
+	}
+	if _, used := p.present[registry.Topic]; !used {
+		return false, nil
+	}
+	client, err := p.openRegistry()
+	if err != nil {
+		return false, err
+	}
+	versions, err := client.Versions(ctx, name, false)
+	return len(versions) > 0, err
+}
+
+// produce sends the sample records of topics.
+func (p *plan) produce(ctx context.Context, topics []*topic, dryRun bool) (operate.Refusals, error) {
+	if dryRun {
+		return nil, nil
+	}
+	client, err := p.producer(kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)), kgo.ProducerLinger(0),
+		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
+			return int32(max(p.values[topic].MaxMessageBytes,
+				512))
+		}))
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	var records []*kgo.Record
+	for _, t := range topics {
+		for _, s := range t.records {
+			record := *s.Record
+			record.Topic, records = t.Name, append(records, &record)
+		}
+	}
+	refused := operate.Refusals{}
+	for _, result := range client.ProduceSync(ctx, records...) {
+		if topic := result.Record.Topic; result.Err != nil && refused[topic] == nil {
+			refused[topic] = fmt.Errorf("topic %s may have only a part of its sample records: %w", topic, result.Err)
+		}
+	}
+	return refused, nil
+}
+
+// partitioner chooses the partition of a key as Java's clients do. Records without a key stay in their order.
+func partitioner(topic string) func(*kgo.Record, int) int {
+	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(topic)
+	return func(r *kgo.Record, partitions int) int {
+		if r.Partition >= 0 || r.Key == nil {
+			return int(max(r.Partition, 0))
+		}
+		return byKey.Partition(r, partitions)
+	}
+}

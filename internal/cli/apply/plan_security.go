@@ -1,0 +1,199 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/quota"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/operate"
+)
+
+func (p *plan) planQuotas(ctx context.Context) error {
+	if p.file.lines["quotas"] == 0 {
+		return nil
+	}
+	present, err := p.cluster.Quotas(ctx)
+	if err != nil {
+		return err
+	}
+	have, wanted := map[string]map[string]float64{}, slices.Clone(p.file.quotas)
+	for _, q := range present {
+		have[quota.Clients(&q)] = q.Limits
+	}
+	named := map[string]bool{}
+	for _, q := range wanted {
+		named[quota.Clients(&q.Quota)] = true
+	}
+	for _, q := range present {
+		q.Limits = nil
+		if !named[quota.Clients(&q)] {
+			wanted = append(wanted, fileQuota{Quota: q})
+		}
+	}
+	for _, q := range wanted {
+		p.planQuota(q, have[quota.Clients(&q.Quota)])
+	}
+	return nil
+}
+
+func (p *plan) planQuota(q fileQuota, have map[string]float64) {
+	c := &change{Action: actionChange, Kind: "quota", Name: quota.Clients(&q.Quota), line: q.line}
+	before := limitTexts(have)
+	after := merged(before, limitTexts(q.Limits))
+	var remove []string
+	for _, l := range quota.Limits {
+		if have[l.Name] > 0 && q.Limits[l.Name] == 0 && p.prunes(pruneQuotas, l.Flag+" of "+c.Name) {
+			remove = append(remove, l.Name)
+			delete(after, l.Flag)
+		}
+	}
+	c.compare(before, after)
+	switch {
+	case len(c.Fields) == 0:
+		return
+	case len(before) == 0:
+		c.Action = actionCreate
+	case len(after) == 0:
+		c.Action = actionDelete
+	}
+	p.steps = append(p.steps, single(c, func(ctx context.Context, dryRun bool) error {
+		return p.cluster.AlterQuota(ctx, &q.Quota, remove, dryRun)
+	}))
+}
+
+// limitTexts returns the limits of a quota by their keys in a file.
+func limitTexts(limits map[string]float64) map[string]string {
+	texts := map[string]string{}
+	for _, l := range quota.Limits {
+		if n, ok := limits[l.Name]; ok {
+			texts[l.Flag] = strconv.FormatFloat(n, 'f', -1, 64)
+		}
+	}
+	return texts
+}
+
+// presentACLs returns the ACLs of a cluster. open is true for a cluster without users whose ACL mode is off: no client
+// can read or change its ACLs, and they have no effect.
+func presentACLs(ctx context.Context, cluster operate.Bulk) (all []acl.ACL, open bool, err error) {
+	all, err = cluster.ACLs(ctx)
+	if errors.Is(err, kerr.SecurityDisabled) {
+		if users, err := cluster.Users(ctx); err == nil && len(users) == 0 {
+			return nil, true, nil
+		}
+	}
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		err = api.Errorf(err, "reading the ACLs needs the operation Describe on the cluster")
+	}
+	return all, false, err
+}
+
+func (p *plan) planACLs(ctx context.Context) error {
+	if p.file.lines["acls"] == 0 {
+		return nil
+	}
+	present, open, err := presentACLs(ctx, p.cluster)
+	if open {
+		p.note("the ACLs are skipped: the cluster has no users, and its ACL mode is off")
+	}
+	if open || err != nil {
+		return err
+	}
+	have, want := map[acl.ACL]bool{}, map[acl.ACL]bool{}
+	for _, a := range present {
+		have[a] = true
+	}
+	var added, removed batch[acl.ACL]
+	for _, a := range p.file.acls {
+		if !have[a.ACL] && !want[a.ACL] {
+			c := &change{Action: actionCreate, Kind: "acl", Name: a.String(), line: a.line}
+			if doubt := doubtAbout(&a.ACL); doubt != "" {
+				c.Warnings = []string{doubt}
+			}
+			added.add(c, a.ACL, 0)
+		}
+		want[a.ACL] = true
+	}
+	after := slices.Clone(added.parts)
+	for _, a := range present {
+		if !want[a] && p.prunes(pruneACLs, a.String()) {
+			removed.add(&change{Action: actionDelete, Kind: "acl", Name: a.String()}, a, 0)
+		} else {
+			after = append(after, a)
+		}
+	}
+	if len(added.parts)+len(removed.parts) == 0 {
+		return nil
+	}
+	p.steps = slices.Concat(p.steps, added.steps(p.createACLs), removed.steps(p.deleteACLs))
+	if err := p.cluster.CheckACLChanges(ctx); err != nil {
+		return err
+	}
+	return p.checkLockOut(ctx, present, after)
+}
+
+func (p *plan) createACLs(ctx context.Context, acls []acl.ACL, dryRun bool) (operate.Refusals, error) {
+	if dryRun {
+		return nil, nil
+	}
+	return nil, p.cluster.CreateACLs(ctx, acls)
+}
+
+func (p *plan) deleteACLs(ctx context.Context, acls []acl.ACL, dryRun bool) (operate.Refusals, error) {
+	if dryRun {
+		return nil, nil
+	}
+	var filters []acl.Filter
+	for _, a := range acls {
+		filters = append(filters, acl.Filter{
+			Resource: a.Resource, Name: &a.Name, Pattern: a.Pattern, Principal: &a.Principal, Host: &a.Host,
+			Operation: a.Operation, Permission: a.Permission,
+		})
+	}
+	_, err := p.cluster.DeleteACLs(ctx, filters)
+	return nil, err
+}
+
+// checkLockOut adds a mistake if the user of this command may lose the right to read or change ACLs. The user's address
+// is not known here, so each one that an ACL names counts. Without the user's name, each user counts.
+func (p *plan) checkLockOut(ctx context.Context, before, after []acl.ACL) error {
+	settings, err := p.cluster.Settings(ctx)
+	if err != nil && !isRefusal(err) { // a refusal shows that the user is no superuser
+		return err
+	}
+	superusers := strings.Split(settings[operate.Superusers], ";")
+	now, then := acl.New(before, superusers), acl.New(after, superusers)
+	for _, a := range slices.Concat(before, after) {
+		host, _ := netip.ParseAddr(a.Host) // no ACL of a single address matches the zero value
+		for _, op := range []acl.Operation{acl.Alter, acl.Describe} {
+			q := acl.Question{
+				Principal: acl.User(cmp.Or(p.user, acl.UserName(a.Principal))), Host: host, Operation: op,
+				Resource: acl.Cluster, Name: acl.ClusterName,
+			}
+			mine := p.user != "" || op == acl.Alter
+			if mine && a.Resource == acl.Cluster && now.Decide(q).Allowed && !then.Decide(q).Allowed {
+				p.mistakes.add(p.file.lines["acls"], "%s", lockOutText(p.user, q))
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+func lockOutText(user string, q acl.Question) string {
+	text := fmt.Sprintf("%s would lose the operation %v on the cluster, and could not apply ACLs any more", q.Principal,
+		q.Operation)
+	if user == "" {
+		return text + "; that may be the user of this command, so use 'chronik acl' for this change"
+	}
+	return text + "; keep an ACL that allows it, or log in as another user"
+}

@@ -1,0 +1,132 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/ui"
+	"chronik/internal/schema/schemaclient"
+	"chronik/internal/server/operate"
+)
+
+// The states of a change.
+const (
+	statePlanned = "planned" // in a dry run
+	stateDone    = "done"
+	stateFailed  = "failed"
+	stateUnknown = "unknown" // the request had no answer, so it may have been carried out
+	stateNotDone = "not done"
+)
+
+// stepTimeout limits a step, because a cluster without a majority never answers.
+const stepTimeout = time.Minute
+
+// changes returns all changes in the order in which they are made.
+func (p *plan) changes() []*change {
+	all := []*change{}
+	for _, s := range p.steps {
+		all = append(all, s.changes...)
+	}
+	return all
+}
+
+// run makes the changes, up to the first step that fails. It sets the state of each.
+func (p *plan) run(ctx context.Context) error {
+	all := p.changes()
+	for _, c := range all {
+		c.State = stateNotDone
+	}
+	done := 0
+	for _, s := range p.steps {
+		first := ctx.Err()
+		if first == nil {
+			first = s.carryOut(ctx)
+		}
+		for _, c := range s.changes {
+			if c.State == stateDone {
+				done++
+			}
+		}
+		if first != nil {
+			return hint.With(fmt.Errorf("only %d of %s done: %w", done,
+				ui.Counted(len(all), "change")+ui.Either(len(all) == 1, " is", " are"), first),
+				"the same command makes the changes that are missing")
+		}
+	}
+	return nil
+}
+
+// carryOut sets the states of the step's changes, and returns the first error.
+func (s step) carryOut(ctx context.Context) (first error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	refused, failed := s.run(ctx, false)
+	for _, c := range s.changes {
+		c.State = stateDone
+		if err := cmp.Or(failed, refused[c.Name]); err != nil {
+			c.State, c.Error = ui.Either(isRefusal(err), stateFailed, stateUnknown), operate.Text(err)
+			first = cmp.Or(first, err)
+		}
+	}
+	return first
+}
+
+func (c *change) title() string {
+	if c.Name == "" {
+		return "the " + c.Kind
+	}
+	return c.Kind + " " + schemaclient.Printable(c.Name)
+}
+
+// heading returns the first line of a change in the diff.
+func (c *change) heading() string {
+	return map[string]string{actionCreate: "+ ", actionChange: "~ ", actionDelete: "- "}[c.Action] + c.title()
+}
+
+// removes reports whether the change removes a thing or a value.
+func (c *change) removes() bool {
+	return c.Action == actionDelete || slices.ContainsFunc(c.Fields, func(f field) bool { return f.After == nil })
+}
+
+// diff returns the changes as text.
+func diff(changes []*change) string {
+	var b strings.Builder
+	for _, c := range changes {
+		fmt.Fprintln(&b, c.heading())
+		for _, f := range c.Fields {
+			switch {
+			case f.Before == nil:
+				fmt.Fprintf(&b, "    + %s: %s\n", f.Name, *f.After)
+			case f.After == nil:
+				fmt.Fprintf(&b, "    - %s: %s\n", f.Name, *f.Before)
+			default:
+				fmt.Fprintf(&b, "    ~ %s: %s -> %s\n", f.Name, *f.Before, *f.After)
+			}
+		}
+		for _, warning := range c.Warnings {
+			fmt.Fprintf(&b, "    ! %s\n", warning)
+		}
+	}
+	return b.String()
+}
+
+// writeStates prints what became of each change.
+func writeStates(w io.Writer, changes []*change) {
+	for _, c := range changes {
+		fmt.Fprintf(w, "%-8s  %s%s\n", c.State, c.heading(), ui.Either(c.Error == "", "", ": "+c.Error))
+	}
+}
+
+// writeNotes prints the notes that are not printed yet.
+func (p *plan) writeNotes(w io.Writer) {
+	for _, note := range p.notes {
+		fmt.Fprintf(w, "chronik: note: %s\n", note)
+	}
+	p.notes = nil
+}

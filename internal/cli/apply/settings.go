@@ -1,0 +1,170 @@
+package apply
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"chronik/internal/base/config"
+	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/server/operate"
+)
+
+// settingKind has the settings of topics, of groups or of the cluster.
+type settingKind struct {
+	owner string
+	// normalize has a function for each setting. It checks a value, and returns the form that is stored.
+	normalize map[string]func(string) (string, error)
+	// refused explains why a name is not among them.
+	refused map[string]string
+}
+
+var topicSettings, clusterSettings, groupSettings = settingKinds()
+
+func settingKinds() (topics, cluster, groups *settingKind) {
+	kind := func(owner string) *settingKind {
+		return &settingKind{owner, map[string]func(string) (string, error){}, map[string]string{}}
+	}
+	topics, cluster, groups = kind("a topic"), kind("the cluster"), kind("a group")
+	for i := range topicconfig.Table {
+		s := &topicconfig.Table[i]
+		topics.normalize[s.Name] = s.Normalize
+		if s.Broker != "" {
+			cluster.normalize[s.Broker] = s.Normalize
+			cluster.refused[s.Name] = "; for the whole cluster, its name is " + s.Broker
+		}
+	}
+	for i := range groupconfig.Table {
+		groups.normalize[groupconfig.Table[i].Name] = groupconfig.Table[i].Normalize
+	}
+	cluster.refused[operate.ACLMode] = " that a file can change; 'chronik acl mode' does that"
+	cluster.refused[operate.Superusers] = " that a file can change; 'chronik user alter' does that"
+	return topics, cluster, groups
+}
+
+// readSettings adds the settings of a mapping, which may be nil, in the form that is stored.
+func (r *fileReader) readSettings(n *yaml.Node, kind *settingKind, into map[string]string) {
+	for _, p := range r.pairs(n, "settings") {
+		normalize, line := kind.normalize[p.name], p.key.Line
+		if kind == clusterSettings {
+			r.once(line, "the setting "+p.name)
+		}
+		if kind == topicSettings && topicconfig.Retired(p.name) {
+			continue
+		}
+		if normalize == nil {
+			r.add(line, "%s has no setting %q%s", kind.owner, p.name, cmp.Or(kind.refused[p.name],
+				config.DidYouMean(p.name, slices.Sorted(maps.Keys(kind.normalize)))))
+			continue
+		}
+		var members []string
+		for _, member := range oneOrMore(p.value) {
+			if member.Tag != "!!str" || member.Value != "" { // a list may be the empty text
+				members = append(members, r.text(member, p.name))
+			}
+		}
+		if slices.Contains(members, "") {
+			continue
+		}
+		value, err := normalize(withoutUnit(p.name, strings.TrimSpace(strings.Join(members, ","))))
+		switch {
+		case err != nil && isTime(p.name):
+			r.add(line, "%v; a time may also be written as 30s, 15m, 12h or 7d", err)
+		case err != nil && isSize(p.name):
+			r.add(line, "%v; a size may also be written as 500MB or 1GiB", err)
+		case r.check(line, err):
+			into[p.name] = value
+		}
+	}
+}
+
+func isTime(name string) bool { return strings.HasSuffix(name, ".ms") }
+func isSize(name string) bool { return strings.HasSuffix(name, ".bytes") }
+
+// withoutUnit returns a time in milliseconds and a size in bytes. All other values stay.
+func withoutUnit(name, value string) string {
+	if d, err := config.ParseDuration(value); isTime(name) && err == nil && d >= 0 && d%time.Millisecond == 0 {
+		return strconv.FormatInt(d.Milliseconds(), 10)
+	}
+	if size, err := config.ParseSize(value); isSize(name) && err == nil {
+		return strconv.FormatInt(int64(size), 10)
+	}
+	return value
+}
+
+// withUnit is the reverse of withoutUnit, with the largest unit that divides the value.
+func withUnit(name, value string) string {
+	n, err := strconv.ParseInt(value, 10, 64)
+	if err != nil || n <= 0 {
+		return value
+	}
+	if isSize(name) {
+		return config.Size(n).String()
+	}
+	for _, unit := range []string{"d", "h", "m", "s"} {
+		one, _ := config.ParseDuration("1" + unit) // these are valid
+		if text := fmt.Sprint(n/one.Milliseconds(), unit); withoutUnit(name, text) == value {
+			return text
+		}
+	}
+	return value
+}
+
+// isStored reports whether the cluster is sure to store a setting. The others would always look changed.
+func isStored(name string, tiered bool) bool {
+	s := topicconfig.Find(name)
+	return (s == nil || !s.Unstored) && (tiered || !topicconfig.IsTierSetting(name))
+}
+
+func isTiered(settings map[string]string) bool { return settings[topicconfig.RemoteStorage] == "true" }
+
+// managed returns the settings that export prints and --prune removes. The throttles are not among them, because tools
+// set them while they move replicas.
+func managed(kind *settingKind, settings map[string]string) map[string]string {
+	kept := maps.Clone(settings)
+	maps.DeleteFunc(kept, func(name, _ string) bool {
+		return kind.normalize[name] == nil || !isStored(name, isTiered(settings)) ||
+			slices.Contains(topicconfig.Throttles, name)
+	})
+	return kept
+}
+
+// valuesOf returns the values that hold for a topic with these settings. node and cluster have the names for brokers.
+func valuesOf(node, cluster, own map[string]string) topicconfig.Values {
+	return topicconfig.Effective(nil, merged(node, cluster), own)
+}
+
+// merged returns the settings of both maps. Those of the second one take precedence.
+func merged(first, second map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, first)
+	maps.Copy(all, second)
+	return all
+}
+
+// losses says which records a topic loses if its values change.
+func losses(before, after topicconfig.Values) (lost []string) {
+	lower := func(from, to int64) bool {
+		unlimited := !before.Delete || from < 0
+		return after.Delete && to >= 0 && (unlimited || to < from)
+	}
+	if lower(before.RetentionMs, after.RetentionMs) {
+		lost = append(lost, "records that are older than "+withUnit("retention.ms", fmt.Sprint(after.RetentionMs))+
+			" will be deleted")
+	}
+	if lower(before.RetentionBytes, after.RetentionBytes) {
+		lost = append(lost, fmt.Sprintf("the oldest records of partitions that are larger than %v will be deleted",
+			config.Size(after.RetentionBytes)))
+	}
+	if after.Compact && !before.Compact {
+		lost = append(lost, "compaction will delete all records but the newest one of each key")
+	}
+	return lost
+}

@@ -1,0 +1,231 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/security/acl"
+)
+
+// Bulk adds the requests that read, check and change a whole cluster, each for many topics or groups. With dryRun, the
+// cluster only checks a change.
+type Bulk struct{ *Cluster }
+
+// Refusals are the errors of single topics or groups, by name. Another error means that the request has no answer.
+type Refusals map[string]error
+
+// Layers are the values of the settings of a topic, a group, a node or the whole cluster, as they were set.
+type Layers struct {
+	// Own has the values of a topic or a group. Cluster and Node have those that hold without them, by their names for
+	// brokers.
+	Own, Cluster, Node map[string]string
+	Err                error
+}
+
+// SettingLayers returns the settings of resources by their names. The whole cluster is the broker without a name.
+func (c Bulk) SettingLayers(
+	ctx context.Context, typ kmsg.ConfigResourceType, names ...string,
+) (map[string]*Layers, error) {
+	all := map[string]*Layers{}
+	for some := range slices.Chunk(names, 500) {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		req.IncludeSynonyms = true // the value itself is the one in effect, which may be lower than the one that is set
+		for _, name := range some {
+			req.Resources = append(req.Resources,
+				kmsg.DescribeConfigsRequestResource{ResourceType: typ, ResourceName: name})
+			all[name] = &Layers{Err: errors.New("the answer lacks the settings")}
+		}
+		resp, err := req.RequestWith(ctx, c.client)
+		if err != nil {
+			return nil, err
+		}
+		for i := range resp.Resources {
+			all[resp.Resources[i].ResourceName] = layersOf(&resp.Resources[i])
+		}
+	}
+	return all, nil
+}
+
+func layersOf(r *kmsg.DescribeConfigsResponseResource) *Layers {
+	l := &Layers{Own: map[string]string{}, Cluster: map[string]string{}, Node: map[string]string{}}
+	l.Err = settingsError(r.ResourceType, r.ResourceName, acl.DescribeConfigs, r.ErrorCode, r.ErrorMessage)
+	layers := map[string]map[string]string{"topic": l.Own, "group": l.Own, "cluster": l.Cluster, "node": l.Node}
+	for _, one := range r.Configs {
+		for _, v := range one.ConfigSynonyms {
+			if layer := layers[ConfigSources[v.Source]]; layer != nil {
+				layer[v.Name] = valueOf(v.Value)
+			}
+		}
+	}
+	return l
+}
+
+// settingsError describes the error of a request about settings, which needs a right.
+func settingsError(typ kmsg.ConfigResourceType, name string, needs acl.Operation, code int16, message *string) error {
+	owner := cmp.Or(map[kmsg.ConfigResourceType]string{
+		kmsg.ConfigResourceTypeTopic: "topic " + name, kmsg.ConfigResourceTypeGroupConfig: "group " + name,
+	}[typ], "the cluster")
+	switch code {
+	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.ClusterAuthorizationFailed.Code:
+		message = new(fmt.Sprintf("this needs the operation %v", needs))
+	}
+	return ResponseError("settings of "+owner, code, message)
+}
+
+// Alteration changes settings of a topic, a group or the whole cluster. A nil value removes its setting.
+type Alteration struct {
+	Name   string
+	Values map[string]*string
+}
+
+// AlterSettings changes the settings of resources of one type.
+func (c Bulk) AlterSettings(
+	ctx context.Context, typ kmsg.ConfigResourceType, all []Alteration, dryRun bool,
+) (Refusals, error) {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.ValidateOnly = dryRun
+	for _, a := range all {
+		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: typ, ResourceName: a.Name}
+		for _, name := range slices.Sorted(maps.Keys(a.Values)) {
+			one := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: a.Values[name]}
+			if one.Value == nil {
+				one.Op = kmsg.IncrementalAlterConfigOpDelete
+			}
+			r.Configs = append(r.Configs, one)
+		}
+		req.Resources = append(req.Resources, r)
+	}
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return nil, err
+	}
+	refused := Refusals{}
+	for _, r := range resp.Resources {
+		refused[r.ResourceName] = settingsError(typ, r.ResourceName, acl.AlterConfigs, r.ErrorCode, r.ErrorMessage)
+	}
+	return refused, nil
+}
+
+// NewTopic is a topic that shall be created. 0 partitions or replicas mean the cluster's default.
+type NewTopic struct {
+	Name       string
+	Partitions int
+	Replicas   int
+	Settings   map[string]string
+}
+
+// CreateTopics creates topics.
+func (c Bulk) CreateTopics(ctx context.Context, topics []NewTopic, dryRun bool) (Refusals, error) {
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.ValidateOnly, req.TimeoutMillis = dryRun, int32(2*listTimeout.Milliseconds())
+	for _, t := range topics {
+		one := kmsg.CreateTopicsRequestTopic{
+			Topic: t.Name, NumPartitions: int32(cmp.Or(t.Partitions, -1)),
+			ReplicationFactor: int16(cmp.Or(t.Replicas, -1)),
+		}
+		for name, value := range t.Settings {
+			one.Configs = append(one.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+		}
+		req.Topics = append(req.Topics, one)
+	}
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return nil, err
+	}
+	refused := Refusals{}
+	for _, t := range resp.Topics {
+		refused[t.Topic] = topicError("create", t.Topic, acl.Create, kerr.ErrorForCode(t.ErrorCode),
+			valueOf(t.ErrorMessage))
+	}
+	return refused, nil
+}
+
+// AddPartitions increases the partitions of topics to their numbers.
+func (c Bulk) AddPartitions(ctx context.Context, topics []NewTopic, dryRun bool) (Refusals, error) {
+	req := kmsg.NewPtrCreatePartitionsRequest()
+	req.ValidateOnly, req.TimeoutMillis = dryRun, int32(2*listTimeout.Milliseconds())
+	for _, t := range topics {
+		req.Topics = append(req.Topics, kmsg.CreatePartitionsRequestTopic{Topic: t.Name, Count: int32(t.Partitions)})
+	}
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return nil, err
+	}
+	refused := Refusals{}
+	for _, t := range resp.Topics {
+		refused[t.Topic] = topicError("alter", t.Topic, acl.Alter, kerr.ErrorForCode(t.ErrorCode),
+			valueOf(t.ErrorMessage))
+	}
+	return refused, nil
+}
+
+// ConfiguredGroups returns the groups that have settings of their own, as far as the user may see them.
+func (c Bulk) ConfiguredGroups(ctx context.Context) (names []string, err error) {
+	req := kmsg.NewPtrListConfigResourcesRequest()
+	req.ResourceTypes = []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.ConfigResources {
+		names = append(names, r.Name)
+	}
+	slices.Sort(names)
+	return names, settingsError(kmsg.ConfigResourceTypeBroker, "", acl.DescribeConfigs, resp.ErrorCode, nil)
+}
+
+// CountNodes returns the number of nodes, with those that are down.
+func (c Bulk) CountNodes(ctx context.Context) (int, error) {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeFencedBrokers = true
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return 0, err
+	}
+	return len(resp.Brokers), ResponseError("list the nodes", resp.ErrorCode, resp.ErrorMessage)
+}
+
+// CheckACLChanges returns an error if the user may not change ACLs. Their requests have no dry run, but that for the
+// ACL mode has one, and it needs the same right.
+func (c Bulk) CheckACLChanges(ctx context.Context) error {
+	answers, err := c.adm.ValidateAlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: ACLMode, Value: new("audit")}})
+	if err = cmp.Or(err, alterError("change ACLs", answers)); errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return brokerError("change ACLs", err, "this needs the operation Alter on the cluster")
+	}
+	return err
+}
+
+// MayDescribe reports whether the user may describe topics with all of these names, which need not exist.
+func (c Bulk) MayDescribe(ctx context.Context, names ...string) (bool, error) {
+	all, err := c.adm.ListTopicsWithInternal(ctx, names...)
+	for _, t := range all {
+		err = cmp.Or(err, hidden(t.Err))
+	}
+	if hidden(err) != nil {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// hidden returns err if it refuses the access to a topic, and otherwise nil.
+func hidden(err error) error {
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return err
+	}
+	return nil
+}
+
+// WasWritten reports whether a topic has records, or has ever had any.
+func (c Bulk) WasWritten(ctx context.Context, topic string) (written bool, err error) {
+	ends, err := c.adm.ListEndOffsets(ctx, topic)
+	ends.Each(func(end kadm.ListedOffset) { written = written || end.Offset > 0 })
+	return written, cmp.Or(err, ends.Error())
+}

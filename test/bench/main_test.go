@@ -11,6 +11,7 @@
 //	search   the search for records of the web console, and the latency of a producer beside it
 //	tier     tiered storage: remote reads, local disks, a new replica, a clone
 //	scale    the cost of idle partitions
+//	fixture  the start and the memory of a cluster for tests, and twenty such clusters at once
 //
 // ARGS passes the flags of this package: make bench WHAT=scale ARGS='-partitions 10,100'. The folder peers compares
 // Chronik with other servers, and loadgen is a client that needs little processor time.
@@ -34,9 +35,9 @@ import (
 )
 
 var (
-	rounds  = flag.Int("rounds", 5, "disk, secure: interleaved rounds")
+	rounds  = flag.Int("rounds", 5, "disk, secure: interleaved rounds; fixture: a quarter of the starts")
 	seconds = flag.Int("seconds", 5, "disk, secure, scale: seconds of each measurement")
-	exe     = flag.String("exe", "", "disk, reads, secure, scale: measure this binary (an absolute path)")
+	exe     = flag.String("exe", "", "disk, fixture, reads, secure, scale: measure this binary (an absolute path)")
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

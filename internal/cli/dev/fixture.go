@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/devcluster"
@@ -20,8 +21,10 @@ import (
 )
 
 // fixtureSettings come before those of --set. With small files of the raftlog, a node allocates 9 MiB of the disk
-// instead of 140 MiB.
-var fixtureSettings = []string{"raftlog.file_bytes=4MiB", "raftlog.max_bytes=64MiB"}
+// instead of 140 MiB. And the first consumer of a group does not wait for others.
+var fixtureSettings = []string{
+	"raftlog.file_bytes=4MiB", "raftlog.max_bytes=64MiB", "group.initial_rebalance_delay=0s",
+}
 
 // ownSettings are those that a fixture chooses for each node.
 var ownSettings = []string{"node.id", "node.data_dir", "kafka.listen", "raft.listen", "admin.listen", "cluster.peers"}
@@ -34,6 +37,11 @@ func (f *devFlags) withFixture(ctx context.Context, c *cobra.Command, out io.Wri
 	if err := cmp.Or(f.check(), f.checkFixture(keep)); err != nil {
 		return err
 	}
+	for _, v := range os.Environ() {
+		if name, _, _ := strings.Cut(v, "="); config.IsSetting(v) {
+			warn(c.ErrOrStderr(), "a fixture ignores the variable %s; --set changes a setting", name)
+		}
+	}
 	o := f.Options
 	o.Isolated, o.Set = true, slices.Concat(fixtureSettings, f.Set)
 	if !keep {
@@ -45,6 +53,9 @@ func (f *devFlags) withFixture(ctx context.Context, c *cobra.Command, out io.Wri
 	}
 	err = f.start(ctx, &running{Cluster: t.Cluster, fixture: t}, out, c.ErrOrStderr(),
 		func(ctx context.Context, cl *running) error {
+			if err := t.CheckDisk(ctx); err != nil {
+				return hint.With(err, "free space, or choose another disk with TMPDIR or --data-dir")
+			}
 			defer watchNodes(t, c.ErrOrStderr())()
 			return use(ctx, cl)
 		})

@@ -8,11 +8,13 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/config"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/ui"
 )
@@ -57,7 +59,7 @@ func (f *devFlags) runCommand(c *cobra.Command, args []string) error {
 		if err := endStart(); err != nil {
 			return err
 		}
-		cmd.Env = os.Environ()
+		cmd.Env = slices.DeleteFunc(os.Environ(), config.IsSetting) // one may name the object store of another cluster
 		for name, value := range cl.describe().Env {
 			cmd.Env = append(cmd.Env, name+"="+value)
 		}

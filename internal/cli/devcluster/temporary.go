@@ -5,10 +5,14 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
+
+	"chronik/internal/base/hint"
 )
 
 // Temporary is a cluster on free ports for one run of tests, of a benchmark or of the demo. It leaves no process and no
@@ -77,7 +81,10 @@ func (t *Temporary) openKept() (err error) {
 	if t.lock, err = Lock(t.dir); err != nil {
 		return err
 	}
-	if err = t.UnmarkEphemeral(); err == nil {
+	if _, err = os.Stat(t.File()); err == nil { // its nodes would dial their old ports, which others may have now
+		err = hint.With(fmt.Errorf("%s has the data of an earlier cluster", t.dir),
+			"a cluster on free ports begins empty: remove the directory, or choose another --data-dir")
+	} else if err = t.UnmarkEphemeral(); err == nil {
 		t.Guard, err = t.StartGuard(false)
 	}
 	if err != nil {
@@ -99,6 +106,15 @@ func StartTemporary(ctx context.Context, o Options, keep bool) (*Temporary, erro
 		return nil, errors.Join(err, t.Stop())
 	}
 	return t, nil
+}
+
+// CheckDisk returns an error if the nodes refuse records because their disk is full. Such nodes count as ready.
+func (t *Temporary) CheckDisk(ctx context.Context) error {
+	page, _ := t.Nodes[0].Get(ctx, "/readyz") // after an error, it has no such warning
+	if strings.Contains(string(page), "warning: the disk is full") {
+		return fmt.Errorf("the disk of %s is full, so the nodes refuse records", filepath.Dir(t.dir))
+	}
+	return nil
 }
 
 // Stop kills the nodes and removes the directory.

@@ -208,6 +208,9 @@ func TestDevRun(t *testing.T) {
 				chronik dev restart 1 >list && echo "store=$CHRONIK_OBJECT_STORE_URL"'`,
 			0, "store=\n", "a fixture ignores the variable CHRONIK_OBJECT_STORE_URL",
 		},
+		{"CHRONIK_VERSION=1 " + one + "-- printenv CHRONIK_VERSION", 0, "1\n", "CHRONIK_VERSION is no setting"},
+		{one + `-- sh -c 'grep -c unsynced "$CHRONIK_DEV_DIR/dev.json"'`, 0, "1\n", ""},
+		{one + "--data-dir kept -- grep -c unsynced kept/dev.json", 1, "0\n", ""},
 		{one + "--secure -- chronik topic create orders >created", 0, "", ""},
 		{
 			one + `-- sh -c 'kill -9 $(chronik dev ps | awk "NR == 2 { print \$2 }")

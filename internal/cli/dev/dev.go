@@ -18,6 +18,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
+	"chronik/internal/cli/devcluster/guardwait"
 	"chronik/internal/cli/ui"
 )
 
@@ -158,11 +159,7 @@ func newGuard(f *devFlags) *cobra.Command {
 	remove := false
 	c := &cobra.Command{
 		Use: "guard", Hidden: true, Args: cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			signal.Ignore(syscall.SIGHUP, syscall.SIGINT,
-				syscall.SIGTERM) // it ends soon after the process that it guards
-			return devcluster.RunGuard(c.InOrStdin(), f.Dir, remove)
-		},
+		RunE: func(*cobra.Command, []string) error { return devcluster.RunGuard(guardwait.Input, f.Dir, remove) },
 	}
 	c.Flags().BoolVar(&remove, "remove", false, "remove the directory afterwards")
 	return c

@@ -45,7 +45,7 @@ func (f *devFlags) withFixture(ctx context.Context, c *cobra.Command, out io.Wri
 	o := f.Options
 	o.Isolated, o.Set = true, slices.Concat(fixtureSettings, f.Set)
 	if !keep {
-		o.Dir = devcluster.TempDir(os.TempDir(), "chronik-dev")
+		o.Dir, o.Unsynced = devcluster.TempDir(os.TempDir(), "chronik-dev"), true
 	}
 	t, err := devcluster.NewTemporary(o, keep)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/config"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/ui"
 	"chronik/internal/server/operate"
@@ -73,6 +74,9 @@ func (f *devFlags) withFixedPorts(c *cobra.Command, out io.Writer, use user) err
 // start starts the nodes, and calls use when they are ready. It writes a line for each node to out. The caller stops
 // the nodes.
 func (f *devFlags) start(ctx context.Context, cl *running, out, errw io.Writer, use user) error {
+	for _, w := range config.UnknownVariables(os.Environ()) { // nobody reads the warnings in the logs of the nodes
+		warn(errw, "%s", w.Msg)
+	}
 	f.secure = f.secure || cl.Secure()
 	if f.secure {
 		if err := cl.MakeSecure(); err != nil {

@@ -39,8 +39,9 @@ type Node struct {
 // Cluster is the content of dev.json.
 type Cluster struct {
 	Nodes []Node `json:"nodes"`
-	// Isolated is Options.Isolated.
+	// Isolated and Unsynced are those of Options.
 	Isolated bool   `json:"isolated,omitempty"`
+	Unsynced bool   `json:"unsynced,omitempty"`
 	dir      string // absolute
 }
 
@@ -59,6 +60,9 @@ type Options struct {
 	Set []string
 	// Isolated hides the variables that begin with CHRONIK_ from the nodes, so that they take no settings from them.
 	Isolated bool
+	// Unsynced makes the nodes leave out all syncs in Dir. It is only for a directory that no cluster will open after
+	// this one. A node that is killed loses nothing, because the operating system has its writes.
+	Unsynced bool
 }
 
 // MaxBasePort returns the highest base port for a cluster of this many nodes.
@@ -97,7 +101,7 @@ func describe(o Options, portsOf func(id int) ports) (*Cluster, error) {
 	for i := 1; i <= o.Nodes; i++ {
 		peers = append(peers, fmt.Sprintf("%d@%s", i, loopback(portsOf(i).raft)))
 	}
-	c := &Cluster{dir: dir, Isolated: o.Isolated}
+	c := &Cluster{dir: dir, Isolated: o.Isolated, Unsynced: o.Unsynced}
 	for i := 1; i <= o.Nodes; i++ {
 		p := portsOf(i)
 		n := Node{

@@ -123,7 +123,9 @@ func TestWaitNode(t *testing.T) {
 // TestLastError checks that only errors since the last start of the node are reported.
 func TestLastError(t *testing.T) {
 	c := &Cluster{dir: t.TempDir()}
-	for output, want := range map[string]string{"killed\n": "", "chronik: error: new\nchronik: hint: x\n": ": new"} {
+	for output, want := range map[string]string{
+		"killed\n": "", "chronik: error: new\nchronik: hint: x\n": ": new", "panic: bug\n\ngoroutine 1\n": ": panic: bug",
+	} {
 		c.Nodes = []Node{{ID: 1, Argv: []string{"printf", "%s", output}}}
 		if err := os.WriteFile(c.LogPath(1), []byte("chronik: error: of an earlier run\n"), 0o600); err != nil {
 			t.Fatal(err)
@@ -168,7 +170,7 @@ func TestGuard(t *testing.T) {
 		if err := c.save(); err != nil {
 			t.Fatal(err)
 		}
-		if err := RunGuard(strings.NewReader(input), c.dir, true); err != nil {
+		if err := RunGuard([]byte(input), c.dir, true); err != nil {
 			t.Errorf("input %q: %v", input, err)
 		}
 		if _, err := os.Stat(c.File()); (err == nil) != kept {

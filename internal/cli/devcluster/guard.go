@@ -52,12 +52,17 @@ func (g *Guard) tell(line string) {
 // Close makes the guard process do its work, and waits until it has ended.
 func (g *Guard) Close() {
 	_ = g.pipe.Close()
-	_ = g.cmd.Wait() // this process has done the same work before
+	_ = g.cmd.Wait() // the caller has tried the same work, and knows its errors
 }
 
-// RunGuard is the guard process. It waits for the end of in and kills the cluster's nodes then.
-func RunGuard(in io.Reader, dir string, remove bool) error {
-	text, _ := io.ReadAll(in)
+// dismiss ends the guard process at once, because this process has done its work.
+func (g *Guard) dismiss() {
+	_ = g.cmd.Process.Kill() // an error means that it has ended
+	g.Close()
+}
+
+// RunGuard is the work of the guard process after the end of its input, which has this text.
+func RunGuard(text []byte, dir string, remove bool) error {
 	other := 0
 	for line := range strings.Lines(string(text)) {
 		remove = remove && line != keepFiles

@@ -51,21 +51,8 @@ func (c *Cluster) Start(i int) error {
 	if err := c.save(); err != nil {
 		return err
 	}
-	_, _ = io.WriteString(release, "\n") // if the node has ended, its log has the reason
+	_, _ = io.WriteString(release, c.releaseText()) // if the node has ended, its log has the reason
 	return nil
-}
-
-// heldVariable is set for a node that Start has started. Older releases would refuse a name that begins with CHRONIK_.
-const heldVariable = "HELD_BY_CHRONIK_DEV"
-
-// AwaitRelease lets a node that Start has started wait until dev.json names it. It returns false if that will not
-// happen, because Start has failed or its process was killed. Then the node must end, because nobody would stop it.
-func AwaitRelease(stdin io.Reader) bool {
-	if os.Getenv(heldVariable) == "" {
-		return true
-	}
-	_, err := io.ReadFull(stdin, make([]byte, 1))
-	return err == nil
 }
 
 // StartAll starts all nodes.
@@ -199,7 +186,7 @@ func (n *Node) Wipe() error {
 	return err
 }
 
-// recentLog returns at most the last 64 KiB that the node logged since its start. The file also holds earlier runs.
+// recentLog returns at most the last MiB that the node logged since its start. The file also holds earlier runs.
 func (c *Cluster) recentLog(n *Node) string {
 	f, err := os.Open(c.LogPath(n.ID))
 	if err != nil {
@@ -210,7 +197,7 @@ func (c *Cluster) recentLog(n *Node) string {
 	if err != nil {
 		return ""
 	}
-	from := max(n.LogFrom, end-64<<10)
+	from := max(n.LogFrom, end-1<<20)
 	b := make([]byte, max(end-from, 0))
 	if _, err := f.ReadAt(b, from); err != nil {
 		return ""

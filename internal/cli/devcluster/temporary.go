@@ -120,7 +120,7 @@ func (t *Temporary) CheckDisk(ctx context.Context) error {
 // Stop kills the nodes and removes the directory.
 func (t *Temporary) Stop() error {
 	defer t.ports.release()
-	defer t.Guard.Close()
+	defer t.Guard.dismiss()
 	if t.Keep {
 		t.Guard.tell(keepFiles)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
 )
 
 // TestReservation checks that a reserved port refuses connections, that a node can listen there again and again, and
@@ -77,7 +78,26 @@ func TestNodeIsHeldUntilItIsNamed(t *testing.T) {
 func TestGuardWithoutNodes(t *testing.T) {
 	c := &Cluster{dir: t.TempDir()}
 	testkit.NoErr(t, os.WriteFile(c.LogPath(1), nil, 0o600))
-	testkit.NoErr(t, RunGuard(strings.NewReader(""), c.dir, true))
+	testkit.NoErr(t, RunGuard(nil, c.dir, true))
 	_, err := os.Stat(c.dir)
 	testkit.WantErr(t, err, os.ErrNotExist)
+}
+
+// TestOnlyUnsyncedClustersLeaveOutSyncs also checks that files elsewhere, as in an object store, are still synced.
+func TestOnlyUnsyncedClustersLeaveOutSyncs(t *testing.T) {
+	t.Setenv(heldVariable, "1")
+	defer func(was vfs.FS) { vfs.Default = was }(vfs.Default)
+	parent := t.TempDir()
+	for _, unsynced := range []bool{false, true} {
+		c := testkit.Must(New(Options{Dir: filepath.Join(parent, "a"), Nodes: 1, Unsynced: unsynced}))
+		AwaitRelease(strings.NewReader(c.releaseText()))
+		for dir, want := range map[string]bool{"a": unsynced, "ab": false} {
+			testkit.NoErr(t, os.MkdirAll(filepath.Join(parent, dir), 0o700))
+			f := testkit.Must(vfs.Default.Create(filepath.Join(parent, dir, "file")))
+			testkit.NoErr(t, f.Close())
+			if skipped := f.Sync() == nil; skipped != want { // a real sync of a closed file fails
+				t.Errorf("unsynced %t: the sync in %s is left out: %t", unsynced, dir, skipped)
+			}
+		}
+	}
 }

@@ -30,7 +30,8 @@ func tuneCollector() {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	debug.SetGCPercent(heapGrowth)
+	defer debug.SetGCPercent(heapGrowth)
+	debug.SetGCPercent(-1) // else the growing ballast would cause ten collections, which delay the start
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return // it would count the ballast
 	}

@@ -92,11 +92,12 @@ func (f *fixture) left() error {
 
 func (f *fixture) awaitEnd() {
 	f.t.Helper()
-	(&harness.Cluster{TB: f.t}).Eventually(time.Minute, "the fixture is gone", f.left)
+	(&harness.Cluster{TB: f.t}).Eventually(20*time.Second, "the fixture is gone", f.left)
 }
 
 type addresses struct {
 	Bootstrap, Registry, Dir string
+	PID                      int
 	Nodes                    []struct{ Kafka string }
 }
 
@@ -157,7 +158,7 @@ func TestFixtureIsKilled(t *testing.T) {
 	t.Parallel()
 	harness.Slot(t)
 	const script = `chronik dev run --nodes 1 -- sh -c '
-		kill -STOP $(chronik dev restart 1 | tr -d "):" | cut -d " " -f 5) && echo $PPID; sleep 600; :' "$TMPDIR"; :`
+		kill -STOP $(chronik dev restart 1 | tr -d "):" | cut -d " " -f 5) && echo $PPID; sleep 100; :' "$TMPDIR"; :`
 	for name, victim := range map[string]func(parent, dev int) int{
 		"dev":               func(_, dev int) int { return dev },
 		"its parent":        func(parent, _ int) int { return parent },
@@ -179,7 +180,11 @@ func TestFixtureWithoutParent(t *testing.T) {
 	f := newFixture(t, `exec 3<&0; (read -r _ <&3; exec chronik dev --base-port 0 --json --nodes 1) &`)
 	testkit.Must(f.cmd.StdinPipe())
 	testkit.NoErr(t, f.start().cmd.Wait()) // it closes the input
-	if r := f.wait(); r.out != "" || !strings.Contains(r.errs, "the process that started this fixture has ended") {
+	var a addresses
+	if json.NewDecoder(f.out).Decode(&a) == nil {
+		t.Fatal("the fixture runs", syscall.Kill(a.PID, syscall.SIGTERM))
+	}
+	if r := f.wait(); !strings.Contains(r.errs, "the process that started this fixture has ended") {
 		t.Errorf("%+v", r)
 	}
 	testkit.NoErr(t, f.left())
@@ -228,6 +233,21 @@ func TestDevRun(t *testing.T) {
 			t.Errorf("%s: %+v", c.script, r)
 		}
 		testkit.NoErr(t, f.left())
+	}
+}
+
+// TestFixtureOnSmallDisk runs a node on a disk of which 20 MiB are free, and then on one with 10 MiB.
+func TestFixtureOnSmallDisk(t *testing.T) {
+	t.Parallel()
+	harness.Slot(t)
+	if exec.Command("unshare", "-m", "mount", "-t", "tmpfs", "tmpfs", t.TempDir()).Run() != nil {
+		t.Skip("mounting needs root and Linux")
+	}
+	const run = "echo one | chronik dev run --nodes 1 -- chronik produce orders"
+	r := newFixture(t, `unshare -m sh -ec 'mount -t tmpfs -o size=100m tmpfs "$TMPDIR"
+		fallocate -l 80m "$TMPDIR/a"; `+run+`; fallocate -l 10m "$TMPDIR/b"; `+run+`'`).start().wait()
+	if r.code != 1 || !strings.HasPrefix(r.errs, "records=1 ") || !strings.Contains(r.errs, "is full, so the nodes") {
+		t.Errorf("%+v", r)
 	}
 }
 

@@ -3,6 +3,7 @@ package dev
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -38,7 +39,8 @@ func (f *devFlags) withFixture(ctx context.Context, c *cobra.Command, out io.Wri
 		return err
 	}
 	for _, v := range os.Environ() {
-		if name, _, _ := strings.Cut(v, "="); config.IsSetting(v) {
+		if config.IsSetting(v) {
+			name, _, _ := strings.Cut(v, "=")
 			warn(c.ErrOrStderr(), "a fixture ignores the variable %s; --set changes a setting", name)
 		}
 	}
@@ -48,6 +50,9 @@ func (f *devFlags) withFixture(ctx context.Context, c *cobra.Command, out io.Wri
 		o.Dir, o.Unsynced = devcluster.TempDir(os.TempDir(), "chronik-dev"), true
 	}
 	t, err := devcluster.NewTemporary(o, keep)
+	if errors.As(err, new(*os.PathError)) {
+		return hint.With(err, "TMPDIR or --data-dir chooses the place of the fixture's directory")
+	}
 	if err != nil {
 		return err
 	}

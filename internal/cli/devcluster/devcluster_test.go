@@ -124,7 +124,8 @@ func TestWaitNode(t *testing.T) {
 func TestLastError(t *testing.T) {
 	c := &Cluster{dir: t.TempDir()}
 	for output, want := range map[string]string{
-		"killed\n": "", "chronik: error: new\nchronik: hint: x\n": ": new", "panic: bug\n\ngoroutine 1\n": ": panic: bug",
+		"killed\n": "", "chronik: error: new\nchronik: hint: x\n": ": new",
+		"panic: bug\n\ngoroutine 1\n": ": panic: bug",
 	} {
 		c.Nodes = []Node{{ID: 1, Argv: []string{"printf", "%s", output}}}
 		if err := os.WriteFile(c.LogPath(1), []byte("chronik: error: of an earlier run\n"), 0o600); err != nil {

@@ -36,7 +36,8 @@ type Temporary struct {
 func TempDir(parent, prefix string) string { return filepath.Join(parent, prefix+"-"+rand.Text()[:10]) }
 
 // NewTemporary reserves the ports and makes the directory o.Dir. It starts no node. The cluster has three nodes if
-// o.Nodes is 0, and o.BasePort is ignored. With keep the directory may exist already, and it is never removed.
+// o.Nodes is 0, and o.BasePort is ignored. With keep the directory may exist, without a cluster, and it is never
+// removed.
 func NewTemporary(o Options, keep bool) (*Temporary, error) {
 	o.Nodes = cmp.Or(o.Nodes, 3)
 	t := &Temporary{Keep: keep}
@@ -63,7 +64,7 @@ func (t *Temporary) openNew() (err error) {
 		return err
 	}
 	if err = os.Mkdir(t.dir, 0o700); err != nil {
-		t.Guard.tell(keepFiles)
+		t.Guard.tell(keepFiles) // the directory may be that of another program
 	} else {
 		t.lock, err = Lock(t.dir)
 	}

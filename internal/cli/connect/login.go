@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/vfs"
 	"chronik/internal/cli/ui"
 	"chronik/internal/security/clientconfig"
 	"chronik/internal/server/auth"
@@ -75,18 +76,12 @@ const localSeed = "localhost:9092"
 
 // DialLocal returns a dialer that connects to a socket of the node with this data directory. It ignores the address.
 func DialLocal(dir, name string) func(context.Context, string, string) (net.Conn, error) {
-	return func(ctx context.Context, _, _ string) (net.Conn, error) {
-		folder, err := os.Open(filepath.Join(dir, "local"))
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = folder.Close() }()
-		path := filepath.Join(dir, "local", name)
-		short := fmt.Sprintf("/proc/self/fd/%d/%s", folder.Fd(), name)
-		if len(path) > 100 { // a socket's address has 108 bytes
-			path = short
-		}
-		return (&net.Dialer{}).DialContext(ctx, "unix", path)
+	return func(ctx context.Context, _, _ string) (conn net.Conn, err error) {
+		err = vfs.WithShortPath(filepath.Join(dir, "local", name), func(short string) (err error) {
+			conn, err = (&net.Dialer{}).DialContext(ctx, "unix", short)
+			return err
+		})
+		return conn, err
 	}
 }
 

@@ -3,10 +3,11 @@ package auth
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+
+	"chronik/internal/base/vfs"
 )
 
 // localDir is the directory of the local sockets, below the data directory.
@@ -17,9 +18,6 @@ const (
 	KafkaSocket   = "kafka.sock"   // it speaks Kafka's protocol
 	ControlSocket = "control.sock" // it speaks HTTP
 )
-
-// maxSocketPath is the longest path that every system accepts as the address of a socket.
-const maxSocketPath = 100
 
 // ListenLocal opens a socket. Only the owner of the data directory can open its directory. The data directory is
 // locked, so an existing socket belongs to a process that has ended.
@@ -35,18 +33,14 @@ func ListenLocal(dataDir, name string) (net.Listener, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
-	if len(path) > maxSocketPath {
-		folder, err := os.Open(dir)
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = folder.Close() }()
-		path = fmt.Sprintf("/proc/self/fd/%d/%s", folder.Fd(), name)
-	}
-	l, err := (&net.ListenConfig{}).Listen(context.Background(), "unix", path)
+	var l net.Listener
+	err := vfs.WithShortPath(path, func(short string) (err error) {
+		l, err = (&net.ListenConfig{}).Listen(context.Background(), "unix", short)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
-	l.(*net.UnixListener).SetUnlinkOnClose(false) // path may have lost its meaning by then
+	l.(*net.UnixListener).SetUnlinkOnClose(false) // the short path has lost its meaning by then
 	return l, nil
 }

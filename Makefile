@@ -7,6 +7,8 @@ GOFUMPT := mvdan.cc/gofumpt@v0.12.0
 LINT := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 VERSITYGW := github.com/versity/versitygw/cmd/versitygw@v1.8.0
 AZURITE := azurite@3.35.0
+HELM := kubernetes-helm=4.2.0
+KUBERNETES := kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
 
 # The packages of tests with real processes have the build tag long.
 TEST := go test -tags long -count=1 -v
@@ -17,6 +19,9 @@ first = $1 $(filter-out $1,$2)
 # $(call variant,DEFAULT) is the command in the variable TARGET.WHAT.
 variants = $(sort $(patsubst $@.%,%,$(filter $@.%,$(.VARIABLES))))
 variant = $(or $($@.$(or $(WHAT),$1)),$(error WHAT is one of: $(variants))) $(ARGS)
+# $(call conda,PACKAGES) installs programs of conda-forge for the command that follows.
+conda = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
+	micromamba create -q -y -p "$$dir/env" -c conda-forge $1 && PATH="$$dir/env/bin:$$PATH"
 
 ##@ every day
 
@@ -54,6 +59,20 @@ docs: ## write docs/reference and the console's types anew
 	go run ./cmd/chronik reference >docs/reference/commands.md
 	CHRONIK_TEST_UPDATE=1 go test -count=1 ./test/reference
 	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -run '^TestCommands$$' ./test/cli
+
+# The checks of 'go vet' from the sources: macOS with all tests and tags, and the program for Windows. The vet of our
+# version of Go does not have scannererr.
+systems.vet = go build -C test/systems -o $(CURDIR)/bin/vet . && export CGO_ENABLED=0 && \
+	GOOS=darwin GOARCH=arm64 GOFLAGS="$$GOFLAGS -tags=long,bench" bin/vet -scannererr=false ./... && \
+	GOOS=windows GOARCH=amd64 bin/vet -scannererr=false -test=false ./cmd/chronik ./internal/cli/...
+# Without optimizations, the compiler needs half the time. No file of ours depends on the architecture.
+systems.build = CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 go build '-gcflags=all=-N -l -dwarf=false' -o /dev/null ./cmd/chronik
+# The code for other systems runs on this one, in a real cluster.
+systems.portable = GOFLAGS="$$GOFLAGS '-gcflags=chronik/...=-N -l -dwarf=false'" \
+	go test -tags portable -count=1 -vet=off ./internal/base/vfs ./test/cluster
+systems.all = $(systems.portable) && $(systems.vet) && $(systems.build)
+systems: ## vet for macOS and Windows, compile for macOS, and run their code here (WHAT=build|portable|vet)
+	$(call variant,all)
 
 ##@ faults
 
@@ -138,14 +157,22 @@ compat.azure = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 # The serializers of five libraries while the registry's leader is killed. One of them needs cc.
 compat.schemas = test/compat/run.sh --install schemas-python schemas-kafkajs schemas-java schemas-go && \
 	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/compat/schemas -run '^TestClients$$'
-compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka|migrating|mirror|registry|s3|schemas)
+# The Helm chart in a real API server, from micromamba. As root, also its pods as processes.
+compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
+	go test -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer|Pods)'
+compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka|kubernetes|migrating|mirror|registry|s3|schemas)
 	$(call variant,clients)
 
-examples: ## run the programs of Getting started (python3, java, mvn, npm)
+examples: ## run the programs of Getting started and of Test with Chronik (python3, java, mvn, npm)
 	examples/run.sh
 
 console: ## the types of the web console, and whether the program has its newest build (npm)
 	cd console && npm ci --no-audit --no-fund && npm run check
+
+chart.check = $(call conda,$(HELM)) CHRONIK_TEST_HELM=1 go test -count=1 -vet=off ./deploy -run '^TestChart'
+chart.write = export CHRONIK_TEST_UPDATE=1 && $(chart.check)
+chart: ## check the Helm chart with micromamba's Helm (WHAT=write: make deploy/kubernetes.yaml from it)
+	$(call variant,check)
 
 pictures: ## make the pictures of the web console in docs/images anew (chromium)
 	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -timeout 20m -run '^TestPictures$$' ./test/console
@@ -157,6 +184,7 @@ BENCH := mkdir -p tmp && GOTMPDIR='$(or $(GOTMPDIR),$(CURDIR)/tmp)' go test -tag
 # The least speed of repeated reads, as a share of that of a bare sendfile. Half of their usual speed is below it.
 LEAST_READS := 0.4
 bench.disk = $(BENCH) -run '^TestDisk$$'
+bench.fixture = $(BENCH) -run '^TestFixture$$'
 bench.guard = $(BENCH) -run '^Test(Disk|Reads)$$' -rounds 3 -seconds 2 -most 3 -dearest 10 -least-reads $(LEAST_READS)
 bench.peers = go run ./test/bench/peers
 bench.reads = $(BENCH) -run '^TestReads$$' -least-reads $(LEAST_READS)
@@ -169,11 +197,13 @@ bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-st
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
-bench: ## measure (WHAT=disk|guard|peers|reads|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
+bench: ## measure (WHAT=disk|fixture|guard|peers|reads|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
 	$(call variant,disk)
 
-release: ## static builds for linux on amd64 and arm64 with checksums, into dist
-	@deploy/release.sh
+release.all = deploy/release.sh
+release.local = SYSTEMS=$$(go env GOHOSTOS) ARCHS=$$(go env GOHOSTARCH) deploy/release.sh
+release: ## archives, packages, images, Python wheels and the Helm chart, into dist (WHAT=local: only for this machine)
+	@$(call variant,all)
 
 nightly: ## the tests named TestNightly..., limits of time, the race detector, fuzzing, new simulation seeds, stores
 	CHRONIK_TEST_NIGHTLY=1 $(TEST) -timeout 60m -run '^TestNightly' $(call packages,^func TestNightly)
@@ -185,8 +215,8 @@ nightly: ## the tests named TestNightly..., limits of time, the race detector, f
 	$(MAKE) compat WHAT=s3
 	$(MAKE) compat WHAT=azure
 
-full: lint test console race long examples ## everything; takes hours
-	for what in clients connect groups schemas kafka mirror; do $(MAKE) compat WHAT=$$what || exit; done
+full: lint test systems console chart race long examples ## everything; takes hours
+	for what in clients connect groups schemas kafka mirror kubernetes; do $(MAKE) compat WHAT=$$what || exit; done
 	$(MAKE) crash sim
 	for what in kill storm rounds txn; do $(MAKE) chaos WHAT=$$what || exit; done
 	for what in shares limits balance transfer input start; do $(MAKE) stress WHAT=$$what || exit; done
@@ -197,5 +227,5 @@ full: lint test console race long examples ## everything; takes hours
 help: ## print the targets
 	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' Makefile
 
-.PHONY: build test lint fmt race long docs sim crash chaos stress fuzz fuzz-corpus mutation compat examples console \
-	pictures bench release nightly full help
+.PHONY: build test lint fmt race long docs systems sim crash chaos stress fuzz fuzz-corpus mutation compat examples \
+	console chart pictures bench release nightly full help

@@ -1,51 +1,104 @@
 #!/usr/bin/env bash
-# Builds a release for Linux into dist: for each architecture an archive, a .deb, an .rpm and a container image, all with the
-# same static binary, and the checksums. The same commit and Go version give the same bytes, because no time, path, user or
-# build id of this machine goes in. TestNightlyRelease checks it, and installs the packages.
-# usage: [DIST=dist] [ARCHS="amd64 arm64"] deploy/release.sh
+# Builds a release into dist, with the Helm chart and the checksums. For each architecture it has:
+#   linux    an archive, a .deb, an .rpm, a container image and a Python wheel, all with the same static binary
+#   darwin   an archive and a Python wheel
+#   windows  a zip with the client commands, only for amd64, which Windows on arm64 runs too
+# The same commit and tools give the same bytes, because no time, path or user of this machine goes in.
+# TestNightlyRelease checks it, and installs the packages. It needs Go, git, tar, gzip, and zip for Windows. It uses only
+# options that the tools of macOS have too, but their archives have other bytes.
+# usage: [DIST=dist] [SYSTEMS="linux darwin windows"] [ARCHS="amd64 arm64"] deploy/release.sh
 set -euo pipefail
 cd "$(dirname "$0")/.."
+fail() { echo "release: $*" >&2; exit 1; }
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 dist=${DIST:-dist}
 version=$(sed -n 's/^const version = "\(.*\)"$/\1/p' internal/cli/version.go)
-[ -n "$version" ] || { echo "release: no version in internal/cli/version.go" >&2; exit 1; }
+[ -n "$version" ] || fail "no version in internal/cli/version.go"
+targets=
+for system in ${SYSTEMS:-linux darwin windows}; do
+  for arch in ${ARCHS:-amd64 arm64}; do
+    case $system-$arch in
+      linux-amd64 | linux-arm64 | darwin-amd64 | darwin-arm64) ;;
+      windows-amd64) command -v zip >/dev/null || fail 'Windows needs the program zip; SYSTEMS="linux darwin" leaves it out' ;;
+      windows-arm64) continue ;;
+      *) fail "no build for $system on $arch: SYSTEMS has linux, darwin or windows, and ARCHS has amd64 or arm64" ;;
+    esac
+    targets+=" $system-$arch"
+  done
+done
+[ -n "$targets" ] || fail "Windows has only a build for amd64"
 # The time stamp of all files is the time of the commit.
 export SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || echo 0)}
+export TZ=UTC LC_ALL=C COPYFILE_DISABLE=1
+stamp=$(date -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M.%S 2>/dev/null || date -r "$SOURCE_DATE_EPOCH" +%Y%m%d%H%M.%S)
+owner=(--uid 0 --gid 0)
+[[ $(tar --version) != *GNU* ]] || owner=(--owner=0 --group=0)
+sum=(sha256sum)
+command -v sha256sum >/dev/null || sum=(shasum -a 256)
 # The environment does not change the binaries. They run on every processor of their architecture.
 export CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOFLAGS='-trimpath -buildvcs=false' GOEXPERIMENT=
 rm -rf "$dist"
 mkdir -p "$dist"
-extra=$(mktemp -d)
-trap 'rm -rf "$extra"' EXIT
+dist=$(cd "$dist" && pwd)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
 
 # settle DIRECTORY gives all files the same modes and time stamps on every machine.
 settle() {
   chmod -R u=rwX,go=rX "$1"
-  find "$1" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} +
+  find "$1" -exec touch -h -t "$stamp" {} +
 }
 
-# The man pages, the shell completions and the unit are the same for every architecture.
-CHRONIK_PACKAGE_FILES=$extra go test -count=1 -vet=off -run '^TestPackageFiles$' ./internal/cli >&2
-gzip --no-name --best "$extra"/man/*
-# The packages install the binary into /usr/bin.
-sed 's|/usr/local/bin/|/usr/bin/|' deploy/chronik.service >"$extra/chronik.service"
-settle "$extra"
+# pack NAME ARCHIVE makes an archive in dist of the directory NAME in work.
+pack() (
+  cd "$work"
+  settle "$1"
+  find "$1" | sort >names
+  case $2 in
+    *.zip) zip -q -X -9 "$dist/$2" -@ <names ;;
+    *) tar -c -f - --format=ustar --numeric-owner "${owner[@]}" --no-recursion -T names | gzip -n -9 >"$dist/$2" ;;
+  esac
+)
 
-for arch in ${ARCHS:-amd64 arm64}; do
-  name=chronik-$version-linux-$arch
-  files=$dist/$name
-  mkdir -p "$files/deploy"
-  GOOS=linux GOARCH=$arch go build -ldflags '-s -w -buildid=' -o "$files/chronik" ./cmd/chronik
-  deploy/package/readme.sh >"$files/README.md"
-  cp -R CHANGELOG.md LICENSE SECURITY.md docs "$files/"
-  cp deploy/{chronik.toml,chronik.service,grafana.json,alerts.yaml,compose.yaml,kubernetes.yaml} "$files/deploy/"
-  settle "$files"
-  tar --create --directory "$dist" --sort=name --format=ustar --owner=0 --group=0 --numeric-owner "$name" |
-    gzip --no-name --best >"$files.tar.gz"
+# linux_packages makes the packages and the image of the directory files.
+linux_packages() {
+  local extra=$work/extra format
+  if [ ! -d "$extra" ]; then # the man pages, the shell completions and the unit are the same for every architecture
+    mkdir "$extra"
+    CHRONIK_PACKAGE_FILES=$extra go test -count=1 -vet=off -run '^TestPackageFiles$' ./internal/cli >&2
+    gzip -n -9 "$extra"/man/*
+    # The packages install the binary into /usr/bin.
+    sed 's|/usr/local/bin/|/usr/bin/|' deploy/chronik.service >"$extra/chronik.service"
+    settle "$extra"
+  fi
   for format in deb rpm; do
     ARCH=$arch VERSION=$version FILES=$files EXTRA=$extra go run "$nfpm" package --config deploy/package/nfpm.yaml --packager "$format" --target "$dist" >&2
   done
   go run ./deploy/image -binary "$files/chronik" -arch "$arch" -version "$version" -out "$dist/chronik-$version-image-$arch.tar"
-  rm -r "${files:?}"
+}
+
+# A packaged Helm chart is an archive of its directory.
+cp -R deploy/helm/chronik "$work/"
+pack chronik "chronik-$version.tgz"
+
+for target in $targets; do
+  system=${target%-*} arch=${target#*-}
+  name=chronik-$version-$target
+  files=$work/$name
+  mkdir -p "$files/deploy"
+  ldflags='-s -w -buildid='
+  # New versions of macOS refuse a program without a UUID. Go makes it from the build id, which is a hash of the inputs.
+  [ "$system" != darwin ] || ldflags='-s -w'
+  GOOS=$system GOARCH=$arch go build -ldflags "$ldflags" -o "$files/" ./cmd/chronik
+  deploy/package/readme.sh >"$files/README.md"
+  cp -R CHANGELOG.md LICENSE SECURITY.md docs "$files/"
+  cp -R deploy/{chronik.toml,chronik.service,grafana.json,alerts.yaml,compose*.yaml,kubernetes.yaml,helm} "$files/deploy/"
+  if [ "$system" = windows ]; then
+    pack "$name" "$name.zip"
+    continue
+  fi
+  pack "$name" "$name.tar.gz"
+  go run ./deploy/wheel -binary "$files/chronik" -version "$version" -out "$dist" >&2
+  [ "$system" != linux ] || linux_packages
 done
-(cd "$dist" && sha256sum -- *.tar.gz *.deb *.rpm *.tar >SHA256SUMS && cat SHA256SUMS)
+(cd "$dist" && "${sum[@]}" chronik* >SHA256SUMS && cat SHA256SUMS)

@@ -2,11 +2,15 @@ package deploy
 
 import (
 	"archive/tar"
+	"archive/zip"
 	"bytes"
 	"compress/gzip"
 	"debug/elf"
+	"debug/macho"
+	"debug/pe"
 	"errors"
 	"io"
+	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
@@ -16,6 +20,7 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/base/testkit"
 	"chronik/test/harness"
 )
 
@@ -29,6 +34,8 @@ func TestNightlyRelease(t *testing.T) {
 		dist = buildTwice(t)
 	}
 	t.Run("archive", func(t *testing.T) { checkArchive(t, only(t, dist, "chronik-*-linux-amd64.tar.gz")) })
+	t.Run("macOS", func(t *testing.T) { checkMacOS(t, only(t, dist, "chronik-*-darwin-amd64.tar.gz")) })
+	t.Run("Windows", func(t *testing.T) { checkWindows(t, only(t, dist, "chronik-*-windows-amd64.zip")) })
 	t.Run("packages", func(t *testing.T) { tryPackages(t, dist) })
 	t.Run("image", func(t *testing.T) { tryImage(t, only(t, dist, "chronik-*-image-amd64.tar")) })
 }
@@ -50,7 +57,7 @@ func buildTwice(t *testing.T) string {
 	dist := filepath.Join(t.TempDir(), "dist")
 	for i := range sums {
 		cmd := exec.Command("./release.sh")
-		cmd.Env = append(os.Environ(), "DIST="+dist, "ARCHS=amd64", "GOFLAGS=-buildvcs=true")
+		cmd.Env = append(os.Environ(), "DIST="+dist, "SYSTEMS=", "ARCHS=amd64", "GOFLAGS=-buildvcs=true")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -60,8 +67,8 @@ func buildTwice(t *testing.T) string {
 		}
 		sums[i] = string(b)
 	}
-	if sums[0] != sums[1] || strings.Count(sums[0], "\n") != 4 {
-		t.Errorf("two builds differ, or do not have four files:\n%s%s", sums[0], sums[1])
+	if sums[0] != sums[1] || strings.Count(sums[0], "\n") != 9 {
+		t.Errorf("two builds differ, or do not have nine files:\n%s%s", sums[0], sums[1])
 	}
 	return dist
 }
@@ -75,6 +82,7 @@ func checkArchive(t *testing.T, archive string) {
 		"chronik", "LICENSE", "README.md", "CHANGELOG.md", "deploy/chronik.toml", "deploy/chronik.service",
 		"deploy/grafana.json", "deploy/alerts.yaml", "deploy/compose.yaml", "deploy/kubernetes.yaml", "SECURITY.md",
 		"docs/operating.md", "docs/reference/node-settings.md", "docs/reference/commands.md",
+		"deploy/compose-cluster.yaml", "deploy/helm/chronik/Chart.yaml",
 	} {
 		if len(files[want]) == 0 {
 			t.Errorf("no %s in the archive", want)
@@ -109,6 +117,35 @@ func checkArchive(t *testing.T, archive string) {
 	if name := filepath.Base(archive); name != "chronik-"+string(version)+"-linux-amd64.tar.gz" {
 		t.Errorf("archive %s of version %s", name, version)
 	}
+}
+
+// checkMacOS checks that the program has a UUID, without which new versions of macOS do not start it.
+func checkMacOS(t *testing.T, archive string) {
+	const loadUUID = 0x1b
+	bin := testkit.Must(macho.NewFile(bytes.NewReader(unpack(t, archive)["chronik"])))
+	if !slices.ContainsFunc(bin.Loads, func(l macho.Load) bool { return bin.ByteOrder.Uint32(l.Raw()) == loadUUID }) {
+		t.Error("the program has no UUID")
+	}
+}
+
+func checkWindows(t *testing.T, archive string) {
+	files := testkit.Must(zip.OpenReader(archive))
+	defer func() { _ = files.Close() }()
+	program := testkit.Must(fs.ReadFile(files, strings.TrimSuffix(filepath.Base(archive), ".zip")+"/chronik.exe"))
+	if bin := testkit.Must(pe.NewFile(bytes.NewReader(program))); bin.Machine != pe.IMAGE_FILE_MACHINE_AMD64 {
+		t.Errorf("the program is for the processor %#x", bin.Machine)
+	}
+}
+
+// A wrong name ends the script before it removes the last release.
+func TestReleaseOfAnUnknownSystem(t *testing.T) {
+	dist := t.TempDir()
+	cmd := exec.Command("./release.sh")
+	cmd.Env = append(os.Environ(), "DIST="+dist, "SYSTEMS=linux macos")
+	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "no build for macos") {
+		t.Errorf("%v: %s", err, out)
+	}
+	testkit.Must(os.Stat(dist))
 }
 
 // unpack returns the files of an archive by name, without the top directory.

@@ -65,7 +65,7 @@ func randomPorts(t *testing.T, e *engine) {
 	b := e.create("chronik", "CHRONIK_VERSION=a secret")
 	b.start()
 	b.awaitHealth(e.check, true)
-	b.chronik("", "topic", "create", "orders")
+	b.chronik("topics: {orders: {}}", "apply", "-f", "-")
 	roundTrip(t, e.bridge, b.ip+":9092", "without a command") // a host with Linux, or another container
 	for _, wrong := range []string{"0.0.0.0:32768", "32768", "localhost:0", "127.0.0.1:1\n[::]:1"} {
 		if _, err := b.try("", "/chronik", "advertise", wrong); err == nil ||
@@ -76,6 +76,7 @@ func randomPorts(t *testing.T, e *engine) {
 	for _, run := range []string{"first", "second"} {
 		kafka, admin := b.publish("127.0.0.1:0", "9092"), b.publish("127.0.0.1:0", "9292")
 		b.chronik("", "advertise", kafka, "--admin", admin)
+		b.chronik(`schemas: {other-value: {schema: '"string"'}}`, "apply", "-f", "-")
 		roundTrip(t, e.host, kafka, run+" run")
 		checkHTTP(t, e.host, b.publish("127.0.0.1:0", "8081"), admin)
 		for _, status := range []string{

@@ -216,7 +216,13 @@ func TestDevRun(t *testing.T) {
 		{"CHRONIK_VERSION=1 " + one + "-- printenv CHRONIK_VERSION", 0, "1\n", "CHRONIK_VERSION is no setting"},
 		{one + `-- sh -c 'grep -c unsynced "$CHRONIK_DEV_DIR/dev.json"'`, 0, "1\n", ""},
 		{one + "--data-dir kept -- grep -c unsynced kept/dev.json", 1, "0\n", ""},
-		{one + "--secure -- chronik topic create orders >created", 0, "", ""},
+		{
+			`echo 'topics: {a: {records: [{value: one}]}}' >a.yaml; echo 'topics: {b: {partitions: 2}}' >b.yaml
+			chronik dev run --secure --apply a.yaml --apply b.yaml -- sh -c \
+				'chronik topic describe b >b && chronik consume a --from-beginning --exit-at-end'`,
+			0, "one\n", "applied b.yaml",
+		},
+		{"echo 'topix: []' >a.yaml; " + one + "--apply a.yaml -- echo started", 1, "", "a.yaml:1"},
 		{
 			one + `-- sh -c 'kill -9 $(chronik dev ps | awk "NR == 2 { print \$2 }")
 				until chronik dev ps | grep -q dead; do :; done'`,

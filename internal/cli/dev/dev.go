@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/cli/apply"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/devcluster/guardwait"
@@ -27,6 +28,8 @@ type devFlags struct {
 	ephemeral bool
 	secure    bool
 	json      bool
+	apply     []string      // paths
+	files     []*apply.File // their content, after prepare
 }
 
 // dirVariable names the directory of the cluster on which the commands below 'chronik dev' act.
@@ -67,9 +70,12 @@ func (f *devFlags) register(c *cobra.Command) {
 	c.Flags().IntVar(&f.Nodes, "nodes", 3, "number of nodes")
 	c.Flags().BoolVar(&f.secure, "secure", false, "use TLS, logins and ACLs; a cluster that was secure once stays so")
 	c.Flags().StringArrayVar(&f.Set, "set", nil, "any setting of the nodes as key=value, repeatable")
+	c.Flags().StringArrayVar(&f.apply, "apply", nil,
+		"a file of 'chronik apply', which is applied with its sample records before the cluster is ready; repeatable")
 }
 
-func (f *devFlags) check() error {
+// prepare checks the flags and reads the files of --apply.
+func (f *devFlags) prepare() error {
 	if f.Nodes < 1 || f.Nodes > 99 {
 		return ui.Usagef("--nodes %d: want 1 to 99", f.Nodes)
 	}
@@ -80,11 +86,21 @@ func (f *devFlags) check() error {
 	if f.SnapshotThreshold < 0 {
 		return ui.Usagef("--snapshot-threshold %d: want 0 or higher", f.SnapshotThreshold)
 	}
+	for _, path := range f.apply {
+		file, err := apply.Read(path)
+		if err != nil {
+			return err
+		}
+		f.files = append(f.files, file)
+	}
 	return nil
 }
 
 // serve runs the cluster until a signal arrives. A fixture also ends with its parent.
 func (f *devFlags) serve(c *cobra.Command) error {
+	if err := f.prepare(); err != nil {
+		return err
+	}
 	ctx, out, began := c.Context(), c.OutOrStdout(), time.Now()
 	if f.json {
 		out = c.ErrOrStderr()

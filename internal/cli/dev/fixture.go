@@ -35,7 +35,7 @@ const keepHint = "with --data-dir DIR, the logs of the nodes stay in DIR"
 // withFixture runs a cluster on free ports. It removes the directory afterwards, unless --data-dir names it.
 func (f *devFlags) withFixture(ctx context.Context, c *cobra.Command, out io.Writer, use user) error {
 	keep := c.Flags().Changed("data-dir")
-	if err := cmp.Or(f.check(), f.checkFixture(keep)); err != nil {
+	if err := f.checkFixture(keep); err != nil {
 		return err
 	}
 	for _, v := range os.Environ() {
@@ -58,9 +58,6 @@ func (f *devFlags) withFixture(ctx context.Context, c *cobra.Command, out io.Wri
 	}
 	err = f.start(ctx, &running{Cluster: t.Cluster, fixture: t}, out, c.ErrOrStderr(),
 		func(ctx context.Context, cl *running) error {
-			if err := t.CheckDisk(ctx); err != nil {
-				return hint.With(err, "free space, or choose another disk with TMPDIR or --data-dir")
-			}
 			defer watchNodes(t, c.ErrOrStderr())()
 			return use(ctx, cl)
 		})

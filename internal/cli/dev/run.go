@@ -43,6 +43,9 @@ func (f *devFlags) runCommand(c *cobra.Command, args []string) error {
 	case c.ArgsLenAtDash() != 0:
 		return ui.Usagef("want -- before the command %q: 'chronik dev run [flags] -- COMMAND'", args[0])
 	}
+	if err := f.prepare(); err != nil {
+		return err
+	}
 	path, err := exec.LookPath(args[0])
 	if err != nil && !errors.Is(err, exec.ErrDot) { // like a shell, it obeys a PATH with relative directories
 		return notStarted(args[0], err)

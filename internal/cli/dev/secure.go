@@ -15,26 +15,21 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
-	"chronik/internal/security/clientconfig"
 	"chronik/internal/server/operate"
 )
 
-// turnOnACLs logs in with the client file and sets the ACL mode. The first user exists only a moment after the nodes
-// are ready. A login before would fail, and the log would warn of it.
-func turnOnACLs(ctx context.Context, dc *devcluster.Cluster) error {
-	f, err := clientconfig.Read(dc.ClientFile())
-	if err != nil {
-		return err
-	}
+// turnOnACLs logs in with the client file of ctx and sets the ACL mode. The first user exists only a moment after the
+// nodes are ready. A login before would fail, and the log would warn of it.
+func turnOnACLs(ctx context.Context, dc *devcluster.Cluster, user string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for {
 		var err error
 		for _, n := range dc.Nodes { // each may get the login
-			err = cmp.Or(err, findLocalUser(ctx, n.Dir, f.User))
+			err = cmp.Or(err, findLocalUser(ctx, n.Dir, user))
 		}
 		if err == nil {
-			err = setACLMode(connect.WithClientFile(ctx, f), "on")
+			err = setACLMode(ctx, "on")
 		}
 		if err == nil {
 			return nil

@@ -12,8 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/ui"
+	"chronik/internal/security/clientconfig"
 	"chronik/internal/server/operate"
 )
 
@@ -29,9 +32,6 @@ type user func(context.Context, *running) error
 
 // withFixedPorts runs a cluster on the ports that follow from --base-port.
 func (f *devFlags) withFixedPorts(c *cobra.Command, out io.Writer, use user) error {
-	if err := f.check(); err != nil {
-		return err
-	}
 	dc, err := devcluster.New(f.Options)
 	if err != nil {
 		return err
@@ -87,12 +87,8 @@ func (f *devFlags) start(ctx context.Context, cl *running, out, errw io.Writer, 
 		return err
 	}
 	err := cl.WaitReady(ctx, out, time.Minute)
-	if err == nil && f.secure {
-		err = turnOnACLs(ctx, cl.Cluster)
-		if err != nil && cl.fixture == nil { // the password may have changed since the first start
-			fmt.Fprintf(out, "The ACLs may be off: %s\n", operate.Text(err))
-			err = nil
-		}
+	if err == nil {
+		err = f.setUp(ctx, cl, out, errw)
 	}
 	switch {
 	case errors.Is(context.Cause(ctx), devcluster.ErrParentEnded):
@@ -113,6 +109,34 @@ func (f *devFlags) start(ctx context.Context, cl *running, out, errw io.Writer, 
 	defer control.Close()
 	cl.control = control.URL
 	return use(ctx, cl)
+}
+
+// setUp takes the steps between ready nodes and a ready cluster.
+func (f *devFlags) setUp(ctx context.Context, cl *running, out, errw io.Writer) error {
+	if cl.fixture != nil {
+		if err := cl.fixture.CheckDisk(ctx); err != nil {
+			return hint.With(err, "free space, or choose another disk with TMPDIR or --data-dir")
+		}
+	}
+	if f.secure {
+		admin, err := clientconfig.Read(cl.ClientFile())
+		if err != nil {
+			return err
+		}
+		ctx = connect.WithClientFile(ctx, admin)
+		switch err := turnOnACLs(ctx, cl.Cluster, admin.User); {
+		case err != nil && cl.fixture != nil:
+			return err
+		case err != nil: // the password may have changed since the first start
+			fmt.Fprintf(out, "The ACLs may be off: %s\n", operate.Text(err))
+		}
+	}
+	for _, file := range f.files {
+		if err := file.Load(ctx, cl.Bootstrap(), cl.RegistryURLs(), errw); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // description is the line that --json prints.

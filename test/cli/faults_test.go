@@ -213,11 +213,13 @@ func (f *faulty) restart() {
 	f.wantState(1, "ready")
 	killed := f.post("/kill?group=billing").Node
 	f.refused(fmt.Sprintf("/freeze?node=%d", killed), "does not run")
+	f.post("/wipe?node=%d", killed)
 	slow := f.post("/slow-down?node=%d", killed%3+1).Node
 	if changed := f.post("/reset").Nodes; !slices.Equal(changed, []int{min(killed, slow), max(killed, slow)}) {
 		f.t.Errorf("reset has changed %v, want nodes %d and %d", changed, killed, slow)
 	}
 	f.wantState(killed, "ready")
+	f.post("/kill?node=%d", slow) // from now on, the majority needs the replicas of the wiped node
 }
 
 // TestNoFaultsOutsideDev checks that a node of 'chronik start' takes no faults, even if a dev.json names it.

@@ -254,8 +254,9 @@ func (r *request) reset(ctx context.Context) error {
 	}
 	slices.Sort(changed)
 	r.answer(Fields{"node": 0, "nodes": changed}, "all nodes are ready and have no fault")
-	return r.awaitViews(ctx, "the nodes do not reach each other", func(views []view) (bool, error) {
-		return agreed(views).node != 0 && !slices.ContainsFunc(views, func(v view) bool { return !v.AllReached }), nil
+	const late = "the nodes do not reach each other, or a wiped one still lacks replicas,"
+	return r.awaitViews(ctx, late, func(views []view) (bool, error) {
+		return agreed(views).node != 0 && !slices.ContainsFunc(views, func(v view) bool { return !v.Complete }), nil
 	})
 }
 

@@ -30,8 +30,8 @@ type Leadership struct {
 	// Leader is the node that this one names to clients, or 0.
 	Leader   int
 	Replicas []int
-	// AllReached is true if this node reaches the nodes of all replicas.
-	AllReached bool
+	// Complete is true if this node reaches all others, and no lost replica of the cluster waits to be replaced.
+	Complete bool
 }
 
 // find returns the Raft group of the subject.
@@ -70,10 +70,9 @@ func (b *Broker) Leadership(subject Subject) (Leadership, error) {
 		return Leadership{}, err
 	}
 	leader, _, _ := c.Leader(p.RaftGroup)
-	l := Leadership{Leader: int(leader), AllReached: true}
+	l := Leadership{Leader: int(leader), Complete: c.complete()}
 	for _, node := range p.ReplicaNodes() {
 		l.Replicas = append(l.Replicas, int(node))
-		l.AllReached = l.AllReached && c.Alive(node)
 	}
 	if subject.Group == "" || leader != c.Self() {
 		return l, nil
@@ -90,6 +89,23 @@ func (b *Broker) Leadership(subject Subject) (Leadership, error) {
 		return l, noGroup(subject.Group)
 	}
 	return l, nil
+}
+
+// complete returns Leadership.Complete. It ignores a Raft group that has lost its majority, because that stays so.
+func (c cluster) complete() bool {
+	img := c.Image()
+	for p := range img.RaftGroups() {
+		lost := 0
+		for _, r := range p.Replicas {
+			if r.Lost {
+				lost++
+			}
+		}
+		if lost > 0 && 2*lost < len(p.ReplicaNodes()) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(img.JoinedBrokers(), func(b *metadata.Broker) bool { return !c.Alive(b.Node) })
 }
 
 // MoveLeader makes a node the preferred leader of the subject, and hands the leadership to it.

@@ -144,7 +144,7 @@ func (f *applyFlags) run(c *cobra.Command, file *File, to *target) error {
 		text = c.ErrOrStderr()
 	}
 	// Nothing changes if the user cannot see the diff.
-	if _, err := io.WriteString(text, diff(changes)); err != nil {
+	if _, err := io.WriteString(text, diff(changes)); err != nil && !dryRun {
 		return errors.New("nothing was changed, because the differences cannot be printed: " + err.Error())
 	}
 	p.writeNotes(c.ErrOrStderr())
@@ -171,7 +171,7 @@ func (f *applyFlags) run(c *cobra.Command, file *File, to *target) error {
 	}
 	value := map[string]any{"dry_run": dryRun, "changes": changes, "notes": notes}
 	err = cmp.Or(err, f.out.Print(c.OutOrStdout(), value, "%s", summary))
-	if err == nil && f.check && len(changes) > 0 {
+	if f.check && len(changes) > 0 {
 		return &ui.ExitError{Code: codeDiffers}
 	}
 	return err

@@ -62,6 +62,8 @@ func TestMistakesHaveLineAndCause(t *testing.T) {
 	for _, c := range [][2]string{
 		{"# nothing\n", "f: the file is empty"},
 		{"topics:\n", "f:1: topics: want lines"},
+		{"topics:\n  a:\u00a0{}\n", "f:2: topics: a no-break space"},
+		{"```yaml\ntopics: {}\n```\n", "f:1: the line is a code fence"},
 		{"acls:\n", "f:1: acls: want lines"},
 		{"topics:\n  - name: a\n", "f:2: topics: want lines"},
 		{"topcis: {}\n", `f:1: the file has no key "topcis"; did you mean topics?`},
@@ -161,6 +163,13 @@ func TestLosses(t *testing.T) {
 		got := strings.Join(losses(values(c[0]), values(c[1])), "; ")
 		if !strings.Contains(got, c[2]) || c[2] == "" && got != "" {
 			t.Errorf("%v: %q", c, got)
+		}
+	}
+	// Topics with their own policy or their own retention lose records here.
+	compact := map[string]string{"log.cleanup.policy": "compact", "log.retention.ms": "-1"}
+	for _, change := range []map[string]string{{"log.retention.ms": "1"}, {"log.cleanup.policy": "delete"}} {
+		if lost := lossesByDefault(nil, compact, merged(compact, change)); len(lost) != 1 {
+			t.Errorf("%v: %q", change, lost)
 		}
 	}
 }

@@ -104,9 +104,7 @@ func (t *topicPlan) planDefaults(ctx context.Context) (b batch[operate.Alteratio
 	}
 	c := &change{Action: actionChange, Kind: "cluster", line: t.file.lines["settings"]}
 	a, next := t.compareSettings(c, clusterSettings, now.Cluster, t.file.settings)
-	for _, lost := range losses(valuesOf(now.Node, now.Cluster, nil), valuesOf(now.Node, next, nil)) {
-		c.Warnings = append(c.Warnings, "in topics without a setting of their own, "+lost)
-	}
+	c.Warnings = lossesByDefault(now.Node, now.Cluster, next)
 	t.defaults, t.node = next, now.Node
 	if len(a.Values) > 0 {
 		b.add(c, a, 0)

@@ -149,6 +149,20 @@ func merged(first, second map[string]string) map[string]string {
 	return all
 }
 
+// lossesByDefault says which records topics lose if the cluster's settings change. A topic may have its own policy and
+// the cluster's retention, or the other way round.
+func lossesByDefault(node, before, after map[string]string) (lost []string) {
+	from, to := valuesOf(node, before, nil), valuesOf(node, after, nil)
+	if to.Delete && !from.Delete {
+		lost = append(lost, "topics without their own cleanup.policy will lose the records beyond their retention")
+	}
+	from.Delete, to.Delete = true, true
+	for _, text := range losses(from, to) {
+		lost = append(lost, "in topics without a setting of their own, "+text)
+	}
+	return lost
+}
+
 // losses says which records a topic loses if its values change.
 func losses(before, after topicconfig.Values) (lost []string) {
 	lower := func(from, to int64) bool {

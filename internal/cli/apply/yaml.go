@@ -150,6 +150,8 @@ func (r *reader) syntax(text string, err error) {
 	switch {
 	case tabIndent.MatchString(lines[low]):
 		cause = "the line is indented with a tab, and YAML allows only blanks"
+	case strings.HasPrefix(lines[low], "```"):
+		cause = "the line is a code fence of Markdown, which does not belong to the file"
 	case strings.Contains(lines[low], "\u00a0"):
 		cause += "; the line has a no-break space"
 	case strings.Contains(cause, "alphabetic"):
@@ -180,6 +182,10 @@ type pair struct {
 // pairs returns the entries of a mapping in their order, and then those that the key << adds.
 func (r *reader) pairs(n *yaml.Node, what string) (all []pair) {
 	if n == nil {
+		return nil
+	}
+	if strings.Contains(n.Value, "\u00a0") {
+		r.add(n.Line, "%s: a no-break space is in the place of a blank", what)
 		return nil
 	}
 	if n.Kind != yaml.MappingNode {

@@ -69,6 +69,9 @@ func rowOf(t kadm.TopicDetail) Topic {
 		Partitions:        len(t.Partitions),
 		ReplicationFactor: t.Partitions.NumReplicas(),
 	}
+	for _, p := range t.Partitions { // one that moves may have a further replica
+		row.ReplicationFactor = min(row.ReplicationFactor, len(p.Replicas))
+	}
 	if t.Err != nil {
 		row.Error = t.Err.Error()
 	}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests docs/getting-started.md. The code on the page must equal the files here. Then the commands of the page run as
-# they are written, against clusters on free ports.
+# they are written, against clusters on free ports. examples/testing.sh does the same for docs/testing.md.
 #
 # usage: examples/run.sh [Python|Java|Go|JavaScript]...
 #
@@ -9,17 +9,13 @@
 set -euo pipefail
 set -m # each background job has its own process group, and gets SIGINT as from a terminal
 cd "$(dirname "$0")/.."
+. examples/page.sh
 page=$PWD/docs/getting-started.md
 secure='Connect with TLS and a login'
 languages=("$@")
 [ $# -gt 0 ] || languages=(Python Java Go JavaScript)
 work=$(mktemp -d)
 trap 'for job in $(jobs -p); do stop "$job"; done; rm -rf "$work"' EXIT
-
-fail() {
-  echo "FAIL examples: $*" >&2
-  exit 1
-}
 
 stop() { # stop JOB: presses Ctrl-C, and waits for the end
   kill -INT -- "-$1" 2>/dev/null || true
@@ -36,22 +32,6 @@ await() { # await JOB FILE TEXT: waits until the job has written the text. It fa
   return 1
 }
 
-block() { # block SECTION KIND N: prints the Nth block of code of a kind in a section of the page
-  awk -v section="## $1" -v fence='```'"$2" -v n="$3" '
-    /^## / { inside = $0 == section }
-    found && $0 == "```" { exit }
-    found { print }
-    inside && $0 == fence && ++count == n { found = 1 }
-    END { exit !found }' "$page" || fail "the section \"$1\" has no block $3 of the kind $2"
-}
-
-shown() { # shown FILE: prints the block of code that follows the link to the file
-  awk -v link="](../$1):" '
-    index($0, link) { linked = 1 }
-    linked && /^```/ { if (found) exit; found = 1; next }
-    found { print }' "$page"
-}
-
 # cluster COMMAND: runs a 'chronik dev' of the page. Its ports lie below those of outgoing connections.
 cluster() {
   local port
@@ -65,21 +45,6 @@ cluster() {
     grep -q 'in use' "$work/dev-$port.out" || break
   done
   fail "no cluster: $(cat "$work/dev-$port.out")"
-}
-
-available() { # available LANGUAGE: reports whether its tools are there
-  local probe packages
-  case $1 in
-  Python) probe='python3 -c "import ensurepip"' packages=python3-venv ;;
-  Java) probe='command -v javac && command -v mvn' packages='default-jdk-headless maven' ;;
-  Go) probe='command -v go' packages=golang-go ;;
-  JavaScript) probe='command -v npm' packages=npm ;;
-  *) fail "no examples in $1" ;;
-  esac
-  ! eval "$probe" >/dev/null 2>&1 || return 0
-  [ "${CI:-}" = true ] || return 1
-  # shellcheck disable=SC2086 # a list of packages
-  apt-get update -q && apt-get install -qy --no-install-recommends $packages || fail "cannot install $packages"
 }
 
 # exchange LANGUAGE DIRECTORY: runs the producer and the consumer. All languages use the same topic and group, so the
@@ -124,6 +89,8 @@ export PATH=$work:$PATH
 export JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' # a JVM starts faster
 unset CHRONIK_CLIENT
 
+CHRONIK=$work/chronik examples/testing.sh "${languages[@]}"
+
 cluster "$(block 'Start a cluster' sh 2)"
 bash -ec "$(block 'Connect a program' sh 1)" | diff <(block 'Connect a program' text 1) - || fail "no topic"
 sent=0
@@ -151,10 +118,3 @@ for language in "${logins[@]}"; do
   exchange "$language" "$work/examples/${language,,}"
   echo "ok   examples: $language with TLS and a login"
 done
-
-if [[ " ${logins[*]} " == *" Python "* ]]; then
-  cd examples/python
-  .venv/bin/pip install -q --disable-pip-version-check mypy
-  .venv/bin/mypy --strict --cache-dir .venv/mypy ./*.py
-  echo "ok   examples: mypy"
-fi

@@ -120,9 +120,16 @@ class Cluster:
         topic: str | None = None,
         partition: int | None = None,
         group: str | None = None,
+        wait: float = 60,
     ) -> int:
-        """Starts a node again. If it runs, it is killed first."""
-        return self._fault("restart", node=node, topic=topic, partition=partition, group=group)
+        """Starts a node again, and waits up to the given seconds until it is ready. If it runs, it is killed first.
+
+        A node is ready only together with a majority, so start the first of several dead nodes with wait=0.
+        """
+        answer = self._post("restart", node=node, topic=topic, partition=partition, group=group, wait=f"{wait:f}s")
+        if wait > 0 and not answer["ready"]:
+            raise ChronikError(f"restart: node {answer['node']} has started, but is not ready after {wait:g} s")
+        return int(answer["node"])
 
     def wipe(self, node: int) -> int:
         """Removes the data of a node that was killed."""
@@ -146,9 +153,10 @@ class Cluster:
         topic: str | None = None,
         partition: int | None = None,
         group: str | None = None,
+        clients: bool = False,
     ) -> int:
-        """Separates a node from the other nodes."""
-        return self._fault("cut-off", node=node, topic=topic, partition=partition, group=group)
+        """Separates a node from the other nodes, and on request also from its clients."""
+        return self._fault("cut-off", node=node, topic=topic, partition=partition, group=group, clients=clients)
 
     def slow_down(
         self,
@@ -159,7 +167,7 @@ class Cluster:
         group: str | None = None,
         seconds: float = 0.2,
     ) -> int:
-        """Delays the answers of a node."""
+        """Delays all that clients and other nodes send to a node."""
         return self._fault("slow-down", node=node, topic=topic, partition=partition, group=group, delay=f"{seconds:f}s")
 
     def move_leader(self, topic: str, partition: int = 0, *, to: int | None = None) -> int:
@@ -179,8 +187,7 @@ class Cluster:
         self._post("reset")
 
     def _fault(self, action: str, **parameters: str | int | None) -> int:
-        node: int = self._post(action, **parameters)["node"]
-        return node
+        return int(self._post(action, **parameters)["node"])
 
     def _post(self, action: str, **parameters: str | int | None) -> Any:
         if self._process.stopped:  # by now, the port may belong to another cluster
@@ -196,5 +203,5 @@ class Cluster:
         except (OSError, ValueError, http.client.HTTPException) as error:
             raise ChronikError(f"{action}: no answer from chronik dev: {error}") from error
         if response.status >= 400:
-            raise ChronikError(f"{action}: {answer['error']}")
+            raise ChronikError(f"{action}: {answer['error']}\n{answer.get('hint', '')}".strip())
         return answer

@@ -1,0 +1,42 @@
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import java.time.Duration;
+import java.util.*;
+import java.util.stream.IntStream;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.producer.*;
+import org.apache.kafka.common.serialization.*;
+import org.junit.jupiter.api.*;
+
+class FailoverTest {
+  @AutoClose Chronik chronik;
+
+  @BeforeEach
+  void start() throws Exception {
+    chronik = Chronik.start();
+  }
+
+  @Test
+  @Timeout(120)
+  void noOrderIsLostWhenTheLeaderDies() throws Exception {
+    var orders = IntStream.range(0, 20).mapToObj(number -> "order " + number).toList();
+    var config = new HashMap<String, Object>(Map.of("bootstrap.servers", chronik.bootstrap()));
+
+    try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
+      for (int number = 0; number < orders.size(); number++) {
+        if (number == 10) chronik.fault("kill?topic=orders");
+        producer.send(new ProducerRecord<>("orders", orders.get(number))).get();
+      }
+    }
+
+    var read = new ArrayList<String>();
+    config.putAll(Map.of("group.id", "billing", "auto.offset.reset", "earliest"));
+    try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
+      consumer.subscribe(List.of("orders"));
+      while (read.size() < orders.size()) {
+        consumer.poll(Duration.ofSeconds(1)).forEach(record -> read.add(record.value()));
+      }
+    }
+    assertEquals(orders, read);
+  }
+}

@@ -12,6 +12,7 @@ const examples = `chronik dev --nodes 3
 chronik dev --base-port 0 --json
 chronik dev run -- pytest
 chronik dev run --nodes 1 -- go test ./...
+chronik dev run --apply chronik.yaml -- npm test
 chronik dev ps
 chronik user create admin --superuser --local /var/lib/chronik
 chronik user create billing --print java

@@ -249,9 +249,9 @@ func TestFixtureOnSmallDisk(t *testing.T) {
 	if exec.Command("unshare", "-m", "mount", "-t", "tmpfs", "tmpfs", t.TempDir()).Run() != nil {
 		t.Skip("mounting needs root and Linux")
 	}
-	const run = "echo one | chronik dev run --nodes 1 -- chronik produce orders"
 	r := newFixture(t, `unshare -m sh -ec 'mount -t tmpfs -o size=100m tmpfs "$TMPDIR"
-		fallocate -l 80m "$TMPDIR/a"; `+run+`; fallocate -l 10m "$TMPDIR/b"; `+run+`'`).start().wait()
+		fallocate -l 80m "$TMPDIR/a"; echo one | chronik dev run --nodes 1 -- chronik produce orders
+		fallocate -l 10m "$TMPDIR/b"; chronik dev run --nodes 1 -- true'`).start().wait()
 	if r.code != 1 || !strings.HasPrefix(r.errs, "records=1 ") || !strings.Contains(r.errs, "is full, so the nodes") {
 		t.Errorf("%+v", r)
 	}

@@ -140,7 +140,9 @@ func (f *faulty) moves() {
 		got.Replicas[0] != got.Leader {
 		f.t.Errorf("after %+v, clients see %+v", a, got)
 	}
-	f.refused(fmt.Sprintf("/move-leader?topic=orders&to=%d", a.Node), "is the leader of orders-0 already")
+	if again := f.post("/move-leader?topic=orders&to=%d", a.Node); again.Node != a.Node || again.From != a.Node {
+		f.t.Errorf("the move to the present leader answers %+v", again)
+	}
 	f.write(f.client)
 
 	a = f.post("/move-coordinator?group=billing")
@@ -184,8 +186,7 @@ func (f *faulty) cutOff() {
 	if healed := f.post("/heal").Nodes; !slices.Equal(healed, []int{node}) {
 		f.t.Errorf("healed %v, want node %d", healed, node)
 	}
-	if a := f.try(fmt.Sprintf("/move-leader?topic=orders&to=%d", node)); a.Node != node &&
-		!strings.Contains(a.Error, "already") { // it is the preferred leader, so it may have taken over by itself
+	if a := f.post("/move-leader?topic=orders&to=%d", node); a.Node != node {
 		f.t.Errorf("the healed node does not lead: %+v", a)
 	}
 }

@@ -123,8 +123,6 @@ func (r *request) successor(leader view) (int, error) {
 		switch {
 		case err != nil:
 			return 0, api.Mark(err, api.ErrNotFound)
-		case n.ID == leader.node:
-			return 0, refusef("node %d is the %s already", n.ID, r.role())
 		case !slices.Contains(leader.Replicas, n.ID):
 			return 0, refusef("node %d cannot be the %s: the replicas are on %v", n.ID, r.role(), leader.Replicas)
 		}
@@ -169,5 +167,8 @@ func (r *request) move(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", err, cause)
 	}
 	r.answer(Fields{"node": to, "from": from.node}, "moved the %s from node %d to node %d", r.role(), from.node, to)
+	if to == from.node { // a test cannot know who leads at first
+		r.Text = fmt.Sprintf("node %d is the %s already", to, r.role())
+	}
 	return err
 }

@@ -359,7 +359,7 @@ func (c *trio) changeSettings() {
 			`retention.ms: "7d" is not a number from -1`,
 		},
 		{"t/settings?config=retention.ms=7d", http.StatusBadRequest, `retention.ms: "7d" is not a number from -1`},
-		{"t/settings?config=retention=1", http.StatusBadRequest, `topics have no setting "retention"`},
+		{"t/settings?config=retention=1", http.StatusBadRequest, "Unknown topic config name: retention"},
 		{"t/settings?config=retention.ms", http.StatusBadRequest, "want a setting and its value"},
 		{"t/settings", http.StatusBadRequest, "config or delete_config is needed"},
 		{"none/settings?config=retention.ms=1", http.StatusNotFound, "topic none"},

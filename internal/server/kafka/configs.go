@@ -18,8 +18,9 @@ const (
 	_ = uint(topicconfig.MaxMessageBytes - partition.MaxBatch)
 )
 
+// unknownSetting has Kafka's words, because programs look for them.
 func unknownSetting(name string) error {
-	return failf(kerr.InvalidConfig, "topics have no setting %q", name)
+	return failf(kerr.InvalidConfig, "Unknown topic config name: %s", name)
 }
 
 // normalized returns a client's value in the form in which it is stored, or why it is refused.

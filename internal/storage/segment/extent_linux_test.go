@@ -147,6 +147,9 @@ func TestExtentsEqualCopies(t *testing.T) {
 }
 
 func TestBytesAreCheckedOnce(t *testing.T) {
+	if vfs.Portable {
+		t.Skip("this build does not look at the page cache")
+	}
 	l := newFileLog(t, 100)
 	want := func(what string, first, batches, checks int) {
 		t.Helper()
@@ -296,6 +299,9 @@ func TestExtentOutlivesItsSegment(t *testing.T) {
 
 // A reader of old records fills only its part of the page cache. The newest records stay, although it reads them too.
 func TestOldRecordsLeaveThePageCache(t *testing.T) {
+	if vfs.Portable {
+		t.Skip("this build does not look at the page cache")
+	}
 	l := newFileLog(t, 0)
 	l.handles.LimitOldPages(oldChunk)
 	batch := build(t, 1, 1<<20, 1)

@@ -28,8 +28,7 @@ def test_faults_reach_the_node_that_clients_see(chronik):
     subprocess.run(["chronik", "topic", "create", "orders", "--partitions", "2"], check=True)
     first = chronik.move_leader("orders")
     second = first % 3 + 1
-    if chronik.move_leader("orders", 1) != second:
-        assert chronik.move_leader("orders", 1, to=second) == second
+    assert chronik.move_leader("orders", 1, to=second) == second
     partitions = Producer(servers).list_topics("orders", timeout=60).topics["orders"].partitions
     assert [partitions[0].leader, partitions[1].leader] == [first, second]
 
@@ -37,6 +36,7 @@ def test_faults_reach_the_node_that_clients_see(chronik):
     consumer.commit(offsets=[TopicPartition("orders", 0, 0)], asynchronous=False)
     consumer.close()
     coordinator = chronik.move_coordinator("billing")
+    assert chronik.move_coordinator("billing", to=coordinator) == coordinator
     assert chronik.slow_down(group="billing", seconds=0.007) == coordinator
     assert "7ms" in states()[coordinator]
     chronik.heal(coordinator)

@@ -253,6 +253,11 @@ func (o *Options) login(mirror string) (*clientconfig.File, error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
+	// A file system that ignores case, as on macOS, may have found the login of another mirror.
+	files, err := os.ReadDir(o.Clients)
+	if err == nil && !slices.ContainsFunc(files, func(e fs.DirEntry) bool { return e.Name() == filepath.Base(path) }) {
+		return nil, nil
+	}
 	return clientconfig.Read(path)
 }
 

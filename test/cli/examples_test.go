@@ -27,7 +27,7 @@ var exampleOrder = []string{
 // started.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	c := harness.Start(t, harness.Options{})
+	c := harness.Start(t, harness.Options{Faults: true})
 	dir := t.TempDir()
 	err1 := os.Mkdir(filepath.Join(dir, "data"), 0o700)
 	err2 := os.Symlink(c.Dir, filepath.Join(dir, "data", "dev"))

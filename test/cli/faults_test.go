@@ -42,7 +42,7 @@ type faultAnswer struct {
 // TestFaults checks the effect of each fault on a secure cluster, and that no acknowledged record is lost.
 func TestFaults(t *testing.T) {
 	t.Parallel()
-	f := &faulty{Cluster: harness.Start(t, harness.Options{Secure: true}), t: t}
+	f := &faulty{Cluster: harness.Start(t, harness.Options{Secure: true, Faults: true}), t: t}
 	f.Eventually(time.Minute, "dev names the control server", func() error {
 		out, err := os.ReadFile(filepath.Join(f.Dir, "dev.out"))
 		if f.control = string(regexp.MustCompile(`http://\S+/\w{26}`).Find(out)); f.control == "" {
@@ -221,6 +221,15 @@ func (f *faulty) restart() {
 	}
 	f.wantState(killed, "ready")
 	f.post("/kill?node=%d", slow) // from now on, the majority needs the replicas of the wiped node
+}
+
+func TestDevWithoutFaults(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	c.Must("dev", "restart", "1", "--data-dir", c.Dir)
+	if r := runCLI(t, c, nil, "dev", "freeze", "1", "--data-dir", c.Dir); !strings.Contains(r.errs, "takes no faults") {
+		t.Errorf("freeze: %+v", r)
+	}
 }
 
 // TestNoFaultsOutsideDev checks that a node of 'chronik start' takes no faults, even if a dev.json names it.

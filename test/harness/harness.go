@@ -60,6 +60,8 @@ type Options struct {
 	Proxied bool
 	// Secure starts 'chronik dev --secure'. The methods of Cluster log in as its administrator.
 	Secure bool
+	// Faults lets the nodes take the faults of 'chronik dev'. Other tests need the sockets of production.
+	Faults bool
 	// DiskBytes gives each node a file system of that size, so that FillDisk can fill it. Needs root.
 	DiskBytes int64
 }
@@ -186,6 +188,9 @@ func Start(tb testing.TB, o Options) *Cluster {
 	}
 	if o.Secure {
 		args = append(args, "--secure")
+	}
+	if !o.Faults && o.Exe == "" { // releases lack the flag
+		args = append(args, "--faults=false")
 	}
 	c.cmd = exec.Command(c.Exe, args...)
 	out, err := os.Create(filepath.Join(c.Dir, "dev.out"))

@@ -58,6 +58,8 @@ func Command() *cobra.Command {
 			"is given")
 	c.Flags().IntVar(&f.SnapshotThreshold, "snapshot-threshold", 0,
 		"value of snapshot.threshold_entries (0: the default)")
+	c.Flags().BoolVar(&f.Faults, "faults", true, "let the nodes take faults; with --faults=false they use their "+
+		"sockets as in production, and only kill, restart and wipe work")
 	c.Flags().BoolVar(&f.ephemeral, "ephemeral", false, "remove the data at the end")
 	c.Flags().BoolVar(&f.json, "json", false, "print one line of JSON with all addresses when the cluster is ready")
 	c.AddCommand(faultCommands(&f)...)

@@ -20,7 +20,7 @@ import (
 )
 
 func newRun() *cobra.Command {
-	f := devFlags{Options: devcluster.Options{Registry: true}}
+	f := devFlags{Options: devcluster.Options{Registry: true, Faults: true}}
 	c := &cobra.Command{
 		Use:   "run [flags] -- COMMAND [ARGUMENT...]",
 		Short: "run a command with a new cluster, and return its exit code",

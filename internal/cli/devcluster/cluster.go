@@ -39,7 +39,8 @@ type Node struct {
 // Cluster is the content of dev.json.
 type Cluster struct {
 	Nodes []Node `json:"nodes"`
-	// Isolated and Unsynced are those of Options.
+	// Faults, Isolated and Unsynced are those of Options.
+	Faults   bool   `json:"faults,omitempty"`
 	Isolated bool   `json:"isolated,omitempty"`
 	Unsynced bool   `json:"unsynced,omitempty"`
 	dir      string // absolute
@@ -58,6 +59,8 @@ type Options struct {
 	SnapshotThreshold int
 	// Set holds further settings as key=value.
 	Set []string
+	// Faults lets the nodes take faults. Without it, they use their sockets directly, as in production.
+	Faults bool
 	// Isolated hides the variables that begin with CHRONIK_ from the nodes, so that they take no settings from them.
 	Isolated bool
 	// Unsynced makes the nodes leave out all syncs in Dir. It is only for a directory that no cluster will open after
@@ -101,7 +104,7 @@ func describe(o Options, portsOf func(id int) ports) (*Cluster, error) {
 	for i := 1; i <= o.Nodes; i++ {
 		peers = append(peers, fmt.Sprintf("%d@%s", i, loopback(portsOf(i).raft)))
 	}
-	c := &Cluster{dir: dir, Isolated: o.Isolated, Unsynced: o.Unsynced}
+	c := &Cluster{dir: dir, Faults: o.Faults, Isolated: o.Isolated, Unsynced: o.Unsynced}
 	for i := 1; i <= o.Nodes; i++ {
 		p := portsOf(i)
 		n := Node{

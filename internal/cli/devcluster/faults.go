@@ -41,8 +41,8 @@ func (n *Node) state() (devnode.State, error) {
 		err = json.Unmarshal(text, &s)
 	}
 	if errors.Is(err, os.ErrNotExist) || err == nil && s.PID != n.PID {
-		return devnode.State{}, refusef("node %d takes no faults: it is just starting, or it is no node of this "+
-			"release's 'chronik dev'", n.ID)
+		return devnode.State{}, refusef("node %d takes no faults: it is just starting, or it was started with "+
+			"--faults=false, or not by this release's 'chronik dev'", n.ID)
 	}
 	return s, err
 }

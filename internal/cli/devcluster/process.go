@@ -37,7 +37,10 @@ func (c *Cluster) Start(i int) error {
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return c.Isolated && strings.HasPrefix(strings.TrimPrefix(v, "\ufeff"), "CHRONIK_")
 	})
-	cmd.Env = append(cmd.Env, heldVariable+"=1", n.faultsEnv())
+	cmd.Env = append(cmd.Env, heldVariable+"=1")
+	if c.Faults {
+		cmd.Env = append(cmd.Env, n.faultsEnv())
+	}
 	release, err := cmd.StdinPipe()
 	if err != nil {
 		return err

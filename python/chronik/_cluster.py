@@ -102,6 +102,10 @@ class Cluster:
             texts[path.name] = path.read_text(errors="replace")
         return "\n".join(f"{name}: {line}" for name, text in texts.items() for line in text.splitlines()[-lines:])
 
+    def warnings(self) -> list[str]:
+        """Returns the warnings so far, such as one about an ignored variable, or a node that has ended by itself."""
+        return [line for line in self._process.messages().splitlines() if line.startswith("chronik: warning: ")]
+
     def kill(
         self,
         node: int | None = None,

@@ -36,6 +36,7 @@ class Process:
 
     def __init__(self, command: Sequence[str]) -> None:
         self.stopped = False
+        self._last_messages = ""
         # A pipe would fill up, because nobody reads the messages while the tests run. Stdout gets only one line.
         self._messages = tempfile.TemporaryFile()
         try:
@@ -67,9 +68,9 @@ class Process:
             raise ChronikError(f"chronik dev has ended with the code {self._child.returncode}:\n{messages}")
 
     def messages(self) -> str:
-        """Returns what the process has written to stderr, until it is stopped."""
+        """Returns what the process has written to stderr."""
         if self._messages.closed:
-            return ""
+            return self._last_messages
         file = self._messages.fileno()
         # The process shares the position in the file, and pread() leaves that where it is.
         return os.pread(file, os.fstat(file).st_size, 0).decode(errors="replace").strip()
@@ -83,4 +84,5 @@ class Process:
                 self._child.wait(STOP_SECONDS)
             except subprocess.TimeoutExpired:
                 self._child.kill()
-            return self.messages()
+            self._last_messages = self.messages()
+            return self._last_messages

@@ -1,5 +1,6 @@
 """The fixtures for pytest 7 or later. pytest loads them by itself when the wheel is installed."""
 
+import warnings
 from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import Any
@@ -68,13 +69,25 @@ def _start(config: pytest.Config, **changes: Any) -> Cluster:
         raise pytest.fail.Exception(str(error), pytrace=False) from None
 
 
+def _stop(config: pytest.Config, cluster: Cluster) -> None:
+    """Stops a cluster, and adds its warnings to the summary. They fail no test, even with "-W error"."""
+    try:
+        cluster.stop()
+    finally:
+        for text in cluster.warnings():
+            message = warnings.WarningMessage(UserWarning(text), UserWarning, "chronik dev", 0)
+            config.hook.pytest_warning_recorded.call_historic(
+                kwargs={"warning_message": message, "when": "runtest", "nodeid": "", "location": None}
+            )
+
+
 @pytest.fixture(scope="session")
 def chronik_session(pytestconfig: pytest.Config) -> Iterator[Cluster]:
     """The cluster that all tests share, for fixtures with a wider scope. Each worker of pytest-xdist has its own."""
-    with _start(pytestconfig) as cluster:
-        pytestconfig.stash[_SHARED] = cluster
-        yield cluster
-        del pytestconfig.stash[_SHARED]
+    cluster = pytestconfig.stash[_SHARED] = _start(pytestconfig)
+    yield cluster
+    del pytestconfig.stash[_SHARED]
+    _stop(pytestconfig, cluster)
 
 
 @pytest.fixture
@@ -87,7 +100,7 @@ def chronik(request: pytest.FixtureRequest) -> Iterator[Cluster]:
         pytest.fail("the mark chronik takes only named arguments, such as nodes=1", pytrace=False)
     else:
         cluster = _start(request.config, **mark.kwargs)
-        request.addfinalizer(cluster.stop)
+        request.addfinalizer(lambda: _stop(request.config, cluster))
     with pytest.MonkeyPatch.context() as patch:
         for name, value in cluster.env.items():
             patch.setenv(name, value)
@@ -95,8 +108,13 @@ def chronik(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 
 
 @pytest.fixture(autouse=True)
-def _chronik_undo_faults(pytestconfig: pytest.Config) -> Iterator[None]:
+def _chronik_undo_faults(request: pytest.FixtureRequest) -> Iterator[None]:
     """Undoes the faults of the shared cluster after each test, whichever fixture the test has got it from."""
     yield
-    if _SHARED in pytestconfig.stash:
-        pytestconfig.stash[_SHARED].reset()
+    if _SHARED not in request.config.stash:
+        return
+    try:
+        request.config.stash[_SHARED].reset()
+    except ChronikError:
+        request.session.shouldfail = f"{request.node.nodeid} has broken the shared cluster: give it the mark chronik"
+        raise

@@ -53,6 +53,24 @@ def test_options_marks_and_undone_faults(pytester, monkeypatch):
     result.stdout.fnmatch_lines(["*Captured log of Chronik*", "node-1.log: *"])
 
 
+def test_warnings_are_shown_and_fail_nothing(pytester, monkeypatch):
+    monkeypatch.setenv("CHRONIK_TOPIC_AUTOCREATE", "false")
+    pytester.makepyfile("def test_one(chronik): pass")
+    result = pytester.runpytest("-o", "chronik_nodes=1", "-W", "error")
+    result.assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines(["*CHRONIK_TOPIC_AUTOCREATE*did you mean CHRONIK_TOPIC_AUTO_CREATE*"])
+
+
+def test_broken_shared_cluster_ends_the_run(pytester):
+    pytester.makepyfile("""
+        def test_breaks(chronik): chronik.stop()
+        def test_next(chronik): pass
+    """)
+    result = pytester.runpytest("-o", "chronik_nodes=1")
+    result.assert_outcomes(passed=1, errors=1)
+    result.stdout.fnmatch_lines(["*test_breaks has broken the shared cluster*"])
+
+
 @pytest.mark.parametrize("option, message", [("nodes=three", "want a number"), ("settings=a", "want KEY=VALUE")])
 def test_bad_options(pytester, option, message):
     pytester.makepyfile("def test_one(chronik): pass")

@@ -190,6 +190,16 @@ func TestFixtureWithoutParent(t *testing.T) {
 	testkit.NoErr(t, f.left())
 }
 
+// TestFixtureNamesTheEndOfItsParent starts a fixture as a step of CI does, whose next step expects it.
+func TestFixtureNamesTheEndOfItsParent(t *testing.T) {
+	t.Parallel()
+	// The fixture keeps the test's pipe open as descriptor 3, so wait returns after its end.
+	f := newFixture(t, `mkfifo ready; chronik dev --base-port 0 --json --nodes 1 3>&1 >ready & read -r _ <ready`)
+	if r := f.start().wait(); !strings.Contains(r.errs, "the process that started this fixture has ended") {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestDevRun(t *testing.T) {
 	t.Parallel()
 	harness.Slot(t)

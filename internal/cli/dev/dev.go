@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -114,6 +115,9 @@ func (f *devFlags) serve(c *cobra.Command) error {
 			return err
 		}
 		<-ctx.Done()
+		if cause := context.Cause(ctx); errors.Is(cause, devcluster.ErrParentEnded) {
+			return cause
+		}
 		if !f.json {
 			fmt.Fprintln(out, "\nstopping")
 		}

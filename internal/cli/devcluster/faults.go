@@ -248,7 +248,14 @@ func (r *request) reset(ctx context.Context) error {
 		}
 	}
 	for _, n := range r.cluster.Nodes {
-		if err := r.cluster.WaitNode(ctx, &n, nodeTimeout); err != nil {
+		err := r.cluster.WaitNode(ctx, &n, nodeTimeout)
+		if errors.Is(err, ErrNotReady) {
+			_, why := n.Get(ctx, "/readyz")
+			return hint.With(fmt.Errorf("node %d is not ready after %v: %w", n.ID, nodeTimeout, cmp.Or(why, err)),
+				"a cluster does not come back by itself after most of its nodes were wiped; its log is "+
+					r.cluster.LogPath(n.ID))
+		}
+		if err != nil {
 			return fmt.Errorf("wait for node %d: %w", n.ID, err)
 		}
 	}

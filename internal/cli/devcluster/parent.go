@@ -6,11 +6,13 @@ import (
 	"os"
 	"time"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 )
 
 // ErrParentEnded is the cause with which a context of WithParent ends.
-var ErrParentEnded = errors.New("the process that started this fixture has ended")
+var ErrParentEnded = hint.With(errors.New("the process that started this fixture has ended"),
+	"a cluster on fixed ports runs until it is stopped: 'chronik dev --ephemeral'")
 
 // WithParent returns a context that ends with the parent process. It asks for the parent's pid again and again. Linux
 // could send a signal instead, but it does that when the parent's thread ends, and macOS has no such signal.

@@ -263,6 +263,6 @@ func noAnswer(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return errors.New("no hello in time")
 	}
-	return fmt.Errorf("no chronik node answers at this port: cluster.peers needs the port of raft.listen, not of "+
-		"kafka.listen or admin.listen; or that node requires TLS (raft.tls) (%w)", err)
+	return fmt.Errorf("no chronik node answers at this port: the node may be stopping or cut off; or it requires TLS "+
+		"(raft.tls); or cluster.peers needs the port of raft.listen, not of kafka.listen or admin.listen (%w)", err)
 }

@@ -57,8 +57,12 @@ func (l ownListener) owns(client, server net.Addr) bool {
 	if vfs.Portable {
 		look = l.inOpenFiles
 	}
-	// The kernel may skip a row while other sockets close, so a refusal needs a second look.
-	return look(client, server) || look(client, server)
+	for range 2 { // the kernel may skip a row while other sockets close
+		if look(client, server) {
+			return true
+		}
+	}
+	return false
 }
 
 // inOpenFiles looks for the client's socket among the files of the user's processes. macOS comes with lsof, but a job

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	schemacli "chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
@@ -43,12 +44,35 @@ func (f *clusterFlags) register(c *cobra.Command) {
 
 func (f *clusterFlags) with(c *cobra.Command, do func(*target) error) error {
 	f.registry.Bootstrap = f.bootstrap.Addrs
-	return withTarget(c.Context(), &f.bootstrap, func() (*schemaclient.Client, error) { return f.registry.Open(c) }, do)
+	return withTarget(c.Context(), &f.bootstrap, func(cluster operate.Bulk) (*schemaclient.Client, error) {
+		registry, err := f.registry.Open(c)
+		if err != nil || c.Flag("registry").Changed {
+			return registry, err
+		}
+		if err := f.checkPair(c, cluster, registry); err != nil {
+			registry.Close()
+			return nil, err
+		}
+		return registry, nil
+	}, do)
+}
+
+// checkPair returns an error if a registry that no flag names may belong to another cluster.
+func (f *clusterFlags) checkPair(c *cobra.Command, cluster operate.Bulk, registry *schemaclient.Client) error {
+	nodes, err1 := cluster.Nodes(c.Context())
+	id, err2 := registry.ClusterID(c.Context())
+	if err := cmp.Or(err1, err2); err != nil || id == nodes.Cluster || id == "" && !c.Flag("bootstrap").Changed {
+		return err
+	}
+	return hint.With(fmt.Errorf("the registry at %s %s the cluster at %s", registry,
+		ui.Either(id == "", "may not belong to", "does not belong to"), f.bootstrap.Addrs),
+		"name the registry with --registry URL; it may then belong to any cluster")
 }
 
 // withTarget calls do with a cluster. Its registry is opened only if do needs it.
 func withTarget(
-	ctx context.Context, b *connect.Bootstrap, open func() (*schemaclient.Client, error), do func(*target) error,
+	ctx context.Context, b *connect.Bootstrap, open func(operate.Bulk) (*schemaclient.Client, error),
+	do func(*target) error,
 ) error {
 	client, err := b.Client(ctx)
 	if err != nil {
@@ -57,9 +81,12 @@ func withTarget(
 	defer client.Close()
 	var registry *schemaclient.Client
 	to := &target{cluster: operate.Bulk{Cluster: operate.New(client, nil)}, user: userOf(ctx)}
+	if err := to.cluster.CatchUp(ctx); err != nil {
+		return err
+	}
 	to.openRegistry = func() (_ *schemaclient.Client, err error) {
 		if registry == nil {
-			registry, err = open()
+			registry, err = open(to.cluster)
 		}
 		return registry, err
 	}
@@ -130,7 +157,7 @@ func checkKinds(flag string, given, known []string) error {
 }
 
 func (f *applyFlags) run(c *cobra.Command, file *File, to *target) error {
-	to.prune = f.prune
+	to.prune, f.consent.InputIsData = f.prune, f.paths[0] == "-" || f.paths[0] == "/dev/stdin"
 	p, err := newPlan(c.Context(), file, to)
 	if err != nil {
 		return err
@@ -181,7 +208,7 @@ func (f *applyFlags) run(c *cobra.Command, file *File, to *target) error {
 // commas, and registry may be empty. The client file is that of ctx. Notes and a summary go to log.
 func (f *File) Load(ctx context.Context, bootstrap, registry string, log io.Writer) error {
 	b := &connect.Bootstrap{Addrs: bootstrap}
-	open := func() (*schemaclient.Client, error) {
+	open := func(operate.Bulk) (*schemaclient.Client, error) {
 		if registry == "" {
 			return nil, errors.New(f.path + " needs a schema registry, and the cluster has none")
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,12 +17,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cli/connect"
+	schemacli "chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
+	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/clientconfig"
 	"chronik/internal/server/operate"
+	"chronik/test/harness"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )
@@ -51,13 +57,21 @@ func startSite(t *testing.T, nodes int, settings map[string]string) *site {
 	return s
 }
 
-// run runs a command with this standard input. It returns all that it prints, with the error.
-func (s *site) run(in, line string) (string, error) {
+func (s *site) command(in, line string) *cobra.Command {
 	root := &cobra.Command{PersistentPreRunE: connect.ReadClientFile, SilenceUsage: true}
 	root.AddCommand(Command(), Export())
-	root.SetArgs(append(strings.Fields(line), "--bootstrap", s.Addr(1), "--registry", s.registry, "--client", s.client))
-	var out, errs strings.Builder
+	if s.registry != "" {
+		line += " --registry " + s.registry
+	}
+	root.SetArgs(append(strings.Fields(line), "--bootstrap", s.Addr(1), "--client", s.client))
 	root.SetIn(strings.NewReader(in))
+	return root
+}
+
+// run runs a command with this standard input. It returns all that it prints, with the error.
+func (s *site) run(in, line string) (string, error) {
+	root := s.command(in, line)
+	var out, errs strings.Builder
 	root.SetOut(&out)
 	root.SetErr(&errs)
 	err := root.ExecuteContext(s.t.Context())
@@ -146,6 +160,83 @@ func TestOneFileServesALaptop(t *testing.T) {
 	s.want(s.load("topics: {n: {settings: {cleanup.policy: compact}, records: [{value: a}]}}"), "needs a key")
 	s.want(s.load("topics: {n: {records: [{value: a, partition: 1}]}}"), "needs 'partitions: 2'")
 	s.want(s.load("topics: {payments: {plain_records: true, records: [{value: a}]}}"), "1 change\n<nil>")
+	const old = "records: [{value: a, timestamp: 2024-01-01T00:00:00Z}]}}"
+	s.want(s.load("topics: {n: {"+old), "older than the retention of topic n, which is 14d", "'retention.ms: -1'")
+	s.want(s.load("topics: {n: {settings: {retention.ms: -1}, "+old), "2 changes\n<nil>")
+}
+
+func TestAPipedFileNeedsYesAtATerminal(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, 1, nil)
+	_, screen := harness.Terminal(t)
+	atTerminal := func(file, flags string) string {
+		root := s.command(file, "apply -f - --prune "+flags)
+		root.SetOut(screen)
+		root.SetErr(screen)
+		return fmt.Sprint(root.ExecuteContext(t.Context()), s.export("--only topics"))
+	}
+	s.want(atTerminal("topics: {old: {}}", ""), "<nil>", "old:")
+	s.want(atTerminal("topics: {}\n...", ""), "nothing was changed", "--yes", "old:")
+	s.want(atTerminal("topics: {}\n...", "--yes"), "<nil>", "not old:")
+}
+
+func TestTheRegistryMustBeThatOfTheCluster(t *testing.T) {
+	a, b := startSite(t, 1, nil), startSite(t, 1, nil)
+	const text = "topics: {t: {}}\nschemas: {s: {schema: '\"int\"'}}"
+	t.Setenv("CHRONIK_REGISTRY", a.registry)
+	a.registry = ""
+	a.apply(text, "", "made 2 changes")
+	nameless := httptest.NewServer(http.NotFoundHandler())
+	defer nameless.Close()
+	for _, other := range []string{b.registry, nameless.URL} {
+		t.Setenv("CHRONIK_REGISTRY", other)
+		for _, line := range []string{"apply -f -", "export"} {
+			out, err := a.run(text, line)
+			a.want(out+hint.Of(err), "the registry at "+other, "the cluster at "+a.Addr(1), "--registry")
+		}
+	}
+	a.registry = b.registry
+	a.apply(text, "", "+ schema s", "made 1 change")
+}
+
+func TestNightlyAMinorityPassesNoCheck(t *testing.T) {
+	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
+		t.Skip("make nightly runs it")
+	}
+	t.Parallel()
+	s := startSite(t, 3, nil)
+	const text = "topics: {a: {}}"
+	s.apply(text, "")
+	s.Stop(3)
+	s.apply(text, "--check", "nothing to change")
+	s.Stop(2)
+	for _, line := range []string{"apply -f - --check", "export --only topics"} {
+		out, _ := s.run(text, line)
+		s.want(out, "may have no majority", "not nothing to change")
+	}
+	// The majority can also be lost while a command runs.
+	_, _, err := presentACLs(t.Context(), operate.Bulk{Cluster: operate.New(s.Client(), nil)})
+	s.want(fmt.Sprint(err), "list users", "not SECURITY_DISABLED")
+}
+
+func TestTheDiffShowsWhatChangesInASchema(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, 1, nil)
+	proto := func(fields string) string {
+		return `{format: protobuf, schema: 'syntax = "proto3"; message P { ` + fields + ` }'}`
+	}
+	s.apply("schemas: {a: {schema: "+avro(fieldA+","+fieldB)+"}, p: "+proto("string a = 1;")+"}", "")
+	s.apply("schemas: {p: "+proto("string a = 1; int32 b = 2;")+"}", "", "+ message P, int32 b: 2\n", "not string a")
+	s.apply("schemas: {a: {schema: "+avro(fieldB+","+fieldA)+"}}", "--dry-run", "the order, the layout or")
+	s.apply("schemas: {a: {compatibility: NONE, schema: "+avro(fieldA)+"}}", "--dry-run",
+		`- schema.fields.b.type: "int"`, "not !")
+	s.apply("schemas: {a: {compatibility: NONE, schema: "+avro(fieldA+", {name: b, type: string}")+"}}", "",
+		`~ schema.fields.b.type: "int" -> "string"`, "not fields.a", "! the schema does not fit the level BACKWARD")
+
+	client := testkit.Must(schemacli.OpenAt(t.Context(), s.registry, s.Addr(1)))
+	defer client.Close()
+	testkit.NoErr(t, client.Set(t.Context(), schemaclient.Mode, "a", "READONLY"))
+	s.refuses("schemas: {a: {compatibility: FULL, schema: "+avro(fieldB)+"}}", "", "1 mistake", "mode READONLY")
 }
 
 func avro(fields string) string { return "{type: record, name: A, fields: [" + fields + "]}" }
@@ -169,7 +260,7 @@ schemas:
   m: {schema: {type: enum, name: M, symbols: [X]}}
 quotas:
   - {user: a, produce: 1MB}
-  - {user: b, connections: 5}
+  - {ip: db, connections: 5}
 `, "", "7 mistakes", ":3: topic old has 2 partitions", ":4: create topic lag", ":6: subject a does not accept",
 		":7: subject b does not accept", ":8: subject c does not accept the schema at the level FORWARD",
 		":9: subject d: the reference M", ":13: quota")
@@ -231,8 +322,8 @@ func TestExportAndApplyGiveTheSameExport(t *testing.T) {
 topics:
   no: {settings: {retention.ms: 1500, cleanup.policy: "", min.insync.replicas: 2}}
   007: {partitions: 2}
-  1e3:
-  null:
+  1e3: {}
+  null: {}
 groups: {"a: b": {settings: {share.auto.offset.reset: "by_duration:PT1H"}}}
 compatibility: FULL
 quotas: [{client_id: "*", user: true, processor: 12.5}, {ip: "::ffff:10.0.0.1", connections: 5}]
@@ -298,8 +389,11 @@ func TestRights(t *testing.T) {
 	admin.want(fmt.Sprint(testkit.Must(cluster.Settings(t.Context()))), "not "+operate.ACLMode)
 	testkit.NoErr(t, cluster.AlterSetting(t.Context(), kadm.SetConfig, operate.ACLMode, "on"))
 
-	ci.refuses("topics:\n  ci-a:\n  other:\nquotas: [{user: u, produce: 1}]\n", "", "2 mistakes",
-		":3: create topic other: this needs the operation Create", ":4: quota")
+	ci.refuses("topics:\n  ci-a: {}\n  other: {}\nquotas: [{user: u, produce: 1}]\n", "", "2 mistakes",
+		":3: create topic other: this needs the operation Create",
+		":4: quota: this needs the operation AlterConfigs on")
+	admin.apply("acls:\n- user: [ci, biling, '*']\n  allow: Read\n  topic: a, b\nquotas: [{user: shp, produce: 1}]",
+		"--dry-run", "! no topic can have this name", "certificate or a token: biling, shp\n")
 	ci.refuses("acls: []\n...\n", "--prune", "User:ci would lose the operation Alter")
 	ci.refuses(rights+`- {user: "*", deny: All, cluster: true}`, "", "User:ci would lose")
 	const all = "- {user: ci, allow: DescribeConfigs, topic: '*'}\n- {user: ci, allow: Describe, topic: '*'}\n"
@@ -319,6 +413,9 @@ func TestRights(t *testing.T) {
 	}
 	admin.apply("acls: [{user: ci, allow: Describe, cluster: true}]\n...\n", "--prune")
 	ci.refuses(rights, "", "this needs the operation Alter on the cluster")
+	ci.refuses("quotas: []", "", "quotas: this needs the operation DescribeConfigs on the cluster")
+	_, err := ci.run("", "export --only topics")
+	ci.want(fmt.Sprint(err, hint.Of(err)), "this needs the operation DescribeConfigs on the cluster", "not --only")
 	ci.refuses("schemas: {a: {schema: '\"int\"'}}", "", ":1: subject a: this registry needs a login")
 }
 

@@ -9,6 +9,7 @@
 //  3. A plan comes only from the file and the present state. So the same command continues after a failure.
 //  4. Each change is reported as done, failed, unknown or not done. The first failure ends the run.
 //  5. Between two steps, no topic has a shorter retention than it has both before and after the run.
+//  6. A plan and an export have all changes that the cluster had made when the command began.
 //
 // # Order
 //

@@ -91,7 +91,7 @@ func (e *exporter) export(ctx context.Context, only []string) ([]byte, error) {
 		}
 		if err := read[part](ctx); err != nil {
 			return nil, hint.With(fmt.Errorf("cannot export the %s: %w", part, err),
-				cmp.Or(hint.Of(err), "--only selects the other parts"))
+				cmp.Or(hint.Of(err), ui.Either(len(only) > 1, "--only selects the other parts", "")))
 		}
 	}
 	var b bytes.Buffer
@@ -117,7 +117,7 @@ func (e *exporter) settings(ctx context.Context) error {
 func (e *exporter) checkSeesAll(ctx context.Context) error {
 	settings, err := e.cluster.Settings(ctx)
 	if err != nil || settings[operate.ACLMode] != "on" {
-		return err
+		return needs(err, "the ACL mode", acl.DescribeConfigs)
 	}
 	acls, _, err := presentACLs(ctx, e.cluster)
 	if err != nil {
@@ -255,5 +255,5 @@ func (e *exporter) quotas(ctx context.Context) error {
 		list = append(list, node(one))
 	}
 	e.top.add("quotas", list)
-	return err
+	return needs(err, "quotas", acl.DescribeConfigs)
 }

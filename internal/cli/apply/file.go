@@ -23,6 +23,9 @@ const maxFile = 64 << 20
 // parts are the keys at the top of a file.
 var parts = []string{"settings", "topics", "groups", "compatibility", "schemas", "acls", "quotas"}
 
+// foreignKeys are at the top of the files of other tools.
+var foreignKeys = []string{"apiVersion", "spec", "meta"}
+
 // File is what a file says about a cluster.
 type File struct {
 	path string
@@ -106,7 +109,13 @@ func parse(path string, data []byte, samples bool, open func(string) ([]byte, er
 	var tops []*yaml.Node
 	tops, f.closed = r.documents(data)
 	for _, top := range tops {
-		for _, p := range r.pairs(top, "the file") {
+		pairs := r.pairs(top, "the file")
+		if slices.ContainsFunc(pairs, func(p pair) bool { return slices.Contains(foreignKeys, p.name) }) {
+			r.add(top.Line, "this looks like a file of Strimzi or topicctl, and Chronik has its own form, which "+
+				"docs/apply.md describes")
+			break
+		}
+		for _, p := range pairs {
 			r.part(p)
 		}
 	}
@@ -151,12 +160,9 @@ func (r *fileReader) part(p pair) {
 	}
 }
 
-// named reads each entry of a part whose keys are names. An entry may be empty.
+// named reads each entry of a part whose keys are names.
 func (r *fileReader) named(part pair, read func(pair)) {
 	for _, p := range r.pairs(part.value, part.name) {
-		if isEmpty(p.value) {
-			p.value = nil
-		}
 		if r.text(p.key, "a name in "+part.name) != "" {
 			read(p)
 		}

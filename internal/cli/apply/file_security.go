@@ -107,6 +107,9 @@ func (r *fileReader) quota(n *yaml.Node) {
 		if text := r.text(f[l.Flag], l.Flag); text != "" {
 			limit, err := quota.ParseLimit(l.Name, text)
 			q.Limits[l.Name] = limit
+			if (l.Flag == "connections") != (f["ip"] != nil) {
+				r.add(n.Line, "connections is for ip, and the other limits are for user and client_id")
+			}
 			if err != nil {
 				r.add(f[l.Flag].Line, "%s: %v", l.Flag, err)
 			}
@@ -128,6 +131,10 @@ func doubtAbout(a *acl.ACL) string {
 		return "this type of resource has no such operation, so the ACL has no effect"
 	case a.Pattern == acl.Prefixed && strings.Contains(a.Name, acl.Wildcard):
 		return "a star in a prefix is an ordinary character"
+	case a.Resource == acl.Topic && a.Name != acl.Wildcard && metadata.CheckTopicName(a.Name) != nil:
+		return "no topic can have this name; write several names as a list, such as [orders, payments]"
+	case strings.Contains(a.Name, ", "):
+		return "this is one name; write several names as a list, such as [billing, shipping]"
 	}
 	return ""
 }

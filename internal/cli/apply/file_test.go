@@ -99,6 +99,16 @@ func TestMistakesHaveLineAndCause(t *testing.T) {
 		{"acls:\n  - {user: a, allow: Read, deny: Write, topic: a}\n", "f:2: an ACL needs a user, either allow or"},
 		{"acls:\n  - {user: a, allow: Read, topic: a, host: db}\n", `"db" is neither an IP address`},
 		{"quotas:\n  - {user: a}\n", "f:2: a quota needs"},
+		{"quotas:\n  - {user: a, connections: 5}\n", "f:2: connections is for ip"},
+		{"quotas:\n  - {ip: '*', produce: 5}\n", "f:2: connections is for ip"},
+		{"topics:\n  a:\n  settings:\n", "2 mistakes:\nf:2: topic a: want lines"},
+		{"topics:\n  a: {retention.ms: 1}\n", "a setting belongs below the key settings"},
+		{"topics:\n  a: {}\n  settings:\n    retention.ms: 1\n", "indent settings more than the name above it"},
+		{setting + "retention.hours: 1\n", "did you mean retention.ms? It takes a time such as 12h"},
+		{setting + "log.retention.hours: 1\n", "did you mean retention.ms?"},
+		{"settings: {log.retention.hours: 1}\n", "did you mean log.retention.ms?"},
+		{"apiVersion: v1\nkind: KafkaTopic\nspec: {}\n", "1 mistake:\nf:1: this looks like a file of Strimzi"},
+		{"meta: {name: a}\nspec: {}\n", "docs/apply.md"},
 		{"x-a: &a [*a]\n", "nested too deeply"},
 		{bomb, "aliases repeat too much"},
 	} {
@@ -153,6 +163,7 @@ func TestLosses(t *testing.T) {
 	}
 	for _, c := range [][3]string{
 		{"", "retention.ms=3600000", "older than 1h"},
+		{"", "retention.ms=7", "older than 7ms"},
 		{"retention.ms=-1", "", "older than 7d"},
 		{"", "retention.bytes=1024", "larger than 1KiB"},
 		{"cleanup.policy=compact", "", "older than 7d"},

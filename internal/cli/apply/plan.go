@@ -140,6 +140,8 @@ type plan struct {
 	notes    []string
 	// extra has the things that the file lacks, by their kinds for --prune.
 	extra map[string][]string
+	// users are those of the new ACLs and quotas.
+	users []string
 
 	// present has the topics of the cluster, and values has the future settings of those of the file.
 	present map[string]operate.Topic
@@ -160,6 +162,7 @@ func newPlan(ctx context.Context, f *File, to *target) (*plan, error) {
 		{"topics", p.planDeletions},
 		{"quotas", p.planQuotas},
 		{"acls", p.planACLs},
+		{"acls", p.noteUnknownUsers},
 	} {
 		if err := p.refusal(f.lines[part.key], part.plan(ctx)); err != nil {
 			return nil, err

@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -86,6 +87,10 @@ func (l limits) refuses(r *kgo.Record, topic string, bound []string) string {
 			topic, r.Partition+1)
 	case r.Key == nil && l.Compact:
 		return fmt.Sprintf("topic %s is compacted, so each record needs a key", topic)
+	case l.expired(r.Timestamp):
+		return fmt.Sprintf("the record is older than the retention of topic %s, which is %s, so it would be deleted "+
+			"at once; leave out its timestamp, or give the topic the setting 'retention.ms: -1'", topic,
+			withUnit("retention.ms", fmt.Sprint(l.RetentionMs)))
 	case size > l.MaxMessageBytes:
 		return fmt.Sprintf("the record is too large for max.message.bytes of topic %s", topic)
 	}
@@ -97,6 +102,12 @@ func (l limits) refuses(r *kgo.Record, topic string, bound []string) string {
 		}
 	}
 	return ""
+}
+
+// expired reports whether the retention deletes a record with this timestamp. The zero time means now.
+func (l limits) expired(at time.Time) bool {
+	ages := l.Delete && l.RetentionMs >= 0 && !l.LogAppendTime
+	return ages && !at.IsZero() && time.Since(at).Milliseconds() > l.RetentionMs
 }
 
 // hasSchema reports whether a subject has a schema in the file or in the registry.
@@ -124,8 +135,7 @@ func (p *plan) produce(ctx context.Context, topics []*topic, dryRun bool) (opera
 	}
 	client, err := p.producer(kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(partitioner)), kgo.ProducerLinger(0),
 		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
-			return int32(max(p.values[topic].MaxMessageBytes,
-				512))
+			return int32(max(p.values[topic].MaxMessageBytes, 512))
 		}))
 	if err != nil {
 		return nil, err

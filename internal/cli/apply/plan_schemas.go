@@ -83,14 +83,24 @@ func (s *subjectPlan) plan(ctx context.Context) error {
 	}
 	wanted, history := cmp.Or(s.level, own), ""
 	if len(missing) > 0 {
+		if err := s.checkWritable(ctx); err != nil || len(s.mistakes.list) > 0 {
+			return err
+		}
 		if history, err = s.checkVersions(ctx, own, numbers, missing); err != nil {
 			return err
 		}
 	}
 	level := ui.Either(history == "", wanted, "NONE")
 	s.setLevel(own, level, history)
-	for _, v := range missing {
-		s.register(v, numbers)
+	for i, v := range missing {
+		c := &change{Action: actionCreate, Kind: "schema", Name: s.name, line: v.line}
+		c.set("format", strings.ToLower(string(v.Type)))
+		if len(numbers) > 0 && len(s.mistakes.list) == 0 {
+			if err := s.describe(ctx, c, v, numbers, missing[:i]); err != nil {
+				return err
+			}
+		}
+		s.register(c, v)
 	}
 	s.setLevel(level, wanted, "")
 	return nil
@@ -161,7 +171,7 @@ func (s *subjectPlan) checkVersions(ctx context.Context, own string, numbers []i
 	history string, err error,
 ) {
 	now, level, err := s.levels(ctx, own)
-	if err = cmp.Or(err, s.checkWritable(ctx)); err != nil {
+	if err != nil {
 		return "", err
 	}
 	for i, v := range missing {
@@ -279,12 +289,7 @@ func (s *subjectPlan) setLevel(from, to, warning string) {
 	}))
 }
 
-func (s *subjectPlan) register(v *version, numbers []int32) {
-	c := &change{Action: actionCreate, Kind: "schema", Name: s.name, line: v.line}
-	c.set("format", strings.ToLower(string(v.Type)))
-	if len(numbers) > 0 {
-		c.set("after version", numbers[len(numbers)-1])
-	}
+func (s *subjectPlan) register(c *change, v *version) {
 	s.steps = append(s.steps, single(c, func(ctx context.Context, dryRun bool) error {
 		if dryRun {
 			return nil

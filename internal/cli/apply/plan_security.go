@@ -14,6 +14,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/quota"
+	"chronik/internal/cli/ui"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/operate"
 )
@@ -24,7 +25,7 @@ func (p *plan) planQuotas(ctx context.Context) error {
 	}
 	present, err := p.cluster.Quotas(ctx)
 	if err != nil {
-		return err
+		return needs(err, "quotas", acl.DescribeConfigs)
 	}
 	have, wanted := map[string]map[string]float64{}, slices.Clone(p.file.quotas)
 	for _, q := range present {
@@ -62,12 +63,12 @@ func (p *plan) planQuota(q fileQuota, have map[string]float64) {
 	case len(c.Fields) == 0:
 		return
 	case len(before) == 0:
-		c.Action = actionCreate
+		c.Action, p.users = actionCreate, append(p.users, q.User)
 	case len(after) == 0:
 		c.Action = actionDelete
 	}
 	p.steps = append(p.steps, single(c, func(ctx context.Context, dryRun bool) error {
-		return p.cluster.AlterQuota(ctx, &q.Quota, remove, dryRun)
+		return needs(p.cluster.AlterQuota(ctx, &q.Quota, remove, dryRun), "quota", acl.AlterConfigs)
 	}))
 }
 
@@ -87,14 +88,44 @@ func limitTexts(limits map[string]float64) map[string]string {
 func presentACLs(ctx context.Context, cluster operate.Bulk) (all []acl.ACL, open bool, err error) {
 	all, err = cluster.ACLs(ctx)
 	if errors.Is(err, kerr.SecurityDisabled) {
-		if users, err := cluster.Users(ctx); err == nil && len(users) == 0 {
-			return nil, true, nil
+		if users, err := cluster.Users(ctx); len(users) == 0 && !isRefusal(err) {
+			return nil, err == nil, err
 		}
 	}
+	return all, false, needs(err, "ACLs", acl.Describe)
+}
+
+// needs names the missing right if err is because of one on the cluster.
+func needs(err error, subject string, op acl.Operation) error {
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		err = api.Errorf(err, "reading the ACLs needs the operation Describe on the cluster")
+		return api.Errorf(err, "%s: this needs the operation %v on the cluster", subject, op)
 	}
-	return all, false, err
+	return err
+}
+
+// noteUnknownUsers names the users that get a new ACL or limit, and that a cluster with passwords does not know.
+func (p *plan) noteUnknownUsers(ctx context.Context) error {
+	unknown := slices.DeleteFunc(p.users, func(name string) bool {
+		return name == "" || name == acl.Wildcard || acl.User(name) == acl.Anonymous
+	})
+	if len(unknown) == 0 {
+		return nil
+	}
+	users, err := p.cluster.Users(ctx)
+	if isRefusal(err) { // the changes do not need this right
+		return nil
+	}
+	passwords := false
+	for _, u := range users {
+		passwords = passwords || len(u.Mechanisms) > 0
+		unknown = slices.DeleteFunc(unknown, func(name string) bool { return name == u.User })
+	}
+	if passwords && len(unknown) > 0 {
+		slices.Sort(unknown)
+		p.note("these users do not exist, unless they log in with a certificate or a token: %s",
+			ui.SomeOf(slices.Compact(unknown)))
+	}
+	return err
 }
 
 func (p *plan) planACLs(ctx context.Context) error {
@@ -120,6 +151,7 @@ func (p *plan) planACLs(ctx context.Context) error {
 				c.Warnings = []string{doubt}
 			}
 			added.add(c, a.ACL, 0)
+			p.users = append(p.users, acl.UserName(a.Principal))
 		}
 		want[a.ACL] = true
 	}

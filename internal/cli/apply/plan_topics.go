@@ -26,8 +26,8 @@ const parallel = 8
 // topicPlan has the changes of topics and of the cluster's settings.
 type topicPlan struct {
 	*plan
-	// defaults are the cluster's settings afterwards, and node has those below them. Both are nil unless the file has
-	// settings for the cluster.
+	// defaults are the cluster's settings afterwards, and node has those below them. defaults is nil unless the file
+	// has settings for the cluster.
 	defaults, node map[string]string
 	// The settings of a topic change before those of the cluster, unless it would then lose records.
 	early, late    batch[operate.Alteration]
@@ -95,12 +95,16 @@ func nodeSettings(ctx context.Context, cluster operate.Bulk) (*operate.Layers, e
 }
 
 func (t *topicPlan) planDefaults(ctx context.Context) (b batch[operate.Alteration], err error) {
-	if t.file.lines["settings"] == 0 {
+	if t.file.lines["settings"] == 0 && t.producer == nil {
 		return b, nil
 	}
 	now, err := nodeSettings(ctx, t.cluster)
 	if err != nil {
 		return b, err
+	}
+	if t.file.lines["settings"] == 0 { // the sample records must fit the present defaults
+		t.node = merged(now.Node, now.Cluster)
+		return b, nil
 	}
 	c := &change{Action: actionChange, Kind: "cluster", line: t.file.lines["settings"]}
 	a, next := t.compareSettings(c, clusterSettings, now.Cluster, t.file.settings)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -60,8 +61,8 @@ func (r *fileReader) readSettings(n *yaml.Node, kind *settingKind, into map[stri
 			continue
 		}
 		if normalize == nil {
-			r.add(line, "%s has no setting %q%s", kind.owner, p.name, cmp.Or(kind.refused[p.name],
-				config.DidYouMean(p.name, slices.Sorted(maps.Keys(kind.normalize)))))
+			r.add(line, "%s has no setting %q%s", kind.owner, p.name,
+				cmp.Or(kind.refused[p.name], kind.suggest(p.name)))
 			continue
 		}
 		var members []string
@@ -83,6 +84,21 @@ func (r *fileReader) readSettings(n *yaml.Node, kind *settingKind, into map[stri
 			into[p.name] = value
 		}
 	}
+}
+
+// otherTimeUnit matches the ends of Kafka's names for times that are not in milliseconds.
+var otherTimeUnit = regexp.MustCompile(`\.(seconds|minutes|hours|days)$`)
+
+// suggest returns the end of a message about an unknown setting.
+func (k *settingKind) suggest(name string) string {
+	if k == topicSettings {
+		name = strings.TrimPrefix(name, "log.")
+	}
+	text := config.DidYouMean(otherTimeUnit.ReplaceAllString(name, ".ms"), slices.Sorted(maps.Keys(k.normalize)))
+	if strings.HasSuffix(text, ".ms?") && otherTimeUnit.MatchString(name) {
+		text += " It takes a time such as 12h"
+	}
+	return text
 }
 
 func isTime(name string) bool { return strings.HasSuffix(name, ".ms") }
@@ -108,7 +124,7 @@ func withUnit(name, value string) string {
 	if isSize(name) {
 		return config.Size(n).String()
 	}
-	for _, unit := range []string{"d", "h", "m", "s"} {
+	for _, unit := range []string{"d", "h", "m", "s", "ms"} {
 		one, _ := config.ParseDuration("1" + unit) // these are valid
 		if text := fmt.Sprint(n/one.Milliseconds(), unit); withoutUnit(name, text) == value {
 			return text

@@ -230,8 +230,12 @@ func (r *reader) fields(n *yaml.Node, what string, known ...string) map[string]*
 }
 
 func (r *reader) unknown(p pair, what string, known []string) {
-	r.add(p.key.Line, "%s has no key %q%s", what, p.name,
-		cmp.Or(config.DidYouMean(p.name, known), "; it has "+strings.Join(known, ", ")))
+	advice := cmp.Or(config.DidYouMean(p.name, known), "; it has "+strings.Join(known, ", "))
+	if strings.Contains(p.name, ".") && slices.Contains(known, "settings") { // no key has a dot
+		advice = ui.Either(strings.HasSuffix(what, " settings"), "; indent settings more than the name above it",
+			"; a setting belongs below the key settings")
+	}
+	r.add(p.key.Line, "%s has no key %q%s", what, p.name, advice)
 }
 
 // items returns the members of a list.

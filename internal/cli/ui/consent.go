@@ -19,6 +19,8 @@ type Consent struct {
 	Yes bool
 	// Verb names the step in the error after a refusal: "nothing was deleted". The default is changed.
 	Verb string
+	// InputIsData: the command has read its standard input, so a pipe there does not show that a script runs it.
+	InputIsData bool
 }
 
 // ConsentLong is the sentence in the help of a command that asks.
@@ -33,10 +35,23 @@ func (q *Consent) Needed(c *cobra.Command) bool { return !q.Yes && IsTerminalInp
 // Get returns an error if it asks, and the answer is not yes. Call it outside of Bootstrap.Operate, which has a
 // timeout.
 func (q *Consent) Get(c *cobra.Command, question string) error {
-	if !q.Needed(c) {
-		return nil
+	if q.Needed(c) {
+		return q.ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question)
 	}
-	return q.ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question)
+	if q.InputIsData && !q.Yes && (isScreen(c.OutOrStdout()) || isScreen(c.ErrOrStderr())) {
+		return fmt.Errorf("nothing was %s, because the command cannot ask while it reads from standard input; to %s, "+
+			"add --yes", cmp.Or(q.Verb, "changed"), question)
+	}
+	return nil
+}
+
+// isScreen reports whether w is a terminal of any kind.
+func isScreen(w io.Writer) bool {
+	if o, ok := w.(*Output); ok {
+		w = o.W
+	}
+	f, ok := w.(*os.File)
+	return ok && isTerminal(f)
 }
 
 // IsTerminalInput reports whether a person can answer a question.

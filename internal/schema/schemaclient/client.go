@@ -116,6 +116,20 @@ func (c *Client) String() string { return c.servers[c.current.Load()].base() }
 // LogsIn reports whether the requests to that server have a password or a token.
 func (c *Client) LogsIn() bool { return c.servers[c.current.Load()].Authorize != nil }
 
+// ClusterID returns the id of the Kafka cluster that stores the schemas, or "" if the registry does not show it.
+func (c *Client) ClusterID(ctx context.Context) (string, error) {
+	var answer struct {
+		Scope struct {
+			Clusters map[string]string `json:"clusters"`
+		} `json:"scope"`
+	}
+	err := c.do(ctx, http.MethodGet, "/v1/metadata/id", nil, &answer)
+	if status := StatusOf(err); status/100 == 4 && status != http.StatusUnauthorized {
+		return "", nil
+	}
+	return answer.Scope.Clusters["kafka-cluster"], err
+}
+
 func (s Server) base() string { return strings.TrimRight(s.URL.String(), "/") }
 
 // do sends a request, and reads the answer into answer unless that is nil. The next server gets the request if one

@@ -6,18 +6,66 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
 	"chronik/internal/security/acl"
 )
 
 // Bulk adds the requests that read, check and change a whole cluster, each for many topics or groups. With dryRun, the
 // cluster only checks a change.
 type Bulk struct{ *Cluster }
+
+// CatchUp returns once each node that can be reached knows all changes of the metadata so far. Otherwise a node answers
+// from its own copy, which may be old, and any node may get the next request.
+func (c Bulk) CatchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	if _, err := c.Nodes(ctx); err != nil {
+		return err
+	}
+	nodes := append(c.client.DiscoveredBrokers(), c.client.SeedBrokers()...)
+	return task.Each(len(nodes), len(nodes), func(i int) error {
+		for {
+			err := catchUp(ctx, nodes[i])
+			if err == nil {
+				return nil
+			}
+			if !task.Sleep(ctx, 100*time.Millisecond) {
+				return hint.With(fmt.Errorf("a node cannot confirm that its view of the cluster is up to date, so the "+
+					"cluster may have no majority: %w", err), "'chronik cluster status' shows the nodes")
+			}
+		}
+	})
+}
+
+// catchUpTimeout is longer than an election.
+const catchUpTimeout = 10 * time.Second
+
+// catchUp asks for the users. A node reads the newest metadata for that before it checks the client's rights, so a
+// refusal is a success, too.
+func catchUp(ctx context.Context, node *kgo.Broker) error {
+	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, node)
+	if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
+		return nil // this node gives no old answer either
+	}
+	if err != nil || len(resp.Results) == 0 {
+		return err
+	}
+	first := resp.Results[0]
+	if first.ErrorCode == kerr.SecurityDisabled.Code || first.ErrorCode == kerr.ClusterAuthorizationFailed.Code {
+		return nil
+	}
+	return ResponseError("read the metadata", first.ErrorCode, first.ErrorMessage)
+}
 
 // Refusals are the errors of single topics or groups, by name. Another error means that the request has no answer.
 type Refusals map[string]error

@@ -157,7 +157,7 @@ func (k *tools) shrink() {
 // installExamples installs all examples of the manual, and then changes the values that they leave out.
 func (k *tools) installExamples() {
 	k.t.Helper()
-	all := append(k.examples(), "--set-file=monitoring.alerts=alerts.yaml", "--set=storage.class=fast")
+	all := append(k.examples(), "--set=storage.class=fast")
 	others := slices.Concat(all, []string{"--values=testdata/other-values.yaml"})
 	for _, flags := range [][]string{all, others} { // Helm 3 only warns of unknown fields
 		objects := k.file("objects.yaml", k.run("helm", slices.Concat(template, flags)...))

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -234,7 +235,12 @@ func (p *pods) scrape(ca *certstest.CA, addr, path, user string) (int, string) {
 	if user != "" {
 		req.SetBasicAuth(user, password)
 	}
-	answer, err := (&http.Transport{Dial: p.dialer(), TLSClientConfig: trust, DisableKeepAlives: true}).RoundTrip(req)
+	dial := p.dialer()
+	transport := &http.Transport{
+		TLSClientConfig: trust, DisableKeepAlives: true,
+		DialContext: func(_ context.Context, network, addr string) (net.Conn, error) { return dial(network, addr) },
+	}
+	answer, err := transport.RoundTrip(req)
 	testkit.NoErr(p.t, err)
 	_ = answer.Body.Close()
 	return answer.StatusCode, answer.TLS.PeerCertificates[0].SerialNumber.String()
@@ -328,7 +334,7 @@ func TestPodsSecureLater(t *testing.T) {
 // TestPodsRestore loses all volumes of a cluster with TLS, restores it, and leaves the restore on.
 func TestPodsRestore(t *testing.T) {
 	k := newTools(t)
-	values := k.examples("tls", "objectStore")
+	values := k.examples("tls", "objectStore", "volumes")
 	p := chartPods(k, values...)
 	store := harness.NewStore(t) // in the network of the pods
 	values = append(values, "--set=objectStore.url="+store.URL)
@@ -338,6 +344,7 @@ func TestPodsRestore(t *testing.T) {
 	p.startReady(1, 2, 3)
 	p.chronik("a\nb\n", "produce", "orders")
 	p.chronik("", "backup", "now")
+	p.chronik("", "backup", "drill")
 	lost := regexp.MustCompile(`(?m)^cluster (\S+)`).FindStringSubmatch(p.chronik("", "status"))[1]
 	p.lose(1, 2, 3)
 

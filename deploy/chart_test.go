@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 )
 
@@ -100,22 +101,65 @@ const manifestHead = `# A Chronik cluster of three nodes on Kubernetes 1.28 or l
 # lower replicas, remove the node with the highest number: chronik cluster remove-node 5.
 `
 
-// TestChartManifest compares kubernetes.yaml with the chart. With CHRONIK_TEST_UPDATE it writes the file.
+// generated compares a file with the content that it must have. With CHRONIK_TEST_UPDATE it writes the file.
+func generated(t *testing.T, path, want string) {
+	t.Helper()
+	if os.Getenv("CHRONIK_TEST_UPDATE") != "" {
+		testkit.NoErr(t, os.WriteFile(path, []byte(want), 0o644))
+	}
+	if got, err := os.ReadFile(path); err != nil || string(got) != want {
+		t.Errorf("%s is out of date: run 'make chart WHAT=write'", path)
+	}
+}
+
+// TestChartSettings checks the list by which the chart refuses unknown settings.
+func TestChartSettings(t *testing.T) {
+	want := "# The settings of a node. 'make chart WHAT=write' makes this file.\n"
+	for _, s := range config.Default().List() {
+		want += "- " + s.Name + "\n"
+	}
+	generated(t, chart+"/settings.yaml", want)
+}
+
+// TestChartManifest compares kubernetes.yaml with the chart.
 func TestChartManifest(t *testing.T) {
 	k := newTools(t)
 	out := k.run("helm", slices.Concat(template, []string{"--set=image.repository=chronik"})...)
-	want := manifestHead + regexp.MustCompile(`(?m)^(# Source: .*)?\n`).ReplaceAllString(out, "")
-	if os.Getenv("CHRONIK_TEST_UPDATE") != "" {
-		testkit.NoErr(t, os.WriteFile("kubernetes.yaml", []byte(want), 0o644))
+	generated(t, "kubernetes.yaml", manifestHead+regexp.MustCompile(`(?m)^(# Source: .*)?\n`).ReplaceAllString(out, ""))
+}
+
+// TestChartAlerts checks that the rules of a release see only its metrics, and that its alerts name it.
+func TestChartAlerts(t *testing.T) {
+	k := newTools(t)
+	out := k.run("helm", "template", "east", chart, "--namespace=data", k.examples("monitoring")[0])
+	groups := objectsOf(t, out)["PrometheusRule east"].Spec.Groups
+	if len(groups) != 1 || len(groups[0].Rules) < 20 {
+		t.Fatalf("the rules are %v", groups)
 	}
-	if string(testkit.Must(os.ReadFile("kubernetes.yaml"))) != want {
-		t.Error("kubernetes.yaml differs from the chart: change the chart, and run 'make chart WHAT=write'")
+	scoped := regexp.MustCompile(`\w+\{job="east",namespace="data"(,(state|kind|result|cause)=~?"[^"]*")?\}`)
+	unscoped := regexp.MustCompile(`[{}]|\b(up|[a-z]+_\w+)\b([^(]|$)`) // only functions are followed by a parenthesis
+	for _, r := range groups[0].Rules {
+		if unscoped.MatchString(scoped.ReplaceAllString(r.Expr, "")) {
+			t.Errorf("a metric is not limited to the release: %s", r.Expr)
+		}
+		if r.Labels["job"] != "east" || r.Labels["namespace"] != "data" || r.Labels["severity"] == "" {
+			t.Errorf("%s has the labels %v", r.Expr, r.Labels)
+		}
+	}
+}
+
+// TestChartManualDeletes checks that no command of the manual deletes volumes if it is pasted unchanged.
+func TestChartManualDeletes(t *testing.T) {
+	for _, line := range regexp.MustCompile(`kubectl delete pvc.*`).FindAllString(manual(), -1) {
+		if !regexp.MustCompile(`^kubectl delete pvc( data-RELEASE-\d)+$`).MatchString(line) {
+			t.Errorf("this may delete the volumes of another release: %s", line)
+		}
 	}
 }
 
 func TestChartExamples(t *testing.T) {
 	k := newTools(t)
-	all := append(k.examples(), "--set-file=monitoring.alerts=alerts.yaml")
+	all := k.examples()
 	k.run("helm", "lint", "--strict", chart)
 	k.run("helm", append([]string{"lint", "--strict", chart, "--kube-version=1.35.0"}, all...)...)
 	if objects := k.render(all...); len(objects) != 11 {
@@ -126,6 +170,7 @@ func TestChartExamples(t *testing.T) {
 	if got := fmt.Sprint(c.Args); got != "[start --set=kafka.mechanisms=A,B --set=topic.retention_bytes=5000000000]" {
 		t.Errorf("the arguments are %s", got)
 	}
+	k.render("--set=global.storageClass=a,storage.class=b,global.imageRegistry=a.b,image.repository=c.d/chronik")
 	if c.ImagePullPolicy != "Never" {
 		t.Errorf("by default the pods pull %s, which is not our image", c.Image)
 	}
@@ -143,24 +188,35 @@ func TestChartRefuses(t *testing.T) {
 		"image.repository=example.com/chronik:1": "repository",
 		"objectStore.url=gs://a":                 "url",
 		"restore.cluster=a,restore.from=s3://a,restore.at=1h": "does not match",
-		"tls=null":                                             "missing property 'tls'",
-		"replicas=2":                                           "two nodes stop",
-		"removedNodes={3}":                                     "removedNodes has node 3",
-		"zones.enabled=true":                                   "does not tell a pod its zone",
-		"tls.secret=a,tls.issuer.name=b":                       "choose one",
-		"logins.secret=a":                                      "need TLS",
-		"tls.keepPlaintext=true":                               "need TLS",
-		one:                                                    "everyone do everything",
-		one + ",tls.secret=a":                                  "everyone do everything",
-		one + ",replicas=3," + secure:                          "each node needs one",
-		secure + ",outside.withoutLogins=true":                 "choose one",
-		"outside.sourceRanges={10.0.0.0/8}":                    "only with outside.type=LoadBalancer",
-		"restore.from=s3://a":                                  "needs restore.cluster",
-		"restore.cluster=a":                                    "needs objectStore.url",
-		"objectStore.secret=a":                                 "no backups",
-		"objectStore.url=file:///data/backups":                 "must share",
-		secure + ",monitoring.serviceMonitor=true":             "Prometheus needs a user",
-		"monitoring.alerts=deploy/alerts.yaml":                 "--set-file",
+		"tls=null":                                 "missing property 'tls'",
+		"replicas=2":                               "two nodes stop",
+		"removedNodes={3}":                         "removedNodes has node 3",
+		"zones.enabled=true":                       "does not tell a pod its zone",
+		"tls.secret=a,tls.issuer.name=b":           "choose one",
+		"logins.secret=a":                          "need TLS",
+		"tls.keepPlaintext=true":                   "need TLS",
+		one:                                        "everyone do everything",
+		one + ",tls.secret=a":                      "everyone do everything",
+		one + ",replicas=3," + secure:              "each node needs one",
+		secure + ",outside.withoutLogins=true":     "choose one",
+		"outside.sourceRanges={10.0.0.0/8}":        "only with outside.type=LoadBalancer",
+		"restore.from=s3://a":                      "needs restore.cluster",
+		"restore.cluster=a":                        "needs objectStore.url",
+		"objectStore.secret=a":                     "no backups",
+		"objectStore.url=file:///data/backups":     "must share",
+		secure + ",monitoring.serviceMonitor=true": "Prometheus needs a user",
+		"monitoring.alerts=true":                   "needs monitoring.serviceMonitor",
+		"memory=4G":                                "Mi or Gi",
+		"memory=64Mi":                              "at least 256Mi",
+		"replicaCount=5":                           "use replicas",
+		"persistence.size=1Gi":                     "use storage",
+		"resources.limits.memory=1Gi":              "use cpu and memory",
+		"global.storageClass=fast":                 "set storage.class",
+		"global.defaultStorageClass=fast":          "set storage.class",
+		"global.imageRegistry=example.com":         "in image.repository",
+		"global.imageRegistry=a.b,image.repository=a/chronik":  "in image.repository",
+		"settings.topic.autocreate=false":                      "topic.autocreate, which is no setting",
+		"settings.auto.create.topics.enable=false":             "which is no setting",
 		"settings.kafka.listeners=a":                           "which the chart sets itself",
 		"env[0].name=CHRONIK_KAFKA_SECURITY":                   "give the settings of the nodes in settings",
 		"serviceAccount.name=a,serviceAccount.annotations.b=c": "both set",

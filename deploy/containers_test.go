@@ -67,12 +67,16 @@ func randomPorts(t *testing.T, e *engine) {
 	b.awaitHealth(e.check, true)
 	b.chronik("topics: {orders: {}}", "apply", "-f", "-")
 	roundTrip(t, e.bridge, b.ip+":9092", "without a command") // a host with Linux, or another container
-	for _, wrong := range []string{"0.0.0.0:32768", "32768", "localhost:0", "127.0.0.1:1\n[::]:1"} {
+	for _, wrong := range []string{"", "32768", "localhost:0", "0.0.0.0:0"} {
 		if _, err := b.try("", "/chronik", "advertise", wrong); err == nil ||
 			!strings.Contains(err.Error(), "hint: give one address") {
 			t.Errorf("advertise %q: %v", wrong, err)
 		}
 	}
+	alone := b.publish("127.0.0.1:0", "9092")
+	contains(t, b.chronik("", "advertise", strings.Replace(alone, "127.0.0.1", "0.0.0.0", 1)), "sent to "+alone)
+	contains(t, e.host.run(t, "", "sh", "-c", `! "$0" status --bootstrap "$1" 2>&1`, harness.Binary(t), alone),
+		"advertise HOST:PORT --admin")
 	for _, run := range []string{"first", "second"} {
 		kafka, admin := b.publish("127.0.0.1:0", "9092"), b.publish("127.0.0.1:0", "9292")
 		b.chronik("", "advertise", kafka, "--admin", admin)

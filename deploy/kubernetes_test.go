@@ -45,6 +45,12 @@ type object struct {
 				ServerName string `yaml:"serverName"`
 			} `yaml:"tlsConfig"`
 		}
+		Groups []struct {
+			Rules []struct {
+				Expr   string
+				Labels map[string]string
+			}
+		}
 	}
 }
 
@@ -60,6 +66,7 @@ type podSpec struct {
 
 type volume struct {
 	Name      string
+	EmptyDir  map[string]string `yaml:"emptyDir"`
 	Projected struct {
 		DefaultMode os.FileMode `yaml:"defaultMode"`
 		Sources     []struct {

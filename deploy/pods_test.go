@@ -206,6 +206,10 @@ func (p *pods) mount(id int) {
 			if v.Name != m.Name {
 				continue
 			}
+			if v.EmptyDir != nil {
+				testkit.NoErr(p.t, os.MkdirAll(p.root(id)+m.MountPath, 0o777))
+				testkit.NoErr(p.t, os.Chmod(p.root(id)+m.MountPath, 0o777))
+			}
 			for name, content := range p.files(v) {
 				path := filepath.Join(m.MountPath, name)
 				p.write(id, path, strings.ReplaceAll(content, "0.0.0.0", p.running[id].ip))

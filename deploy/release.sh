@@ -92,7 +92,7 @@ for target in $targets; do
   GOOS=$system GOARCH=$arch go build -ldflags "$ldflags" -o "$files/" ./cmd/chronik
   deploy/package/readme.sh >"$files/README.md"
   cp -R CHANGELOG.md LICENSE SECURITY.md docs "$files/"
-  cp -R deploy/{chronik.toml,chronik.service,grafana.json,alerts.yaml,compose*.yaml,kubernetes.yaml,helm} "$files/deploy/"
+  cp -RL deploy/{chronik.toml,chronik.service,grafana.json,alerts.yaml,compose*.yaml,kubernetes.yaml,helm} "$files/deploy/"
   if [ "$system" = windows ]; then
     pack "$name" "$name.zip"
     continue

@@ -140,6 +140,9 @@ func checkLayer(t *testing.T, files map[string]entry) {
 	if f := files["data/"]; f.Typeflag != tar.TypeDir || f.Uid != user || f.Gid != user {
 		t.Errorf("data: type %c of user %d, group %d", f.Typeflag, f.Uid, f.Gid)
 	}
+	if f := files["tmp/"]; f.Typeflag != tar.TypeDir || f.Mode != 0o1777 {
+		t.Errorf("tmp: type %c, mode %o", f.Typeflag, f.Mode)
+	}
 	if pem := files["etc/ssl/certs/ca-certificates.crt"].content; !x509.NewCertPool().AppendCertsFromPEM(pem) ||
 		bytes.Count(pem, []byte("BEGIN CERTIFICATE")) < 50 {
 		t.Errorf("%d bytes of CA certificates", len(pem))

@@ -155,11 +155,12 @@ func build(program []byte, arch, version string, created time.Time) ([]byte, err
 	return a.close()
 }
 
-// layerOf returns the file system of the image: the program, its data directory, and the certificates of the public
-// CAs, which an object store at an https address needs.
+// layerOf returns the file system of the image: the program, its data directory, /tmp for drills, and the certificates
+// of the public CAs, which an object store at an https address needs.
 func layerOf(program []byte, created time.Time) ([]byte, error) {
 	a := &archive{created: created}
 	a.add(tar.Header{Name: "data/", Typeflag: tar.TypeDir, Mode: 0o700, Uid: user, Gid: user}, nil)
+	a.add(tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o1777}, nil)
 	for _, dir := range []string{"etc/", "etc/ssl/", "etc/ssl/certs/"} {
 		a.add(tar.Header{Name: dir, Typeflag: tar.TypeDir, Mode: 0o755}, nil)
 	}

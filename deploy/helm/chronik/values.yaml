@@ -17,7 +17,7 @@ removedNodes: []
 
 # The processors that each node requests. It may use more.
 cpu: 1
-# The request and the limit of each node, in Mi or Gi.
+# The request and the limit of each node, in Mi or Gi. The least is 256Mi.
 memory: 2Gi
 
 # The volume of each node. Kubernetes cannot change these values after the installation.
@@ -95,8 +95,8 @@ schemaRegistry:
 # Objects for the Prometheus Operator.
 monitoring:
   serviceMonitor: false
-  # The rules for a PrometheusRule: --set-file monitoring.alerts=deploy/alerts.yaml.
-  alerts: ""
+  # Makes a PrometheusRule from alerts.yaml, limited to this release. This needs serviceMonitor.
+  alerts: false
   # The labels by which your Prometheus selects both.
   labels: {}
   # With logins: a secret with the username and the password of Prometheus.

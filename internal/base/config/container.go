@@ -2,6 +2,8 @@ package config
 
 import (
 	"net"
+	"slices"
+	"strings"
 
 	"chronik/internal/base/hint"
 )
@@ -38,8 +40,27 @@ func (c *Config) warnGuessed() *hint.Error {
 	}
 	return &hint.Error{
 		Msg: "kafka.advertised is not set, so clients are sent to the address of the container, " + c.Kafka.Advertised,
-		Hint: "for clients that come through a published port, set CHRONIK_KAFKA_ADVERTISED, or run " +
-			"'/chronik advertise HOST:PORT' in the container",
+		Hint: "for clients that come through a published port, run '/chronik advertise HOST:PORT' in the container, " +
+			"or set CHRONIK_KAFKA_ADVERTISED; the schema registry then needs CHRONIK_REGISTRY_LISTEN=0.0.0.0:8081",
+	}
+}
+
+// noteOtherImages adds a warning if a container has the variables with which other images of Kafka are set up. It names
+// no value, because that may be a secret.
+func (c *Config) noteOtherImages(env []string) {
+	var names []string
+	for _, kv := range slices.Sorted(slices.Values(env)) {
+		name, _ := cutVariable(kv)
+		forClients := name == "KAFKA_BOOTSTRAP_SERVERS" || serviceEnv.MatchString(envPrefix+name)
+		if strings.HasPrefix(name, "KAFKA_") && !forClients {
+			names = append(names, name)
+		}
+	}
+	if c.Node.Container && len(names) > 0 {
+		c.ignored = append(c.ignored, &hint.Error{
+			Msg:  "variables of other Kafka images have no effect: " + strings.Join(names, ", "),
+			Hint: "use Chronik's own, such as CHRONIK_KAFKA_ADVERTISED; 'chronik config print -o wide' lists them",
+		})
 	}
 }
 

@@ -37,3 +37,32 @@ func TestContainer(t *testing.T) {
 		}
 	}
 }
+
+// TestContainerHint: kafka.advertised closes the registry, so the hint that proposes it must say how to open it.
+func TestContainerHint(t *testing.T) {
+	cfg, err := load(t, "", []string{"CHRONIK_NODE_CONTAINER=true", "CHRONIK_KAFKA_LISTEN=0.0.0.0:9092"}, nil)
+	if err != nil || !strings.Contains(cfg.Warnings()[0].Hint, "CHRONIK_REGISTRY_LISTEN=0.0.0.0:8081") {
+		t.Errorf("the hint does not name the variable of the registry: %v", err)
+	}
+}
+
+func TestVariablesOfOtherImages(t *testing.T) {
+	harmless := []string{
+		"KAFKA_BOOTSTRAP_SERVERS=a", "KAFKA_PORT=a", "KAFKA_SERVICE_HOST=a", "KAFKA_SERVICE_PORT_CLIENT=a",
+		"KAFKA_PORT_9092_TCP_ADDR=a", "KAFKA_UI_SERVICE_PORT=a", "MY_KAFKA_HOME=a",
+	}
+	foreign := []string{"KAFKA_CFG_NODE_ID=a secret", "KAFKA_ADVERTISED_LISTENERS=a secret"}
+	const want = "variables of other Kafka images have no effect: KAFKA_ADVERTISED_LISTENERS, KAFKA_CFG_NODE_ID"
+	for _, c := range []struct {
+		env             []string
+		container, want string
+	}{{harmless, "true", ""}, {foreign, "false", ""}, {append(foreign, harmless...), "true", want}} {
+		cfg, err := load(t, "", c.env, map[string]string{"node.container": c.container})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(cfg.Ignored(), "\n"); got != c.want || len(cfg.Warnings()) != len(cfg.Ignored()) {
+			t.Errorf("%v: got %q, want %q", c.env, got, c.want)
+		}
+	}
+}

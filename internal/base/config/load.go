@@ -19,7 +19,7 @@ import (
 // LoadOptions are the sources of settings besides the defaults.
 type LoadOptions struct {
 	File  string            // a TOML file, or empty
-	Env   []string          // in the form of os.Environ; only CHRONIK_* is used
+	Env   []string          // in the form of os.Environ; only CHRONIK_* sets something
 	Flags map[string]string // by the name of the setting
 	// NoCertificates accepts settings that need certificates and do not name them. It is for the command that creates
 	// the certificates.
@@ -61,6 +61,7 @@ func Load(opt LoadOptions) (*Config, error) {
 	if err := l.flags(opt.Flags); err != nil {
 		return nil, err
 	}
+	l.c.noteOtherImages(opt.Env)
 	l.c.derive()
 	if err := l.c.Validate(); err != nil {
 		return nil, err

@@ -43,7 +43,7 @@ func IsSetting(variable string) bool {
 	return findEnv(name) != nil
 }
 
-// Ignored returns the messages of UnknownVariables for the environment from which c was loaded.
+// Ignored returns the warnings about variables without effect in the environment from which c was loaded.
 func (c *Config) Ignored() []string {
 	var all []string
 	for _, w := range c.ignored {

@@ -59,7 +59,8 @@ func (b *Bootstrap) Cluster(ctx context.Context) (*api.Cluster, error) {
 		return cl, nil
 	}, nil)
 	if cl == nil {
-		return nil, noAdmin(ctx, errs, "is admin.listen reachable from here?")
+		return nil, noAdmin(ctx, errs, "is admin.listen reachable from here? If a container publishes it at another "+
+			"port, run '/chronik advertise HOST:PORT --admin HOST:PORT' there")
 	}
 	// The listener that this command uses has the hosts that are reachable from here.
 	hosts := map[int32]string{}

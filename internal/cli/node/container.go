@@ -9,6 +9,8 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -48,17 +50,46 @@ func Advertise() *cobra.Command {
 		Use: "advertise HOST:PORT", Short: "tell the node in this container the address of its published port",
 		Long: "Tell the node in this container by which address clients reach its port for Kafka. It holds until the " +
 			"node stops. Only a single node without kafka.advertised accepts it. The command waits until the node " +
-			"is ready.",
-		Args: cobra.ExactArgs(1),
+			"is ready. An address may be the output of 'docker port': 0.0.0.0 and [::] mean 127.0.0.1.",
+		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			path := connect.PathTo("/advertise", "kafka", args[0], "admin", adminAddr)
-			return n.ask(c, http.MethodPost, path, "clients are sent to "+args[0])
+			kafkaAddr, err := publishedAddress(strings.Join(args, " "))
+			if err != nil {
+				return err
+			}
+			if adminAddr, err = publishedAddress(adminAddr); err != nil {
+				return err
+			}
+			path := connect.PathTo("/advertise", "kafka", kafkaAddr, "admin", adminAddr)
+			done := "clients are sent to " + kafkaAddr
+			if adminAddr != "" {
+				done += ", and the admin address is " + adminAddr
+			}
+			return n.ask(c, http.MethodPost, path, done)
 		},
 	}
 	n.register(c, time.Minute)
 	c.Flags().StringVar(&adminAddr, "admin", "",
 		"the address of the published admin port, host:port; commands like 'chronik status' need it")
 	return c
+}
+
+// everyHost matches the beginning of an address that is published at all addresses of the host.
+var everyHost = regexp.MustCompile(`^(0\.0\.0\.0|\[::\]|::):`)
+
+// publishedAddress returns the address for clients. text is an address, or the output of 'docker port', which has a
+// further line for IPv6. The node checks the result.
+func publishedAddress(text string) (string, error) {
+	all := strings.Fields(text)
+	if len(all) > 1 {
+		all = slices.DeleteFunc(all, func(a string) bool {
+			return strings.HasPrefix(a, "[::]:") || strings.HasPrefix(a, ":::")
+		})
+		if len(all) != 1 {
+			return "", ui.Usagef("give one address as HOST:PORT, not %q", text)
+		}
+	}
+	return everyHost.ReplaceAllString(strings.Join(all, ""), "127.0.0.1:"), nil
 }
 
 // localNode is the node that has a data directory on this machine.

@@ -18,6 +18,11 @@
 {{ if .Values.logins.secret }}sasl_ssl{{ else if include "chronik.tlsSecret" . }}ssl{{ else }}plaintext{{ end }}
 {{- end }}
 
+{{/* The memory of a node in MiB. */}}
+{{- define "chronik.mebibytes" -}}
+{{ mul (regexFind "[0-9]+" .Values.memory) (ternary 1024 1 (hasSuffix "Gi" .Values.memory)) }}
+{{- end }}
+
 {{/* The setting cluster.peers, for a list of the release's name and the number of nodes. */}}
 {{- define "chronik.peers" -}}
 {{- $name := first . }}
@@ -81,8 +86,7 @@ env:
   # Later nodes are not in the list of peers. The others reach them at this address.
   - name: CHRONIK_RAFT_LISTEN
     value: "[$(POD_IP)]:9192"
-  {{- $mebibytes := mul (regexFind "[0-9]+" .Values.memory) (ternary 1024 1 (hasSuffix "Gi" .Values.memory)) }}
   # Go's garbage collector works more when the memory comes near this value, which is 90 % of the limit.
-  - {name: GOMEMLIMIT, value: {{ div (mul $mebibytes 9) 10 }}MiB}
+  - {name: GOMEMLIMIT, value: {{ div (mul (include "chronik.mebibytes" .) 9) 10 }}MiB}
   {{- with .Values.env }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}

@@ -6,6 +6,23 @@
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,44}$" .Release.Name) }}
 {{- fail "the name of the release becomes a host name: begin it with a letter, and use at most 45 letters, digits and dashes" }}
 {{- end }}
+{{- range $other, $right := dict "replicaCount" "replicas" "persistence" "storage" "resources" "cpu and memory" }}
+{{- if hasKey $v $other }}
+{{- fail (printf "this chart has no value %s: use %s" $other $right) }}
+{{- end }}
+{{- end }}
+{{- /* Helm gives global to every subchart. It may be meant for another one, so it is allowed beside our own values. */}}
+{{- with $v.global }}
+{{- if and (or .storageClass .defaultStorageClass) (not $v.storage.class) }}
+{{- fail "this chart ignores the storage class in global, and the class cannot be changed later: set storage.class" }}
+{{- end }}
+{{- if and .imageRegistry (not (regexMatch "^([^/]*[.:][^/]*|localhost)/" ($v.image.repository | default ""))) }}
+{{- fail "this chart ignores global.imageRegistry: name the registry in image.repository, as in registry.example.com/chronik" }}
+{{- end }}
+{{- end }}
+{{- if or (not (regexMatch "^[1-9][0-9]*[MG]i$" $v.memory)) (lt (int (include "chronik.mebibytes" .)) 256) }}
+{{- fail (printf "memory is %s: give a whole number of Mi or Gi, such as 4Gi, and at least 256Mi" $v.memory) }}
+{{- end }}
 {{- if eq $replicas 2 }}
 {{- fail "replicas is 2, but two nodes stop when one of them does: use 1, or at least 3" }}
 {{- end }}
@@ -75,8 +92,8 @@
 {{- if and .serviceMonitor $v.logins.secret (not .secret) }}
 {{- fail "with logins, Prometheus needs a user: set monitoring.secret" }}
 {{- end }}
-{{- if and .alerts (not (fromYaml .alerts).groups) }}
-{{- fail "monitoring.alerts has no rules: give it the text of a file, with --set-file monitoring.alerts=deploy/alerts.yaml" }}
+{{- if and .alerts (not .serviceMonitor) }}
+{{- fail "monitoring.alerts needs monitoring.serviceMonitor, by whose labels the rules find the nodes of this release" }}
 {{- end }}
 {{- end }}
 
@@ -85,10 +102,13 @@
   "raft.listen" "replicas" "raft.tls" "tls" "raft.names" "tls" "tls.cert" "tls" "tls.key" "tls" "tls.ca" "tls"
   "admin.listen" "replicas" "admin.advertised" "replicas" "admin.security" "logins" "auth.first_user" "logins"
   "registry.listen" "schemaRegistry" "object_store.url" "objectStore" }}
+{{- $known := .Files.Get "settings.yaml" | fromYamlArray }}
 {{- range include "chronik.settings" (list "" $v.settings) | fromYamlArray }}
 {{- $name := first (splitList "=" .) }}
 {{- if hasKey $own $name }}
 {{- fail (printf "settings has %s, which the chart sets itself: see %s in its values" $name (get $own $name)) }}
+{{- else if not (has $name $known) }}
+{{- fail (printf "settings has %s, which is no setting of a node of Chronik %s: see docs/reference/node-settings.md" $name $.Chart.AppVersion) }}
 {{- end }}
 {{- end }}
 {{- range $v.env }}

@@ -25,12 +25,21 @@ spec:
         password: {name: {{ quote . }}, key: password}
       {{- end }}
 {{- end }}
-{{- with .Values.monitoring.alerts }}
+{{- if .Values.monitoring.alerts }}
+{{- /* Each metric and each alert gets the labels that the ServiceMonitor gives to the nodes of this release. */}}
+{{- $scope := printf `${1}{job=%q,namespace=%q}` .Release.Name .Release.Namespace }}
+{{- $alerts := .Files.Get "alerts.yaml" | replace `up{job="chronik"}` "up" | fromYaml }}
+{{- range $alerts.groups }}
+{{- range .rules }}
+{{- $_ := set . "expr" (regexReplaceAll `\b(up|chronik_\w+|process_\w+)\b` .expr $scope | replace "}{" ",") }}
+{{- $_ = merge .labels (dict "job" $.Release.Name "namespace" $.Release.Namespace) }}
+{{- end }}
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ $.Release.Name }}
+  name: {{ .Release.Name }}
   labels: {{- toYaml $labels | nindent 4 }}
-spec: {{- fromYaml . | toYaml | nindent 2 }}
+spec: {{- toYaml $alerts | nindent 2 }}
 {{- end }}

@@ -1,0 +1,253 @@
+# Alert rules for Prometheus. In prometheus.yml: rule_files: [alerts.yaml]. Each alert says what to do in "action".
+#
+# The scrape job of the nodes' admin addresses can have any name. On Kubernetes, a lost pod is no target of Prometheus any more,
+# so the other nodes report it. If one Prometheus watches several clusters, give each a job or a namespace of its own.
+groups:
+  - name: chronik
+    rules:
+      - alert: ChronikNodeDown
+        expr: |
+          up{job="chronik"} == 0
+          or up == 0 and on (job, instance) last_over_time(chronik_build_info[7d])
+          or max by (job, namespace, peer) (chronik_transport_peer_up) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ if $labels.peer }}Node {{ $labels.peer }}{{ else }}{{ $labels.instance }}{{ end }} does not answer"
+          action: "Start the node again, see docs/emergencies.md#what-happens-when. 'chronik status' shows the others."
+
+      - alert: ChronikNotMonitored
+        expr: absent(chronik_build_info)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus gets no metrics of Chronik: all nodes are down, or it does not scrape their admin addresses"
+          action: "'chronik status' shows whether the nodes run, see docs/operating.md#monitor"
+
+      - alert: ChronikNoMajority
+        expr: max(chronik_broker_groups_without_quorum) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions have no majority, so they serve nobody"
+          action: "'chronik status' names the missing nodes. Start them. If their disks are lost: docs/emergencies.md#a-majority-of-the-disks-is-lost"
+
+      - alert: ChronikDiskFull
+        expr: chronik_broker_disk_full == 1
+        for: 10s
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full: the node refuses records"
+          action: "Free space or lower the retention, see docs/emergencies.md#a-disk-is-full"
+
+      - alert: ChronikDiskNearlyFull
+        expr: chronik_broker_disk_free_bytes / chronik_broker_disk_size_bytes < 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
+          action: "Enlarge the disk or lower the retention before it is full, see docs/emergencies.md#a-disk-is-full"
+
+      - alert: ChronikRaftlogDiskNearlyFull
+        expr: >-
+          chronik_raftlog_disk_free_bytes / chronik_raftlog_disk_size_bytes < 0.1
+          and chronik_raftlog_disk_free_bytes != chronik_broker_disk_free_bytes
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the disk of its Raft log left"
+          action: "Remove other files from that disk or enlarge it, see docs/emergencies.md#a-disk-is-full"
+
+      - alert: ChronikTransactionHangs
+        expr: sum(chronik_txn_hanging) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} transactions should have ended: consumers with read_committed wait for them"
+          action: "'chronik status' names them, see docs/emergencies.md#a-transaction-hangs"
+
+      - alert: ChronikCompactionFails
+        expr: chronik_compaction_failing_partitions > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot compact {{ $value }} partitions: they grow"
+          action: "'chronik status' shows the reason"
+
+      - alert: ChronikUnderReplicated
+        expr: sum(chronik_raftgroup_under_replicated) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions lack an up-to-date replica: another loss may stop them"
+          action: "'chronik status' shows the replicas that are away, lag or receive a snapshot"
+
+      - alert: ChronikReplicaBroken
+        expr: sum by (instance) (chronik_raftgroup_replicas{state=~"halted|quarantined"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged and were not replaced"
+          action: "Check the disk and the node's log. 'chronik status' shows the reason."
+
+      - alert: ChronikReplicaQuarantined
+        # Damage that is found at the start is in the first value that Prometheus sees, so it is no increase.
+        expr: |
+          increase(chronik_broker_damage_total{kind=~"log|checkpoint|files"}[1h]) > 0
+          or chronik_broker_damage_total{kind=~"log|checkpoint|files"} > 0
+            and on (job, instance) time() - process_start_time_seconds < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} found damaged data ({{ $labels.kind }}) in {{ $labels.dir }} and replaces the replica"
+          action: "Check that disk: 'chronik status' and the node's log name the error. 'chronik verify TOPIC' compares the replicas."
+
+      - alert: ChronikRecordsDamaged
+        expr: |
+          increase(chronik_broker_damage_total{kind=~"scrub|read|transfer"}[1h]) > 0
+          or chronik_broker_damage_total{kind=~"scrub|read|transfer"} > 0
+            and on (job, instance) time() - process_start_time_seconds < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} found damaged records in {{ $labels.dir }} and replaces the replica"
+          action: "Check that disk: 'chronik status' and the node's log name the file. 'chronik verify TOPIC' compares the replicas."
+
+      - alert: ChronikCertificateExpires
+        expr: chronik_broker_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate in {{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: "Replace it with 'chronik cert node' before that, see docs/security.md#certificates"
+
+      - alert: ChronikCertificateProblem
+        expr: chronik_broker_certificate_problem == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate or CA in {{ $labels.setting }} of {{ $labels.instance }} cannot be used, or expires soon"
+          action: "The node's log has the reason. 'chronik cert show' shows the files, see docs/security.md#certificates"
+
+      # A person who mistypes a password fails a few times. A program with a wrong password goes on.
+      - alert: ChronikLoginsFail
+        expr: sum by (job, instance) (increase(chronik_auth_logins_total{result="failed"}[10m])) > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanize }} logins failed at {{ $labels.instance }} in 10 minutes"
+          action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/security.md#users-and-rights"
+
+      # The lag did not fall below 10,000 records in 15 minutes, and it does not shrink. Choose a limit that suits your topics.
+      - alert: ChronikConsumersLag
+        expr: |
+          sum by (job, namespace, group, topic) (min_over_time(chronik_group_consumer_lag_records[15m])) > 10000
+          and sum by (job, namespace, group, topic) (delta(chronik_group_consumer_lag_records[15m])) >= 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The consumer group {{ $labels.group }} lacks {{ $value | humanize }} records of {{ $labels.topic }} and does not catch up"
+          action: "'chronik group describe {{ $labels.group }}' shows its members. Start more consumers, or delete a group that is not used."
+
+      - alert: ChronikPeerUnreachable
+        expr: chronik_transport_peer_up == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not reach node {{ $labels.peer }}"
+          action: "If that node runs, check the network and raft.listen. 'chronik status' shows both."
+
+      - alert: ChronikClientsRefused
+        expr: rate(chronik_wire_connections_refused_total[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses connections of clients"
+          action: "Raise kafka.max_connections and ulimit -n, see docs/emergencies.md#what-happens-when"
+
+      - alert: ChronikBackupAtRisk
+        expr: chronik_archive_at_risk == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The uploads of {{ $labels.instance }} fail or fall behind, or its backup cannot be read"
+          action: "'chronik status' has the answer of the object store, and how far the backup reaches."
+
+      # A node that was down has missed the result of a drill, so the newest result of all nodes counts.
+      - alert: ChronikDrillFailed
+        expr: >-
+          max by (job, namespace) (chronik_archive_last_failed_drill_timestamp_seconds)
+          > max by (job, namespace) (chronik_archive_last_good_drill_timestamp_seconds)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last drill of the backup has failed"
+          action: "'chronik status --json' has the cause, see docs/backups.md#rehearse-a-restore"
+
+      - alert: ChronikDrillOld
+        expr: time() - (max by (job, namespace) (chronik_archive_last_good_drill_timestamp_seconds) > 0) > 8 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last good drill of the backup is older than 8 days"
+          action: "Check the job that runs the drills, see docs/backups.md#rehearse-a-restore"
+
+      - alert: ChronikBackupOld
+        expr: chronik_archive_groups_behind > 0 and time() - chronik_archive_last_success_timestamp_seconds > 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has uploaded no backup for an hour"
+          action: "The node's log has the reason. 'chronik backup verify' checks the object store."
+
+      - alert: ChronikBackupNotShared
+        expr: chronik_archive_shared == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uploads nothing: the nodes do not use the same object store"
+          action: "Set the same object_store.url on all nodes, see docs/backups.md#set-up-backups"
+
+      - alert: ChronikTierBehind
+        expr: min_over_time(chronik_tier_waiting_bytes[30m]) > 0 and delta(chronik_tier_waiting_bytes[30m]) >= 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not move old segments to the object store fast enough"
+          action: "Its disk may fill up. 'chronik status' names the reason."
+
+      - alert: ChronikColdSegmentLost
+        expr: increase(chronik_tier_errors_total{cause=~"lost|damaged"}[10m]) > 0 or chronik_tier_unreadable_partitions > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} misses old records in the object store"
+          action: "'chronik status' names them, see docs/backups.md#if-the-store-fails"
+
+      - alert: ChronikMirrorStopped
+        expr: chronik_mirror_stopped_partitions > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} has stopped some partitions: {{ $labels.reason }}"
+          action: "'chronik mirror status' shows the topics, and the commands that go on."
+
+      - alert: ChronikMirrorBehind
+        expr: chronik_mirror_lag_seconds > 300
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has partitions of the mirror {{ $labels.mirror }} that have not caught up"
+          action: "'chronik mirror status' shows the reason. A first copy and a pause cause this, too."
+
+      - alert: ChronikWayBackBehind
+        expr: chronik_mirror_way_back_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The source of the mirror {{ $labels.mirror }} lacks new records, so a revert would be slow or impossible"
+          action: "'chronik mirror status' shows the reason."
+
+      - alert: ChronikMirrorLateWrites
+        expr: increase(chronik_mirror_late_records_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The source of the mirror {{ $labels.mirror }} gets writes after the cutover of their topics"
+          action: "Move that producer. 'chronik mirror status' shows how to read its records."

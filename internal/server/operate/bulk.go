@@ -41,7 +41,7 @@ func (c Bulk) CatchUp(ctx context.Context) error {
 			}
 			if !task.Sleep(ctx, 100*time.Millisecond) {
 				return hint.With(fmt.Errorf("a node cannot confirm that its view of the cluster is up to date, so the "+
-					"cluster may have no majority: %w", err), "'chronik cluster status' shows the nodes")
+					"cluster may have no majority: %w", err), "'chronik status' shows the nodes")
 			}
 		}
 	})

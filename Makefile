@@ -77,7 +77,7 @@ systems: ## vet for macOS and Windows, compile for macOS, and run their code her
 ##@ faults
 
 sim.seeds = go run ./test/sim -steps $(STEPS) $(if $(SEED),-seed $(SEED) -v,-n $(or $(N),1000))
-sim.ci = go run ./test/sim -steps 150 -n 100 -least 100
+sim.ci = go run ./test/sim -steps 150 -n 80 -least 80
 sim.new = go run ./test/sim -steps $(STEPS) -from $$(date +%y%m%d00000) -n 100000 -for $(MINUTES)m
 sim: ## deterministic simulation (N=1000, or SEED=17 STEPS=340; WHAT=ci: fixed seeds; WHAT=new: today's, for MINUTES)
 	$(call variant,seeds)

@@ -99,7 +99,7 @@ func TestSearches(t *testing.T) {
 	p.fill("Partition", "0")
 	p.fill("Key", "late")
 	p.click("Show")
-	p.waitFor("1 shown, up to the end", "value of late")
+	p.waitFor("--key late", "1 shown, up to the end", "value of late") // the search before may have the same result
 	p.fill("Key", "morning")
 	p.click("Show")
 	p.waitFor("value of morning")

@@ -1,4 +1,4 @@
-import { useEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { filterBy, search, useQuery } from "../address";
 import { items } from "../api";
 import { type View, decode, line, views } from "../bytes";
@@ -126,7 +126,8 @@ function Search(props: SearchProps) {
   // A search with a condition cannot begin at the latest records. The node's warning explains that.
   const shown = { ...wanted, from: selects(wanted) && wanted.from === "latest" ? "earliest" : shownPosition(wanted.from) };
   const [form, setForm] = useState(shown);
-  useEffect(() => setForm(shown), searchFields.map((name) => wanted[name]));
+  // A later effect would overwrite what the user has typed since the search appeared.
+  useLayoutEffect(() => setForm(shown), searchFields.map((name) => wanted[name]));
   const field = (name: keyof Wanted) => (e: { currentTarget: { value: string } }) => setForm({ ...form, [name]: e.currentTarget.value });
   const begin = (live: boolean) => {
     if (!search({ ...form, from: live ? "" : position(form.from), live: live ? "true" : "" })) (setForm(shown), props.onSame());

@@ -170,7 +170,7 @@ func (f *applyFlags) run(c *cobra.Command, file *File, to *target) error {
 	if f.out.JSON {
 		text = c.ErrOrStderr()
 	}
-	// Nothing changes if the user cannot see the diff.
+	// The command makes only changes that it has printed.
 	if _, err := io.WriteString(text, diff(changes)); err != nil && !dryRun {
 		return errors.New("nothing was changed, because the differences cannot be printed: " + err.Error())
 	}

@@ -1,6 +1,7 @@
 // Package apply has the commands apply and export, and the file that they share.
 //
-//	text ──yaml.go, file*.go──▶ File ──plan*.go──▶ changes ──check──▶ diff ──run.go──▶ cluster ──export.go──▶ text
+// yaml.go and file*.go read a text into a File. plan*.go compare it with the cluster, which checks the changes. run.go
+// prints and makes them. export.go writes the text of a cluster.
 //
 // # Invariants
 //

@@ -1,0 +1,74 @@
+package api
+
+// DetailTag is the tagged field in which Chronik adds to Kafka's descriptions of groups. It is far above Kafka's own
+// tags. Other clients and older nodes skip it.
+//
+//   - DescribeShareGroupOffsets: if a group of the request has the field, each of its partitions with a start offset
+//     has a PartitionQueue there, as JSON.
+//   - StreamsGroupDescribe: a group that has a problem has sentences about it there, one on each line.
+const DetailTag = 10_000
+
+// Queue counts the jobs of a share group. A job is a record. Each number is -1 if it is unknown.
+type Queue struct {
+	// Waiting is the number of jobs that are not finished, and that no member has.
+	Waiting int64 `json:"waiting"`
+	// InWork is the number of jobs that members have.
+	InWork int64 `json:"in_work"`
+	// Retried is the number of jobs, waiting or in work, of which a delivery has failed.
+	Retried int64 `json:"retried"`
+	// GivenUp is the number of jobs that were rejected or have used up their tries, since the last reset.
+	GivenUp int64 `json:"given_up"`
+	// UnwrittenDeadLetters is the number of those that are not in the dead-letter topic yet.
+	UnwrittenDeadLetters int64 `json:"unwritten_dead_letters"`
+	// OldestSeconds is the age of the first job that is not finished, by its timestamp. It is 0 if there is none.
+	OldestSeconds float64 `json:"oldest_seconds"`
+}
+
+// UnknownQueue returns a Queue of which nothing is known.
+func UnknownQueue() Queue { return Queue{-1, -1, -1, -1, -1, -1} }
+
+// Add adds the jobs of another partition. A sum with an unknown part is unknown.
+func (q *Queue) Add(other Queue) {
+	add := func(sum *int64, n int64) {
+		if min(*sum, n) < 0 {
+			*sum = -1
+		} else {
+			*sum += n
+		}
+	}
+	add(&q.Waiting, other.Waiting)
+	add(&q.InWork, other.InWork)
+	add(&q.Retried, other.Retried)
+	add(&q.GivenUp, other.GivenUp)
+	add(&q.UnwrittenDeadLetters, other.UnwrittenDeadLetters)
+	if min(q.OldestSeconds, other.OldestSeconds) < 0 {
+		q.OldestSeconds = -1
+	} else {
+		q.OldestSeconds = max(q.OldestSeconds, other.OldestSeconds)
+	}
+}
+
+// PartitionQueue has the jobs of a share group in one partition.
+type PartitionQueue struct {
+	Queue
+	// Locks has the jobs in work, the longest first. If there are very many, the later ones are left out.
+	Locks []Lock `json:"locks,omitempty"`
+	// Unknown is the reason why numbers are unknown.
+	Unknown string `json:"unknown,omitempty"`
+}
+
+// Lock has neighbouring jobs that a member has got at the same time.
+type Lock struct {
+	FirstOffset int64  `json:"first_offset"`
+	LastOffset  int64  `json:"last_offset"`
+	Member      string `json:"member"`
+	// ClientID and Host are empty if the member has left the group.
+	ClientID string `json:"client_id"`
+	Host     string `json:"host"`
+	// Try is 1 at the first delivery.
+	Try int `json:"try"`
+	// HeldSeconds is the time since the member has got the jobs.
+	HeldSeconds float64 `json:"held_seconds"`
+	// LeftSeconds is the time until the lock ends, unless the member renews it.
+	LeftSeconds float64 `json:"left_seconds"`
+}

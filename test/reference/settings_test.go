@@ -135,40 +135,37 @@ member brings its own timeouts.
 | setting | default | values | meaning |
 |---|---|---|---|
 %s
+## Streams groups
+
+These settings hold for applications of Kafka Streams with ´group.protocol=streams´.
+
+| setting | default | values | meaning |
+|---|---|---|---|
+%s
 ## Settings without an effect
 
 Chronik accepts these settings, so that tools for Kafka keep working. Its assignors always run in the background.
 
 | setting | default | values |
 |---|---|---|
-%s
-## Settings that Chronik refuses
-
-| setting | reason |
-|---|---|
 %s`
 
 func TestGroupSettings(t *testing.T) {
-	var consumer, share, unused, refused table
+	var consumer, share, streams, unused table
 	for _, s := range groupconfig.Table {
 		cells := []string{code(s.Name), code(s.Default), valuesOf(t, s.Normalize)}
 		switch {
 		case !hasEffect(s.Doc):
 			unused.add(cells...)
-		case strings.HasPrefix(s.Name, "share."):
-			share.add(append(cells, meaningOf(s.Doc))...)
-		default:
+		case strings.HasPrefix(s.Name, "streams."):
+			streams.add(append(cells, meaningOf(s.Doc))...)
+		case strings.HasPrefix(s.Name, "consumer."):
 			consumer.add(append(cells, meaningOf(s.Doc))...)
+		default:
+			share.add(append(cells, meaningOf(s.Doc))...)
 		}
 	}
-	for _, name := range []string{"errors.deadletterqueue.*", "share.renew.acknowledge.enable", "streams.*"} {
-		_, reason, known := strings.Cut(groupconfig.Unknown(name).Error(), "cannot be set: ")
-		if !known || groupconfig.Find(name) != nil {
-			t.Fatalf("%s is not refused with a reason", name)
-		}
-		refused.add(code(name), strings.ToUpper(reason[:1])+reason[1:]+".")
-	}
-	upToDate(t, "docs/reference/group-settings.md", fmt.Sprintf(markdown(groupPage), consumer, share, unused, refused))
+	upToDate(t, "docs/reference/group-settings.md", fmt.Sprintf(markdown(groupPage), consumer, share, streams, unused))
 }
 
 // table has the rows of a table in Markdown.
@@ -200,7 +197,7 @@ func valuesOf(t *testing.T, normalize func(string) (string, error)) string {
 	t.Helper()
 	_, err := normalize("?")
 	if err == nil {
-		t.Fatal("a setting accepts any value")
+		return "text"
 	}
 	if m := numbers.FindStringSubmatch(err.Error()); m != nil {
 		return m[1] + " to " + strings.Replace(m[2], longest, "max", 1)

@@ -1,15 +1,18 @@
 package groupconfig
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Settings are the values that hold for a group.
 type Settings struct {
 	// A member is removed if it sends no heartbeat for so long.
-	ConsumerSession, ShareSession time.Duration
+	ConsumerSession, ShareSession, StreamsSession time.Duration
 	// The time between the heartbeats of a settled member. 0: it is not set, and the coordinator chooses it.
-	ConsumerHeartbeat, ShareHeartbeat time.Duration
+	ConsumerHeartbeat, ShareHeartbeat, StreamsHeartbeat time.Duration
 	// The shortest time between two target assignments.
-	ConsumerAssignmentInterval, ShareAssignmentInterval time.Duration
+	ConsumerAssignmentInterval, ShareAssignmentInterval, StreamsAssignmentInterval time.Duration
 
 	// LockDuration is the time that a member of a share group has for a record.
 	LockDuration time.Duration
@@ -21,6 +24,32 @@ type Settings struct {
 	Reset Reset
 	// ReadCommitted: a share group gets no records of open or aborted transactions.
 	ReadCommitted bool
+	// RenewAllowed: a member of a share group may renew its locks.
+	RenewAllowed bool
+
+	// DeadLetterTopic gets the records that a share group gives up. "": the group has no such topic.
+	DeadLetterTopic string
+	// DeadLetterCopy: a dead letter has the key and the value of its record.
+	DeadLetterCopy bool
+	// DeadLetterPrefix must begin the name of a dead-letter topic. It is a setting of the node.
+	DeadLetterPrefix string
+	// DeadLetterAutoCreate: a missing dead-letter topic is created. It is a setting of the node.
+	DeadLetterAutoCreate bool
+
+	// StreamsInitialDelay is the time for which the first assignment of an empty Streams group waits for more members.
+	StreamsInitialDelay time.Duration
+	// StandbyReplicas is the number of standby tasks for each task with state.
+	StandbyReplicas int
+	// RackAwareTags are the keys of the client tags that each member of a Streams group should have.
+	RackAwareTags List
+}
+
+// List is a list of texts with commas between them. It is not a slice, so that Settings can be compared.
+type List string
+
+// Members returns the texts of the list.
+func (l List) Members() []string {
+	return strings.FieldsFunc(string(l), func(r rune) bool { return r == ',' })
 }
 
 // Reset is the place at which a share group begins to read a partition.
@@ -42,11 +71,11 @@ const (
 
 // defaults is never changed.
 var defaults = func() Settings {
-	var s Settings
+	s := Settings{DeadLetterPrefix: "dlq."}
 	for i := range Table {
 		_ = Table[i].read(Table[i].Default, &s) // TestDefaults checks them
 	}
-	s.ConsumerHeartbeat, s.ShareHeartbeat = 0, 0
+	s.ConsumerHeartbeat, s.ShareHeartbeat, s.StreamsHeartbeat = 0, 0, 0
 	return s
 }()
 

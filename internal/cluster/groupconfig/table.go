@@ -1,7 +1,6 @@
 package groupconfig
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -31,6 +30,9 @@ const (
 	offloadDoc  = "Accepted for clients that set it; it has no effect here: assignors always run in the background."
 )
 
+// DeadLetterTopic is the setting that names the dead-letter topic of a share group.
+const DeadLetterTopic = "errors.deadletterqueue.topic.name"
+
 // Table has all settings of groups in order of name.
 var Table = []Setting{
 	{
@@ -51,6 +53,17 @@ var Table = []Setting{
 		Name: "consumer.session.timeout.ms", Type: kmsg.ConfigTypeInt, Default: "45000", Doc: sessionDoc,
 		Broker: "group.consumer.session.timeout.ms",
 		read:   millis(45000, 60000, func(s *Settings) *time.Duration { return &s.ConsumerSession }),
+	},
+	{
+		Name: "errors.deadletterqueue.copy.record.enable", Type: kmsg.ConfigTypeBoolean, Default: "false",
+		read: boolean(func(s *Settings) *bool { return &s.DeadLetterCopy }),
+		Doc: "With true, a dead letter has the key and the value of its record. " +
+			"With false, it has only headers that name the record.",
+	},
+	{
+		Name: DeadLetterTopic, Type: kmsg.ConfigTypeString, read: readDeadLetterTopic,
+		Doc: "The topic that gets a dead letter for each record that is rejected or has used up its deliveries. " +
+			"Empty means none.",
 	},
 	{
 		Name: "share.assignment.interval.ms", Type: kmsg.ConfigTypeInt, Default: "1000", Doc: intervalDoc,
@@ -95,9 +108,47 @@ var Table = []Setting{
 		Doc:    "A record is delivered again if its member does not acknowledge it in this time. From 15000 to 60000.",
 	},
 	{
+		Name: "share.renew.acknowledge.enable", Type: kmsg.ConfigTypeBoolean, Default: "true",
+		read: boolean(func(s *Settings) *bool { return &s.RenewAllowed }),
+		Doc:  "Whether a member may renew the lock of a record, to work on it for longer.",
+	},
+	{
 		Name: "share.session.timeout.ms", Type: kmsg.ConfigTypeInt, Default: "45000", Doc: sessionDoc,
 		Broker: "group.share.session.timeout.ms",
 		read:   millis(45000, 60000, func(s *Settings) *time.Duration { return &s.ShareSession }),
+	},
+	{
+		Name: "streams.assignment.interval.ms", Type: kmsg.ConfigTypeInt, Default: "1000", Doc: intervalDoc,
+		Broker: "group.streams.assignment.interval.ms",
+		read:   millis(0, 15000, func(s *Settings) *time.Duration { return &s.StreamsAssignmentInterval }),
+	},
+	{
+		Name: "streams.heartbeat.interval.ms", Type: kmsg.ConfigTypeInt, Default: "5000", Doc: heartbeatDoc,
+		Broker: "group.streams.heartbeat.interval.ms",
+		read:   millis(5000, 15000, func(s *Settings) *time.Duration { return &s.StreamsHeartbeat }),
+	},
+	{
+		Name: "streams.initial.rebalance.delay.ms", Type: kmsg.ConfigTypeInt, Default: "3000",
+		Broker: "group.streams.initial.rebalance.delay.ms",
+		read:   millis(0, 1<<31-1, func(s *Settings) *time.Duration { return &s.StreamsInitialDelay }),
+		Doc:    "How long the first assignment of an empty group waits for more members.",
+	},
+	{
+		Name: "streams.num.standby.replicas", Type: kmsg.ConfigTypeInt, Default: "0",
+		Broker: "group.streams.num.standby.replicas",
+		read:   count(0, 2, func(s *Settings) *int { return &s.StandbyReplicas }),
+		Doc:    "The number of standby tasks for each task that has state. From 0 to 2.",
+	},
+	{
+		Name: "streams.rack.aware.assignment.tags", Type: kmsg.ConfigTypeList,
+		Broker: "group.streams.rack.aware.assignment.tags", read: readTags,
+		Doc: "The keys of the client tags that each member should have. A member that lacks one gets a warning. " +
+			"The assignor does not use the tags.",
+	},
+	{
+		Name: "streams.session.timeout.ms", Type: kmsg.ConfigTypeInt, Default: "45000", Doc: sessionDoc,
+		Broker: "group.streams.session.timeout.ms",
+		read:   millis(45000, 60000, func(s *Settings) *time.Duration { return &s.StreamsSession }),
 	},
 }
 
@@ -111,16 +162,8 @@ func Find(name string) *Setting {
 	return &Table[at]
 }
 
-// Unknown returns the error for a name that Find does not know. It names the reason if Kafka has such a setting.
-func Unknown(name string) error {
-	switch {
-	case strings.HasPrefix(name, "errors.deadletterqueue."):
-		return fmt.Errorf("%s cannot be set: share groups have no topics for dead letters here", name)
-	case name == "share.renew.acknowledge.enable":
-		return fmt.Errorf("%s cannot be set: the locks of share groups cannot be renewed here", name)
-	case strings.HasPrefix(name, "streams."):
-		return fmt.Errorf("%s cannot be set: Kafka Streams uses classic consumer groups here", name)
-	default:
-		return fmt.Errorf("groups have no setting %q", name)
-	}
+// IsNew reports whether release 0.6 ignores this value of a setting.
+func IsNew(name, _ string) bool {
+	return strings.HasPrefix(name, "errors.") || strings.HasPrefix(name, "streams.") ||
+		name == "share.renew.acknowledge.enable"
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,7 +14,7 @@ import (
 )
 
 // maxValue bounds the length of a value.
-const maxValue = 128
+const maxValue = 512
 
 // Normalize reads a client's value as Kafka does. It returns the value in the form in which it is stored, or why a
 // client may not set it.
@@ -69,6 +70,36 @@ func anyBoolean(value string, _ *Settings) error {
 	if value != "true" && value != "false" {
 		return errors.New("is neither true nor false")
 	}
+	return nil
+}
+
+func boolean(field func(*Settings) *bool) reader {
+	return func(value string, s *Settings) error {
+		err := anyBoolean(value, s)
+		if err == nil {
+			*field(s) = value == "true"
+		}
+		return err
+	}
+}
+
+func readDeadLetterTopic(value string, s *Settings) error {
+	if strings.HasPrefix(value, "__") {
+		return errors.New("begins with __, as the names of internal topics do")
+	}
+	s.DeadLetterTopic = value
+	return nil
+}
+
+func readTags(value string, s *Settings) error {
+	tags := strings.Split(value, ",")
+	for i := range tags {
+		tags[i] = strings.TrimSpace(tags[i])
+		if value != "" && (tags[i] == "" || slices.Contains(tags[:i], tags[i])) {
+			return errors.New("has an empty key, or the same key twice")
+		}
+	}
+	s.RackAwareTags = List(strings.Join(tags, ","))
 	return nil
 }
 

@@ -28,7 +28,8 @@ import (
 //	10 the release of topics that are held after a restore or recovery: metadata.HoldEntries
 //	11 restores that keep the settings of a topic, in all groups: metadata.RestoreEntries
 //	12 the way back of promoted topics, in all groups: metadata.WayBackEntries
-const KnownEntries = 12
+//	13 dead letters, Streams groups and their settings, in all groups: metadata.QueueEntries
+const KnownEntries = 13
 
 // upgrades remembers the nodes of older releases.
 //

@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
 
@@ -31,7 +32,9 @@ import (
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 9
+	imageVersion = 10
+	// restoreVersion is the version of an Image with the restore of a single topic, but without dead-letter topics.
+	restoreVersion = 9
 	// holdVersion is the version of an Image with holds, but without the restore of a single topic.
 	holdVersion = 8
 	// tiersVersion is the version of an Image with tiers, but without holds.
@@ -143,8 +146,13 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
+	for t := range i.Topics() {
+		if t.Configs[topicconfig.DeadLetters] != "" {
+			return imageVersion
+		}
+	}
 	if i.usesRestores() || i.hasWayBack() {
-		return imageVersion
+		return restoreVersion
 	}
 	if len(i.Held()) > 0 {
 		return holdVersion

@@ -23,7 +23,8 @@ func TestOnlyAClosedTopicIsReplaced(t *testing.T) {
 	m.must(&CloseTopic{Topic: open.ID})
 	first := m.img().Topic("orders")
 	more := m.must(&CreatePartitions{Topics: []MorePartitions{{Name: "orders", Count: 2}}}).(*CreatePartitionsResult)
-	if m.do(&CloseTopic{Topic: open.ID}).Err == nil || more.Topics[0].Err == nil || m.img().version() != imageVersion {
+	if m.do(&CloseTopic{Topic: open.ID}).Err == nil || more.Topics[0].Err == nil ||
+		m.img().version() != restoreVersion {
 		t.Error("a closed topic is closed again, gets a partition, or is in an Image of an older version")
 	}
 	m.must(&ReopenTopic{Topic: open.ID, Closed: first.Closed})
@@ -43,7 +44,7 @@ func TestOnlyAClosedTopicIsReplaced(t *testing.T) {
 		t.Errorf("%+v", restored)
 	}
 	for _, c := range []Command{&ClearOrigin{restored.ID}, &ReleaseTopics{[]TopicID{restored.ID}}} {
-		if m.img().version() != imageVersion {
+		if m.img().version() != restoreVersion {
 			t.Errorf("version %d before %s", m.img().version(), c.Kind())
 		}
 		m.must(c)

@@ -3,6 +3,7 @@ package metadata
 import (
 	"slices"
 
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
 
@@ -116,6 +117,7 @@ const (
 	HoldEntries     = 10 // the release of topics that are held after a restore or recovery
 	RestoreEntries  = 11 // the entries of restores that keep the settings of a topic, in all groups
 	WayBackEntries  = 12 // the way back of promoted topics, in all groups
+	QueueEntries    = 13 // dead letters, Streams groups and their settings, in all groups
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).
@@ -127,11 +129,21 @@ func Entries(c Command) int {
 		if c.Forever {
 			return MoveEntries
 		}
+	case *AlterGroupConfigs:
+		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.hasNewGroupValue() }) {
+			return QueueEntries
+		}
 	case *AlterConfigs:
+		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.names(topicconfig.DeadLetters) }) {
+			return QueueEntries
+		}
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.usesTiers() }) {
 			return TierEntries
 		}
 	case *CreateTopics:
+		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Configs[topicconfig.DeadLetters] != "" }) {
+			return QueueEntries
+		}
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.RestoredAt != 0 || t.Origin.Loads() }) {
 			return RestoreEntries
 		}

@@ -159,6 +159,11 @@ func (w *work) alterTopicDefaults(r *AlterResource) *Error {
 	return nil
 }
 
+// names reports whether one of the operations changes this setting.
+func (r *AlterResource) names(setting string) bool {
+	return slices.ContainsFunc(r.Ops, func(op ConfigAlterOp) bool { return op.Name == setting })
+}
+
 // result returns the settings after the operations on old. It does not change old. find returns a
 // setting by the name that the operations use.
 func (r *AlterResource) result(

@@ -3,6 +3,7 @@ package metadata
 import (
 	"iter"
 	"maps"
+	"slices"
 
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/security/acl"
@@ -64,6 +65,13 @@ func (c *AlterGroupConfigs) needs(*Image) [][]access {
 		all[i] = []access{{acl.AlterConfigs, acl.Group, c.Resources[i].Name}}
 	}
 	return all
+}
+
+// hasNewGroupValue reports whether a group gets a value that nodes without QueueEntries would ignore.
+func (r *AlterResource) hasNewGroupValue() bool {
+	return slices.ContainsFunc(r.Ops, func(op ConfigAlterOp) bool {
+		return op.Op == OpSet && op.Value != nil && groupconfig.IsNew(op.Name, *op.Value)
+	})
 }
 
 func (w *work) alterGroupConfigs(c *AlterGroupConfigs) *AlterConfigsResult {

@@ -26,6 +26,11 @@
 // (metadata.TierEntries). Until the first topic is tiered, the Kafka API leaves them out like unstored settings. So a
 // client that sends remote.storage.enable=false does not end the way back to the older release.
 //
+// # Dead letters
+//
+// The same holds for DeadLetters (metadata.QueueEntries). The Kafka API leaves out the value false, unless the topic
+// has the setting already.
+//
 // # Throttles
 //
 // NodeTable has the only settings of single nodes that clients can alter: the rates of snapshots (Throttle). They are

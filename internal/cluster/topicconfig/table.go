@@ -13,6 +13,10 @@ import (
 // entry (partition.MaxBatch).
 const MaxMessageBytes = 48<<20 - 9
 
+// DeadLetters is the setting that lets share groups write dead letters to a topic. Releases before dead letters refuse
+// it in entries.
+const DeadLetters = "errors.deadletterqueue.group.enable"
+
 // Setting is one row of the table.
 type Setting struct {
 	Name    string
@@ -83,12 +87,9 @@ var Table = []Setting{
 			"time begins when all older records of the key are removed.",
 	},
 	{
-		Name:     "errors.deadletterqueue.group.enable",
-		Type:     kmsg.ConfigTypeBoolean,
-		Default:  "false",
-		Unstored: true,
-		allowed:  oneOf("true", "false"),
-		Doc:      "Accepted for clients that set it, but not stored: there are no dead letters, so it has no effect.",
+		Name: DeadLetters, Type: kmsg.ConfigTypeBoolean, Default: "false", allowed: oneOf("true", "false"),
+		Doc: "Whether share groups may write their dead letters to the topic. The value false is stored only in " +
+			"place of true.",
 	},
 	{
 		Name: "file.delete.delay.ms", Type: kmsg.ConfigTypeLong, Default: "60000",
@@ -294,6 +295,14 @@ var Table = []Setting{
 		Doc: "Accepted for clients that set it. A replica that lacks committed records is never elected, so it " +
 			"has no effect.",
 	},
+}
+
+// Stores reports whether a new value enters the metadata of a topic with these settings. nil removes the setting.
+func (s *Setting) Stores(value *string, topic map[string]string) bool {
+	if s.Name == DeadLetters {
+		return topic[s.Name] != "" || value != nil && *value != s.Default
+	}
+	return !s.Unstored
 }
 
 // Find returns the setting of that name, or nil.

@@ -72,7 +72,7 @@ func TestFrozenValues(t *testing.T) {
 		{"compression.type", "none", false},
 		{"compression.type", "rar", false},
 		{"delete.retention.ms", "-1", false},
-		{"errors.deadletterqueue.group.enable", "false", false},
+		{"errors.deadletterqueue.group.enable", "true", true},
 		{"follower.replication.throttled.replicas", "0:1,2:3", true},
 		{"leader.replication.throttled.replicas", "*", true},
 		{"leader.replication.throttled.replicas", "1", false},
@@ -261,7 +261,7 @@ func TestFrozenNames(t *testing.T) {
 	const released = 29
 	stored := 0
 	for i := range Table {
-		if !Table[i].Unstored && !IsTierSetting(Table[i].Name) {
+		if !Table[i].Unstored && !IsTierSetting(Table[i].Name) && Table[i].Name != DeadLetters {
 			stored++
 		}
 	}

@@ -28,6 +28,8 @@ type Values struct {
 	Compression string
 	// RemoteStorage is remote.storage.enable.
 	RemoteStorage bool
+	// DeadLetters is errors.deadletterqueue.group.enable.
+	DeadLetters bool
 
 	timestampDifferenceMs int64
 	localRetentionMs      int64
@@ -72,6 +74,8 @@ func (v *Values) set(name, value string) {
 		v.Compression = value
 	case "delete.retention.ms":
 		setNumber(value, &v.DeleteRetentionMs)
+	case DeadLetters:
+		v.DeadLetters = value == "true"
 	case LocalRetentionBytes:
 		setNumber(value, &v.localRetentionBytes)
 	case LocalRetentionMs:

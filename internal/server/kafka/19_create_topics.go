@@ -133,7 +133,7 @@ func newConfigs(configs []kmsg.CreateTopicsRequestTopicConfig) (map[string]strin
 		}
 		set[c.Name] = value
 	}
-	maps.DeleteFunc(set, func(name, _ string) bool { return topicconfig.Find(name).Unstored })
+	maps.DeleteFunc(set, func(name, value string) bool { return !topicconfig.Find(name).Stores(&value, nil) })
 	return set, nil
 }
 

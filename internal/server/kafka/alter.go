@@ -241,7 +241,10 @@ func (h *configRequests) checkAlteration(img *metadata.Image, a *alteration) (*r
 	}
 	a.ops = slices.DeleteFunc(a.ops, func(op metadata.ConfigAlterOp) bool {
 		s := r.find(op.Name)
-		return s == nil || s.Unstored
+		if op.Op == metadata.OpDelete {
+			op.Value = nil // a client may send one
+		}
+		return s == nil || !s.Stores(op.Value, r.own)
 	})
 	return r, nil
 }

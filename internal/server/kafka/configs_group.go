@@ -65,7 +65,7 @@ func checkGroupOp(op *metadata.ConfigAlterOp) error {
 	case op.Value == nil:
 		return failf(kerr.InvalidRequest, "%s has no value", op.Name)
 	case s == nil:
-		return failf(kerr.InvalidConfig, "%v", groupconfig.Unknown(op.Name))
+		return failf(kerr.InvalidConfig, "groups have no setting %q", op.Name)
 	case op.Op == metadata.OpAppend || op.Op == metadata.OpSubtract:
 		return failf(kerr.InvalidConfig, "%s is not a list", op.Name)
 	case op.Op != metadata.OpSet:

@@ -122,7 +122,7 @@ func TestFixedSettings(t *testing.T) {
 		setting, value, text string
 	}{
 		{configured{kmsg.ConfigResourceTypeBrokerLogger, "1"}, "root", "TRACE", "log.level"},
-		{configured{kmsg.ConfigResourceTypeGroupConfig, "g"}, "errors.deadletterqueue.topic.name", "t", "dead letters"},
+		{configured{kmsg.ConfigResourceTypeGroupConfig, "g"}, "share.speed", "1", "no setting"},
 		{configured{kmsg.ConfigResourceTypeClientMetrics, "m"}, "interval.ms", "1000", "not collected"},
 		{configured{kmsg.ConfigResourceTypeBroker, ""}, settingACLMode, "off", "IncrementalAlterConfigs"},
 		{configured{kmsg.ConfigResourceTypeBroker, "1"}, "num.partitions", "77", "node's configuration"},

@@ -41,6 +41,18 @@ type Problem struct {
 	RaftGroups []string `json:"groups,omitempty"`
 }
 
+// GroupProblem is a problem that one node has found in a group. Its text does not name the group.
+type GroupProblem struct {
+	Group string `json:"group"`
+	Problem
+}
+
+// Kinds of a GroupProblem.
+const (
+	DeadLettersWait   = "dead_letters_wait"    // a share group cannot write to its dead-letter topic
+	DeadLettersNoCopy = "dead_letters_no_copy" // dead letters were written without the copy of their record
+)
+
 // States of a NodeHealth.
 const (
 	NodeUp = "up"

@@ -20,6 +20,8 @@ type Replicas struct {
 	Tiers *Tiers `json:"tiers,omitempty"`
 	// MirrorProblems are those that this node knows.
 	MirrorProblems []MirrorProblem `json:"mirror_problems,omitempty"`
+	// GroupProblems are those that this node has found in groups.
+	GroupProblems []GroupProblem `json:"group_problems,omitempty"`
 	// HangingTransactions are those that this node coordinates and that should have ended, at most 100 of them.
 	HangingTransactions []Transaction `json:"hanging_transactions,omitempty"`
 	// CertificateFiles are those of the node, and RefusedCertificates are the reasons why it is not connected with

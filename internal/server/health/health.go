@@ -78,6 +78,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(v.compactionProblems()...)
 	add(v.mirrorProblems()...)
 	add(otherMirrorProblems(answers)...)
+	add(groupProblems(answers)...)
 	add(v.storeProblems(answers)...)
 	add(v.retentionNotes()...)
 	add(v.clockProblems(answers)...)

@@ -66,6 +66,8 @@ type Options struct {
 	Remote       *remotecache.Cache // nil: there is no object store
 	// Cloning returns the progress of a group that this node leads and whose remote segments are being copied, or nil.
 	Cloning func(ident.RaftGroupID) *api.CloneProgress
+	// GroupProblems return the problems that parts of the node have found in groups, in a fixed order.
+	GroupProblems []func() []api.GroupProblem
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.
 	Starting func() string
 	// UnknownVariables has the warnings about the environment of the node.

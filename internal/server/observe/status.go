@@ -137,6 +137,10 @@ func (v *View) Replicas() api.Replicas {
 
 // replicasHead returns all of api.Replicas but the rows of the replicas.
 func (v *View) replicasHead() api.Replicas {
+	var groupProblems []api.GroupProblem
+	for _, find := range v.opt.GroupProblems {
+		groupProblems = append(groupProblems, find()...)
+	}
 	return api.Replicas{
 		Node:                v.Node(),
 		Version:             v.opt.Version,
@@ -148,6 +152,7 @@ func (v *View) replicasHead() api.Replicas {
 		ObjectStore:         v.opt.Backup.ObjectStore(),
 		Tiers:               v.opt.Tiers.Report(),
 		MirrorProblems:      v.opt.Mirrors.Problems(),
+		GroupProblems:       groupProblems,
 		HangingTransactions: v.opt.Txns.Hanging(),
 		Damage:              v.opt.Damage.Recent(),
 		CertificateFiles:    v.opt.Certificates.Files(),

@@ -1,0 +1,45 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"chronik/internal/base/api"
+)
+
+// shownGroupProblems bounds the problems of groups in one verdict.
+const shownGroupProblems = 20
+
+// groupProblems reports the problems that nodes have found in groups. Several nodes may find the same one, each in the
+// partitions that it leads.
+func groupProblems(answers []Answer) (all []api.Problem) {
+	var found []api.GroupProblem
+	for _, a := range answers {
+		if a.State != nil {
+			found = append(found, a.State.Replicas.GroupProblems...)
+		}
+	}
+	order := func(a, b api.GroupProblem) int {
+		return cmp.Or(cmp.Compare(rank(a.Level), rank(b.Level)), cmp.Compare(a.Group, b.Group),
+			cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Text, b.Text))
+	}
+	slices.SortStableFunc(found, order)
+	for i, p := range found {
+		if i == 0 || order(found[i-1], p) != 0 {
+			text := fmt.Sprintf("group %q: %s", p.Group, p.Text)
+			all = append(all, api.Problem{Kind: p.Kind, Level: p.Level, Text: text, Advice: p.Advice})
+		}
+		last := &all[len(all)-1]
+		last.RaftGroups = append(last.RaftGroups, p.RaftGroups...)
+	}
+	for i := range all {
+		slices.Sort(all[i].RaftGroups)
+		all[i].RaftGroups = slices.Compact(all[i].RaftGroups)
+	}
+	if more := len(all) - shownGroupProblems; more > 0 {
+		all = all[:shownGroupProblems]
+		all[len(all)-1].Text += fmt.Sprintf("; groups have %s", count(more, "further problem"))
+	}
+	return all
+}

@@ -10,7 +10,7 @@ import (
 
 // missedAfter is the time after which clients no longer see a node that cannot be reached. A node restarts in less. If
 // the nodes in Metadata changed meanwhile, librdkafka would wait for ever for a coordinator that went and came back.
-// Kafka keeps a dead broker in its answers for up to 9 s.
+// Kafka keeps a dead broker in its answers for up to 9 s. Package kafka names the clients that see no dead node at all.
 const missedAfter = 10 * time.Second
 
 // seenNodes records when this node last reached each of the others.

@@ -30,8 +30,8 @@ import (
 //	v12  a topic may be identified by its id alone
 //	v13  an error of the whole response: never set here
 //
-// The response has only brokers that answer this node, or did so a short time ago (namedBrokers), not those that are
-// connected and silent. The ISR has only replicas that keep up (controller/insync.go). The
+// The response has only brokers that answer this node, or did so a short time ago (nodes_named.go), not those that
+// are connected and silent. The ISR has only replicas that keep up (controller/insync.go). The
 // controller is this node, because every broker forwards admin requests. A node that is cut off answers, and then
 // closes the connection (nodes_cutoff.go).
 
@@ -56,7 +56,7 @@ func clusterMetadata(h *topicRequests, ctx context.Context, r *wire.Request, req
 	}
 	m := &metadataAnswer{h: h, from: r, req: req, img: img, refused: refused}
 	defer func() { h.sendAwayIfCutOff(r, m.leaderless) }()
-	for _, b := range h.namedBrokers(img) {
+	for _, b := range h.brokersFor(r, img) {
 		if e, ok := endpointOf(r.Client(), b); ok {
 			resp.Brokers = append(resp.Brokers,
 				kmsg.MetadataResponseBroker{NodeID: e.node, Host: e.host, Port: e.port, Rack: e.rack})

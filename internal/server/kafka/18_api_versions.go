@@ -48,6 +48,7 @@ func apiVersions(
 			return resp
 		}
 	}
+	memoryOf(r).asksListedNodes = asksListedNodes(req.ClientSoftwareName)
 	resp.ApiKeys = make([]kmsg.ApiVersionsResponseApiKey, 0, len(apis))
 	for i := range apis {
 		a := kmsg.ApiVersionsResponseApiKey{ApiKey: apis[i].key.Int16(), MaxVersion: apis[i].newest}

@@ -36,7 +36,7 @@ func describeCluster(
 		resp.ClusterAuthorizedOperations = h.ofCluster(r.Client())
 	}
 	h.sendAwayIfCutOff(r, false)
-	named := h.namedBrokers(img)
+	named := namedBrokers(img, h.named)
 	if req.IncludeFencedBrokers {
 		named = img.JoinedBrokers()
 	}

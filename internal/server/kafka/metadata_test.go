@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/server/wire"
 )
 
 func metadataOf(version int16, names ...string) *kmsg.MetadataRequest {
@@ -105,6 +106,48 @@ func TestRestartingNodeStaysListed(t *testing.T) {
 		req.Version, req.EndpointType, req.IncludeFencedBrokers = 2, brokerEndpoints, fenced
 		if got := roundTrip[*kmsg.DescribeClusterResponse](t, h, req).Brokers; len(got) != 3 || got[2].IsFenced {
 			t.Errorf("DescribeCluster has %+v", got)
+		}
+	}
+}
+
+// TestDeadNodeLeavesAtOnceForSomeClients: they would keep asking it. All other clients still see it.
+func TestDeadNodeLeavesAtOnceForSomeClients(t *testing.T) {
+	for _, tc := range []struct {
+		software string // empty: the client is too old to name it
+		dead     []ident.NodeID
+		want     []int32
+	}{
+		{"apache-kafka-java", []ident.NodeID{3}, []int32{1, 2}},
+		{"sarama", []ident.NodeID{3}, []int32{1, 2}},
+		{"apache-kafka-java", nil, []int32{1, 2, 3}},
+		{"apache-kafka-java", []ident.NodeID{2, 3}, []int32{1, 2, 3}}, // this node may be cut off
+		{"librdkafka", []ident.NodeID{3}, []int32{1, 2, 3}},
+		{"confluent-kafka-python", []ident.NodeID{3}, []int32{1, 2, 3}},
+		{"", []ident.NodeID{3}, []int32{1, 2, 3}},
+	} {
+		h, f := newHandler(t)
+		f.lately = map[ident.NodeID]bool{}
+		for _, node := range tc.dead {
+			f.down[node], f.lately[node] = true, true
+		}
+		conn := new(wire.Conn)
+		ask := func(req kmsg.Request) kmsg.Response {
+			r, replies := request(t, req), make(chan kmsg.Response, 1)
+			r.Conn = conn
+			h.Serve(t.Context(), r, func(resp kmsg.Response) { replies <- resp })
+			return decoded(t, req, <-replies)
+		}
+		hello := &kmsg.ApiVersionsRequest{}
+		if tc.software != "" {
+			hello.Version, hello.ClientSoftwareName, hello.ClientSoftwareVersion = 3, tc.software, "1.0"
+		}
+		ask(hello)
+		var got []int32
+		for _, b := range ask(metadataOf(12)).(*kmsg.MetadataResponse).Brokers {
+			got = append(got, b.NodeID)
+		}
+		if !slices.Equal(got, tc.want) {
+			t.Errorf("%q sees the brokers %v after the death of %v, want %v", tc.software, got, tc.dead, tc.want)
 		}
 	}
 }

@@ -126,26 +126,6 @@ func endpointsOf(img *metadata.Image, c *acl.Client, nodes []int32) []endpoint {
 	return all
 }
 
-// namedBrokers returns the brokers for responses, in order of id: this one, and those that it
-// reaches or reached a short time ago. If these are not a majority, it returns all that have joined: then this node
-// is probably cut off, and a client that knows no other broker could only ask this one again.
-func (n *nodes) namedBrokers(img *metadata.Image) []*metadata.Broker {
-	all := img.JoinedBrokers()
-	live := make([]*metadata.Broker, 0, len(all))
-	for _, b := range all {
-		if n.named(b.Node) {
-			live = append(live, b)
-		}
-	}
-	if len(live) <= len(all)/2 {
-		return all
-	}
-	return live
-}
-
-// named reports whether clients see a node. Those that restart stay, but they lead no partitions meanwhile.
-func (n *nodes) named(node ident.NodeID) bool { return n.alive(node) || n.cluster.AliveLately(node) }
-
 // alive reports whether a node can be reached.
 func (n *nodes) alive(node ident.NodeID) bool {
 	return node == n.cluster.Self() || n.cluster.Alive(node)

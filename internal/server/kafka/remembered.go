@@ -13,6 +13,8 @@ type connMemory struct {
 	rights    remembered
 	referrals referrals
 	vain      vainQuestions
+	// asksListedNodes follows from the software that ApiVersions has named (nodes_named.go).
+	asksListedNodes bool
 }
 
 // memoryOf returns the memory of a request's connection, and an empty one for a request without a connection.

@@ -73,6 +73,8 @@ type Options struct {
 	Coordinators int32
 	// BalanceLeaders: preferred leaders are kept even, and leaderships follow them (cluster.balance_leaders).
 	BalanceLeaders bool
+	// Renewing returns the partitions in which share groups renew locks. Balancing leaves their leaders alone.
+	Renewing func() map[ident.RaftGroupID]bool
 	// ReplaceAfter is the time after which other nodes get the replicas of a node that is away; 0: never.
 	ReplaceAfter time.Duration
 	// Replication is the number of replicas that consumer group coordinators should have.
@@ -117,7 +119,9 @@ func New(opt Options) *Controller {
 	v.away.set(opt.Node, true) // no connection leads to the node itself
 	w := &work{wake: make(chan struct{}, 1)}
 	c := &Controller{view: v, work: w, opt: opt, inSync: newSyncState(), dialed: map[ident.NodeID]string{}}
-	c.leaderships = &leaderships{view: v, peers: c, balance: opt.BalanceLeaders, sources: opt.Broker}
+	c.leaderships = &leaderships{
+		view: v, peers: c, balance: opt.BalanceLeaders, renewing: opt.Renewing, sources: opt.Broker,
+	}
 	c.replicas = &replicas{
 		view: v, work: w, commands: c, broker: opt.Broker, dataDir: opt.DataDir, raftlog: opt.Log, host: opt.Host,
 		current: opt.Current,

@@ -44,8 +44,9 @@ type handOver struct {
 type leaderships struct {
 	*view
 	peers
-	balance bool // Options.BalanceLeaders
-	sources interface {
+	balance  bool                              // Options.BalanceLeaders
+	renewing func() map[ident.RaftGroupID]bool // Options.Renewing
+	sources  interface {
 		CutOff(ident.RaftGroupID, ident.NodeID) bool
 	}
 }
@@ -101,11 +102,12 @@ func drains(img *metadata.Image, node ident.NodeID) bool {
 
 // misplaced lists the leaderships that this node should hand over now. With leave these are all, also that of the
 // metadata group, which otherwise has no preferred leader: each change of its leader interrupts the work on the
-// cluster.
+// cluster. Without leave, a partition stays while long jobs of a share group renew their locks in it.
 func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave bool) []handOver {
 	var led []*raftgroup.Replica
+	renewing := l.renewing()
 	for _, r := range l.groups.Replicas() {
-		if !r.IsLeader() {
+		if !r.IsLeader() || !leave && renewing[r.Group()] {
 			continue
 		}
 		p := img.Partition(r.Group())

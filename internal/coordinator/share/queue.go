@@ -21,6 +21,8 @@ type queue struct {
 	watcher *partition.Watcher
 	outbox  *outbox
 	readers atomic.Int32 // rises only under Queues.mu
+	// renewedUntil is the end of the lock that was renewed last.
+	renewedUntil atomic.Int64
 	// answered is notified when a change is stored or refused.
 	answered task.Signal
 
@@ -32,7 +34,8 @@ type queue struct {
 	changes  uint64    // counts the calls of partitionChanged
 	queued   bool      // the queue is in its outbox
 	batch    batchSize // of the last read
-	givenUp  givenUp   // since the last check
+	kept     *keptBatch
+	givenUp  givenUp // since the last check
 }
 
 // givenUp has records that were rejected or tried too often, for the log.
@@ -149,6 +152,7 @@ func (q *queue) check() (lost givenUp, unused bool) {
 	leads, readers := q.leads(), q.readers.Load()
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.checkKept(readers)
 	if !leads {
 		q.wakeAll()
 	} else if q.state != nil {

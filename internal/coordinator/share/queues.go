@@ -54,6 +54,9 @@ type Queues struct {
 	holders  sharestate.Holder
 	searches sync.WaitGroup // of Reader.openLater
 
+	keptBytes atomic.Int64 // the memory of the kept batches
+	renewed   atomic.Int64
+
 	delivered, expired atomic.Int64
 	acknowledged       [sharestate.Exhausted + 1]atomic.Int64
 }
@@ -167,6 +170,8 @@ func (qs *Queues) Collect(ch chan<- prometheus.Metric) {
 		"Records of this leader that share groups have received and not finished.", inFlight)
 	metric.Counter(ch, "chronik_share_deliveries_total", "Records that this leader has locked for share groups.",
 		qs.delivered.Load())
+	metric.Counter(ch, "chronik_share_renewed_locks_total", "Renewals of locks, counted for each record.",
+		qs.renewed.Load())
 	metric.Counter(ch, "chronik_share_expired_locks_total",
 		"Records that a member has not acknowledged within share.record.lock.duration.ms.", qs.expired.Load())
 	for i, name := range []string{"accepted", "released", "rejected", "exhausted"} {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 var (
 	ErrNoShareGroup = errors.New("the group is no share group")
 	ErrReset        = fmt.Errorf("the offsets of the share group were reset: %w", sharestate.ErrNotLocked)
+	ErrNoRenewals   = errors.New("the share group renews no locks: share.renew.acknowledge.enable is false")
 )
 
 const (
@@ -229,16 +231,29 @@ type Receipt struct {
 	mark  uint64
 }
 
-// Acknowledge ends locks, as sharestate.Queue.Acknowledge describes, and sends the change to the shard at once (rule
-// Q2).
-func (r *Reader) Acknowledge(ranges []sharestate.Range) (Receipt, error) {
+// Acknowledge ends and renews locks, as sharestate.Queue.Renew describes, and sends the change to the shard at once
+// (rule Q2). Renewals alone get the zero Receipt. They do not depend on the shard, not even for rule Q5: a job goes on
+// while the shard has no leader, or while its member joins the group again.
+func (r *Reader) Acknowledge(ranges []sharestate.Range, settings groupconfig.Settings) (Receipt, error) {
+	renews := func(r sharestate.Range) bool { return r.AckType == sharestate.Renew }
+	ends := func(r sharestate.Range) bool { return !renews(r) }
+	if !settings.RenewAllowed && slices.ContainsFunc(ranges, renews) {
+		return Receipt{}, ErrNoRenewals
+	}
 	q := r.q
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.state == nil {
 		return Receipt{}, sharestate.ErrNotLocked
 	}
-	if err := q.state.Acknowledge(r.holder, ranges, q.limits()); err != nil {
+	q.settings = settings
+	until := q.all.now() + int64(settings.LockDuration)
+	renewed, err := q.state.Renew(r.holder, ranges, until, q.limits())
+	if renewed > 0 {
+		q.all.renewed.Add(renewed)
+		q.renewedUntil.Store(until)
+	}
+	if err != nil || !slices.ContainsFunc(ranges, ends) {
 		return Receipt{}, err
 	}
 	q.flush()

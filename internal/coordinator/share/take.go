@@ -14,6 +14,7 @@ import (
 // Request describes the records that still fit into a response.
 type Request struct {
 	Records int64 // at least 1
+	Exact   bool  // Records is not rounded up to the end of a batch
 	// Bytes limits the batches. The first one of a response is whole, however large it is.
 	Bytes     int
 	HasOthers bool // the response has records already
@@ -57,9 +58,12 @@ type plan struct {
 	state     *sharestate.Queue
 	want      sharestate.AcquireRequest
 	from      int64
+	records   int64 // about so many can be locked
+	kept      *keptBatch
 	bytes     int
 	committed bool
-	changes   uint64 // of the queue
+	changes   uint64    // of the queue
+	batch     batchSize // set by the read, if it reads batches of the log
 }
 
 // maxEmptyReads is the number of reads without a record after which a Take returns. Its Reader is woken again.
@@ -114,18 +118,17 @@ func (r *Reader) plan(req *Request) (step, plan) {
 	q.state.SkipTo(q.replica.LogStartOffset())
 	q.flush()
 	p := plan{state: q.state, committed: q.settings.ReadCommitted, want: sharestate.AcquireRequest{
-		Holder: r.holder, Records: req.Records, HasOthers: req.HasOthers, Limits: q.limits(),
+		Holder: r.holder, Records: req.Records, Exact: req.Exact, HasOthers: req.HasOthers, Limits: q.limits(),
 	}}
-	var records int64
-	p.from, records = q.state.Next(&p.want, q.end())
-	if q.reading || records == 0 || req.HasOthers && q.batch.bytes > int64(req.Bytes) {
+	p.from, p.records = q.state.Next(&p.want, q.end())
+	if q.reading || p.records == 0 || req.HasOthers && q.batch.bytes > int64(req.Bytes) {
 		q.joinLine(r)
 		return stepNone, plan{}
 	}
 	q.leaveLine(r)
 	r.called = false
-	p.changes = q.changes
-	q.reading, p.bytes = true, int(min(q.batch.bytesFor(records), int64(max(req.Bytes, 1))))
+	p.changes, p.kept = q.changes, q.kept
+	q.reading, p.bytes = true, int(min(q.batch.bytesFor(p.records), int64(max(req.Bytes, 1))))
 	return stepRead, p
 }
 
@@ -159,9 +162,8 @@ func (r *Reader) read(p *plan, req *Request) (t Taken, err error) {
 		t.Last = req.HasOthers && len(res.Data) > req.Bytes
 	}
 	q.mu.Lock()
-	if len(res.Data) > 0 && err == nil {
-		n := int64(len(batches))
-		q.batch = batchSize{int64(len(res.Data)) / n, max(1, (batches[n-1].End-batches[0].First)/n)}
+	if p.batch.records > 0 {
+		q.batch = p.batch
 	}
 	if err == nil && !t.Last && q.state == p.state {
 		p.want.Until = q.all.now() + int64(q.settings.LockDuration)
@@ -195,8 +197,11 @@ func (q *queue) passTurn(r *Reader, p *plan, err error) {
 	q.wakeNext()
 }
 
-// readBatches reads the log, and returns the offsets of the batches for sharestate.Queue.Lock.
+// readBatches reads the kept batch or the log, and returns the offsets of the batches for sharestate.Queue.Acquire.
 func (q *queue) readBatches(p *plan, limit int) (partition.ReadResult, []sharestate.Batch, error) {
+	if part, offsets := p.kept.part(p); offsets != nil {
+		return part, offsets, nil
+	}
 	read := q.replica.Read
 	if p.committed {
 		read = q.replica.ReadCommitted
@@ -215,6 +220,12 @@ func (q *queue) readBatches(p *plan, limit int) (partition.ReadResult, []sharest
 	var batches []sharestate.Batch
 	for b, void := range res.All() {
 		batches = append(batches, sharestate.Batch{First: b.BaseOffset(), End: b.NextOffset(), Void: void})
+	}
+	n := int64(len(batches))
+	p.batch = batchSize{int64(len(res.Data)) / n, max(1, (batches[n-1].End-batches[0].First)/n)}
+	if part, offsets := q.keep(p, res.Data, batches[0]).part(p); offsets != nil {
+		bytepool.Put(res.Buffer)
+		return part, offsets, nil
 	}
 	return res, batches, nil
 }

@@ -161,7 +161,7 @@ func (s *session) makeRooms() {
 		Node: s.node, Broker: controlled{s}, DataDir: s.dataDir, Log: s.rlog, Host: s.host, Transport: s.tr,
 		Metadata: s.meta, Leaders: s.leaders, Current: s.metaCurrent, Coordinators: int32(s.cfg.Group.Partitions),
 		BalanceLeaders: s.cfg.Cluster.BalanceLeaders, ReplaceAfter: s.cfg.Cluster.ReplaceAfter,
-		Replication: s.cfg.Cluster.ReplicationFactor, Logger: s.log,
+		Replication: s.cfg.Cluster.ReplicationFactor, Renewing: s.shares.Renewing, Logger: s.log,
 	})
 	s.member = membership.New(membership.Options{
 		Node: s.node, Config: s.cfg, Log: s.log, DataDir: s.dataDir, Memory: s.memory, Metadata: s.meta, Host: s.host,

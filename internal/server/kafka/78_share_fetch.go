@@ -18,9 +18,10 @@ import (
 	"chronik/internal/storage/partition"
 )
 
-// ShareFetch: versions 0 and 1.
+// ShareFetch: versions 0 to 2.
 //
 //	v1   MaxRecords, which is rounded up to the end of a batch; AcquisitionLockTimeoutMillis
+//	v2   ShareAcquireMode, which can make MaxRecords exact (KIP-1206); renewals with IsRenewAck (KIP-1222)
 //
 // The request is answered as soon as it has a record, so MinBytes and BatchSize have no effect. A client that is no
 // member of the group gets no records and no error: its next heartbeat fails, and an error here would end a Java
@@ -28,6 +29,12 @@ import (
 
 // oldShareRecords is the MaxRecords of version 0.
 const oldShareRecords = 500
+
+// The values of ShareAcquireMode.
+const (
+	batchOptimized = 0
+	recordLimit    = 1
+)
 
 func shareFetch(
 	h *shareRequests, ctx context.Context, r *wire.Request, req *kmsg.ShareFetchRequest, reply replyFunc,
@@ -71,9 +78,8 @@ func (h *shareRequests) beginFetch(
 		return nil, err
 	}
 	named := namedInFetch(req)
-	acknowledges := func(n shareNamed) bool { return n.acknowledges() }
-	if req.ShareSessionEpoch == openEpoch && slices.ContainsFunc(named, acknowledges) {
-		return nil, failf(kerr.InvalidRequest, "the first request of a share session has acknowledgements")
+	if err := checkShareFetch(req, named); err != nil {
+		return nil, err
 	}
 	if f.shareRequest, err = h.begin(ctx, r, of, req.ShareSessionEpoch, named, f.maxWait); err != nil {
 		return nil, err
@@ -90,6 +96,7 @@ func (h *shareRequests) beginFetch(
 		}
 	}
 	f.left = share.Request{Records: int64(req.MaxRecords), Bytes: min(int(req.MaxBytes), maxFetchBytes), Memory: f}
+	f.left.Exact = req.ShareAcquireMode == recordLimit
 	if req.Version == 0 {
 		f.left.Records = oldShareRecords
 	}
@@ -99,12 +106,29 @@ func (h *shareRequests) beginFetch(
 	return f, nil
 }
 
+// checkShareFetch checks that the fields of a request fit together. A request with renewals fetches nothing, because a
+// renewed lock could end while it waits.
+func checkShareFetch(req *kmsg.ShareFetchRequest, named []shareNamed) error {
+	acknowledges := func(n shareNamed) bool { return n.acknowledges() }
+	fetches := req.MaxBytes != 0 || req.MinBytes != 0 || req.MaxRecords != 0 || req.MaxWaitMillis != 0
+	switch {
+	case req.ShareSessionEpoch == openEpoch && slices.ContainsFunc(named, acknowledges):
+		return failf(kerr.InvalidRequest, "the first request of a share session has acknowledgements")
+	case req.IsRenewAck && fetches:
+		return failf(kerr.InvalidRequest, "with IsRenewAck, MaxBytes, MinBytes, MaxRecords and MaxWaitMs must be 0")
+	case req.ShareAcquireMode != batchOptimized && req.ShareAcquireMode != recordLimit:
+		return failf(kerr.InvalidRequest, "ShareAcquireMode is %d, not 0 (batch_optimized) or 1 (record_limit)",
+			req.ShareAcquireMode)
+	}
+	return nil
+}
+
 func namedInFetch(req *kmsg.ShareFetchRequest) (named []shareNamed) {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		named = slices.Grow(named, len(t.Partitions))
 		for j := range t.Partitions {
-			n := shareNamed{shareKey: shareKey{t.TopicID, t.Partitions[j].Partition}}
+			n := shareNamed{shareKey: shareKey{t.TopicID, t.Partitions[j].Partition}, renews: req.IsRenewAck}
 			for _, b := range t.Partitions[j].AcknowledgementBatches {
 				n.add(b.FirstOffset, b.LastOffset, b.AcknowledgeTypes)
 			}
@@ -116,8 +140,7 @@ func namedInFetch(req *kmsg.ShareFetchRequest) (named []shareNamed) {
 
 // fetch locks records for the response, and waits for them if there are none.
 func (f *sharedFetch) fetch(resp *kmsg.ShareFetchResponse) {
-	settings := f.h.cluster.Image().GroupSettings(f.session.group)
-	resp.AcquisitionLockTimeoutMillis = int32(settings.LockDuration.Milliseconds())
+	resp.AcquisitionLockTimeoutMillis = int32(f.settings.LockDuration.Milliseconds())
 	if f.isFull() {
 		return
 	}
@@ -130,7 +153,7 @@ func (f *sharedFetch) fetch(resp *kmsg.ShareFetchResponse) {
 		}
 		f.find(a)
 		if a.err == nil && a.part.reader != nil {
-			a.part.reader.Begin(settings)
+			a.part.reader.Begin(f.settings)
 			reading = append(reading, a)
 		}
 	}

@@ -10,8 +10,11 @@ import (
 	"chronik/internal/server/wire"
 )
 
-// ShareAcknowledge: versions 0 and 1, which are the same. The acknowledgements of a partition are valid together, or
-// none of them counts. See share_request.go.
+// ShareAcknowledge: versions 0 to 2.
+//
+//	v2   renewals with IsRenewAck, and AcquisitionLockTimeoutMillis (KIP-1222)
+//
+// The acknowledgements of a partition are valid together, or none of them counts. See share_request.go.
 
 func shareAcknowledge(
 	h *shareRequests, ctx context.Context, r *wire.Request, req *kmsg.ShareAcknowledgeRequest, reply replyFunc,
@@ -23,6 +26,7 @@ func shareAcknowledge(
 		reply(resp)
 		return
 	}
+	resp.AcquisitionLockTimeoutMillis = int32(q.settings.LockDuration.Milliseconds())
 	go func() {
 		for _, e := range q.finish() {
 			resp.NodeEndpoints = append(resp.NodeEndpoints,
@@ -62,7 +66,7 @@ func (h *shareRequests) beginAcknowledge(
 		t := &req.Topics[i]
 		named = slices.Grow(named, len(t.Partitions))
 		for j := range t.Partitions {
-			n := shareNamed{shareKey: shareKey{t.TopicID, t.Partitions[j].Partition}}
+			n := shareNamed{shareKey: shareKey{t.TopicID, t.Partitions[j].Partition}, renews: req.IsRenewAck}
 			for _, b := range t.Partitions[j].AcknowledgementBatches {
 				n.add(b.FirstOffset, b.LastOffset, b.AcknowledgeTypes)
 			}

@@ -148,6 +148,7 @@ type sharer struct {
 	conn    context.Context
 	hangUp  context.CancelFunc
 	records int32
+	exact   bool // it sends version 2 with record_limit
 }
 
 // stranger returns a client that is no member.
@@ -194,6 +195,9 @@ func shareFetchOf(member string, topic metadata.TopicID, acks ...shareAck) *kmsg
 func (m *sharer) request(wait time.Duration, acks ...shareAck) *kmsg.ShareFetchRequest {
 	req := shareFetchOf(m.id, preparedID, acks...)
 	req.ShareSessionEpoch, req.MaxWaitMillis, req.MaxRecords = m.epoch, int32(wait.Milliseconds()), m.records
+	if m.exact {
+		req.Version, req.ShareAcquireMode = 2, recordLimit
+	}
 	m.epoch++
 	return req
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/share"
 	"chronik/internal/coordinator/share/sharestate"
@@ -55,8 +56,17 @@ func (*shareRequests) in(h *Handler) any { return &h.shares }
 // shareNamed is a partition that a request names, with its acknowledgements.
 type shareNamed struct {
 	shareKey
+	renews bool // the request has IsRenewAck, which exists from version 2 on
 	ranges []sharestate.Range
 	err    error // the acknowledgements are malformed
+}
+
+// renewAck is Kafka's number of a renewal, the last type of acknowledgements.
+const renewAck = 4
+
+// ackTypes has the types of acknowledgements by Kafka's numbers.
+var ackTypes = [...]sharestate.AckType{
+	sharestate.Gap, sharestate.Accept, sharestate.Release, sharestate.Reject, renewAck: sharestate.Renew,
 }
 
 func (n *shareNamed) acknowledges() bool { return len(n.ranges) > 0 || n.err != nil }
@@ -72,14 +82,16 @@ func (n *shareNamed) add(first, last int64, types []int8) {
 	case len(types) != 1 && int64(len(types)) != last-first+1:
 		n.err = failf(kerr.InvalidRequest, "%d types of acknowledgements for the offsets %d to %d", len(types), first,
 			last)
-	case slices.Min(types) < 0 || slices.Max(types) > int8(sharestate.Reject):
-		n.err = failf(kerr.InvalidRequest, "the types of acknowledgements are 0 to %d", sharestate.Reject)
+	case slices.Min(types) < 0 || slices.Max(types) > renewAck:
+		n.err = failf(kerr.InvalidRequest, "the types of acknowledgements are 0 to %d", renewAck)
+	case !n.renews && slices.Contains(types, renewAck):
+		n.err = failf(kerr.InvalidRequest, "a renewal needs a request of version 2 with IsRenewAck")
 	case len(types) == 1:
-		n.addRange(sharestate.Range{First: first, End: last + 1, AckType: sharestate.AckType(types[0])})
+		n.addRange(sharestate.Range{First: first, End: last + 1, AckType: ackTypes[types[0]]})
 	default:
 		for i := 0; i < len(types) && n.err == nil; i++ {
 			at := first + int64(i)
-			n.addRange(sharestate.Range{First: at, End: at + 1, AckType: sharestate.AckType(types[i])})
+			n.addRange(sharestate.Range{First: at, End: at + 1, AckType: ackTypes[types[i]]})
 		}
 	}
 }
@@ -104,6 +116,7 @@ type shareRequest struct {
 	stop          context.CancelFunc
 	deadline      time.Time
 	session       *shareSession
+	settings      groupconfig.Settings
 	closes        bool
 	answers       []shareAnswer // in the order of the session's partitions
 }
@@ -150,6 +163,7 @@ func (h *shareRequests) begin(
 		q.stop()
 		return nil, err
 	}
+	q.settings = h.cluster.Image().GroupSettings(s.group)
 	q.session, q.answers = s, make([]shareAnswer, len(s.parts))
 	for i, p := range s.parts {
 		q.answers[i] = shareAnswer{shareKey: p.shareKey, part: p, leader: -1, epoch: -1}
@@ -213,7 +227,7 @@ func (q *shareRequest) acknowledge(a *shareAnswer, n *shareNamed) error {
 	case a.part.reader == nil:
 		return kerr.InvalidRecordState
 	}
-	receipt, err := a.part.reader.Acknowledge(n.ranges)
+	receipt, err := a.part.reader.Acknowledge(n.ranges, q.settings)
 	if err == nil {
 		a.receipt = receipt
 	}
@@ -223,7 +237,7 @@ func (q *shareRequest) acknowledge(a *shareAnswer, n *shareNamed) error {
 // shareError returns an error of the packages share and sharing with Kafka's code.
 func shareError(err error) error {
 	switch {
-	case errors.Is(err, sharestate.ErrNotLocked):
+	case errors.Is(err, sharestate.ErrNotLocked), errors.Is(err, share.ErrNoRenewals):
 		return failf(kerr.InvalidRecordState, "%v", err)
 	case errors.Is(err, sharestate.ErrNeverSent):
 		return failf(kerr.InvalidRequest, "%v", err)
@@ -243,6 +257,9 @@ func (q *shareRequest) finish() []endpoint {
 	}
 	<-q.session.turn
 	q.stop()
+	if q.r.Conn != nil {
+		q.r.Conn.KeepFor(q.settings.LockDuration) // the locks would end with the connection
+	}
 	ctx, cancel := context.WithDeadline(q.conn, q.deadline)
 	defer cancel()
 	var moved []*metadata.Partition

@@ -44,6 +44,8 @@ type Conn struct {
 	reading atomic.Int64
 	// pausedUntil is the end of the present pause in Unix nanoseconds; 0 without one.
 	pausedUntil atomic.Int64
+	// keptUntil is the time of KeepFor in Unix nanoseconds.
+	keptUntil atomic.Int64
 
 	mu sync.Mutex
 	// readable wakes the reader: there may be room for a request. writable wakes the writer:

@@ -174,13 +174,17 @@ func (c *Conn) readRest(buf []byte, size int) ([]byte, error) {
 	return buf, nil
 }
 
-// readIdle reads a frame's length. A connection may be silent while one of its requests is in flight.
+// KeepFor lets the client be silent for at least this long from now, whatever the idle timeout is.
+func (c *Conn) KeepFor(d time.Duration) { c.keptUntil.Store(time.Now().Add(d).UnixNano()) }
+
+// readIdle reads a frame's length. A connection may be silent while one of its requests is in flight, or it is kept.
 func (c *Conn) readIdle(b []byte) error {
 	for got := 0; got < len(b); {
 		n, err := c.readSome(b[got:])
 		got += n
 		if err != nil && got < len(b) {
-			if errors.Is(err, os.ErrDeadlineExceeded) && c.busy() && !c.isDraining() {
+			kept := time.Now().UnixNano() < c.keptUntil.Load()
+			if errors.Is(err, os.ErrDeadlineExceeded) && (kept || c.busy()) && !c.isDraining() {
 				continue
 			}
 			return err

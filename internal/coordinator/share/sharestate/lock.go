@@ -3,8 +3,9 @@ package sharestate
 // AcquireRequest describes the records that a request asks for.
 type AcquireRequest struct {
 	Holder Holder
-	// Records is rounded up to the end of a batch. It is at least 1.
+	// Records is at least 1. It and MaxLocks are rounded up to the end of a batch, unless Exact is set (KIP-1206).
 	Records int64
+	Exact   bool
 	// Until is the time at which the locks end.
 	Until int64
 	// HasOthers: the response has records of other partitions already.
@@ -128,6 +129,9 @@ func (p *picker) pick(b Batch) bool {
 
 // again picks offsets of an available span.
 func (p *picker) again(b Batch, of *span) bool {
+	if !b.Void && p.Exact {
+		b.End = min(b.End, b.First+p.Records-p.taken)
+	}
 	n, suspect := p.portion(of.end-of.first, of.failures)
 	if suspect && !b.Void {
 		if p.taken > 0 || p.HasOthers {
@@ -136,7 +140,7 @@ func (p *picker) again(b Batch, of *span) bool {
 		p.alone, b.End = true, min(b.End, b.First+n)
 	}
 	p.add(b)
-	return !p.alone
+	return !p.alone && (!p.Exact || p.taken < p.Records)
 }
 
 // fresh picks the offsets of a batch that were never handed out (rule Q9).
@@ -146,7 +150,11 @@ func (p *picker) fresh(b Batch) bool {
 		if p.inFlight >= int64(min(p.MaxLocks, MaxInFlight)) {
 			return false
 		}
-		end = p.next + min(end-p.next, MaxInFlight-p.inFlight)
+		room := MaxInFlight - p.inFlight
+		if p.Exact {
+			room = min(room, p.Records-p.taken, int64(p.MaxLocks)-p.inFlight)
+		}
+		end = p.next + min(end-p.next, room)
 		p.inFlight += end - p.next
 	}
 	p.add(Batch{p.next, end, b.Void})

@@ -2,8 +2,8 @@
 // into shards, and each shard is a Raft group.
 //
 //	shard   the part that all coordinators have in common: they serve while their replica leads
-//	group   the members and committed offsets of consumer groups and share groups. Below it are the protocol of
-//	        KIP-848 (nextgen), the assignors (assign) and the lag (consumerlag)
+//	group   the members and committed offsets of consumer, share and Streams groups. Below it are the protocol of
+//	        KIP-848 (nextgen), the assignors (assign), the tasks of Streams (topology) and the lag (consumerlag)
 //	share   hands out records to share groups. Below it are the locks and acknowledgements of the records
 //	        (sharestate), and their way to the coordinator (sharerpc)
 //	txn     the coordinator of transactions. Below it are its messages between nodes (txnrpc)

@@ -78,6 +78,8 @@ func NewHandler(opt Options) *Handler {
 	sessions := newFetchSessions(config.MaxFetchSessions, opt.Metrics)
 	shared := &shareSessions{all: map[shareMember]*shareSession{}}
 	recompressions, reads := make(chan struct{}, maxRecompressions), make(chan struct{}, maxReads)
+	topics := topicRequests{rights, codes, view, settings, limits, sender, cluster, &config}
+	streams := &streamsProblems{topics: &topics, coordinators: shards, groups: map[string]*troubled{}}
 	return &Handler{
 		cluster: cluster,
 		metrics: opt.Metrics,
@@ -91,8 +93,8 @@ func NewHandler(opt Options) *Handler {
 			reads,
 		},
 		offsets:    offsetRequests{rights, codes, view, settings, cluster},
-		topics:     topicRequests{rights, codes, view, settings, limits, sender, cluster, &config},
-		groups:     groupRequests{rights, codes, view, sender, shards, cluster},
+		topics:     topics,
+		groups:     groupRequests{rights, codes, view, sender, shards, cluster, streams},
 		shares:     shareRequests{rights, codes, view, limits, shards, cluster, shared, reads},
 		txns:       txnRequests{rights, codes, shards, late, cluster, wall},
 		configs:    configRequests{rights, codes, settings, sender, cluster, &config, wall},

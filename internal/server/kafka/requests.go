@@ -89,6 +89,7 @@ type groupRequests struct {
 		Replicas
 		Mirroring
 	}
+	streams *streamsProblems
 }
 
 // txnRequests is for producer ids and transactions.

@@ -36,6 +36,8 @@ type queue struct {
 	batch    batchSize // of the last read
 	kept     *keptBatch
 	givenUp  givenUp // since the last check
+	// members has the member of each open Reader.
+	members map[sharestate.Holder]string
 }
 
 // givenUp has records that were rejected or tried too often, for the log.

@@ -117,6 +117,7 @@ func (qs *Queues) Open(s Source, wake func()) (*Reader, error) {
 			qs.outboxes[s.Shard] = &outbox{all: qs, shard: s.Shard}
 		}
 		q = &queue{queueKey: key, all: qs, name: s.Of.Name(), replica: s.Replica, outbox: qs.outboxes[s.Shard]}
+		q.members = map[sharestate.Holder]string{}
 		q.watcher = partition.NewWatcher(q.partitionChanged)
 		s.Replica.Watch(q.watcher)
 		qs.queues[key] = q
@@ -126,6 +127,9 @@ func (qs *Queues) Open(s Source, wake func()) (*Reader, error) {
 	}
 	qs.holders++
 	q.readers.Add(1)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.members[qs.holders] = s.Member
 	return &Reader{q: q, holder: qs.holders, member: s.Member, wake: wake}, nil
 }
 

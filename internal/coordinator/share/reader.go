@@ -103,6 +103,7 @@ func (r *Reader) Close() {
 		q.state.Leave(r.holder, q.limits())
 		q.flush()
 	}
+	delete(q.members, r.holder)
 	q.readers.Add(-1)
 }
 

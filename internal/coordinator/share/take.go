@@ -166,7 +166,8 @@ func (r *Reader) read(p *plan, req *Request) (t Taken, err error) {
 		q.batch = p.batch
 	}
 	if err == nil && !t.Last && q.state == p.state {
-		p.want.Until = q.all.now() + int64(q.settings.LockDuration)
+		p.want.Since = q.all.now()
+		p.want.Until = p.want.Since + int64(q.settings.LockDuration)
 		t.Locked, t.Last = q.state.Acquire(&p.want, p.from, batches)
 		q.flush()
 	}

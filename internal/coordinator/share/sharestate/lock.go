@@ -6,8 +6,8 @@ type AcquireRequest struct {
 	// Records is at least 1. It and MaxLocks are rounded up to the end of a batch, unless Exact is set (KIP-1206).
 	Records int64
 	Exact   bool
-	// Until is the time at which the locks end.
-	Until int64
+	// Since and Until are the times at which the locks begin and end.
+	Since, Until int64
 	// HasOthers: the response has records of other partitions already.
 	HasOthers bool
 	Limits
@@ -85,7 +85,8 @@ func (q *Queue) Acquire(w *AcquireRequest, from int64, batches []Batch) (got []D
 			changed = true
 			return
 		}
-		s.phase, s.holder, s.until = locked, w.Holder, w.Until
+		s.phase, s.holder = locked, w.Holder
+		s.since, s.until = w.Since, w.Until
 		got = append(got, Delivery{s.first, s.end, s.failures + 1})
 	})
 	if changed {

@@ -54,6 +54,7 @@ const (
 type span struct {
 	first, end int64
 	holder     Holder // of the lock; while storing, the one that has acknowledged
+	since      int64  // locked: the time at which the lock began
 	until      int64  // locked: the time at which the lock ends
 	mark       uint64 // storing: the Queue's mark of the change
 	phase      phase

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group/nextgen"
 	"chronik/internal/security/acl"
@@ -18,6 +19,8 @@ type Cluster interface {
 	Current() bool
 	// Upgraded reports whether all nodes know next-generation groups (metadata.GroupEntries).
 	Upgraded() bool
+	// Older returns the nodes that do not know a generation of entries.
+	Older(entries int) []ident.NodeID
 }
 
 // catalog implements nextgen.Catalog.
@@ -51,6 +54,9 @@ func (c catalog) Topics(client nextgen.Client) iter.Seq[nextgen.Topic] {
 		}
 	}
 }
+
+// Standbys implements nextgen.Catalog.
+func (c catalog) Standbys(group string) int { return c.img.GroupSettings(group).StandbyReplicas }
 
 // partitions returns those partitions of a classic member that exist.
 func (c catalog) partitions(lists []topicPartitions) []nextgen.Owned {

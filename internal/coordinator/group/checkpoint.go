@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"encoding/binary"
 	"io"
+	"slices"
 
 	"chronik/internal/base/codec"
 	"chronik/internal/coordinator/group/nextgen"
@@ -38,9 +39,11 @@ import (
 //	each, by id: as in an entry with the whole group
 //	uvarint partitions with share-partition state of share groups
 //	each, by group and partition: group, partition, share-partition state
+//
+// A shard with Streams groups has version 5, with the parts of version 4.
 const (
 	stateMagic   = "CHRKGRP" // the version follows as a digit
-	stateVersion = 4
+	stateVersion = 5
 	stateEnd     = "END"
 )
 
@@ -70,6 +73,8 @@ func (s *state) WriteTo(w io.Writer) (int64, error) {
 	})
 	version := byte('1')
 	switch {
+	case slices.ContainsFunc(nextGen, func(g *nextgen.Group) bool { return g.Kind == nextgen.Streams }):
+		version = '5'
 	case len(nextGen) > 0:
 		version = '4'
 	case len(followed) > 0:

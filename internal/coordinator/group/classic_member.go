@@ -15,7 +15,7 @@ import (
 
 // join handles JoinGroup. It returns the code of a refusal, or 0 if n.join is or will be called.
 func (g *nextGenGroup) join(n *member, version int16) int16 {
-	if g.kind == nextgen.Share || n.protocolType != consumerProtocol || len(n.protocols) == 0 {
+	if g.kind != nextgen.Consumer || n.protocolType != consumerProtocol || len(n.protocols) == 0 {
 		return errInconsistentProtocol
 	}
 	m := n.asNextGen(catalog{g.c.cluster.Image()})

@@ -10,9 +10,10 @@
 // assign partitions, and hands out the assignments. Subscription and assignment bytes pass through unchanged, so eager
 // and cooperative assignors both work.
 //
-// In a next-generation group (KIP-848, and share groups), the coordinator assigns the partitions. Package nextgen
-// decides, and has the rules C1 to C11. The files nextgen*.go bring its changes into the log. A consumer group changes
-// between both protocols while it works (convert.go).
+// In a next-generation group (KIP-848, share groups and Streams groups), the coordinator assigns the partitions.
+// Package nextgen decides, and has the rules C1 to C13. The files nextgen*.go bring its changes into the log. A
+// consumer group changes between both protocols while it works (convert.go). A Streams group does so only without
+// members, and its answers also have statuses (streams.go).
 //
 // # Ownership
 //

@@ -28,7 +28,9 @@ const (
 	kindChange       entryKind = 10 // a change of a next-generation group
 	kindMemberCommit entryKind = 11 // offsets of a member of a next-generation group
 	kindShareState   entryKind = 12 // share-partition state of share groups
-	lastKind                   = kindShareState
+	// kindStreamsChange is written only if all nodes know it (metadata.QueueEntries).
+	kindStreamsChange entryKind = 13 // as kindChange, for a Streams group
+	lastKind                    = kindStreamsChange
 )
 
 // Offset is a committed offset.

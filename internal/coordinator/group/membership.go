@@ -58,7 +58,7 @@ func (c *liveGroups) Leave(_ context.Context, req *kmsg.LeaveGroupRequest, reply
 			resp.ErrorCode = errInvalidGroup
 		case c.refuse() != 0:
 			resp.ErrorCode = c.refuse()
-		case nextGen != nil && nextGen.kind == nextgen.Consumer && len(leaving) > 0:
+		case nextGen != nil && nextGen.kind != nextgen.Share && len(leaving) > 0:
 			nextGen.leave(leaving, answer)
 			return
 		default:

@@ -32,6 +32,7 @@ type nextGenGroup struct {
 
 	sessions map[string]*session // by member id
 	planner
+	lastLayout lastLayout // of a Streams group
 }
 
 // waiting is a request of a member.
@@ -258,6 +259,11 @@ func (g *nextGenGroup) planAt() time.Time {
 	if g.firstJoin.IsZero() {
 		return g.lastTarget.Add(g.settings().assignment)
 	}
+	if g.kind == nextgen.Streams {
+		if delay := g.c.cluster.Image().GroupSettings(g.id).StreamsInitialDelay; delay >= 0 {
+			return g.firstJoin.Add(delay)
+		}
+	}
 	return g.firstJoin.Add(min(g.lastJoin.Sub(g.firstJoin)+firstQuiet, firstWait))
 }
 
@@ -304,7 +310,9 @@ func (g *nextGenGroup) install(base *nextgen.Group) {
 		return
 	}
 	if c := nextgen.Install(base, plan); c != nil {
-		g.firstJoin, g.lastTarget = time.Time{}, time.Now()
+		if !c.Unready { // else the tasks follow as soon as their topics exist
+			g.firstJoin, g.lastTarget = time.Time{}, time.Now()
+		}
 		g.c.log.Info("group has a new target assignment", "group", g.id, "epoch", c.AssignmentEpoch, "members",
 			len(base.Members),
 			"changed", len(c.Put))

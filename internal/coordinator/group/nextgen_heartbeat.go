@@ -7,11 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group/nextgen"
 )
 
-// NextGenHeartbeat is a ConsumerGroupHeartbeat or a ShareGroupHeartbeat whose form is checked. No name in it is longer
-// than nextgen.MaxString.
+// NextGenHeartbeat is a ConsumerGroupHeartbeat, a ShareGroupHeartbeat or a StreamsGroupHeartbeat whose form is checked.
+// No name in it is longer than nextgen.MaxString.
 type NextGenHeartbeat struct {
 	nextgen.Request
 	Group string
@@ -29,6 +30,7 @@ type HeartbeatAnswer struct {
 	Interval time.Duration
 	// Late is true if the client has given up the connection (rule C6). The request gets no answer.
 	Late bool
+	StreamsAnswer
 }
 
 func refusal(err *kerr.Error, reason string) HeartbeatAnswer {
@@ -49,9 +51,15 @@ func (c *liveGroups) NextGenHeartbeat(ctx context.Context, b *NextGenHeartbeat, 
 			if a.Member != nil {
 				answer.Interval = g.interval(now, a.Member)
 			}
+			if b.Kind == nextgen.Streams {
+				g.completeStreams(now, &answer)
+			}
 			c.shard.Later(func() { reply(answer) })
 		}
 		g.submit(w)
+		if b.Kind == nextgen.Streams {
+			g.advance() // its internal topics may exist by now
+		}
 	})
 }
 
@@ -64,20 +72,32 @@ func (c *liveGroups) groupFor(b *NextGenHeartbeat) (*nextGenGroup, HeartbeatAnsw
 		return nil, refusal(kerr.TypedErrorForCode(code), "")
 	}
 	g, classic, stored := c.nextGen[b.Group], c.groups[b.Group], c.sm.group(b.Group)
-	otherKind := g != nil && g.kind != b.Kind || classic != nil && b.Kind == nextgen.Share
+	stillClassic := classic != nil && (b.Kind == nextgen.Share || b.Kind == nextgen.Streams && len(classic.members) > 0)
+	otherKind := g != nil && g.kind != b.Kind || stillClassic
 	switch {
 	case otherKind || !stored.admits(b.Kind):
 		return nil, refusal(kerr.GroupIDNotFound, "a group of another kind has this id")
+	case g != nil && g.listsUnknownTask(b):
+		return nil, refusal(kerr.InvalidRequest, "the member lists a task that the group's topology does not have")
 	case g != nil:
 		return g, HeartbeatAnswer{}
 	case b.Op != nextgen.Join: // rule C11
 		return nil, refusal(kerr.UnknownMemberID, "")
-	case (stored == nil || stored.nextGen == nil) && !c.cluster.Upgraded():
+	case (stored == nil || stored.nextGen == nil) && !c.allNodesKnow(b.Kind):
 		return nil, refusal(kerr.UnsupportedVersion, "such groups are served when all nodes are upgraded")
+	case classic != nil && b.Kind == nextgen.Streams:
+		c.forget(classic)
 	case classic != nil:
 		return c.convert(classic)
 	}
 	return c.openNextGen(b.Group, b.Kind), HeartbeatAnswer{}
+}
+
+func (c *liveGroups) allNodesKnow(kind nextgen.Kind) bool {
+	if kind == nextgen.Streams {
+		return len(c.cluster.Older(metadata.QueueEntries)) == 0
+	}
+	return c.cluster.Upgraded()
 }
 
 // connections has the newest connection of each member, by a hash of its group and id. When newest is full, it becomes
@@ -131,10 +151,10 @@ func (c *liveGroups) nextGenOf(id string, stored *groupState) *nextgen.Group {
 	return stored.nextGen
 }
 
-// MayFetch returns the code of the reason why a member of a next-generation consumer group gets no offsets, or 0.
+// MayFetch returns the code of the reason why a member of a next-generation group gets no offsets, or 0.
 func (c *liveGroups) MayFetch(group, member string, epoch int32) int16 {
 	g, _ := c.NextGenGroup(group) // Fetch has the errors of the coordinator
-	if g == nil || g.Kind != nextgen.Consumer {
+	if g == nil || g.Kind == nextgen.Share {
 		return 0
 	}
 	switch m := g.Member(member); {
@@ -166,13 +186,16 @@ func (c *liveGroups) commitEntry(member string, e *txnCommit) []byte {
 	switch {
 	case c.nextGen[e.group] != nil && member != "":
 		commit := &memberCommit{member: member, epoch: e.generation, txnCommit: *e}
-		img := c.cluster.Image()
+		g, img := c.nextGen[e.group].base(), c.cluster.Image()
 		for _, name := range topicRuns(e.offsets) {
 			t, _ := catalog{img}.Topic(name) // no member has the partitions of an unknown one
+			if g != nil && g.Topology != nil {
+				t.ID = g.Topology.Reader(name)
+			}
 			commit.topics = append(commit.topics, t.ID)
 		}
 		// Apply is the same in all releases. For unknown topics, it asks only for the member's current epoch (rule C7).
-		if g := c.nextGen[e.group].base(); g != nil && g.LacksAny(member, commit.partitions) {
+		if g != nil && g.LacksAny(member, commit.partitions) {
 			clear(commit.topics)
 		}
 		return encodeMemberCommit(c.nowMs(), commit)

@@ -31,6 +31,13 @@ func (c *testCluster) Image() *metadata.Image { return c.cache.Image() }
 func (c *testCluster) Current() bool          { return !c.stale.Load() }
 func (c *testCluster) Upgraded() bool         { return !c.olders.Load() }
 
+func (c *testCluster) Older(int) []ident.NodeID {
+	if c.olders.Load() {
+		return []ident.NodeID{2}
+	}
+	return nil
+}
+
 func newTestCluster(t *testing.T) *testCluster {
 	c := &testCluster{t: t, cache: metadata.NewCache()}
 	c.sm, _ = metadata.Open(c.cache)(nil, "", nil, nil)

@@ -137,10 +137,11 @@ type timeSettings struct{ session, heartbeat, assignment time.Duration }
 
 func (g *nextGenGroup) settings() timeSettings {
 	s := g.c.cluster.Image().GroupSettings(g.id)
-	if g.kind == nextgen.Share {
-		return timeSettings{s.ShareSession, s.ShareHeartbeat, s.ShareAssignmentInterval}
-	}
-	return timeSettings{s.ConsumerSession, s.ConsumerHeartbeat, s.ConsumerAssignmentInterval}
+	return [...]timeSettings{
+		nextgen.Consumer: {s.ConsumerSession, s.ConsumerHeartbeat, s.ConsumerAssignmentInterval},
+		nextgen.Share:    {s.ShareSession, s.ShareHeartbeat, s.ShareAssignmentInterval},
+		nextgen.Streams:  {s.StreamsSession, s.StreamsHeartbeat, s.StreamsAssignmentInterval},
+	}[g.kind]
 }
 
 // Times between the heartbeats of a member. Members learn of changes only by heartbeats, so short times make short

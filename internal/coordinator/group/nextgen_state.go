@@ -25,12 +25,22 @@ func (g *groupState) isShare() bool {
 	return g != nil && g.nextGen != nil && g.nextGen.Kind == nextgen.Share
 }
 
-// admits reports whether a group is of a kind, or may become so. Only consumer groups change their protocol.
+// admits reports whether a group is of a kind, or may become so. A classic group can become a consumer group, and
+// without members a Streams group.
 func (g *groupState) admits(kind nextgen.Kind) bool {
-	return g == nil || g.isShare() == (kind == nextgen.Share)
+	switch {
+	case g == nil:
+		return true
+	case g.nextGen != nil:
+		return g.nextGen.Kind == kind
+	}
+	return kind == nextgen.Consumer || kind == nextgen.Streams && !g.hasMembers()
 }
 
 func encodeChange(nowMs int64, c *nextgen.Change) []byte {
+	if c.Kind == nextgen.Streams { // an older release sees that the entry is newer, and does not take it for damage
+		return c.Append(shard.NewEntry(kindStreamsChange, nowMs))
+	}
 	return c.Append(shard.NewEntry(kindChange, nowMs))
 }
 
@@ -57,8 +67,8 @@ func (s *state) change(c *nextgen.Change) error {
 type memberCommit struct {
 	member string
 	epoch  int32
-	// topics has the id of the topic for each run of offsets with the same name. All are zero if the member lacked
-	// a partition when the entry was proposed.
+	// topics has the id of the topic for each run of offsets with the same name; in a Streams group, that of the
+	// tasks that read it. All are zero if the member lacked a partition when the entry was proposed.
 	topics []nextgen.TopicID
 	// The offsets are pending if the entry has a TxnRef.
 	txnCommit

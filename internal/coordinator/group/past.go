@@ -96,6 +96,7 @@ func (m *StateMachine) DropMembers(now time.Time) {
 		if old.nextGen != nil {
 			g.nextGen = nextgen.New(id, old.nextGen.Kind, old.nextGen.Epoch+1)
 			g.nextGen.Version, g.nextGen.EmptySinceMs = old.nextGen.Version+1, s.nowMs
+			g.nextGen.Topology = old.nextGen.Topology
 		} else {
 			g.meta = &Group{
 				ID: id, Version: old.meta.Version + 1, Generation: old.meta.Generation + 1,

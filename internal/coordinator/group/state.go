@@ -322,7 +322,7 @@ func (s *state) apply(data []byte) error {
 		if err = r.End(); err == nil {
 			refused = s.follow(group, cs, giveBack)
 		}
-	case kindChange, kindMemberCommit, kindShareState:
+	case kindChange, kindStreamsChange, kindMemberCommit, kindShareState:
 		refused = s.applyNextGen(kind, &r, nowMs)
 		err = r.Err()
 	}
@@ -337,7 +337,7 @@ func (s *state) apply(data []byte) error {
 // decode, r has the error.
 func (s *state) applyNextGen(kind entryKind, r *reader, nowMs int64) error {
 	switch kind { //nolint:exhaustive // apply has the others
-	case kindChange:
+	case kindChange, kindStreamsChange:
 		c := nextgen.DecodeChange(&r.Reader)
 		if r.End() == nil {
 			return s.change(c)

@@ -64,10 +64,14 @@ func consumerHeartbeat(r *wire.Request, req *kmsg.ConsumerGroupHeartbeatRequest)
 				b.Owned = append(b.Owned, nextgen.Partition{Topic: t.TopicID, Number: n})
 			}
 		}
-		slices.SortFunc(b.Owned, nextgen.Compare)
-		b.Owned = slices.Compact(b.Owned)
+		b.Owned = inOrder(b.Owned)
 	}
 	return b
+}
+
+func inOrder(list []nextgen.Partition) []nextgen.Partition {
+	slices.SortFunc(list, nextgen.Compare)
+	return slices.Compact(list)
 }
 
 // checkConsumerHeartbeat returns the fault in those fields that the heartbeats of share groups lack, or nil.
@@ -91,13 +95,16 @@ func checkConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	return nil
 }
 
-// awaitArrival holds a consumer that joins while its consumer group works in the source of a mirror.
+// awaitArrival holds a member that joins while its group works in the source of a mirror.
 func (h *groupRequests) awaitArrival(ctx context.Context, r *wire.Request, b *group.NextGenHeartbeat) error {
 	img := h.cluster.Image()
 	if len(img.Mirrors()) == 0 {
 		return nil
 	}
 	topics := slices.Clone(b.Topics)
+	if b.Streams != nil {
+		topics = b.Streams.Topology.Inputs()
+	}
 	if matches, err := nextgen.Matcher(orEmpty(b.Expression)); err == nil {
 		for t := range img.Topics() {
 			if t.Mirroring != nil && matches(t.Name) && h.sees(r.Client(), acl.Describe, acl.Topic, t.Name) {

@@ -82,6 +82,7 @@ func init() {
 		answer(shareGroupDescribe, 1, needs{group: acl.Describe, topic: acl.Describe}),
 		later(shareFetch, 2, needs{group: acl.Read, topic: acl.Read}),
 		later(shareAcknowledge, 2, needs{group: acl.Read, topic: acl.Read}),
+		later(streamsGroupHeartbeat, 1, needs{group: acl.Read, topic: acl.Describe}),
 		answer(describeShareGroupOffsets, 1, needs{group: acl.Describe, topic: acl.Describe}),
 		answer(alterShareGroupOffsets, 0, needs{group: acl.Read, topic: acl.Read}),
 		answer(deleteShareGroupOffsets, 0, needs{group: acl.Delete, topic: acl.Read}),

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/server/wire"
 )
 
-// This file has the common parts of the requests for consumer groups of KIP-848 and for share groups.
+// This file has the common parts of the requests for consumer groups of KIP-848, share groups and Streams groups.
 
 // The epochs with which a member leaves: for good, or as a static one that will return.
 const (
@@ -49,7 +49,7 @@ func (h *groupRequests) sendHeartbeat(
 	if err == nil {
 		c, err = h.coordinator(r, b.Group)
 	}
-	if err == nil && b.Op == nextgen.Join && b.Kind == nextgen.Consumer {
+	if err == nil && b.Op == nextgen.Join && b.Kind != nextgen.Share {
 		err = h.awaitArrival(ctx, r, b)
 	}
 	if err != nil {
@@ -83,10 +83,12 @@ func (h *groupRequests) complete(r *wire.Request, b *group.NextGenHeartbeat) err
 	}
 	slices.Sort(b.Topics)
 	b.Topics = slices.Compact(b.Topics)
-	for _, name := range b.Topics {
-		if err := h.authorize(r, acl.Topic, name); err != nil {
-			return err
-		}
+	topics := b.Topics
+	if b.Streams != nil && b.Streams.Topology != nil {
+		topics = b.Streams.Topology.Topics()
+	}
+	if err := h.authorizeTopics(r, topics); err != nil {
+		return err
 	}
 	if b.Expression != nil {
 		if _, err := nextgen.Matcher(*b.Expression); err != nil {
@@ -108,6 +110,15 @@ func (h *groupRequests) complete(r *wire.Request, b *group.NextGenHeartbeat) err
 	return nil
 }
 
+func (h *groupRequests) authorizeTopics(r *wire.Request, names []string) error {
+	for _, name := range names {
+		if err := h.authorize(r, acl.Topic, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // answeredEpoch returns the epoch in the answer to a heartbeat.
 func answeredEpoch(b *group.NextGenHeartbeat, a group.HeartbeatAnswer) int32 {
 	if b.Epoch < 0 {
@@ -117,7 +128,7 @@ func answeredEpoch(b *group.NextGenHeartbeat, a group.HeartbeatAnswer) int32 {
 }
 
 // nextGen returns a group of a kind for a client that describes it. The client must also be allowed to describe the
-// topics of its partitions.
+// topics of its partitions or of its topology.
 func (h *groupRequests) nextGen(r *wire.Request, id string, kind nextgen.Kind) (*nextgen.Group, error) {
 	c, err := h.coordinator(r, id)
 	if id == "" && h.authorize(r, acl.Group, id) == nil {
@@ -132,6 +143,8 @@ func (h *groupRequests) nextGen(r *wire.Request, id string, kind nextgen.Kind) (
 		return nil, failf(kerr.GroupIDNotFound, "there is no group %.200s of the type %s", id, kind)
 	case code != 0:
 		return nil, kerr.ErrorForCode(code)
+	case kind == nextgen.Streams:
+		return g, h.authorizeTopics(r, g.Topology.Topics())
 	}
 	img, checked := h.cluster.Image(), map[nextgen.TopicID]bool{}
 	for _, m := range g.Members {

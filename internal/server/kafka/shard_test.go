@@ -98,3 +98,5 @@ func (*fakeCluster) Current() bool { return true }
 
 // Upgraded implements group.Cluster.
 func (*fakeCluster) Upgraded() bool { return true }
+
+func (*fakeCluster) Older(int) []ident.NodeID { return nil }

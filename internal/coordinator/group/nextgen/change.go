@@ -1,6 +1,7 @@
 package nextgen
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 )
@@ -17,6 +18,8 @@ type Change struct {
 	// Topics replace those of the group if HasTopics is true.
 	HasTopics bool
 	Topics    []Topic
+	// Topology replaces that of a Streams group unless it is nil.
+	Topology *Topology
 	// Put has the new and the changed members, and Removed the ids of those that are gone. Both are ordered by id.
 	Put     []*Member
 	Removed []string
@@ -24,7 +27,7 @@ type Change struct {
 
 // Whole returns the Change that creates the group.
 func (g *Group) Whole() *Change {
-	return &Change{Head: g.Head, HasTopics: true, Topics: g.Topics, Put: g.Members}
+	return &Change{Head: g.Head, HasTopics: true, Topics: g.Topics, Topology: g.Topology, Put: g.Members}
 }
 
 // Touches reports whether the Change adds, alters or removes a member.
@@ -46,6 +49,7 @@ func Apply(g *Group, c *Change) (*Group, error) {
 		return nil, ErrConflict
 	}
 	next := &Group{Head: c.Head, Topics: g.Topics, Members: merge(g.Members, c)}
+	next.Topology = cmp.Or(c.Topology, g.Topology)
 	if c.HasTopics {
 		next.Topics = c.Topics
 	}
@@ -53,7 +57,9 @@ func Apply(g *Group, c *Change) (*Group, error) {
 }
 
 // Group returns the group of a Change whose Base is 0.
-func (c *Change) Group() *Group { return &Group{Head: c.Head, Topics: c.Topics, Members: c.Put} }
+func (c *Change) Group() *Group {
+	return &Group{Head: c.Head, Topics: c.Topics, Members: c.Put, Topology: c.Topology}
+}
 
 // merge returns the members after a Change.
 func merge(old []*Member, c *Change) []*Member {

@@ -43,8 +43,8 @@ func (d *draft) hasCommonProtocol(c *Classic, except *Member) bool {
 
 // MustRejoin reports whether a classic member has to send JoinGroup for its next step.
 func (g *Group) MustRejoin(m *Member) bool {
-	next := *m
-	g.reconcile(&next, &Request{})
+	next, d := *m, draftOf(g)
+	d.reconcile(m, &next, &Request{})
 	return len(m.Revoking) > 0 || !next.equal(m)
 }
 

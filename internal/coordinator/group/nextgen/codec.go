@@ -19,6 +19,9 @@ func (c *Change) Append(b []byte) []byte {
 	b = appendNumbers(b, c.Epoch, c.AssignmentEpoch)
 	b = binary.BigEndian.AppendUint32(codec.AppendBytes(b, c.Assignor), c.Matches)
 	b = codec.AppendFlag(binary.AppendVarint(b, c.EmptySinceMs), c.HasTopics)
+	if c.Kind == Streams {
+		b = c.appendStreams(b)
+	}
 	if c.HasTopics {
 		b = binary.AppendUvarint(b, uint64(len(c.Topics)))
 		for _, t := range c.Topics {
@@ -44,10 +47,17 @@ func (m *Member) append(b []byte) []byte {
 			b = codec.AppendBytes(codec.AppendBytes(b, p.Name), p.Metadata)
 		}
 	}
-	b = appendOwned(appendOwned(b, m.Assigned), m.Revoking)
-	b = binary.AppendUvarint(b, uint64(len(m.TargetAssignment)))
-	for i, p := range m.TargetAssignment {
-		b = appendPartition(b, p, i == 0 || p.Topic != m.TargetAssignment[i-1].Topic)
+	b = appendPartitions(appendOwned(appendOwned(b, m.Assigned), m.Revoking), m.TargetAssignment)
+	if m.Streams != nil {
+		b = m.Streams.append(b)
+	}
+	return b
+}
+
+func appendPartitions(b []byte, list []Partition) []byte {
+	b = binary.AppendUvarint(b, uint64(len(list)))
+	for i, p := range list {
+		b = appendPartition(b, p, i == 0 || p.Topic != list[i-1].Topic)
 	}
 	return b
 }
@@ -73,6 +83,9 @@ func (m *Member) bytes() int {
 		for _, p := range m.Classic.Protocols {
 			n += 2*length + len(p.Name) + len(p.Metadata)
 		}
+	}
+	if m.Streams != nil {
+		n += m.Streams.bytes()
 	}
 	return n
 }
@@ -121,8 +134,11 @@ func DecodeChange(from *codec.Reader) *Change {
 	c.Epoch, c.AssignmentEpoch = r.number("epoch"), r.number("assignment epoch")
 	c.Assignor, c.Matches = r.str("assignor"), r.U32("checksum of the matches")
 	c.EmptySinceMs, c.HasTopics = r.Varint("time without members"), r.Flag("topics follow")
-	if c.Kind != Consumer && c.Kind != Share || c.AssignmentEpoch > c.Epoch {
+	if c.Kind < Consumer || c.Kind > Streams || c.AssignmentEpoch > c.Epoch {
 		r.Fail(at, "a group of kind %d with the epochs %d and %d", c.Kind, c.Epoch, c.AssignmentEpoch)
+	}
+	if c.Kind == Streams {
+		r.streams(c)
 	}
 	if c.HasTopics {
 		for range r.CountUvarint(18, "topics") {
@@ -135,6 +151,9 @@ func DecodeChange(from *codec.Reader) *Change {
 	for i := range r.CountUvarint(17, "members") {
 		at = r.Offset()
 		c.Put = append(c.Put, r.member())
+		if c.Kind == Streams {
+			c.Put[i].Streams = r.streamsMember()
+		}
 		if i > 0 && c.Put[i-1].ID >= c.Put[i].ID {
 			r.Fail(at, "the member %q is out of order", c.Put[i].ID)
 		}
@@ -165,14 +184,18 @@ func (r reader) member() *Member {
 			r.Fail(at, "a classic member without protocols")
 		}
 	}
-	m.Assigned, m.Revoking = r.owned(), r.owned()
-	m.TargetAssignment = make([]Partition, r.CountUvarint(2, "partitions"))
-	last := first
-	for i := range m.TargetAssignment {
-		last = r.partition(last)
-		m.TargetAssignment[i] = last
-	}
+	m.Assigned, m.Revoking, m.TargetAssignment = r.owned(), r.owned(), r.partitions()
 	return m
+}
+
+func (r reader) partitions() []Partition {
+	list := make([]Partition, r.CountUvarint(2, "partitions"))
+	last := first
+	for i := range list {
+		last = r.partition(last)
+		list[i] = last
+	}
+	return list
 }
 
 func (r reader) owned() []Owned {

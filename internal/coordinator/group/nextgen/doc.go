@@ -1,5 +1,6 @@
 // Package nextgen is the state of a next-generation group, and all decisions about it. A next-generation group is a
-// consumer group with the protocol of KIP-848, or a share group (KIP-932). Its coordinator assigns the partitions.
+// consumer group with the protocol of KIP-848, a share group (KIP-932) or a Streams group (KIP-1071). Its coordinator
+// assigns the partitions.
 //
 //	heartbeats ──Next──┐
 //	                   ├──▶ Change ──entry──▶ Apply ──▶ the next Group ──▶ answers
@@ -19,6 +20,12 @@
 //
 // Several members of a share group may have the same partition, so they take all steps at once. A member with the
 // classic protocol takes them with JoinGroup, and its generation is its epoch.
+//
+// # Streams groups
+//
+// The tasks of a Streams group take the same steps as partitions (tasks.go), and package topology assigns them. An
+// active task has one owner. Several members may have it as a standby task. A request to shut the application down is
+// part of the Group, so the next coordinator knows it. It ends when all members have left or are away.
 //
 // # Rules
 //
@@ -46,4 +53,8 @@
 //   - C10: Expiry and deletion respect the members of both protocols.
 //   - C11: A member of an unknown group is an unknown member, and joins again. Kafka's GROUP_ID_NOT_FOUND would end the
 //     consumers of Java and librdkafka.
+//   - C12: A process has a task in at most one of its members, as an active or as a standby task. Its threads share one
+//     directory for the task's state. So a member changes its process only with a join.
+//   - C13: The topology of a group changes only while it has no members, and a Plan for another topology is dropped.
+//     Otherwise one task id would mean different things to two members.
 package nextgen

@@ -15,14 +15,12 @@ type Kind byte
 const (
 	Consumer Kind = 1
 	Share    Kind = 2
+	Streams  Kind = 3
 )
 
 // String returns Kafka's name for the type of such groups.
 func (k Kind) String() string {
-	if k == Share {
-		return "share"
-	}
-	return "consumer"
+	return [...]string{Consumer: "consumer", Share: "share", Streams: "streams"}[k]
 }
 
 // TopicID is the id of a topic.
@@ -35,7 +33,7 @@ type Topic struct {
 	Partitions int32
 }
 
-// Partition names a partition. All lists of partitions are in the order of Compare.
+// Partition names a partition, or a task of a Streams group. All lists of partitions are in the order of Compare.
 type Partition struct {
 	Topic  TopicID
 	Number int32
@@ -103,10 +101,20 @@ type Head struct {
 	Epoch, AssignmentEpoch int32
 	// Assignor has computed the target assignment.
 	Assignor string
-	// Matches is a checksum of the topics that the members' expressions have matched for the target assignment.
+	// Matches is a checksum of the topics that the members' expressions have matched for the target assignment. In a
+	// Streams group, it covers the numbers of tasks and of standby tasks.
 	Matches uint32
 	// EmptySinceMs is the time at which the last member has left; 0 while there are members.
 	EmptySinceMs int64
+
+	// The other fields are zero except in a Streams group.
+
+	// Unready is true if the target assignment is empty because the topics do not fit the topology.
+	Unready bool
+	// Shutdown is the id of the member that has asked all members to stop, or "".
+	Shutdown string
+	// EndpointEpoch rises when the partitions behind the members' endpoints may have changed.
+	EndpointEpoch int32
 }
 
 // Group is a next-generation group. It is immutable.
@@ -116,6 +124,8 @@ type Group struct {
 	Topics []Topic
 	// Members are ordered by id.
 	Members []*Member
+	// Topology is nil except in a stored Streams group.
+	Topology *Topology
 
 	once      sync.Once
 	misplaced map[Partition]bool
@@ -124,11 +134,8 @@ type Group struct {
 // New returns a group without members that is not stored yet. Its epochs go on from an earlier one.
 func New(id string, kind Kind, epoch int32) *Group {
 	epoch = max(epoch, 1) // 0 is the epoch of a join
-	g := &Group{Head: Head{ID: id, Kind: kind, Epoch: epoch, AssignmentEpoch: epoch, Assignor: Uniform}}
-	if kind == Share {
-		g.Assignor = Simple
-	}
-	return g
+	assignor := [...]string{Consumer: Uniform, Share: Simple, Streams: Sticky}[kind]
+	return &Group{Head: Head{ID: id, Kind: kind, Epoch: epoch, AssignmentEpoch: epoch, Assignor: assignor}}
 }
 
 // Client describes the program behind a member.
@@ -160,6 +167,8 @@ type Member struct {
 	RebalanceMs int32
 	// Classic is nil unless the member uses the classic protocol.
 	Classic *Classic
+	// Streams is nil except in a Streams group.
+	Streams *StreamsMember
 
 	Epoch, Previous int32
 	// Away is true for a static member that has left. Its partitions wait for its return.
@@ -172,7 +181,8 @@ type Member struct {
 
 func (m *Member) equal(o *Member) bool {
 	names := m.Instance == o.Instance && m.Rack == o.Rack && m.Client == o.Client
-	wishes := m.Subscription.equal(&o.Subscription) && m.RebalanceMs == o.RebalanceMs && m.Classic == o.Classic
+	wishes := m.Subscription.equal(&o.Subscription) && m.RebalanceMs == o.RebalanceMs && m.Classic == o.Classic &&
+		m.Streams == o.Streams
 	epochs := m.Epoch == o.Epoch && m.Previous == o.Previous && m.Away == o.Away
 	partitions := slices.Equal(m.Assigned, o.Assigned) && slices.Equal(m.Revoking, o.Revoking) &&
 		slices.Equal(m.TargetAssignment, o.TargetAssignment)
@@ -225,6 +235,8 @@ func (g *Group) State() string {
 		return "Empty"
 	case g.Kind == Share:
 		return "Stable"
+	case g.Unready:
+		return "NotReady"
 	case g.Epoch > g.AssignmentEpoch:
 		return "Assigning"
 	case slices.ContainsFunc(g.Members, func(m *Member) bool { return m.Away || !g.reached(m) }):
@@ -235,6 +247,9 @@ func (g *Group) State() string {
 
 // Subscribed returns a function that reports whether a member may subscribe to a topic.
 func (g *Group) Subscribed() func(topic string) bool {
+	if g.Kind == Streams {
+		return func(topic string) bool { return len(g.Members) > 0 && g.Topology.Reader(topic) != TopicID{} }
+	}
 	all, unresolved := map[string]bool{}, false
 	for _, t := range g.Topics {
 		all[t.Name] = true
@@ -249,9 +264,10 @@ func (g *Group) Subscribed() func(topic string) bool {
 }
 
 // isFree reports whether a partition of a member's target assignment may be given to it. Target assignments do not
-// overlap, so another member can have the partition only outside its own one.
+// overlap, so another member can have the partition only outside its own one. Several members may have the same standby
+// task.
 func (g *Group) isFree(p Partition) bool {
-	if g.Kind == Share {
+	if g.Kind == Share || g.Kind == Streams && p.IsStandby() {
 		return true
 	}
 	g.once.Do(func() {

@@ -32,6 +32,9 @@ func (c topics) Topics(Client) iter.Seq[Topic] {
 	}
 }
 
+// Standbys takes the number from an entry that is no topic.
+func (c topics) Standbys(string) int { return int(c["#standbys"]) }
+
 // stored is a group whose Changes are applied at once, after they were encoded.
 type stored struct {
 	*Group

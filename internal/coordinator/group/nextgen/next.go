@@ -38,6 +38,8 @@ type Request struct {
 	Owned []Partition
 	// Classic is not nil for JoinGroup.
 	Classic *Classic
+	// Streams is not nil for StreamsGroupHeartbeat.
+	Streams *StreamsRequest
 	// Replaces is the id of a static member whose process is gone or sends this Join, which takes over its instance.
 	Replaces string
 }
@@ -54,6 +56,8 @@ type Answer struct {
 	Member *Member
 	// Assign is true if the answer must contain the member's partitions.
 	Assign bool
+	// Expected is the group's topology if a member is refused because it has another one.
+	Expected *Topology
 }
 
 // draft collects the effects of requests on a group.
@@ -64,7 +68,12 @@ type draft struct {
 	// newEpoch is true if the group needs a new target assignment.
 	newEpoch bool
 	bytes    int // of all members; 0: not counted yet
+	// topology and shutdown are those of a Streams group after the requests.
+	topology *Topology
+	shutdown string
 }
+
+func draftOf(g *Group) draft { return draft{g: g, topology: g.Topology, shutdown: g.Shutdown} }
 
 // Quick answers a request without a Change. ok is false if the request needs one, or must wait for the Change that is
 // on its way. That may be nil.
@@ -75,18 +84,18 @@ func Quick(g *Group, onItsWay *Change, r *Request) (a Answer, ok bool) {
 	if onItsWay != nil && onItsWay.Touches(r.Member) { // rule C3
 		return a, false
 	}
-	d := draft{g: g}
+	d := draftOf(g)
 	a = d.handle(r)
 	unlisted := func(o Owned) bool { return !contains(r.Owned, o.Partition) }
-	if a.Assign && g.Kind == Consumer && slices.ContainsFunc(a.Member.Assigned, unlisted) { // rule C4
+	if a.Assign && g.Kind != Share && slices.ContainsFunc(a.Member.Assigned, unlisted) { // rule C4
 		return a, false
 	}
-	return a, len(d.changed) == 0
+	return a, len(d.changed) == 0 && d.shutdown == g.Shutdown
 }
 
 // Next returns the Change for requests, and the answers that are valid once it is applied.
 func Next(g *Group, requests []*Request, nowMs int64) (*Change, []Answer) {
-	d := draft{g: g}
+	d := draftOf(g)
 	answers := make([]Answer, len(requests))
 	for i, r := range requests {
 		answers[i] = d.handle(r)
@@ -100,7 +109,7 @@ func Next(g *Group, requests []*Request, nowMs int64) (*Change, []Answer) {
 		c.EmptySinceMs = 0
 	case len(g.Members) > 0 || d.newEpoch:
 		c.AssignmentEpoch, c.Matches, c.EmptySinceMs = c.Epoch, 0, nowMs
-		c.HasTopics, c.Topics = true, nil
+		c.HasTopics, c.Topics, c.Unready = true, nil, false
 	}
 	if g.Version == 0 { // it is not stored yet
 		c.Put, c.Removed = merge(g.Members, c), nil
@@ -113,6 +122,13 @@ func Next(g *Group, requests []*Request, nowMs int64) (*Change, []Answer) {
 
 func (d *draft) change() *Change {
 	c := &Change{Head: d.g.Head, Base: d.g.Version}
+	c.Shutdown = d.shutdown
+	if d.topology != d.g.Topology || c.Base == 0 {
+		c.Topology = d.topology
+	}
+	if d.changesEndpoint() {
+		c.EndpointEpoch++
+	}
 	for _, id := range slices.Sorted(maps.Keys(d.changed)) {
 		if m := d.changed[id]; m != nil {
 			c.Put = append(c.Put, m)
@@ -165,6 +181,13 @@ func (d *draft) set(id string, m *Member) {
 }
 
 func (d *draft) handle(r *Request) Answer {
+	if d.g.Kind == Streams {
+		return d.handleStreams(r)
+	}
+	return d.handleMember(r)
+}
+
+func (d *draft) handleMember(r *Request) Answer {
 	if r.Op == Join {
 		return d.join(r)
 	}
@@ -218,6 +241,9 @@ func (r *Request) knowsEpoch(m *Member) bool {
 	}
 	unassigned := func(p Partition) bool {
 		_, ok := find(m.Assigned, p)
+		if !ok && m.Streams != nil && p.IsStandby() { // the missed answer may have made it active
+			_, ok = find(m.Assigned, p.active())
+		}
 		return !ok
 	}
 	return r.Epoch == m.Epoch || !slices.ContainsFunc(r.Owned, unassigned)
@@ -252,17 +278,20 @@ func (d *draft) update(old *Member, r *Request) Answer {
 	}
 	m.take(r)
 	otherWishes := old == nil || !m.sameWishes(old)
-	if (otherWishes || r.Op == Join) && !d.fits(old, &m) {
+	if (otherWishes || r.Op == Join || m.Streams != old.Streams) && !d.fits(old, &m) {
 		return Answer{Err: kerr.GroupMaxSizeReached}
 	}
 	if otherWishes {
 		d.newEpoch = true
-		if old != nil {
+		if old != nil && m.Streams == nil {
 			m.TargetAssignment = stillWanted(m.TargetAssignment, d.g.Topics, &old.Subscription, &m.Subscription)
 		}
 	}
+	if r.Op == Join && old != nil && m.Streams != nil {
+		d.resume(old, &m)
+	}
 	if r.Op == Join || r.Epoch == m.Epoch { // else it first gets the answer that it has missed (rule C8)
-		d.g.reconcile(&m, r)
+		d.reconcile(old, &m, r)
 	}
 	switch {
 	case old != nil && old.ID != m.ID:
@@ -297,12 +326,16 @@ func (m *Member) take(r *Request) {
 	if r.Assignor != nil {
 		m.Assignor = *r.Assignor
 	}
+	if r.Streams != nil {
+		m.Streams = m.Streams.after(r)
+	}
 }
 
 // sameWishes reports whether a target assignment for one member is right for the other one.
 func (m *Member) sameWishes(o *Member) bool {
 	sameRights := m.Client.User == o.Client.User && m.Client.Host == o.Client.Host
-	return m.Instance == o.Instance && m.Subscription.equal(&o.Subscription) && (m.Expression == "" || sameRights)
+	same := m.Instance == o.Instance && m.Streams.samePlace(o.Streams)
+	return same && m.Subscription.equal(&o.Subscription) && (m.Expression == "" || sameRights)
 }
 
 // asksForAssignment reports whether the member may not know its partitions. After a failed heartbeat, clients send
@@ -346,30 +379,39 @@ func stillWanted(target []Partition, topics []Topic, was, now *Subscription) []P
 	return slices.DeleteFunc(slices.Clone(target), func(p Partition) bool { return !wanted[p.Topic] })
 }
 
-// reconcile takes the steps towards the target assignment that are possible for a member now.
-func (g *Group) reconcile(m *Member, r *Request) {
+// reconcile takes the steps towards the target assignment that are possible for a member now. m takes the place of
+// old, which may be nil.
+func (d *draft) reconcile(old, m *Member, r *Request) {
+	g := d.g
 	if g.reached(m) || slices.ContainsFunc(m.Revoking, r.owns) {
 		return
 	}
 	var kept, lost []Owned
 	for _, o := range m.Assigned {
-		if contains(m.TargetAssignment, o.Partition) {
+		if m.keeps(o.Partition) {
 			kept = append(kept, o)
 		} else {
 			lost = append(lost, o)
 		}
 	}
 	m.Assigned, m.Revoking = kept, nil
-	if g.Kind == Consumer && slices.ContainsFunc(lost, r.owns) {
+	if g.Kind != Share && slices.ContainsFunc(lost, r.owns) {
 		m.Revoking = lost
+		if g.Kind == Streams {
+			m.demote()
+		}
 		return
 	}
+	taken := d.inProcess(old, m)
 	for _, p := range m.TargetAssignment {
-		if _, has := find(kept, p); !has && g.isFree(p) {
+		if _, has := find(kept, p); !has && g.isFree(p) && !taken[p] {
 			m.Assigned = append(m.Assigned, Owned{p, g.AssignmentEpoch})
 		}
 	}
 	slices.SortFunc(m.Assigned, compareOwned)
+	if g.Kind == Streams {
+		m.promote(r)
+	}
 	if m.Epoch != g.AssignmentEpoch {
 		m.Previous, m.Epoch = m.Epoch, g.AssignmentEpoch
 	}

@@ -10,11 +10,12 @@ import (
 	"chronik/internal/coordinator/group/assign"
 )
 
-// The names of the assignors. Share groups have only Simple.
+// The names of the assignors. Share groups have only Simple, and Streams groups only Sticky.
 const (
 	Uniform = "uniform"
 	Range   = "range"
 	Simple  = "simple"
+	Sticky  = "sticky"
 )
 
 var assignors = map[string]func(sizes []int32, members []assign.Member) [][]assign.Partition{
@@ -26,6 +27,8 @@ type Catalog interface {
 	Topic(name string) (Topic, bool)
 	// Topics iterates over the topics that a client may describe, by name.
 	Topics(c Client) iter.Seq[Topic]
+	// Standbys returns the number of standby tasks that a Streams group has for each task with state.
+	Standbys(group string) int
 }
 
 // Plan is a target assignment that is not stored yet.
@@ -34,12 +37,16 @@ type Plan struct {
 	assignor string
 	topics   []Topic
 	matches  uint32
+	unready  bool
 	targets  [][]Partition // for each member of from
 }
 
 // NewPlan computes the next target assignment of a group. It returns nil if the present one is still right. It may take
 // long.
 func NewPlan(g *Group, catalog Catalog) *Plan {
+	if g.Kind == Streams {
+		return planTasks(g, catalog)
+	}
 	r := resolver{catalog: catalog, topics: map[string]Topic{}, matched: map[matchKey][]string{}}
 	for _, m := range g.Members {
 		r.add(m)
@@ -50,11 +57,17 @@ func NewPlan(g *Group, catalog Catalog) *Plan {
 			p.topics = append(p.topics, t)
 		}
 	}
-	if g.Epoch == g.AssignmentEpoch && p.matches == g.Matches && slices.Equal(p.topics, g.Topics) {
+	if p.isInstalled() {
 		return nil
 	}
 	p.assign(&r)
 	return p
+}
+
+// isInstalled reports whether the group's target assignment is for the same members and topics.
+func (p *Plan) isInstalled() bool {
+	g := p.from
+	return g.Epoch == g.AssignmentEpoch && p.matches == g.Matches && slices.Equal(p.topics, g.Topics)
 }
 
 // preferredAssignor returns the assignor that most members ask for.
@@ -160,8 +173,13 @@ func inputOf(m *Member, matched []string, byName map[string]int32, byID map[Topi
 // returns nil if the Plan is of no use any more.
 func Install(g *Group, p *Plan) *Change {
 	c := &Change{Head: g.Head, Base: g.Version, HasTopics: true, Topics: p.topics}
-	c.Assignor, c.Matches = p.assignor, p.matches
+	c.Assignor, c.Matches, c.Unready = p.assignor, p.matches, p.unready
+	if g.Kind == Streams && !slices.Equal(p.topics, g.Topics) {
+		c.EndpointEpoch++
+	}
 	switch {
+	case p.from.Topology != g.Topology: // rule C13
+		return nil
 	case p.from.Epoch > g.AssignmentEpoch:
 		c.AssignmentEpoch = p.from.Epoch
 	case p.from.Epoch == g.Epoch: // only the topics have changed
@@ -181,7 +199,7 @@ func Install(g *Group, p *Plan) *Change {
 			planned = planned && p.from.Members[at].Instance == ""
 		}
 		var target []Partition
-		if planned {
+		if planned && (g.Kind != Streams || !g.IsStale(m)) {
 			target = p.targetFor(at, m)
 		}
 		if !slices.Equal(target, m.TargetAssignment) {

@@ -83,9 +83,11 @@ func init() {
 		later(shareFetch, 2, needs{group: acl.Read, topic: acl.Read}),
 		later(shareAcknowledge, 2, needs{group: acl.Read, topic: acl.Read}),
 		later(streamsGroupHeartbeat, 1, needs{group: acl.Read, topic: acl.Describe}),
+		answer(streamsGroupDescribe, 1, needs{group: acl.Describe, topic: acl.Describe}),
 		answer(describeShareGroupOffsets, 1, needs{group: acl.Describe, topic: acl.Describe}),
 		answer(alterShareGroupOffsets, 0, needs{group: acl.Read, topic: acl.Read}),
 		answer(deleteShareGroupOffsets, 0, needs{group: acl.Delete, topic: acl.Read}),
+		answer(streamsGroupTopologyDescriptionUpdate, 0, needs{group: acl.Read}),
 	})
 	for i := range apis {
 		apis[i].slot = i

@@ -33,6 +33,11 @@ func (cs *coordinators) coordinator(r *wire.Request, id string) (Coordinator, er
 	if err := cs.authorize(r, acl.Group, id); err != nil {
 		return nil, err
 	}
+	return cs.local(id)
+}
+
+// local is coordinator for the node's own questions.
+func (cs *coordinators) local(id string) (Coordinator, error) {
 	shard := shardOf(cs.cluster.Image().Coordinators, id)
 	if shard == nil {
 		return nil, kerr.CoordinatorNotAvailable

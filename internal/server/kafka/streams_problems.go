@@ -3,9 +3,13 @@ package kafka
 import (
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	baseapi "chronik/internal/base/api"
+	"chronik/internal/coordinator/group/nextgen"
 	"chronik/internal/coordinator/group/topology"
 	"chronik/internal/server/wire"
 )
@@ -23,7 +27,7 @@ type streamsProblems struct {
 	topics       *topicRequests
 	coordinators *coordinators
 
-	mu     sync.Mutex // taken under the locks of shards
+	mu     sync.Mutex
 	groups map[string]*troubled
 }
 
@@ -43,8 +47,11 @@ type refusal struct {
 	text string
 }
 
-func (g *troubled) forgotten() bool {
-	return !g.creating && min(time.Since(g.notReadyAt), time.Since(g.refusedAt)) > problemMemory
+// forget removes the groups whose members have met no problem for long. The lock is held.
+func (s *streamsProblems) forget() {
+	maps.DeleteFunc(s.groups, func(_ string, g *troubled) bool {
+		return !g.creating && min(time.Since(g.notReadyAt), time.Since(g.refusedAt)) > problemMemory
+	})
 }
 
 // of returns the memory of a group, or nil if there is no room for it. The lock is held.
@@ -52,7 +59,7 @@ func (s *streamsProblems) of(id string) *troubled {
 	if g := s.groups[id]; g != nil {
 		return g
 	}
-	maps.DeleteFunc(s.groups, func(_ string, g *troubled) bool { return g.forgotten() })
+	s.forget()
 	for other, g := range s.groups {
 		if len(s.groups) >= maxTroubled && !g.creating {
 			delete(s.groups, other) // its next heartbeat brings it back
@@ -73,4 +80,76 @@ func (s *streamsProblems) refused(r *wire.Request, id string, group, member *top
 	if g := s.of(id); g != nil {
 		g.refusal = refusal{time.Now(), group, text}
 	}
+}
+
+// StreamsProblems returns the problems of the Streams groups that this node coordinates, if members have met them
+// lately and they still exist. They are notes, because the fault of one application leaves the cluster healthy.
+func (h *Handler) StreamsProblems() (all []baseapi.GroupProblem) {
+	s := h.groups.streams
+	s.mu.Lock()
+	s.forget()
+	ids := slices.Sorted(maps.Keys(s.groups))
+	s.mu.Unlock()
+	for _, id := range ids {
+		c, err := s.coordinators.local(id)
+		if err != nil {
+			continue
+		}
+		if g, _ := c.NextGenGroup(id); g != nil && g.Kind == nextgen.Streams {
+			for _, p := range s.find(g, s.layout(g)) {
+				all = append(all, baseapi.GroupProblem{Group: id, Problem: p})
+			}
+		}
+	}
+	return all
+}
+
+// layout returns the layout of a group with the present topics.
+func (s *streamsProblems) layout(g *nextgen.Group) topology.Layout {
+	img := s.topics.cluster.Image()
+	return g.Topology.Resolve(func(name string) int32 {
+		if t := img.Topic(name); t != nil {
+			return int32(len(t.Partitions))
+		}
+		return 0
+	})
+}
+
+// remedies has the advice for each status of the topics.
+var remedies = map[int8]string{
+	topology.MissingSourceTopics: "create these topics, or correct their names in the application, and start it again",
+	topology.IncorrectlyPartitionedTopics: "give joined topics the same number of partitions; if an internal topic " +
+		"no longer fits its source, stop the application and reset it with kafka-streams-application-reset",
+	topology.MissingInternalTopics: "give the application's user the right to create these topics, or correct their " +
+		"settings and replication factor in the application; the cluster tries again while the application runs",
+}
+
+// find returns the problems of one group.
+func (s *streamsProblems) find(g *nextgen.Group, layout topology.Layout) (all []baseapi.Problem) {
+	var known troubled
+	s.mu.Lock()
+	if p := s.groups[g.ID]; p != nil {
+		known = *p
+	}
+	s.mu.Unlock()
+	note := func(kind, text, advice string) {
+		all = append(all, baseapi.Problem{Kind: kind, Level: baseapi.LevelNote, Text: text, Advice: advice})
+	}
+	status, runs := layout.Status, len(g.Members) > 0
+	switch {
+	case status == nil || !runs && time.Since(known.notReadyAt) > problemMemory:
+	case status.Code != topology.MissingInternalTopics:
+		note(baseapi.StreamsNotReady, cannotRun(status.Detail), remedies[status.Code])
+	case known.failure != "": // without a failure, the topics exist in a moment
+		note(baseapi.StreamsNotReady, cannotRun(status.Detail+known.failure), remedies[status.Code])
+	}
+	if runs && time.Since(known.refusedAt) <= problemMemory && known.kept.Equal(g.Topology.Topology) {
+		note(baseapi.StreamsTopologyDiffers, known.text, "stop all instances of the application before you start one "+
+			"with a new topology, or give the new one another application.id")
+	}
+	return all
+}
+
+func cannotRun(detail string) string {
+	return "the Streams application cannot run: " + strings.TrimSuffix(detail, ".")
 }

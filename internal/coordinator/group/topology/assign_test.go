@@ -281,3 +281,21 @@ func BenchmarkAssign(b *testing.B) {
 		})
 	}
 }
+
+func TestAllProcessesHaveStandbyTasksForEachOther(t *testing.T) {
+	a := application{tasks: []int32{48}, standbys: 1}
+	for _, process := range []string{"a", "b", "c", "d"} {
+		a.start(process, 1)
+	}
+	a.assign()
+	active, standby := a.places()
+	pairs := map[string]int{}
+	for task, process := range active {
+		pairs[process+standby[task][0]]++
+	}
+	for _, n := range pairs {
+		if n < 3 || n > 5 || len(pairs) != 12 {
+			t.Fatal(pairs)
+		}
+	}
+}

@@ -640,6 +640,19 @@ export interface GroupList {
   error?: string;
 }
 
+/** GroupProblem is a problem that one node has found in a group. Its text does not name the group. */
+export interface GroupProblem {
+  group: string;
+  /** a fixed name for programs */
+  kind: string;
+  level: Level;
+  text: string;
+  advice?: string;
+  /** `nodes` and `groups` are those that have the problem. */
+  nodes?: number[];
+  groups?: string[];
+}
+
 /** HangingTransaction is a transaction as its coordinator sees it. */
 export interface HangingTransaction {
   transactional_id: string;
@@ -1449,6 +1462,10 @@ export interface Replicas {
   tiers?: Tiers;
   /** `mirror_problems` are those that this node knows. */
   mirror_problems?: MirrorProblem[];
+  /** `group_settings` has the defaults and bounds for groups that the configuration of the node sets. */
+  group_settings?: Record<string, string>;
+  /** `group_problems` are those that this node has found in groups. */
+  group_problems?: GroupProblem[];
   /** `hanging_transactions` are those that this node coordinates and that should have ended, at most 100 of them. */
   hanging_transactions?: HangingTransaction[];
   /** `certificate_files` are those of the node, and `refused_certificates` are the reasons why it is not connected with other nodes. */

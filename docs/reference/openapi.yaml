@@ -3386,6 +3386,23 @@ components:
         error:
           description: '`error` is the reason why parts of the list are missing.'
           type: string
+    GroupProblem:
+      description: GroupProblem is a problem that one node has found in a group. Its text does not name the group.
+      type: object
+      required: [group, kind, level, text]
+      properties:
+        group: {type: string}
+        kind:
+          description: a fixed name for programs
+          type: string
+        level: {$ref: '#/components/schemas/Level'}
+        text: {type: string}
+        advice: {type: string}
+        nodes:
+          description: '`nodes` and `groups` are those that have the problem.'
+          type: array
+          items: {type: integer, format: int32}
+        groups: {type: array, items: {type: string}}
     GroupState:
       type: string
       enum: [Empty, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, Stable, Dead]
@@ -4565,6 +4582,14 @@ components:
           description: '`mirror_problems` are those that this node knows.'
           type: array
           items: {$ref: '#/components/schemas/MirrorProblem'}
+        group_settings:
+          description: '`group_settings` has the defaults and bounds for groups that the configuration of the node sets.'
+          type: object
+          additionalProperties: {type: string}
+        group_problems:
+          description: '`group_problems` are those that this node has found in groups.'
+          type: array
+          items: {$ref: '#/components/schemas/GroupProblem'}
         hanging_transactions:
           description: '`hanging_transactions` are those that this node coordinates and that should have ended, at most 100 of them.'
           type: array

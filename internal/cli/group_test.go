@@ -100,7 +100,8 @@ func TestGroupSettings(t *testing.T) {
 		t.Errorf("for a group that does not exist: %s", out)
 	}
 	o.shows("group settings jobs -o wide", lock+" 60000 group A record", "share.auto.offset.reset latest default")
-	o.refuses("group alter jobs --config "+lock+"=2m", "from 15000 to 60000", "chronik group settings")
+	o.refuses("group alter jobs --config "+lock+"=2m", "group.share.max.record.lock.duration.ms",
+		"chronik group settings")
 	o.refuses("group alter jobs --config retention.ms=1", `groups have no setting "retention.ms"`)
 	o.refuses("group alter jobs --delete-config lock", `groups have no setting "lock"`)
 	o.check("group alter jobs", 2, []string{"nothing to alter"})

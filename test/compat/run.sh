@@ -239,7 +239,7 @@ fi
   -cp "flink/target/classes:$(cat flink/target/classpath)" Sink "$boot" flink
 ended
 if [ ${#libraries[@]} -gt 0 ]; then # alone, because on a machine that is too busy the heartbeats of librdkafka time out
-  limit=600 check groups env CHRONIK_TEST_CLIENTS="${libraries[*]}" go -C "$root" test -tags long -count=1 -vet=off -run '^TestOneKill$' ./test/compat/groups
+  limit=600 check groups env CHRONIK_TEST_CLIENTS="${libraries[*]}" go -C "$root" test -tags long -count=1 -vet=off -run '^Test(OneKill|Streams)$' ./test/compat/groups
 fi
 serializers=()
 ! want go || serializers+=(franz-go)

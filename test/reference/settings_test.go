@@ -1,10 +1,13 @@
 package reference
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/config"
 	"chronik/internal/cluster/groupconfig"
@@ -110,7 +113,8 @@ const groupPage = `# Group settings
 
 <!-- Generated from internal/cluster/groupconfig. Change the table there and run make docs. -->
 
-This page lists the settings of consumer groups and share groups. They have Kafka's names, ranges and defaults.
+This page lists the settings of consumer groups, share groups and Streams groups. They have Kafka's names, ranges and
+defaults.
 
 ´´´console
 $ chronik group alter jobs --config share.delivery.count.limit=3
@@ -121,6 +125,28 @@ altered jobs
 them when it is deleted.
 
 A setting that ends in ´.ms´ is a number of milliseconds. The command ´chronik´ also accepts a duration such as ´1m´.
+
+## Defaults and bounds
+
+The defaults and the bounds of numbers are [settings of the nodes](node-settings.md#group). The tables below have the
+values that hold if the nodes set nothing. For example, these are the settings for ´share.record.lock.duration.ms´:
+
+| setting of a node | meaning |
+|---|---|
+| ´group.share.record.lock.duration.ms´ | the default |
+| ´group.share.min.record.lock.duration.ms´ | the lowest value that a group can have |
+| ´group.share.max.record.lock.duration.ms´ | the highest value that a group can have |
+
+So for locks of ten minutes, restart each node with ´group.share.max.record.lock.duration.ms = 600000´. Then give the
+group ´share.record.lock.duration.ms=10m´.
+
+- A value outside the bounds is refused with INVALID_CONFIG. The error names the setting that moves the bound.
+- A session timeout must be longer than the heartbeat interval.
+- If you narrow a bound later, a group keeps its value, but the bound holds instead. ´chronik status´ names the group.
+- Give all nodes the same values. Each node uses its own for the groups that it coordinates and the partitions that it
+  leads. ´chronik status´ names the settings that differ.
+- While a node has release 0.6, the bounds in the tables below hold for changes. The settings of renewals, dead letters
+  and Streams groups are refused then, too.
 
 ## Consumer groups
 
@@ -144,7 +170,8 @@ These settings hold for applications of Kafka Streams with ´group.protocol=stre
 %s
 ## Settings without an effect
 
-Chronik accepts these settings, so that tools for Kafka keep working. Its assignors always run in the background.
+Chronik accepts these settings, so that tools for Kafka keep working. Its assignors always run in the background, and
+Streams groups have only one assignor.
 
 | setting | default | values |
 |---|---|---|
@@ -153,7 +180,7 @@ Chronik accepts these settings, so that tools for Kafka keep working. Its assign
 func TestGroupSettings(t *testing.T) {
 	var consumer, share, streams, unused table
 	for _, s := range groupconfig.Table {
-		cells := []string{code(s.Name), code(s.Default), valuesOf(t, s.Normalize)}
+		cells := []string{code(s.Name), code(s.Default), groupValuesOf(t, &s)}
 		switch {
 		case !hasEffect(s.Doc):
 			unused.add(cells...)
@@ -166,6 +193,22 @@ func TestGroupSettings(t *testing.T) {
 		}
 	}
 	upToDate(t, "docs/reference/group-settings.md", fmt.Sprintf(markdown(groupPage), consumer, share, streams, unused))
+}
+
+// groupValuesOf is valuesOf for a setting of groups, on a node that sets nothing.
+func groupValuesOf(t *testing.T, s *groupconfig.Setting) string {
+	t.Helper()
+	switch bounds := groupconfig.DefaultNode.Values; {
+	case s.Max != "":
+		return cmp.Or(bounds[s.Min], "0") + " to " + bounds[s.Max]
+	case s.Name == groupconfig.DeadLetterTopic:
+		return "a topic"
+	case s.Type == kmsg.ConfigTypeList:
+		return "list"
+	case s.Name == "streams.assignor.name":
+		return code(s.Default)
+	}
+	return valuesOf(t, s.Normalize)
 }
 
 // table has the rows of a table in Markdown.
@@ -197,7 +240,7 @@ func valuesOf(t *testing.T, normalize func(string) (string, error)) string {
 	t.Helper()
 	_, err := normalize("?")
 	if err == nil {
-		return "text"
+		t.Fatal("a setting accepts any value")
 	}
 	if m := numbers.FindStringSubmatch(err.Error()); m != nil {
 		return m[1] + " to " + strings.Replace(m[2], longest, "max", 1)

@@ -20,6 +20,8 @@ type Replicas struct {
 	Tiers *Tiers `json:"tiers,omitempty"`
 	// MirrorProblems are those that this node knows.
 	MirrorProblems []MirrorProblem `json:"mirror_problems,omitempty"`
+	// GroupSettings has the defaults and bounds for groups that the configuration of the node sets.
+	GroupSettings map[string]string `json:"group_settings,omitempty"`
 	// GroupProblems are those that this node has found in groups.
 	GroupProblems []GroupProblem `json:"group_problems,omitempty"`
 	// HangingTransactions are those that this node coordinates and that should have ended, at most 100 of them.

@@ -165,6 +165,12 @@ type Group struct {
 	OffsetsRetention time.Duration
 	// InitialRebalanceDelay is 0 if the first rebalance does not wait.
 	InitialRebalanceDelay time.Duration
+	// Numbers has the values of GroupNumbers and of their bounds, by name.
+	Numbers       map[string]int
+	RackAwareTags []string
+	// These two are the section errors.
+	DeadLetterPrefix     string
+	DeadLetterAutoCreate bool
 }
 
 // Mirror is the section mirror.

@@ -78,6 +78,7 @@ func TestDefaults(t *testing.T) {
 		Raftlog:     Raftlog{MaxBytes: 512 << 20, FileBytes: 64 << 20, WriteOnceBytes: 96 << 10},
 		Group: Group{
 			Partitions: 8, OffsetsRetention: 7 * 24 * time.Hour, InitialRebalanceDelay: 500 * time.Millisecond,
+			Numbers: c.Group.Numbers, RackAwareTags: []string{}, DeadLetterPrefix: "dlq.",
 		},
 		Txn: Txn{Partitions: 8, MaxTimeout: 15 * time.Minute, IDRetention: 7 * 24 * time.Hour},
 		Topic: Topic{

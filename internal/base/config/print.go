@@ -86,6 +86,8 @@ const referenceStart = `# Node settings
 
 This page lists the settings that a node reads when it starts. Each of them is optional.
 [Topics](topic-settings.md) and [groups](group-settings.md) have their own settings, which you can change at any time.
+The settings ´group.consumer.*´, ´group.share.*´ and ´group.streams.*´ are the
+[defaults and bounds](group-settings.md#defaults-and-bounds) of groups. Give all nodes the same values for them.
 
 ´´´console
 $ chronik config print --set topic.retention=3d | grep '^retention '

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"time"
 )
 
@@ -27,7 +28,7 @@ const maxDuration = 100 * 365 * 24 * time.Hour
 const sameOnEveryNode = " Give all nodes the same value."
 
 // settings is the table of all settings, in the order of the reference. The settings of a section are adjacent.
-var settings = []setting{
+var settings = slices.Concat([]setting{
 	intSetting("node.id", "1", 1, 1<<31-1,
 		"The id of this node, unique in the cluster. It is Kafka's broker id. Keep it when the disk is replaced.",
 		func(c *Config) intPtr { return ref(&c.Node.ID) }).withFlag("node-id"),
@@ -248,6 +249,7 @@ var settings = []setting{
 	durationSetting("group.initial_rebalance_delay", "500ms", 0, time.Minute, "How long the first rebalance of an "+
 		"empty classic group waits for more members. Kafka calls this `group.initial.rebalance.delay.ms`.",
 		func(c *Config) *time.Duration { return &c.Group.InitialRebalanceDelay }),
+}, groupRows, []setting{
 	intSetting("txn.partitions", "8", 1, 1000, "The number of internal partitions for transactions. It is fixed when "+
 		"a client begins the cluster's first transaction.",
 		func(c *Config) intPtr { return ref(&c.Txn.Partitions) }),
@@ -305,7 +307,7 @@ var settings = []setting{
 	sizeSetting("log.cleaner.io.max.bytes.per.second", "0", 0, 1<<50,
 		"The highest rate at which compaction reads and writes. 0 means no limit.",
 		func(c *Config) *Size { return &c.Log.Cleaner.IORate }),
-}
+})
 
 // find returns the setting of that name.
 func find(name string) *setting {

@@ -66,6 +66,9 @@ func (p *plan) compareSettings(
 ) (a operate.Alteration, next map[string]string) {
 	a, next = operate.Alteration{Name: c.Name, Values: map[string]*string{}}, maps.Clone(have)
 	for name, value := range want {
+		if s := topicconfig.Find(name); s != nil && !s.Stores(&value, have) {
+			continue
+		}
 		if old, ok := have[name]; (!ok || old != value) && isStored(name, isTiered(have) || isTiered(want)) {
 			a.Values[name], next[name] = &value, value
 		}

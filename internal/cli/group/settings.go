@@ -15,8 +15,9 @@ import (
 )
 
 const groupSettingsText = "Settings that begin with `consumer.` hold for groups of the kind consumer, those with " +
-	"`share.` for share groups. Classic groups use none. A group can get settings before it exists, and keeps them " +
-	"when it is deleted."
+	"`share.` and `errors.` for share groups, and those with `streams.` for Streams groups. Classic groups use none. " +
+	"A group can get settings before it exists, and keeps them when it is deleted. The settings of the nodes have " +
+	"the defaults and the bounds."
 
 func newSettings(b *connect.Bootstrap) *cobra.Command {
 	var l ui.Listing
@@ -78,7 +79,8 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 // noteUnused names the new values that a group of this kind does not use.
 func noteUnused(w io.Writer, group, kind string, changes []kadm.AlterConfig) {
 	for _, change := range changes {
-		if kind != "" && change.Op == kadm.SetConfig && !strings.HasPrefix(change.Name, kind+".") {
+		used := strings.HasPrefix(change.Name, kind+".") || kind == "share" && strings.HasPrefix(change.Name, "errors.")
+		if kind != "" && change.Op == kadm.SetConfig && !used {
 			fmt.Fprintf(w, "chronik: hint: %s has no effect while %s is of the kind %s\n", change.Name, group, kind)
 		}
 	}

@@ -14,10 +14,11 @@ func TestDefaults(t *testing.T) {
 		ConsumerAssignmentInterval: time.Second, ShareAssignmentInterval: time.Second,
 		LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxLocks: 2000, RenewAllowed: true,
 		DeadLetterPrefix: "dlq.", StreamsSession: 45 * time.Second, StreamsAssignmentInterval: time.Second,
-		StreamsInitialDelay: 3 * time.Second,
+		StreamsInitialDelay: -1, ConsumerMaxSize: math.MaxInt32, ShareMaxSize: math.MaxInt32,
+		StreamsMaxSize: math.MaxInt32,
 	}
-	if Default() != want || Effective(nil) != want {
-		t.Errorf("the defaults are %+v and %+v, want %+v", Default(), Effective(nil), want)
+	if Default() != want || DefaultNode.Effective(nil) != want {
+		t.Errorf("the defaults are %+v and %+v, want %+v", Default(), DefaultNode.Effective(nil), want)
 	}
 	if !slices.IsSortedFunc(Table, func(a, b Setting) int { return strings.Compare(a.Name, b.Name) }) {
 		t.Error("the table is not sorted")
@@ -30,7 +31,7 @@ func TestDefaults(t *testing.T) {
 }
 
 func TestEachSettingHasItsField(t *testing.T) {
-	got := Effective(map[string]string{
+	got := DefaultNode.Effective(map[string]string{
 		"consumer.session.timeout.ms": "46000", "share.session.timeout.ms": "47000",
 		"consumer.heartbeat.interval.ms": "5000", "share.heartbeat.interval.ms": "7000",
 		"consumer.assignment.interval.ms": "0", "share.assignment.interval.ms": "2000",
@@ -50,6 +51,7 @@ func TestEachSettingHasItsField(t *testing.T) {
 		DeadLetterTopic: "dlq.a", DeadLetterCopy: true, DeadLetterPrefix: "dlq.",
 		StreamsSession: 48 * time.Second, StreamsHeartbeat: 8 * time.Second, StreamsAssignmentInterval: 3 * time.Second,
 		StreamsInitialDelay: 4 * time.Second, StandbyReplicas: 2, RackAwareTags: "zone,rack",
+		ConsumerMaxSize: math.MaxInt32, ShareMaxSize: math.MaxInt32, StreamsMaxSize: math.MaxInt32,
 	}
 	if got != want {
 		t.Errorf("got %+v, want %+v", got, want)
@@ -61,7 +63,7 @@ func TestDocTellsTheEffect(t *testing.T) {
 	for _, s := range Table {
 		changes := false
 		for _, value := range []string{"2", "100", "15000", "60000", "earliest", "read_committed", "true", "false"} {
-			changes = changes || Effective(map[string]string{s.Name: value}) != Default()
+			changes = changes || DefaultNode.Effective(map[string]string{s.Name: value}) != Default()
 		}
 		if strings.Contains(s.Doc, "no effect") == changes {
 			t.Errorf("%s changes a value: %v; its documentation: %s", s.Name, changes, s.Doc)
@@ -70,7 +72,10 @@ func TestDocTellsTheEffect(t *testing.T) {
 }
 
 func TestValuesOfLaterReleasesAreIgnored(t *testing.T) {
-	got := Effective(map[string]string{"new": "1", "share.delivery.count.limit": "25", "share.auto.offset.reset": "x"})
+	got := DefaultNode.Effective(map[string]string{
+		"new": "1", "share.delivery.count.limit": "a",
+		"share.auto.offset.reset": "x",
+	})
 	if got != Default() {
 		t.Errorf("got %+v, want the defaults", got)
 	}
@@ -80,13 +85,15 @@ func TestNormalize(t *testing.T) {
 	const refused = ""
 	for name, cases := range map[string]map[string]string{
 		"consumer.session.timeout.ms": {
-			"44999": refused, "45000": "45000", " +060000\n": "60000", "60001": refused, "45s": refused, "": refused,
+			"0": refused, "1": "1", " +060000\n": "60000", "2147483648": refused, "45s": refused, "": refused,
 		},
-		"share.heartbeat.interval.ms":      {"4999": refused, "15000": "15000", "15001": refused},
-		"share.assignment.interval.ms":     {"-1": refused, "0": "0", "15001": refused},
-		"share.record.lock.duration.ms":    {"14999": refused, "60000": "60000", "60001": refused},
-		"share.delivery.count.limit":       {"1": refused, "10": "10", "11": refused},
-		"share.partition.max.record.locks": {"99": refused, "4000": "4000", "4001": refused},
+		"share.heartbeat.interval.ms":      {"0": refused, "15000": "15000"},
+		"share.assignment.interval.ms":     {"-1": refused, "0": "0"},
+		"share.record.lock.duration.ms":    {"999": refused, "3600000": "3600000", "3600001": refused},
+		"share.delivery.count.limit":       {"1": refused, "25": "25", "26": refused},
+		"share.partition.max.record.locks": {"99": refused, "10000": "10000", "10001": refused},
+		"streams.assignor.name":            {"sticky": "sticky", "other": refused},
+		DeadLetterTopic:                    {"007": "007", "__a": refused},
 		"share.assignor.offload.enable":    {"FALSE": "false", "no": refused},
 		"share.isolation.level":            {"read_committed": "read_committed", "READ_COMMITTED": refused},
 		"share.auto.offset.reset": {
@@ -108,7 +115,7 @@ func TestDurations(t *testing.T) {
 		"PT1H": time.Hour, "P2D": 48 * time.Hour, "p1dt2h3m4s": 26*time.Hour + 3*time.Minute + 4*time.Second,
 		"PT0S": 0, "PT0,25S": 250 * time.Millisecond, "PT90M": 90 * time.Minute, "P999999D": math.MaxInt64,
 	} {
-		got := Effective(map[string]string{"share.auto.offset.reset": "by_duration:" + text}).Reset
+		got := DefaultNode.Effective(map[string]string{"share.auto.offset.reset": "by_duration:" + text}).Reset
 		if got != (Reset{ByDuration, want}) {
 			t.Errorf("%s: got %+v, want %v", text, got, want)
 		}

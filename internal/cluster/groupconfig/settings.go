@@ -13,6 +13,8 @@ type Settings struct {
 	ConsumerHeartbeat, ShareHeartbeat, StreamsHeartbeat time.Duration
 	// The shortest time between two target assignments.
 	ConsumerAssignmentInterval, ShareAssignmentInterval, StreamsAssignmentInterval time.Duration
+	// The most members. These are settings of the node.
+	ConsumerMaxSize, ShareMaxSize, StreamsMaxSize int
 
 	// LockDuration is the time that a member of a share group has for a record.
 	LockDuration time.Duration
@@ -37,6 +39,7 @@ type Settings struct {
 	DeadLetterAutoCreate bool
 
 	// StreamsInitialDelay is the time for which the first assignment of an empty Streams group waits for more members.
+	// Negative: it is not set, and the coordinator chooses it.
 	StreamsInitialDelay time.Duration
 	// StandbyReplicas is the number of standby tasks for each task with state.
 	StandbyReplicas int
@@ -69,27 +72,5 @@ const (
 	ByDuration
 )
 
-// defaults is never changed.
-var defaults = func() Settings {
-	s := Settings{DeadLetterPrefix: "dlq."}
-	for i := range Table {
-		_ = Table[i].read(Table[i].Default, &s) // TestDefaults checks them
-	}
-	s.ConsumerHeartbeat, s.ShareHeartbeat, s.StreamsHeartbeat = 0, 0, 0
-	return s
-}()
-
-// Default returns the settings of a group that has none of its own.
-func Default() Settings { return defaults }
-
-// Effective returns the settings of a group that has these values of its own. It ignores names and values that this
-// release does not know.
-func Effective(own map[string]string) Settings {
-	s := defaults
-	for name, value := range own {
-		if setting := Find(name); setting != nil {
-			_ = setting.read(value, &s) // an error leaves the default
-		}
-	}
-	return s
-}
+// Default returns the settings of a group if neither it nor its node sets anything.
+func Default() Settings { return DefaultNode.defaults }

@@ -2,10 +2,13 @@ package groupconfig
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/config"
 )
 
 // Setting is one row of the table.
@@ -15,45 +18,31 @@ type Setting struct {
 	Default string
 	// Broker is Kafka's name of the default, which its brokers have as a setting; "" if there is none.
 	Broker string
+	// Min and Max name the settings of nodes that bound the value; "" if there is none.
+	Min, Max string
 	// Doc is the documentation for clients and for the reference. It has the words "no effect" exactly if Chronik
 	// ignores the setting (TestDocTellsTheEffect).
 	Doc string
+	// Hidden: as in Kafka, the setting is shown only in groups that set it.
+	Hidden bool
 
 	read reader
+	// chosen: the coordinator chooses the value, unless the node or the group sets it.
+	chosen bool
 }
-
-const (
-	sessionDoc   = "A member is removed if it sends no heartbeat for so long. From 45000 to 60000."
-	heartbeatDoc = "The time between the heartbeats of a member whose partitions do not change. From 5000 to 15000. " +
-		"If it is not set, the coordinator chooses a time from 500 to 5000."
-	intervalDoc = "The shortest time between two assignments of the group's partitions. From 0 to 15000."
-	offloadDoc  = "Accepted for clients that set it; it has no effect here: assignors always run in the background."
-)
 
 // DeadLetterTopic is the setting that names the dead-letter topic of a share group.
 const DeadLetterTopic = "errors.deadletterqueue.topic.name"
 
+const renewSetting = "share.renew.acknowledge.enable"
+
 // Table has all settings of groups in order of name.
 var Table = []Setting{
-	{
-		Name: "consumer.assignment.interval.ms", Type: kmsg.ConfigTypeInt, Default: "1000", Doc: intervalDoc,
-		Broker: "group.consumer.assignment.interval.ms",
-		read:   millis(0, 15000, func(s *Settings) *time.Duration { return &s.ConsumerAssignmentInterval }),
-	},
-	{
-		Name: "consumer.assignor.offload.enable", Type: kmsg.ConfigTypeBoolean, Default: "true", Doc: offloadDoc,
-		Broker: "group.consumer.assignor.offload.enable", read: anyBoolean,
-	},
-	{
-		Name: "consumer.heartbeat.interval.ms", Type: kmsg.ConfigTypeInt, Default: "5000", Doc: heartbeatDoc,
-		Broker: "group.consumer.heartbeat.interval.ms",
-		read:   millis(5000, 15000, func(s *Settings) *time.Duration { return &s.ConsumerHeartbeat }),
-	},
-	{
-		Name: "consumer.session.timeout.ms", Type: kmsg.ConfigTypeInt, Default: "45000", Doc: sessionDoc,
-		Broker: "group.consumer.session.timeout.ms",
-		read:   millis(45000, 60000, func(s *Settings) *time.Duration { return &s.ConsumerSession }),
-	},
+	millis("consumer.assignment.interval.ms",
+		func(s *Settings) *time.Duration { return &s.ConsumerAssignmentInterval }),
+	offload("consumer"),
+	chosen("consumer.heartbeat.interval.ms", func(s *Settings) *time.Duration { return &s.ConsumerHeartbeat }),
+	millis("consumer.session.timeout.ms", func(s *Settings) *time.Duration { return &s.ConsumerSession }),
 	{
 		Name: "errors.deadletterqueue.copy.record.enable", Type: kmsg.ConfigTypeBoolean, Default: "false",
 		read: boolean(func(s *Settings) *bool { return &s.DeadLetterCopy }),
@@ -65,91 +54,76 @@ var Table = []Setting{
 		Doc: "The topic that gets a dead letter for each record that is rejected or has used up its deliveries. " +
 			"Empty means none.",
 	},
-	{
-		Name: "share.assignment.interval.ms", Type: kmsg.ConfigTypeInt, Default: "1000", Doc: intervalDoc,
-		Broker: "group.share.assignment.interval.ms",
-		read:   millis(0, 15000, func(s *Settings) *time.Duration { return &s.ShareAssignmentInterval }),
-	},
-	{
-		Name: "share.assignor.offload.enable", Type: kmsg.ConfigTypeBoolean, Default: "true", Doc: offloadDoc,
-		Broker: "group.share.assignor.offload.enable", read: anyBoolean,
-	},
+	millis("share.assignment.interval.ms", func(s *Settings) *time.Duration { return &s.ShareAssignmentInterval }),
+	offload("share"),
 	{
 		Name: "share.auto.offset.reset", Type: kmsg.ConfigTypeString, Default: "latest", read: readReset,
 		Doc: "The place at which a share group begins to read a topic: latest, earliest, or by_duration:PT1H " +
 			"with a duration of ISO 8601. In partitions that are created later, it begins at the first record.",
 	},
-	{
-		Name: "share.delivery.count.limit", Type: kmsg.ConfigTypeInt, Default: "5",
-		Broker: "group.share.delivery.count.limit",
-		read:   count(2, 10, func(s *Settings) *int { return &s.DeliveryLimit }),
-		Doc:    "A record is not delivered again after so many deliveries. From 2 to 10.",
-	},
-	{
-		Name: "share.heartbeat.interval.ms", Type: kmsg.ConfigTypeInt, Default: "5000", Doc: heartbeatDoc,
-		Broker: "group.share.heartbeat.interval.ms",
-		read:   millis(5000, 15000, func(s *Settings) *time.Duration { return &s.ShareHeartbeat }),
-	},
+	count("share.delivery.count.limit", func(s *Settings, n int) { s.DeliveryLimit = n }),
+	chosen("share.heartbeat.interval.ms", func(s *Settings) *time.Duration { return &s.ShareHeartbeat }),
 	{
 		Name: "share.isolation.level", Type: kmsg.ConfigTypeString, Default: "read_uncommitted", read: readIsolation,
 		Doc: "With read_committed, a share group gets no records of open or aborted transactions. " +
 			"With read_uncommitted, it gets all records.",
 	},
+	count("share.partition.max.record.locks", func(s *Settings, n int) { s.MaxLocks = n }),
+	millis("share.record.lock.duration.ms", func(s *Settings) *time.Duration { return &s.LockDuration }),
 	{
-		Name: "share.partition.max.record.locks", Type: kmsg.ConfigTypeInt, Default: "2000",
-		Broker: "group.share.partition.max.record.locks",
-		read:   count(100, 4000, func(s *Settings) *int { return &s.MaxLocks }),
-		Doc:    "The most records of one partition that are in flight at the same time. From 100 to 4000.",
-	},
-	{
-		Name: "share.record.lock.duration.ms", Type: kmsg.ConfigTypeInt, Default: "30000",
-		Broker: "group.share.record.lock.duration.ms",
-		read:   millis(15000, 60000, func(s *Settings) *time.Duration { return &s.LockDuration }),
-		Doc:    "A record is delivered again if its member does not acknowledge it in this time. From 15000 to 60000.",
-	},
-	{
-		Name: "share.renew.acknowledge.enable", Type: kmsg.ConfigTypeBoolean, Default: "true",
+		Name: renewSetting, Type: kmsg.ConfigTypeBoolean, Default: "true",
 		read: boolean(func(s *Settings) *bool { return &s.RenewAllowed }),
 		Doc:  "Whether a member may renew the lock of a record, to work on it for longer.",
 	},
+	millis("share.session.timeout.ms", func(s *Settings) *time.Duration { return &s.ShareSession }),
+	millis("streams.assignment.interval.ms", func(s *Settings) *time.Duration { return &s.StreamsAssignmentInterval }),
 	{
-		Name: "share.session.timeout.ms", Type: kmsg.ConfigTypeInt, Default: "45000", Doc: sessionDoc,
-		Broker: "group.share.session.timeout.ms",
-		read:   millis(45000, 60000, func(s *Settings) *time.Duration { return &s.ShareSession }),
+		Name: "streams.assignor.name", Type: kmsg.ConfigTypeString, Default: "sticky", read: onlySticky,
+		Broker: "group.streams.assignors",
+		Doc:    "Accepted for clients that set it; it has no effect here: sticky is the only assignor.",
 	},
+	offload("streams"),
+	chosen("streams.heartbeat.interval.ms", func(s *Settings) *time.Duration { return &s.StreamsHeartbeat }),
+	chosen("streams.initial.rebalance.delay.ms", func(s *Settings) *time.Duration { return &s.StreamsInitialDelay }),
+	count("streams.num.standby.replicas", func(s *Settings, n int) { s.StandbyReplicas = n }),
 	{
-		Name: "streams.assignment.interval.ms", Type: kmsg.ConfigTypeInt, Default: "1000", Doc: intervalDoc,
-		Broker: "group.streams.assignment.interval.ms",
-		read:   millis(0, 15000, func(s *Settings) *time.Duration { return &s.StreamsAssignmentInterval }),
-	},
-	{
-		Name: "streams.heartbeat.interval.ms", Type: kmsg.ConfigTypeInt, Default: "5000", Doc: heartbeatDoc,
-		Broker: "group.streams.heartbeat.interval.ms",
-		read:   millis(5000, 15000, func(s *Settings) *time.Duration { return &s.StreamsHeartbeat }),
-	},
-	{
-		Name: "streams.initial.rebalance.delay.ms", Type: kmsg.ConfigTypeInt, Default: "3000",
-		Broker: "group.streams.initial.rebalance.delay.ms",
-		read:   millis(0, 1<<31-1, func(s *Settings) *time.Duration { return &s.StreamsInitialDelay }),
-		Doc:    "How long the first assignment of an empty group waits for more members.",
-	},
-	{
-		Name: "streams.num.standby.replicas", Type: kmsg.ConfigTypeInt, Default: "0",
-		Broker: "group.streams.num.standby.replicas",
-		read:   count(0, 2, func(s *Settings) *int { return &s.StandbyReplicas }),
-		Doc:    "The number of standby tasks for each task that has state. From 0 to 2.",
-	},
-	{
-		Name: "streams.rack.aware.assignment.tags", Type: kmsg.ConfigTypeList,
-		Broker: "group.streams.rack.aware.assignment.tags", read: readTags,
+		Name: "streams.rack.aware.assignment.tags", Type: kmsg.ConfigTypeList, Broker: config.RackAwareTags,
+		read: readTags,
 		Doc: "The keys of the client tags that each member should have. A member that lacks one gets a warning. " +
 			"The assignor does not use the tags.",
 	},
-	{
-		Name: "streams.session.timeout.ms", Type: kmsg.ConfigTypeInt, Default: "45000", Doc: sessionDoc,
-		Broker: "group.streams.session.timeout.ms",
-		read:   millis(45000, 60000, func(s *Settings) *time.Duration { return &s.StreamsSession }),
-	},
+	millis("streams.session.timeout.ms", func(s *Settings) *time.Duration { return &s.StreamsSession }),
+}
+
+// count returns the row of a number. config.GroupNumbers has its default, its bounds and its documentation.
+func count(name string, store func(*Settings, int)) Setting {
+	at := slices.IndexFunc(config.GroupNumbers, func(n config.GroupNumber) bool { return n.Name == "group."+name })
+	n := config.GroupNumbers[at]
+	return Setting{
+		Name: name, Type: kmsg.ConfigTypeInt, Default: strconv.Itoa(n.Default), Doc: n.Doc,
+		Broker: n.Name, Min: n.Min.Name, Max: n.Max.Name, read: number(n.Lowest, max(n.Highest, n.Max.Highest), store),
+	}
+}
+
+// millis is count for a time in milliseconds.
+func millis(name string, field func(*Settings) *time.Duration) Setting {
+	return count(name, func(s *Settings, n int) { *field(s) = time.Duration(n) * time.Millisecond })
+}
+
+// chosen is millis for a time that the coordinator chooses unless it is set.
+func chosen(name string, field func(*Settings) *time.Duration) Setting {
+	s := millis(name, field)
+	s.chosen = true
+	return s
+}
+
+func offload(kind string) Setting {
+	name := kind + ".assignor.offload.enable"
+	return Setting{
+		Name: name, Type: kmsg.ConfigTypeBoolean, Default: "true", Broker: "group." + name, Hidden: true,
+		read: anyBoolean,
+		Doc:  "Accepted for clients that set it; it has no effect here: assignors always run in the background.",
+	}
 }
 
 // Find returns a setting by its name, or nil.
@@ -160,10 +134,4 @@ func Find(name string) *Setting {
 		return nil
 	}
 	return &Table[at]
-}
-
-// IsNew reports whether release 0.6 ignores this value of a setting.
-func IsNew(name, _ string) bool {
-	return strings.HasPrefix(name, "errors.") || strings.HasPrefix(name, "streams.") ||
-		name == "share.renew.acknowledge.enable"
 }

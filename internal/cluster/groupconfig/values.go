@@ -17,7 +17,7 @@ import (
 const maxValue = 512
 
 // Normalize reads a client's value as Kafka does. It returns the value in the form in which it is stored, or why a
-// client may not set it.
+// client may not set it on any node. Node.CheckBounds has the narrower bounds of one node.
 func (s *Setting) Normalize(value string) (string, error) {
 	value = strings.TrimFunc(value, func(r rune) bool { return r <= ' ' })
 	if len(value) > maxValue {
@@ -26,7 +26,7 @@ func (s *Setting) Normalize(value string) (string, error) {
 	if s.Type == kmsg.ConfigTypeBoolean {
 		value = strings.ToLower(value)
 	}
-	if n, err := strconv.ParseInt(value, 10, 32); err == nil {
+	if n, err := strconv.ParseInt(value, 10, 32); err == nil && s.Type == kmsg.ConfigTypeInt {
 		value = strconv.FormatInt(n, 10)
 	}
 	if err := s.read(value, &Settings{}); err != nil {
@@ -38,32 +38,22 @@ func (s *Setting) Normalize(value string) (string, error) {
 // reader puts a value into the Settings. After an error they are unchanged.
 type reader func(value string, into *Settings) error
 
-func number(value string, lowest, highest int) (int, error) {
-	n, err := strconv.Atoi(value)
-	if err != nil || n < lowest || n > highest {
-		return 0, fmt.Errorf("is not a whole number from %d to %d", lowest, highest)
-	}
-	return n, nil
-}
-
-func count(lowest, highest int, field func(*Settings) *int) reader {
+func number(lowest, highest int, store func(*Settings, int)) reader {
 	return func(value string, s *Settings) error {
-		n, err := number(value, lowest, highest)
-		if err == nil {
-			*field(s) = n
+		n, err := strconv.Atoi(value)
+		if err != nil || n < lowest || n > highest {
+			return fmt.Errorf("is not a whole number from %d to %d", lowest, highest)
 		}
-		return err
+		store(s, n)
+		return nil
 	}
 }
 
-func millis(lowest, highest int, field func(*Settings) *time.Duration) reader {
-	return func(value string, s *Settings) error {
-		n, err := number(value, lowest, highest)
-		if err == nil {
-			*field(s) = time.Duration(n) * time.Millisecond
-		}
-		return err
+func onlySticky(value string, _ *Settings) error {
+	if value != "sticky" {
+		return errors.New("is not sticky, which is the only assignor")
 	}
+	return nil
 }
 
 func anyBoolean(value string, _ *Settings) error {

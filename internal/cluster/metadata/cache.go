@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/groupconfig"
 )
 
 // Cache has the node's current Image. Its index only rises: when a new metadata replica
@@ -25,9 +26,13 @@ type Cache struct {
 type watcher struct{ fn func(old, cur *Image) }
 
 // NewCache returns a Cache with an empty Image.
-func NewCache() *Cache {
-	s := &Cache{}
-	s.img.Store(emptyImage())
+func NewCache() *Cache { return NewNodeCache(nil) }
+
+// NewNodeCache is NewCache for a node with these defaults and bounds of groups.
+func NewNodeCache(groups *groupconfig.Node) *Cache {
+	s, img := &Cache{}, emptyImage()
+	img.groupNode = groups
+	s.img.Store(img)
 	return s
 }
 
@@ -81,6 +86,11 @@ func (s *Cache) publish(img *Image) {
 	if img.Index <= old.Index {
 		s.mu.Unlock()
 		return
+	}
+	if old.groupNode != nil {
+		own := *img // the state machine keeps its Image, so Apply cannot depend on this node's settings
+		own.groupNode = old.groupNode
+		img = &own
 	}
 	s.img.Store(img)
 	watchers := s.watchers

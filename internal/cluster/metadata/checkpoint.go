@@ -225,8 +225,8 @@ func (i *Image) encode(enc *json.Encoder) error {
 		})
 	}
 	if err == nil {
-		i.tree.groupConfigs.m.Scan(func(id string, c *groupConfigs) bool {
-			return line(imageLine{Settings: &settingsLine{id, c.own}})
+		i.tree.groupConfigs.m.Scan(func(id string, own map[string]string) bool {
+			return line(imageLine{Settings: &settingsLine{id, own}})
 		})
 	}
 	if err == nil {
@@ -330,7 +330,7 @@ func (d *imageReader) line(n int, b []byte) error {
 		if len(l.Settings.Values) == 0 || d.work.img.GroupConfigs(l.Settings.ID) != nil {
 			return fmt.Errorf("settings of the group %q", l.Settings.ID)
 		}
-		d.work.setGroupConfigs(l.Settings.ID, l.Settings.Values)
+		d.work.img.tree.groupConfigs.m.Set(l.Settings.ID, l.Settings.Values)
 	case l.Auth != nil:
 		return d.security.auth(l.Auth)
 	case l.User != nil:

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"iter"
 	"maps"
 	"slices"
@@ -19,12 +20,6 @@ const (
 	maxGroupConfig  = 1024 // bytes of name and value
 )
 
-// groupConfigs has the settings of one consumer group or share group.
-type groupConfigs struct {
-	own       map[string]string
-	effective groupconfig.Settings
-}
-
 // AlterGroupConfigs changes settings of consumer groups and share groups. As in Kafka, a group need not exist, and its
 // settings stay when it is deleted. The proposer checks names and values (package groupconfig).
 // Result: *AlterConfigsResult.
@@ -36,26 +31,22 @@ type AlterGroupConfigs struct {
 // Kind implements Command.
 func (*AlterGroupConfigs) Kind() string { return "alter_group_configs" }
 
-// GroupSettings returns the settings that hold for a consumer group or a share group.
+// GroupNode returns the defaults and bounds that this node gives to groups. They are not part of the replicated state:
+// only the Images of a Cache have them, and Apply never sees those.
+func (i *Image) GroupNode() *groupconfig.Node { return cmp.Or(i.groupNode, groupconfig.DefaultNode) }
+
+// GroupSettings returns the settings that hold for a group on this node.
 func (i *Image) GroupSettings(id string) groupconfig.Settings {
-	if c := i.tree.groupConfigs.get(id); c != nil {
-		return c.effective
-	}
-	return groupconfig.Default()
+	return i.GroupNode().Effective(i.GroupConfigs(id))
 }
 
 // GroupConfigs returns the settings that clients have given a group, by Kafka's names; nil if there are none.
-func (i *Image) GroupConfigs(id string) map[string]string {
-	if c := i.tree.groupConfigs.get(id); c != nil {
-		return c.own
-	}
-	return nil
-}
+func (i *Image) GroupConfigs(id string) map[string]string { return i.tree.groupConfigs.get(id) }
 
 // ConfiguredGroups yields the ids of the groups that have settings of their own, in order.
 func (i *Image) ConfiguredGroups() iter.Seq[string] {
 	return func(yield func(string) bool) {
-		i.tree.groupConfigs.m.Scan(func(id string, _ *groupConfigs) bool { return yield(id) })
+		i.tree.groupConfigs.m.Scan(func(id string, _ map[string]string) bool { return yield(id) })
 	}
 }
 
@@ -111,11 +102,7 @@ func (w *work) alterGroup(r *AlterResource) *Error {
 	case old == nil && w.img.tree.groupConfigs.m.Len() >= MaxConfiguredGroups:
 		return ErrTooMany.with("%d groups have settings already; remove those of old groups", MaxConfiguredGroups)
 	default:
-		w.setGroupConfigs(r.Name, configs)
+		w.img.tree.groupConfigs.m.Set(r.Name, configs)
 	}
 	return nil
-}
-
-func (w *work) setGroupConfigs(id string, own map[string]string) {
-	w.img.tree.groupConfigs.m.Set(id, &groupConfigs{own, groupconfig.Effective(own)})
 }

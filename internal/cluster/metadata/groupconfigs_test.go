@@ -9,7 +9,10 @@ import (
 	"strings"
 	"testing"
 
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
 
@@ -133,5 +136,45 @@ func TestTooManyConfiguredGroups(t *testing.T) {
 	}
 	if err := w.alterGroup(&AlterResource{ResourceGroup, "7", false, good}); err != nil {
 		t.Errorf("a group with settings cannot change them: %v", err)
+	}
+}
+
+func TestOnlyTheCacheHasTheBoundsOfTheNode(t *testing.T) {
+	flags := map[string]string{"group.share.max.delivery.count.limit": "20"}
+	m := cluster(t, 1)
+	m.sm.cache = NewNodeCache(groupconfig.NewNode(testkit.Must(config.Load(config.LoadOptions{Flags: flags}))))
+	m.configure("g", op(limitSetting, OpSet, "25"))
+	cached, applied := m.sm.cache.Image(), m.sm.Image()
+	if got := cached.GroupSettings("g").DeliveryLimit; got != 20 || cached.GroupConfigs("g")[limitSetting] != "25" {
+		t.Errorf("the limit is %d, and %v is stored", got, cached.GroupConfigs("g"))
+	}
+	if applied.GroupNode() != groupconfig.DefaultNode || !bytes.Equal(encoded(t, cached), encoded(t, applied)) {
+		t.Error("the replicated state depends on the settings of the node")
+	}
+}
+
+func TestNewSettingsWaitForAllNodes(t *testing.T) {
+	group := func(name, value string) Command {
+		return &AlterGroupConfigs{[]AlterResource{{ResourceGroup, "g", false, []ConfigAlterOp{op(name, OpSet, value)}}}}
+	}
+	alter := &AlterConfigs{Resources: []AlterResource{
+		{ResourceTopic, "t", false, []ConfigAlterOp{op(topicconfig.DeadLetters, OpSet, "true")}},
+	}}
+	create := &CreateTopics{Topics: []NewTopic{{
+		Name: "t", ID: TopicID{1}, Partitions: 1, ReplicationFactor: 1,
+		Configs: map[string]string{topicconfig.DeadLetters: "true"},
+	}}}
+	for i, c := range []Command{group(limitSetting, "11"), group(groupconfig.DeadLetterTopic, "d"), alter, create} {
+		if Entries(c) != QueueEntries {
+			t.Errorf("command %d is in generation %d", i, Entries(c))
+		}
+	}
+	if got := Entries(group(limitSetting, "10")); got != GroupEntries {
+		t.Errorf("a value that release 0.6 knows is in generation %d", got)
+	}
+	m := cluster(t, 1)
+	m.must(create)
+	if got := m.img().version(); got != 10 {
+		t.Errorf("an Image with a dead-letter topic has version %d", got)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/cluster/groupconfig"
 )
 
 // TopicID is Kafka's topic uuid.
@@ -61,6 +62,8 @@ type Image struct {
 	tree imageTree // brokers, topics by name and id, partitions by group, configs: copy-on-write
 
 	security *Security // nil: nothing is set
+
+	groupNode *groupconfig.Node // see GroupNode
 
 	// Index is the metadata index this Image is the state after.
 	Index ident.Index

@@ -46,7 +46,7 @@ type imageTree struct {
 	// configs has the settings for the whole cluster, under the key allNodes, and those of single nodes.
 	configs tree[ident.NodeID, map[string]string]
 	// groupConfigs has the settings of consumer groups and share groups, by their ids.
-	groupConfigs tree[string, *groupConfigs]
+	groupConfigs tree[string, map[string]string]
 }
 
 func (t *imageTree) clone() imageTree {

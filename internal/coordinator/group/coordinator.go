@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/shard"
 	"chronik/internal/raft/raftgroup"
@@ -18,6 +19,8 @@ type Options struct {
 	// InitialDelay is how long a rebalance of an empty consumer group waits for more
 	// members after the last one joined. Negative: no wait. [500 ms]
 	InitialDelay time.Duration
+	// Classic has the limits of classic groups [Kafka's].
+	Classic groupconfig.Classic
 	// MaxMetadata bounds the metadata of a committed offset, in characters [4096].
 	MaxMetadata int
 	// OffsetsRetention is how long the offsets are kept that no member uses [7 days].
@@ -38,6 +41,7 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	o.InitialDelay = cmp.Or(o.InitialDelay, 500*time.Millisecond)
+	o.Classic = cmp.Or(o.Classic, groupconfig.DefaultNode.Classic)
 	o.OffsetsRetention = cmp.Or(o.OffsetsRetention, 7*24*time.Hour)
 	o.RetentionInterval = cmp.Or(o.RetentionInterval, 10*time.Minute)
 	o.MaxMetadata = min(cmp.Or(o.MaxMetadata, 4096), maxString/utf8.UTFMax)
@@ -81,7 +85,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	lead := &leadership{wall: opt.Wall, log: opt.Logger}
 	live := &liveGroups{
 		rebalancing: rebalancing{leadership: lead, initialDelay: opt.InitialDelay},
-		sm:          sm, groups: map[string]*liveGroup{},
+		sm:          sm, groups: map[string]*liveGroup{}, classic: opt.Classic,
 		nextGenGroups: nextGenGroups{
 			cluster: opt.Cluster, nextGen: map[string]*nextGenGroup{}, nodeMembers: opt.NodeMembers,
 			planTurn: make(chan struct{}, 1), ends: opt.Ends,

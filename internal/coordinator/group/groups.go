@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -16,7 +17,8 @@ type liveGroups struct {
 	rebalancing
 	sm *StateMachine
 	// groups are the classic ones, by id. No id is also in nextGen.
-	groups map[string]*liveGroup
+	groups  map[string]*liveGroup
+	classic groupconfig.Classic
 	nextGenGroups
 }
 

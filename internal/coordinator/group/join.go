@@ -54,9 +54,6 @@ func (c *liveGroups) Join(
 	})
 }
 
-// The bounds of the session timeouts that members may ask for.
-const minSession, maxSession = 6 * time.Second, 30 * time.Minute
-
 // join handles a request. It returns the code of a refusal, or 0 if answer is or will be called.
 func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost string, answer func(joinResult)) int16 {
 	session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
@@ -65,7 +62,7 @@ func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost strin
 		return errInvalidGroup
 	case code != 0:
 		return code
-	case session < minSession || session > maxSession:
+	case session < c.classic.MinSession || session > c.classic.MaxSession:
 		return errInvalidSession
 	}
 	n := &member{
@@ -94,6 +91,9 @@ func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost strin
 	if !n.encodable() || !g.supports(n.protocolType, n.protocols, self) {
 		c.forgetIfIdle(g)
 		return errInconsistentProtocol
+	}
+	if g.members[self] == nil && len(g.members) >= c.classic.MaxSize {
+		return errMaxSize
 	}
 	if req.MemberID == "" {
 		return c.joinNew(g, n, req)

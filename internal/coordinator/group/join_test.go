@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/cluster/groupconfig"
 )
 
 func TestOldClientsNeedNoMemberID(t *testing.T) {
@@ -174,4 +176,30 @@ func TestMemberIDs(t *testing.T) {
 	if len(long) > maxString {
 		t.Fatal(len(long))
 	}
+}
+
+func TestLimitsOfClassicGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limits := groupconfig.Classic{MinSession: time.Second, MaxSession: time.Hour, MaxSize: 2}
+		s := newShard(t, 1, Options{Classic: limits})
+		defer s.close()
+		c := s.elect(0)
+		for ms, want := range map[int32]int16{
+			999: errInvalidSession, 1000: errMemberIDRequired, 3_600_000: errMemberIDRequired,
+			3_600_001: errInvalidSession,
+		} {
+			r := joinReq(9, "", nil)
+			r.Group, r.SessionTimeoutMillis = "other", ms
+			if got := join(t, c, r).get().ErrorCode; got != want {
+				t.Errorf("a session of %d ms: %d, want %d", ms, got, want)
+			}
+		}
+		ids, _ := stable(t, c, 2, 9)
+		if got := join(t, c, joinReq(9, "", nil)).get().ErrorCode; got != errMaxSize {
+			t.Errorf("a third member: %d", got)
+		}
+		if got := join(t, c, joinReq(9, ids[1], nil)).get().ErrorCode; got != 0 {
+			t.Errorf("a member of the full group: %d", got)
+		}
+	})
 }

@@ -165,7 +165,7 @@ func (g *nextGenGroup) proposeQueue(base *nextgen.Group) {
 	for i, w := range g.sent {
 		requests[i] = w.Request
 		if w.Op == nextgen.Join {
-			w.Replaces = g.replaced(base, w)
+			w.Replaces, w.MaxSize = g.replaced(base, w), g.settings().maxSize
 			g.noteJoin(base)
 		}
 	}

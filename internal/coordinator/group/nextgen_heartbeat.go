@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"fmt"
 	"hash/maphash"
 	"time"
 
@@ -48,6 +49,10 @@ func (c *liveGroups) NextGenHeartbeat(ctx context.Context, b *NextGenHeartbeat, 
 		w := &waiting{Request: &b.Request, connection: ctx.Done()}
 		w.reply = func(now *nextgen.Group, a nextgen.Answer) {
 			answer := HeartbeatAnswer{Answer: a}
+			if a.Err == kerr.GroupMaxSizeReached {
+				answer.Reason = fmt.Sprintf("the node's setting group.%s.max.size allows %d members, and they may "+
+					"take %d MiB", g.kind, g.settings().maxSize, nextgen.MaxBytes>>20)
+			}
 			if a.Member != nil {
 				answer.Interval = g.interval(now, a.Member)
 			}

@@ -116,6 +116,8 @@ func (g *nextGenGroup) removeLate(now time.Time) {
 func (s *session) late(m *nextgen.Member, timeout time.Duration, now time.Time) string {
 	if m.Classic != nil {
 		timeout = time.Duration(m.Classic.SessionMs) * time.Millisecond
+	} else if !s.heard { // the coordinator before this one may still answer the member (rule C5)
+		timeout = max(timeout, confirmedFor+confirmAfter)
 	}
 	if !slices.Equal(s.revoking, m.Revoking) {
 		s.revoking, s.revokingSince = m.Revoking, now
@@ -132,15 +134,18 @@ func (s *session) late(m *nextgen.Member, timeout time.Duration, now time.Time) 
 	return ""
 }
 
-// timeSettings are the settings of a group for its kind.
-type timeSettings struct{ session, heartbeat, assignment time.Duration }
+// kindSettings are the settings of a group for its kind.
+type kindSettings struct {
+	session, heartbeat, assignment time.Duration
+	maxSize                        int
+}
 
-func (g *nextGenGroup) settings() timeSettings {
+func (g *nextGenGroup) settings() kindSettings {
 	s := g.c.cluster.Image().GroupSettings(g.id)
-	return [...]timeSettings{
-		nextgen.Consumer: {s.ConsumerSession, s.ConsumerHeartbeat, s.ConsumerAssignmentInterval},
-		nextgen.Share:    {s.ShareSession, s.ShareHeartbeat, s.ShareAssignmentInterval},
-		nextgen.Streams:  {s.StreamsSession, s.StreamsHeartbeat, s.StreamsAssignmentInterval},
+	return [...]kindSettings{
+		nextgen.Consumer: {s.ConsumerSession, s.ConsumerHeartbeat, s.ConsumerAssignmentInterval, s.ConsumerMaxSize},
+		nextgen.Share:    {s.ShareSession, s.ShareHeartbeat, s.ShareAssignmentInterval, s.ShareMaxSize},
+		nextgen.Streams:  {s.StreamsSession, s.StreamsHeartbeat, s.StreamsAssignmentInterval, s.StreamsMaxSize},
 	}[g.kind]
 }
 
@@ -155,19 +160,23 @@ const (
 
 // interval returns the time until a member's next heartbeat.
 func (g *nextGenGroup) interval(now *nextgen.Group, m *nextgen.Member) time.Duration {
-	switch set := g.settings().heartbeat; {
-	case now.Epoch > now.AssignmentEpoch && len(m.TargetAssignment) == 0:
-		return heartbeatNew
-	case !now.Settled(m):
-		return heartbeatShort
-	case set > 0:
-		return set
+	s := g.settings()
+	settled := s.heartbeat
+	if settled == 0 || settled >= s.session { // a bound may have shortened the session after both were set
+		byLoad := time.Duration(g.c.nodeMembers.Load()) * heartbeatEach
+		settled = min(max(byLoad, heartbeatShort), heartbeatLong, s.session/3)
 	}
-	return min(max(time.Duration(g.c.nodeMembers.Load())*heartbeatEach, heartbeatShort), heartbeatLong)
+	switch {
+	case now.Epoch > now.AssignmentEpoch && len(m.TargetAssignment) == 0:
+		return min(heartbeatNew, settled)
+	case !now.Settled(m):
+		return min(heartbeatShort, settled)
+	}
+	return settled
 }
 
-// A coordinator answers without an entry for confirmedFor after a majority has confirmed it (rule C5). That is far
-// below the shortest session of 45 s. While heartbeats come, it asks again after confirmAfter.
+// A coordinator answers without an entry for confirmedFor after a majority has confirmed it (rule C5). While
+// heartbeats come, it asks again after confirmAfter.
 const (
 	confirmedFor = 20 * time.Second
 	confirmAfter = 2 * time.Second

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/membership"
 	"chronik/internal/cluster/metadata"
@@ -28,13 +29,14 @@ const responseMemory = 128 << 20
 // open opens the data directory and the raftlog. So it finds all errors that concern this machine alone.
 func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	cfg := b.opt.Config
+	groups := groupconfig.NewNode(cfg)
 	s := &session{
 		b:           b,
 		cfg:         cfg,
 		log:         b.log,
 		node:        cfg.Node.ID,
 		ls:          ls,
-		meta:        metadata.NewCache(),
+		meta:        metadata.NewNodeCache(groups),
 		storage:     storage{handles: segment.NewHandles(0)},
 		clientSide:  clientSide{quota: wire.NewBudget(requestMemory)},
 		fatal:       make(chan error, 4),
@@ -44,7 +46,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		groupOptions: group.Options{
 			Wall: b.opt.Wall, OffsetsRetention: cfg.Group.OffsetsRetention,
 			InitialDelay: cmp.Or(cfg.Group.InitialRebalanceDelay, -1), // 0 would be the default
-			Cluster:      cluster{s}, NodeMembers: new(atomic.Int64), Ends: cluster{s}.ends,
+			Cluster:      cluster{s}, NodeMembers: new(atomic.Int64), Ends: cluster{s}.ends, Classic: groups.Classic,
 		},
 		txnOptions: s.txnOptions,
 	}

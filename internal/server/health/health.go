@@ -48,6 +48,7 @@ const (
 	Cloning            = "copying"             // partitions whose remote segments are copied from their source
 	Clock              = "clock"               // nodes whose clock differs from that of the object store
 	DifferentVersions  = "different_version"   // nodes with different versions
+	DifferentSettings  = "different_settings"  // nodes with different defaults or bounds for groups
 	AdminAddress       = "admin_address"       // admin addresses that are only reached on the node's own machine
 	UnknownVariable    = "unknown_variable"    // variables of nodes that look like settings and are none
 )
@@ -83,6 +84,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(v.retentionNotes()...)
 	add(v.clockProblems(answers)...)
 	add(damageNotes(answers)...)
+	add(groupSettingNotes(answers)...)
 	add(versionNote(h.Nodes)...)
 	add(adminNote(v.Cluster)...)
 	add(variableNotes(answers)...)

@@ -19,21 +19,6 @@ import (
 //
 // wire answers a version above these with a v0 body, error 35 and this key's range.
 
-const (
-	// transactionVersion is the feature whose version 2 gives clients a new epoch for each transaction (KIP-890).
-	transactionVersion = "transaction.version"
-	// With version 1 of these features, operators see that the new group protocol and share groups are on. Clients go
-	// by the list of APIs. Version 2 of share groups would have dead letters.
-	groupVersion = "group.version"
-	shareVersion = "share.version"
-	// metadataVersion is the feature from which tools learn the release of a cluster. Nothing else depends on it.
-	metadataVersion = "metadata.version"
-	// Release is the release of Kafka that Chronik follows, in the form of metadata.version, and releaseLevel its
-	// number. Older tools look for it in the setting inter.broker.protocol.version.
-	Release      = "4.4-IV2"
-	releaseLevel = 33
-)
-
 func apiVersions(
 	h *connectionRequests, _ context.Context, r *wire.Request, req *kmsg.ApiVersionsRequest,
 ) kmsg.Response {
@@ -54,35 +39,8 @@ func apiVersions(
 		a := kmsg.ApiVersionsResponseApiKey{ApiKey: apis[i].key.Int16(), MaxVersion: apis[i].newest}
 		resp.ApiKeys = append(resp.ApiKeys, a)
 	}
-	resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{
-		{Name: metadataVersion, MinVersion: releaseLevel, MaxVersion: releaseLevel},
-		{Name: groupVersion, MinVersion: 1, MaxVersion: 1},
-		{Name: shareVersion, MinVersion: 1, MaxVersion: 1},
-	}
-	resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{
-		{Name: metadataVersion, MinVersionLevel: releaseLevel, MaxVersionLevel: releaseLevel},
-		{Name: groupVersion, MinVersionLevel: 1, MaxVersionLevel: 1},
-		{Name: shareVersion, MinVersionLevel: 1, MaxVersionLevel: 1},
-	}
-	resp.FinalizedFeaturesEpoch = 0
-	h.announceTransactions(resp)
+	h.announceFeatures(resp)
 	return resp
-}
-
-// announceTransactions adds the feature once the transaction coordinators exist: then all nodes serve it. Clients look
-// at the features again because their epoch is higher.
-func (h *connectionRequests) announceTransactions(resp *kmsg.ApiVersionsResponse) {
-	shards := h.cluster.Image().TxnCoordinators
-	if len(shards) == 0 {
-		return
-	}
-	if resp.Version >= 4 { // older clients cannot read a feature whose least version is 0
-		resp.SupportedFeatures = append(resp.SupportedFeatures,
-			kmsg.ApiVersionsResponseSupportedFeature{Name: transactionVersion, MaxVersion: 2})
-	}
-	resp.FinalizedFeatures = append(resp.FinalizedFeatures,
-		kmsg.ApiVersionsResponseFinalizedFeature{Name: transactionVersion, MinVersionLevel: 2, MaxVersionLevel: 2})
-	resp.FinalizedFeaturesEpoch = int64(shards[0].CreatedAt)
 }
 
 // checkPeer returns an error if the client expects another cluster or node at this address. The

@@ -228,7 +228,7 @@ func (h *configRequests) checkAlteration(img *metadata.Image, a *alteration) (*r
 		named[op.Name] = true
 	}
 	if a.typ == kmsg.ConfigResourceTypeGroupConfig {
-		return &resource{typ: metadata.ResourceGroup}, checkGroupAlteration(a)
+		return &resource{typ: metadata.ResourceGroup}, checkGroupAlteration(img, a)
 	}
 	r, err := h.findResource(img, a)
 	if err != nil {

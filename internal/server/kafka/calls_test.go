@@ -433,8 +433,8 @@ func init() {
 		if len(resp.ApiKeys) != len(apis) {
 			t.Errorf("%+v", resp.ApiKeys)
 		}
-		finalized, supported := []int{0, 0, 0, 4, 4, 4}[v], []int{0, 0, 0, 3, 4, 4}[v]
-		if len(resp.FinalizedFeatures) != finalized || len(resp.SupportedFeatures) != supported ||
+		features := []int{0, 0, 0, 5, 5, 5}[v]
+		if len(resp.FinalizedFeatures) != features || len(resp.SupportedFeatures) != features ||
 			(resp.FinalizedFeaturesEpoch > 0) != (v >= 3) {
 			t.Errorf("epoch %d, finalized %+v, supported %+v", resp.FinalizedFeaturesEpoch, resp.FinalizedFeatures,
 				resp.SupportedFeatures)

@@ -1,15 +1,20 @@
 package kafka
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
 
@@ -143,5 +148,72 @@ func TestNodeShowsItsRackAndTheDefaultsOfGroups(t *testing.T) {
 	}
 	if got["broker.rack"] != "rack-2" || got["group.share.record.lock.duration.ms"] != "30000" {
 		t.Error(got)
+	}
+}
+
+func TestNodeBoundsTheSettingsOfGroups(t *testing.T) {
+	const lock, set = "share.record.lock.duration.ms", kmsg.IncrementalAlterConfigOpSet
+	const tags = "streams.rack.aware.assignment.tags"
+	cfg := testkit.Must(config.Load(config.LoadOptions{Flags: map[string]string{
+		"group.share.max.record.lock.duration.ms": "600000", "group." + tags: "zone",
+		"group.consumer.min.session.timeout.ms": "1000", "group.consumer.session.timeout.ms": "10000",
+	}}))
+	f := newFakeClusterOn(t, metadata.NewNodeCache(groupconfig.NewNode(cfg)))
+	h := NewHandler(Options{Cluster: f})
+	tries := "25" // as if a node with wider bounds had accepted it
+	f.apply(&metadata.AlterGroupConfigs{Resources: []metadata.AlterResource{{
+		Type: metadata.ResourceGroup, Name: "g",
+		Ops: []metadata.ConfigAlterOp{{Name: "share.delivery.count.limit", Op: metadata.OpSet, Value: &tries}},
+	}}})
+	for refusal, op := range map[string]kmsg.IncrementalAlterConfigsRequestResourceConfig{
+		"group.share.max.record.lock.duration.ms": alterOp(lock, set, "600001"),
+		"must be greater than consumer.heartbeat": alterOp(sessionSetting, set, "5000"),
+		"begins with __":                   alterOp(groupconfig.DeadLetterTopic, set, "__dead"),
+		groupconfig.DeadLetterTopic + ": ": alterOp(groupconfig.DeadLetterTopic, set, "dlq.a b"),
+		"the same key twice":               alterOp(tags, set, "a,a"),
+	} {
+		r := roundTrip[*kmsg.IncrementalAlterConfigsResponse](t, h, alterGroupOf("g", op)).Resources[0]
+		if r.ErrorCode != kerr.InvalidConfig.Code || !strings.Contains(*r.ErrorMessage, refusal) {
+			t.Errorf("%s is not refused with %q: %+v", op.Name, refusal, r)
+		}
+	}
+	req := alterGroupOf("g", alterOp(lock, set, "600000"), alterOp(tags, kmsg.IncrementalAlterConfigOpAppend, "rack"))
+	wantCode(t, "alter", roundTrip[*kmsg.IncrementalAlterConfigsResponse](t, h, req).Resources[0].ErrorCode, nil)
+	describe := describeGroupOf(4, "g")
+	describe.Resources[0].ConfigNames = nil
+	describe.Resources = append(describe.Resources,
+		kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1"})
+	got := map[string]string{}
+	for _, r := range roundTrip[*kmsg.DescribeConfigsResponse](t, h, describe).Resources {
+		for _, c := range r.Configs {
+			got[c.Name] = *c.Value
+			for _, s := range c.ConfigSynonyms {
+				got[c.Name] += fmt.Sprintf(" %d:%s", s.Source, *s.Value)
+			}
+		}
+	}
+	for name, want := range map[string]string{ // the sources are 8 for the group, 4 for the node, 5 for the default
+		lock: "600000 8:600000 5:30000", "share.delivery.count.limit": "10 8:25 5:5",
+		sessionSetting: "10000 4:10000 5:45000", tags: "zone,rack 8:zone,rack 4:zone 5:",
+		"group.share.max.record.lock.duration.ms": "600000 4:600000 5:60000", "share.assignor.offload.enable": "",
+	} {
+		if got[name] != want {
+			t.Errorf("%s is shown as %q, want %q", name, got[name], want)
+		}
+	}
+}
+
+// TestOnlyDeadLetterTopicsStoreTheirSetting: a tool that sends all defaults keeps the way back to release 0.6 open.
+func TestOnlyDeadLetterTopicsStoreTheirSetting(t *testing.T) {
+	h, f := newHandler(t)
+	serve(t, h, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{
+		Topic: "t", NumPartitions: 1, ReplicationFactor: 1,
+		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: topicconfig.DeadLetters, Value: new("false")}},
+	}}})
+	for _, step := range [][2]string{{"false", ""}, {"true", "true"}, {"false", "false"}} {
+		serve(t, h, incremental("t", alterOp(topicconfig.DeadLetters, kmsg.IncrementalAlterConfigOpSet, step[0])))
+		if got := f.Image().Topic("t").Configs[topicconfig.DeadLetters]; got != step[1] {
+			t.Errorf("after %s, %q is stored", step[0], got)
+		}
 	}
 }

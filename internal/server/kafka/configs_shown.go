@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
@@ -164,22 +163,11 @@ func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []sho
 		c.value = effective(s, c.values[0].value, math.MaxInt32)
 		shown = append(shown, c)
 	}
-	shown = append(shown, shownGroupDefaults()...)
+	shown = append(shown, shownGroupDefaults(img.GroupNode())...)
 	// Cruise Control expects that a throttle which is not set is not in the response, not even with a default.
 	shown = append(shown, shownDynamic(img.NodeConfigs(node), topicconfig.FindNode,
 		kmsg.ConfigSourceDynamicBrokerConfig)...)
 	slices.SortFunc(shown, func(a, b shownConfig) int { return strings.Compare(a.name, b.name) })
-	return shown
-}
-
-// shownGroupDefaults returns the defaults of the groups' settings, by the names that they have in Kafka's brokers.
-func shownGroupDefaults() (shown []shownConfig) {
-	for i := range groupconfig.Table {
-		if s := &groupconfig.Table[i]; s.Broker != "" {
-			v := configValue{s.Default, kmsg.ConfigSourceDefaultConfig}
-			shown = append(shown, shownConfig{name: s.Broker, typ: s.Type, doc: s.Doc, readOnly: true}.with(v))
-		}
-	}
 	return shown
 }
 

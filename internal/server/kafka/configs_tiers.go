@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/schema/registry"
@@ -30,12 +29,7 @@ func (ts *topicSettings) checkTiers(nodes Leaders, topic string, before, after t
 	if before.RemoteStorage || !after.RemoteStorage {
 		return nil
 	}
-	var older []ident.NodeID
-	for _, b := range ts.cluster.Image().Brokers() {
-		if !nodes.Applies(b.Node, metadata.TierEntries) {
-			older = append(older, b.Node)
-		}
-	}
+	older := olderNodes(ts.cluster.Image(), nodes, metadata.TierEntries)
 	switch {
 	case !ts.config.ObjectStore:
 		return failf(kerr.InvalidConfig, "%s=true needs an object store: set object_store.url on all nodes",

@@ -68,10 +68,12 @@ type fakeCluster struct {
 
 const fakeSelf ident.NodeID = 1
 
-func newFakeCluster(t testing.TB) *fakeCluster {
+func newFakeCluster(t testing.TB) *fakeCluster { return newFakeClusterOn(t, metadata.NewCache()) }
+
+func newFakeClusterOn(t testing.TB, cache *metadata.Cache) *fakeCluster {
 	f := &fakeCluster{
 		t:       t,
-		cache:   metadata.NewCache(),
+		cache:   cache,
 		leaders: leaders.New(fakeSelf),
 		cfg: Config{
 			AutoCreateTopics:  true,

@@ -137,7 +137,8 @@ func (v *View) Replicas() api.Replicas {
 
 // replicasHead returns all of api.Replicas but the rows of the replicas.
 func (v *View) replicasHead() api.Replicas {
-	var groupProblems []api.GroupProblem
+	img := v.opt.Metadata.Image()
+	groupProblems := outOfBounds(img)
 	for _, find := range v.opt.GroupProblems {
 		groupProblems = append(groupProblems, find()...)
 	}
@@ -152,6 +153,7 @@ func (v *View) replicasHead() api.Replicas {
 		ObjectStore:         v.opt.Backup.ObjectStore(),
 		Tiers:               v.opt.Tiers.Report(),
 		MirrorProblems:      v.opt.Mirrors.Problems(),
+		GroupSettings:       img.GroupNode().Set,
 		GroupProblems:       groupProblems,
 		HangingTransactions: v.opt.Txns.Hanging(),
 		Damage:              v.opt.Damage.Recent(),

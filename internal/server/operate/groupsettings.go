@@ -60,6 +60,10 @@ func (c *Cluster) AlterGroup(
 	if err != nil {
 		return nil, needsRight(err, "changing settings needs the operation AlterConfigs", group)
 	}
+	layers, err := Bulk{c}.SettingLayers(ctx, kmsg.ConfigResourceTypeGroupConfig, group)
+	if err != nil {
+		return nil, err
+	}
 	out := []api.ConfigChange{}
 	r := kmsg.IncrementalAlterConfigsRequestResource{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group,
@@ -73,12 +77,12 @@ func (c *Cluster) AlterGroup(
 		}
 		s := groupconfig.Find(change.Name)
 		switch {
-		case change.Op == kadm.DeleteConfig && at < 0: // the cluster would ignore the name
+		case change.Op == kadm.DeleteConfig && at < 0 && s == nil: // the cluster would ignore the name
 			return nil, hint.With(api.Errorf(api.ErrInput, "groups have no setting %q", change.Name), advice)
 		case change.Op == kadm.DeleteConfig:
 			one.Op = kmsg.IncrementalAlterConfigOpDelete
 			if s != nil {
-				row.After = s.Default
+				row.After = cmp.Or(layers[group].Node[s.Broker], s.Default)
 			}
 		case s != nil:
 			row.After, _ = s.Normalize(*change.Value) // the cluster decides about errors

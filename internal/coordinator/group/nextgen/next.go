@@ -42,6 +42,8 @@ type Request struct {
 	Streams *StreamsRequest
 	// Replaces is the id of a static member whose process is gone or sends this Join, which takes over its instance.
 	Replaces string
+	// MaxSize is the most members that the group may have after this Join. 0 means no limit.
+	MaxSize int
 }
 
 // owns reports whether the member may still read a partition that it was given.
@@ -278,6 +280,9 @@ func (d *draft) update(old *Member, r *Request) Answer {
 	}
 	m.take(r)
 	otherWishes := old == nil || !m.sameWishes(old)
+	if old == nil && d.isFull(r.MaxSize) {
+		return Answer{Err: kerr.GroupMaxSizeReached}
+	}
 	if (otherWishes || r.Op == Join || m.Streams != old.Streams) && !d.fits(old, &m) {
 		return Answer{Err: kerr.GroupMaxSizeReached}
 	}
@@ -347,6 +352,14 @@ func (r *Request) asksForAssignment(m *Member) bool {
 	return r.Owned != nil && !slices.EqualFunc(m.Assigned, r.Owned, func(o Owned, p Partition) bool {
 		return o.Partition == p
 	})
+}
+
+// isFull reports whether the group has maxSize members or more. 0 means no limit.
+func (d *draft) isFull(maxSize int) bool {
+	if maxSize == 0 || len(d.g.Members)+len(d.changed) < maxSize {
+		return false
+	}
+	return len(slices.Collect(d.all)) >= maxSize
 }
 
 // fits reports whether the group stays below MaxBytes if m takes the place of old, and counts it then.

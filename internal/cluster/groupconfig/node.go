@@ -1,0 +1,148 @@
+package groupconfig
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chronik/internal/base/config"
+)
+
+// Node has the defaults and the bounds that one node gives to groups. It never changes.
+type Node struct {
+	// Values has all these settings of the node by their names, and Set has those that its configuration sets.
+	Values, Set map[string]string
+	// Classic holds for classic groups.
+	Classic Classic
+
+	numbers  map[string]int
+	defaults Settings
+}
+
+// Classic has the limits of classic groups.
+type Classic struct {
+	// MinSession and MaxSession bound the session timeouts that members may ask for.
+	MinSession, MaxSession time.Duration
+	MaxSize                int
+}
+
+// DefaultNode is a node that sets nothing.
+var DefaultNode = NewNode(config.Default())
+
+// NewNode returns the defaults and bounds in a valid configuration.
+func NewNode(c *config.Config) *Node {
+	numbers := c.Group.Numbers
+	n := &Node{numbers: numbers}
+	n.Values, n.Set = c.GroupValues()
+	n.Classic = Classic{
+		MinSession: time.Duration(numbers["group.min.session.timeout.ms"]) * time.Millisecond,
+		MaxSession: time.Duration(numbers["group.max.session.timeout.ms"]) * time.Millisecond,
+		MaxSize:    numbers["group.max.size"],
+	}
+	n.defaults = Settings{
+		ConsumerMaxSize: numbers["group.consumer.max.size"], ShareMaxSize: numbers["group.share.max.size"],
+		StreamsMaxSize: numbers["group.streams.max.size"], StreamsInitialDelay: -1,
+		DeadLetterPrefix: c.Group.DeadLetterPrefix, DeadLetterAutoCreate: c.Group.DeadLetterAutoCreate,
+	}
+	for i := range Table {
+		s := &Table[i]
+		if _, isSet := n.Set[s.Broker]; isSet || !s.chosen {
+			_ = s.read(n.Value(s, nil), &n.defaults) // the configuration is valid, and TestDefaults checks the table
+		}
+	}
+	return n
+}
+
+// Effective returns the settings of a group that has these values of its own. It ignores names and values that this
+// release does not know.
+func (n *Node) Effective(own map[string]string) Settings {
+	all := n.defaults
+	for name := range own {
+		if s := Find(name); s != nil {
+			_ = s.read(n.Value(s, own), &all) // an error leaves the default
+		}
+	}
+	return all
+}
+
+// Value returns the value of a setting in a group that has these values of its own. A number outside the node's bounds
+// counts as the nearest bound.
+func (n *Node) Value(s *Setting, own map[string]string) string {
+	if value, ok := own[s.Name]; ok {
+		if bound := n.crossed(s, value); bound != "" {
+			return n.Values[bound]
+		}
+		return value
+	}
+	if value, ok := n.Values[s.Broker]; ok {
+		return value
+	}
+	return s.Default
+}
+
+// crossed returns the name of the bound that a value is beyond, or "".
+func (n *Node) crossed(s *Setting, value string) string {
+	if s.Max == "" {
+		return ""
+	}
+	switch number, err := strconv.Atoi(value); {
+	case err != nil:
+	case number > n.numbers[s.Max]:
+		return s.Max
+	case s.Min != "" && number < n.numbers[s.Min]:
+		return s.Min
+	}
+	return ""
+}
+
+// CheckBounds returns an error if a value is outside the node's bounds. It names the setting that moves the bound.
+func (n *Node) CheckBounds(s *Setting, value string) error {
+	bound, side := n.crossed(s, value), "more"
+	switch bound {
+	case "":
+		return nil
+	case s.Min:
+		side = "less"
+	}
+	return fmt.Errorf("%s: %s is %s than %s; the nodes' setting %s moves this bound", s.Name, value, side,
+		n.Values[bound], bound)
+}
+
+// OutOfBounds returns the errors of CheckBounds for the values of a group, in order of name.
+func (n *Node) OutOfBounds(own map[string]string) (texts []string) {
+	for name, value := range own {
+		if s := Find(name); s != nil && n.crossed(s, value) != "" {
+			texts = append(texts, n.CheckBounds(s, value).Error())
+		}
+	}
+	slices.Sort(texts)
+	return texts
+}
+
+// CheckSession returns an error if a session would end before the next heartbeat. It checks only the kind of group to
+// which the changed setting belongs. own has the values of the group after the change.
+func (n *Node) CheckSession(changed string, own map[string]string) error {
+	kind, _, _ := strings.Cut(changed, ".")
+	session, heartbeat := kind+".session.timeout.ms", kind+".heartbeat.interval.ms"
+	if changed != session && changed != heartbeat || Find(changed) == nil {
+		return nil
+	}
+	sessionMs, _ := strconv.Atoi(n.Value(Find(session), own)) // only numbers are stored
+	heartbeatMs, _ := strconv.Atoi(n.Value(Find(heartbeat), own))
+	if sessionMs <= heartbeatMs {
+		return fmt.Errorf("%s (%d) must be greater than %s (%d)", session, sessionMs, heartbeat, heartbeatMs)
+	}
+	return nil
+}
+
+// IsNew reports whether release 0.6 ignores this value of a setting. Its bounds are those of the DefaultNode.
+func IsNew(name, value string) bool {
+	s := Find(name)
+	if s == nil {
+		return false
+	}
+	return DefaultNode.crossed(s, value) != "" || name == renewSetting || strings.HasPrefix(name, "errors.") ||
+		strings.HasPrefix(name, "streams.")
+}

@@ -1,0 +1,97 @@
+package groupconfig
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
+)
+
+const lockSetting = "share.record.lock.duration.ms"
+
+func nodeWith(flags map[string]string) *Node {
+	return NewNode(testkit.Must(config.Load(config.LoadOptions{Flags: flags})))
+}
+
+// TestDefaultsAreKafkas compares with the output of kafka-configs --describe --all for a broker of Kafka 4.4.
+func TestDefaultsAreKafkas(t *testing.T) {
+	kafka := map[string]string{}
+	for line := range strings.Lines(string(testkit.Must(os.ReadFile("testdata/kafka-4.4.txt")))) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		kafka[name] = value
+	}
+	kafka["group.share.max.size"] = "2147483647" // not 200, because release 0.6 allowed more members
+	for name, value := range DefaultNode.Values {
+		if want, known := kafka[name]; !known || value != want {
+			t.Errorf("%s is %q, and in Kafka %q", name, value, want)
+		}
+	}
+}
+
+func TestNodeGivesTheDefaults(t *testing.T) {
+	n := nodeWith(map[string]string{
+		"group.share.record.lock.duration.ms": "20000", "group.share.heartbeat.interval.ms": "5000",
+		"group.streams.initial.rebalance.delay.ms": "0", config.RackAwareTags: "zone",
+		"group.consumer.max.size": "1", "group.share.max.size": "2", "group.streams.max.size": "3",
+		"group.max.size": "4", "group.min.session.timeout.ms": "5", "group.max.session.timeout.ms": "6",
+		config.DeadLetterPrefix: "dead-", config.DeadLetterAutoCreate: "true",
+	})
+	want := Default()
+	want.LockDuration, want.ShareHeartbeat = 20*time.Second, 5*time.Second
+	want.StreamsInitialDelay, want.RackAwareTags = 0, "zone"
+	want.ConsumerMaxSize, want.ShareMaxSize, want.StreamsMaxSize = 1, 2, 3
+	want.DeadLetterPrefix, want.DeadLetterAutoCreate = "dead-", true
+	if got := n.Effective(nil); got != want || n.Classic != (Classic{5 * time.Millisecond, 6 * time.Millisecond, 4}) {
+		t.Errorf("got %+v and %+v, want %+v", got, n.Classic, want)
+	}
+	if got := n.Effective(map[string]string{lockSetting: "40000"}).LockDuration; got != 40*time.Second {
+		t.Errorf("the group's own value does not win: %v", got)
+	}
+}
+
+func TestBounds(t *testing.T) {
+	wide := nodeWith(map[string]string{
+		"group.share.min.record.lock.duration.ms": "1000", "group.share.max.record.lock.duration.ms": "600000",
+	})
+	for _, c := range []struct {
+		node         *Node
+		value, bound string
+		holds        time.Duration
+	}{
+		{DefaultNode, "15000", "", 15 * time.Second},
+		{DefaultNode, "60000", "", time.Minute},
+		{DefaultNode, "14999", "less than 15000; the nodes' setting group.share.min.", 15 * time.Second},
+		{DefaultNode, "600000", "more than 60000; the nodes' setting group.share.max.", time.Minute},
+		{wide, "1000", "", time.Second},
+		{wide, "600000", "", 10 * time.Minute},
+		{wide, "600001", "more than 600000", 10 * time.Minute},
+	} {
+		own := map[string]string{lockSetting: c.value}
+		err, told := c.node.CheckBounds(Find(lockSetting), c.value), strings.Join(c.node.OutOfBounds(own), "")
+		if (err == nil) != (c.bound == "") || (told == "") != (c.bound == "") || !strings.Contains(told, c.bound) {
+			t.Errorf("%s: the error is %v, and the report %q, want %q", c.value, err, told, c.bound)
+		}
+		if got := c.node.Effective(own).LockDuration; got != c.holds {
+			t.Errorf("%s counts as %v, want %v", c.value, got, c.holds)
+		}
+	}
+}
+
+// TestValuesThatOlderNodesIgnore has the bounds of release 0.6. They never change.
+func TestValuesThatOlderNodesIgnore(t *testing.T) {
+	for setting, want := range map[string]bool{
+		lockSetting + "=60000": false, lockSetting + "=60001": true, lockSetting + "=14999": true,
+		"share.delivery.count.limit=10": false, "share.delivery.count.limit=11": true,
+		"consumer.session.timeout.ms=45000": false, "consumer.session.timeout.ms=44999": true,
+		"share.auto.offset.reset=earliest": false, "share.renew.acknowledge.enable=false": true,
+		DeadLetterTopic + "=dlq.a": true, "streams.num.standby.replicas=1": true,
+	} {
+		name, value, _ := strings.Cut(setting, "=")
+		if IsNew(name, value) != want {
+			t.Errorf("%s is new: %v", setting, !want)
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package group
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/cluster/metadata"
+)
+
+// configureNode gives the node these settings, as a restart would.
+func (s *scene) configureNode(flags map[string]string) {
+	c := s.cluster
+	state := new(strings.Builder)
+	testkit.Must(c.Image().WriteTo(state))
+	cfg := testkit.Must(config.Load(config.LoadOptions{Flags: flags}))
+	s.set(func() {
+		c.cache = metadata.NewNodeCache(groupconfig.NewNode(cfg))
+		c.sm = testkit.Must(metadata.Open(c.cache)(nil, "", []byte(state.String()), nil))
+	})
+}
+
+func TestFullGroupTakesNoNewMember(t *testing.T) {
+	runScene(t, func(s *scene) {
+		s.configureNode(map[string]string{"group.consumer.max.size": "2"})
+		_, b := s.pair()
+		got := s.consumer("c").send().get()
+		if got.Err != kerr.GroupMaxSizeReached || !strings.Contains(got.Reason, "group.consumer.max.size allows 2") {
+			t.Fatalf("a third member: %+v", got)
+		}
+		s.consumer("a").expectError(nil) // a member begins again
+		b.leave()
+		s.consumer("c").expectError(nil)
+	})
+}
+
+func TestShortSessions(t *testing.T) {
+	runScene(t, func(s *scene) {
+		s.configureNode(map[string]string{
+			"group.consumer.min.session.timeout.ms": "3000", "group.consumer.session.timeout.ms": "3000",
+			"group.consumer.min.heartbeat.interval.ms": "100", "group.consumer.heartbeat.interval.ms": "100",
+		})
+		a, _ := s.pair()
+		work(3*time.Second+2*tickEvery+aRebalance, a)
+		a.expectOwned("t0 t1")
+		if a.interval != 100*time.Millisecond {
+			t.Errorf("the heartbeat interval is %v", a.interval)
+		}
+		s.failOver()
+		time.Sleep(confirmedFor)
+		s.expect("consumer Stable") // rule C5: the old coordinator may have answered the member until now
+		time.Sleep(confirmAfter + 2*tickEvery)
+		s.expect("consumer Empty")
+	})
+}

@@ -1,0 +1,73 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
+)
+
+// This file has the features in the answer to ApiVersions.
+
+const (
+	// transactionVersion is the feature whose version 2 gives clients a new epoch for each transaction (KIP-890).
+	transactionVersion = "transaction.version"
+	// metadataVersion is the feature from which tools learn the release of a cluster. Nothing else depends on it.
+	metadataVersion = "metadata.version"
+	// Release is the release of Kafka that Chronik follows, in the form of metadata.version, and releaseLevel its
+	// number. Older tools look for it in the setting inter.broker.protocol.version.
+	Release      = "4.4-IV2"
+	releaseLevel = 33
+)
+
+// groupFeatures show operators which kinds of groups are on. Clients go by the list of APIs.
+var groupFeatures = []struct {
+	name string
+	// needs has the generation of entries for each level from 1 on. A level holds when all nodes know it.
+	needs []int
+}{
+	{"group.version", []int{metadata.GroupEntries}},
+	{"share.version", []int{metadata.GroupEntries, metadata.QueueEntries}}, // level 2 has dead letters
+	{"streams.version", []int{metadata.QueueEntries}},
+}
+
+// announceFeatures adds the levels that this node supports, and those that hold in the cluster.
+func (h *connectionRequests) announceFeatures(resp *kmsg.ApiVersionsResponse) {
+	add := func(name string, lowest, highest, level int16) {
+		if resp.Version < 4 { // older clients cannot read a feature whose least version is 0
+			lowest = max(lowest, 1)
+		}
+		resp.SupportedFeatures = append(resp.SupportedFeatures,
+			kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: lowest, MaxVersion: highest})
+		if level > 0 {
+			resp.FinalizedFeatures = append(resp.FinalizedFeatures,
+				kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
+		}
+	}
+	img := h.cluster.Image()
+	add(metadataVersion, releaseLevel, releaseLevel, releaseLevel)
+	for _, f := range groupFeatures {
+		level := 0
+		for level < len(f.needs) && len(olderNodes(img, h.cluster, f.needs[level])) == 0 {
+			level++
+		}
+		add(f.name, 0, int16(len(f.needs)), int16(level))
+	}
+	// Once the transaction coordinators exist, all nodes serve transactions. Clients then look at the features again,
+	// because their epoch is higher.
+	resp.FinalizedFeaturesEpoch = 0
+	if shards := img.TxnCoordinators; len(shards) > 0 {
+		add(transactionVersion, 0, 2, 2)
+		resp.FinalizedFeaturesEpoch = int64(shards[0].CreatedAt)
+	}
+}
+
+// olderNodes returns the nodes whose release does not know a generation of entries.
+func olderNodes(img *metadata.Image, nodes Leaders, entries int) (older []ident.NodeID) {
+	for _, b := range img.Brokers() {
+		if !nodes.Applies(b.Node, entries) {
+			older = append(older, b.Node)
+		}
+	}
+	return older
+}

@@ -37,8 +37,7 @@ func (c *checker) checkGroups(ctx context.Context) {
 	}
 	rights := map[string]source.Rights{} // of the groups whose positions would go back
 	for id, g := range all.groups {
-		streams := slices.Contains(all.byType["streams"], id)
-		c.checkGroup(id, g, streams && running[id])
+		c.checkGroup(id, g)
 		if m.SelectsGroup(id) && len(among(c.same, g.OffsetTopics())) > 0 {
 			rights[id] = g.Rights
 		}
@@ -84,17 +83,11 @@ func (c *checker) checkUnseenGroups(found *groupSurvey) {
 	}
 }
 
-// checkGroup says where a group of the source reads. The source does not name the members of a group with the protocol
-// of Streams, so streams is true if such a group runs.
-func (c *checker) checkGroup(id string, g *source.Group, streams bool) {
+// checkGroup says where a group of the source reads.
+func (c *checker) checkGroup(id string, g *source.Group) {
 	reads, has := among(c.live, g.Topics), among(c.live, g.OffsetTopics())
 	const advice = "restart its consumers with the addresses of this cluster, or stop them"
 	switch {
-	case streams && len(has) > 0:
-		f := notReady(fmt.Sprintf("the group %q runs in the source with the protocol of Kafka Streams", id),
-			"stop it, and start it here after the cutover with group.protocol=classic")
-		c.add(api.StepConsumers, f, has...)
-		c.add(api.StepPromote, f, has...)
 	case len(reads) > 0:
 		text := fmt.Sprintf("the group %q still reads in the source (members: %d)", id, g.Members)
 		c.add(api.StepConsumers, fact(text), reads...)

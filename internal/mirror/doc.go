@@ -86,7 +86,8 @@
 //     here wait while it has members there.
 //   - M16: Followed offsets are never beyond the copy, and do not expire here. Otherwise a consumer would skip records
 //     after a failover.
-//   - M17: Members in the source are looked for with both protocols. DescribeGroups does not know those of KIP-848.
+//   - M17: Members in the source are looked for with all three protocols. DescribeGroups knows neither those of
+//     KIP-848 nor those of Streams groups.
 //   - M18: Only superusers create mirrors. If the source has a login, ACLs must be on, unless the operator allows all
 //     clients to read the copies.
 //   - M19: ACLs are only printed, never copied. One for all topics would hold for the other topics here, too.

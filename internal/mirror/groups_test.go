@@ -199,12 +199,14 @@ func TestConsumerWaitsForTheMembersInTheSource(t *testing.T) {
 
 // Rule M17.
 func TestConsumerWaitsForMembersOfTheNewProtocol(t *testing.T) {
-	takeoverOptions{}.run(t, func(x *takeover) {
-		x.joinThere(kafkamodel.Consumer)
-		x.expectWait("members in the source")
-		x.old.SetMembers("billing", kafkamodel.Consumer)
-		x.expectAdmitted("billing", "orders", time.Second)
-	})
+	for _, protocol := range []kafkamodel.Protocol{kafkamodel.Consumer, kafkamodel.Streams} {
+		takeoverOptions{}.run(t, func(x *takeover) {
+			x.joinThere(protocol)
+			x.expectWait("members in the source")
+			x.old.SetMembers("billing", protocol)
+			x.expectAdmitted("billing", "orders", time.Second)
+		})
+	}
 }
 
 func TestWaitOfAConsumerGroupEnds(t *testing.T) {

@@ -96,10 +96,6 @@ func (s *survey) describeGroups(ctx context.Context, plan *api.MirrorPlan) {
 	defer cancel()
 	found := surveyGroups(ctx, s.src, s.mirror)
 	plan.Warnings = append(plan.Warnings, found.warnings()...)
-	if ids := found.byType["streams"]; len(ids) > 0 {
-		plan.Warnings = append(plan.Warnings, "these groups use the protocol of Kafka Streams, and their clients need "+
-			"group.protocol=classic here: "+list(ids))
-	}
 	if ids := found.byType["share"]; len(ids) > 0 {
 		plan.Warnings = append(plan.Warnings, "these share groups are not copied: "+list(ids))
 	}

@@ -218,5 +218,5 @@ func nextGenEntries() [][]byte {
 	e.group, e.offsets = "g", []committed{{topic: "t"}}
 	plain := encodeMemberCommit(1, e)
 	e.txnRef = txn{1, 1}.txnRef()
-	return [][]byte{encodeChange(1, c), plain, encodeMemberCommit(1, e)}
+	return [][]byte{encodeChange(1, c), plain, encodeMemberCommit(1, e), streamsEntry()}
 }

@@ -200,7 +200,8 @@ func (c *liveGroups) commitEntry(member string, e *txnCommit) []byte {
 			commit.topics = append(commit.topics, t.ID)
 		}
 		// Apply is the same in all releases. For unknown topics, it asks only for the member's current epoch (rule C7).
-		if g != nil && g.LacksAny(member, commit.partitions) {
+		strict := c.nextGen[e.group].kind == nextgen.Streams && !e.txnRef.IsZero()
+		if g != nil && !strict && g.LacksAny(member, commit.partitions) {
 			clear(commit.topics)
 		}
 		return encodeMemberCommit(c.nowMs(), commit)

@@ -25,8 +25,8 @@ func (g *groupState) isShare() bool {
 	return g != nil && g.nextGen != nil && g.nextGen.Kind == nextgen.Share
 }
 
-// admits reports whether a group is of a kind, or may become so. A classic group can become a consumer group, and
-// without members a Streams group.
+// admits reports whether a group is of a kind, or may become so. A classic group can become a consumer group or a
+// Streams group. Only the coordinator's memory knows whether it still has members.
 func (g *groupState) admits(kind nextgen.Kind) bool {
 	switch {
 	case g == nil:
@@ -34,7 +34,7 @@ func (g *groupState) admits(kind nextgen.Kind) bool {
 	case g.nextGen != nil:
 		return g.nextGen.Kind == kind
 	}
-	return kind == nextgen.Consumer || kind == nextgen.Streams && !g.hasMembers()
+	return kind != nextgen.Share
 }
 
 func encodeChange(nowMs int64, c *nextgen.Change) []byte {

@@ -172,7 +172,8 @@ func checkState(t interface{ Fatalf(string, ...any) }, st *state) {
 		return true
 	})
 	st.groups.Scan(func(id string, g *groupState) bool {
-		if counts[id] != g.offsets || pending[id] != g.pending || g.offsets+g.pending == 0 && g.meta == nil {
+		bare := g.offsets+g.pending == 0 && g.meta == nil && g.nextGen == nil
+		if counts[id] != g.offsets || pending[id] != g.pending || bare {
 			t.Fatalf("group %q counts %d offsets and %d pending ones, has %d and %d, metadata %v", id, g.offsets,
 				g.pending, counts[id], pending[id], g.meta)
 		}
@@ -337,6 +338,8 @@ func FuzzReadState(f *testing.F) {
 	f.Add(stateBytes(f, newState()))
 	f.Add(stateBytes(f, withTransactions(f)))
 	f.Add([]byte(keptFollowedState))
+	testkit.NoErr(f, st.apply(streamsEntry()))
+	f.Add(stateBytes(f, st))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
 		st, err := readState(b)

@@ -2,9 +2,12 @@ package group
 
 import (
 	"encoding/binary"
+	"strconv"
 	"testing"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/coordinator/group/nextgen"
+	"chronik/internal/coordinator/group/topology"
 	"chronik/internal/coordinator/shard"
 	"chronik/internal/storage/txnmarker"
 )
@@ -51,6 +54,7 @@ func TestWorstInputs(t *testing.T) {
 			"\x02\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x00\x00"...)
 	}
 	testkit.Worst(t, map[string][]byte{
+		"subtopologies":    manySubtopologies(),
 		"commits":          testkit.Fill(head(kindCommit)+"\x01g"+uv((mib-16)/6), "\x00\x00\x00\x00\x00\x00", ""),
 		"distinct commits": append([]byte(head(kindCommit)+"\x01g"), distinct...),
 		"deleted offsets":  testkit.Fill(head(kindDeleteOffsets)+uv((mib-16)/4), "\x00\x00\x00\x00", ""),
@@ -68,4 +72,16 @@ func TestWorstInputs(t *testing.T) {
 		func(b []byte) { _, _ = readState(b) },
 		func(b []byte) { _, _ = subscribedTopics(b) },
 	)
+}
+
+// manySubtopologies returns the entry of a Streams group with almost 1 MiB of small subtopologies.
+func manySubtopologies() []byte {
+	t := &topology.Topology{}
+	for i := range testkit.MaxInput / 18 {
+		id := strconv.Itoa(i)
+		t.Subtopologies = append(t.Subtopologies, topology.Subtopology{ID: id, Sources: []string{id}})
+	}
+	g := nextgen.New("g", nextgen.Streams, 0)
+	g.Version, g.Topology = 1, nextgen.NewTopology(t)
+	return encodeChange(1, g.Whole())
 }

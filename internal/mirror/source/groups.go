@@ -124,25 +124,70 @@ func (c *Client) countClassic(ctx context.Context, ids []string, all map[string]
 	return unknown
 }
 
-// countNew counts the members of the protocol of KIP-848.
+// countNew counts the members of the protocol of KIP-848, and those of Streams groups.
 func (c *Client) countNew(ctx context.Context, ids []string, all map[string]*Group) {
 	req := &kmsg.ConsumerGroupDescribeRequest{Groups: ids, IncludeAuthorizedOperations: true}
-	resp, err := req.RequestWith(ctx, c)
 	answered := map[string]bool{}
-	defer expect(ids, answered, all, err)
+	var err error
+	for _, shard := range c.Kafka.RequestSharded(ctx, req) {
+		err = cmp.Or(err, cause(shard.Err))
+		resp, ok := shard.Resp.(*kmsg.ConsumerGroupDescribeResponse)
+		if !ok {
+			continue
+		}
+		var unknown []string
+		for _, d := range resp.Groups {
+			answered[d.Group] = true
+			switch g := all[d.Group]; {
+			case g == nil:
+			case isAbsent(d.ErrorCode):
+				unknown = append(unknown, d.Group)
+			default:
+				g.Err, g.Members = kerr.ErrorForCode(d.ErrorCode), len(d.Members)
+				g.Rights = Rights(d.AuthorizedOperations)
+				for _, m := range d.Members {
+					g.Topics = append(g.Topics, m.SubscribedTopics...)
+					for _, t := range m.Assignment.TopicPartitions { // of a pattern
+						g.Topics = append(g.Topics, t.Topic)
+					}
+				}
+			}
+		}
+		if len(unknown) > 0 && c.Serves(kmsg.StreamsGroupDescribe) {
+			c.countStreams(ctx, shard.Meta.NodeID, unknown, all)
+		}
+	}
+	expect(ids, answered, all, err)
+}
+
+// isAbsent reports whether a code says that the source has no such group with the protocol that was asked for.
+func isAbsent(code int16) bool {
+	return code == kerr.GroupIDNotFound.Code || code == kerr.UnsupportedVersion.Code
+}
+
+// countStreams counts the members of Streams groups. c.Kafka cannot find the coordinator for this request itself.
+func (c *Client) countStreams(ctx context.Context, coordinator int32, ids []string, all map[string]*Group) {
+	req := &kmsg.StreamsGroupDescribeRequest{Groups: ids, IncludeAuthorizedOperations: true}
+	resp, err := req.RequestWith(ctx, c.Kafka.Broker(int(coordinator)))
+	answered := map[string]bool{}
+	defer expect(ids, answered, all, cause(err))
 	if resp == nil {
 		return
 	}
 	for _, d := range resp.Groups {
 		answered[d.Group] = true
-		absent := d.ErrorCode == kerr.GroupIDNotFound.Code || d.ErrorCode == kerr.UnsupportedVersion.Code
-		if g := all[d.Group]; g != nil && !absent {
-			g.Err, g.Members, g.Rights = kerr.ErrorForCode(d.ErrorCode), len(d.Members), Rights(d.AuthorizedOperations)
-			for _, m := range d.Members {
-				g.Topics = append(g.Topics, m.SubscribedTopics...)
-				for _, t := range m.Assignment.TopicPartitions { // of a pattern
-					g.Topics = append(g.Topics, t.Topic)
-				}
+		g := all[d.Group]
+		if g == nil || isAbsent(d.ErrorCode) {
+			continue
+		}
+		g.Err, g.Members, g.Rights = kerr.ErrorForCode(d.ErrorCode), len(d.Members), Rights(d.AuthorizedOperations)
+		if g.Members == 0 || d.Topology == nil {
+			continue
+		}
+		for _, s := range d.Topology.Subtopologies {
+			g.Topics = append(g.Topics, s.SourceTopics...)
+			for _, t := range s.RepartitionSourceTopics {
+				g.Topics = append(g.Topics, t.Topic)
 			}
 		}
 	}

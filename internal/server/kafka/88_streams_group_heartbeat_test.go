@@ -149,7 +149,8 @@ func TestStreamsMemberGetsTopicsTasksAndEndpoints(t *testing.T) {
 			{SubtopologyID: "0", Partitions: []int32{math.MaxInt32}},
 			{SubtopologyID: "0", Partitions: []int32{-1}},
 		} {
-			req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{tasks}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
+			req.ActiveTasks = []kmsg.TaskIDs{tasks}
+			req.StandbyTasks, req.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
 			wantCode(t, "an unknown task", roundTrip[*streamsResponse](t, h, req).ErrorCode, kerr.InvalidRequest)
 		}
 

@@ -13,10 +13,11 @@ import (
 // Protocol is the type of a consumer group.
 type Protocol string
 
-// The protocols. Consumer is that of KIP-848.
+// The protocols. Consumer is that of KIP-848, and Streams that of KIP-1071.
 const (
 	Classic  Protocol = "classic"
 	Consumer Protocol = "consumer"
+	Streams  Protocol = "streams"
 )
 
 // Member is a member of a group. It subscribes to topics, and owns the listed partitions of each.
@@ -221,6 +222,28 @@ func (c *conn) consumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest, res
 			a.State, a.AssignorName = g.state(), "uniform"
 			for _, m := range g.members {
 				a.Members = append(a.Members, c.consumerMember(m))
+			}
+		}
+		resp.Groups = append(resp.Groups, a)
+	}
+}
+
+func (c *conn) streamsGroupDescribe(req *kmsg.StreamsGroupDescribeRequest, resp *kmsg.StreamsGroupDescribeResponse) {
+	for _, name := range req.Groups {
+		g, code := c.coordinated(name)
+		a := kmsg.NewStreamsGroupDescribeResponseGroup()
+		a.Group, a.ErrorCode, a.AuthorizedOperations = name, code, c.operations(kmsg.ACLResourceTypeGroup, name)
+		switch {
+		case code != 0:
+		case g == nil || g.protocol != Streams:
+			a.ErrorCode = kerr.GroupIDNotFound.Code
+		default:
+			a.State, a.Topology = g.state(), &kmsg.StreamsGroupDescribeResponseGroupTopology{}
+			for _, m := range g.members {
+				a.Members = append(a.Members, kmsg.StreamsGroupDescribeResponseGroupMember{MemberID: m.ID})
+				a.Topology.Subtopologies = []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{
+					{SubtopologyID: "0", SourceTopics: sortedKeys(m.Topics)},
+				}
 			}
 		}
 		resp.Groups = append(resp.Groups, a)

@@ -93,6 +93,7 @@ func init() { // apiVersions refers to the table
 		kmsg.Heartbeat:               row(0, 4, 2, (*conn).heartbeat),
 		kmsg.ListTransactions:        row(0, 1, -1, (*conn).listTransactions),
 		kmsg.ConsumerGroupDescribe:   row(0, 1, -1, (*conn).consumerGroupDescribe),
+		kmsg.StreamsGroupDescribe:    row(0, 0, -1, (*conn).streamsGroupDescribe),
 	}
 }
 

@@ -55,6 +55,46 @@ func TestEncodingOfAChange(t *testing.T) {
 	}
 }
 
+func exampleStreamsChange() *Change {
+	first, second := Task("0", 0, false), Task("0", 1, true)
+	return &Change{
+		Head: Head{
+			ID: "g", Kind: Streams, Version: 9, Epoch: 4, AssignmentEpoch: 3, Assignor: Sticky, Unready: true,
+			Shutdown: "a", EndpointEpoch: 5,
+		},
+		Topology: counting,
+		Put: []*Member{{
+			ID: "a", Epoch: 3, Assigned: []Owned{{first, 2}, {second, 3}}, TargetAssignment: []Partition{first},
+			Streams: &StreamsMember{"p", 1, &Endpoint{"h", 80}, []Tag{{"zone", "z"}}, []Partition{first}},
+		}},
+	}
+}
+
+// The bytes have the ids of tasks, too. They must never change.
+func TestEncodingOfAStreamsChange(t *testing.T) {
+	const want = "0167030009080606737469636b790000000000000101610a0100010130010174000001036c6f67000000000001016100" +
+		"00000000000000000600000002015feceb66ffc86f38d952786c6d696c000004015feceb66ffc86f38d952786c6d696c" +
+		"0102060001015feceb66ffc86f38d952786c6d696c0000017002010168005001047a6f6e65017a01015feceb66ffc86f" +
+		"38d952786c6d696c0000"
+	b := exampleStreamsChange().Append(nil)
+	if got := hex.EncodeToString(b); got != want {
+		t.Fatalf("the encoding is %s", got)
+	}
+	if c, err := decode(b); err != nil || !bytes.Equal(c.Append(nil), b) {
+		t.Fatalf("%+v, %v", c, err)
+	}
+	for n := range b {
+		if _, err := decode(b[:n]); !errors.Is(err, errCorrupt) {
+			t.Errorf("the first %d bytes: %v", n, err)
+		}
+	}
+	c := exampleStreamsChange()
+	c.Topology = nil
+	if _, err := decode(c.Append(nil)); !errors.Is(err, errCorrupt) {
+		t.Errorf("without a topology: %v", err)
+	}
+}
+
 func TestListsOutOfOrderAreRefused(t *testing.T) {
 	for name, spoil := range map[string]func(*Change){
 		"members":    func(c *Change) { c.Put[1].ID = "a" },
@@ -74,6 +114,7 @@ func TestListsOutOfOrderAreRefused(t *testing.T) {
 func FuzzDecodeChange(f *testing.F) {
 	testkit.AddCorpus(f)
 	f.Add(exampleChange().Append(nil))
+	f.Add(exampleStreamsChange().Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := decode(b)
 		if err != nil {
@@ -85,6 +126,9 @@ func FuzzDecodeChange(f *testing.F) {
 		}
 		for _, m := range c.Put { // no stored group makes a decision fail
 			Next(c.Group(), []*Request{{Member: m.ID, Epoch: m.Epoch, Owned: []Partition{}}}, 1)
+		}
+		if c.Topology != nil {
+			NewPlan(c.Group(), topics{"t": 2, "log": 2, "#standbys": 1})
 		}
 	})
 }

@@ -46,7 +46,9 @@
 //     Otherwise a delayed join would give back partitions that the member reads. This covers only the consumer
 //     protocol: a delayed JoinGroup of a classic member is not recognized as late.
 //   - C7: A commit is checked when it is applied. With its current epoch a member may commit for any partition, as in
-//     Kafka. With an older one, it must have had each partition since that epoch (KIP-1251).
+//     Kafka. With an older one, it must have had each partition since that epoch (KIP-1251). A transaction in a Streams
+//     group may never commit for the task of another member. A client can start a task after a heartbeat that did not
+//     list it yet, and then two members would count the same records.
 //   - C8: A heartbeat with the previous epoch is accepted if it lists only assigned partitions. Its member has missed
 //     an answer. It takes no further step with this heartbeat, so it is never two epochs behind.
 //   - C9: The entries of both protocols share one counter of versions, so a late one of the other protocol is ignored.

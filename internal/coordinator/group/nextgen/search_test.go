@@ -10,9 +10,30 @@ import (
 
 // This file searches all orders of events for one partition and two members: requests that are lost, repeated and late,
 // a deposed coordinator, an ended session and new target assignments. The decisions are those of Quick, Next, Install
-// and Apply.
+// and Apply. In a Streams group the partition is a task, which a member can also have as a standby task.
 
 var theOne = Partition{Topic: TopicID{1}}
+
+// role says how a member has the partition.
+type role uint8
+
+const (
+	lacks role = iota
+	active
+	standby
+)
+
+func (r role) list() []Partition { return [][]Partition{{}, {theOne}, {theOne.otherRole()}}[r] }
+
+func roleIn(list []Partition) role {
+	switch {
+	case len(list) == 0:
+		return lacks
+	case list[0].IsStandby():
+		return standby
+	}
+	return active
+}
 
 // phase is the next request of a client. Those with the new protocol only send heartbeats.
 type phase uint8
@@ -26,7 +47,7 @@ const (
 type client struct {
 	epoch int8
 	phase phase
-	owns  bool
+	owns  role
 	// expired is true from the end of its session until it gets a newer answer. It may still read the partition.
 	expired bool
 }
@@ -35,13 +56,13 @@ type message struct {
 	sent  bool
 	epoch int8
 	phase phase
-	owns  bool
+	owns  role
 }
 
 type reply struct {
-	sent, ok     bool
-	assign, owns bool
-	rejoin       bool
+	sent, ok       bool
+	assign, rejoin bool
+	owns           role
 	// old is true if the member's session has ended since.
 	old   bool
 	epoch int8
@@ -84,6 +105,8 @@ type question struct {
 type exhaustive struct {
 	without string // the rule that is left out
 	classic bool   // the first member has the classic protocol, and a cooperative assignor
+	// processes are those of the members in a Streams group. They are empty in a consumer group.
+	processes [2]string
 
 	groups    []*Group
 	numbers   map[string]version
@@ -116,9 +139,9 @@ func (s *exhaustive) entryOf(from version, c *Change) entry {
 }
 
 func (s *exhaustive) request(member int, m message) *Request {
-	r := &Request{Member: ids[member], Epoch: int32(m.epoch), Owned: []Partition{}}
-	if m.owns {
-		r.Owned = []Partition{theOne}
+	r := &Request{Member: ids[member], Epoch: int32(m.epoch), Owned: m.owns.list()}
+	if s.processes[member] != "" {
+		r.Streams = &StreamsRequest{StreamsMember: StreamsMember{Process: s.processes[member]}, Topology: counting}
 	}
 	switch classic := s.classic && member == 0; {
 	case classic && m.phase == joins:
@@ -150,8 +173,8 @@ func (s *exhaustive) decide(q question) decision {
 	d.replies[q.member].sent = true
 	if a := answers[0]; a.Err == nil {
 		d.replies[q.member] = reply{
-			sent: true, ok: true, epoch: int8(a.Member.Epoch), assign: a.Assign, owns: len(a.Member.Assigned) > 0,
-			rejoin: s.groups[d.next].MustRejoin(a.Member),
+			sent: true, ok: true, epoch: int8(a.Member.Epoch), assign: a.Assign,
+			owns: roleIn(Partitions(a.Member.Assigned)), rejoin: s.groups[d.next].MustRejoin(a.Member),
 		}
 	}
 	s.decisions[q] = d
@@ -277,14 +300,28 @@ func (s *exhaustive) coordinatorSteps(w world, take step) {
 			n.clients[i].expired, n.replies[i].old = true, w.replies[i].sent
 			take(m.ID+" expires", n)
 		}
-		if w.targets > 0 && len(m.TargetAssignment) == 0 {
-			p := &Plan{from: g, targets: make([][]Partition, len(g.Members))}
-			p.targets[at] = []Partition{theOne}
+		for _, roles := range s.targets() {
+			if w.targets == 0 || roleIn(m.TargetAssignment) == roles[0] {
+				continue
+			}
+			p := &Plan{from: g, targets: slices.Repeat([][]Partition{roles[1].list()}, len(g.Members))}
+			p.targets[at] = roles[0].list()
 			n := w
 			n.onItsWay, n.targets = s.entryOf(w.applied, Install(g, p)), w.targets-1
-			take("target for "+m.ID, n)
+			take(fmt.Sprint("target ", roles, " for ", m.ID), n)
 		}
 	}
+}
+
+// targets returns the possible target assignments, as the roles of one member and of the other one.
+func (s *exhaustive) targets() [][2]role {
+	switch {
+	case s.processes[0] == "":
+		return [][2]role{{active, lacks}}
+	case s.processes[0] == s.processes[1]:
+		return [][2]role{{active, lacks}, {standby, lacks}}
+	}
+	return [][2]role{{active, standby}}
 }
 
 func (s *exhaustive) leaderSteps(w world, take step) {
@@ -310,13 +347,19 @@ func (s *exhaustive) leaderSteps(w world, take step) {
 // fault returns the invariant that a world violates, or "".
 func (s *exhaustive) fault(w world) string {
 	g, holders := s.groups[w.applied], 0
+	excludes := func(r role) bool { return r == active || r == standby && s.processes[0] == s.processes[1] }
 	for _, m := range g.Members {
-		holders += len(m.Assigned) + len(m.Revoking)
+		if excludes(roleIn(m.Held())) { // an active task comes first
+			holders++
+		}
+		if len(m.Assigned) > 1 {
+			return "a member has both roles"
+		}
 		if m.Epoch > g.AssignmentEpoch || g.AssignmentEpoch > g.Epoch {
 			return "epochs out of order"
 		}
 	}
-	reads := func(c client) bool { return c.owns && !c.expired }
+	reads := func(c client) bool { return excludes(c.owns) && !c.expired }
 	switch {
 	case holders > 1:
 		return "the coordinator has two owners"
@@ -332,7 +375,11 @@ func (s *exhaustive) run(start world) (worlds int, fault string) {
 	first := New("g", Consumer, 0)
 	if s.classic {
 		first, _ = FromClassic("g", 1, nil, []*Member{{ID: "a", Classic: cooperative, Assigned: []Owned{{theOne, 0}}}})
-		start.clients[0] = client{epoch: 1, owns: true}
+		start.clients[0] = client{epoch: 1, owns: active}
+	}
+	if s.processes[0] != "" {
+		first = New("g", Streams, 0)
+		first.Topology = counting
 	}
 	start.applied = s.number(first)
 	queue, parents, seen := []world{start}, []int32{-1}, map[world]struct{}{start: {}}
@@ -384,6 +431,31 @@ func TestNoOrderOfEventsGivesTwoOwners(t *testing.T) {
 			}
 		}
 	}
+}
+
+func searchStreams(t *testing.T, starts ...world) {
+	for _, processes := range [][2]string{{"p", "q"}, {"p", "p"}} {
+		for _, start := range starts {
+			worlds, fault := (&exhaustive{processes: processes}).run(start)
+			t.Logf("%d worlds", worlds)
+			if fault != "" || worlds < 1000 {
+				t.Errorf("with the processes %v, after %d worlds: %s", processes, worlds, fault)
+			}
+		}
+	}
+}
+
+// Rule C12, and one owner for an active task.
+func TestNoOrderOfEventsGivesATaskTwice(t *testing.T) {
+	searchStreams(t, world{targets: 2, repeats: 1})
+}
+
+func TestNightlyNoOrderOfFaultsGivesATaskTwice(t *testing.T) {
+	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
+		t.Skip("make nightly runs it")
+	}
+	searchStreams(t, world{targets: 3, repeats: 1}, world{targets: 2, changes: 1, repeats: 1},
+		world{targets: 2, expiries: 1, repeats: 1}, world{targets: 2, changes: 1, expiries: 1})
 }
 
 func TestSearchFindsAFaultWithoutEachRule(t *testing.T) {

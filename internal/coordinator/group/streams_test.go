@@ -106,7 +106,8 @@ func TestStatusesOfAStreamsGroup(t *testing.T) {
 		s.cluster.create("u", 3)
 		a.sendHeartbeat()
 		time.Sleep(a.interval)
-		if a.sendHeartbeat(); len(a.Owned) != 3 || a.interval > heartbeatShort {
+		a.sendHeartbeat()
+		if len(a.Owned) != 3 || a.interval > heartbeatShort {
 			t.Fatalf("%d tasks, and the next heartbeat after %v", len(a.Owned), a.interval)
 		}
 		a.expectStatuses()

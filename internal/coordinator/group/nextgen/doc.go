@@ -41,7 +41,8 @@
 //   - C4: An answer without a Change hands out no partition that the member has not listed. It may come from a deposed
 //     coordinator.
 //   - C5: A new coordinator gives each member a full session. A coordinator answers without a Change only if a majority
-//     has confirmed it a short time ago. So no session ends while an old coordinator still prolongs it.
+//     has confirmed it a short time ago. The new one waits at least that time for a member that it has not heard,
+//     however short the session is. So no session ends while an old coordinator still prolongs it.
 //   - C6: A heartbeat over an older connection than the member's newest one is dropped, also in a later leadership.
 //     Otherwise a delayed join would give back partitions that the member reads. This covers only the consumer
 //     protocol: a delayed JoinGroup of a classic member is not recognized as late.

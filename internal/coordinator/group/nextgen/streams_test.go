@@ -183,7 +183,8 @@ func TestRandomStreamsRequests(t *testing.T) {
 			default:
 				requests := rapid.SliceOfN(randomRequest(s.Group), 1, 4).Draw(t, "requests")
 				for _, r := range requests {
-					if r.Topics = nil; r.Op == Join {
+					r.Topics = nil
+					if r.Op == Join {
 						process := rapid.SampledFrom([]string{"p", "q"}).Draw(t, "process")
 						r.Streams = streamsJoin("", process, counting).Streams
 					}

@@ -152,6 +152,22 @@ tests:
               summary: "The consumer group stuck lacks 16.1k records of t and does not catch up"
               action: "'chronik group describe stuck' shows its members. Start more consumers, or delete a group that is not used."
 
+  - name: dead letters that are blocked for a moment, and then for long
+    interval: 1m
+    input_series:
+      - {series: 'chronik_share_blocked_dead_letters{job="x",instance="a:1"}', values: 0 4 0x3 9x10}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: ChronikDeadLettersBlocked
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: ChronikDeadLettersBlocked
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, instance: "a:1"}
+            exp_annotations:
+              summary: "a:1 cannot write the dead letters of a share group, and its queue will stop"
+              action: "'chronik status' shows the group, the cause and the remedy."
+
   - name: a mirror that lags for a moment, one that has stopped, and a forgotten producer
     interval: 1m
     input_series:

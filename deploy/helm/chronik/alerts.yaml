@@ -221,6 +221,14 @@ groups:
           summary: "{{ $labels.instance }} misses old records in the object store"
           action: "'chronik status' names them, see docs/backups.md#if-the-store-fails"
 
+      - alert: ChronikDeadLettersBlocked
+        expr: chronik_share_blocked_dead_letters > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write the dead letters of a share group, and its queue will stop"
+          action: "'chronik status' shows the group, the cause and the remedy."
+
       - alert: ChronikMirrorStopped
         expr: chronik_mirror_stopped_partitions > 0
         for: 1m

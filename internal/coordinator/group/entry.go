@@ -30,7 +30,8 @@ const (
 	kindShareState   entryKind = 12 // share-partition state of share groups
 	// kindStreamsChange is written only if all nodes know it (metadata.QueueEntries).
 	kindStreamsChange entryKind = 13 // as kindChange, for a Streams group
-	lastKind                    = kindStreamsChange
+	kindGivenUp       entryKind = 14 // kindShareState with given-up records, which older releases do not know
+	lastKind                    = kindGivenUp
 )
 
 // Offset is a committed offset.

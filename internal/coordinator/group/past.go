@@ -78,7 +78,7 @@ func shareStateUntil(p *sharestate.State, end int64) *sharestate.State {
 	for i := range runs {
 		runs[i].End = min(runs[i].End, end)
 	}
-	return &sharestate.State{Number: p.Number, Start: min(p.Start, end), Runs: runs}
+	return &sharestate.State{Number: p.Number, Start: min(p.Start, end), Runs: runs, GivenUp: p.GivenUp}
 }
 
 // DropMembers ends all memberships. A consumer that has gone on since the backup must join again and read the committed

@@ -3,6 +3,7 @@ package group
 import (
 	"encoding/binary"
 	"iter"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -58,6 +59,22 @@ func (s *state) hasShareState(group string) bool {
 	return false
 }
 
+// hasWaitingLetters reports whether records of a group await their dead letters (rule Q13).
+func (s *state) hasWaitingLetters(group string) bool {
+	return slices.ContainsFunc(s.shareStateOf(group),
+		func(p PartitionShareState) bool { return p.WaitingLetters() > 0 })
+}
+
+// hasGivenUp reports whether any share-partition state counts given-up records, which older releases cannot read.
+func (s *state) hasGivenUp() bool {
+	for _, p := range s.shareStateFrom("") {
+		if p.GivenUp > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 func (s *state) deleteShareState(group string) {
 	for _, p := range s.shareStateOf(group) {
 		s.shareState.Delete(shareStateKey(group, p.Partition))
@@ -84,7 +101,7 @@ func (s *state) refusal(o *sharestate.Update) sharestate.Code {
 	return sharestate.Same
 }
 
-// shareStateEntry is the content of a kindShareState entry.
+// shareStateEntry is the content of an entry of kindShareState or kindGivenUp.
 type shareStateEntry struct {
 	// version is not 0 if an operator has given the state updates. It is the version of a group that a reset creates.
 	version uint64
@@ -92,15 +109,24 @@ type shareStateEntry struct {
 }
 
 func encodeShareState(nowMs int64, e shareStateEntry) []byte {
-	return sharestate.AppendUpdates(binary.AppendUvarint(shard.NewEntry(kindShareState, nowMs), e.version), e.updates)
+	kind := kindShareState
+	if slices.ContainsFunc(e.updates, func(o sharestate.Update) bool { return o.GivesUp() }) {
+		kind = kindGivenUp
+	}
+	return sharestate.AppendUpdates(binary.AppendUvarint(shard.NewEntry(kind, nowMs), e.version), e.updates)
 }
 
 func decodeShareState(r *reader) shareStateEntry {
 	return shareStateEntry{r.Uvarint("version of the group"), sharestate.ReadUpdates(&r.Reader, sharestate.Delete)}
 }
 
-// update applies an entry of kindShareState. An operator's state updates need a share group without members.
+// update applies an entry of kindShareState. An operator's state updates need a share group without members, and
+// partitions without waiting letters (rule Q13).
 func (s *state) update(e shareStateEntry, nowMs int64) (refused error) {
+	losesLetters := func(o sharestate.Update) bool { return s.shareStateFor(&o).WaitingLetters() > 0 }
+	if e.version != 0 && slices.ContainsFunc(e.updates, losesLetters) {
+		return errKept
+	}
 	for i := range e.updates {
 		o := &e.updates[i]
 		if e.version != 0 && o.Kind == sharestate.Reset && s.group(o.Group) == nil {

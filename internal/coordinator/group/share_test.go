@@ -155,6 +155,27 @@ func TestShareStateGoesWithItsTopicOrGroupAndKeepsTheGroup(t *testing.T) {
 	})
 }
 
+// Rule Q14: release 0.6 must see that entries and checkpoints with given-up records are newer than it is.
+func TestGivenUpRecordsHaveNewFormats(t *testing.T) {
+	st := newState()
+	testkit.NoErr(t, st.apply([]byte(keptShareStateEntry)))
+	const rejected = 0x80
+	entry := encodeShareState(6, shareStateEntry{updates: []sharestate.Update{{
+		Kind: sharestate.Write, Group: "g", Partition: 7, Number: 1,
+		Runs: []sharestate.Run{{First: 11, End: 12, FailedDeliveries: rejected}},
+	}}})
+	testkit.NoErr(t, st.apply(entry))
+	var blob bytes.Buffer
+	testkit.Must(st.WriteTo(&blob))
+	if entry[1] != 14 || !bytes.HasPrefix(blob.Bytes(), []byte("CHRKGRP5")) {
+		t.Fatalf("the entry is %q, the checkpoint %q", entry, blob.Bytes())
+	}
+	restored := shareStateUntil(testkit.Must(readState(blob.Bytes())).shareStateOf("g")[0].State, 12)
+	if restored.GivenUp != 1 || restored.WaitingLetters() != 1 {
+		t.Fatalf("a restore has %+v", restored)
+	}
+}
+
 func FuzzShareStateEntry(f *testing.F) {
 	testkit.AddCorpus(f)
 	f.Add([]byte(keptShareStateEntry[10:]))

@@ -220,7 +220,7 @@ func (s *state) deleteGroup(id string, ifBare bool) bool {
 	switch {
 	case g == nil:
 		return true
-	case g.hasMembers() || ifBare && (g.offsets+g.pending > 0 || s.hasShareState(id)):
+	case s.hasWaitingLetters(id), g.hasMembers() || ifBare && (g.offsets+g.pending > 0 || s.hasShareState(id)):
 		return false
 	}
 	old := s.clone()
@@ -322,7 +322,7 @@ func (s *state) apply(data []byte) error {
 		if err = r.End(); err == nil {
 			refused = s.follow(group, cs, giveBack)
 		}
-	case kindChange, kindStreamsChange, kindMemberCommit, kindShareState:
+	case kindChange, kindStreamsChange, kindMemberCommit, kindShareState, kindGivenUp:
 		refused = s.applyNextGen(kind, &r, nowMs)
 		err = r.Err()
 	}
@@ -347,7 +347,7 @@ func (s *state) applyNextGen(kind entryKind, r *reader, nowMs int64) error {
 		if r.End() == nil {
 			return s.commitOfMember(e, nowMs)
 		}
-	case kindShareState:
+	case kindShareState, kindGivenUp:
 		e := decodeShareState(r)
 		if r.End() == nil {
 			return s.update(e, nowMs)

@@ -1,12 +1,14 @@
 // Package share hands out the records of the partitions that this node leads to the members of share groups. The rules
-// Q1 to Q10 are stated in package sharestate.
+// Q1 to Q14 are stated in package sharestate.
 //
 //	share session ──▶ Reader ──▶ queue ──▶ outbox ──Options.Send──▶ coordinator shard
 //	(package kafka)   a session  a group   a shard
 //	                  in a       in a
 //	                  partition  partition
 //
-// A queue belongs to one leadership of its partition. It lives while it has Readers, or changes that are not stored.
+// A queue belongs to one leadership of its partition. It lives while it has Readers, changes that are not stored, or
+// dead letters that wait.
+//
 // Each Reader first asks the shard whether its client is a member (rule Q5), and asks again while it is in use. The
 // answer also shows whether an operator has reset the share-partition state.
 //
@@ -17,6 +19,9 @@
 // in line. Only the first one is woken, and it wakes the next one if records are left. A Reader whose records are on
 // their way from the object store waits at the front of the line.
 //
+// One goroutine at a time writes the dead letters of a queue, with package deadletter. It takes all that wait, so the
+// letters of many records share a read and a batch. After an error it tries again each second.
+//
 // # Locks
 //
 // The order is Queues.mu, the watchers of a partition, queue.mu, outbox.mu. None is held during a read or a message.
@@ -24,5 +29,5 @@
 // # Crash argument
 //
 // The package writes no files. The next leader reads the share-partition state from the shard, and delivers the
-// unfinished records again.
+// unfinished records again, or writes their dead letters.
 package share

@@ -27,7 +27,7 @@ type outbox struct {
 	done    sync.WaitGroup
 }
 
-// item is the question of a Reader, or else the changes of a queue.
+// item is the question of a Reader, a Read for a queue, or else the changes of a queue.
 type item struct {
 	q      *queue
 	reader *Reader
@@ -80,10 +80,10 @@ func (o *outbox) run() {
 // nextMessage makes the state updates of the first items, and leaves out those that are not needed any more.
 func nextMessage(items []item) (message, rest []item) {
 	for size := 0; len(items) > 0 && size < messageBytes; items = items[1:] {
-		it, needed := items[0], false
+		it, needed := items[0], true
 		if it.reader != nil {
 			needed = !it.reader.closed.Load()
-		} else {
+		} else if it.update.Kind != sharestate.Read {
 			it, needed = it.q.change()
 		}
 		if needed {
@@ -110,7 +110,7 @@ func (o *outbox) send(message []item) {
 	}
 	for i := range message {
 		switch it := &message[i]; {
-		case err != nil && it.reader != nil:
+		case err != nil && it.update.Kind != sharestate.Write:
 			o.add(*it)
 		case err != nil:
 			it.q.mu.Lock()
@@ -118,6 +118,8 @@ func (o *outbox) send(message []item) {
 			it.q.mu.Unlock()
 		case it.reader != nil:
 			it.reader.answered(answers[i])
+		case it.update.Kind == sharestate.Read:
+			it.q.stateRead(answers[i].State)
 		default:
 			it.q.stored(it, answers[i])
 		}

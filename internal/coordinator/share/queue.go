@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/storage/partition"
 )
@@ -16,7 +17,7 @@ import (
 type queue struct {
 	queueKey
 	all     *Queues
-	name    string // of the partition
+	of      *metadata.Partition
 	replica Partition
 	watcher *partition.Watcher
 	outbox  *outbox
@@ -36,13 +37,14 @@ type queue struct {
 	batch    batchSize // of the last read
 	kept     *keptBatch
 	givenUp  givenUp // since the last check
+	letters  lettering
 	// members has the member of each open Reader.
 	members map[sharestate.Holder]string
 }
 
 // givenUp has records that were rejected or tried too often, for the log.
 type givenUp struct {
-	of      *queue
+	in      *queue
 	records int64
 	offsets []byte
 }
@@ -160,10 +162,12 @@ func (q *queue) check() (lost givenUp, unused bool) {
 	} else if q.state != nil {
 		q.all.expired.Add(q.state.Expire(q.all.now(), q.limits()))
 		q.flush()
+		q.writeLetters()
 	}
 	lost, q.givenUp = q.givenUp, givenUp{}
-	lost.of = q
-	return lost, readers == 0 && q.isStored()
+	lost.in = q
+	lettering := q.letters.writing || q.letters.reminded || leads && q.hasLetters()
+	return lost, readers == 0 && q.isStored() && !lettering
 }
 
 func (q *queue) inFlight() int64 {
@@ -197,6 +201,7 @@ func (q *queue) change() (it item, ok bool) {
 	if q.isStored() {
 		return it, false
 	}
+	q.state.Fate = q.all.opt.Letters.Fate(q.group)
 	it = item{q: q, update: q.state.Change(), state: q.state, mark: q.state.Mark()}
 	it.update.Group, it.update.Partition = q.group, q.partition
 	return it, true
@@ -216,6 +221,7 @@ func (q *queue) stored(it *item, a sharestate.Answer) {
 		})
 		q.answered.Notify()
 		q.wakeNext()
+		q.writeLetters()
 	case q.state == it.state:
 		q.replace(nil)
 	}

@@ -3,6 +3,8 @@ package share
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,7 +21,8 @@ import (
 // Options of Queues. All are needed.
 type Options struct {
 	// Send sends state updates to the leader of a coordinator shard, once. It returns an answer for each, or an error.
-	Send func(ctx context.Context, shard ident.RaftGroupID, updates []sharestate.Update) ([]sharestate.Answer, error)
+	Send    func(ctx context.Context, shard ident.RaftGroupID, updates []sharestate.Update) ([]sharestate.Answer, error)
+	Letters Letters
 	// Wall returns the date, for share.auto.offset.reset. Locks do not use it.
 	Wall func() time.Time
 	Log  *slog.Logger
@@ -53,6 +56,7 @@ type Queues struct {
 	checks   *time.Timer // runs check while there are queues; nil without
 	holders  sharestate.Holder
 	searches sync.WaitGroup // of Reader.openLater
+	writers  sync.WaitGroup // of queue.writeLetters
 
 	keptBytes atomic.Int64 // the memory of the kept batches
 	renewed   atomic.Int64
@@ -89,6 +93,7 @@ func (qs *Queues) Close() {
 	for _, o := range qs.outboxes {
 		o.wait()
 	}
+	qs.writers.Wait()
 }
 
 func (qs *Queues) now() int64 { return int64(time.Since(qs.began)) }
@@ -110,13 +115,24 @@ func (qs *Queues) Open(s Source, wake func()) (*Reader, error) {
 	}
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
+	q := qs.queueOf(s, epoch)
+	qs.holders++
+	q.readers.Add(1)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.members[qs.holders] = s.Member
+	return &Reader{q: q, holder: qs.holders, member: s.Member, wake: wake}, nil
+}
+
+// queueOf returns the queue of a source in a leadership. It makes one if there is none. The lock is held.
+func (qs *Queues) queueOf(s Source, epoch int32) *queue {
 	key := queueKey{s.Group, s.Of.RaftGroup, epoch}
 	q := qs.queues[key]
 	if q == nil {
 		if qs.outboxes[s.Shard] == nil {
 			qs.outboxes[s.Shard] = &outbox{all: qs, shard: s.Shard}
 		}
-		q = &queue{queueKey: key, all: qs, name: s.Of.Name(), replica: s.Replica, outbox: qs.outboxes[s.Shard]}
+		q = &queue{queueKey: key, all: qs, of: s.Of, replica: s.Replica, outbox: qs.outboxes[s.Shard]}
 		q.members = map[sharestate.Holder]string{}
 		q.watcher = partition.NewWatcher(q.partitionChanged)
 		s.Replica.Watch(q.watcher)
@@ -125,12 +141,13 @@ func (qs *Queues) Open(s Source, wake func()) (*Reader, error) {
 	if qs.checks == nil && qs.life.Err() == nil {
 		qs.checks = time.AfterFunc(checkEvery, qs.check)
 	}
-	qs.holders++
-	q.readers.Add(1)
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.members[qs.holders] = s.Member
-	return &Reader{q: q, holder: qs.holders, member: s.Member, wake: wake}, nil
+	return q
+}
+
+func (qs *Queues) list() []*queue {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	return slices.Collect(maps.Values(qs.queues))
 }
 
 // checkEvery is how late a lock may end.
@@ -157,19 +174,21 @@ func (qs *Queues) check() {
 	}
 	qs.mu.Unlock()
 	for _, l := range logs {
-		qs.opt.Log.Warn("records of a share group were rejected or tried too often", "share_group", l.of.group,
-			"group", l.of.name, "records", l.records, "offsets", string(l.offsets))
+		qs.opt.Log.Warn("records of a share group were rejected or tried too often", "share_group", l.in.group,
+			"group", l.in.of.Name(), "records", l.records, "offsets", string(l.offsets))
 	}
 }
 
 // Collect writes the metrics of the queues.
 func (qs *Queues) Collect(ch chan<- prometheus.Metric) {
-	inFlight := int64(0)
-	qs.mu.Lock()
-	for _, q := range qs.queues {
-		inFlight += q.inFlight()
+	var inFlight, blocked int64
+	for _, q := range qs.list() {
+		n, _ := q.blockedLetters()
+		inFlight, blocked = inFlight+q.inFlight(), blocked+n
 	}
-	qs.mu.Unlock()
+	metric.Gauge(ch, "chronik_share_blocked_dead_letters",
+		"Dead letters that this leader has been unable to write for 10 s or more. 'chronik status' has the reason.",
+		blocked)
 	metric.Gauge(ch, "chronik_share_records_in_work",
 		"Records of this leader that share groups have received and not finished.", inFlight)
 	metric.Counter(ch, "chronik_share_deliveries_total", "Records that this leader has locked for share groups.",

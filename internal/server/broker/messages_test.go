@@ -42,6 +42,8 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"partition.log_starts", "", ""},
 			{"partition.spans", "\x07", ""},
 			{"share.ends", `{"partitions":[77]}`, `{"ends":{}}`},
+			{"share.remind", `[{"group":"am9icw==","shard":5,"partition":77}]`, ""},
+			{"share.letters", `{"partition":77,"batch":"AA=="}`, "error: UNKNOWN_TOPIC_OR_PARTITION"},
 			{"group.lag_history", `{"group":"billing"}`, "{}"},
 			{"security.disconnect", `{"user":"anna"}`, `{"closed":0}`},
 			{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},

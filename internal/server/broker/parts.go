@@ -13,6 +13,7 @@ import (
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/coordinator/group/consumerlag"
 	"chronik/internal/coordinator/share"
+	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/coordinator/share/sharerpc"
 	"chronik/internal/coordinator/txn/txnrpc"
 	"chronik/internal/mirror"
@@ -142,8 +143,10 @@ func (s *session) makeMirrors() {
 func (s *session) makeShares() {
 	s.shareLink = sharerpc.New(sharerpc.Options{
 		Self: s.self, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
+		Remind: func(of share.Source) { s.shares.Remind(of) },
 	})
-	s.shares = share.New(share.Options{Send: s.shareLink.Send, Wall: s.b.opt.Wall, Log: s.log})
+	s.letters = deadletter.New(deadletter.Options{Self: s.self, Topics: s.kafka})
+	s.shares = share.New(share.Options{Send: s.shareLink.Send, Letters: s.letters, Wall: s.b.opt.Wall, Log: s.log})
 }
 
 // makeSchemas connects the schema registry with the node.
@@ -215,6 +218,7 @@ func (s *session) makeRooms() {
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
 		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote,
+		GroupProblems:    []func() []api.GroupProblem{s.shares.Problems, s.letters.Problems},
 		UnknownVariables: s.cfg.Ignored(),
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/group/consumerlag"
 	"chronik/internal/coordinator/share"
+	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/coordinator/share/sharerpc"
 	"chronik/internal/coordinator/txn/txnrpc"
 	"chronik/internal/mirror"
@@ -103,6 +104,7 @@ type session struct {
 	gossip     *gossip.Gossip
 	txns       *txnrpc.Link
 	shareLink  *sharerpc.Link
+	letters    *deadletter.Writer
 	backup     *backup.Service
 	upkeep     *cleaner.Upkeep
 	mirrors    *mirror.Mirrors

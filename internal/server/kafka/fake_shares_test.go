@@ -51,7 +51,7 @@ func (f *fakeCluster) Shares() *share.Queues {
 	s := &f.shares
 	s.once.Do(func() {
 		log := slog.New(slog.NewTextHandler(s, nil))
-		s.queues = share.New(share.Options{Send: f.update, Wall: time.Now, Log: log})
+		s.queues = share.New(share.Options{Send: f.update, Letters: noLetters{}, Wall: time.Now, Log: log})
 		f.t.Cleanup(s.queues.Close)
 	})
 	return s.queues
@@ -289,3 +289,8 @@ func checkLockedBatches(t *testing.T, p *kmsg.ShareFetchResponseTopicPartition) 
 		t.Errorf("%d of the records %v are in no batch", missing, p.AcquiredRecords)
 	}
 }
+
+// noLetters is for groups without a dead-letter topic.
+type noLetters struct{ share.Letters }
+
+func (noLetters) Fate(string) sharestate.Fate { return sharestate.Count }

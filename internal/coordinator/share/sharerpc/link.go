@@ -1,6 +1,6 @@
 // Package sharerpc carries the share-partition state of share groups from the leaders of partitions (package share) to
 // the leaders of coordinator shards (package group). It also deletes the share-partition state of partitions that are
-// gone.
+// gone, and reminds leaders of dead letters that wait.
 package sharerpc
 
 import (
@@ -15,6 +15,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/share"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/storage/replicas"
 )
@@ -24,6 +25,8 @@ type Options struct {
 	peers.Self
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
+	// Remind is the method of this node's share.Queues.
+	Remind func(share.Source)
 }
 
 // Link connects the partitions and coordinator shards of this node with those of others.
@@ -74,6 +77,7 @@ func (l *Link) updateHere(
 func (l *Link) AddMethods(m peers.Methods) {
 	methodUpdates.Handle(m, l.serveUpdates)
 	methodEnds.Handle(m, l.serveEnds)
+	methodRemind.Handle(m, l.serveRemind)
 }
 
 func (l *Link) serveUpdates(ctx context.Context, req []byte) ([]byte, error) {
@@ -99,11 +103,13 @@ func decodeUpdates(b []byte) (ident.RaftGroupID, []sharestate.Update, error) {
 // deleted.
 const dropEvery = time.Minute
 
-// Run deletes the share-partition state of deleted partitions until ctx ends.
+// Run deletes the share-partition state of deleted partitions and sends reminders, until ctx ends.
 func (l *Link) Run(ctx context.Context) {
 	seen := l.opt.Metadata.Image()
 	ticker := time.NewTicker(dropEvery)
 	defer ticker.Stop()
+	reminders := time.NewTicker(remindEvery)
+	defer reminders.Stop()
 	for {
 		changed := l.opt.Metadata.Changed()
 		img := l.opt.Metadata.Image()
@@ -117,6 +123,8 @@ func (l *Link) Run(ctx context.Context) {
 		case <-changed:
 		case <-ticker.C:
 			l.drop(ctx, img)
+		case <-reminders.C:
+			l.remind(ctx)
 		}
 	}
 }

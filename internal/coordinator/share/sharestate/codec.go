@@ -15,6 +15,9 @@ const MaxName = math.MaxInt16
 
 // Append appends the encoding of p.
 func (p *State) Append(b []byte) []byte {
+	if p.GivenUp > 0 { // older releases refuse the number 0 (rule Q14)
+		b = binary.AppendUvarint(append(b, 0), uint64(p.GivenUp))
+	}
 	b = binary.AppendUvarint(b, p.Number)
 	return appendRuns(binary.AppendUvarint(b, uint64(p.Start)), p.Start, p.Runs)
 }
@@ -22,10 +25,16 @@ func (p *State) Append(b []byte) []byte {
 // ReadState reads the encoding of State.Append.
 func ReadState(r *codec.Reader) *State {
 	at := r.Offset()
-	p := &State{Number: r.Uvarint("number of the state"), Start: readOffset(r, 0, "start offset")}
+	p := &State{Number: r.Uvarint("number of the state")}
+	counts := p.Number == 0
+	if counts {
+		p.GivenUp = readOffset(r, 0, "given-up records")
+		p.Number = r.Uvarint("number of the state")
+	}
+	p.Start = readOffset(r, 0, "start offset")
 	p.Runs = readRuns(r, p.Start)
-	if p.Number == 0 {
-		r.Fail(at, "a state with the number 0")
+	if p.Number == 0 || counts && p.GivenUp == 0 || p.WaitingLetters() > p.GivenUp {
+		r.Fail(at, "a state with the number %d and %d given-up records", p.Number, p.GivenUp)
 	}
 	if failures, _ := stateAt(p.Runs, p.Start); failures == Finished {
 		r.Fail(at, "the start offset %d is finished", p.Start)
@@ -86,7 +95,11 @@ func AppendUpdates(b []byte, updates []Update) []byte {
 	b = binary.AppendUvarint(b, uint64(len(updates)))
 	for i := range updates {
 		o := &updates[i]
-		b = codec.AppendBytes(append(b, byte(o.Kind)), o.Group)
+		kind := o.Kind
+		if kind == Write && o.GivesUp() {
+			kind = writeGivenUp
+		}
+		b = codec.AppendBytes(append(b, byte(kind)), o.Group)
 		b = codec.AppendBytes(binary.AppendUvarint(b, uint64(o.Partition)), o.Member)
 		b = binary.AppendVarint(binary.AppendUvarint(b, o.Number), o.Offset)
 		b = appendRuns(b, 0, o.Runs)
@@ -94,7 +107,7 @@ func AppendUpdates(b []byte, updates []Update) []byte {
 	return b
 }
 
-// ReadUpdates reads the encoding of AppendUpdates. The kinds up to last are allowed.
+// ReadUpdates reads the encoding of AppendUpdates. Read and the kinds up to last are allowed.
 func ReadUpdates(r *codec.Reader, last Kind) []Update {
 	var updates []Update
 	for range r.CountUvarint(7, "orders") {
@@ -104,7 +117,11 @@ func ReadUpdates(r *codec.Reader, last Kind) []Update {
 			Partition: ident.RaftGroupID(r.Uvarint("partition")), Member: string(r.BytesUvarint(MaxName, "member")),
 			Number: r.Uvarint("number of the state"), Offset: r.Varint("offset"), Runs: readRuns(r, 0),
 		}
-		if o.Kind < Open || o.Kind > last || o.Offset < 0 && o.Kind != Open {
+		known := o.Kind >= Open && o.Kind <= last || o.Kind == Read
+		if o.GivesUp() {
+			known, o.Kind = o.Kind == writeGivenUp, Write
+		}
+		if !known || o.Offset < 0 && o.Kind != Open {
 			r.Fail(at, "a state update of kind %d with the offset %d", o.Kind, o.Offset)
 		}
 		if r.Failed() {

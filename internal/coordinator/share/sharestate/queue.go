@@ -29,7 +29,7 @@ type Range struct {
 
 // Limits are the settings of a group.
 type Limits struct {
-	DeliveryLimit int // share.delivery.count.limit; below Finished
+	DeliveryLimit int // share.delivery.count.limit; at most 62
 	MaxLocks      int // share.partition.max.record.locks
 }
 
@@ -47,7 +47,8 @@ type phase uint8
 const (
 	available phase = iota
 	locked
-	storing // the acknowledgement is on its way to the shard (rule Q2)
+	storing   // the acknowledgement is on its way to the shard (rule Q2)
+	archiving // the record is given up, and its dead letter is not written yet (rule Q11)
 )
 
 // span is neighbouring offsets that are not finished and have the same state.
@@ -59,7 +60,7 @@ type span struct {
 	mark       uint64 // storing: the Queue's mark of the change
 	phase      phase
 	failures   uint8   // the failed deliveries that are stored
-	ackType    AckType // storing
+	ackType    AckType // storing, archiving
 }
 
 // Queue is a share group in a partition, as the partition's leader sees it: the State, the locks, and the changes that
@@ -73,6 +74,8 @@ type Queue struct {
 	floor        int64 // all offsets below it are deleted from the log
 	// changed rises with each change that must be stored. The changes up to stored are.
 	changed, stored uint64
+	// Fate is that of the given-up records in the next Change. It must stay the same until Stored has the answer.
+	Fate Fate
 }
 
 // NewQueue returns a Queue without locks.
@@ -80,7 +83,9 @@ func NewQueue(p *State) *Queue {
 	q := &Queue{number: p.Number, next: p.Start}
 	for _, r := range p.Runs {
 		q.spans = appendSpan(q.spans, span{first: q.next, end: r.First})
-		if r.FailedDeliveries != Finished {
+		if r.AwaitsLetter() {
+			q.spans = appendSpan(q.spans, r.letterSpan())
+		} else if r.FailedDeliveries != Finished {
 			q.spans = appendSpan(q.spans, span{first: r.First, end: r.End, failures: r.FailedDeliveries})
 		}
 		q.next = r.End
@@ -107,10 +112,10 @@ func appendSpan(spans []span, s span) []span {
 // Number returns the number of the State.
 func (q *Queue) Number() uint64 { return q.number }
 
-// Start returns the first offset that is not finished.
+// Start returns the first offset that is neither finished nor deleted from the log.
 func (q *Queue) Start() int64 {
 	if len(q.spans) > 0 {
-		return q.spans[0].first
+		return max(q.spans[0].first, q.floor)
 	}
 	return q.next
 }
@@ -224,15 +229,18 @@ func (q *Queue) release(l Limits, ends func(*span) bool) (records int64) {
 	return records
 }
 
-// SkipTo finishes all offsets below the start of the log (rule Q7).
+// SkipTo finishes all offsets below the start of the log (rule Q7). Letters stay, and so do the changes that
+// may begin or end one (rule Q11).
 func (q *Queue) SkipTo(logStart int64) {
 	if logStart <= q.Start() {
 		return
 	}
-	q.spans = slices.DeleteFunc(q.spans, func(s span) bool { return s.end <= logStart })
-	if len(q.spans) > 0 {
-		q.spans[0].first = max(q.spans[0].first, logStart)
+	for i := range q.spans {
+		if s := &q.spans[i]; s.phase != archiving && (s.phase != storing || s.ackType == Release) {
+			s.first = max(s.first, logStart)
+		}
 	}
+	q.spans = slices.DeleteFunc(q.spans, func(s span) bool { return s.first >= s.end })
 	q.floor, q.next = logStart, max(q.next, logStart)
 	q.changed++
 }
@@ -243,17 +251,29 @@ func (q *Queue) Mark() uint64 { return q.changed }
 // IsStored reports whether the changes up to a mark are stored.
 func (q *Queue) IsStored(mark uint64) bool { return q.stored >= mark }
 
+// run returns the form in which the shard stores a span that has an AckType.
+func (s *span) run(f Fate) Run {
+	r := Run{s.first, s.end, Finished}
+	switch {
+	case s.ackType == Release:
+		r.FailedDeliveries = s.failures + 1
+	case s.ackType < Reject, f == Forget:
+	case f == Count:
+		r.FailedDeliveries = givenUp
+	case s.ackType == Reject:
+		r.FailedDeliveries = letterOfRejected + s.failures
+	default:
+		r.FailedDeliveries = letterOfExhausted + s.failures
+	}
+	return r
+}
+
 // Change returns a state update with all changes that are not stored, up to Mark. It lacks the group and the partition.
 func (q *Queue) Change() Update {
 	o := Update{Kind: Write, Number: q.number, Offset: q.floor}
 	for i := range q.spans {
-		s := &q.spans[i]
-		switch {
-		case s.phase != storing:
-		case s.ackType == Release:
-			o.Runs = appendRun(o.Runs, Run{s.first, s.end, s.failures + 1})
-		default:
-			o.Runs = appendRun(o.Runs, Run{s.first, s.end, Finished})
+		if s := &q.spans[i]; s.phase == storing {
+			o.Runs = appendRun(o.Runs, s.run(q.Fate))
 		}
 	}
 	return o
@@ -266,10 +286,14 @@ func (q *Queue) Stored(mark uint64, each func(Range)) {
 	for _, s := range q.spans {
 		if s.phase == storing && s.mark <= mark {
 			each(Range{s.first, s.end, s.ackType})
-			if s.ackType != Release {
+			switch r := s.run(q.Fate); {
+			case r.AwaitsLetter():
+				s = r.letterSpan()
+			case s.ackType == Release:
+				s = span{first: s.first, end: s.end, failures: r.FailedDeliveries}
+			default:
 				continue
 			}
-			s = span{first: s.first, end: s.end, failures: s.failures + 1}
 		}
 		out = appendSpan(out, s)
 	}

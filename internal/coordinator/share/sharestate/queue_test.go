@@ -66,7 +66,7 @@ func TestReleasedRecordsComeAgainOnceTheirTryIsStored(t *testing.T) {
 	expect(t, r.take(3, 10))
 	r.store()
 	expect(t, r.take(3, 10), Delivery{1, 3, 2})
-	if want := (&State{1, 1, []Run{{1, 3, 1}, {3, 4, Finished}}}); !reflect.DeepEqual(r.state, want) {
+	if want := (&State{1, 1, []Run{{1, 3, 1}, {3, 4, Finished}}, 0}); !reflect.DeepEqual(r.state, want) {
 		t.Fatalf("%+v, want %+v", r.state, want)
 	}
 }

@@ -1,6 +1,7 @@
 package sharestate
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -19,6 +20,8 @@ type world struct {
 	// has failed.
 	done   []uint64
 	resets int
+	// deleted: retention has removed the record. archived: its dead letter is committed.
+	deleted, archived bool
 }
 
 type message struct {
@@ -28,7 +31,8 @@ type message struct {
 }
 
 func (w *world) clone() *world {
-	c := &world{w.state, slices.Clone(w.leaders), slices.Clone(w.sent), slices.Clone(w.done), w.resets}
+	c := new(*w)
+	c.leaders, c.sent, c.done = slices.Clone(w.leaders), slices.Clone(w.sent), slices.Clone(w.done)
 	for i, q := range c.leaders {
 		if q != nil {
 			copied := *q
@@ -40,12 +44,12 @@ func (w *world) clone() *world {
 }
 
 func (w *world) key() string {
-	b := fmt.Append(nil, *w.state, w.sent, w.done, w.resets)
+	b := fmt.Append(nil, *w.state, w.sent, w.done, w.resets, w.deleted, w.archived)
 	for _, q := range w.leaders {
 		if q == nil {
 			b = append(b, '-')
 		} else {
-			b = fmt.Append(b, q.number, q.spans, q.next, q.changed, q.stored)
+			b = fmt.Append(b, q.number, q.spans, q.next, q.floor, q.changed, q.stored)
 		}
 	}
 	return string(b)
@@ -58,7 +62,7 @@ var searchLimits = Limits{DeliveryLimit: 2, MaxLocks: 10}
 func (w *world) send(leader int) {
 	q := w.leaders[leader]
 	m := message{q.Change(), leader, q.Mark()}
-	if len(m.update.Runs) == 0 {
+	if q.IsStored(m.mark) {
 		return
 	}
 	w.sent = slices.DeleteFunc(w.sent, func(o message) bool {
@@ -66,7 +70,8 @@ func (w *world) send(leader int) {
 	})
 	w.sent = append(w.sent, m)
 	slices.SortStableFunc(w.sent, func(a, b message) int { return a.leader - b.leader })
-	if m.update.Runs[0].FailedDeliveries == Finished && !slices.Contains(w.done, q.number) {
+	finishes := len(m.update.Runs) > 0 && m.update.Runs[0].FailedDeliveries == Finished
+	if finishes && !slices.Contains(w.done, q.number) {
 		w.done = append(w.done, q.number)
 		slices.Sort(w.done)
 	}
@@ -76,23 +81,28 @@ func (w *world) send(leader int) {
 type bounds struct {
 	serving      int // so many of the newest leaders serve members
 	checksNumber bool
+	// letters: one member rejects the record, the group has a dead-letter topic, and retention takes the reset's place.
+	letters bool
 }
 
 // steps calls try with each step that can follow.
 func (w *world) steps(b bounds, try func(step func(*world))) {
-	if w.resets == 0 {
+	if w.resets == 0 && !b.letters {
 		try(func(w *world) { w.state, w.resets = w.state.Apply(2, &Update{Kind: Reset}), 1 })
 	}
-	if len(w.leaders) < 3 {
+	if len(w.leaders) < 3 && (!b.letters || len(w.leaders) < 2) {
 		try(func(w *world) {
 			w.leaders = append(w.leaders, nil)
 			clear(w.leaders[:max(0, len(w.leaders)-b.serving)])
 		})
 	}
 	for i := max(0, len(w.leaders)-b.serving); i < len(w.leaders); i++ {
-		if w.leaders[i] == nil {
+		switch {
+		case b.letters:
+			w.letterSteps(i, try)
+		case w.leaders[i] == nil:
 			try(func(w *world) { w.leaders[i] = NewQueue(w.state) })
-		} else {
+		default:
 			memberSteps(i, try)
 		}
 	}
@@ -133,6 +143,71 @@ func memberSteps(leader int, try func(step func(*world))) {
 	})
 }
 
+func (w *world) letterSteps(leader int, try func(step func(*world))) {
+	try(func(w *world) { w.remind(leader) })
+	if w.leaders[leader] == nil {
+		return
+	}
+	for _, step := range []func(*world, *Queue){
+		func(_ *world, q *Queue) {
+			q.Acquire(&AcquireRequest{Holder: 1, Records: 1, Limits: searchLimits}, 0, []Batch{{First: 0, End: 1}})
+		},
+		func(_ *world, q *Queue) { _ = q.Acknowledge(1, []Range{{0, 1, Reject}}, searchLimits) },
+		func(_ *world, q *Queue) { q.Expire(0, searchLimits) },
+		func(w *world, q *Queue) { w.deleted = true; q.SkipTo(1) },
+		(*world).writeLetters,
+	} {
+		try(func(w *world) {
+			step(w, w.leaders[leader])
+			w.send(leader)
+		})
+	}
+}
+
+// remind lets a leader read the state, as after a reminder (rule Q12). The answers to its messages came before.
+func (w *world) remind(leader int) {
+	if q := w.leaders[leader]; q == nil || !q.Knows(w.state) {
+		w.leaders[leader] = NewQueue(w.state)
+		w.leaders[leader].Fate = Archive
+		w.sent = slices.DeleteFunc(w.sent, func(m message) bool { return m.leader == leader })
+	}
+}
+
+func (w *world) writeLetters(q *Queue) {
+	if letters := q.Letters(); letters != nil {
+		w.archived = true
+		q.Archived(letters, 1)
+	}
+}
+
+// letterStays reports whether a letter still waits after the newest leader has had its reminders, without any member.
+func (w *world) letterStays() bool {
+	w = w.clone()
+	leader := len(w.leaders) - 1
+	for range 3 {
+		w.remind(leader)
+		q := w.leaders[leader]
+		q.Expire(0, searchLimits)
+		w.writeLetters(q)
+		w.state = w.state.Apply(9, new(q.Change()))
+		q.Stored(q.Mark(), func(Range) {})
+	}
+	return w.state.WaitingLetters() > 0
+}
+
+// letterViolation checks a step from w to next for rules Q11 and Q12.
+func (w *world) letterViolation(next *world) string {
+	switch mustHave := w.state.GivenUp > 0 || !next.deleted; {
+	case next.state.Start > 0 && mustHave && !next.archived:
+		return "the letter is lost"
+	case next.state.GivenUp > 1:
+		return "the record is counted twice"
+	case next.state.WaitingLetters() > 0 && next.letterStays():
+		return "nobody writes the letter"
+	}
+	return ""
+}
+
 // violation checks a step from w to next.
 func (w *world) violation(next *world) string {
 	p := next.state
@@ -157,8 +232,10 @@ func search(b bounds) (states int, violation string) {
 		open[0].steps(b, func(step func(*world)) {
 			next := open[0].clone()
 			step(next)
-			if v := open[0].violation(next); v != "" {
-				violation = v
+			if b.letters {
+				violation = cmp.Or(violation, open[0].letterViolation(next))
+			} else {
+				violation = cmp.Or(violation, open[0].violation(next))
 			}
 			if key := next.key(); !seen[key] {
 				seen[key] = true
@@ -170,14 +247,17 @@ func search(b bounds) (states int, violation string) {
 }
 
 // TestNoHistoryLosesARecord tries all histories of the world, for rules Q1 to Q3.
-func TestNoHistoryLosesARecord(t *testing.T) { expectNoViolation(t, bounds{1, true}) }
+func TestNoHistoryLosesARecord(t *testing.T) { expectNoViolation(t, bounds{1, true, false}) }
+
+// TestNoHistoryLosesALetter has a deposed leader that goes on serving.
+func TestNoHistoryLosesALetter(t *testing.T) { expectNoViolation(t, bounds{2, true, true}) }
 
 // TestNightlyNoHistoryLosesARecord has deposed leaders that go on serving.
 func TestNightlyNoHistoryLosesARecord(t *testing.T) {
 	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
 		t.Skip("make nightly runs it")
 	}
-	expectNoViolation(t, bounds{2, true})
+	expectNoViolation(t, bounds{2, true, false})
 }
 
 func expectNoViolation(t *testing.T, b bounds) {
@@ -190,7 +270,7 @@ func expectNoViolation(t *testing.T, b bounds) {
 }
 
 func TestSearchFindsALostRecordWithoutRuleQ3(t *testing.T) {
-	if states, violation := search(bounds{1, false}); violation != "the record is lost" {
+	if states, violation := search(bounds{1, false, false}); violation != "the record is lost" {
 		t.Fatalf("after %d states: %q", states, violation)
 	}
 }

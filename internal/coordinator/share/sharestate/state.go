@@ -7,14 +7,22 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// Finished stands in place of the number of failed deliveries for a record that is not delivered again. It is higher
-// than all such numbers, so two states of a record are merged by their maximum (rule Q1).
-const Finished = math.MaxUint8
+// These values stand in place of the number of failed deliveries for a record that is not delivered again. They are
+// higher than all such numbers, so two states of a record are merged by their maximum (rule Q1).
+const (
+	// A record that awaits its dead letter has one of these, plus the failed deliveries before the last delivery.
+	letterOfRejected, letterOfExhausted = 0x80, 0xc0
+	// givenUp is only in updates. It finishes a record without a letter, and counts it in State.GivenUp.
+	givenUp = Finished - 1
+	// Finished is the last state of each record.
+	Finished = math.MaxUint8
+)
 
 // Run is the offsets from First to End, exclusive, which have the same state.
 type Run struct {
 	First, End int64
-	// FailedDeliveries is the number of deliveries that have failed, or Finished. It is not 0.
+	// FailedDeliveries is the number of deliveries that have failed, unless it is Finished or AwaitsLetter is true.
+	// It is not 0.
 	FailedDeliveries uint8
 }
 
@@ -27,6 +35,8 @@ type State struct {
 	Start int64
 	// Runs are in order, from Start on. No delivery of the other offsets has failed.
 	Runs []Run
+	// GivenUp counts the records that were rejected or delivered too often since the State began.
+	GivenUp int64
 }
 
 // Begin returns a State that begins at an offset, by the entry with this index. It takes the place of p, which may be
@@ -59,19 +69,28 @@ func (p *State) Lag(start, end int64) int64 {
 	return lag
 }
 
-// merge returns the State with these runs, and with all offsets below floor finished.
+// merge returns the State with these runs, and with all offsets below floor finished that await no letter (rule Q11).
 func (p *State) merge(floor int64, runs []Run) *State {
-	out := &State{Number: p.Number, Start: max(p.Start, floor)}
+	out := &State{Number: p.Number, Start: p.Start, GivenUp: p.GivenUp}
 	a, b := p.Runs, runs
 	for at := out.Start; ; {
 		a, b = after(a, at), after(b, at)
-		if len(a)+len(b) == 0 {
+		if len(a)+len(b) == 0 && at >= floor {
 			out.Runs = slices.Clip(out.Runs)
 			return out
 		}
 		triesA, endA := stateAt(a, at)
 		triesB, endB := stateAt(b, at)
 		r := Run{at, min(endA, endB), max(triesA, triesB)}
+		if at < floor {
+			r.End = min(r.End, floor)
+		}
+		if triesA < letterOfRejected && r.isGivenUp() {
+			out.GivenUp += r.End - r.First
+		}
+		if r.FailedDeliveries == givenUp || at < floor && !r.AwaitsLetter() {
+			r.FailedDeliveries = Finished
+		}
 		if r.FailedDeliveries == Finished && at == out.Start {
 			out.Start = r.End
 		} else if r.FailedDeliveries > 0 {

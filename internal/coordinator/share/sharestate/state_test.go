@@ -99,6 +99,8 @@ func FuzzUpdates(f *testing.F) {
 	f.Add(AppendUpdates(nil, []Update{
 		{Kind: Open, Group: "g", Partition: 9, Member: "m", Offset: -1},
 		{Kind: Write, Group: "g", Number: 3, Offset: 2, Runs: []Run{{3, 5, Finished}, {9, math.MaxInt64, 2}}},
+		{Kind: Write, Number: 3, Offset: 20, Runs: []Run{{10, 12, letterOfRejected}, {12, 14, givenUp}}},
+		{Kind: Read, Group: "g"},
 	}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := codec.NewReader(b, errTest)
@@ -128,8 +130,9 @@ func FuzzUpdates(f *testing.F) {
 func FuzzAnswers(f *testing.F) {
 	testkit.AddCorpus(f)
 	f.Add(AppendAnswers(nil, []Answer{
-		{Other, &State{4, 10, []Run{{10, 12, 1}, {12, 13, Finished}}}}, {NoMember, nil},
+		{Other, &State{4, 10, []Run{{10, 12, 1}, {12, 13, Finished}}, 0}}, {NoMember, nil},
 	}))
+	f.Add(AppendAnswers(nil, []Answer{{Other, &State{4, 10, []Run{{10, 12, letterOfExhausted + 4}}, 7}}, {}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := codec.NewReader(b, errTest)
 		answers := ReadAnswers(&r, 2)

@@ -11,16 +11,20 @@ const (
 	Open Kind = 1
 	// Restart makes the State with Number begin anew at Offset (rule Q8). It is answered like Open.
 	Restart Kind = 2
-	// Write merges Runs into the State with Number, and finishes all offsets below Offset.
+	// Write merges Runs into the State with Number, and finishes the offsets below Offset (rule Q7).
 	Write Kind = 3
 	// Reset makes the State begin anew at Offset, for an operator.
 	Reset Kind = 4
 	// Delete deletes the State, for an operator or because the partition is gone.
 	Delete Kind = 5
+	// Read asks for the State, without a member (rule Q12). It has the number 0.
+	Read Kind = 6
+	// writeGivenUp is the encoding of a Write with given-up records (rule Q14).
+	writeGivenUp Kind = 7
 )
 
 // Update is a request to a shard about the share-partition state of one share group in one partition. Leaders of
-// partitions send the kinds up to Write.
+// partitions send the kinds up to Write, and Read.
 type Update struct {
 	Kind      Kind
 	Group     string
@@ -54,6 +58,8 @@ func (p *State) Allows(o *Update) bool {
 		return p != nil && p.Number == o.Number
 	case Delete:
 		return p != nil
+	case Read:
+		return false
 	case Reset:
 	}
 	return true
@@ -65,7 +71,7 @@ type Code uint8
 const (
 	// Same means that the State has the update's number. The runs of Write are stored.
 	Same Code = iota
-	// Other means that the State has another number, or there is none. The answer to Open and Restart has it.
+	// Other means that the State has another number, or there is none. Each answer but that to Write has it.
 	Other
 	// NoMember means that the group does not exist, or the client is no member of it.
 	NoMember

@@ -1,0 +1,90 @@
+package deadletter
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/metric"
+	"chronik/internal/coordinator/share/sharestate"
+)
+
+// noteFor is the time for which Problems reports a letter without its copy.
+const noteFor = time.Hour
+
+// counts has what became of the letters of a node.
+type counts struct {
+	mu sync.Mutex
+	// written counts letters by their value of HeaderOmitted, which is "" for complete ones.
+	written   map[string]int64
+	discarded int64
+	omissions map[omission]time.Time // the last one of each
+}
+
+type omission struct{ group, topic, reason string }
+
+func (c *counts) sent(group, topic string, letters []letter) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.forgetOld()
+	for _, l := range letters {
+		c.written[l.omitted]++
+		if l.omitted != "" {
+			c.omissions[omission{group, topic, l.omitted}] = time.Now()
+		}
+	}
+}
+
+func (c *counts) forgetOld() {
+	maps.DeleteFunc(c.omissions, func(_ omission, at time.Time) bool { return time.Since(at) > noteFor })
+}
+
+func (w *Writer) discard(job *Job) {
+	n := (&sharestate.State{Runs: job.Letters}).WaitingLetters()
+	w.opt.Log.Warn("dead letters are discarded, because their share group has no dead-letter topic any more",
+		"share_group", job.Group, "group", job.Of.Name(), "records", n, "first_offset", job.Letters[0].First)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.discarded += n
+}
+
+// Problems reports the groups whose letters have lacked their copies in the last hour, in a fixed order.
+func (c *counts) Problems() (all []api.GroupProblem) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.forgetOld()
+	for o := range c.omissions {
+		cause, advice := "were too large for it", "raise its max.message.bytes"
+		if o.reason == removed {
+			cause, advice = "were removed from the queue before", "let the queue's topic keep its records longer"
+		}
+		all = append(all, api.GroupProblem{Group: o.group, Problem: api.Problem{
+			Kind: api.DeadLettersNoCopy, Level: api.LevelNote,
+			Text: fmt.Sprintf("dead letters in %s have no key and value, because their records %s", o.topic, cause),
+			Advice: fmt.Sprintf("%s. These letters have the header %s. This note ends after an hour", advice,
+				HeaderOmitted),
+		}})
+	}
+	slices.SortFunc(all, func(a, b api.GroupProblem) int { return cmp.Compare(a.Group+a.Text, b.Group+b.Text) })
+	return all
+}
+
+// Collect writes the metrics of the letters.
+func (c *counts) Collect(ch chan<- prometheus.Metric) {
+	c.mu.Lock()
+	written, discarded := maps.Clone(c.written), c.discarded
+	c.mu.Unlock()
+	for outcome, n := range map[string]int64{
+		"written": written[""], "too_large": written[tooLarge], "removed": written[removed], "discarded": discarded,
+	} {
+		metric.Counter(ch, "chronik_share_dead_letters_total{outcome}",
+			"Dead letters of this leader: written; written without the copy, because the record was too_large or "+
+				"removed; or discarded, because the group has no dead-letter topic any more.", n, outcome)
+	}
+}

@@ -1,0 +1,213 @@
+package deadletter
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"chronik/internal/base/bytepool"
+	"chronik/internal/base/hint"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
+)
+
+// The headers of a letter, in their order. Their values are text. The first six are Kafka's.
+const (
+	HeaderTopic         = "__dlq.errors.topic"
+	HeaderPartition     = "__dlq.errors.partition"
+	HeaderOffset        = "__dlq.errors.offset"
+	HeaderGroup         = "__dlq.errors.group"
+	HeaderDeliveryCount = "__dlq.errors.delivery.count"
+	HeaderMessage       = "__dlq.errors.message"
+	// HeaderOmitted is only in a letter that should have the record's key and value, and lacks them. It has the reason.
+	HeaderOmitted = "__chronik.omitted"
+	// HeaderTopicID has the id of the record's topic in hexadecimal. A new topic of the same name has other records.
+	HeaderTopicID = "__chronik.topic.id"
+)
+
+// The values of HeaderOmitted.
+const (
+	tooLarge = "too large" // for the dead-letter topic
+	removed  = "removed"   // by retention or compaction
+)
+
+// messages has Kafka's values of HeaderMessage.
+var messages = map[sharestate.AckType]string{
+	sharestate.Reject:    "Offset rejected by client.",
+	sharestate.Exhausted: "Offset delivery count exceeded the threshold.",
+}
+
+const (
+	readBytes = 256 << 10
+	// sendBytes is the size from which letters are sent, and headerBytes about that of their headers without the names.
+	sendBytes, headerBytes = 512 << 10, 256
+	// maxBatch is the size of the largest batch, which fits into a message between nodes.
+	maxBatch = 32 << 20
+)
+
+// mail makes the letters of one job, and sends them in the order of their offsets.
+type mail struct {
+	w      *Writer
+	job    *Job
+	source metadata.TopicID
+	target *metadata.Partition
+	rules  topicconfig.Values // of the target
+
+	rest   []sharestate.Run // the records that have no letter yet
+	unsent []letter
+	size   int // of unsent
+}
+
+type letter struct {
+	of         sharestate.Run // First is the offset
+	key, value []byte
+	omitted    string
+}
+
+func (m *mail) write(ctx context.Context, copies bool) error {
+	m.rest = slices.Clone(m.job.Letters)
+	for copies && len(m.rest) > 0 {
+		if err := m.copySome(ctx); err != nil {
+			return err
+		}
+	}
+	if err := m.addBelow(ctx, math.MaxInt64, letter{}); err != nil {
+		return err
+	}
+	return m.flush(ctx)
+}
+
+// copySome reads the log once, and adds the letters of all records that it has passed.
+func (m *mail) copySome(ctx context.Context) error {
+	from, gone := m.rest[0].First, letter{omitted: removed}
+	if from >= m.job.Replica.HighWatermark() { // this node is not the leader, or a recovery has lost the record
+		if err := m.job.Replica.ReadIndex(ctx); err != nil {
+			return err
+		}
+		if from >= m.job.Replica.HighWatermark() {
+			return m.addBelow(ctx, math.MaxInt64, gone)
+		}
+	}
+	res, err := m.job.Replica.Read(from, readBytes)
+	defer bytepool.Put(res.Buffer)
+	switch {
+	case errors.Is(err, partition.ErrOffsetOutOfRange) && from < res.LogStartOffset:
+		return m.addBelow(ctx, res.LogStartOffset, gone)
+	case err != nil:
+		return cmp.Or(m.flush(ctx), hint.With(fmt.Errorf("their records cannot be read: %w", err),
+			"repair this, or set errors.deadletterqueue.copy.record.enable=false for the group"))
+	case len(res.Data) == 0:
+		return m.addBelow(ctx, res.HighWatermark, gone)
+	}
+	for b := range res.All() {
+		if len(m.rest) == 0 || b.NextOffset() <= m.rest[0].First {
+			continue
+		}
+		err := b.ForEachPlain(func(r record.Record) error {
+			if err := m.addBelow(ctx, r.Offset, gone); err != nil {
+				return err
+			}
+			return m.addBelow(ctx, r.Offset+1, letter{key: r.Key, value: r.Value})
+		})
+		if err == nil {
+			err = m.addBelow(ctx, b.NextOffset(), gone)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addBelow adds a letter with this content for each record below end that has none yet.
+func (m *mail) addBelow(ctx context.Context, end int64, content letter) error {
+	for len(m.rest) > 0 && m.rest[0].First < end {
+		next := &m.rest[0]
+		m.unsent = append(m.unsent,
+			letter{*next, bytes.Clone(content.key), bytes.Clone(content.value), content.omitted})
+		next.First++
+		if next.First == next.End {
+			m.rest = m.rest[1:]
+		}
+		m.size += headerBytes + len(m.job.Group) + len(content.key) + len(content.value)
+		if m.size < sendBytes {
+			continue
+		}
+		if err := m.flush(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *mail) flush(ctx context.Context) error {
+	letters := m.unsent
+	m.unsent, m.size = nil, 0
+	if len(letters) == 0 {
+		return nil
+	}
+	return m.send(ctx, letters)
+}
+
+// send writes letters in batches that fit into the topic. A letter that is too large loses its key and value.
+func (m *mail) send(ctx context.Context, letters []letter) error {
+	batch, err := m.batchOf(letters)
+	first, half := &letters[0], len(letters)/2
+	switch {
+	case err != nil:
+		return err
+	case len(batch) <= min(m.rules.MaxMessageBytes, maxBatch):
+	case half > 0:
+		if err := m.send(ctx, letters[:half]); err != nil {
+			return err
+		}
+		return m.send(ctx, letters[half:])
+	case first.key != nil || first.value != nil:
+		*first = letter{of: first.of, omitted: tooLarge}
+		return m.send(ctx, letters)
+	}
+	reply := methodAppend.AskLeader(ctx, m.w.opt.Self, m.target.RaftGroup, appendRequest{m.target.RaftGroup, batch})
+	if reply.Err != nil {
+		return hint.With(fmt.Errorf("%s does not take them: %w", m.target.Name(), reply.Err),
+			"repair this topic, or set another errors.deadletterqueue.topic.name for the group")
+	}
+	m.w.sent(m.job.Group, m.target.Topic, letters)
+	return m.job.Done(letters[len(letters)-1].of.First + 1)
+}
+
+// batchOf returns a batch with the compression of the topic, so that its leader stores it with this size.
+func (m *mail) batchOf(letters []letter) ([]byte, error) {
+	var b record.Builder
+	if codec, ok := record.CodecOf(m.rules.Compression); ok {
+		b.Codec = codec
+	}
+	r := record.Record{Timestamp: m.w.opt.Wall().UnixMilli()}
+	add := func(key, value string) {
+		r.Headers = append(r.Headers, record.HeaderField{Key: key, Value: []byte(value)})
+	}
+	for _, l := range letters {
+		reason, deliveries := l.of.Letter()
+		r.Key, r.Value, r.Headers = l.key, l.value, r.Headers[:0]
+		add(HeaderTopic, m.job.Of.Topic)
+		add(HeaderPartition, strconv.Itoa(int(m.job.Of.Partition)))
+		add(HeaderOffset, strconv.FormatInt(l.of.First, 10))
+		add(HeaderGroup, m.job.Group)
+		add(HeaderDeliveryCount, strconv.Itoa(int(deliveries)))
+		add(HeaderMessage, messages[reason])
+		if l.omitted != "" {
+			add(HeaderOmitted, l.omitted)
+		}
+		add(HeaderTopicID, hex.EncodeToString(m.source[:]))
+		b.Append(r)
+	}
+	return b.Build()
+}

@@ -1,0 +1,197 @@
+// Package deadletter writes the dead letters of share groups (KIP-1191). Package sharestate has the order of the steps.
+//
+// A letter is a record in the group's dead-letter topic. Its headers name the record that was given up. With
+// errors.deadletterqueue.copy.record.enable it also has that record's key and value. The letters of partition N go to
+// partition N modulo the number of the topic's partitions.
+//
+// Kafka drops a letter that it cannot write. Here Write returns an error with a remedy, and the letter waits.
+//
+// No ACL is checked, as in Kafka. A group gets letters only for records that a member was allowed to read. It can write
+// them only to a topic that has the nodes' prefix and errors.deadletterqueue.group.enable.
+package deadletter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/storage/partition"
+)
+
+// Options of a Writer. All are needed.
+type Options struct {
+	peers.Self
+	Topics Topics
+}
+
+// Topics has the methods of *kafka.Handler that a Writer uses.
+type Topics interface {
+	// AppendBatch writes to a partition that this node leads, with all checks of Produce but those of rights.
+	AppendBatch(ctx context.Context, g ident.RaftGroupID, batch []byte) error
+	// CreateOnDemand creates a topic with the node's defaults and these settings, unless it exists.
+	CreateOnDemand(ctx context.Context, name string, settings map[string]string) error
+}
+
+// Writer writes the dead letters of a node. All methods may be called from any goroutine.
+type Writer struct {
+	opt Options
+	// turns limits the jobs that run at the same time, and so the memory for their records.
+	turns chan struct{}
+	counts
+}
+
+const (
+	maxJobs = 16
+	// writeTimeout is the time for one change of the metadata or of a dead-letter topic.
+	writeTimeout = 10 * time.Second
+)
+
+// New returns a Writer.
+func New(opt Options) *Writer {
+	return &Writer{
+		opt: opt, turns: make(chan struct{}, maxJobs),
+		counts: counts{written: map[string]int64{}, omissions: map[omission]time.Time{}},
+	}
+}
+
+// methodAppend gives a batch of letters to the leader of their partition.
+var methodAppend = peers.Method[appendRequest, struct{}]{Name: "share.letters", Timeout: writeTimeout}
+
+type appendRequest struct {
+	Partition ident.RaftGroupID `json:"partition"`
+	Batch     []byte            `json:"batch"`
+}
+
+// AddMethods adds the methods that the Writer answers.
+func (w *Writer) AddMethods(m peers.Methods) {
+	methodAppend.Handle(m, func(ctx context.Context, req appendRequest) (struct{}, error) {
+		ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+		defer cancel()
+		return struct{}{}, w.opt.Topics.AppendBatch(ctx, req.Partition, req.Batch)
+	})
+}
+
+// Fate returns what becomes of the records that a group gives up now. A group can have a dead-letter topic only if all
+// nodes know them.
+func (w *Writer) Fate(group string) sharestate.Fate {
+	switch {
+	case w.opt.Metadata.Image().GroupSettings(group).DeadLetterTopic != "":
+		return sharestate.Archive
+	case len(w.opt.Older(metadata.QueueEntries)) > 0:
+		return sharestate.Forget
+	}
+	return sharestate.Count
+}
+
+// Check returns the reason why the settings allow no letters of a group about a topic, with a remedy, or nil.
+func (w *Writer) Check(group, source string) error {
+	img := w.opt.Metadata.Image()
+	settings := img.GroupSettings(group)
+	return w.check(img, &settings, source)
+}
+
+func (w *Writer) check(img *metadata.Image, s *groupconfig.Settings, source string) error {
+	const other = "set another errors.deadletterqueue.topic.name for the group"
+	name := s.DeadLetterTopic
+	refuse := func(cause, remedy string) error { return hint.With(fmt.Errorf("the topic %s %s", name, cause), remedy) }
+	switch t := img.Topic(name); {
+	case name == "":
+	case strings.HasPrefix(name, "__"):
+		return refuse("has an internal name", other)
+	case name == source:
+		return refuse("is the queue itself", other+", or let its members not read this topic")
+	case !strings.HasPrefix(name, s.DeadLetterPrefix):
+		return refuse(fmt.Sprintf("lacks the prefix %q", s.DeadLetterPrefix),
+			other+", or change errors.deadletterqueue.topic.name.prefix of the nodes")
+	case t == nil && !s.DeadLetterAutoCreate:
+		return refuse("does not exist",
+			fmt.Sprintf("'chronik topic create %s --config %s=true' creates it", name, topicconfig.DeadLetters))
+	case t != nil && !w.opt.Settings(img, t).DeadLetters:
+		return refuse("does not allow dead letters",
+			fmt.Sprintf("'chronik topic alter %s --config %s=true' allows them", name, topicconfig.DeadLetters))
+	}
+	return nil
+}
+
+// Replica has the methods of *partition.Partition that a Writer uses.
+type Replica interface {
+	HighWatermark() int64
+	Read(offset int64, maxBytes int) (partition.ReadResult, error)
+	ReadIndex(ctx context.Context) error
+}
+
+// Job is the waiting letters of a group in a partition that this node leads.
+type Job struct {
+	Group   string
+	Of      *metadata.Partition
+	Replica Replica
+	Letters []sharestate.Run // in order, at least one
+	// Done is called when the letters below an offset need no more work. Its error ends the job.
+	Done func(end int64) error
+}
+
+var errDeleted = errors.New("a topic has just been deleted")
+
+// Write writes the letters of a job. If the group has no dead-letter topic any more, it discards them. After an error,
+// the letters that Done has not heard of may be written or not.
+func (w *Writer) Write(ctx context.Context, job *Job) error {
+	select {
+	case w.turns <- struct{}{}:
+		defer func() { <-w.turns }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	img, err := w.image(ctx, job)
+	if err != nil {
+		return err
+	}
+	settings := img.GroupSettings(job.Group)
+	if settings.DeadLetterTopic == "" {
+		w.discard(job)
+		return job.Done(math.MaxInt64)
+	}
+	if err := w.check(img, &settings, job.Of.Topic); err != nil {
+		return err
+	}
+	source, target := img.Topic(job.Of.Topic), img.Topic(settings.DeadLetterTopic)
+	if target == nil || img.Partition(job.Of.RaftGroup) == nil {
+		return errDeleted
+	}
+	m := mail{
+		w: w, job: job, source: source.ID, rules: w.opt.Settings(img, target),
+		target: target.Partitions[int(job.Of.Partition)%len(target.Partitions)],
+	}
+	return m.write(ctx, settings.DeadLetterCopy)
+}
+
+// image returns the metadata for a job. It first creates a dead-letter topic that is missing, if that is allowed.
+func (w *Writer) image(ctx context.Context, job *Job) (_ *metadata.Image, err error) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	img := w.opt.Metadata.Image()
+	switch s := img.GroupSettings(job.Group); {
+	case s.DeadLetterTopic == "": // this node may know less than the leader that gave the records up (rule Q11)
+		err = w.opt.ReadMetadata(ctx)
+	case img.Topic(s.DeadLetterTopic) == nil && w.check(img, &s, job.Of.Topic) == nil:
+		err = w.opt.Topics.CreateOnDemand(ctx, s.DeadLetterTopic, map[string]string{
+			topicconfig.DeadLetters: "true", "message.timestamp.type": "CreateTime",
+		})
+		if err != nil {
+			err = hint.With(fmt.Errorf("the topic %s cannot be created: %w", s.DeadLetterTopic, err),
+				fmt.Sprintf("create it with %s=true", topicconfig.DeadLetters))
+		}
+	default:
+		return img, nil
+	}
+	return w.opt.Metadata.Image(), err
+}

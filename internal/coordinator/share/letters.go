@@ -1,0 +1,172 @@
+package share
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/coordinator/share/deadletter"
+	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/storage/partition"
+)
+
+const (
+	// writeAgainAfter is the pause after dead letters could not be written.
+	writeAgainAfter = time.Second
+	// blockedAfter is the time for which writes must fail before operators are told. An election takes less.
+	blockedAfter = 10 * time.Second
+)
+
+// Letters has the methods of *deadletter.Writer that a queue uses.
+type Letters interface {
+	Fate(group string) sharestate.Fate
+	Check(group, source string) error
+	Write(ctx context.Context, job *deadletter.Job) error
+}
+
+// lettering is the work of a queue on its dead letters.
+type lettering struct {
+	writing  bool // a goroutine writes them
+	reminded bool // the answer to a Read is on its way
+	// err is the error of the last write, from the time failedAt. No write has succeeded since failingSince.
+	err                    error
+	failedAt, failingSince int64
+	logged                 bool // the log has err
+}
+
+// Remind takes a shard's reminder that letters wait in a partition (rule Q12). s has no member.
+func (qs *Queues) Remind(s Source) {
+	leads, epoch := s.Replica.Leader()
+	if !leads {
+		return
+	}
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	q := qs.queueOf(s, epoch)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.letters.reminded {
+		q.letters.reminded = true
+		read := sharestate.Update{Kind: sharestate.Read, Group: q.group, Partition: q.partition}
+		q.outbox.add(item{q: q, update: read})
+	}
+}
+
+// stateRead takes the answer to a Read. p is nil if the State is deleted.
+func (q *queue) stateRead(p *sharestate.State) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.letters.reminded = false
+	if p != nil && (q.state == nil || !q.state.Knows(p)) {
+		q.replace(p)
+	}
+	q.writeLetters()
+}
+
+// hasLetters reports whether letters wait. The lock is held.
+func (q *queue) hasLetters() bool { return q.state != nil && len(q.state.Letters()) > 0 }
+
+// writeLetters starts a goroutine that writes the waiting letters, if it is time for one. The lock is held. The caller
+// is an outbox or has Queues.mu, so Close waits for it.
+func (q *queue) writeLetters() {
+	l := &q.letters
+	pauses := l.err != nil && q.all.now()-l.failedAt < int64(writeAgainAfter)
+	if l.writing || pauses || q.all.life.Err() != nil {
+		return
+	}
+	if !q.hasLetters() {
+		l.err, l.logged = nil, false
+		return
+	}
+	l.writing = true
+	q.all.writers.Go(func() {
+		for job := q.nextJob(nil); job != nil; {
+			job = q.nextJob(q.all.opt.Letters.Write(q.all.life, job))
+		}
+	})
+}
+
+// nextJob takes the result of the last job. It returns the letters that wait now, or nil if the goroutine must end.
+func (q *queue) nextJob(err error) *deadletter.Job {
+	leads := q.leads() && q.all.life.Err() == nil
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if err != nil && leads {
+		q.failed(err)
+	}
+	if err != nil || !leads || !q.hasLetters() {
+		q.letters.writing = false
+		return nil
+	}
+	state, letters := q.state, q.state.Letters()
+	return &deadletter.Job{Group: q.group, Of: q.of, Replica: q.replica, Letters: letters, Done: func(end int64) error {
+		leads := q.leads()
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.letters.err, q.letters.logged = nil, false
+		state.Archived(letters, end) // also after the leadership, which spares the next leader a repetition
+		q.flush()
+		if !leads {
+			return partition.ErrNotLeader
+		}
+		return nil
+	}}
+}
+
+// failed notes the error of a write. The lock is held.
+func (q *queue) failed(err error) {
+	l := &q.letters
+	l.failedAt = q.all.now()
+	if l.err == nil {
+		l.failingSince = l.failedAt
+	}
+	l.err = err
+	if !l.logged && l.isBlocked() {
+		l.logged = true
+		q.all.opt.Log.Warn("dead letters of a share group wait", "share_group", q.group, "group", q.of.Name(), "err",
+			err)
+	}
+}
+
+func (l *lettering) isBlocked() bool {
+	return l.err != nil && l.failedAt-l.failingSince >= int64(blockedAfter)
+}
+
+// blockedLetters returns the number of letters that cannot be written, and the reason.
+func (q *queue) blockedLetters() (int64, error) {
+	leads := q.leads()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !leads || !q.letters.isBlocked() || !q.hasLetters() {
+		return 0, nil
+	}
+	return q.state.WaitingLetters(), q.letters.err
+}
+
+// Problems reports the groups that read from this node and cannot write their dead letters, in a fixed order.
+func (qs *Queues) Problems() (all []api.GroupProblem) {
+	for _, q := range qs.list() {
+		p := api.Problem{Kind: api.DeadLettersWait, Level: api.LevelWarning, RaftGroups: []string{q.of.Name()}}
+		_, err := q.blockedLetters()
+		if err != nil {
+			p.Text = fmt.Sprintf("dead letters from %s wait, and can stop this queue: %v", q.of.Topic, err)
+			p.Advice = cmp.Or(hint.Of(err), "see the other problems") + ". Then they are written. " +
+				"To discard them, remove errors.deadletterqueue.topic.name from the group"
+		} else if err = qs.opt.Letters.Check(q.group, q.of.Topic); err != nil {
+			p.Level, p.Advice = api.LevelNote, hint.Of(err)
+			p.Text = fmt.Sprintf("dead letters from %s cannot be written: %v", q.of.Topic, err)
+		}
+		if err != nil {
+			all = append(all, api.GroupProblem{Group: q.group, Problem: p})
+		}
+	}
+	slices.SortFunc(all, func(a, b api.GroupProblem) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Text, b.Text),
+			slices.Compare(a.RaftGroups, b.RaftGroups))
+	})
+	return all
+}

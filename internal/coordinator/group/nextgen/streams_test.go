@@ -160,6 +160,19 @@ func TestStaticMemberKeepsItsTasksInANewProcess(t *testing.T) {
 	}
 }
 
+// Rule C12.
+func TestStaticMemberWaitsForATaskThatItsNewProcessHas(t *testing.T) {
+	s, join := newStreams(1, 1), streamsJoin("a", "p", counting)
+	join.Instance = "i"
+	s.ask(join)
+	s.settle()
+	s.ask(streamsJoin("b", "q", counting))
+	s.settle()
+	join.Streams = streamsJoin("a", "q", counting).Streams
+	s.ask(join)
+	s.expectTasks(t, "a:; b: (0)")
+}
+
 // Requests come in batches, members change their processes, and target assignments are installed late. Rule C12 always
 // holds, and in the end each task runs.
 func TestRandomStreamsRequests(t *testing.T) {

@@ -1,11 +1,14 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
 import java.util.Random;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
@@ -15,15 +18,15 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /**
  * A producer and a consumer of Kafka's own client, with their default settings. One JVM serves all clusters in turn.
  * Each line of the input is a command: "start SEEDS TOPIC SIZE", "count" or "stop". The answer is one line: the numbers
- * of acknowledged and of consumed records, or the first error.
+ * of acknowledged and of consumed records, or the first error. "share SEEDS TOPIC GROUP MEMBERS" starts members of a
+ * share group instead, which take one record for each poll. A record is acknowledged when its accept is confirmed.
  */
 public class Clients {
   final AtomicLong acknowledged = new AtomicLong();
   final AtomicLong consumed = new AtomicLong();
   final AtomicReference<Throwable> failure = new AtomicReference<>();
   volatile boolean stopping;
-  Thread producing;
-  Thread consuming;
+  final List<Thread> threads = new ArrayList<>();
 
   void start(String seeds, String topic, int size) {
     Map<String, Object> settings = Map.of("bootstrap.servers", seeds);
@@ -32,7 +35,7 @@ public class Clients {
     consumer.assign(partitions);
     consumer.seekToEnd(partitions);
     partitions.forEach(consumer::position);
-    consuming = run(() -> {
+    run(() -> {
       try (consumer) {
         while (!stopping) {
           consumed.addAndGet(consumer.poll(Duration.ofMillis(100)).count());
@@ -41,7 +44,7 @@ public class Clients {
     });
     var producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
     producer.partitionsFor(topic);
-    producing = run(() -> produce(producer, topic, size));
+    run(() -> produce(producer, topic, size));
   }
 
   void produce(KafkaProducer<byte[], byte[]> producer, String topic, int size) {
@@ -62,18 +65,47 @@ public class Clients {
     }
   }
 
-  Thread run(Runnable work) {
+  void share(String seeds, String topic, String group) {
+    Map<String, Object> settings = Map.of(
+        "bootstrap.servers", seeds, "group.id", group, "share.acquire.mode", "record_limit", "max.poll.records", 1);
+    try (var member = new KafkaShareConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
+      member.setAcknowledgementCommitCallback((offsets, error) -> {
+        if (error == null) {
+          offsets.values().forEach(accepted -> acknowledged.addAndGet(accepted.size()));
+        } else if (!stopping) {
+          failure.compareAndSet(null, error);
+        }
+      });
+      member.subscribe(List.of(topic));
+      while (!stopping) {
+        int records = member.poll(Duration.ofMillis(100)).count();
+        if (records > 1) {
+          throw new IllegalStateException("a poll has returned " + records + " records");
+        }
+        consumed.addAndGet(records);
+      }
+    }
+  }
+
+  void startMembers(String seeds, String topic, String group, int members) {
+    for (int i = 0; i < members; i++) {
+      run(() -> share(seeds, topic, group));
+    }
+  }
+
+  void run(Runnable work) {
     var thread = new Thread(work);
     thread.setDaemon(true);
     thread.setUncaughtExceptionHandler((t, error) -> failure.compareAndSet(null, error));
     thread.start();
-    return thread;
+    threads.add(thread);
   }
 
   void stop() throws InterruptedException {
     stopping = true;
-    producing.join();
-    consuming.join();
+    for (Thread thread : threads) {
+      thread.join();
+    }
   }
 
   public static void main(String[] arguments) throws Exception {
@@ -85,6 +117,9 @@ public class Clients {
         if (words[0].equals("start")) {
           clients = new Clients();
           clients.start(words[1], words[2], Integer.parseInt(words[3]));
+        } else if (words[0].equals("share")) {
+          clients = new Clients();
+          clients.startMembers(words[1], words[2], words[3], Integer.parseInt(words[4]));
         } else if (words[0].equals("stop")) {
           clients.stop();
         }

@@ -110,6 +110,8 @@ var targets = []target{
 	{"memory of a group of 1,000 members", "groups", largeGroup, heapOfGroup, "", false, 2, 0},
 	{"share group: throughput", "shares", sharesFull, "accepted", "kafka", true, 1, 0},
 	{"share group: p99 from send to accept", "shares", sharesPaced, "send to accept p99", "kafka", false, 1, 0},
+	{"share group: one job a poll", "shares", jobsSmall, "accepted", "kafka", true, 1.5, 0},
+	{"the same, from large batches", "shares", jobsLarge, "accepted", "kafka", true, 1.5, 0},
 }
 
 // find is the row of a part; without a workload, of the largest fill.

@@ -44,6 +44,11 @@ func shares(ctx context.Context, b *bench, p peer) error {
 		b.skip(p, "shares", "its consumers are of another protocol")
 		return nil
 	}
+	return errors.Join(wholeBatches(ctx, b, p), jobs(ctx, b, p))
+}
+
+// wholeBatches measures members that take many records for each poll.
+func wholeBatches(ctx context.Context, b *bench, p peer) error {
 	if !b.wants(sharesFull) && !b.wants(sharesPaced) {
 		return nil
 	}

@@ -1,10 +1,14 @@
 package kafka
 
 import (
+	"net"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/server/wire"
 )
 
 // renew sends a ShareAcknowledge with IsRenewAck.
@@ -114,5 +118,26 @@ func TestJobOfTenMinutesRunsOnce(t *testing.T) {
 		}
 		works(2 * time.Minute)
 		r.want(a.acknowledge(ackOf(0, 0, accept))+r.start(), "start 1 lag 0")
+	})
+}
+
+// The session, and so the lock, would end with the connection.
+func TestIdleConnectionStaysWhileItsLocksLast(t *testing.T) {
+	withShareGroup(t, func(t *testing.T, r *shareRig) {
+		nc, server := net.Pipe()
+		l := &oneConn{conns: make(chan net.Conn, 1), closed: make(chan struct{})}
+		l.conns <- server
+		s := wire.NewServer(wire.Options{Handler: r.h, MaxFrame: 1 << 20, IdleTimeout: 4 * time.Second})
+		go func() { _ = s.Serve(l) }()
+		defer func() { testkit.NoErr(t, s.Close(t.Context())) }()
+		r.produce(1)
+		req := r.join("a").request(0)
+		testkit.Must(nc.Write(frameOf(req, 1, req.AppendTo(nil))))
+		readResponse(t, nc)
+		began := time.Now()
+		readResponse(t, nc) // until the connection ends
+		if took := time.Since(began); took < 30*time.Second || took > 34*time.Second {
+			t.Errorf("the connection has ended after %v", took)
+		}
 	})
 }

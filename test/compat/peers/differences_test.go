@@ -63,6 +63,10 @@ var storyDifferences = map[string]struct{ chronik, reason string }{
 		"done", "librdkafka gives up an answer after one interval of heartbeats, and these are short",
 	},
 	"kinds, ShareFetch": {"done partition GROUP_ID_NOT_FOUND", "the client learns the reason"},
+	"limits, up to the limit of locks": {
+		"95 records", "with record_limit, share.partition.max.record.locks is not rounded up to the end of a batch",
+	},
+	"limits, unknown mode": {"INVALID_REQUEST", "the client learns the reason"},
 	"acks, at the end": {
 		"done [{acks-0 done, start 6, lag 0}]", "Kafka shows a start offset without the last acknowledgement",
 	},

@@ -19,6 +19,7 @@ const (
 	accept  = 1
 	release = 2
 	reject  = 3
+	renew   = 4
 )
 
 type (
@@ -140,10 +141,10 @@ func (m *sharer) fetch(changes ...func(*shareFetch)) string {
 }
 
 // take fetches until it gets records or an error.
-func (m *sharer) take() (got string) {
+func (m *sharer) take(changes ...func(*shareFetch)) (got string) {
 	m.s.t.Helper()
 	m.s.await(m.id+" gets records", func() bool {
-		got = m.fetch()
+		got = m.fetch(changes...)
 		return got != "done"
 	})
 	return got
@@ -151,6 +152,14 @@ func (m *sharer) take() (got string) {
 
 func (m *sharer) acknowledgeIn(session int32, acks ...ack) string {
 	m.s.t.Helper()
+	resp := m.send(m.acknowledgement(session, acks...))
+	if resp.ErrorCode != 0 {
+		return codeName(resp.ErrorCode)
+	}
+	return codes(resp)
+}
+
+func (m *sharer) acknowledgement(session int32, acks ...ack) *kmsg.ShareAcknowledgeRequest {
 	var p kmsg.ShareAcknowledgeRequestTopicPartition
 	for _, a := range acks {
 		p.AcknowledgementBatches = append(p.AcknowledgementBatches,
@@ -164,12 +173,25 @@ func (m *sharer) acknowledgeIn(session int32, acks ...ack) string {
 			{TopicID: m.s.topicID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{p}},
 		}
 	}
+	return req
+}
+
+func (m *sharer) send(req *kmsg.ShareAcknowledgeRequest) *kmsg.ShareAcknowledgeResponse {
+	m.s.t.Helper()
 	resp := m.conn.ask(req).(*kmsg.ShareAcknowledgeResponse)
-	if resp.ErrorCode != 0 {
-		return codeName(resp.ErrorCode)
+	if resp.ErrorCode == 0 {
+		m.session = req.ShareSessionEpoch + 1
 	}
-	m.session = session + 1
-	return codes(resp)
+	return resp
+}
+
+// acknowledge2 sends version 2. It also returns the duration of locks.
+func (m *sharer) acknowledge2(isRenewAck bool, acks ...ack) string {
+	m.s.t.Helper()
+	req := m.acknowledgement(m.session, acks...)
+	req.Version, req.IsRenewAck = 2, isRenewAck
+	resp := m.send(req)
+	return fmt.Sprintf("%s, %d ms", codes(resp), resp.AcquisitionLockTimeoutMillis)
 }
 
 func (m *sharer) acknowledge(acks ...ack) string { return m.acknowledgeIn(m.session, acks...) }
@@ -353,6 +375,68 @@ func acknowledgements(s *story) {
 	s.note("accept in a fetch", "%s", b.fetch(withAcks(acked(3, 3, accept))))
 	s.note("no record", "%s", a.acknowledge(acked(5, 5, 0)))
 	s.note("at the end", "%s", s.starts(s.name, s.name, 0))
+}
+
+func asRenewal(r *shareFetch) {
+	r.Version, r.IsRenewAck = 2, true
+	r.MaxBytes, r.MinBytes = 0, 0
+	r.MaxRecords, r.MaxWaitMillis = 0, 0
+}
+
+func renewals(s *story) {
+	s.fromTheStart(6)
+	a, b := s.sharer("a").settle(), s.sharer("b").settle()
+	s.note("first records", "%s", a.take())
+	s.note("open a session with IsRenewAck", "%s", b.fetch(asRenewal))
+	s.note("renew", "%s", a.acknowledge2(true, acked(0, 5, renew)))
+	s.note("without IsRenewAck", "%s", a.acknowledge2(false, acked(0, 0, renew)))
+	s.note("IsRenewAck without a renewal", "%s", a.acknowledge2(true, acked(0, 0, accept)))
+	s.note("unknown type", "%s", a.acknowledge2(true, acked(1, 1, 5)))
+	s.note("below the start", "%s", a.acknowledge2(true, acked(0, 0, renew)))
+	s.note("beyond the end", "%s", a.acknowledge2(true, acked(10, 11, renew)))
+	s.note("locked by another member", "%s", b.acknowledge2(true, acked(1, 1, renew)))
+	s.note("a type for each", "%s", a.acknowledge2(true, acked(1, 3, renew, accept, release)))
+	s.note("accepted before", "%s", a.acknowledge2(true, acked(2, 2, renew)))
+	s.note("released before", "%s", a.acknowledge2(true, acked(3, 3, renew)))
+	one := withAcks(acked(1, 1, renew))
+	s.note("a fetch that renews gets no records", "%s", a.fetch(asRenewal, one))
+	s.note("with MaxBytes", "%s", a.fetch(asRenewal, one, func(r *shareFetch) { r.MaxBytes = 1 }))
+	s.note("with MinBytes", "%s", a.fetch(asRenewal, one, func(r *shareFetch) { r.MinBytes = 1 }))
+	s.note("with MaxRecords", "%s", a.fetch(asRenewal, one, func(r *shareFetch) { r.MaxRecords = 1 }))
+	s.note("with MaxWaitMs", "%s", a.fetch(asRenewal, one, func(r *shareFetch) { r.MaxWaitMillis = 1 }))
+	s.note("the released record comes again", "%s", b.take())
+	s.note("a fetch without IsRenewAck", "%s", a.fetch(one, func(r *shareFetch) { r.Version = 2 }))
+	s.note("a fetch that forgets the partition", "%s", a.fetch(asRenewal, one, func(r *shareFetch) {
+		r.ForgottenTopicsData = []kmsg.ShareFetchRequestForgottenTopicsData{
+			{TopicID: s.topicID, Partitions: []int32{0}},
+		}
+	}))
+	a.heartbeat(withShareEpoch(-1))
+	s.note("after leaving the group", "%s", a.acknowledge2(true, acked(1, 1, renew)))
+	s.set("forbid renewals", "share.renew.acknowledge.enable", "false")
+	s.await("renewals are refused", func() bool {
+		return !strings.HasPrefix(a.acknowledge2(true, acked(1, 1, renew)), "done,")
+	})
+	s.note("forbidden", "%s", a.acknowledge2(true, acked(4, 5, accept, renew)))
+	s.note("the accept beside it did not count", "%s", a.acknowledge2(false, acked(4, 4, accept)))
+}
+
+func atMost(records int32) func(*shareFetch) {
+	return func(r *shareFetch) { r.Version, r.ShareAcquireMode, r.MaxRecords = 2, 1, records }
+}
+
+func recordLimits(s *story) {
+	s.set("100 locks", "share.partition.max.record.locks", "100")
+	s.fromTheStart(120)
+	a, b := s.sharer("a").settle(), s.sharer("b").settle()
+	s.note("one record", "%s", a.take(atMost(1)))
+	s.note("three for another member", "%s", b.take(atMost(3)))
+	s.note("none", "%s", a.fetch(atMost(0)))
+	s.note("release", "%s", b.acknowledge(acked(1, 3, release)))
+	s.note("a part of the released records", "%s", a.take(atMost(2)))
+	s.note("released and new records", "%s", a.take(atMost(2)))
+	s.note("up to the limit of locks", "%d records", strings.Count(b.take(atMost(500)), "×"))
+	s.note("unknown mode", "%s", a.fetch(atMost(1), func(r *shareFetch) { r.ShareAcquireMode = 2 }))
 }
 
 func triesOfRecords(s *story) {

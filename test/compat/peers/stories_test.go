@@ -50,6 +50,8 @@ var stories = []struct {
 	{"sharers", shareMembers},
 	{"sessions", shareSessions},
 	{"acks", acknowledgements},
+	{"renewals", renewals},
+	{"limits", recordLimits},
 	{"tries", triesOfRecords},
 	{"progress", shareOffsets},
 	{"settings", groupSettings},

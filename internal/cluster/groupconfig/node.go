@@ -55,6 +55,12 @@ func NewNode(c *config.Config) *Node {
 	return n
 }
 
+// Has reports whether this is the name of one of the node's settings for groups.
+func (n *Node) Has(name string) bool {
+	_, has := n.Values[name]
+	return has
+}
+
 // Effective returns the settings of a group that has these values of its own. It ignores names and values that this
 // release does not know.
 func (n *Node) Effective(own map[string]string) Settings {

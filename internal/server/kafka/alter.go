@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
@@ -272,6 +273,9 @@ func (r *resource) checkOp(op *metadata.ConfigAlterOp) error {
 		return failf(kerr.InvalidRequest, "%q of a single node cannot be altered by request, only %s and %s. Other "+
 			"settings are in the node's configuration, or hold for the whole cluster",
 			op.Name, topicconfig.SendRate, topicconfig.ReceiveRate)
+	case s == nil && r.typ == metadata.ResourceBroker && groupconfig.DefaultNode.Has(op.Name):
+		return failf(kerr.InvalidConfig, "%s cannot be altered by request: set it in the configuration of each node",
+			op.Name)
 	case s == nil && r.typ == metadata.ResourceBroker:
 		return failf(kerr.InvalidConfig, "there is no setting %q for the whole cluster that can be altered by request",
 			op.Name)

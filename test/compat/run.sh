@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The client matrix: each client produces and consumes numbered records against three
 # nodes. Installs the clients it needs; says plainly what it skips. Args: client names.
-# With --install before the names, it only installs them, for test/cluster/mirror, groups and schemas.
+# With --install before the names, it only installs them, for test/cluster/mirror, groups, queues and schemas.
 set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
@@ -156,6 +156,7 @@ prepare kafkajs npm eval '[ -d node_modules/kafkajs ] || npm install --silent --
 prepare java mvn classes java dependency:copy@old
 prepare connect mvn classes connect
 prepare flink mvn classes flink
+prepare queues-java mvn classes queues/java
 prepare schemas-python python3 venv schemas --no-compile --no-deps -r schemas/python/requirements.txt
 prepare schemas-kafkajs npm eval '[ -d schemas/kafkajs/node_modules/avsc ] || npm install --silent --no-audit --no-package-lock --prefix schemas/kafkajs'
 prepare schemas-java mvn classes schemas/java
@@ -240,6 +241,14 @@ fi
 ended
 if [ ${#libraries[@]} -gt 0 ]; then # alone, because on a machine that is too busy the heartbeats of librdkafka time out
   limit=600 check groups env CHRONIK_TEST_CLIENTS="${libraries[*]}" go -C "$root" test -tags long -count=1 -vet=off -run '^Test(OneKill|Streams)$' ./test/compat/groups
+fi
+workers=()
+! prepared queues-java || workers+=(java)
+for name in confluent-kafka franz-go; do
+  [[ " ${libraries[*]} " != *" $name "* ]] || workers+=("$name")
+done
+if [ ${#workers[@]} -gt 0 ]; then # alone, because their locks are short
+  check queues env CHRONIK_TEST_CLIENTS="${workers[*]}" go -C "$root" test -tags long -count=1 -vet=off -v -run '^TestLeaderIsKilled$' ./test/compat/queues
 fi
 serializers=()
 ! want go || serializers+=(franz-go)

@@ -225,7 +225,7 @@ if prepared java; then
   compacted java-2.8 "${old[@]}" Compacted
   security java "${quick[@]}" Security
   check java java -Xmx256m -cp "$classes" Compat "$boot" java "$n"
-  later acl-decisions env CHRONIK_TEST_KAFKA=1 go -C "$root" test -tags long -count=1 -run '^TestDecisions$' ./test/compat/peers
+  later java-peers env CHRONIK_TEST_KAFKA=1 go -C "$root" test -tags long -count=1 -run '^Test(Decisions|Unserved)$' ./test/compat/peers
   check java-missing java -Xmx256m -cp "$classes" Missing "$boot"
   check java-statics java -Xmx256m -cp "$classes" Statics "$boot" statics
   check java-transactions "${quick[@]}" Transactions "$boot" java-txn

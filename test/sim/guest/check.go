@@ -138,6 +138,7 @@ func (c *checker) step() {
 	c.w.racks.step()
 	c.w.load.consumers.step()
 	c.w.load.shares.step()
+	c.w.load.streams.step()
 	c.w.tiers.step()
 	for _, n := range c.w.nodes {
 		r := n.current()
@@ -334,6 +335,9 @@ func (c *checker) end() {
 	}
 	if l.consumers != nil {
 		l.consumers.end()
+	}
+	if l.streams != nil {
+		l.streams.end()
 	}
 	if c.w.racks != nil {
 		c.w.racks.end()

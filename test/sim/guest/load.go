@@ -56,14 +56,15 @@ type load struct {
 	keys   *compaction   // nil: the run has none
 	// consumers is a group with the protocol of KIP-848; nil: the run has none.
 	consumers *consumers
-	shares    *shares // nil: the run has no share group
-	growth    *growth // nil: no topic of the run grows
+	shares    *shares  // nil: the run has no share group
+	streams   *streams // nil: the run has no Streams group
+	growth    *growth  // nil: no topic of the run grows
 }
 
 func newLoad(w *world) *load {
 	l := &load{
 		w: w, acked: map[place]string{}, since: map[string]int{}, txns: newTransactions(w), keys: newCompaction(w),
-		consumers: newConsumers(w), shares: newShares(w), growth: newGrowth(w),
+		consumers: newConsumers(w), shares: newShares(w), growth: newGrowth(w), streams: newStreams(w),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
@@ -101,6 +102,9 @@ func (l *load) prepare() bool {
 		return false
 	}
 	if l.shares != nil && !l.shares.prepare() {
+		return false
+	}
+	if l.streams != nil && !l.streams.prepare() {
 		return false
 	}
 	if l.growth != nil && !l.growth.prepare() {
@@ -162,6 +166,9 @@ func (l *load) start() {
 	}
 	if l.consumers != nil {
 		l.consumers.start()
+	}
+	if l.streams != nil {
+		l.streams.start()
 	}
 	if l.w.racks != nil {
 		l.w.racks.start()

@@ -218,7 +218,7 @@ func (s *session) makeRooms() {
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
 		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote,
-		GroupProblems:    []func() []api.GroupProblem{s.shares.Problems, s.letters.Problems},
+		GroupProblems:    []func() []api.GroupProblem{s.shares.Problems, s.letters.Problems, s.kafka.StreamsProblems},
 		UnknownVariables: s.cfg.Ignored(),
 	})
 }

@@ -1,0 +1,48 @@
+package broker
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"chronik/internal/base/api"
+)
+
+func TestHealthNamesAStreamsGroupWithoutItsTopic(t *testing.T) {
+	inVirtualTime(t, 1, func(t *testing.T, c *trio) {
+		c.Start(1)
+		c.serving(1)
+		versions, none := kversion.Stable(), []kmsg.TaskIDs{}
+		versions.SetMaxKeyVersion(int16(kmsg.StreamsGroupHeartbeat), 1)
+		cl := c.client(1, kgo.MaxVersions(versions))
+		join := kmsg.StreamsGroupHeartbeatRequest{
+			Group: "counts", MemberID: "a", RebalanceTimeoutMillis: 60_000,
+			ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
+			Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{
+				Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
+					{SourceTopics: []string{"words"}},
+				},
+			},
+		}
+		eventually(t, "the member joins", func() error {
+			find := kmsg.FindCoordinatorRequest{CoordinatorKey: join.Group} // it creates the coordinators
+			if _, err := find.RequestWith(t.Context(), cl); err != nil {
+				return err
+			}
+			resp, err := join.RequestWith(t.Context(), cl.Broker(1))
+			if err != nil {
+				return err
+			}
+			return kerr.ErrorForCode(resp.ErrorCode)
+		})
+		const text = `group "counts": the Streams application cannot run: Source topics words are missing`
+		named := func(p api.Problem) bool { return p.Kind == api.StreamsNotReady && p.Text == text }
+		if h := c.broker(1).Source().Health(t.Context()); !h.Healthy || !slices.ContainsFunc(h.Problems, named) {
+			t.Errorf("%+v", h)
+		}
+	})
+}

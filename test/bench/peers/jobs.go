@@ -59,11 +59,14 @@ func (b *bench) workOff(ctx context.Context, c *cluster, java *javaClients, work
 	if err := errors.Join(createTopics(ctx, c, l.Partitions, l.Topics...), beginAtEarliest(ctx, c)); err != nil {
 		return err
 	}
-	start := fmt.Sprintf("share %s %s %s %d", strings.Join(l.Seeds, ","), l.Topics[0], shareGroup, shareMembers)
-	if _, err := java.ask(start); err != nil {
+	written, err := fillTopic(ctx, l, leastJobs*int64(l.Size))
+	if err != nil {
 		return err
 	}
-	var written, done int64
+	if err := java.startMembers(ctx, l); err != nil {
+		return err
+	}
+	var done int64
 	var rate float64
 	var cost meter
 	for counts, warm := time.Now().Add(l.Warm), false; !warm; {
@@ -93,8 +96,23 @@ func (b *bench) workOff(ctx context.Context, c *cluster, java *javaClients, work
 	b.note(c.peer, workload, "accepted", "1/s", rate)
 	b.note(c.peer, workload, "processor time of all nodes for a job", "µs",
 		1e6*cost.used.Seconds()/l.For.Seconds()/rate)
-	_, err := java.ask("stop")
+	_, err = java.ask("stop")
 	return err
+}
+
+// startMembers returns after the first accept. Before that, a new cluster makes the state of its coordinators.
+func (j *javaClients) startMembers(ctx context.Context, l load) error {
+	start := fmt.Sprintf("share %s %s %s %d", strings.Join(l.Seeds, ","), l.Topics[0], shareGroup, shareMembers)
+	if _, err := j.ask(start); err != nil {
+		return err
+	}
+	return await(ctx, 200*time.Millisecond, func() error {
+		counts, err := j.Count()
+		if err == nil && counts.Records == 0 {
+			return errors.New("the members have accepted no record")
+		}
+		return err
+	})
 }
 
 // acceptsDuring waits, and returns the confirmed accepts a second in this time, and their total.

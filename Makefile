@@ -139,6 +139,9 @@ compat.groups = test/compat/run.sh --install confluent-kafka aiokafka && CHRONIK
 # Workers of share groups: a job of ten minutes, and their pauses after each kind of fault.
 compat.queues = test/compat/run.sh --install queues-java confluent-kafka && CHRONIK_FULL=1 \
 	CHRONIK_TEST_CLIENTS='java confluent-kafka franz-go' $(TEST) -timeout 60m ./test/compat/queues
+# Kafka Streams with its own protocol: more kills, queries, static members, Kafka's tool, and bad input beside Kafka.
+compat.streams = test/compat/run.sh --install streams && CHRONIK_FULL=1 CHRONIK_TEST_CLIENTS=java \
+	$(KAFKA) ./test/compat/streams
 # The same requests to Apache Kafka get the same answers.
 compat.kafka = $(KAFKA) -p 1 ./test/compat/peers ./test/harness/apache && \
 	$(KAFKA) ./test/secure -run '^TestImportFromKafka$$'
@@ -163,7 +166,7 @@ compat.schemas = test/compat/run.sh --install schemas-python schemas-kafkajs sch
 # The Helm chart in a real API server, from micromamba. As root, also its pods as processes.
 compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
 	go test -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer|Pods)'
-compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka|kubernetes|migrating|mirror|queues|registry|s3|schemas)
+compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka|kubernetes|migrating|mirror|queues|registry|s3|schemas|streams)
 	$(call variant,clients)
 
 examples: ## run the programs of Getting started and of Test with Chronik (python3, java, mvn, npm)
@@ -219,7 +222,7 @@ nightly: ## the tests named TestNightly..., limits of time, the race detector, f
 	$(MAKE) compat WHAT=azure
 
 full: lint test systems console chart race long examples ## everything; takes hours
-	for what in clients connect groups queues schemas kafka mirror kubernetes; do $(MAKE) compat WHAT=$$what || exit; done
+	for what in clients connect groups queues streams schemas kafka mirror kubernetes; do $(MAKE) compat WHAT=$$what || exit; done
 	$(MAKE) crash sim
 	for what in kill storm rounds txn; do $(MAKE) chaos WHAT=$$what || exit; done
 	for what in shares limits balance transfer input start; do $(MAKE) stress WHAT=$$what || exit; done

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The client matrix: each client produces and consumes numbered records against three
 # nodes. Installs the clients it needs; says plainly what it skips. Args: client names.
-# With --install before the names, it only installs them, for test/cluster/mirror, groups, queues and schemas.
+# With --install before the names, it only installs them, for test/cluster/mirror, groups, queues, schemas and streams.
 set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
@@ -157,6 +157,7 @@ prepare java mvn classes java dependency:copy@old
 prepare connect mvn classes connect
 prepare flink mvn classes flink
 prepare queues-java mvn classes queues/java
+prepare streams mvn classes streams/java
 prepare schemas-python python3 venv schemas --no-compile --no-deps -r schemas/python/requirements.txt
 prepare schemas-kafkajs npm eval '[ -d schemas/kafkajs/node_modules/avsc ] || npm install --silent --no-audit --no-package-lock --prefix schemas/kafkajs'
 prepare schemas-java mvn classes schemas/java
@@ -216,6 +217,7 @@ if prepared kafkajs; then
   security kafkajs node security_kafkajs.js
   printed js env NODE_PATH="$here/node_modules" node
 fi
+! prepared streams || later streams env CHRONIK_TEST_CLIENTS=java go -C "$root" test -tags long -count=1 -vet=off -run '^TestKills$' ./test/compat/streams
 if prepared java; then
   classes=java/target/classes:$(cat java/target/classpath)
   quick=(java -Xmx256m -XX:TieredStopAtLevel=1 -cp "$classes")

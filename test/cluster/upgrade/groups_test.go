@@ -331,7 +331,7 @@ func (k *keptGroups) checkShare() {
 	}}
 	found := 0
 	for _, c := range testkit.Must(describe.RequestWith(k.ctx, k.cl)).Resources[0].Configs {
-		if c.Value != nil && keptSettings[c.Name] == *c.Value {
+		if want, kept := keptSettings[c.Name]; kept && c.Value != nil && *c.Value == want {
 			found++
 		}
 	}

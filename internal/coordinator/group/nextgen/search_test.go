@@ -315,10 +315,10 @@ func (s *exhaustive) coordinatorSteps(w world, take step) {
 
 // targets returns the possible target assignments, as the roles of one member and of the other one.
 func (s *exhaustive) targets() [][2]role {
-	switch {
-	case s.processes[0] == "":
+	switch s.processes[0] {
+	case "":
 		return [][2]role{{active, lacks}}
-	case s.processes[0] == s.processes[1]:
+	case s.processes[1]:
 		return [][2]role{{active, lacks}, {standby, lacks}}
 	}
 	return [][2]role{{active, standby}}

@@ -54,7 +54,7 @@ func (p *State) Allows(o *Update) bool {
 	switch o.Kind {
 	case Open:
 		return p == nil && o.Offset >= 0
-	case Restart, Write:
+	case Restart, Write, writeGivenUp:
 		return p != nil && p.Number == o.Number
 	case Delete:
 		return p != nil

@@ -449,6 +449,37 @@ export interface CreatedUser {
   dry_run: boolean;
 }
 
+/** DeadLetter stands for a job that a share group has given up. */
+export interface DeadLetter {
+  /** `id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17. */
+  id: string;
+  time: string;
+  /** `topic`, `partition` and `offset` are the place of the job. */
+  topic: string;
+  partition: number;
+  offset: number;
+  tries: number;
+  /** `rejected`: a member has rejected the job. Otherwise it has used up its tries. */
+  rejected: boolean;
+  /** `handled`: the job was sent back, or the letter was dismissed. */
+  handled: boolean;
+  /** `key` and `value` have the first bytes of the letter's copy of the job. They are null without a copy. */
+  key: string | null;
+  value: string | null;
+}
+
+/** DeadLetters has the dead letters of a share group. */
+export interface DeadLetters {
+  group: string;
+  /** `topic` is the dead-letter topic. It is empty if the group has none. */
+  topic: string;
+  /** `letters` has the oldest letter first. */
+  letters: DeadLetter[] | null;
+  /** `more`: the list has reached a limit, and later letters are missing. */
+  more: boolean;
+  warnings?: string[];
+}
+
 /** Decoded is a key or value that begins with the id of a schema. */
 export interface Decoded {
   schema_id: number;
@@ -1526,6 +1557,39 @@ export interface RestorePointRange {
 export interface RestorePoints {
   /** the oldest first */
   moments: RestorePointRange[] | null;
+}
+
+/** Retried is the result of a Retry. */
+export interface Retried {
+  group: string;
+  dry_run: boolean;
+  letters: RetriedLetter[] | null;
+  /** `more`: the request has reached a limit. It must be repeated for the letters that are missing here. */
+  more: boolean;
+  warnings?: string[];
+}
+
+/** RetriedLetter says what has become of a letter. */
+export interface RetriedLetter {
+  /** `id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17. */
+  id: string;
+  time: string;
+  /** `topic`, `partition` and `offset` are the place of the job. */
+  topic: string;
+  partition: number;
+  offset: number;
+  tries: number;
+  /** `rejected`: a member has rejected the job. Otherwise it has used up its tries. */
+  rejected: boolean;
+  /** `handled`: the job was sent back, or the letter was dismissed. */
+  handled: boolean;
+  /** `key` and `value` have the first bytes of the letter's copy of the job. They are null without a copy. */
+  key: string | null;
+  value: string | null;
+  /** `new_offset` is the offset of the new job in the same partition; -1 if nothing was sent. */
+  new_offset: number;
+  /** `error` is the reason why the job cannot be sent. Its letter keeps waiting. */
+  error?: string;
 }
 
 /** Security is how a node is protected, for 'chronik security check'. */

@@ -956,6 +956,89 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/groups/dead-letters:
+    get:
+      tags: [Groups]
+      operationId: getGroupsDeadLetters
+      summary: List the dead letters of a share group, the oldest first
+      description: 'Right: Describe and DescribeConfigs on the group, Describe on the group `GROUP.retried`, and Read on the dead-letter topic.'
+      parameters:
+        - name: group
+          in: query
+          description: The name of the consumer group or share group.
+          required: true
+          schema: {type: string}
+        - name: handled
+          in: query
+          description: Also list the letters that were sent back or dismissed.
+          schema: {type: boolean}
+        - name: limit
+          in: query
+          description: The highest number of letters in the answer.
+          schema: {type: integer, minimum: 1, maximum: 100000, default: 1000}
+        - name: topic
+          in: query
+          description: The dead-letter topic, if it is not the group's present one.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/DeadLetters'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/groups/retry:
+    post:
+      tags: [Groups]
+      operationId: postGroupsRetry
+      summary: Send the jobs of dead letters back to their queue, or dismiss the letters
+      description: |-
+        The request needs `id` or `all`. Each group that reads the queue's topic gets the jobs again.
+
+        Right: Those for the list, Read on the group `GROUP.retried`, and Read and Write on the queue's topic.
+      parameters:
+        - name: group
+          in: query
+          description: The name of the consumer group or share group.
+          required: true
+          schema: {type: string}
+        - name: all
+          in: query
+          description: Choose all letters that wait.
+          schema: {type: boolean}
+        - name: dismiss
+          in: query
+          description: Send nothing, and only note the letters as handled.
+          schema: {type: boolean}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+        - name: handled
+          in: query
+          description: Allow the ids of letters that were sent back or dismissed.
+          schema: {type: boolean}
+        - name: id
+          in: query
+          description: The id of a letter, such as `0:17`.
+          schema: {type: array, items: {type: string}}
+        - name: topic
+          in: query
+          description: The dead-letter topic, if it is not the group's present one.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Retried'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/groups/reset:
     post:
       tags: [Groups]
@@ -3126,6 +3209,49 @@ components:
           type: string
         superuser: {type: boolean}
         dry_run: {type: boolean}
+    DeadLetter:
+      description: DeadLetter stands for a job that a share group has given up.
+      type: object
+      required: [id, time, topic, partition, offset, tries, rejected, handled, key, value]
+      properties:
+        id:
+          description: '`id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17.'
+          type: string
+        time: {type: string, format: date-time}
+        topic:
+          description: '`topic`, `partition` and `offset` are the place of the job.'
+          type: string
+        partition: {type: integer, format: int32}
+        offset: {type: integer, format: int64}
+        tries: {type: integer, format: int64}
+        rejected:
+          description: '`rejected`: a member has rejected the job. Otherwise it has used up its tries.'
+          type: boolean
+        handled:
+          description: '`handled`: the job was sent back, or the letter was dismissed.'
+          type: boolean
+        key:
+          description: '`key` and `value` have the first bytes of the letter''s copy of the job. They are null without a copy.'
+          type: [string, "null"]
+          contentEncoding: base64
+        value: {type: [string, "null"], contentEncoding: base64}
+    DeadLetters:
+      description: DeadLetters has the dead letters of a share group.
+      type: object
+      required: [group, topic, letters, more]
+      properties:
+        group: {type: string}
+        topic:
+          description: '`topic` is the dead-letter topic. It is empty if the group has none.'
+          type: string
+        letters:
+          description: '`letters` has the oldest letter first.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/DeadLetter'}
+        more:
+          description: '`more`: the list has reached a limit, and later letters are missing.'
+          type: boolean
+        warnings: {type: array, items: {type: string}}
     Decoded:
       description: Decoded is a key or value that begins with the id of a schema.
       type: object
@@ -4674,6 +4800,51 @@ components:
           description: the oldest first
           type: [array, "null"]
           items: {$ref: '#/components/schemas/RestorePointRange'}
+    Retried:
+      description: Retried is the result of a Retry.
+      type: object
+      required: [group, dry_run, letters, more]
+      properties:
+        group: {type: string}
+        dry_run: {type: boolean}
+        letters: {type: [array, "null"], items: {$ref: '#/components/schemas/RetriedLetter'}}
+        more:
+          description: '`more`: the request has reached a limit. It must be repeated for the letters that are missing here.'
+          type: boolean
+        warnings: {type: array, items: {type: string}}
+    RetriedLetter:
+      description: RetriedLetter says what has become of a letter.
+      type: object
+      required: [id, time, topic, partition, offset, tries, rejected, handled, key, value, new_offset]
+      properties:
+        id:
+          description: '`id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17.'
+          type: string
+        time: {type: string, format: date-time}
+        topic:
+          description: '`topic`, `partition` and `offset` are the place of the job.'
+          type: string
+        partition: {type: integer, format: int32}
+        offset: {type: integer, format: int64}
+        tries: {type: integer, format: int64}
+        rejected:
+          description: '`rejected`: a member has rejected the job. Otherwise it has used up its tries.'
+          type: boolean
+        handled:
+          description: '`handled`: the job was sent back, or the letter was dismissed.'
+          type: boolean
+        key:
+          description: '`key` and `value` have the first bytes of the letter''s copy of the job. They are null without a copy.'
+          type: [string, "null"]
+          contentEncoding: base64
+        value: {type: [string, "null"], contentEncoding: base64}
+        new_offset:
+          description: '`new_offset` is the offset of the new job in the same partition; -1 if nothing was sent.'
+          type: integer
+          format: int64
+        error:
+          description: '`error` is the reason why the job cannot be sent. Its letter keeps waiting.'
+          type: string
     Security:
       description: Security is how a node is protected, for 'chronik security check'.
       type: object

@@ -46,6 +46,10 @@ chronik group reset billing --topic orders --shift-by -1
 chronik group delete billing
 chronik group alter jobs --config share.auto.offset.reset=earliest
 chronik group settings jobs
+chronik group dead-letters jobs
+chronik group retry jobs 0:17 0:18
+chronik group retry jobs --all --dry-run
+chronik group dismiss jobs 0:19
 chronik txn list
 chronik txn describe payments
 chronik txn abort payments

@@ -79,6 +79,7 @@ var changes = map[string]string{
 	"/v1/backup/topics/{topic}/restore": "as=new&at=last",
 	"/v1/groups/reset":                  "group=constructor&topic=orders&to=latest",
 	"/v1/groups/reset-all":              "group=constructor&to=latest",
+	"/v1/groups/retry":                  "group=jobs&all=true",
 	"/v1/groups/settings":               "group=constructor&config=share.auto.offset.reset=earliest",
 	"/v1/transactions/abort":            "transactional_id=open",
 	"/v1/users":                         "user=new",
@@ -89,6 +90,9 @@ var changes = map[string]string{
 // changesNothing sends a request to each POST route of package admin, as a script with a password does.
 func (m manager) changesNothing(password string) {
 	openTransaction(m.c, "open", "unread")
+	m.shell(`chronik group reset jobs --topic orders --create --share
+		chronik topic create dlq.jobs --config errors.deadletterqueue.group.enable=true
+		chronik group alter jobs --config errors.deadletterqueue.topic.name=dlq.jobs`)
 	viewer, err := clientconfig.Read(m.c.ClientFile())
 	if err != nil {
 		m.tb.Fatal(err)

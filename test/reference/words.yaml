@@ -332,6 +332,30 @@ sections:
         right: AlterConfigs on the group.
         required: [group]
         parameters: {group: , config: , delete_config: , dry_run: }
+      - route: GET /v1/groups/dead-letters
+        summary: List the dead letters of a share group, the oldest first
+        right: >-
+          Describe and DescribeConfigs on the group, Describe on the group `GROUP.retried`, and Read on the dead-letter
+          topic.
+        required: [group]
+        parameters:
+          group:
+          topic: The dead-letter topic, if it is not the group's present one.
+          handled: Also list the letters that were sent back or dismissed.
+          limit: The highest number of letters in the answer.
+      - route: POST /v1/groups/retry
+        summary: Send the jobs of dead letters back to their queue, or dismiss the letters
+        description: The request needs `id` or `all`. Each group that reads the queue's topic gets the jobs again.
+        right: Those for the list, Read on the group `GROUP.retried`, and Read and Write on the queue's topic.
+        required: [group]
+        parameters:
+          group:
+          topic: The dead-letter topic, if it is not the group's present one.
+          id: The id of a letter, such as `0:17`.
+          all: Choose all letters that wait.
+          handled: Allow the ids of letters that were sent back or dismissed.
+          dismiss: Send nothing, and only note the letters as handled.
+          dry_run:
       - route: POST /v1/groups/reset
         summary: Set the offsets of a group in one topic
         description: The group must have no members. In a share group, this sets the start offsets.

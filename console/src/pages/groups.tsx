@@ -6,6 +6,7 @@ import { count, counted, position, visible } from "../format";
 import { LagChart, Trend, growth, useLagHistory, valuesOf } from "../lag";
 import { Badge, Check, type Column, Failure, Pending, PositionHelp, Section, Table, type Tone } from "../parts";
 import type { Committed, Group, GroupDetail, GroupKind, GroupList, GroupState, Member, ResetOffset, ResetResult } from "../types";
+import { DeadLetterList } from "./dead-letters";
 import { GroupSettings } from "./settings";
 import { topicLink } from "./topics";
 
@@ -136,6 +137,7 @@ export function GroupPage(props: { group: string }) {
           <Section title="Members">
             <Table label="Members" columns={memberColumns(data.kind)} rows={data.members} rowKey={(m) => m.member} empty="No consumer is connected." />
           </Section>
+          {data.kind === "share" && <DeadLetterList group={data.group} onDone={reload} />}
           <ResetForm group={data} onDone={reload} />
           {data.kind !== "classic" && <GroupSettings group={data.group} kind={data.kind} />}
         </>

@@ -27,7 +27,7 @@ func Command() *cobra.Command {
 	}
 	b.Register(c)
 	c.AddCommand(newList(&b), newDescribe(&b), newReset(&b), newDelete(&b),
-		newSettings(&b), newAlter(&b))
+		newSettings(&b), newAlter(&b), newDeadLetters(&b), newRetry(&b), newDismiss(&b))
 	return c
 }
 

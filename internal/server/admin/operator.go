@@ -104,6 +104,8 @@ func (s *Server) operatorRoutes() []route {
 			return listed("configs", list, err)
 		})},
 		{"POST /v1/groups/settings", anyUser, s.operate(alterGroup)},
+		{"GET /v1/groups/dead-letters", anyUser, s.operate(deadLetters)},
+		{"POST /v1/groups/retry", anyUser, s.operate(retryLetters)},
 		{"GET /v1/transactions", anyUser, s.operate(transactions)},
 		{"POST /v1/transactions/abort", anyUser, s.operate(abort)},
 		{"GET /v1/users", anyUser, s.operate(lists("users", (*cluster).Users))},

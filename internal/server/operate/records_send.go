@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,37 +80,28 @@ func batchOf(r record.Record) *record.Builder {
 // SendAgain writes a copy of the record at an offset to the end of its partition. The copy has the same key, value and
 // headers, and the present time.
 func (c *Cluster) SendAgain(ctx context.Context, to Sending, offset int64) (*Sent, error) {
-	var batch *record.Builder
-	s, err := c.newSearch(ctx, &Search{Topic: to.Topic, Partition: to.Partition, From: Position{Offset: offset}})
+	s, err := newRecordReader(ctx, c, to.Topic, to.Partition)
 	if err != nil {
 		return nil, err
 	}
-	s.onFound = func(r record.Record) {
-		if r.Offset == offset {
-			r.Timestamp = time.Now().UnixMilli()
-			batch = batchOf(r)
-		}
+	r, err := s.at(ctx, offset)
+	if err != nil {
+		return nil, err
 	}
-	p := s.parts[0]
-	for p.next <= offset && p.unfinished() {
-		s.read(ctx, s.parts, 1)
-		p.err = cmp.Or(p.err, ctx.Err())
-	}
-	if p.err != nil {
-		return nil, fmt.Errorf("%s: %w", partitionName(to.Topic, to.Partition), p.err)
-	}
-	if batch == nil {
+	if r == nil {
 		return nil, api.Errorf(api.ErrConflict, "%s has no record at offset %d", partitionName(to.Topic, to.Partition),
 			offset)
 	}
-	s.mark(ctx, p.found)
-	if outcome := p.found[0].Transaction; outcome != OutcomeCommitted && !to.Uncommitted {
+	found := s.parts[0].found[:1]
+	s.mark(ctx, found)
+	if outcome := found[0].Transaction; outcome != OutcomeCommitted && !to.Uncommitted {
 		return nil, api.Errorf(api.ErrConflict,
 			"the record at offset %d of %s belongs to %s. Consumers with read_committed "+
 				"would get the copy like a committed record. uncommitted=true sends it anyway",
 			offset, partitionName(to.Topic, to.Partition), outcome.Describe())
 	}
-	return c.write(ctx, s.topic, to, batch)
+	r.Timestamp = time.Now().UnixMilli()
+	return c.write(ctx, s.topic, to, batchOf(*r))
 }
 
 // write sends one request and never repeats it, so that the record cannot arrive twice.

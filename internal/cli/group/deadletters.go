@@ -1,0 +1,194 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+const topicUsage = "the dead-letter topic, if it is not the group's present one"
+
+func newDeadLetters(b *connect.Bootstrap) *cobra.Command {
+	var l ui.Listing
+	var q operate.LetterQuery
+	c := &cobra.Command{
+		Use: "dead-letters GROUP", Short: "list the jobs that a share group has given up", Args: cobra.ExactArgs(1),
+		Long: `List the jobs that a share group has given up, the oldest first.
+
+A member has rejected them, or they have used up their tries. The group needs a dead-letter topic for this:
+
+    chronik topic create dlq.jobs --config errors.deadletterqueue.group.enable=true
+    chronik group alter GROUP --config errors.deadletterqueue.topic.name=dlq.jobs \
+      --config errors.deadletterqueue.copy.record.enable=true
+
+'chronik group retry' sends their jobs back, and 'chronik group dismiss' takes letters off the list.`,
+		RunE: func(c *cobra.Command, args []string) error {
+			q.Group = args[0]
+			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				found, err := operate.Letters{Cluster: cl}.List(ctx, q)
+				switch {
+				case err != nil:
+					return err
+				case found.Topic == "":
+					return operate.ErrNoDeadLetterTopic(q.Group)
+				case found.More:
+					found.Warnings = append(found.Warnings, "These are only the oldest letters.")
+				}
+				ui.Warn(c.ErrOrStderr(), found.Warnings...)
+				return printLetters(c.OutOrStdout(), &l, found)
+			})
+		},
+	}
+	l.Register(c)
+	c.Flags().StringVar(&q.Topic, "topic", "", topicUsage)
+	c.Flags().BoolVar(&q.Handled, "handled", false, "also list the letters that were sent back or dismissed")
+	return c
+}
+
+func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error {
+	if len(found.Letters) == 0 && !l.AsJSON() {
+		_, err := fmt.Fprintf(w, "no dead letters of %s wait in %s\n", found.Group, found.Topic)
+		return err
+	}
+	var rows [][]string
+	for i := range found.Letters {
+		one := &found.Letters[i]
+		rows = append(rows, []string{
+			one.ID, ui.Either(one.Handled, "handled", "waiting"), one.Time.Local().Format(time.DateTime),
+			one.Topic, fmt.Sprint(one.Partition), fmt.Sprint(one.Offset),
+			ui.Either(one.Rejected, "rejected", "out of tries"), fmt.Sprint(one.Tries),
+			preview(one.Value), preview(one.Key),
+		})
+	}
+	header := []string{"ID", "STATE", "GIVEN UP", "TOPIC", "PARTITION", "OFFSET", "REASON", "TRIES", "VALUE"}
+	return l.PrintWide(w, found, header, []string{"KEY"}, rows)
+}
+
+// preview returns the beginning of a key or value, without characters that a terminal would obey.
+func preview(b []byte) string {
+	const shown = 40
+	quoted := strconv.Quote(string(b))
+	text := []rune(strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`))
+	if len(text) > shown {
+		return string(text[:shown]) + "..."
+	}
+	return ui.OrDash(string(text))
+}
+
+// retryFlags are the flags of 'chronik group retry' and 'chronik group dismiss'.
+type retryFlags struct {
+	ui.Listing
+	operate.Retry
+	all     bool
+	consent ui.Consent
+}
+
+func newRetry(b *connect.Bootstrap) *cobra.Command {
+	f := &retryFlags{}
+	c := f.command(b, "retry", "send the jobs of dead letters back to their queue",
+		`Send the jobs of dead letters back to their queue. 'chronik group dead-letters' shows the ids.
+
+Each job becomes a new record at the end of its partition, with its key, value and headers. So each group that reads
+the topic gets it again. The group GROUP.retried notes the letters that are handled.`)
+	c.Flags().BoolVar(&f.Handled, "again", false, "allow the ids of letters that were sent back or dismissed")
+	return c
+}
+
+func newDismiss(b *connect.Bootstrap) *cobra.Command {
+	f := &retryFlags{Retry: operate.Retry{Dismiss: true}}
+	return f.command(b, "dismiss", "take dead letters off the list, without sending their jobs",
+		`Take dead letters off the list, without sending their jobs. 'chronik group dead-letters' shows the ids.
+
+The letters stay in their topic. 'chronik group retry --again' can still send their jobs.`)
+}
+
+func (f *retryFlags) command(b *connect.Bootstrap, name, short, long string) *cobra.Command {
+	c := &cobra.Command{
+		Use: name + " GROUP [ID...]", Short: short, Args: cobra.MinimumNArgs(1),
+		Long: long + "\n\nWith --all, the command asks first at a terminal.",
+		RunE: func(c *cobra.Command, args []string) error {
+			f.Group, f.IDs = args[0], args[1:]
+			switch {
+			case f.all == (len(f.IDs) > 0):
+				return ui.Usagef("give either the ids of letters, such as 0:17, or --all")
+			case f.all && f.Handled:
+				return ui.Usagef("--again needs the ids of letters")
+			case f.all && !f.DryRun:
+				if err := f.consent.Get(c, name+" all dead letters of "+f.Group); err != nil {
+					return err
+				}
+			}
+			return f.run(c, b)
+		},
+	}
+	f.Listing.Register(c)
+	f.consent.Register(c)
+	c.Flags().StringVar(&f.Topic, "topic", "", topicUsage)
+	c.Flags().BoolVar(&f.all, "all", false, "choose all letters that wait")
+	c.Flags().BoolVar(&f.DryRun, "dry-run", false, "print the letters and change nothing")
+	return c
+}
+
+// run has no limit of time, because there may be many large jobs.
+func (f *retryFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
+	cl, err := b.Client(c.Context())
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	done, err := operate.Letters{Cluster: operate.New(cl, nil)}.Retry(c.Context(), &f.Retry)
+	if err != nil && (done == nil || len(done.Letters) == 0) {
+		return err
+	}
+	if done.More {
+		done.Warnings = append(done.Warnings, "These are only the oldest letters. Repeat the command for the others.")
+	}
+	ui.Warn(c.ErrOrStderr(), done.Warnings...)
+	return cmp.Or(err, f.report(c.OutOrStdout(), done), failedLetters(done))
+}
+
+func (f *retryFlags) report(w io.Writer, done *operate.Retried) error {
+	did := ui.Either(f.Dismiss, "dismissed", "sent back")
+	if f.DryRun {
+		did = "would be " + did
+	}
+	var rows [][]string
+	for i := range done.Letters {
+		one := &done.Letters[i]
+		result := cmp.Or(one.Error, did)
+		if one.NewOffset >= 0 {
+			result += fmt.Sprintf(" as offset %d", one.NewOffset)
+		}
+		rows = append(rows, []string{one.ID, one.Topic, fmt.Sprint(one.Partition), fmt.Sprint(one.Offset), result})
+	}
+	if len(rows) == 0 && !f.AsJSON() {
+		_, err := fmt.Fprintf(w, "no dead letters of %s wait\n", f.Group)
+		return err
+	}
+	return f.Print(w, done, []string{"ID", "TOPIC", "PARTITION", "OFFSET", "RESULT"}, rows)
+}
+
+func failedLetters(done *operate.Retried) error {
+	failed := 0
+	for i := range done.Letters {
+		if done.Letters[i].Error != "" {
+			failed++
+		}
+	}
+	if failed == 0 {
+		return nil
+	}
+	return hint.With(fmt.Errorf("%s cannot be sent back", ui.Counted(failed, "job")),
+		"their letters keep waiting. 'chronik group dismiss' takes them off the list")
+}

@@ -1,0 +1,194 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/server/operate"
+)
+
+// withDeadLetters returns an operator whose share group jobs reads orders, and has a dead-letter topic.
+func withDeadLetters(t *testing.T) *operator {
+	t.Helper()
+	o := newOperator(t)
+	o.shows("group reset jobs --topic orders --create --share")
+	o.refuses("group dead-letters jobs", "has no dead-letter topic")
+	o.refuses("group retry jobs --all", "has no dead-letter topic")
+	o.shows("topic create dlq.jobs --partitions 1 --config errors.deadletterqueue.group.enable=true")
+	o.shows("group alter jobs --config errors.deadletterqueue.topic.name=dlq.jobs " +
+		"--config errors.deadletterqueue.copy.record.enable=true")
+	o.shows("group dead-letters jobs", "no dead letters of jobs wait in dlq.jobs")
+	return o
+}
+
+// work takes n jobs, and gives each the same answer.
+func (o *operator) work(n int, ack kgo.AckStatus) (jobs []*kgo.Record) {
+	o.t.Helper()
+	cl := o.client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(50*time.Millisecond))
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(o.t.Context(), time.Minute)
+	defer cancel()
+	for len(jobs) < n {
+		records := cl.PollFetches(ctx).Records()
+		cl.MarkAcks(ack, records...)
+		testkit.NoErr(o.t, ctx.Err())
+		testkit.NoErr(o.t, cl.FlushAcks(ctx))
+		jobs = append(jobs, records...)
+	}
+	return jobs
+}
+
+func (o *operator) produce(records ...*kgo.Record) {
+	o.t.Helper()
+	cl := o.client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	testkit.NoErr(o.t, cl.ProduceSync(o.t.Context(), records...).FirstErr())
+}
+
+// waiting returns the ids of the letters that wait.
+func (o *operator) waiting() string {
+	o.t.Helper()
+	var list operate.DeadLetters
+	o.get("/v1/groups/dead-letters?group=jobs", &list)
+	var ids []string
+	for _, one := range list.Letters {
+		ids = append(ids, one.ID)
+	}
+	return strings.Join(ids, " ")
+}
+
+// madeLetter is a letter that no node has written.
+func madeLetter(group, topic string, offset int, value []byte) *kgo.Record {
+	r := &kgo.Record{Topic: "dlq.jobs", Value: value}
+	for name, text := range map[string]string{
+		"group": group, "topic": topic, "partition": "0", "offset": fmt.Sprint(offset),
+	} {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: "__dlq.errors." + name, Value: []byte(text)})
+	}
+	return r
+}
+
+func TestRetry(t *testing.T) {
+	o := withDeadLetters(t)
+	large := bytes.Repeat([]byte("\x1b[2J"), 500_000) // it fits only with compression
+	trace := kgo.RecordHeader{Key: "trace", Value: []byte("t-1")}
+	o.shows("topic alter orders --config max.message.bytes=1000000")
+	o.shows("topic alter dlq.jobs --config max.message.bytes=4000000")
+	cl := o.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(4<<20))
+	last := &kgo.Record{Topic: "orders", Key: []byte("k"), Value: large, Headers: []kgo.RecordHeader{trace}}
+	testkit.NoErr(t, cl.ProduceSync(t.Context(), last).FirstErr())
+	o.work(6, kgo.AckReject)
+	o.awaitText("group dead-letters jobs", "0:5 waiting")
+	o.shows("group dead-letters jobs", "orders 0 1 rejected 1 b\n", `\x1b[2J\x1b[2J`)
+
+	o.shows("group retry jobs --all --dry-run", "0:5 orders 0 5 would be sent back\n")
+	o.refuses("group describe jobs.retried", "GROUP_ID_NOT_FOUND")
+	o.refuses("group retry jobs 0:1 0:9", `dead letter "0:9" in dlq.jobs`)
+	o.check("group retry jobs", 2, []string{"either the ids"})
+	o.shows("group retry jobs 0:5 0:1 0:1", "0:1 orders 0 1 sent back as offset 6",
+		"0:5 orders 0 5 sent back as offset 7")
+	o.shows("group dismiss jobs 0:3", "0:3 orders 0 3 dismissed")
+	if got := o.waiting(); got != "0:0 0:2 0:4" {
+		t.Errorf("these wait: %s", got)
+	}
+	jobs := o.work(2, kgo.AckAccept)
+	want := []kgo.RecordHeader{
+		trace,
+		{Key: "__chronik.retry.group", Value: []byte("jobs")},
+		{Key: "__chronik.retry.offset", Value: []byte("5")},
+	}
+	if len(jobs) != 2 || string(jobs[0].Value) != "b" || string(jobs[1].Key) != "k" {
+		t.Fatalf("the group gets %d other jobs", len(jobs))
+	}
+	if !bytes.Equal(jobs[1].Value, large) || fmt.Sprint(jobs[1].Headers) != fmt.Sprint(want) {
+		t.Errorf("the job has %d bytes and the headers %s", len(jobs[1].Value), jobs[1].Headers)
+	}
+
+	o.refuses("group retry jobs 0:1", "--again")
+	o.shows("group retry jobs 0:1 --again", "sent back as offset 8")
+	var done operate.Retried
+	if status := o.post("/v1/groups/retry?group=jobs", nil); status != http.StatusBadRequest {
+		t.Errorf("without letters: status %d", status)
+	}
+	o.post("/v1/groups/retry?group=jobs&all=true", &done)
+	if len(done.Letters) != 3 || done.Letters[2].NewOffset != 11 || o.waiting() != "" {
+		t.Errorf("the rest: %+v", done)
+	}
+	o.shows("group retry jobs --all", "no dead letters of jobs wait")
+	o.shows("group dead-letters jobs --handled", "0:0 handled", "0:5 handled")
+	o.shows("group describe jobs.retried", "dlq.jobs 0 6 6 0")
+}
+
+func TestRetryOfUnusualLetters(t *testing.T) {
+	o := withDeadLetters(t)
+	o.shows("topic create payments")
+	start := kadm.OffsetsList{{Topic: "orders", At: 2}}
+	_, err := kadm.NewClient(o.client()).DeleteRecords(t.Context(), start.Offsets())
+	testkit.NoErr(t, err)
+	old := madeLetter("jobs", "orders", 3, nil)
+	old.Timestamp = time.Now().Add(-8 * 24 * time.Hour)
+	o.produce(old, madeLetter("other", "orders", 4, nil), madeLetter("jobs", "orders", 3, nil),
+		&kgo.Record{Topic: "dlq.jobs"}, madeLetter("jobs", "orders", 0, []byte("copy")),
+		madeLetter("jobs", "orders", 1, nil), madeLetter("jobs", "payments", 0, []byte("pay me")))
+	if got := o.waiting(); got != "0:0 0:4 0:5 0:6" {
+		t.Errorf("these wait: %s", got)
+	}
+	o.refuses("group retry jobs --all", "0:0 orders 0 3 sent back as offset 6", "0:4 orders 0 0 sent back as offset 5",
+		"0:5 orders 0 1 the queue does not have the job", "0:6 payments 0 0 the group does not read this partition",
+		"but no headers", "older than 7 days", "2 jobs cannot be sent back")
+	if got := o.waiting(); got != "0:5 0:6" {
+		t.Errorf("afterwards, these wait: %s", got)
+	}
+	o.shows("consume orders --from-beginning --exit-at-end", "c\nd\ne\ncopy\nd\n")
+	o.shows("group describe jobs.retried", "dlq.jobs 0 5 7 2")
+
+	o.refuses("group dead-letters jobs.retried", "not a share group")
+	o.refuses("group dead-letters job", "there is no group job")
+	o.refuses("group dead-letters jobs --topic dlq.gone", "no such topic")
+}
+
+// A new topic of the same name has another record at the letter's offset.
+func TestRetryAfterTheQueueWasReplaced(t *testing.T) {
+	o := withDeadLetters(t)
+	o.work(5, kgo.AckReject)
+	o.awaitText("group dead-letters jobs", "0:4 waiting")
+	o.shows("topic delete orders")
+	o.shows("topic create orders --partitions 1")
+	o.produce(&kgo.Record{Topic: "orders", Value: []byte("new")})
+	o.awaitText("group describe jobs", "0 members")
+	o.shows("group reset jobs --topic orders")
+	o.shows("group retry jobs 0:0", "sent back as offset 1")
+	o.shows("consume orders --from-beginning --exit-at-end", "new\na\n")
+}
+
+// The notes have a limited size. A request that would exceed it sends nothing.
+func TestRetryOfScatteredLetters(t *testing.T) {
+	o := withDeadLetters(t)
+	var letters []*kgo.Record
+	var odd []string
+	for i := range 12_000 { // more than two pages
+		letters = append(letters, madeLetter("jobs", "orders", i, []byte("copy")))
+		if i%2 == 1 {
+			odd = append(odd, fmt.Sprintf("0:%d", i))
+		}
+	}
+	o.produce(letters...)
+	o.refuses("group retry jobs "+strings.Join(odd, " "), "too many single letters")
+	o.shows("group retry jobs "+strings.Join(odd[5000:], " "),
+		"0:11999 orders 0 11999 sent back as offset 1004")
+	var list operate.DeadLetters
+	o.get("/v1/groups/dead-letters?group=jobs&limit=7", &list)
+	if len(list.Letters) != 7 || !list.More {
+		t.Errorf("with a limit: %d letters, more: %t", len(list.Letters), list.More)
+	}
+	o.shows("group retry jobs --all", "0:11998 orders 0 11998 sent back as offset 12004")
+	o.shows("group describe jobs.retried", "dlq.jobs 0 12000 12000 0")
+}

@@ -1,0 +1,83 @@
+//go:build long
+
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/testkit"
+	"chronik/test/harness"
+)
+
+// TestDeadLetters turns dead letters on with the commands of the page. It then sends one back, and dismisses another.
+func TestDeadLetters(t *testing.T) {
+	t.Parallel()
+	b := start(t)
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	c.CreateTopic("orders", 1)
+	c.Must("group", "reset", "jobs", "--topic", "orders", "--create", "--share")
+	p := b.open("http://" + c.Node(1).Admin + "/#/groups/jobs")
+	commands := []string{
+		"topic create dlq.jobs --config errors.deadletterqueue.group.enable=true",
+		"group alter jobs --config errors.deadletterqueue.topic.name=dlq.jobs " +
+			"--config errors.deadletterqueue.copy.record.enable=true",
+	}
+	for _, line := range commands {
+		p.waitFor("chronik " + line)
+		c.Must(strings.Fields(line)...)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cl := c.Client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(50*time.Millisecond))
+	for _, value := range []string{"first", markup, "third"} {
+		testkit.NoErr(t, cl.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte(value)}).FirstErr())
+		cl.MarkAcks(kgo.AckReject, cl.PollFetches(ctx).Records()...)
+		testkit.NoErr(t, cl.FlushAcks(ctx))
+	}
+	cl.Close()
+	c.Eventually(time.Minute, "the letters are written", func() error {
+		if out := c.Must("group", "dead-letters", "jobs"); !strings.Contains(out, "third") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	p.goTo("groups")
+	p.goTo("groups/jobs")
+	p.waitFor("orders-0, offset 2", "rejected", shown)
+	p.checkPage("groups/jobs", "dead-letters")
+
+	handle := func(id, button, command string) {
+		t.Helper()
+		p.run(fmt.Sprintf("[...document.querySelectorAll('td label')].find(l => l.textContent.trim() === %q).click()",
+			id))
+		p.click(button)
+		p.waitFor(command, "Result")
+		p.click(button)
+		p.waitFor("1 of 1 letter handled.")
+		p.click("Close")
+	}
+	handle("0:2", "Send back", "chronik group retry jobs 0:2")
+	c.Eventually(time.Minute, "the letter leaves the page", func() error {
+		if text := p.text(); strings.Contains(text, "third") {
+			return errors.New(text)
+		}
+		return nil
+	})
+	handle("0:0", "Dismiss", "chronik group dismiss jobs 0:0")
+	if out := c.Must("consume", "orders", "--from-beginning", "--exit-at-end"); strings.Count(out, "third") != 2 ||
+		strings.Count(out, "first") != 1 {
+		t.Errorf("the queue has:\n%s", out)
+	}
+	if out := c.Must("group", "dead-letters", "jobs"); strings.Count(out, "waiting") != 1 {
+		t.Errorf("these letters wait:\n%s", out)
+	}
+	noProblems(t, b)
+}

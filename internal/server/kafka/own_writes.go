@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,8 +14,8 @@ import (
 	"chronik/internal/schema/registry"
 )
 
-// This file lets the nodes write dead letters by the rules that hold for producers. Only rights and quotas do not
-// count.
+// This file lets the nodes write dead letters by the rules that hold for producers. Rights and quotas do not count.
+// Nor do the bounds of timestamps, because a node with a wrong date would then stop its queues.
 
 // AppendBatch writes a batch to a partition that this node leads, and waits for its commit. After an error it may still
 // be written.
@@ -33,6 +34,7 @@ func (h *Handler) AppendBatch(ctx context.Context, g ident.RaftGroupID, batch []
 	}
 	t := c.img.Topic(mp.Topic)
 	rules := c.h.writeRules(t)
+	rules.TimestampAfterMs, rules.TimestampBeforeMs = math.MaxInt64, math.MaxInt64
 	var answer kmsg.ProduceResponseTopicPartition
 	c.pending.Store(1)
 	c.partition(t, &rules, &kmsg.ProduceRequestTopicPartition{Partition: mp.Partition, Records: batch}, &answer)

@@ -52,6 +52,8 @@ const (
 	DeadLettersWait   = "dead_letters_wait"    // a share group cannot write to its dead-letter topic
 	DeadLettersNoCopy = "dead_letters_no_copy" // dead letters were written without the copy of their record
 
+	DeadLettersCompacted = "dead_letters_compacted" // compaction removes letters from a dead-letter topic
+
 	StreamsNotReady        = "streams_not_ready"        // topics of a Streams group are missing or do not fit
 	StreamsTopologyDiffers = "streams_topology_differs" // a Streams group has refused a member with another topology
 )

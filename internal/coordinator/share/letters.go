@@ -24,7 +24,7 @@ const (
 // Letters has the methods of *deadletter.Writer that a queue uses.
 type Letters interface {
 	Fate(group string) sharestate.Fate
-	Check(group, source string) error
+	Check(group, source string) *api.Problem
 	Write(ctx context.Context, job *deadletter.Job) error
 }
 
@@ -150,18 +150,18 @@ func (q *queue) blockedLetters() (int64, error) {
 // Problems reports the groups that read from this node and cannot write their dead letters, in a fixed order.
 func (qs *Queues) Problems() (all []api.GroupProblem) {
 	for _, q := range qs.list() {
-		p := api.Problem{Kind: api.DeadLettersWait, Level: api.LevelWarning, RaftGroups: []string{q.of.Name()}}
-		_, err := q.blockedLetters()
-		if err != nil {
-			p.Text = fmt.Sprintf("dead letters from %s wait, and can stop this queue: %v", q.of.Topic, err)
-			p.Advice = cmp.Or(hint.Of(err), "see the other problems") + ". Then they are written. " +
-				"To discard them, remove errors.deadletterqueue.topic.name from the group"
-		} else if err = qs.opt.Letters.Check(q.group, q.of.Topic); err != nil {
-			p.Level, p.Advice = api.LevelNote, hint.Of(err)
-			p.Text = fmt.Sprintf("dead letters from %s cannot be written: %v", q.of.Topic, err)
+		p := qs.opt.Letters.Check(q.group, q.of.Topic)
+		if _, err := q.blockedLetters(); err != nil {
+			p = &api.Problem{
+				Kind: api.DeadLettersWait, Level: api.LevelWarning,
+				Text: fmt.Sprintf("dead letters from %s wait, and can stop this queue: %v", q.of.Topic, err),
+				Advice: cmp.Or(hint.Of(err), "see the other problems") + ". Then they are written. " +
+					"To discard them, remove errors.deadletterqueue.topic.name from the group",
+			}
 		}
-		if err != nil {
-			all = append(all, api.GroupProblem{Group: q.group, Problem: p})
+		if p != nil {
+			p.RaftGroups = []string{q.of.Name()}
+			all = append(all, api.GroupProblem{Group: q.group, Problem: *p})
 		}
 	}
 	slices.SortFunc(all, func(a, b api.GroupProblem) int {

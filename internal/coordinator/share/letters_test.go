@@ -4,18 +4,26 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/coordinator/share/sharestate"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/operate"
+	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
 )
 
 const (
@@ -76,20 +84,25 @@ func (s *site) expectLetters(topic, want string) {
 	}
 }
 
+// problems returns a line for each problem of dead letters in the cluster's health.
+func (s *site) problems() (lines string) {
+	var state api.Health
+	if err := s.Get(s.Running()[0], "/v1/health", &state); err != nil {
+		return err.Error()
+	}
+	for _, p := range state.Problems {
+		if strings.HasPrefix(p.Kind, "dead_letters") {
+			lines += fmt.Sprintf("%s: %s; %s\n", p.Level, p.Text, p.Advice)
+		}
+	}
+	return lines
+}
+
 // expectProblem waits until the problems of the group have this text. "" stands for no problem.
 func (s *site) expectProblem(want string) {
 	s.t.Helper()
 	s.r.Eventually(time.Minute, "the verdict says: "+want, func() error {
-		var state api.Health
-		if err := s.Get(s.Running()[0], "/v1/health", &state); err != nil {
-			return err
-		}
-		got := ""
-		for _, p := range state.Problems {
-			if strings.HasPrefix(p.Kind, "dead_letters") {
-				got += fmt.Sprintf("%s: %s; %s\n", p.Level, p.Text, p.Advice)
-			}
-		}
+		got := s.problems()
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			return fmt.Errorf("it says: %s", got)
 		}
@@ -161,9 +174,10 @@ func TestLettersWaitUntilTheirTopicIsRepaired(t *testing.T) {
 		s.createForLetters("dlq.off", allowed, "false")
 		s.createForLetters("dlq.compacted", "cleanup.policy", "compact")
 		s.createForLetters("dlq.tiny", "max.message.bytes", "100")
-		early := s.join("early")
-		early.gets("")
-		s.expectProblem(`note: group "jobs": dead letters from work cannot be written: the topic dlq.missing does not`)
+		s.expectProblem(`note: group "jobs": dead letters cannot be written: the topic dlq.missing does not exist`)
+		s.set("jobs", letterTopic, "work")
+		s.join("early").gets("")
+		s.expectProblem(`note: group "jobs": dead letters cannot be written: the topic work is the queue itself`)
 		s.heartbeat("early", -1)
 		s.produce(s.client, 0, "a", "b")
 		s.reject(1)
@@ -180,10 +194,83 @@ func TestLettersWaitUntilTheirTopicIsRepaired(t *testing.T) {
 			s.expectProblem(c[1])
 			s.expectStart(0, 2)
 		}
+		if got := s.problems(); strings.Count(got, "\n") != 1 {
+			s.t.Errorf("one cause has these problems:\n%s", got)
+		}
 		s.set("dlq.off", allowed, "true")
 		s.expectStart(2, 0)
 		s.expectProblem("")
 		s.expectLetters("dlq.off", "0: 1:")
+	})
+}
+
+// The topic works at first. Then it is compacted, and then deleted.
+func TestLettersOfATopicThatChanges(t *testing.T) {
+	run(t, 1, func(s *site) {
+		s.create(nil, letterTopic, "dlq.work", letterCopy, "true")
+		s.createForLetters("dlq.work")
+		s.produce(s.client, 0, "a", "b")
+		a := s.join("a")
+		a.gets("0-1x1")
+		s.set("dlq.work", "cleanup.policy", "compact")
+		a.gets("", ackOf(0, 0, sharestate.Reject))
+		s.expectStart(1, 1)
+		s.expectProblem(`note: group "jobs": the dead-letter topic dlq.work is compacted`)
+		testkit.Must(s.admin.DeleteTopic(s.t.Context(), "dlq.work"))
+		a.gets("", ackOf(1, 1, sharestate.Reject))
+		s.expectProblem("wait, and can stop this queue: the topic dlq.work does not exist")
+		s.createForLetters("dlq.work")
+		s.expectStart(2, 0)
+		s.expectLetters("dlq.work", "1:b")
+		s.expectProblem("")
+	})
+}
+
+func TestMissingTopicOfLettersIsCreated(t *testing.T) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		settings := map[string]string{"errors.deadletterqueue.auto.create.topics.enable": "true"}
+		s := &site{Cluster: r.Cluster("site", 1, settings), r: r, t: r.T}
+		s.client = s.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		s.admin = kadm.NewClient(s.client)
+		s.create(nil, letterTopic, "dlq.work")
+		s.expectProblem("")
+		s.produce(s.client, 0, "a")
+		s.reject(0)
+		s.expectStart(1, 0)
+		s.expectLetters("dlq.work", "0:")
+	})
+}
+
+// As in Kafka, the node writes the letters, so the members need no right for the dead-letter topic.
+func TestLettersNeedNoRight(t *testing.T) {
+	run(t, 1, func(s *site) {
+		s.create(nil, letterTopic, "dlq.work")
+		s.createForLetters("dlq.work")
+		first := filepath.Join(s.t.TempDir(), "first")
+		testkit.NoErr(s.t, os.WriteFile(first, []byte("root:a long password"), 0o600))
+		s.Configure(func(c *config.Config) { c.Auth.FirstUser = first })
+		s.Stop(1)
+		s.Start(1)
+		s.AwaitReady()
+		root := testkit.Must(testnode.Broker(s.Cluster, 1).Source().Kafka(&acl.Client{User: "root"}))
+		defer root.Close()
+		rule := func(typ acl.Resource, name string, op acl.Operation) acl.ACL {
+			return acl.ACL{
+				Resource: typ, Name: name, Pattern: acl.Literal, Principal: "User:*", Host: acl.Wildcard,
+				Operation: op, Permission: acl.Allow,
+			}
+		}
+		operator, ctx := operate.New(root, nil), s.t.Context()
+		testkit.NoErr(s.t, operator.CreateACLs(ctx, []acl.ACL{
+			rule(acl.Topic, "work", acl.All), rule(acl.Group, "jobs", acl.All), rule(acl.Topic, "dlq.work", acl.Read),
+		}))
+		testkit.NoErr(s.t, operator.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, "on"))
+		err := s.client.ProduceSync(ctx, &kgo.Record{Topic: "dlq.work"}).FirstErr()
+		testkit.WantErr(s.t, err, kerr.TopicAuthorizationFailed)
+		s.produce(s.client, 0, "a")
+		s.reject(0)
+		s.expectStart(1, 0)
+		s.expectLetters("dlq.work", "0:")
 	})
 }
 

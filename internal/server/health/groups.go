@@ -12,7 +12,7 @@ import (
 const shownGroupProblems = 20
 
 // groupProblems reports the problems that nodes have found in groups. Several nodes may find the same one, each in the
-// partitions that it leads.
+// partitions that it leads. Of the problems of one kind in a group, only those with the worst level are reported.
 func groupProblems(answers []Answer) (all []api.Problem) {
 	var found []api.GroupProblem
 	for _, a := range answers {
@@ -25,7 +25,13 @@ func groupProblems(answers []Answer) (all []api.Problem) {
 			cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Text, b.Text))
 	}
 	slices.SortStableFunc(found, order)
+	worst := map[[2]string]string{}
 	for i, p := range found {
+		key := [2]string{p.Group, p.Kind}
+		worst[key] = cmp.Or(worst[key], p.Level)
+		if p.Level != worst[key] {
+			continue
+		}
 		if i == 0 || order(found[i-1], p) != 0 {
 			text := fmt.Sprintf("group %q: %s", p.Group, p.Text)
 			all = append(all, api.Problem{Kind: p.Kind, Level: p.Level, Text: text, Advice: p.Advice})

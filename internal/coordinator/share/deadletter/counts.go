@@ -54,8 +54,8 @@ func (w *Writer) discard(job *Job) {
 	w.discarded += n
 }
 
-// Problems reports the groups whose letters have lacked their copies in the last hour, in a fixed order.
-func (c *counts) Problems() (all []api.GroupProblem) {
+// withoutCopies reports the groups whose letters have lacked their copies in the last hour, in a fixed order.
+func (c *counts) withoutCopies() (all []api.GroupProblem) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.forgetOld()

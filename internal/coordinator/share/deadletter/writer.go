@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/groupconfig"
@@ -36,7 +37,7 @@ type Options struct {
 
 // Topics has the methods of *kafka.Handler that a Writer uses.
 type Topics interface {
-	// AppendBatch writes to a partition that this node leads, with all checks of Produce but those of rights.
+	// AppendBatch writes to a partition that this node leads, with the checks of Produce but rights and times.
 	AppendBatch(ctx context.Context, g ident.RaftGroupID, batch []byte) error
 	// CreateOnDemand creates a topic with the node's defaults and these settings, unless it exists.
 	CreateOnDemand(ctx context.Context, name string, settings map[string]string) error
@@ -93,13 +94,44 @@ func (w *Writer) Fate(group string) sharestate.Fate {
 	return sharestate.Count
 }
 
-// Check returns the reason why the settings allow no letters of a group about a topic, with a remedy, or nil.
-func (w *Writer) Check(group, source string) error {
+// Check returns a note if the settings allow no letters of a group about a topic, or nil. source may be empty.
+func (w *Writer) Check(group, source string) *api.Problem {
 	img := w.opt.Metadata.Image()
 	settings := img.GroupSettings(group)
-	return w.check(img, &settings, source)
+	err := w.check(img, &settings, source)
+	if err == nil {
+		return nil
+	}
+	return &api.Problem{
+		Kind: api.DeadLettersWait, Level: api.LevelNote, Text: "dead letters cannot be written: " + err.Error(),
+		Advice: hint.Of(err),
+	}
 }
 
+// Problems reports the groups with an unfit dead-letter topic, also before they have a member, and the letters that
+// lack their copies. The order is fixed.
+func (w *Writer) Problems() (all []api.GroupProblem) {
+	img := w.opt.Metadata.Image()
+	for group := range img.ConfiguredGroups() {
+		name := img.GroupConfigs(group)[groupconfig.DeadLetterTopic]
+		if name == "" {
+			continue
+		}
+		if p := w.Check(group, ""); p != nil {
+			all = append(all, api.GroupProblem{Group: group, Problem: *p})
+		} else if t := img.Topic(name); t != nil && w.opt.Settings(img, t).Compact {
+			all = append(all, api.GroupProblem{Group: group, Problem: api.Problem{
+				Kind: api.DeadLettersCompacted, Level: api.LevelNote,
+				Text: fmt.Sprintf("the dead-letter topic %s is compacted, so it keeps only the last letter of each "+
+					"key, and refuses letters without a key", name),
+				Advice: fmt.Sprintf("'chronik topic alter %s --config cleanup.policy=delete' keeps all letters", name),
+			}})
+		}
+	}
+	return append(all, w.withoutCopies()...)
+}
+
+// check returns the reason why the settings allow no letters about a topic, with a remedy, or nil.
 func (w *Writer) check(img *metadata.Image, s *groupconfig.Settings, source string) error {
 	const other = "set another errors.deadletterqueue.topic.name for the group"
 	name := s.DeadLetterTopic

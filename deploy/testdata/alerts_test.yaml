@@ -168,6 +168,21 @@ tests:
               summary: "a:1 cannot write the dead letters of a share group, and its queue will stop"
               action: "'chronik status' shows the group, the cause and the remedy."
 
+  - name: a queue with an old job whose coordinator moves, and one that meets an old record for a moment
+    interval: 1m
+    input_series:
+      - {series: 'chronik_share_oldest_job_seconds{job="x",instance="a:1",group="stuck",topic="t"}', values: 3600+60x7 stale}
+      - {series: 'chronik_share_oldest_job_seconds{job="x",instance="b:1",group="stuck",topic="t"}', values: _x8 4080+60x5}
+      - {series: 'chronik_share_oldest_job_seconds{job="x",instance="a:1",group="busy",topic="t"}', values: 900x8 90000x2}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: ChronikJobsAreOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, group: stuck, topic: t}
+            exp_annotations:
+              summary: "The oldest job of the share group stuck in t is 1h 10m 0s old"
+              action: "'chronik group describe stuck' shows who has it. Restart a worker that hangs, start more workers, or delete a group that is not used."
+
   - name: a mirror that lags for a moment, one that has stopped, and a forgotten producer
     interval: 1m
     input_series:

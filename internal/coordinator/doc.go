@@ -5,6 +5,7 @@
 //	group   the members and committed offsets of consumer, share and Streams groups. Below it are the protocol of
 //	        KIP-848 (nextgen), the assignors (assign), the tasks of Streams (topology) and the lag (consumerlag)
 //	share   hands out records to share groups. Below it are the locks and acknowledgements of the records
-//	        (sharestate), their way to the coordinator (sharerpc), and the dead letters (deadletter)
+//	        (sharestate), their way to the coordinator (sharerpc), the dead letters (deadletter), and what
+//	        operators see of a queue (shareview)
 //	txn     the coordinator of transactions. Below it are its messages between nodes (txnrpc)
 package coordinator

@@ -59,6 +59,7 @@ func metrics(t *testing.T, c *harness.Cluster) {
 	must(t, c, "", "topic", "create", "lag", "--partitions", "1")
 	must(t, c, "a\nb\nc\nd\ne", "produce", "lag")
 	must(t, c, "", "consume", "lag", "--group", "late", "--max", "2")
+	must(t, c, "", "group", "reset", "queued", "--topic", "lag", "--create", "--share")
 	c.Eventually(10*time.Second, "the lag of the group is reported", func() error {
 		if v, ok := value(t, c, `chronik_group_consumer_lag_records{group="late",partition="0",topic="lag"}`); !ok ||
 			v != 3 {
@@ -86,11 +87,18 @@ func metrics(t *testing.T, c *harness.Cluster) {
 	must(t, c, `"string"`, "schema", "register", "lag-value", "-", "--format", "avro", "--registry",
 		"http://"+c.Node(1).Registry) // only the leader of _schemas has all metrics of the registry
 	all := ""
-	for id := 1; id <= 3; id++ {
-		text := scrape(t, c, id)
-		lint(t, text)
-		all += text // some series exist only on a coordinator or a leader
-	}
+	c.Eventually(30*time.Second, "the queue of the share group is sampled", func() error {
+		all = ""
+		for id := 1; id <= 3; id++ {
+			text := scrape(t, c, id)
+			lint(t, text)
+			all += text // some series exist only on a coordinator or a leader
+		}
+		if want := `chronik_share_waiting_jobs{group="queued",topic="lag"} 5`; !strings.Contains(all, want) {
+			return fmt.Errorf("no node has %s", want)
+		}
+		return nil
+	})
 	document(t, all)
 }
 

@@ -229,6 +229,15 @@ groups:
           summary: "{{ $labels.instance }} cannot write the dead letters of a share group, and its queue will stop"
           action: "'chronik status' shows the group, the cause and the remedy."
 
+      # A job has waited or been in work for more than an hour. Choose a limit that suits your queues.
+      - alert: ChronikJobsAreOld
+        expr: max by (job, namespace, group, topic) (chronik_share_oldest_job_seconds) > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The oldest job of the share group {{ $labels.group }} in {{ $labels.topic }} is {{ $value | humanizeDuration }} old"
+          action: "'chronik group describe {{ $labels.group }}' shows who has it. Restart a worker that hangs, start more workers, or delete a group that is not used."
+
       - alert: ChronikMirrorStopped
         expr: chronik_mirror_stopped_partitions > 0
         for: 1m

@@ -3,8 +3,8 @@ package api
 // DetailTag is the tagged field in which Chronik adds to Kafka's descriptions of groups. It is far above Kafka's own
 // tags. Other clients and older nodes skip it.
 //
-//   - DescribeShareGroupOffsets: if a group of the request has the field, each of its partitions with a start offset
-//     has a PartitionQueue there, as JSON.
+//   - DescribeShareGroupOffsets: if a request of version 1 asks for all topics of one group, each partition has a
+//     PartitionQueue there, as JSON.
 //   - StreamsGroupDescribe: a group that has a problem has sentences about it there, one on each line.
 const DetailTag = 10_000
 

@@ -9,11 +9,13 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/share"
 	"chronik/internal/coordinator/txn"
 	"chronik/internal/server/kafka"
@@ -180,6 +182,11 @@ func (c cluster) Shares() *share.Queues { return c.s.shares }
 // Spans implements kafka.Cluster.
 func (c cluster) Spans(ctx context.Context, partitions []ident.RaftGroupID) map[ident.RaftGroupID][2]int64 {
 	return c.s.lag.Spans(ctx, partitions)
+}
+
+// DescribeQueues implements kafka.Cluster.
+func (c cluster) DescribeQueues(ctx context.Context, id string, in []group.PartitionShareState) []api.PartitionQueue {
+	return c.s.shareView.Describe(ctx, id, in)
 }
 
 // ends is the group.Options.Ends of the node.

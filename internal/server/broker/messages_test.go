@@ -42,6 +42,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"partition.log_starts", "", ""},
 			{"partition.spans", "\x07", ""},
 			{"share.ends", `{"partitions":[77]}`, `{"ends":{}}`},
+			{"share.view", `[{"group":"am9icw==","partition":77,"state":"AQAA","max_locks":9}]`, `[{"waiting":-1,`},
 			{"share.remind", `[{"group":"am9icw==","shard":5,"partition":77}]`, ""},
 			{"share.letters", `{"partition":77,"batch":"AA=="}`, "error: UNKNOWN_TOPIC_OR_PARTITION"},
 			{"group.lag_history", `{"group":"billing"}`, "{}"},

@@ -57,6 +57,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.lag.Collect(ch)
 	s.txns.Collect(ch)
 	s.shares.Collect(ch)
+	s.shareView.Collect(ch)
 	s.letters.Collect(ch)
 	s.schemas.Collect(ch)
 	s.mirrors.Collect(ch)

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/coordinator/share"
 	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/coordinator/share/sharerpc"
+	"chronik/internal/coordinator/share/shareview"
 	"chronik/internal/coordinator/txn/txnrpc"
 	"chronik/internal/mirror"
 	"chronik/internal/objstore/backup"
@@ -147,6 +148,10 @@ func (s *session) makeShares() {
 	})
 	s.letters = deadletter.New(deadletter.Options{Self: s.self, Topics: s.kafka})
 	s.shares = share.New(share.Options{Send: s.shareLink.Send, Letters: s.letters, Wall: s.b.opt.Wall, Log: s.log})
+	s.shareView = shareview.New(shareview.Options{
+		Self: s.self, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators, Queues: s.shares,
+		Wall: s.b.opt.Wall,
+	})
 }
 
 // makeSchemas connects the schema registry with the node.

@@ -73,6 +73,7 @@ func (s *session) makeMethods() {
 	s.history.AddMethods(m)
 	s.lag.AddMethods(m)
 	s.shareLink.AddMethods(m)
+	s.shareView.AddMethods(m)
 	s.letters.AddMethods(m)
 	s.schemas.AddMethods(m)
 	s.mirrors.AddMethods(m)

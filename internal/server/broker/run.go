@@ -164,6 +164,7 @@ func (s *session) start(ctx context.Context) error {
 	s.tasks.Go(func() { s.upkeep.Run(ctx) })
 	s.tasks.Go(func() { s.txns.Run(ctx) })
 	s.tasks.Go(func() { s.shareLink.Run(ctx) })
+	s.tasks.Go(func() { s.shareView.Run(ctx) })
 	if !s.b.opt.Drill {
 		s.tasks.Go(func() { s.mirrors.Run(ctx) })
 	}

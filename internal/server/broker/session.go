@@ -21,6 +21,7 @@ import (
 	"chronik/internal/coordinator/share"
 	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/coordinator/share/sharerpc"
+	"chronik/internal/coordinator/share/shareview"
 	"chronik/internal/coordinator/txn/txnrpc"
 	"chronik/internal/mirror"
 	"chronik/internal/objstore/backup"
@@ -65,15 +66,16 @@ type storage struct {
 
 // clientSide has the parts of a session that serve Kafka clients.
 type clientSide struct {
-	quota   *wire.Budget // bytes of Kafka requests in flight
-	wire    *wire.Server
-	inside  *inside
-	logins  *auth.Logins
-	clients *auth.Clients
-	kafka   *kafka.Handler
-	shares  *share.Queues
-	schemas *router.Link
-	audit   *audit.Log
+	quota     *wire.Budget // bytes of Kafka requests in flight
+	wire      *wire.Server
+	inside    *inside
+	logins    *auth.Logins
+	clients   *auth.Clients
+	kafka     *kafka.Handler
+	shares    *share.Queues
+	shareView *shareview.Viewer
+	schemas   *router.Link
+	audit     *audit.Log
 }
 
 // session is a node with one directory id, from its start to its stop.

@@ -3,11 +3,13 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	baseapi "chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
@@ -22,6 +24,9 @@ import (
 //
 // Without topics, the answer has all partitions with share-partition state that the client may describe. As in Kafka,
 // groups, topics and partitions that do not exist have the start offset -1 and no error.
+//
+// A request of version 1 for all topics of one group also gets the queues, in the field baseapi.DetailTag. It cannot
+// ask for them with a field of its own, because package wire removes the tagged fields of requests.
 
 // ShareStates has the methods of *group.Coordinator for share-partition state. They return Kafka's codes.
 type ShareStates interface {
@@ -50,7 +55,8 @@ func describeShareGroupOffsets(
 		}
 		if err == nil {
 			seen[asked.GroupID] = true
-			g.Topics, err = h.describeStarts(ctx, r, asked)
+			withQueues := r.Version >= 1 && len(req.Groups) == 1 && asked.Topics == nil
+			g.Topics, err = h.describeStarts(ctx, r, asked, withQueues)
 		}
 		g.ErrorCode, g.ErrorMessage = h.code(r.Key, err), message(err)
 	}
@@ -71,7 +77,7 @@ func shareStateOf(ctx context.Context, c ShareStates, id string) (map[ident.Raft
 }
 
 func (h *shareRequests) describeStarts(
-	ctx context.Context, r *wire.Request, asked kmsg.DescribeShareGroupOffsetsRequestGroup,
+	ctx context.Context, r *wire.Request, asked kmsg.DescribeShareGroupOffsetsRequestGroup, withQueues bool,
 ) ([]describedStarts, error) {
 	c, err := h.coordinator(r, asked.GroupID)
 	if err != nil {
@@ -106,7 +112,37 @@ func (h *shareRequests) describeStarts(
 			}
 		}
 	}
-	return topics, nil
+	if withQueues {
+		err = h.addQueues(ctx, img, asked.GroupID, shareState, topics)
+	}
+	return topics, err
+}
+
+// addQueues adds the queue to each partition that has a start offset.
+func (h *shareRequests) addQueues(
+	ctx context.Context, img *metadata.Image, id string, shareState map[ident.RaftGroupID]*sharestate.State,
+	topics []describedStarts,
+) error {
+	var in []group.PartitionShareState
+	var rows []*describedPartition
+	for _, t := range topics {
+		for i, p := range t.Partitions {
+			if p.StartOffset >= 0 {
+				g := img.TopicPartition(t.Topic, p.Partition).RaftGroup
+				in = append(in, group.PartitionShareState{Partition: g, State: shareState[g]})
+				rows = append(rows, &t.Partitions[i])
+			}
+		}
+	}
+	defer waits(ctx)()
+	for i, q := range h.cluster.DescribeQueues(ctx, id, in) {
+		detail, err := json.Marshal(q)
+		if err != nil {
+			return err
+		}
+		rows[i].UnknownTags.Set(baseapi.DetailTag, detail)
+	}
+	return nil
 }
 
 // withShareState returns the existing partitions that have share-partition state, by topic and number.

@@ -1,11 +1,13 @@
 package kafka
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	baseapi "chronik/internal/base/api"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 )
@@ -111,6 +113,29 @@ func TestShareStateOfForbiddenTopicsIsHidden(t *testing.T) {
 		resp := as[*kmsg.DeleteShareGroupOffsetsResponse](t, r.h, userClient, deleteStartsOf("orders"))
 		wantCode(t, "delete", resp.Topics[0].ErrorCode, noTopic)
 		r.want(r.start(), "start 0 lag 0")
+	})
+}
+
+func TestQueuesComeWithAllVisibleTopicsOfOneGroup(t *testing.T) {
+	withShareGroup(t, func(t *testing.T, r *shareRig) {
+		r.produce(5)
+		r.reset(3, nil)
+		details := func(req *kmsg.DescribeShareGroupOffsetsRequest) (all string) {
+			resp := as[*kmsg.DescribeShareGroupOffsetsResponse](t, r.h, userClient, req)
+			for _, topic := range resp.Groups[0].Topics {
+				tags := topic.Partitions[0].UnknownTags
+				tags.Each(func(tag uint32, b []byte) { all += fmt.Sprintf("%d %.12s", tag, b) })
+			}
+			return all
+		}
+		r.want(details(describeStartsOf("")), fmt.Sprint(baseapi.DetailTag, ` {"waiting":3`))
+		r.want(details(describeStartsOf("orders", 0, 0)), "")
+		two := describeStartsOf("")
+		two.Groups = append(two.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: "other"})
+		r.want(details(two), "")
+		r.f.secure(metadata.ACLOn)
+		r.f.allow(right{acl.Describe, acl.Group})
+		r.want(details(describeStartsOf("")), "")
 	})
 }
 

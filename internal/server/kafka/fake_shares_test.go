@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	baseapi "chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
@@ -79,6 +80,16 @@ func (f *fakeCluster) Spans(_ context.Context, partitions []ident.RaftGroupID) m
 	all := map[ident.RaftGroupID][2]int64{}
 	for _, g := range partitions {
 		all[g] = [2]int64{f.Partition(g).LogStartOffset(), f.Partition(g).HighWatermark()}
+	}
+	return all
+}
+
+// DescribeQueues gives each partition its start offset as the number of waiting jobs.
+func (f *fakeCluster) DescribeQueues(
+	_ context.Context, _ string, in []group.PartitionShareState,
+) (all []baseapi.PartitionQueue) {
+	for _, p := range in {
+		all = append(all, baseapi.PartitionQueue{Queue: baseapi.Queue{Waiting: p.Start}})
 	}
 	return all
 }

@@ -9,9 +9,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	baseapi "chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/share"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/security/acl"
@@ -33,6 +35,8 @@ type ShareGroups interface {
 	Shares() *share.Queues
 	// Spans asks the leaders of partitions for their log starts and high watermarks. Unknown ones are left out.
 	Spans(ctx context.Context, partitions []ident.RaftGroupID) map[ident.RaftGroupID][2]int64
+	// DescribeQueues asks the leaders of partitions for the queue of a group. It returns one for each partition.
+	DescribeQueues(ctx context.Context, id string, in []group.PartitionShareState) []baseapi.PartitionQueue
 }
 
 // shareRequests is for the records of share groups and for their share-partition state.

@@ -1,0 +1,84 @@
+package shareview
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/metric"
+	"chronik/internal/base/task"
+)
+
+// series is a group in a topic.
+type series struct{ group, topic string }
+
+// maxPlaces bounds the questions of a sample, and so the series: groups are named by clients.
+const maxPlaces = 5000
+
+// Run samples the queues of the groups that this node coordinates, as often as the lag, until ctx ends.
+func (v *Viewer) Run(ctx context.Context) {
+	for range task.Every(ctx, api.HistoryStep) {
+		places, of := v.places()
+		sums := map[series]api.Queue{}
+		for i, q := range v.ask(ctx, places, 0) {
+			sum := sums[of[i]]
+			sum.Add(q.Queue)
+			sums[of[i]] = sum
+		}
+		v.sampled.Store(&sums)
+	}
+}
+
+// places returns the places of the groups here in a fixed order, and the series of each. A group has all its places or
+// none, so that no sum lacks a part.
+func (v *Viewer) places() (places []place, of []series) {
+	img, shards := v.opt.Metadata.Image(), v.opt.Coordinators.All()
+	for _, shard := range slices.Sorted(maps.Keys(shards)) {
+		for id, state := range shards[shard].AllShownShareState() {
+			if len(places) >= maxPlaces && id != places[len(places)-1].group {
+				return places, of
+			}
+			if p := img.Partition(state.Partition); p != nil {
+				places, of = append(places, place{id, state}), append(of, series{id, p.Topic})
+			}
+		}
+	}
+	return places, of
+}
+
+// Collect writes the last sample, without unknown numbers and without the groups that have left this node since.
+func (v *Viewer) Collect(ch chan<- prometheus.Metric) {
+	sampled := v.sampled.Load()
+	if sampled == nil {
+		return
+	}
+	sums := maps.Clone(*sampled)
+	_, present := v.places()
+	for _, s := range present {
+		q, ok := sums[s]
+		delete(sums, s)
+		gauge := func(name, help string, value float64) {
+			if ok && value >= 0 {
+				metric.Gauge(ch, name, help, value, s.group, s.topic)
+			}
+		}
+		gauge("chronik_share_waiting_jobs{group,topic}",
+			"Records that a share group has not finished, and that no member has. The group's coordinator asks for "+
+				"the numbers of its queue every 10 s, and leaves out those that are unknown.", float64(q.Waiting))
+		gauge("chronik_share_jobs_in_work{group,topic}", "Records that members of a share group have.",
+			float64(q.InWork))
+		gauge("chronik_share_retried_jobs{group,topic}",
+			"Records of a share group, waiting or in work, of which a delivery has failed.", float64(q.Retried))
+		gauge("chronik_share_given_up_jobs{group,topic}",
+			"Records that a share group has rejected or tried too often, since its last reset.", float64(q.GivenUp))
+		gauge("chronik_share_unwritten_dead_letters{group,topic}",
+			"Given-up records of a share group that are not in its dead-letter topic yet.",
+			float64(q.UnwrittenDeadLetters))
+		gauge("chronik_share_oldest_job_seconds{group,topic}",
+			"Age of the oldest record that waits for a share group or is in work, by its timestamp; 0 without one.",
+			q.OldestSeconds)
+	}
+}

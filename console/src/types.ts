@@ -5,8 +5,8 @@ export type AdminSecurity = "open" | "users";
 export type CheckResult = "not ready" | "unknown" | "ready" | "done";
 export type ConfigSource = "cluster" | "default" | "group" | "node" | "topic";
 export type DiskState = "ok" | "nearly-full" | "full";
-export type GroupKind = "classic" | "consumer" | "share";
-export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" | "Stable" | "Dead";
+export type GroupKind = "classic" | "consumer" | "share" | "streams";
+export type GroupState = "Empty" | "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" | "NotReady" | "Stable" | "Dead";
 export type Level = "error" | "warning" | "note";
 export type MirrorState = "copying" | "mirroring" | "paused" | "stopped" | "promoting" | "promoted" | "failed over" | "reverting" | "reverted";
 export type NodeState = "up" | "starting" | "unreachable" | "unknown";
@@ -360,6 +360,10 @@ export interface Committed {
   member: string;
   client_id: string;
   host: string;
+  /** `queue` has the jobs of a share group. It is absent without a start offset. */
+  queue?: Queue;
+  /** `queue_unknown` is the reason why numbers of `queue` are unknown. */
+  queue_unknown?: string;
 }
 
 /** Compaction describes the compaction of a partition. Only the leader has it, and only for topics with cleanup.policy=compact. */
@@ -652,6 +656,14 @@ export interface GroupDetail {
   lag: number;
   members: Member[] | null;
   partitions: Committed[] | null;
+  /** `queue` has the jobs of a share group in all partitions with a start offset. It is absent without one. */
+  queue?: Queue;
+  /** `locks` has up to 1,000 locks of a share group, the longest first. */
+  locks?: GroupLock[];
+  /** `unlisted_jobs` is the number of jobs in work that are not in `locks`, because the list is cut. */
+  unlisted_jobs?: number;
+  /** `problems` tell why a Streams group does not run or refuses members, and what to do. */
+  problems?: string[];
 }
 
 /** GroupLag is the number of records that a consumer group has not committed yet. Removed records do not count. */
@@ -669,6 +681,24 @@ export interface GroupList {
   groups: Group[];
   /** `error` is the reason why parts of the list are missing. */
   error?: string;
+}
+
+/** GroupLock has jobs that a member has in a partition. */
+export interface GroupLock {
+  topic: string;
+  partition: number;
+  first_offset: number;
+  last_offset: number;
+  member: string;
+  /** `client_id` and `host` are empty if the member has left the group. */
+  client_id: string;
+  host: string;
+  /** `try` is 1 at the first delivery. */
+  try: number;
+  /** `held_seconds` is the time since the member has got the jobs. */
+  held_seconds: number;
+  /** `left_seconds` is the time until the lock ends, unless the member renews it. */
+  left_seconds: number;
 }
 
 /** GroupProblem is a problem that one node has found in a group. Its text does not name the group. */
@@ -810,6 +840,8 @@ export interface Member {
   target?: Record<string, number[] | null>;
   /** `classic`: it uses the classic protocol in a group of the kind consumer. */
   classic?: boolean;
+  /** `tasks` is absent unless the group is a Streams group. `assignment` then has the partitions of the active tasks. */
+  tasks?: Tasks;
 }
 
 /** Mirror is a connection to another cluster, the source, with the topics and consumer groups that follow it. */
@@ -1273,6 +1305,22 @@ export interface Problem {
   groups?: string[];
 }
 
+/** Queue counts the jobs of a share group. A job is a record. Each number is -1 if it is unknown. */
+export interface Queue {
+  /** `waiting` is the number of jobs that are not finished, and that no member has. */
+  waiting: number;
+  /** `in_work` is the number of jobs that members have. */
+  in_work: number;
+  /** `retried` is the number of jobs, waiting or in work, of which a delivery has failed. */
+  retried: number;
+  /** `given_up` is the number of jobs that were rejected or have used up their tries, since the last reset. */
+  given_up: number;
+  /** `unwritten_dead_letters` is the number of those that are not in the dead-letter topic yet. */
+  unwritten_dead_letters: number;
+  /** `oldest_seconds` is the age of the first job that is not finished, by its timestamp. It is 0 if there is none. */
+  oldest_seconds: number;
+}
+
 /** Quota has the limits of clients. "*" stands for each name that has no quota of its own. */
 export interface Quota {
   user?: string;
@@ -1695,6 +1743,17 @@ export interface TakenCheckpoints {
   snapshots: Checkpoint[] | null;
   /** `failed_nodes` are the nodes that took none. */
   failed_nodes: FailedNode[] | null;
+}
+
+/** Tasks are the tasks of a member of a Streams group. Each list has the numbers of tasks by their subtopologies. */
+export interface Tasks {
+  /** `process` is the id of its instance of the application. Each thread of an instance is a member. */
+  process: string;
+  active: Record<string, number[] | null> | null;
+  standby: Record<string, number[] | null> | null;
+  /** `target_active` and `target_standby` are the tasks that it shall have. */
+  target_active: Record<string, number[] | null> | null;
+  target_standby: Record<string, number[] | null> | null;
 }
 
 /** Tiers describes whether a node can use the object store that has the remote segments. */

@@ -3097,6 +3097,12 @@ components:
         member: {type: string}
         client_id: {type: string}
         host: {type: string}
+        queue:
+          description: '`queue` has the jobs of a share group. It is absent without a start offset.'
+          $ref: '#/components/schemas/Queue'
+        queue_unknown:
+          description: '`queue_unknown` is the reason why numbers of `queue` are unknown.'
+          type: string
     Compaction:
       description: Compaction describes the compaction of a partition. Only the leader has it, and only for topics with cleanup.policy=compact.
       type: object
@@ -3487,9 +3493,24 @@ components:
           format: int64
         members: {type: [array, "null"], items: {$ref: '#/components/schemas/Member'}}
         partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/Committed'}}
+        queue:
+          description: '`queue` has the jobs of a share group in all partitions with a start offset. It is absent without one.'
+          $ref: '#/components/schemas/Queue'
+        locks:
+          description: '`locks` has up to 1,000 locks of a share group, the longest first.'
+          type: array
+          items: {$ref: '#/components/schemas/GroupLock'}
+        unlisted_jobs:
+          description: '`unlisted_jobs` is the number of jobs in work that are not in `locks`, because the list is cut.'
+          type: integer
+          format: int64
+        problems:
+          description: '`problems` tell why a Streams group does not run or refuses members, and what to do.'
+          type: array
+          items: {type: string}
     GroupKind:
       type: string
-      enum: [classic, consumer, share]
+      enum: [classic, consumer, share, streams]
     GroupLag:
       description: GroupLag is the number of records that a consumer group has not committed yet. Removed records do not count.
       type: object
@@ -3512,6 +3533,30 @@ components:
         error:
           description: '`error` is the reason why parts of the list are missing.'
           type: string
+    GroupLock:
+      description: GroupLock has jobs that a member has in a partition.
+      type: object
+      required: [topic, partition, first_offset, last_offset, member, client_id, host, try, held_seconds, left_seconds]
+      properties:
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        first_offset: {type: integer, format: int64}
+        last_offset: {type: integer, format: int64}
+        member: {type: string}
+        client_id:
+          description: '`client_id` and `host` are empty if the member has left the group.'
+          type: string
+        host: {type: string}
+        try:
+          description: '`try` is 1 at the first delivery.'
+          type: integer
+          format: int64
+        held_seconds:
+          description: '`held_seconds` is the time since the member has got the jobs.'
+          type: number
+        left_seconds:
+          description: '`left_seconds` is the time until the lock ends, unless the member renews it.'
+          type: number
     GroupProblem:
       description: GroupProblem is a problem that one node has found in a group. Its text does not name the group.
       type: object
@@ -3531,7 +3576,7 @@ components:
         groups: {type: array, items: {type: string}}
     GroupState:
       type: string
-      enum: [Empty, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, Stable, Dead]
+      enum: [Empty, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, NotReady, Stable, Dead]
     HangingTransaction:
       description: HangingTransaction is a transaction as its coordinator sees it.
       type: object
@@ -3708,6 +3753,9 @@ components:
         classic:
           description: '`classic`: it uses the classic protocol in a group of the kind consumer.'
           type: boolean
+        tasks:
+          description: '`tasks` is absent unless the group is a Streams group. `assignment` then has the partitions of the active tasks.'
+          $ref: '#/components/schemas/Tasks'
     Mirror:
       description: Mirror is a connection to another cluster, the source, with the topics and consumer groups that follow it.
       type: object
@@ -4389,6 +4437,34 @@ components:
           type: array
           items: {type: integer, format: int32}
         groups: {type: array, items: {type: string}}
+    Queue:
+      description: Queue counts the jobs of a share group. A job is a record. Each number is -1 if it is unknown.
+      type: object
+      required: [waiting, in_work, retried, given_up, unwritten_dead_letters, oldest_seconds]
+      properties:
+        waiting:
+          description: '`waiting` is the number of jobs that are not finished, and that no member has.'
+          type: integer
+          format: int64
+        in_work:
+          description: '`in_work` is the number of jobs that members have.'
+          type: integer
+          format: int64
+        retried:
+          description: '`retried` is the number of jobs, waiting or in work, of which a delivery has failed.'
+          type: integer
+          format: int64
+        given_up:
+          description: '`given_up` is the number of jobs that were rejected or have used up their tries, since the last reset.'
+          type: integer
+          format: int64
+        unwritten_dead_letters:
+          description: '`unwritten_dead_letters` is the number of those that are not in the dead-letter topic yet.'
+          type: integer
+          format: int64
+        oldest_seconds:
+          description: '`oldest_seconds` is the age of the first job that is not finished, by its timestamp. It is 0 if there is none.'
+          type: number
     Quota:
       description: Quota has the limits of clients. "*" stands for each name that has no quota of its own.
       type: object
@@ -4986,6 +5062,21 @@ components:
           description: '`failed_nodes` are the nodes that took none.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/FailedNode'}
+    Tasks:
+      description: Tasks are the tasks of a member of a Streams group. Each list has the numbers of tasks by their subtopologies.
+      type: object
+      required: [process, active, standby, target_active, target_standby]
+      properties:
+        process:
+          description: '`process` is the id of its instance of the application. Each thread of an instance is a member.'
+          type: string
+        active: {type: [object, "null"], additionalProperties: {type: [array, "null"], items: {type: integer, format: int32}}}
+        standby: {type: [object, "null"], additionalProperties: {type: [array, "null"], items: {type: integer, format: int32}}}
+        target_active:
+          description: '`target_active` and `target_standby` are the tasks that it shall have.'
+          type: [object, "null"]
+          additionalProperties: {type: [array, "null"], items: {type: integer, format: int32}}
+        target_standby: {type: [object, "null"], additionalProperties: {type: [array, "null"], items: {type: integer, format: int32}}}
     Tiers:
       description: Tiers describes whether a node can use the object store that has the remote segments.
       type: object

@@ -122,19 +122,29 @@ func TestShareGroup(t *testing.T) {
 	o.shows("group list -o wide", "jobs Empty 1 share share")
 	o.refuses("consume orders --group jobs", "jobs is a share group")
 
-	cl := o.client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100*time.Millisecond))
+	o.shows("group describe jobs", "jobs: waiting 5, in work 0, retried 0, given up 0, unwritten dead letters 0, old",
+		"orders 1 0 0 0 0 0 0 0 0 0 -\n")
+
+	cl := o.client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100*time.Millisecond),
+		kgo.ClientID("worker"))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	records := cl.PollFetches(ctx).Records()
 	if len(records) != 5 {
 		t.Fatalf("the member gets %d records, want the batch of 5", len(records))
 	}
-	cl.MarkAcks(kgo.AckAccept, records[0], records[1], records[3])
+	t.Log(o.shows("group describe jobs", "waiting 0, in work 5,",
+		"OFFSETS TRY HELD LEFT CLIENT HOST MEMBER\norders 0 0-4 1 ",
+		"s worker /127.0.0.1 "))
+	o.shows("group describe jobs --json", `"in_work": 5`, `"last_offset": 4`, `"client_id": "worker"`, `"members": 1`)
+	cl.MarkAcks(kgo.AckAccept, records[0], records[1])
+	cl.MarkAcks(kgo.AckReject, records[3])
 	cl.MarkAcks(kgo.AckRelease, records[2], records[4])
 	if err := cl.FlushAcks(ctx); err != nil {
 		t.Fatal(err)
 	}
-	o.shows("group describe jobs", "1 member,", "kind share", "START END LAG MEMBERS\norders 0 2 5 2 1\n")
+	o.shows("group describe jobs", "1 member,", "kind share", "START END LAG MEMBERS WAITING",
+		"orders 0 2 5 2 1 ", "retried 2, given up 1,")
 	o.shows("group describe jobs --members -o wide", " orders:0-1 share ")
 	if got := o.lags(); got["jobs share"] != 2 {
 		t.Errorf("the list has the lags %v", got)
@@ -144,9 +154,9 @@ func TestShareGroup(t *testing.T) {
 	cl.Close()
 	o.awaitText("group describe jobs", "0 members")
 	o.shows("group reset jobs --topic orders --partition 0 --shift-by -1 --dry-run", "orders 0 2 1 5")
-	o.shows("group describe jobs", "orders 0 2 5 2 0\n")
+	o.shows("group describe jobs", "orders 0 2 5 2 0 ")
 	o.shows("group reset jobs --topic orders --partition 0 --shift-by -1")
-	o.shows("group describe jobs", "orders 0 1 5 4 0\n")
+	o.shows("group describe jobs", "orders 0 1 5 4 0 ")
 	o.shows("group delete jobs", "deleted jobs")
 	o.refuses("group describe jobs", "GROUP_ID_NOT_FOUND")
 }

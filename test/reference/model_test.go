@@ -75,11 +75,11 @@ var enums = map[string]enum{
 	},
 	"GroupState": {
 		texts(group.Empty, group.PreparingRebalance, group.CompletingRebalance, "Assigning", "Reconciling",
-			group.Stable, group.Dead),
+			"NotReady", group.Stable, group.Dead),
 		[]string{"operate.Group.State", "operate.GroupDetail.State"},
 	},
 	"GroupKind": {
-		[]string{operate.KindClassic, operate.KindConsumer, operate.KindShare},
+		[]string{operate.KindClassic, operate.KindConsumer, operate.KindShare, operate.KindStreams},
 		[]string{"operate.Group.Kind", "operate.GroupDetail.Kind", "operate.ResetResult.Kind"},
 	},
 	"TransactionState": {valuesIn(operate.TransactionStates), []string{"operate.Transaction.State"}},

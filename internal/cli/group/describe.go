@@ -21,10 +21,24 @@ func newDescribe(b *connect.Bootstrap) *cobra.Command {
 	var members bool
 	c := &cobra.Command{
 		Use: "describe GROUP", Short: "show a group's members, committed offsets and lag", Args: cobra.ExactArgs(1),
-		Long: "Show a group's members, committed offsets and lag.\n\n" +
-			"A share group has start offsets instead: all records before them are finished. Its lag counts the " +
-			"records that are not finished. In a group of the kind consumer, a member's target has the partitions " +
-			"that it shall have.",
+		Long: `Show a group's members, committed offsets and lag.
+
+In a group of the kind consumer, a member's target has the partitions that it shall have.
+
+A Streams group also shows its problems, and the active and standby tasks of each member. 1:0-3 stands for the tasks
+0 to 3 of subtopology 1.
+
+A share group has start offsets instead: all records before them are finished. Its lag counts the records that are not
+finished. Each record is a job:
+
+- WAITING: no member has the job
+- IN-WORK: a member has it. A second table shows which member, for how long, and when the lock ends
+- RETRIED: it waits or is in work, and a delivery has failed
+- GIVEN-UP: it was rejected or has used up its tries, since the last reset
+- UNWRITTEN: it is given up, and not in the dead-letter topic yet
+- OLDEST: the age of the first job that waits or is in work, by its timestamp
+
+An unknown number is ? in the table and -1 in JSON. The reason follows the table.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				g, missing := cl.Group(ctx, args[0])
@@ -53,25 +67,39 @@ func introduceGroup(w io.Writer, g *operate.GroupDetail) {
 		fmt.Fprintf(w, "kind %s, assignor %s, group epoch %d, target epoch %d\n", g.Kind, ui.OrDash(g.Protocol),
 			g.Epochs.Group, g.Epochs.Assignment)
 	}
+	for _, problem := range g.Problems {
+		fmt.Fprintln(w, "problem:", problem)
+	}
 }
 
 func describeGroup(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
-	header, extra := []string{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"}, []string{"CLIENT", "HOST"}
-	if g.Kind == operate.KindShare {
-		header, extra = []string{"TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS"}, nil
+	switch {
+	case l.AsJSON():
+		return ui.PrintJSON(w, groupValue(g))
+	case g.Kind == operate.KindShare:
+		return describeQueue(w, l, g)
 	}
 	var rows [][]string
 	for _, p := range g.Partitions {
-		row := []string{
-			p.Topic, fmt.Sprint(p.Partition), ui.OffsetText(p.Committed), ui.OffsetText(p.End),
-			ui.OffsetText(p.Lag),
-		}
-		if g.Kind == operate.KindShare {
-			rows = append(rows, append(row, fmt.Sprint(p.Members)))
-		} else {
-			rows = append(rows, append(row, ui.OrDash(p.Member), ui.OrDash(p.ClientID), ui.OrDash(p.Host)))
-		}
+		rows = append(rows, append(offsetCells(p), ui.OrDash(p.Member), ui.OrDash(p.ClientID), ui.OrDash(p.Host)))
 	}
+	err := l.Table(w, []string{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"}, []string{"CLIENT", "HOST"},
+		rows)
+	if err != nil || g.Kind != operate.KindStreams || len(g.Members) == 0 {
+		return err
+	}
+	fmt.Fprintln(w)
+	return describeTasks(w, l, g)
+}
+
+func offsetCells(p operate.Committed) []string {
+	return []string{
+		p.Topic, fmt.Sprint(p.Partition), ui.OffsetText(p.Committed), ui.OffsetText(p.End), ui.OffsetText(p.Lag),
+	}
+}
+
+// groupValue returns the output of --json. Its field members is a number.
+func groupValue(g *operate.GroupDetail) map[string]any {
 	value := map[string]any{
 		"group": g.Group, "kind": g.Kind, "state": g.State, "members": len(g.Members), "coordinator": g.Coordinator,
 		"protocol": g.Protocol, "partitions": g.Partitions,
@@ -79,10 +107,35 @@ func describeGroup(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	if g.Epochs != nil {
 		value["epochs"] = g.Epochs
 	}
-	return l.PrintWide(w, value, header, extra, rows)
+	switch g.Kind {
+	case operate.KindShare:
+		value["queue"], value["unlisted_jobs"] = g.Queue, g.UnlistedJobs
+		value["locks"] = append([]operate.GroupLock{}, g.Locks...)
+	case operate.KindStreams:
+		value["problems"] = append([]string{}, g.Problems...)
+	}
+	return value
+}
+
+// describeTasks prints the members of a Streams group.
+func describeTasks(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
+	var rows [][]string
+	for _, m := range g.Members {
+		t := m.Tasks
+		rows = append(rows, []string{
+			m.Member, ui.OrDash(m.ClientID), fmt.Sprint(*m.Epoch), assignmentText(t.Active), assignmentText(t.Standby),
+			assignmentText(t.TargetActive), assignmentText(t.TargetStandby), ui.OrDash(t.Process), ui.OrDash(m.Host),
+			ui.OrDash(m.Instance), ui.OrDash(m.Rack),
+		})
+	}
+	return l.PrintWide(w, g.Members, []string{"MEMBER", "CLIENT", "EPOCH", "ACTIVE", "STANDBY"},
+		[]string{"TARGET-ACTIVE", "TARGET-STANDBY", "PROCESS", "HOST", "INSTANCE", "RACK"}, rows)
 }
 
 func describeMembers(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
+	if g.Kind == operate.KindStreams {
+		return describeTasks(w, l, g)
+	}
 	header := []string{"MEMBER", "CLIENT", "EPOCH", "PARTITIONS"}
 	if g.Kind == operate.KindConsumer {
 		header = append(header, "TARGET")

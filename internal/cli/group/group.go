@@ -19,11 +19,12 @@ func Command() *cobra.Command {
 	var b connect.Bootstrap
 	c := &cobra.Command{
 		Use: "group", Short: "show and change consumer groups and share groups", Args: cobra.NoArgs,
-		Long: `Show and change consumer groups and share groups. There are three kinds:
+		Long: `Show and change consumer groups and share groups. There are four kinds:
 
 - classic: a member assigns the partitions
 - consumer: the cluster assigns them (group.protocol=consumer)
-- share: the members share the partitions, and acknowledge each record`,
+- share: the members share the partitions, and acknowledge each record
+- streams: the cluster assigns the tasks of Kafka Streams (group.protocol=streams)`,
 	}
 	b.Register(c)
 	c.AddCommand(newList(&b), newDescribe(&b), newReset(&b), newDelete(&b),

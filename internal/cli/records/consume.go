@@ -288,6 +288,10 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 		return nil, hint.With(fmt.Errorf("group %s is a share group, which this command cannot join", f.group),
 			"without --group, --partition P --offset N reads from a start offset of 'chronik group describe'")
 	}
+	if f.kind == operate.KindStreams {
+		return nil, hint.With(fmt.Errorf("group %s is a Streams group, which this command cannot join", f.group),
+			"without --group, --partition P --offset N reads from an offset of 'chronik group describe'")
+	}
 	f.checkGroupStart(c.Context(), kadm.NewClient(cl), topic)
 	p := &plan{}
 	if !f.exitAtEnd && f.partition < 0 && f.only.fromText == "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/coordinator/group/consumerlag"
 )
 
@@ -19,6 +20,7 @@ const (
 	KindClassic  = "classic"  // a member assigns the partitions
 	KindConsumer = "consumer" // the coordinator assigns them (KIP-848)
 	KindShare    = "share"    // the members share them, and acknowledge each record (KIP-932)
+	KindStreams  = "streams"  // the coordinator assigns the tasks of Kafka Streams (KIP-1071)
 )
 
 // Group is a row of the list of groups.
@@ -126,6 +128,14 @@ type GroupDetail struct {
 	Lag        int64       `json:"lag"` // of all partitions whose lag is known
 	Members    []Member    `json:"members"`
 	Partitions []Committed `json:"partitions"`
+	// Queue has the jobs of a share group in all partitions with a start offset. It is nil without one.
+	Queue *api.Queue `json:"queue,omitempty"`
+	// Locks has up to 1,000 locks of a share group, the longest first.
+	Locks []GroupLock `json:"locks,omitempty"`
+	// UnlistedJobs is the number of jobs in work that are not in Locks, because the list is cut.
+	UnlistedJobs int64 `json:"unlisted_jobs,omitempty"`
+	// Problems tell why a Streams group does not run or refuses members, and what to do.
+	Problems []string `json:"problems,omitempty"`
 }
 
 // Epochs count the changes of a group.
@@ -154,6 +164,8 @@ type Member struct {
 	TargetAssignment Assignment `json:"target,omitzero"`
 	// Classic: it uses the classic protocol in a group of the kind consumer.
 	Classic bool `json:"classic,omitempty"`
+	// Tasks is nil unless the group is a Streams group. Assignment then has the partitions of the active tasks.
+	Tasks *Tasks `json:"tasks,omitempty"`
 }
 
 // Assignment has the sorted numbers of partitions by their topics.
@@ -179,6 +191,10 @@ type Committed struct {
 	Member   string `json:"member"`
 	ClientID string `json:"client_id"`
 	Host     string `json:"host"`
+	// Queue has the jobs of a share group. It is nil without a start offset.
+	Queue *api.Queue `json:"queue,omitempty"`
+	// QueueUnknown is the reason why numbers of Queue are unknown.
+	QueueUnknown string `json:"queue_unknown,omitempty"`
 }
 
 // Group describes a group of any kind.
@@ -200,6 +216,9 @@ func (c *Cluster) Group(ctx context.Context, group string) (*GroupDetail, error)
 		sizes, err = c.sizesOf(ctx, topics.Names()...)
 	}
 	g.addPartitions(at, topics, sizes)
+	if kind == shareKind {
+		g.addQueues(at)
+	}
 	return g, err
 }
 

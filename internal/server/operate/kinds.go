@@ -26,7 +26,8 @@ var (
 	classicKind  = &kind{KindClassic, (*Cluster).describeClassic, (*Cluster).commits, (*Cluster).commit}
 	consumerKind = &kind{KindConsumer, (*Cluster).describeConsumers, (*Cluster).commits, (*Cluster).commit}
 	shareKind    = &kind{KindShare, (*Cluster).describeSharers, (*Cluster).startOffsets, (*Cluster).setStartOffsets}
-	kinds        = []*kind{classicKind, consumerKind, shareKind}
+	streamsKind  = &kind{KindStreams, describeStreams, (*Cluster).commits, (*Cluster).commit}
+	kinds        = []*kind{classicKind, consumerKind, shareKind, streamsKind}
 )
 
 // answers has a value or an error for each group of a request.
@@ -59,7 +60,7 @@ func (a answers[T]) complete(groups []string, err error) answers[T] {
 // describe returns a group that exists, without its partitions. Kafka has no request for groups of any kind.
 func (c *Cluster) describe(ctx context.Context, group string) (*GroupDetail, *kind, error) {
 	// The classic kind comes twice, because a group can return to it between two requests.
-	for _, k := range []*kind{classicKind, consumerKind, shareKind, classicKind} {
+	for _, k := range []*kind{classicKind, consumerKind, shareKind, streamsKind, classicKind} {
 		switch a := k.describe(c, ctx, []string{group})[group]; {
 		case a.err == nil:
 			return a.value, k, nil

@@ -31,6 +31,8 @@ type place struct {
 	lag int64
 	// err is the coordinator's error about this partition.
 	err error
+	// detail is the field api.DetailTag, if the coordinator has sent it.
+	detail []byte
 }
 
 func (at shareState) in(p topicPartition) place {
@@ -65,7 +67,7 @@ func (c *Cluster) commits(ctx context.Context, groups []string) answers[shareSta
 	for name, g := range c.adm.FetchManyOffsets(ctx, groups...) {
 		at := shareState{}
 		for _, o := range g.Fetched.Sorted() {
-			at[topicPartition{o.Topic, o.Partition}] = place{o.At, -1, o.Err}
+			at[topicPartition{o.Topic, o.Partition}] = place{offset: o.At, lag: -1, err: o.Err}
 		}
 		all.set(name, at, g.Err)
 	}
@@ -86,7 +88,7 @@ func (c *Cluster) startOffsets(ctx context.Context, groups []string) answers[sha
 			at := shareState{}
 			for _, t := range g.Topics {
 				for _, p := range t.Partitions {
-					found := place{p.StartOffset, p.Lag, kerr.ErrorForCode(p.ErrorCode)}
+					found := place{p.StartOffset, p.Lag, kerr.ErrorForCode(p.ErrorCode), detailOf(&p.UnknownTags)}
 					at[topicPartition{t.Topic, p.Partition}] = found
 				}
 			}

@@ -1,0 +1,84 @@
+package group
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+// shownLocks is the number of locks that are shown without -o wide.
+const shownLocks = 20
+
+// describeQueue prints the jobs of a share group: their sums, those of each partition, and who has which.
+func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
+	if g.Queue != nil {
+		n := queueCells(g.Queue, "unknown")
+		fmt.Fprintf(w, "jobs: waiting %s, in work %s, retried %s, given up %s, unwritten dead letters %s, oldest %s\n",
+			n[0], n[1], n[2], n[3], n[4], n[5])
+	}
+	var rows [][]string
+	unknown := map[string][]string{}
+	for _, p := range g.Partitions {
+		rows = append(rows, slices.Concat(offsetCells(p), []string{fmt.Sprint(p.Members)}, queueCells(p.Queue, "?")))
+		if p.QueueUnknown != "" {
+			unknown[p.QueueUnknown] = append(unknown[p.QueueUnknown], fmt.Sprintf("%s-%d", p.Topic, p.Partition))
+		}
+	}
+	if err := ui.Table(w, []string{
+		"TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS",
+		"WAITING", "IN-WORK", "RETRIED", "GIVEN-UP", "UNWRITTEN", "OLDEST",
+	}, rows); err != nil {
+		return err
+	}
+	for _, reason := range slices.Sorted(maps.Keys(unknown)) {
+		fmt.Fprintf(w, "? in %s: %s\n", ui.SomeOf(unknown[reason]), reason)
+	}
+	return describeLocks(w, l, g)
+}
+
+// queueCells returns the six numbers of a queue, which may be nil.
+func queueCells(q *api.Queue, unknown string) (cells []string) {
+	if q == nil {
+		return slices.Repeat([]string{"-"}, 6)
+	}
+	for _, n := range []int64{q.Waiting, q.InWork, q.Retried, q.GivenUp, q.UnwrittenDeadLetters} {
+		cells = append(cells, ui.Either(n < 0, unknown, fmt.Sprint(n)))
+	}
+	oldest := ui.Either(q.Waiting == 0 && q.InWork == 0, "-", ui.ShortTime(q.OldestSeconds))
+	return append(cells, ui.Either(q.OldestSeconds < 0, unknown, oldest))
+}
+
+func describeLocks(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
+	var rows [][]string
+	unlisted := g.UnlistedJobs
+	for _, lock := range g.Locks {
+		if len(rows) >= shownLocks && !l.Wide() {
+			unlisted += lock.LastOffset - lock.FirstOffset + 1
+			continue
+		}
+		offsets := fmt.Sprint(lock.FirstOffset)
+		if lock.LastOffset > lock.FirstOffset {
+			offsets += fmt.Sprint("-", lock.LastOffset)
+		}
+		rows = append(rows, []string{
+			lock.Topic, fmt.Sprint(lock.Partition), offsets, fmt.Sprint(lock.Try), ui.ShortTime(lock.HeldSeconds),
+			ui.ShortTime(lock.LeftSeconds), ui.OrDash(lock.ClientID), ui.OrDash(lock.Host), lock.Member,
+		})
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w, "\nin work, the longest first:")
+	header := []string{"TOPIC", "PARTITION", "OFFSETS", "TRY", "HELD", "LEFT", "CLIENT", "HOST", "MEMBER"}
+	err := ui.Table(w, header, rows)
+	if unlisted > 0 {
+		fmt.Fprintf(w, "the list is cut: it lacks %s%s\n", ui.Counted(unlisted, "job"),
+			ui.Either(len(rows) < len(g.Locks), "; -o wide shows more", ""))
+	}
+	return err
+}

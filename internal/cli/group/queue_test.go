@@ -1,0 +1,40 @@
+package group
+
+import (
+	"strings"
+	"testing"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+func TestQueueTellsWhatIsUnknownOrCut(t *testing.T) {
+	lost := api.UnknownQueue()
+	lost.GivenUp, lost.UnwrittenDeadLetters = 4, 0
+	g := &operate.GroupDetail{Kind: operate.KindShare, Queue: &lost, UnlistedJobs: 100, Partitions: []operate.Committed{
+		{Topic: "work", Committed: 7, End: -1, Lag: -1, Queue: &lost, QueueUnknown: "the partition has no leader"},
+		{Topic: "work", Partition: 1, Committed: -1, Lag: -1},
+	}}
+	for range shownLocks + 3 {
+		g.Locks = append(g.Locks, operate.GroupLock{Lock: api.Lock{LastOffset: 1}})
+	}
+	for format, texts := range map[*ui.Listing][]string{
+		{}: {
+			"waiting unknown, in work unknown, retried unknown, given up 4, unwritten dead letters 0, oldest unknown",
+			"work 0 7 - - 0 ? ? ? 4 0 ? work 1 - 0 - 0 - - - - - - ? in work-0: the partition has no leader",
+			"the list is cut: it lacks 106 jobs; -o wide shows more",
+		},
+		{Output: "wide"}: {"it lacks 100 jobs"},
+		{Output: "json"}: {`"unlisted_jobs": 100`, `"waiting": -1`, `"queue_unknown": "the partition has no leader"`},
+	} {
+		var out strings.Builder
+		testkit.NoErr(t, describeGroup(&out, format, g))
+		for _, text := range texts {
+			if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), text) {
+				t.Errorf("%q is missing:\n%s", text, &out)
+			}
+		}
+	}
+}

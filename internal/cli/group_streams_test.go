@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/server/operate"
+)
+
+// thread is a member of the Streams group app. Its first subtopology merges orders and stock, and has a store. The
+// second one reads a repartition topic.
+type thread struct {
+	*operator
+	cl  *kgo.Client
+	req kmsg.StreamsGroupHeartbeatRequest
+}
+
+func (o *operator) thread(name string) *thread {
+	none := []kmsg.TaskIDs{}
+	return &thread{o, o.client(kgo.ClientID("app-" + name)), kmsg.StreamsGroupHeartbeatRequest{
+		Group: "app", MemberID: name, RebalanceTimeoutMillis: 300_000, ProcessID: new("process-" + name),
+		ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
+		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{
+			Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{
+				SubtopologyID: "0", SourceTopics: []string{"orders", "stock"},
+				RepartitionSinkTopics: []string{"app-by"},
+				StateChangelogTopics:  []kmsg.TopicInfo{{Topic: "app-log"}},
+			}, {
+				SubtopologyID: "1", RepartitionSourceTopics: []kmsg.TopicInfo{{Topic: "app-by"}},
+			}},
+		},
+	}}
+}
+
+// beat sends a heartbeat, and takes the tasks of the answer.
+func (m *thread) beat() {
+	m.t.Helper()
+	resp, err := m.req.RequestWith(m.t.Context(), m.cl.Broker(1))
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	switch {
+	case err == nil:
+		m.req.Topology, m.req.MemberEpoch = nil, resp.MemberEpoch
+		m.req.ActiveTasks, m.req.StandbyTasks, m.req.WarmupTasks = resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks
+	case !kerr.IsRetriable(err):
+		m.t.Fatalf("heartbeat of %s: %v", m.req.MemberID, err)
+	}
+}
+
+func TestStreamsGroup(t *testing.T) {
+	o := newOperator(t)
+	o.shows("group alter app --config streams.num.standby.replicas=1 --config streams.assignment.interval.ms=0 " +
+		"--config streams.initial.rebalance.delay.ms=0")
+	o.refuses("group describe app", "GROUP_ID_NOT_FOUND")
+	a, b := o.thread("a"), o.thread("b")
+	beatUntil := func(state string, threads ...*thread) {
+		o.await(state, func() bool {
+			for _, m := range threads {
+				m.beat()
+			}
+			out, _ := o.run("group describe app", "")
+			return strings.Contains(out, state)
+		})
+	}
+	beatUntil("NotReady, 1 member", a)
+	t.Log(o.shows("group describe app", "problem: The Streams application cannot run: ", "orders 0 - 5 5 -\n"))
+	o.shows("group describe app --json", `"The Streams application cannot run: `)
+	o.shows("group list -o wide", "app NotReady 1 streams streams")
+
+	o.shows("topic create stock --partitions 1")
+	beatUntil("Stable, 1 member", a)
+	o.shows("group describe app", "kind streams, assignor sticky", "app-by 1 - 0 0 a\n", "orders 0 - 5 5 a\n",
+		"stock 0 - 0 0 a\n\nMEMBER CLIENT EPOCH ACTIVE STANDBY\na app-a ", " 0:0-1;1:0-1 -\n")
+	if m := o.metrics(); !strings.Contains(m, `{group="app",partition="0",topic="orders"} 5`) ||
+		strings.Contains(m, `{group="app",partition="0",topic="app-log"}`) || o.lags()["app streams"] != 5 {
+		t.Errorf("the lag is wrong in the metrics or in the list: %v", o.lags())
+	}
+	beatUntil("Stable, 2 members", a, b)
+	t.Log(o.shows("group describe app"))
+	o.shows("group describe app --members -o wide", " 0:0;1:0 0:1 0:0;1:0 0:1 process-", " 0:1;1:1 0:0 ")
+	var g operate.GroupDetail
+	o.get("/v1/groups/describe?group=app", &g)
+	if len(g.Problems) > 0 || g.Members[0].Partitions+g.Members[1].Partitions != 5 {
+		t.Errorf("%+v", g)
+	}
+	o.refuses("group reset app --topic orders", "it has 2 members")
+	o.refuses("group delete app", "NON_EMPTY_GROUP")
+	o.refuses("consume orders --group app", "app is a Streams group")
+
+	for _, m := range []*thread{a, b} {
+		m.req.MemberEpoch = -1
+		m.beat()
+	}
+	o.shows("group reset app --topic orders --to 0 --dry-run", "orders 0 - 0 5")
+	o.shows("group reset app --topic orders --partition 0 --to 3", "orders 0 - 3 5")
+	o.shows("group describe app", "Empty, 0 members", "kind streams", "orders 0 3 5 2 -\n")
+	o.shows("group delete app", "deleted app")
+	o.refuses("group describe app", "GROUP_ID_NOT_FOUND")
+}

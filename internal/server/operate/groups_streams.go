@@ -1,0 +1,121 @@
+package operate
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Tasks are the tasks of a member of a Streams group. Each list has the numbers of tasks by their subtopologies.
+type Tasks struct {
+	// Process is the id of its instance of the application. Each thread of an instance is a member.
+	Process string     `json:"process"`
+	Active  Assignment `json:"active"`
+	Standby Assignment `json:"standby"`
+	// TargetActive and TargetStandby are the tasks that it shall have.
+	TargetActive  Assignment `json:"target_active"`
+	TargetStandby Assignment `json:"target_standby"`
+}
+
+// describeStreams finds the coordinators itself, because the client cannot route this request.
+func describeStreams(c *Cluster, ctx context.Context, groups []string) answers[*GroupDetail] {
+	all, at := answers[*GroupDetail]{}, map[int32][]string{}
+	for _, found := range c.adm.FindGroupCoordinators(ctx, groups...).Sorted() {
+		if found.Err != nil {
+			all.set(found.Name, nil, found.Err)
+		} else {
+			at[found.NodeID] = append(at[found.NodeID], found.Name)
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(at)) {
+		all.complete(at[node], describeStreamsAt(ctx, c, node, at[node], all))
+	}
+	return all.complete(groups, nil)
+}
+
+// describeStreamsAt adds the groups of one coordinator to all.
+func describeStreamsAt(ctx context.Context, c *Cluster, node int32, groups []string, all answers[*GroupDetail]) error {
+	answer, err := c.client.Broker(int(node)).RetriableRequest(ctx, &kmsg.StreamsGroupDescribeRequest{Groups: groups})
+	if err != nil {
+		return err
+	}
+	described := answer.(*kmsg.StreamsGroupDescribeResponse).Groups
+	var names []string
+	for i := range described {
+		_, read := inputsOf(&described[i])
+		names = append(names, read...)
+	}
+	var topics kadm.TopicDetails
+	if len(names) > 0 {
+		slices.Sort(names)
+		if topics, err = c.adm.ListTopics(ctx, slices.Compact(names)...); err != nil {
+			return err
+		}
+	}
+	for i := range described {
+		g := &described[i]
+		all.set(g.Group, streamsDetail(g, node, topics), kerr.ErrorForCode(g.ErrorCode))
+	}
+	return nil
+}
+
+// inputsOf returns the topics that each subtopology of a group reads, and all of them in order.
+func inputsOf(g *kmsg.StreamsGroupDescribeResponseGroup) (of map[string][]string, all []string) {
+	if g.Topology == nil || len(g.Members) == 0 {
+		return nil, nil
+	}
+	of = map[string][]string{}
+	for _, s := range g.Topology.Subtopologies {
+		of[s.SubtopologyID] = slices.Clone(s.SourceTopics)
+		for _, t := range s.RepartitionSourceTopics {
+			of[s.SubtopologyID] = append(of[s.SubtopologyID], t.Topic)
+		}
+	}
+	all = slices.Concat(slices.Collect(maps.Values(of))...)
+	slices.Sort(all)
+	return of, slices.Compact(all)
+}
+
+func streamsDetail(g *kmsg.StreamsGroupDescribeResponseGroup, node int32, topics kadm.TopicDetails) *GroupDetail {
+	inputs, read := inputsOf(g)
+	var members []Member
+	for _, m := range g.Members {
+		row := Member{
+			Member: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Instance: valueOf(m.InstanceID),
+			Rack: valueOf(m.RackID), Topics: read, Assignment: Assignment{}, Epoch: &m.MemberEpoch,
+			Tasks: &Tasks{
+				m.ProcessID, tasksOf(m.Assignment.ActiveTasks), tasksOf(m.Assignment.StandbyTasks),
+				tasksOf(m.TargetAssignment.ActiveTasks), tasksOf(m.TargetAssignment.StandbyTasks),
+			},
+		}
+		// A task reads the partition with its number in each input that has so many.
+		for subtopology, numbers := range row.Tasks.Active {
+			for _, topic := range inputs[subtopology] {
+				n, _ := slices.BinarySearch(numbers, int32(len(topics[topic].Partitions)))
+				row.Assignment.add(topic, numbers[:n])
+			}
+		}
+		members = append(members, row)
+	}
+	detail := &GroupDetail{
+		Group: g.Group, Kind: KindStreams, State: g.State, Protocol: valueOf(g.AssignorName), Coordinator: node,
+		Epochs: &Epochs{g.Epoch, g.AssignmentEpoch},
+	}
+	if problems := detailOf(&g.UnknownTags); len(problems) > 0 {
+		detail.Problems = strings.Split(string(problems), "\n")
+	}
+	return detail.withMembers(members)
+}
+
+func tasksOf(from []kmsg.TaskIDs) Assignment {
+	a := Assignment{}
+	for _, t := range from {
+		a.add(t.SubtopologyID, t.Partitions)
+	}
+	return a
+}

@@ -7,6 +7,7 @@ import { LagChart, Trend, growth, useLagHistory, valuesOf } from "../lag";
 import { Badge, Check, type Column, Failure, Pending, PositionHelp, Section, Table, type Tone } from "../parts";
 import type { Committed, Group, GroupDetail, GroupKind, GroupList, GroupState, Member, ResetOffset, ResetResult } from "../types";
 import { DeadLetterList } from "./dead-letters";
+import { Jobs, Locks, queueColumns } from "./queue";
 import { GroupSettings } from "./settings";
 import { topicLink } from "./topics";
 
@@ -19,6 +20,7 @@ const tones: Record<GroupState, Tone> = {
   CompletingRebalance: "warning",
   Assigning: "warning",
   Reconciling: "warning",
+  NotReady: "bad",
   Dead: "bad",
 };
 
@@ -69,13 +71,28 @@ function Partitions(props: { of?: Member["assignment"] }) {
           {visible(topic)}: {ranges(items(numbers))}
         </div>
       ))}
-      {topics.length > shownTopics && <div class="quiet">and {counted(topics.length - shownTopics, "more topic")}</div>}
+      {topics.length > shownTopics && <div class="quiet">and {count(topics.length - shownTopics)} more</div>}
     </div>
   );
 }
 
 const Target = ({ of }: { of: Member }) =>
   JSON.stringify(of.target) === JSON.stringify(of.assignment) ? <span class="quiet">reached</span> : <Partitions of={of.target} />;
+
+function TargetTasks({ of: { tasks } }: { of: Member }) {
+  if (JSON.stringify([tasks?.active, tasks?.standby]) === JSON.stringify([tasks?.target_active, tasks?.target_standby])) return <span class="quiet">reached</span>;
+  return (
+    <div>
+      active <Partitions of={tasks?.target_active} /> standby <Partitions of={tasks?.target_standby} />
+    </div>
+  );
+}
+
+const taskColumns: Column<Member>[] = [
+  { title: "Active tasks", cell: (m) => <Partitions of={m.tasks?.active} />, width: "name" },
+  { title: "Standby tasks", cell: (m) => <Partitions of={m.tasks?.standby} />, width: "name" },
+  { title: "Target", cell: (m) => <TargetTasks of={m} />, width: "name" },
+];
 
 function memberColumns(kind: GroupKind): Column<Member>[] {
   const columns: Column<Member>[] = [
@@ -85,6 +102,7 @@ function memberColumns(kind: GroupKind): Column<Member>[] {
     { title: "Assignment", cell: (m) => <Partitions of={m.assignment} />, width: "name" },
   ];
   if (kind === "consumer") columns.push({ title: "Target", cell: (m) => <Target of={m} />, width: "name" });
+  if (kind === "streams") columns.push(...taskColumns);
   if (kind !== "classic") columns.push({ title: "Epoch", cell: (m) => (m.epoch === awayEpoch ? "away" : m.epoch), number: true });
   columns.push({ title: "Member", cell: (m) => <span class="quiet">{visible(m.instance_id || m.member)}</span>, width: "name" });
   return columns;
@@ -102,12 +120,14 @@ const partitionColumns = (shared: boolean): Column<Committed>[] => [
   shared
     ? { title: "Members", cell: (p) => count(p.members), order: (p) => p.members, number: true }
     : { title: "Client", cell: (p) => visible(p.client_id ?? "") || "–", width: "name" },
+  ...(shared ? queueColumns : []),
 ];
 
 const kindTexts: Record<GroupKind, string> = {
   classic: "A classic group: a member assigns the partitions.",
   consumer: "A group of the kind consumer: the cluster assigns the partitions.",
   share: "A share group: all records before a start offset are finished. The lag counts those that are not finished.",
+  streams: "A Streams group: the cluster assigns the tasks. They are listed by their subtopologies.",
 };
 
 const offset = (n: number) => (n < 0 ? "none" : count(n));
@@ -130,10 +150,17 @@ export function GroupPage(props: { group: string }) {
             {kindTexts[data.kind]} {data.protocol && `Assignor: ${visible(data.protocol)}.`}{" "}
             {data.epochs && `Group epoch: ${data.epochs.group}. Target epoch: ${data.epochs.target}.`}
           </p>
+          {items(data.problems).map((problem) => (
+            <p key={problem} class="failure" role="alert">
+              {visible(problem)}
+            </p>
+          ))}
+          {data.kind === "share" && <Jobs group={data} />}
           <LagChart group={data.group} />
           <Section title="Partitions">
             <Table label="Partitions" columns={partitionColumns(data.kind === "share")} rows={data.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} search={(p) => p.topic} empty={`The group has no ${data.kind === "share" ? "start" : "committed"} offsets.`} />
           </Section>
+          {data.kind === "share" && <Locks group={data} />}
           <Section title="Members">
             <Table label="Members" columns={memberColumns(data.kind)} rows={data.members} rowKey={(m) => m.member} empty="No consumer is connected." />
           </Section>
@@ -182,7 +209,7 @@ function ResetForm(props: { group: GroupDetail; onDone: () => void }) {
           label="Reset"
           disabled={items(members).length > 0 || (!all && !topic) || !to}
           title={`Reset ${visible(group)} on ${all ? "all its topics" : visible(topic)}?`}
-          text={kind === "share" ? "The group will deliver all records from the new offsets on, also those that it has finished." : "The consumers of the group will continue at the new offsets."}
+          text={kind === "share" ? "The group will deliver all records from the new offsets on, also those that it has finished." : kind === "streams" ? "The application will continue at the new offsets. Its state stores and internal topics keep their records." : "The consumers of the group will continue at the new offsets."}
           path={all ? withQuery("/v1/groups/reset-all", { group, to }) : withQuery("/v1/groups/reset", { group, topic, to })}
           command={command(["group", "reset"], [group], [...(all ? ["--all-topics"] : ["--topic", topic]), "--to", to])}
           preview={(plan) => <Preview plan={plan} />}

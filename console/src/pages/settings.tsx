@@ -53,13 +53,13 @@ export function SettingsView(props: { topic: TopicDetail; onDone: () => void }) 
 }
 
 /** The settings that hold for a group of this kind. */
-export function GroupSettings(props: { group: string; kind: "consumer" | "share" }) {
+export function GroupSettings(props: { group: string; kind: "consumer" | "share" | "streams" }) {
   const { data, error, reload } = useLoaded<ConfigList>(withQuery("/v1/groups/settings", { group: props.group }), 15);
   if (!data) {
     return <Section title="Settings">{error?.status === 403 ? <p class="quiet">{error.message}</p> : <Pending error={error} />}</Section>;
   }
-  const configs = data.configs.filter((c) => c.name.startsWith(`${props.kind}.`));
-  const first = props.kind === "share" ? "share.auto.offset.reset" : "consumer.session.timeout.ms";
+  const configs = data.configs.filter((c) => c.name.startsWith(`${props.kind}.`) || (props.kind === "share" && c.name.startsWith("errors.")));
+  const first = props.kind === "share" ? "share.auto.offset.reset" : `${props.kind}.session.timeout.ms`;
   return <Settings owner={{ kind: "group", name: props.group }} configs={configs} first={first} onDone={reload} />;
 }
 

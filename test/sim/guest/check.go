@@ -129,6 +129,14 @@ func (c *checker) read(at place, v string) {
 	c.seen[at] = v
 }
 
+// valueAt returns the value that consumers have read at a place.
+func (c *checker) valueAt(at place) (v string, known bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v, known = c.seen[at]
+	return v, known
+}
+
 // imageEvery is the number of steps between two comparisons of the metadata, which are the most expensive check.
 const imageEvery = 4
 
@@ -447,7 +455,7 @@ func (c *checker) states() {
 
 // endsOf asks until it gets an answer or ctx ends. Connections that a fault has damaged end
 // up to three seconds after the fault, and a leader may step down because of that.
-func endsOf(ctx context.Context, adm *kadm.Client) (ends kadm.ListedOffsets, err error) {
+func endsOf(ctx context.Context, adm *kadm.Client, topic string) (ends kadm.ListedOffsets, err error) {
 	for {
 		ends, err = adm.ListEndOffsets(ctx, topic)
 		if err == nil {
@@ -463,36 +471,41 @@ func endsOf(ctx context.Context, adm *kadm.Client) (ends kadm.ListedOffsets, err
 	}
 }
 
-// readAll reads both partitions to their ends.
+// readAll reads both partitions of the load to their ends.
 func (c *checker) readAll() map[place]string {
 	final := map[place]string{}
-	cl := c.w.client(c.w.load.from(kgo.NewOffset().AtStart())...)
+	for _, r := range c.readTopic(topic) {
+		at := place{r.Partition, r.Offset}
+		final[at] = string(r.Value)
+		c.read(at, string(r.Value))
+	}
+	return final
+}
+
+// readTopic returns all records of a topic.
+func (c *checker) readTopic(topic string) (all []*kgo.Record) {
+	cl := c.w.client(kgo.ConsumeTopics(topic), kgo.FetchMaxWait(time.Second))
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), convergence)
 	defer cancel()
-	ends, err := endsOf(ctx, kadm.NewClient(cl))
+	ends, err := endsOf(ctx, kadm.NewClient(cl), topic)
 	if err != nil {
-		c.w.fail("converges", "ends are not told: %v", err)
+		c.w.fail("converges", "the ends of %s are not told: %v", topic, err)
 		return nil
 	}
-	left := map[int32]int64{}
-	ends.Each(func(o kadm.ListedOffset) { left[o.Partition] = o.Offset })
-	for len(left) > 0 {
+	want, next := map[int32]int64{}, map[int32]int64{}
+	ends.Each(func(o kadm.ListedOffset) { want[o.Partition] = o.Offset })
+	for !reached(next, want) {
 		fs := cl.PollFetches(ctx)
 		if ctx.Err() != nil {
-			c.w.fail("converges", "the end is not reached: %v: %v", left, fs.Err())
+			c.w.fail("converges", "%s is read to %v, the ends are %v: %v", topic, next, want, fs.Err())
 			return nil
 		}
 		fs.EachRecord(func(r *kgo.Record) {
-			at := place{r.Partition, r.Offset}
-			final[at] = string(r.Value)
-			c.read(at, string(r.Value))
-			if r.Offset >= left[r.Partition]-1 {
-				delete(left, r.Partition)
-			}
+			all, next[r.Partition] = append(all, r), r.Offset+1
 		})
 	}
-	return final
+	return all
 }
 
 // order checks that the records of an idempotent producer appear once, in order.

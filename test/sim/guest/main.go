@@ -22,7 +22,7 @@ func main() {
 	skip := flag.String("skip", "", "numbers of faults to leave out, with commas between")
 	always := flag.String("always", "",
 		"optional parts that every seed has, with commas between: racks, outage, consumers, classic, shares, tiers, "+
-			"streams, clone, cleaning, growth, risk, store-risk, drill, old-peers")
+			"no-letters, streams, clone, cleaning, growth, risk, store-risk, drill, old-peers")
 	flag.Parse()
 	opt.always = strings.Split(*always, ",")
 	opt.skip = map[int]bool{}

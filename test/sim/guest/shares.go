@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -25,15 +25,28 @@ const (
 	unseenTries   = 3
 	// poisonEvery: members always release one of so many records.
 	poisonEvery = 50
+	// badInARow: they always reject so many records before it, so that neighbours await their letters together.
+	badInARow = 4
+	// catchUp is the time for the records that are left at the end. Members are slow, and a long fault leaves many.
+	catchUp = 3 * convergence
 )
+
+// delivery is one try of a record.
+type delivery struct {
+	place
+	try int
+}
 
 // shares is a share group whose members come and go. They accept most records, and release or reject some.
 type shares struct {
 	*crew
+	letters *letters // nil: the group has no dead-letter topic
 
 	mu sync.Mutex
 	// decided are the records that a member has accepted or rejected. stored are those for which it got no error.
 	decided, stored map[place]bool
+	accepted        map[place]bool
+	rejected        map[delivery]bool
 	// tries is the highest number of a try that was seen.
 	tries map[place]int
 	// checked is the offset below which the records are finished for a good reason.
@@ -48,31 +61,19 @@ func newShares(w *world) *shares {
 	if !w.has("shares", sharesEvery) {
 		return nil
 	}
-	return &shares{crew: newCrew(w), decided: map[place]bool{}, stored: map[place]bool{}, tries: map[place]int{}}
+	return &shares{
+		crew: newCrew(w), letters: newLetters(w), decided: map[place]bool{}, stored: map[place]bool{},
+		accepted: map[place]bool{}, rejected: map[delivery]bool{}, tries: map[place]int{},
+	}
 }
 
 // prepare stores the settings of the group.
 func (s *shares) prepare() bool {
-	cl := s.w.client()
-	defer cl.Close()
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: shareGroup,
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "share.auto.offset.reset", Value: new("earliest")},
-			{Name: "share.record.lock.duration.ms", Value: new("15000")},
-			{Name: "share.delivery.count.limit", Value: new(strconv.Itoa(deliveryLimit))},
-		},
-	}}
-	return s.w.await("the share group has its settings", convergence, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		defer cancel()
-		resp, err := req.RequestWith(ctx, cl)
-		if err != nil {
-			return err
-		}
-		return kerr.ErrorForCode(resp.Resources[0].ErrorCode)
-	})
+	return s.w.configureGroup(shareGroup, []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+		{Name: "share.auto.offset.reset", Value: new("earliest")},
+		{Name: "share.record.lock.duration.ms", Value: new("15000")},
+		{Name: "share.delivery.count.limit", Value: new(strconv.Itoa(deliveryLimit))},
+	}) && (s.letters == nil || s.letters.prepare())
 }
 
 func (s *shares) start() {
@@ -130,9 +131,11 @@ func (s *shares) decide(r *kgo.Record, rng *rand.Rand) kgo.AckStatus {
 		return kgo.AckRelease
 	}
 	s.decided[at] = true
-	if n == 2 {
+	if n == 2 || r.Offset%poisonEvery >= poisonEvery-1-badInARow {
+		s.rejected[delivery{at, try}] = true
 		return kgo.AckReject
 	}
+	s.accepted[at] = true
 	return kgo.AckAccept
 }
 
@@ -187,18 +190,24 @@ func (w *world) partitionOf(g ident.RaftGroupID) (int32, bool) {
 	return 0, false
 }
 
-// checkFinished checks that each finished record was accepted, rejected, tried too often or deleted.
+// checkFinished checks that each finished record was accepted, rejected, tried too often or deleted. It notes the
+// records that need a letter.
 func (s *shares) checkFinished(p int32, progress *sharestate.State) {
 	deleted := s.w.load.deletedTo(p)
 	runs := append([]sharestate.Run{{First: s.checked[p], End: progress.Start, FailedDeliveries: sharestate.Finished}},
 		progress.Runs...)
 	for _, run := range runs {
-		for offset := max(run.First, deleted); offset < run.End; offset++ {
-			at := place{p, offset}
-			if run.FailedDeliveries != sharestate.Finished {
+		for offset := run.First; offset < run.End; offset++ {
+			switch at := (place{p, offset}); {
+			case run.AwaitsLetter():
+				s.letters.owe(at)
+			case run.FailedDeliveries != sharestate.Finished:
 				s.tries[at] = max(s.tries[at], int(run.FailedDeliveries))
-			} else if !s.decided[at] && s.tries[at] < deliveryLimit-unseenTries {
+			case offset < deleted:
+			case !s.decided[at] && s.tries[at] < deliveryLimit-unseenTries:
 				s.w.fail("no record is finished without a reason", "%v after %d tries: %+v", at, s.tries[at], progress)
+			default:
+				s.letters.owe(at)
 			}
 		}
 	}
@@ -216,15 +225,20 @@ func (s *shares) checkStored(sh shard, p int32, progress *sharestate.State) {
 		case at.partition != p:
 		case at.offset < progress.Start:
 			delete(s.stored, at)
-		case progress.Lag(at.offset, at.offset+1) > 0:
+		case progress.Lag(at.offset, at.offset+1) > 0 && !awaitsLetter(progress, at.offset):
 			s.w.fail("an answered acknowledgement is stored", "node %d lacks %v: %+v", sh.node, at, progress)
 		}
 	}
 }
 
-// end waits until the group has finished all acknowledged records.
+func awaitsLetter(progress *sharestate.State, offset int64) bool {
+	return slices.ContainsFunc(progress.Runs,
+		func(r sharestate.Run) bool { return r.First <= offset && offset < r.End && r.AwaitsLetter() })
+}
+
+// end waits until the group has finished all acknowledged records, and checks their letters.
 func (s *shares) end() {
-	s.w.await("the share group has finished all records", convergence, func() error {
+	s.w.await("the share group has finished all records", catchUp, func() error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for p, checked := range s.checked {
@@ -235,4 +249,18 @@ func (s *shares) end() {
 		return nil
 	})
 	s.finish()
+	if s.letters != nil && s.w.await("no dead letter waits", convergence, s.lettersWritten) {
+		s.checkLetters()
+	}
+}
+
+func (s *shares) lettersWritten() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for p, progress := range s.latest {
+		if progress.WaitingLetters() > 0 {
+			return fmt.Errorf("partition %d: %+v", p, progress)
+		}
+	}
+	return nil
 }

@@ -79,7 +79,9 @@ func newWorld(opt options) *world {
 		log:     opt.log.With("at", 0),
 		trace:   newTrace(),
 		streams: map[string]*rand.Rand{},
-		counts:  map[string]int64{placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0},
+		counts: map[string]int64{
+			placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0, lettersRead: 0,
+		},
 	}
 	w.net = newNetwork(w)
 	w.check = newChecker(w)

@@ -54,6 +54,8 @@ var stories = []struct {
 	{"limits", recordLimits},
 	{"tries", triesOfRecords},
 	{"progress", shareOffsets},
+	{"streams", streamsMembers},
+	{"topologies", wrongTopologies},
 	{"settings", groupSettings},
 	{"cluster", clusterRequests},
 }

@@ -21,30 +21,23 @@ import (
 //go:embed Clients.java
 var clientsSource []byte
 
-// javaClients is the process of Clients.java.
-type javaClients struct {
+// javaProcess is a program that answers each line of its input with one line.
+type javaProcess struct {
 	cmd      *exec.Cmd
 	commands io.Writer
 	answers  *bufio.Scanner
-	started  time.Time
-	ran      time.Duration // under load, in all
 }
 
-// startJava returns errMissing if the machine has no JDK, or cannot fetch Kafka's jars.
-func startJava(ctx context.Context, cache, dir string) (*javaClients, error) {
-	kafka := &apacheKafka{cache: cache}
-	if err := kafka.prepare(ctx); err != nil {
-		return nil, err
-	}
+// runJava writes a source file and runs it with the jars in libs. It returns errMissing if the machine has no JDK.
+func runJava(ctx context.Context, libs, file string, source []byte, args ...string) (*javaProcess, error) {
 	if _, err := exec.LookPath("javac"); err != nil {
 		return nil, fmt.Errorf("%w: Java's clients need a JDK: %w", errMissing, err)
 	}
-	source := filepath.Join(dir, "Clients.java")
-	if err := os.WriteFile(source, clientsSource, 0o644); err != nil {
+	if err := os.WriteFile(file, source, 0o644); err != nil {
 		return nil, err
 	}
-	j := &javaClients{cmd: exec.CommandContext(ctx, kafka.java, "-Xms512m", "-Xmx512m", "-Dlog4j2.level=OFF",
-		"-cp", filepath.Join(kafka.libs(), "*"), source)}
+	flags := []string{"-Xms512m", "-Xmx512m", "-Dlog4j2.level=OFF", "-cp", filepath.Join(libs, "*"), file}
+	j := &javaProcess{cmd: exec.CommandContext(ctx, "java", append(flags, args...)...)}
 	j.cmd.Stderr = os.Stderr
 	in, err := j.cmd.StdinPipe()
 	if err != nil {
@@ -54,10 +47,43 @@ func startJava(ctx context.Context, cache, dir string) (*javaClients, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := j.cmd.Start(); err != nil {
+	j.commands, j.answers = in, bufio.NewScanner(out)
+	return j, j.cmd.Start()
+}
+
+func (j *javaProcess) exchange(command string) (answer string, err error) {
+	if _, err := fmt.Fprintln(j.commands, command); err != nil {
+		return "", fmt.Errorf("Java's clients: %w", err)
+	}
+	if !j.answers.Scan() {
+		return "", errors.Join(errors.New("Java's clients have ended"), j.answers.Err())
+	}
+	return j.answers.Text(), nil
+}
+
+func (j *javaProcess) close() {
+	_ = j.cmd.Process.Kill() // it may have ended by itself
+	_ = j.cmd.Wait()
+}
+
+// javaClients is the process of Clients.java.
+type javaClients struct {
+	*javaProcess
+	started time.Time
+	ran     time.Duration // under load, in all
+}
+
+// startJava returns errMissing if the machine has no JDK, or cannot fetch Kafka's jars.
+func startJava(ctx context.Context, cache, dir string) (*javaClients, error) {
+	kafka := &apacheKafka{cache: cache}
+	if err := kafka.prepare(ctx); err != nil {
 		return nil, err
 	}
-	j.commands, j.answers = in, bufio.NewScanner(out)
+	process, err := runJava(ctx, kafka.libs(), filepath.Join(dir, "Clients.java"), clientsSource)
+	if err != nil {
+		return nil, err
+	}
+	j := &javaClients{javaProcess: process}
 	if _, err := j.Count(); err != nil {
 		j.close()
 		return nil, err
@@ -66,15 +92,13 @@ func startJava(ctx context.Context, cache, dir string) (*javaClients, error) {
 }
 
 func (j *javaClients) ask(command string) (loadgen.Counts, error) {
-	if _, err := fmt.Fprintln(j.commands, command); err != nil {
-		return loadgen.Counts{}, fmt.Errorf("Java's clients: %w", err)
-	}
-	if !j.answers.Scan() {
-		return loadgen.Counts{}, errors.Join(errors.New("Java's clients have ended"), j.answers.Err())
+	answer, err := j.exchange(command)
+	if err != nil {
+		return loadgen.Counts{}, err
 	}
 	var acknowledged, consumed int64
-	if _, err := fmt.Sscan(j.answers.Text(), &acknowledged, &consumed); err != nil {
-		return loadgen.Counts{}, fmt.Errorf("Java's clients: %s", j.answers.Text())
+	if _, err := fmt.Sscan(answer, &acknowledged, &consumed); err != nil {
+		return loadgen.Counts{}, fmt.Errorf("Java's clients: %s", answer)
 	}
 	return loadgen.Counts{Records: acknowledged, Written: acknowledged * recordSize, Read: consumed * recordSize}, nil
 }
@@ -92,9 +116,4 @@ func (j *javaClients) Count() (loadgen.Counts, error) { return j.ask("count") }
 func (j *javaClients) stop() (loadgen.Counts, error) {
 	defer func() { j.ran += time.Since(j.started) }()
 	return j.ask("stop")
-}
-
-func (j *javaClients) close() {
-	_ = j.cmd.Process.Kill() // it may have ended by itself
-	_ = j.cmd.Wait()
 }

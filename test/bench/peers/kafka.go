@@ -79,14 +79,19 @@ func (p *apacheKafka) prepare(ctx context.Context) error {
 		return fmt.Errorf("java -version: %w: %s", err, out)
 	}
 	p.jvm, _, _ = strings.Cut(string(out), "\n")
-	if _, err := os.Stat(p.libs()); err == nil {
+	return fetchJars(ctx, p.libs(), pom)
+}
+
+// fetchJars puts the dependencies of a Maven project into a directory, unless that exists.
+func fetchJars(ctx context.Context, dir string, project []byte) error {
+	if _, err := os.Stat(dir); err == nil {
 		return nil
 	}
 	mvn, err := exec.LookPath("mvn")
 	if err != nil {
 		return fmt.Errorf("%w: Apache Kafka's jars come by mvn: %w", errMissing, err)
 	}
-	part := p.libs() + ".part"
+	part := dir + ".part"
 	if err := os.RemoveAll(part); err != nil {
 		return err
 	}
@@ -94,7 +99,7 @@ func (p *apacheKafka) prepare(ctx context.Context) error {
 		return err
 	}
 	file := filepath.Join(part, "pom.xml")
-	if err := os.WriteFile(file, pom, 0o644); err != nil {
+	if err := os.WriteFile(file, project, 0o644); err != nil {
 		return err
 	}
 	cmd := exec.CommandContext(ctx, mvn, "-q", "-B", "-f", file, "dependency:copy-dependencies",
@@ -102,7 +107,7 @@ func (p *apacheKafka) prepare(ctx context.Context) error {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: mvn cannot fetch Apache Kafka: %w: %s", errMissing, err, out)
 	}
-	return os.Rename(part, p.libs())
+	return os.Rename(part, dir)
 }
 
 func (p *apacheKafka) layout(ctx context.Context, dir string, nodes, port int) ([]*node, error) {

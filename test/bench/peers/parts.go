@@ -87,6 +87,7 @@ var parts = []*part{
 	},
 	{name: "groups", title: "consumer groups with the new protocol", round: groups},
 	{name: "shares", title: "a share group of 10 members; 12 partitions, 1 KiB records", round: shares},
+	{name: "streams", title: "Kafka Streams with group.protocol=streams, until all tasks run", round: streams},
 }
 
 // Workloads that the table of targets refers to.

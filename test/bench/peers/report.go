@@ -112,6 +112,8 @@ var targets = []target{
 	{"share group: p99 from send to accept", "shares", sharesPaced, "send to accept p99", "kafka", false, 1, 0},
 	{"share group: one job a poll", "shares", jobsSmall, "accepted", "kafka", true, 1.5, 0},
 	{"the same, from large batches", "shares", jobsLarge, "accepted", "kafka", true, 1.5, 0},
+	{"Kafka Streams, 64 tasks: a fourth instance joins", "streams", streamsWorkload, oneJoins, "kafka", false, 0.5, 0},
+	{"one of four leaves", "streams", streamsWorkload, oneLeaves, "kafka", false, 0.5, 0},
 }
 
 // find is the row of a part; without a workload, of the largest fill.

@@ -35,12 +35,14 @@ type queue struct {
 	accepted   atomic.Int64   // records with at least one accept
 	crashes    atomic.Int32   // so many members shall crash with their next records
 	members    sync.WaitGroup
+	// refuse returns the acknowledgement of a record that is not accepted, or else 0.
+	refuse func(number uint32, try int32) kgo.AckStatus
 }
 
 func newQueue(t *testing.T, partitions, records int) *queue {
 	c := harness.Start(t, harness.Options{})
 	c.CreateTopic(name, partitions)
-	q := &queue{t: t, c: c, partitions: partitions, accepts: make([]atomic.Int32, records)}
+	q := &queue{t: t, c: c, partitions: partitions, accepts: make([]atomic.Int32, records), refuse: releaseSomeOnce}
 	q.admin = c.Client(kgo.DefaultProduceTopic(name), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
 		kgo.ProducerBatchMaxBytes(64<<10))
 	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
@@ -104,7 +106,15 @@ func (q *queue) start(members int) (stop func()) {
 	return stop
 }
 
-// work is one member, until ctx ends or it crashes. It releases each hundredth record at its first delivery.
+// releaseSomeOnce releases each hundredth record at its first delivery.
+func releaseSomeOnce(number uint32, try int32) kgo.AckStatus {
+	if number%100 == 7 && try == 1 {
+		return kgo.AckRelease
+	}
+	return 0
+}
+
+// work is one member, until ctx ends or it crashes.
 func (q *queue) work(ctx context.Context) {
 	var network sockets
 	cl, err := kgo.NewClient(kgo.SeedBrokers(q.c.Bootstrap()...), kgo.ShareGroup(name), kgo.ConsumeTopics(name),
@@ -121,8 +131,8 @@ func (q *queue) work(ctx context.Context) {
 		}
 		for _, r := range records {
 			number := binary.BigEndian.Uint32(r.Value)
-			if number%100 == 7 && r.DeliveryCount() == 1 {
-				r.Ack(kgo.AckRelease)
+			if how := q.refuse(number, r.DeliveryCount()); how != 0 {
+				r.Ack(how)
 				continue
 			}
 			if q.accepts[number].Add(1) == 1 {
@@ -210,6 +220,14 @@ func (q *queue) restart(node int) {
 	q.c.Eventually(time.Minute, "the node is ready", func() error { return q.c.Ready(node) })
 }
 
+func (q *queue) coordinator() int {
+	q.t.Helper()
+	find, err := (&kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{name}}).RequestWith(q.t.Context(), q.admin)
+	testkit.NoErr(q.t, err)
+	testkit.NoErr(q.t, kerr.ErrorForCode(find.Coordinators[0].ErrorCode))
+	return int(find.Coordinators[0].NodeID)
+}
+
 // TestLeaderIsKilled kills the coordinator of the group, which also leads partitions, while the members work. Then
 // it kills all nodes: no finished record comes again.
 func TestLeaderIsKilled(t *testing.T) {
@@ -218,10 +236,7 @@ func TestLeaderIsKilled(t *testing.T) {
 	stop := q.start(3)
 	q.produce(records / 2)
 	q.await(records / 4)
-	find, err := (&kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{name}}).RequestWith(t.Context(), q.admin)
-	testkit.NoErr(t, err)
-	testkit.NoErr(t, kerr.ErrorForCode(find.Coordinators[0].ErrorCode))
-	coordinator := int(find.Coordinators[0].NodeID)
+	coordinator := q.coordinator()
 	q.c.Kill(coordinator)
 	q.produce(records / 2)
 	q.await(records)

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -30,10 +32,15 @@ func withDeadLetters(t *testing.T) *operator {
 	return o
 }
 
-// work takes n jobs, and gives each the same answer.
-func (o *operator) work(n int, ack kgo.AckStatus) (jobs []*kgo.Record) {
+// work takes n jobs of the group jobs, and gives each the same answer.
+func (o *operator) work(n int, ack kgo.AckStatus) []*kgo.Record {
 	o.t.Helper()
-	cl := o.client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(50*time.Millisecond))
+	return o.workIn("jobs", "orders", n, ack)
+}
+
+func (o *operator) workIn(group, topic string, n int, ack kgo.AckStatus) (jobs []*kgo.Record) {
+	o.t.Helper()
+	cl := o.client(kgo.ShareGroup(group), kgo.ConsumeTopics(topic), kgo.FetchMaxWait(50*time.Millisecond))
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(o.t.Context(), time.Minute)
 	defer cancel()
@@ -191,4 +198,25 @@ func TestRetryOfScatteredLetters(t *testing.T) {
 	}
 	o.shows("group retry jobs --all", "0:11998 orders 0 11998 sent back as offset 12004")
 	o.shows("group describe jobs.retried", "dlq.jobs 0 12000 12000 0")
+}
+
+// TestManualOfQueues runs the commands of docs/queues.md in their order.
+func TestManualOfQueues(t *testing.T) {
+	o := newOperator(t)
+	page := strings.ReplaceAll(string(testkit.Must(os.ReadFile("../../docs/queues.md"))), "\\\n", "")
+	command := regexp.MustCompile(`(?m)^(?:printf '(.*)' \| )?chronik (.*)$`)
+	for _, m := range command.FindAllStringSubmatch(page, -1) {
+		switch m[2] {
+		case "group describe workers":
+			o.workIn("workers", "jobs", 3, kgo.AckRelease)
+		case "group dead-letters workers":
+			o.workIn("workers", "jobs", 3, kgo.AckReject)
+			o.awaitText(m[2], "third")
+		}
+		if out, code := o.run(m[2], strings.ReplaceAll(m[1], `\n`, "\n")); code != 0 {
+			t.Fatalf("chronik %s: %s", m[2], out)
+		}
+	}
+	o.shows("consume jobs --from-beginning --exit-at-end", "first\nsecond\nthird\nfirst\n")
+	o.shows("group dead-letters workers --topic dlq.jobs", "VALUE\n0:2 waiting")
 }

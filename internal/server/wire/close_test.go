@@ -1,9 +1,11 @@
 package wire
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -64,6 +66,16 @@ func TestCloseGivesUp(t *testing.T) {
 	}
 	answer() // too late, and harmless
 	awaitBudget(t, q, 0)
+}
+
+// The reader of a kept connection goes on after a timeout. It must not do so if the connection has ended.
+func TestKeptConnectionEndsWithTheServer(t *testing.T) {
+	c := &Conn{srv: NewServer(Options{}), br: bufio.NewReader(nil), draining: true, dead: true}
+	c.KeepFor(10 * time.Second)
+	err := c.readIdle(make([]byte, 4))
+	if kept := time.Now().UnixNano() < c.keptUntil.Load(); !kept || !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the read ends with %v; the connection is still kept: %t", err, kept)
+	}
 }
 
 func TestClosedTellsTheHandler(t *testing.T) {

@@ -84,7 +84,9 @@ func TestOperatorSeesTheQueue(t *testing.T) {
 		b.gets("4-4x1")
 		s.sees("{2 5 0 0 0 9} 0-3x1 a 5s+25s 4-4x1 b 0s+30s")
 		time.Sleep(2 * time.Second)
-		a.gets("5-6x1", ackOf(0, 0, sharestate.Reject), ackOf(1, 1, sharestate.Accept), ackOf(2, 3, sharestate.Release))
+		a.gets("5-6x1", ackOf(0, 0, sharestate.Reject), ackOf(1, 1, sharestate.Accept))
+		a.most, a.wait = 0, 0 // else the same request could get the released records again
+		a.gets("", ackOf(2, 3, sharestate.Release))
 		s.sees("{2 3 2 1 1 7} 4-4x1 b 2s+28s 5-6x1 a 0s+30s")
 		time.Sleep(time.Second)
 		b.gets("2-3x2")

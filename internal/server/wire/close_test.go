@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -73,7 +72,7 @@ func TestKeptConnectionEndsWithTheServer(t *testing.T) {
 	c := &Conn{srv: NewServer(Options{}), br: bufio.NewReader(nil), draining: true, dead: true}
 	c.KeepFor(10 * time.Second)
 	err := c.readIdle(make([]byte, 4))
-	if kept := time.Now().UnixNano() < c.keptUntil.Load(); !kept || !errors.Is(err, os.ErrDeadlineExceeded) {
+	if kept := time.Now().UnixNano() < c.keptUntil.Load(); !kept || !errors.Is(err, net.ErrClosed) {
 		t.Errorf("the read ends with %v; the connection is still kept: %t", err, kept)
 	}
 }

@@ -434,7 +434,7 @@ func (c *Conn) readWithin(d time.Duration) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.draining {
-		return os.ErrDeadlineExceeded
+		return net.ErrClosed // not a timeout, because readIdle goes on after those
 	}
 	return c.nc.SetReadDeadline(time.Now().Add(d))
 }

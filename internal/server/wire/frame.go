@@ -184,20 +184,13 @@ func (c *Conn) readIdle(b []byte) error {
 		got += n
 		if err != nil && got < len(b) {
 			kept := time.Now().UnixNano() < c.keptUntil.Load()
-			if errors.Is(err, os.ErrDeadlineExceeded) && (kept || c.busy()) && !c.ends() {
+			if errors.Is(err, os.ErrDeadlineExceeded) && (kept || c.busy()) {
 				continue
 			}
 			return err
 		}
 	}
 	return nil
-}
-
-// ends reports whether the connection drains or is closed. Then each read fails at once.
-func (c *Conn) ends() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.draining || c.dead
 }
 
 // readFull fills b. The idle timeout begins again with every piece.

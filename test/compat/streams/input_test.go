@@ -15,6 +15,10 @@ import (
 // mistaken is the name of the only instance that may fail.
 const mistaken = "mistaken"
 
+// noQueries takes the address for queries from an instance. Kafka 4.4.0 answers UNKNOWN_SERVER_ERROR if a member has
+// such an address, and its topics are missing or do not fit.
+const noQueries = "application.server="
+
 // mistakes are made with both servers. Each returns the instance that must fail.
 var mistakes = []struct {
 	id   string
@@ -29,17 +33,17 @@ var mistakes = []struct {
 	}, "InvalidRequestException", `"differs": the client "mistaken.* its topology differs`},
 	{"missing", func(s *scene, p *process) *instance {
 		s.create(partitions, "lines", "orders", "counted", "joined")
-		return p.start(mistaken)
+		return p.start(mistaken, noQueries)
 	}, "MissingSourceTopicException.*missing-payments", `"missing": .* cannot run: .*missing-payments`},
 	{"internal", func(s *scene, p *process) *instance {
 		s.create(partitions, topics...)
 		s.create(partitions+1, "counts-changelog")
-		return p.start(mistaken)
+		return p.start(mistaken, noQueries)
 	}, "TopologyException.*changelog.*expected 3, found 4", `"internal": .* cannot run: .*expected 3, found 4`},
 	{"unequal", func(s *scene, p *process) *instance {
 		s.create(partitions, "lines", "orders", "counted", "joined")
 		s.create(partitions+1, "payments")
-		return p.start(mistaken)
+		return p.start(mistaken, noQueries)
 	}, "TopologyException.*unequal-payments=4", `"unequal": .* cannot run: .*unequal-payments=4`},
 }
 

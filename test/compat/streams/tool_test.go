@@ -36,13 +36,17 @@ func TestTool(t *testing.T) {
 	s.settle(1, a, b)
 	s.progress("at the start")
 	s.tool("--list --state", "app Stable")
-	s.tool("--describe --group app --state", `app \S+ \(\d\) Stable 2`)
+	s.tool("--describe --group app --state", `app \S+ \(\d\) sticky Stable 2`)
 	s.tool("--describe --group app --members", `a-StreamThread-1-consumer ACTIVE: \d:\[.*STANDBY: \d:\[`)
 	s.tool("--describe --group app --offsets --verbose", `app app-lines 2 1 \S+ 1 0`)
 	s.tool("--delete --group app", "GroupNotEmptyException")
 	s.stop(a, b)
 	s.tool("--reset-offsets --group app --input-topic app-lines --to-earliest --execute", "app app-lines 2 0")
-	s.tool("--describe --group app --offsets --verbose", `app app-lines 2 0 \S+ 1 1`)
+	// The tool prints no offsets for a group without members, also with Kafka.
+	offsets, err := s.admin.FetchOffsets(t.Context(), s.id)
+	if o, found := offsets.Lookup("app-lines", 2); err != nil || !found || o.At != 0 {
+		t.Errorf("the offsets after the reset are %v: %v", offsets, err)
+	}
 	s.tool("--delete-offsets --group app --input-topic app-orders", "app-orders 2 Successful")
 	s.tool("--delete --group app --delete-all-internal-topics", "was successful")
 	groups, err := s.admin.ListGroups(t.Context())

@@ -1,12 +1,11 @@
 import { useMemo } from "preact/hooks";
-import { filterBy, useQuery } from "../address";
+import { filterBy, groupLink, useQuery } from "../address";
 import { type Loaded, items } from "../api";
 import { Chart, type Line } from "../chart";
 import { ago, brief, bytes, count, counted, dateAndClock, duration, milliseconds, percent, rate, visible } from "../format";
 import { useHistory } from "../history";
 import { Badge, type Column, Failure, Meter, Pending, Section, Table, type Tone } from "../parts";
 import type { CatchingUp, GroupLag, History, Level, NodeOverview, NodeState, Overview, ShortProblem } from "../types";
-import { groupLink } from "./groups";
 import { TopicsPage } from "./topics";
 import { TransferTable } from "./transfers";
 

@@ -226,7 +226,8 @@ func NewServer(opt Options) *Server {
 	s.operating = make(chan struct{}, maxOperating)
 	s.pace = operate.NewPace()
 	mux := http.NewServeMux()
-	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.mirrorRoutes()) {
+	routes := slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.sendRoutes(), s.mirrorRoutes())
+	for _, r := range routes {
 		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, r.serve))
 	}
 	s.http.Handler = withoutWriteTimeout(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, mux)))

@@ -1,4 +1,5 @@
 import { visibleLines } from "./format";
+import { indent, isJSON } from "./json";
 
 export const views = ["automatic", "text", "JSON", "integer", "hex"] as const;
 export type View = (typeof views)[number];
@@ -48,35 +49,7 @@ export const possibleInteger = (content: Content): string | undefined =>
 /** Longer JSON is shown as it is, because its indented form can be 80 times as long. */
 const maxIndented = 1_000_000;
 
-function asJSON(text: string): string | undefined {
-  if (text.length > maxIndented || !/^\s*[[{]/.test(text)) return undefined;
-  try {
-    JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-  return indent(text);
-}
-
-/** Indents JSON and changes no other byte, so that long numbers keep all digits. */
-export function indent(json: string): string {
-  let depth = 0;
-  const line = () => `\n${"  ".repeat(Math.min(depth, 40))}`;
-  return json.replace(/"(?:[^"\\]|\\.)*"|[{[]\s*[}\]]|[{}[\],:]|\s+/g, (token) => {
-    if (/^\s/.test(token)) return "";
-    if (token === ",") return `,${line()}`;
-    if (token === ":") return ": ";
-    if (token === "{" || token === "[") {
-      depth++;
-      return token + line();
-    }
-    if (token === "}" || token === "]") {
-      depth--;
-      return line() + token;
-    }
-    return token;
-  });
-}
+const isNested = (text: string) => text.length <= maxIndented && /^\s*[[{]/.test(text) && isJSON(text);
 
 export const hex = (bytes: Uint8Array): string[] => Array.from(bytes, (b) => b.toString(16).padStart(2, "0"));
 
@@ -118,7 +91,7 @@ export function show(content: Content, view: View): Shown {
   const plain = asWanted(content, view);
   const partsOf = (length: number, step: number) => Math.max(1, Math.ceil(length / step));
   if (plain === undefined) return { parts: partsOf(content.bytes.length, partBytes), part: (n) => dump(content.bytes, n * partBytes, (n + 1) * partBytes) };
-  const text = (view !== "text" && asJSON(plain)) || plain;
+  const text = view !== "text" && isNested(plain) ? indent(plain) : plain;
   // A part does not begin with the second half of a character.
   const start = (n: number) => n * partCharacters + (/[\udc00-\udfff]/.test(text.charAt(n * partCharacters)) ? 1 : 0);
   return { parts: partsOf(text.length, partCharacters), part: (n) => visibleLines(text.slice(start(n), start(n + 1))) };

@@ -242,7 +242,7 @@ export function Copyable(props: { text: string; label: string }) {
 }
 
 /** Browsers offer the clipboard only to pages with https:// or a loopback address. */
-async function copyText(text: string) {
+export async function copyText(text: string) {
   if (navigator.clipboard) return navigator.clipboard.writeText(text);
   const area = document.createElement("textarea");
   area.value = text;

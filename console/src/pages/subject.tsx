@@ -2,7 +2,7 @@ import { Fragment } from "preact";
 import { useMemo } from "preact/hooks";
 import { search, subjectLink, useQuery } from "../address";
 import { useLoaded } from "../api";
-import { indent } from "../bytes";
+import { indent } from "../json";
 import { type DiffLine, diff, fold } from "../diff";
 import { command, counted, visible, visibleLines } from "../format";
 import { Choice, Command, Failure, Pending, Section } from "../parts";

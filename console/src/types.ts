@@ -1640,6 +1640,37 @@ export interface RetriedLetter {
   error?: string;
 }
 
+/** SchemaField is a field of the values of a schema. */
+export interface SchemaField {
+  /** `path` has the names of the decoded JSON. items[].sku is in the elements of an array, and prices.*.amount in the values of a map. */
+  path: string;
+  /** `type` is a description for people. */
+  type: string;
+  /** `required` means that JSON with the object around the field needs the field, too. */
+  required: boolean;
+  /** `default` is JSON. */
+  default?: string;
+  doc?: string;
+  /** `symbols` are the first values of an enum. */
+  symbols?: string[];
+}
+
+/** SchemaShape describes the values of a schema. */
+export interface SchemaShape {
+  /** `subject` and `version` are missing if the schema was chosen by its id. */
+  subject?: string;
+  version?: number;
+  id: number;
+  format: string;
+  /** `message` is the Protobuf message that `example` and `fields` describe. `messages` are all that a record can have. */
+  message?: string;
+  messages?: string[];
+  /** `example` is JSON that fits the schema. If none was found, it is empty, and `warnings` has the reason. */
+  example: string;
+  fields: SchemaField[] | null;
+  warnings?: string[];
+}
+
 /** Security is how a node is protected, for 'chronik security check'. */
 export interface Security {
   node: number;
@@ -1661,6 +1692,9 @@ export interface Sent {
   partition: number;
   offset: number;
   dry_run: boolean;
+  /** `key_schema_id` and `value_schema_id` are the ids of the schemas with which JSON was encoded. */
+  key_schema_id?: number;
+  value_schema_id?: number;
   /** `warnings` name the parts of the input that have no effect, and reasons why consumers may fail to read the record. */
   warnings?: string[];
 }
@@ -1815,6 +1849,14 @@ export interface TopicOrigin {
   /** `topic` is the name of the source, if it exists in this cluster. */
   topic?: string;
   at: string;
+}
+
+/** TopicSchemas has the schemas for the records of a topic. */
+export interface TopicSchemas {
+  /** `key` and `value` are null if the topic has no subject for them, or if `warnings` has another reason. */
+  key: SchemaShape | null;
+  value: SchemaShape | null;
+  warnings?: string[];
 }
 
 /** TopicStorage says where the records of a topic are, and what they cost. Prices are in US dollars, at common list prices of S3. */

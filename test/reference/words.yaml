@@ -276,22 +276,43 @@ sections:
           header: A header, as `NAME=VALUE`. A name alone means that it exists.
       - route: POST /v1/topics/{topic}/records
         summary: Send a record
-        description: The body has at most 4 MiB. An unknown field or parameter is an error.
-        right: Write on the topic.
+        description: >-
+          The body has at most 4 MiB. An unknown field or parameter is an error. JSON that does not fit its schema
+          sends nothing, and the error names the field.
+        right: Write on the topic. A schema of another topic needs Describe on that one.
         body: operate.givenRecord
         parameters:
           partition: The partition for the record. Without it, the key chooses the partition.
+          encode: >-
+            The parts that are JSON and get a schema: `key`, `value` or `key,value`. The schema is that of the body,
+            or that of the original bytes, or the newest version of `TOPIC-key` or `TOPIC-value`.
           uncommitted:
           dry_run:
       - route: POST /v1/topics/{topic}/records/again
-        summary: Send a stored record to its partition once more
-        right: Read and Write on the topic.
+        summary: Send a stored record once more
+        right: Read on the topic, and Write on the topic that gets the copy.
         required: [partition, offset]
         parameters:
           partition: The partition of the record.
           offset: The offset of the record.
+          to: Another topic for the copy, in which the key chooses the partition. Without it, the partition stays.
           uncommitted:
           dry_run:
+      - route: GET /v1/topics/{topic}/schemas
+        summary: Show the schemas of a topic's keys and values, with their fields and examples
+        description: They are the newest versions of the subjects `TOPIC-key` and `TOPIC-value`.
+        right: Describe on the topic.
+        parameters:
+          key_schema_id: The id of another schema for the key.
+          value_schema_id: The id of another schema for the value.
+          key_message: The Protobuf message of the key. The default is the first one.
+          value_message: The Protobuf message of the value. The default is the first one.
+      - route: GET /v1/subjects/{subject}/versions/{version}/fields
+        summary: Show the fields of a schema, and an example
+        description: The version is a number or `latest`.
+        right: Describe on the topic of the subject.
+        parameters:
+          message: The Protobuf message. The default is the first one.
       - route: GET /v1/registry/
         summary: Read from the schema registry
         description: >-

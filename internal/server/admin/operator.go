@@ -64,7 +64,7 @@ var operateStatuses = []struct {
 	}},
 	{http.StatusForbidden, []error{
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
-		kerr.TransactionalIDAuthorizationFailed, kerr.SecurityDisabled,
+		kerr.TransactionalIDAuthorizationFailed, kerr.SecurityDisabled, api.ErrForbidden,
 	}},
 }
 

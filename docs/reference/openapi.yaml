@@ -736,9 +736,9 @@ paths:
       operationId: postTopicsTopicRecords
       summary: Send a record
       description: |-
-        The body has at most 4 MiB. An unknown field or parameter is an error.
+        The body has at most 4 MiB. An unknown field or parameter is an error. JSON that does not fit its schema sends nothing, and the error names the field.
 
-        Right: Write on the topic.
+        Right: Write on the topic. A schema of another topic needs Describe on that one.
       parameters:
         - name: topic
           in: path
@@ -749,6 +749,10 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: encode
+          in: query
+          description: 'The parts that are JSON and get a schema: `key`, `value` or `key,value`. The schema is that of the body, or that of the original bytes, or the newest version of `TOPIC-key` or `TOPIC-value`.'
+          schema: {type: string}
         - name: partition
           in: query
           description: The partition for the record. Without it, the key chooses the partition.
@@ -776,8 +780,8 @@ paths:
     post:
       tags: [Records]
       operationId: postTopicsTopicRecordsAgain
-      summary: Send a stored record to its partition once more
-      description: 'Right: Read and Write on the topic.'
+      summary: Send a stored record once more
+      description: 'Right: Read on the topic, and Write on the topic that gets the copy.'
       parameters:
         - name: topic
           in: path
@@ -798,6 +802,10 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: to
+          in: query
+          description: Another topic for the copy, in which the key chooses the partition. Without it, the partition stays.
+          schema: {type: string}
         - name: uncommitted
           in: query
           description: Send the record even if its original belongs to an aborted or open transaction.
@@ -808,6 +816,78 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Sent'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/topics/{topic}/schemas:
+    get:
+      tags: [Records]
+      operationId: getTopicsTopicSchemas
+      summary: Show the schemas of a topic's keys and values, with their fields and examples
+      description: |-
+        They are the newest versions of the subjects `TOPIC-key` and `TOPIC-value`.
+
+        Right: Describe on the topic.
+      parameters:
+        - name: topic
+          in: path
+          description: The name of the topic.
+          required: true
+          schema: {type: string}
+        - name: key_message
+          in: query
+          description: The Protobuf message of the key. The default is the first one.
+          schema: {type: string}
+        - name: key_schema_id
+          in: query
+          description: The id of another schema for the key.
+          schema: {type: integer, minimum: 1, maximum: 2147483647}
+        - name: value_message
+          in: query
+          description: The Protobuf message of the value. The default is the first one.
+          schema: {type: string}
+        - name: value_schema_id
+          in: query
+          description: The id of another schema for the value.
+          schema: {type: integer, minimum: 1, maximum: 2147483647}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicSchemas'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/subjects/{subject}/versions/{version}/fields:
+    get:
+      tags: [Records]
+      operationId: getSubjectsSubjectVersionsVersionFields
+      summary: Show the fields of a schema, and an example
+      description: 'Right: Describe on the topic of the subject.'
+      parameters:
+        - name: subject
+          in: path
+          description: The name of the subject.
+          required: true
+          schema: {type: string}
+        - name: version
+          in: path
+          description: The number of the version, or `latest`.
+          required: true
+          schema: {type: string}
+        - name: message
+          in: query
+          description: The Protobuf message. The default is the first one.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SchemaShape'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
@@ -4085,17 +4165,25 @@ components:
           description: '`key` is the key as text. `key_base64` is for other bytes.'
         key_base64: {type: [string, "null"], contentEncoding: base64}
         value:
-          description: '`value` is the value as text, or null for a tombstone. `value_base64` is for other bytes.'
+          description: '`value` is the value as text, or null for a tombstone. `value_base64` is for other bytes. A key or value that is to be encoded may have both: the text is its JSON, and the bytes are the original.'
         value_base64: {type: [string, "null"], contentEncoding: base64}
         tombstone: {type: [boolean, "null"]}
         headers: {type: [array, "null"], items: {$ref: '#/components/schemas/NewHeader'}}
-        key_schema_id:
-          description: '`key_schema_id`, `key_decoded`, `value_schema_id` and `value_decoded` are only compared with the bytes. Chronik does not encode JSON with a schema.'
-          type: [integer, "null"]
-          format: int32
-        key_decoded: {}
-        value_schema_id: {type: [integer, "null"], format: int32}
+        key_decoded:
+          description: '`key_decoded` and `value_decoded` are the JSON of a part with a schema. If the part is to be encoded, they are sent, and its bytes are the original. Otherwise they and the ids are only compared with the bytes.'
         value_decoded: {}
+        key_schema_id: {type: [integer, "null"], format: int32}
+        value_schema_id: {type: [integer, "null"], format: int32}
+        key_subject:
+          description: '`key_subject`, `key_version`, `value_subject` and `value_version` choose the schema of a part that is encoded. They take precedence over its id.'
+          type: string
+        key_version: {type: integer, format: int32}
+        value_subject: {type: string}
+        value_version: {type: integer, format: int32}
+        key_message:
+          description: '`key_message` and `value_message` name the Protobuf message of a part that is encoded.'
+          type: string
+        value_message: {type: string}
         transaction:
           description: '`transaction` is the outcome of the original''s transaction, unless that is committed.'
           $ref: '#/components/schemas/Outcome'
@@ -4921,6 +5009,48 @@ components:
         error:
           description: '`error` is the reason why the job cannot be sent. Its letter keeps waiting.'
           type: string
+    SchemaField:
+      description: SchemaField is a field of the values of a schema.
+      type: object
+      required: [path, type, required]
+      properties:
+        path:
+          description: '`path` has the names of the decoded JSON. items[].sku is in the elements of an array, and prices.*.amount in the values of a map.'
+          type: string
+        type:
+          description: '`type` is a description for people.'
+          type: string
+        required:
+          description: '`required` means that JSON with the object around the field needs the field, too.'
+          type: boolean
+        default:
+          description: '`default` is JSON.'
+          type: string
+        doc: {type: string}
+        symbols:
+          description: '`symbols` are the first values of an enum.'
+          type: array
+          items: {type: string}
+    SchemaShape:
+      description: SchemaShape describes the values of a schema.
+      type: object
+      required: [id, format, example, fields]
+      properties:
+        subject:
+          description: '`subject` and `version` are missing if the schema was chosen by its id.'
+          type: string
+        version: {type: integer, format: int32}
+        id: {type: integer, format: int32}
+        format: {type: string}
+        message:
+          description: '`message` is the Protobuf message that `example` and `fields` describe. `messages` are all that a record can have.'
+          type: string
+        messages: {type: array, items: {type: string}}
+        example:
+          description: '`example` is JSON that fits the schema. If none was found, it is empty, and `warnings` has the reason.'
+          type: string
+        fields: {type: [array, "null"], items: {$ref: '#/components/schemas/SchemaField'}}
+        warnings: {type: array, items: {type: string}}
     Security:
       description: Security is how a node is protected, for 'chronik security check'.
       type: object
@@ -4951,6 +5081,11 @@ components:
         partition: {type: integer, format: int32}
         offset: {type: integer, format: int64}
         dry_run: {type: boolean}
+        key_schema_id:
+          description: '`key_schema_id` and `value_schema_id` are the ids of the schemas with which JSON was encoded.'
+          type: integer
+          format: int32
+        value_schema_id: {type: integer, format: int32}
         warnings:
           description: '`warnings` name the parts of the input that have no effect, and reasons why consumers may fail to read the record.'
           type: array
@@ -5154,6 +5289,16 @@ components:
           description: '`topic` is the name of the source, if it exists in this cluster.'
           type: string
         at: {type: string, format: date-time}
+    TopicSchemas:
+      description: TopicSchemas has the schemas for the records of a topic.
+      type: object
+      required: [key, value]
+      properties:
+        key:
+          description: '`key` and `value` are null if the topic has no subject for them, or if `warnings` has another reason.'
+          anyOf: [{$ref: '#/components/schemas/SchemaShape'}, {type: "null"}]
+        value: {anyOf: [{$ref: '#/components/schemas/SchemaShape'}, {type: "null"}]}
+        warnings: {type: array, items: {type: string}}
     TopicStorage:
       description: TopicStorage says where the records of a topic are, and what they cost. Prices are in US dollars, at common list prices of S3.
       type: object

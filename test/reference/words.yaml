@@ -111,6 +111,8 @@ parameters:
   "{node}": The id of the node.
   "{user}": The name of the user.
   "{mirror}": The name of the mirror.
+  "{subject}": The name of the subject.
+  "{version}": The number of the version, or `latest`.
   "{path}": The rest of the path. It may have slashes.
   dry_run: Check the request and show its result, but change nothing.
   topic: The name of the topic.
@@ -309,7 +311,6 @@ sections:
           value_message: The Protobuf message of the value. The default is the first one.
       - route: GET /v1/subjects/{subject}/versions/{version}/fields
         summary: Show the fields of a schema, and an example
-        description: The version is a number or `latest`.
         right: Describe on the topic of the subject.
         parameters:
           message: The Protobuf message. The default is the first one.

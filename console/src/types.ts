@@ -364,6 +364,14 @@ export interface Committed {
   queue?: Queue;
   /** `queue_unknown` is the reason why numbers of `queue` are unknown. */
   queue_unknown?: string;
+  /** `still_seconds` is the time for which a consumer group has had lag here without moving its offset, in steps of 10 seconds. It begins again when the coordinator changes. */
+  still_seconds?: number;
+  /** `stuck`: a record waits, and the offset has not moved for a minute. A slow consumer gets twice its recent pause, and at most 10 minutes. */
+  stuck?: boolean;
+  /** `waiting` is known for up to 32 partitions with lag, first for those that stand still. */
+  waiting?: WaitingRecord;
+  /** `waiting_unknown` is the reason why the waiting record was not found. */
+  waiting_unknown?: string;
 }
 
 /** Compaction describes the compaction of a partition. Only the leader has it, and only for topics with cleanup.policy=compact. */
@@ -494,6 +502,14 @@ export interface Decoded {
   error?: string;
 }
 
+/** DeletedGroup describes a group that is deleted. */
+export interface DeletedGroup {
+  group: string;
+  /** `topics` are those on which it had offsets, as far as the user may describe them. */
+  topics: string[] | null;
+  dry_run: boolean;
+}
+
 /** DeletedTopic is a topic with the size that it had. */
 export interface DeletedTopic {
   topic: string;
@@ -568,6 +584,22 @@ export interface Drills {
   problem?: string;
 }
 
+/** Emptied describes the removal of all records of a topic. */
+export interface Emptied {
+  topic: string;
+  /** `records` is the number of removed offsets. Markers of transactions and gaps count, too. */
+  records: number;
+  partitions: EmptiedPartition[] | null;
+  dry_run: boolean;
+}
+
+/** EmptiedPartition has the first offset of a partition before and after the removal. */
+export interface EmptiedPartition {
+  partition: number;
+  before: number;
+  after: number;
+}
+
 /** Epochs count the changes of a group. */
 export interface Epochs {
   /** `group` rises when members, subscriptions or topics change. */
@@ -640,6 +672,8 @@ export interface Group {
   coordinator: number;
   /** `lag` is absent if it is unknown or not wanted. */
   lag?: number;
+  /** `stuck` comes with the lag. It is absent if no partition is stuck. */
+  stuck?: Stuck;
 }
 
 /** GroupDetail describes a group. */
@@ -1712,6 +1746,22 @@ export interface ShortProblem {
   group_count: number;
 }
 
+/** Skipped describes the skip of a record. */
+export interface Skipped {
+  group: string;
+  topic: string;
+  partition: number;
+  /** `offset` is that of the record. `before` and `after` are the committed offsets. */
+  offset: number;
+  before: number;
+  after: number;
+  /** `members` must stop before the record can be skipped. Only a dry run succeeds with members. */
+  members: Member[] | null;
+  /** `copy` is the place of the copy, if one is wanted. */
+  copy?: Sent;
+  dry_run: boolean;
+}
+
 /** SkippedTopic is a topic of the source that a mirror cannot copy. */
 export interface SkippedTopic {
   topic: string;
@@ -1769,6 +1819,17 @@ export interface StoredRecord {
   value_decoded?: Decoded;
   /** `transaction` is empty for a record that a consumer with read_committed gets, or will get. */
   transaction?: Outcome;
+}
+
+/** Stuck sums up the stuck partitions of a group. */
+export interface Stuck {
+  partitions: number;
+  /** The other fields are about the partition that has stood still for the longest time. */
+  topic: string;
+  partition: number;
+  /** `offset` is that of the waiting record. If that is not known, it is the committed one. */
+  offset: number;
+  seconds: number;
 }
 
 /** TakenCheckpoints are the checkpoints that all nodes have written on request. */
@@ -1857,6 +1918,21 @@ export interface TopicSchemas {
   key: SchemaShape | null;
   value: SchemaShape | null;
   warnings?: string[];
+}
+
+/** TopicSetting explains a setting of topics. */
+export interface TopicSetting {
+  name: string;
+  doc: string;
+  /** `choices` are the allowed values, if there are only a few. cleanup.policy is a list of them. */
+  choices?: string[];
+  /** `no_effect`: the setting is accepted only for clients that set it. */
+  no_effect?: boolean;
+}
+
+/** TopicSettings has the settings that a topic can have. */
+export interface TopicSettings {
+  settings: TopicSetting[] | null;
 }
 
 /** TopicStorage says where the records of a topic are, and what they cost. Prices are in US dollars, at common list prices of S3. */
@@ -1988,6 +2064,18 @@ export interface Waiting {
   seconds: number;
   /** `problem` is the error of the last attempt, if that failed. */
   problem?: string;
+}
+
+/** WaitingRecord is the next record of a group in a partition. Markers of transactions, aborted records and gaps may lie between the committed offset and it. */
+export interface WaitingRecord {
+  /** `offset` is -1 if the lag consists only of such offsets. */
+  offset: number;
+  /** `age_seconds` is the age of the record by its timestamp. It is -1 if that is missing or in the future. */
+  age_seconds: number;
+  /** `open_transaction`: the record belongs to an open transaction, so consumers with read_committed wait for the end of that. */
+  open_transaction?: boolean;
+  /** `aborted_offset` is the offset of the first aborted record before it. Only consumers with read_uncommitted get that one. */
+  aborted_offset?: number;
 }
 
 /** WayBack describes the copy of a promoted topic's new records to the source. */

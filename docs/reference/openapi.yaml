@@ -628,6 +628,50 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/topic-settings:
+    get:
+      tags: [Topics]
+      operationId: getTopicSettings
+      summary: Explain the settings that a topic can have
+      description: 'Right: any login.'
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicSettings'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/topics/{topic}/empty:
+    post:
+      tags: [Topics]
+      operationId: postTopicsTopicEmpty
+      summary: Remove all records of a topic
+      description: |-
+        The topic keeps its settings, and its offsets go on. A topic that is only compacted is refused.
+
+        Right: Delete on the topic.
+      parameters:
+        - name: topic
+          in: path
+          description: The name of the topic.
+          required: true
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Emptied'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/delete:
     post:
       tags: [Topics]
@@ -914,6 +958,27 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
+    post:
+      tags: [Records]
+      operationId: postRegistryPath
+      summary: Register or check a schema
+      description: |-
+        The node answers any POST request of Confluent's API here, also without `registry.listen`. An example is `/v1/registry/subjects/orders-value/versions`.
+
+        Right: The same as at the address of the registry.
+      parameters:
+        - name: path
+          in: path
+          description: The rest of the path. It may have slashes.
+          required: true
+          schema: {type: string}
+      responses:
+        "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+        4XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+        5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/groups:
     get:
       tags: [Groups]
@@ -923,8 +988,12 @@ paths:
       parameters:
         - name: lag
           in: query
-          description: Add the lag of each group.
+          description: Add the lag of each group, and its stuck partitions.
           schema: {type: boolean}
+        - name: topic
+          in: query
+          description: List only the groups that read this topic or have offsets on it, with their lag there.
+          schema: {type: string}
       responses:
         "200":
           description: Success.
@@ -940,12 +1009,20 @@ paths:
       tags: [Groups]
       operationId: getGroupsDescribe
       summary: Get the members and the lag of a group
-      description: 'Right: Describe on the group and on its topics.'
+      description: 'Right: Describe on the group and on its topics. The waiting records need Read on the topics.'
       parameters:
         - name: group
           in: query
           description: The name of the consumer group or share group.
           required: true
+          schema: {type: string}
+        - name: partition
+          in: query
+          description: List only the partitions with this number.
+          schema: {type: integer, minimum: 0, maximum: 2147483647}
+        - name: topic
+          in: query
+          description: List only the partitions of this topic.
           schema: {type: string}
       responses:
         "200":
@@ -1139,11 +1216,6 @@ paths:
           description: The name of the topic.
           required: true
           schema: {type: string}
-        - name: to
-          in: query
-          description: The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`.
-          required: true
-          schema: {type: string}
         - name: dry_run
           in: query
           description: Check the request and show its result, but change nothing.
@@ -1151,6 +1223,14 @@ paths:
         - name: partitions
           in: query
           description: Change only these partitions, such as `0,3`.
+          schema: {type: string}
+        - name: shift_by
+          in: query
+          description: In place of `to`, move each committed offset by this number. A negative one goes back.
+          schema: {type: integer, minimum: -9223372036854775807, default: 0}
+        - name: to
+          in: query
+          description: The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`.
           schema: {type: string}
       responses:
         "200":
@@ -1177,9 +1257,89 @@ paths:
           description: The name of the consumer group or share group.
           required: true
           schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+        - name: shift_by
+          in: query
+          description: In place of `to`, move each committed offset by this number. A negative one goes back.
+          schema: {type: integer, minimum: -9223372036854775807, default: 0}
         - name: to
           in: query
           description: The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ResetResult'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/groups/skip:
+    post:
+      tags: [Groups]
+      operationId: postGroupsSkip
+      summary: Move a consumer group past its waiting record
+      description: |-
+        The group must still stand at the record, and must have no members. A dry run also succeeds with members, and lists them.
+
+        Right: Read on the group and on the topic, and Write on the topic of the copy.
+      parameters:
+        - name: group
+          in: query
+          description: The name of the consumer group or share group.
+          required: true
+          schema: {type: string}
+        - name: topic
+          in: query
+          description: The name of the topic.
+          required: true
+          schema: {type: string}
+        - name: partition
+          in: query
+          description: The partition of the record.
+          required: true
+          schema: {type: integer, minimum: 0, maximum: 2147483647}
+        - name: offset
+          in: query
+          description: The offset of the record, as `waiting` in the description of the group has it.
+          required: true
+          schema: {type: integer, minimum: 0}
+        - name: copy_to
+          in: query
+          description: Copy the key, the value and the headers to this topic first. If that fails, nothing is skipped.
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Skipped'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/groups/delete:
+    post:
+      tags: [Groups]
+      operationId: postGroupsDelete
+      summary: Delete a group with its offsets
+      description: |-
+        The group must have no members. Its settings stay.
+
+        Right: Delete on the group.
+      parameters:
+        - name: group
+          in: query
+          description: The name of the consumer group or share group.
           required: true
           schema: {type: string}
         - name: dry_run
@@ -1191,7 +1351,7 @@ paths:
           description: Success.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/ResetResult'}
+              schema: {$ref: '#/components/schemas/DeletedGroup'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
@@ -3183,6 +3343,19 @@ components:
         queue_unknown:
           description: '`queue_unknown` is the reason why numbers of `queue` are unknown.'
           type: string
+        still_seconds:
+          description: '`still_seconds` is the time for which a consumer group has had lag here without moving its offset, in steps of 10 seconds. It begins again when the coordinator changes.'
+          type: integer
+          format: int64
+        stuck:
+          description: '`stuck`: a record waits, and the offset has not moved for a minute. A slow consumer gets twice its recent pause, and at most 10 minutes.'
+          type: boolean
+        waiting:
+          description: '`waiting` is known for up to 32 partitions with lag, first for those that stand still.'
+          $ref: '#/components/schemas/WaitingRecord'
+        waiting_unknown:
+          description: '`waiting_unknown` is the reason why the waiting record was not found.'
+          type: string
     Compaction:
       description: Compaction describes the compaction of a partition. Only the leader has it, and only for topics with cleanup.policy=compact.
       type: object
@@ -3351,6 +3524,17 @@ components:
         error:
           description: '`error` is the reason why there is no `json`.'
           type: string
+    DeletedGroup:
+      description: DeletedGroup describes a group that is deleted.
+      type: object
+      required: [group, topics, dry_run]
+      properties:
+        group: {type: string}
+        topics:
+          description: '`topics` are those on which it had offsets, as far as the user may describe them.'
+          type: [array, "null"]
+          items: {type: string}
+        dry_run: {type: boolean}
     DeletedTopic:
       description: DeletedTopic is a topic with the size that it had.
       type: object
@@ -3451,6 +3635,26 @@ components:
           type: string
           format: date-time
         problem: {type: string}
+    Emptied:
+      description: Emptied describes the removal of all records of a topic.
+      type: object
+      required: [topic, records, partitions, dry_run]
+      properties:
+        topic: {type: string}
+        records:
+          description: '`records` is the number of removed offsets. Markers of transactions and gaps count, too.'
+          type: integer
+          format: int64
+        partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/EmptiedPartition'}}
+        dry_run: {type: boolean}
+    EmptiedPartition:
+      description: EmptiedPartition has the first offset of a partition before and after the removal.
+      type: object
+      required: [partition, before, after]
+      properties:
+        partition: {type: integer, format: int32}
+        before: {type: integer, format: int64}
+        after: {type: integer, format: int64}
     Epochs:
       description: Epochs count the changes of a group.
       type: object
@@ -3552,6 +3756,9 @@ components:
           description: '`lag` is absent if it is unknown or not wanted.'
           type: integer
           format: int64
+        stuck:
+          description: '`stuck` comes with the lag. It is absent if no partition is stuck.'
+          $ref: '#/components/schemas/Stuck'
     GroupDetail:
       description: GroupDetail describes a group.
       type: object
@@ -5107,6 +5314,28 @@ components:
           items: {type: integer, format: int32}
         groups: {type: array, items: {type: string}}
         group_count: {type: integer, format: int64}
+    Skipped:
+      description: Skipped describes the skip of a record.
+      type: object
+      required: [group, topic, partition, offset, before, after, members, dry_run]
+      properties:
+        group: {type: string}
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offset:
+          description: '`offset` is that of the record. `before` and `after` are the committed offsets.'
+          type: integer
+          format: int64
+        before: {type: integer, format: int64}
+        after: {type: integer, format: int64}
+        members:
+          description: '`members` must stop before the record can be skipped. Only a dry run succeeds with members.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/Member'}
+        copy:
+          description: '`copy` is the place of the copy, if one is wanted.'
+          $ref: '#/components/schemas/Sent'
+        dry_run: {type: boolean}
     SkippedTopic:
       description: SkippedTopic is a topic of the source that a mirror cannot copy.
       type: object
@@ -5184,6 +5413,21 @@ components:
         transaction:
           description: '`transaction` is empty for a record that a consumer with read_committed gets, or will get.'
           $ref: '#/components/schemas/Outcome'
+    Stuck:
+      description: Stuck sums up the stuck partitions of a group.
+      type: object
+      required: [partitions, topic, partition, offset, seconds]
+      properties:
+        partitions: {type: integer, format: int64}
+        topic:
+          description: The other fields are about the partition that has stood still for the longest time.
+          type: string
+        partition: {type: integer, format: int32}
+        offset:
+          description: '`offset` is that of the waiting record. If that is not known, it is the committed one.'
+          type: integer
+          format: int64
+        seconds: {type: integer, format: int64}
     TakenCheckpoints:
       description: TakenCheckpoints are the checkpoints that all nodes have written on request.
       type: object
@@ -5299,6 +5543,26 @@ components:
           anyOf: [{$ref: '#/components/schemas/SchemaShape'}, {type: "null"}]
         value: {anyOf: [{$ref: '#/components/schemas/SchemaShape'}, {type: "null"}]}
         warnings: {type: array, items: {type: string}}
+    TopicSetting:
+      description: TopicSetting explains a setting of topics.
+      type: object
+      required: [name, doc]
+      properties:
+        name: {type: string}
+        doc: {type: string}
+        choices:
+          description: '`choices` are the allowed values, if there are only a few. cleanup.policy is a list of them.'
+          type: array
+          items: {type: string}
+        no_effect:
+          description: '`no_effect`: the setting is accepted only for clients that set it.'
+          type: boolean
+    TopicSettings:
+      description: TopicSettings has the settings that a topic can have.
+      type: object
+      required: [settings]
+      properties:
+        settings: {type: [array, "null"], items: {$ref: '#/components/schemas/TopicSetting'}}
     TopicStorage:
       description: TopicStorage says where the records of a topic are, and what they cost. Prices are in US dollars, at common list prices of S3.
       type: object
@@ -5481,6 +5745,26 @@ components:
         problem:
           description: '`problem` is the error of the last attempt, if that failed.'
           type: string
+    WaitingRecord:
+      description: WaitingRecord is the next record of a group in a partition. Markers of transactions, aborted records and gaps may lie between the committed offset and it.
+      type: object
+      required: [offset, age_seconds]
+      properties:
+        offset:
+          description: '`offset` is -1 if the lag consists only of such offsets.'
+          type: integer
+          format: int64
+        age_seconds:
+          description: '`age_seconds` is the age of the record by its timestamp. It is -1 if that is missing or in the future.'
+          type: integer
+          format: int64
+        open_transaction:
+          description: '`open_transaction`: the record belongs to an open transaction, so consumers with read_committed wait for the end of that.'
+          type: boolean
+        aborted_offset:
+          description: '`aborted_offset` is the offset of the first aborted record before it. Only consumers with read_uncommitted get that one.'
+          type: integer
+          format: int64
     WayBack:
       description: WayBack describes the copy of a promoted topic's new records to the source.
       type: object

@@ -245,6 +245,13 @@ sections:
         parameters:
           partition: Compact only this partition.
           wait: Answer only when the compaction has ended.
+      - route: GET /v1/topic-settings
+        summary: Explain the settings that a topic can have
+      - route: POST /v1/topics/{topic}/empty
+        summary: Remove all records of a topic
+        description: The topic keeps its settings, and its offsets go on. A topic that is only compacted is refused.
+        right: Delete on the topic.
+        parameters: {dry_run: }
       - route: POST /v1/topics/{topic}/delete
         summary: Delete a topic with its records
         right: Delete on the topic or on the cluster.
@@ -324,6 +331,16 @@ sections:
           "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
           4XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
           5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+      - route: POST /v1/registry/
+        summary: Register or check a schema
+        description: >-
+          The node answers any POST request of Confluent's API here, also without `registry.listen`. An example is
+          `/v1/registry/subjects/orders-value/versions`.
+        right: The same as at the address of the registry.
+        responses:
+          "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+          4XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+          5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
 
   - name: Groups
     description: Consumer groups and share groups. docs/reference/group-settings.md lists their settings.
@@ -332,12 +349,16 @@ sections:
         summary: List the groups
         right: The list has the groups on which the user has Describe. With Describe on the cluster it has all.
         parameters:
-          lag: Add the lag of each group.
+          lag: Add the lag of each group, and its stuck partitions.
+          topic: List only the groups that read this topic or have offsets on it, with their lag there.
       - route: GET /v1/groups/describe
         summary: Get the members and the lag of a group
-        right: Describe on the group and on its topics.
+        right: Describe on the group and on its topics. The waiting records need Read on the topics.
         required: [group]
-        parameters: {group: }
+        parameters:
+          group:
+          topic: List only the partitions of this topic.
+          partition: List only the partitions with this number.
       - route: GET /v1/groups/history
         summary: Get the recent lag of one group or of all groups
         right: Describe on the group.
@@ -382,19 +403,40 @@ sections:
         summary: Set the offsets of a group in one topic
         description: The group must have no members. In a share group, this sets the start offsets.
         right: Read on the group and on the topic.
-        required: [group, topic, to]
+        required: [group, topic]
         parameters:
           group:
           topic:
           to:
+          shift_by: &shift In place of `to`, move each committed offset by this number. A negative one goes back.
           partitions: Change only these partitions, such as `0,3`.
           dry_run:
       - route: POST /v1/groups/reset-all
         summary: Set the offsets of a group in all topics in which it has some
         description: The group must have no members. In a share group, this sets the start offsets.
         right: Read on the group and on its topics.
-        required: [group, to]
-        parameters: {group: , to: , dry_run: }
+        required: [group]
+        parameters: {group: , to: , shift_by: *shift, dry_run: }
+      - route: POST /v1/groups/skip
+        summary: Move a consumer group past its waiting record
+        description: >-
+          The group must still stand at the record, and must have no members. A dry run also succeeds with members,
+          and lists them.
+        right: Read on the group and on the topic, and Write on the topic of the copy.
+        required: [group, topic, partition, offset]
+        parameters:
+          group:
+          topic:
+          partition: The partition of the record.
+          offset: The offset of the record, as `waiting` in the description of the group has it.
+          copy_to: Copy the key, the value and the headers to this topic first. If that fails, nothing is skipped.
+          dry_run:
+      - route: POST /v1/groups/delete
+        summary: Delete a group with its offsets
+        description: The group must have no members. Its settings stay.
+        right: Delete on the group.
+        required: [group]
+        parameters: {group: , dry_run: }
 
   - name: Transactions
     description: Find and end the transactions for which consumers wait.

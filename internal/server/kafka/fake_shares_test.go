@@ -305,3 +305,7 @@ func checkLockedBatches(t *testing.T, p *kmsg.ShareFetchResponseTopicPartition) 
 type noLetters struct{ share.Letters }
 
 func (noLetters) Fate(string) sharestate.Fate { return sharestate.Count }
+
+func (f *fakeCluster) Standstill(group.CommittedOffset) baseapi.Standstill {
+	return baseapi.Standstill{}
+}

@@ -64,10 +64,8 @@ func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 		kind = classicKind
 	case r.Share && kind != shareKind:
 		return nil, api.Errorf(api.ErrConflict, "group %s is not a share group: its kind is %s", r.Group, kind.name)
-	case len(g.Members) == 1:
-		return nil, fmt.Errorf("reset group %s: it has 1 member: %w", r.Group, kerr.NonEmptyGroup)
-	case len(g.Members) > 1:
-		return nil, fmt.Errorf("reset group %s: it has %d members: %w", r.Group, len(g.Members), kerr.NonEmptyGroup)
+	case len(g.Members) > 0:
+		return nil, hasMembers("reset group "+r.Group, g)
 	}
 	list, err := c.planReset(ctx, r, kind)
 	if err != nil {

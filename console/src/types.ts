@@ -1390,23 +1390,25 @@ export interface Rebalance {
 
 /** Records is the answer of a search. */
 export interface Records {
-  /** `records` are in the order of their time; those of the latest position have the newest first. */
+  /** `records` are in the order of their time; order=newest and the latest position have the newest first. */
   records: StoredRecord[] | null;
   /** `scanned` is the number of records that were read. */
   scanned: number;
   /** `scanned_bytes` is the size of their keys and values. */
   scanned_bytes: number;
-  /** `left` is the number of offsets from `next` to the ends, and `skipped` the number that a live search has left out. */
+  /** `left` is the number of offsets that remain after `next`, and `skipped` the number that a live search has left out. */
   left: number;
   skipped?: number;
   next: string;
+  /** `ends` is there with order=newest. As the parameter next of a live search, it gives the records that are newer. */
+  ends?: string;
   /** `end`: there was no further record. */
   end: boolean;
   /** `errors` are those of partitions whose records are missing. */
   errors?: PartitionError[];
   /** `warnings` name the reasons why the filter may have missed records. */
   warnings?: string[];
-  /** `partial`: a limit has ended the search for the latest records, so newer ones may be missing. */
+  /** `partial`: a limit has ended the search for the latest records, so newer ones may be missing. With order=newest, they are on the next pages. */
   partial?: boolean;
   /** `doubts` count the records that the filter could not check in full. */
   doubts?: Doubt[];
@@ -2106,4 +2108,16 @@ export interface WayBackPartition {
   late_records: number;
   reason?: string;
   problem?: string;
+}
+
+/** WhereError is the reason why a search cannot be understood. */
+export interface WhereError {
+  /** `message` has the position, the reason and the example. */
+  message: string;
+  /** `position` is that of the first wrong character. It counts code points from 1, and is behind the last one if something is missing at the end. */
+  position: number;
+  /** `length` is the number of code points that are wrong. */
+  length: number;
+  /** `example` is a right search of the same kind. */
+  example: string;
 }

@@ -704,7 +704,7 @@ paths:
       operationId: getTopicsTopicRecords
       summary: Read or search the records of a topic
       description: |-
-        A record must meet all conditions: `key`, `contains`, `regex`, `field` and `header`. One request reads a limited amount. To go on, repeat it with `next` until the answer has `end`.
+        A record must meet all conditions: `where`, `key`, `contains`, `regex`, `field` and `header`. One request reads a limited amount. To go on, repeat it with `next` until the answer has `end`.
 
         Right: Read on the topic.
       parameters:
@@ -712,6 +712,10 @@ paths:
           in: path
           description: The name of the topic.
           required: true
+          schema: {type: string}
+        - name: before
+          in: query
+          description: With `order=newest`, begin before this offset, time or duration in place of the end.
           schema: {type: string}
         - name: contains
           in: query
@@ -727,7 +731,7 @@ paths:
           schema: {type: array, items: {type: string}}
         - name: from
           in: query
-          description: Where to begin. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`. `latest` returns the newest records. The default is `earliest` with a condition, and `latest` without one.
+          description: Where to begin. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`. `latest` returns the newest records. The default is `earliest` with a condition, and `latest` without one. With `order=newest`, it is where the search stops.
           schema: {type: string}
         - name: header
           in: query
@@ -757,6 +761,10 @@ paths:
           in: query
           description: The field `next` of the previous answer.
           schema: {type: string}
+        - name: order
+          in: query
+          description: '`newest` reads backwards from the end, and `next` then leads to older records. `oldest` reads forwards. It excludes `live`.'
+          schema: {type: string}
         - name: partition
           in: query
           description: Read only this partition.
@@ -765,13 +773,22 @@ paths:
           in: query
           description: A regular expression for the key, the value, or the value of a header.
           schema: {type: string}
+        - name: where
+          in: query
+          description: Plain text, or conditions such as `status = PAID and total > 990`. docs/search.md describes them.
+          schema: {type: string}
       responses:
         "200":
           description: Success.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Records'}
-        "400": {$ref: '#/components/responses/WrongParameter'}
+        "400":
+          description: A parameter is wrong.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WhereError'}
+            text/plain: {}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
@@ -4816,7 +4833,7 @@ components:
       required: [records, scanned, scanned_bytes, left, next, end]
       properties:
         records:
-          description: '`records` are in the order of their time; those of the latest position have the newest first.'
+          description: '`records` are in the order of their time; order=newest and the latest position have the newest first.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/StoredRecord'}
         scanned:
@@ -4828,11 +4845,14 @@ components:
           type: integer
           format: int64
         left:
-          description: '`left` is the number of offsets from `next` to the ends, and `skipped` the number that a live search has left out.'
+          description: '`left` is the number of offsets that remain after `next`, and `skipped` the number that a live search has left out.'
           type: integer
           format: int64
         skipped: {type: integer, format: int64}
         next: {type: string}
+        ends:
+          description: '`ends` is there with order=newest. As the parameter next of a live search, it gives the records that are newer.'
+          type: string
         end:
           description: '`end`: there was no further record.'
           type: boolean
@@ -4845,7 +4865,7 @@ components:
           type: array
           items: {type: string}
         partial:
-          description: '`partial`: a limit has ended the search for the latest records, so newer ones may be missing.'
+          description: '`partial`: a limit has ended the search for the latest records, so newer ones may be missing. With order=newest, they are on the next pages.'
           type: boolean
         doubts:
           description: '`doubts` count the records that the filter could not check in full.'
@@ -5808,3 +5828,22 @@ components:
         late_records: {type: integer, format: int64}
         reason: {type: string}
         problem: {type: string}
+    WhereError:
+      description: WhereError is the reason why a search cannot be understood.
+      type: object
+      required: [message, position, length, example]
+      properties:
+        message:
+          description: '`message` has the position, the reason and the example.'
+          type: string
+        position:
+          description: '`position` is that of the first wrong character. It counts code points from 1, and is behind the last one if something is missing at the end.'
+          type: integer
+          format: int64
+        length:
+          description: '`length` is the number of code points that are wrong.'
+          type: integer
+          format: int64
+        example:
+          description: '`example` is a right search of the same kind.'
+          type: string

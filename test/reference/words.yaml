@@ -263,15 +263,21 @@ sections:
       - route: GET /v1/topics/{topic}/records
         summary: Read or search the records of a topic
         description: >-
-          A record must meet all conditions: `key`, `contains`, `regex`, `field` and `header`. One request reads a
-          limited amount. To go on, repeat it with `next` until the answer has `end`.
+          A record must meet all conditions: `where`, `key`, `contains`, `regex`, `field` and `header`. One request
+          reads a limited amount. To go on, repeat it with `next` until the answer has `end`.
         right: Read on the topic.
         parameters:
           partition: Read only this partition.
           from: >-
             Where to begin. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration
             before now such as `2h`. `latest` returns the newest records. The default is `earliest` with a condition,
-            and `latest` without one.
+            and `latest` without one. With `order=newest`, it is where the search stops.
+          order: >-
+            `newest` reads backwards from the end, and `next` then leads to older records. `oldest` reads forwards. It
+            excludes `live`.
+          before: With `order=newest`, begin before this offset, time or duration in place of the end.
+          where: >-
+            Plain text, or conditions such as `status = PAID and total > 990`. docs/search.md describes them.
           next: The field `next` of the previous answer.
           live: Return only the records that are new since `next`. It excludes `from`.
           limit: The highest number of records in the answer.
@@ -283,6 +289,7 @@ sections:
           regex: A regular expression for the key, the value, or the value of a header.
           field: A field of a value that is JSON or has a schema, as `customer.name=Ada`. A path alone means that it exists.
           header: A header, as `NAME=VALUE`. A name alone means that it exists.
+        refusal: operate.WhereError
       - route: POST /v1/topics/{topic}/records
         summary: Send a record
         description: >-

@@ -38,6 +38,10 @@ func (s *Server) operate(answer func(*operate.Cluster, *http.Request) (any, erro
 		}
 		defer client.Close()
 		got, err := answer(operate.New(client, s.opt.Source.Sizes), r.WithContext(ctx))
+		if unclear, ok := errors.AsType[*operate.WhereError](err); ok {
+			writeWhereError(w, unclear)
+			return
+		}
 		if err != nil {
 			http.Error(w, operate.Text(err), operateStatus(err)) // the hints are for the command line
 			return

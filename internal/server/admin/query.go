@@ -50,16 +50,45 @@ func searchOf(r *http.Request, now time.Time) (*operate.Search, error) {
 	if err == nil && v.Get("from") != "" {
 		s.From, err = positionOf(v.Get("from"), now)
 	}
+	if err == nil {
+		err = setOrder(s, v, now)
+	}
 	if err == nil && v.Get("next") != "" {
 		s.Next, err = operate.ParseOffsets(v.Get("next"))
 	}
 	return s, err
 }
 
+// setOrder reads the parameters that give the direction of a search.
+func setOrder(s *operate.Search, v url.Values, now time.Time) error {
+	order := v.Get("order")
+	s.Newest = order == "newest"
+	switch {
+	case order != "" && order != "oldest" && !s.Newest:
+		return wrong("order=%q: want newest or oldest", order)
+	case order != "" && s.Live:
+		return wrong("live and order exclude each other")
+	case order == "oldest" && s.From.Name == "latest" && v.Get("from") != "":
+		return wrong("order=oldest and from=latest exclude each other")
+	case order != "" && s.From.Name == "latest":
+		s.From.Name = "earliest"
+	}
+	if v.Get("before") == "" {
+		return nil
+	}
+	if !s.Newest {
+		return wrong("before needs order=newest")
+	}
+	before, err := positionOf(v.Get("before"), now)
+	s.Before = &before
+	return err
+}
+
 // filterOf reads the conditions of a search. It returns nil if there is none.
 func filterOf(v url.Values) (*operate.Filter, error) {
 	c := operate.Conditions{
 		Contains: v.Get("contains"), Regex: v.Get("regex"), Fields: v["field"], Headers: v["header"],
+		Where: v.Get("where"),
 	}
 	switch {
 	case v.Has("key") && v.Has("key_base64"):

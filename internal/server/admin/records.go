@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"strings"
@@ -45,6 +46,7 @@ func (s *Server) records(c *operate.Cluster, r *http.Request) (any, error) {
 // searchParams are the parameters of a search that have one value.
 var searchParams = []string{
 	"partition", "from", "next", "live", "limit", "max_bytes", "decode", "key", "key_base64", "contains", "regex",
+	"where", "order", "before",
 }
 
 // registryOf returns the schema registry as a user sees it.
@@ -62,4 +64,12 @@ func (s *Server) readRegistry(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff") // the text of a schema comes from a user
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // an error means that the client is gone
+}
+
+// writeWhereError answers with JSON, so that a program can mark the position.
+func writeWhereError(w http.ResponseWriter, unclear *operate.WhereError) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("X-Content-Type-Options", "nosniff") // the message repeats a user's text
+	w.WriteHeader(http.StatusBadRequest)
+	_ = json.NewEncoder(w).Encode(unclear) // an error means that the client is gone
 }

@@ -182,6 +182,7 @@ func (r *raw) UnmarshalJSON(b []byte) error {
 	in := struct {
 		*plain
 		Next string `json:"next"`
+		Ends string `json:"ends"`
 	}{plain: (*plain)(r)}
 	*r = raw{Next: operate.Offsets{}}
 	if err := json.Unmarshal(b, &in); err != nil {

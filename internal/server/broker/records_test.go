@@ -2,12 +2,14 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -55,6 +57,7 @@ func TestSearchAndSend(t *testing.T) {
 		if got := c.search("regex=^2.$&limit=3"); len(got) != 10 || got[0].ValueDecoded.JSON[0] != '2' {
 			t.Errorf("20 to 29: %+v", got)
 		}
+		c.searchBackwards()
 		c.sendRecords(records)
 		c.watchRecords(cl)
 		c.recordsWithReadOnly()
@@ -79,6 +82,37 @@ func (c *trio) search(query string) (all []operate.Record) {
 		all = append(all, got.Records...)
 	}
 	return all
+}
+
+// searchBackwards: the pages of order=newest have each wanted record once, and the later ones first.
+func (c *trio) searchBackwards() {
+	for _, query := range []string{"", "&where=value>=12+and+key!=k20", "&from=3", "&partition=1&from=2"} {
+		want := c.search("order=oldest" + query)
+		got := c.search("order=newest&limit=4" + query)
+		later := func(a, b operate.Record) int {
+			return cmp.Or(cmp.Compare(b.TimestampMS, a.TimestampMS), cmp.Compare(b.Partition, a.Partition),
+				cmp.Compare(b.Offset, a.Offset))
+		}
+		slices.SortFunc(want, later)
+		if len(want) < 5 || !slices.EqualFunc(got, want, func(a, b operate.Record) bool { return later(a, b) == 0 }) {
+			c.t.Errorf("%s: %+v, want %+v", query, got, want)
+		}
+	}
+	if got := c.search("order=newest&partition=1&before=4&from=2"); len(got) != 2 || got[0].Offset != 3 {
+		c.t.Errorf("between the offsets 2 and 4: %+v", got)
+	}
+	if got := c.search("order=newest&before=1h"); len(got) > 0 {
+		c.t.Errorf("older than an hour: %+v", got)
+	}
+	for query, want := range map[string]string{
+		"where=a+%3D": `"position":4`, "order=new": "want newest or oldest", "before=3": "needs order=newest",
+		"order=newest&live=true": "exclude each other",
+	} {
+		if code, text := c.ask(1, "GET", "/v1/topics/t/records?"+query, nil); code != 400 ||
+			!strings.Contains(text, want) {
+			c.t.Errorf("%s: %d %s", query, code, text)
+		}
+	}
 }
 
 func (c *trio) sendRecords(records []*kgo.Record) {
@@ -341,6 +375,15 @@ func viewTransactions(v viewer) {
 	}
 	if got := strings.Join(found, " "); got != want {
 		v.t.Errorf("the search finds %s", got)
+	}
+	found = nil
+	for next := ""; next != "0:0"; {
+		page := v.list("order=newest&limit=3&where=r&next=" + next)
+		found, next = append(found, strings.Fields(page.values())...), page.Next
+	}
+	slices.Reverse(found)
+	if got := strings.Join(found, " "); got != want {
+		v.t.Errorf("the search from the end finds %s", got)
 	}
 	if got := strings.Fields(v.list("max_bytes=2").values()); len(got) != 12 || got[1] != "r8:aborted" {
 		v.t.Errorf("the newest records are %q", got)

@@ -33,8 +33,8 @@ var idHeaders = [2]string{partKey: "__key_schema_id", partValue: "__value_schema
 type Decoder struct {
 	decoder  *schemaclient.Decoder
 	subjects [2]string
-	// texts are the last results of textOf, whose memory the next ones get.
-	texts [2][]byte
+	// texts and fields are the last results of textOf without and with paths, whose memory the next ones get.
+	texts, fields [2][]byte
 	// used: at least one key or value was decoded.
 	used bool
 	// busy: textOf has used a schema since the last call of worked.
@@ -74,8 +74,9 @@ func (d *Decoder) worked() bool {
 const longBytes = 8
 
 // textOf returns a key or value as JSON with its schema, or else its bytes. The JSON is valid until the next call for
-// the same part.
-func (d *Decoder) textOf(ctx context.Context, part int, b []byte) ([]byte, *schemaclient.Loaded, obstacle) {
+// the same part. With paths, it may lack the fields that these do not lead to.
+func (d *Decoder) textOf(ctx context.Context, part int, b []byte, paths ...string,
+) ([]byte, *schemaclient.Loaded, obstacle) {
 	id, _, ok := schema.Split(b)
 	switch {
 	case !ok || id < 0:
@@ -86,9 +87,13 @@ func (d *Decoder) textOf(ctx context.Context, part int, b []byte) ([]byte, *sche
 		return b, nil, noDecoder
 	}
 	d.busy = true
-	text, loaded, err := d.decoder.DecodeInto(ctx, d.texts[part], d.subjects[part], b)
+	buffer := &d.texts[part]
+	if len(paths) > 0 {
+		buffer = &d.fields[part]
+	}
+	text, loaded, err := d.decoder.DecodeInto(ctx, *buffer, d.subjects[part], b)
 	if err == nil {
-		d.used, d.texts[part] = true, text
+		d.used, *buffer = true, text
 		return text, loaded, noObstacle
 	}
 	if len(b) == longBytes && schemaclient.HasCode(err, schemaclient.CodeNoSchema) || ctx.Err() != nil {

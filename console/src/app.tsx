@@ -18,6 +18,7 @@ import { TopicPage } from "./pages/topic";
 import { TopicsPage } from "./pages/topics";
 import { TransactionsPage } from "./pages/transactions";
 import { TransfersPage } from "./pages/transfers";
+import { PaletteButton, type Place } from "./palette";
 import { Empty, type Tone } from "./parts";
 import type { Login, Overview } from "./types";
 
@@ -51,6 +52,8 @@ const operatorPages: Page[] = [
 
 const pages = [...firstPages, ...operatorPages];
 
+const places = pages.map(({ name, title, icon }): Place => ({ title, icon, kind: "Page", href: `#/${name}` }));
+
 export function App() {
   const [state, setState] = useLogin();
   if (state.refusal) return <LoginPage state={state} onLogin={(login) => setState({ login })} />;
@@ -73,7 +76,7 @@ function Pages({ login, onLogin }: { login: Login; onLogin: (state: LoginState) 
   useEffect(() => {
     if (!first.current) {
       scrollTo(0, 0);
-      main.current?.focus();
+      if (!document.querySelector("dialog[open]")) main.current?.focus({ preventScroll: true });
     }
     first.current = false;
   }, [path]);
@@ -118,6 +121,7 @@ function Bar(props: { current?: Page; overview: Loaded<Overview>; login: Login }
       <a class="brand" href="#/">
         <img src="icon.svg" alt="" width="24" height="24" /> <span class="wordy">Chronik</span>
       </a>
+      <PaletteButton pages={places} />
       <nav aria-label="Pages">
         <div class="first">{firstPages.map(link)}</div>
         <More current={operatorPages.some((page) => page === props.current)}>

@@ -2,13 +2,16 @@ import type { ComponentChildren } from "preact";
 import { useId, useMemo, useState } from "preact/hooks";
 import { filterBy, useQuery } from "./address";
 import { type ApiError, items } from "./api";
-import { count, zone } from "./format";
+import { count, counted, zone } from "./format";
 import { Icon, type IconName } from "./icon";
 
 interface HeadingProps {
   title: string;
   /** The list to which the page belongs. */
   parent?: { title: string; href: string };
+  /** The number of items in the list of the page, and their name in the singular. */
+  count?: number;
+  noun?: string;
   /** Badges beside the title. */
   children?: ComponentChildren;
   actions?: ComponentChildren;
@@ -24,6 +27,7 @@ export const PageHeading = (props: HeadingProps) => (
       </a>
     )}
     <h1>{props.title}</h1>
+    {!!props.count && <Badge tone="plain">{counted(props.count, props.noun ?? "item")}</Badge>}
     {props.children}
     {props.actions && <div class="actions row">{props.actions}</div>}
     {props.about && <p class="about">{props.about}</p>}
@@ -152,7 +156,7 @@ interface TableProps<Row> {
   search?: (row: Row) => string;
   /** A sentence, or an Empty. */
   empty: ComponentChildren;
-  /** Controls beside the filter. */
+  /** Controls beside the filter. With them, or with true, a short list has its filter, too. */
   tools?: ComponentChildren;
   /** Marks a row that needs attention. A cell must say why. */
   rowTone?: (row: Row) => "bad" | "warning" | undefined;

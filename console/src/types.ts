@@ -524,6 +524,8 @@ export interface DeletedTopic {
   cold_bytes?: number;
   /** the number of the other partitions */
   silent_partitions?: number;
+  /** `written` is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed. */
+  written?: number;
   dry_run: boolean;
   /** `warning` names a gap in the backup of the topic. */
   warning?: string;
@@ -1876,6 +1878,8 @@ export interface Topic {
   cold_bytes?: number;
   /** the number of the other partitions */
   silent_partitions?: number;
+  /** `written` is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed. */
+  written?: number;
 }
 
 /** TopicDetail describes a topic. */

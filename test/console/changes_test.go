@@ -78,7 +78,7 @@ func abortTransaction(c *harness.Cluster, p *page) {
 	p.waitFor("Abort the transaction of "+shown+"?", "chronik txn abort $'", "Cancel")
 	p.pictures("abort")
 	p.click("Abort")
-	p.waitFor("The transaction is aborted.", "No transaction is open.")
+	p.waitFor("The transaction is aborted.", "No transaction is open")
 	p.click("Close")
 	out, err := c.CLI("txn", "describe", markup)
 	if err != nil || !strings.Contains(out, "aborted") {

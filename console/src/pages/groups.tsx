@@ -1,33 +1,50 @@
+import { useMemo } from "preact/hooks";
 import { groupLink } from "../address";
 import { useLoaded } from "../api";
-import { count, counted, visible } from "../format";
+import { useCommand } from "../cluster";
+import { count, visible } from "../format";
 import { Trend, growth, useLagHistory, valuesOf } from "../lag";
-import { type Column, Failure, Pending, Section, Table } from "../parts";
-import type { Group, GroupList } from "../types";
+import { type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import type { Group, GroupKind, GroupList, LagHistory } from "../types";
 import { State } from "./group";
 
-const groupColumns = (past: (group: string) => (number | null)[]): Column<Group>[] => [
+const kinds: Record<GroupKind, string> = { classic: "Classic", consumer: "Consumer", share: "Queue", streams: "Streams" };
+
+/** Other programs than consumers use classic groups, too. Kafka Connect is one. */
+const kindOf = (g: Group) => (kinds[g.kind] ?? g.kind) + (g.kind === "classic" && !["", "consumer"].includes(g.protocol_type) ? ` (${visible(g.protocol_type)})` : "");
+
+const columnsOf = (history?: LagHistory): Column<Group>[] => [
   { title: "Group", cell: (g) => <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a>, order: (g) => g.group, width: "name" },
   { title: "State", cell: (g) => <State state={g.state} />, order: (g) => g.state },
   { title: "Lag", cell: (g) => (g.lag === undefined ? "unknown" : count(g.lag)), order: (g) => g.lag ?? -1, number: true },
-  { title: "Last 5 minutes", cell: (g) => <Trend values={past(g.group)} />, order: (g) => -growth(past(g.group)) },
-  { title: "Kind", cell: (g) => g.kind, order: (g) => g.kind },
-  { title: "Type", cell: (g) => visible(g.protocol_type) || "–", order: (g) => g.protocol_type, width: "name" },
-  { title: "Coordinator", cell: (g) => `node ${g.coordinator}`, order: (g) => g.coordinator },
+  { title: "Last 5 minutes", cell: (g) => <Trend values={valuesOf(history, g.group)} />, order: (g) => -growth(valuesOf(history, g.group)) },
+  { title: "Kind", cell: (g) => <span class="quiet">{kindOf(g)}</span>, order: kindOf },
 ];
+
+function NoGroups() {
+  const command = useCommand();
+  return (
+    <Empty icon="group" title="There are no consumer groups" command={command(["consume"], ["my-topic"], ["--group", "my-group"])}>
+      A consumer creates its group when it connects. This command reads a topic as a member of a new group.
+    </Empty>
+  );
+}
 
 export function GroupsPage() {
   const { data, error } = useLoaded<GroupList>("/v1/groups?lag=true", 15);
   const history = useLagHistory().data;
-  if (!data) return <Pending error={error} />;
+  const columns = useMemo(() => columnsOf(history), [history]);
+  const rows = data?.groups;
   return (
     <>
-      <h1>Consumer groups</h1>
-      <Failure error={error} />
-      {data.error && <p class="failure">{visible(data.error)}</p>}
-      <Section title={counted(data.groups.length, "group")}>
-        <Table label="Consumer groups" columns={groupColumns((group) => valuesOf(history, group))} rows={data.groups} rowKey={(g) => g.group} search={(g) => g.group} empty="There are no consumer groups. A consumer creates its group when it connects." />
-      </Section>
+      <PageHeading title="Groups" count={rows?.length} noun="group" />
+      {data ? <Failure error={error} /> : <Pending error={error} />}
+      {data?.error && <p class="failure">{visible(data.error)}</p>}
+      {rows && (
+        <section>
+          <Table label="Consumer groups" columns={columns} rows={rows} rowKey={(g) => g.group} rowLink={(g) => groupLink(g.group)} search={(g) => g.group} tools={rows.length > 0} empty={<NoGroups />} />
+        </section>
+      )}
     </>
   );
 }

@@ -1,35 +1,48 @@
+import { useMemo } from "preact/hooks";
 import { subjectLink, topicLink } from "../address";
-import { useLoaded } from "../api";
-import { counted, visible } from "../format";
-import { type Column, Failure, Pending, Section, Table } from "../parts";
+import { command, count, visible } from "../format";
+import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { type Newest, formatOf, mostVersions, useSubjects } from "../subjects";
 
 const ofTopic = (subject: string) => /^(?::\.[^:]*:)?([\w.-]+)-(key|value)$/.exec(subject);
 
 function Use({ subject }: { subject: string }) {
   const [, topic, part] = ofTopic(subject) ?? [];
-  if (!topic) return <>–</>;
+  if (!topic) return <span class="quiet">–</span>;
   return (
-    <span>
+    <span class="quiet">
       {part}s of <a href={topicLink(topic)}>{topic}</a>
     </span>
   );
 }
 
-const columns: Column<string>[] = [
+const columnsOf = (newest: Map<string, Newest | undefined>): Column<string>[] => [
   { title: "Subject", cell: (s) => <a href={subjectLink(s)}>{visible(s)}</a>, order: (s) => s, width: "name" },
+  { title: "Format", cell: (s) => newest.get(s) && <Badge tone="info">{formatOf(newest.get(s))}</Badge>, order: (s) => formatOf(newest.get(s)) ?? "" },
+  { title: "Newest version", cell: (s) => newest.get(s)?.version, order: (s) => newest.get(s)?.version ?? 0, number: true },
+  { title: "Id", cell: (s) => newest.get(s)?.id, order: (s) => newest.get(s)?.id ?? 0, number: true },
   { title: "Describes", cell: (s) => <Use subject={s} />, width: "name" },
 ];
 
+const NoSubjects = () => (
+  <Empty icon="schema" title="There are no subjects that you may see" command={command(["schema", "register"], ["orders-value", "order.avsc"], ["--registry", `${location.origin}/v1/registry`])}>
+    A serializer registers its schema when it sends its first record. You can also register one here, or with this command.
+  </Empty>
+);
+
 export function SubjectsPage() {
-  const { data, error } = useLoaded<string[]>("/v1/registry/subjects", 15);
-  if (!data) return <Pending error={error} />;
+  const { names, newest, error } = useSubjects();
+  const columns = useMemo(() => columnsOf(newest), [newest]);
   return (
     <>
-      <h1>Schemas</h1>
-      <Failure error={error} />
-      <Section title={counted(data.length, "subject")}>
-        <Table label="Subjects" columns={columns} rows={data} rowKey={(s) => s} search={(s) => s} empty="There are no subjects that you may see. Serializers and 'chronik schema register' create them." />
-      </Section>
+      <PageHeading title="Schemas" count={names?.length} noun="subject" />
+      {names ? <Failure error={error} /> : <Pending error={error} />}
+      {names && (
+        <section>
+          <Table label="Subjects" columns={columns} rows={names} rowKey={(s) => s} rowLink={subjectLink} search={(s) => s} tools={names.length > 0} empty={<NoSubjects />} />
+          {names.length > mostVersions && <p class="quiet small">Only the first {count(mostVersions)} subjects show their format and version here.</p>}
+        </section>
+      )}
     </>
   );
 }

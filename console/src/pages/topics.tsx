@@ -1,45 +1,112 @@
-import { topicLink } from "../address";
-import { useLoaded } from "../api";
+import { useEffect, useMemo, useRef } from "preact/hooks";
+import { subjectLink, topicLink } from "../address";
+import { type Loaded, useLoaded } from "../api";
 import { useCommand } from "../cluster";
-import { count, counted, visible, wholeBytes, wholeSize } from "../format";
-import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
+import { brief, count, counted, visible, wholeBytes, wholeSize } from "../format";
+import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { Spark, type Values } from "../spark";
+import { type Newest, formatOf, useSubjects } from "../subjects";
 import type { Topic, TopicList } from "../types";
 import { CreateTopic } from "./topic-actions";
 
-const number = (n: number) => (n < 0 ? "unknown" : count(n));
+/** The records per second of a topic between the answers that the page has got. */
+interface Activity {
+  /** When the last answer came, in milliseconds. */
+  at: number;
+  /** It is undefined if that answer lacked a partition. */
+  written?: number;
+  rates: Values;
+}
 
-const topicColumns: Column<Topic>[] = [
-  {
-    title: "Topic",
-    cell: (t) => (
-      <>
-        <a href={topicLink(t.topic)}>{visible(t.topic)}</a> {t.internal && <Badge tone="plain">internal</Badge>}
-        {t.error && <div class="quiet">{visible(t.error)}</div>}
-        {!!t.silent_partitions && <Badge tone="warning">without {counted(t.silent_partitions, "partition")} that does not answer</Badge>}
-      </>
-    ),
-    order: (t) => t.topic,
-    width: "name",
-  },
-  { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true },
-  { title: "Replicas", cell: (t) => count(t.replication_factor), order: (t) => t.replication_factor, number: true },
-  { title: "Records", cell: (t) => number(t.records ?? -1), order: (t) => t.records ?? -1, number: true },
-  { title: "Size", cell: wholeSize, order: wholeBytes, number: true },
-];
+const keptRates = 30;
+
+/** Returns the activity by the ids of the topics. The second answer is asked for early, so that the first rates come soon. */
+function useActivity({ data, reload }: Loaded<TopicList>): Map<string, Activity> {
+  const before = useRef(new Map<string, Activity>());
+  useEffect(() => {
+    if (!data) return;
+    const timer = setTimeout(reload, 2000);
+    return () => clearTimeout(timer);
+  }, [!data]);
+  return useMemo(() => {
+    const at = performance.now();
+    const next = (t: Topic): Activity => {
+      const old = before.current.get(t.id);
+      const written = t.silent_partitions ? undefined : t.written;
+      const rate = old?.written === undefined || written === undefined ? null : (1000 * Math.max(0, written - old.written)) / (at - old.at);
+      return { at, written, rates: old ? [...old.rates, rate].slice(-keptRates) : [] };
+    };
+    before.current = new Map(data?.topics.map((t) => [t.id, next(t)]));
+    return before.current;
+  }, [data]);
+}
+
+function Rate({ rates = [] }: { rates?: Values }) {
+  const last = rates.at(-1) ?? null;
+  return (
+    <span class={last ? "trend" : "trend quiet"}>
+      <Spark values={rates.length === 1 ? [last, last] : rates} tone={rates.some(Boolean) ? undefined : "plain"} />
+      {last === null ? "–" : last === 0 ? "idle" : `${brief(last)}/s`}
+    </span>
+  );
+}
+
+const Name = ({ topic: t }: { topic: Topic }) => (
+  <>
+    <a href={topicLink(t.topic)}>{visible(t.topic)}</a> {t.internal && <Badge tone="plain">internal</Badge>}
+    {t.error && <div class="quiet">{visible(t.error)}</div>}
+    {!!t.silent_partitions && <Badge tone="warning">without {counted(t.silent_partitions, "partition")} that does not answer</Badge>}
+  </>
+);
+
+function columnsOf(activity: Map<string, Activity>, newest: Map<string, Newest | undefined>): Column<Topic>[] {
+  const subject = (t: Topic) => [`${t.topic}-value`, `${t.topic}-key`].find((name) => newest.has(name));
+  const format = (name: string) => (formatOf(newest.get(name)) ?? "Schema") + (name.endsWith("-key") ? " (key)" : "");
+  const schema = (name?: string) =>
+    name && (
+      <a class="badge info" href={subjectLink(name)} aria-label={`${format(name)}: ${name}`}>
+        {format(name)}
+      </a>
+    );
+  return [
+    { title: "Topic", cell: (t) => <Name topic={t} />, order: (t) => t.topic, width: "name" },
+    { title: "New records", cell: (t) => <Rate rates={activity.get(t.id)?.rates} />, order: (t) => -(activity.get(t.id)?.rates.at(-1) ?? 0) },
+    { title: "Schema", cell: (t) => schema(subject(t)), order: (t) => (subject(t) ? 0 : 1) },
+    { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true, minor: true },
+    { title: "Replicas", cell: (t) => count(t.replication_factor), order: (t) => t.replication_factor, number: true, minor: true },
+    { title: "Records", cell: (t) => ((t.records ?? -1) < 0 ? "unknown" : count(t.records ?? 0)), order: (t) => t.records ?? -1, number: true, minor: true },
+    { title: "Size", cell: wholeSize, order: wholeBytes, number: true, minor: true },
+  ];
+}
+
+function NoTopics() {
+  const command = useCommand();
+  return (
+    <Empty icon="topic" title="There are no topics yet" command={command(["topic", "create"], ["my-topic"])}>
+      A topic keeps records in the order in which they arrive. Create the first one with the button above, or with this command.
+    </Empty>
+  );
+}
 
 export function TopicsPage() {
-  const { data, error, reload } = useLoaded<TopicList>("/v1/topics", 15);
-  const command = useCommand();
-  if (!data) return <Pending error={error} />;
+  const loaded = useLoaded<TopicList>("/v1/topics", 10);
+  const { data, error, reload } = loaded;
+  const activity = useActivity(loaded);
+  const subjects = useSubjects();
+  const columns = useMemo(() => columnsOf(activity, subjects.newest), [activity, subjects.newest]);
+  const rows = useMemo(() => data && [...data.topics].sort((a, b) => Number(a.internal) - Number(b.internal)), [data]);
   return (
     <>
-      <h1>Topics</h1>
-      <Failure error={error} />
-      <Section title={counted(data.topics.length, "topic")}>
-        <Table label="Topics" columns={topicColumns} rows={data.topics} rowKey={(t) => t.topic} search={(t) => t.topic} empty="There are no topics yet. This command creates one:" />
-        {data.topics.length === 0 && <Command line={command(["topic", "create"], ["my-topic"])} />}
-      </Section>
-      <CreateTopic onDone={reload} />
+      <PageHeading title="Topics" count={rows?.length} noun="topic" />
+      {data ? <Failure error={error} /> : <Pending error={error} />}
+      {data?.error && <p class="failure">{visible(data.error)}</p>}
+      {rows && (
+        <section>
+          <Table label="Topics" columns={columns} rows={rows} rowKey={(t) => t.topic} rowLink={(t) => topicLink(t.topic)} search={(t) => t.topic} tools={rows.length > 0} empty={<NoTopics />} />
+          {subjects.error && <p class="quiet small">The schemas are not known: {subjects.error.message}</p>}
+        </section>
+      )}
+      {data && <CreateTopic onDone={reload} />}
     </>
   );
 }

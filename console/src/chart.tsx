@@ -24,8 +24,8 @@ function range(u: uPlot, min: number, max: number): [number, number] {
   return [Math.max(min, Math.min(first, max - 300)), max];
 }
 
-/** The color has six hexadecimal digits. Two more make the area below the line transparent. */
-const series = (color: string): uPlot.Series => ({ stroke: color, fill: `${color}14`, width: 1.75, points: { show: false } });
+/** The first line has an area below it. Two more digits in its hexadecimal color make that transparent. */
+const series = (color: string, i: number): uPlot.Series => ({ stroke: color, fill: i === 0 ? `${color}14` : undefined, width: 1.75, points: { show: false } });
 
 /** Draws the chart. point is called with the position in times under the mouse, or null. */
 function plot(target: HTMLElement, props: ChartProps, point: (at: number | null) => void): uPlot {
@@ -36,7 +36,7 @@ function plot(target: HTMLElement, props: ChartProps, point: (at: number | null)
     {
       width: target.clientWidth,
       height,
-      series: [{}, ...props.lines.map((_, i) => series(color(`--series-${i + 1}`)))],
+      series: [{}, ...props.lines.map((_, i) => series(color(`--series-${i + 1}`), i))],
       scales: { x: { range }, y: { range: (_, __, max) => [0, Math.max(max, 1) * 1.1] } },
       axes: [
         { ...axis, grid: { show: false }, size: 28, space: 70, incrs: [60, 120, 300, 600, 900, 1800, 3600], values: (_, times) => times.map((t) => clockAt(t).slice(0, 5)) },

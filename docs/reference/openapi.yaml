@@ -3573,6 +3573,10 @@ components:
           description: the number of the other partitions
           type: integer
           format: int64
+        written:
+          description: '`written` is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed.'
+          type: integer
+          format: int64
         dry_run: {type: boolean}
         warning:
           description: '`warning` names a gap in the backup of the topic.'
@@ -5506,6 +5510,10 @@ components:
           format: int64
         silent_partitions:
           description: the number of the other partitions
+          type: integer
+          format: int64
+        written:
+          description: '`written` is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed.'
           type: integer
           format: int64
     TopicDetail:

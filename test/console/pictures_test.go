@@ -40,6 +40,14 @@ func TestPictures(t *testing.T) {
 // manual writes the pictures of the documentation. It begins on the list of topics.
 func (p *page) manual() {
 	p.document("topics", 560, "orders", "Protobuf", "/s")
+	p.goTo("groups")
+	p.document("groups", 560, "billing", "shipping", " more")
+	p.goTo("schemas/orders-value")
+	p.document("schemas", 800, "coupon")
+	p.goTo("topics/orders")
+	p.document("records", 800, "o-1", "PAID")
+	p.goTo("")
+	p.document("console", 800, "The cluster is healthy", "Throughput")
 }
 
 // document waits for the texts, and writes the top of the page into docs/images.

@@ -54,10 +54,11 @@ func (s shop) open() {
 	for _, line := range []string{
 		"topic create orders --partitions 6", "topic create payments --partitions 3",
 		"topic create page-views --partitions 6", "topic create emails --partitions 1",
-		"topic create emails-failed --partitions 1", "topic create returns --partitions 3",
+		"topic create dlq.emails --partitions 1 --config errors.deadletterqueue.group.enable=true",
+		"topic create returns --partitions 3",
 		"topic create stock --partitions 3 --config cleanup.policy=compact",
 		"group reset mailer --topic emails --create --share",
-		"group alter mailer --config errors.deadletterqueue.topic.name=emails-failed",
+		"group alter mailer --config errors.deadletterqueue.topic.name=dlq.emails",
 	} {
 		s.cli(strings.Fields(line)...)
 	}
@@ -102,8 +103,12 @@ func anySKU() string { return pick("tea-green", "tea-black", "mug-blue", "kettle
 // newOrder returns an order in the second version of its schema.
 func newOrder(id, cents int) *kgo.Record {
 	customers := [][2]string{
-		{"Ada Lovelace", "London"}, {"Grace Hopper", "New York"}, {"Alan Turing", "Manchester"},
-		{"Edsger Dijkstra", "Nuenen"}, {"Barbara Liskov", "Boston"}, {"Konrad Zuse", "Berlin"},
+		{"Ada Lovelace", "London"},
+		{"Grace Hopper", "New York"},
+		{"Alan Turing", "Manchester"},
+		{"Edsger Dijkstra", "Nuenen"},
+		{"Barbara Liskov", "Boston"},
+		{"Konrad Zuse", "Berlin"},
 	}
 	v := []byte{0, 0, 0, 0, 2}
 	number := func(n int) { v = binary.AppendVarint(v, int64(n)) }

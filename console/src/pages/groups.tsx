@@ -2,9 +2,9 @@ import { useMemo } from "preact/hooks";
 import { groupLink } from "../address";
 import { useLoaded } from "../api";
 import { useCommand } from "../cluster";
-import { count, visible } from "../format";
+import { count, duration, visible } from "../format";
 import { Trend, growth, useLagHistory, valuesOf } from "../lag";
-import { type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
 import type { Group, GroupKind, GroupList, LagHistory } from "../types";
 import { State } from "./group";
 
@@ -13,11 +13,21 @@ const kinds: Record<GroupKind, string> = { classic: "Classic", consumer: "Consum
 /** Other programs than consumers use classic groups, too. Kafka Connect is one. */
 const kindOf = (g: Group) => (kinds[g.kind] ?? g.kind) + (g.kind === "classic" && !["", "consumer"].includes(g.protocol_type) ? ` (${visible(g.protocol_type)})` : "");
 
+/** A group without members stands still, too, but that may be intended. */
+const toneOf = (g: Group) => (g.stuck && g.state !== "Empty" ? "bad" : undefined);
+
+const Name = ({ group: g }: { group: Group }) => (
+  <>
+    <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a>{" "}
+    {g.stuck && <Badge tone={toneOf(g) ?? "plain"}>{`${toneOf(g) ? "stuck" : "stopped"} for ${duration(g.stuck.seconds)}`}</Badge>}
+  </>
+);
+
 const columnsOf = (history?: LagHistory): Column<Group>[] => [
-  { title: "Group", cell: (g) => <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a>, order: (g) => g.group, width: "name" },
+  { title: "Group", cell: (g) => <Name group={g} />, order: (g) => g.group, width: "name" },
   { title: "State", cell: (g) => <State state={g.state} />, order: (g) => g.state },
   { title: "Lag", cell: (g) => (g.lag === undefined ? "unknown" : count(g.lag)), order: (g) => g.lag ?? -1, number: true },
-  { title: "Last 5 minutes", cell: (g) => <Trend values={valuesOf(history, g.group)} />, order: (g) => -growth(valuesOf(history, g.group)) },
+  { title: "Last 5 minutes", cell: (g) => <Trend values={valuesOf(history, g.group)} tone={toneOf(g)} />, order: (g) => -growth(valuesOf(history, g.group)) },
   { title: "Kind", cell: (g) => <span class="quiet">{kindOf(g)}</span>, order: kindOf },
 ];
 
@@ -34,15 +44,15 @@ export function GroupsPage() {
   const { data, error } = useLoaded<GroupList>("/v1/groups?lag=true", 15);
   const history = useLagHistory().data;
   const columns = useMemo(() => columnsOf(history), [history]);
-  const rows = data?.groups;
+  const rows = useMemo(() => data && [...data.groups].sort((a, b) => Number(!toneOf(a)) - Number(!toneOf(b))), [data]);
   return (
     <>
-      <PageHeading title="Groups" count={rows?.length} noun="group" />
+      <PageHeading title="Consumer groups" count={rows?.length} noun="group" />
       {data ? <Failure error={error} /> : <Pending error={error} />}
       {data?.error && <p class="failure">{visible(data.error)}</p>}
       {rows && (
         <section>
-          <Table label="Consumer groups" columns={columns} rows={rows} rowKey={(g) => g.group} rowLink={(g) => groupLink(g.group)} search={(g) => g.group} tools={rows.length > 0} empty={<NoGroups />} />
+          <Table label="Consumer groups" columns={columns} rows={rows} rowKey={(g) => g.group} rowLink={(g) => groupLink(g.group)} rowTone={toneOf} search={(g) => g.group} tools={rows.length > 0} empty={<NoGroups />} />
         </section>
       )}
     </>

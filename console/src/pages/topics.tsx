@@ -79,11 +79,14 @@ function columnsOf(activity: Map<string, Activity>, newest: Map<string, Newest |
   ];
 }
 
+/** These topics come last. The registry's topic _schemas is not marked as internal. */
+const ofTheSystem = (t: Topic) => t.internal || t.topic.startsWith("_");
+
 function NoTopics() {
   const command = useCommand();
   return (
     <Empty icon="topic" title="There are no topics yet" command={command(["topic", "create"], ["my-topic"])}>
-      A topic keeps records in the order in which they arrive. Create the first one with the button above, or with this command.
+      A topic keeps records in the order in which they arrive. Create the first one on this page, or with this command.
     </Empty>
   );
 }
@@ -94,7 +97,7 @@ export function TopicsPage() {
   const activity = useActivity(loaded);
   const subjects = useSubjects();
   const columns = useMemo(() => columnsOf(activity, subjects.newest), [activity, subjects.newest]);
-  const rows = useMemo(() => data && [...data.topics].sort((a, b) => Number(a.internal) - Number(b.internal)), [data]);
+  const rows = useMemo(() => data && [...data.topics].sort((a, b) => Number(ofTheSystem(a)) - Number(ofTheSystem(b))), [data]);
   return (
     <>
       <PageHeading title="Topics" count={rows?.length} noun="topic" />

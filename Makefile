@@ -162,7 +162,7 @@ compat.azure = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	CHRONIK_TEST_AZURITE=$$dir/node_modules/.bin/azurite-blob $(TEST) -timeout 20m ./test/cluster/objstore -run '^TestAzure'
 # The serializers of five libraries while the registry's leader is killed. One of them needs cc.
 compat.schemas = test/compat/run.sh --install schemas-python schemas-kafkajs schemas-java schemas-go && \
-	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/compat/schemas -run '^TestClients$$'
+	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/compat/schemas -run '^Test(Clients|Encoded)$$'
 # The Helm chart in a real API server, from micromamba. As root, also its pods as processes.
 compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
 	go test -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer|Pods)'

@@ -17,7 +17,8 @@ import (
 const (
 	maxInputValues = 1_000_000
 	stepsBase      = 1_000_000
-	stepsPerByte   = 8
+	stepsPerByte   = 24
+	stepsPerValue  = 8
 	bytesPerStep   = 64
 )
 
@@ -49,7 +50,7 @@ func workFor(text []byte) work { return work(stepsBase + stepsPerByte*len(text))
 
 // spend takes the steps to look at a value, but not at its items.
 func (w *work) spend(v *jsonValue, more int) error {
-	*w -= work(1 + more + len(v.items) + len(v.text)/bytesPerStep)
+	*w -= work(stepsPerValue + more + len(v.items) + len(v.text)/bytesPerStep)
 	if *w < 0 {
 		return errTooMuchWork
 	}

@@ -180,9 +180,9 @@ func TestEncodeLimits(t *testing.T) {
 func TestRoundedField(t *testing.T) {
 	const before = `{"a":[1,1234567890123456789],"b":0.1}`
 	for after, want := range map[string]string{
-		`{"a":[1234567890123456800],"b":0.1}`:     "a[0]",
+		`{"a":[1234567890123456800],"b":0.1}`:      "a[0]",
 		`{"a":[2,1.2345678901234568e+18],"b":0.1}`: "a[1]",
-		`{"a":[1,1234567890123456790],"b":0.10}`:  "",
+		`{"a":[1,1234567890123456790],"b":0.10}`:   "",
 	} {
 		if got, _ := RoundedField([]byte(before), []byte(after)); got != want {
 			t.Errorf("%s: %q, want %q", after, got, want)

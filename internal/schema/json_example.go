@@ -270,7 +270,7 @@ func (x *jsonExample) texts(all jsonAll) []string {
 			texts = append(texts, matchOf(tree, 1), matchOf(tree, least), matchOf(tree, 0))
 		}
 	}
-	return append(texts, plain, strings.ToUpper(plain), plain+"2", plain+"3")
+	return slices.Compact(append(texts, plain, strings.ToUpper(plain), plain+"2", plain+"3"))
 }
 
 // matchOf returns a text that an expression matches. It repeats each part so many times, if the part allows it.

@@ -171,7 +171,7 @@ func (c *jsonChecker) rule(r *jsonRule, x jsonVisit) error {
 
 func (c *jsonChecker) canonical(v *jsonValue) string {
 	text := v.canonical()
-	c.work -= work(len(text) / stepsPerByte)
+	c.work -= work(len(text) / stepsPerValue)
 	return text
 }
 
@@ -254,7 +254,7 @@ var jsonLimits = map[string]struct {
 // exact returns a number whose size the caller or the parser has checked.
 func (c *jsonChecker) exact(number string) *big.Rat {
 	n, _ := new(big.Rat).SetString(number)
-	c.work -= work(n.Num().BitLen()+n.Denom().BitLen()) / stepsPerByte
+	c.work -= work(stepsPerValue + (n.Num().BitLen()+n.Denom().BitLen())/stepsPerValue)
 	return n
 }
 

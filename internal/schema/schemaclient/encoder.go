@@ -102,7 +102,7 @@ func (e *Encoder) find(ctx context.Context, c Choice) (*chosen, error) {
 		return nil, fmt.Errorf("%s: %w", c, err)
 	case c.ID != 0:
 		found.ID, found.Subject, found.Version = c.ID, "", 0
-	default:
+	case found.Version > 0:
 		found.name = found.Place().String()
 	}
 	if err := found.readRules(); err != nil {

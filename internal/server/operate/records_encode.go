@@ -3,6 +3,7 @@ package operate
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -94,7 +95,7 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Given, part int, b *[]byte)
 	case given.text != nil:
 	case *b == nil:
 		return nil
-	case g.isObject && namesSchema(g.Record, part, *b) && !looksLikeJSON(*b):
+	case g.isObject && namesSchema(g.Record, part, *b) && !json.Valid(*b):
 		if choice := c.choice(part, given, *b); choice.ID != id || choice.Message != "" {
 			g.warn("the %[1]s is encoded already, and keeps its schema. Only %[1]s_decoded can get another one", name)
 		}

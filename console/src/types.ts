@@ -1418,6 +1418,9 @@ export interface Records {
   absent?: string[];
   /** `schemas`: a key or value that was read has a schema. */
   schemas?: boolean;
+  /** `text` has the records of a request with export, and `exported` is their number. */
+  text?: string;
+  exported?: number;
 }
 
 /** Refusal is a kind of access that the ACLs do not allow, with the number of times that a client has asked for it. */
@@ -1823,6 +1826,8 @@ export interface StoredRecord {
   value_decoded?: Decoded;
   /** `transaction` is empty for a record that a consumer with read_committed gets, or will get. */
   transaction?: Outcome;
+  /** `cells` has the text of each column that the request names. It is cut like the value. */
+  cells?: string[];
 }
 
 /** Stuck sums up the stuck partitions of a group. */

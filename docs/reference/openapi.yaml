@@ -717,6 +717,10 @@ paths:
           in: query
           description: With `order=newest`, begin before this offset, time or duration in place of the end.
           schema: {type: string}
+        - name: column
+          in: query
+          description: A name as in `where`. Each record gets its text in `cells`. With `export=csv`, it is a column.
+          schema: {type: array, items: {type: string}}
         - name: contains
           in: query
           description: A text in the key, in the value, or in the value of a header.
@@ -725,6 +729,10 @@ paths:
           in: query
           description: Add the JSON of keys and values that have a schema.
           schema: {type: boolean}
+        - name: export
+          in: query
+          description: '`csv` or `jsonl`. The answer has the whole records in `text`, as `chronik consume --decode` prints them with `--csv` or `--json`. Only the answer without `next` has the first line of CSV.'
+          schema: {type: string}
         - name: field
           in: query
           description: A field of a value that is JSON or has a schema, as `customer.name=Ada`. A path alone means that it exists.
@@ -4882,6 +4890,10 @@ components:
         schemas:
           description: '`schemas`: a key or value that was read has a schema.'
           type: boolean
+        text:
+          description: '`text` has the records of a request with export, and `exported` is their number.'
+          type: string
+        exported: {type: integer, format: int64}
     Refusal:
       description: Refusal is a kind of access that the ACLs do not allow, with the number of times that a client has asked for it.
       type: object
@@ -5437,6 +5449,10 @@ components:
         transaction:
           description: '`transaction` is empty for a record that a consumer with read_committed gets, or will get.'
           $ref: '#/components/schemas/Outcome'
+        cells:
+          description: '`cells` has the text of each column that the request names. It is cut like the value.'
+          type: array
+          items: {type: string}
     Stuck:
       description: Stuck sums up the stuck partitions of a group.
       type: object

@@ -29,6 +29,7 @@ echo '42;paid' | chronik produce orders --key-separator ';'
 echo '{"key":"42","value":null}' | chronik produce orders --input json
 printf '43\n44\n' | chronik produce orders --transactional-id payments
 chronik consume orders --from-beginning --exit-at-end --format '%k %v'
+chronik consume orders --newest-first --where 'key = c-7' --max 10
 chronik consume orders --group billing --max 1
 chronik topic describe orders
 chronik topic compact prices --wait

@@ -72,6 +72,8 @@ func TestSchemas(t *testing.T) {
 		echo '{"type":"object"}' | chronik schema register gone - --format json
 		chronik schema delete gone --permanent`, 0, "registered gone version 1 with the id 4")
 
+	searchExamples(t, term, first.Node(1).Admin)
+
 	second := harness.Start(t, harness.Options{Nodes: 1, Secure: true})
 	term = newTerminal(t, second, "CHRONIK_REGISTRY=https://"+second.Node(1).Registry, "OLD="+old,
 		"CHRONIK_CLIENT="+second.ClientFile())

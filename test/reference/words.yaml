@@ -289,6 +289,10 @@ sections:
           regex: A regular expression for the key, the value, or the value of a header.
           field: A field of a value that is JSON or has a schema, as `customer.name=Ada`. A path alone means that it exists.
           header: A header, as `NAME=VALUE`. A name alone means that it exists.
+          column: A name as in `where`. Each record gets its text in `cells`. With `export=csv`, it is a column.
+          export: >-
+            `csv` or `jsonl`. The answer has the whole records in `text`, as `chronik consume --decode` prints them with
+            `--csv` or `--json`. Only the answer without `next` has the first line of CSV.
         refusal: operate.WhereError
       - route: POST /v1/topics/{topic}/records
         summary: Send a record

@@ -23,8 +23,10 @@ type selection struct {
 	conditions operate.Conditions
 	keyText    string
 	fromText   string
+	beforeText string
 
 	from    operate.Position
+	before  *operate.Position
 	filter  *operate.Filter
 	decoder *operate.Decoder
 	// repeated has the flags of which only the last value counts.
@@ -56,7 +58,8 @@ func (f *singleFlag) Set(text string) error {
 
 func (s *selection) register(c *cobra.Command) {
 	c.Flags().StringVar(&s.fromText, "from", "", "start in each partition at earliest, latest, an offset, a time such "+
-		"as 2026-12-24T18:00:00Z, or an age such as 2h")
+		"as 2026-12-24T18:00:00Z, or an age such as 2h; --newest-first stops there")
+	c.Flags().StringVar(&s.beforeText, "before", "", "with --newest-first, start before this offset, time or age")
 	c.Flags().StringVar(&s.conditions.Where, "where", "", "print only records with this text, or that meet "+
 		"conditions such as 'status = PAID and total > 990'")
 	c.Flags().StringVar(&s.keyText, "key", "", "print only records with this key: its text, its integer, or with "+
@@ -86,6 +89,13 @@ func (s *selection) check(c *cobra.Command) (err error) {
 	}
 	if s.filter, err = operate.ParseConditions(s.conditions); err != nil {
 		return ui.Usagef("%w", err)
+	}
+	if given("before") {
+		before, err := operate.ParsePosition(s.beforeText, time.Now())
+		if err != nil {
+			return ui.Usagef("--before %w", err)
+		}
+		s.before = &before
 	}
 	if !given("from") {
 		return nil

@@ -84,6 +84,18 @@ func setOrder(s *operate.Search, v url.Values, now time.Time) error {
 	return err
 }
 
+// exportOf reads the form in which a search returns its records. table is nil if it needs no cells.
+func exportOf(v url.Values) (export bool, table *operate.Table, err error) {
+	format, columns := v.Get("export"), v["column"]
+	switch {
+	case format != "" && format != "csv" && format != "jsonl":
+		err = wrong("export=%q: want csv or jsonl", format)
+	case format == "csv" || format == "" && len(columns) > 0:
+		table, err = operate.NewTable(columns)
+	}
+	return format != "", table, err
+}
+
 // filterOf reads the conditions of a search. It returns nil if there is none.
 func filterOf(v url.Values) (*operate.Filter, error) {
 	c := operate.Conditions{

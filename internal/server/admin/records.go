@@ -27,11 +27,12 @@ func (s *Server) recordRoutes() []route {
 func (s *Server) records(c *operate.Cluster, r *http.Request) (any, error) {
 	search, err1 := searchOf(r, time.Now())
 	decode, err2 := boolParam(r, "decode")
-	if err := errors.Join(err1, err2); err != nil {
+	export, table, err3 := exportOf(r.URL.Query())
+	if err := errors.Join(err1, err2, err3); err != nil {
 		return nil, err
 	}
-	search.Pace = s.pace
-	if decode || search.Filter != nil {
+	search.Pace, search.Whole, search.Table = s.pace, export, table
+	if decode || export || table != nil || search.Filter != nil {
 		// The node asks with its own rights, because the right to read a record is enough to decode it.
 		search.Decoder = operate.NewDecoder(s.registryOf(&acl.Client{Local: true}), search.Topic)
 	}
@@ -39,14 +40,17 @@ func (s *Server) records(c *operate.Cluster, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	found.Warnings = append(found.Warnings, unusedParams(r, searchParams, "field", "header")...)
+	if export {
+		found.Export(r.Context(), search, table)
+	}
+	found.Warnings = append(found.Warnings, unusedParams(r, searchParams, "field", "header", "column")...)
 	return found, nil
 }
 
 // searchParams are the parameters of a search that have one value.
 var searchParams = []string{
 	"partition", "from", "next", "live", "limit", "max_bytes", "decode", "key", "key_base64", "contains", "regex",
-	"where", "order", "before",
+	"where", "order", "before", "export",
 }
 
 // registryOf returns the schema registry as a user sees it.

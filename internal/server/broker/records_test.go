@@ -104,7 +104,21 @@ func (c *trio) searchBackwards() {
 	if got := c.search("order=newest&before=1h"); len(got) > 0 {
 		c.t.Errorf("older than an hour: %+v", got)
 	}
+	if got := c.search("key=k7&column=value&column=key"); len(got) != 1 || fmt.Sprint(got[0].Cells) != "[7 k7]" {
+		c.t.Errorf("cells: %+v", got)
+	}
+	const saved = "order=newest&where=value<2&limit=1&max_bytes=1&export=csv&column=value"
+	first, next := c.page(saved)
+	second, _ := c.page(saved + next)
+	if text := first.Text + second.Text; text != "\ufeffvalue\r\n1\r\n0\r\n" && text != "\ufeffvalue\r\n0\r\n1\r\n" {
+		c.t.Errorf("two pages of CSV: %q", text)
+	}
+	if got, _ := c.page("key=k7&export=jsonl"); got.Exported != 1 || len(got.Records) > 0 ||
+		!strings.HasSuffix(got.Text, `"value_schema_id":1,"value_decoded":7}`+"\n") {
+		c.t.Errorf("a line of JSON: %+v", got)
+	}
 	for query, want := range map[string]string{
+		"export=xls": "want csv or jsonl", "column=a,b": "want one name",
 		"where=a+%3D": `"position":4`, "order=new": "want newest or oldest", "before=3": "needs order=newest",
 		"order=newest&live=true": "exclude each other",
 	} {

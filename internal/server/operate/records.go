@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
 	"chronik/internal/storage/record"
@@ -53,6 +54,10 @@ type Search struct {
 	Live bool
 	// Limit is the number of records, and MaxBytes the length at which each key, value and header is cut.
 	Limit, MaxBytes int
+	// Whole gives each record its field Whole in place of its key, value and headers.
+	Whole bool
+	// Table gives each record its cells. It may be nil.
+	Table *Table
 	// Next continues an earlier search. It has the next offset of each partition, and replaces From. With Newest, it
 	// has the offsets below which the search goes on.
 	Next Offsets
@@ -91,6 +96,9 @@ type Records struct {
 	Absent []string `json:"absent,omitempty"`
 	// Schemas: a key or value that was read has a schema.
 	Schemas bool `json:"schemas,omitempty"`
+	// Text has the records of a request with export, and Exported is their number.
+	Text     string `json:"text,omitempty"`
+	Exported int    `json:"exported,omitempty"`
 }
 
 // PartitionError is the reason why a partition cannot be read.
@@ -119,6 +127,10 @@ type Record struct {
 	ValueDecoded *Decoded `json:"value_decoded,omitempty"`
 	// Transaction is empty for a record that a consumer with read_committed gets, or will get.
 	Transaction Outcome `json:"transaction,omitempty"`
+	// Cells has the text of each column that the request names. It is cut like the value.
+	Cells []string `json:"cells,omitempty"`
+	// Whole is the record with all its bytes, if the search asks for that.
+	Whole *kgo.Record `json:"-"`
 
 	txn *Txn // nil if the record has no transaction
 }

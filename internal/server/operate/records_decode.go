@@ -6,6 +6,8 @@ import (
 	"errors"
 	"unicode/utf8"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"chronik/internal/schema"
 	"chronik/internal/schema/schemaclient"
 )
@@ -33,7 +35,7 @@ var idHeaders = [2]string{partKey: "__key_schema_id", partValue: "__value_schema
 type Decoder struct {
 	decoder  *schemaclient.Decoder
 	subjects [2]string
-	// texts and fields are the last results of textOf without and with paths, whose memory the next ones get.
+	// texts and fields are the last results of textOf without and with fields, whose memory the next ones get.
 	texts, fields [2][]byte
 	// used: at least one key or value was decoded.
 	used bool
@@ -74,8 +76,8 @@ func (d *Decoder) worked() bool {
 const longBytes = 8
 
 // textOf returns a key or value as JSON with its schema, or else its bytes. The JSON is valid until the next call for
-// the same part. With paths, it may lack the fields that these do not lead to.
-func (d *Decoder) textOf(ctx context.Context, part int, b []byte, paths ...string,
+// the same part. Unless fields is nil, it may lack the other fields.
+func (d *Decoder) textOf(ctx context.Context, part int, b []byte, fields *schema.Fields,
 ) ([]byte, *schemaclient.Loaded, obstacle) {
 	id, _, ok := schema.Split(b)
 	switch {
@@ -88,10 +90,10 @@ func (d *Decoder) textOf(ctx context.Context, part int, b []byte, paths ...strin
 	}
 	d.busy = true
 	buffer := &d.texts[part]
-	if len(paths) > 0 {
+	if fields != nil {
 		buffer = &d.fields[part]
 	}
-	text, loaded, err := d.decoder.DecodeInto(ctx, *buffer, d.subjects[part], b)
+	text, loaded, err := d.decoder.DecodeInto(ctx, *buffer, d.subjects[part], b, fields)
 	if err == nil {
 		d.used, *buffer = true, text
 		return text, loaded, noObstacle
@@ -101,6 +103,21 @@ func (d *Decoder) textOf(ctx context.Context, part int, b []byte, paths ...strin
 	}
 	d.doubt = cmp.Or(d.doubt, err)
 	return b, nil, undecodable
+}
+
+// parts returns the JSON of a record's key and value. It is valid until the decoder's next use.
+func (d *Decoder) parts(ctx context.Context, rec *kgo.Record) (out DecodedParts) {
+	decode := func(part int, b []byte) ([]byte, *int32) {
+		text, loaded, _ := d.textOf(ctx, part, b, nil)
+		if loaded == nil {
+			return nil, nil
+		}
+		id, _, _ := schema.Split(b)
+		return text, &id
+	}
+	out.KeyDecoded, out.KeySchemaID = decode(partKey, rec.Key)
+	out.ValueDecoded, out.ValueSchemaID = decode(partValue, rec.Value)
+	return out
 }
 
 // shown returns a key or value with at most so many bytes of JSON; nil if it has no id of a schema.

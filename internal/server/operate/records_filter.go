@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/schema"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/storage/record"
 )
@@ -46,7 +47,7 @@ type Filter struct {
 
 	terms allOf
 	// paths are those of the fields that the terms read in the key and in the value.
-	paths    [2][]string
+	paths    [2]schema.Fields
 	hasRegex bool
 	current  candidate
 
@@ -102,7 +103,7 @@ type candidate struct {
 	decoder   *Decoder
 	// whole has the key and the value as text. fields has the same, but perhaps only with the fields of the paths.
 	whole, fields [2]content
-	paths         *[2][]string
+	paths         *[2]schema.Fields
 	// problem is the first reason why the record was not checked in full.
 	problem  obstacle
 	matching matching
@@ -127,12 +128,12 @@ func (c *candidate) bytesOf(part int) []byte {
 
 // contentOf returns a key or value. With onlyFields, it may lack the fields that no term names.
 func (c *candidate) contentOf(part int, onlyFields bool) *content {
-	got, paths := &c.whole[part], []string(nil)
+	got, paths := &c.whole[part], (*schema.Fields)(nil)
 	if onlyFields && !got.known {
-		got, paths = &c.fields[part], c.paths[part]
+		got, paths = &c.fields[part], &c.paths[part]
 	}
 	if !got.known {
-		got.text, got.schema, got.problem = c.decoder.textOf(c.ctx, part, c.bytesOf(part), paths...)
+		got.text, got.schema, got.problem = c.decoder.textOf(c.ctx, part, c.bytesOf(part), paths)
 		got.problem, got.known = cmp.Or(behindHeader(c.Record, part, c.bytesOf(part)), got.problem), true
 	}
 	return got
@@ -213,7 +214,7 @@ func ParseConditions(c Conditions) (*Filter, error) {
 			return nil, err
 		}
 		for _, r := range one.readings {
-			f.paths[partValue] = append(f.paths[partValue], r.name)
+			f.paths[partValue].Add(r.name)
 		}
 		f.terms = append(f.terms, &one)
 	}

@@ -48,13 +48,15 @@ func (s *search) beginAtEnds(ctx context.Context) error {
 	for _, p := range s.parts {
 		low, _ := lows.Lookup(s.Topic, p.id)
 		high, _ := highs.Lookup(s.Topic, p.id)
-		if p.err = cmp.Or(p.err, low.Err, high.Err); p.err != nil {
+		p.err = cmp.Or(p.err, low.Err, high.Err)
+		if p.err != nil {
 			p.end = unknownEnd
 		}
 		s.out.Ends[p.id] = p.end
 		start, end := p.next, p.end
 		p.next, _ = s.From.in(start, low.Offset, end)
-		if at, _ := before.in(start, high.Offset, end); p.err == nil {
+		at, _ := before.in(start, high.Offset, end)
+		if p.err == nil {
 			p.end = min(p.end, at)
 		}
 		if at, continued := s.Next[p.id]; continued {

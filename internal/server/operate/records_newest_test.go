@@ -56,7 +56,8 @@ func TestTail(t *testing.T) {
 		gaps := 1 + random.IntN(3)
 		for range gaps {
 			l.end += []int64{0, 200, 1e12}[random.IntN(3)]
-			shape := [][3]int{{1, 1, 10}, {40, 1, 10}, {30, 100, 1000}, {4, 3, 200_000}, {2, 1, 1_200_000}}[random.IntN(5)]
+			shapes := [][3]int{{1, 1, 10}, {40, 1, 10}, {30, 100, 1000}, {4, 3, 200_000}, {2, 1, 1_200_000}}
+			shape := shapes[random.IntN(len(shapes))]
 			l.add(shape[0], shape[1], shape[2])
 		}
 		first, end := l.offsets[random.IntN(len(l.offsets))/4], l.end-random.Int64N(2)

@@ -1,14 +1,17 @@
 package operate
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/storage/record"
@@ -185,6 +188,9 @@ func (s *search) copyOf(ctx context.Context, partition int32, r *record.Record) 
 	if s.onFound != nil {
 		s.onFound(*r)
 	}
+	if s.Whole {
+		return Record{Partition: partition, Offset: r.Offset, TimestampMS: r.Timestamp, Whole: s.wholeOf(partition, r)}
+	}
 	decoded := func(part int, b []byte) *Decoded {
 		d := s.Decoder.shown(ctx, part, b, s.MaxBytes)
 		if d != nil {
@@ -222,5 +228,26 @@ func (s *search) copyOf(ctx context.Context, partition int32, r *record.Record) 
 		name := part([]byte(h.Key))
 		out.Headers = append(out.Headers, Header{Key: string(name), Value: part(h.Value), ValueBytes: len(h.Value)})
 	}
+	if s.Table != nil {
+		for _, c := range s.Table.cells(ctx, partition, r, s.Decoder) {
+			out.Cells = append(out.Cells, strings.ToValidUTF8(string(part([]byte(c.text))), ""))
+		}
+	}
 	return out
 }
+
+func (s *search) wholeOf(partition int32, r *record.Record) *kgo.Record {
+	whole := &kgo.Record{
+		Topic: s.Topic, Partition: partition, Offset: r.Offset, Timestamp: time.UnixMilli(r.Timestamp),
+		Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value),
+	}
+	s.kept += len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		whole.Headers = append(whole.Headers, kgo.RecordHeader{Key: h.Key, Value: bytes.Clone(h.Value)})
+		s.kept += headerBytes + len(h.Key) + len(h.Value)
+	}
+	return whole
+}
+
+// headerBytes is the memory of an empty header.
+const headerBytes = 40

@@ -267,13 +267,14 @@ func (p *parser) condition() term {
 // use prepares the filter for a subject of its conditions.
 func (f *Filter) use(s *subject) {
 	if s.isField() {
-		f.paths[s.kind] = append(f.paths[s.kind], s.path)
+		f.paths[s.kind].Add(s.path)
 	}
 	if s.path != "" {
 		f.unseen = append(f.unseen, s)
 	}
 	if s.fullPath != s.path && !slices.ContainsFunc(f.reserved, func(o *subject) bool { return o.text == s.text }) {
-		f.reserved, f.paths[partValue] = append(f.reserved, s), append(f.paths[partValue], s.fullPath)
+		f.reserved = append(f.reserved, s)
+		f.paths[partValue].Add(s.fullPath)
 	}
 }
 

@@ -81,6 +81,8 @@ function asWanted(content: Content, view: View): string | undefined {
 export interface Shown {
   parts: number;
   part: (n: number) => string;
+  /** The content for the clipboard: text with its hidden characters, or else hex. */
+  all: () => string;
 }
 
 const partCharacters = 100_000;
@@ -90,11 +92,19 @@ const partBytes = 32 * 1024;
 export function show(content: Content, view: View): Shown {
   const plain = asWanted(content, view);
   const partsOf = (length: number, step: number) => Math.max(1, Math.ceil(length / step));
-  if (plain === undefined) return { parts: partsOf(content.bytes.length, partBytes), part: (n) => dump(content.bytes, n * partBytes, (n + 1) * partBytes) };
+  const { bytes } = content;
+  if (plain === undefined) return { parts: partsOf(bytes.length, partBytes), part: (n) => dump(bytes, n * partBytes, (n + 1) * partBytes), all: () => hex(bytes).join(" ") };
   const text = view !== "text" && isNested(plain) ? indent(plain) : plain;
   // A part does not begin with the second half of a character.
   const start = (n: number) => n * partCharacters + (/[\udc00-\udfff]/.test(text.charAt(n * partCharacters)) ? 1 : 0);
-  return { parts: partsOf(text.length, partCharacters), part: (n) => visibleLines(text.slice(start(n), start(n + 1))) };
+  return { parts: partsOf(text.length, partCharacters), part: (n) => visibleLines(text.slice(start(n), start(n + 1))), all: () => text };
+}
+
+/** Returns content as JSON if it is short enough for colours and folding. */
+export function shortJSON(content: Content, view: View): string | undefined {
+  const text = view === "text" ? undefined : asWanted(content, view);
+  if (!text || text.length > 3 * partCharacters) return undefined;
+  return isNested(text) || (text === content.json && isJSON(text)) ? text : undefined;
 }
 
 /** Shows the beginning of content on one line. Three dots stand for the rest. */
@@ -102,4 +112,13 @@ export function line(content: Content, view: View): string {
   const text = asWanted(content, view);
   if (text === undefined) return hex(content.bytes.subarray(0, 100)).join(" ") + (content.bytes.length > 100 ? " …" : "") || "(empty)";
   return visibleLines(text.slice(0, 300)).replace(/\s+/g, " ") + (text.length > 300 ? "…" : "") || "(empty)";
+}
+
+/** Lets the browser save a file. */
+export function save(name: string, parts: BlobPart[]) {
+  const link = document.createElement("a");
+  link.href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
+  link.download = name;
+  link.click();
+  URL.revokeObjectURL(link.href);
 }

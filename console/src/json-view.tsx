@@ -31,7 +31,7 @@ export function CopyButton(props: { text: () => string; label: string; caption?:
     setTimeout(() => setOutcome(""), 2000);
   };
   return (
-    <button type="button" class="slight" aria-label={outcome || props.label} aria-live="polite" onClick={copy}>
+    <button type="button" class="ghost small" aria-label={outcome || props.label} aria-live="polite" onClick={copy}>
       {outcome || (props.caption ?? "Copy")}
     </button>
   );

@@ -106,7 +106,7 @@ var pages = map[string][]string{
 	"topics/orders/partitions": {"First offset", "node 1", "node 2"},
 	"topics/orders/storage":    {"not tiered", "in all replicas", "The cluster has no object store"},
 	"topics/orders/settings":   {"max.message.bytes", "20000000", "this topic"},
-	"topics/empty":             {"No record matches"},
+	"topics/empty":             {"This topic has no records"},
 	"topics/missing":           {"missing"},
 	"groups":                   {shown, "Empty", "Lag", "3"},
 	"schemas":                  {"There are no subjects"},
@@ -205,10 +205,10 @@ func TestRecords(t *testing.T) {
 	open(1, "Header "+shown, "000000  ff 00")
 	open(2, "Part 1 of 100")
 	open(3, "Value: tombstone")
-	p.fill("Key", "json")
-	p.click("Show")
+	p.search("key = json")
 	p.waitFor("1 shown, up to the end")
-	p.fill("Key", "")
+	p.enter("Options")
+	p.waitFor("Positions:")
 	p.fill("From", "yesterday")
 	p.click("Show")
 	p.waitFor("yesterday")

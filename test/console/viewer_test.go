@@ -50,7 +50,7 @@ func (m manager) onlyReads(password string) {
 			m.tb.Errorf("%s: %s", page[0], failure)
 		}
 	}
-	m.choose("Delete")
+	m.choose("Delete the topic")
 	m.waitFor("this needs the operation Delete on the topic")
 	m.choose("Cancel")
 	m.changesNothing(password)

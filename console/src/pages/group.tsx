@@ -1,13 +1,14 @@
 import { useState } from "preact/hooks";
-import { Action } from "../action";
-import { topicLink } from "../address";
+import { Opener } from "../action";
+import { filterBy, topicLink } from "../address";
 import { items, useLoaded, withQuery } from "../api";
-import { useCommand } from "../cluster";
-import { count, counted, position, visible } from "../format";
+import { count, duration, visible } from "../format";
 import { LagChart } from "../lag";
-import { Badge, Check, type Column, Failure, Pending, PositionHelp, Section, Table, type Tone } from "../parts";
-import type { Committed, GroupDetail, GroupKind, GroupState, Member, ResetOffset, ResetResult } from "../types";
+import { Badge, type Column, Failure, PageHeading, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
+import type { Committed, GroupDetail, GroupKind, GroupState, Member } from "../types";
 import { DeadLetterList } from "./dead-letters";
+import { DeleteGroupDialog, ResetDialog, offset, resetPartition } from "./group-actions";
+import { StuckNotice, WaitingRecord } from "./group-stuck";
 import { Jobs, Locks, queueColumns } from "./queue";
 import { GroupSettings } from "./settings";
 
@@ -83,16 +84,28 @@ function memberColumns(kind: GroupKind): Column<Member>[] {
 /** The epoch of a static member that has stopped and may return. */
 const awayEpoch = -2;
 
-const partitionColumns = (shared: boolean): Column<Committed>[] => [
+const partitionColumns = (group: string, shared: boolean): Column<Committed>[] => [
   { title: "Topic", cell: (p) => <a href={topicLink(p.topic)}>{visible(p.topic)}</a>, order: (p) => p.topic, width: "name" },
   { title: "Partition", cell: (p) => p.partition, order: (p) => p.partition },
   { title: shared ? "Start" : "Committed", cell: (p) => offset(p.committed), order: (p) => p.committed, number: true },
-  { title: "End", cell: (p) => offset(p.high_watermark), order: (p) => p.high_watermark, number: true },
+  { title: "End", cell: (p) => offset(p.high_watermark), order: (p) => p.high_watermark, number: true, minor: true },
   { title: "Lag", cell: (p) => offset(p.lag), order: (p) => p.lag, number: true },
-  shared
-    ? { title: "Members", cell: (p) => count(p.members), order: (p) => p.members, number: true }
-    : { title: "Client", cell: (p) => visible(p.client_id ?? "") || "–", width: "name" },
-  ...(shared ? queueColumns : []),
+  ...(shared
+    ? [{ title: "Members", cell: (p: Committed) => count(p.members), order: (p: Committed) => p.members, number: true }, ...queueColumns]
+    : consumerColumns(group)),
+  {
+    title: "Action",
+    cell: (p) => (
+      <button class="small ghost" aria-label={`Reset partition ${p.partition} of ${p.topic}`} onClick={() => resetPartition(p.topic, p.partition)}>
+        Reset…
+      </button>
+    ),
+  },
+];
+
+const consumerColumns = (group: string): Column<Committed>[] => [
+  { title: "Next record", cell: (p) => <WaitingRecord group={group} of={p} />, order: (p) => -(p.waiting?.age_seconds ?? -1) },
+  { title: "Client", cell: (p) => visible(p.client_id ?? "") || "–", width: "name", minor: true },
 ];
 
 const kindTexts: Record<GroupKind, string> = {
@@ -102,106 +115,63 @@ const kindTexts: Record<GroupKind, string> = {
   streams: "A Streams group: the cluster assigns the tasks. They are listed by their subtopologies.",
 };
 
-const offset = (n: number) => (n < 0 ? "none" : count(n));
-
 export function GroupPage(props: { group: string }) {
   const { data, error, reload } = useLoaded<GroupDetail>(withQuery("/v1/groups/describe", { group: props.group }), 5);
+  const [deleted, setDeleted] = useState(false);
+  const actions = data && (
+    <>
+      <Opener name="reset" label="Reset the offsets">
+        {(close) => <ResetDialog group={data} close={() => (close(), filterBy("topic", ""), filterBy("partition", ""))} onDone={reload} />}
+      </Opener>
+      <Opener name="delete" label="Delete" class="danger">
+        {(close) => <DeleteGroupDialog group={data} close={close} onDone={() => setDeleted(true)} />}
+      </Opener>
+    </>
+  );
   return (
     <>
-      <p>
-        <a href="#/groups">All consumer groups</a>
-      </p>
-      <h1>{visible(props.group)}</h1>
-      {data ? <Failure error={error} /> : <Pending error={error} />}
-      {data && (
-        <>
-          <p class="facts">
-            <State state={data.state} /> {counted(items(data.members).length, "member")}, lag {offset(data.lag)}, coordinator: node {data.coordinator}
-          </p>
-          <p class="facts quiet">
-            {kindTexts[data.kind]} {data.protocol && `Assignor: ${visible(data.protocol)}.`}{" "}
-            {data.epochs && `Group epoch: ${data.epochs.group}. Target epoch: ${data.epochs.target}.`}
-          </p>
-          {items(data.problems).map((problem) => (
-            <p key={problem} class="failure" role="alert">
-              {visible(problem)}
-            </p>
-          ))}
-          {data.kind === "share" && <Jobs group={data} />}
-          <LagChart group={data.group} />
-          <Section title="Partitions">
-            <Table label="Partitions" columns={partitionColumns(data.kind === "share")} rows={data.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} search={(p) => p.topic} empty={`The group has no ${data.kind === "share" ? "start" : "committed"} offsets.`} />
-          </Section>
-          {data.kind === "share" && <Locks group={data} />}
-          <Section title="Members">
-            <Table label="Members" columns={memberColumns(data.kind)} rows={data.members} rowKey={(m) => m.member} empty="No consumer is connected." />
-          </Section>
-          {data.kind === "share" && <DeadLetterList group={data.group} onDone={reload} />}
-          <ResetForm group={data} onDone={reload} />
-          {data.kind !== "classic" && <GroupSettings group={data.group} kind={data.kind} />}
-        </>
-      )}
+      <PageHeading title={visible(props.group)} parent={{ title: "Groups", href: "#/groups" }} actions={actions}>
+        {data && <State state={data.state} />}
+      </PageHeading>
+      {!deleted && (data ? <Failure error={error} /> : <Pending error={error} />)}
+      {!deleted && data && <Details data={data} reload={reload} />}
     </>
   );
 }
 
-function ResetForm(props: { group: GroupDetail; onDone: () => void }) {
-  const { group, kind, partitions, members } = props.group;
-  const topics = [...new Set(items(partitions).map((p) => p.topic))];
-  const [chosen, setTopic] = useState("");
-  const [all, setAll] = useState(false);
-  const [typed, setTo] = useState("earliest");
-  const to = position(typed);
-  const command = useCommand();
-  const topic = chosen || topics[0] || "";
+function Details({ data, reload }: { data: GroupDetail; reload: () => void }) {
+  const shared = data.kind === "share";
+  const partitions = [...items(data.partitions)].sort((a, b) => Number(!!b.stuck) - Number(!!a.stuck));
+  const oldest = partitions.reduce((age, p) => Math.max(age, p.waiting?.age_seconds ?? -1), -1);
   return (
-    <Section title="Reset the offsets">
-      {items(members).length > 0 && <p>The group has members. Stop its consumers first.</p>}
-      <form class="fields" onSubmit={(e) => e.preventDefault()}>
-        <Check label="All topics" value={all} set={setAll} />
-        <label>
-          Topic
-          <input list="topics" disabled={all} value={all ? "" : topic} onInput={(e) => setTopic(e.currentTarget.value)} />
-          <datalist id="topics">
-            {topics.map((name) => (
-              <option key={name} value={name} />
-            ))}
-          </datalist>
-        </label>
-        <label>
-          To
-          <input list="places" value={typed} onInput={(e) => setTo(e.currentTarget.value)} aria-describedby="to-help" />
-          <datalist id="places">
-            <option value="earliest" />
-            <option value="latest" />
-            <option value="2h" />
-          </datalist>
-        </label>
-        <Action<ResetResult>
-          label="Reset"
-          disabled={items(members).length > 0 || (!all && !topic) || !to}
-          title={`Reset ${visible(group)} on ${all ? "all its topics" : visible(topic)}?`}
-          text={kind === "share" ? "The group will deliver all records from the new offsets on, also those that it has finished." : kind === "streams" ? "The application will continue at the new offsets. Its state stores and internal topics keep their records." : "The consumers of the group will continue at the new offsets."}
-          path={all ? withQuery("/v1/groups/reset-all", { group, to }) : withQuery("/v1/groups/reset", { group, topic, to })}
-          command={command(["group", "reset"], [group], [...(all ? ["--all-topics"] : ["--topic", topic]), "--to", to])}
-          preview={(plan) => <Preview plan={plan} />}
-          done="The offsets are reset."
-          onDone={props.onDone}
-        />
-        <PositionHelp id="to-help" field="To" />
-      </form>
-    </Section>
+    <>
+      {items(data.problems).map((problem) => (
+        <p key={problem} class="failure" role="alert">
+          {visible(problem)}
+        </p>
+      ))}
+      <StuckNotice group={data} />
+      <Stats>
+        <Stat label="Lag">{offset(data.lag)}</Stat>
+        {!shared && <Stat label="Oldest next record">{oldest < 0 ? "–" : duration(oldest)}</Stat>}
+        <Stat label="Members">{count(items(data.members).length)}</Stat>
+        <Stat label="Partitions">{count(partitions.length)}</Stat>
+      </Stats>
+      {shared && <Jobs group={data} />}
+      <Section title="Partitions">
+        <Table label="Partitions" columns={partitionColumns(data.group, shared)} rows={partitions} rowKey={(p) => `${p.topic}/${p.partition}`} rowTone={(p) => (p.stuck ? "bad" : undefined)} search={partitions.length > 20 ? (p) => p.topic : undefined} empty={`The group has no ${shared ? "start" : "committed"} offsets.`} />
+      </Section>
+      <LagChart group={data.group} />
+      {shared && <Locks group={data} />}
+      <Section title="Members">
+        <p class="quiet">
+          {kindTexts[data.kind]} Coordinator: node {data.coordinator}. {data.protocol && `Assignor: ${visible(data.protocol)}.`}{" "}
+          {data.epochs && `Group epoch: ${data.epochs.group}. Target epoch: ${data.epochs.target}.`}
+        </p>
+        <Table label="Members" columns={memberColumns(data.kind)} rows={data.members} rowKey={(m) => m.member} empty="No consumer is connected." />
+      </Section>
+      {shared && <DeadLetterList group={data.group} onDone={reload} />}
+      {data.kind !== "classic" && <GroupSettings group={data.group} kind={data.kind} />}
+    </>
   );
 }
-
-const resetColumns: Column<ResetOffset>[] = [
-  { title: "Topic", cell: (p) => visible(p.topic), width: "name" },
-  { title: "Partition", cell: (p) => p.partition },
-  { title: "Now", cell: (p) => offset(p.before), number: true },
-  { title: "New", cell: (p) => <strong>{offset(p.after)}</strong>, number: true },
-  { title: "Records to read", cell: (p) => count(Math.max(0, p.high_watermark - p.after)), number: true },
-];
-
-const Preview = ({ plan }: { plan: ResetResult }) => (
-  <Table label="New offsets" columns={resetColumns} rows={plan.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} empty="Nothing changes." />
-);

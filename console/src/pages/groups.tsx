@@ -2,11 +2,12 @@ import { useMemo } from "preact/hooks";
 import { groupLink } from "../address";
 import { useLoaded } from "../api";
 import { useCommand } from "../cluster";
-import { count, duration, visible } from "../format";
+import { count, visible } from "../format";
 import { Trend, growth, useLagHistory, valuesOf } from "../lag";
-import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
 import type { Group, GroupKind, GroupList, LagHistory } from "../types";
 import { State } from "./group";
+import { StuckBadge } from "./group-stuck";
 
 const kinds: Record<GroupKind, string> = { classic: "Classic", consumer: "Consumer", share: "Queue", streams: "Streams" };
 
@@ -19,7 +20,7 @@ const toneOf = (g: Group) => (g.stuck && g.state !== "Empty" ? "bad" : undefined
 const Name = ({ group: g }: { group: Group }) => (
   <>
     <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a>{" "}
-    {g.stuck && <Badge tone={toneOf(g) ?? "plain"}>{`${toneOf(g) ? "stuck" : "stopped"} for ${duration(g.stuck.seconds)}`}</Badge>}
+    <StuckBadge group={g} />
   </>
 );
 

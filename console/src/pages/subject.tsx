@@ -1,47 +1,78 @@
 import { Fragment } from "preact";
-import { useMemo } from "preact/hooks";
-import { search, subjectLink, useQuery } from "../address";
-import { useLoaded } from "../api";
-import { indent } from "../json";
-import { type DiffLine, diff, fold } from "../diff";
+import { useEffect, useState } from "preact/hooks";
+import { Opener } from "../action";
+import { search, subjectLink, topicLink, useQuery } from "../address";
+import { useLoaded, withQuery } from "../api";
 import { command, counted, visible, visibleLines } from "../format";
-import { Choice, Command, Failure, Pending, Section } from "../parts";
+import { JsonView } from "../json-view";
+import { Choice, Command, Empty, Failure, PageHeading, Pending, Section } from "../parts";
+import type { SchemaShape } from "../types";
+import { Diff, Fields, type Version, formats, layout, ofTopic, registry, registryFlag, subjectPath } from "./subject-parts";
+import { NextVersionDialog, RegisterDialog } from "./subject-register";
 
-const registry = "/v1/registry";
+/** The address of the schema with an id. The topic chooses among several subjects that have it. */
+export const schemaLink = (id: number, topic?: string) => withQuery(`#/schemas/${id}`, { by: "id", topic });
 
-/** A version in the form of the registry. */
-interface Version {
-  version: number;
-  id: number;
-  schema: string;
-  schemaType?: string;
-  references?: { name: string; subject: string; version: number }[];
-  metadata?: unknown;
-  ruleSet?: unknown;
+const parent = { title: "Schemas", href: "#/schemas" };
+
+export const SubjectPage = ({ subject }: { subject: string }) => (useQuery("by") === "id" ? <SchemaByID id={subject} /> : <Subject subject={subject} />);
+
+/** Goes on to a version that has the schema. */
+function SchemaByID({ id }: { id: string }) {
+  const topic = useQuery("topic");
+  const { data, error } = useLoaded<{ subject: string; version: number }[]>(`${registry}/schemas/ids/${encodeURIComponent(id)}/versions`, 0);
+  const place = data?.find((p) => ofTopic(p.subject)[0] === topic) ?? data?.[0];
+  useEffect(() => place && location.replace(`${subjectLink(place.subject)}?version=${place.version}`), [place]);
+  return (
+    <>
+      <PageHeading title={`Schema ${visible(id)}`} parent={parent} />
+      {data && !place ? <p>No subject that you may see has this schema. Its versions may be deleted.</p> : <Pending error={error} />}
+    </>
+  );
 }
 
 const none = "nothing";
 
-export function SubjectPage({ subject }: { subject: string }) {
-  const { data, error } = useLoaded<number[]>(`${registry}/subjects/${encodeURIComponent(subject)}/versions`, 15);
-  const config = useLoaded<{ compatibilityLevel: string }>(`${registry}/config/${encodeURIComponent(subject)}?defaultToGlobal=true`, 15).data;
+const levels: Record<string, string> = {
+  BACKWARD: "Consumers with a new version must be able to read the records of",
+  FORWARD: "The records of a new version must be readable for consumers with",
+  FULL: "A new version must read the records of, and be readable for,",
+};
+
+function levelText(level: string): string {
+  const [direction = "", transitive] = level.split("_");
+  return levels[direction] ? `${levels[direction]} ${transitive ? "all earlier versions" : "the version before it"}.` : "New versions are not compared with earlier ones.";
+}
+
+function Subject({ subject }: { subject: string }) {
+  const { data, error, reload } = useLoaded<number[]>(`${registry}${subjectPath(subject)}/versions`, 15);
+  const level = useLoaded<{ compatibilityLevel: string }>(`${registry}/config/${encodeURIComponent(subject)}?defaultToGlobal=true`, 15).data?.compatibilityLevel;
   const versions = data?.map(String).reverse() ?? [];
   const version = useQuery("version") || versions[0] || "";
   const base = useQuery("base") || versions.find((v) => Number(v) < Number(version)) || none;
+  const [topic, part] = ofTopic(subject);
+  const isNew = !data && error?.status === 404;
+  const register = (data || isNew) && (
+    <Opener name="register" label={isNew ? "Register a schema" : "New version"} class="primary">
+      {(close) => <Register subject={subject} isNew={isNew} close={close} onDone={reload} />}
+    </Opener>
+  );
   return (
     <>
-      <p>
-        <a href="#/schemas">All subjects</a>
-      </p>
-      <h1>{visible(subject)}</h1>
-      {data ? <Failure error={error} /> : <Pending error={error} />}
+      <PageHeading title={visible(subject)} parent={parent} actions={register} />
+      {isNew ? <Empty icon="schema" title="This subject has no schema" children="Register its first version." /> : data ? <Failure error={error} /> : <Pending error={error} />}
       {data && (
         <>
-          <p class="facts">
+          <p>
+            {topic && (
+              <>
+                It describes the {part}s of <a href={topicLink(topic)}>{topic}</a>.{" "}
+              </>
+            )}
             {counted(versions.length, "version")}
-            {config && `, compatibility: ${visible(config.compatibilityLevel)}`}
+            {level && `, compatibility: ${visible(level)}`}. {level && <span class="quiet">{levelText(level)}</span>}
           </p>
-          <div class="fields">
+          <div class="fields versions">
             <Choice label="Version" value={version} options={versions} set={(version) => search({ version, base: "" })} />
             <Choice label="Compare with" value={base} options={[none, ...versions.filter((v) => v !== version)]} set={(base) => search({ version, base })} />
           </div>
@@ -52,27 +83,30 @@ export function SubjectPage({ subject }: { subject: string }) {
   );
 }
 
-const useVersion = (subject: string, version: string) =>
-  useLoaded<Version>(`${registry}/subjects/${encodeURIComponent(subject)}/versions/${encodeURIComponent(version)}`, 0);
+/** The dialog stays the same when the first version has made the subject. */
+function Register(props: { subject: string; isNew: boolean; close: () => void; onDone: () => void }) {
+  const [isNew] = useState(props.isNew);
+  return isNew ? <RegisterDialog {...props} /> : <NextVersionDialog {...props} />;
+}
 
-/** The command that prints a version. It asks the admin address, because a node may have no registry.listen. */
-const showCommand = (subject: string, version: string, ...flags: string[]) =>
-  command(["schema", "show"], [subject], ["--version", version, ...flags, "--registry", location.origin + registry]);
+const versionPath = (subject: string, version: string) => `${subjectPath(subject)}/versions/${encodeURIComponent(version)}`;
+
+const showCommand = (subject: string, version: string, ...flags: string[]) => command(["schema", "show"], [subject], ["--version", version, ...flags, ...registryFlag]);
 
 function Versions(props: { subject: string; version: string; base?: string }) {
   const { subject, version, base } = props;
-  const { data, error } = useVersion(subject, version);
-  const text = useMemo(() => data && visibleLines(layout(data)), [data]);
+  const { data, error } = useLoaded<Version>(registry + versionPath(subject, version), 0);
   if (!data) return <Pending error={error} />;
   return (
     <>
+      <FieldList key={version} {...props} />
       {base && <Differences subject={subject} base={base} after={data} />}
       <Section title={`Version ${data.version}`}>
         <dl>
           <dt>Id</dt>
           <dd>{data.id}</dd>
           <dt>Format</dt>
-          <dd>{visible(data.schemaType ?? "AVRO")}</dd>
+          <dd>{formats[data.schemaType ?? "AVRO"]}</dd>
           {data.references?.map((r, i) => (
             <Fragment key={i}>
               <dt>Reference {visible(r.name)}</dt>
@@ -84,58 +118,32 @@ function Versions(props: { subject: string; version: string; base?: string }) {
             </Fragment>
           ))}
         </dl>
-        <pre tabIndex={0} role="region" aria-label="Schema">
-          {text}
-        </pre>
+        {data.schemaType === "PROTOBUF" ? <pre tabIndex={0} role="region" aria-label="Schema" children={visibleLines(layout(data))} /> : <JsonView text={data.schema} label="Schema" />}
         <Command line={showCommand(subject, version, "--text")} />
       </Section>
     </>
   );
 }
 
-/** Protobuf has lines already. The registry stores the other formats without blanks. */
-const layout = (v: Version): string => (v.schemaType === "PROTOBUF" ? v.schema.trimEnd() : indent(v.schema));
-
-/** Two versions with the same text differ in their references or their data contract. */
-function linesOf(v: Version): string[] {
-  const references = v.references?.map((r) => `reference ${r.name}: ${r.subject}, version ${r.version}`) ?? [];
-  const contract = (["metadata", "ruleSet"] as const).flatMap((name) => (v[name] ? [`${name}: ${JSON.stringify(v[name], null, 2)}`] : []));
-  return visibleLines([layout(v), ...references, ...contract].join("\n")).split("\n");
-}
-
-/** More lines would slow the page. */
-const maxShownLines = 5000;
-
-function Differences(props: { subject: string; base: string; after: Version }) {
-  const { subject, base, after } = props;
-  const { data, error } = useVersion(subject, base);
-  const lines = useMemo(() => (data ? diff(linesOf(data), linesOf(after)) : []), [data, after]);
-  const shown = useMemo(() => fold(lines, 4), [lines]);
-  const number = (kind: DiffLine["kind"]) => counted(lines.filter((line) => line.kind === kind).length, "line");
+function FieldList({ subject, version, base }: { subject: string; version: string; base?: string }) {
+  const [message, setMessage] = useState("");
+  const useShape = (v: string) => useLoaded<SchemaShape>(withQuery(`/v1${versionPath(subject, v)}/fields`, { message }), 0);
+  const { data, error } = useShape(version);
+  const before = useShape(base ?? version).data;
+  const messages = data?.messages ?? [];
   return (
-    <Section title={`From version ${base} to version ${after.version}`}>
-      {!data && <Pending error={error} />}
-      {data && (
-        <>
-          <p role="status">
-            {number("added")} added, {number("removed")} removed.
-          </p>
-          <pre class="diff" tabIndex={0} role="region" aria-label="Differences">
-            {shown.slice(0, maxShownLines).map((line, i) => (
-              <Line key={i} line={line} />
-            ))}
-          </pre>
-          {shown.length > maxShownLines && <p>The page leaves out {counted(shown.length - maxShownLines, "more line")}.</p>}
-          <Command line={`diff -u <(${showCommand(subject, base)}) <(${showCommand(subject, String(after.version))})`} />
-        </>
-      )}
+    <Section title="Fields" aside={messages.length > 1 && <div class="fields" children={<Choice label="Message" value={data?.message ?? ""} options={messages} set={setMessage} />} />}>
+      {data ? <Fields label="Fields" of={data} before={before?.message === data.message ? before : undefined} /> : <Pending error={error} />}
     </Section>
   );
 }
 
-/** The signs are text, so that screen readers and people who see no colors get them, too. */
-function Line({ line }: { line: DiffLine | number }) {
-  if (typeof line === "number") return <span class="quiet">{`  … ${counted(line, "equal line")}`}</span>;
-  if (line.kind === "added") return <ins>+ {line.text}</ins>;
-  return line.kind === "removed" ? <del>− {line.text}</del> : <span>{`  ${line.text}`}</span>;
+function Differences({ subject, base, after }: { subject: string; base: string; after: Version }) {
+  const { data, error } = useLoaded<Version>(registry + versionPath(subject, base), 0);
+  return (
+    <Section title={`From version ${base} to version ${after.version}`}>
+      {data ? <Diff before={data} after={after} /> : <Pending error={error} />}
+      {data && <Command line={`diff -u <(${showCommand(subject, base)}) <(${showCommand(subject, String(after.version))})`} />}
+    </Section>
+  );
 }

@@ -3,11 +3,11 @@ import { subjectLink, topicLink } from "../address";
 import { command, count, visible } from "../format";
 import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
 import { type Newest, formatOf, mostVersions, useSubjects } from "../subjects";
-
-const ofTopic = (subject: string) => /^(?::\.[^:]*:)?([\w.-]+)-(key|value)$/.exec(subject);
+import { ofTopic } from "./subject-parts";
+import { NewSubject } from "./subject-register";
 
 function Use({ subject }: { subject: string }) {
-  const [, topic, part] = ofTopic(subject) ?? [];
+  const [topic, part] = ofTopic(subject);
   if (!topic) return <span class="quiet">–</span>;
   return (
     <span class="quiet">
@@ -31,11 +31,11 @@ const NoSubjects = () => (
 );
 
 export function SubjectsPage() {
-  const { names, newest, error } = useSubjects();
+  const { names, newest, error, reload } = useSubjects();
   const columns = useMemo(() => columnsOf(newest), [newest]);
   return (
     <>
-      <PageHeading title="Schemas" count={names?.length} noun="subject" />
+      <PageHeading title="Schemas" count={names?.length} noun="subject" actions={<NewSubject onDone={reload} />} />
       {names ? <Failure error={error} /> : <Pending error={error} />}
       {names && (
         <section>

@@ -1,13 +1,17 @@
-import { topicLink } from "../address";
-import { items, useLoaded } from "../api";
+import { groupLink, subjectLink, topicLink } from "../address";
+import { items, useLoaded, withQuery } from "../api";
+import { useCommand } from "../cluster";
 import { count, visible, wholeBytes, wholeSize } from "../format";
-import { Badge, type Column, Failure, Pending, Section, Table } from "../parts";
-import type { Partition, TopicDetail } from "../types";
+import { Badge, type Column, Command, Empty, Failure, PageHeading, Pending, Section, Table, Tabs } from "../parts";
+import type { Group, GroupList, Partition, TopicDetail, TopicSchemas } from "../types";
+import { State } from "./group";
+import { GroupAtRecord, StuckBadge } from "./group-stuck";
 import { MirrorNote } from "./mirror-parts";
 import { RecordsView } from "./records";
 import { SettingsView } from "./settings";
 import { TakeSnapshots } from "./snapshots";
-import { AddPartitions, DeleteTopic } from "./topic-actions";
+import { Fields, formats } from "./subject-parts";
+import { AddPartitions, Removals } from "./topic-actions";
 import { StorageView } from "./topic-storage";
 
 const number = (n: number) => (n < 0 ? "unknown" : count(n));
@@ -32,42 +36,106 @@ function ReplicaList({ partition: p }: { partition: Partition }) {
 
 const views: [string, string][] = [
   ["", "Records"],
+  ["groups", "Groups"],
+  ["schemas", "Schemas"],
   ["partitions", "Partitions"],
   ["storage", "Storage"],
   ["settings", "Settings"],
 ];
 
-export function TopicPage(props: { topic: string; view: string }) {
-  const { data, error, reload } = useLoaded<TopicDetail>(`/v1/topics/${encodeURIComponent(props.topic)}`, 15);
+export function TopicPage({ topic, view }: { topic: string; view: string }) {
+  const { data, error, reload } = useLoaded<TopicDetail>(`/v1/topics/${encodeURIComponent(topic)}`, 15);
+  const tabs = views.map(([name, title]) => ({ title, href: topicLink(topic) + (name && `/${name}`), current: view === name }));
   return (
     <>
-      <p>
-        <a href="#/topics">All topics</a>
-      </p>
-      <h1>{visible(props.topic)}</h1>
-      {items(data?.configs).some((c) => c.name === "mirror.source") && <MirrorNote topic={props.topic} />}
-      <nav aria-label="Views of the topic" class="tabs">
-        {views.map(([name, title]) => (
-          <a key={name} href={topicLink(props.topic) + (name && `/${name}`)} aria-current={props.view === name ? "page" : undefined}>
-            {title}
-          </a>
-        ))}
-      </nav>
+      <PageHeading title={visible(topic)} parent={{ title: "Topics", href: "#/topics" }} />
+      {items(data?.configs).some((c) => c.name === "mirror.source") && <MirrorNote topic={topic} />}
+      <Tabs label="Views of the topic" tabs={tabs} />
       {data ? <Failure error={error} /> : <Pending error={error} />}
-      {data && props.view === "" && <RecordsView topic={data} />}
-      {data && props.view === "partitions" && <Partitions topic={data} />}
-      {data && props.view === "partitions" && !data.internal && <AddPartitions topic={data} onDone={reload} />}
-      {data && props.view === "storage" && <StorageView topic={data.topic} />}
-      {data && props.view === "settings" && <SettingsView topic={data} onDone={reload} />}
-      {data && props.view === "settings" && !data.internal && <DeleteTopic topic={data.topic} />}
+      {data && view === "" && <RecordsView topic={data} about={(r) => <GroupAtRecord topic={r.topic} partition={r.partition} offset={r.offset} />} />}
+      {data && view === "groups" && <Groups topic={topic} />}
+      {data && view === "schemas" && <Schemas topic={topic} />}
+      {data && view === "partitions" && <Partitions topic={data} onDone={reload} />}
+      {data && view === "storage" && <StorageView topic={topic} />}
+      {data && view === "settings" && <SettingsView topic={data} onDone={reload} />}
+      {data && view === "settings" && !data.internal && <Removals topic={data} onDone={reload} />}
     </>
   );
 }
 
-function Partitions({ topic }: { topic: TopicDetail }) {
+function Partitions({ topic, onDone }: { topic: TopicDetail; onDone: () => void }) {
+  const actions = (
+    <div class="choices">
+      <TakeSnapshots label="Write checkpoints" topic={topic.topic} />
+      {!topic.internal && <AddPartitions topic={topic} onDone={onDone} />}
+    </div>
+  );
   return (
-    <Section title="Partitions" aside={<TakeSnapshots label="Write checkpoints" topic={topic.topic} />}>
+    <Section title="Partitions" aside={actions}>
       <Table label="Partitions" columns={partitionColumns} rows={topic.partitions} rowKey={(p) => p.partition} empty="There are no partitions." />
     </Section>
+  );
+}
+
+const groupColumns: Column<Group>[] = [
+  {
+    title: "Group",
+    cell: (g) => (
+      <span>
+        <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a> <StuckBadge group={g} />
+      </span>
+    ),
+    order: (g) => g.group,
+    width: "name",
+  },
+  { title: "State", cell: (g) => <State state={g.state} />, order: (g) => g.state },
+  { title: "Kind", cell: (g) => g.kind, order: (g) => g.kind, minor: true },
+  { title: "Lag in this topic", cell: (g) => number(g.lag ?? -1), order: (g) => g.lag ?? -1, number: true },
+];
+
+function Groups({ topic }: { topic: string }) {
+  const { data, error } = useLoaded<GroupList>(withQuery("/v1/groups", { topic }), 15);
+  const command = useCommand();
+  if (!data) return <Pending error={error} />;
+  const empty = <Empty icon="group" title="No group reads this topic" children="A group appears here when a consumer subscribes to the topic, or commits an offset on it." />;
+  return (
+    <Section title="Groups that read this topic">
+      <Failure error={error} />
+      {data.error && <p class="failure">{visible(data.error)}</p>}
+      <Table label="Groups" columns={groupColumns} rows={data.groups} rowKey={(g) => g.group} search={(g) => g.group} empty={empty} />
+      <Command line={command(["group", "list"], [], ["--topic", topic])} />
+    </Section>
+  );
+}
+
+function Schemas({ topic }: { topic: string }) {
+  const { data, error } = useLoaded<TopicSchemas>(`/v1/topics/${encodeURIComponent(topic)}/schemas`, 15);
+  if (!data) return <Pending error={error} />;
+  return (
+    <>
+      <Failure error={error} />
+      {items(data.warnings).map((text) => (
+        <p key={text} class="failure">
+          {visible(text)}
+        </p>
+      ))}
+      {(["value", "key"] as const).map((part) => {
+        const [shape, subject] = [data[part], `${topic}-${part}`];
+        return (
+          <Section key={part} title={part === "key" ? "Keys" : "Values"} aside={<a class="button" href={`${subjectLink(subject)}?action=register`} children={shape ? "New version" : "Register a schema"} />}>
+            {shape ? (
+              <>
+                <p>
+                  <a href={subjectLink(subject)}>{subject}</a>, version {shape.version}. <span class="quiet">{formats[shape.format]}, id {shape.id}.</span>
+                </p>
+                <Fields label={`Fields of the ${part}s`} of={shape} />
+              </>
+            ) : (
+              <p class="quiet">{data.warnings ? "The schema is not known." : `There is no subject ${subject}.`}</p>
+            )}
+          </Section>
+        );
+      })}
+    </>
   );
 }

@@ -100,7 +100,7 @@ export function TopicsPage() {
   const rows = useMemo(() => data && [...data.topics].sort((a, b) => Number(ofTheSystem(a)) - Number(ofTheSystem(b))), [data]);
   return (
     <>
-      <PageHeading title="Topics" count={rows?.length} noun="topic" />
+      <PageHeading title="Topics" count={rows?.length} noun="topic" actions={<CreateTopic onDone={reload} />} />
       {data ? <Failure error={error} /> : <Pending error={error} />}
       {data?.error && <p class="failure">{visible(data.error)}</p>}
       {rows && (
@@ -109,7 +109,6 @@ export function TopicsPage() {
           {subjects.error && <p class="quiet small">The schemas are not known: {subjects.error.message}</p>}
         </section>
       )}
-      {data && <CreateTopic onDone={reload} />}
     </>
   );
 }

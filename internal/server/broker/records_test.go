@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +22,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema/registry"
+	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/operate"
 )
@@ -221,6 +223,11 @@ func (c *trio) recordsWithReadOnly() {
 	}
 	if code, body := c.ask(2, "GET", "/v1/registry/schemas/ids/1", &text); code != http.StatusNotFound {
 		c.t.Errorf("the schema of another topic: %d %s", code, body)
+	}
+	var schemas operate.TopicSchemas
+	c.must(2, "GET", "/v1/topics/t/schemas?value_schema_id=1", &schemas)
+	if schemas.Value != nil || len(schemas.Warnings) != 1 {
+		c.t.Errorf("the fields of the schema of another topic: %+v", schemas)
 	}
 	got := c.search("key=k9&decode=true")
 	if len(got) != 1 || got[0].ValueDecoded.JSON != "9" {
@@ -516,11 +523,38 @@ func viewSending(v viewer) {
 		{"", `{"value":"{\"n\":1}"}`, http.StatusOK, "the topic has the subject sending-value"},
 		{"", `{"value":"a","partition":3}`, http.StatusOK, "the field partition has no effect"},
 		{"", `{"value":"a"} {"value":"b"}`, http.StatusBadRequest, "more text after the object"},
+		{"&encode=value", `{"value":"{\"n\":1}"}`, http.StatusOK, fmt.Sprintf(`"value_schema_id":%d}`, id[4])},
+		{"&encode=value", `{"value_decoded":{"n":"x"}}`, http.StatusBadRequest, "n: want a whole number"},
+		{"&encode=key", `{"key":"1","value":null}`, http.StatusNotFound, "no subject sending-key"},
+		{"&encode=values", `{"value":"1"}`, http.StatusBadRequest, "want key, value or key,value"},
 		{"&key=a", `{"value":"a"}`, http.StatusBadRequest, `"key" is not known`},
 	} {
 		code, text := v.post("/records?dry_run=true"+c.query, c.body)
 		if code != c.code || !strings.Contains(strings.ReplaceAll(text, "\n", ""), c.text) {
 			v.t.Errorf("%s %s: %d %s", c.query, c.body, code, text)
 		}
+	}
+	sendExample(v, id)
+}
+
+// sendExample sends the example of the topic's schema, and copies its record to another topic.
+func sendExample(v viewer, id []byte) {
+	var schemas operate.TopicSchemas
+	v.must(1, "GET", "/v1/topics/sending/schemas", &schemas)
+	var shape schemaclient.SchemaShape
+	v.must(1, "GET", "/v1/subjects/sending-value/versions/1/fields", &shape)
+	if schemas.Key != nil || schemas.Warnings != nil || !reflect.DeepEqual(schemas.Value, &shape) ||
+		len(shape.Fields) != 1 {
+		v.t.Fatalf("the topic has %+v, and its subject %+v", schemas, shape)
+	}
+	if code, text := v.post("/records?encode=value", `{"value_decoded":`+shape.Example+`}`); code != http.StatusOK {
+		v.t.Fatalf("the example: %d %s", code, text)
+	}
+	var sent operate.Sent
+	v.must(1, "POST", "/v1/topics/sending/records/again?partition=0&offset=0&to=searches", &sent)
+	v.topic = "searches"
+	got := v.list(fmt.Sprint("partition=0&from=", sent.Offset)).Records
+	if sent.Topic != v.topic || len(got) != 1 || string(got[0].Value) != string(append(id, 2)) {
+		v.t.Errorf("the copy %+v is %+v", sent, got)
 	}
 }

@@ -111,7 +111,8 @@ type TopicSetting struct {
 func topicSettings(w http.ResponseWriter, _ *http.Request) {
 	var all TopicSettings
 	for _, s := range topicconfig.Table {
-		all.Settings = append(all.Settings, TopicSetting{s.Name, s.Doc, s.Choices(), strings.Contains(s.Doc, "no effect")})
+		noEffect := strings.Contains(s.Doc, "no effect")
+		all.Settings = append(all.Settings, TopicSetting{s.Name, s.Doc, s.Choices(), noEffect})
 	}
 	writeJSON(w, all)
 }

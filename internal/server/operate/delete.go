@@ -124,17 +124,17 @@ const mirrorSetting = "mirror.source"
 
 // CheckDelete returns the error that DeleteTopics would have for a topic that exists. Kafka's request has no dry run.
 func (c *Cluster) CheckDelete(ctx context.Context, topic string) error {
-	return c.checkRemoval(ctx, "delete", topic, true)
+	return checkRemoval(ctx, c, "delete", topic, true)
 }
 
 // checkRemoval returns an error if the user may not remove the records of a topic, or if it is a mirror. With
 // byCluster, the rights on the cluster are enough.
-func (c *Cluster) checkRemoval(ctx context.Context, action, topic string, byCluster bool) error {
+func checkRemoval(ctx context.Context, c *Cluster, action, topic string, byCluster bool) error {
 	all, err := c.adm.ListTopics(kadm.WithAuthorizedOps(ctx), topic)
 	if err != nil {
 		return err
 	}
-	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDelete) && (!byCluster || !c.mayAlterCluster(ctx)) {
+	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDelete) && (!byCluster || !mayAlterCluster(ctx, c)) {
 		return topicError(action, topic, acl.Delete, kerr.TopicAuthorizationFailed, "")
 	}
 	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDescribeConfigs) {
@@ -148,7 +148,7 @@ func (c *Cluster) checkRemoval(ctx context.Context, action, topic string, byClus
 }
 
 // mayAlterCluster is true for a user with all operations on the cluster, which cover the deletion of any topic.
-func (c *Cluster) mayAlterCluster(ctx context.Context) bool {
+func mayAlterCluster(ctx context.Context, c *Cluster) bool {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeClusterAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, c.client)

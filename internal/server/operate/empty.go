@@ -40,7 +40,7 @@ func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*E
 	if t.IsInternal {
 		return nil, api.Errorf(api.ErrConflict, "topic %s is internal", topic)
 	}
-	if err := c.checkRemoval(ctx, "empty", topic, false); err != nil {
+	if err := checkRemoval(ctx, c, "empty", topic, false); err != nil {
 		return nil, err
 	}
 	sizes, _ := c.sizesOf(ctx, topic) // without those of silent leaders
@@ -57,7 +57,7 @@ func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*E
 		ends.AddOffset(topic, p.Partition, size.End, -1)
 	}
 	// No record lies before the offset 0, so the first request only checks the topic and its leaders.
-	_, err = c.deleteRecords(ctx, trial)
+	_, err = deleteRecords(ctx, c, trial)
 	if errors.Is(err, kerr.PolicyViolation) {
 		return nil, hint.With(api.Errorf(err, "topic %s is only compacted, so it keeps the last record of each key. "+
 			"To empty it, set its cleanup.policy to compact,delete first", topic),
@@ -66,14 +66,14 @@ func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*E
 	if err != nil || dryRun {
 		return out, topicError("empty", topic, acl.Delete, err, "")
 	}
-	if failed, err := c.deleteRecords(ctx, ends); err != nil {
+	if failed, err := deleteRecords(ctx, c, ends); err != nil {
 		return nil, fmt.Errorf("empty topic %s: the partitions %v may still have their records: %w", topic, failed, err)
 	}
 	return out, nil
 }
 
 // deleteRecords removes the records of one topic before the offsets. It returns the partitions for which that fails.
-func (c *Cluster) deleteRecords(ctx context.Context, before kadm.Offsets) (failed []int32, err error) {
+func deleteRecords(ctx context.Context, c *Cluster, before kadm.Offsets) (failed []int32, err error) {
 	done, err := c.adm.DeleteRecords(ctx, before)
 	before.Each(func(o kadm.Offset) {
 		if answer, ok := done.Lookup(o.Topic, o.Partition); !ok || answer.Err != nil {

@@ -40,7 +40,7 @@ type Group struct {
 
 // Groups lists the groups that the user may describe, with their lag if that is wanted.
 func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
-	all, err := c.listGroups(ctx)
+	all, err := listGroups(ctx, c)
 	missing, err := missingParts(err, true)
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
 		list = append(list, all[name])
 	}
 	if withLag && len(list) > 0 {
-		c.addLag(ctx, list, "")
+		addLag(ctx, c, list, "")
 	}
 	return list, missing
 }
@@ -64,7 +64,7 @@ func (c *Cluster) GroupsOf(ctx context.Context, topic string) ([]Group, error) {
 	if len(list) == 0 {
 		return list, missing
 	}
-	rows, err := c.addLag(ctx, list, topic)
+	rows, err := addLag(ctx, c, list, topic)
 	if err != nil {
 		missing = cmp.Or(missing, fmt.Errorf("the list is not complete: %w", err))
 	}
@@ -72,7 +72,7 @@ func (c *Cluster) GroupsOf(ctx context.Context, topic string) ([]Group, error) {
 }
 
 // listGroups asks all nodes. It has the errors of kadm, whose list lacks the kinds.
-func (c *Cluster) listGroups(ctx context.Context) (map[string]Group, error) {
+func listGroups(ctx context.Context, c *Cluster) (map[string]Group, error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	all, failed := map[string]Group{}, &kadm.ShardErrors{Name: kmsg.ListGroups.Name(), AllFailed: true}
@@ -102,8 +102,8 @@ func (c *Cluster) listGroups(ctx context.Context) (map[string]Group, error) {
 
 // addLag adds the lag and the stuck partitions of groups, in one topic or with "" in all. It returns the partitions of
 // each group. After an error, some groups lack them.
-func (c *Cluster) addLag(ctx context.Context, groups []Group, topic string) (map[string][]Committed, error) {
-	rows, err := c.partitionsOf(ctx, groups, topic)
+func addLag(ctx context.Context, c *Cluster, groups []Group, topic string) (map[string][]Committed, error) {
+	rows, err := partitionsOf(ctx, c, groups, topic)
 	var overdue []*Committed
 	for _, g := range groups {
 		for i := range rows[g.Group] {
@@ -114,7 +114,7 @@ func (c *Cluster) addLag(ctx context.Context, groups []Group, topic string) (map
 	}
 	// A small lag may consist only of markers and aborted records.
 	slices.SortStableFunc(overdue, func(a, b *Committed) int { return cmp.Compare(a.Lag, b.Lag) })
-	c.findWaiting(ctx, overdue)
+	findWaiting(ctx, c, overdue)
 	for i := range groups {
 		its, answered := rows[groups[i].Group]
 		sum, known := int64(0), answered && len(its) == 0
@@ -129,7 +129,7 @@ func (c *Cluster) addLag(ctx context.Context, groups []Group, topic string) (map
 }
 
 // partitionsOf returns the partitions of the groups whose coordinator answers, and the error of another group.
-func (c *Cluster) partitionsOf(ctx context.Context, groups []Group, topic string) (map[string][]Committed, error) {
+func partitionsOf(ctx context.Context, c *Cluster, groups []Group, topic string) (map[string][]Committed, error) {
 	var only []string
 	if topic != "" {
 		only = append(only, topic)

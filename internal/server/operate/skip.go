@@ -124,7 +124,7 @@ func (s *Skip) choose(ctx context.Context, c *Cluster, committed int64) (int64, 
 	if !ok {
 		return 0, fmt.Errorf("%s: %w", name, errNoLeader)
 	}
-	w, err := c.waitingAt(ctx, t, s.Partition, max(committed, size.Start))
+	w, err := waitingAt(ctx, c, t, s.Partition, max(committed, size.Start))
 	switch {
 	case err != nil:
 		return 0, fmt.Errorf("%s: %w", name, err)

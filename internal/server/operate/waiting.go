@@ -47,11 +47,11 @@ func (c *Cluster) AddWaiting(ctx context.Context, g *GroupDetail) {
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b *Committed) int { return cmp.Compare(b.StillSeconds, a.StillSeconds) })
-	c.findWaiting(ctx, rows)
+	findWaiting(ctx, c, rows)
 }
 
 // findWaiting looks for the waiting records of the first rows, and judges all rows.
-func (c *Cluster) findWaiting(ctx context.Context, rows []*Committed) {
+func findWaiting(ctx context.Context, c *Cluster, rows []*Committed) {
 	if len(rows) == 0 {
 		return
 	}
@@ -74,7 +74,7 @@ func (c *Cluster) findWaiting(ctx context.Context, rows []*Committed) {
 			p.WaitingUnknown = "this needs the operation Read on the topic"
 		default:
 			wg.Go(func() {
-				if p.Waiting, err = c.waitingAt(ctx, t, p.Partition, p.End-p.Lag); err != nil {
+				if p.Waiting, err = waitingAt(ctx, c, t, p.Partition, p.End-p.Lag); err != nil {
 					p.WaitingUnknown = Text(err)
 				}
 			})
@@ -100,7 +100,9 @@ func (p *Committed) isStuck() bool {
 var errManyAborted = errors.New("too many aborted records come first")
 
 // waitingAt returns the first record from an offset on that is not aborted.
-func (c *Cluster) waitingAt(ctx context.Context, t kadm.TopicDetail, partition int32, from int64) (*WaitingRecord, error) {
+func waitingAt(
+	ctx context.Context, c *Cluster, t kadm.TopicDetail, partition int32, from int64,
+) (*WaitingRecord, error) {
 	p := &part{id: partition, next: from}
 	leader, known := t.Partitions[partition]
 	if !known || leader.Leader < 0 {

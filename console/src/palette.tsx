@@ -57,7 +57,7 @@ function find(places: Place[], typed: string): { shown: Place[]; total: number }
       total++;
     }
     for (const verb in text ? place.actions : {}) {
-      if (!missing.every((word) => verb.toLowerCase().includes(word))) continue;
+      if (!missing.every((word) => ` ${verb.toLowerCase()}`.includes(` ${word}`))) continue;
       if (actions.length < mostShown) actions.push(action(`${verb} ${place.title}`, place.href + place.actions?.[verb]));
       total++;
     }

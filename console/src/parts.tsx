@@ -158,6 +158,8 @@ interface TableProps<Row> {
   empty: ComponentChildren;
   /** Controls beside the filter. With them, or with true, a short list has its filter, too. */
   tools?: ComponentChildren;
+  /** How many rows are shown at first. With fewer, the filter answers a key sooner. */
+  firstRows?: number;
   /** Marks a row that needs attention. A cell must say why. */
   rowTone?: (row: Row) => "bad" | "warning" | undefined;
   /** Where a click on the row leads. For the keyboard, a cell must have the same link. */
@@ -172,7 +174,7 @@ export function Table<Row>(props: TableProps<Row>) {
   const [sorted, setSorted] = useState<{ column: number; down: boolean }>();
   const filterName = props.label.toLowerCase().replaceAll(" ", "-");
   const filter = useQuery(filterName);
-  const [limit, setLimit] = useState(pageSize);
+  const [limit, setLimit] = useState(props.firstRows ?? pageSize);
   const all = items(props.rows);
   const ordered = useMemo(() => sort(all, sorted && props.columns[sorted.column]?.order, sorted?.down), [all, sorted, props.columns]);
   const { search } = props;

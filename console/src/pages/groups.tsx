@@ -53,7 +53,7 @@ export function GroupsPage() {
       {data?.error && <p class="failure">{visible(data.error)}</p>}
       {rows && (
         <section>
-          <Table label="Consumer groups" columns={columns} rows={rows} rowKey={(g) => g.group} rowLink={(g) => groupLink(g.group)} rowTone={toneOf} search={(g) => g.group} tools={rows.length > 0} empty={<NoGroups />} />
+          <Table label="Consumer groups" columns={columns} rows={rows} rowKey={(g) => g.group} firstRows={30} rowLink={(g) => groupLink(g.group)} rowTone={toneOf} search={(g) => g.group} tools={rows.length > 0} empty={<NoGroups />} />
         </section>
       )}
     </>

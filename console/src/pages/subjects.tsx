@@ -39,7 +39,7 @@ export function SubjectsPage() {
       {names ? <Failure error={error} /> : <Pending error={error} />}
       {names && (
         <section>
-          <Table label="Subjects" columns={columns} rows={names} rowKey={(s) => s} rowLink={subjectLink} search={(s) => s} tools={names.length > 0} empty={<NoSubjects />} />
+          <Table label="Subjects" columns={columns} rows={names} rowKey={(s) => s} firstRows={30} rowLink={subjectLink} search={(s) => s} tools={names.length > 0} empty={<NoSubjects />} />
           {names.length > mostVersions && <p class="quiet small">Only the first {count(mostVersions)} subjects show their format and version here.</p>}
         </section>
       )}

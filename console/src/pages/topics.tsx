@@ -105,7 +105,7 @@ export function TopicsPage() {
       {data?.error && <p class="failure">{visible(data.error)}</p>}
       {rows && (
         <section>
-          <Table label="Topics" columns={columns} rows={rows} rowKey={(t) => t.topic} rowLink={(t) => topicLink(t.topic)} search={(t) => t.topic} tools={rows.length > 0} empty={<NoTopics />} />
+          <Table label="Topics" columns={columns} rows={rows} rowKey={(t) => t.topic} firstRows={30} rowLink={(t) => topicLink(t.topic)} search={(t) => t.topic} tools={rows.length > 0} empty={<NoTopics />} />
           {subjects.error && <p class="quiet small">The schemas are not known: {subjects.error.message}</p>}
         </section>
       )}

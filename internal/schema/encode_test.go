@@ -70,7 +70,8 @@ func TestDescribe(t *testing.T) {
 		for _, f := range s.Fields("") {
 			parts := append([]string{f.Path, f.Type, map[bool]string{true: "required"}[f.Required], f.Default, f.Doc},
 				f.Symbols...)
-			fields = append(fields, strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "; "))
+			parts = slices.DeleteFunc(parts, func(part string) bool { return part == "" })
+			fields = append(fields, strings.Join(parts, "; "))
 		}
 		if got := strings.Join(fields, " | "); got != c["field"] {
 			t.Errorf("got  %s\nwant %s", got, c["field"])
@@ -91,7 +92,8 @@ func wantRoundTrip(t *testing.T, s Schema, text, original []byte) {
 
 func TestEncodeReadsWhatDecodePrints(t *testing.T) {
 	eachCase(t, "avro_values.txt", func(c map[string]string) {
-		if s := parsedOf(t, Avro, c["schema"]); c["json"] != "" {
+		if c["json"] != "" {
+			s := parsedOf(t, Avro, c["schema"])
 			wantRoundTrip(t, s, []byte(c["json"]), nil)
 			wantRoundTrip(t, s, []byte(c["json"]), avroPayload(t, c))
 		}

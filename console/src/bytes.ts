@@ -80,6 +80,8 @@ function asWanted(content: Content, view: View): string | undefined {
 /** Long content has several parts, because a browser needs seconds to lay out a megabyte. */
 export interface Shown {
   parts: number;
+  /** The parts are lines of hex. */
+  dump?: boolean;
   part: (n: number) => string;
   /** The content for the clipboard: text with its hidden characters, or else hex. */
   all: () => string;
@@ -93,7 +95,7 @@ export function show(content: Content, view: View): Shown {
   const plain = asWanted(content, view);
   const partsOf = (length: number, step: number) => Math.max(1, Math.ceil(length / step));
   const { bytes } = content;
-  if (plain === undefined) return { parts: partsOf(bytes.length, partBytes), part: (n) => dump(bytes, n * partBytes, (n + 1) * partBytes), all: () => hex(bytes).join(" ") };
+  if (plain === undefined) return { dump: true, parts: partsOf(bytes.length, partBytes), part: (n) => dump(bytes, n * partBytes, (n + 1) * partBytes), all: () => hex(bytes).join(" ") };
   const text = view !== "text" && isNested(plain) ? indent(plain) : plain;
   // A part does not begin with the second half of a character.
   const start = (n: number) => n * partCharacters + (/[\udc00-\udfff]/.test(text.charAt(n * partCharacters)) ? 1 : 0);

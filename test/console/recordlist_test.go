@@ -25,6 +25,13 @@ func (p *page) want(expression, text string) {
 	}
 }
 
+// loadAgain reloads the page. Until the new one is there, it shows nothing.
+func (p *page) loadAgain() {
+	p.tb.Helper()
+	p.run("document.body.remove()")
+	p.do("Page.reload", nil)
+}
+
 // recordsFirst sees the records at the top of the page, goes back in the topic, and opens records.
 func recordsFirst(p *page) {
 	p.goTo("topics/orders")
@@ -83,7 +90,7 @@ func completions(p *page) {
 		p.key("Enter")
 	}
 	p.goTo("topics/orders?where=nothing+has+this") // so only the schema has the names
-	p.do("Page.reload", nil)
+	p.loadAgain()
 	p.waitFor("No record matches")
 	p.typeSearch("nam")
 	offered("customer.name")
@@ -117,8 +124,7 @@ func columnsAndFiles(c *harness.Cluster, p *page) {
 	p.run("[...document.querySelectorAll('.records-columns code')].find(e => e.textContent === 'customer.name').click()")
 	p.await("document.querySelectorAll('.records td.field').length === 2")
 	p.inAllLooks("columns")
-	p.run("document.querySelector('.records').remove()")
-	p.do("Page.reload", nil)
+	p.loadAgain()
 	p.waitFor("=1+1")
 	p.want("[...document.querySelectorAll('.records .field')].map(e => e.textContent).join()",
 		"customer.name,=1+1,Ada 199")

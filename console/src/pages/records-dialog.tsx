@@ -218,7 +218,7 @@ function Content(props: ContentProps) {
       {json ? (
         <JsonView text={json} label={title} />
       ) : (
-        <div class="json">
+        <div class={shown.dump ? "json dump" : "json"}>
           {shown.parts === 1 && !content.cut && <CopyButton label={`Copy: ${title}`} text={shown.all} />}
           <pre key={part} class="json-text" tabIndex={0}>
             {shown.part(part)}

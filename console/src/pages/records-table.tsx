@@ -124,7 +124,7 @@ function Row({ topic, record: r, columns, numeric, view, open }: ListProps & { r
             <Coloured text={visible(r.cells?.[i]?.slice(0, 300) ?? "")} />
           </td>
         ))}
-        <td role="cell" class="number size">
+        <td role="cell" class={r.key_bytes + r.value_bytes < 10_000 ? "number size minor" : "number size"}>
           {bytes(r.key_bytes + r.value_bytes)}
         </td>
       </tr>

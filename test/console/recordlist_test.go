@@ -121,7 +121,8 @@ func columnsAndFiles(c *harness.Cluster, p *page) {
 	p.waitFor("2 shown, up to the end", `{"id":9007199254740993,`)
 	p.enter("Columns")
 	p.waitFor("Find or add a field")
-	p.run("[...document.querySelectorAll('.records-columns code')].find(e => e.textContent === 'customer.name').click()")
+	p.run("[...document.querySelectorAll('.records-columns code')]" +
+		".find(e => e.textContent === 'customer.name').click()")
 	p.await("document.querySelectorAll('.records td.field').length === 2")
 	p.inAllLooks("columns")
 	p.loadAgain()

@@ -88,7 +88,8 @@ func (p *page) enter(text string) {
 	p.tb.Helper()
 	p.await(fmt.Sprintf(`(() => {
 		const top = [document, ...document.querySelectorAll('dialog')].at(-1);
-		const button = [...top.querySelectorAll('button, a')].find(e => [e.textContent, e.ariaLabel].includes(%q));
+		const button = [...top.querySelectorAll('button, a')]
+			.find(e => [e.textContent, e.ariaLabel].includes(%q));
 		button?.focus();
 		return document.activeElement === button;
 	})()`, text))

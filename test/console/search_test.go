@@ -83,7 +83,7 @@ func (p *page) search(text string) {
 	p.key("Enter")
 }
 
-// enter moves the focus to the button or link with this name, in the uppermost dialog if there is one, and presses Enter.
+// enter moves the focus to the button or link with this name, in the uppermost dialog if any, and presses Enter.
 func (p *page) enter(text string) {
 	p.tb.Helper()
 	p.await(fmt.Sprintf(`(() => {

@@ -17,8 +17,7 @@ import (
 )
 
 // compaction is the load of a compacted topic: a client writes and deletes a few keys, passes run all the time, and a
-// reader reads from the start. One of compactionEvery runs has it, and none of the fixed seeds of 'make sim WHAT=ci',
-// which must stay fast.
+// reader reads from the start. One of compactionEvery runs has it.
 type compaction struct {
 	w  *world
 	wg sync.WaitGroup
@@ -26,6 +25,9 @@ type compaction struct {
 	mu sync.Mutex
 	// log has every record that was acknowledged or read, by offset.
 	log map[int64]keyed
+	// doubtful has, for each key, the newest tombstone whose commit got no answer. If it did commit, passes may remove
+	// it, and the values before it, before any reader has seen it.
+	doubtful map[string]int64
 	// content is that of the replicas, by applied index.
 	content map[uint64]content
 	// revivals are for end to judge.
@@ -44,10 +46,10 @@ const (
 )
 
 func newCompaction(w *world) *compaction {
-	if w.rand("compaction").IntN(compactionEvery) != 0 {
+	if !w.has("compaction", compactionEvery) {
 		return nil
 	}
-	return &compaction{w: w, log: map[int64]keyed{}, content: map[uint64]content{}}
+	return &compaction{w: w, log: map[int64]keyed{}, doubtful: map[string]int64{}, content: map[uint64]content{}}
 }
 
 var compacted = map[string]string{
@@ -119,6 +121,9 @@ func (c *compaction) transaction(ctx context.Context, cl *kgo.Client, rng *rand.
 	}
 	commit := rng.IntN(2) > 0
 	if err := cl.EndTransaction(ctx, kgo.TransactionEndTry(commit)); err != nil {
+		if commit {
+			c.doubt(batch)
+		}
 		return err
 	}
 	if commit {
@@ -128,6 +133,17 @@ func (c *compaction) transaction(ctx context.Context, cl *kgo.Client, rng *rand.
 		c.w.count("keys committed", int64(len(batch)))
 	}
 	return nil
+}
+
+// doubt notes the tombstones of a transaction that may have committed.
+func (c *compaction) doubt(batch []*kgo.Record) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range batch {
+		if r.Value == nil {
+			c.doubtful[string(r.Key)] = r.Offset
+		}
+	}
 }
 
 func (c *compaction) record(rng *rand.Rand, n, i int) *kgo.Record {
@@ -287,7 +303,12 @@ func (c *compaction) end() {
 		}
 	}
 	for key, off := range latest {
-		if at, ok := state[key]; c.log[off].value != "" && (!ok || at != off) {
+		at, ok := state[key]
+		if !ok && c.log[off].value != "" && c.doubtful[key] > off {
+			c.w.count("keys deleted by a commit without an answer", 1)
+			continue
+		}
+		if c.log[off].value != "" && (!ok || at != off) {
 			c.w.fail("the last record of each key stays", "%s: %.40v at %d is gone, there is %d", keys, c.log[off], off,
 				at)
 		}

@@ -156,7 +156,9 @@ func (s *session) dialInside(ctx context.Context, addr string, id *asker) (net.C
 		return s.inside.dial(ctx, id.client())
 	}
 	if !s.tr.Connected(node) {
-		return nil, fmt.Errorf("node %d is not connected with node %d", node, s.node)
+		// Only after an error of this type does the client ask another node.
+		err := fmt.Errorf("node %d is not connected with node %d", node, s.node)
+		return nil, &net.OpError{Op: "dial", Err: err}
 	}
 	head, err := json.Marshal(id)
 	if err != nil {

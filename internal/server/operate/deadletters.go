@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
@@ -181,7 +182,11 @@ func (c Letters) letterTopic(ctx context.Context, q LetterQuery) (string, error)
 // handledLetters reads the notes about a dead-letter topic.
 func (c Letters) handledLetters(ctx context.Context, group, topic string) (map[int32]offsetSet, error) {
 	notes := group + notesSuffix
-	all, err := c.adm.FetchOffsets(ctx, notes)
+	var all kadm.OffsetResponses
+	err := c.atCoordinator(ctx, notes, func() (err error) {
+		all, err = c.adm.FetchOffsets(ctx, notes)
+		return err
+	})
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, needsRight(groupError(notes, err), "dead letters need the operation Describe", notes)
 	}

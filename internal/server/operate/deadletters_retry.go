@@ -29,6 +29,8 @@ const (
 	retryBatchBytes = 512 << 10
 	// maxNoteBytes is the limit for the metadata of a committed offset.
 	maxNoteBytes = 4096
+	// finishTimeout limits each step that an interruption does not end.
+	finishTimeout = 30 * time.Second
 )
 
 // Retry sends the jobs of dead letters back to their queues, or dismisses the letters.
@@ -168,7 +170,7 @@ func (l *letterScan) notes(handled []DeadLetter, meanwhile map[int32]offsetSet) 
 
 // note stores that the letters without an error are handled.
 func (c Letters) note(ctx context.Context, l *letterScan, finished []RetriedLetter) error {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	var handled []DeadLetter
 	for i := range finished {
@@ -178,7 +180,8 @@ func (c Letters) note(ctx context.Context, l *letterScan, finished []RetriedLett
 	}
 	meanwhile, err := c.handledLetters(ctx, l.Group, l.Topic)
 	if err == nil {
-		err = c.adm.CommitAllOffsets(ctx, l.Group+notesSuffix, l.notes(handled, meanwhile))
+		notes, commits := l.Group+notesSuffix, l.notes(handled, meanwhile)
+		err = c.atCoordinator(ctx, notes, func() error { return c.adm.CommitAllOffsets(ctx, notes, commits) })
 	}
 	if err != nil && len(handled) > 0 {
 		return fmt.Errorf("%d letters are handled, but still show as waiting: %w", len(handled), err)

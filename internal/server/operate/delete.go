@@ -26,15 +26,18 @@ type Deleted struct {
 
 // DeleteGroups deletes groups without members, and their offsets. Their settings stay.
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted, error) {
-	answers, err := c.adm.DeleteGroups(ctx, names...)
 	var list []Deleted
-	for _, g := range answers.Sorted() {
-		if g.Err != nil {
-			g.Err = fmt.Errorf("delete group %s: %w", g.Group, g.Err)
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		err := c.atCoordinator(ctx, name, func() error {
+			_, err := c.adm.DeleteGroup(ctx, name)
+			return err
+		})
+		if err != nil {
+			err = fmt.Errorf("delete group %s: %w", name, err)
 		}
-		list = append(list, Deleted{Name: g.Group, Err: g.Err})
+		list = append(list, Deleted{Name: name, Err: err})
 	}
-	return list, err
+	return list, ctx.Err()
 }
 
 // DeleteTopics deletes the topics of MeasureTopics with their records, and no topic that has got one of their names

@@ -61,7 +61,7 @@ func (a answers[T]) complete(groups []string, err error) answers[T] {
 func (c *Cluster) describe(ctx context.Context, group string) (*GroupDetail, *kind, error) {
 	// The classic kind comes twice, because a group can return to it between two requests.
 	for _, k := range []*kind{classicKind, consumerKind, shareKind, streamsKind, classicKind} {
-		switch a := k.describe(c, ctx, []string{group})[group]; {
+		switch a := askAbout(ctx, c, group, k.describe); {
 		case a.err == nil:
 			return a.value, k, nil
 		case !errors.Is(a.err, kerr.GroupIDNotFound) && !TooOld(a.err):

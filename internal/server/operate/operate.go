@@ -35,12 +35,14 @@ type Cluster struct {
 	client *kgo.Client
 	adm    *kadm.Client
 	sizes  func(context.Context) Sizes
+	// reached has the groups whose coordinator has answered.
+	reached sync.Map
 }
 
 // New returns the cluster as the user of the client sees it. sizes asks the nodes for the sizes of partitions. Without
 // it, the client asks for offsets, which wakes the idle groups of the topics.
 func New(client *kgo.Client, sizes func(context.Context) Sizes) *Cluster {
-	return &Cluster{client, kadm.NewClient(client), sizes}
+	return &Cluster{client: client, adm: kadm.NewClient(client), sizes: sizes}
 }
 
 // Size describes the records of a partition, as its leader reports them.

@@ -55,7 +55,7 @@ func (at shareState) topics() []string {
 
 // shareStateOf returns the share-partition state of one group.
 func (k *kind) shareStateOf(c *Cluster, ctx context.Context, group string) (shareState, error) {
-	a := k.shareState(c, ctx, []string{group})[group]
+	a := askAbout(ctx, c, group, k.shareState)
 	if a.err != nil {
 		return nil, groupError(group, a.err)
 	}

@@ -92,7 +92,11 @@ func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 
 // send sends offsets to the coordinator, and returns its first refusal.
 func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.Offsets) error {
-	done, err := kind.reset(c, ctx, r.Group, offsets)
+	var done kadm.OffsetResponses
+	err := c.atCoordinator(ctx, r.Group, func() (err error) {
+		done, err = kind.reset(c, ctx, r.Group, offsets)
+		return err
+	})
 	topic := ""
 	for _, o := range done.Sorted() {
 		expected := o.Partition < 0 && errors.Is(o.Err, kerr.UnknownTopicOrPartition)

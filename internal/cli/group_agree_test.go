@@ -44,15 +44,8 @@ func TestDryResetHasTheVerdictOfTheReset(t *testing.T) {
 		o.shows("group reset " + group + " --create --topic orders --to 0")
 		o.shows("group reset " + group + " --topic stock")
 	}
-	dir := testkit.Must(operate.New(o.client(), nil).Settings(t.Context(), 1))["log.dirs"]
-	allow := func(right string) { o.shows("acl add --user ANONYMOUS --local " + dir + " --operation " + right) }
+	allow := o.withACLs()
 	allow("describe --topic * --group *")
-	o.shows("user create admin --superuser --local " + dir)
-	c := &cobra.Command{}
-	c.SetContext(t.Context())
-	testkit.NoErr(t, (&connect.Bootstrap{Local: dir}).Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-		return cl.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, "on")
-	}))
 	refused := func(text string) {
 		t.Helper()
 		for _, group := range groups {
@@ -69,4 +62,17 @@ func TestDryResetHasTheVerdictOfTheReset(t *testing.T) {
 	}
 	o.shows("group reset new --create --share --topic orders --dry-run")
 	o.refuses("group describe new")
+}
+
+// withACLs switches the ACL mode on. The function that it returns gives the operator a right.
+func (o *operator) withACLs() (allow func(right string)) {
+	o.t.Helper()
+	dir := testkit.Must(operate.New(o.client(), nil).Settings(o.t.Context(), 1))["log.dirs"]
+	o.shows("user create admin --superuser --local " + dir)
+	c := &cobra.Command{}
+	c.SetContext(o.t.Context())
+	testkit.NoErr(o.t, (&connect.Bootstrap{Local: dir}).Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+		return cl.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, "on")
+	}))
+	return func(right string) { o.shows("acl add --user ANONYMOUS --local " + dir + " --operation " + right) }
 }

@@ -97,8 +97,10 @@ func TestRetry(t *testing.T) {
 	o.shows("group dead-letters jobs", "orders 0 1 rejected 1 b\n", `\x1b[2J\x1b[2J`)
 
 	o.shows("group retry jobs --all --dry-run", "0:5 orders 0 5 would be sent back\n")
+	o.shows("group retry jobs --all --topic orders", "no dead letters")
 	o.refuses("group describe jobs.retried", "GROUP_ID_NOT_FOUND")
-	o.refuses("group retry jobs 0:1 0:9", `dead letter "0:9" in dlq.jobs`)
+	o.refuses("group retry jobs 0:1,0:2", "is not the id of a dead letter")
+	o.refuses("group retry jobs 0:1 0:9", `dead letter "0:9" in dlq.jobs: the group has no such letter`)
 	o.check("group retry jobs", 2, []string{"either the ids"})
 	o.shows("group retry jobs 0:5 0:1 0:1", "0:1 orders 0 1 sent back as offset 6",
 		"0:5 orders 0 5 sent back as offset 7")
@@ -119,7 +121,8 @@ func TestRetry(t *testing.T) {
 		t.Errorf("the job has %d bytes and the headers %s", len(jobs[1].Value), jobs[1].Headers)
 	}
 
-	o.refuses("group retry jobs 0:1", "--again")
+	o.refuses("group retry jobs 0:1", "was already retried", "--again")
+	o.refuses("group retry jobs 0:3", "was already dismissed")
 	o.shows("group retry jobs 0:1 --again", "sent back as offset 8")
 	var done operate.Retried
 	if status := o.post("/v1/groups/retry?group=jobs", nil); status != http.StatusBadRequest {
@@ -130,8 +133,26 @@ func TestRetry(t *testing.T) {
 		t.Errorf("the rest: %+v", done)
 	}
 	o.shows("group retry jobs --all", "no dead letters of jobs wait")
-	o.shows("group dead-letters jobs --handled", "0:0 handled", "0:5 handled")
-	o.shows("group describe jobs.retried", "dlq.jobs 0 6 6 0")
+	o.shows("group dead-letters jobs --handled", "STATE WRITTEN", "0:2 retried", "0:3 dismissed", "0:4 retried")
+	o.shows("group retry jobs 0:3 --again")
+	o.shows("group dead-letters jobs --handled", "0:3 retried")
+	if out := o.shows("group describe jobs.retried", "dlq.jobs 0 6 6 0"); strings.Contains(out, "orders") {
+		t.Error(out)
+	}
+}
+
+func TestCommandsNameBlockedLetters(t *testing.T) {
+	o := withDeadLetters(t)
+	const cause, use = "dlq.plain does not allow dead letters", " --config errors.deadletterqueue.topic.name=dlq.plain"
+	o.shows("group alter jobs"+use, "warning: dead letters cannot be written: the topic dlq.plain does not exist")
+	o.shows("topic create dlq.plain")
+	o.work(5, kgo.AckReject)
+	o.awaitText("group describe jobs", "problem: Dead letters cannot be written: the topic "+cause)
+	o.shows("group dead-letters jobs", "but 5 could not be written yet", cause, "'chronik topic alter dlq.plain")
+	o.shows("group retry jobs --all", cause)
+	o.awaitText("group describe jobs", "0 members")
+	o.refuses("group delete jobs", "it has unwritten dead letters", cause, "--delete-config")
+	o.refuses("group reset jobs --topic orders", "it has unwritten dead letters")
 }
 
 func TestRetryOfUnusualLetters(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/server/operate"
 )
 
@@ -89,7 +90,7 @@ func TestStreamsGroup(t *testing.T) {
 		t.Errorf("%+v", g)
 	}
 	o.refuses("group reset app --topic orders", "it has 2 members")
-	o.refuses("group delete app", "NON_EMPTY_GROUP")
+	o.refuses("group delete app", "NON_EMPTY_GROUP", "stop all instances of the application")
 	o.refuses("consume orders --group app", "app is a Streams group")
 
 	for _, m := range []*thread{a, b} {
@@ -97,8 +98,46 @@ func TestStreamsGroup(t *testing.T) {
 		m.beat()
 	}
 	o.shows("group reset app --topic orders --to 0 --dry-run", "orders 0 - 0 5")
-	o.shows("group reset app --topic orders --partition 0 --to 3", "orders 0 - 3 5")
+	o.shows("group reset app --topic orders --partition 0 --to 3", "orders 0 - 3 5", "delete each state.dir")
 	o.shows("group describe app", "Empty, 0 members", "kind streams", "orders 0 3 5 2 -\n")
-	o.shows("group delete app", "deleted app")
+
+	o.shows("topic delete app-log", "the Streams group app uses app-log: the topic is created again, empty")
+	a = o.thread("a")
+	beatUntil("internal topics were created empty although the group had offsets: app-log.", a)
+	o.shows("status", "created empty")
+	a.req.MemberEpoch = -1
+	a.beat()
+	o.shows("topic alter orders --partitions 3", "the Streams group app uses orders: its internal topics may not fit")
+	o.shows("group delete app", "deleted app", "keeps its internal topics")
 	o.refuses("group describe app", "GROUP_ID_NOT_FOUND")
+}
+
+// TestRightsOfAStreamsApplication gives the rights of docs/security.md. Without any of them, no task runs.
+func TestRightsOfAStreamsApplication(t *testing.T) {
+	o := newOperator(t)
+	o.shows("topic create stock")
+	o.shows("group alter app --config streams.assignment.interval.ms=0 --config streams.initial.rebalance.delay.ms=0")
+	o.shows("group reset other --topic orders --create") // it creates the coordinators
+	allow := o.withACLs()
+	a := o.thread("a")
+	refused := func(want error) {
+		t.Helper()
+		testkit.WantErr(t, kerr.ErrorForCode(testkit.Must(a.req.RequestWith(t.Context(), a.cl.Broker(1))).ErrorCode), want)
+	}
+	refused(kerr.GroupAuthorizationFailed)
+	allow("read --group app")
+	refused(kerr.TopicAuthorizationFailed)
+	allow("read --topic orders --topic stock")
+	refused(kerr.TopicAuthorizationFailed)
+	allow("read --operation write --operation delete --topic app- --prefix")
+	beatUntil := func(text string) {
+		o.await(text, func() bool {
+			a.beat()
+			out, _ := o.run("group describe app", "")
+			return strings.Contains(out, text)
+		})
+	}
+	beatUntil("Unauthorized to CREATE")
+	allow("create --topic app- --prefix")
+	beatUntil("Stable, 1 member")
 }

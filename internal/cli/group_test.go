@@ -96,9 +96,12 @@ func (o *operator) post(path string, into any) int {
 func TestGroupSettings(t *testing.T) {
 	o := newOperator(t)
 	const lock = "share.record.lock.duration.ms"
-	if out := o.shows("group alter jobs --config " + lock + "=1m"); out != "altered jobs\n" {
-		t.Errorf("for a group that does not exist: %s", out)
-	}
+	o.shows("group alter jobs --config "+lock+"=1m", "altered jobs\n", "there is no group jobs yet")
+	o.refuses("group describe jobs", "has only settings so far")
+	o.refuses("group alter jobs --config "+lock+"=60", "60 is less than 15000")
+	o.refuses("group alter jobs --config share.delivery.count.limit=100", "100 is more than 10;")
+	o.refuses("group alter jobs --config share.delivery.count.limit=many", "from 2 to 10")
+	o.refuses("group alter jobs --config share.delivery.limit=3", "did you mean share.delivery.count.limit?")
 	o.shows("group settings jobs -o wide", lock+" 60000 group A record", "share.auto.offset.reset latest default")
 	o.refuses("group alter jobs --config "+lock+"=2m", "group.share.max.record.lock.duration.ms",
 		"chronik group settings")
@@ -121,7 +124,10 @@ func TestGroupSettings(t *testing.T) {
 	o.post("/v1/groups/settings?group=jobs&delete_config="+lock, &plan)
 	o.shows("group settings jobs", lock+" 30000 default")
 
-	o.shows("group reset old --topic orders --create")
+	o.shows("group alter jobs --config share.auto.offset.reset=latest")
+	o.shows("group reset jobs --topic orders --create --json", `"kind": "share"`)
+	o.shows("group alter jobs --config share.auto.offset.reset=earliest", "'chronik group reset' moves it")
+	o.shows("group reset old --topic orders --create", "a queue needs --create --share")
 	o.shows("group alter old --config "+lock+"=1m", "has no effect while old is of the kind classic")
 	o.shows("group list -o wide", "old Empty 1 - classic")
 	o.refuses("group reset old --topic orders --share", "is not a share group")

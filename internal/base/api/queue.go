@@ -55,6 +55,8 @@ type PartitionQueue struct {
 	Locks []Lock `json:"locks,omitempty"`
 	// Unknown is the reason why numbers are unknown.
 	Unknown string `json:"unknown,omitempty"`
+	// Blocked is the reason why dead letters cannot be written, with a remedy.
+	Blocked string `json:"blocked,omitempty"`
 }
 
 // Lock has neighbouring jobs that a member has got at the same time.

@@ -38,4 +38,6 @@ type ConfigChange struct {
 	Name   string `json:"name"`
 	Before string `json:"before"`
 	After  string `json:"after"`
+	// Warning names a problem that the settings have after the change.
+	Warning string `json:"warning,omitempty"`
 }

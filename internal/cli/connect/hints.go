@@ -35,10 +35,7 @@ var hints = []struct {
 	{kerr.MessageTooLarge, "'chronik topic alter TOPIC --config max.message.bytes=N' allows more"},
 	{kerr.GroupIDNotFound, "'chronik group list' shows the groups"},
 	{kerr.TransactionalIDNotFound, "'chronik txn list --all' shows the transactional ids"},
-	{
-		kerr.NonEmptyGroup, "stop the group's consumers first; 'chronik group describe' shows them. " +
-			"A share group is also kept while dead letters wait; 'chronik status' shows why they do",
-	},
+	{kerr.NonEmptyGroup, "stop the group's consumers first; 'chronik group describe' shows them"},
 	{kerr.UnknownMemberID, "stop the group's consumers first; 'chronik group describe' shows them"},
 	{kerr.NotEnoughReplicas, "'chronik status' shows which nodes are missing"},
 	{kerr.NotEnoughReplicasAfterAppend, "'chronik status' shows which nodes are missing"},

@@ -58,20 +58,22 @@ A member has rejected them, or they have used up their tries. The group needs a 
 
 func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error {
 	if len(found.Letters) == 0 && !l.AsJSON() {
-		_, err := fmt.Fprintf(w, "no dead letters of %s wait in %s\n", found.Group, found.Topic)
+		_, err := fmt.Fprintf(w, "no dead letters of %s wait in %s%s\n", found.Group, found.Topic,
+			ui.Either(found.Unwritten > 0, fmt.Sprintf(", but %d could not be written yet", found.Unwritten), ""))
 		return err
 	}
 	var rows [][]string
 	for i := range found.Letters {
 		one := &found.Letters[i]
 		rows = append(rows, []string{
-			one.ID, ui.Either(one.Handled, "handled", "waiting"), one.Time.Local().Format(time.DateTime),
+			one.ID, ui.Either(one.Handled, cmp.Or(one.Outcome, "handled"), "waiting"),
+			one.Time.Local().Format(time.DateTime),
 			one.Topic, fmt.Sprint(one.Partition), fmt.Sprint(one.Offset),
 			ui.Either(one.Rejected, "rejected", "out of tries"), fmt.Sprint(one.Tries),
 			preview(one.Value), preview(one.Key),
 		})
 	}
-	header := []string{"ID", "STATE", "GIVEN UP", "TOPIC", "PARTITION", "OFFSET", "REASON", "TRIES", "VALUE"}
+	header := []string{"ID", "STATE", "WRITTEN", "TOPIC", "PARTITION", "OFFSET", "REASON", "TRIES", "VALUE"}
 	return l.PrintWide(w, found, header, []string{"KEY"}, rows)
 }
 
@@ -173,7 +175,7 @@ func (f *retryFlags) report(w io.Writer, done *operate.Retried) error {
 		rows = append(rows, []string{one.ID, one.Topic, fmt.Sprint(one.Partition), fmt.Sprint(one.Offset), result})
 	}
 	if len(rows) == 0 && !f.AsJSON() {
-		_, err := fmt.Fprintf(w, "no dead letters of %s wait\n", f.Group)
+		_, err := fmt.Fprintf(w, "no dead letters of %s wait in its dead-letter topic\n", f.Group)
 		return err
 	}
 	return f.Print(w, done, []string{"ID", "TOPIC", "PARTITION", "OFFSET", "RESULT"}, rows)

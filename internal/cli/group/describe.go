@@ -111,6 +111,7 @@ func groupValue(g *operate.GroupDetail) map[string]any {
 	case operate.KindShare:
 		value["queue"], value["unlisted_jobs"] = g.Queue, g.UnlistedJobs
 		value["locks"] = append([]operate.GroupLock{}, g.Locks...)
+		value["problems"] = append([]string{}, g.Problems...)
 	case operate.KindStreams:
 		value["problems"] = append([]string{}, g.Problems...)
 	}

@@ -57,9 +57,18 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				kinds := map[string]string{}
+				for _, name := range args {
+					kinds[name] = KindOf(ctx, cl, name)
+				}
 				done, err := cl.DeleteGroups(ctx, args...)
 				if err != nil {
 					return err
+				}
+				for _, d := range done {
+					if d.Err == nil && kinds[d.Name] == operate.KindStreams {
+						ui.Warn(c.ErrOrStderr(), "group "+d.Name+": "+streamsStateStays)
+					}
 				}
 				return ui.PrintDeleted(c.OutOrStdout(), &r, "group", done)
 			})
@@ -69,6 +78,9 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 	q.Register(c)
 	return c
 }
+
+const streamsStateStays = "the Streams application keeps its internal topics and its local state, so input that it " +
+	"reads again counts twice; to begin anew, run kafka-streams-application-reset and delete each state.dir"
 
 // kindTimeout limits the question for the kind of a group.
 const kindTimeout = 5 * time.Second

@@ -66,7 +66,8 @@ At a terminal the command shows the new offsets and asks first.`,
 	c.Flags().StringVar(&f.partitions, "partition", "", "only these partitions: 0,3")
 	c.Flags().BoolVar(&f.DryRun, "dry-run", false, "print the new offsets and change nothing")
 	c.Flags().BoolVar(&f.Create, "create", false, "create the group if it does not exist")
-	c.Flags().BoolVar(&f.Share, "share", false, "with --create: a new group is a share group")
+	c.Flags().BoolVar(&f.Share, "share", false,
+		"with --create: a new group is a share group; one with settings of share groups always is")
 	return c
 }
 
@@ -75,6 +76,12 @@ func (f *resetFlags) run(c *cobra.Command, b *connect.Bootstrap, w io.Writer) er
 		done, err := cl.Reset(ctx, &f.Reset)
 		if err != nil {
 			return err
+		}
+		if done.Kind == operate.KindStreams {
+			ui.Warn(c.ErrOrStderr(), streamsStateStays)
+		}
+		if f.Create && done.Kind == operate.KindClassic {
+			fmt.Fprintf(c.ErrOrStderr(), "chronik: hint: %s is a consumer group; a queue needs --create --share\n", f.Group)
 		}
 		return f.report(w, done)
 	})

@@ -2,12 +2,14 @@ package group
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
@@ -63,7 +65,10 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				noteUnused(c.ErrOrStderr(), group, KindOf(ctx, cl, group), changes)
+				if warning := done[0].Warning; warning != "" {
+					ui.Warn(c.ErrOrStderr(), warning)
+				}
+				noteEffects(ctx, c.ErrOrStderr(), cl, group, changes)
 				value := map[string]any{"group": group, "altered": true, "configs": done}
 				return out.Print(c.OutOrStdout(), value, "altered %s", group)
 			})
@@ -76,12 +81,27 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 	return c
 }
 
-// noteUnused names the new values that a group of this kind does not use.
-func noteUnused(w io.Writer, group, kind string, changes []kadm.AlterConfig) {
+// noteEffects tells of changes that may not do what the user expects.
+func noteEffects(ctx context.Context, w io.Writer, cl *operate.Cluster, group string, changes []kadm.AlterConfig) {
+	note := func(format string, args ...any) { fmt.Fprintf(w, "chronik: hint: "+format+"\n", args...) }
+	ctx, cancel := context.WithTimeout(ctx, kindTimeout)
+	defer cancel()
+	g, err := cl.Group(ctx, group)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		note("there is no group %s yet; the settings hold once its first member has joined", group)
+	}
+	if g == nil {
+		return
+	}
 	for _, change := range changes {
-		used := strings.HasPrefix(change.Name, kind+".") || kind == "share" && strings.HasPrefix(change.Name, "errors.")
-		if kind != "" && change.Op == kadm.SetConfig && !used {
-			fmt.Fprintf(w, "chronik: hint: %s has no effect while %s is of the kind %s\n", change.Name, group, kind)
+		prefix, _, _ := strings.Cut(change.Name, ".")
+		switch used := prefix == g.Kind || g.Kind == operate.KindShare && prefix == "errors"; {
+		case change.Op != kadm.SetConfig:
+		case !used:
+			note("%s has no effect while %s is of the kind %s", change.Name, group, g.Kind)
+		case change.Name == "share.auto.offset.reset" && g.Queue != nil:
+			note("%s has no effect on the topics that %s has begun to read; 'chronik group reset' moves it there",
+				change.Name, group)
 		}
 	}
 }

@@ -71,6 +71,12 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 		err = f.check(c)
 	}
 	if err == nil && f.partitions > 0 {
+		err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+			ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, false, topic)...)
+			return nil
+		})
+	}
+	if err == nil && f.partitions > 0 {
 		err = f.consent.Get(c, fmt.Sprintf("keys will go to other partitions, and the number cannot be lowered: give "+
 			"%s %s", topic, ui.Counted(f.partitions, "partition")))
 	}

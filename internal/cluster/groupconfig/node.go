@@ -1,6 +1,7 @@
 package groupconfig
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -114,6 +115,19 @@ func (n *Node) CheckBounds(s *Setting, value string) error {
 	}
 	return fmt.Errorf("%s: %s is %s than %s; the nodes' setting %s moves this bound", s.Name, value, side,
 		n.Values[bound], bound)
+}
+
+// Normalize is Setting.Normalize with the node's bounds. Its errors name these, and not the widest ones.
+func (n *Node) Normalize(s *Setting, value string) (string, error) {
+	normal, err := s.Normalize(value)
+	switch beyond := n.CheckBounds(s, cmp.Or(normal, value)); {
+	case beyond != nil:
+		return "", beyond
+	case err != nil && s.Max != "":
+		return "", fmt.Errorf("%s: %.40q is not a whole number from %d to %d", s.Name, value, n.numbers[s.Min],
+			n.numbers[s.Max])
+	}
+	return normal, err
 }
 
 // OutOfBounds returns the errors of CheckBounds for the values of a group, in order of name.

@@ -1,6 +1,7 @@
 package groupconfig
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -134,4 +135,14 @@ func Find(name string) *Setting {
 		return nil
 	}
 	return &Table[at]
+}
+
+// Unknown returns the error for a name that Find does not know.
+func Unknown(name string) error {
+	var names []string
+	for i := range Table {
+		names = append(names, Table[i].Name)
+	}
+	name = name[:min(len(name), maxValue)]
+	return fmt.Errorf("groups have no setting %q%s", name, config.DidYouMean(name, names))
 }

@@ -81,7 +81,7 @@ func (c *liveGroups) groupFor(b *NextGenHeartbeat) (*nextGenGroup, HeartbeatAnsw
 	otherKind := g != nil && g.kind != b.Kind || stillClassic
 	switch {
 	case otherKind || !stored.admits(b.Kind):
-		return nil, refusal(kerr.GroupIDNotFound, "a group of another kind has this id")
+		return nil, refusal(kerr.GroupIDNotFound, idIsTaken(g, stored, b.Kind))
 	case g != nil && g.listsUnknownTask(b):
 		return nil, refusal(kerr.InvalidRequest, "the member lists a task that the group's topology does not have")
 	case g != nil:
@@ -96,6 +96,20 @@ func (c *liveGroups) groupFor(b *NextGenHeartbeat) (*nextGenGroup, HeartbeatAnsw
 		return c.convert(classic)
 	}
 	return c.openNextGen(b.Group, b.Kind), HeartbeatAnswer{}
+}
+
+// idIsTaken explains why a member of the wanted kind cannot join. The live group and the stored one may be nil.
+func idIsTaken(g *nextGenGroup, stored *groupState, wanted nextgen.Kind) string {
+	kind, remedy := "classic", "stop its members and delete it ('chronik group delete')"
+	switch {
+	case g != nil:
+		kind = g.kind.String()
+	case stored != nil && stored.nextGen != nil:
+		kind = stored.nextGen.Kind.String()
+	case wanted == nextgen.Streams:
+		remedy = "stop its members and wait until it is empty ('chronik group describe')"
+	}
+	return "a group of the kind " + kind + " has this id; use another id, or " + remedy
 }
 
 func (c *liveGroups) allNodesKnow(kind nextgen.Kind) bool {

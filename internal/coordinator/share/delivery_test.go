@@ -295,3 +295,27 @@ func TestShareGroupGetsAllRecordsAfterItsFirstAssignment(t *testing.T) {
 		}
 	})
 }
+
+// A job has only two tries here, so a rolling restart that counted would give it up.
+func TestCleanStopCostsNoTry(t *testing.T) {
+	run(t, 3, func(s *site) {
+		s.create(nil, "share.delivery.count.limit", "2")
+		s.produce(s.client, 0, "a")
+		for range 3 {
+			s.join("a").gets("0-0x1")
+			leader := testkit.Must(s.Leader("work", 0))
+			go func() { // the node waits for the answer to this request while it stops
+				_, _ = s.Request(leader, &kmsg.FetchRequest{
+					Version: 12, ReplicaID: -1, MaxWaitMillis: 1000, MinBytes: 1 << 20, SessionEpoch: -1,
+				})
+			}()
+			slow := testkit.Must(s.r.Connect(s.Addr(leader)))
+			testkit.Must(slow.Write([]byte{0, 0, 1, 0, 0}))
+			time.Sleep(10 * time.Millisecond)
+			s.Stop(leader)
+			s.Start(leader)
+			s.AwaitReady()
+			time.Sleep(10 * time.Second) // for the elections
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
 	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/storage/partition"
@@ -145,6 +146,28 @@ func (q *queue) blockedLetters() (int64, error) {
 		return 0, nil
 	}
 	return q.state.WaitingLetters(), q.letters.err
+}
+
+// Blocked returns the reason why the last write of a group's letters from a partition has failed, with a remedy, or "".
+func (qs *Queues) Blocked(group string, of ident.RaftGroupID, replica Partition) string {
+	_, epoch := replica.Leader()
+	qs.mu.Lock()
+	q := cmp.Or(qs.queues[queueKey{group, of, epoch}], &queue{})
+	qs.mu.Unlock()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.letters.err == nil {
+		return ""
+	}
+	return fmt.Sprintf("%v; %s", q.letters.err, cmp.Or(hint.Of(q.letters.err), "see 'chronik status'"))
+}
+
+// Unfit returns the reason why the settings of a group allow no dead letters, with a remedy, or "".
+func (qs *Queues) Unfit(group string) string {
+	if p := qs.opt.Letters.Check(group, ""); p != nil {
+		return p.Text + "; " + p.Advice
+	}
+	return ""
 }
 
 // Problems reports the groups that read from this node and cannot write their dead letters, in a fixed order.

@@ -2,10 +2,13 @@ package share_test
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/security/acl"
@@ -45,3 +48,37 @@ func TestCommandsGoOnAfterANodeHasDied(t *testing.T) {
 
 // repeatSoon lets many commands run in the seconds after a failure.
 const repeatSoon = 10 * time.Millisecond
+
+// onProduce is a hook of a client that runs when a produce request is on its way.
+type onProduce func()
+
+func (f onProduce) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == int16(kmsg.Produce) {
+		f()
+	}
+}
+
+func TestInterruptedRetryNotesWhatItHasSent(t *testing.T) {
+	run(t, 1, func(s *site) {
+		s.create(nil, letterTopic, "dlq.work")
+		s.createForLetters("dlq.work")
+		large := strings.Repeat("k", 300_000) // two fill a request
+		s.produce(s.Client(kgo.ProducerBatchCompression(kgo.GzipCompression())), 0, large, large, large)
+		s.reject(2)
+		s.expectStart(3, 0)
+		ctx, interrupt := context.WithCancel(s.t.Context())
+		defer interrupt()
+		letters := operate.Letters{Cluster: operate.New(s.Client(kgo.WithHooks(onProduce(func() {
+			interrupt()
+			time.Sleep(time.Millisecond) // the interruption comes before the answer
+		}))), nil)}
+		all := &operate.Retry{LetterQuery: operate.LetterQuery{Group: "jobs"}}
+		_, err := letters.Retry(ctx, all)
+		if fmt.Sprint(err) != "stopped after 2 of 3 letters: interrupted" {
+			s.t.Errorf("the error is %v", err)
+		}
+		if rest := testkit.Must(letters.Retry(s.t.Context(), all)).Letters; len(rest) != 1 || rest[0].NewOffset != 5 {
+			s.t.Errorf("the second command handles %d letters", len(rest))
+		}
+	})
+}

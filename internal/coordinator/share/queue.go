@@ -1,10 +1,12 @@
 package share
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/groupconfig"
@@ -40,6 +42,9 @@ type queue struct {
 	letters  lettering
 	// members has the member of each open Reader.
 	members map[sharestate.Holder]string
+	// left has the closed Readers whose locks are not released yet.
+	left      []sharestate.Holder
+	releasing bool // the goroutine of releaseLocks runs
 }
 
 // givenUp has records that were rejected or tried too often, for the log.
@@ -160,15 +165,46 @@ func (q *queue) check() (lost givenUp, unused bool) {
 	if !leads {
 		q.wakeAll()
 	} else if q.state != nil {
-		q.all.expired.Add(q.state.Expire(q.all.now(), q.limits()))
+		q.releaseLocks()
 		q.flush()
 		q.writeLetters()
 	}
 	lost, q.givenUp = q.givenUp, givenUp{}
 	lost.in = q
 	lettering := q.letters.writing || q.letters.reminded || leads && q.hasLetters()
-	return lost, readers == 0 && q.isStored() && !lettering
+	return lost, readers == 0 && q.isStored() && !lettering && !q.releasing
 }
+
+// releaseLocks releases the locks whose time is up or whose Reader is closed. That costs their records a try, which is
+// wrong if this node is the cause. So it does nothing while the node stops, and a majority first confirms the
+// leadership: a node that has hung does not know of its successor. The caller holds Queues.mu and the lock.
+func (q *queue) releaseLocks() {
+	qs, now := q.all, q.all.now()
+	if q.releasing || qs.stopping || len(q.left) == 0 && !q.state.HasExpired(now) {
+		return
+	}
+	q.releasing = true
+	left := len(q.left)
+	qs.writers.Go(func() {
+		ctx, cancel := context.WithTimeout(qs.life, confirmTimeout)
+		defer cancel()
+		leads := q.replica.ReadIndex(ctx) == nil && q.leads()
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.releasing = false
+		if !leads || q.state == nil { // the next check tries again
+			return
+		}
+		for _, holder := range q.left[:left] {
+			q.state.Leave(holder, q.limits())
+		}
+		q.left = q.left[left:]
+		qs.expired.Add(q.state.Expire(now, q.limits()))
+		q.flush()
+	})
+}
+
+const confirmTimeout = 5 * time.Second
 
 func (q *queue) inFlight() int64 {
 	leads := q.leads()

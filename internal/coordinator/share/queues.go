@@ -56,7 +56,8 @@ type Queues struct {
 	checks   *time.Timer // runs check while there are queues; nil without
 	holders  sharestate.Holder
 	searches sync.WaitGroup // of Reader.openLater
-	writers  sync.WaitGroup // of queue.writeLetters
+	writers  sync.WaitGroup // of queue.writeLetters and queue.releaseLocks
+	stopping bool
 
 	keptBytes atomic.Int64 // the memory of the kept batches
 	renewed   atomic.Int64
@@ -80,12 +81,20 @@ func New(opt Options) *Queues {
 	}
 }
 
+// Stopping must be called before the node ends the connections of its clients. Their locks then cost no try.
+func (qs *Queues) Stopping() {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	qs.stopping = true
+}
+
 // Close ends the messages to shards and waits for them. Changes that are not stored are lost, like those of a node that
 // dies.
 func (qs *Queues) Close() {
 	qs.end()
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
+	qs.stopping = true
 	if qs.checks != nil {
 		qs.checks.Stop()
 	}

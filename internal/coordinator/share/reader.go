@@ -93,15 +93,17 @@ func (r *Reader) Pause() (holds bool) {
 	return r.q.state != nil && r.q.state.Holds(r.holder)
 }
 
-// Close releases the records of the Reader. After the end of the leadership this counts no try.
+// Close releases the records of the Reader, as releaseLocks describes.
 func (r *Reader) Close() {
-	q, leads := r.q, r.q.leads()
+	q := r.q
 	r.closed.Store(true)
+	q.all.mu.Lock() // so that no goroutine begins after Close
+	defer q.all.mu.Unlock()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if leads && q.state != nil {
-		q.state.Leave(r.holder, q.limits())
-		q.flush()
+	if q.state != nil && q.state.Holds(r.holder) {
+		q.left = append(q.left, r.holder)
+		q.releaseLocks()
 	}
 	delete(q.members, r.holder)
 	q.readers.Add(-1)

@@ -5,11 +5,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	baseapi "chronik/internal/base/api"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/server/wire"
 )
 
-// IncrementalAlterConfigs: versions 0 and 1. Only the settings in the request change.
+// IncrementalAlterConfigs: versions 0 and 1. Only the settings in the request change. If a group's dead-letter topic is
+// unfit afterwards, the field baseapi.DetailTag has the reason.
 //
 //	v1  flexible
 
@@ -33,6 +35,11 @@ func incrementalAlterConfigs(
 	for i := range all {
 		wr := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: all[i].typ, ResourceName: all[i].name}
 		wr.ErrorCode, wr.ErrorMessage = h.code(r.Key, all[i].err), message(all[i].err)
+		if all[i].typ == kmsg.ConfigResourceTypeGroupConfig && all[i].err == nil && !req.ValidateOnly {
+			if problem := h.cluster.Shares().Unfit(all[i].name); problem != "" {
+				wr.UnknownTags.Set(baseapi.DetailTag, []byte(problem))
+			}
+		}
 		resp.Resources = append(resp.Resources, wr)
 	}
 	return resp

@@ -427,3 +427,23 @@ func TestSharerAboveItsQuotaOnlyAcknowledges(t *testing.T) {
 		r.want(a.fetch(ackOf(0, 99, accept))+r.start(), "start 100 lag 100")
 	})
 }
+
+// A leader that has hung finds that its locks have ended, before it learns of its successor.
+func TestEndOfALockCountsOnlyForAConfirmedLeader(t *testing.T) {
+	withShareGroup(t, func(t *testing.T, r *shareRig) {
+		r.produce(1, 1)
+		a, b := r.join("a"), r.join("b")
+		a.records = 1
+		r.want(a.fetch(), "0-0x1")
+		r.want(b.fetch(), "1-1x1")
+		r.p.mu.Lock()
+		r.p.readIndexStuck = true
+		r.p.mu.Unlock()
+		a.hangUp()
+		time.Sleep(time.Minute)
+		r.p.mu.Lock()
+		r.p.readIndexStuck, r.p.epoch = false, r.p.epoch+1
+		r.p.mu.Unlock()
+		r.want(<-r.join("c").send(r.stranger("c").request(time.Second)), "0-1x1")
+	})
+}

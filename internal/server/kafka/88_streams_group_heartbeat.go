@@ -63,6 +63,9 @@ func streamsGroupHeartbeat(
 			}
 		}
 		if a.Group != nil {
+			if req.MemberEpoch == 0 && len(a.Group.Members) == 1 {
+				h.streams.restarted(req.Group)
+			}
 			answerStreamsMember(req, a, resp)
 		}
 		reply(resp)

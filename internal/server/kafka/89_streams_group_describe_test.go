@@ -168,8 +168,13 @@ func TestRefusedTopologiesAreReported(t *testing.T) {
 			t.Errorf("without the right for the cluster: %d, %q", g.ErrorCode, lines)
 		}
 		f.secure(metadata.ACLOff)
+		wantProblem(t, h, baseapi.StreamsTopologyDiffers, " UTC, the client", "")
 		a.leave()
 		wantProblem(t, h, "", "", "")
+		a = newCounter(t, h, "a", "words", -1)
+		a.live()
+		wantProblem(t, h, "", "", "")
+		a.leave()
 		b.live()
 		wantProblem(t, h, "", "", "")
 	})

@@ -106,7 +106,7 @@ func checkGroupOp(node *groupconfig.Node, own map[string]string, op *metadata.Co
 	case op.Value == nil:
 		return failf(kerr.InvalidRequest, "%s has no value", op.Name)
 	case s == nil:
-		return failf(kerr.InvalidConfig, "groups have no setting %q", op.Name)
+		return failf(kerr.InvalidConfig, "%v", groupconfig.Unknown(op.Name))
 	case op.Op == metadata.OpSet:
 	case op.Op != metadata.OpAppend && op.Op != metadata.OpSubtract:
 		return failf(kerr.InvalidRequest, "there is no operation %d", op.Op)
@@ -116,8 +116,8 @@ func checkGroupOp(node *groupconfig.Node, own map[string]string, op *metadata.Co
 		list := changedList(node.Value(s, own), *op.Value, op.Op == metadata.OpAppend)
 		op.Op, op.Value = metadata.OpSet, &list
 	}
-	value, err := s.Normalize(*op.Value)
-	if err = cmp.Or(err, node.CheckBounds(s, value)); err != nil {
+	value, err := node.Normalize(s, *op.Value)
+	if err != nil {
 		return failf(kerr.InvalidConfig, "%v", err)
 	}
 	if s.Name == groupconfig.DeadLetterTopic && value != "" {

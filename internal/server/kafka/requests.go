@@ -116,6 +116,7 @@ type configRequests struct {
 		Metadata
 		Leaders
 		Tiers
+		ShareGroups
 	}
 	config *Config
 	wall   func() time.Time

@@ -17,6 +17,8 @@ import (
 const (
 	// problemMemory is how long a node remembers a problem of a Streams group after a member last met it.
 	problemMemory = 10 * time.Minute
+	// newTopicMemory is that time for an internal topic that may have lost its records.
+	newTopicMemory = time.Hour
 	// maxTroubled bounds the groups whose problems a node remembers.
 	maxTroubled = 1000
 )
@@ -35,6 +37,9 @@ type streamsProblems struct {
 type troubled struct {
 	// notReadyAt is when a member last heard that topics are missing or have wrong numbers of partitions.
 	notReadyAt time.Time
+	// newTopics are the internal topics that were created at newTopicsAt, when the group had offsets.
+	newTopics   []string
+	newTopicsAt time.Time
 	creation
 	refusal
 }
@@ -50,7 +55,8 @@ type refusal struct {
 // forget removes the groups whose members have met no problem for long. The lock is held.
 func (s *streamsProblems) forget() {
 	maps.DeleteFunc(s.groups, func(_ string, g *troubled) bool {
-		return !g.creating && min(time.Since(g.notReadyAt), time.Since(g.refusedAt)) > problemMemory
+		return !g.creating && time.Since(g.newTopicsAt) > newTopicMemory &&
+			min(time.Since(g.notReadyAt), time.Since(g.refusedAt)) > problemMemory
 	})
 }
 
@@ -73,14 +79,25 @@ func (s *streamsProblems) of(id string) *troubled {
 
 // refused notes that a member could not join a group, because it has another topology.
 func (s *streamsProblems) refused(r *wire.Request, id string, group, member *topology.Topology) {
-	text := fmt.Sprintf("the client %.200q at %s was refused because its topology differs: %s", r.ClientID,
-		clientHost(r)[1:], group.Difference(member))
+	text := fmt.Sprintf("at %s, the client %.200q at %s was refused because its topology differs: %s",
+		clockText(time.Now()), r.ClientID, clientHost(r)[1:], group.Difference(member))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if g := s.of(id); g != nil {
 		g.refusal = refusal{time.Now(), group, text}
 	}
 }
+
+// restarted notes that a first member has joined a group. An earlier refusal is then a thing of the past.
+func (s *streamsProblems) restarted(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if g := s.groups[id]; g != nil {
+		g.refusal = refusal{}
+	}
+}
+
+func clockText(t time.Time) string { return t.UTC().Format(time.TimeOnly) + " UTC" }
 
 // StreamsProblems returns the problems of the Streams groups that this node coordinates, if members have met them
 // lately and they still exist. They are notes, because the fault of one application leaves the cluster healthy.
@@ -146,6 +163,12 @@ func (s *streamsProblems) find(g *nextgen.Group, layout topology.Layout) (all []
 	if runs && time.Since(known.refusedAt) <= problemMemory && known.kept.Equal(g.Topology.Topology) {
 		note(baseapi.StreamsTopologyDiffers, known.text, "stop all instances of the application before you start one "+
 			"with a new topology, or give the new one another application.id")
+	}
+	if time.Since(known.newTopicsAt) <= newTopicMemory {
+		note(baseapi.StreamsTopicIsNew, fmt.Sprintf("at %s, internal topics were created empty although the group had "+
+			"offsets: %s", clockText(known.newTopicsAt), topology.Summary(known.newTopics)), "that is right after a "+
+			"reset or for a new store; otherwise state is lost, so stop the application, reset it with "+
+			"kafka-streams-application-reset, and delete each state.dir")
 	}
 	return all
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,6 +21,8 @@ const (
 	creationTimeout = 10 * time.Second
 	// creationPause is the least time between a failed attempt and the next one for the same group.
 	creationPause = 2 * time.Second
+	// maxNewTopics bounds the topics of earlier attempts in troubled.newTopics.
+	maxNewTopics = 100
 )
 
 // creation is the state of the attempts for one group.
@@ -56,13 +59,15 @@ func (s *streamsProblems) notReady(ctx context.Context, r *wire.Request, id stri
 		own := &wire.Request{Key: int16(kmsg.CreateTopics), Version: lookup(kmsg.CreateTopics).newest}
 		own.ClientID = r.ClientID
 		own.SetClient(r.Client())
-		go s.create(ctx, own, g, l.Missing)
+		go s.create(ctx, own, id, g, l.Missing)
 	}
 	return l.Status.Detail + g.failure
 }
 
 // create makes one attempt. It ends with the connection of the heartbeat.
-func (s *streamsProblems) create(ctx context.Context, r *wire.Request, g *troubled, topics []topology.Internal) {
+func (s *streamsProblems) create(
+	ctx context.Context, r *wire.Request, id string, g *troubled, topics []topology.Internal,
+) {
 	req := &kmsg.CreateTopicsRequest{Version: r.Version, TimeoutMillis: int32(creationTimeout.Milliseconds())}
 	for _, t := range topics {
 		asked := kmsg.CreateTopicsRequestTopic{
@@ -73,16 +78,36 @@ func (s *streamsProblems) create(ctx context.Context, r *wire.Request, g *troubl
 		}
 		req.Topics = append(req.Topics, asked)
 	}
-	var failed []string
+	var failed, created []string
+	hadOffsets := s.hasOffsets(ctx, id)
 	for _, t := range createTopics(s.topics, ctx, r, req).(*kmsg.CreateTopicsResponse).Topics {
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && t.ErrorCode != kerr.TopicAlreadyExists.Code {
 			failed = append(failed, fmt.Sprintf("%s (%.300s)", t.Topic, cmp.Or(orEmpty(t.ErrorMessage), err.Error())))
+		} else if err == nil && hadOffsets {
+			created = append(created, t.Topic)
 		}
+	}
+	if len(created) > 0 {
+		s.coordinators.log.Warn("internal topics were created empty for a Streams group that had offsets",
+			"streams_group", id, "topics", topology.Summary(created))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	g.creation = creation{}
+	if len(created) > 0 {
+		if time.Since(g.newTopicsAt) <= newTopicMemory { // the reset tool deletes one after the other
+			created = append(created, g.newTopics[:min(len(g.newTopics), maxNewTopics)]...)
+		}
+		slices.Sort(created)
+		g.newTopics, g.newTopicsAt = slices.Compact(created), time.Now()
+	}
 	if len(failed) > 0 && ctx.Err() == nil {
 		g.failure, g.failedAt = "; Creation failed: "+topology.Summary(failed)+".", time.Now()
 	}
+}
+
+// hasOffsets reports whether a group that this node coordinates has committed offsets.
+func (s *streamsProblems) hasOffsets(ctx context.Context, id string) bool {
+	c, err := s.coordinators.local(id)
+	return err == nil && len(c.Fetch(ctx, id, nil, false).Topics) > 0
 }

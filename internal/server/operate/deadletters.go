@@ -19,7 +19,7 @@ import (
 )
 
 // A dead-letter topic has only letters, because other programs read it. So the handled letters of GROUP are noted as
-// the committed offsets of the consumer group GROUP.retried: see offsetSet.asCommit.
+// the committed offsets of the consumer group GROUP.retried: see letterNote.
 const notesSuffix = ".retried"
 
 // Limits of one reading of a dead-letter topic.
@@ -52,14 +52,17 @@ type DeadLetters struct {
 	// Letters has the oldest letter first.
 	Letters []DeadLetter `json:"letters"`
 	// More: the list has reached a limit, and later letters are missing.
-	More     bool     `json:"more"`
-	Warnings []string `json:"warnings,omitempty"`
+	More bool `json:"more"`
+	// Unwritten counts the letters that are not in the topic yet. A warning has the reason.
+	Unwritten int64    `json:"unwritten"`
+	Warnings  []string `json:"warnings,omitempty"`
 }
 
 // DeadLetter stands for a job that a share group has given up.
 type DeadLetter struct {
 	// ID is the partition and the offset of the letter in the dead-letter topic, such as 0:17.
-	ID   string    `json:"id"`
+	ID string `json:"id"`
+	// Time is when the letter was written.
 	Time time.Time `json:"time"`
 	// Topic, Partition and Offset are the place of the job.
 	Topic     string `json:"topic"`
@@ -70,6 +73,8 @@ type DeadLetter struct {
 	Rejected bool `json:"rejected"`
 	// Handled: the job was sent back, or the letter was dismissed.
 	Handled bool `json:"handled"`
+	// Outcome is retried or dismissed. It is empty if the letter waits, or if that is not known any more.
+	Outcome string `json:"outcome,omitempty"`
 	// Key and Value have the first bytes of the letter's copy of the job. They are null without a copy.
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
@@ -89,8 +94,8 @@ func (p letterPlace) String() string { return fmt.Sprintf("%d:%d", p.partition, 
 // letterScan has what one pass over a dead-letter topic has found.
 type letterScan struct {
 	DeadLetters
-	// done has, for each partition, the offsets that have no waiting letter of the group.
-	done map[int32]offsetSet
+	// done has the notes of each partition. Offsets without a letter of the group count as handled.
+	done map[int32]letterNote
 }
 
 // Letters has the actions on dead letters.
@@ -121,19 +126,25 @@ func (c Letters) readLetters(ctx context.Context, q LetterQuery) (*letterScan, e
 	if err != nil {
 		return nil, err
 	}
+	at, err := shareKind.shareStateOf(c.Cluster, ctx, q.Group)
+	if err != nil {
+		return nil, err
+	}
+	l.Unwritten, l.Warnings = at.unwritten()
 	page := &Search{
 		Topic: topic, Partition: -1, Next: Offsets{}, Limit: lettersPage, MaxBytes: max(previewBytes, len(q.Group)+1),
 	}
 	for partition, done := range l.done {
 		if !q.Handled {
-			page.Next[partition] = done.firstMissing()
+			page.Next[partition] = done.handled.firstMissing()
 		}
 	}
 	jobs, limit, late := map[job]int{}, cmp.Or(q.Limit, MaxLetters), afterAThird(ctx)
 	for l.More = true; l.More && len(l.Letters) < limit && !late(); {
 		found, err := c.Records(ctx, page)
 		if err != nil {
-			return nil, fmt.Errorf("dead letters of %s: %w", q.Group, err)
+			err = fmt.Errorf("dead letters of %s: %w", q.Group, err)
+			return nil, hint.With(err, cmp.Or(strings.Join(l.Warnings, " "), hint.Of(err)))
 		}
 		if len(found.Errors) > 0 {
 			e := found.Errors[0]
@@ -180,7 +191,7 @@ func (c Letters) letterTopic(ctx context.Context, q LetterQuery) (string, error)
 }
 
 // handledLetters reads the notes about a dead-letter topic.
-func (c Letters) handledLetters(ctx context.Context, group, topic string) (map[int32]offsetSet, error) {
+func (c Letters) handledLetters(ctx context.Context, group, topic string) (map[int32]letterNote, error) {
 	notes := group + notesSuffix
 	var all kadm.OffsetResponses
 	err := c.atCoordinator(ctx, notes, func() (err error) {
@@ -190,9 +201,9 @@ func (c Letters) handledLetters(ctx context.Context, group, topic string) (map[i
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, needsRight(groupError(notes, err), "dead letters need the operation Describe", notes)
 	}
-	done := map[int32]offsetSet{}
+	done := map[int32]letterNote{}
 	for partition, o := range all[topic] {
-		set, ok := offsetSetOf(o.At, o.Metadata)
+		note, ok := letterNoteOf(o.At, o.Metadata)
 		switch {
 		case o.Err != nil:
 			return nil, groupError(notes, o.Err)
@@ -200,7 +211,7 @@ func (c Letters) handledLetters(ctx context.Context, group, topic string) (map[i
 			return nil, api.Errorf(api.ErrConflict, "the group %s has offsets of another program. Chronik needs it "+
 				"to note the dead letters that were sent back", notes)
 		}
-		done[partition] = set
+		done[partition] = note
 	}
 	return done, nil
 }
@@ -217,9 +228,9 @@ type job struct {
 func (l *letterScan) addPage(from Offsets, page *Records, jobs map[job]int, handled bool) {
 	passed := Offsets{}
 	pass := func(partition int32, end int64) {
-		set := l.done[partition]
-		set.add(max(from[partition], passed[partition]), end)
-		l.done[partition], passed[partition] = set, end+1
+		n := l.done[partition]
+		n.handled.add(max(from[partition], passed[partition]), end)
+		l.done[partition], passed[partition] = n, end+1
 	}
 	for i := range page.Records {
 		r := &page.Records[i]
@@ -228,7 +239,7 @@ func (l *letterScan) addPage(from Offsets, page *Records, jobs map[job]int, hand
 			continue
 		}
 		pass(r.Partition, r.Offset)
-		one.Handled = l.done[r.Partition].has(r.Offset)
+		one.Handled, one.Outcome = l.done[r.Partition].of(r.Offset)
 		if one.Handled && !handled {
 			continue
 		}

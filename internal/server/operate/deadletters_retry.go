@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -29,9 +30,13 @@ const (
 	retryBatchBytes = 512 << 10
 	// maxNoteBytes is the limit for the metadata of a committed offset.
 	maxNoteBytes = 4096
+	// dismissedBytes is the part of it that a note needs to forget all dismissed letters.
+	dismissedBytes = 32
 	// finishTimeout limits each step that an interruption does not end.
 	finishTimeout = 30 * time.Second
 )
+
+var letterID = regexp.MustCompile(`^\d+:\d+$`)
 
 // Retry sends the jobs of dead letters back to their queues, or dismisses the letters.
 type Retry struct {
@@ -65,11 +70,20 @@ type RetriedLetter struct {
 // Retry carries out r. It first sends the jobs, and then notes their letters as handled. So a failure can leave a job
 // that is sent twice later, but none that is lost. A result that comes with an error has the jobs that were sent.
 func (c Letters) Retry(ctx context.Context, r *Retry) (*Retried, error) {
+	for _, id := range r.IDs {
+		if !letterID.MatchString(id) {
+			return nil, hint.With(api.Errorf(api.ErrInput, "%q is not the id of a dead letter, such as 0:17", id),
+				"'chronik group dead-letters GROUP' shows the ids. Put blanks between them")
+		}
+	}
 	l, err := c.readLetters(ctx, r.LetterQuery)
 	if err != nil {
 		return nil, err
 	}
 	chosen, err := l.choose(r.IDs)
+	if missing, ok := errors.AsType[*notWaiting](err); ok && !r.Handled {
+		err = c.whyNotWaiting(ctx, r.LetterQuery, missing)
+	}
 	if err == nil {
 		err = c.checkNotes(ctx, l, chosen)
 	}
@@ -86,8 +100,15 @@ func (c Letters) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 	} else {
 		err = s.sendAll(ctx, chosen)
 	}
+	if errors.Is(err, context.Canceled) {
+		err = errors.New("interrupted")
+	}
+	if err != nil {
+		err = fmt.Errorf("stopped after %d of %d letters: %w", len(s.out.Letters), len(chosen), err)
+		err = hint.With(err, cmp.Or(hint.Of(err), "'chronik group dead-letters' shows the letters that still wait"))
+	}
 	if !r.DryRun {
-		err = errors.Join(err, c.note(context.WithoutCancel(ctx), l, s.out.Letters))
+		err = errors.Join(err, c.note(context.WithoutCancel(ctx), l, s.out.Letters, r.Dismiss))
 	}
 	return &s.out, err
 }
@@ -110,12 +131,12 @@ func (l *letterScan) choose(ids []string) ([]DeadLetter, error) {
 	for _, id := range ids {
 		i, ok := index[id]
 		if !ok {
-			cause := "no letter of the group waits there"
+			cause := "the group has no such letter"
 			if l.More {
 				cause = "it is not among the oldest letters that wait; handle those first"
 			}
-			return nil, hint.With(api.Errorf(api.ErrNotFound, "dead letter %q in %s: %s", id, l.Topic, cause),
-				"'chronik group dead-letters GROUP' shows the ids. --again sends a handled letter once more")
+			return nil, &notWaiting{id, hint.With(api.Errorf(api.ErrNotFound, "dead letter %q in %s: %s", id, l.Topic,
+				cause), "'chronik group dead-letters GROUP' shows the ids")}
 		}
 		wanted = append(wanted, i)
 	}
@@ -127,10 +148,30 @@ func (l *letterScan) choose(ids []string) ([]DeadLetter, error) {
 	return chosen, nil
 }
 
+// notWaiting is the error for an id that is not in a list of letters.
+type notWaiting struct {
+	id string
+	error
+}
+
+func (e *notWaiting) Unwrap() error { return e.error }
+
+// whyNotWaiting looks for the id among the handled letters.
+func (c Letters) whyNotWaiting(ctx context.Context, q LetterQuery, missing *notWaiting) error {
+	q.Handled = true
+	if l, err := c.readLetters(ctx, q); err == nil {
+		if found, _ := l.choose([]string{missing.id}); len(found) > 0 && found[0].Handled {
+			return hint.With(api.Errorf(api.ErrNotFound, "dead letter %q in %s was already %s", missing.id, l.Topic,
+				cmp.Or(found[0].Outcome, "handled")), "'chronik group retry --again' sends its job anyway")
+		}
+	}
+	return missing
+}
+
 // checkNotes makes sure, before any job is sent, that the letters can be noted afterwards.
 func (c Letters) checkNotes(ctx context.Context, l *letterScan, chosen []DeadLetter) error {
-	for _, o := range l.notes(chosen, nil)[l.Topic] {
-		if len(o.Metadata) > maxNoteBytes {
+	for _, o := range l.notes(chosen, false, nil)[l.Topic] {
+		if len(o.Metadata) > maxNoteBytes-dismissedBytes {
 			return hint.With(api.Errorf(api.ErrConflict, "too many single letters wait between the handled ones in %s",
 				partitionName(l.Topic, o.Partition)), "first retry or dismiss the oldest letters")
 		}
@@ -143,33 +184,33 @@ func (c Letters) checkNotes(ctx context.Context, l *letterScan, chosen []DeadLet
 }
 
 // notes returns the commits that mark these letters as handled, besides those that were handled meanwhile.
-func (l *letterScan) notes(handled []DeadLetter, meanwhile map[int32]offsetSet) kadm.Offsets {
-	sets := map[int32]offsetSet{}
-	for partition, set := range l.done {
-		set = slices.Clone(set)
-		for _, r := range meanwhile[partition] {
-			set.add(r.first, r.end)
+func (l *letterScan) notes(handled []DeadLetter, dismissed bool, meanwhile map[int32]letterNote) kadm.Offsets {
+	all := map[int32]letterNote{}
+	for partition, known := range l.done {
+		n := meanwhile[partition]
+		for _, r := range known.handled {
+			n.handled.add(r.first, r.end)
 		}
-		sets[partition] = set
+		all[partition] = n
 	}
 	for i := range handled {
 		for _, at := range handled[i].at {
-			set := sets[at.partition]
-			set.add(at.offset, at.offset+1)
-			sets[at.partition] = set
+			n := all[at.partition]
+			n.mark(at.offset, dismissed)
+			all[at.partition] = n
 		}
 	}
 	commits := kadm.Offsets{}
-	for partition, set := range sets {
+	for partition, n := range all {
 		o := kadm.Offset{Topic: l.Topic, Partition: partition, LeaderEpoch: -1}
-		o.At, o.Metadata = set.asCommit()
+		o.At, o.Metadata = n.asCommit()
 		commits.Add(o)
 	}
 	return commits
 }
 
 // note stores that the letters without an error are handled.
-func (c Letters) note(ctx context.Context, l *letterScan, finished []RetriedLetter) error {
+func (c Letters) note(ctx context.Context, l *letterScan, finished []RetriedLetter, dismissed bool) error {
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	var handled []DeadLetter
@@ -179,8 +220,8 @@ func (c Letters) note(ctx context.Context, l *letterScan, finished []RetriedLett
 		}
 	}
 	meanwhile, err := c.handledLetters(ctx, l.Group, l.Topic)
-	if err == nil {
-		notes, commits := l.Group+notesSuffix, l.notes(handled, meanwhile)
+	if err == nil && len(handled)+len(meanwhile) > 0 { // notes that exist are renewed
+		notes, commits := l.Group+notesSuffix, l.notes(handled, dismissed, meanwhile)
 		err = c.atCoordinator(ctx, notes, func() error { return c.adm.CommitAllOffsets(ctx, notes, commits) })
 	}
 	if err != nil && len(handled) > 0 {
@@ -208,7 +249,12 @@ type unsentJob struct {
 }
 
 func (s *resending) finish(one DeadLetter, offset int64, problem string) {
-	one.Handled = one.Handled || problem == "" && !s.dryRun
+	if problem == "" && !s.dryRun {
+		one.Handled, one.Outcome = true, outcomeRetried
+		if offset < 0 {
+			one.Outcome = outcomeDismissed
+		}
+	}
 	s.out.Letters = append(s.out.Letters, RetriedLetter{one, offset, problem})
 }
 
@@ -327,7 +373,13 @@ func (s *resending) send(ctx context.Context, jobs []unsentJob, codec record.Cod
 		b.Append(jobs[i].record)
 	}
 	to := Sending{Topic: s.queue.Topic, Partition: jobs[0].letter.Partition, DryRun: s.dryRun}
-	sent, err := s.c.write(ctx, s.queue, to, &b)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	// An interruption waits for the answer, because only that tells which letters to note.
+	writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
+	defer cancel()
+	sent, err := s.c.write(writing, s.queue, to, &b)
 	switch refused, half := errors.Is(err, api.ErrInput), len(jobs)/2; {
 	case refused && half > 0:
 		if err := s.send(ctx, jobs[:half], codec); err != nil {

@@ -33,7 +33,7 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted,
 			return err
 		})
 		if err != nil {
-			err = fmt.Errorf("delete group %s: %w", name, err)
+			err = c.explainKept(ctx, "delete", name, fmt.Errorf("delete group %s: %w", name, err))
 		}
 		list = append(list, Deleted{Name: name, Err: err})
 	}

@@ -3,6 +3,7 @@ package operate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 	"chronik/internal/coordinator/group/consumerlag"
 )
 
@@ -134,8 +136,11 @@ type GroupDetail struct {
 	Locks []GroupLock `json:"locks,omitempty"`
 	// UnlistedJobs is the number of jobs in work that are not in Locks, because the list is cut.
 	UnlistedJobs int64 `json:"unlisted_jobs,omitempty"`
-	// Problems tell why a Streams group does not run or refuses members, and what to do.
+	// Problems tell what is wrong with a Streams group or with the dead letters of a share group, and what to do.
 	Problems []string `json:"problems,omitempty"`
+
+	// sources and internal are the topics in the topology of a Streams group.
+	sources, internal []string
 }
 
 // Epochs count the changes of a group.
@@ -200,6 +205,10 @@ type Committed struct {
 // Group describes a group of any kind.
 func (c *Cluster) Group(ctx context.Context, group string) (*GroupDetail, error) {
 	g, kind, err := c.describe(ctx, group)
+	if errors.Is(err, kerr.GroupIDNotFound) && c.hasSettings(ctx, group, "") {
+		return nil, hint.With(api.Errorf(err, "group %s has only settings so far (%s)", group,
+			kerr.GroupIDNotFound.Message), "it exists once its first member has joined")
+	}
 	if err != nil {
 		return nil, err
 	}

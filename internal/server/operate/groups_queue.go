@@ -2,12 +2,18 @@ package operate
 
 import (
 	"cmp"
+	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
+	"chronik/internal/base/hint"
 )
 
 // maxLocks bounds GroupDetail.Locks.
@@ -51,8 +57,44 @@ func (p place) queue() *api.PartitionQueue {
 	return unknown
 }
 
+// unwritten counts the dead letters that are not in their topic yet, and explains why.
+func (at shareState) unwritten() (letters int64, reasons []string) {
+	for _, p := range at {
+		if q := p.queue(); q != nil && q.UnwrittenDeadLetters > 0 {
+			letters += q.UnwrittenDeadLetters
+			if q.Blocked != "" {
+				reasons = append(reasons, "Dead letters cannot be written: "+q.Blocked+".")
+			}
+		}
+	}
+	if letters > 0 && len(reasons) == 0 {
+		return letters, []string{"Dead letters are not written yet. If that lasts, 'chronik status' has the reason."}
+	}
+	slices.Sort(reasons)
+	return letters, slices.Compact(reasons)
+}
+
+// explainKept names the cause and the remedy if a group is not reset or deleted because it is not empty.
+func (c *Cluster) explainKept(ctx context.Context, action, group string, err error) error {
+	if !errors.Is(err, kerr.NonEmptyGroup) {
+		return err
+	}
+	switch g, _ := c.Group(ctx, group); {
+	case g == nil:
+	case g.Kind == KindStreams:
+		return hint.With(err, "stop all instances of the application, and wait until 'chronik group describe' shows "+
+			"the state Empty. After a kill, that takes 45 s by default")
+	case g.Kind == KindShare && len(g.Members) == 0 && len(g.Problems) > 0:
+		return hint.With(api.Errorf(err, "%s group %s: it has unwritten dead letters (%s)", action, group,
+			kerr.NonEmptyGroup.Message), fmt.Sprintf("%s 'chronik group alter %s --delete-config "+
+			"errors.deadletterqueue.topic.name' discards them", strings.Join(g.Problems, " "), group))
+	}
+	return err
+}
+
 // addQueues adds the jobs of each partition, their sum, and the locks.
 func (g *GroupDetail) addQueues(at shareState) {
+	_, g.Problems = at.unwritten()
 	members := map[string]*Member{}
 	for i := range g.Members {
 		members[g.Members[i].Member] = &g.Members[i]

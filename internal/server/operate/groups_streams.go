@@ -2,6 +2,7 @@ package operate
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -106,6 +107,14 @@ func streamsDetail(g *kmsg.StreamsGroupDescribeResponseGroup, node int32, topics
 		Group: g.Group, Kind: KindStreams, State: g.State, Protocol: valueOf(g.AssignorName), Coordinator: node,
 		Epochs: &Epochs{g.Epoch, g.AssignmentEpoch},
 	}
+	if g.Topology != nil {
+		for _, s := range g.Topology.Subtopologies {
+			detail.sources = append(detail.sources, s.SourceTopics...)
+			for _, t := range slices.Concat(s.StateChangelogTopics, s.RepartitionSourceTopics) {
+				detail.internal = append(detail.internal, t.Topic)
+			}
+		}
+	}
 	if problems := detailOf(&g.UnknownTags); len(problems) > 0 {
 		detail.Problems = strings.Split(string(problems), "\n")
 	}
@@ -118,4 +127,36 @@ func tasksOf(from []kmsg.TaskIDs) Assignment {
 		a.add(t.SubtopologyID, t.Partitions)
 	}
 	return a
+}
+
+// StreamsWarnings names the Streams groups that are harmed if the topics are deleted, or else get more partitions. It
+// knows only the groups that the user may describe, and whose coordinator answers soon.
+func (c *Cluster) StreamsWarnings(ctx context.Context, deleted bool, topics ...string) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	groups, _ := c.listGroups(ctx) // without those of silent nodes
+	maps.DeleteFunc(groups, func(_ string, g Group) bool { return g.Kind != KindStreams })
+	if len(groups) == 0 {
+		return nil
+	}
+	names := slices.Sorted(maps.Keys(groups))
+	described := describeStreams(c, ctx, names)
+	for _, name := range names {
+		g := described[name].value
+		for _, topic := range topics {
+			harm := "its internal topics may not fit any more, and then it stops until it is reset"
+			switch {
+			case g == nil || !slices.Contains(g.sources, topic) && !slices.Contains(g.internal, topic):
+				continue
+			case deleted && slices.Contains(g.internal, topic):
+				harm = "the topic is created again, empty, and the state in it is lost"
+			case deleted:
+				harm = "it cannot run without this topic"
+			case len(g.internal) == 0:
+				continue
+			}
+			warnings = append(warnings, fmt.Sprintf("the Streams group %s uses %s: %s", name, topic, harm))
+		}
+	}
+	return warnings
 }

@@ -43,6 +43,15 @@ func (c *Cluster) GroupSettings(ctx context.Context, group string) ([]Config, er
 	return list, nil
 }
 
+// hasSettings reports whether a group is known to have a setting of its own with one of these prefixes.
+func (c *Cluster) hasSettings(ctx context.Context, group string, prefixes ...string) bool {
+	all, _ := c.GroupSettings(ctx, group) // the user may lack the right
+	return slices.ContainsFunc(all, func(s Config) bool {
+		own := s.Source == ConfigSources[kmsg.ConfigSourceGroupConfig]
+		return own && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s.Name, p) })
+	})
+}
+
 // needsRight replaces the text of a refusal.
 func needsRight(err error, text, group string) error {
 	if errors.Is(err, kerr.GroupAuthorizationFailed) {
@@ -78,7 +87,7 @@ func (c *Cluster) AlterGroup(
 		s := groupconfig.Find(change.Name)
 		switch {
 		case change.Op == kadm.DeleteConfig && at < 0 && s == nil: // the cluster would ignore the name
-			return nil, hint.With(api.Errorf(api.ErrInput, "groups have no setting %q", change.Name), advice)
+			return nil, hint.With(api.Errorf(api.ErrInput, "%v", groupconfig.Unknown(change.Name)), advice)
 		case change.Op == kadm.DeleteConfig:
 			one.Op = kmsg.IncrementalAlterConfigOpDelete
 			if s != nil {
@@ -102,6 +111,8 @@ func (c *Cluster) AlterGroup(
 			return nil, hint.With(err, advice)
 		case err != nil:
 			return nil, needsRight(err, "changing settings needs the operation AlterConfigs", group)
+		case len(out) > 0:
+			out[0].Warning = string(detailOf(&r.UnknownTags))
 		}
 	}
 	return out, nil

@@ -37,6 +37,17 @@ func (s *offsetSet) add(first, end int64) {
 	*s = slices.Replace(*s, from, to, offsetRange{first, end})
 }
 
+func (s *offsetSet) remove(offset int64) {
+	if !s.has(offset) {
+		return
+	}
+	i := s.reaching(offset + 1)
+	r := (*s)[i]
+	*s = slices.Delete(*s, i, i+1)
+	s.add(r.first, offset)
+	s.add(offset+1, r.end)
+}
+
 // firstMissing returns the lowest offset that is not in the set.
 func (s offsetSet) firstMissing() int64 {
 	if len(s) == 0 || s[0].first > 0 {

@@ -45,3 +45,21 @@ func TestOffsetSetAsCommit(t *testing.T) {
 		}
 	}
 }
+
+// A full note forgets how the oldest letters were handled. It never gives a wrong outcome.
+func TestNoteForgetsTheOldestOutcomes(t *testing.T) {
+	var n letterNote
+	for offset := range int64(10_000) {
+		n.mark(offset, offset%2 == 0)
+	}
+	offset, text := n.asCommit()
+	n, ok := letterNoteOf(offset, text)
+	if !ok || len(text) > maxNoteBytes {
+		t.Fatalf("%d bytes, %t", len(text), ok)
+	}
+	for offset, want := range map[int64]string{0: "", 1: "", 9998: outcomeDismissed, 9999: outcomeRetried} {
+		if handled, got := n.of(offset); !handled || got != want {
+			t.Errorf("offset %d: %t, %q", offset, handled, got)
+		}
+	}
+}

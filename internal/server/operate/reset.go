@@ -51,6 +51,11 @@ type ResetOffset struct {
 
 // Reset carries out r. The group must have no members.
 func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
+	done, err := c.reset(ctx, r)
+	return done, c.explainKept(ctx, "reset", r.Group, err)
+}
+
+func (c *Cluster) reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 	g, kind, err := c.describe(ctx, r.Group)
 	switch unknown := errors.Is(err, kerr.GroupIDNotFound); {
 	case unknown && !r.Create:
@@ -58,7 +63,7 @@ func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 			"'chronik group list' shows the groups; --create makes a new one")
 	case err != nil && !unknown:
 		return nil, err
-	case unknown && r.Share:
+	case unknown && (r.Share || c.hasSettings(ctx, r.Group, "share.", "errors.")):
 		kind = shareKind
 	case unknown:
 		kind = classicKind

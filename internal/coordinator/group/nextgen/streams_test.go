@@ -246,3 +246,16 @@ func countActive(t *rapid.T, g *Group) (n int) {
 	}
 	return n
 }
+
+func TestTasksStayWhenATopicIsMissingForAMoment(t *testing.T) {
+	s := newStreams(2, 0)
+	for _, id := range []string{"b", "a"} {
+		s.ask(streamsJoin(id, id, counting))
+		s.settle()
+	}
+	s.expectTasks(t, "a: 1; b: 0")
+	s.apply(Install(s.Group, NewPlan(s.Group, topics{"t": 2})))
+	s.apply(Install(s.Group, NewPlan(s.Group, topics{"t": 2, "log": 2})))
+	s.settle()
+	s.expectTasks(t, "a: 1; b: 0")
+}

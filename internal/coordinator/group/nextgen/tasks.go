@@ -153,6 +153,9 @@ func planTasks(g *Group, catalog Catalog) *Plan {
 		if !p.unready && !g.IsStale(m) {
 			in := topology.Member{Process: m.Streams.Process}
 			in.Active, in.Standby = t.byRole(m.TargetAssignment)
+			if g.Unready { // the targets are empty, but a member may not have heard of that yet
+				in.Active, in.Standby = t.byRole(m.Held())
+			}
 			in.Stored, _ = t.byRole(m.Streams.Stored)
 			input, positions = append(input, in), append(positions, at)
 		}

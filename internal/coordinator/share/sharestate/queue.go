@@ -211,6 +211,11 @@ func (q *Queue) Leave(h Holder, l Limits) int64 {
 	return q.release(l, func(s *span) bool { return s.holder == h })
 }
 
+// HasExpired reports whether Expire would release records.
+func (q *Queue) HasExpired(now int64) bool {
+	return slices.ContainsFunc(q.spans, func(s span) bool { return s.phase == locked && s.until <= now })
+}
+
 // Expire releases the records whose locks have ended. It returns their number.
 func (q *Queue) Expire(now int64, l Limits) int64 {
 	return q.release(l, func(s *span) bool { return s.until <= now })

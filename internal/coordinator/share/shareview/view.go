@@ -152,6 +152,9 @@ func (v *Viewer) answer(q question, stored *sharestate.State) api.PartitionQueue
 	}
 	a.Waiting, a.InWork, a.Retried = view.Waiting, view.InWork, view.Retried
 	a.OldestSeconds = 0
+	if stored.WaitingLetters() > 0 {
+		a.Blocked = v.opt.Queues.Blocked(id, q.Partition, replica)
+	}
 	if view.Waiting+view.InWork == 0 {
 		return a
 	}

@@ -416,6 +416,8 @@ export interface ConfigChange {
   name: string;
   before: string;
   after: string;
+  /** `warning` names a problem that the settings have after the change. */
+  warning?: string;
 }
 
 /** ConfigList has the configs that the user may see. */
@@ -457,6 +459,7 @@ export interface CreatedUser {
 export interface DeadLetter {
   /** `id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17. */
   id: string;
+  /** `time` is when the letter was written. */
   time: string;
   /** `topic`, `partition` and `offset` are the place of the job. */
   topic: string;
@@ -467,6 +470,8 @@ export interface DeadLetter {
   rejected: boolean;
   /** `handled`: the job was sent back, or the letter was dismissed. */
   handled: boolean;
+  /** `outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more. */
+  outcome?: string;
   /** `key` and `value` have the first bytes of the letter's copy of the job. They are null without a copy. */
   key: string | null;
   value: string | null;
@@ -481,6 +486,8 @@ export interface DeadLetters {
   letters: DeadLetter[] | null;
   /** `more`: the list has reached a limit, and later letters are missing. */
   more: boolean;
+  /** `unwritten` counts the letters that are not in the topic yet. A warning has the reason. */
+  unwritten: number;
   warnings?: string[];
 }
 
@@ -662,7 +669,7 @@ export interface GroupDetail {
   locks?: GroupLock[];
   /** `unlisted_jobs` is the number of jobs in work that are not in `locks`, because the list is cut. */
   unlisted_jobs?: number;
-  /** `problems` tell why a Streams group does not run or refuses members, and what to do. */
+  /** `problems` tell what is wrong with a Streams group or with the dead letters of a share group, and what to do. */
   problems?: string[];
 }
 
@@ -1621,6 +1628,7 @@ export interface Retried {
 export interface RetriedLetter {
   /** `id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17. */
   id: string;
+  /** `time` is when the letter was written. */
   time: string;
   /** `topic`, `partition` and `offset` are the place of the job. */
   topic: string;
@@ -1631,6 +1639,8 @@ export interface RetriedLetter {
   rejected: boolean;
   /** `handled`: the job was sent back, or the letter was dismissed. */
   handled: boolean;
+  /** `outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more. */
+  outcome?: string;
   /** `key` and `value` have the first bytes of the letter's copy of the job. They are null without a copy. */
   key: string | null;
   value: string | null;

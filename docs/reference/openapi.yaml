@@ -3171,6 +3171,9 @@ components:
         name: {type: string}
         before: {type: string}
         after: {type: string}
+        warning:
+          description: '`warning` names a problem that the settings have after the change.'
+          type: string
     ConfigList:
       description: ConfigList has the configs that the user may see.
       type: object
@@ -3223,7 +3226,10 @@ components:
         id:
           description: '`id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17.'
           type: string
-        time: {type: string, format: date-time}
+        time:
+          description: '`time` is when the letter was written.'
+          type: string
+          format: date-time
         topic:
           description: '`topic`, `partition` and `offset` are the place of the job.'
           type: string
@@ -3236,6 +3242,9 @@ components:
         handled:
           description: '`handled`: the job was sent back, or the letter was dismissed.'
           type: boolean
+        outcome:
+          description: '`outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more.'
+          type: string
         key:
           description: '`key` and `value` have the first bytes of the letter''s copy of the job. They are null without a copy.'
           type: [string, "null"]
@@ -3244,7 +3253,7 @@ components:
     DeadLetters:
       description: DeadLetters has the dead letters of a share group.
       type: object
-      required: [group, topic, letters, more]
+      required: [group, topic, letters, more, unwritten]
       properties:
         group: {type: string}
         topic:
@@ -3257,6 +3266,10 @@ components:
         more:
           description: '`more`: the list has reached a limit, and later letters are missing.'
           type: boolean
+        unwritten:
+          description: '`unwritten` counts the letters that are not in the topic yet. A warning has the reason.'
+          type: integer
+          format: int64
         warnings: {type: array, items: {type: string}}
     Decoded:
       description: Decoded is a key or value that begins with the id of a schema.
@@ -3505,7 +3518,7 @@ components:
           type: integer
           format: int64
         problems:
-          description: '`problems` tell why a Streams group does not run or refuses members, and what to do.'
+          description: '`problems` tell what is wrong with a Streams group or with the dead letters of a share group, and what to do.'
           type: array
           items: {type: string}
     GroupKind:
@@ -4896,7 +4909,10 @@ components:
         id:
           description: '`id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17.'
           type: string
-        time: {type: string, format: date-time}
+        time:
+          description: '`time` is when the letter was written.'
+          type: string
+          format: date-time
         topic:
           description: '`topic`, `partition` and `offset` are the place of the job.'
           type: string
@@ -4909,6 +4925,9 @@ components:
         handled:
           description: '`handled`: the job was sent back, or the letter was dismissed.'
           type: boolean
+        outcome:
+          description: '`outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more.'
+          type: string
         key:
           description: '`key` and `value` have the first bytes of the letter''s copy of the job. They are null without a copy.'
           type: [string, "null"]

@@ -71,7 +71,8 @@ func (o *operator) withACLs() (allow func(right string)) {
 	o.shows("user create admin --superuser --local " + dir)
 	c := &cobra.Command{}
 	c.SetContext(o.t.Context())
-	testkit.NoErr(o.t, (&connect.Bootstrap{Local: dir}).Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+	local := &connect.Bootstrap{Local: dir}
+	testkit.NoErr(o.t, local.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 		return cl.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, "on")
 	}))
 	return func(right string) { o.shows("acl add --user ANONYMOUS --local " + dir + " --operation " + right) }

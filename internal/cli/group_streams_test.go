@@ -122,7 +122,8 @@ func TestRightsOfAStreamsApplication(t *testing.T) {
 	a := o.thread("a")
 	refused := func(want error) {
 		t.Helper()
-		testkit.WantErr(t, kerr.ErrorForCode(testkit.Must(a.req.RequestWith(t.Context(), a.cl.Broker(1))).ErrorCode), want)
+		resp := testkit.Must(a.req.RequestWith(t.Context(), a.cl.Broker(1)))
+		testkit.WantErr(t, kerr.ErrorForCode(resp.ErrorCode), want)
 	}
 	refused(kerr.GroupAuthorizationFailed)
 	allow("read --group app")

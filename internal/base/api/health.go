@@ -56,7 +56,7 @@ const (
 
 	StreamsNotReady        = "streams_not_ready"        // topics of a Streams group are missing or do not fit
 	StreamsTopologyDiffers = "streams_topology_differs" // a Streams group has refused a member with another topology
-	StreamsTopicIsNew      = "streams_topic_is_new"     // an internal topic was created for a Streams group that had offsets
+	StreamsTopicIsNew      = "streams_topic_is_new"     // a Streams group with offsets got a new internal topic
 )
 
 // States of a NodeHealth.

@@ -81,7 +81,8 @@ func (f *resetFlags) run(c *cobra.Command, b *connect.Bootstrap, w io.Writer) er
 			ui.Warn(c.ErrOrStderr(), streamsStateStays)
 		}
 		if f.Create && done.Kind == operate.KindClassic {
-			fmt.Fprintf(c.ErrOrStderr(), "chronik: hint: %s is a consumer group; a queue needs --create --share\n", f.Group)
+			fmt.Fprintf(c.ErrOrStderr(), "chronik: hint: %s is a consumer group; a queue needs --create --share\n",
+				f.Group)
 		}
 		return f.report(w, done)
 	})

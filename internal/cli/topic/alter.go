@@ -72,7 +72,7 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 	}
 	if err == nil && f.partitions > 0 {
 		err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-			ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, false, topic)...)
+			ui.Warn(c.ErrOrStderr(), operate.StreamsWarnings(ctx, cl, false, topic)...)
 			return nil
 		})
 	}

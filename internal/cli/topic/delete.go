@@ -35,7 +35,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 					return err
 				}
 				addRemoteBytes(ctx, b, topics)
-				ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, true, names...)...)
+				ui.Warn(c.ErrOrStderr(), operate.StreamsWarnings(ctx, cl, true, names...)...)
 				return listDoomed(c.ErrOrStderr(), topics)
 			})
 			if err != nil {

@@ -35,8 +35,8 @@ func TestCommandsGoOnAfterANodeHasDied(t *testing.T) {
 				cl = testkit.Must(testnode.Broker(s.Cluster, alive).Source().Kafka(&acl.Client{User: "anna"}))
 			}
 			letters := operate.Letters{Cluster: operate.New(cl, nil)}
-			retry := &operate.Retry{LetterQuery: operate.LetterQuery{Group: "jobs", Handled: true}, IDs: []string{"0:0"}}
-			done, err := letters.Retry(ctx, retry)
+			again := operate.LetterQuery{Group: "jobs", Handled: true}
+			done, err := letters.Retry(ctx, &operate.Retry{LetterQuery: again, IDs: []string{"0:0"}})
 			if err != nil || done.Letters[0].NewOffset != int64(i+1) {
 				s.t.Fatalf("command %d: %+v, %v", i, done, err)
 			}

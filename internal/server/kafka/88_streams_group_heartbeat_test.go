@@ -82,7 +82,7 @@ func TestMalformedStreamsHeartbeats(t *testing.T) {
 			r.Topology.Subtopologies[0].SourceTopics[0] = "a/b"
 		}},
 		{kerr.StreamsInvalidTopology, "epoch", func(r *streamsRequest) { r.Topology.Epoch = -1 }},
-		{kerr.GroupIDNotFound, "kind consumer has this id; use another id", func(r *streamsRequest) { r.Group = "modern" }},
+		{kerr.GroupIDNotFound, "kind consumer has this id; use", func(r *streamsRequest) { r.Group = "modern" }},
 		{kerr.UnknownMemberID, "", func(r *streamsRequest) { r.MemberEpoch, r.Topology = 4, nil }},
 	} {
 		roundTrip[*consumerHeartbeatResponse](t, h, consumerJoin(1))

@@ -305,3 +305,5 @@ func checkLockedBatches(t *testing.T, p *kmsg.ShareFetchResponseTopicPartition) 
 type noLetters struct{ share.Letters }
 
 func (noLetters) Fate(string) sharestate.Fate { return sharestate.Count }
+
+func (noLetters) Check(string, string) *baseapi.Problem { return nil }

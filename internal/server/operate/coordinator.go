@@ -24,11 +24,11 @@ const (
 
 // atCoordinator calls ask when the coordinator of a group answers, and again if it has met a node that is away. ask
 // must be safe to repeat.
-func (c *Cluster) atCoordinator(ctx context.Context, group string, ask func() error) error {
+func atCoordinator(ctx context.Context, c *Cluster, group string, ask func() error) error {
 	patience, cancel := context.WithTimeout(ctx, failoverTime)
 	defer cancel()
 	for again := true; again; again = task.Sleep(patience, repeatPause) {
-		if _, ok := c.reached.Load(group); !ok && !c.greet(patience, group) {
+		if _, ok := c.reached.Load(group); !ok && !greet(patience, c, group) {
 			continue
 		}
 		c.reached.Store(group, true)
@@ -41,7 +41,7 @@ func (c *Cluster) atCoordinator(ctx context.Context, group string, ask func() er
 }
 
 // greet returns false if the coordinator of a group is away. It leaves all other errors to the request that follows.
-func (c *Cluster) greet(ctx context.Context, group string) bool {
+func greet(ctx context.Context, c *Cluster, group string) bool {
 	found := c.adm.FindGroupCoordinators(ctx, group)[group]
 	if found.Err != nil {
 		return !isAway(found.Err)
@@ -63,7 +63,7 @@ func isAway(err error) bool {
 func askAbout[T any](
 	ctx context.Context, c *Cluster, group string, ask func(*Cluster, context.Context, []string) answers[T],
 ) (a answer[T]) {
-	a.err = c.atCoordinator(ctx, group, func() error {
+	a.err = atCoordinator(ctx, c, group, func() error {
 		a = ask(c, ctx, []string{group})[group]
 		return a.err
 	})

@@ -194,7 +194,7 @@ func (c Letters) letterTopic(ctx context.Context, q LetterQuery) (string, error)
 func (c Letters) handledLetters(ctx context.Context, group, topic string) (map[int32]letterNote, error) {
 	notes := group + notesSuffix
 	var all kadm.OffsetResponses
-	err := c.atCoordinator(ctx, notes, func() (err error) {
+	err := atCoordinator(ctx, c.Cluster, notes, func() (err error) {
 		all, err = c.adm.FetchOffsets(ctx, notes)
 		return err
 	})

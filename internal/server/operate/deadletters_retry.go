@@ -222,7 +222,7 @@ func (c Letters) note(ctx context.Context, l *letterScan, finished []RetriedLett
 	meanwhile, err := c.handledLetters(ctx, l.Group, l.Topic)
 	if err == nil && len(handled)+len(meanwhile) > 0 { // notes that exist are renewed
 		notes, commits := l.Group+notesSuffix, l.notes(handled, dismissed, meanwhile)
-		err = c.atCoordinator(ctx, notes, func() error { return c.adm.CommitAllOffsets(ctx, notes, commits) })
+		err = atCoordinator(ctx, c.Cluster, notes, func() error { return c.adm.CommitAllOffsets(ctx, notes, commits) })
 	}
 	if err != nil && len(handled) > 0 {
 		return fmt.Errorf("%d letters are handled, but still show as waiting: %w", len(handled), err)

@@ -28,12 +28,12 @@ type Deleted struct {
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted, error) {
 	var list []Deleted
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		err := c.atCoordinator(ctx, name, func() error {
+		err := atCoordinator(ctx, c, name, func() error {
 			_, err := c.adm.DeleteGroup(ctx, name)
 			return err
 		})
 		if err != nil {
-			err = c.explainKept(ctx, "delete", name, fmt.Errorf("delete group %s: %w", name, err))
+			err = explainKept(ctx, c, "delete", name, fmt.Errorf("delete group %s: %w", name, err))
 		}
 		list = append(list, Deleted{Name: name, Err: err})
 	}

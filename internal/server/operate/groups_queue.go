@@ -75,7 +75,7 @@ func (at shareState) unwritten() (letters int64, reasons []string) {
 }
 
 // explainKept names the cause and the remedy if a group is not reset or deleted because it is not empty.
-func (c *Cluster) explainKept(ctx context.Context, action, group string, err error) error {
+func explainKept(ctx context.Context, c *Cluster, action, group string, err error) error {
 	if !errors.Is(err, kerr.NonEmptyGroup) {
 		return err
 	}

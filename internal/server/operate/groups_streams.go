@@ -131,7 +131,7 @@ func tasksOf(from []kmsg.TaskIDs) Assignment {
 
 // StreamsWarnings names the Streams groups that are harmed if the topics are deleted, or else get more partitions. It
 // knows only the groups that the user may describe, and whose coordinator answers soon.
-func (c *Cluster) StreamsWarnings(ctx context.Context, deleted bool, topics ...string) (warnings []string) {
+func StreamsWarnings(ctx context.Context, c *Cluster, deleted bool, topics ...string) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	groups, _ := c.listGroups(ctx) // without those of silent nodes

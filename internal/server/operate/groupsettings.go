@@ -44,7 +44,7 @@ func (c *Cluster) GroupSettings(ctx context.Context, group string) ([]Config, er
 }
 
 // hasSettings reports whether a group is known to have a setting of its own with one of these prefixes.
-func (c *Cluster) hasSettings(ctx context.Context, group string, prefixes ...string) bool {
+func hasSettings(ctx context.Context, c *Cluster, group string, prefixes ...string) bool {
 	all, _ := c.GroupSettings(ctx, group) // the user may lack the right
 	return slices.ContainsFunc(all, func(s Config) bool {
 		own := s.Source == ConfigSources[kmsg.ConfigSourceGroupConfig]

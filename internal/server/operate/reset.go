@@ -51,11 +51,11 @@ type ResetOffset struct {
 
 // Reset carries out r. The group must have no members.
 func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
-	done, err := c.reset(ctx, r)
-	return done, c.explainKept(ctx, "reset", r.Group, err)
+	done, err := r.run(ctx, c)
+	return done, explainKept(ctx, c, "reset", r.Group, err)
 }
 
-func (c *Cluster) reset(ctx context.Context, r *Reset) (*ResetResult, error) {
+func (r *Reset) run(ctx context.Context, c *Cluster) (*ResetResult, error) {
 	g, kind, err := c.describe(ctx, r.Group)
 	switch unknown := errors.Is(err, kerr.GroupIDNotFound); {
 	case unknown && !r.Create:
@@ -63,7 +63,7 @@ func (c *Cluster) reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 			"'chronik group list' shows the groups; --create makes a new one")
 	case err != nil && !unknown:
 		return nil, err
-	case unknown && (r.Share || c.hasSettings(ctx, r.Group, "share.", "errors.")):
+	case unknown && (r.Share || hasSettings(ctx, c, r.Group, "share.", "errors.")):
 		kind = shareKind
 	case unknown:
 		kind = classicKind
@@ -98,7 +98,7 @@ func (c *Cluster) reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 // send sends offsets to the coordinator, and returns its first refusal.
 func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.Offsets) error {
 	var done kadm.OffsetResponses
-	err := c.atCoordinator(ctx, r.Group, func() (err error) {
+	err := atCoordinator(ctx, c, r.Group, func() (err error) {
 		done, err = kind.reset(c, ctx, r.Group, offsets)
 		return err
 	})

@@ -201,6 +201,7 @@ func (s *session) adoptAll() error {
 func (s *session) stop(ctx context.Context) {
 	s.setPhase("stopping")
 	s.serving.Store(false)
+	s.shares.Stopping()
 	short, cancel := context.WithTimeout(ctx, 2*time.Second)
 	_ = s.inside.Close()
 	_ = s.inside.server.Close(short)

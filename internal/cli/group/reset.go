@@ -66,8 +66,7 @@ At a terminal the command shows the new offsets and asks first.`,
 	c.Flags().StringVar(&f.partitions, "partition", "", "only these partitions: 0,3")
 	c.Flags().BoolVar(&f.DryRun, "dry-run", false, "print the new offsets and change nothing")
 	c.Flags().BoolVar(&f.Create, "create", false, "create the group if it does not exist")
-	c.Flags().BoolVar(&f.Share, "share", false,
-		"with --create: a new group is a share group; one with settings of share groups always is")
+	c.Flags().BoolVar(&f.Share, "share", false, "with --create: a new group is a share group")
 	return c
 }
 

@@ -205,7 +205,7 @@ type Committed struct {
 // Group describes a group of any kind.
 func (c *Cluster) Group(ctx context.Context, group string) (*GroupDetail, error) {
 	g, kind, err := c.describe(ctx, group)
-	if errors.Is(err, kerr.GroupIDNotFound) && hasSettings(ctx, c, group, "") {
+	if errors.Is(err, kerr.GroupIDNotFound) && hasSettings(ctx, c, group) {
 		return nil, hint.With(api.Errorf(err, "group %s has only settings so far (%s)", group,
 			kerr.GroupIDNotFound.Message), "it exists once its first member has joined")
 	}

@@ -43,12 +43,11 @@ func (c *Cluster) GroupSettings(ctx context.Context, group string) ([]Config, er
 	return list, nil
 }
 
-// hasSettings reports whether a group is known to have a setting of its own with one of these prefixes.
-func hasSettings(ctx context.Context, c *Cluster, group string, prefixes ...string) bool {
+// hasSettings reports whether a group is known to have a setting of its own.
+func hasSettings(ctx context.Context, c *Cluster, group string) bool {
 	all, _ := c.GroupSettings(ctx, group) // the user may lack the right
 	return slices.ContainsFunc(all, func(s Config) bool {
-		own := s.Source == ConfigSources[kmsg.ConfigSourceGroupConfig]
-		return own && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s.Name, p) })
+		return s.Source == ConfigSources[kmsg.ConfigSourceGroupConfig]
 	})
 }
 

@@ -63,7 +63,7 @@ func (r *Reset) run(ctx context.Context, c *Cluster) (*ResetResult, error) {
 			"'chronik group list' shows the groups; --create makes a new one")
 	case err != nil && !unknown:
 		return nil, err
-	case unknown && (r.Share || hasSettings(ctx, c, r.Group, "share.", "errors.")):
+	case unknown && r.Share:
 		kind = shareKind
 	case unknown:
 		kind = classicKind

@@ -309,3 +309,5 @@ func (noLetters) Fate(string) sharestate.Fate { return sharestate.Count }
 func (f *fakeCluster) Standstill(group.CommittedOffset) baseapi.Standstill {
 	return baseapi.Standstill{}
 }
+
+func (noLetters) Check(string, string) *baseapi.Problem { return nil }

@@ -118,6 +118,7 @@ type configRequests struct {
 		Metadata
 		Leaders
 		Tiers
+		ShareGroups
 	}
 	config *Config
 	wall   func() time.Time

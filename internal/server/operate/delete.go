@@ -27,15 +27,18 @@ type Deleted struct {
 
 // DeleteGroups deletes groups without members, and their offsets. Their settings stay.
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted, error) {
-	answers, err := c.adm.DeleteGroups(ctx, names...)
 	var list []Deleted
-	for _, g := range answers.Sorted() {
-		if g.Err != nil {
-			g.Err = fmt.Errorf("delete group %s: %w", g.Group, g.Err)
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		err := atCoordinator(ctx, c, name, func() error {
+			_, err := c.adm.DeleteGroup(ctx, name)
+			return err
+		})
+		if err != nil {
+			err = explainKept(ctx, c, "delete", name, fmt.Errorf("delete group %s: %w", name, err))
 		}
-		list = append(list, Deleted{Name: g.Group, Err: g.Err})
+		list = append(list, Deleted{Name: name, Err: err})
 	}
-	return list, err
+	return list, ctx.Err()
 }
 
 // DeletedGroup describes a group that is deleted.

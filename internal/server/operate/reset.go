@@ -51,6 +51,11 @@ type ResetOffset struct {
 
 // Reset carries out r. The group must have no members.
 func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
+	done, err := r.run(ctx, c)
+	return done, explainKept(ctx, c, "reset", r.Group, err)
+}
+
+func (r *Reset) run(ctx context.Context, c *Cluster) (*ResetResult, error) {
 	g, kind, err := c.describe(ctx, r.Group)
 	switch unknown := errors.Is(err, kerr.GroupIDNotFound); {
 	case unknown && !r.Create:
@@ -90,7 +95,11 @@ func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 
 // send sends offsets to the coordinator, and returns its first refusal.
 func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.Offsets) error {
-	done, err := kind.reset(c, ctx, r.Group, offsets)
+	var done kadm.OffsetResponses
+	err := atCoordinator(ctx, c, r.Group, func() (err error) {
+		done, err = kind.reset(c, ctx, r.Group, offsets)
+		return err
+	})
 	topic := ""
 	for _, o := range done.Sorted() {
 		expected := o.Partition < 0 && errors.Is(o.Err, kerr.UnknownTopicOrPartition)

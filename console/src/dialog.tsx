@@ -1,10 +1,9 @@
 import type { ComponentChildren } from "preact";
-import { useId, useLayoutEffect, useRef } from "preact/hooks";
+import { useEffect, useId, useRef } from "preact/hooks";
 
 interface DialogProps {
   title: string;
   wide?: boolean;
-  class?: string;
   /** Is called once, after the dialog has closed and the focus is back at its button. */
   onClose: () => void;
   children: (close: () => void) => ComponentChildren;
@@ -15,7 +14,7 @@ export function Dialog(props: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const closed = useRef(false);
   const id = useId();
-  useLayoutEffect(() => dialog.current?.showModal(), []);
+  useEffect(() => dialog.current?.showModal(), []);
   // The browser's close event comes later. By then, the next dialog may be open.
   const close = () => {
     if (closed.current) return;
@@ -24,7 +23,7 @@ export function Dialog(props: DialogProps) {
     props.onClose();
   };
   return (
-    <dialog ref={dialog} onClose={close} aria-labelledby={id} class={props.wide ? "wide" : props.class}>
+    <dialog ref={dialog} onClose={close} aria-labelledby={id} class={props.wide ? "wide" : undefined}>
       <h2 id={id}>{props.title}</h2>
       {props.children(close)}
     </dialog>

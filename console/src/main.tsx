@@ -1,8 +1,6 @@
 import { render } from "preact";
-// The common styles come first, so that those of a page can replace them.
-import "./style.css";
-import "./frame.css";
-import "./manage.css";
 import { App } from "./app";
+import "./style.css";
+import "./manage.css";
 
 render(<App />, document.body);

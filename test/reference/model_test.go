@@ -55,8 +55,7 @@ func newModel(t *testing.T) *model {
 
 // renamed has the types whose Go name is that of another type, or says too little without its package.
 var renamed = map[string]string{
-	"schema.Field": "SchemaField",
-	"api.Topic":    "ClusterTopic", "api.Partition": "ClusterPartition", "api.Assignment": "ReplicaAssignment",
+	"api.Topic": "ClusterTopic", "api.Partition": "ClusterPartition", "api.Assignment": "ReplicaAssignment",
 	"api.Transaction": "HangingTransaction", "api.OpenTransaction": "OldestTransaction",
 	"operate.Record": "StoredRecord", "operate.givenRecord": "NewRecord", "operate.givenHeader": "NewHeader",
 }

@@ -13,7 +13,6 @@ import (
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 // maxDecodeWarnings limits the warnings of one command: binary data without a schema can look like many different ids.
@@ -58,7 +57,7 @@ func (f *consumeFlags) decoding(ctx context.Context, format recordFormatter, fin
 
 // AppendRecord implements recordFormatter.
 func (d *decodingFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
-	var parts operate.DecodedParts
+	var parts decodedParts
 	if d.keys {
 		parts.KeyDecoded, parts.KeySchemaID = d.asJSON(rec, "key", rec.Key)
 	}
@@ -66,7 +65,7 @@ func (d *decodingFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
 		parts.ValueDecoded, parts.ValueSchemaID = d.asJSON(rec, "value", rec.Value)
 	}
 	if _, ok := d.format.(jsonFormatter); ok {
-		return operate.AppendJSON(b, rec, parts)
+		return appendJSON(b, rec, parts)
 	}
 	shown := *rec
 	if parts.KeyDecoded != nil {

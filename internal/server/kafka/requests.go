@@ -54,7 +54,6 @@ type offsetRequests struct {
 	*errorCodes
 	*nodes
 	*topicSettings
-	*commands
 	cluster interface {
 		Metadata
 		Mirroring
@@ -89,7 +88,6 @@ type groupRequests struct {
 		Metadata
 		Replicas
 		Mirroring
-		Progress
 	}
 	streams *streamsProblems
 }

@@ -69,10 +69,12 @@ func (r *Reset) run(ctx context.Context, c *Cluster) (*ResetResult, error) {
 		kind = classicKind
 	case r.Share && kind != shareKind:
 		return nil, api.Errorf(api.ErrConflict, "group %s is not a share group: its kind is %s", r.Group, kind.name)
-	case len(g.Members) > 0:
-		return nil, hasMembers("reset group "+r.Group, g)
+	case len(g.Members) == 1:
+		return nil, fmt.Errorf("reset group %s: it has 1 member: %w", r.Group, kerr.NonEmptyGroup)
+	case len(g.Members) > 1:
+		return nil, fmt.Errorf("reset group %s: it has %d members: %w", r.Group, len(g.Members), kerr.NonEmptyGroup)
 	}
-	list, err := planReset(ctx, c, r, kind)
+	list, err := c.planReset(ctx, r, kind)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +125,7 @@ func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.O
 }
 
 // planReset returns the new offset of each partition.
-func planReset(ctx context.Context, c *Cluster, r *Reset, kind *kind) ([]ResetOffset, error) {
+func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetOffset, error) {
 	committed, err := kind.shareStateOf(c, ctx, r.Group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
@@ -135,7 +137,7 @@ func planReset(ctx context.Context, c *Cluster, r *Reset, kind *kind) ([]ResetOf
 	if len(topics) == 0 {
 		return nil, api.Errorf(api.ErrConflict, "group %s has no offsets on any topic", r.Group)
 	}
-	limits, err := limitsOf(ctx, c, r.To, topics)
+	limits, err := c.limitsOf(ctx, r.To, topics)
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +159,7 @@ func planReset(ctx context.Context, c *Cluster, r *Reset, kind *kind) ([]ResetOf
 // resetLimits has the first readable offset of partitions, the first one at the target time, and the end.
 type resetLimits struct{ starts, since, ends kadm.ListedOffsets }
 
-func limitsOf(ctx context.Context, c *Cluster, to Position, topics []string) (*resetLimits, error) {
+func (c *Cluster) limitsOf(ctx context.Context, to Position, topics []string) (*resetLimits, error) {
 	starts, err1 := c.adm.ListStartOffsets(ctx, topics...)
 	ends, err2 := c.adm.ListEndOffsets(ctx, topics...)
 	err := cmp.Or(err1, err2, starts.Error(), ends.Error())

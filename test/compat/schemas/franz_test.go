@@ -3,7 +3,6 @@
 package schemas
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -126,9 +125,7 @@ func jsonCodec(text, importName, importText string) ([]sr.EncodingOpt, error) {
 	}
 	s, err := compiler.Compile(base + "order.json")
 	decode := func(b []byte, into any) error {
-		decoder := json.NewDecoder(bytes.NewReader(b))
-		decoder.UseNumber()
-		if err := decoder.Decode(into); err != nil {
+		if err := json.Unmarshal(b, into); err != nil {
 			return err
 		}
 		return s.Validate(*into.(*map[string]any))

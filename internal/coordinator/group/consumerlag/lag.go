@@ -32,10 +32,9 @@ type Options struct {
 
 // Lag knows the lag of the consumer groups that this node coordinates.
 type Lag struct {
-	opt         Options
-	spans       spans
-	past        lags
-	standstills standstills
+	opt   Options
+	spans spans
+	past  lags
 }
 
 // New returns a Lag that asks no node before Run.
@@ -130,14 +129,10 @@ func (l *Lag) Run(ctx context.Context) {
 // this by at most askTimeout.
 func (l *Lag) Update(ctx context.Context) {
 	l.askSpans(ctx)
-	sum, committed := map[string]int64{}, map[group.CommittedOffset]int64{}
+	sum := map[string]int64{}
 	for o, lag := range l.Offsets() {
 		sum[o.Group] += lag
-		if o.Offset >= 0 {
-			committed[o] = lag
-		}
 	}
-	l.standstills.add(committed)
 	l.past.add(sum)
 }
 

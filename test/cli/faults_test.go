@@ -203,7 +203,8 @@ func (f *faulty) freeze() {
 		f.t.Fatalf("node %d is frozen, and still counts as the leader", node)
 	}
 	f.dev("heal", node)
-	testkit.NoErr(f.t, f.ping(node, time.Minute))
+	// The others leave a silent node out of their metadata, so the client may not know it for a moment.
+	f.Eventually(time.Minute, "the healed node answers", func() error { return f.ping(node, time.Minute) })
 	f.write(f.client)
 }
 

@@ -232,6 +232,7 @@ func TestTransferInSight(t *testing.T) {
 	}
 	c.Wipe(3)
 	c.Restart(3)
+	checkWatch := watch(t, c) // from the start, because the transfer takes only seconds
 	giver := 3 - leader
 	var in, out api.Transfer
 	c.Eventually(10*time.Second, "a transfer is well under way on all nodes", func() error {
@@ -288,7 +289,7 @@ func TestTransferInSight(t *testing.T) {
 			t.Errorf("no %s in node 3's metrics", want)
 		}
 	}
-	watch(t, c)
+	checkWatch()
 	c.Eventually(20*time.Second, "node 3 is whole", func() error { return voters(c, group, 120) })
 	c.Eventually(10*time.Second, "nothing is on its way any more", func() error {
 		v := status(t, c)
@@ -351,28 +352,34 @@ func transferOf(c *harness.Cluster, id int, direction string) (api.Transfer, err
 	return api.Transfer{}, fmt.Errorf("node %d: no transfer %s in %+v", id, direction, all.Transfers)
 }
 
-// watch lets status refresh twice into a file. The file contains no control characters, and Ctrl-C ends it with exit
-// code 0.
-func watch(t *testing.T, c *harness.Cluster) {
+// watch starts status --watch. The function that it returns checks the output, and ends the command.
+func watch(t *testing.T, c *harness.Cluster) func() {
 	t.Helper()
 	file, err := os.CreateTemp(t.TempDir(), "watch")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = file.Close() }()
-	cmd := exec.Command(c.Exe, "status", "--watch", "-o", "wide", "--bootstrap", strings.Join(c.Bootstrap(), ","))
+	t.Cleanup(func() { _ = file.Close() })
+	cmd := exec.CommandContext(t.Context(), c.Exe, "status", "--watch", "-o", "wide", "--bootstrap",
+		strings.Join(c.Bootstrap(), ","))
 	var errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = file, &errs
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+	return func() { endWatch(t, c, cmd, file.Name(), &errs) }
+}
+
+// endWatch checks that status has refreshed without control characters, and that Ctrl-C gives exit code 0.
+func endWatch(t *testing.T, c *harness.Cluster, cmd *exec.Cmd, file string, errs *bytes.Buffer) {
+	t.Helper()
 	var text []byte
-	c.Eventually(10*time.Second, "status refreshes", func() error {
-		if text, err = os.ReadFile(file.Name()); err != nil {
+	c.Eventually(10*time.Second, "status refreshes and shows the transfer", func() (err error) {
+		if text, err = os.ReadFile(file); err != nil {
 			return err
 		}
-		if n := bytes.Count(text, []byte("cluster ")); n < 2 {
-			return fmt.Errorf("printed %d times", n)
+		if bytes.Count(text, []byte("cluster ")) < 2 || !bytes.Contains(text, []byte("transferring")) {
+			return fmt.Errorf("it has printed\n%s", text)
 		}
 		return nil
 	})
@@ -385,7 +392,7 @@ func watch(t *testing.T, c *harness.Cluster) {
 	if bytes.ContainsFunc(text, func(r rune) bool { return r < ' ' && r != '\n' }) {
 		t.Errorf("control characters in a file: %q", text)
 	}
-	for _, want := range []string{"MATCH", "LAG BYTES", "receiving-snapshot", "TRANSFER  FROM  TO", "transferring"} {
+	for _, want := range []string{"MATCH", "LAG BYTES", "receiving-snapshot", "TRANSFER  FROM  TO"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}

@@ -36,7 +36,7 @@ formatters:
     gofumpt:
       module-path: chronik
 run:
-  timeout: 15m
+  timeout: 60m # .ci/run gives the linter the lowest priority
   build-tags: [long, bench]
 issues:
   max-issues-per-linter: 0

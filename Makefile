@@ -162,7 +162,7 @@ compat.azure = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	CHRONIK_TEST_AZURITE=$$dir/node_modules/.bin/azurite-blob $(TEST) -timeout 20m ./test/cluster/objstore -run '^TestAzure'
 # The serializers of five libraries while the registry's leader is killed. One of them needs cc.
 compat.schemas = test/compat/run.sh --install schemas-python schemas-kafkajs schemas-java schemas-go && \
-	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/compat/schemas -run '^TestClients$$'
+	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/compat/schemas -run '^Test(Clients|Encoded)$$'
 # The Helm chart in a real API server, from micromamba. As root, also its pods as processes.
 compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
 	go test -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer|Pods)'
@@ -189,6 +189,7 @@ pictures: ## make the pictures of the web console in docs/images anew (chromium)
 BENCH := mkdir -p tmp && GOTMPDIR='$(or $(GOTMPDIR),$(CURDIR)/tmp)' go test -tags bench -count=1 -v -timeout 2h ./test/bench
 # The least speed of repeated reads, as a share of that of a bare sendfile. Half of their usual speed is below it.
 LEAST_READS := 0.4
+bench.console = CHRONIK_TEST_NIGHTLY=1 go test -tags long -count=1 -v -run '^TestNightlyKeys$$' ./test/console
 bench.disk = $(BENCH) -run '^TestDisk$$'
 bench.fixture = $(BENCH) -run '^TestFixture$$'
 bench.guard = $(BENCH) -run '^Test(Disk|Reads)$$' -rounds 3 -seconds 2 -most 3 -dearest 10 -least-reads $(LEAST_READS)
@@ -203,7 +204,7 @@ bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-st
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
-bench: ## measure (WHAT=disk|fixture|guard|peers|reads|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
+bench: ## measure (WHAT=console|disk|fixture|guard|peers|reads|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

@@ -5,7 +5,7 @@ import { gzipSync } from "node:zlib";
 
 const root = new URL(".", import.meta.url);
 const dist = new URL("../internal/server/console/dist/", root);
-const maxCompressed = 100_000;
+const maxCompressed = 200_000;
 
 async function bundle() {
   const result = await build({
@@ -18,6 +18,8 @@ async function bundle() {
     target: "es2022",
     jsx: "automatic",
     jsxImportSource: "preact",
+    loader: { ".woff2": "file" },
+    assetNames: "[name]",
     legalComments: "none",
     write: false,
   });

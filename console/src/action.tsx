@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { filterBy, useQuery } from "./address";
 import { type ApiError, ask } from "./api";
 import { Dialog } from "./dialog";
 import { Command, Failure, Field, type Risk, RiskConsent } from "./parts";
@@ -15,6 +16,12 @@ export interface ActionProps<Answer> {
   body?: string;
   /** Shows the answer of a dry run. Without it the action has none. */
   preview?: (answer: Answer) => ComponentChildren;
+  /** The request of the dry run, if it is not the path with dry_run=true. */
+  previewPath?: string;
+  /** Tells whether the answer of the dry run forbids the action. */
+  refuses?: (plan: Answer) => boolean;
+  /** An obstacle that may pass. The action repeats its dry run until the obstacle is gone. */
+  waits?: { while: (plan: Answer) => boolean; label: string; status: string };
   /** The text after the action. The answer may have failures. */
   done: string | ((answer: Answer) => string);
   /** Shows the answer of the action in place of the preview. */
@@ -26,7 +33,9 @@ export interface ActionProps<Answer> {
   onDone?: () => void;
   /** Is called when the dialog closes after the action. */
   onClosed?: () => void;
+  /** The action is not possible, for example because its form is not complete. */
   disabled?: boolean;
+  wide?: boolean;
 }
 
 /**
@@ -45,70 +54,113 @@ export function Action<Answer>(props: ActionProps<Answer>) {
   );
 }
 
-/** The question of an action whose button may leave the page before the answer, such as the button of a table's row. */
+/** A button for a dialog that has an address: the page's own with ?action=NAME. */
+export function Opener(props: { name: string; label: string; class?: string; children: (close: () => void) => ComponentChildren }) {
+  const open = useQuery("action") === props.name;
+  return (
+    <>
+      <button class={props.class} onClick={() => filterBy("action", props.name)}>
+        {props.label}
+      </button>
+      {open && props.children(() => filterBy("action", ""))}
+    </>
+  );
+}
+
+/** The pauses in milliseconds between a key and the next preview, and between the dry runs of an action that waits. */
+const [typingPause, waitingPause] = [200, 500];
+
+/**
+ * The question of an action whose button may leave the page before the answer, such as the button of a table's row.
+ * Its children may be a form. The preview then follows the form.
+ */
 export function Question<Answer>(props: ActionProps<Answer> & { close: () => void; children?: ComponentChildren }) {
-  const [plan, setPlan] = useState<Answer>();
-  const [error, setError] = useState<ApiError>();
-  const [state, setState] = useState<"asks" | "runs" | "done">("asks");
+  const { path, body, preview, done, confirm, risk, waits, disabled } = props;
+  const dry = props.previewPath ?? `${path}${path.includes("?") ? "&" : "?"}dry_run=true`;
+  const request = JSON.stringify([dry, body, disabled]);
+  const [{ plan, error, of }, setKnown] = useState<{ plan?: Answer; error?: ApiError; of?: string }>({});
+  const [state, setState] = useState<"asks" | "waits" | "runs" | "done">("asks");
   const [outcome, setOutcome] = useState("");
   const [result, setResult] = useState<ComponentChildren>();
   const [typed, setTyped] = useState("");
   const [accepted, setAccepted] = useState(false);
-  const { path, body, preview, done, confirm, risk } = props;
-  const ready = (!preview || plan !== undefined) && (!confirm || typed.trim() === confirm) && (!risk || accepted);
+  const left = useRef(false);
+  const stopPreview = useRef(() => {});
+  const planned = !preview || (of === request && plan !== undefined && !props.refuses?.(plan));
+  const ready = planned && !disabled && (!confirm || typed.trim() === confirm) && (!risk || accepted);
+  const blocked = plan !== undefined && waits?.while(plan);
+  useEffect(() => () => void (left.current = true), []);
   useEffect(() => {
-    if (!preview) return;
-    const dry = `${path}${path.includes("?") ? "&" : "?"}dry_run=true`;
-    ask<Answer>(dry, "POST", undefined, body).then(setPlan, setError);
-  }, []);
+    if (!preview || state !== "asks") return;
+    if (disabled) return setKnown({});
+    const end = new AbortController();
+    const load = () =>
+      ask<Answer>(dry, "POST", end.signal, body).then(
+        (plan) => end.signal.aborted || setKnown({ plan, of: request }),
+        (error) => end.signal.aborted || setKnown({ error, of: request }),
+      );
+    const timer = setTimeout(load, of ? typingPause : 0);
+    stopPreview.current = () => (clearTimeout(timer), end.abort());
+    return stopPreview.current;
+  }, [request]);
   const run = async () => {
-    setState("runs");
+    stopPreview.current(); // a dry run after the action would fail
     try {
+      setKnown({ plan, of });
+      for (let now = plan; now !== undefined && waits?.while(now); ) {
+        setState("waits");
+        await new Promise((resume) => setTimeout(resume, waitingPause));
+        now = await ask<Answer>(dry, "POST", undefined, body);
+        if (left.current) return;
+        setKnown({ plan: now, of });
+      }
+      setState("runs");
       const answer = await ask<Answer>(path, "POST", undefined, body);
-      setError(undefined);
       setResult(props.result?.(answer));
       setOutcome(typeof done === "string" ? done : done(answer));
       setState("done");
       props.onDone?.();
     } catch (cause) {
-      setError(cause as ApiError);
+      setKnown((known) => ({ ...known, error: cause as ApiError }));
       setState("asks");
     }
   };
   return (
-    <Dialog title={props.title} onClose={() => (props.close(), state === "done" && props.onClosed?.())}>
+    <Dialog title={props.title} wide={props.wide} onClose={() => ((left.current = true), props.close(), state === "done" && props.onClosed?.())}>
       {(close) => (
         <>
           <p>{props.text}</p>
-          {state !== "done" && props.children}
+          {state !== "done" && props.children && (
+            <fieldset class="question" disabled={state !== "asks"}>
+              {props.children}
+            </fieldset>
+          )}
           {risk && state !== "done" && <RiskConsent risk={risk} accepted={accepted} set={setAccepted} />}
           <Failure error={error} />
           {result ?? (preview && plan !== undefined && preview(plan))}
-          {preview && plan === undefined && !error && <p class="quiet">Loading the preview…</p>}
-          <p class="quiet">The same as a command:</p>
-          <Command line={props.command} />
-          {confirm && state !== "done" && (
+          {preview && !disabled && !of && <p class="quiet">Loading the preview…</p>}
+          {!disabled && (
+            <>
+              <p class="quiet">The same as a command:</p>
+              <Command line={props.command} />
+            </>
+          )}
+          {confirm && planned && !disabled && state !== "done" && (
             <div class="fields">
               <Field label="Type the name to confirm" value={typed} set={setTyped} />
             </div>
           )}
-          {state === "done" ? (
-            <footer>
-              <span role="status">{outcome}</span>
-              <button type="button" onClick={close}>
-                Close
+          <footer>
+            <span role="status">{state === "waits" ? waits?.status : outcome}</span>
+            <button type="button" autofocus={!props.children} onClick={close}>
+              {state === "done" ? "Close" : "Cancel"}
+            </button>
+            {state !== "done" && (
+              <button class={confirm ? "primary danger" : "primary"} disabled={state !== "asks" || !ready} onClick={run}>
+                {blocked ? waits?.label : props.label}
               </button>
-            </footer>
-          ) : (
-            <footer>
-              <button type="button" autofocus onClick={close}>
-                Cancel
-              </button>
-              <button class="primary" disabled={state === "runs" || !ready} onClick={run}>
-                {props.label}
-              </button>
-            </footer>
-          )}
+            )}
+          </footer>
         </>
       )}
     </Dialog>

@@ -20,6 +20,10 @@ export function readAddress(): Address {
   return { path: decoded, query: new URLSearchParams(query) };
 }
 
+export const topicLink = (topic: string) => `#/topics/${encodeURIComponent(topic)}`;
+export const groupLink = (group: string) => `#/groups/${encodeURIComponent(group)}`;
+export const subjectLink = (subject: string) => `#/schemas/${encodeURIComponent(subject)}`;
+
 /** The address of the page that is shown. */
 export const Current = createContext<Address>(readAddress());
 

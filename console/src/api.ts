@@ -5,6 +5,8 @@ export class ApiError extends Error {
   constructor(
     readonly status: number,
     message: string,
+    /** The whole answer, if it is JSON. */
+    readonly details?: unknown,
   ) {
     super(message);
   }
@@ -30,9 +32,9 @@ export async function ask<T>(path: string, method: "GET" | "POST" = "GET", signa
   if (response.status === 401 && path !== "/v1/login") dispatchEvent(new Event(loginNeeded));
   if (!response.ok) {
     const text = (await response.text()).trim();
-    // The errors of the schema registry are JSON.
-    const message = response.headers.get("Content-Type")?.includes("json") ? (JSON.parse(text) as { message?: string }).message : text;
-    throw new ApiError(response.status, message || `${response.status} ${response.statusText}`);
+    // The errors of the schema registry and of a search are JSON.
+    const details = response.headers.get("Content-Type")?.includes("json") ? (JSON.parse(text) as { message?: string }) : undefined;
+    throw new ApiError(response.status, (details ? details.message : text) || `${response.status} ${response.statusText}`, details);
   }
   return (await response.json()) as T;
 }

@@ -1,43 +1,58 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Current, readAddress } from "./address";
-import { type ApiError, type Loaded, items, useLoaded } from "./api";
+import { type Loaded, items, useLoaded } from "./api";
 import { Cluster } from "./cluster";
 import { clock, visible, zone } from "./format";
+import { Icon, type IconName } from "./icon";
 import { AccountPage, LoginPage, type LoginState, useLogin } from "./login";
-import { GroupPage, GroupsPage } from "./pages/groups";
+import { GroupPage } from "./pages/group";
+import { GroupsPage } from "./pages/groups";
 import { MirrorTopicPage } from "./pages/mirror-topic";
 import { MirrorsPage } from "./pages/mirrors";
 import { OverviewPage } from "./pages/overview";
 import { SecurityPage } from "./pages/security";
 import { SnapshotsPage } from "./pages/snapshots";
-import { SubjectPage, SubjectsPage } from "./pages/subjects";
-import { TopicPage, TopicsPage } from "./pages/topics";
+import { SubjectPage } from "./pages/subject";
+import { SubjectsPage } from "./pages/subjects";
+import { TopicPage } from "./pages/topic";
+import { TopicsPage } from "./pages/topics";
 import { TransactionsPage } from "./pages/transactions";
 import { TransfersPage } from "./pages/transfers";
-import { Badge } from "./parts";
+import { PaletteButton, type Place } from "./palette";
+import { Empty, type Tone } from "./parts";
 import type { Login, Overview } from "./types";
 
 interface Page {
   name: string;
   title: string;
+  icon: IconName;
   show: (rest: string[], overview: Loaded<Overview>) => preact.ComponentChild;
 }
 
-const pages: Page[] = [
-  { name: "", title: "Overview", show: (_, overview) => <OverviewPage overview={overview} /> },
-  { name: "topics", title: "Topics", show: ([topic, view = ""]) => (topic ? <TopicPage key={topic} topic={topic} view={view} /> : <TopicsPage />) },
-  { name: "groups", title: "Groups", show: ([group]) => (group ? <GroupPage key={group} group={group} /> : <GroupsPage />) },
-  { name: "schemas", title: "Schemas", show: ([subject]) => (subject ? <SubjectPage key={subject} subject={subject} /> : <SubjectsPage />) },
+/** The pages that developers use. They come first. */
+const firstPages: Page[] = [
+  { name: "topics", title: "Topics", icon: "topic", show: ([topic, view = ""]) => (topic ? <TopicPage key={topic} topic={topic} view={view} /> : <TopicsPage />) },
+  { name: "groups", title: "Groups", icon: "group", show: ([group]) => (group ? <GroupPage key={group} group={group} /> : <GroupsPage />) },
+  { name: "schemas", title: "Schemas", icon: "schema", show: ([subject]) => (subject ? <SubjectPage key={subject} subject={subject} /> : <SubjectsPage />) },
+];
+
+const operatorPages: Page[] = [
+  { name: "", title: "Overview", icon: "overview", show: (_, overview) => <OverviewPage overview={overview} /> },
   {
     name: "mirrors",
     title: "Mirrors",
+    icon: "mirror",
     show: ([mirror, topic]) => (mirror && topic ? <MirrorTopicPage key={`${mirror}/${topic}`} mirror={mirror} topic={topic} /> : <MirrorsPage />),
   },
-  { name: "transfers", title: "Transfers", show: () => <TransfersPage /> },
-  { name: "snapshots", title: "Backups", show: () => <SnapshotsPage /> },
-  { name: "transactions", title: "Transactions", show: () => <TransactionsPage /> },
-  { name: "security", title: "Security", show: () => <SecurityPage /> },
+  { name: "transfers", title: "Transfers", icon: "transfer", show: () => <TransfersPage /> },
+  { name: "snapshots", title: "Backups", icon: "backup", show: () => <SnapshotsPage /> },
+  { name: "transactions", title: "Transactions", icon: "transaction", show: () => <TransactionsPage /> },
+  { name: "security", title: "Security", icon: "security", show: () => <SecurityPage /> },
 ];
+
+const pages = [...firstPages, ...operatorPages];
+
+const places = pages.map(({ name, title, icon }): Place => ({ title, icon, kind: "Page", href: `#/${name}` }));
 
 export function App() {
   const [state, setState] = useLogin();
@@ -61,11 +76,11 @@ function Pages({ login, onLogin }: { login: Login; onLogin: (state: LoginState) 
   useEffect(() => {
     if (!first.current) {
       scrollTo(0, 0);
-      main.current?.focus();
+      if (!document.querySelector("dialog[open]")) main.current?.focus({ preventScroll: true });
     }
     first.current = false;
   }, [path]);
-  const account: Page = { name: "login", title: "Login", show: () => <AccountPage login={login} onChange={onLogin} /> };
+  const account: Page = { name: "login", title: "Login", icon: "user", show: () => <AccountPage login={login} onChange={onLogin} /> };
   const page = [...pages, account].find((p) => p.name === route[0]);
   const title = [...route.slice(1).map(visible), page?.title ?? "Not found"].join(" · ");
   useEffect(() => {
@@ -80,7 +95,7 @@ function Pages({ login, onLogin }: { login: Login; onLogin: (state: LoginState) 
         <Bar current={page} overview={overview} login={login} />
         <main ref={main} tabIndex={-1}>
           <Silence overview={overview} />
-          {page ? page.show(route.slice(1), overview) : <p>This page does not exist.</p>}
+          {page ? page.show(route.slice(1), overview) : <NotFound />}
         </main>
         <footer class="zone">Times are in the zone {zone}.</footer>
       </Cluster.Provider>
@@ -88,42 +103,83 @@ function Pages({ login, onLogin }: { login: Login; onLogin: (state: LoginState) 
   );
 }
 
+const NotFound = () => (
+  <Empty icon="search" title="This page does not exist">
+    Check the address, or go to the <a href="#/topics">list of topics</a>.
+  </Empty>
+);
+
 function Bar(props: { current?: Page; overview: Loaded<Overview>; login: Login }) {
-  const { data, error } = props.overview;
   const { user } = props.login;
+  const link = (page: Page) => (
+    <a key={page.name} href={`#/${page.name}`} aria-current={page === props.current ? "page" : undefined}>
+      <Icon name={page.icon} /> {page.title}
+    </a>
+  );
   return (
     <header class="bar">
       <a class="brand" href="#/">
-        <img src="icon.svg" alt="" width="24" height="24" /> Chronik
+        <img src="icon.svg" alt="" width="24" height="24" /> <span class="wordy">Chronik</span>
       </a>
+      <PaletteButton pages={places} />
       <nav aria-label="Pages">
-        {pages.map((page) => (
-          <a key={page.name} href={`#/${page.name}`} aria-current={page === props.current ? "page" : undefined}>
-            {page.title}
-          </a>
-        ))}
+        <div class="first">{firstPages.map(link)}</div>
+        <More current={operatorPages.some((page) => page === props.current)}>
+          <div role="group" aria-labelledby="operator-pages" class="rest">
+            <p id="operator-pages">Cluster</p>
+            {operatorPages.map(link)}
+            {user && (
+              <a class="user" href="#/login" aria-label={`Logged in as ${visible(user)}`}>
+                <Icon name="user" /> <span>{visible(user)}</span>
+              </a>
+            )}
+          </div>
+        </More>
       </nav>
-      {user && (
-        <a class="user" href="#/login" aria-label={`Logged in as ${visible(user)}`}>
-          {visible(user)}
-        </a>
-      )}
-      <span role="status">
-        {error ? (
-          <Silent error={error} />
-        ) : data ? (
-          <Badge tone={data.healthy ? "good" : "bad"}>{data.healthy ? "Healthy" : "Not healthy"}</Badge>
-        ) : null}
-      </span>
+      <div role="status">
+        <Health overview={props.overview} />
+      </div>
     </header>
   );
 }
 
-/** The reason why the state of the cluster is not known. Without the right to see it, a user may still use other pages. */
-function Silent(props: { error: ApiError }) {
-  const { status } = props.error;
-  if (status === 403) return <Badge tone="plain">Health not visible</Badge>;
-  return <Badge tone="bad">{status === 0 ? "No answer" : "Error"}</Badge>;
+/** In a narrow window, this button shows and hides its children. A click or the Escape key hides them, too. */
+function More(props: { current: boolean; children: preact.ComponentChildren }) {
+  const [open, setOpen] = useState(false);
+  const button = useRef<HTMLButtonElement>(null);
+  useEffect(() => {
+    if (!open) return;
+    const end = new AbortController();
+    addEventListener("click", (e) => button.current?.contains(e.target as Node) || setOpen(false), { signal: end.signal });
+    addEventListener("keydown", (e) => e.key === "Escape" && (setOpen(false), button.current?.focus()), { signal: end.signal });
+    return () => end.abort();
+  }, [open]);
+  return (
+    <>
+      <button ref={button} class={props.current ? "more current" : "more"} aria-expanded={open} onClick={() => setOpen(!open)}>
+        <span class="wordy">More pages</span> <Icon name="more" />
+      </button>
+      {props.children}
+    </>
+  );
+}
+
+/** Without the right to see the health of the cluster, a user may still use other pages. */
+function healthOf({ data, error }: Loaded<Overview>): [Tone, IconName, string] | undefined {
+  if (error?.status === 403) return ["plain", "security", "Health not visible"];
+  if (error) return ["bad", "alert", error.status === 0 ? "No answer" : "Error"];
+  if (!data) return undefined;
+  return data.healthy ? ["good", "good", "Healthy"] : ["bad", "alert", "Not healthy"];
+}
+
+function Health({ overview }: { overview: Loaded<Overview> }) {
+  const [tone, icon, text] = healthOf(overview) ?? [];
+  if (!icon) return null;
+  return (
+    <a class={`health ${tone}`} href="#/">
+      <Icon name={icon} /> <span class="wordy">{text}</span>
+    </a>
+  );
 }
 
 /** If the node of this page does not answer, the consoles of the other nodes still do. */

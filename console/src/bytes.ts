@@ -1,4 +1,5 @@
 import { visibleLines } from "./format";
+import { indent, isJSON } from "./json";
 
 export const views = ["automatic", "text", "JSON", "integer", "hex"] as const;
 export type View = (typeof views)[number];
@@ -48,35 +49,7 @@ export const possibleInteger = (content: Content): string | undefined =>
 /** Longer JSON is shown as it is, because its indented form can be 80 times as long. */
 const maxIndented = 1_000_000;
 
-function asJSON(text: string): string | undefined {
-  if (text.length > maxIndented || !/^\s*[[{]/.test(text)) return undefined;
-  try {
-    JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-  return indent(text);
-}
-
-/** Indents JSON and changes no other byte, so that long numbers keep all digits. */
-export function indent(json: string): string {
-  let depth = 0;
-  const line = () => `\n${"  ".repeat(Math.min(depth, 40))}`;
-  return json.replace(/"(?:[^"\\]|\\.)*"|[{[]\s*[}\]]|[{}[\],:]|\s+/g, (token) => {
-    if (/^\s/.test(token)) return "";
-    if (token === ",") return `,${line()}`;
-    if (token === ":") return ": ";
-    if (token === "{" || token === "[") {
-      depth++;
-      return token + line();
-    }
-    if (token === "}" || token === "]") {
-      depth--;
-      return line() + token;
-    }
-    return token;
-  });
-}
+const isNested = (text: string) => text.length <= maxIndented && /^\s*[[{]/.test(text) && isJSON(text);
 
 export const hex = (bytes: Uint8Array): string[] => Array.from(bytes, (b) => b.toString(16).padStart(2, "0"));
 
@@ -107,7 +80,11 @@ function asWanted(content: Content, view: View): string | undefined {
 /** Long content has several parts, because a browser needs seconds to lay out a megabyte. */
 export interface Shown {
   parts: number;
+  /** The parts are lines of hex. */
+  dump?: boolean;
   part: (n: number) => string;
+  /** The content for the clipboard: text with its hidden characters, or else hex. */
+  all: () => string;
 }
 
 const partCharacters = 100_000;
@@ -117,11 +94,19 @@ const partBytes = 32 * 1024;
 export function show(content: Content, view: View): Shown {
   const plain = asWanted(content, view);
   const partsOf = (length: number, step: number) => Math.max(1, Math.ceil(length / step));
-  if (plain === undefined) return { parts: partsOf(content.bytes.length, partBytes), part: (n) => dump(content.bytes, n * partBytes, (n + 1) * partBytes) };
-  const text = (view !== "text" && asJSON(plain)) || plain;
+  const { bytes } = content;
+  if (plain === undefined) return { dump: true, parts: partsOf(bytes.length, partBytes), part: (n) => dump(bytes, n * partBytes, (n + 1) * partBytes), all: () => hex(bytes).join(" ") };
+  const text = view !== "text" && isNested(plain) ? indent(plain) : plain;
   // A part does not begin with the second half of a character.
   const start = (n: number) => n * partCharacters + (/[\udc00-\udfff]/.test(text.charAt(n * partCharacters)) ? 1 : 0);
-  return { parts: partsOf(text.length, partCharacters), part: (n) => visibleLines(text.slice(start(n), start(n + 1))) };
+  return { parts: partsOf(text.length, partCharacters), part: (n) => visibleLines(text.slice(start(n), start(n + 1))), all: () => text };
+}
+
+/** Returns content as JSON if it is short enough for colours and folding. */
+export function shortJSON(content: Content, view: View): string | undefined {
+  const text = view === "text" ? undefined : asWanted(content, view);
+  if (!text || text.length > 3 * partCharacters) return undefined;
+  return isNested(text) || (text === content.json && isJSON(text)) ? text : undefined;
 }
 
 /** Shows the beginning of content on one line. Three dots stand for the rest. */
@@ -129,4 +114,13 @@ export function line(content: Content, view: View): string {
   const text = asWanted(content, view);
   if (text === undefined) return hex(content.bytes.subarray(0, 100)).join(" ") + (content.bytes.length > 100 ? " …" : "") || "(empty)";
   return visibleLines(text.slice(0, 300)).replace(/\s+/g, " ") + (text.length > 300 ? "…" : "") || "(empty)";
+}
+
+/** Lets the browser save a file. */
+export function save(name: string, parts: BlobPart[]) {
+  const link = document.createElement("a");
+  link.href = URL.createObjectURL(new Blob(parts, { type: "application/octet-stream" }));
+  link.download = name;
+  link.click();
+  URL.revokeObjectURL(link.href);
 }

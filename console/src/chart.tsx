@@ -15,7 +15,7 @@ interface ChartProps {
   format: (value: number) => string;
 }
 
-const height = 170;
+const height = 150;
 
 /** A young cluster has few values, so the chart begins with the first of them, but at least five minutes ago. */
 function range(u: uPlot, min: number, max: number): [number, number] {
@@ -24,19 +24,22 @@ function range(u: uPlot, min: number, max: number): [number, number] {
   return [Math.max(min, Math.min(first, max - 300)), max];
 }
 
+/** The first line has an area below it. Two more digits in its hexadecimal color make that transparent. */
+const series = (color: string, i: number): uPlot.Series => ({ stroke: color, fill: i === 0 ? `${color}14` : undefined, width: 1.75, points: { show: false } });
+
 /** Draws the chart. point is called with the position in times under the mouse, or null. */
 function plot(target: HTMLElement, props: ChartProps, point: (at: number | null) => void): uPlot {
   const style = getComputedStyle(target);
   const color = (name: string) => style.getPropertyValue(name);
-  const axis = { stroke: color("--quiet"), grid: { stroke: color("--line"), width: 1 }, ticks: { show: false }, font: "12px system-ui" };
+  const axis = { stroke: color("--quiet"), grid: { stroke: color("--line"), width: 1 }, ticks: { show: false }, font: `11px ${style.fontFamily}` };
   return new uPlot(
     {
       width: target.clientWidth,
       height,
-      series: [{}, ...props.lines.map((_, i) => ({ stroke: color(`--series-${i + 1}`), width: 2, points: { show: false } }))],
+      series: [{}, ...props.lines.map((_, i) => series(color(`--series-${i + 1}`), i))],
       scales: { x: { range }, y: { range: (_, __, max) => [0, Math.max(max, 1) * 1.1] } },
       axes: [
-        { ...axis, size: 28, space: 70, incrs: [60, 120, 300, 600, 900, 1800, 3600], values: (_, times) => times.map((t) => clockAt(t).slice(0, 5)) },
+        { ...axis, grid: { show: false }, size: 28, space: 70, incrs: [60, 120, 300, 600, 900, 1800, 3600], values: (_, times) => times.map((t) => clockAt(t).slice(0, 5)) },
         { ...axis, size: 70, values: (_, values) => values.map(props.format) },
       ],
       cursor: { y: false, drag: { x: false, y: false } },
@@ -75,6 +78,7 @@ export function Chart(props: ChartProps) {
       chart.current = plot(target, latest.current, setPointed);
     };
     draw();
+    void document.fonts.ready.then(() => target.isConnected && draw());
     const resized = new ResizeObserver(() => chart.current?.setSize({ width: target.clientWidth, height }));
     resized.observe(target);
     const dark = matchMedia("(prefers-color-scheme: dark)");

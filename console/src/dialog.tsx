@@ -1,9 +1,10 @@
 import type { ComponentChildren } from "preact";
-import { useEffect, useId, useRef } from "preact/hooks";
+import { useId, useLayoutEffect, useRef } from "preact/hooks";
 
 interface DialogProps {
   title: string;
   wide?: boolean;
+  class?: string;
   /** Is called once, after the dialog has closed and the focus is back at its button. */
   onClose: () => void;
   children: (close: () => void) => ComponentChildren;
@@ -14,7 +15,7 @@ export function Dialog(props: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const closed = useRef(false);
   const id = useId();
-  useEffect(() => dialog.current?.showModal(), []);
+  useLayoutEffect(() => dialog.current?.showModal(), []);
   // The browser's close event comes later. By then, the next dialog may be open.
   const close = () => {
     if (closed.current) return;
@@ -23,7 +24,7 @@ export function Dialog(props: DialogProps) {
     props.onClose();
   };
   return (
-    <dialog ref={dialog} onClose={close} aria-labelledby={id} class={props.wide ? "wide" : undefined}>
+    <dialog ref={dialog} onClose={close} aria-labelledby={id} class={props.wide ? "wide" : props.class}>
       <h2 id={id}>{props.title}</h2>
       {props.children(close)}
     </dialog>

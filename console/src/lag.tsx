@@ -2,10 +2,9 @@ import { useMemo } from "preact/hooks";
 import { type Loaded, items, useLoaded, withQuery } from "./api";
 import { Chart } from "./chart";
 import { brief, count } from "./format";
-import { Failure, Pending, Section } from "./parts";
+import { Failure, Pending, Section, type Tone } from "./parts";
+import { Spark, type Values } from "./spark";
 import type { LagHistory } from "./types";
-
-type Values = (number | null)[];
 
 /** The lag of one group in the last hour, or that of all groups in the last five minutes. */
 export const useLagHistory = (group?: string): Loaded<LagHistory> => useLoaded(withQuery("/v1/groups/history", { group }), 10);
@@ -19,23 +18,13 @@ const known = (values: Values) => values.filter((v) => v !== null);
 /** By how many records the lag has grown. */
 export const growth = (values: Values): number => (known(values).at(-1) ?? 0) - (known(values)[0] ?? 0);
 
-const [width, height] = [90, 20];
-
-/** A small line of the lag, and its change in words. */
-export function Trend({ values }: { values: Values }) {
-  if (known(values).length < 2) return <span class="quiet">no values yet</span>;
-  const highest = Math.max(1, ...known(values));
-  const line = values.map((v, i) => {
-    if (v === null) return "";
-    const [x, y] = [(width * i) / (values.length - 1), 1 + (height - 2) * (1 - v / highest)];
-    return `${typeof values[i - 1] === "number" ? "L" : "M"}${x.toFixed(1)} ${y.toFixed(1)}`;
-  });
+/** A small chart of the lag, and its change in words. */
+export function Trend({ values, tone }: { values: Values; tone?: Tone }) {
+  if (known(values).length < 2) return <span class="trend quiet">no values yet</span>;
   const change = growth(values);
   return (
-    <span class="trend">
-      <svg width={width} height={height} aria-hidden="true">
-        <path d={line.join("")} />
-      </svg>
+    <span class="trend quiet">
+      <Spark values={values} tone={tone ?? (values.some(Boolean) ? undefined : "plain")} />
       {change === 0 ? "unchanged" : `${count(Math.abs(change))} ${change > 0 ? "more" : "less"}`}
     </span>
   );

@@ -107,7 +107,7 @@ export function LoginPage(props: { state: LoginState; onLogin: (login: Login) =>
   return (
     <main class="login">
       <h1>
-        <img src="icon.svg" alt="" width="32" height="32" /> Log in to Chronik
+        <img src="icon.svg" alt="" width="44" height="44" /> Log in to Chronik
       </h1>
       <section>
         {props.state.ended && <p role="status">Your login has ended.</p>}

@@ -1,6 +1,8 @@
 import { render } from "preact";
-import { App } from "./app";
+// The common styles come first, so that those of a page can replace them.
 import "./style.css";
+import "./frame.css";
 import "./manage.css";
+import { App } from "./app";
 
 render(<App />, document.body);

@@ -1,8 +1,81 @@
 import type { ComponentChildren } from "preact";
-import { useId, useState } from "preact/hooks";
+import { useId, useMemo, useState } from "preact/hooks";
 import { filterBy, useQuery } from "./address";
 import { type ApiError, items } from "./api";
-import { count, zone } from "./format";
+import { count, counted, zone } from "./format";
+import { Icon, type IconName } from "./icon";
+
+interface HeadingProps {
+  title: string;
+  /** The list to which the page belongs. */
+  parent?: { title: string; href: string };
+  /** The number of items in the list of the page, and their name in the singular. */
+  count?: number;
+  noun?: string;
+  /** Badges beside the title. */
+  children?: ComponentChildren;
+  actions?: ComponentChildren;
+  /** A line below the title. */
+  about?: ComponentChildren;
+}
+
+export const PageHeading = (props: HeadingProps) => (
+  <div class="heading">
+    {props.parent && (
+      <a class="parent" href={props.parent.href}>
+        {props.parent.title}
+      </a>
+    )}
+    <h1>{props.title}</h1>
+    {!!props.count && <Badge tone="plain">{counted(props.count, props.noun ?? "item")}</Badge>}
+    {props.children}
+    {props.actions && <div class="actions row">{props.actions}</div>}
+    {props.about && <p class="about">{props.about}</p>}
+  </div>
+);
+
+/** Links to the views of one thing. */
+export const Tabs = (props: { label: string; tabs: { title: string; href: string; current: boolean }[] }) => (
+  <nav aria-label={props.label} class="tabs">
+    {props.tabs.map((tab) => (
+      <a key={tab.href} href={tab.href} aria-current={tab.current ? "page" : undefined}>
+        {tab.title}
+      </a>
+    ))}
+  </nav>
+);
+
+interface EmptyProps {
+  icon: IconName;
+  title: string;
+  /** The next step in words, as a button, and as a command. */
+  children?: ComponentChildren;
+  action?: ComponentChildren;
+  command?: string;
+}
+
+/** Stands in place of a list without items. */
+export const Empty = (props: EmptyProps) => (
+  <div class="empty">
+    <Icon name={props.icon} />
+    <strong>{props.title}</strong>
+    {props.children && <p>{props.children}</p>}
+    {props.action}
+    {props.command && <Command line={props.command} />}
+  </div>
+);
+
+/** The main figures of a page, each a Stat. */
+export const Stats = (props: { children: ComponentChildren }) => <dl class="stats">{props.children}</dl>;
+
+export const Stat = (props: { label: string; tone?: Tone; note?: ComponentChildren; children: ComponentChildren }) => (
+  <div class={props.tone}>
+    <dt>{props.label}</dt>
+    <dd>
+      {props.children} {props.note && <small>{props.note}</small>}
+    </dd>
+  </div>
+);
 
 export function Section(props: { title: string; aside?: ComponentChildren; children: ComponentChildren }) {
   const id = useId();
@@ -17,7 +90,7 @@ export function Section(props: { title: string; aside?: ComponentChildren; child
   );
 }
 
-export type Tone = "good" | "warning" | "bad" | "plain";
+export type Tone = "good" | "warning" | "bad" | "plain" | "info";
 
 export const Badge = (props: { tone: Tone; children: ComponentChildren }) => (
   <span class={`badge ${props.tone}`}>{props.children}</span>
@@ -66,9 +139,11 @@ export interface Column<Row> {
   number?: boolean;
   /** A name or text of any length, which is broken anywhere; or the column that takes the rest of the width. */
   width?: "name" | "rest";
+  /** A phone leaves the column out. */
+  minor?: boolean;
 }
 
-const classOf = (column: { number?: boolean; width?: string }) => (column.number ? "number" : column.width);
+const classOf = <Row,>(column: Column<Row>) => `${column.number ? "number" : (column.width ?? "")}${column.minor ? " minor" : ""}`;
 
 const pageSize = 100;
 
@@ -79,7 +154,16 @@ interface TableProps<Row> {
   rowKey: (row: Row) => string | number;
   /** The text in which the filter searches. Without it there is no filter. The filter is in the address of the page. */
   search?: (row: Row) => string;
-  empty: string;
+  /** A sentence, or an Empty. */
+  empty: ComponentChildren;
+  /** Controls beside the filter. With them, or with true, a short list has its filter, too. */
+  tools?: ComponentChildren;
+  /** How many rows are shown at first. With fewer, the filter answers a key sooner. */
+  firstRows?: number;
+  /** Marks a row that needs attention. A cell must say why. */
+  rowTone?: (row: Row) => "bad" | "warning" | undefined;
+  /** Where a click on the row leads. For the keyboard, a cell must have the same link. */
+  rowLink?: (row: Row) => string;
 }
 
 /**
@@ -90,26 +174,28 @@ export function Table<Row>(props: TableProps<Row>) {
   const [sorted, setSorted] = useState<{ column: number; down: boolean }>();
   const filterName = props.label.toLowerCase().replaceAll(" ", "-");
   const filter = useQuery(filterName);
-  const [limit, setLimit] = useState(pageSize);
-  const rows = arrange(props, sorted, filter);
-  if (!props.rows?.length) return <p class="quiet">{props.empty}</p>;
+  const [limit, setLimit] = useState(props.firstRows ?? pageSize);
+  const all = items(props.rows);
+  const ordered = useMemo(() => sort(all, sorted && props.columns[sorted.column]?.order, sorted?.down), [all, sorted, props.columns]);
+  const { search } = props;
+  const wanted = filter.toLowerCase();
+  const rows = search && wanted ? ordered.filter((row) => search(row).toLowerCase().includes(wanted)) : ordered;
+  if (all.length === 0 && !props.tools) return typeof props.empty === "string" ? <p class="quiet">{props.empty}</p> : <>{props.empty}</>;
   return (
     <>
-      {props.search && (props.rows.length > 5 || filter) && (
-        <input
-          type="search"
-          placeholder="Filter"
-          aria-label={`Filter ${props.label}`}
-          value={filter}
-          onInput={(e) => filterBy(filterName, e.currentTarget.value)}
-        />
+      {search && (all.length > 5 || filter || props.tools) && (
+        <div class="tools">
+          <input type="search" placeholder="Filter" aria-label={`Filter ${props.label}`} value={filter} onInput={(e) => filterBy(filterName, e.currentTarget.value)} />
+          {props.tools}
+          <span role="status">{filter && `${count(rows.length)} of ${count(all.length)}`}</span>
+        </div>
       )}
       <div class="scroll" tabIndex={0} role="region" aria-label={props.label}>
-        <table aria-label={props.label} role="table">
+        <table aria-label={props.label} role="table" class="cards">
           <thead role="rowgroup">
             <tr role="row">
               {props.columns.map((column, i) => (
-                <Heading
+                <ColumnHeading
                   key={column.title}
                   column={column}
                   direction={sorted?.column === i ? (sorted.down ? "descending" : "ascending") : undefined}
@@ -120,13 +206,7 @@ export function Table<Row>(props: TableProps<Row>) {
           </thead>
           <tbody role="rowgroup">
             {rows.slice(0, limit).map((row) => (
-              <tr key={props.rowKey(row)} role="row">
-                {props.columns.map((column) => (
-                  <td key={column.title} role="cell" class={classOf(column)} data-title={column.title}>
-                    {column.cell(row)}
-                  </td>
-                ))}
-              </tr>
+              <TableRow key={props.rowKey(row)} row={row} columns={props.columns} tone={props.rowTone?.(row)} link={props.rowLink?.(row)} />
             ))}
           </tbody>
         </table>
@@ -141,20 +221,30 @@ export function Table<Row>(props: TableProps<Row>) {
   );
 }
 
-function arrange<Row>(props: TableProps<Row>, sorted: { column: number; down: boolean } | undefined, filter: string): Row[] {
-  const { search } = props;
-  const wanted = filter.toLowerCase();
-  const rows = search && wanted ? items(props.rows).filter((row) => search(row).toLowerCase().includes(wanted)) : [...items(props.rows)];
-  const order = sorted && props.columns[sorted.column]?.order;
-  if (!sorted || !order) return rows;
-  rows.sort((a, b) => {
-    const [x, y] = [order(a), order(b)];
-    return x < y ? -1 : x > y ? 1 : 0;
-  });
-  return sorted.down ? rows.reverse() : rows;
+function sort<Row>(rows: Row[], order: Column<Row>["order"], down?: boolean): Row[] {
+  if (!order) return rows;
+  const keyed = rows.map((row) => ({ row, key: order(row) }));
+  keyed.sort((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0) * (down ? -1 : 1));
+  return keyed.map(({ row }) => row);
 }
 
-function Heading<Row>(props: { column: Column<Row>; direction?: "ascending" | "descending"; onSort: () => void }) {
+function TableRow<Row>({ row, columns, tone, link }: { row: Row; columns: Column<Row>[]; tone?: string; link?: string }) {
+  const follow = (e: MouseEvent) => {
+    const taken = (e.target as Element).closest("a, button, input, label, dialog") || getSelection()?.toString();
+    if (link && !taken) location.hash = link;
+  };
+  return (
+    <tr role="row" class={`${tone ?? ""}${link ? " leads" : ""}`} onClick={link ? follow : undefined}>
+      {columns.map((column) => (
+        <td key={column.title} role="cell" class={classOf(column)} data-title={column.title}>
+          {column.cell(row)}
+        </td>
+      ))}
+    </tr>
+  );
+}
+
+function ColumnHeading<Row>(props: { column: Column<Row>; direction?: "ascending" | "descending"; onSort: () => void }) {
   const { title, order } = props.column;
   return (
     <th scope="col" role="columnheader" class={classOf(props.column)} aria-sort={props.direction}>
@@ -242,7 +332,7 @@ export function Copyable(props: { text: string; label: string }) {
 }
 
 /** Browsers offer the clipboard only to pages with https:// or a loopback address. */
-async function copyText(text: string) {
+export async function copyText(text: string) {
   if (navigator.clipboard) return navigator.clipboard.writeText(text);
   const area = document.createElement("textarea");
   area.value = text;

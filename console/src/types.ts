@@ -364,6 +364,14 @@ export interface Committed {
   queue?: Queue;
   /** `queue_unknown` is the reason why numbers of `queue` are unknown. */
   queue_unknown?: string;
+  /** `still_seconds` is the time for which a consumer group has had lag here without moving its offset, in steps of 10 seconds. It begins again when the coordinator changes. */
+  still_seconds?: number;
+  /** `stuck`: a record waits, and the offset has not moved for a minute. A slow consumer gets twice its recent pause, and at most 10 minutes. */
+  stuck?: boolean;
+  /** `waiting` is known for up to 32 partitions with lag, first for those that stand still. */
+  waiting?: WaitingRecord;
+  /** `waiting_unknown` is the reason why the waiting record was not found. */
+  waiting_unknown?: string;
 }
 
 /** Compaction describes the compaction of a partition. Only the leader has it, and only for topics with cleanup.policy=compact. */
@@ -501,6 +509,14 @@ export interface Decoded {
   error?: string;
 }
 
+/** DeletedGroup describes a group that is deleted. */
+export interface DeletedGroup {
+  group: string;
+  /** `topics` are those on which it had offsets, as far as the user may describe them. */
+  topics: string[] | null;
+  dry_run: boolean;
+}
+
 /** DeletedTopic is a topic with the size that it had. */
 export interface DeletedTopic {
   topic: string;
@@ -515,6 +531,8 @@ export interface DeletedTopic {
   cold_bytes?: number;
   /** the number of the other partitions */
   silent_partitions?: number;
+  /** `written` is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed. */
+  written?: number;
   dry_run: boolean;
   /** `warning` names a gap in the backup of the topic. */
   warning?: string;
@@ -573,6 +591,22 @@ export interface Drills {
   /** `last_failed` is the end of the last drill that has failed, and `problem` its cause. A good drill may have followed. */
   last_failed?: string;
   problem?: string;
+}
+
+/** Emptied describes the removal of all records of a topic. */
+export interface Emptied {
+  topic: string;
+  /** `records` is the number of removed offsets. Markers of transactions and gaps count, too. */
+  records: number;
+  partitions: EmptiedPartition[] | null;
+  dry_run: boolean;
+}
+
+/** EmptiedPartition has the first offset of a partition before and after the removal. */
+export interface EmptiedPartition {
+  partition: number;
+  before: number;
+  after: number;
 }
 
 /** Epochs count the changes of a group. */
@@ -647,6 +681,8 @@ export interface Group {
   coordinator: number;
   /** `lag` is absent if it is unknown or not wanted. */
   lag?: number;
+  /** `stuck` comes with the lag. It is absent if no partition is stuck. */
+  stuck?: Stuck;
 }
 
 /** GroupDetail describes a group. */
@@ -1363,23 +1399,25 @@ export interface Rebalance {
 
 /** Records is the answer of a search. */
 export interface Records {
-  /** `records` are in the order of their time; those of the latest position have the newest first. */
+  /** `records` are in the order of their time; order=newest and the latest position have the newest first. */
   records: StoredRecord[] | null;
   /** `scanned` is the number of records that were read. */
   scanned: number;
   /** `scanned_bytes` is the size of their keys and values. */
   scanned_bytes: number;
-  /** `left` is the number of offsets from `next` to the ends, and `skipped` the number that a live search has left out. */
+  /** `left` is the number of offsets that remain after `next`, and `skipped` the number that a live search has left out. */
   left: number;
   skipped?: number;
   next: string;
+  /** `ends` is there with order=newest. As the parameter next of a live search, it gives the records that are newer. */
+  ends?: string;
   /** `end`: there was no further record. */
   end: boolean;
   /** `errors` are those of partitions whose records are missing. */
   errors?: PartitionError[];
   /** `warnings` name the reasons why the filter may have missed records. */
   warnings?: string[];
-  /** `partial`: a limit has ended the search for the latest records, so newer ones may be missing. */
+  /** `partial`: a limit has ended the search for the latest records, so newer ones may be missing. With order=newest, they are on the next pages. */
   partial?: boolean;
   /** `doubts` count the records that the filter could not check in full. */
   doubts?: Doubt[];
@@ -1387,6 +1425,9 @@ export interface Records {
   absent?: string[];
   /** `schemas`: a key or value that was read has a schema. */
   schemas?: boolean;
+  /** `text` has the records of a request with export, and `exported` is their number. */
+  text?: string;
+  exported?: number;
 }
 
 /** Refusal is a kind of access that the ACLs do not allow, with the number of times that a client has asked for it. */
@@ -1650,6 +1691,37 @@ export interface RetriedLetter {
   error?: string;
 }
 
+/** SchemaField is a field of the values of a schema. */
+export interface SchemaField {
+  /** `path` has the names of the decoded JSON. items[].sku is in the elements of an array, and prices.*.amount in the values of a map. */
+  path: string;
+  /** `type` is a description for people. */
+  type: string;
+  /** `required` means that JSON with the object around the field needs the field, too. */
+  required: boolean;
+  /** `default` is JSON. */
+  default?: string;
+  doc?: string;
+  /** `symbols` are the first values of an enum. */
+  symbols?: string[];
+}
+
+/** SchemaShape describes the values of a schema. */
+export interface SchemaShape {
+  /** `subject` and `version` are missing if the schema was chosen by its id. */
+  subject?: string;
+  version?: number;
+  id: number;
+  format: string;
+  /** `message` is the Protobuf message that `example` and `fields` describe. `messages` are all that a record can have. */
+  message?: string;
+  messages?: string[];
+  /** `example` is JSON that fits the schema. If none was found, it is empty, and `warnings` has the reason. */
+  example: string;
+  fields: SchemaField[] | null;
+  warnings?: string[];
+}
+
 /** Security is how a node is protected, for 'chronik security check'. */
 export interface Security {
   node: number;
@@ -1671,6 +1743,9 @@ export interface Sent {
   partition: number;
   offset: number;
   dry_run: boolean;
+  /** `key_schema_id` and `value_schema_id` are the ids of the schemas with which JSON was encoded. */
+  key_schema_id?: number;
+  value_schema_id?: number;
   /** `warnings` name the parts of the input that have no effect, and reasons why consumers may fail to read the record. */
   warnings?: string[];
 }
@@ -1686,6 +1761,22 @@ export interface ShortProblem {
   nodes?: number[];
   groups?: string[];
   group_count: number;
+}
+
+/** Skipped describes the skip of a record. */
+export interface Skipped {
+  group: string;
+  topic: string;
+  partition: number;
+  /** `offset` is that of the record. `before` and `after` are the committed offsets. */
+  offset: number;
+  before: number;
+  after: number;
+  /** `members` must stop before the record can be skipped. Only a dry run succeeds with members. */
+  members: Member[] | null;
+  /** `copy` is the place of the copy, if one is wanted. */
+  copy?: Sent;
+  dry_run: boolean;
 }
 
 /** SkippedTopic is a topic of the source that a mirror cannot copy. */
@@ -1745,6 +1836,19 @@ export interface StoredRecord {
   value_decoded?: Decoded;
   /** `transaction` is empty for a record that a consumer with read_committed gets, or will get. */
   transaction?: Outcome;
+  /** `cells` has the text of each column that the request names. It is cut like the value. */
+  cells?: string[];
+}
+
+/** Stuck sums up the stuck partitions of a group. */
+export interface Stuck {
+  partitions: number;
+  /** The other fields are about the partition that has stood still for the longest time. */
+  topic: string;
+  partition: number;
+  /** `offset` is that of the waiting record. If that is not known, it is the committed one. */
+  offset: number;
+  seconds: number;
 }
 
 /** TakenCheckpoints are the checkpoints that all nodes have written on request. */
@@ -1789,6 +1893,8 @@ export interface Topic {
   cold_bytes?: number;
   /** the number of the other partitions */
   silent_partitions?: number;
+  /** `written` is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed. */
+  written?: number;
 }
 
 /** TopicDetail describes a topic. */
@@ -1825,6 +1931,29 @@ export interface TopicOrigin {
   /** `topic` is the name of the source, if it exists in this cluster. */
   topic?: string;
   at: string;
+}
+
+/** TopicSchemas has the schemas for the records of a topic. */
+export interface TopicSchemas {
+  /** `key` and `value` are null if the topic has no subject for them, or if `warnings` has another reason. */
+  key: SchemaShape | null;
+  value: SchemaShape | null;
+  warnings?: string[];
+}
+
+/** TopicSetting explains a setting of topics. */
+export interface TopicSetting {
+  name: string;
+  doc: string;
+  /** `choices` are the allowed values, if there are only a few. cleanup.policy is a list of them. */
+  choices?: string[];
+  /** `no_effect`: the setting is accepted only for clients that set it. */
+  no_effect?: boolean;
+}
+
+/** TopicSettings has the settings that a topic can have. */
+export interface TopicSettings {
+  settings: TopicSetting[] | null;
 }
 
 /** TopicStorage says where the records of a topic are, and what they cost. Prices are in US dollars, at common list prices of S3. */
@@ -1958,6 +2087,18 @@ export interface Waiting {
   problem?: string;
 }
 
+/** WaitingRecord is the next record of a group in a partition. Markers of transactions, aborted records and gaps may lie between the committed offset and it. */
+export interface WaitingRecord {
+  /** `offset` is -1 if the lag consists only of such offsets. */
+  offset: number;
+  /** `age_seconds` is the age of the record by its timestamp. It is -1 if that is missing or in the future. */
+  age_seconds: number;
+  /** `open_transaction`: the record belongs to an open transaction, so consumers with read_committed wait for the end of that. */
+  open_transaction?: boolean;
+  /** `aborted_offset` is the offset of the first aborted record before it. Only consumers with read_uncommitted get that one. */
+  aborted_offset?: number;
+}
+
 /** WayBack describes the copy of a promoted topic's new records to the source. */
 export interface WayBack {
   /** `step` is "copying", "ended", or one of a revert: "catching up", "draining", "moving groups" and "reverted". */
@@ -1986,4 +2127,16 @@ export interface WayBackPartition {
   late_records: number;
   reason?: string;
   problem?: string;
+}
+
+/** WhereError is the reason why a search cannot be understood. */
+export interface WhereError {
+  /** `message` has the position, the reason and the example. */
+  message: string;
+  /** `position` is that of the first wrong character. It counts code points from 1, and is behind the last one if something is missing at the end. */
+  position: number;
+  /** `length` is the number of code points that are wrong. */
+  length: number;
+  /** `example` is a right search of the same kind. */
+  example: string;
 }

@@ -628,6 +628,50 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/topic-settings:
+    get:
+      tags: [Topics]
+      operationId: getTopicSettings
+      summary: Explain the settings that a topic can have
+      description: 'Right: any login.'
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicSettings'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/topics/{topic}/empty:
+    post:
+      tags: [Topics]
+      operationId: postTopicsTopicEmpty
+      summary: Remove all records of a topic
+      description: |-
+        The topic keeps its settings, and its offsets go on. A topic that is only compacted is refused.
+
+        Right: Delete on the topic.
+      parameters:
+        - name: topic
+          in: path
+          description: The name of the topic.
+          required: true
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Emptied'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/delete:
     post:
       tags: [Topics]
@@ -660,7 +704,7 @@ paths:
       operationId: getTopicsTopicRecords
       summary: Read or search the records of a topic
       description: |-
-        A record must meet all conditions: `key`, `contains`, `regex`, `field` and `header`. One request reads a limited amount. To go on, repeat it with `next` until the answer has `end`.
+        A record must meet all conditions: `where`, `key`, `contains`, `regex`, `field` and `header`. One request reads a limited amount. To go on, repeat it with `next` until the answer has `end`.
 
         Right: Read on the topic.
       parameters:
@@ -669,6 +713,14 @@ paths:
           description: The name of the topic.
           required: true
           schema: {type: string}
+        - name: before
+          in: query
+          description: With `order=newest`, begin before this offset, time or duration in place of the end.
+          schema: {type: string}
+        - name: column
+          in: query
+          description: A name as in `where`. Each record gets its text in `cells`. With `export=csv`, it is a column.
+          schema: {type: array, items: {type: string}}
         - name: contains
           in: query
           description: A text in the key, in the value, or in the value of a header.
@@ -677,13 +729,17 @@ paths:
           in: query
           description: Add the JSON of keys and values that have a schema.
           schema: {type: boolean}
+        - name: export
+          in: query
+          description: '`csv` or `jsonl`. The answer has the whole records in `text`, as `chronik consume --decode` prints them with `--csv` or `--json`. Only the answer without `next` has the first line of CSV.'
+          schema: {type: string}
         - name: field
           in: query
           description: A field of a value that is JSON or has a schema, as `customer.name=Ada`. A path alone means that it exists.
           schema: {type: array, items: {type: string}}
         - name: from
           in: query
-          description: Where to begin. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`. `latest` returns the newest records. The default is `earliest` with a condition, and `latest` without one.
+          description: Where to begin. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`. `latest` returns the newest records. The default is `earliest` with a condition, and `latest` without one. With `order=newest`, it is where the search stops.
           schema: {type: string}
         - name: header
           in: query
@@ -713,6 +769,10 @@ paths:
           in: query
           description: The field `next` of the previous answer.
           schema: {type: string}
+        - name: order
+          in: query
+          description: '`newest` reads backwards from the end, and `next` then leads to older records. `oldest` reads forwards. It excludes `live`.'
+          schema: {type: string}
         - name: partition
           in: query
           description: Read only this partition.
@@ -721,13 +781,22 @@ paths:
           in: query
           description: A regular expression for the key, the value, or the value of a header.
           schema: {type: string}
+        - name: where
+          in: query
+          description: Plain text, or conditions such as `status = PAID and total > 990`. docs/search.md describes them.
+          schema: {type: string}
       responses:
         "200":
           description: Success.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Records'}
-        "400": {$ref: '#/components/responses/WrongParameter'}
+        "400":
+          description: A parameter is wrong.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/WhereError'}
+            text/plain: {}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
@@ -736,9 +805,9 @@ paths:
       operationId: postTopicsTopicRecords
       summary: Send a record
       description: |-
-        The body has at most 4 MiB. An unknown field or parameter is an error.
+        The body has at most 4 MiB. An unknown field or parameter is an error. JSON that does not fit its schema sends nothing, and the error names the field.
 
-        Right: Write on the topic.
+        Right: Write on the topic. A schema of another topic needs Describe on that one.
       parameters:
         - name: topic
           in: path
@@ -749,6 +818,10 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: encode
+          in: query
+          description: 'The parts that are JSON and get a schema: `key`, `value` or `key,value`. The schema is that of the body, or that of the original bytes, or the newest version of `TOPIC-key` or `TOPIC-value`.'
+          schema: {type: string}
         - name: partition
           in: query
           description: The partition for the record. Without it, the key chooses the partition.
@@ -776,8 +849,8 @@ paths:
     post:
       tags: [Records]
       operationId: postTopicsTopicRecordsAgain
-      summary: Send a stored record to its partition once more
-      description: 'Right: Read and Write on the topic.'
+      summary: Send a stored record once more
+      description: 'Right: Read on the topic, and Write on the topic that gets the copy.'
       parameters:
         - name: topic
           in: path
@@ -798,6 +871,10 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: to
+          in: query
+          description: Another topic for the copy, in which the key chooses the partition. Without it, the partition stays.
+          schema: {type: string}
         - name: uncommitted
           in: query
           description: Send the record even if its original belongs to an aborted or open transaction.
@@ -808,6 +885,78 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Sent'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/topics/{topic}/schemas:
+    get:
+      tags: [Records]
+      operationId: getTopicsTopicSchemas
+      summary: Show the schemas of a topic's keys and values, with their fields and examples
+      description: |-
+        They are the newest versions of the subjects `TOPIC-key` and `TOPIC-value`.
+
+        Right: Describe on the topic.
+      parameters:
+        - name: topic
+          in: path
+          description: The name of the topic.
+          required: true
+          schema: {type: string}
+        - name: key_message
+          in: query
+          description: The Protobuf message of the key. The default is the first one.
+          schema: {type: string}
+        - name: key_schema_id
+          in: query
+          description: The id of another schema for the key.
+          schema: {type: integer, minimum: 1, maximum: 2147483647}
+        - name: value_message
+          in: query
+          description: The Protobuf message of the value. The default is the first one.
+          schema: {type: string}
+        - name: value_schema_id
+          in: query
+          description: The id of another schema for the value.
+          schema: {type: integer, minimum: 1, maximum: 2147483647}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/TopicSchemas'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/subjects/{subject}/versions/{version}/fields:
+    get:
+      tags: [Records]
+      operationId: getSubjectsSubjectVersionsVersionFields
+      summary: Show the fields of a schema, and an example
+      description: 'Right: Describe on the topic of the subject.'
+      parameters:
+        - name: subject
+          in: path
+          description: The name of the subject.
+          required: true
+          schema: {type: string}
+        - name: version
+          in: path
+          description: The number of the version, or `latest`.
+          required: true
+          schema: {type: string}
+        - name: message
+          in: query
+          description: The Protobuf message. The default is the first one.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SchemaShape'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
@@ -834,6 +983,27 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
+    post:
+      tags: [Records]
+      operationId: postRegistryPath
+      summary: Register or check a schema
+      description: |-
+        The node answers any POST request of Confluent's API here, also without `registry.listen`. An example is `/v1/registry/subjects/orders-value/versions`.
+
+        Right: The same as at the address of the registry.
+      parameters:
+        - name: path
+          in: path
+          description: The rest of the path. It may have slashes.
+          required: true
+          schema: {type: string}
+      responses:
+        "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+        4XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+        5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/groups:
     get:
       tags: [Groups]
@@ -843,8 +1013,12 @@ paths:
       parameters:
         - name: lag
           in: query
-          description: Add the lag of each group.
+          description: Add the lag of each group, and its stuck partitions.
           schema: {type: boolean}
+        - name: topic
+          in: query
+          description: List only the groups that read this topic or have offsets on it, with their lag there.
+          schema: {type: string}
       responses:
         "200":
           description: Success.
@@ -860,12 +1034,20 @@ paths:
       tags: [Groups]
       operationId: getGroupsDescribe
       summary: Get the members and the lag of a group
-      description: 'Right: Describe on the group and on its topics.'
+      description: 'Right: Describe on the group and on its topics. The waiting records need Read on the topics.'
       parameters:
         - name: group
           in: query
           description: The name of the consumer group or share group.
           required: true
+          schema: {type: string}
+        - name: partition
+          in: query
+          description: List only the partitions with this number.
+          schema: {type: integer, minimum: 0, maximum: 2147483647}
+        - name: topic
+          in: query
+          description: List only the partitions of this topic.
           schema: {type: string}
       responses:
         "200":
@@ -1059,11 +1241,6 @@ paths:
           description: The name of the topic.
           required: true
           schema: {type: string}
-        - name: to
-          in: query
-          description: The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`.
-          required: true
-          schema: {type: string}
         - name: dry_run
           in: query
           description: Check the request and show its result, but change nothing.
@@ -1071,6 +1248,14 @@ paths:
         - name: partitions
           in: query
           description: Change only these partitions, such as `0,3`.
+          schema: {type: string}
+        - name: shift_by
+          in: query
+          description: In place of `to`, move each committed offset by this number. A negative one goes back.
+          schema: {type: integer, minimum: -9223372036854775807, default: 0}
+        - name: to
+          in: query
+          description: The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`.
           schema: {type: string}
       responses:
         "200":
@@ -1097,9 +1282,89 @@ paths:
           description: The name of the consumer group or share group.
           required: true
           schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+        - name: shift_by
+          in: query
+          description: In place of `to`, move each committed offset by this number. A negative one goes back.
+          schema: {type: integer, minimum: -9223372036854775807, default: 0}
         - name: to
           in: query
           description: The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ResetResult'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/groups/skip:
+    post:
+      tags: [Groups]
+      operationId: postGroupsSkip
+      summary: Move a consumer group past its waiting record
+      description: |-
+        The group must still stand at the record, and must have no members. A dry run also succeeds with members, and lists them.
+
+        Right: Read on the group and on the topic, and Write on the topic of the copy.
+      parameters:
+        - name: group
+          in: query
+          description: The name of the consumer group or share group.
+          required: true
+          schema: {type: string}
+        - name: topic
+          in: query
+          description: The name of the topic.
+          required: true
+          schema: {type: string}
+        - name: partition
+          in: query
+          description: The partition of the record.
+          required: true
+          schema: {type: integer, minimum: 0, maximum: 2147483647}
+        - name: offset
+          in: query
+          description: The offset of the record, as `waiting` in the description of the group has it.
+          required: true
+          schema: {type: integer, minimum: 0}
+        - name: copy_to
+          in: query
+          description: Copy the key, the value and the headers to this topic first. If that fails, nothing is skipped.
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Skipped'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/groups/delete:
+    post:
+      tags: [Groups]
+      operationId: postGroupsDelete
+      summary: Delete a group with its offsets
+      description: |-
+        The group must have no members. Its settings stay.
+
+        Right: Delete on the group.
+      parameters:
+        - name: group
+          in: query
+          description: The name of the consumer group or share group.
           required: true
           schema: {type: string}
         - name: dry_run
@@ -1111,7 +1376,7 @@ paths:
           description: Success.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/ResetResult'}
+              schema: {$ref: '#/components/schemas/DeletedGroup'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
@@ -3103,6 +3368,19 @@ components:
         queue_unknown:
           description: '`queue_unknown` is the reason why numbers of `queue` are unknown.'
           type: string
+        still_seconds:
+          description: '`still_seconds` is the time for which a consumer group has had lag here without moving its offset, in steps of 10 seconds. It begins again when the coordinator changes.'
+          type: integer
+          format: int64
+        stuck:
+          description: '`stuck`: a record waits, and the offset has not moved for a minute. A slow consumer gets twice its recent pause, and at most 10 minutes.'
+          type: boolean
+        waiting:
+          description: '`waiting` is known for up to 32 partitions with lag, first for those that stand still.'
+          $ref: '#/components/schemas/WaitingRecord'
+        waiting_unknown:
+          description: '`waiting_unknown` is the reason why the waiting record was not found.'
+          type: string
     Compaction:
       description: Compaction describes the compaction of a partition. Only the leader has it, and only for topics with cleanup.policy=compact.
       type: object
@@ -3284,6 +3562,17 @@ components:
         error:
           description: '`error` is the reason why there is no `json`.'
           type: string
+    DeletedGroup:
+      description: DeletedGroup describes a group that is deleted.
+      type: object
+      required: [group, topics, dry_run]
+      properties:
+        group: {type: string}
+        topics:
+          description: '`topics` are those on which it had offsets, as far as the user may describe them.'
+          type: [array, "null"]
+          items: {type: string}
+        dry_run: {type: boolean}
     DeletedTopic:
       description: DeletedTopic is a topic with the size that it had.
       type: object
@@ -3303,6 +3592,10 @@ components:
           format: int64
         silent_partitions:
           description: the number of the other partitions
+          type: integer
+          format: int64
+        written:
+          description: '`written` is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed.'
           type: integer
           format: int64
         dry_run: {type: boolean}
@@ -3384,6 +3677,26 @@ components:
           type: string
           format: date-time
         problem: {type: string}
+    Emptied:
+      description: Emptied describes the removal of all records of a topic.
+      type: object
+      required: [topic, records, partitions, dry_run]
+      properties:
+        topic: {type: string}
+        records:
+          description: '`records` is the number of removed offsets. Markers of transactions and gaps count, too.'
+          type: integer
+          format: int64
+        partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/EmptiedPartition'}}
+        dry_run: {type: boolean}
+    EmptiedPartition:
+      description: EmptiedPartition has the first offset of a partition before and after the removal.
+      type: object
+      required: [partition, before, after]
+      properties:
+        partition: {type: integer, format: int32}
+        before: {type: integer, format: int64}
+        after: {type: integer, format: int64}
     Epochs:
       description: Epochs count the changes of a group.
       type: object
@@ -3485,6 +3798,9 @@ components:
           description: '`lag` is absent if it is unknown or not wanted.'
           type: integer
           format: int64
+        stuck:
+          description: '`stuck` comes with the lag. It is absent if no partition is stuck.'
+          $ref: '#/components/schemas/Stuck'
     GroupDetail:
       description: GroupDetail describes a group.
       type: object
@@ -4098,17 +4414,25 @@ components:
           description: '`key` is the key as text. `key_base64` is for other bytes.'
         key_base64: {type: [string, "null"], contentEncoding: base64}
         value:
-          description: '`value` is the value as text, or null for a tombstone. `value_base64` is for other bytes.'
+          description: '`value` is the value as text, or null for a tombstone. `value_base64` is for other bytes. A key or value that is to be encoded may have both: the text is its JSON, and the bytes are the original.'
         value_base64: {type: [string, "null"], contentEncoding: base64}
         tombstone: {type: [boolean, "null"]}
         headers: {type: [array, "null"], items: {$ref: '#/components/schemas/NewHeader'}}
-        key_schema_id:
-          description: '`key_schema_id`, `key_decoded`, `value_schema_id` and `value_decoded` are only compared with the bytes. Chronik does not encode JSON with a schema.'
-          type: [integer, "null"]
-          format: int32
-        key_decoded: {}
-        value_schema_id: {type: [integer, "null"], format: int32}
+        key_decoded:
+          description: '`key_decoded` and `value_decoded` are the JSON of a part with a schema. If the part is to be encoded, they are sent, and its bytes are the original. Otherwise they and the ids are only compared with the bytes.'
         value_decoded: {}
+        key_schema_id: {type: [integer, "null"], format: int32}
+        value_schema_id: {type: [integer, "null"], format: int32}
+        key_subject:
+          description: '`key_subject`, `key_version`, `value_subject` and `value_version` choose the schema of a part that is encoded. They take precedence over its id.'
+          type: string
+        key_version: {type: integer, format: int32}
+        value_subject: {type: string}
+        value_version: {type: integer, format: int32}
+        key_message:
+          description: '`key_message` and `value_message` name the Protobuf message of a part that is encoded.'
+          type: string
+        value_message: {type: string}
         transaction:
           description: '`transaction` is the outcome of the original''s transaction, unless that is committed.'
           $ref: '#/components/schemas/Outcome'
@@ -4534,7 +4858,7 @@ components:
       required: [records, scanned, scanned_bytes, left, next, end]
       properties:
         records:
-          description: '`records` are in the order of their time; those of the latest position have the newest first.'
+          description: '`records` are in the order of their time; order=newest and the latest position have the newest first.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/StoredRecord'}
         scanned:
@@ -4546,11 +4870,14 @@ components:
           type: integer
           format: int64
         left:
-          description: '`left` is the number of offsets from `next` to the ends, and `skipped` the number that a live search has left out.'
+          description: '`left` is the number of offsets that remain after `next`, and `skipped` the number that a live search has left out.'
           type: integer
           format: int64
         skipped: {type: integer, format: int64}
         next: {type: string}
+        ends:
+          description: '`ends` is there with order=newest. As the parameter next of a live search, it gives the records that are newer.'
+          type: string
         end:
           description: '`end`: there was no further record.'
           type: boolean
@@ -4563,7 +4890,7 @@ components:
           type: array
           items: {type: string}
         partial:
-          description: '`partial`: a limit has ended the search for the latest records, so newer ones may be missing.'
+          description: '`partial`: a limit has ended the search for the latest records, so newer ones may be missing. With order=newest, they are on the next pages.'
           type: boolean
         doubts:
           description: '`doubts` count the records that the filter could not check in full.'
@@ -4576,6 +4903,10 @@ components:
         schemas:
           description: '`schemas`: a key or value that was read has a schema.'
           type: boolean
+        text:
+          description: '`text` has the records of a request with export, and `exported` is their number.'
+          type: string
+        exported: {type: integer, format: int64}
     Refusal:
       description: Refusal is a kind of access that the ACLs do not allow, with the number of times that a client has asked for it.
       type: object
@@ -4940,6 +5271,48 @@ components:
         error:
           description: '`error` is the reason why the job cannot be sent. Its letter keeps waiting.'
           type: string
+    SchemaField:
+      description: SchemaField is a field of the values of a schema.
+      type: object
+      required: [path, type, required]
+      properties:
+        path:
+          description: '`path` has the names of the decoded JSON. items[].sku is in the elements of an array, and prices.*.amount in the values of a map.'
+          type: string
+        type:
+          description: '`type` is a description for people.'
+          type: string
+        required:
+          description: '`required` means that JSON with the object around the field needs the field, too.'
+          type: boolean
+        default:
+          description: '`default` is JSON.'
+          type: string
+        doc: {type: string}
+        symbols:
+          description: '`symbols` are the first values of an enum.'
+          type: array
+          items: {type: string}
+    SchemaShape:
+      description: SchemaShape describes the values of a schema.
+      type: object
+      required: [id, format, example, fields]
+      properties:
+        subject:
+          description: '`subject` and `version` are missing if the schema was chosen by its id.'
+          type: string
+        version: {type: integer, format: int32}
+        id: {type: integer, format: int32}
+        format: {type: string}
+        message:
+          description: '`message` is the Protobuf message that `example` and `fields` describe. `messages` are all that a record can have.'
+          type: string
+        messages: {type: array, items: {type: string}}
+        example:
+          description: '`example` is JSON that fits the schema. If none was found, it is empty, and `warnings` has the reason.'
+          type: string
+        fields: {type: [array, "null"], items: {$ref: '#/components/schemas/SchemaField'}}
+        warnings: {type: array, items: {type: string}}
     Security:
       description: Security is how a node is protected, for 'chronik security check'.
       type: object
@@ -4970,6 +5343,11 @@ components:
         partition: {type: integer, format: int32}
         offset: {type: integer, format: int64}
         dry_run: {type: boolean}
+        key_schema_id:
+          description: '`key_schema_id` and `value_schema_id` are the ids of the schemas with which JSON was encoded.'
+          type: integer
+          format: int32
+        value_schema_id: {type: integer, format: int32}
         warnings:
           description: '`warnings` name the parts of the input that have no effect, and reasons why consumers may fail to read the record.'
           type: array
@@ -4991,6 +5369,28 @@ components:
           items: {type: integer, format: int32}
         groups: {type: array, items: {type: string}}
         group_count: {type: integer, format: int64}
+    Skipped:
+      description: Skipped describes the skip of a record.
+      type: object
+      required: [group, topic, partition, offset, before, after, members, dry_run]
+      properties:
+        group: {type: string}
+        topic: {type: string}
+        partition: {type: integer, format: int32}
+        offset:
+          description: '`offset` is that of the record. `before` and `after` are the committed offsets.'
+          type: integer
+          format: int64
+        before: {type: integer, format: int64}
+        after: {type: integer, format: int64}
+        members:
+          description: '`members` must stop before the record can be skipped. Only a dry run succeeds with members.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/Member'}
+        copy:
+          description: '`copy` is the place of the copy, if one is wanted.'
+          $ref: '#/components/schemas/Sent'
+        dry_run: {type: boolean}
     SkippedTopic:
       description: SkippedTopic is a topic of the source that a mirror cannot copy.
       type: object
@@ -5068,6 +5468,25 @@ components:
         transaction:
           description: '`transaction` is empty for a record that a consumer with read_committed gets, or will get.'
           $ref: '#/components/schemas/Outcome'
+        cells:
+          description: '`cells` has the text of each column that the request names. It is cut like the value.'
+          type: array
+          items: {type: string}
+    Stuck:
+      description: Stuck sums up the stuck partitions of a group.
+      type: object
+      required: [partitions, topic, partition, offset, seconds]
+      properties:
+        partitions: {type: integer, format: int64}
+        topic:
+          description: The other fields are about the partition that has stood still for the longest time.
+          type: string
+        partition: {type: integer, format: int32}
+        offset:
+          description: '`offset` is that of the waiting record. If that is not known, it is the committed one.'
+          type: integer
+          format: int64
+        seconds: {type: integer, format: int64}
     TakenCheckpoints:
       description: TakenCheckpoints are the checkpoints that all nodes have written on request.
       type: object
@@ -5128,6 +5547,10 @@ components:
           description: the number of the other partitions
           type: integer
           format: int64
+        written:
+          description: '`written` is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed.'
+          type: integer
+          format: int64
     TopicDetail:
       description: TopicDetail describes a topic.
       type: object
@@ -5173,6 +5596,36 @@ components:
           description: '`topic` is the name of the source, if it exists in this cluster.'
           type: string
         at: {type: string, format: date-time}
+    TopicSchemas:
+      description: TopicSchemas has the schemas for the records of a topic.
+      type: object
+      required: [key, value]
+      properties:
+        key:
+          description: '`key` and `value` are null if the topic has no subject for them, or if `warnings` has another reason.'
+          anyOf: [{$ref: '#/components/schemas/SchemaShape'}, {type: "null"}]
+        value: {anyOf: [{$ref: '#/components/schemas/SchemaShape'}, {type: "null"}]}
+        warnings: {type: array, items: {type: string}}
+    TopicSetting:
+      description: TopicSetting explains a setting of topics.
+      type: object
+      required: [name, doc]
+      properties:
+        name: {type: string}
+        doc: {type: string}
+        choices:
+          description: '`choices` are the allowed values, if there are only a few. cleanup.policy is a list of them.'
+          type: array
+          items: {type: string}
+        no_effect:
+          description: '`no_effect`: the setting is accepted only for clients that set it.'
+          type: boolean
+    TopicSettings:
+      description: TopicSettings has the settings that a topic can have.
+      type: object
+      required: [settings]
+      properties:
+        settings: {type: [array, "null"], items: {$ref: '#/components/schemas/TopicSetting'}}
     TopicStorage:
       description: TopicStorage says where the records of a topic are, and what they cost. Prices are in US dollars, at common list prices of S3.
       type: object
@@ -5355,6 +5808,26 @@ components:
         problem:
           description: '`problem` is the error of the last attempt, if that failed.'
           type: string
+    WaitingRecord:
+      description: WaitingRecord is the next record of a group in a partition. Markers of transactions, aborted records and gaps may lie between the committed offset and it.
+      type: object
+      required: [offset, age_seconds]
+      properties:
+        offset:
+          description: '`offset` is -1 if the lag consists only of such offsets.'
+          type: integer
+          format: int64
+        age_seconds:
+          description: '`age_seconds` is the age of the record by its timestamp. It is -1 if that is missing or in the future.'
+          type: integer
+          format: int64
+        open_transaction:
+          description: '`open_transaction`: the record belongs to an open transaction, so consumers with read_committed wait for the end of that.'
+          type: boolean
+        aborted_offset:
+          description: '`aborted_offset` is the offset of the first aborted record before it. Only consumers with read_uncommitted get that one.'
+          type: integer
+          format: int64
     WayBack:
       description: WayBack describes the copy of a promoted topic's new records to the source.
       type: object
@@ -5398,3 +5871,22 @@ components:
         late_records: {type: integer, format: int64}
         reason: {type: string}
         problem: {type: string}
+    WhereError:
+      description: WhereError is the reason why a search cannot be understood.
+      type: object
+      required: [message, position, length, example]
+      properties:
+        message:
+          description: '`message` has the position, the reason and the example.'
+          type: string
+        position:
+          description: '`position` is that of the first wrong character. It counts code points from 1, and is behind the last one if something is missing at the end.'
+          type: integer
+          format: int64
+        length:
+          description: '`length` is the number of code points that are wrong.'
+          type: integer
+          format: int64
+        example:
+          description: '`example` is a right search of the same kind.'
+          type: string

@@ -38,6 +38,10 @@ func TestConsumeAroundTransactions(t *testing.T) {
 		}
 	}
 	do("later", "produce t")
+	if got := do("", "consume t --newest-first --json --where offset=2"); !strings.HasSuffix(got,
+		`"value":"aborted","transaction":"aborted"}] `) {
+		t.Errorf("the mark of a record: %s", got)
+	}
 	const all, at = "--from-beginning --exit-at-end ", "--partition 0 --max 1 --isolation read_uncommitted --offset "
 	for flags, want := range map[string]string{
 		all + "--isolation read_committed": "0 [committed] chronik: warning: open transactions hide the last " +
@@ -50,7 +54,12 @@ func TestConsumeAroundTransactions(t *testing.T) {
 		at + "2 --exact-offset":    "0 [aborted] ",
 		at + "1 --exact-offset":    "1 [] chronik: error: t-0 has no record at offset 1",
 		at + "6 --exact-offset":    "1 [] chronik: error: t-0 has no record at offset 6",
-		"--exact-offset":           "2 [] chronik: error: --exact-offset needs --offset",
+		"--newest-first":           "0 [later open aborted committed] chronik: warning: records of an open transaction",
+		"--newest-first --isolation read_committed --max 2": "0 [later committed] chronik: warning: records of an " +
+			"open transaction were left out",
+		"--newest-first --before 2": "0 [committed] ",
+		"--newest-first --group g":  "2 [] chronik: error: --newest-first excludes --group",
+		"--exact-offset":            "2 [] chronik: error: --exact-offset needs --offset",
 	} {
 		got := do("", "consume t "+flags)
 		if !strings.HasPrefix(got, want) || strings.HasSuffix(want, "] ") && got != want {

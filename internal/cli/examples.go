@@ -29,6 +29,7 @@ echo '42;paid' | chronik produce orders --key-separator ';'
 echo '{"key":"42","value":null}' | chronik produce orders --input json
 printf '43\n44\n' | chronik produce orders --transactional-id payments
 chronik consume orders --from-beginning --exit-at-end --format '%k %v'
+chronik consume orders --newest-first --where 'key = c-7' --max 10
 chronik consume orders --group billing --max 1
 chronik topic describe orders
 chronik topic compact prices --wait
@@ -43,6 +44,8 @@ chronik group describe billing
 chronik group describe billing --members
 chronik group reset billing --topic orders --to 2h --dry-run
 chronik group reset billing --topic orders --shift-by -1
+chronik group skip billing --topic orders --partition 2 --dry-run
+chronik group skip billing --topic orders --partition 2 --offset 812 --copy-to orders.failed --wait 10m
 chronik group delete billing
 chronik group alter jobs --config share.auto.offset.reset=earliest
 chronik group settings jobs
@@ -87,6 +90,7 @@ chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0
 chronik cluster rebalance --dry-run
 chronik bench produce orders --seconds 2
 chronik topic clone orders orders-test
+chronik topic empty orders --dry-run
 chronik topic delete orders
 chronik dev move-leader --topic orders --partition 0 --to 2
 chronik dev move-coordinator --group billing

@@ -7,7 +7,7 @@ package schema
 //     because two references often contain the same type.
 //   - avro_print.go writes the layout of Java's Schema.toString. Types of references stay names.
 //   - avro_compare.go has the rules of the specification's section "Schema Resolution".
-//   - avro_decode.go turns a value into plain JSON.
+//   - avro_decode.go turns a value into plain JSON, and avro_encode.go turns that JSON into a value.
 
 import (
 	"fmt"

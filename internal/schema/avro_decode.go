@@ -21,6 +21,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -41,7 +42,14 @@ type avroDecoder struct {
 	in    []byte
 	out   []byte
 	limit int
-	way   []string // the fields around the current value; it stays as it is after an error
+	way   []string // the fields around an error, the innermost first
+	// only has the fields that are printed; nil: all.
+	only *Fields
+}
+
+func newAvroDecoder(buffer, payload []byte) avroDecoder {
+	limit := min(maxJSONOutput, avroOutputBase+avroOutputPerByte*len(payload))
+	return avroDecoder{in: payload, out: buffer[:0], limit: limit}
 }
 
 func (s *avroSchema) Decode(payload []byte) ([]byte, error) {
@@ -50,8 +58,7 @@ func (s *avroSchema) Decode(payload []byte) ([]byte, error) {
 
 // DecodeInto is Decode with the memory of buffer for the result. A search decodes millions of values with one buffer.
 func (s *avroSchema) DecodeInto(buffer, payload []byte) ([]byte, error) {
-	d := avroDecoder{in: payload, out: buffer[:0], way: make([]string, 0, 4)}
-	d.limit = min(maxJSONOutput, avroOutputBase+avroOutputPerByte*len(payload))
+	d := newAvroDecoder(buffer, payload)
 	var err error
 	if s.root.kind == avroBytes { // Confluent's serializers write such a value without its length.
 		err = d.binary(s.root, int64(len(payload)))
@@ -63,7 +70,7 @@ func (s *avroSchema) DecodeInto(buffer, payload []byte) ([]byte, error) {
 	}
 	if err != nil {
 		at := s.place()
-		for _, name := range d.way {
+		for _, name := range slices.Backward(d.way) {
 			at = at.to(".", name)
 		}
 		return nil, at.errorf("%w", err)
@@ -131,7 +138,11 @@ func (d *avroDecoder) value(t *avroType, depth int) error {
 	case avroArray:
 		return d.blocks(t, "[]", depth)
 	case avroMap:
-		return d.blocks(t, "{}", depth)
+		only := d.only
+		d.only = nil // a path may end at one of its keys
+		err := d.blocks(t, "{}", depth)
+		d.only = only
+		return err
 	default:
 		return d.numbered(t, depth)
 	}
@@ -243,14 +254,24 @@ func (d *avroDecoder) binary(t *avroType, n int64) error {
 
 func (d *avroDecoder) record(t *avroType, depth int) error {
 	d.out = append(d.out, '{')
+	only := d.only
 	for i := range t.fields {
 		f := &t.fields[i]
-		d.out = appendJSONKey(d.out, f.name)
-		d.way = append(d.way, f.name)
-		if err := d.value(f.typ, depth+1); err != nil {
+		if only != nil && slices.Contains(only.last, f.name) {
+			d.only = nil
+		}
+		var err error
+		if d.only == nil || slices.Contains(only.inner, f.name) {
+			d.out = appendJSONKey(d.out, f.name)
+			err = d.value(f.typ, depth+1)
+		} else {
+			err = d.skip(f.typ, depth+1)
+		}
+		if err != nil {
+			d.way = append(d.way, f.name)
 			return err
 		}
-		d.way = d.way[:len(d.way)-1]
+		d.only = only
 	}
 	d.out = append(d.out, '}')
 	return nil
@@ -260,11 +281,7 @@ func (d *avroDecoder) record(t *avroType, depth int) error {
 func (d *avroDecoder) blocks(t *avroType, brackets string, depth int) error {
 	d.out = append(d.out, brackets[0])
 	for {
-		count, err := d.long()
-		if count < 0 { // The size of the block follows, for readers that skip it.
-			count = -max(count, -math.MaxInt64)
-			_, err = d.long()
-		}
+		count, err := d.blockCount()
 		if err != nil || count == 0 {
 			d.out = append(d.out, brackets[1])
 			return err
@@ -275,6 +292,16 @@ func (d *avroDecoder) blocks(t *avroType, brackets string, depth int) error {
 			}
 		}
 	}
+}
+
+// blockCount reads the beginning of a block, and returns the number of its items.
+func (d *avroDecoder) blockCount() (int64, error) {
+	count, err := d.long()
+	if count < 0 { // The size of the block follows, for readers that skip it.
+		count = -max(count, -math.MaxInt64)
+		_, err = d.long()
+	}
+	return count, err
 }
 
 func (d *avroDecoder) item(t *avroType, depth int) error {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"math"
 	"strings"
@@ -86,6 +87,18 @@ func avroPayload(t testing.TB, c map[string]string) []byte {
 	return payload
 }
 
+// checkSkipped checks that skip takes the same bytes for a value as Decode does.
+func checkSkipped(t *testing.T, s Schema, payload []byte) {
+	root := s.(*avroSchema).root
+	d := newAvroDecoder(nil, payload)
+	skipped := d.skip(root, 0) == nil && len(d.in) == 0
+	_, err := s.Decode(payload)
+	tooLarge := err != nil && strings.Contains(err.Error(), "bytes as JSON")
+	if skipped != (err == nil) && !tooLarge && root.kind != avroBytes {
+		t.Errorf("%.100s: %.100x is skipped: %v, and Decode says %v", s.Text(), payload, skipped, err)
+	}
+}
+
 func TestAvroValues(t *testing.T) {
 	eachCase(t, "avro_values.txt", func(c map[string]string) {
 		s, payload := parsedOf(t, Avro, c["schema"]), avroPayload(t, c)
@@ -93,6 +106,7 @@ func TestAvroValues(t *testing.T) {
 		if string(out) != c["json"] || err != nil && err.Error() != c["error"] {
 			t.Errorf("schema: %s\njson: %s\nerror: %v\nwant: %s%s", c["schema"], out, err, c["json"], c["error"])
 		}
+		checkSkipped(t, s, payload)
 		if err != nil || strings.HasPrefix(s.Text(), `"bytes"`) {
 			return
 		}
@@ -133,6 +147,7 @@ func TestAvroValuesThatClaimTooMuch(t *testing.T) {
 			t.Errorf("%.100s: got %v, want %s", c.schema, err, c.want)
 		}
 		done()
+		checkSkipped(t, parsedOf(t, Avro, c.schema), c.payload)
 	}
 }
 
@@ -166,6 +181,12 @@ func FuzzAvroValue(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string, payload []byte) {
 		if s, err := Parse(sourceOf(Avro, text)); err == nil {
 			checkFuzzedValue(t, s, payload)
+			checkSkipped(t, s, payload)
+			var fields Fields
+			fields.Add("a.b")
+			if out, err := s.(*avroSchema).DecodeFields(nil, payload, &fields); err == nil && !json.Valid(out) {
+				t.Errorf("the field a.b of %x: %s", payload, out)
+			}
 		}
 	})
 }

@@ -1,5 +1,5 @@
-// Package schema parses, prints and compares schemas of Avro, JSON Schema and Protobuf, and decodes values with them.
-// It does no I/O. The first file of each format explains its rules.
+// Package schema parses, prints and compares schemas of Avro, JSON Schema and Protobuf, and decodes and encodes values
+// with them. It does no I/O. The first file of each format explains its rules.
 //
 // The other packages of this area use it:
 //

@@ -9,6 +9,7 @@ package schema
 //     it finds no proof. json_objects.go and json_branches.go have the proofs for properties and for anyOf and oneOf.
 //   - json_trials.go has the proofs that try several ways, and json_lenient.go the exceptions of the policy LENIENT.
 //   - json_same.go finds the parts that have not changed. They need no proof.
+//   - json_validate.go checks a document, and json_example.go makes one.
 //
 // The canonical text only loses its spaces and needless escapes.
 
@@ -19,6 +20,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // jsonSchema implements Schema.
@@ -26,6 +28,8 @@ type jsonSchema struct {
 	root    *jsonNode
 	texts   []*jsonValue // those of the imports, and then its own
 	dynamic bool         // the target of a reference depends on the way to it
+	// patterns has a jsonRegexp for each pattern that a document has needed.
+	patterns sync.Map
 }
 
 func (s *jsonSchema) Text() string { return string(jsonStyle{}.append(nil, s.root.value)) }

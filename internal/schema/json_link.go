@@ -324,7 +324,6 @@ func (r *jsonRule) types() (types jsonTypes) {
 }
 
 func (r *jsonRule) weight() int {
-	const bytesPerStep = 64
 	size := len(r.text)
 	for _, text := range r.list {
 		size += len(text)

@@ -70,14 +70,20 @@ type jsonScanner struct {
 	open     []*jsonValue // the items of the arrays and objects that have not ended yet
 	free     []jsonValue  // values are allocated in blocks
 	values   int
+	limit    int  // of values
+	strict   bool // what would be lost is an error: a repeated name, and half a surrogate pair
 }
 
 // parseJSONTree parses one JSON value. Of two members with one name, the last one counts, as in Java and Python.
 func parseJSONTree(text string, comments bool) (*jsonValue, error) {
+	return (&jsonScanner{comments: comments, limit: maxJSONValues}).all(text)
+}
+
+func (s *jsonScanner) all(text string) (*jsonValue, error) {
 	if !utf8.ValidString(text) {
 		return nil, errors.New("the text is not valid UTF-8")
 	}
-	s := jsonScanner{text: strings.TrimPrefix(text, "\ufeff"), comments: comments}
+	s.text = strings.TrimPrefix(text, "\ufeff")
 	v, err := s.value(1)
 	if err != nil {
 		return nil, err
@@ -142,8 +148,8 @@ func (s *jsonScanner) take(c byte) bool {
 
 func (s *jsonScanner) value(depth int) (v *jsonValue, err error) {
 	s.values++
-	if s.values > maxJSONValues {
-		return nil, fmt.Errorf("the text has more than %d JSON values", maxJSONValues)
+	if s.values > s.limit {
+		return nil, fmt.Errorf("the text has more than %d JSON values", s.limit)
 	}
 	if len(s.free) == 0 {
 		s.free = make([]jsonValue, min(256, 1+(len(s.text)-s.pos)/12))
@@ -156,6 +162,9 @@ func (s *jsonScanner) value(depth int) (v *jsonValue, err error) {
 	case s.take('{'):
 		v.kind = jsonObject
 		v.items, err = s.list('}', depth)
+		if s.strict && err == nil {
+			err = repeatedKey(v.items)
+		}
 		v.items = lastOfEachKey(v.items)
 	case s.take('['):
 		v.kind = jsonArray
@@ -209,6 +218,12 @@ func (s *jsonScanner) unescape(start int) (text string, err error) {
 	if json.Unmarshal([]byte(s.text[start:s.pos]), &text) != nil {
 		s.pos = start
 		return "", s.want("a string with valid escapes")
+	}
+	// The decoder replaces half a surrogate pair.
+	written := strings.ToLower(s.text[start:s.pos])
+	if s.strict && strings.Count(text, "\ufffd") > strings.Count(written, "\ufffd")+strings.Count(written, `\ufffd`) {
+		s.pos = start
+		return "", s.want("a string without half a surrogate pair")
 	}
 	return text, nil
 }
@@ -275,4 +290,15 @@ func lastOfEachKey(members []*jsonValue) []*jsonValue {
 		kept = append(kept, member)
 	}
 	return kept
+}
+
+func repeatedKey(members []*jsonValue) error {
+	seen := map[string]bool{}
+	for _, member := range members {
+		if seen[member.key] {
+			return fmt.Errorf("an object has the field %.100q twice", member.key)
+		}
+		seen[member.key] = true
+	}
+	return nil
 }

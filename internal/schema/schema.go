@@ -50,6 +50,12 @@ type Schema interface {
 	Reads(writer Schema, lenient bool) []string
 	// Decode returns a value as one line of JSON. payload is the result of Split.
 	Decode(payload []byte) ([]byte, error)
+	// Encode returns the payload for JSON in the form of Decode. The warnings name what was not checked or is lost.
+	Encode(text []byte, opt EncodeOptions) (payload []byte, warnings []string, err error)
+	// Example returns JSON that Encode accepts. message is as in EncodeOptions.
+	Example(message string) ([]byte, error)
+	// Fields lists at most MaxFields fields of the values, each one before those within it.
+	Fields(message string) []Field
 }
 
 // Expander is a schema whose imports can be written out: that of Avro.
@@ -67,6 +73,11 @@ type Proto interface {
 	WithoutExtensions() string
 	// WithMaps returns the canonical text of the .proto file, also if a serializer has sent maps as messages.
 	WithMaps() string
+	// Messages returns the full names of the messages that a record can have. The first one is the default.
+	Messages() []string
+	// Message returns the full name for a name of a message. If name is empty, it returns that of the payload, and
+	// without a payload the default.
+	Message(name string, payload []byte) (string, error)
 }
 
 // Parse parses a schema. It reads only src, never a file or a connection (rule G13).
@@ -89,6 +100,11 @@ func Split(value []byte) (id int32, payload []byte, ok bool) {
 		return 0, nil, false
 	}
 	return int32(binary.BigEndian.Uint32(value[1:])), value[5:], true
+}
+
+// Join is the opposite of Split.
+func Join(id int32, payload []byte) []byte {
+	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(id)), payload...)
 }
 
 // DefaultContext is the context of a subject that names none. A context is a registry of its own, with its own ids and

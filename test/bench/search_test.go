@@ -36,6 +36,7 @@ var searches = []struct{ name, topic, condition, value string }{
 	{"text", "json", "contains", "customer-none"},
 	{"field of JSON", "json", "field", "total=-1"},
 	{"field of Avro", "avro", "field", "total=-1"},
+	{"conditions for Avro", "avro", "where", "total < 0 or customer = none"},
 	{"regular expression with a text", "json", "regex", `\w+-none-\d+`},
 	{"the same in any case", "json", "regex", `(?i)error \d+`},
 	{"regular expression without a text", "json", "regex", `\d{12}`},

@@ -53,11 +53,13 @@ func TestSchemas(t *testing.T) {
 	page := string(testkit.Must(os.ReadFile(filepath.Join("..", "..", "docs", "schemas.md"))))
 	page = strings.ReplaceAll(page, "http://127.0.0.1:8081", old)
 	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(page, -1)
-	if len(blocks) != 3 {
-		t.Fatalf("the page has %d blocks of commands, and the test runs 3", len(blocks))
+	if len(blocks) != 4 {
+		t.Fatalf("the page has %d blocks of commands, and the test runs 4", len(blocks))
 	}
-	use, pipeline := blocks[0][1]+blocks[1][1], blocks[2][1]
-	term.run(use, 0, "registered orders-value version 1 with the id 1", "orders-value  AVRO    FULL", "\n{\"id\":42}\n")
+	use, pipeline := blocks[0][1]+blocks[1][1]+blocks[2][1], blocks[3][1]
+	term.run(use, 0, "registered orders-value version 1 with the id 1", "orders-value  AVRO    FULL",
+		"\n{\"id\":42}\n{\"id\":1}\n")
+	checkEncoding(term)
 	term.run("chronik schema show orders-value", 0, `"name": "Order"`)
 	term.run(pipeline, 0, "is compatible with orders-value", "the schema exists as orders-value version 1")
 	term.run(`sed -i 's/}]/},{"name":"note","type":"string"}]/' order.avsc`+"\n"+pipeline, 1, "note", "does not accept")
@@ -69,6 +71,8 @@ func TestSchemas(t *testing.T) {
 		chronik schema delete orders-value --version 1
 		echo '{"type":"object"}' | chronik schema register gone - --format json
 		chronik schema delete gone --permanent`, 0, "registered gone version 1 with the id 4")
+
+	searchExamples(t, term, first.Node(1).Admin)
 
 	second := harness.Start(t, harness.Options{Nodes: 1, Secure: true})
 	term = newTerminal(t, second, "CHRONIK_REGISTRY=https://"+second.Node(1).Registry, "OLD="+old,
@@ -86,4 +90,32 @@ func TestSchemas(t *testing.T) {
 	term.run(register+" --client billing.properties", 1, "acl add --user billing --topic counts --operation Write")
 	term.run("chronik acl add --user billing --topic counts --operation Write\n"+register+
 		" --client billing.properties", 0, "with the id 5") // the old registry has used the id 4
+}
+
+// checkEncoding sends JSON to the topic orders, which has the schema and the three records of the manual.
+func checkEncoding(term *terminal) {
+	term.t.Helper()
+	const (
+		produce = "chronik produce orders --encode value"
+		misfit  = `line 2: the value does not fit orders-value version 1: id: want a whole number of 32 bits, found "x"`
+	)
+	term.run(`printf '{"id":5}\n{"id":"x"}\n{"id":6}\n' >bad.json; `+produce+" --file bad.json", 1,
+		"nothing was sent: "+misfit)
+	term.run(produce+" <bad.json", 1, "nothing was sent: "+misfit)
+	term.run("cat bad.json | "+produce, 1, misfit, "records that were sent before the error: 1")
+	term.run(`echo '{"id":9}' | `+produce+" --dry-run", 0, "checked 1 record, and sent nothing")
+	// An editor of Windows has saved this file.
+	term.run(`printf '\357\273\277{\r\n  "id": 7\r\n}\r\n\r\n{"id":8}' >good.json; `+produce+" --file good.json", 0,
+		"records=2")
+	term.run("chronik consume orders --from-beginning --exit-at-end --decode | tr -d '\\n'; echo .", 0,
+		`{"id":42}{"id":1}{"id":43}{"id":5}{"id":7}{"id":8}.`)
+	term.run("echo 1 | chronik produce odrers --encode value", 1, "the registry has no subject odrers-value")
+	term.run(`printf '{"id":1};{"id":2}\n\n{"id":3};-\n' >keys.txt
+		chronik produce copy --file keys.txt --key-separator ';' --null-marker - --encode key,value \
+			--key-subject orders-value --value-schema-id 1
+		chronik consume copy --from-beginning --exit-at-end --decode --json`, 0,
+		`"key_decoded":{"id":1},"value_schema_id":1,"value_decoded":{"id":2}`,
+		`"tombstone":true,"key_schema_id":1,"key_decoded":{"id":3}`)
+	term.run("chronik schema show orders-value --fields", 0, "id     int   yes")
+	term.run("chronik produce orders --value-version 1", 2, "need --encode value")
 }

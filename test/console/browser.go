@@ -378,17 +378,28 @@ func (p *page) filter(text string) {
 	}`, text))
 }
 
-// key presses a key, for example Tab or Enter.
+// key presses a key, for example Tab, Enter or a letter.
 func (p *page) key(name string) {
 	p.tb.Helper()
-	codes := map[string]int{"Tab": 9, "Enter": 13, "Escape": 27}
+	codes := map[string]int{"Backspace": 8, "Tab": 9, "Enter": 13, "Escape": 27, "ArrowUp": 38, "ArrowDown": 40}
 	event := map[string]any{"type": "keyDown", "key": name, "code": name, "windowsVirtualKeyCode": codes[name]}
 	if name == "Enter" {
 		event["text"] = "\r"
+	} else if len(name) == 1 {
+		event["text"] = name
 	}
 	p.do("Input.dispatchKeyEvent", event)
 	p.do("Input.dispatchKeyEvent",
 		map[string]any{"type": "keyUp", "key": name, "code": name, "windowsVirtualKeyCode": codes[name]})
+}
+
+// shortcut presses a letter together with the key Ctrl.
+func (p *page) shortcut(letter string) {
+	p.tb.Helper()
+	const ctrl = 2
+	for _, kind := range []string{"keyDown", "keyUp"} {
+		p.do("Input.dispatchKeyEvent", map[string]any{"type": kind, "key": letter, "modifiers": ctrl})
+	}
 }
 
 // nameless returns the controls of the page that a screen reader cannot name.

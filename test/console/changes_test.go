@@ -26,7 +26,7 @@ func TestChanges(t *testing.T) {
 	takeSnapshots(c, p)
 	noProblems(t, b)
 	changeSettings(c, p)
-	noProblems(t, b, "400.*retention.ms%3D7d")
+	noProblems(t, b, "400.*retention.ms%3Dsoon")
 }
 
 // pictures takes pictures of an open dialog on a notebook and on a phone. The dialog must be in the middle of the
@@ -78,7 +78,7 @@ func abortTransaction(c *harness.Cluster, p *page) {
 	p.waitFor("Abort the transaction of "+shown+"?", "chronik txn abort $'", "Cancel")
 	p.pictures("abort")
 	p.click("Abort")
-	p.waitFor("The transaction is aborted.", "No transaction is open.")
+	p.waitFor("The transaction is aborted.", "No transaction is open")
 	p.click("Close")
 	out, err := c.CLI("txn", "describe", markup)
 	if err != nil || !strings.Contains(out, "aborted") {
@@ -158,15 +158,14 @@ func changeSettings(c *harness.Cluster, p *page) {
 		return value
 	}
 	p.goTo("topics/orders/settings")
-	p.waitFor("How long a partition keeps records", "604800000 (7 d 0 h)")
-	p.fill("Value", "7d")
-	p.click("Change")
-	p.waitFor("Change retention.ms of orders?", `retention.ms: "7d" is not a number from -1`)
+	p.waitFor("How long a partition keeps records", "604800000 (7 d)")
+	p.choose("retention.ms")
+	p.waitFor("Change retention.ms of orders?")
+	p.fill("Value", "soon")
+	p.waitFor(`retention.ms: "soon" is not a number from -1`)
 	p.pictures("setting-refused")
-	p.click("Cancel")
-	p.fill("Value", "86400000")
-	p.click("Change")
-	p.waitFor("chronik topic alter orders --config retention.ms=86400000", "86400000 (1 d 0 h)")
+	p.fill("Value", "1d")
+	p.waitFor("chronik topic alter orders --config retention.ms=1d", "86400000 (1 d)")
 	p.pictures("setting")
 	if now := retention(); now != "" {
 		p.tb.Errorf("retention.ms is %s before the answer", now)
@@ -178,10 +177,12 @@ func changeSettings(c *harness.Cluster, p *page) {
 	if now := retention(); now != "86400000" {
 		p.tb.Errorf("retention.ms is %q after the change", now)
 	}
-	p.click("Back to the default")
-	p.waitFor("chronik topic alter orders --delete-config retention.ms", "604800000 (7 d 0 h)")
+	p.choose("retention.ms")
+	p.waitFor("Back to the default")
+	p.tick("Back to the default")
+	p.waitFor("chronik topic alter orders --delete-config retention.ms", "604800000 (7 d)")
 	p.pictures("setting-default")
-	p.click("Back to the default")
+	p.choose("Change")
 	p.waitFor("The setting has its default.")
 	p.click("Close")
 	if now := retention(); now != "" {
@@ -212,10 +213,9 @@ func TestRights(t *testing.T) {
 	if alerts != "" {
 		t.Errorf("a user who may not see the health gets the alert %q", alerts)
 	}
-	p.goTo("topics/orders/settings")
-	p.waitFor("Change a setting")
+	p.goTo("topics/orders/settings?setting=retention.ms")
+	p.waitFor("Change retention.ms of orders?")
 	p.fill("Value", "1000")
-	p.click("Change")
 	p.waitFor(`changing settings needs the operation AlterConfigs on the topic "orders"`)
 	p.pictures("rights")
 	p.click("Cancel")

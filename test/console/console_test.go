@@ -83,11 +83,10 @@ func TestOperator(t *testing.T) {
 	p.click("Groups")
 	p.waitFor(shown)
 	p.click(shown)
-	p.waitFor("Reset the offsets")
+	p.ask("Reset the offsets")
 	p.fill("To", "latest")
-	p.click("Reset")
 	p.waitFor("chronik group reset", "--topic orders --to latest", "Records to read")
-	p.click("Reset")
+	p.choose("Reset")
 	p.waitFor("The offsets are reset.")
 	noProblems(t, b)
 	out, err := c.CLI("group", "describe", markup, "--json")
@@ -106,7 +105,7 @@ var pages = map[string][]string{
 	"topics/orders/partitions": {"First offset", "node 1", "node 2"},
 	"topics/orders/storage":    {"not tiered", "in all replicas", "The cluster has no object store"},
 	"topics/orders/settings":   {"max.message.bytes", "20000000", "this topic"},
-	"topics/empty":             {"No record matches"},
+	"topics/empty":             {"This topic has no records"},
 	"topics/missing":           {"missing"},
 	"groups":                   {shown, "Empty", "Lag", "3"},
 	"schemas":                  {"There are no subjects"},
@@ -131,6 +130,30 @@ func (p *page) checkPage(path, state string) {
 	}
 }
 
+// checkContrast compares each color of text with the backgrounds on which it stands, by the formula of WCAG 2.
+func (p *page) checkContrast() {
+	p.tb.Helper()
+	weak := p.value(`{
+		const light = name => {
+			const probe = document.body.appendChild(document.createElement('i'));
+			probe.style.color = 'var(--' + name + ')';
+			const [r, g, b] = getComputedStyle(probe).color.match(/\d+/g)
+				.map(v => v <= 10 ? v / 3294.6 : ((v / 255 + 0.055) / 1.055) ** 2.4);
+			probe.remove();
+			return 0.2126 * r + 0.7152 * g + 0.0722 * b + 0.05;
+		};
+		const json = ['key', 'string', 'number', 'literal', 'mark'].map(name => 'json-' + name);
+		const tones = ['accent', 'good', 'warning', 'bad', 'added', 'removed'];
+		[
+			...['text', 'quiet', ...tones, ...json].flatMap(t => ['page', 'card', 'sunken', 'hover'].map(b => [t, b])),
+			...tones.map(t => [t, t + '-back']), ['quiet', 'plain-back'], ['text', 'match-back'], ['on-accent', 'accent'],
+		].filter(([t, b]) => Math.max(light(t) / light(b), light(b) / light(t)) < 4.5).join('; ')
+	}`)
+	if weak != "" {
+		p.tb.Errorf("these colors have a contrast below 4.5: %s", weak)
+	}
+}
+
 // TestPages opens each page on a notebook and on a phone, while all nodes run and while one is away.
 func TestPages(t *testing.T) {
 	t.Parallel()
@@ -146,6 +169,7 @@ func TestPages(t *testing.T) {
 		}
 	}
 	visitAll("notebook")
+	p.checkContrast()
 	c.Kill(3)
 	p.waitFor("Not healthy")
 	visitAll("away")
@@ -155,6 +179,12 @@ func TestPages(t *testing.T) {
 	p.size(390, 800)
 	p.colors("dark")
 	visitAll("phone")
+	p.checkContrast()
+	p.await("!document.querySelector('nav a[href$=security]').checkVisibility()")
+	p.click("More pages")
+	p.await("document.querySelector('nav a[href$=security]').checkVisibility()")
+	p.click("Security")
+	p.await("!document.querySelector('nav a[href$=security]').checkVisibility()")
 	noProblems(t, b, "404.*/v1/topics/missing")
 }
 
@@ -174,10 +204,10 @@ func TestRecords(t *testing.T) {
 	open(1, "Header "+shown, "000000  ff 00")
 	open(2, "Part 1 of 100")
 	open(3, "Value: tombstone")
-	p.fill("Key", "json")
-	p.click("Show")
+	p.search("key = json")
 	p.waitFor("1 shown, up to the end")
-	p.fill("Key", "")
+	p.enter("Options")
+	p.waitFor("Positions:")
 	p.fill("From", "yesterday")
 	p.click("Show")
 	p.waitFor("yesterday")
@@ -230,7 +260,50 @@ func TestKeyboard(t *testing.T) {
 	if err := p.eval("!!document.querySelector('dialog[open]')", &open); err != nil || open {
 		t.Errorf("the Escape key does not close the dialog: %v", err)
 	}
+	usePalette(p)
+	seeActivity(c, p)
 	noProblems(t, b)
+}
+
+// usePalette goes to a topic, a group, a page and an action. It reads each choice as a screen reader finds it.
+func usePalette(p *page) {
+	const chosen = `document.getElementById(document.activeElement.getAttribute('aria-activedescendant'))
+		?.closest('[aria-selected=true]').textContent.trim()`
+	for _, try := range []struct{ text, keys, choice, address string }{
+		{"ORD", "", "orders Topic", "#/topics/orders"},
+		{"group onerror", "", shown + " Group", "#/groups/%3Cimg"},
+		{"trans", "ArrowDown ArrowDown ArrowUp", "Transactions Page", "#/transactions"},
+		{"orders settings", "", "Change the settings of orders Action", "#/topics/orders/settings"},
+	} {
+		p.shortcut("k")
+		p.waitFor(" results")
+		p.do("Input.insertText", map[string]any{"text": try.text})
+		for key := range strings.FieldsSeq(try.keys) {
+			p.key(key)
+		}
+		p.await(fmt.Sprintf("%s === %q", chosen, try.choice))
+		p.checkPage("palette", "keyboard")
+		p.key("Enter")
+		p.await(fmt.Sprintf("location.hash.startsWith(%q) && !document.querySelector('dialog')", try.address))
+	}
+	p.run("document.querySelector('.jump').focus()")
+	p.key("Enter")
+	p.waitFor(" results")
+	p.do("Input.insertText", map[string]any{"text": "no such name"})
+	p.waitFor("Nothing has this name.")
+	p.key("Escape")
+	p.await("document.activeElement.matches('.jump') && !document.querySelector('dialog')")
+}
+
+// seeActivity writes to one of two topics while their list is open. Then it opens that topic by a click on its row.
+func seeActivity(c *harness.Cluster, p *page) {
+	p.goTo("topics")
+	p.waitFor("New records")
+	produce(c, &kgo.Record{Topic: "empty", Value: []byte("first")})
+	const row = `[...document.querySelectorAll('tbody tr')].find(r => r.cells[0].textContent.trim() === %q).cells[1]`
+	p.await(fmt.Sprintf(row+".textContent.endsWith('/s') && "+row+".textContent === 'idle'", "empty", "orders"))
+	p.run(fmt.Sprintf(row+".click()", "empty"))
+	p.await("location.hash === '#/topics/empty'")
 }
 
 // TestLogin opens the console of a cluster that wants logins. After the login, the page shows the rights.

@@ -63,10 +63,14 @@ func TestGroups(t *testing.T) {
 	visit("groups", "billing", "jobs", "classic", "consumer", "share")
 	visit("groups/billing", "Assignor: uniform", "Target epoch", "orders: 0–2", "reached", shown,
 		"consumer.session.timeout.ms")
-	visit("groups/jobs", "A share group", "Start", "lag 4", "empty: 0", "Stop its consumers", "share.isolation.level")
+	visit("groups/jobs", "A share group", "Start", "Lag\n4", "empty: 0", "share.isolation.level")
+	p.choose("Reset the offsets")
+	p.waitFor("Stop its consumers first")
+	p.choose("Cancel")
 
+	p.choose("share.auto.offset.reset")
+	p.waitFor("Change share.auto.offset.reset of jobs?")
 	p.fill("Value", "earliest")
-	p.click("Change")
 	p.waitFor("chronik group alter jobs --config share.auto.offset.reset=earliest", "Now")
 	p.pictures("group-setting")
 	p.click("Change")
@@ -80,12 +84,12 @@ func TestGroups(t *testing.T) {
 	p.goTo("groups")
 	p.goTo("groups/jobs")
 	p.waitFor("No consumer is connected")
+	p.ask("Reset the offsets")
 	p.fill("Topic", "orders")
 	p.fill("To", "latest")
-	p.click("Reset")
 	p.waitFor("chronik group reset jobs --topic orders --to latest", "also those that it has finished",
 		"Records to read")
-	p.click("Reset")
+	p.choose("Reset")
 	p.waitFor("The offsets are reset.")
 	if out := cli("group describe jobs"); !strings.Contains(out, "orders 0 4 4 0") {
 		t.Errorf("after the reset: %s", out)

@@ -45,6 +45,9 @@ func TestManage(t *testing.T) {
 	m.topics()
 	m.resetAll()
 	m.schemas()
+	m.freeGroup()
+	m.emptyTopic()
+	m.registerSchemas()
 	password := m.createViewer()
 	m.acls()
 	if kept := m.value("JSON.stringify([localStorage, sessionStorage, document.cookie])"); kept != `[{},{},""]` {
@@ -70,7 +73,8 @@ func TestManage(t *testing.T) {
 			t.Error("the log has a password")
 		}
 	}
-	noProblems(t, b, "401.*/v1/", "400.*/v1/topics\\?", "403.*/v1/topics/.*/delete", "404.*/v1/topics/-old$")
+	noProblems(t, b, "401.*/v1/", "400.*/v1/topics\\?", "403.*/v1/topics/.*/delete", "404.*/v1/topics/-old$",
+		"422.*/dry-run/", "404.*describe\\?group=payer$")
 }
 
 // choose waits until the button with this text is enabled, and clicks it. In an open dialog, only its buttons count.
@@ -108,7 +112,10 @@ func (p *page) tick(label string) {
 func (m manager) shell(lines string) string {
 	m.tb.Helper()
 	cmd := exec.Command("bash", "-ec", `chronik() { "$EXE" "$@"; }`+"\n"+lines)
-	cmd.Env = append(os.Environ(), "EXE="+m.c.Exe, "CHRONIK_CLIENT="+m.c.ClientFile())
+	cmd.Env = append(os.Environ(), "EXE="+m.c.Exe, "CHRONIK_BOOTSTRAP="+m.c.Node(1).Kafka)
+	if _, err := os.Stat(m.c.ClientFile()); err == nil {
+		cmd.Env = append(cmd.Env, "CHRONIK_CLIENT="+m.c.ClientFile())
+	}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		m.tb.Fatalf("%s: %v\n%s", lines, err, out)
@@ -128,30 +135,33 @@ func (m manager) prints(lines string, texts ...string) {
 }
 
 func (m manager) topics() {
+	m.choose("Create a topic")
+	m.waitFor("You can add partitions later")
 	m.fill("Name", markup)
-	m.ask("Create", "INVALID_TOPIC_EXCEPTION")
-	m.choose("Cancel")
+	m.waitFor("INVALID_TOPIC_EXCEPTION")
 	m.fill("Name", "orders")
 	m.fill("Partitions", "2")
-	m.fill("Settings", " retention.ms=1d  cleanup.policy=delete")
-	m.ask("Create", "The topic gets 2 partitions with 1 replica each.")
+	m.await(`document.querySelector('dialog option[value="retention.bytes"]')`)
+	m.fill("Setting 1", "retention.ms")
+	m.fill("Value 1", "1d")
+	m.waitFor("How long a partition keeps records", "The topic gets 2 partitions with 1 replica each.", "Setting 2")
 	m.pictures("create-topic")
-	m.agree("Create", "The topic is created.")
 	m.fill("Name", "-old")
-	m.shell(m.ask("Create", "The topic gets"))
-	m.choose("Cancel")
+	m.waitFor("-- -old")
+	line := m.value("document.querySelector('dialog .command code').textContent")
+	m.fill("Name", "orders")
+	m.agree("Create", "The topic is created.")
+	m.shell(line)
 	m.inAllLooks("topics")
 	m.prints("chronik topic describe -- -old", "retention.ms=86400000")
 
 	m.goTo("topics/orders/partitions")
-	m.waitFor("Add partitions")
-	m.ask("Add", "has 2 partitions, and will have 3", "chronik topic alter orders --partitions 3")
+	m.ask("Add partitions", "has 2 partitions, and will have 3", "chronik topic alter orders --partitions 3")
 	m.agree("Add", "The partitions are added.")
 	m.prints("chronik topic list; chronik topic describe orders", "orders 3 1", "retention.ms=86400000")
 
 	m.goTo("topics/-old/settings")
-	m.waitFor("Delete the topic")
-	m.ask("Delete", "The topic has 2 partitions. Records: 0.", "chronik topic delete ")
+	m.ask("Delete the topic", "The topic has 2 partitions. Records: 0.", "chronik topic delete ")
 	m.pictures("delete-topic")
 	m.await("document.querySelector('dialog button.primary').disabled")
 	m.fill("Type the name to confirm", "-old")
@@ -178,14 +188,15 @@ func (m manager) resetAll() {
 	m.goTo("groups")
 	m.waitFor("constructor", "Last 5 minutes")
 	m.click("constructor")
-	m.waitFor("lag 2", "The last hour")
+	m.waitFor("Lag\n2", "The last hour")
+	m.ask("Reset the offsets")
 	m.tick("All topics")
-	back := m.ask("Reset", "Reset constructor on all its topics?", "--all-topics --to earliest", "Records to read")
+	m.waitFor("Reset constructor on all its topics?", "--all-topics --to earliest", "Records to read")
+	back := m.value("document.querySelector('dialog .command code').textContent")
 	m.pictures("reset-all")
-	m.choose("Cancel")
 	m.prints("chronik group describe constructor", "orders 0 1 2 1", "refunds 0 1 2 1")
 	m.fill("To", "latest")
-	m.ask("Reset", "--all-topics --to latest")
+	m.waitFor("--all-topics --to latest")
 	m.agree("Reset", "The offsets are reset.")
 	m.prints("chronik group describe constructor", "orders 0 2 2 0", "refunds 0 2 2 0")
 	out := m.shell(back)

@@ -3,38 +3,24 @@
 package console
 
 import (
-	"context"
 	"errors"
-	"math"
 	"os"
-	"path/filepath"
-	"strings"
-	"sync"
 	"testing"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/test/harness"
 )
 
 // TestPictures writes the pictures of the documentation anew. It takes five minutes, in which the charts fill.
+// With CHRONIK_TEST_PICTURES, it also writes pictures of all pages into that folder.
 func TestPictures(t *testing.T) {
 	if os.Getenv("CHRONIK_TEST_UPDATE") == "" {
 		t.Skip("writes docs/images: set CHRONIK_TEST_UPDATE=1")
 	}
 	b := start(t)
 	c := harness.Start(t, harness.Options{})
-	c.CreateTopic("orders", 3)
-	registerOrders(c)
-	ctx, cancel := context.WithCancel(context.Background())
-	var shop sync.WaitGroup
-	defer shop.Wait()
-	defer cancel()
-	producer, consumer := c.Client(), c.Client(kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("shipping"))
-	shop.Go(func() { sell(ctx, producer) })
-	shop.Go(func() { ship(ctx, consumer) })
+	shop{t, c.Client, c.Must, "http://" + c.Node(1).Registry}.open()
+	p := b.open("http://" + c.Node(1).Admin + "/console/#/topics") // the list draws the rates that it has seen
 	c.Eventually(10*time.Minute, "the charts are filled", func() error {
 		var h struct{ Groups map[string][]*float64 }
 		err := c.Get(1, "/v1/groups/history", &h)
@@ -44,65 +30,68 @@ func TestPictures(t *testing.T) {
 		time.Sleep(time.Second)
 		return err
 	})
-	p := b.open("http://" + c.Node(1).Admin + "/console/#/groups")
-	p.document("groups", 320, "billing", "shipping", " more")
+	p.manual()
+	if os.Getenv("CHRONIK_TEST_PICTURES") != "" {
+		p.gallery()
+	}
+	noProblems(t, b)
+}
+
+// manual writes the pictures of the documentation. It begins on the list of topics.
+func (p *page) manual() {
+	p.document("topics", 560, "orders", "Protobuf", "/s")
+	p.goTo("groups")
+	p.document("groups", 560, "billing", "shipping", " more")
 	p.goTo("schemas/orders-value")
-	p.document("schemas", 800, "From version 1 to version 2", "lines added")
+	p.document("schemas", 800, "coupon")
 	p.goTo("topics/orders")
-	p.waitFor("shown")
-	p.fill("Field", "customer.name=Ada Lovelace")
-	p.click("Show")
-	p.document("records", 800, "up to the end", "Read ", "--field")
+	p.document("records", 800, "o-1", "PAID")
 	p.goTo("")
-	p.document("console", 672, "The cluster is healthy", "Throughput")
+	p.document("console", 800, "The cluster is healthy", "Throughput")
 }
 
 // document waits for the texts, and writes the top of the page into docs/images.
 func (p *page) document(name string, height int, texts ...string) {
 	p.tb.Helper()
-	p.size(1200, height)
+	p.size(1280, height)
 	p.waitFor(texts...)
-	p.run("new Promise(drawn => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
+	p.settle()
 	p.screenshot("../../docs/images/"+name+".png", false)
 }
 
-// registerOrders registers orderSchema, and a second version with one more field.
-func registerOrders(c *harness.Cluster) {
-	second := strings.TrimSuffix(orderSchema, "]}") + `,{"name":"coupon","type":["null","string"],"default":null}]}`
-	file := filepath.Join(c.TB.TempDir(), "order.avsc")
-	for _, text := range []string{orderSchema, second} {
-		err := os.WriteFile(file, []byte(text), 0o600)
-		if err == nil {
-			_, err = c.CLI("schema", "register", "orders-value", file, "--registry", "http://"+c.Node(1).Registry)
-		}
-		if err != nil {
-			c.TB.Fatal(err)
-		}
+// settle waits until the page has loaded its data and drawn it.
+func (p *page) settle() {
+	p.tb.Helper()
+	time.Sleep(500 * time.Millisecond)
+	p.await(`!document.body.innerText.includes('Loading')`)
+	p.run("new Promise(drawn => requestAnimationFrame(() => requestAnimationFrame(drawn)))")
+}
+
+// gallery takes pictures of each page of the shop: in light, in dark, and on a phone.
+func (p *page) gallery() {
+	for name, path := range map[string]string{
+		"overview": "", "topics": "topics", "records": "topics/orders", "record": "topics/orders?record=2:212",
+		"payments": "topics/payments", "send": "topics/orders?send=new", "partitions": "topics/orders/partitions",
+		"settings": "topics/orders/settings", "topic-groups": "topics/orders/groups", "groups": "groups",
+		"stuck": "groups/billing", "queue": "groups/mailer", "schemas": "schemas", "schema": "schemas/orders-value",
+		"create": "topics?action=create", "mirrors": "mirrors", "transfers": "transfers", "backups": "snapshots",
+		"transactions": "transactions", "security": "security",
+	} {
+		p.goTo("nowhere")
+		p.waitFor("This page does not exist")
+		p.goTo(path)
+		p.threeLooks(name)
 	}
 }
 
-// sell writes orders at a rate that swings, until ctx ends.
-func sell(ctx context.Context, cl *kgo.Client) {
-	customers := []string{"Grace Hopper", "Alan Turing", "Edsger Dijkstra", "Barbara Liskov"}
-	for id, began := int64(0), time.Now(); ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
-		for range int(200 + 120*math.Sin(time.Since(began).Seconds()/25)) {
-			id++
-			r := order(id, customers[id%int64(len(customers))])
-			if id%50_000 == 1815 {
-				r = order(id, "Ada Lovelace")
-			}
-			r.Headers = nil
-			cl.Produce(ctx, r, nil)
-		}
-	}
-}
-
-// ship reads the orders. It also commits for the group billing, which gets through only a part of them.
-func ship(ctx context.Context, cl *kgo.Client) {
-	for ; ctx.Err() == nil; time.Sleep(time.Second) {
-		var slow kadm.Offsets
-		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { slow.AddOffset(r.Topic, r.Partition, r.Offset*4/5, -1) })
-		_ = cl.CommitUncommittedOffsets(ctx)                          // the next round commits again
-		_ = kadm.NewClient(cl).CommitAllOffsets(ctx, "billing", slow) // the same
+func (p *page) threeLooks(name string) {
+	for _, look := range []struct {
+		name, colors  string
+		width, height int
+	}{{"phone", "light", 390, 844}, {"dark", "dark", 1280, 800}, {"light", "light", 1280, 800}} {
+		p.size(look.width, look.height)
+		p.colors(look.colors)
+		p.settle()
+		p.screenshot(os.Getenv("CHRONIK_TEST_PICTURES")+"/"+look.name+"-"+name+".png", false)
 	}
 }

@@ -47,7 +47,9 @@ func TestBinary(t *testing.T) {
 	p.waitFor("as an integer: 200", "as an integer: 1000000000000", "000000  00 00 00 c8")
 	p.pictures("binary-record")
 	p.click("Close")
-	p.fill("As", "integer")
+	p.enter("Options")
+	p.waitFor("Positions:")
+	p.fill("Shown as", "integer")
 	p.waitFor("193", "200", "210", "300", "1000000000000")
 	noProblems(t, b)
 }
@@ -72,7 +74,7 @@ func TestSearches(t *testing.T) {
 	p := b.open("about:blank")
 	p.do("Emulation.setTimezoneOverride", map[string]any{"timezoneId": "America/New_York"})
 	p.visit("http://" + c.Node(1).Admin + "/console/#/topics/orders")
-	p.waitFor("4 shown", "2026-12-22 08:38:35", "a time in America/New_York")
+	p.waitFor("4 shown", "2026-12-22 08:38:35")
 	p.click("2")
 	p.waitFor("2026-12-22 08:38:35.723 America/New_York", "--offset 2 --max 1 --json --exact-offset")
 	p.click("Close")
@@ -90,21 +92,30 @@ func TestSearches(t *testing.T) {
 	} {
 		p.goTo("topics/orders")
 		p.waitFor("4 shown, up to the end")
+		p.enter("Options")
+		p.waitFor("a time in America/New_York")
 		p.fill("From", from)
 		p.click("Show")
 		p.waitFor(fmt.Sprintf("%d shown, up to the end", found))
 	}
 
+	p.goTo("topics/orders?before=2")
+	p.waitFor("2 shown, up to the end", "before: 2", "value of midnight")
+	p.goTo("topics/orders?key=late&partition=0") // an address of release 0.6
+	p.waitFor("1 shown, up to the end", "key: late", "value of late")
+	p.enter("Remove key: late")
+	p.waitFor("4 shown, up to the end")
+	p.enter("Options")
+	p.waitFor("Positions:")
 	p.fill("From", "2026-12-22 08:38:35")
-	p.fill("Partition", "0")
-	p.fill("Key", "late")
 	p.click("Show")
-	p.waitFor("--key late", "1 shown, up to the end", "value of late") // the search before may have the same result
-	p.fill("Key", "morning")
-	p.click("Show")
-	p.waitFor("value of morning")
+	p.waitFor("2 shown, up to the end")
+	p.search("key = late")
+	p.waitFor("1 shown, up to the end", "value of late")
+	p.search("key = morning")
+	p.waitFor("1 shown, up to the end", "value of morning")
 	address := p.value("location.hash")
-	for _, part := range []string{"#/topics/orders?", "partition=0", "from=2026-12-22T13%3A38%3A35Z", "key=morning"} {
+	for _, part := range []string{"#/topics/orders?", "partition=0", "from=2026-12-22T13%3A38%3A35Z", "where=key"} {
 		if !strings.Contains(address, part) {
 			t.Errorf("the address of the search is %s, without %s", address, part)
 		}
@@ -112,10 +123,9 @@ func TestSearches(t *testing.T) {
 	p.do("Page.reload", nil)
 	p.waitFor("1 shown, up to the end", "value of morning")
 	p.run("history.back()")
-	p.waitFor("1 shown, up to the end", "value of late")
-	fields := p.value("[...document.querySelectorAll('form input')].map(i => i.value).join('|')")
-	if fields != "0|2026-12-22 08:38:35|late||||" {
-		t.Errorf("after the button back, the fields have %q", fields)
+	p.waitFor("1 shown, up to the end", "value of late", "partition: 0", "from: 2026-12-22 08:38:35")
+	if text := p.value(searchField + ".value"); text != "key = late" {
+		t.Errorf("after the button back, the search field has %q", text)
 	}
 	p.run("history.forward()")
 	p.waitFor("value of morning")

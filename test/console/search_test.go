@@ -52,19 +52,44 @@ func (p *page) paste(c *harness.Cluster) string {
 // write types a value into the field of the open dialog that has this label.
 func (p *page) write(label, value string) {
 	p.tb.Helper()
+	p.await(dialogField(label))
 	p.run(fmt.Sprintf(`{
-		const field = [...document.querySelectorAll('dialog label')].find(l => l.firstChild.textContent === %q).control;
+		const field = %s;
 		field.value = %q;
 		field.dispatchEvent(new Event(field.options ? 'change' : 'input', { bubbles: true }));
-	}`, label, value))
+	}`, dialogField(label), value))
 }
 
-// enter moves the focus to the button with this text, in the uppermost dialog if there is one, and presses Enter.
+// dialogField returns an expression for the field of the open dialog that has this label.
+func dialogField(label string) string {
+	return fmt.Sprintf(`[...document.querySelectorAll('dialog :is(input, select, textarea)')]
+		.find(f => (f.ariaLabel ?? f.labels[0]?.firstChild.textContent) === %q)`, label)
+}
+
+const searchField = "document.querySelector('.records-search input')"
+
+// typeSearch replaces the text in the search field of a topic.
+func (p *page) typeSearch(text string) {
+	p.tb.Helper()
+	p.await(searchField)
+	p.run(searchField + ".focus(), " + searchField + ".select()")
+	p.do("Input.insertText", map[string]any{"text": text})
+}
+
+// search searches the records of the open topic.
+func (p *page) search(text string) {
+	p.tb.Helper()
+	p.typeSearch(text)
+	p.key("Enter")
+}
+
+// enter moves the focus to the button or link with this name, in the uppermost dialog if any, and presses Enter.
 func (p *page) enter(text string) {
 	p.tb.Helper()
 	p.await(fmt.Sprintf(`(() => {
 		const top = [document, ...document.querySelectorAll('dialog')].at(-1);
-		const button = [...top.querySelectorAll('button')].find(e => e.textContent === %q);
+		const button = [...top.querySelectorAll('button, a')]
+			.find(e => [e.textContent, e.ariaLabel].includes(%q));
 		button?.focus();
 		return document.activeElement === button;
 	})()`, text))
@@ -116,10 +141,14 @@ func TestDeveloper(t *testing.T) {
 	p.waitFor("There are no topics yet")
 	findAndSendAgain(c, p)
 	explanations(p)
+	recordsFirst(p)
+	completions(p)
+	columnsAndFiles(c, p)
+	sendWithSchema(c, p)
 	sendAndWatch(c, p)
 	uncommittedRecords(c, p)
 	badInput(c, p)
-	noProblems(t, b, "400.*regex=")
+	noProblems(t, b, "400.*where=", "400.*encode=")
 }
 
 // findAndSendAgain finds a record by a field of its Avro value, sends it again, and sees it arrive.
@@ -144,15 +173,16 @@ func findAndSendAgain(c *harness.Cluster, p *page) {
 	const decoded = `{"id":70,"customer":{"name":"Ada"}}`
 	p.goTo("topics/orders")
 	p.waitFor("50 shown", `{"id":199,`)
-	p.fill("Field", "customer.name=Ada")
-	p.enter("Show")
-	p.waitFor("1 shown, up to the end", decoded, "Read 200 records", "--field customer.name=Ada")
+	p.search("customer.name = Ada")
+	p.waitFor("1 shown, up to the end", decoded, "Read 200 records")
+	p.enter("Command")
+	p.waitFor("--where 'customer.name = Ada'")
 	p.inAllLooks("search")
 	if out := p.paste(c); out != decoded+"\n" {
 		t.Errorf("the command of the search prints %q", out)
 	}
 	p.enter("70")
-	p.waitFor(`"name": "Ada"`, "schema 1", "Change and send")
+	p.waitFor(`"name": "Ada"`, "schema 1: orders-value, version 1", "Change and send")
 	p.inAllLooks("decoded")
 	p.enter("Send again")
 	p.waitFor("--timestamp now", "Cancel")
@@ -164,7 +194,7 @@ func findAndSendAgain(c *harness.Cluster, p *page) {
 	p.await("document.querySelectorAll('dialog').length === 1")
 
 	p.enter("Change and send")
-	p.waitFor("Send a record to orders", "Name of header 2")
+	p.waitFor("Send a record to orders", `"name": "Ada"`, "JSON as Avro", "--encode value")
 	p.inAllLooks("send")
 	p.enter("Send")
 	p.waitFor("Sent to partition 0, offset 202.", "4 shown, up to the end")
@@ -182,14 +212,13 @@ func sendAndWatch(c *harness.Cluster, p *page) {
 	produce(c, old)
 	p.goTo("topics/notes")
 	p.waitFor("an old record")
-	p.enter("Watch new records")
+	p.enter("Watch live")
 	p.waitFor("Watching: 0 new records")
 	p.enter("Send a record")
 	p.waitFor("Add a header")
 	p.write("Key", "it's")
 	p.write("Value", markup+"\n%s\\n")
 	p.enter("Add a header")
-	p.waitFor("Name of header 1")
 	p.write("Name of header 1", "h")
 	p.write("Value of header 1 as", "hex")
 	p.write("Value of header 1", "0")
@@ -245,15 +274,14 @@ func badInput(c *harness.Cluster, p *page) {
 	p.inAllLooks("large")
 	p.enter("Close")
 
-	p.fill("Text", "")
-	p.fill("Regular expression", "(a")
-	p.enter("Show")
-	p.waitFor("the regular expression is not valid: missing closing )")
-	p.fill("Regular expression", strings.Repeat("a{1,1000}", 2)+"[bc]")
-	p.enter("Show")
+	p.enter("Remove contains: the end")
+	p.waitFor("50 shown")
+	p.search(`value matches "(a"`)
+	p.waitFor("missing closing )")
+	p.goTo("topics/large?order=oldest&regex=" + strings.Repeat("a{1,1000}", 2) + "[bc]")
 	p.waitFor("The record at offset 0 of partition 0 was left out", "Searching… 0 found")
 	p.await("document.querySelector('progress').max === 101")
 	p.inAllLooks("progress")
 	p.enter("Stop")
-	p.waitFor("0 shown.", "Continue")
+	p.waitFor("0 shown, oldest first.", "No record is found yet.", "Newer records")
 }

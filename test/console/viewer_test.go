@@ -50,7 +50,7 @@ func (m manager) onlyReads(password string) {
 			m.tb.Errorf("%s: %s", page[0], failure)
 		}
 	}
-	m.choose("Delete")
+	m.choose("Delete the topic")
 	m.waitFor("this needs the operation Delete on the topic")
 	m.choose("Cancel")
 	m.changesNothing(password)
@@ -79,6 +79,8 @@ var changes = map[string]string{
 	"/v1/backup/topics/{topic}/restore": "as=new&at=last",
 	"/v1/groups/reset":                  "group=constructor&topic=orders&to=latest",
 	"/v1/groups/reset-all":              "group=constructor&to=latest",
+	"/v1/groups/skip":                   "group=constructor&topic=orders&partition=0&offset=0",
+	"/v1/groups/delete":                 "group=constructor",
 	"/v1/groups/retry":                  "group=jobs&all=true",
 	"/v1/groups/settings":               "group=constructor&config=share.auto.offset.reset=earliest",
 	"/v1/transactions/abort":            "transactional_id=open",
@@ -106,7 +108,8 @@ func (m manager) changesNothing(password string) {
 			m.tb.Errorf("the route %s is not found", route)
 		}
 	}
-	names := strings.NewReplacer("{topic}", "orders", "{node}", "1", "{user}", "admin", "{mirror}", "m")
+	names := strings.NewReplacer("{topic}", "orders", "{node}", "1", "{user}", "admin", "{mirror}", "m",
+		"/registry/", "/registry/subjects/orders-value/versions")
 	for _, route := range routes {
 		address := "https://" + m.c.Node(1).Admin + names.Replace(route) + "?" + changes[route]
 		r, err := http.NewRequest(http.MethodPost, address, strings.NewReader(`{"value":"a record"}`))

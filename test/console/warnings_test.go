@@ -31,7 +31,7 @@ func uncommittedRecords(c *harness.Cluster, p *page) {
 	}
 	p.waitFor("aborted")
 	produce(c, &kgo.Record{Topic: "payments", Key: []byte("deleted")})
-	p.waitFor("tombstone")
+	p.waitFor("tombstone", "no key")
 	p.inAllLooks("aborted")
 
 	const refuses = "[...document.querySelectorAll('dialog .primary')].at(-1)?.disabled"
@@ -60,11 +60,15 @@ func uncommittedRecords(c *harness.Cluster, p *page) {
 // explanations searches the topic of findAndSendAgain in ways that find nothing, and sends plain JSON to it.
 func explanations(p *page) {
 	p.goTo("topics/orders?field=order_id%3D1&from=latest")
-	p.waitFor(`No record has the field "order_id".`, "This one begins at the earliest ones")
-	p.await("document.querySelector('[list=places]').value === 'earliest'")
+	p.waitFor(`No record has the field "order_id".`, "field: order_id=1")
+	p.goTo("topics/orders?where=custmer.name+%3D+Ada")
+	p.waitFor(`No record has the field "custmer.name".`)
+	p.search("id = 7 or nme = Ada")
+	p.waitFor("1 shown, up to the end", `No record has the field "nme".`)
 	p.inAllLooks("absent")
 	p.enter("Send a record")
 	p.waitFor("Add a header")
+	p.write("Value as", "text")
 	p.write("Value", `{"id":1}`)
 	p.waitFor(`\"id\":1`)
 	p.enter("Send")

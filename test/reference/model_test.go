@@ -55,7 +55,8 @@ func newModel(t *testing.T) *model {
 
 // renamed has the types whose Go name is that of another type, or says too little without its package.
 var renamed = map[string]string{
-	"api.Topic": "ClusterTopic", "api.Partition": "ClusterPartition", "api.Assignment": "ReplicaAssignment",
+	"schema.Field": "SchemaField",
+	"api.Topic":    "ClusterTopic", "api.Partition": "ClusterPartition", "api.Assignment": "ReplicaAssignment",
 	"api.Transaction": "HangingTransaction", "api.OpenTransaction": "OldestTransaction",
 	"operate.Record": "StoredRecord", "operate.givenRecord": "NewRecord", "operate.givenHeader": "NewHeader",
 }

@@ -38,6 +38,8 @@ type description struct {
 	Ignored []string
 	// Body is the Go type of the request's body.
 	Body string
+	// Refusal is the Go type of an answer with the status 400 that is JSON.
+	Refusal string
 	// Responses adds to those that the code gives. Security replaces the ways to log in.
 	Responses, Security yaml.Node
 }
@@ -162,15 +164,20 @@ func (w *words) operation(m *model, tag string, d *description, r *route) mappin
 	if d.Body != "" {
 		op.add("requestBody", mapping{{"required", true}, {"content", jsonContent(schemaOf(m.body(d.Body)))}})
 	}
-	op.add("responses", responses(d, r))
+	op.add("responses", responses(m, d, r))
 	return op
+}
+
+// named adds a type such as operate.Record to the model.
+func (m *model) named(goName string) *shape {
+	pkg, name, _ := strings.Cut(goName, ".")
+	return m.shapeOf(m.src.packages[pkg].Scope().Lookup(name).Type())
 }
 
 // body adds the type of a request's body to the model. A client may leave out each of its fields.
 func (m *model) body(goName string) *shape {
-	pkg, name, _ := strings.Cut(goName, ".")
 	before := maps.Clone(m.objects)
-	s := m.shapeOf(m.src.packages[pkg].Scope().Lookup(name).Type())
+	s := m.named(goName)
 	for name, o := range m.objects {
 		for i := range o.fields {
 			o.fields[i].optional = o.fields[i].optional || before[name] == nil
@@ -224,7 +231,7 @@ func (p *parameter) schema(required bool) mapping {
 	return s
 }
 
-func responses(d *description, r *route) mapping {
+func responses(m *model, d *description, r *route) mapping {
 	var all mapping
 	if len(r.answers) > 0 {
 		var schemas []mapping
@@ -241,7 +248,10 @@ func responses(d *description, r *route) mapping {
 	refer := func(status, name string) {
 		all.add(status, flowing{mapping{{"$ref", "#/components/responses/" + name}}})
 	}
-	if len(d.Parameters) > 0 {
+	if d.Refusal != "" {
+		content := append(jsonContent(schemaOf(m.named(d.Refusal))), pair{"text/plain", mapping{}})
+		all.add("400", mapping{{"description", "A parameter is wrong."}, {"content", content}})
+	} else if len(d.Parameters) > 0 {
 		refer("400", "WrongParameter")
 	}
 	if r.need != "anybody" {

@@ -28,7 +28,9 @@ type source struct {
 }
 
 // folders have the handlers, and the types of their answers.
-var folders = []string{"base/api", "security/audit", "server/operate", "server/admin"}
+var folders = []string{
+	"base/api", "security/audit", "schema", "schema/schemaclient", "server/operate", "server/admin",
+}
 
 func readSource(t *testing.T) *source {
 	t.Helper()

@@ -111,6 +111,8 @@ parameters:
   "{node}": The id of the node.
   "{user}": The name of the user.
   "{mirror}": The name of the mirror.
+  "{subject}": The name of the subject.
+  "{version}": The number of the version, or `latest`.
   "{path}": The rest of the path. It may have slashes.
   dry_run: Check the request and show its result, but change nothing.
   topic: The name of the topic.
@@ -243,6 +245,13 @@ sections:
         parameters:
           partition: Compact only this partition.
           wait: Answer only when the compaction has ended.
+      - route: GET /v1/topic-settings
+        summary: Explain the settings that a topic can have
+      - route: POST /v1/topics/{topic}/empty
+        summary: Remove all records of a topic
+        description: The topic keeps its settings, and its offsets go on. A topic that is only compacted is refused.
+        right: Delete on the topic.
+        parameters: {dry_run: }
       - route: POST /v1/topics/{topic}/delete
         summary: Delete a topic with its records
         right: Delete on the topic or on the cluster.
@@ -254,15 +263,21 @@ sections:
       - route: GET /v1/topics/{topic}/records
         summary: Read or search the records of a topic
         description: >-
-          A record must meet all conditions: `key`, `contains`, `regex`, `field` and `header`. One request reads a
-          limited amount. To go on, repeat it with `next` until the answer has `end`.
+          A record must meet all conditions: `where`, `key`, `contains`, `regex`, `field` and `header`. One request
+          reads a limited amount. To go on, repeat it with `next` until the answer has `end`.
         right: Read on the topic.
         parameters:
           partition: Read only this partition.
           from: >-
             Where to begin. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration
             before now such as `2h`. `latest` returns the newest records. The default is `earliest` with a condition,
-            and `latest` without one.
+            and `latest` without one. With `order=newest`, it is where the search stops.
+          order: >-
+            `newest` reads backwards from the end, and `next` then leads to older records. `oldest` reads forwards. It
+            excludes `live`.
+          before: With `order=newest`, begin before this offset, time or duration in place of the end.
+          where: >-
+            Plain text, or conditions such as `status = PAID and total > 990`. docs/search.md describes them.
           next: The field `next` of the previous answer.
           live: Return only the records that are new since `next`. It excludes `from`.
           limit: The highest number of records in the answer.
@@ -274,29 +289,64 @@ sections:
           regex: A regular expression for the key, the value, or the value of a header.
           field: A field of a value that is JSON or has a schema, as `customer.name=Ada`. A path alone means that it exists.
           header: A header, as `NAME=VALUE`. A name alone means that it exists.
+          column: A name as in `where`. Each record gets its text in `cells`. With `export=csv`, it is a column.
+          export: >-
+            `csv` or `jsonl`. The answer has the whole records in `text`, as `chronik consume --decode` prints them with
+            `--csv` or `--json`. Only the answer without `next` has the first line of CSV.
+        refusal: operate.WhereError
       - route: POST /v1/topics/{topic}/records
         summary: Send a record
-        description: The body has at most 4 MiB. An unknown field or parameter is an error.
-        right: Write on the topic.
+        description: >-
+          The body has at most 4 MiB. An unknown field or parameter is an error. JSON that does not fit its schema
+          sends nothing, and the error names the field.
+        right: Write on the topic. A schema of another topic needs Describe on that one.
         body: operate.givenRecord
         parameters:
           partition: The partition for the record. Without it, the key chooses the partition.
+          encode: >-
+            The parts that are JSON and get a schema: `key`, `value` or `key,value`. The schema is that of the body,
+            or that of the original bytes, or the newest version of `TOPIC-key` or `TOPIC-value`.
           uncommitted:
           dry_run:
       - route: POST /v1/topics/{topic}/records/again
-        summary: Send a stored record to its partition once more
-        right: Read and Write on the topic.
+        summary: Send a stored record once more
+        right: Read on the topic, and Write on the topic that gets the copy.
         required: [partition, offset]
         parameters:
           partition: The partition of the record.
           offset: The offset of the record.
+          to: Another topic for the copy, in which the key chooses the partition. Without it, the partition stays.
           uncommitted:
           dry_run:
+      - route: GET /v1/topics/{topic}/schemas
+        summary: Show the schemas of a topic's keys and values, with their fields and examples
+        description: They are the newest versions of the subjects `TOPIC-key` and `TOPIC-value`.
+        right: Describe on the topic.
+        parameters:
+          key_schema_id: The id of another schema for the key.
+          value_schema_id: The id of another schema for the value.
+          key_message: The Protobuf message of the key. The default is the first one.
+          value_message: The Protobuf message of the value. The default is the first one.
+      - route: GET /v1/subjects/{subject}/versions/{version}/fields
+        summary: Show the fields of a schema, and an example
+        right: Describe on the topic of the subject.
+        parameters:
+          message: The Protobuf message. The default is the first one.
       - route: GET /v1/registry/
         summary: Read from the schema registry
         description: >-
           The node answers any GET request of Confluent's API here, also without `registry.listen`. An example is
           `/v1/registry/subjects`. docs/schemas.md describes that API.
+        right: The same as at the address of the registry.
+        responses:
+          "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+          4XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+          5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+      - route: POST /v1/registry/
+        summary: Register or check a schema
+        description: >-
+          The node answers any POST request of Confluent's API here, also without `registry.listen`. An example is
+          `/v1/registry/subjects/orders-value/versions`.
         right: The same as at the address of the registry.
         responses:
           "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
@@ -310,12 +360,16 @@ sections:
         summary: List the groups
         right: The list has the groups on which the user has Describe. With Describe on the cluster it has all.
         parameters:
-          lag: Add the lag of each group.
+          lag: Add the lag of each group, and its stuck partitions.
+          topic: List only the groups that read this topic or have offsets on it, with their lag there.
       - route: GET /v1/groups/describe
         summary: Get the members and the lag of a group
-        right: Describe on the group and on its topics.
+        right: Describe on the group and on its topics. The waiting records need Read on the topics.
         required: [group]
-        parameters: {group: }
+        parameters:
+          group:
+          topic: List only the partitions of this topic.
+          partition: List only the partitions with this number.
       - route: GET /v1/groups/history
         summary: Get the recent lag of one group or of all groups
         right: Describe on the group.
@@ -360,19 +414,40 @@ sections:
         summary: Set the offsets of a group in one topic
         description: The group must have no members. In a share group, this sets the start offsets.
         right: Read on the group and on the topic.
-        required: [group, topic, to]
+        required: [group, topic]
         parameters:
           group:
           topic:
           to:
+          shift_by: &shift In place of `to`, move each committed offset by this number. A negative one goes back.
           partitions: Change only these partitions, such as `0,3`.
           dry_run:
       - route: POST /v1/groups/reset-all
         summary: Set the offsets of a group in all topics in which it has some
         description: The group must have no members. In a share group, this sets the start offsets.
         right: Read on the group and on its topics.
-        required: [group, to]
-        parameters: {group: , to: , dry_run: }
+        required: [group]
+        parameters: {group: , to: , shift_by: *shift, dry_run: }
+      - route: POST /v1/groups/skip
+        summary: Move a consumer group past its waiting record
+        description: >-
+          The group must still stand at the record, and must have no members. A dry run also succeeds with members,
+          and lists them.
+        right: Read on the group and on the topic, and Write on the topic of the copy.
+        required: [group, topic, partition, offset]
+        parameters:
+          group:
+          topic:
+          partition: The partition of the record.
+          offset: The offset of the record, as `waiting` in the description of the group has it.
+          copy_to: Copy the key, the value and the headers to this topic first. If that fails, nothing is skipped.
+          dry_run:
+      - route: POST /v1/groups/delete
+        summary: Delete a group with its offsets
+        description: The group must have no members. Its settings stay.
+        right: Delete on the group.
+        required: [group]
+        parameters: {group: , dry_run: }
 
   - name: Transactions
     description: Find and end the transactions for which consumers wait.

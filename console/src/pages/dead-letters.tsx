@@ -1,12 +1,12 @@
 import { useState } from "preact/hooks";
 import { Action } from "../action";
+import { topicLink } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { decode, line } from "../bytes";
 import { useCommand } from "../cluster";
 import { count, counted, dateAndClock, visible } from "../format";
 import { type Column, Command, Failure, Pending, Section, Table } from "../parts";
 import type { DeadLetter, DeadLetters, Retried, RetriedLetter } from "../types";
-import { topicLink } from "./topics";
 
 const Job = ({ of }: { of: DeadLetter }) => (
   <a href={withQuery(topicLink(of.topic), { partition: of.partition, from: of.offset })}>

@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { topicLink } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { command, count, counted, duration, visible } from "../format";
 import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
@@ -6,7 +7,6 @@ import type { Mirror, MirrorPartition, MirrorTopic } from "../types";
 import { type Choose, MirrorQuestion, TopicButtons, type Wish } from "./mirror-actions";
 import { Checklist } from "./mirror-check";
 import { behind, Groups, mirrorPath, Notes, Problems, State, Ways } from "./mirror-parts";
-import { topicLink } from "./topics";
 
 export function MirrorTopicPage(props: { mirror: string; topic: string }) {
   const { data, error, reload } = useLoaded<Mirror>(withQuery(mirrorPath(props.mirror), { topic: props.topic, details: true }), 5);

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, rate, visible } from "../format";
-import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
+import { Badge, type Column, Command, Empty, Failure, PageHeading, Pending, Section, Table } from "../parts";
 import type { Mirror, MirrorList, MirrorState, MirrorTopic, SkippedTopic } from "../types";
 import { type Choose, MirrorButtons, MirrorQuestion, TopicButtons, type Wish } from "./mirror-actions";
 import { Checklist } from "./mirror-check";
@@ -18,13 +18,14 @@ export function MirrorsPage() {
   if (!data) return <Pending error={error} />;
   return (
     <>
-      <h1>Mirrors</h1>
+      <PageHeading title="Mirrors" about="Topics and groups that are copied from another cluster." />
       <Failure error={error} />
       {items(data.mirrors).length === 0 && (
-        <Section title="0 mirrors">
-          <p class="quiet">There is no mirror; this command creates one, which copies the topics of another Kafka or Chronik cluster:</p>
-          <Command line={command(["mirror", "create"], ["old"], ["--from", "kafka1:9092"])} />
-        </Section>
+        <section>
+          <Empty icon="mirror" title="There is no mirror" command={command(["mirror", "create"], ["old"], ["--from", "kafka1:9092"])}>
+            A mirror copies the topics of another Kafka or Chronik cluster. This command creates one.
+          </Empty>
+        </section>
       )}
       {items(data.mirrors).map((mirror) => (
         <MirrorView key={mirror.name} mirror={mirror} choose={choose} />

@@ -1,12 +1,12 @@
 import { useMemo } from "preact/hooks";
-import { filterBy, useQuery } from "../address";
+import { filterBy, groupLink, useQuery } from "../address";
 import { type Loaded, items } from "../api";
 import { Chart, type Line } from "../chart";
 import { ago, brief, bytes, count, counted, dateAndClock, duration, milliseconds, percent, rate, visible } from "../format";
 import { useHistory } from "../history";
-import { Badge, type Column, Failure, Meter, Pending, Section, Table, type Tone } from "../parts";
+import { Icon } from "../icon";
+import { Badge, type Column, Failure, Meter, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
 import type { CatchingUp, GroupLag, History, Level, NodeOverview, NodeState, Overview, ShortProblem } from "../types";
-import { groupLink } from "./groups";
 import { TopicsPage } from "./topics";
 import { TransferTable } from "./transfers";
 
@@ -18,11 +18,11 @@ export function OverviewPage(props: { overview: Loaded<Overview> }) {
     <>
       {error && error.status !== 0 && <Failure error={error} />}
       <Verdict overview={data} />
+      <Traffic overview={data} />
       <Section title="Nodes">
-        <Table label="Nodes" columns={nodeColumns} rows={data.nodes} rowKey={(n) => n.node} empty="No node is registered." />
+        <Table label="Nodes" columns={nodeColumns} rows={data.nodes} rowKey={(n) => n.node} rowTone={(n) => (n.state === "unreachable" ? "bad" : undefined)} empty="No node is registered." />
       </Section>
       <ReturningReplicas returning={data.returning} />
-      <Charts />
       <div class="columns">
         <Lags lag={items(data.lag)} />
         <BackupState overview={data} />
@@ -34,24 +34,21 @@ export function OverviewPage(props: { overview: Loaded<Overview> }) {
 /** The first page of a user who may use topics and not see the cluster's health. */
 const WithoutHealth = () => (
   <>
-    <section>
-      <p>
-        Your user may not see the health of the cluster: this needs the operation Describe on the cluster. These are the
-        topics that you may see.
-      </p>
-    </section>
+    <p class="notice info">
+      Your user may not see the health of the cluster: this needs the operation Describe on the cluster. These are the
+      topics that you may see.
+    </p>
     <TopicsPage />
   </>
 );
 
 function Verdict(props: { overview: Overview }) {
-  const { healthy, problems, nodes, topics, partitions } = props.overview;
+  const { healthy, problems } = props.overview;
   return (
     <section class={`verdict ${healthy ? "good" : "bad"}`} aria-labelledby="verdict">
-      <h1 id="verdict">{healthy ? "The cluster is healthy" : "The cluster needs attention"}</h1>
-      <p>
-        {counted(items(nodes).length, "node")}, {counted(topics, "topic")}, {counted(partitions, "partition")}
-      </p>
+      <h1 id="verdict">
+        <Icon name={healthy ? "good" : "alert"} /> {healthy ? "The cluster is healthy" : "The cluster needs attention"}
+      </h1>
       {items(problems).length > 0 && (
         <ul class="problems">
           {items(problems).map((p) => (
@@ -96,7 +93,7 @@ const states: Record<NodeState, [Tone, string]> = {
 const known = (n: NodeOverview, value: number) => (n.state === "unreachable" ? "–" : count(value));
 
 const nodeColumns: Column<NodeOverview>[] = [
-  { title: "Node", cell: (n) => <strong>{n.node}</strong>, order: (n) => n.node },
+  { title: "Node", cell: (n) => <strong>Node {n.node}</strong>, order: (n) => n.node, width: "name" },
   { title: "State", cell: (n) => <NodeBadge node={n} />, order: (n) => n.state, width: "name" },
   { title: "Version", cell: (n) => n.version || "–", order: (n) => n.version ?? "" },
   { title: "Leaders", cell: (n) => known(n, n.leaders), order: (n) => n.leaders, number: true },
@@ -158,7 +155,7 @@ function LagChange({ lag: l }: { lag: GroupLag }) {
 
 const Lags = (props: { lag: GroupLag[] }) => (
   <Section title="Consumer groups that lag">
-    <Table label="Consumer groups that lag" columns={lagColumns} rows={props.lag} rowKey={(l) => l.group} empty="No consumer group lags." />
+    <Table label="Consumer groups that lag" columns={lagColumns} rows={props.lag} rowKey={(l) => l.group} rowLink={(l) => groupLink(l.group)} empty="No consumer group lags." />
   </Section>
 );
 
@@ -202,8 +199,38 @@ export function BackupState({ overview }: { overview: Overview }) {
   );
 }
 
-function Charts() {
-  const { data, error } = useHistory();
+/** The main figures of the cluster, and the charts. */
+function Traffic({ overview }: { overview: Overview }) {
+  const history = useHistory();
+  const all = useMemo(() => history.data && chartLines(history.data, 0), [history.data]);
+  const now = (line: Line | undefined, format: (n: number) => string) => {
+    const value = line?.values.filter((v) => v !== null).at(-1);
+    return value === undefined ? "–" : format(value);
+  };
+  const nodes = items(overview.nodes);
+  const up = nodes.filter((n) => n.state === "up").length;
+  return (
+    <>
+      <Stats>
+        <Stat label="Nodes that are up" tone={up < nodes.length ? "bad" : undefined} note={`This page comes from node ${overview.node}`}>
+          {up} of {nodes.length}
+        </Stat>
+        <Stat label="Topics" note={counted(overview.partitions, "partition")}>
+          {count(overview.topics)}
+        </Stat>
+        <Stat label="Written" note={`${now(all?.records[0], brief)} records/s`}>
+          {now(all?.bytes[0], rate)}
+        </Stat>
+        <Stat label="Read" note={`${now(all?.records[1], brief)} records/s`}>
+          {now(all?.bytes[1], rate)}
+        </Stat>
+      </Stats>
+      <Charts history={history} />
+    </>
+  );
+}
+
+function Charts({ history: { data, error } }: { history: Loaded<History> }) {
   const node = Number(useQuery("node")) || 0;
   const lines = useMemo(() => data && chartLines(data, node), [data, node]);
   const nodes = data?.nodes ?? [];
@@ -211,7 +238,7 @@ function Charts() {
     <Section
       title="The last hour"
       aside={
-        <label>
+        <label class="quiet">
           Nodes{" "}
           <select value={node || ""} onChange={(e) => filterBy("node", e.currentTarget.value)}>
             <option value="">all</option>

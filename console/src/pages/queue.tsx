@@ -1,8 +1,8 @@
+import { topicLink } from "../address";
 import { items } from "../api";
 import { count, counted, duration, visible } from "../format";
 import { type Column, Section, Table } from "../parts";
 import type { Committed, GroupDetail, GroupLock, Queue } from "../types";
-import { topicLink } from "./topics";
 
 const known = (n: number) => (n < 0 ? "unknown" : count(n));
 

@@ -1,20 +1,66 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { topicLink } from "../address";
 import { type ApiError, ask, items, withQuery } from "../api";
 import type { Doubt, Records, StoredRecord } from "../types";
 
-/** The values of a search in the address. They are also the parameters of its requests. */
-export const searchFields = ["partition", "from", "key", "contains", "regex", "field", "header", "live"] as const;
+/** The conditions of older addresses. The search field has replaced them. */
+export const oldConditions = ["key", "contains", "regex", "field", "header"] as const;
+
+/** The values of a search in the address. */
+export const searchFields = ["where", "partition", "from", "before", "order", "live", "columns", ...oldConditions] as const;
 export type Wanted = Record<(typeof searchFields)[number], string>;
 
 /** Reports whether only some records are wanted. */
-export const selects = (w: Wanted): boolean => !!(w.key || w.contains || w.regex || w.field || w.header);
+export const selects = (w: Wanted): boolean => !!w.where || oldConditions.some((name) => w[name]);
 
-/** Reports whether the last records are wanted, with the newest first. */
-export const wantsLatest = (w: Wanted): boolean => !selects(w) && (w.from === "" || w.from === "latest");
+/** The newest records come first, unless the search begins at a position. */
+export const orderOf = (w: Wanted): string => w.order || (w.from && w.from !== "latest" && !w.before ? "oldest" : "newest");
+
+/** The address has commas between the columns. A name in quotes may have commas, too. */
+export const columnsOf = (w: Wanted): string[] => [...new Set(w.columns.match(/(?:"(?:[^"\\]|\\.)*"|[^,])+/g))];
+
+/** The parameters that a request and 'chronik consume' have in common. */
+function common(w: Wanted): Record<string, string> {
+  const range = !w.live && { from: w.from === "latest" ? "" : w.from, before: w.before };
+  return { partition: w.partition, ...range, where: w.where, ...Object.fromEntries(oldConditions.map((name) => [name, w[name]])) };
+}
+
+export const queryOf = (w: Wanted) => ({ ...common(w), ...(w.live ? { live: w.live } : { order: orderOf(w) }), decode: true });
+
+/** The flags with which 'chronik consume' finds the same records. */
+export function flagsOf(w: Wanted): string[] {
+  const values = common(w);
+  const oldest = !w.live && orderOf(w) === "oldest";
+  if (oldest) values.from ||= "earliest";
+  const flags = Object.entries(values).flatMap(([name, value]) => (value ? [`--${name}`, value] : []));
+  return w.live ? flags : [oldest ? "--exit-at-end" : "--newest-first", ...flags];
+}
+
+/** The admin address answers for the schema registry, also on a node without an address for it. */
+export const registryFlags = (needed: boolean): string[] => (needed ? ["--registry", `${location.origin}/v1/registry`] : []);
 
 export const recordsPath = (topic: string) => `/v1/topics/${encodeURIComponent(topic)}/records`;
 
-const pageSize = 50;
+/** The address of an open record. With a group, the record offers what helps that group past it. */
+export const recordLink = (topic: string, partition: number, offset: number, group?: string) =>
+  `${topicLink(topic)}?record=${partition}:${offset}${group ? `&group=${encodeURIComponent(group)}` : ""}`;
+
+/** Loads a path once. Without a path it loads nothing. */
+export function useAnswer<T>(path: string | undefined): { data?: T; error?: ApiError } {
+  const [state, setState] = useState<{ path?: string; data?: T; error?: ApiError }>({});
+  useEffect(() => {
+    if (!path) return;
+    const end = new AbortController();
+    ask<T>(path, "GET", end.signal).then(
+      (data) => setState({ path, data }),
+      (error: ApiError) => end.signal.aborted || setState({ path, error }),
+    );
+    return () => end.abort();
+  }, [path]);
+  return state.path === path ? state : {};
+}
+
+export const pageSize = 50;
 /** A live view forgets older records, so that it can stay open for days. */
 export const maxLive = 500;
 const maxWarnings = 100;
@@ -33,7 +79,6 @@ export interface Found {
   doubts: Doubt[];
   /** The sentences that hold for all answers. */
   absent: string[];
-  partial: boolean;
   last?: Records;
 }
 
@@ -43,27 +88,24 @@ function stillAbsent(old: string[], now: string[]): string[] {
   return now.flatMap((text) => old.filter((was) => claim(was) === claim(text)).map((was) => (was === claim(was) ? text : was)));
 }
 
-const nothing: Found = { records: [], total: 0, scanned: 0, scannedBytes: 0, skipped: 0, warnings: [], doubts: [], absent: [], partial: false };
+export const nothing: Found = { records: [], total: 0, scanned: 0, scannedBytes: 0, skipped: 0, warnings: [], doubts: [], absent: [] };
 
 function addDoubts(old: Doubt[], added: Doubt[]): Doubt[] {
   const sums = old.map((d) => ({ ...d, records: d.records + (added.find((a) => a.cause === d.cause)?.records ?? 0) }));
   return [...sums, ...added.filter((a) => !old.some((d) => d.cause === a.cause))];
 }
 
-function add(old: Found, page: Records, wanted: Wanted): Found {
-  // The first answer for the latest records has the newest first. All others have the oldest first.
-  const newestFirst = old.last ? items(page.records).toReversed() : items(page.records);
-  const records = wanted.live || wantsLatest(wanted) ? [...newestFirst, ...old.records] : [...old.records, ...items(page.records)];
+export function add(old: Found, page: Records, wanted: Wanted): Found {
+  const added = items(page.records);
   return {
-    records: wanted.live ? records.slice(0, maxLive) : records,
-    total: old.total + items(page.records).length,
+    records: wanted.live ? [...added.toReversed(), ...old.records].slice(0, maxLive) : [...old.records, ...added],
+    total: old.total + added.length,
     scanned: old.scanned + page.scanned,
     scannedBytes: old.scannedBytes + page.scanned_bytes,
     skipped: old.skipped + (page.skipped ?? 0),
     warnings: [...new Set([...old.warnings, ...(page.warnings ?? [])])].slice(0, maxWarnings),
     doubts: addDoubts(old.doubts, page.doubts ?? []),
     absent: old.last ? stillAbsent(old.absent, page.absent ?? []) : (page.absent ?? []),
-    partial: old.partial || !!page.partial,
     last: page,
   };
 }
@@ -95,11 +137,12 @@ export function useRecords(topic: string, wanted: Wanted) {
     setFound(sum);
     setBusy(true);
     setError(undefined);
-    const enough = sum.total + (selects(wanted) ? pageSize : 1);
+    const enough = sum.total + pageSize;
     while (!end.signal.aborted) {
       let page: Records | undefined;
       try {
-        const path = withQuery(recordsPath(topic), { ...wanted, next: sum.last?.next, decode: true, max_bytes: 1000, limit: pageSize });
+        const limit = wanted.live ? pageSize : enough - sum.total;
+        const path = withQuery(recordsPath(topic), { ...queryOf(wanted), column: columnsOf(wanted), next: sum.last?.next, max_bytes: 1000, limit });
         page = await ask<Records>(path, "GET", end.signal);
         if (end.signal.aborted) return;
         sum = add(sum, page, wanted);
@@ -117,7 +160,8 @@ export function useRecords(topic: string, wanted: Wanted) {
     if (!end.signal.aborted) setBusy(false);
   };
   const again = () => void load(nothing);
-  useEffect(() => {
+  // A later effect would show the records of the last search below the new one.
+  useLayoutEffect(() => {
     again();
     return () => current.current?.abort();
   }, [topic, ...searchFields.map((name) => wanted[name])]);

@@ -1,173 +1,92 @@
-import { useRef, useState } from "preact/hooks";
-import { type ApiError, ask, items, withQuery } from "../api";
-import { asText, decode, fromHex, hex } from "../bytes";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { ask, items, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { Dialog } from "../dialog";
 import { count, quote, visible, visibleLines } from "../format";
-import { Command, Failure, RiskConsent } from "../parts";
-import type { Outcome, Sent, StoredRecord, TopicDetail } from "../types";
-import { recordsPath } from "./records-load";
+import { beginsLikeJSON, indent, isJSON } from "../json";
+import { JsonLine } from "../json-view";
+import { Choice, Command, Failure, RiskConsent } from "../parts";
+import type { Sent, TopicList } from "../types";
+import { type Draft, type Filled, type Form, type Part, fill, objectOf, useFilled } from "./records-draft";
+import { recordLink, recordsPath, registryFlags, useAnswer } from "./records-load";
 import { copyRisk } from "./records-txn";
-
-const forms = ["text", "hex", "none"] as const;
-
-/** A key or value as the user writes it. */
-interface Part {
-  form: (typeof forms)[number];
-  text: string;
-}
-
-/** A record that is not sent yet. */
-export interface Draft {
-  partition: string;
-  key: Part;
-  value: Part;
-  headers: { name: string; value: Part }[];
-  /** The outcome of the original's transaction, if that is not committed. */
-  transaction?: Outcome;
-}
-
-const emptyText: Part = { form: "text", text: "" };
-export const emptyDraft: Draft = { partition: "", key: emptyText, value: emptyText, headers: [] };
-
-/** A larger record would make the form slow. It can only be sent again as it is. */
-const maxDraftBytes = 100_000;
-
-/** Returns a stored record as a draft with exactly its bytes; undefined if it is too large, or if a part is cut. */
-export function draftOf(r: StoredRecord): Draft | undefined {
-  const size = items(r.headers).reduce((sum, h) => sum + h.key.length + h.value_bytes, r.key_bytes + r.value_bytes);
-  if (size > maxDraftBytes) return undefined;
-  let whole = items(r.headers).length === r.header_count && items(r.headers).every((h) => visible(h.key) === h.key && !h.key.includes("\ufffd"));
-  const part = (base64: string | null, length: number, harmless: (text: string) => string): Part => {
-    if (base64 === null) return { form: "none", text: "" };
-    const content = decode(base64, length);
-    whole &&= !content.cut;
-    // A field changes the ends of lines, and an empty key as text means none.
-    const text = asText(content, "automatic");
-    return text && harmless(text) === text ? { form: "text", text } : { form: "hex", text: hex(content.bytes).join(" ") };
-  };
-  const draft = {
-    partition: `${r.partition}`,
-    transaction: r.transaction,
-    key: part(r.key, r.key_bytes, visible),
-    value: part(r.value, r.value_bytes, visibleLines),
-    headers: items(r.headers).map((h) => ({ name: h.key, value: part(h.value, h.value_bytes, visible) })),
-  };
-  return whole ? draft : undefined;
-}
-
-/** Returns the object that both the node and 'chronik produce --input json' read. It throws if a part is not valid. */
-function objectOf(draft: Draft): string {
-  const fields = (name: string, title: string, part: Part) => {
-    if (part.form !== "hex") return { [name]: part.form === "text" ? part.text : null };
-    const content = fromHex(part.text);
-    if (!content) throw new Error(`${title} is not hex: want two digits for each byte, such as 00 ff.`);
-    return { [`${name}_base64`]: btoa(Array.from(content, (b) => String.fromCharCode(b)).join("")) };
-  };
-  const key = draft.key.form === "text" && draft.key.text === "" ? {} : fields("key", "The key", draft.key);
-  const headers = draft.headers.map((h, i) => ({ key: h.name, ...fields("value", `The value of header ${i + 1}`, h.value) }));
-  // The escapes of visible are those of JSON.
-  return visible(JSON.stringify({ ...key, ...fields("value", "The value", draft.value), ...(headers.length > 0 && { headers }) }));
-}
 
 export const sentText = (sent: Sent): string => `Sent to partition ${sent.partition}, offset ${count(sent.offset)}.`;
 
-export function SendDialog(props: { topic: TopicDetail; draft: Draft; onSent: () => void; close: () => void }) {
+/** The outcome of the last click on Send. After warnings, the next click sends the record anyway. */
+interface Attempt {
+  running?: boolean;
+  sent?: Sent;
+  error?: Error;
+  warnings?: string[];
+}
+
+export function SendDialog(props: { draft: Draft; onSent: () => void; close: () => void }) {
   const [draft, setDraft] = useState(props.draft);
-  const [error, setError] = useState<ApiError>();
-  const [outcome, setOutcome] = useState("");
+  const [attempt, setAttempt] = useState<Attempt>({});
   const [accepted, setAccepted] = useState(false);
-  // The node's warnings about this draft. The user has seen them, so the next click sends it.
-  const [warnings, setWarnings] = useState<string[]>([]);
   const running = useRef(false);
-  const adder = useRef<HTMLButtonElement>(null);
+  const troubles = useRef<HTMLDivElement>(null);
   const command = useCommand();
-  const { topic, partitions } = props.topic;
-  const { partition, headers } = draft;
-  const change = (changed: Partial<Draft>) => {
-    setDraft({ ...draft, ...changed });
-    setOutcome("");
-    setWarnings([]);
-  };
-  const ready = !draft.transaction || accepted;
+  const { topic, partition } = draft;
+  const [key, value] = [useFilled(topic, "key", draft.key), useFilled(topic, "value", draft.value)];
+  const change = (changed: Partial<Draft>) => (setDraft((old) => ({ ...old, ...changed })), setAttempt({}));
   let [object, fault] = ["", ""];
   try {
-    object = objectOf(draft);
+    object = objectOf(key, value, draft.headers);
   } catch (cause) {
     fault = (cause as Error).message;
   }
+  const ready = !fault && !key.loading && !value.loading && (!draft.transaction || accepted);
+  const encode = [key.form === "schema" && "key", value.form === "schema" && "value"].filter(Boolean).join();
   const send = async () => {
-    if (running.current || fault || !ready) return;
+    if (running.current || !ready) return;
     running.current = true;
-    setError(undefined);
-    setOutcome("Sending…");
+    setAttempt({ running: true });
     try {
-      const post = (dry_run?: true) => ask<Sent>(withQuery(recordsPath(topic), { partition, dry_run }), "POST", undefined, object);
-      const doubts = warnings.length > 0 ? undefined : (await post(true)).warnings;
-      if (doubts) {
-        setWarnings(doubts);
-        setOutcome("Not sent.");
-      } else {
-        setOutcome(sentText(await post()));
-        props.onSent();
-      }
+      const post = (dry_run?: true) => ask<Sent>(withQuery(recordsPath(topic), { partition, encode, dry_run }), "POST", undefined, object);
+      const warnings = attempt.warnings ? undefined : (await post(true)).warnings;
+      setAttempt(warnings ? { warnings } : { sent: await post() });
+      if (!warnings) props.onSent();
     } catch (cause) {
-      setError(cause as ApiError);
-      setOutcome("");
+      setAttempt({ error: cause as Error });
     }
     running.current = false;
   };
-  const produce = command(["produce"], [topic], ["--input", "json", ...(partition ? ["--partition", partition] : [])]);
+  useLayoutEffect(() => void ((attempt.error || attempt.warnings) && troubles.current?.scrollIntoView({ block: "center" })), [attempt]);
+  const flags = ["--input", "json", ...(encode ? ["--encode", encode] : []), ...(partition ? ["--partition", partition] : []), ...registryFlags(!!encode)];
   return (
     <Dialog wide title={`Send a record to ${topic}`} onClose={props.close}>
       {(close) => (
         <>
-          <div class="fields send">
-            <PartFields label="Key" part={draft.key} placeholder="none" onChange={(key) => change({ key })} />
-            <label>
-              Partition
-              <input type="number" min="0" max={items(partitions).length - 1} placeholder="by key" value={partition} onInput={(e) => change({ partition: e.currentTarget.value })} />
-            </label>
-          </div>
-          <div class="fields send">
-            <PartFields label="Value" part={draft.value} lines onChange={(value) => change({ value })} />
-          </div>
-          {draft.value.form === "none" && <p>A record without a value is a tombstone. It deletes its key from a compacted topic.</p>}
-          {headers.map((h, i) => (
-            <div key={i} class="fields send">
-              <label class="grows">
-                {`Name of header ${i + 1}`}
-                <input value={h.name} autocapitalize="off" onInput={(e) => change({ headers: headers.with(i, { ...h, name: e.currentTarget.value }) })} />
-              </label>
-              <PartFields label={`Value of header ${i + 1}`} part={h.value} onChange={(value) => change({ headers: headers.with(i, { ...h, value }) })} />
-              <button aria-label={`Remove header ${i + 1}`} onClick={() => (change({ headers: headers.toSpliced(i, 1) }), adder.current?.focus())}>
-                Remove
-              </button>
+          <div class="record-parts send" onKeyDown={(e) => e.key === "Enter" && (e.ctrlKey || e.metaKey) && send()}>
+            <Target draft={draft} change={change} />
+            <Editor label="Key" part={key} change={(changed) => change({ key: { ...draft.key, ...changed } })} />
+            <Editor label="Value" part={value} change={(changed) => change({ value: { ...draft.value, ...changed } })} />
+            {value.form === "none" && <p>A record without a value is a tombstone. It deletes its key from a compacted topic.</p>}
+            <div ref={troubles}>
+              {attempt.warnings?.map((text) => (
+                <p key={text} class="failure doubt" role="alert">
+                  Warning: {visible(text)}.
+                </p>
+              ))}
+              <Failure error={fault ? new Error(fault) : attempt.error} />
             </div>
-          ))}
-          <button ref={adder} onClick={() => change({ headers: [...headers, { name: "", value: emptyText }] })}>
-            Add a header
-          </button>
-          <p class="quiet">The same as a command:</p>
-          {fault ? (
-            <p class="failure" role="alert">
-              {fault}
-            </p>
-          ) : (
-            <Command line={`printf %s ${quote(object)} | ${produce}`} />
-          )}
-          {draft.transaction && <RiskConsent risk={copyRisk(draft.transaction)} accepted={accepted} set={setAccepted} />}
-          {warnings.map((text) => (
-            <p key={text} class="failure doubt" role="alert">
-              Warning: {visible(text)}.
-            </p>
-          ))}
-          <Failure error={error} />
+            <Headers headers={draft.headers} set={(headers) => change({ headers })} />
+            {draft.transaction && <RiskConsent risk={copyRisk(draft.transaction)} accepted={accepted} set={setAccepted} />}
+            {!fault && <p class="quiet">The same as a command:</p>}
+            {!fault && <Command line={`printf %s ${quote(object)} | ${command(["produce"], [topic], flags)}`} />}
+          </div>
           <footer class="record">
-            <span role="status">{outcome}</span>
+            <span role="status">{attempt.running ? "Sending…" : attempt.sent ? sentText(attempt.sent) : attempt.warnings && "Not sent."}</span>
+            {attempt.sent && (
+              <a href={recordLink(topic, attempt.sent.partition, attempt.sent.offset)} onClick={close}>
+                Open it
+              </a>
+            )}
             <button onClick={close}>Close</button>
-            <button class="primary" disabled={!!fault || !ready} onClick={send}>
-              {warnings.length > 0 ? "Send anyway" : "Send"}
+            <button class="primary" disabled={!ready} onClick={send}>
+              {attempt.warnings ? "Send anyway" : "Send"}
             </button>
           </footer>
         </>
@@ -176,31 +95,147 @@ export function SendDialog(props: { topic: TopicDetail; draft: Draft; onSent: ()
   );
 }
 
-function PartFields(props: { label: string; part: Part; placeholder?: string; lines?: boolean; onChange: (part: Part) => void }) {
-  const { label, part } = props;
-  const field = {
-    value: part.form === "none" ? "" : part.text,
-    disabled: part.form === "none",
-    placeholder: part.form === "text" ? props.placeholder : undefined,
-    spellcheck: false,
-    onInput: (e: { currentTarget: { value: string } }) => props.onChange({ ...part, text: e.currentTarget.value }),
-  };
+function Target({ draft, change }: { draft: Draft; change: (changed: Partial<Draft>) => void }) {
+  const { data, error } = useAnswer<TopicList>("/v1/topics");
+  const topics = items(data?.topics).filter((t) => !t.internal);
+  const partitions = topics.find((t) => t.topic === draft.topic)?.partitions;
+  return (
+    <div class="fields target">
+      <Choice label="Topic" value={draft.topic} options={[...new Set([...topics.map((t) => t.topic), draft.topic])]} set={(topic) => change({ topic, partition: "" })} />
+      <label>
+        Partition
+        <input type="number" min="0" max={partitions && partitions - 1} placeholder="by key" value={draft.partition} onInput={(e) => change({ partition: e.currentTarget.value })} />
+      </label>
+      {error && <p class="quiet">The other topics are not known: {error.message}</p>}
+    </div>
+  );
+}
+
+const formats: Record<string, string> = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
+
+function FormChoice(props: { label: string; form: Form; names: Partial<Record<Form, string>>; set: (form: Form) => void }) {
+  return (
+    <select aria-label={`${props.label} as`} value={props.form} onChange={(e) => props.set(e.currentTarget.value as Form)}>
+      {Object.entries(props.names).map(([form, name]) => (
+        <option key={form} value={form}>
+          {name}
+        </option>
+      ))}
+    </select>
+  );
+}
+
+/** A longer text gets no colours, because each key would draw them again. */
+const maxColoured = 20_000;
+
+/** The field of the key or the value. Its text is transparent, and lies above a copy with colours. */
+function Editor({ label, part, change }: { label: "Key" | "Value"; part: Filled; change: (changed: Part) => void }) {
+  const id = useId();
+  const { form, text, shape } = part;
+  const names = { schema: `JSON as ${formats[shape?.format ?? ""] ?? "a schema says"}`, text: "text", hex: "hex", none: label === "Key" ? "no key" : "tombstone" };
+  const coloured = (form === "schema" || beginsLikeJSON(text)) && text.length < maxColoured && visibleLines(text) === text;
   return (
     <>
-      <label class="grows">
-        {label}
-        {props.lines ? <textarea rows={6} autocapitalize="off" {...field} /> : <input autocapitalize="off" {...field} />}
-      </label>
-      <label>
-        {`${label} as`}
-        <select value={part.form} onChange={(e) => props.onChange({ ...part, form: e.currentTarget.value as Part["form"] })}>
-          {forms.map((form) => (
-            <option key={form} value={form}>
-              {form === "none" && props.lines ? "tombstone" : form}
+      <div class="editor-head">
+        <label for={id}>{label}</label>
+        {form === "text" && coloured && isJSON(text) && indent(text) !== text && (
+          <button class="ghost small" onClick={() => change({ text: indent(text) })}>
+            Indent
+          </button>
+        )}
+        {form === "schema" && <SchemaChoice label={label} part={part} change={change} />}
+        <FormChoice label={label} form={form} names={names} set={(form) => change({ form })} />
+      </div>
+      {form !== "none" && (
+        <div class={`editor of-${label.toLowerCase()}${coloured ? " coloured" : ""}`}>
+          <div aria-hidden="true">
+            {coloured ? <JsonLine text={text} /> : text}
+            {`${coloured ? text.slice(text.trimEnd().length) : ""} `}
+          </div>
+          <textarea
+            id={id}
+            rows={1}
+            autofocus={label === "Value"}
+            value={text}
+            placeholder={label === "Key" && form === "text" ? "no key" : undefined}
+            autocapitalize="off"
+            spellcheck={false}
+            onInput={(e) => change({ text: e.currentTarget.value })}
+          />
+        </div>
+      )}
+      {part.warnings.map((text) => (
+        <p key={text} class="quiet reason">
+          {visible(text)}
+        </p>
+      ))}
+    </>
+  );
+}
+
+/** Chooses the subject, whose newest version is used, and the message of Protobuf. */
+function SchemaChoice({ label, part, change }: { label: string; part: Filled; change: (changed: Part) => void }) {
+  const subjects = useAnswer<string[]>("/v1/registry/subjects").data;
+  const { shape, subject = "" } = part;
+  const copied = part.original?.schemaID;
+  const first = copied === undefined ? (subject ? "the topic's subject" : (shape?.subject ?? "choose a subject")) : `schema ${copied}, as the record`;
+  // The original's bytes name their message.
+  const messages = copied === undefined || subject ? items(shape?.messages) : [];
+  return (
+    <>
+      {shape?.example && part.text !== shape.example && (
+        <button class="ghost small" onClick={() => change({ text: shape.example })}>
+          Use the example
+        </button>
+      )}
+      {shape?.version && <span class="quiet">version {shape.version}</span>}
+      <select aria-label={`Subject of the ${label.toLowerCase()}`} value={subject} onChange={(e) => change({ form: "schema", subject: e.currentTarget.value || undefined, message: undefined })}>
+        <option value="">{visible(first)}</option>
+        {items(subjects)
+          .filter((name) => name !== first)
+          .map((name) => (
+            <option key={name} value={name}>
+              {visible(name)}
             </option>
           ))}
+      </select>
+      {messages.length > 1 && (
+        <select aria-label={`Message of the ${label.toLowerCase()}`} value={shape?.message} onChange={(e) => change({ form: "schema", message: e.currentTarget.value })}>
+          {messages.map((name) => (
+            <option key={name}>{name}</option>
+          ))}
         </select>
-      </label>
+      )}
+    </>
+  );
+}
+
+function Headers({ headers, set }: { headers: Draft["headers"]; set: (headers: Draft["headers"]) => void }) {
+  const adder = useRef<HTMLButtonElement>(null);
+  const typing = { autocapitalize: "off", spellcheck: false } as const;
+  return (
+    <>
+      {headers.length > 0 && <h3>Headers</h3>}
+      {headers.map((h, i) => {
+        const { form, text } = fill(h.value);
+        const change = (changed: Part) => set(headers.with(i, { ...h, value: { ...h.value, ...changed } }));
+        const label = `Value of header ${i + 1}`;
+        return (
+          <div key={i} class="send-header">
+            <input aria-label={`Name of header ${i + 1}`} placeholder="name" value={h.name} {...typing} onInput={(e) => set(headers.with(i, { ...h, name: e.currentTarget.value }))} />
+            <input aria-label={label} placeholder="value" value={form === "none" ? "" : text} disabled={form === "none"} {...typing} onInput={(e) => change({ text: e.currentTarget.value })} />
+            <FormChoice label={label} form={form} names={{ text: "text", hex: "hex", none: "null" }} set={(form) => change({ form })} />
+            <button class="ghost small" aria-label={`Remove header ${i + 1}`} onClick={() => (set(headers.toSpliced(i, 1)), adder.current?.focus())}>
+              Remove
+            </button>
+          </div>
+        );
+      })}
+      <p>
+        <button ref={adder} onClick={() => set([...headers, { name: "", value: {} }])}>
+          Add a header
+        </button>
+      </p>
     </>
   );
 }

@@ -4,7 +4,7 @@ import { Action, type ActionProps, Question } from "../action";
 import { type Loaded, items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, dateAndClock, visible } from "../format";
-import { Badge, type Column, Pending, Section, Table } from "../parts";
+import { Badge, type Column, PageHeading, Pending, Section, Table } from "../parts";
 import type { ACL, ACLList, ChangedACLs, Listener, Quota, QuotaList, Security, User, UserList } from "../types";
 import { CreateAcls, CreateUser, aclColumns, removal } from "./access";
 
@@ -53,7 +53,7 @@ export function SecurityPage() {
   const noLogins = data.acl_mode === "off" && data.admin_security !== "users";
   return (
     <>
-      <h1>Security</h1>
+      <PageHeading title="Security" about="Who may connect, and what each user may do." />
       <Protection security={data} />
       {noLogins ? (
         <Section title="Users and ACLs">

@@ -1,53 +1,110 @@
-import { useRef, useState } from "preact/hooks";
-import { Action } from "../action";
+import { useId, useState } from "preact/hooks";
+import { Question } from "../action";
+import { filterBy, useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { bytes, duration, visible } from "../format";
-import { Badge, type Column, Pending, Section, Table } from "../parts";
-import type { AlteredGroup, AlteredTopic, Config, ConfigChange, ConfigList, TopicDetail } from "../types";
+import { Badge, Check, type Column, Failure, Field, Pending, Section, Table } from "../parts";
+import type { AlteredGroup, AlteredTopic, Config, ConfigChange, ConfigList, TopicDetail, TopicSetting, TopicSettings } from "../types";
 
 /** The value of a setting. Long numbers are also shown in larger units. */
 function Value(props: { name: string; value: string }) {
   const n = /^\d+$/.test(props.value) ? Number(props.value) : 0;
-  const meaning = props.name.endsWith(".ms") ? duration(n / 1000) : props.name.endsWith(".bytes") ? bytes(n) : "";
-  const helps = meaning !== "" && n >= 10_000 && n < 1e15;
+  const meaning = n >= 1e15 ? "no limit" : props.name.endsWith(".ms") ? duration(n / 1000).replace(/ 0 \w+$/, "") : props.name.endsWith(".bytes") ? bytes(n) : "";
   return (
-    <>
-      {visible(props.value) || "(empty)"} {helps && <span class="quiet">({meaning})</span>}
-    </>
+    <span>
+      {visible(props.value) || "(empty)"} {meaning !== "" && n >= 10_000 && <span class="quiet unit">({meaning})</span>}
+    </span>
   );
 }
 
 const isOwn = (c: Config) => c.source === "topic" || c.source === "group";
 
-const columns = (choose: (name: string) => void): Column<Config>[] => [
+/** The settings that most topics change. They come first. */
+const common = ["retention.ms", "retention.bytes", "cleanup.policy", "max.message.bytes", "compression.type", "remote.storage.enable"];
+
+const rank = (name: string) => (common.includes(name) ? common.indexOf(name) : common.length);
+
+/** The values that a field suggests. */
+function suggestions(name: string, known?: TopicSetting): string[] | undefined {
+  if (name === "cleanup.policy") return [...items(known?.choices), "compact,delete"];
+  return known?.choices ?? (name.endsWith("retention.ms") ? ["1h", "1d", "7d", "30d"] : undefined);
+}
+
+const Meaning = (props: { id: string; name: string; doc?: string }) => (
+  <p id={props.id} class="quiet meaning">
+    {props.doc} {props.name.endsWith(".ms") && "You can also write a time such as 30s, 12h or 7d."}
+  </p>
+);
+
+const useTopicSettings = () => useLoaded<TopicSettings>("/v1/topic-settings", 0);
+
+export interface Pair {
+  name: string;
+  value: string;
+}
+
+/** The fields for the settings of a new topic. */
+export function NewSettings(props: { pairs: Pair[]; set: (pairs: Pair[]) => void }) {
+  const { data, error } = useTopicSettings();
+  const id = useId();
+  const all = items(data?.settings);
+  const names = all.filter((s) => !s.no_effect).map((s) => s.name);
+  names.sort((a, b) => rank(a) - rank(b));
+  // The last row is empty, and becomes the next setting.
+  const last = props.pairs.at(-1);
+  const rows = !last || last.value ? [...props.pairs, { name: "", value: "" }] : props.pairs;
+  return (
+    <>
+      <Failure error={error} />
+      {rows.map((pair, i) => {
+        const known = all.find((s) => s.name === pair.name.trim());
+        const change = (part: Partial<Pair>) => props.set(rows.map((old) => (old === pair ? { ...old, ...part } : old)));
+        return (
+          <div key={i} class="fields pair">
+            <Field label={`Setting ${i + 1}`} value={pair.name} set={(name) => change({ name })} options={names} placeholder="optional" help={id + i} />
+            <Field label={`Value ${i + 1}`} value={pair.value} set={(value) => change({ value })} options={suggestions(pair.name, known)} help={id + i} />
+            {known && <Meaning id={id + i} name={known.name} doc={known.doc} />}
+          </div>
+        );
+      })}
+    </>
+  );
+}
+
+const columns: Column<Config>[] = [
   {
     title: "Setting",
     cell: (c) => (
-      <button class="link" onClick={() => choose(c.name)}>
+      <button class="link setting" onClick={() => filterBy("setting", c.name)}>
         {c.name}
       </button>
     ),
     order: (c) => c.name,
   },
-  { title: "Value", cell: (c) => <Value name={c.name} value={c.value} />, width: "name" },
-  { title: "Comes from", cell: (c) => (isOwn(c) ? <Badge tone="good">this {c.source}</Badge> : c.source), order: (c) => c.source },
+  { title: "Value", cell: (c) => <Value name={c.name} value={c.value} /> },
+  { title: "Comes from", cell: (c) => (isOwn(c) ? <Badge tone="info">this {c.source}</Badge> : <span class="quiet">{c.source}</span>), order: (c) => c.source },
+  { title: "Meaning", cell: (c) => <div class="quiet meaning">{c.doc}</div>, width: "name", minor: true },
 ];
 
 /** A topic or a group that has settings. */
 type Altered = AlteredTopic | AlteredGroup;
 
-interface Owner {
-  kind: "topic" | "group";
-  name: string;
+interface Props {
+  owner: { kind: "topic" | "group"; name: string };
+  configs: Config[];
+  known?: TopicSetting[];
+  onDone: () => void;
 }
 
 export function SettingsView(props: { topic: TopicDetail; onDone: () => void }) {
   const { topic, configs, config_error } = props.topic;
+  const { data, error } = useTopicSettings();
   return (
     <>
       {config_error && <p class="failure">{visible(config_error)}</p>}
-      <Settings owner={{ kind: "topic", name: topic }} configs={items(configs)} first="retention.ms" onDone={props.onDone} />
+      <Failure error={error} />
+      <Settings owner={{ kind: "topic", name: topic }} configs={items(configs)} known={items(data?.settings)} onDone={props.onDone} />
     </>
   );
 }
@@ -59,99 +116,53 @@ export function GroupSettings(props: { group: string; kind: "consumer" | "share"
     return <Section title="Settings">{error?.status === 403 ? <p class="quiet">{error.message}</p> : <Pending error={error} />}</Section>;
   }
   const configs = data.configs.filter((c) => c.name.startsWith(`${props.kind}.`) || (props.kind === "share" && c.name.startsWith("errors.")));
-  const first = props.kind === "share" ? "share.auto.offset.reset" : `${props.kind}.session.timeout.ms`;
-  return <Settings owner={{ kind: "group", name: props.group }} configs={configs} first={first} onDone={reload} />;
+  return <Settings owner={{ kind: "group", name: props.group }} configs={configs} onDone={reload} />;
 }
 
-function Settings(props: { owner: Owner; configs: Config[]; first: string; onDone: () => void }) {
-  const { owner, configs } = props;
-  const own = configs.filter(isOwn);
-  const others = configs.filter((c) => !isOwn(c));
-  const [chosen, choose] = useState(props.first);
-  const field = useRef<HTMLInputElement>(null);
-  const config = configs.find((c) => c.name === chosen) ?? configs[0];
+function Settings(props: Props) {
+  const chosen = useQuery("setting");
+  const searches = useQuery("settings") !== "";
+  const [all, setAll] = useState(false);
+  const config = props.configs.find((c) => c.name === chosen);
+  const sorted = [...props.configs].sort((a, b) => Number(isOwn(b)) - Number(isOwn(a)) || rank(a.name) - rank(b.name));
+  const rows = props.owner.kind === "group" || all || searches ? sorted : sorted.filter((c) => isOwn(c) || common.includes(c.name));
   return (
-    <>
-      {config && <ChangeForm owner={owner} config={config} configs={configs} choose={choose} field={field} onDone={props.onDone} />}
-      <Section title="Settings">
-        <Table
-          label="Settings"
-          columns={columns((name) => (choose(name), field.current?.focus()))}
-          rows={[...own, ...others]}
-          rowKey={(c) => c.name}
-          search={(c) => c.name}
-          empty="There are no settings."
-        />
-      </Section>
-    </>
+    <Section title="Settings" aside={props.owner.kind === "topic" && <button aria-pressed={all} onClick={() => setAll(!all)} children={`Show all ${sorted.length}`} />}>
+      <Table label="Settings" columns={columns} rows={rows} rowKey={(c) => c.name} search={(c) => `${c.name} ${c.doc}`} empty="There are no settings." />
+      {config && <ChangeDialog key={chosen} {...props} config={config} />}
+    </Section>
   );
 }
 
-interface ChangeFormProps {
-  owner: Owner;
-  config: Config;
-  configs: Config[];
-  choose: (name: string) => void;
-  field: { current: HTMLInputElement | null };
-  onDone: () => void;
-}
-
-function ChangeForm(props: ChangeFormProps) {
-  const { owner, config, configs } = props;
+function ChangeDialog(props: Props & { config: Config }) {
+  const { owner } = props;
+  const [config] = useState(props.config);
   const { name } = config;
-  const [typed, type] = useState<{ name: string; value: string }>();
+  const [value, type] = useState(config.value);
+  const [resets, setResets] = useState(false);
   const command = useCommand();
-  const value = typed?.name === name ? typed.value : config.value;
   const ofTopic = owner.kind === "topic";
-  const path = (query: Record<string, string>) =>
-    ofTopic ? withQuery(`/v1/topics/${encodeURIComponent(owner.name)}/settings`, query) : withQuery("/v1/groups/settings", { group: owner.name, ...query });
-  const done = () => {
-    type(undefined);
-    props.onDone();
-  };
-  const preview = (plan: Altered) => <Changes plan={plan} />;
+  const query = resets ? { delete_config: name } : { config: `${name}=${value}` };
+  const known = props.known?.find((s) => s.name === name);
   return (
-    <Section title="Change a setting">
-      <form class="fields" onSubmit={(e) => e.preventDefault()}>
-        <label>
-          Setting
-          <select value={name} onChange={(e) => props.choose(e.currentTarget.value)}>
-            {configs.map((c) => (
-              <option key={c.name}>{c.name}</option>
-            ))}
-          </select>
-        </label>
-        <label>
-          Value
-          <input ref={props.field} value={value} onInput={(e) => type({ name, value: e.currentTarget.value })} aria-describedby="setting-help" />
-        </label>
-        <Action<Altered>
-          label="Change"
-          disabled={value === config.value}
-          title={`Change ${name} of ${visible(owner.name)}?`}
-          text={ofTopic ? "The new value holds at once, for all partitions of the topic." : "The new value holds for all members of the group."}
-          path={path({ config: `${name}=${value}` })}
-          command={command([owner.kind, "alter"], [owner.name], ["--config", `${name}=${value}`])}
-          preview={preview}
-          done="The setting is changed."
-          onDone={done}
-        />
-        <Action<Altered>
-          label="Back to the default"
-          disabled={!isOwn(config)}
-          title={`Return ${name} of ${visible(owner.name)} to the default?`}
-          text={`The ${owner.kind} then has no value of its own.${ofTopic ? " It follows the default of the cluster, also when that changes." : ""}`}
-          path={path({ delete_config: name })}
-          command={command([owner.kind, "alter"], [owner.name], ["--delete-config", name])}
-          preview={preview}
-          done="The setting has its default."
-          onDone={done}
-        />
-        <p id="setting-help" class="quiet">
-          {config.doc}
-        </p>
-      </form>
-    </Section>
+    <Question<Altered>
+      label="Change"
+      disabled={!resets && value === config.value}
+      title={`Change ${name} of ${visible(owner.name)}?`}
+      text={resets ? `The ${owner.kind} then has no value of its own. It follows the default, also when that changes.` : ofTopic ? "The new value holds at once, for all partitions of the topic." : "The new value holds for all members of the group."}
+      path={ofTopic ? withQuery(`/v1/topics/${encodeURIComponent(owner.name)}/settings`, query) : withQuery("/v1/groups/settings", { group: owner.name, ...query })}
+      command={command([owner.kind, "alter"], [owner.name], resets ? ["--delete-config", name] : ["--config", `${name}=${value}`])}
+      preview={(plan) => <Table label="New values" columns={changeColumns} rows={plan.configs} rowKey={(c) => c.name} empty="Nothing changes." />}
+      done={resets ? "The setting has its default." : "The setting is changed."}
+      onDone={props.onDone}
+      close={() => filterBy("setting", "")}
+    >
+      <div class="fields">
+        {!resets && <Field label="Value" value={value} set={type} options={suggestions(name, known)} help="setting-help" />}
+        {isOwn(config) && <Check label="Back to the default" value={resets} set={setResets} />}
+      </div>
+      <Meaning id="setting-help" name={name} doc={config.doc} />
+    </Question>
   );
 }
 
@@ -168,7 +179,3 @@ const changeColumns: Column<ConfigChange>[] = [
     width: "name",
   },
 ];
-
-const Changes = ({ plan }: { plan: Altered }) => (
-  <Table label="New values" columns={changeColumns} rows={plan.configs} rowKey={(c) => c.name} empty="Nothing changes." />
-);

@@ -3,7 +3,7 @@ import { Action } from "../action";
 import { items, useLoaded, withQuery } from "../api";
 import { Cluster, useCommand } from "../cluster";
 import { ago, count, counted, dateAndClock, duration, visible } from "../format";
-import { type Column, Failure, Pending, Section, Table } from "../parts";
+import { type Column, Failure, PageHeading, Pending, Section, Table } from "../parts";
 import type { Checkpoint, CheckpointList, RestorePointRange, RestorePoints, StoredBackup, TakenCheckpoints } from "../types";
 import { BackupState } from "./overview";
 
@@ -92,7 +92,7 @@ export function SnapshotsPage() {
   const { data, error, reload } = useLoaded<CheckpointList>("/v1/snapshots", 0);
   return (
     <>
-      <h1>Backups</h1>
+      <PageHeading title="Backups" about="The backup in the object store, and the checkpoints on the disks of the nodes." />
       {cluster && <BackupState overview={cluster} />}
       {data ? <Failure error={error} /> : <Pending error={error} />}
       {data?.archived?.error && <p class="failure">{visible(data.archived.error)}</p>}

@@ -1,111 +1,114 @@
-import { items, useLoaded } from "../api";
+import { useEffect, useMemo, useRef } from "preact/hooks";
+import { subjectLink, topicLink } from "../address";
+import { type Loaded, useLoaded } from "../api";
 import { useCommand } from "../cluster";
-import { count, counted, visible, wholeBytes, wholeSize } from "../format";
-import { Badge, type Column, Command, Failure, Pending, Section, Table } from "../parts";
-import type { Partition, Topic, TopicDetail, TopicList } from "../types";
-import { MirrorNote } from "./mirror-parts";
-import { RecordsView } from "./records";
-import { SettingsView } from "./settings";
-import { TakeSnapshots } from "./snapshots";
-import { AddPartitions, CreateTopic, DeleteTopic } from "./topic-actions";
-import { StorageView } from "./topic-storage";
+import { brief, count, counted, visible, wholeBytes, wholeSize } from "../format";
+import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { Spark, type Values } from "../spark";
+import { type Newest, formatOf, useSubjects } from "../subjects";
+import type { Topic, TopicList } from "../types";
+import { CreateTopic } from "./topic-actions";
 
-export const topicLink = (topic: string) => `#/topics/${encodeURIComponent(topic)}`;
+/** The records per second of a topic between the answers that the page has got. */
+interface Activity {
+  /** When the last answer came, in milliseconds. */
+  at: number;
+  /** It is undefined if that answer lacked a partition. */
+  written?: number;
+  rates: Values;
+}
 
-const number = (n: number) => (n < 0 ? "unknown" : count(n));
+const keptRates = 30;
 
-const topicColumns: Column<Topic>[] = [
-  {
-    title: "Topic",
-    cell: (t) => (
-      <>
-        <a href={topicLink(t.topic)}>{visible(t.topic)}</a> {t.internal && <Badge tone="plain">internal</Badge>}
-        {t.error && <div class="quiet">{visible(t.error)}</div>}
-        {!!t.silent_partitions && <Badge tone="warning">without {counted(t.silent_partitions, "partition")} that does not answer</Badge>}
-      </>
-    ),
-    order: (t) => t.topic,
-    width: "name",
-  },
-  { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true },
-  { title: "Replicas", cell: (t) => count(t.replication_factor), order: (t) => t.replication_factor, number: true },
-  { title: "Records", cell: (t) => number(t.records ?? -1), order: (t) => t.records ?? -1, number: true },
-  { title: "Size", cell: wholeSize, order: wholeBytes, number: true },
-];
+/** Returns the activity by the ids of the topics. The second answer is asked for early, so that the first rates come soon. */
+function useActivity({ data, reload }: Loaded<TopicList>): Map<string, Activity> {
+  const before = useRef(new Map<string, Activity>());
+  useEffect(() => {
+    if (!data) return;
+    const timer = setTimeout(reload, 2000);
+    return () => clearTimeout(timer);
+  }, [!data]);
+  return useMemo(() => {
+    const at = performance.now();
+    const next = (t: Topic): Activity => {
+      const old = before.current.get(t.id);
+      const written = t.silent_partitions ? undefined : t.written;
+      const rate = old?.written === undefined || written === undefined ? null : (1000 * Math.max(0, written - old.written)) / (at - old.at);
+      return { at, written, rates: old ? [...old.rates, rate].slice(-keptRates) : [] };
+    };
+    before.current = new Map(data?.topics.map((t) => [t.id, next(t)]));
+    return before.current;
+  }, [data]);
+}
+
+function Rate({ rates = [] }: { rates?: Values }) {
+  const last = rates.at(-1) ?? null;
+  return (
+    <span class={last ? "trend" : "trend quiet"}>
+      <Spark values={rates.length === 1 ? [last, last] : rates} tone={rates.some(Boolean) ? undefined : "plain"} />
+      {last === null ? "–" : last === 0 ? "idle" : `${brief(last)}/s`}
+    </span>
+  );
+}
+
+const Name = ({ topic: t }: { topic: Topic }) => (
+  <>
+    <a href={topicLink(t.topic)}>{visible(t.topic)}</a> {t.internal && <Badge tone="plain">internal</Badge>}
+    {t.error && <div class="quiet">{visible(t.error)}</div>}
+    {!!t.silent_partitions && <Badge tone="warning">without {counted(t.silent_partitions, "partition")} that does not answer</Badge>}
+  </>
+);
+
+function columnsOf(activity: Map<string, Activity>, newest: Map<string, Newest | undefined>): Column<Topic>[] {
+  const subject = (t: Topic) => [`${t.topic}-value`, `${t.topic}-key`].find((name) => newest.has(name));
+  const format = (name: string) => (formatOf(newest.get(name)) ?? "Schema") + (name.endsWith("-key") ? " (key)" : "");
+  const schema = (name?: string) =>
+    name && (
+      <a class="badge info" href={subjectLink(name)} aria-label={`${format(name)}: ${name}`}>
+        {format(name)}
+      </a>
+    );
+  return [
+    { title: "Topic", cell: (t) => <Name topic={t} />, order: (t) => t.topic, width: "name" },
+    { title: "New records", cell: (t) => <Rate rates={activity.get(t.id)?.rates} />, order: (t) => -(activity.get(t.id)?.rates.at(-1) ?? 0) },
+    { title: "Schema", cell: (t) => schema(subject(t)), order: (t) => (subject(t) ? 0 : 1) },
+    { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true, minor: true },
+    { title: "Replicas", cell: (t) => count(t.replication_factor), order: (t) => t.replication_factor, number: true, minor: true },
+    { title: "Records", cell: (t) => ((t.records ?? -1) < 0 ? "unknown" : count(t.records ?? 0)), order: (t) => t.records ?? -1, number: true, minor: true },
+    { title: "Size", cell: wholeSize, order: wholeBytes, number: true, minor: true },
+  ];
+}
+
+/** These topics come last. The registry's topic _schemas is not marked as internal. */
+const ofTheSystem = (t: Topic) => t.internal || t.topic.startsWith("_");
+
+function NoTopics() {
+  const command = useCommand();
+  return (
+    <Empty icon="topic" title="There are no topics yet" command={command(["topic", "create"], ["my-topic"])}>
+      A topic keeps records in the order in which they arrive. Create the first one on this page, or with this command.
+    </Empty>
+  );
+}
 
 export function TopicsPage() {
-  const { data, error, reload } = useLoaded<TopicList>("/v1/topics", 15);
-  const command = useCommand();
-  if (!data) return <Pending error={error} />;
+  const loaded = useLoaded<TopicList>("/v1/topics", 10);
+  const { data, error, reload } = loaded;
+  const activity = useActivity(loaded);
+  const subjects = useSubjects();
+  const columns = useMemo(() => columnsOf(activity, subjects.newest), [activity, subjects.newest]);
+  const rows = useMemo(() => data && [...data.topics].sort((a, b) => Number(ofTheSystem(a)) - Number(ofTheSystem(b))), [data]);
   return (
     <>
-      <h1>Topics</h1>
-      <Failure error={error} />
-      <Section title={counted(data.topics.length, "topic")}>
-        <Table label="Topics" columns={topicColumns} rows={data.topics} rowKey={(t) => t.topic} search={(t) => t.topic} empty="There are no topics yet. This command creates one:" />
-        {data.topics.length === 0 && <Command line={command(["topic", "create"], ["my-topic"])} />}
-      </Section>
-      <CreateTopic onDone={reload} />
-    </>
-  );
-}
-
-const partitionColumns: Column<Partition>[] = [
-  { title: "Partition", cell: (p) => p.partition, order: (p) => p.partition },
-  { title: "Leader", cell: (p) => (p.leader > 0 ? `node ${p.leader}` : <Badge tone="bad">none</Badge>), order: (p) => p.leader },
-  { title: "Replicas", cell: (p) => <ReplicaList partition={p} /> },
-  { title: "First offset", cell: (p) => number(p.log_start_offset), order: (p) => p.log_start_offset, number: true },
-  { title: "End", cell: (p) => number(p.high_watermark), order: (p) => p.high_watermark, number: true },
-  { title: "Size", cell: wholeSize, order: wholeBytes, number: true },
-];
-
-function ReplicaList({ partition: p }: { partition: Partition }) {
-  const away = items(p.replicas).filter((node) => !items(p.isr).includes(node));
-  return (
-    <>
-      {items(p.replicas).join(", ")} {away.length > 0 && <Badge tone="warning">not in sync: {away.join(", ")}</Badge>}
-    </>
-  );
-}
-
-const views: [string, string][] = [
-  ["", "Records"],
-  ["partitions", "Partitions"],
-  ["storage", "Storage"],
-  ["settings", "Settings"],
-];
-
-export function TopicPage(props: { topic: string; view: string }) {
-  const { data, error, reload } = useLoaded<TopicDetail>(`/v1/topics/${encodeURIComponent(props.topic)}`, 15);
-  return (
-    <>
-      <p>
-        <a href="#/topics">All topics</a>
-      </p>
-      <h1>{visible(props.topic)}</h1>
-      {items(data?.configs).some((c) => c.name === "mirror.source") && <MirrorNote topic={props.topic} />}
-      <nav aria-label="Views of the topic" class="tabs">
-        {views.map(([name, title]) => (
-          <a key={name} href={topicLink(props.topic) + (name && `/${name}`)} aria-current={props.view === name ? "page" : undefined}>
-            {title}
-          </a>
-        ))}
-      </nav>
+      <PageHeading title="Topics" count={rows?.length} noun="topic" actions={<CreateTopic onDone={reload} />} />
       {data ? <Failure error={error} /> : <Pending error={error} />}
-      {data && props.view === "" && <RecordsView topic={data} />}
-      {data && props.view === "partitions" && <Partitions topic={data} />}
-      {data && props.view === "partitions" && !data.internal && <AddPartitions topic={data} onDone={reload} />}
-      {data && props.view === "storage" && <StorageView topic={data.topic} />}
-      {data && props.view === "settings" && <SettingsView topic={data} onDone={reload} />}
-      {data && props.view === "settings" && !data.internal && <DeleteTopic topic={data.topic} />}
+      {data?.error && <p class="failure">{visible(data.error)}</p>}
+      {rows && (
+        <section>
+          <Table label="Topics" columns={columns} rows={rows} rowKey={(t) => t.topic} firstRows={30} rowLink={(t) => topicLink(t.topic)} search={(t) => t.topic} tools={rows.length > 0} empty={<NoTopics />} />
+          {subjects.error && <p class="quiet small">The schemas are not known: {subjects.error.message}</p>}
+        </section>
+      )}
     </>
-  );
-}
-
-function Partitions({ topic }: { topic: TopicDetail }) {
-  return (
-    <Section title="Partitions" aside={<TakeSnapshots label="Write checkpoints" topic={topic.topic} />}>
-      <Table label="Partitions" columns={partitionColumns} rows={topic.partitions} rowKey={(p) => p.partition} empty="There are no partitions." />
-    </Section>
   );
 }

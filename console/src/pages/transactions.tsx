@@ -3,7 +3,7 @@ import { Question } from "../action";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { ago, duration, visible } from "../format";
-import { Badge, type Column, Failure, Pending, Section, Table } from "../parts";
+import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
 import type { Transaction, TransactionList } from "../types";
 
 const columns = (abort: (t: Transaction) => void): Column<Transaction>[] => [
@@ -26,15 +26,21 @@ const columns = (abort: (t: Transaction) => void): Column<Transaction>[] => [
 export function TransactionsPage() {
   const { data, error, reload } = useLoaded<TransactionList>("/v1/transactions", 5);
   const [chosen, choose] = useState<Transaction>();
+  const command = useCommand();
   if (!data) return <Pending error={error} />;
+  const empty = (
+    <Empty icon="transaction" title="No transaction is open" command={command(["txn", "list"])}>
+      A transaction is listed here from its first record until its end. You can abort one that hangs.
+    </Empty>
+  );
   return (
     <>
-      <h1>Transactions</h1>
+      <PageHeading title="Transactions" about="A consumer with read_committed waits at the first record of an open transaction." />
       <Failure error={error} />
       {data.error && <p class="failure">{visible(data.error)}</p>}
-      <Section title="Open transactions">
-        <Table label="Open transactions" columns={columns(choose)} rows={data.transactions} rowKey={(t) => t.transactional_id} search={(t) => t.transactional_id} empty="No transaction is open." />
-      </Section>
+      <section>
+        <Table label="Open transactions" columns={columns(choose)} rows={data.transactions} rowKey={(t) => t.transactional_id} search={(t) => t.transactional_id} empty={empty} />
+      </section>
       {chosen && <AbortQuestion transaction={chosen} close={() => choose(undefined)} onDone={reload} />}
     </>
   );

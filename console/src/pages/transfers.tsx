@@ -3,7 +3,7 @@ import { Action } from "../action";
 import { items, useLoaded } from "../api";
 import { Cluster, useCommand } from "../cluster";
 import { bytes, counted, duration, rate, visible } from "../format";
-import { Badge, type Column, Failure, Meter, Pending, Section, Table } from "../parts";
+import { Badge, type Column, Failure, Meter, PageHeading, Pending, Section, Table } from "../parts";
 import type { Blocked, Change, Move, MoveProgress, Moves, NodeOverview, Plan, Rebalance, Transfer } from "../types";
 
 const transferColumns: Column<Transfer>[] = [
@@ -49,12 +49,12 @@ export function TransfersPage() {
   if (!data) return <Pending error={error} />;
   return (
     <>
-      <h1>Transfers</h1>
+      <PageHeading title="Transfers" about="Replicas that catch up after an absence, or that move to another node." actions={<RebalanceAction onDone={reload} />} />
       <Failure error={error} />
       <Section title="Replicas that come back">
         <TransferTable transfers={cluster?.returning.transfers ?? []} />
       </Section>
-      <Section title="Replicas that move to other nodes" aside={<RebalanceAction onDone={reload} />}>
+      <Section title="Replicas that move to other nodes">
         <Table label="Moves" columns={moveColumns} rows={data.moves} rowKey={(m) => m.group} search={(m) => m.group} empty="No replica moves." />
       </Section>
       <Section title="Nodes">
@@ -65,7 +65,7 @@ export function TransfersPage() {
 }
 
 const nodeColumns = (moves: Moves, onDone: () => void): Column<NodeOverview>[] => [
-  { title: "Node", cell: (n) => n.node, order: (n) => n.node },
+  { title: "Node", cell: (n) => <strong>Node {n.node}</strong>, order: (n) => n.node, width: "name" },
   { title: "Replicas", cell: (n) => n.replicas, order: (n) => n.replicas, number: true },
   { title: "Leaders", cell: (n) => n.leaders, order: (n) => n.leaders, number: true },
   { title: "State", cell: (n) => <DrainState node={n} moves={moves} /> },

@@ -155,8 +155,16 @@ func TestOneFileServesALaptop(t *testing.T) {
 		t.Errorf("records: %q, and prices ends at %d", got, ends["prices"][0].Offset)
 	}
 
-	s.want(s.load("topics:\n  payments:\n    records: [{value: {sum: 1}}]\n"), "f:3: the subject payments-value has")
-	s.want(s.load("topics: {n: {records: [{key: a, value: b}]}}\nschemas: {n-key: {file: money.avsc}}"), "n-key has")
+	s.want(s.load("topics:\n  payments:\n    records: [{value: {sum: 1}}]\n"),
+		"f:3: the value does not fit payments-value version 1: sum: want an object (Money), found 1")
+	s.want(s.load("topics: {n: {records: [{key: a, value: b}]}}\nschemas: {n-key: {file: money.avsc}}"),
+		`the key does not fit subject n-key: want an object (Money), found "a"`)
+	s.want(s.load(`topics: {m: {records: [{key: 42, value: {cents: 7}}]}}
+schemas: {m-key: {schema: {type: string}, format: avro}, m-value: {file: money.avsc}}`), "4 changes\n<nil>")
+	record := s.Client(kgo.ConsumeTopics("m")).PollFetches(t.Context()).Records()[0]
+	if got := fmt.Sprintf("%x %x", record.Key, record.Value); got != "0000000003043432 00000000010e" {
+		t.Errorf("the record with schemas has the key and the value %s", got)
+	}
 	s.want(s.load("topics: {n: {settings: {cleanup.policy: compact}, records: [{value: a}]}}"), "needs a key")
 	s.want(s.load("topics: {n: {records: [{value: a, partition: 1}]}}"), "needs 'partitions: 2'")
 	s.want(s.load("topics: {payments: {plain_records: true, records: [{value: a}]}}"), "1 change\n<nil>")

@@ -49,6 +49,8 @@ type topic struct {
 	records    []sample
 	// plain: the records need not fit the topic's schemas.
 	plain bool
+	// encode has the parts of the records that get a schema: key, value or both.
+	encode []string
 }
 
 type group struct {

@@ -1,15 +1,21 @@
 package apply
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/cli/ui"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/schema/registry"
+	"chronik/internal/schema/schemaclient"
 	"chronik/internal/server/operate"
 )
 
@@ -53,18 +59,25 @@ func (p *plan) planRecords(ctx context.Context) error {
 
 // checkRecords adds a mistake for the first record that the topic or its consumers would not accept.
 func (p *plan) checkRecords(ctx context.Context, t *topic) error {
-	var bound []string // the parts of records that have a schema
-	for _, part := range []string{"key", "value"} {
-		has, err := p.hasSchema(ctx, t.Name+"-"+part)
-		if err != nil {
-			return err
-		}
-		if has && !t.plain {
-			bound = append(bound, part)
-		}
+	client, err := p.registryFor(ctx, t)
+	if err != nil {
+		return err
 	}
+	encoder := schemaclient.NewEncoder(plannedSchemas{newFinder(p.file, client)})
 	for _, s := range t.records {
-		if problem := p.values[t.Name].refuses(s.Record, t.Name, bound); problem != "" {
+		record, err := t.encoded(ctx, s, encoder)
+		problem := ""
+		switch {
+		case errors.Is(err, api.ErrInput), errors.Is(err, api.ErrConflict):
+			problem = fmt.Sprintf("%v; with 'plain_records: true', the topic takes records without a schema", err)
+		case err != nil && len(p.mistakes.list) > 0: // one of them is about the schema
+			return nil
+		case err != nil:
+			return err
+		default:
+			problem = p.values[t.Name].refuses(record, t.Name)
+		}
+		if problem != "" {
 			p.mistakes.add(s.line, "%s%s", s.origin, problem)
 			break
 		}
@@ -72,11 +85,77 @@ func (p *plan) checkRecords(ctx context.Context, t *topic) error {
 	return nil
 }
 
+// registryFor notes which parts of a topic's records have a schema. If there is one, it returns the registry.
+func (p *plan) registryFor(ctx context.Context, t *topic) (*schemaclient.Client, error) {
+	t.encode = nil
+	for _, part := range []string{"key", "value"} {
+		has, err := p.hasSchema(ctx, t.Name+"-"+part)
+		if err != nil {
+			return nil, err
+		}
+		if has && !t.plain {
+			t.encode = append(t.encode, part)
+		}
+	}
+	if t.encode == nil {
+		return nil, nil
+	}
+	return p.openRegistry()
+}
+
+// plannedSchemas finds the last version of the file in place of the newest one of the registry.
+type plannedSchemas struct{ *finder }
+
+// ByVersion implements schemaclient.Finder.
+func (f plannedSchemas) ByVersion(ctx context.Context, p schemaclient.Place) (*schemaclient.Schema, error) {
+	s := f.subjects[p.Subject]
+	if p.Version != schemaclient.Latest || s == nil || len(s.versions) == 0 {
+		return f.finder.ByVersion(ctx, p)
+	}
+	last := s.versions[len(s.versions)-1]
+	if last.number > 0 {
+		return f.registry.ByVersion(ctx, schemaclient.Place{Subject: p.Subject, Version: last.number})
+	}
+	planned := last.Schema // It has no id yet, so it only serves the check.
+	planned.Subject, planned.Version = p.Subject, 0
+	return &planned, nil
+}
+
+// ByID implements schemaclient.Finder.
+func (f plannedSchemas) ByID(ctx context.Context, id int32, subject string) (*schemaclient.Schema, error) {
+	return f.registry.ByID(ctx, id, subject)
+}
+
+// encoded returns a copy of a sample record in which each part with a subject has its schema.
+func (t *topic) encoded(ctx context.Context, s sample, encoder *schemaclient.Encoder) (*kgo.Record, error) {
+	record := *s.Record
+	record.Topic = t.Name
+	for _, part := range t.encode {
+		if !operate.LacksSchema(s.Record, part) {
+			continue
+		}
+		b := map[string]*[]byte{"key": &record.Key, "value": &record.Value}[part]
+		choice := schemaclient.Choice{Subject: t.Name + "-" + part}
+		value, _, err := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: *b})
+		if err != nil && utf8.Valid(*b) { // YAML writes a string without the quotes of JSON.
+			text, _, other := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: quoted(string(*b))})
+			if other == nil && !bytes.ContainsAny((*b)[:1], "{[") || !json.Valid(*b) {
+				value, err = text, other
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		*b = value
+	}
+	return &record, nil
+}
+
 // batchOverhead is more than a batch of one record adds to its key, value and headers.
 const batchOverhead = 128
 
 // refuses returns what is wrong with a record, or "".
-func (l limits) refuses(r *kgo.Record, topic string, bound []string) string {
+func (l limits) refuses(r *kgo.Record, topic string) string {
 	size := batchOverhead + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		size += len(h.Key) + len(h.Value) + 8
@@ -93,13 +172,6 @@ func (l limits) refuses(r *kgo.Record, topic string, bound []string) string {
 			withUnit("retention.ms", fmt.Sprint(l.RetentionMs)))
 	case size > l.MaxMessageBytes:
 		return fmt.Sprintf("the record is too large for max.message.bytes of topic %s", topic)
-	}
-	for _, part := range bound {
-		if operate.LacksSchema(r, part) {
-			return fmt.Sprintf("the subject %s-%s has a schema, and Chronik cannot encode a record with it, so "+
-				"consumers that use it could not read this one; give the encoded bytes in %s_base64, or add "+
-				"'plain_records: true' to the topic", topic, part, part)
-		}
 	}
 	return ""
 }
@@ -143,9 +215,17 @@ func (p *plan) produce(ctx context.Context, topics []*topic, dryRun bool) (opera
 	defer client.Close()
 	var records []*kgo.Record
 	for _, t := range topics {
+		registry, err := p.registryFor(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		encoder := schemaclient.NewEncoder(plannedSchemas{newFinder(p.file, registry)})
 		for _, s := range t.records {
-			record := *s.Record
-			record.Topic, records = t.Name, append(records, &record)
+			record, err := t.encoded(ctx, s, encoder)
+			if err != nil {
+				return nil, fmt.Errorf("topic %s: %w", t.Name, err)
+			}
+			records = append(records, record)
 		}
 	}
 	refused := operate.Refusals{}

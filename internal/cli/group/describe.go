@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +23,9 @@ func newDescribe(b *connect.Bootstrap) *cobra.Command {
 	c := &cobra.Command{
 		Use: "describe GROUP", Short: "show a group's members, committed offsets and lag", Args: cobra.ExactArgs(1),
 		Long: `Show a group's members, committed offsets and lag.
+
+A partition is stuck if a record waits and the committed offset has not moved for a minute. A slow consumer gets twice
+its recent pause, and at most 10 minutes. A line after the table names the record. 'chronik group skip' skips it.
 
 In a group of the kind consumer, a member's target has the partitions that it shall have.
 
@@ -51,6 +55,7 @@ An unknown number is ? in the table and -1 in JSON. The reason follows the table
 				if members {
 					return describeMembers(c.OutOrStdout(), &l, g)
 				}
+				cl.AddWaiting(ctx, g)
 				return cmp.Or(describeGroup(c.OutOrStdout(), &l, g), missing)
 			})
 		},
@@ -85,11 +90,31 @@ func describeGroup(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	}
 	err := l.Table(w, []string{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"}, []string{"CLIENT", "HOST"},
 		rows)
+	for i := range g.Partitions {
+		if p := &g.Partitions[i]; p.Stuck {
+			fmt.Fprintf(w, "stuck: %s-%d has not moved for %v; %s\n", p.Topic, p.Partition,
+				time.Duration(p.StillSeconds)*time.Second, waitingText(p))
+		}
+	}
 	if err != nil || g.Kind != operate.KindStreams || len(g.Members) == 0 {
 		return err
 	}
 	fmt.Fprintln(w)
 	return describeTasks(w, l, g)
+}
+
+func waitingText(p *operate.Committed) string {
+	switch w := p.Waiting; {
+	case w == nil:
+		return "its record is not known: " + cmp.Or(p.WaitingUnknown, "too many partitions stand still")
+	case w.Open:
+		return fmt.Sprintf("offset %d waits for an open transaction: see 'chronik txn list'", w.Offset)
+	case w.AgeSeconds < 0:
+		return fmt.Sprintf("the record at offset %d waits", w.Offset)
+	default:
+		return fmt.Sprintf("the record at offset %d waits, and is %v old", w.Offset,
+			time.Duration(w.AgeSeconds)*time.Second)
+	}
 }
 
 func offsetCells(p operate.Committed) []string {

@@ -27,15 +27,19 @@ func Command() *cobra.Command {
 - streams: the cluster assigns the tasks of Kafka Streams (group.protocol=streams)`,
 	}
 	b.Register(c)
-	c.AddCommand(newList(&b), newDescribe(&b), newReset(&b), newDelete(&b),
+	c.AddCommand(newList(&b), newDescribe(&b), newReset(&b), newSkip(&b), newDelete(&b),
 		newSettings(&b), newAlter(&b), newDeadLetters(&b), newRetry(&b), newDismiss(&b))
 	return c
 }
 
 func newList(b *connect.Bootstrap) *cobra.Command {
-	return (&connect.ListCommand[operate.Group]{
+	var topic string
+	c := (&connect.ListCommand[operate.Group]{
 		Short: "list the groups of all kinds",
 		Ask: func(cl *operate.Cluster, ctx context.Context) ([]operate.Group, error) {
+			if topic != "" {
+				return cl.GroupsOf(ctx, topic)
+			}
 			return cl.Groups(ctx, false)
 		},
 		Header: []string{"GROUP", "STATE", "COORDINATOR"},
@@ -44,6 +48,8 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 			return []string{g.Group, g.State, fmt.Sprint(g.Coordinator), ui.OrDash(g.Protocol), g.Kind}
 		},
 	}).Command(b)
+	c.Flags().StringVar(&topic, "topic", "", "only the groups of this topic; with --json, they have their lag there")
+	return c
 }
 
 func newDelete(b *connect.Bootstrap) *cobra.Command {

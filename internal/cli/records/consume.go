@@ -32,6 +32,9 @@ type consumeFlags struct {
 	isolation     string
 	format        string
 	json          bool
+	csv           bool
+	columns       []string
+	newestFirst   bool
 	max           int64
 	registry      string
 	decode        bool
@@ -60,8 +63,16 @@ With --decode or --registry, keys and values that begin with the id of a schema 
 they are in the further fields key_decoded and value_decoded. Everything that cannot be decoded is printed as it is,
 with one warning for each cause.
 
---key, --contains, --regex, --field and --header select records. A record must meet all of them. With --decode or
---registry, they search the decoded JSON. A warning counts the records that could not be checked, and names a key,
+--where selects records by plain text, or by conditions such as 'status = PAID and total > 990'. Conditions can also
+name key, header.NAME, partition, offset and time. They have the operators =, !=, <, <=, >, >=, contains, matches and
+exists, and are joined by and, or, not and brackets.
+
+With --newest-first, the command reads from the end to the beginning, as the web console does, and then stops.
+
+With --csv, a cell that a spreadsheet would run or change begins with an apostrophe. --json has the exact data.
+
+--key, --contains, --regex, --field and --header select records, too. A record must meet all conditions. With --decode
+or --registry, they search the decoded JSON. A warning counts the records that could not be checked, and names a key,
 field or header that no record has. --max counts only the printed records, and a group also commits the others.
 
 Without --isolation read_committed, the command also prints the records of aborted and of open transactions. With
@@ -94,6 +105,10 @@ partition. A warning counts the offsets from there on, which may also have commi
 		`the format of a record: %v value, %k key, %t topic, %p partition, %o offset, %d timestamp, \t tab (franz-go's layout)`)
 	c.Flags().BoolVar(&f.json, "json", false, "print each record as a JSON object; a key or value that is no text is "+
 		"in key_base64 or value_base64, and a tombstone has tombstone: true")
+	c.Flags().BoolVar(&f.csv, "csv", false, "print CSV for a spreadsheet, with a line of names")
+	c.Flags().StringArrayVar(&f.columns, "column", nil, "a column of --csv, such as key or customer.name; repeatable "+
+		"(default partition, offset, time, key and value)")
+	c.Flags().BoolVar(&f.newestFirst, "newest-first", false, "print the stored records from the newest to the oldest")
 	c.Flags().Int64Var(&f.max, "max", 0, "stop after this many records (0: no limit)")
 	c.Flags().StringVar(&f.registry, "registry", "", "decode keys and values with the schema registry at these URLs")
 	c.Flags().BoolVar(&f.decode, "decode", false,
@@ -122,6 +137,16 @@ func (f *consumeFlags) check(c *cobra.Command) error {
 		return ui.Usagef("--offset %d: want 0 or higher", f.offset)
 	case f.json && given("format"):
 		return ui.Usagef("--json and --format exclude each other")
+	case f.csv && (f.json || given("format")):
+		return ui.Usagef("--csv excludes --json and --format")
+	case given("column") && !f.csv:
+		return ui.Usagef("--column needs --csv")
+	case f.newestFirst && (given("group") || given("offset")):
+		return ui.Usagef("--newest-first excludes --group and --offset: --before gives it a beginning")
+	case f.newestFirst && f.only.fromText == "latest":
+		return ui.Usagef("--newest-first stops at --from, so --from latest would print nothing")
+	case given("before") && !f.newestFirst:
+		return ui.Usagef("--before needs --newest-first")
 	case f.max < 0:
 		return ui.Usagef("--max %d: want 0 or higher", f.max)
 	}
@@ -222,14 +247,9 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 		return err
 	}
 	plan, err := f.plan(c, topic)
-	if err != nil || f.exitAtEnd && len(plan.left) == 0 {
-		return err
-	}
-	cl, err := f.b.Client(c.Context(), plan.opts...)
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 	if file, ok := c.OutOrStdout().(*ui.Output); ok {
@@ -237,15 +257,43 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	}
 	if registry != nil {
 		defer registry.Close()
-		formatter = f.decoding(ctx, formatter, registry, c.ErrOrStderr())
 		f.only.useRegistry(registry, topic)
 	}
+	if csv, ok := formatter.(*csvFormatter); ok {
+		csv.ctx, csv.decoder = ctx, f.only.decoder
+		defer csv.explain(f.only.warnings)
+		if _, err := c.OutOrStdout().Write(csv.table.AppendHeader(nil)); err != nil {
+			return err
+		}
+	} else if registry != nil {
+		formatter = f.decoding(ctx, formatter, registry, c.ErrOrStderr())
+	}
+	defer f.only.explain(true)
+	switch {
+	case f.newestFirst:
+		if err := f.printNewest(ctx, topic, formatter, c.OutOrStdout()); !errors.Is(err, context.Canceled) {
+			return err
+		}
+	case !f.exitAtEnd || len(plan.left) > 0:
+		return f.printOldest(ctx, c, topic, plan, formatter)
+	}
+	return nil
+}
+
+// printOldest prints the records in the order in which a consumer gets them.
+func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topic string, plan *plan,
+	formatter recordFormatter,
+) error {
+	cl, err := f.b.Client(c.Context(), plan.opts...)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
 	marks, closeMarks, err := f.openUncommitted(ctx, topic, c.Flags().Changed("isolation"), f.only.warnings)
 	if err != nil {
 		return err
 	}
 	defer closeMarks()
-	defer f.only.explain(true)
 	r := &reading{
 		consumeFlags: f, topic: topic, cl: cl, adm: kadm.NewClient(cl), left: plan.left,
 		format: formatter, out: bufio.NewWriterSize(c.OutOrStdout(), 1<<16), waiting: waiting{w: c.ErrOrStderr()},
@@ -280,6 +328,9 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 	}
 	if int(f.partition) >= n {
 		return nil, fmt.Errorf("topic %s has no partition %d: it has %d", topic, f.partition, n)
+	}
+	if f.newestFirst {
+		return &plan{}, nil
 	}
 	if f.group != "" {
 		f.kind = group.KindOf(c.Context(), operate.New(cl, nil), f.group)
@@ -504,8 +555,8 @@ func (r *reading) print(ctx context.Context, fetches kgo.Fetches) (enough bool, 
 			continue
 		}
 		buf = r.format.AppendRecord(buf[:0], rec)
-		if d, ok := r.format.(*decodingFormatter); ok && d.ctx.Err() != nil {
-			return false, d.ctx.Err() // Ctrl-C may have ended the request for the record's schema
+		if r.only.decoder != nil && ctx.Err() != nil {
+			return false, ctx.Err() // Ctrl-C may have ended the request for the record's schema
 		}
 		if buf, err = r.uncommitted.mark(ctx, buf, rec); err != nil {
 			return false, err

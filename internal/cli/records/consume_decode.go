@@ -13,6 +13,7 @@ import (
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
 	"chronik/internal/schema/schemaclient"
+	"chronik/internal/server/operate"
 )
 
 // maxDecodeWarnings limits the warnings of one command: binary data without a schema can look like many different ids.
@@ -57,7 +58,7 @@ func (f *consumeFlags) decoding(ctx context.Context, format recordFormatter, fin
 
 // AppendRecord implements recordFormatter.
 func (d *decodingFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
-	var parts decodedParts
+	var parts operate.DecodedParts
 	if d.keys {
 		parts.KeyDecoded, parts.KeySchemaID = d.asJSON(rec, "key", rec.Key)
 	}
@@ -65,7 +66,7 @@ func (d *decodingFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
 		parts.ValueDecoded, parts.ValueSchemaID = d.asJSON(rec, "value", rec.Value)
 	}
 	if _, ok := d.format.(jsonFormatter); ok {
-		return appendJSON(b, rec, parts)
+		return operate.AppendJSON(b, rec, parts)
 	}
 	shown := *rec
 	if parts.KeyDecoded != nil {

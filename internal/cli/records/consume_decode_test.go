@@ -21,9 +21,17 @@ import (
 // startRegistry starts a schema registry with subjects for the keys and the values of the topic o.
 func startRegistry(t *testing.T) *httptest.Server {
 	answers := map[string]string{
-		"/subjects/o-key/versions":   `[1]`,
-		"/subjects/o-value/versions": `[1,2,4]`,
-		"/schemas/ids/7":             `{"schema":"\"int\""}`,
+		"/subjects/o-key/versions":          `[1]`,
+		"/subjects/o-value/versions":        `[1,2,4]`,
+		"/subjects/o-value/versions/latest": `{"id":7,"version":4,"schema":"\"int\""}`,
+		"/subjects/o-value/versions/2":      `{"id":8,"version":2,"schema":"[\"int\",\"long\"]"}`,
+		"/subjects/secret/versions/latest": `{"id":6,"version":1,"schema":"\"int\"","ruleSet":` +
+			`{"domainRules":[{"name":"hide","type":"ENCRYPT","mode":"WRITEREAD"}]}}`,
+		"/subjects/ruled/versions/latest": `{"id":5,"version":1,"schema":"\"int\"","ruleSet":` +
+			`{"domainRules":[{"name":"positive","type":"CEL","mode":"WRITE"}]}}`,
+		"/schemas/ids/3": `{"schemaType":"PROTOBUF","schema":"message A {} message B { optional int32 n = 1; }"}`,
+		"/schemas/ids/4": `{"schema":"[\"int\",\"long\"]"}`,
+		"/schemas/ids/7": `{"schema":"\"int\""}`,
 		"/schemas/ids/9": `{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":` +
 			`[{\"name\":\"n\",\"type\":\"long\"}]}"}`,
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,8 +23,10 @@ type selection struct {
 	conditions operate.Conditions
 	keyText    string
 	fromText   string
+	beforeText string
 
 	from    operate.Position
+	before  *operate.Position
 	filter  *operate.Filter
 	decoder *operate.Decoder
 	// repeated has the flags of which only the last value counts.
@@ -55,7 +58,10 @@ func (f *singleFlag) Set(text string) error {
 
 func (s *selection) register(c *cobra.Command) {
 	c.Flags().StringVar(&s.fromText, "from", "", "start in each partition at earliest, latest, an offset, a time such "+
-		"as 2026-12-24T18:00:00Z, or an age such as 2h")
+		"as 2026-12-24T18:00:00Z, or an age such as 2h; --newest-first stops there")
+	c.Flags().StringVar(&s.beforeText, "before", "", "with --newest-first, start before this offset, time or age")
+	c.Flags().StringVar(&s.conditions.Where, "where", "", "print only records with this text, or that meet "+
+		"conditions such as 'status = PAID and total > 990'")
 	c.Flags().StringVar(&s.keyText, "key", "", "print only records with this key: its text, its integer, or with "+
 		"--decode its JSON")
 	c.Flags().StringVar(&s.conditions.Contains, "contains", "",
@@ -66,7 +72,7 @@ func (s *selection) register(c *cobra.Command) {
 		"this field, such as customer.name=Ada or only customer.name; repeatable")
 	c.Flags().StringArrayVar(&s.conditions.Headers, "header", nil,
 		"print only records with this header, name=value or only the name; repeatable")
-	for _, name := range []string{"key", "contains", "regex"} {
+	for _, name := range []string{"where", "key", "contains", "regex"} {
 		flag := c.Flag(name)
 		flag.Value = &singleFlag{Value: flag.Value, again: func() { s.repeated = append(s.repeated, name) }}
 	}
@@ -83,6 +89,13 @@ func (s *selection) check(c *cobra.Command) (err error) {
 	}
 	if s.filter, err = operate.ParseConditions(s.conditions); err != nil {
 		return ui.Usagef("%w", err)
+	}
+	if given("before") {
+		before, err := operate.ParsePosition(s.beforeText, time.Now())
+		if err != nil {
+			return ui.Usagef("--before %w", err)
+		}
+		s.before = &before
 	}
 	if !given("from") {
 		return nil
@@ -162,6 +175,9 @@ func (s *selection) explain(atEnd bool) {
 			s.warnings.once(text)
 		}
 		s.explained[d.Cause] = true
+	}
+	for _, text := range slices.Concat(s.filter.Warnings(), s.filter.Unseen()) {
+		s.warnings.once(text)
 	}
 	if absent := s.filter.Absent(); s.found == 0 && len(absent) > 0 {
 		s.warnings.once(absent[0])

@@ -110,13 +110,13 @@ func (u *uncommitted) ended(marker *kgo.Record) {
 	}
 	producer := [2]int64{int64(marker.Partition), marker.ProducerID}
 	if u.printed[producer] != nil && !isCommit(marker) {
-		u.warn(operate.OutcomeAborted)
+		warnOfOutcome(u.warnings, operate.OutcomeAborted)
 	}
 	delete(u.printed, producer)
 }
 
-func (u *uncommitted) warn(outcome operate.Outcome) {
-	u.warnings.once("records of " + outcome.Describe() + " were printed: --isolation read_committed prints only " +
+func warnOfOutcome(w *warnings, outcome operate.Outcome) {
+	w.once("records of " + outcome.Describe() + " were printed: --isolation read_committed prints only " +
 		"committed ones, and --json marks the others")
 }
 
@@ -131,14 +131,14 @@ func (r *reading) warnOfUnended(ctx context.Context) {
 	defer cancel()
 	cl, err := r.b.Client(ctx)
 	if err != nil {
-		u.warn(operate.OutcomeUnknown)
+		warnOfOutcome(u.warnings, operate.OutcomeUnknown)
 		return
 	}
 	defer cl.Close()
 	outcomes := operate.New(cl, nil).Outcomes(r.topic)
 	for _, t := range u.printed {
 		if outcome := outcomeOf(ctx, outcomes, t); outcome != operate.OutcomeCommitted {
-			u.warn(outcome)
+			warnOfOutcome(u.warnings, outcome)
 		}
 	}
 }
@@ -155,10 +155,7 @@ func (u *uncommitted) mark(ctx context.Context, line []byte, rec *kgo.Record) ([
 		return line, nil
 	}
 	outcome := outcomeOf(ctx, u.outcomes, u.txns[rec])
-	if outcome != operate.OutcomeCommitted {
-		line = fmt.Appendf(bytes.TrimSuffix(line, []byte("}\n")), ",\"transaction\":%q}\n", outcome)
-	}
-	return line, ctx.Err()
+	return operate.MarkOutcome(line, outcome), ctx.Err()
 }
 
 func outcomeOf(ctx context.Context, outcomes *operate.Outcomes, t *operate.Txn) operate.Outcome {

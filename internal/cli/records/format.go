@@ -1,14 +1,12 @@
 package records
 
 import (
-	"bytes"
-	"encoding/json"
-	"time"
-	"unicode/utf8"
+	"context"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
 )
 
 // recordFormatter appends a record as 'chronik consume' prints it.
@@ -20,6 +18,13 @@ func (f *consumeFlags) formatter() (recordFormatter, error) {
 	if f.json {
 		return jsonFormatter{}, nil
 	}
+	if f.csv {
+		table, err := operate.NewTable(f.columns)
+		if err != nil {
+			return nil, ui.Usagef("%w", err)
+		}
+		return &csvFormatter{table: table}, nil
+	}
 	formatter, err := kgo.NewRecordFormatter(f.format + "\n")
 	if err != nil {
 		return nil, ui.Usagef("--format: %w", err)
@@ -30,77 +35,30 @@ func (f *consumeFlags) formatter() (recordFormatter, error) {
 // jsonFormatter writes one JSON object per line.
 type jsonFormatter struct{}
 
-// recordRow is a record in JSON. A text is null if the record has none, or if its bytes are not UTF-8.
-// operate.ParseRecord reads it.
-type recordRow struct {
-	Topic     string     `json:"topic"`
-	Partition int32      `json:"partition"`
-	Offset    int64      `json:"offset"`
-	Timestamp *time.Time `json:"timestamp"`
-	// TimestampMS is there only if Timestamp is null, because a year has more than four digits.
-	TimestampMS *int64  `json:"timestamp_ms,omitempty"`
-	Key         *string `json:"key"`
-	KeyBase64   []byte  `json:"key_base64,omitempty"`
-	Value       *string `json:"value"`
-	ValueBase64 []byte  `json:"value_base64,omitempty"`
-	// Tombstone is true if the record has no value, also none in base64.
-	Tombstone bool        `json:"tombstone,omitempty"`
-	Headers   []headerRow `json:"headers,omitempty"`
-	decodedParts
+// AppendRecord implements recordFormatter.
+func (jsonFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
+	return operate.AppendJSON(b, rec, operate.DecodedParts{})
 }
 
-// decodedParts are the fields that a schema registry adds. The others stay, so that the record can be produced again.
-type decodedParts struct {
-	KeySchemaID   *int32          `json:"key_schema_id,omitempty"`
-	KeyDecoded    json.RawMessage `json:"key_decoded,omitempty"`
-	ValueSchemaID *int32          `json:"value_schema_id,omitempty"`
-	ValueDecoded  json.RawMessage `json:"value_decoded,omitempty"`
-}
-
-type headerRow struct {
-	Key string `json:"key"`
-	// KeyBase64 is there only if the bytes are not UTF-8. Key then has other characters in their place.
-	KeyBase64   []byte  `json:"key_base64,omitempty"`
-	Value       *string `json:"value"`
-	ValueBase64 []byte  `json:"value_base64,omitempty"`
+// csvFormatter writes one line of CSV for each record.
+type csvFormatter struct {
+	ctx   context.Context
+	table *operate.Table
+	// decoder is nil without a registry.
+	decoder *operate.Decoder
 }
 
 // AppendRecord implements recordFormatter.
-func (jsonFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
-	return appendJSON(b, rec, decodedParts{})
+func (f *csvFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
+	return f.table.AppendRow(f.ctx, b, rec, f.decoder)
 }
 
-func appendJSON(b []byte, rec *kgo.Record, parts decodedParts) []byte {
-	row := recordRow{Topic: rec.Topic, Partition: rec.Partition, Offset: rec.Offset, Tombstone: rec.Value == nil}
-	row.decodedParts = parts
-	if t := rec.Timestamp.UTC(); t.Year() >= 0 && t.Year() <= 9999 {
-		row.Timestamp = &t
-	} else {
-		row.TimestampMS = new(t.UnixMilli())
+// explain names the cells that are empty or not decoded.
+func (f *csvFormatter) explain(w *warnings) {
+	if err := f.decoder.Doubt(); err != nil {
+		w.once("keys or values that cannot be decoded are printed as bytes: " + err.Error())
 	}
-	row.Key, row.KeyBase64 = textOrBytes(rec.Key)
-	row.Value, row.ValueBase64 = textOrBytes(rec.Value)
-	for _, h := range rec.Headers {
-		header := headerRow{Key: h.Key}
-		if !utf8.ValidString(h.Key) {
-			header.KeyBase64 = []byte(h.Key)
-		}
-		header.Value, header.ValueBase64 = textOrBytes(h.Value)
-		row.Headers = append(row.Headers, header)
+	for _, text := range f.table.Empty() {
+		w.once(text + ui.Either(f.decoder == nil, " A value with a schema needs --decode.", ""))
 	}
-	out := bytes.NewBuffer(b)
-	enc := json.NewEncoder(out)
-	enc.SetEscapeHTML(false)
-	if enc.Encode(row) != nil { // only a decoded part can fail, for example if it is nested too deeply
-		row.decodedParts = decodedParts{}
-		_ = enc.Encode(row)
-	}
-	return out.Bytes()
-}
-
-func textOrBytes(b []byte) (*string, []byte) {
-	if b == nil || !utf8.Valid(b) {
-		return nil, b
-	}
-	return new(string(b)), nil
 }

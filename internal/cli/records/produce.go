@@ -38,7 +38,9 @@ type produceFlags struct {
 	quiet        bool
 	json         bool
 	requireKey   bool
+	dryRun       bool
 	fields       fieldFlags
+	encode       encodeFlags
 	txn          txnFlags
 }
 
@@ -61,9 +63,16 @@ topic and offset have no effect, and the partition only with --keep-partitions. 
 Without --uncommitted, an object of an aborted transaction is left out with a warning, and one of an open
 transaction stops the command.
 
-The command sends bytes, and does not encode JSON with a schema. It stops if key_decoded or value_decoded was
-changed or lacks its bytes. It warns if a key or value without the id of a schema goes to a topic with a subject for
-it. For these checks it asks the registry that the schema commands use, or that of --registry.
+With --encode value, each value is JSON, and is sent as Avro, Protobuf or JSON Schema with the newest version of the
+subject TOPIC-value. --encode key,value does the same for the keys. With --input json, the JSON is in value_decoded, so
+the output of 'chronik consume --decode --json' can be edited and sent again. It keeps its schema then.
+
+A file is checked first, and nothing is sent if a record of it does not fit. A pipe is sent as it comes, and the command
+stops before the first record that does not fit.
+
+Without --encode, the command sends bytes. It stops if key_decoded or value_decoded was changed or lacks its bytes. It
+warns if a key or value without the id of a schema goes to a topic with a subject for it. It asks the registry that the
+schema commands use, or that of --registry.
 
 A key chooses its partition as in Kafka's Java client (murmur2). Clients that are built on librdkafka use another
 hash by default. So a tombstone or a new value can miss the partition of their record. --partition and
@@ -95,13 +104,15 @@ Ctrl-C or an error aborts the transaction of --transactional-id.`,
 	c.Flags().BoolVar(&f.requireKey, "require-key", false,
 		"stop at a line without the key separator; otherwise its record has no key, and a warning follows at the end")
 	f.fields.register(c)
+	f.encode.register(c)
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "check the input and its schemas, and send nothing")
 	c.Flags().StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
 	c.Flags().StringVar(&f.encoding, "encoding", "auto",
 		"encoding of the input: "+strings.Join(textfile.Encodings(), ", "))
 	c.Flags().BoolVar(&f.idempotent, "idempotent", true,
 		"have the broker drop duplicates from retries (needs --acks all)")
 	f.txn.register(c)
-	c.Flags().StringVar(&f.registry, "registry", "", "check the records with the schema registry at these URLs")
+	c.Flags().StringVar(&f.registry, "registry", "", "the URLs of the schema registry that checks and encodes records")
 	c.Flags().BoolVar(&f.quiet, "quiet", false, "print neither progress nor a summary")
 	c.Flags().BoolVar(&f.json, "json", false, "print the summary to stdout as JSON")
 	return c
@@ -138,6 +149,9 @@ func (f *produceFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 	}
 	fieldOpts, err := f.fields.options(c)
 	if err != nil {
+		return nil, err
+	}
+	if f.fields.encoding, err = f.encode.encoding(c, f.fields.isJSON() || f.keySeparator != ""); err != nil {
 		return nil, err
 	}
 	txnOpts, err := f.txn.options(c, f)
@@ -186,8 +200,14 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	registry, missing := (&schema.RegistryFlags{URLs: f.registry, Bootstrap: f.b.Addrs}).Open(c)
 	if missing == nil {
 		defer registry.Close()
-	} else if c.Flags().Changed("registry") {
+	} else if c.Flags().Changed("registry") || f.fields.encodes() {
 		return missing
+	}
+	schemas := operate.NewSchemaCheck(topic, registry, missing)
+	schemas.Encoding = f.fields.encoding
+	warnings := newWarnings(c.ErrOrStderr())
+	if err := f.checkFirst(c, in, f.reader(topic, &uncheckedTopic, schemas, warnings)); err != nil || f.dryRun {
+		return err
 	}
 	to, err := f.prepare(c.Context(), topic)
 	if err != nil {
@@ -203,24 +223,8 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
 	defer cancel()
 	defer context.AfterFunc(c.Context(), func() { time.AfterFunc(grace, cancel) })()
-	p := &producing{
-		cl:         cl,
-		topic:      topic,
-		every:      f.batchRecords,
-		sep:        separator(f.keySeparator),
-		limit:      to.limit,
-		binary:     f.encoding == string(textfile.Binary),
-		requireKey: f.requireKey,
-		fields:     &f.fields,
-		partitions: to.partitions,
-		retention:  to.retention,
-		appendTime: to.appendTime,
-		schemas:    operate.NewSchemaCheck(topic, registry, missing),
-		warnings:   newWarnings(c.ErrOrStderr()),
-		retries:    &retries,
-		start:      time.Now(),
-		failed:     make(chan struct{}),
-	}
+	p := f.reader(topic, to, schemas, warnings)
+	p.cl, p.every, p.retries = cl, f.batchRecords, &retries
 	if err := f.txn.begin(cl); err != nil {
 		return err
 	}
@@ -242,9 +246,32 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	return f.report(c, p, err)
 }
 
+// reader returns the state for one pass over the input. Without a client, it only checks the records.
+func (f *produceFlags) reader(topic string, to *receiver, schemas *operate.SchemaCheck, w *warnings) *producing {
+	return &producing{
+		topic:      topic,
+		sep:        separator(f.keySeparator),
+		limit:      to.limit,
+		binary:     f.encoding == string(textfile.Binary),
+		requireKey: f.requireKey,
+		fields:     &f.fields,
+		partitions: to.partitions,
+		retention:  to.retention,
+		appendTime: to.appendTime,
+		schemas:    schemas,
+		warnings:   w,
+		start:      time.Now(),
+		failed:     make(chan struct{}),
+	}
+}
+
 // report prints the warnings and the summary of a command that has ended with err.
 func (f *produceFlags) report(c *cobra.Command, p *producing, err error) error {
 	ui.Warn(c.ErrOrStderr(), p.doubts()...)
+	if sent := p.acked.Load(); err != nil && sent > 0 && f.fields.encodes() && p.outcome == "" {
+		ui.Warn(c.ErrOrStderr(), fmt.Sprintf("records that were sent before the error: %d; with --file or "+
+			"--transactional-id, input that does not fit sends nothing", sent))
+	}
 	switch {
 	case f.json:
 		return cmp.Or(err, json.NewEncoder(c.OutOrStdout()).Encode(p.result()))
@@ -347,6 +374,8 @@ type produced struct {
 	Aborted int64 `json:"aborted_left_out,omitempty"`
 	// Transaction is committed, aborted or unknown; empty without --transactional-id.
 	Transaction string `json:"transaction,omitempty"`
+	// DryRun says that the records were only checked.
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 func (p *producing) result() produced {
@@ -355,7 +384,8 @@ func (p *producing) result() produced {
 	slices.Sort(p.latencies)
 	at := func(q float64) float64 { return ui.MillisAt(p.latencies, q) }
 	return produced{
-		p.acked.Load(), p.bytes.Load(), time.Since(p.start).Seconds(), at(0.5), at(0.99), p.noKey, p.aborted, p.outcome,
+		Records: p.acked.Load(), Bytes: p.bytes.Load(), Seconds: time.Since(p.start).Seconds(), P50: at(0.5),
+		P99: at(0.99), NoSeparator: p.noKey, Aborted: p.aborted, Transaction: p.outcome,
 	}
 }
 

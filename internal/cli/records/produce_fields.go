@@ -26,6 +26,8 @@ type fieldFlags struct {
 
 	hasNull bool // whether nullMarker is given; it may be empty
 	fixed   kgo.Record
+	// encoding has the result of encodeFlags.
+	encoding operate.Encoding
 }
 
 const (
@@ -51,6 +53,9 @@ func (f *fieldFlags) register(c *cobra.Command) {
 
 // isJSON reports whether the input has JSON objects. The flags may be nil.
 func (f *fieldFlags) isJSON() bool { return f != nil && f.input == inputJSON }
+
+// encodes reports whether a part of the records is JSON for a schema. The flags may be nil.
+func (f *fieldFlags) encodes() bool { return f != nil && f.encoding != operate.Encoding{} }
 
 // haveTimes reports whether records can have another time than that of their sending.
 func (f *fieldFlags) haveTimes() bool { return f.isJSON() || !f.fixed.Timestamp.IsZero() }

@@ -35,7 +35,7 @@ func (p *producing) produceLines(ctx context.Context, interrupt <-chan struct{},
 	done := make(chan struct{})
 	defer close(done)
 	read := p.readChunks
-	if p.fields.isJSON() {
+	if p.fields.isJSON() || p.readsValues() {
 		read = p.readObjects
 	}
 	go read(in, chunks, done)
@@ -60,6 +60,11 @@ func (p *producing) produceLines(ctx context.Context, interrupt <-chan struct{},
 			return ch.err
 		}
 	}
+}
+
+// readsValues reports whether the input has only the JSON of values. Then a value may have several lines.
+func (p *producing) readsValues() bool {
+	return p.fields.encodes() && len(p.sep) == 0 && !p.fields.hasNull
 }
 
 func (p *producing) readChunks(in io.Reader, chunks chan<- chunk, done <-chan struct{}) {
@@ -88,14 +93,14 @@ func (p *producing) readChunks(in io.Reader, chunks chan<- chunk, done <-chan st
 	}
 }
 
-// readLine reads the n-th line and removes its newline. It returns nil at the end of the input. It keeps at most
-// p.limit bytes in memory.
+// readLine reads the n-th line and removes its newline. It returns nil at the end of the input. It ends a line that
+// is too long for a record.
 func (p *producing) readLine(r *bufio.Reader, n int64) ([]byte, error) {
 	var line []byte
 	for {
 		part, err := r.ReadSlice('\n')
 		line = append(line, part...)
-		if len(line) > p.limit {
+		if len(line) > p.limit && (!p.fields.encodes() || len(line) > p.maxJSON()) {
 			return nil, hint.With(fmt.Errorf("line %d is longer than the %d bytes that topic %s takes", n, p.limit,
 				p.topic),
 				fmt.Sprintf("'chronik topic alter %s --config max.message.bytes=N' allows more", p.topic))
@@ -138,7 +143,9 @@ func (p *producing) record(n int64, line []byte) (*kgo.Record, error) {
 		}
 	}
 	rec.Value = p.fields.orNull(rec.Value)
-	p.inspect(n, line)
+	if !p.fields.encodes() {
+		p.inspect(n, line)
+	}
 	return rec, nil
 }
 
@@ -151,6 +158,9 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 		return nil
 	}
 	p.sent.Add(1)
+	if p.cl == nil {
+		return nil
+	}
 	if p.retention > 0 && !rec.Timestamp.IsZero() && time.Since(rec.Timestamp) > p.retention {
 		p.old++
 	}
@@ -272,10 +282,13 @@ func (p *producing) checked(ctx context.Context, n int64, line []byte) (*kgo.Rec
 // given returns the record that the n-th line describes. It has no Record if the line is left out.
 func (p *producing) given(n int64, line []byte) (operate.Given, error) {
 	if !p.fields.isJSON() {
+		if p.fields.encodes() && len(bytes.TrimSpace(line)) == 0 && p.fields.orNull(line) != nil {
+			return operate.Given{}, nil
+		}
 		rec, err := p.record(n, line)
 		return operate.Given{Record: rec}, err
 	}
-	given, err := operate.ParseRecord(line, time.Local)
+	given, err := p.fields.encoding.ParseRecord(line, time.Local)
 	switch {
 	case err != nil:
 		return operate.Given{}, err

@@ -14,6 +14,9 @@ import (
 // jsonBytes is the most that a byte of a record takes in JSON: a control character becomes \u0001.
 const jsonBytes = 6
 
+// maxJSON returns the size of the longest JSON for a record.
+func (p *producing) maxJSON() int { return jsonBytes*p.limit + 1<<16 }
+
 // objectReader counts lines, and ends an object that is too long.
 type objectReader struct {
 	in    io.Reader
@@ -51,7 +54,7 @@ func (o *objectReader) lineAt(offset int64) int64 {
 
 // readObjects reads JSON objects. Their form does not matter: they may be in one line or in several.
 func (p *producing) readObjects(in io.Reader, chunks chan<- chunk, done <-chan struct{}) {
-	r := &objectReader{in: in, limit: jsonBytes*int64(p.limit) + 1<<16, line: 1}
+	r := &objectReader{in: in, limit: int64(p.maxJSON()), line: 1}
 	dec := json.NewDecoder(r)
 	for {
 		var object json.RawMessage
@@ -86,6 +89,9 @@ func (p *producing) objectError(r *objectReader, at int64, err error) error {
 		at = max(at, syntax.Offset-1)
 	}
 	advice := "'chronik consume --json' prints the right form; without --input json, each line is a value"
+	if p.readsValues() && !p.fields.isJSON() {
+		advice = "with --encode, each value is JSON, so a text needs quotes"
+	}
 	if errors.Is(err, errTooLong) {
 		err = fmt.Errorf("the object is longer than a record that topic %s takes", p.topic)
 		advice = fmt.Sprintf("'chronik topic alter %s --config max.message.bytes=N' allows more", p.topic)

@@ -75,6 +75,7 @@ func newShow(f *RegistryFlags) *cobra.Command {
 	var out ui.Result
 	var version string
 	var onlyText bool
+	var shape shapeFlags
 	c := &cobra.Command{
 		Use: "show SUBJECT|ID", Short: "show a schema with its references", Args: cobra.ExactArgs(1),
 		Long:    "Show a schema with its references. A number is the id of a schema, unless `--version` is given.",
@@ -82,6 +83,9 @@ func newShow(f *RegistryFlags) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			v, err := parseVersion(version)
 			if err != nil {
+				return err
+			}
+			if err := shape.check(onlyText, out.JSON); err != nil {
 				return err
 			}
 			if onlyText && out.JSON {
@@ -93,6 +97,9 @@ func newShow(f *RegistryFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if shape.example || shape.fields {
+					return shape.print(ctx, c, cl, s)
+				}
 				return out.Print(c.OutOrStdout(), s, "%s%s", ui.Either(onlyText, "", s.header()), s.text())
 			})
 		},
@@ -100,6 +107,7 @@ func newShow(f *RegistryFlags) *cobra.Command {
 	out.Register(c)
 	c.Flags().StringVar(&version, "version", "latest", "the version of the subject")
 	c.Flags().BoolVar(&onlyText, "text", false, "print only the text of the schema")
+	shape.register(c)
 	return c
 }
 

@@ -14,12 +14,12 @@ import (
 func Command() *cobra.Command {
 	var b connect.Bootstrap
 	c := &cobra.Command{
-		Use: "topic", Short: "create, list, describe, alter, compact, clone, delete and restore topics",
+		Use: "topic", Short: "create, list, describe, alter, compact, clone, empty, delete and restore topics",
 		Args: cobra.NoArgs,
 	}
 	b.Register(c)
 	c.AddCommand(newCreate(&b), newList(&b), newDescribe(&b), newAlter(&b), newCompact(&b),
-		newClone(&b), newDelete(&b), newRestore(&b))
+		newClone(&b), newEmpty(&b), newDelete(&b), newRestore(&b))
 	return c
 }
 

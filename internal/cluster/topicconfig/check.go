@@ -1,6 +1,7 @@
 package topicconfig
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -154,10 +155,28 @@ func ratio(s string) error {
 func oneOf(values ...string) rule {
 	return func(s string) error {
 		if !slices.Contains(values, s) {
-			return fmt.Errorf("%q is not one of %s", s, strings.Join(values, ", "))
+			return &choiceError{s, values}
 		}
 		return nil
 	}
+}
+
+// choiceError is the error of a value that is not among the few allowed ones.
+type choiceError struct {
+	value   string
+	allowed []string
+}
+
+func (e *choiceError) Error() string {
+	return fmt.Sprintf("%q is not one of %s", e.value, strings.Join(e.allowed, ", "))
+}
+
+// Choices returns the values of a setting that allows only a few, or the members of such a list.
+func (s *Setting) Choices() []string {
+	if e, ok := errors.AsType[*choiceError](s.allowed("?")); ok {
+		return slices.Clone(e.allowed)
+	}
+	return nil
 }
 
 // listOf applies a rule to each member of a list.

@@ -135,7 +135,7 @@ func NewDecoder(finder Finder) *Decoder {
 // Decode returns a key or value as one line of JSON, and the id of its schema. subject is usually TOPIC-key or
 // TOPIC-value. After an error other than ErrNoID, the id is set too.
 func (d *Decoder) Decode(ctx context.Context, subject string, value []byte) (text []byte, id int32, err error) {
-	text, _, err = d.DecodeInto(ctx, nil, subject, value)
+	text, _, err = d.DecodeInto(ctx, nil, subject, value, nil)
 	if !errors.Is(err, ErrNoID) {
 		id, _, _ = schema.Split(value)
 	}
@@ -144,12 +144,12 @@ func (d *Decoder) Decode(ctx context.Context, subject string, value []byte) (tex
 
 // buffered is a schema that can decode into the memory of a buffer.
 type buffered interface {
-	DecodeInto(buffer, payload []byte) ([]byte, error)
+	DecodeFields(buffer, payload []byte, fields *schema.Fields) ([]byte, error)
 }
 
 // DecodeInto is Decode, but the text may have the memory of buffer, if that is not nil. It returns the schema in
-// place of its id.
-func (d *Decoder) DecodeInto(ctx context.Context, buffer []byte, subject string, value []byte,
+// place of its id. Unless fields is nil, the text may lack the other fields.
+func (d *Decoder) DecodeInto(ctx context.Context, buffer []byte, subject string, value []byte, fields *schema.Fields,
 ) (text []byte, _ *Loaded, err error) {
 	id, payload, ok := schema.Split(value)
 	if !ok || id < 0 {
@@ -158,7 +158,7 @@ func (d *Decoder) DecodeInto(ctx context.Context, buffer []byte, subject string,
 	found := d.find(ctx, cacheKey{id, subject})
 	err = found.err
 	if s, ok := found.schema.(buffered); ok && err == nil && buffer != nil {
-		text, err = s.DecodeInto(buffer, payload)
+		text, err = s.DecodeFields(buffer, payload, fields)
 	} else if err == nil {
 		text, err = found.schema.Decode(payload)
 	}

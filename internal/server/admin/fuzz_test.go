@@ -57,6 +57,15 @@ func (f *fake) AskRegistry(context.Context, *acl.Client, string, string) (int, [
 	return http.StatusInternalServerError, []byte(`{"error_code":50004,"message":"no leader"}`)
 }
 
+func (f *fake) Registry() Registry { return silentRegistry{} }
+
+// silentRegistry is a registry without a leader.
+type silentRegistry struct{ Registry }
+
+func (silentRegistry) Serve(w http.ResponseWriter, _ *http.Request, _ *acl.Client) {
+	w.WriteHeader(http.StatusServiceUnavailable)
+}
+
 func (f *fake) Sizes(context.Context) operate.Sizes { return nil }
 
 func (f *fake) TopicStorage(context.Context, string) (api.TopicStorage, error) {

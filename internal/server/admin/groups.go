@@ -4,6 +4,8 @@ import (
 	"errors"
 	"maps"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"chronik/internal/base/api"
@@ -32,18 +34,87 @@ func (s *Server) lagHistory(c *operate.Cluster, r *http.Request) (any, error) {
 	return all, nil
 }
 
-// resetAll sets the offsets of a group on all topics on which it has some.
-func resetAll(c *operate.Cluster, r *http.Request) (any, error) {
-	v := r.URL.Query()
-	if !v.Has("group") || v.Get("to") == "" {
-		return nil, wrong("group and to are needed")
-	}
-	dry, err1 := boolParam(r, "dry_run")
-	to, err2 := positionOf(v.Get("to"), time.Now())
-	if err := errors.Join(err1, err2); err != nil {
+func describeGroup(c *operate.Cluster, r *http.Request) (any, error) {
+	partition, err := intParam(r, "partition", -1, 0, maxInt32)
+	if err != nil {
 		return nil, err
 	}
-	return c.Reset(r.Context(), &operate.Reset{Group: v.Get("group"), AllTopics: true, To: to, DryRun: dry})
+	g, err := c.Group(r.Context(), r.URL.Query().Get("group"))
+	if g == nil {
+		return nil, err
+	}
+	topic := r.URL.Query().Get("topic")
+	g.Partitions = slices.DeleteFunc(g.Partitions, func(p operate.Committed) bool {
+		return topic != "" && p.Topic != topic || partition >= 0 && int64(p.Partition) != partition
+	})
+	c.AddWaiting(r.Context(), g)
+	return g, nil
+}
+
+func (s *Server) resetGroup(c *operate.Cluster, r *http.Request) (any, error) {
+	reset, err := resetOf(r, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	if err := partitionsOf(r, reset); err != nil {
+		return nil, err
+	}
+	done, err := c.Reset(r.Context(), reset)
+	s.auditCommit(r, err == nil && !reset.DryRun)
+	return done, err
+}
+
+// resetAll sets the offsets of a group on all topics on which it has some.
+func (s *Server) resetAll(c *operate.Cluster, r *http.Request) (any, error) {
+	reset, err := resetOf(r, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	reset.AllTopics = true
+	done, err := c.Reset(r.Context(), reset)
+	s.auditCommit(r, err == nil && !reset.DryRun)
+	return done, err
+}
+
+// auditCommit records a request that has changed offsets. The coordinator cannot tell its commit from a consumer's.
+func (s *Server) auditCommit(r *http.Request, changed bool) {
+	if changed {
+		s.opt.Source.Audit(userOf(r.Context()), "POST "+r.URL.RequestURI())
+	}
+}
+
+func (s *Server) skipRecord(c *operate.Cluster, r *http.Request) (any, error) {
+	v := r.URL.Query()
+	known := []string{"group", "topic", "partition", "offset", "copy_to", "dry_run"}
+	if unused := unusedParams(r, known); len(unused) > 0 { // a misspelled copy_to would lose the record
+		return nil, wrong("%s The parameters are %s.", unused[0], strings.Join(known, ", "))
+	}
+	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
+	offset, err2 := intParam(r, "offset", -1, 0, maxInt64)
+	dry, err3 := boolParam(r, "dry_run")
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return nil, err
+	}
+	if !v.Has("group") || v.Get("topic") == "" || partition < 0 || offset < 0 {
+		return nil, wrong("group, topic, partition and offset are needed")
+	}
+	done, err := c.Skip(r.Context(), &operate.Skip{
+		Group: v.Get("group"), Topic: v.Get("topic"), Partition: int32(partition), Offset: offset,
+		CopyTo: v.Get("copy_to"), DryRun: dry,
+	})
+	s.auditCommit(r, err == nil && !dry)
+	return done, err
+}
+
+func deleteGroup(c *operate.Cluster, r *http.Request) (any, error) {
+	dry, err := boolParam(r, "dry_run")
+	if err != nil {
+		return nil, err
+	}
+	if !r.URL.Query().Has("group") {
+		return nil, wrong("group is needed")
+	}
+	return c.DeleteGroup(r.Context(), r.URL.Query().Get("group"), dry)
 }
 
 func history(r *http.Request, src Source) (any, error) {

@@ -38,6 +38,10 @@ func (s *Server) operate(answer func(*operate.Cluster, *http.Request) (any, erro
 		}
 		defer client.Close()
 		got, err := answer(operate.New(client, s.opt.Source.Sizes), r.WithContext(ctx))
+		if unclear, ok := errors.AsType[*operate.WhereError](err); ok {
+			writeWhereError(w, unclear)
+			return
+		}
 		if err != nil {
 			http.Error(w, operate.Text(err), operateStatus(err)) // the hints are for the command line
 			return
@@ -64,7 +68,7 @@ var operateStatuses = []struct {
 	}},
 	{http.StatusForbidden, []error{
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
-		kerr.TransactionalIDAuthorizationFailed, kerr.SecurityDisabled,
+		kerr.TransactionalIDAuthorizationFailed, kerr.SecurityDisabled, api.ErrForbidden,
 	}},
 }
 
@@ -86,6 +90,8 @@ func (s *Server) operatorRoutes() []route {
 		{"POST /v1/topics", anyUser, s.operate(createTopic)},
 		{"POST /v1/topics/{topic}/partitions", anyUser, s.operate(addPartitions)},
 		{"POST /v1/topics/{topic}/delete", anyUser, s.operate(deleteTopic)},
+		{"POST /v1/topics/{topic}/empty", anyUser, s.operate(emptyTopic)},
+		{"GET /v1/topic-settings", loggedIn, topicSettings},
 		{"GET /v1/topics", anyUser, s.operate(lists("topics", (*cluster).Topics))},
 		{"GET /v1/topics/{topic}", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
 			return usable(c.Topic(r.Context(), r.PathValue("topic")))
@@ -93,11 +99,11 @@ func (s *Server) operatorRoutes() []route {
 		{"GET /v1/topics/{topic}/storage", anyUser, s.operate(s.topicStorage)},
 		{"POST /v1/topics/{topic}/settings", anyUser, s.operate(alterTopic)},
 		{"GET /v1/groups", anyUser, s.operate(groups)},
-		{"GET /v1/groups/describe", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
-			return usable(c.Group(r.Context(), r.URL.Query().Get("group")))
-		})},
-		{"POST /v1/groups/reset", anyUser, s.operate(resetGroup)},
-		{"POST /v1/groups/reset-all", anyUser, s.operate(resetAll)},
+		{"GET /v1/groups/describe", anyUser, s.operate(describeGroup)},
+		{"POST /v1/groups/reset", anyUser, s.operate(s.resetGroup)},
+		{"POST /v1/groups/reset-all", anyUser, s.operate(s.resetAll)},
+		{"POST /v1/groups/skip", anyUser, s.operate(s.skipRecord)},
+		{"POST /v1/groups/delete", anyUser, s.operate(deleteGroup)},
 		{"GET /v1/groups/history", anyUser, s.operate(s.lagHistory)},
 		{"GET /v1/groups/settings", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
 			list, err := c.GroupSettings(r.Context(), r.URL.Query().Get("group"))
@@ -106,6 +112,7 @@ func (s *Server) operatorRoutes() []route {
 		{"POST /v1/groups/settings", anyUser, s.operate(alterGroup)},
 		{"GET /v1/groups/dead-letters", anyUser, s.operate(deadLetters)},
 		{"POST /v1/groups/retry", anyUser, s.operate(retryLetters)},
+		{"POST /v1/registry/", anyUser, s.writeRegistry},
 		{"GET /v1/transactions", anyUser, s.operate(transactions)},
 		{"POST /v1/transactions/abort", anyUser, s.operate(abort)},
 		{"GET /v1/users", anyUser, s.operate(lists("users", (*cluster).Users))},
@@ -186,16 +193,12 @@ func groups(c *operate.Cluster, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if topic := r.URL.Query().Get("topic"); topic != "" {
+		list, err := c.GroupsOf(r.Context(), topic)
+		return listed("groups", list, err)
+	}
 	list, err := c.Groups(r.Context(), lag)
 	return listed("groups", list, err)
-}
-
-func resetGroup(c *operate.Cluster, r *http.Request) (any, error) {
-	reset, err := resetOf(r, time.Now())
-	if err != nil {
-		return nil, err
-	}
-	return c.Reset(r.Context(), reset)
 }
 
 func transactions(c *operate.Cluster, r *http.Request) (any, error) {

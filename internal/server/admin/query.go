@@ -50,16 +50,57 @@ func searchOf(r *http.Request, now time.Time) (*operate.Search, error) {
 	if err == nil && v.Get("from") != "" {
 		s.From, err = positionOf(v.Get("from"), now)
 	}
+	if err == nil {
+		err = setOrder(s, v, now)
+	}
 	if err == nil && v.Get("next") != "" {
 		s.Next, err = operate.ParseOffsets(v.Get("next"))
 	}
 	return s, err
 }
 
+// setOrder reads the parameters that give the direction of a search.
+func setOrder(s *operate.Search, v url.Values, now time.Time) error {
+	order := v.Get("order")
+	s.Newest = order == "newest"
+	switch {
+	case order != "" && order != "oldest" && !s.Newest:
+		return wrong("order=%q: want newest or oldest", order)
+	case order != "" && s.Live:
+		return wrong("live and order exclude each other")
+	case order == "oldest" && s.From.Name == "latest" && v.Get("from") != "":
+		return wrong("order=oldest and from=latest exclude each other")
+	case order != "" && s.From.Name == "latest":
+		s.From.Name = "earliest"
+	}
+	if v.Get("before") == "" {
+		return nil
+	}
+	if !s.Newest {
+		return wrong("before needs order=newest")
+	}
+	before, err := positionOf(v.Get("before"), now)
+	s.Before = &before
+	return err
+}
+
+// exportOf reads the form in which a search returns its records. table is nil if it needs no cells.
+func exportOf(v url.Values) (export bool, table *operate.Table, err error) {
+	format, columns := v.Get("export"), v["column"]
+	switch {
+	case format != "" && format != "csv" && format != "jsonl":
+		err = wrong("export=%q: want csv or jsonl", format)
+	case format == "csv" || format == "" && len(columns) > 0:
+		table, err = operate.NewTable(columns)
+	}
+	return format != "", table, err
+}
+
 // filterOf reads the conditions of a search. It returns nil if there is none.
 func filterOf(v url.Values) (*operate.Filter, error) {
 	c := operate.Conditions{
 		Contains: v.Get("contains"), Regex: v.Get("regex"), Fields: v["field"], Headers: v["header"],
+		Where: v.Get("where"),
 	}
 	switch {
 	case v.Has("key") && v.Has("key_base64"):
@@ -104,26 +145,41 @@ func positionOf(text string, now time.Time) (operate.Position, error) {
 	return p, err
 }
 
-// resetOf reads the parameters of POST /v1/groups/reset.
+// resetOf reads the parameters that both routes for resets have.
 func resetOf(r *http.Request, now time.Time) (*operate.Reset, error) {
 	v := r.URL.Query()
-	out := &operate.Reset{Group: v.Get("group"), Topic: v.Get("topic")}
-	if !v.Has("group") || out.Topic == "" || v.Get("to") == "" {
-		return nil, wrong("group, topic and to are needed")
+	out := &operate.Reset{Group: v.Get("group")}
+	if !v.Has("group") || (v.Get("to") == "") == (v.Get("shift_by") == "") {
+		return nil, wrong("group is needed, and either to or shift_by")
 	}
 	var err1, err2 error
 	out.DryRun, err1 = boolParam(r, "dry_run")
-	out.To, err2 = positionOf(v.Get("to"), now)
-	if text := v.Get("partitions"); text != "" {
-		for one := range strings.SplitSeq(text, ",") {
-			n, err := strconv.ParseUint(one, 10, 31)
-			if err != nil {
-				return nil, wrong("partitions=%q: want numbers such as 0,3", text)
-			}
-			out.Partitions = append(out.Partitions, int32(n))
-		}
+	if v.Get("to") != "" {
+		out.To, err2 = positionOf(v.Get("to"), now)
+	} else {
+		out.Shift = new(int64)
+		*out.Shift, err2 = intParam(r, "shift_by", 0, -maxInt64, maxInt64)
 	}
 	return out, errors.Join(err1, err2)
+}
+
+// partitionsOf reads the topic and the partitions of POST /v1/groups/reset.
+func partitionsOf(r *http.Request, into *operate.Reset) error {
+	if into.Topic = r.URL.Query().Get("topic"); into.Topic == "" {
+		return wrong("topic is needed")
+	}
+	text := r.URL.Query().Get("partitions")
+	if text == "" {
+		return nil
+	}
+	for one := range strings.SplitSeq(text, ",") {
+		n, err := strconv.ParseUint(one, 10, 31)
+		if err != nil {
+			return wrong("partitions=%q: want numbers such as 0,3", text)
+		}
+		into.Partitions = append(into.Partitions, int32(n))
+	}
+	return nil
 }
 
 // changesOf reads the settings to change in POST /v1/topics/T/settings and /v1/groups/settings.
@@ -131,11 +187,13 @@ func changesOf(r *http.Request) ([]kadm.AlterConfig, error) {
 	var changes []kadm.AlterConfig
 	v := r.URL.Query()
 	for _, text := range v["config"] {
-		name, value, ok := strings.Cut(text, "=")
-		if !ok || name == "" {
+		one, err := operate.ParseConfigs([]string{text})
+		if err != nil {
 			return nil, wrong("config=%q: want a setting and its value, such as retention.ms=604800000", text)
 		}
-		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value})
+		for name, value := range one {
+			changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: value})
+		}
 	}
 	for _, name := range v["delete_config"] {
 		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})

@@ -35,6 +35,9 @@ func FuzzQuery(f *testing.F) {
 		good(err, err == nil && s.MaxBytes >= 0 && s.From.Offset >= 0)
 		good(err, err == nil && (s.MaxBytes <= maxCutBytes || s.Limit == 1))
 		reset, err := resetOf(r, now)
+		if err == nil {
+			err = partitionsOf(r, reset)
+		}
 		good(err, err == nil && reset.Topic != "" && reset.To.Offset >= 0)
 		changes, err := changesOf(r)
 		good(err, len(changes) > 0)

@@ -36,6 +36,13 @@ func NewRegistryServer(opt Options, registry func() Registry) *Server {
 	return s
 }
 
+// writeRegistry passes a POST request to the registry, which checks the rights of the user and audits a change.
+func (s *Server) writeRegistry(w http.ResponseWriter, r *http.Request) {
+	http.StripPrefix(registryPath, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.opt.Source.Registry().Serve(w, r, userOf(r.Context()))
+	})).ServeHTTP(w, r)
+}
+
 // optionalLogin returns the sender of a request. If Kafka clients need no login, it needs none either. Then a login
 // that fails is ignored, because clients may still send the password of their old registry.
 func (g *guard) optionalLogin(r *http.Request) (c *acl.Client, status int, reason string) {

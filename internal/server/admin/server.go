@@ -64,6 +64,8 @@ type Source interface {
 	// AskRegistry sends a GET request to the schema registry with the rights of c, also without registry.listen. The
 	// path and the query are escaped. The body is the registry's JSON, also that of an error.
 	AskRegistry(ctx context.Context, c *acl.Client, path, query string) (status int, body []byte)
+	// Registry returns the schema registry, also without registry.listen.
+	Registry() Registry
 	// Sizes asks all nodes for the sizes of the partitions that they lead.
 	Sizes(ctx context.Context) operate.Sizes
 	// TopicStorage asks all nodes where the records of a topic are.
@@ -226,7 +228,8 @@ func NewServer(opt Options) *Server {
 	s.operating = make(chan struct{}, maxOperating)
 	s.pace = operate.NewPace()
 	mux := http.NewServeMux()
-	for _, r := range slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.mirrorRoutes()) {
+	routes := slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.sendRoutes(), s.mirrorRoutes())
+	for _, r := range routes {
 		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, r.serve))
 	}
 	s.http.Handler = withoutWriteTimeout(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, mux)))

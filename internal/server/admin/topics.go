@@ -3,14 +3,16 @@ package admin
 import (
 	"errors"
 	"net/http"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/server/operate"
 )
 
-// This file has the routes that create, extend and delete topics.
+// This file has the routes that create, extend, empty and delete topics.
 
 func createTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	partitions, err1 := intParam(r, "partitions", -1, 1, maxInt32)
@@ -81,6 +83,38 @@ func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
 		answer.Warning, err = d.Warning, errors.Join(err, d.Err)
 	}
 	return answer, err
+}
+
+func emptyTopic(c *operate.Cluster, r *http.Request) (any, error) {
+	dry, err := boolParam(r, "dry_run")
+	if err != nil {
+		return nil, err
+	}
+	return c.EmptyTopic(r.Context(), r.PathValue("topic"), dry)
+}
+
+// TopicSettings has the settings that a topic can have.
+type TopicSettings struct {
+	Settings []TopicSetting `json:"settings"`
+}
+
+// TopicSetting explains a setting of topics.
+type TopicSetting struct {
+	Name string `json:"name"`
+	Doc  string `json:"doc"`
+	// Choices are the allowed values, if there are only a few. cleanup.policy is a list of them.
+	Choices []string `json:"choices,omitempty"`
+	// NoEffect: the setting is accepted only for clients that set it.
+	NoEffect bool `json:"no_effect,omitempty"`
+}
+
+func topicSettings(w http.ResponseWriter, _ *http.Request) {
+	var all TopicSettings
+	for _, s := range topicconfig.Table {
+		noEffect := strings.Contains(s.Doc, "no effect")
+		all.Settings = append(all.Settings, TopicSetting{s.Name, s.Doc, s.Choices(), noEffect})
+	}
+	writeJSON(w, all)
 }
 
 // topicStorage needs the right to describe the topic.

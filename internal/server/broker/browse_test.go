@@ -182,6 +182,7 @@ func (r *raw) UnmarshalJSON(b []byte) error {
 	in := struct {
 		*plain
 		Next string `json:"next"`
+		Ends string `json:"ends"`
 	}{plain: (*plain)(r)}
 	*r = raw{Next: operate.Offsets{}}
 	if err := json.Unmarshal(b, &in); err != nil {
@@ -355,10 +356,10 @@ func (c *trio) changeSettings() {
 		text string
 	}{
 		{
-			"t/settings?config=retention.ms=7d&dry_run=true", http.StatusBadRequest,
-			`retention.ms: "7d" is not a number from -1`,
+			"t/settings?config=retention.ms=soon&dry_run=true", http.StatusBadRequest,
+			`retention.ms: "soon" is not a number from -1`,
 		},
-		{"t/settings?config=retention.ms=7d", http.StatusBadRequest, `retention.ms: "7d" is not a number from -1`},
+		{"t/settings?config=retention.ms=soon", http.StatusBadRequest, `retention.ms: "soon" is not a number from -1`},
 		{"t/settings?config=retention=1", http.StatusBadRequest, "Unknown topic config name: retention"},
 		{"t/settings?config=retention.ms", http.StatusBadRequest, "want a setting and its value"},
 		{"t/settings", http.StatusBadRequest, "config or delete_config is needed"},

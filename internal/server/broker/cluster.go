@@ -179,6 +179,9 @@ func (c savingCluster) Submit(ctx context.Context, cmd metadata.Command) (res an
 // Shares implements kafka.Cluster.
 func (c cluster) Shares() *share.Queues { return c.s.shares }
 
+// Standstill implements kafka.Cluster.
+func (c cluster) Standstill(o group.CommittedOffset) api.Standstill { return c.s.lag.Standstill(o) }
+
 // Spans implements kafka.Cluster.
 func (c cluster) Spans(ctx context.Context, partitions []ident.RaftGroupID) map[ident.RaftGroupID][2]int64 {
 	return c.s.lag.Spans(ctx, partitions)

@@ -2,12 +2,15 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +22,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema/registry"
+	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/operate"
 )
@@ -55,6 +59,7 @@ func TestSearchAndSend(t *testing.T) {
 		if got := c.search("regex=^2.$&limit=3"); len(got) != 10 || got[0].ValueDecoded.JSON[0] != '2' {
 			t.Errorf("20 to 29: %+v", got)
 		}
+		c.searchBackwards()
 		c.sendRecords(records)
 		c.watchRecords(cl)
 		c.recordsWithReadOnly()
@@ -79,6 +84,51 @@ func (c *trio) search(query string) (all []operate.Record) {
 		all = append(all, got.Records...)
 	}
 	return all
+}
+
+// searchBackwards: the pages of order=newest have each wanted record once, and the later ones first.
+func (c *trio) searchBackwards() {
+	for _, query := range []string{"", "&where=value>=12+and+key!=k20", "&from=3", "&partition=1&from=2"} {
+		want := c.search("order=oldest" + query)
+		got := c.search("order=newest&limit=4" + query)
+		later := func(a, b operate.Record) int {
+			return cmp.Or(cmp.Compare(b.TimestampMS, a.TimestampMS), cmp.Compare(b.Partition, a.Partition),
+				cmp.Compare(b.Offset, a.Offset))
+		}
+		slices.SortFunc(want, later)
+		if len(want) < 5 || !slices.EqualFunc(got, want, func(a, b operate.Record) bool { return later(a, b) == 0 }) {
+			c.t.Errorf("%s: %+v, want %+v", query, got, want)
+		}
+	}
+	if got := c.search("order=newest&partition=1&before=4&from=2"); len(got) != 2 || got[0].Offset != 3 {
+		c.t.Errorf("between the offsets 2 and 4: %+v", got)
+	}
+	if got := c.search("order=newest&before=1h"); len(got) > 0 {
+		c.t.Errorf("older than an hour: %+v", got)
+	}
+	if got := c.search("key=k7&column=value&column=key"); len(got) != 1 || fmt.Sprint(got[0].Cells) != "[7 k7]" {
+		c.t.Errorf("cells: %+v", got)
+	}
+	const saved = "order=newest&where=value<2&limit=1&max_bytes=1&export=csv&column=value"
+	first, next := c.page(saved)
+	second, _ := c.page(saved + next)
+	if text := first.Text + second.Text; text != "\ufeffvalue\r\n1\r\n0\r\n" && text != "\ufeffvalue\r\n0\r\n1\r\n" {
+		c.t.Errorf("two pages of CSV: %q", text)
+	}
+	if got, _ := c.page("key=k7&export=jsonl"); got.Exported != 1 || len(got.Records) > 0 ||
+		!strings.HasSuffix(got.Text, `"value_schema_id":1,"value_decoded":7}`+"\n") {
+		c.t.Errorf("a line of JSON: %+v", got)
+	}
+	for query, want := range map[string]string{
+		"export=xls": "want csv or jsonl", "column=a,b": "want one name",
+		"where=a+%3D": `"position":4`, "order=new": "want newest or oldest", "before=3": "needs order=newest",
+		"order=newest&live=true": "exclude each other",
+	} {
+		if code, text := c.ask(1, "GET", "/v1/topics/t/records?"+query, nil); code != 400 ||
+			!strings.Contains(text, want) {
+			c.t.Errorf("%s: %d %s", query, code, text)
+		}
+	}
 }
 
 func (c *trio) sendRecords(records []*kgo.Record) {
@@ -173,6 +223,11 @@ func (c *trio) recordsWithReadOnly() {
 	}
 	if code, body := c.ask(2, "GET", "/v1/registry/schemas/ids/1", &text); code != http.StatusNotFound {
 		c.t.Errorf("the schema of another topic: %d %s", code, body)
+	}
+	var schemas operate.TopicSchemas
+	c.must(2, "GET", "/v1/topics/t/schemas?value_schema_id=1", &schemas)
+	if schemas.Value != nil || len(schemas.Warnings) != 1 {
+		c.t.Errorf("the fields of the schema of another topic: %+v", schemas)
 	}
 	got := c.search("key=k9&decode=true")
 	if len(got) != 1 || got[0].ValueDecoded.JSON != "9" {
@@ -342,6 +397,15 @@ func viewTransactions(v viewer) {
 	if got := strings.Join(found, " "); got != want {
 		v.t.Errorf("the search finds %s", got)
 	}
+	found = nil
+	for next := ""; next != "0:0"; {
+		page := v.list("order=newest&limit=3&where=r&next=" + next)
+		found, next = append(found, strings.Fields(page.values())...), page.Next
+	}
+	slices.Reverse(found)
+	if got := strings.Join(found, " "); got != want {
+		v.t.Errorf("the search from the end finds %s", got)
+	}
 	if got := strings.Fields(v.list("max_bytes=2").values()); len(got) != 12 || got[1] != "r8:aborted" {
 		v.t.Errorf("the newest records are %q", got)
 	}
@@ -459,11 +523,38 @@ func viewSending(v viewer) {
 		{"", `{"value":"{\"n\":1}"}`, http.StatusOK, "the topic has the subject sending-value"},
 		{"", `{"value":"a","partition":3}`, http.StatusOK, "the field partition has no effect"},
 		{"", `{"value":"a"} {"value":"b"}`, http.StatusBadRequest, "more text after the object"},
+		{"&encode=value", `{"value":"{\"n\":1}"}`, http.StatusOK, fmt.Sprintf(`"value_schema_id":%d}`, id[4])},
+		{"&encode=value", `{"value_decoded":{"n":"x"}}`, http.StatusBadRequest, "n: want a whole number"},
+		{"&encode=key", `{"key":"1","value":null}`, http.StatusNotFound, "no subject sending-key"},
+		{"&encode=values", `{"value":"1"}`, http.StatusBadRequest, "want key, value or key,value"},
 		{"&key=a", `{"value":"a"}`, http.StatusBadRequest, `"key" is not known`},
 	} {
 		code, text := v.post("/records?dry_run=true"+c.query, c.body)
 		if code != c.code || !strings.Contains(strings.ReplaceAll(text, "\n", ""), c.text) {
 			v.t.Errorf("%s %s: %d %s", c.query, c.body, code, text)
 		}
+	}
+	sendExample(v, id)
+}
+
+// sendExample sends the example of the topic's schema, and copies its record to another topic.
+func sendExample(v viewer, id []byte) {
+	var schemas operate.TopicSchemas
+	v.must(1, "GET", "/v1/topics/sending/schemas", &schemas)
+	var shape schemaclient.SchemaShape
+	v.must(1, "GET", "/v1/subjects/sending-value/versions/1/fields", &shape)
+	if schemas.Key != nil || schemas.Warnings != nil || !reflect.DeepEqual(schemas.Value, &shape) ||
+		len(shape.Fields) != 1 {
+		v.t.Fatalf("the topic has %+v, and its subject %+v", schemas, shape)
+	}
+	if code, text := v.post("/records?encode=value", `{"value_decoded":`+shape.Example+`}`); code != http.StatusOK {
+		v.t.Fatalf("the example: %d %s", code, text)
+	}
+	var sent operate.Sent
+	v.must(1, "POST", "/v1/topics/sending/records/again?partition=0&offset=0&to=searches", &sent)
+	v.topic = "searches"
+	got := v.list(fmt.Sprint("partition=0&from=", sent.Offset)).Records
+	if sent.Topic != v.topic || len(got) != 1 || string(got[0].Value) != string(append(id, 2)) {
+		v.t.Errorf("the copy %+v is %+v", sent, got)
 	}
 }

@@ -130,6 +130,8 @@ func (v view) AskRegistry(ctx context.Context, c *acl.Client, path, query string
 	return a.Status, a.Body
 }
 
+func (v view) Registry() admin.Registry { return v.b.session().schemas }
+
 func (v view) Audit(c *acl.Client, request string) { v.b.session().audit.Changed(c, request) }
 
 func (v view) Security() api.Security { return v.b.session().clients.Security() }

@@ -64,7 +64,7 @@ func TestCompressed(t *testing.T) {
 // TestSize adds up the compressed bytes of all files.
 func TestSize(t *testing.T) {
 	t.Parallel()
-	const limit = 600_000
+	const limit = 200_000
 	sum := 0
 	for name := range tags {
 		if name == "/index.html" { // a browser gets it as "/"

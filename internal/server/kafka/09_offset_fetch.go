@@ -2,12 +2,15 @@ package kafka
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	baseapi "chronik/internal/base/api"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
 )
@@ -21,6 +24,15 @@ import (
 //	v8   several groups
 //	v9   a member's id and epoch, for the protocol of KIP-848
 //	v10  topic ids in place of names
+//
+// From version 8 on, a request for all topics also gets the standstills, in the field baseapi.DetailTag. Only tools
+// send such requests.
+
+// Progress knows the past of the offsets of the consumer groups that this node coordinates.
+type Progress interface {
+	// Standstill returns for how long a committed offset has not moved although it has lag.
+	Standstill(o group.CommittedOffset) baseapi.Standstill
+}
 
 func offsetFetch(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetFetchRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
@@ -99,8 +111,24 @@ func (h *groupRequests) fetchOffsets(
 	if req.Topics == nil {
 		resp.Topics = h.visibleOffsets(r, img, resp.Topics)
 	}
+	if req.Topics == nil && r.Version >= 8 {
+		h.addStandstills(req.Group, resp.Topics)
+	}
 	resp.Topics = append(resp.Topics, refused...)
 	return resp
+}
+
+func (h *groupRequests) addStandstills(id string, topics []kmsg.OffsetFetchResponseGroupTopic) {
+	for _, t := range topics {
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			o := group.CommittedOffset{Group: id, Topic: t.Topic, Partition: p.Partition, Offset: p.Offset}
+			if still := h.cluster.Standstill(o); still.Seconds > 0 {
+				detail, _ := json.Marshal(still) // it has only a number and a flag
+				p.UnknownTags.Set(baseapi.DetailTag, detail)
+			}
+		}
+	}
 }
 
 // describedTopics returns the topics whose offsets the client may see, and the answers for the others. It fills in the

@@ -2,6 +2,8 @@ package kafka
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -45,7 +47,7 @@ func deleteRecords(
 				continue
 			}
 			work = append(work, func() {
-				low, err := h.deleteBefore(ctx, t, rp)
+				low, err := h.deleteBefore(ctx, r, t, rp)
 				wp.ErrorCode, wp.LowWatermark = h.code(r.Key, err), low
 			})
 		}
@@ -59,7 +61,7 @@ const deleteParallel = 16
 
 // deleteBefore moves a partition's log start and returns the new one.
 func (h *offsetRequests) deleteBefore(
-	ctx context.Context, t *metadata.Topic, req *kmsg.DeleteRecordsRequestTopicPartition,
+	ctx context.Context, r *wire.Request, t *metadata.Topic, req *kmsg.DeleteRecordsRequestTopicPartition,
 ) (int64, error) {
 	_, p, err := h.leader(t, req.Partition)
 	if err != nil {
@@ -82,6 +84,10 @@ func (h *offsetRequests) deleteBefore(
 	if offset > p.LogStartOffset() {
 		if err := p.SetLogStart(ctx, offset); err != nil {
 			return -1, err
+		}
+		if !strings.HasSuffix(t.Name, "-repartition") { // Kafka Streams trims these all the time
+			h.audit.Changed(r.Client(), fmt.Sprintf("delete the records of %s-%d before offset %d", t.Name,
+				req.Partition, offset))
 		}
 	}
 	return p.LogStartOffset(), nil

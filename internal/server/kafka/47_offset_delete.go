@@ -28,8 +28,10 @@ func offsetDelete(
 	known, refused := h.deletable(r, req)
 	c.DeleteOffsets(ctx, known, func(resp *kmsg.OffsetDeleteResponse) {
 		h.counted(r.Key, resp.ErrorCode)
-		if resp.ErrorCode == 0 {
+		if resp.ErrorCode == 0 && len(known.Topics) > 0 {
 			h.audit.Changed(r.Client(), "delete offsets of group "+req.Group)
+		}
+		if resp.ErrorCode == 0 {
 			resp.Topics = mergeDeleted(refused, resp.Topics)
 		}
 		reply(resp)

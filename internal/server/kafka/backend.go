@@ -27,6 +27,7 @@ type Cluster interface {
 	Admin
 	Mirroring
 	ShareGroups
+	Progress
 	Tiers
 	Backups
 	// Config returns the node's settings. They do not change; NewHandler calls it once.

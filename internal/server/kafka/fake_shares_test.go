@@ -306,4 +306,8 @@ type noLetters struct{ share.Letters }
 
 func (noLetters) Fate(string) sharestate.Fate { return sharestate.Count }
 
+func (f *fakeCluster) Standstill(group.CommittedOffset) baseapi.Standstill {
+	return baseapi.Standstill{}
+}
+
 func (noLetters) Check(string, string) *baseapi.Problem { return nil }

@@ -92,7 +92,7 @@ func NewHandler(opt Options) *Handler {
 			rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, opt.Yield,
 			reads,
 		},
-		offsets:    offsetRequests{rights, codes, view, settings, cluster},
+		offsets:    offsetRequests{rights, codes, view, settings, sender, cluster},
 		topics:     topics,
 		groups:     groupRequests{rights, codes, view, sender, shards, cluster, streams},
 		shares:     shareRequests{rights, codes, view, limits, shards, cluster, shared, reads},

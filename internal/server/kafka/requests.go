@@ -54,6 +54,7 @@ type offsetRequests struct {
 	*errorCodes
 	*nodes
 	*topicSettings
+	*commands
 	cluster interface {
 		Metadata
 		Mirroring
@@ -88,6 +89,7 @@ type groupRequests struct {
 		Metadata
 		Replicas
 		Mirroring
+		Progress
 	}
 	streams *streamsProblems
 }

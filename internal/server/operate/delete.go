@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,42 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted,
 		list = append(list, Deleted{Name: name, Err: err})
 	}
 	return list, ctx.Err()
+}
+
+// DeletedGroup describes a group that is deleted.
+type DeletedGroup struct {
+	Group string `json:"group"`
+	// Topics are those on which it had offsets, as far as the user may describe them.
+	Topics []string `json:"topics"`
+	DryRun bool     `json:"dry_run"`
+}
+
+// DeleteGroup deletes one group like DeleteGroups. A dry run checks the right and the members.
+func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*DeletedGroup, error) {
+	// DeleteGroups has no dry run. This request needs the same right, and changes nothing without topics.
+	trial, err := (&kmsg.OffsetDeleteRequest{Group: group}).RequestWith(ctx, c.client)
+	if err == nil && trial.ErrorCode == kerr.GroupAuthorizationFailed.Code {
+		err = kerr.GroupAuthorizationFailed
+	}
+	if errors.Is(err, kerr.GroupAuthorizationFailed) {
+		return nil, brokerError("delete group "+group, err, "this needs the operation Delete on the group")
+	}
+	g, kind, err := c.describe(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	if len(g.Members) > 0 {
+		return nil, hasMembers("delete group "+group, g)
+	}
+	at, err := kind.shareStateOf(c, ctx, group)
+	if err == nil && !dryRun {
+		var done []Deleted
+		done, err = c.DeleteGroups(ctx, group)
+		for _, d := range done {
+			err = cmp.Or(err, d.Err)
+		}
+	}
+	return &DeletedGroup{group, at.topics(), dryRun}, err
 }
 
 // DeleteTopics deletes the topics of MeasureTopics with their records, and no topic that has got one of their names
@@ -90,12 +127,18 @@ const mirrorSetting = "mirror.source"
 
 // CheckDelete returns the error that DeleteTopics would have for a topic that exists. Kafka's request has no dry run.
 func (c *Cluster) CheckDelete(ctx context.Context, topic string) error {
+	return checkRemoval(ctx, c, "delete", topic, true)
+}
+
+// checkRemoval returns an error if the user may not remove the records of a topic, or if it is a mirror. With
+// byCluster, the rights on the cluster are enough.
+func checkRemoval(ctx context.Context, c *Cluster, action, topic string, byCluster bool) error {
 	all, err := c.adm.ListTopics(kadm.WithAuthorizedOps(ctx), topic)
 	if err != nil {
 		return err
 	}
-	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDelete) && !c.mayAlterCluster(ctx) {
-		return topicError("delete", topic, acl.Delete, kerr.TopicAuthorizationFailed, "")
+	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDelete) && (!byCluster || !mayAlterCluster(ctx, c)) {
+		return topicError(action, topic, acl.Delete, kerr.TopicAuthorizationFailed, "")
 	}
 	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDescribeConfigs) {
 		return nil
@@ -108,7 +151,7 @@ func (c *Cluster) CheckDelete(ctx context.Context, topic string) error {
 }
 
 // mayAlterCluster is true for a user with all operations on the cluster, which cover the deletion of any topic.
-func (c *Cluster) mayAlterCluster(ctx context.Context) bool {
+func mayAlterCluster(ctx context.Context, c *Cluster) bool {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeClusterAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, c.client)

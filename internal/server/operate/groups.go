@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/codec"
 	"chronik/internal/base/hint"
 	"chronik/internal/coordinator/group/consumerlag"
 )
@@ -34,11 +35,13 @@ type Group struct {
 	Coordinator int32  `json:"coordinator"`
 	// Lag is nil if it is unknown or not wanted.
 	Lag *int64 `json:"lag,omitempty"`
+	// Stuck comes with the lag. It is nil if no partition is stuck.
+	Stuck *Stuck `json:"stuck,omitempty"`
 }
 
 // Groups lists the groups that the user may describe, with their lag if that is wanted.
 func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
-	all, err := c.listGroups(ctx)
+	all, err := listGroups(ctx, c)
 	missing, err := missingParts(err, true)
 	if err != nil {
 		return nil, err
@@ -48,13 +51,29 @@ func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
 		list = append(list, all[name])
 	}
 	if withLag && len(list) > 0 {
-		c.addLag(ctx, list)
+		addLag(ctx, c, list, "")
 	}
 	return list, missing
 }
 
+// GroupsOf lists the groups that read a topic or have offsets on it, with their lag in that topic.
+func (c *Cluster) GroupsOf(ctx context.Context, topic string) ([]Group, error) {
+	if _, err := c.find(ctx, topic); err != nil {
+		return nil, err
+	}
+	list, missing := c.Groups(ctx, false)
+	if len(list) == 0 {
+		return list, missing
+	}
+	rows, err := addLag(ctx, c, list, topic)
+	if err != nil {
+		missing = cmp.Or(missing, fmt.Errorf("the list is not complete: %w", err))
+	}
+	return slices.DeleteFunc(list, func(g Group) bool { return len(rows[g.Group]) == 0 }), missing
+}
+
 // listGroups asks all nodes. It has the errors of kadm, whose list lacks the kinds.
-func (c *Cluster) listGroups(ctx context.Context) (map[string]Group, error) {
+func listGroups(ctx context.Context, c *Cluster) (map[string]Group, error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	all, failed := map[string]Group{}, &kadm.ShardErrors{Name: kmsg.ListGroups.Name(), AllFailed: true}
@@ -82,18 +101,50 @@ func (c *Cluster) listGroups(ctx context.Context) (map[string]Group, error) {
 	return all, nil
 }
 
-// addLag adds the lag of the groups whose coordinator answers.
-func (c *Cluster) addLag(ctx context.Context, groups []Group) {
-	topics, err := c.adm.ListTopics(ctx)
-	if err != nil {
-		return
+// addLag adds the lag and the stuck partitions of groups, in one topic or with "" in all. It returns the partitions of
+// each group. After an error, some groups lack them.
+func addLag(ctx context.Context, c *Cluster, groups []Group, topic string) (map[string][]Committed, error) {
+	rows, err := partitionsOf(ctx, c, groups, topic)
+	var overdue []*Committed
+	for _, g := range groups {
+		for i := range rows[g.Group] {
+			if p := &rows[g.Group][i]; p.overdue && p.Lag > 0 {
+				overdue = append(overdue, p)
+			}
+		}
+	}
+	// A small lag may consist only of markers and aborted records.
+	slices.SortStableFunc(overdue, func(a, b *Committed) int { return cmp.Compare(a.Lag, b.Lag) })
+	findWaiting(ctx, c, overdue)
+	for i := range groups {
+		its, answered := rows[groups[i].Group]
+		sum, known := int64(0), answered && len(its) == 0
+		for _, p := range its {
+			sum, known = sum+max(p.Lag, 0), known || p.Lag >= 0
+		}
+		if known {
+			groups[i].Lag, groups[i].Stuck = &sum, stuckOf(its)
+		}
+	}
+	return rows, err
+}
+
+// partitionsOf returns the partitions of the groups whose coordinator answers, and the error of another group.
+func partitionsOf(ctx context.Context, c *Cluster, groups []Group, topic string) (map[string][]Committed, error) {
+	var only []string
+	if topic != "" {
+		only = append(only, topic)
+	}
+	topics, failed := c.adm.ListTopics(ctx, only...)
+	if failed != nil {
+		return nil, failed
 	}
 	byKind := map[string][]string{}
 	for i := range groups {
 		byKind[groups[i].Kind] = append(byKind[groups[i].Kind], groups[i].Group)
 	}
 	sizes, _ := c.sizesOf(ctx, topics.Names()...) // without those of silent leaders
-	lags := map[string]*int64{}
+	rows := map[string][]Committed{}
 	for _, kind := range kinds {
 		names := byKind[kind.name]
 		if len(names) == 0 {
@@ -102,19 +153,18 @@ func (c *Cluster) addLag(ctx context.Context, groups []Group) {
 		described, shareState := kind.describe(c, ctx, names), kind.shareState(c, ctx, names)
 		for _, name := range names {
 			g, at := described[name], shareState[name]
-			if g.value == nil || at.value == nil {
-				continue
-			}
-			g.value.addPartitions(at.value, topics, sizes)
-			rows := g.value.Partitions
-			if len(rows) == 0 || slices.ContainsFunc(rows, func(p Committed) bool { return p.Lag >= 0 }) {
-				lags[name] = &g.value.Lag
+			switch err := cmp.Or(g.err, at.err); {
+			case err == nil:
+				g.value.addPartitions(at.value, topics, sizes)
+				rows[name] = slices.DeleteFunc(g.value.Partitions, func(p Committed) bool {
+					return topic != "" && p.Topic != topic
+				})
+			case !errors.Is(err, kerr.GroupIDNotFound):
+				failed = cmp.Or(failed, groupError(name, err))
 			}
 		}
 	}
-	for i := range groups {
-		groups[i].Lag = lags[groups[i].Group]
-	}
+	return rows, failed
 }
 
 // GroupDetail describes a group.
@@ -200,6 +250,18 @@ type Committed struct {
 	Queue *api.Queue `json:"queue,omitempty"`
 	// QueueUnknown is the reason why numbers of Queue are unknown.
 	QueueUnknown string `json:"queue_unknown,omitempty"`
+	// StillSeconds is the time for which a consumer group has had lag here without moving its offset, in steps of 10
+	// seconds. It begins again when the coordinator changes.
+	StillSeconds int64 `json:"still_seconds,omitempty"`
+	// Stuck: a record waits, and the offset has not moved for a minute. A slow consumer gets twice its recent pause,
+	// and at most 10 minutes.
+	Stuck bool `json:"stuck,omitempty"`
+	// Waiting is known for up to 32 partitions with lag, first for those that stand still.
+	Waiting *WaitingRecord `json:"waiting,omitempty"`
+	// WaitingUnknown is the reason why the waiting record was not found.
+	WaitingUnknown string `json:"waiting_unknown,omitempty"`
+
+	overdue bool // by the judgement of the coordinator, which does not see the records
 }
 
 // Group describes a group of any kind.
@@ -287,6 +349,10 @@ func (g *GroupDetail) partition(p topicPartition, at shareState, sizes Sizes) Co
 	}
 	if ok && g.Kind != KindShare && place.err == nil {
 		row.Lag = size.Lag(place.offset)
+		var still api.Standstill
+		if place.detail != nil && codec.UnmarshalJSON(place.detail, &still) == nil {
+			row.StillSeconds, row.overdue = still.Seconds, still.Overdue
+		}
 	}
 	return row
 }
@@ -304,3 +370,11 @@ func (c *Cluster) GroupKind(ctx context.Context, group string) (string, error) {
 }
 
 func groupError(group string, err error) error { return fmt.Errorf("group %s: %w", group, err) }
+
+// hasMembers returns the error of an action that needs a group without members.
+func hasMembers(action string, g *GroupDetail) error {
+	if len(g.Members) == 1 {
+		return fmt.Errorf("%s: it has 1 member: %w", action, kerr.NonEmptyGroup)
+	}
+	return fmt.Errorf("%s: it has %d members: %w", action, len(g.Members), kerr.NonEmptyGroup)
+}

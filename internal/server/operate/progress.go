@@ -62,16 +62,27 @@ func (k *kind) shareStateOf(c *Cluster, ctx context.Context, group string) (shar
 	return a.value, nil
 }
 
+// commits does not use kadm, which drops the tagged fields.
 func (c *Cluster) commits(ctx context.Context, groups []string) answers[shareState] {
-	all := answers[shareState]{}
-	for name, g := range c.adm.FetchManyOffsets(ctx, groups...) {
-		at := shareState{}
-		for _, o := range g.Fetched.Sorted() {
-			at[topicPartition{o.Topic, o.Partition}] = place{offset: o.At, lag: -1, err: o.Err}
-		}
-		all.set(name, at, g.Err)
+	all, req := answers[shareState]{}, kmsg.NewPtrOffsetFetchRequest()
+	for _, group := range groups {
+		asked := kmsg.NewOffsetFetchRequestGroup() // all its topics
+		asked.Group = group
+		req.Groups = append(req.Groups, asked)
 	}
-	return all.complete(groups, nil)
+	err := askCoordinators(ctx, c, req, func(_ int32, resp *kmsg.OffsetFetchResponse) {
+		for _, g := range resp.Groups {
+			at := shareState{}
+			for _, t := range g.Topics {
+				for _, p := range t.Partitions {
+					found := place{p.Offset, -1, kerr.ErrorForCode(p.ErrorCode), detailOf(&p.UnknownTags)}
+					at[topicPartition{t.Topic, p.Partition}] = found
+				}
+			}
+			all.set(g.Group, at, kerr.ErrorForCode(g.ErrorCode))
+		}
+	})
+	return all.complete(groups, err)
 }
 
 func (c *Cluster) commit(ctx context.Context, group string, offsets kadm.Offsets) (kadm.OffsetResponses, error) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
 	"chronik/internal/storage/record"
@@ -39,6 +40,9 @@ type Search struct {
 	// Partition is -1 for all partitions.
 	Partition int32
 	From      Position
+	// Newest reads backwards: from Next, or else from Before, or else from the ends. It stops at From.
+	Newest bool
+	Before *Position
 	// Filter selects records by their key and content; nil: each record is wanted.
 	Filter *Filter
 	// Decoder decodes keys and values for the filter and for the answer. It may be nil.
@@ -50,7 +54,12 @@ type Search struct {
 	Live bool
 	// Limit is the number of records, and MaxBytes the length at which each key, value and header is cut.
 	Limit, MaxBytes int
-	// Next continues an earlier search. It has the next offset of each partition, and replaces From.
+	// Whole gives each record its field Whole in place of its key, value and headers.
+	Whole bool
+	// Table gives each record its cells. It may be nil.
+	Table *Table
+	// Next continues an earlier search. It has the next offset of each partition, and replaces From. With Newest, it
+	// has the offsets below which the search goes on.
 	Next Offsets
 }
 
@@ -59,23 +68,26 @@ func (q *Search) selects() bool { return q.Filter != nil }
 
 // Records is the answer of a search.
 type Records struct {
-	// Records are in the order of their time; those of the latest position have the newest first.
+	// Records are in the order of their time; order=newest and the latest position have the newest first.
 	Records []Record `json:"records"`
 	// Scanned is the number of records that were read.
 	Scanned int64 `json:"scanned"`
 	// ScannedBytes is the size of their keys and values.
 	ScannedBytes int64 `json:"scanned_bytes"`
-	// Left is the number of offsets from Next to the ends, and Skipped the number that a live search has left out.
+	// Left is the number of offsets that remain after Next, and Skipped the number that a live search has left out.
 	Left    int64   `json:"left"`
 	Skipped int64   `json:"skipped,omitempty"`
 	Next    Offsets `json:"next"`
+	// Ends is there with order=newest. As the parameter next of a live search, it gives the records that are newer.
+	Ends Offsets `json:"ends,omitempty"`
 	// End: there was no further record.
 	End bool `json:"end"`
 	// Errors are those of partitions whose records are missing.
 	Errors []PartitionError `json:"errors,omitempty"`
 	// Warnings name the reasons why the filter may have missed records.
 	Warnings []string `json:"warnings,omitempty"`
-	// Partial: a limit has ended the search for the latest records, so newer ones may be missing.
+	// Partial: a limit has ended the search for the latest records, so newer ones may be missing. With order=newest,
+	// they are on the next pages.
 	Partial bool `json:"partial,omitempty"`
 	// Doubts count the records that the filter could not check in full.
 	Doubts []Doubt `json:"doubts,omitempty"`
@@ -84,6 +96,9 @@ type Records struct {
 	Absent []string `json:"absent,omitempty"`
 	// Schemas: a key or value that was read has a schema.
 	Schemas bool `json:"schemas,omitempty"`
+	// Text has the records of a request with export, and Exported is their number.
+	Text     string `json:"text,omitempty"`
+	Exported int    `json:"exported,omitempty"`
 }
 
 // PartitionError is the reason why a partition cannot be read.
@@ -112,9 +127,12 @@ type Record struct {
 	ValueDecoded *Decoded `json:"value_decoded,omitempty"`
 	// Transaction is empty for a record that a consumer with read_committed gets, or will get.
 	Transaction Outcome `json:"transaction,omitempty"`
+	// Cells has the text of each column that the request names. It is cut like the value.
+	Cells []string `json:"cells,omitempty"`
+	// Whole is the record with all its bytes, if the search asks for that.
+	Whole *kgo.Record `json:"-"`
 
-	txn  *Txn // nil if the record has no transaction
-	size int  // bytes in memory
+	txn *Txn // nil if the record has no transaction
 }
 
 // Header is a header of a record.
@@ -130,11 +148,31 @@ const maxHeaders = 100
 type part struct {
 	id, leader int32
 	next, end  int64
-	found      []Record // in the order of their offsets
+	found      []Record // in the order in which they were read
 	err        error
+	// tail is nil unless the search reads backwards.
+	tail *tail
 }
 
-func (p *part) unfinished() bool { return p.err == nil && p.next < p.end }
+func (p *part) unfinished() bool {
+	if p.tail != nil {
+		return p.err == nil && p.tail.first < p.end
+	}
+	return p.err == nil && p.next < p.end
+}
+
+// rest returns the offset for the next search, and the number of offsets that it has to read.
+func (p *part) rest() (next, left int64) {
+	switch {
+	case p.tail != nil && len(p.found) > 0:
+		return p.found[0].Offset + 1, p.found[0].Offset + 1 - p.tail.first
+	case p.tail != nil:
+		return p.end, p.end - p.tail.first
+	case len(p.found) > 0:
+		return p.found[0].Offset, p.end - p.found[0].Offset
+	}
+	return p.next, p.end - p.next
+}
 
 // search is a search in progress.
 type search struct {
@@ -174,13 +212,14 @@ func (c *Cluster) Records(ctx context.Context, q *Search) (*Records, error) {
 	}
 	out := &s.out
 	switch {
+	case q.Newest:
+		out.Records = s.newest(ctx)
 	case q.Live && !q.selects():
-		out.Records, out.Skipped, _ = s.newest(ctx)
+		out.Records, out.Skipped = s.latest(ctx)
 		slices.Reverse(out.Records)
+		out.Partial = false
 	case q.From.Name == "latest" && q.Next == nil && !q.selects():
-		var complete bool
-		out.Records, _, complete = s.newest(ctx)
-		out.Partial = !complete
+		out.Records, _ = s.latest(ctx)
 	default:
 		out.Records = s.oldest(ctx)
 	}
@@ -230,8 +269,12 @@ func (s *search) finish(out *Records) {
 	}
 	if s.Filter != nil {
 		out.Doubts, out.Absent = s.Filter.Doubts(), s.Filter.Absent()
+		out.Warnings = append(out.Warnings, s.Filter.Warnings()...)
 	}
-	if out.Partial {
+	if out.Partial && s.Newest {
+		out.Warnings = append(out.Warnings, "Newer records of other partitions may follow these, because the search "+
+			"has reached its limit of time or memory.")
+	} else if out.Partial {
 		out.Warnings = append(out.Warnings, "These records are only a part: newer ones may be missing, because the "+
 			"search has reached its limit of time or memory. A search in one partition needs less.")
 	}
@@ -240,16 +283,13 @@ func (s *search) finish(out *Records) {
 			"No records have arrived in time. Old records may still be on their way from the object store.")
 	}
 	for _, p := range s.parts {
-		at := p.next
-		if len(p.found) > 0 {
-			at = p.found[0].Offset
-		}
-		out.Next[p.id] = at
+		next, left := p.rest()
+		out.Next[p.id] = next
 		if p.err != nil {
 			out.Errors = append(out.Errors, PartitionError{p.id, p.err.Error()})
-		} else if at < p.end {
+		} else if left > 0 {
 			out.End = false
-			out.Left += p.end - at
+			out.Left += left
 		}
 	}
 }
@@ -285,11 +325,14 @@ func (s *search) begin(ctx context.Context) error {
 		return api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", s.Topic, s.Partition,
 			len(s.topic.Partitions))
 	}
+	if s.Newest {
+		return s.beginAtEnds(ctx)
+	}
 	since := kadm.ListedOffsets{}
-	if s.Next == nil && !s.From.Time.IsZero() {
+	if s.Next == nil {
 		var err error
-		if since, err = s.c.adm.ListOffsetsAfterMilli(ctx, s.From.Time.UnixMilli(), s.Topic); err != nil {
-			return fmt.Errorf("topic %q: %w", s.Topic, err)
+		if since, err = s.since(ctx, s.From); err != nil {
+			return err
 		}
 	}
 	for _, p := range s.parts {
@@ -315,13 +358,25 @@ func (s *search) begin(ctx context.Context) error {
 	return nil
 }
 
+// since returns the first offsets at the time of a position; none if the position is no time.
+func (s *search) since(ctx context.Context, at Position) (kadm.ListedOffsets, error) {
+	if at.Time.IsZero() {
+		return nil, nil
+	}
+	found, err := s.c.adm.ListOffsetsAfterMilli(ctx, at.Time.UnixMilli(), s.Topic)
+	if err != nil {
+		return nil, fmt.Errorf("topic %q: %w", s.Topic, err)
+	}
+	return found, nil
+}
+
 // doubtsAboutStart returns a warning if the search does not begin as its position suggests.
 func (s *search) doubtsAboutStart() []string {
 	mayReach := func(p *part) bool { return p.err != nil || s.From.Offset <= p.end }
 	switch {
 	case s.From.Name == "latest" && s.selects() && !s.Live:
 		return []string{"A search with a condition cannot begin at the latest records. This one begins at the " +
-			"earliest ones. An age such as 30m begins later."}
+			"earliest ones. An age such as 30m begins later, and order=newest reads backwards."}
 	case !slices.ContainsFunc(s.parts, mayReach):
 		return []string{fmt.Sprintf("The offset %d is beyond the end of each partition that was searched.",
 			s.From.Offset)}
@@ -329,7 +384,8 @@ func (s *search) doubtsAboutStart() []string {
 	return nil
 }
 
-// unknownEnd is the next offset of a partition whose leader was silent when a live search began.
+// unknownEnd is the next offset of a partition whose leader was silent when a live search or one with
+// Newest began.
 const unknownEnd = math.MaxInt64
 
 // liveStart returns the offset at which a live search reads a partition. at is that of Next, so 0 for a new partition.

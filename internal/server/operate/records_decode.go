@@ -6,6 +6,8 @@ import (
 	"errors"
 	"unicode/utf8"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"chronik/internal/schema"
 	"chronik/internal/schema/schemaclient"
 )
@@ -33,8 +35,8 @@ var idHeaders = [2]string{partKey: "__key_schema_id", partValue: "__value_schema
 type Decoder struct {
 	decoder  *schemaclient.Decoder
 	subjects [2]string
-	// texts are the last results of textOf, whose memory the next ones get.
-	texts [2][]byte
+	// texts and fields are the last results of textOf without and with fields, whose memory the next ones get.
+	texts, fields [2][]byte
 	// used: at least one key or value was decoded.
 	used bool
 	// busy: textOf has used a schema since the last call of worked.
@@ -74,8 +76,9 @@ func (d *Decoder) worked() bool {
 const longBytes = 8
 
 // textOf returns a key or value as JSON with its schema, or else its bytes. The JSON is valid until the next call for
-// the same part.
-func (d *Decoder) textOf(ctx context.Context, part int, b []byte) ([]byte, *schemaclient.Loaded, obstacle) {
+// the same part. Unless fields is nil, it may lack the other fields.
+func (d *Decoder) textOf(ctx context.Context, part int, b []byte, fields *schema.Fields,
+) ([]byte, *schemaclient.Loaded, obstacle) {
 	id, _, ok := schema.Split(b)
 	switch {
 	case !ok || id < 0:
@@ -86,9 +89,13 @@ func (d *Decoder) textOf(ctx context.Context, part int, b []byte) ([]byte, *sche
 		return b, nil, noDecoder
 	}
 	d.busy = true
-	text, loaded, err := d.decoder.DecodeInto(ctx, d.texts[part], d.subjects[part], b)
+	buffer := &d.texts[part]
+	if fields != nil {
+		buffer = &d.fields[part]
+	}
+	text, loaded, err := d.decoder.DecodeInto(ctx, *buffer, d.subjects[part], b, fields)
 	if err == nil {
-		d.used, d.texts[part] = true, text
+		d.used, *buffer = true, text
 		return text, loaded, noObstacle
 	}
 	if len(b) == longBytes && schemaclient.HasCode(err, schemaclient.CodeNoSchema) || ctx.Err() != nil {
@@ -96,6 +103,21 @@ func (d *Decoder) textOf(ctx context.Context, part int, b []byte) ([]byte, *sche
 	}
 	d.doubt = cmp.Or(d.doubt, err)
 	return b, nil, undecodable
+}
+
+// parts returns the JSON of a record's key and value. It is valid until the decoder's next use.
+func (d *Decoder) parts(ctx context.Context, rec *kgo.Record) (out DecodedParts) {
+	decode := func(part int, b []byte) ([]byte, *int32) {
+		text, loaded, _ := d.textOf(ctx, part, b, nil)
+		if loaded == nil {
+			return nil, nil
+		}
+		id, _, _ := schema.Split(b)
+		return text, &id
+	}
+	out.KeyDecoded, out.KeySchemaID = decode(partKey, rec.Key)
+	out.ValueDecoded, out.ValueSchemaID = decode(partValue, rec.Value)
+	return out
 }
 
 // shown returns a key or value with at most so many bytes of JSON; nil if it has no id of a schema.

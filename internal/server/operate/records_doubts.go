@@ -3,7 +3,7 @@ package operate
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
+	"math"
 	"slices"
 	"strings"
 
@@ -19,6 +19,7 @@ const (
 	noDecoder
 	idInHeader
 	noFields
+	noKeyFields
 	obstacles // their number
 )
 
@@ -30,14 +31,15 @@ var causes = [obstacles]string{
 	noDecoder:   CauseNoDecoder,
 	idInHeader:  "Records that cannot be decoded, because the id of their schema is in a header",
 	noFields:    "Records without fields, because their value is no JSON object",
+	noKeyFields: "Records whose key has no fields, because it is no JSON object",
 }
 
-// withoutFields returns noFields for a value that cannot have a field. A tombstone is no surprise.
-func withoutFields(value []byte) obstacle {
-	if c := firstByte(value); value == nil || c == '{' || c == '[' {
+// withoutFields returns the obstacle of a key or value that cannot have a field. A tombstone is no surprise.
+func withoutFields(part int, text []byte) obstacle {
+	if c := firstByte(text); text == nil || c == '{' || c == '[' {
 		return noObstacle
 	}
-	return noFields
+	return [2]obstacle{partKey: noKeyFields, partValue: noFields}[part]
 }
 
 // behindHeader returns idInHeader for a key or value that only the schema in a header can decode. That of JSON Schema
@@ -63,9 +65,19 @@ func (d Doubt) String() string {
 	return fmt.Sprintf("%s: %d. The first is at offset %d of partition %d.", d.Cause, d.Records, d.Offset, d.Partition)
 }
 
-func (d *Doubt) add(partition int32, offset int64) {
+// count adds a record to the doubts. The next page of a search may check it again, which does not count.
+func (f *Filter) count(c *candidate) {
+	span, ok := f.doubted[c.partition]
+	if !ok {
+		span = [2]int64{math.MaxInt64, -1}
+	}
+	if c.Offset >= span[0] && c.Offset <= span[1] {
+		return
+	}
+	f.doubted[c.partition] = [2]int64{min(span[0], c.Offset), max(span[1], c.Offset)}
+	d := &f.doubts[c.problem]
 	if d.Records == 0 {
-		d.Partition, d.Offset = partition, offset
+		d.Partition, d.Offset = c.partition, c.Offset
 	}
 	d.Records++
 }
@@ -82,35 +94,85 @@ func (f *Filter) Doubts() []Doubt {
 	return out
 }
 
-// Absent returns a sentence for each key, header, field, value and text that no record so far has. The filter checks
-// them in this order, so the first sentence is the reason why it has found nothing. Advice may follow a sentence.
-func (f *Filter) Absent() []string {
+// probed is the number of records in which a filter looks for fields that have the names of a record's own parts.
+const probed = 10
+
+// lookForNames notes the fields and headers that a record has, whether or not the terms have come to them.
+func (f *Filter) lookForNames(c *candidate) {
+	f.checked++
+	if f.checked > probed {
+		f.reserved = nil
+	}
+	if len(f.unseen)+len(f.reserved) == 0 {
+		return
+	}
+	// What only this function cannot read is no reason for a warning.
+	problem, doubt := c.problem, c.decoder.Doubt()
+	defer func() {
+		c.problem = problem
+		if c.decoder != nil {
+			c.decoder.doubt = doubt
+		}
+	}()
+	f.unseen = slices.DeleteFunc(f.unseen, func(s *subject) bool { return s.in(c) })
+	f.reserved = slices.DeleteFunc(f.reserved, func(s *subject) bool {
+		value, hidden := c.contentOf(partValue, true), newField(reading{name: s.fullPath})
+		if !hidden.in(value.text, value.schema.Aliases()) {
+			return false
+		}
+		f.warnings = append(f.warnings, fmt.Sprintf("In a condition, %s means %s. For the field of that name in the "+
+			"value, write value.%[1]s.", s.text, meanings[s.kind]))
+		return true
+	})
+}
+
+// Warnings returns sentences about conditions that may not mean what their author has meant.
+func (f *Filter) Warnings() []string { return f.warnings }
+
+// Unseen returns a sentence for each field and header of Where that no record so far has. With "or" and "not", the
+// filter may have found records anyway.
+func (f *Filter) Unseen() []string {
 	var out []string
-	subject := "No record"
-	const others = "No record that meets the other conditions"
-	if f.key != nil {
-		if !f.keyMet {
-			out = append(out, fmt.Sprintf("%s has the key %q.", subject, f.key.content))
+	for _, s := range f.unseen {
+		text := fmt.Sprintf("No record has the field %q.", s.text)
+		if s.kind == ofHeader {
+			text = fmt.Sprintf("No record has the header %q.", s.path)
 		}
-		subject = others
-	}
-	for _, c := range f.headers {
-		out, subject = slices.Concat(out, c.absent(subject, "header")), others
-	}
-	for _, c := range f.fields {
-		out, subject = slices.Concat(out, c.absent(subject, "field")), others
-	}
-	if text := string(f.contains.text); text != "" {
-		if !f.textMet {
-			out = append(out, fmt.Sprintf("%s has the text %q.", subject, text)+
-				caseAdvice(text, "the regular expression (?i)"+regexp.QuoteMeta(text)))
+		if !slices.Contains(out, text) {
+			out = append(out, text)
 		}
-		subject = others
-	}
-	if f.regex != nil && !f.regexMet {
-		out = append(out, subject+" matches the regular expression."+caseAdvice(f.regexText, "(?i) at the beginning"))
 	}
 	return out
+}
+
+// Absent returns a sentence for each key, header, field, value and text that no record so far has. The first sentence
+// is the reason why the filter has found nothing. Advice may follow a sentence.
+func (f *Filter) Absent() []string { return append(f.Unseen(), f.terms.absent("No record")...) }
+
+func (all allOf) absent(who string) []string {
+	var out []string
+	for _, t := range all {
+		out, who = append(out, t.absent(who)...), "No record that meets the other conditions"
+	}
+	return out
+}
+
+func (n *noted) absent(who string) []string {
+	switch {
+	case n.met:
+		return nil
+	case n.about != nil:
+		return []string{who + " " + n.lack + withExample(n.about.example)}
+	}
+	return []string{who + " " + n.lack}
+}
+
+// withExample returns the sentence that shows a value. The web console looks for its words.
+func withExample(value string) string {
+	if value == "" {
+		return ""
+	}
+	return " One record has " + value + "."
 }
 
 // caseAdvice returns the advice for a text or expression in which the case of letters counts.
@@ -121,18 +183,18 @@ func caseAdvice(text, remedy string) string {
 	return " The case of letters counts: " + remedy + " ignores it."
 }
 
-func (c *condition) absent(subject, kind string) []string {
+func (c *fieldCondition) absent(who string) []string  { return c.lacks(who, "field") }
+func (c *headerCondition) absent(who string) []string { return c.lacks(who, "header") }
+
+func (c *condition) lacks(who, kind string) []string {
 	var out []string
 	likely := c.readings[len(c.readings)-1]
 	if !c.named {
-		out = append(out, fmt.Sprintf("%s has the %s %q.", subject, kind, likely.name))
+		out = append(out, fmt.Sprintf("%s has the %s %q.", who, kind, likely.name))
 	}
 	if !c.met && likely.value != nil {
-		text := fmt.Sprintf("%s has exactly the value %q in the %s %q.", subject, likely.value, kind, likely.name)
-		if c.example != "" {
-			text += " One record has " + c.example + "." // the web console looks for these words
-		}
-		out = append(out, text)
+		text := fmt.Sprintf("%s has exactly the value %q in the %s %q.", who, likely.value, kind, likely.name)
+		out = append(out, text+withExample(c.example))
 	}
 	return out
 }

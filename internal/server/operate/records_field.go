@@ -17,30 +17,37 @@ const maxNestedDepth = 20
 // In an array, the path continues with a position, or else in each element.
 type field struct {
 	path string
-	// value is nil if each value is right. It equals a string's content, or the text of a number, true, false or null.
-	value []byte
-	// number is the value, if that is a number.
-	number   float64
-	isNumber bool
-	// nested: the value is an object or an array.
-	nested bool
+	// accepts gets the content of a string, or the text of a number, true, false or null. If it is nil, each value is
+	// right.
+	accepts func(text []byte, isString bool) bool
+	// objects: accepts also gets the JSON of an object.
+	objects bool
+	// nested is the wanted object or array, if there is one.
+	nested []byte
 	// needle is in each text that has the field and no escape.
 	needle []byte
+	// collect gets the JSON of each value at the path. The walk then finds nothing.
+	collect func(value []byte)
 }
 
+// newField returns the condition that a field exists, or that it has the value of the reading.
 func newField(r reading) field {
-	f := field{path: r.name, value: r.value, needle: r.value}
-	if json.Valid(f.value) {
-		var err error
-		f.number, err = strconv.ParseFloat(string(f.value), 64)
-		f.isNumber = err == nil
-		f.nested = firstByte(f.value) == '{' || firstByte(f.value) == '['
+	f := field{path: r.name}
+	if r.value == nil {
+		if name := f.path[strings.LastIndexByte(f.path, '.')+1:]; strings.Trim(name, "0123456789") != "" {
+			f.needle = []byte(name)
+		}
+		return f
 	}
-	if f.isNumber || f.nested {
-		f.needle = nil
+	_, isNumber := parseDecimal(r.value)
+	isNumber = isNumber && json.Valid(r.value)
+	f.accepts = func(text []byte, isString bool) bool {
+		return bytes.Equal(text, r.value) || isNumber && !isString && sameNumber(string(text), string(r.value))
 	}
-	if name := f.path[strings.LastIndexByte(f.path, '.')+1:]; f.value == nil && strings.Trim(name, "0123456789") != "" {
-		f.needle = []byte(name)
+	if c := firstByte(r.value); (c == '{' || c == '[') && json.Valid(r.value) {
+		f.nested = r.value
+	} else if !isNumber {
+		f.needle = r.value
 	}
 	return f
 }
@@ -48,30 +55,20 @@ func newField(r reading) field {
 // in reports whether a text has the field. It makes one pass and does not validate the JSON, because package json is
 // too slow for a search. aliases has further names for the names in the text.
 func (f *field) in(text []byte, aliases map[string][]string) bool {
-	_, found := f.walk(text, aliases)
-	return found
-}
-
-// valueIn returns the JSON of a field for which each value is right.
-func (f *field) valueIn(text []byte, aliases map[string][]string) (value []byte, found bool) {
-	rest, found := f.walk(text, aliases)
-	if !found {
-		return nil, false
-	}
-	w := jsonWalk{rest: rest}
-	w.skip()
-	return rest[:len(rest)-len(w.rest)], true
-}
-
-// walk looks for the field, and returns the text that it has not read.
-func (f *field) walk(text []byte, aliases map[string][]string) (rest []byte, found bool) {
-	mayBeAlias := f.value == nil && len(aliases) > 0
+	mayBeAlias := f.accepts == nil && len(aliases) > 0
 	if !mayBeAlias && !bytes.Contains(text, f.needle) && bytes.IndexByte(text, '\\') < 0 {
-		return nil, false
+		return false
 	}
 	w := jsonWalk{f, bytes.TrimPrefix(text, []byte("\ufeff")), aliases}
-	found = w.find(f.path, 0)
-	return w.rest, found
+	return w.find(f.path, 0)
+}
+
+// valuesIn returns the JSON of the values at the path of a field for which each value is right. A path that leads
+// through an array can have several.
+func (f field) valuesIn(text []byte, aliases map[string][]string) (values [][]byte) {
+	f.collect = func(value []byte) { values = append(values, value) }
+	f.in(text, aliases)
+	return values
 }
 
 // jsonWalk looks for a field. After a fault in the text, rest is empty.
@@ -106,9 +103,14 @@ func (w *jsonWalk) find(path string, depth int) bool {
 	switch c := w.peek(); {
 	case c == 0:
 		return false
-	case path == "" && w.want.value == nil:
+	case path == "" && w.want.collect != nil:
+		w.want.collect(w.value())
+		return false
+	case path == "" && w.want.accepts == nil:
 		return true
-	case path == "" && w.want.nested && depth < maxNestedDepth && w.isNested():
+	case path == "" && w.want.objects && c == '{':
+		return w.want.accepts(w.value(), false)
+	case path == "" && w.want.nested != nil && depth < maxNestedDepth && w.isNested():
 		return true
 	case c == '[' && depth < maxFieldDepth:
 		return w.inArray(path, depth+1)
@@ -118,16 +120,23 @@ func (w *jsonWalk) find(path string, depth int) bool {
 		w.skip()
 		return false
 	case c == '"':
-		return bytes.Equal(w.text(), w.want.value)
+		return w.want.accepts(w.text(), true)
 	}
-	return w.want.isWord(w.word())
+	word := w.word()
+	return len(word) > 0 && w.want.accepts(word, false)
+}
+
+// value reads one value and returns its JSON.
+func (w *jsonWalk) value() []byte {
+	before := w.rest
+	w.skip()
+	return before[:len(before)-len(w.rest)]
 }
 
 // isNested reports whether the next value is the wanted object or array. It does not move on.
 func (w *jsonWalk) isNested() bool {
 	after := *w
-	after.skip()
-	return sameJSON(w.rest[:len(w.rest)-len(after.rest)], w.want.value)
+	return sameJSON(after.value(), w.want.nested)
 }
 
 func (w *jsonWalk) inObject(path string, depth int) bool {
@@ -269,17 +278,4 @@ func (w *jsonWalk) skip() {
 			return
 		}
 	}
-}
-
-// isWord reports whether a number, true, false or null is the wanted value. 12.30 equals 12.3. Two integers are
-// compared as text, because a float64 cannot keep long ids apart.
-func (f *field) isWord(word []byte) bool {
-	if bytes.Equal(word, f.value) {
-		return len(word) > 0
-	}
-	if !f.isNumber || !bytes.ContainsAny(word, ".eE") && !bytes.ContainsAny(f.value, ".eE") {
-		return false
-	}
-	n, err := strconv.ParseFloat(string(word), 64)
-	return err == nil && n == f.number
 }

@@ -5,11 +5,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/schema"
+	"chronik/internal/schema/schemaclient"
 	"chronik/internal/storage/record"
 )
 
@@ -26,6 +29,8 @@ type Conditions struct {
 	Fields []string
 	// Headers are "name=value", or only the name.
 	Headers []string
+	// Where is plain text, or conditions in the language of records_where.go.
+	Where string
 }
 
 // Limits of conditions.
@@ -37,18 +42,127 @@ const (
 // Filter checks Conditions. The web console and 'chronik consume' both use it, so they find the same records. It also
 // notes why it finds none (records_doubts.go). Only one goroutine may use it.
 type Filter struct {
-	// RegexTimeout limits the time of the regular expression for one record. 0: only the context limits it.
+	// RegexTimeout limits the time of a regular expression for one record. 0: only the context limits it.
 	RegexTimeout time.Duration
 
-	key       *key
-	contains  phrase
-	regex     *expression
-	regexText string
-	fields    []fieldCondition
-	headers   []headerCondition
+	terms allOf
+	// paths are those of the fields that the terms read in the key and in the value.
+	paths    [2]schema.Fields
+	hasRegex bool
+	current  candidate
 
-	keyMet, textMet, regexMet bool
-	doubts                    [obstacles]Doubt
+	// unseen are the fields and headers of Where that no record so far has, and reserved are its other names.
+	unseen, reserved []*subject
+	checked          int64
+	warnings         []string
+	doubts           [obstacles]Doubt
+	// doubted has the lowest and the highest offset in each partition that doubts has counted.
+	doubted map[int32][2]int64
+}
+
+// term is a condition, or a combination of conditions.
+type term interface {
+	holds(c *candidate) bool
+	// absent returns sentences about what no record so far has. who is their subject.
+	absent(who string) []string
+}
+
+// allOf is a term that holds if all its terms hold.
+type allOf []term
+
+func (all allOf) holds(c *candidate) bool {
+	for _, t := range all {
+		if !t.holds(c) {
+			return false
+		}
+	}
+	return true
+}
+
+// noted is a term with a sentence for the case that no record meets it.
+type noted struct {
+	test func(c *candidate) bool
+	// lack follows the subject of the sentence.
+	lack string
+	met  bool
+	// about is the subject of the comparison, if the term is one.
+	about *subject
+}
+
+func (n *noted) holds(c *candidate) bool {
+	found := n.test(c)
+	n.met = n.met || found
+	return found
+}
+
+// candidate is the record that a filter checks. It decodes a key or value when a term first needs it.
+type candidate struct {
+	*record.Record
+	ctx       context.Context
+	partition int32
+	decoder   *Decoder
+	// whole has the key and the value as text. fields has the same, but perhaps only with the fields of the paths.
+	whole, fields [2]content
+	paths         *[2]schema.Fields
+	// problem is the first reason why the record was not checked in full.
+	problem  obstacle
+	matching matching
+	err      error
+	digits   [20]byte
+}
+
+// content is a key or value as JSON with its schema, or else as its bytes.
+type content struct {
+	text    []byte
+	schema  *schemaclient.Loaded
+	problem obstacle
+	known   bool
+}
+
+func (c *candidate) bytesOf(part int) []byte {
+	if part == partKey {
+		return c.Key
+	}
+	return c.Value
+}
+
+// contentOf returns a key or value. With onlyFields, it may lack the fields that no term names.
+func (c *candidate) contentOf(part int, onlyFields bool) *content {
+	got, paths := &c.whole[part], (*schema.Fields)(nil)
+	if onlyFields && !got.known {
+		got, paths = &c.fields[part], &c.paths[part]
+	}
+	if !got.known {
+		got.text, got.schema, got.problem = c.decoder.textOf(c.ctx, part, c.bytesOf(part), paths)
+		got.problem, got.known = cmp.Or(behindHeader(c.Record, part, c.bytesOf(part)), got.problem), true
+	}
+	return got
+}
+
+// doubt notes a reason why the record is not checked in full.
+func (c *candidate) doubt(problem obstacle) { c.problem = cmp.Or(c.problem, problem) }
+
+// texts appends the value, the key and the values of the headers.
+func (c *candidate) texts(all [][]byte) [][]byte {
+	for _, part := range []int{partValue, partKey} {
+		got := c.contentOf(part, false)
+		c.doubt(got.problem)
+		all = append(all, got.text)
+	}
+	for _, h := range c.Headers {
+		all = append(all, h.Value)
+	}
+	return all
+}
+
+// hasField reports whether in finds a field in the key or the value.
+func (c *candidate) hasField(part int, in func(text []byte, aliases map[string][]string) bool) bool {
+	got := c.contentOf(part, true)
+	if in(got.text, got.schema.Aliases()) {
+		return true
+	}
+	c.doubt(cmp.Or(got.problem, withoutFields(part, got.text)))
+	return false
 }
 
 // condition is a condition for a field or a header. named and met are set by the first record that has its name, and by
@@ -73,7 +187,7 @@ func ParseConditions(c Conditions) (*Filter, error) {
 	isEmpty := func(text string) bool { return text == "" }
 	all := slices.DeleteFunc(slices.Concat([]string{c.Contains, c.Regex}, c.Fields, c.Headers), isEmpty)
 	switch {
-	case len(all) == 0 && c.Key == nil:
+	case len(all) == 0 && c.Key == nil && strings.TrimSpace(c.Where) == "":
 		return nil, nil
 	case len(all) > maxConditions:
 		return nil, api.Errorf(api.ErrInput, "there are %d conditions, and at most %d are allowed", len(all),
@@ -81,29 +195,66 @@ func ParseConditions(c Conditions) (*Filter, error) {
 	case slices.ContainsFunc(all, func(text string) bool { return len(text) > maxConditionBytes }):
 		return nil, api.Errorf(api.ErrInput, "a condition is longer than %d bytes", maxConditionBytes)
 	}
-	f := &Filter{contains: newPhrase(c.Contains), regexText: c.Regex}
+	f := &Filter{doubted: map[int32][2]int64{}}
+	// The terms that need the least work come first.
 	if c.Key != nil {
-		f.key = newKey(c.Key, c.ExactKey)
-	}
-	for _, text := range slices.DeleteFunc(slices.Clone(c.Fields), isEmpty) {
-		one, err := parseField(text)
-		if err != nil {
-			return nil, err
-		}
-		f.fields = append(f.fields, one)
+		k := newKey(c.Key, c.ExactKey)
+		f.terms = append(f.terms, &noted{test: k.in, lack: fmt.Sprintf("has the key %q.", k.content)})
 	}
 	for _, text := range slices.DeleteFunc(slices.Clone(c.Headers), isEmpty) {
 		readings, err := parseCondition(text, "header", "trace=abc", strings.TrimSpace)
 		if err != nil {
 			return nil, err
 		}
-		f.headers = append(f.headers, headerCondition{condition{readings: readings}})
+		f.terms = append(f.terms, &headerCondition{condition{readings: readings}})
 	}
-	var err error
+	for _, text := range slices.DeleteFunc(slices.Clone(c.Fields), isEmpty) {
+		one, err := parseField(text)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range one.readings {
+			f.paths[partValue].Add(r.name)
+		}
+		f.terms = append(f.terms, &one)
+	}
+	if err := f.addWhere(c.Where, time.Now()); err != nil {
+		return nil, err
+	}
+	if c.Contains != "" {
+		f.terms = append(f.terms, textTerm(c.Contains, "the regular expression (?i)"+regexp.QuoteMeta(c.Contains)))
+	}
 	if c.Regex != "" {
-		f.regex, err = newExpression(c.Regex)
+		e, err := newExpression(c.Regex)
+		if err != nil {
+			return nil, err
+		}
+		f.terms = append(f.terms, &noted{
+			test: func(c *candidate) bool { return f.match(e, c.texts(make([][]byte, 0, 8))...) },
+			lack: "matches the regular expression." + caseAdvice(c.Regex, "(?i) at the beginning"),
+		})
+		f.hasRegex = true
 	}
-	return f, err
+	return f, nil
+}
+
+// textTerm returns the term for a text in the key, the value or the value of a header. anyCase tells the user how to
+// ignore the case of its letters.
+func textTerm(text, anyCase string) term {
+	p := newPhrase(text)
+	return &noted{
+		test: func(c *candidate) bool { return slices.ContainsFunc(c.texts(make([][]byte, 0, 8)), p.in) },
+		lack: fmt.Sprintf("has the text %q.", text) + caseAdvice(text, anyCase),
+	}
+}
+
+// match reports whether a regular expression matches one of the texts of the current record.
+func (f *Filter) match(e *expression, texts ...[]byte) (found bool) {
+	c := &f.current
+	if c.err == nil {
+		found, c.err = e.inAny(c.ctx, texts, &c.matching)
+	}
+	return found
 }
 
 func parseField(text string) (c fieldCondition, err error) {
@@ -121,56 +272,21 @@ func parseField(text string) (c fieldCondition, err error) {
 // Matches reports whether a record of a partition meets the conditions. A key or value that the decoder knows counts as
 // its JSON, and each other one as its bytes. The error is ErrSlowRegex or that of the context.
 func (f *Filter) Matches(ctx context.Context, partition int32, r *record.Record, d *Decoder) (bool, error) {
-	found, problem, err := f.compare(ctx, r, d)
-	if problem != noObstacle && err == nil {
-		f.doubts[problem].add(partition, r.Offset)
+	c := &f.current
+	*c = candidate{Record: r, ctx: ctx, partition: partition, decoder: d, paths: &f.paths}
+	c.matching.regexTimeout = f.RegexTimeout
+	found := f.terms.holds(c)
+	f.lookForNames(c)
+	if err := cmp.Or(c.err, ctx.Err()); err != nil {
+		return false, err
 	}
-	return found, err
+	if c.problem != noObstacle {
+		f.count(c)
+	}
+	return found, nil
 }
 
-func (f *Filter) compare(ctx context.Context, r *record.Record, d *Decoder) (bool, obstacle, error) {
-	if f.key != nil {
-		if found, problem := f.key.is(ctx, r.Key, d); !found {
-			return false, cmp.Or(behindHeader(r, partKey, r.Key), problem), ctx.Err()
-		}
-		f.keyMet = true
-	}
-	for i := range f.headers {
-		if !f.headers[i].in(r.Headers) {
-			return false, noObstacle, nil
-		}
-	}
-	hasText := len(f.contains.text) > 0 || f.regex != nil
-	if !hasText && len(f.fields) == 0 {
-		return true, noObstacle, nil
-	}
-	value, loaded, problem := d.textOf(ctx, partValue, r.Value)
-	problem = cmp.Or(behindHeader(r, partValue, r.Value), problem)
-	for i := range f.fields {
-		if !f.fields[i].in(value, loaded.Aliases()) {
-			return false, cmp.Or(problem, withoutFields(value)), ctx.Err()
-		}
-	}
-	if !hasText {
-		return true, noObstacle, nil
-	}
-	keyText, _, keyProblem := d.textOf(ctx, partKey, r.Key)
-	problem = cmp.Or(problem, behindHeader(r, partKey, r.Key), keyProblem)
-	texts := append(make([][]byte, 0, 8), value, keyText)
-	for _, h := range r.Headers {
-		texts = append(texts, h.Value)
-	}
-	if !slices.ContainsFunc(texts, f.contains.in) {
-		return false, problem, ctx.Err()
-	}
-	f.textMet = true
-	if f.regex == nil {
-		return true, problem, nil
-	}
-	found, err := f.regex.inAny(ctx, texts, f.RegexTimeout)
-	f.regexMet = f.regexMet || found
-	return found, problem, err
-}
+func (c *fieldCondition) holds(r *candidate) bool { return r.hasField(partValue, c.in) }
 
 func (c *fieldCondition) in(text []byte, aliases map[string][]string) bool {
 	if anyIn(c.whole, text, aliases) {
@@ -178,13 +294,18 @@ func (c *fieldCondition) in(text []byte, aliases map[string][]string) bool {
 		return true
 	}
 	for i := 0; i < len(c.names) && !c.met && c.example == ""; i++ {
-		value, found := c.names[i].valueIn(text, aliases)
-		c.named = c.named || found
-		if found && string(value) != "null" {
-			c.example = fmt.Sprintf("%.100q", unquote(string(value)))
-		}
+		values := c.names[i].valuesIn(text, aliases)
+		c.named, c.example = c.named || len(values) > 0, exampleOf(values)
 	}
 	return false
+}
+
+// exampleOf returns the first of some values of JSON in quotes; "" if there is none, or if it is null.
+func exampleOf(values [][]byte) string {
+	if len(values) == 0 || string(values[0]) == "null" {
+		return ""
+	}
+	return fmt.Sprintf("%.100q", unquote(string(values[0])))
 }
 
 func anyIn(fields []field, text []byte, aliases map[string][]string) bool {
@@ -196,8 +317,8 @@ func anyIn(fields []field, text []byte, aliases map[string][]string) bool {
 	return false
 }
 
-func (c *headerCondition) in(headers []record.HeaderField) bool {
-	for _, got := range headers {
+func (c *headerCondition) holds(r *candidate) bool {
+	for _, got := range r.Headers {
 		for _, want := range c.readings {
 			if got.Key != want.name {
 				continue

@@ -125,7 +125,7 @@ func TestDecoder(t *testing.T) {
 	for _, text := range []string{"abcdefgh", `a"b`, "a\\b", "a\nb", ""} { // each one gets the memory of the one before
 		want := `{"n":42,"s":` + strconv.Quote(text) + "}"
 		value := append([]byte{0, 0, 0, 0, 1, 'T', byte(2 * len(text))}, text...)
-		if got, _, _ := d.textOf(t.Context(), partValue, value); string(got) != want {
+		if got, _, _ := d.textOf(t.Context(), partValue, value, nil); string(got) != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
@@ -133,10 +133,10 @@ func TestDecoder(t *testing.T) {
 		t.Errorf("without an id: %+v", got)
 	}
 	const integer, outage = "\x00\x00\x00\x00\x00\x00\x00\x07", "\x00\x00\x00\x00\x02a"
-	if got, _, _ := d.textOf(t.Context(), partKey, []byte(integer)); string(got) != integer || d.Doubt() != nil {
+	if got, _, _ := d.textOf(t.Context(), partKey, []byte(integer), nil); string(got) != integer || d.Doubt() != nil {
 		t.Errorf("an integer: %q, %v", got, d.Doubt())
 	}
-	if got, _, _ := d.textOf(t.Context(), partKey, []byte(outage)); string(got) != outage || d.Doubt() == nil {
+	if got, _, _ := d.textOf(t.Context(), partKey, []byte(outage), nil); string(got) != outage || d.Doubt() == nil {
 		t.Errorf("without a registry: %q, %v", got, d.Doubt())
 	}
 }

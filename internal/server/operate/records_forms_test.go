@@ -3,8 +3,6 @@ package operate
 import (
 	"errors"
 	"fmt"
-	"math"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -163,44 +161,6 @@ func TestSchemasThatHideContent(t *testing.T) {
 		testkit.Must(f.Matches(t.Context(), 0, &c.record, nil))
 		if got := fmt.Sprint(f.Doubts()); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %s, want %s", c.record, got, c.want)
-		}
-	}
-}
-
-// TestTail reads partitions backwards whose offsets have gaps. The work must not grow with the records before a gap.
-func TestTail(t *testing.T) {
-	const limit, most = 50, 100
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 200 {
-		var offsets []int64
-		end := int64(0)
-		for range 1 + random.IntN(4) {
-			for range []int{1, 40, 5000}[random.IntN(3)] {
-				offsets, end = append(offsets, end), end+1
-			}
-			end += []int64{0, 200, 1e9}[random.IntN(3)]
-		}
-		p := &tail{part: &part{end: end}, step: limit, dense: math.MaxInt64}
-		var got []int64
-		reads := 0
-		for ; len(got) < limit && p.lacks(); reads++ {
-			p.open()
-			at, _ := slices.BinarySearch(offsets, p.next)
-			for ; at < len(offsets) && offsets[at] < p.end && len(p.found) < most; at++ {
-				p.found, p.next = append(p.found, Record{Offset: offsets[at]}), offsets[at]+1
-			}
-			if at == len(offsets) || offsets[at] >= p.end {
-				p.next = p.end
-			}
-			p.close(most)
-			for _, r := range slices.Backward(p.newer) {
-				got = append(got, r.Offset)
-			}
-			p.newer = nil
-		}
-		slices.Reverse(offsets)
-		if n := min(limit, len(offsets)); len(got) < n || !slices.Equal(got[:n], offsets[:n]) || reads > 80 {
-			t.Fatalf("after %d reads: %v, want %v", reads, got, offsets[:n])
 		}
 	}
 }

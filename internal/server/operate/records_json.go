@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/hint"
+	"chronik/internal/schema/schemaclient"
 )
 
 // givenRecord is a record as 'chronik consume --json' prints it. It needs Value or ValueBase64.
@@ -34,17 +35,27 @@ type givenRecord struct {
 	// Key is the key as text. KeyBase64 is for other bytes.
 	Key       json.RawMessage `json:"key"`
 	KeyBase64 []byte          `json:"key_base64"`
-	// Value is the value as text, or null for a tombstone. ValueBase64 is for other bytes.
+	// Value is the value as text, or null for a tombstone. ValueBase64 is for other bytes. A key or value that is to be
+	// encoded may have both: the text is its JSON, and the bytes are the original.
 	Value       json.RawMessage `json:"value"`
 	ValueBase64 []byte          `json:"value_base64"`
 	Tombstone   *bool           `json:"tombstone"`
 	Headers     []givenHeader   `json:"headers"`
-	// KeySchemaID, KeyDecoded, ValueSchemaID and ValueDecoded are only compared with the bytes. Chronik does not encode
-	// JSON with a schema.
-	KeySchemaID   *int32          `json:"key_schema_id"`
+	// KeyDecoded and ValueDecoded are the JSON of a part with a schema. If the part is to be encoded, they are sent,
+	// and its bytes are the original. Otherwise they and the ids are only compared with the bytes.
 	KeyDecoded    json.RawMessage `json:"key_decoded"`
-	ValueSchemaID *int32          `json:"value_schema_id"`
 	ValueDecoded  json.RawMessage `json:"value_decoded"`
+	KeySchemaID   *int32          `json:"key_schema_id"`
+	ValueSchemaID *int32          `json:"value_schema_id"`
+	// KeySubject, KeyVersion, ValueSubject and ValueVersion choose the schema of a part that is encoded. They take
+	// precedence over its id.
+	KeySubject   string `json:"key_subject"`
+	KeyVersion   int32  `json:"key_version"`
+	ValueSubject string `json:"value_subject"`
+	ValueVersion int32  `json:"value_version"`
+	// KeyMessage and ValueMessage name the Protobuf message of a part that is encoded.
+	KeyMessage   string `json:"key_message"`
+	ValueMessage string `json:"value_message"`
 	// Transaction is the outcome of the original's transaction, unless that is committed.
 	Transaction Outcome `json:"transaction"`
 }
@@ -67,6 +78,7 @@ type Given struct {
 
 	// stored: the object has an offset, so its topic and partition are those of the original.
 	stored       bool
+	isObject     bool
 	topic        string
 	hasPartition bool
 	// decoded has the fields of the key and the value that a schema has added. SchemaCheck compares them.
@@ -76,6 +88,10 @@ type Given struct {
 type givenDecoded struct {
 	id   *int32
 	json json.RawMessage
+	// choice has the subject, the version and the message.
+	choice schemaclient.Choice
+	// text is the JSON to encode, if the object has it as a text beside the bytes of the original.
+	text []byte
 }
 
 const formHint = "'chronik consume --json' prints the right form"
@@ -83,6 +99,11 @@ const formHint = "'chronik consume --json' prints the right form"
 // ParseRecord reads an object as 'chronik consume --json' prints it. An unknown field is an error, because a
 // misspelled one would be lost. local is the zone of a time that names none; nil refuses such a time.
 func ParseRecord(object []byte, local *time.Location) (*Given, error) {
+	return Encoding{}.ParseRecord(object, local)
+}
+
+// ParseRecord also reads the JSON of the parts that are to be encoded. SchemaCheck encodes them.
+func (e Encoding) ParseRecord(object []byte, local *time.Location) (*Given, error) {
 	given, err := parseObject(object)
 	if err != nil {
 		return nil, err
@@ -90,14 +111,24 @@ func ParseRecord(object []byte, local *time.Location) (*Given, error) {
 	g := &Given{
 		Record: &kgo.Record{}, Transaction: given.Transaction, stored: given.Offset != nil,
 		topic: unquote(string(given.Topic)), hasPartition: given.Partition != nil,
-		decoded: [2]givenDecoded{{given.KeySchemaID, given.KeyDecoded}, {given.ValueSchemaID, given.ValueDecoded}},
+		isObject: true,
+	}
+	g.decoded[partKey] = givenDecoded{
+		id: given.KeySchemaID, json: given.KeyDecoded,
+		choice: schemaclient.Choice{Subject: given.KeySubject, Version: given.KeyVersion, Message: given.KeyMessage},
+	}
+	g.decoded[partValue] = givenDecoded{
+		id: given.ValueSchemaID, json: given.ValueDecoded,
+		choice: schemaclient.Choice{
+			Subject: given.ValueSubject, Version: given.ValueVersion, Message: given.ValueMessage,
+		},
 	}
 	if g.hasPartition {
 		g.Partition = *given.Partition
 	}
 	var err1, err2 error
-	g.Key, err1 = givenBytes("key", given.Key, given.KeyBase64)
-	g.Value, err2 = givenBytes("value", given.Value, given.ValueBase64)
+	g.Key, err1 = g.decoded[partKey].take("key", given.Key, given.KeyBase64, e[partKey] != nil)
+	g.Value, err2 = g.decoded[partValue].take("value", given.Value, given.ValueBase64, e[partValue] != nil)
 	err = cmp.Or(err1, err2, g.check(given), g.takeTime(given, local), g.takeHeaders(given.Headers))
 	if err != nil {
 		return nil, err
@@ -136,6 +167,8 @@ func parseObject(object []byte) (*givenRecord, error) {
 var wantedTypes = map[string]string{
 	"partition": "a whole number from 0", "timestamp_ms": "a whole number", "tombstone": "true or false",
 	"key_schema_id": "a whole number", "value_schema_id": "a whole number", "transaction": "a text",
+	"key_version": "a whole number", "key_subject": "a text", "key_message": "a text",
+	"value_version": "a whole number", "value_subject": "a text", "value_message": "a text",
 	"headers": `a list such as [{"key":"trace","value":"abc"}]`,
 }
 
@@ -165,35 +198,44 @@ func (g *Given) warn(format string, args ...any) {
 
 // check refuses fields that are missing or contradict each other.
 func (g *Given) check(given *givenRecord) error {
-	hasValue := given.Value != nil || given.ValueBase64 != nil
+	hasJSON := g.decoded[partValue].hasJSON()
 	switch {
-	case lacksBytes(given.ValueDecoded, g.Value):
-		return onlyDecoded("value")
-	case lacksBytes(given.KeyDecoded, g.Key):
-		return onlyDecoded("key")
-	case !hasValue:
+	case given.Value == nil && given.ValueBase64 == nil && !hasJSON:
 		return errors.New("the field value is missing; with null, the record is a tombstone")
 	case g.Partition < 0:
 		return fmt.Errorf("partition %d: want 0 or higher", g.Partition)
 	case !slices.Contains([]Outcome{OutcomeCommitted, OutcomeAborted, OutcomeOpen, OutcomeUnknown}, g.Transaction):
 		return fmt.Errorf("transaction %q: want aborted, open or unknown, or no such field", g.Transaction)
 	case given.Tombstone == nil:
-	case *given.Tombstone && g.Value != nil:
+	case *given.Tombstone && (g.Value != nil || hasJSON):
 		return errors.New("tombstone is true, and there is a value")
-	case !*given.Tombstone && g.Value == nil:
+	case !*given.Tombstone && g.Value == nil && !hasJSON:
 		g.warn("tombstone is false, but the value is null, so the record is a tombstone")
 	}
 	return nil
 }
 
-// lacksBytes reports whether a key or value is only there as decoded JSON. It would be sent as null or empty.
-func lacksBytes(decoded json.RawMessage, b []byte) bool {
-	return len(b) == 0 && decoded != nil && string(decoded) != "null"
-}
+func (d *givenDecoded) hasJSON() bool { return d.json != nil && string(d.json) != "null" }
 
-func onlyDecoded(name string) error {
-	return hint.With(fmt.Errorf("there is only %s_decoded without the bytes of the %s, and Chronik cannot encode JSON "+
-		"with a schema", name, name), encodeHint)
+// take returns the bytes of a key or value, and refuses the fields about its schema that would have no effect.
+func (d *givenDecoded) take(name string, text json.RawMessage, inBase64 []byte, encode bool) (b []byte, err error) {
+	if encode && inBase64 != nil && d.json == nil {
+		d.text, err = givenBytes(name, text, nil)
+		return inBase64, err
+	}
+	switch b, err = givenBytes(name, text, inBase64); {
+	case err != nil:
+		return nil, err
+	case encode && (d.choice.Version < 0 || d.id != nil && *d.id < 1):
+		return nil, fmt.Errorf("%[1]s_version and %[1]s_schema_id must be 1 or higher", name)
+	case encode:
+	case d.choice != schemaclient.Choice{}:
+		return nil, withEncodeHint(name, "%[1]s_subject, %[1]s_version and %[1]s_message need a %[1]s that is encoded",
+			name)
+	case len(b) == 0 && d.hasJSON(): // It would be sent as null or empty.
+		return nil, withEncodeHint(name, "there is only %[1]s_decoded without the bytes of the %[1]s", name)
+	}
+	return b, nil
 }
 
 func (g *Given) takeTime(given *givenRecord, local *time.Location) error {

@@ -2,7 +2,7 @@ package operate
 
 import (
 	"bytes"
-	"context"
+	"cmp"
 	"encoding/binary"
 	"strconv"
 
@@ -37,7 +37,16 @@ func newKey(text []byte, exact bool) *key {
 	return k
 }
 
-func (k *key) is(ctx context.Context, got []byte, d *Decoder) (found bool, problem obstacle) {
+func (k *key) in(c *candidate) bool {
+	found, problem := k.is(c)
+	if !found {
+		c.doubt(cmp.Or(behindHeader(c.Record, partKey, c.Key), problem))
+	}
+	return found
+}
+
+func (k *key) is(c *candidate) (found bool, problem obstacle) {
+	got := c.Key
 	if same := got != nil && bytes.Equal(got, k.text); same || k.exact {
 		return same, noObstacle
 	}
@@ -49,10 +58,10 @@ func (k *key) is(ctx context.Context, got []byte, d *Decoder) (found bool, probl
 	if id, _, ok := schema.Split(got); !ok || id == 0 && len(got) == longBytes {
 		return false, noObstacle
 	}
-	text, decoded, problem := d.textOf(ctx, partKey, got)
-	switch {
-	case decoded == nil:
-		return false, problem
+	decoded := c.contentOf(partKey, false)
+	switch text := decoded.text; {
+	case decoded.schema == nil:
+		return false, decoded.problem
 	case firstByte(text) == '"':
 		w := jsonWalk{rest: text}
 		content := w.text()
@@ -60,7 +69,7 @@ func (k *key) is(ctx context.Context, got []byte, d *Decoder) (found bool, probl
 	case firstByte(text) == '{' || firstByte(text) == '[':
 		return hasAll(text, k.words) && sameJSON(text, k.text), noObstacle
 	}
-	return string(text) == k.content, noObstacle
+	return string(decoded.text) == k.content, noObstacle
 }
 
 func isNoText(r rune) bool { return r < ' ' || r == '\ufffd' }

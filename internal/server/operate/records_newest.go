@@ -1,129 +1,244 @@
 package operate
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"math"
+	"slices"
+
+	"chronik/internal/storage/record"
 )
 
-// tail reads a partition backwards, in windows of offsets. Compaction and the markers of transactions leave offsets
-// without records, so a window grows until it has records. A window with too many records is halved.
+// tail reads a partition backwards. A fetch only reads forwards, so it asks for a window of offsets that ends where the
+// last one began. A window is used only if the response has all of it.
 //
-//	first             from        part.end             last
-//	  │   not read     │  window    │  taken, or in newer  │
+//	first          part.next     part.end           last
+//	  │   not read     │  window    │      read       │
 type tail struct {
-	*part
-	first, from, last int64
+	first, last int64
 	// step is the size of the next window.
 	step int64
-	// dense is an offset before which a window had too many records.
-	dense   int64
-	reading bool
-	// newer are the records behind the window that are not taken yet, in the order of their offsets.
-	newer []Record
+	// dense is the offset at which the response ended for the last window that was too large.
+	dense int64
+	// most is the number of records that the partition keeps from one window.
+	most int
+	// reached is the time of the record that was read last. The remaining ones count as older.
+	reached int64
 }
 
-// lacks reports whether the newest remaining record is unknown.
-func (t *tail) lacks() bool { return t.err == nil && len(t.newer) == 0 && t.end > t.first }
+// notReached is the time of a partition of which no record was read.
+const notReached = math.MaxInt64
 
-// open begins the next window, unless one is being read.
-func (t *tail) open() {
-	if !t.reading {
-		t.from = max(t.first, t.end-t.step)
-		t.next, t.reading = t.from, true
+// beginAtEnds narrows each partition to the offsets between From and Next or Before.
+func (s *search) beginAtEnds(ctx context.Context) error {
+	before := Position{Name: "latest"}
+	if s.Before != nil {
+		before = *s.Before
 	}
-}
-
-// close ends a window that is complete or has most records. It returns the bytes of the records that it has dropped.
-func (t *tail) close(most int) (dropped int) {
-	switch {
-	case t.next >= t.end:
-		t.newer, t.end = t.found, t.from
-		t.step *= 4
-	case len(t.found) >= most:
-		for i := range t.found {
-			dropped += t.found[i].size
-		}
-		t.dense = t.next
-	default:
-		return 0
+	lows, err1 := s.since(ctx, s.From)
+	highs, err2 := s.since(ctx, before)
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
 	}
-	if t.dense < t.end {
-		t.step = max(int64(most), (t.end-t.dense)/2)
+	s.out.Ends = Offsets{}
+	if s.Next == nil {
+		s.out.Warnings = s.doubtsAboutStart()
 	}
-	t.found, t.reading = nil, false
-	return dropped
-}
-
-// newest returns the last records of the partitions, the newest first. Within a partition the offsets give the order,
-// and between partitions the times. complete is false if a limit has ended the search, and newer records may exist.
-// It leaves out the offsets before next of each partition, and older is the number of further offsets that remain.
-func (s *search) newest(ctx context.Context) (records []Record, older int64, complete bool) {
-	var tails []*tail
 	for _, p := range s.parts {
-		step := min(s.Limit+1, max(2, 2*s.Limit/len(s.parts)))
-		tails = append(tails, &tail{part: p, first: p.next, last: p.end, step: int64(step), dense: math.MaxInt64})
-	}
-	records, complete = []Record{}, true
-	for len(records) < s.Limit {
-		if complete && !s.fill(ctx, tails) {
-			complete = false
+		low, _ := lows.Lookup(s.Topic, p.id)
+		high, _ := highs.Lookup(s.Topic, p.id)
+		p.err = cmp.Or(p.err, low.Err, high.Err)
+		if p.err != nil {
+			p.end = unknownEnd
 		}
-		t := latestOf(tails)
-		if t == nil {
+		s.out.Ends[p.id] = p.end
+		start, end := p.next, p.end
+		p.next, _ = s.From.in(start, low.Offset, end)
+		at, _ := before.in(start, high.Offset, end)
+		if p.err == nil {
+			p.end = min(p.end, at)
+		}
+		if at, continued := s.Next[p.id]; continued {
+			p.end = min(p.end, at)
+		}
+	}
+	return nil
+}
+
+// newest returns the last wanted records of the partitions, the newest first. Within a partition the offsets give the
+// order, and between partitions the times. It leaves out the offsets before next of each partition.
+func (s *search) newest(ctx context.Context) []Record {
+	for _, p := range s.parts {
+		most := min(s.Limit, max(2, 2*s.Limit/len(s.parts)))
+		p.tail = &tail{
+			first: p.next, last: p.end, step: int64(most) + 1, dense: math.MaxInt64, most: most, reached: notReached,
+		}
+	}
+	records := []Record{}
+	for len(records) < s.Limit {
+		latest := s.latestFound()
+		lacking := s.mayBeNewer(latest)
+		switch {
+		case len(lacking) > 0 && s.mayRead(ctx):
+			for _, p := range lacking {
+				p.next = max(p.tail.first, p.end-p.tail.step)
+			}
+			s.readInTime(ctx, lacking, 0)
+			continue
+		case len(lacking) == 0 || s.out.Partial:
+		case !s.Newest: // there is no next page
+			s.out.Partial = true
+		case len(records) == 0 && (lacking[0].tail.reached == notReached || s.kept >= maxKept):
+			s.out.Partial = latest != nil // the next page would get no further
+		default:
+			return records
+		}
+		if latest == nil {
 			break
 		}
-		n := len(t.newer) - 1
-		records, t.newer = append(records, t.newer[n]), t.newer[:n]
+		records, latest.found = append(records, latest.found[0]), latest.found[1:]
 	}
-	for _, t := range tails {
-		if t.err == nil {
-			older += int64(len(t.newer)) + max(0, t.end-t.first)
-		}
-		t.found, t.next, t.end = nil, max(t.first, t.last), t.last
-		if t.err != nil && s.Live {
-			t.next = t.first // the next request tries again
-		}
-	}
-	return records, older, complete
+	return records
 }
 
-// fill reads until each partition knows its newest remaining record. It returns false if a limit comes first. The
-// records of unfinished windows then stand for the newest ones.
-func (s *search) fill(ctx context.Context, tails []*tail) bool {
-	most := 2 * s.Limit
-	for {
-		var lacking []*tail
-		var parts []*part
-		for _, t := range tails {
-			if t.lacks() {
-				t.open()
-				lacking, parts = append(lacking, t), append(parts, t.part)
-			}
+// latest is newest for a search that goes on at the ends. older is the number of offsets that it has left out.
+func (s *search) latest(ctx context.Context) (records []Record, older int64) {
+	records = s.newest(ctx)
+	for _, p := range s.parts {
+		t := p.tail
+		if p.err == nil {
+			older += int64(len(p.found)) + max(0, p.end-t.first)
 		}
-		if len(lacking) == 0 {
-			return true
-		}
-		if !s.mayRead(ctx) {
-			for _, t := range lacking {
-				t.newer = t.found
-				t.end -= int64(len(t.found))
-			}
-			return false
-		}
-		s.readInTime(ctx, parts, most)
-		for _, t := range lacking {
-			s.kept -= t.close(most)
+		p.found, p.tail = nil, nil
+		p.next, p.end = max(t.first, t.last), t.last
+		if p.err != nil && s.Live {
+			p.next = t.first // the next request tries again
 		}
 	}
+	return records, older
 }
 
-// latestOf returns the partition with the latest of the records that are not taken yet; nil if there is none.
-func latestOf(tails []*tail) (latest *tail) {
-	at := int64(math.MinInt64)
-	for _, t := range tails {
-		if n := len(t.newer); n > 0 && t.newer[n-1].TimestampMS >= at {
-			latest, at = t, t.newer[n-1].TimestampMS
+// latestFound returns the partition with the latest of the records that were found; nil if there is none.
+func (s *search) latestFound() (latest *part) {
+	for _, p := range s.parts {
+		if len(p.found) > 0 && (latest == nil || p.found[0].TimestampMS >= latest.found[0].TimestampMS) {
+			latest = p
 		}
 	}
 	return latest
+}
+
+// mayBeNewer returns the partitions whose next wanted record is unknown, and may come before that of latest. Those that
+// have read the least come first.
+func (s *search) mayBeNewer(latest *part) []*part {
+	lacking := s.empty()
+	if latest != nil {
+		at := latest.found[0].TimestampMS
+		lacking = slices.DeleteFunc(lacking, func(p *part) bool {
+			return cmp.Or(cmp.Compare(p.tail.reached, at), cmp.Compare(p.id, latest.id)) < 0
+		})
+	}
+	slices.SortStableFunc(lacking, func(a, b *part) int { return cmp.Compare(b.tail.reached, a.tail.reached) })
+	return lacking
+}
+
+// window is a response for the offsets from part.next to part.end.
+type window struct {
+	// batches are those with records before the end. txns has the transaction of each, or nil.
+	batches []record.Batch
+	txns    []*Txn
+	// from and to are the offsets that the response covers.
+	from, to int64
+	// bytes is the size of the batches before the end, and largest is that of the largest one.
+	bytes, largest int
+}
+
+func windowOf(p *part, b []byte) (window, error) {
+	w, open := window{from: p.next, to: p.next}, Txns{}
+	for len(b) >= record.HeaderSize {
+		h, err := record.Header(b)
+		if err != nil || h.Size() > len(b) {
+			return w, err // the last batch may be cut
+		}
+		b, w.to = b[h.Size():], h.NextOffset()
+		open.endAt(h)
+		if h.BaseOffset() >= p.end {
+			continue
+		}
+		w.from, w.bytes, w.largest = min(w.from, h.BaseOffset()), w.bytes+h.Size(), max(w.largest, h.Size())
+		if h.IsControl() || h.NumRecords() == 0 {
+			continue
+		}
+		var txn *Txn
+		if h.IsTransactional() {
+			txn = open.Of(p.id, h.ProducerID(), max(h.BaseOffset(), p.tail.first))
+		}
+		w.batches, w.txns = append(w.batches, h), append(w.txns, txn)
+	}
+	return w, nil
+}
+
+// resize chooses the size of the next window. Compaction can leave many offsets without records. The windows grow over
+// such a gap, and halve it if they have already met the records before it.
+func (t *tail) resize(w *window, end int64) {
+	size := float64(min(w.to, end) - w.from)
+	fitting := size * 0.9 * float64(fetchPartMost-w.largest) / float64(max(1, w.bytes))
+	switch {
+	case w.to < end:
+		t.dense, size = w.to, min(fitting, float64(end-w.to))
+	case len(w.batches) > 0:
+		size = fitting
+	case t.dense < w.from:
+		size = max(min(size, fitting), float64(w.from-t.dense)/2)
+	default:
+		size = min(4*size, fitting)
+	}
+	t.step = int64(max(1, min(size, 1<<52)))
+}
+
+// keepOlder adds the wanted records of a window to the partition, the newest first.
+func (s *search) keepOlder(ctx context.Context, p *part, b []byte) error {
+	w, err := windowOf(p, b)
+	if err != nil || w.to == p.next {
+		return err
+	}
+	t := p.tail
+	t.resize(&w, p.end)
+	if w.to < p.end {
+		return nil
+	}
+	for i, h := range slices.Backward(w.batches) {
+		err := h.Backward(func(r record.Record) error {
+			if r.Offset >= p.end || r.Offset < t.first {
+				return nil
+			}
+			if len(p.found) >= t.most {
+				t.most = min(s.Limit, 2*t.most)
+				return errEnough
+			}
+			if s.kept >= maxKept || s.late {
+				return errEnough
+			}
+			wanted, err := s.wants(ctx, p, &r)
+			if err != nil {
+				return errEnough // the context has ended, and the next search begins with this record
+			}
+			p.end, t.reached = r.Offset, min(r.Timestamp, notReached-1)
+			if wanted {
+				found := s.copyOf(ctx, p.id, &r)
+				found.txn = w.txns[i]
+				p.found = append(p.found, found)
+			}
+			return nil
+		})
+		if errors.Is(err, errEnough) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	p.end = max(t.first, w.from)
+	return nil
 }

@@ -1,14 +1,17 @@
 package operate
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/storage/record"
@@ -22,7 +25,9 @@ func (s *search) read(ctx context.Context, parts []*part, most int) {
 	}
 	for leader, of := range byLeader {
 		req := newFetch(s.topic, of...)
-		if s.selects() {
+		if s.selects() && s.Newest {
+			req.MaxBytes = fetchPartMost // a window must come whole
+		} else if s.selects() {
 			req.MaxBytes = stepBytes
 		}
 		resp, err := s.c.fetch(ctx, leader, req)
@@ -55,6 +60,8 @@ func (s *search) keepAll(ctx context.Context, parts []*part, resp []kmsg.FetchRe
 		}
 		if err := kerr.ErrorForCode(resp[i].ErrorCode); err != nil {
 			parts[at].err = ExplainFetch(err)
+		} else if s.kept < maxKept && parts[at].tail != nil {
+			parts[at].err = s.keepOlder(ctx, parts[at], resp[i].RecordBatches)
 		} else if s.kept < maxKept {
 			parts[at].err = s.keep(ctx, parts[at], resp[i].RecordBatches, most)
 		}
@@ -133,8 +140,6 @@ func (s *search) keep(ctx context.Context, p *part, b []byte, most int) error {
 				return errEnough // the context has ended, and the next search begins with this record
 			}
 			p.next = r.Offset + 1
-			s.out.Scanned++
-			s.out.ScannedBytes += int64(len(r.Key) + len(r.Value))
 			if !wanted {
 				return nil
 			}
@@ -157,22 +162,25 @@ func (s *search) keep(ctx context.Context, p *part, b []byte, most int) error {
 	return nil
 }
 
-// wants reports whether a record is wanted. The error is that of the context.
-func (s *search) wants(ctx context.Context, p *part, r *record.Record) (bool, error) {
-	if s.Filter == nil {
-		return true, nil
+// wants reports whether a record is wanted, and counts it. The error is that of the context.
+func (s *search) wants(ctx context.Context, p *part, r *record.Record) (wanted bool, err error) {
+	wanted = true
+	if s.Filter != nil {
+		wanted, err = s.Filter.Matches(ctx, p.id, r, s.Decoder)
+		// One response can take minutes with a regular expression or schemas. The clock costs more than other checks.
+		if s.Filter.hasRegex || s.Decoder.worked() || s.out.Scanned%64 == 0 {
+			s.late = time.Until(s.until) < 0
+		}
 	}
-	wanted, err := s.Filter.Matches(ctx, p.id, r, s.Decoder)
-	// One response can take minutes with a regular expression or with schemas. The clock costs more than other checks.
-	if s.Filter.regex != nil || s.Decoder.worked() || s.out.Scanned%64 == 0 {
-		s.late = time.Until(s.until) < 0
+	if errors.Is(err, ErrSlowRegex) {
+		s.out.Warnings = append(s.out.Warnings, fmt.Sprintf("The record at offset %d of partition %d was left out: %v.",
+			r.Offset, p.id, err))
+	} else if err != nil {
+		return false, err
 	}
-	if !errors.Is(err, ErrSlowRegex) {
-		return wanted, err
-	}
-	s.out.Warnings = append(s.out.Warnings, fmt.Sprintf("The record at offset %d of partition %d was left out: %v.",
-		r.Offset, p.id, err))
-	return false, nil
+	s.out.Scanned++
+	s.out.ScannedBytes += int64(len(r.Key) + len(r.Value))
+	return wanted, nil
 }
 
 // copyOf copies a record, of which each part is cut at MaxBytes.
@@ -180,7 +188,9 @@ func (s *search) copyOf(ctx context.Context, partition int32, r *record.Record) 
 	if s.onFound != nil {
 		s.onFound(*r)
 	}
-	before := s.kept
+	if s.Whole {
+		return Record{Partition: partition, Offset: r.Offset, TimestampMS: r.Timestamp, Whole: s.wholeOf(partition, r)}
+	}
 	decoded := func(part int, b []byte) *Decoded {
 		d := s.Decoder.shown(ctx, part, b, s.MaxBytes)
 		if d != nil {
@@ -218,6 +228,26 @@ func (s *search) copyOf(ctx context.Context, partition int32, r *record.Record) 
 		name := part([]byte(h.Key))
 		out.Headers = append(out.Headers, Header{Key: string(name), Value: part(h.Value), ValueBytes: len(h.Value)})
 	}
-	out.size = s.kept - before
+	if s.Table != nil {
+		for _, c := range s.Table.cells(ctx, partition, r, s.Decoder) {
+			out.Cells = append(out.Cells, strings.ToValidUTF8(string(part([]byte(c.text))), ""))
+		}
+	}
 	return out
 }
+
+func (s *search) wholeOf(partition int32, r *record.Record) *kgo.Record {
+	whole := &kgo.Record{
+		Topic: s.Topic, Partition: partition, Offset: r.Offset, Timestamp: time.UnixMilli(r.Timestamp),
+		Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value),
+	}
+	s.kept += len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		whole.Headers = append(whole.Headers, kgo.RecordHeader{Key: h.Key, Value: bytes.Clone(h.Value)})
+		s.kept += headerBytes + len(h.Key) + len(h.Value)
+	}
+	return whole
+}
+
+// headerBytes is the memory of an empty header.
+const headerBytes = 40

@@ -112,8 +112,7 @@ func literalOf(tree *syntax.Regexp) (longest literal) {
 }
 
 // inAny reports whether one of the texts has a match, as it is or in the plain spelling of JSON. A nil text has none.
-func (e *expression) inAny(ctx context.Context, texts [][]byte, regexTimeout time.Duration) (bool, error) {
-	m := matching{regexTimeout: regexTimeout}
+func (e *expression) inAny(ctx context.Context, texts [][]byte, m *matching) (bool, error) {
 	for _, text := range texts {
 		found, err := m.match(ctx, e, text)
 		if !found && err == nil && e.mayMatchPlain(text) {
@@ -133,7 +132,7 @@ func (e *expression) mayMatchPlain(text []byte) bool {
 	return (e.colon != "" || bytes.IndexByte(text, '\\') >= 0) && looksLikeJSON(text) && hasAll(text, e.words)
 }
 
-// matching counts the work of an expression for one record.
+// matching counts the work of the expressions for one record.
 type matching struct {
 	regexTimeout time.Duration
 	steps        int64

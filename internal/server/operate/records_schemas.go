@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/schema"
 	"chronik/internal/schema/schemaclient"
@@ -17,17 +18,25 @@ import (
 // subjectTime limits the question whether a topic has a subject. The answer is only needed for a warning.
 const subjectTime = 3 * time.Second
 
-const encodeHint = "a producer with a serializer can send the changed record; without the fields that end in " +
-	"_decoded and _schema_id, the bytes are sent as they are"
+// withEncodeHint returns an error about a key or value that is sent as bytes.
+func withEncodeHint(name, format string, args ...any) error {
+	return hint.With(api.Errorf(api.ErrInput, format, args...), fmt.Sprintf("--encode %[1]s sends %[1]s_decoded with "+
+		"its schema; without the fields that end in _decoded and _schema_id, the bytes are sent as they are", name))
+}
 
 var partNames = [2]string{partKey: "key", partValue: "value"}
 
-// SchemaCheck compares records with the schemas of their topic before they are sent. Chronik sends only bytes, and does
-// not encode JSON with a schema. Only one goroutine may use a SchemaCheck.
+// SchemaCheck prepares records for the schemas of their topic. It encodes the parts of Encoding, and compares the
+// others with their schemas. Only one goroutine may use a SchemaCheck.
 type SchemaCheck struct {
+	Encoding Encoding
+	// Option is the way in which the user asks for a part to be encoded, without the name of the part.
+	Option string
+
 	topic    string
 	registry *schemaclient.Client
 	decoder  *schemaclient.Decoder
+	encoder  *schemaclient.Encoder
 	// missing is the reason why there is no registry.
 	missing error
 	// asked: the registry was asked for the subject of the keys, or of the values.
@@ -36,13 +45,23 @@ type SchemaCheck struct {
 
 // NewSchemaCheck returns the check for a topic. If the registry is nil, missing is the reason.
 func NewSchemaCheck(topic string, registry *schemaclient.Client, missing error) *SchemaCheck {
-	return &SchemaCheck{topic: topic, registry: registry, decoder: schemaclient.NewDecoder(registry), missing: missing}
+	return &SchemaCheck{
+		Option: "--encode ", topic: topic, registry: registry, missing: missing,
+		decoder: schemaclient.NewDecoder(registry), encoder: schemaclient.NewEncoder(registry),
+	}
 }
 
-// Check adds the warnings about a record to it. It returns an error if a field that describes the bytes was changed,
-// because the record would be sent without that change.
+// Check encodes a record, and adds the warnings about it. It returns an error if JSON does not fit its schema, and if
+// the record would be sent without a change of a field that describes its bytes.
 func (c *SchemaCheck) Check(ctx context.Context, g *Given) error {
-	for part, b := range [2][]byte{partKey: g.Key, partValue: g.Value} {
+	for part, to := range [2]*[]byte{partKey: &g.Key, partValue: &g.Value} {
+		b := *to
+		if c.Encoding[part] != nil {
+			if err := c.encode(ctx, g, part, to); err != nil {
+				return err
+			}
+			continue
+		}
 		if g.decoded[part].id != nil || g.decoded[part].json != nil {
 			if err := c.compare(ctx, g, part, b); err != nil {
 				return err
@@ -63,14 +82,14 @@ func (c *SchemaCheck) compare(ctx context.Context, g *Given, part int, b []byte)
 	case !ok && given.id == nil && string(given.json) == "null":
 		return nil
 	case !ok && given.json == nil:
-		g.warn("%s_schema_id has no effect: Chronik cannot encode JSON with a schema", name)
+		g.warn("%s_schema_id has no effect without %s", name, c.Option+name)
 		return nil
 	case !ok:
-		g.warn("%s_decoded has no effect: Chronik cannot encode JSON with a schema", name)
+		g.warn("%s_decoded has no effect without %s", name, c.Option+name)
 		return nil
 	case given.id != nil && *given.id != id:
-		return hint.With(fmt.Errorf("%s_schema_id is %d, but the bytes of the %s have the schema %d, and Chronik "+
-			"cannot encode JSON with a schema", name, *given.id, name, id), encodeHint)
+		return withEncodeHint(name, "%[1]s_schema_id is %[2]d, but the bytes of the %[1]s have the schema %[3]d", name,
+			*given.id, id)
 	case given.json == nil:
 		return nil
 	}
@@ -89,8 +108,7 @@ func (c *SchemaCheck) compare(ctx context.Context, g *Given, part int, b []byte)
 	case err == nil && !shareAField(text, given.json):
 		err = fmt.Errorf("the schema %d of this registry has other fields", id)
 	case err == nil:
-		return hint.With(fmt.Errorf("%s_decoded differs from the bytes of the %s, and Chronik cannot encode JSON "+
-			"with a schema", name, name), encodeHint)
+		return withEncodeHint(name, "%[1]s_decoded differs from the bytes of the %[1]s", name)
 	}
 	g.warn("the bytes of the %s are sent, and a change in %s_decoded would be lost. They cannot be compared: %s",
 		name, name, schemaclient.Printable(err.Error()))
@@ -151,6 +169,6 @@ func (c *SchemaCheck) lookUp(ctx context.Context, g *Given, part int, b []byte) 
 			form = "is plain JSON"
 		}
 		g.warn("the %s %s, but the topic has the subject %s. Consumers that use its schema cannot read "+
-			"such a record, and Chronik cannot encode JSON with a schema", name, form, subject)
+			"such a record. With %s, JSON is sent with the schema", name, form, subject, c.Option+name)
 	}
 }

@@ -28,6 +28,8 @@ type Sending struct {
 	DryRun    bool
 	// Uncommitted allows a copy of a record whose transaction is not committed. The copy has no transaction.
 	Uncommitted bool
+	// CopyTo is the topic for the copy of a stored record, if that is another one. The key chooses its partition.
+	CopyTo string
 }
 
 // Sent is the place of a new record. After a dry run, the offset is -1.
@@ -36,12 +38,23 @@ type Sent struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 	DryRun    bool   `json:"dry_run"`
+	// KeySchemaID and ValueSchemaID are the ids of the schemas with which JSON was encoded.
+	KeySchemaID   int32 `json:"key_schema_id,omitempty"`
+	ValueSchemaID int32 `json:"value_schema_id,omitempty"`
 	// Warnings name the parts of the input that have no effect, and reasons why consumers may fail to read the record.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Send writes one record. Without a time of its own it gets the present one.
 func (c *Cluster) Send(ctx context.Context, to Sending, rec *kgo.Record) (*Sent, error) {
+	r := Plain(rec)
+	if rec.Timestamp.IsZero() {
+		r.Timestamp = time.Now().UnixMilli()
+	}
+	return c.send(ctx, to, r)
+}
+
+func (c *Cluster) send(ctx context.Context, to Sending, r record.Record) (*Sent, error) {
 	t, err := c.find(ctx, to.Topic)
 	if err != nil {
 		return nil, err
@@ -50,14 +63,10 @@ func (c *Cluster) Send(ctx context.Context, to Sending, rec *kgo.Record) (*Sent,
 	case int(to.Partition) >= n || n == 0:
 		return nil, api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", to.Topic, to.Partition, n)
 	case to.Partition >= 0:
-	case rec.Key == nil:
+	case r.Key == nil:
 		to.Partition = int32(rand.IntN(n))
 	default:
-		to.Partition = int32(kgo.StickyKeyPartitioner(nil).ForTopic(to.Topic).Partition(rec, n))
-	}
-	r := Plain(rec)
-	if rec.Timestamp.IsZero() {
-		r.Timestamp = time.Now().UnixMilli()
+		to.Partition = int32(kgo.StickyKeyPartitioner(nil).ForTopic(to.Topic).Partition(&kgo.Record{Key: r.Key}, n))
 	}
 	return c.write(ctx, t, to, batchOf(r))
 }
@@ -77,8 +86,8 @@ func batchOf(r record.Record) *record.Builder {
 	return &b
 }
 
-// SendAgain writes a copy of the record at an offset to the end of its partition. The copy has the same key, value and
-// headers, and the present time.
+// SendAgain writes a copy of the record at an offset to the end of its partition, or to the topic CopyTo. The copy has
+// the same key, value and headers, and the present time.
 func (c *Cluster) SendAgain(ctx context.Context, to Sending, offset int64) (*Sent, error) {
 	s, err := newRecordReader(ctx, c, to.Topic, to.Partition)
 	if err != nil {
@@ -101,6 +110,9 @@ func (c *Cluster) SendAgain(ctx context.Context, to Sending, offset int64) (*Sen
 			offset, partitionName(to.Topic, to.Partition), outcome.Describe())
 	}
 	r.Timestamp = time.Now().UnixMilli()
+	if to.CopyTo != "" && to.CopyTo != to.Topic {
+		return c.send(ctx, Sending{Topic: to.CopyTo, Partition: -1, DryRun: to.DryRun}, *r)
+	}
 	return c.write(ctx, s.topic, to, batchOf(*r))
 }
 

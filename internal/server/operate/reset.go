@@ -69,12 +69,10 @@ func (r *Reset) run(ctx context.Context, c *Cluster) (*ResetResult, error) {
 		kind = classicKind
 	case r.Share && kind != shareKind:
 		return nil, api.Errorf(api.ErrConflict, "group %s is not a share group: its kind is %s", r.Group, kind.name)
-	case len(g.Members) == 1:
-		return nil, fmt.Errorf("reset group %s: it has 1 member: %w", r.Group, kerr.NonEmptyGroup)
-	case len(g.Members) > 1:
-		return nil, fmt.Errorf("reset group %s: it has %d members: %w", r.Group, len(g.Members), kerr.NonEmptyGroup)
+	case len(g.Members) > 0:
+		return nil, hasMembers("reset group "+r.Group, g)
 	}
-	list, err := c.planReset(ctx, r, kind)
+	list, err := planReset(ctx, c, r, kind)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +123,7 @@ func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.O
 }
 
 // planReset returns the new offset of each partition.
-func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetOffset, error) {
+func planReset(ctx context.Context, c *Cluster, r *Reset, kind *kind) ([]ResetOffset, error) {
 	committed, err := kind.shareStateOf(c, ctx, r.Group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
@@ -137,7 +135,7 @@ func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetO
 	if len(topics) == 0 {
 		return nil, api.Errorf(api.ErrConflict, "group %s has no offsets on any topic", r.Group)
 	}
-	limits, err := c.limitsOf(ctx, r.To, topics)
+	limits, err := limitsOf(ctx, c, r.To, topics)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +157,7 @@ func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetO
 // resetLimits has the first readable offset of partitions, the first one at the target time, and the end.
 type resetLimits struct{ starts, since, ends kadm.ListedOffsets }
 
-func (c *Cluster) limitsOf(ctx context.Context, to Position, topics []string) (*resetLimits, error) {
+func limitsOf(ctx context.Context, c *Cluster, to Position, topics []string) (*resetLimits, error) {
 	starts, err1 := c.adm.ListStartOffsets(ctx, topics...)
 	ends, err2 := c.adm.ListEndOffsets(ctx, topics...)
 	err := cmp.Or(err1, err2, starts.Error(), ends.Error())

@@ -38,6 +38,8 @@ type Totals struct {
 	SizeBytes   int64 `json:"size_bytes"`
 	RemoteBytes int64 `json:"cold_bytes,omitempty"`        // only in the object store, and not part of SizeBytes
 	Silent      int   `json:"silent_partitions,omitempty"` // the number of the other partitions
+	// Written is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed.
+	Written int64 `json:"written"`
 }
 
 // Topics lists the topics that the user may describe.
@@ -83,6 +85,7 @@ func (s Sizes) totals(t kadm.TopicDetail) *Totals {
 	for p := range t.Partitions {
 		if size, ok := s.of(t.Topic, p); ok {
 			sum.Records += size.End - size.Start
+			sum.Written += size.End
 			sum.SizeBytes += size.Bytes
 			sum.RemoteBytes += size.RemoteBytes
 		} else {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"sync"
 )
 
@@ -52,7 +53,38 @@ func (b Batch) ForEach(fn func(Record) error) error { return b.each(true, fn) }
 // ForEachPlain is ForEach for records without their headers.
 func (b Batch) ForEachPlain(fn func(Record) error) error { return b.each(false, fn) }
 
-func (b Batch) each(headers bool, fn func(Record) error) error {
+// Backward is ForEach from the last record to the first one.
+func (b Batch) Backward(fn func(Record) error) error {
+	return b.withBody(func(body []byte) error {
+		var starts []int
+		d := decoder{b: body}
+		var r Record
+		for i := range b.NumRecords() {
+			starts = append(starts, d.at)
+			if _, ok := d.deltas(&r); !ok {
+				return b.malformed(i, starts[i])
+			}
+		}
+		if err := b.checkEnd(&d); err != nil {
+			return err
+		}
+		for i, at := range slices.Backward(starts) {
+			d.at = at
+			rest, _ := d.deltas(&r)
+			if in := (decoder{b: rest}); !in.plain(&r) || !in.headers(&r) {
+				return b.malformed(int32(i), at)
+			}
+			b.locate(&r)
+			if err := fn(r); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// withBody calls fn with the bytes of the records, which are not compressed.
+func (b Batch) withBody(fn func(body []byte) error) error {
 	if len(b.b) < b.Size() {
 		return fmt.Errorf("%w: %d of %d bytes", ErrShort, len(b.b), b.Size())
 	}
@@ -66,23 +98,39 @@ func (b Batch) each(headers bool, fn func(Record) error) error {
 		}
 		*buf, body = out, out
 	}
+	return fn(body)
+}
+
+func (b Batch) each(headers bool, fn func(Record) error) error {
+	return b.withBody(func(body []byte) error { return b.eachIn(body, headers, fn) })
+}
+
+func (b Batch) eachIn(body []byte, headers bool, fn func(Record) error) error {
 	d := decoder{b: body}
 	var r Record
 	for i := range b.NumRecords() {
 		at := d.at
 		rest, ok := d.deltas(&r)
 		if in := (decoder{b: rest}); !ok || !in.plain(&r) || headers && !in.headers(&r) {
-			return fmt.Errorf("%w: batch at offset %d: record %d of %d, at byte %d of the records, is malformed",
-				ErrInvalidRecord, b.BaseOffset(), i, b.NumRecords(), at)
+			return b.malformed(i, at)
 		}
 		b.locate(&r)
 		if err := fn(r); err != nil {
 			return err
 		}
 	}
-	if d.at != len(body) {
+	return b.checkEnd(&d)
+}
+
+func (b Batch) malformed(i int32, at int) error {
+	return fmt.Errorf("%w: batch at offset %d: record %d of %d, at byte %d of the records, is malformed",
+		ErrInvalidRecord, b.BaseOffset(), i, b.NumRecords(), at)
+}
+
+func (b Batch) checkEnd(d *decoder) error {
+	if d.at != len(d.b) {
 		return fmt.Errorf("%w: batch at offset %d: %d bytes behind the last record", ErrInvalidRecord, b.BaseOffset(),
-			len(body)-d.at)
+			len(d.b)-d.at)
 	}
 	return nil
 }

@@ -6,6 +6,8 @@
 // a small program that only follows commands, so one judge checks all. CHRONIK_TEST_CLIENTS names the libraries:
 // 'make compat' installs and runs three of them, and 'make compat WHAT=schemas' all.
 //
+// TestEncoded lets two of them read what Chronik has encoded.
+//
 // TestRequests sends the requests of testdata/requests to Chronik, and 'make compat WHAT=registry' to any registry.
 package schemas
 

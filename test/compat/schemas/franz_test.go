@@ -3,6 +3,7 @@
 package schemas
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -125,7 +126,9 @@ func jsonCodec(text, importName, importText string) ([]sr.EncodingOpt, error) {
 	}
 	s, err := compiler.Compile(base + "order.json")
 	decode := func(b []byte, into any) error {
-		if err := json.Unmarshal(b, into); err != nil {
+		decoder := json.NewDecoder(bytes.NewReader(b))
+		decoder.UseNumber()
+		if err := decoder.Decode(into); err != nil {
 			return err
 		}
 		return s.Validate(*into.(*map[string]any))

@@ -92,7 +92,9 @@ func order(library, format string, version int, id any) command {
 func compile(text, importName, importText string) (protoreflect.FileDescriptor, error) {
 	const name = "shop/order.proto"
 	texts := protocompile.SourceAccessorFromMap(map[string]string{name: text, importName: importText})
-	compiler := protocompile.Compiler{Resolver: &protocompile.SourceResolver{Accessor: texts}}
+	compiler := protocompile.Compiler{
+		Resolver: protocompile.WithStandardImports(&protocompile.SourceResolver{Accessor: texts}),
+	}
 	files, err := compiler.Compile(context.Background(), name)
 	if err != nil {
 		return nil, err

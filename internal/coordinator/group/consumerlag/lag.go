@@ -32,9 +32,10 @@ type Options struct {
 
 // Lag knows the lag of the consumer groups that this node coordinates.
 type Lag struct {
-	opt   Options
-	spans spans
-	past  lags
+	opt         Options
+	spans       spans
+	past        lags
+	standstills standstills
 }
 
 // New returns a Lag that asks no node before Run.
@@ -129,10 +130,14 @@ func (l *Lag) Run(ctx context.Context) {
 // this by at most askTimeout.
 func (l *Lag) Update(ctx context.Context) {
 	l.askSpans(ctx)
-	sum := map[string]int64{}
+	sum, committed := map[string]int64{}, map[group.CommittedOffset]int64{}
 	for o, lag := range l.Offsets() {
 		sum[o.Group] += lag
+		if o.Offset >= 0 {
+			committed[o] = lag
+		}
 	}
+	l.standstills.add(committed)
 	l.past.add(sum)
 }
 

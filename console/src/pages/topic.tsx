@@ -1,0 +1,141 @@
+import { groupLink, subjectLink, topicLink } from "../address";
+import { items, useLoaded, withQuery } from "../api";
+import { useCommand } from "../cluster";
+import { count, visible, wholeBytes, wholeSize } from "../format";
+import { Badge, type Column, Command, Empty, Failure, PageHeading, Pending, Section, Table, Tabs } from "../parts";
+import type { Group, GroupList, Partition, TopicDetail, TopicSchemas } from "../types";
+import { State } from "./group";
+import { GroupAtRecord, StuckBadge } from "./group-stuck";
+import { MirrorNote } from "./mirror-parts";
+import { RecordsView } from "./records";
+import { SettingsView } from "./settings";
+import { TakeSnapshots } from "./snapshots";
+import { Fields, formats } from "./subject-parts";
+import { AddPartitions, Removals } from "./topic-actions";
+import { StorageView } from "./topic-storage";
+
+const number = (n: number) => (n < 0 ? "unknown" : count(n));
+
+const partitionColumns: Column<Partition>[] = [
+  { title: "Partition", cell: (p) => p.partition, order: (p) => p.partition },
+  { title: "Leader", cell: (p) => (p.leader > 0 ? `node ${p.leader}` : <Badge tone="bad">none</Badge>), order: (p) => p.leader },
+  { title: "Replicas", cell: (p) => <ReplicaList partition={p} /> },
+  { title: "First offset", cell: (p) => number(p.log_start_offset), order: (p) => p.log_start_offset, number: true },
+  { title: "End", cell: (p) => number(p.high_watermark), order: (p) => p.high_watermark, number: true },
+  { title: "Size", cell: wholeSize, order: wholeBytes, number: true },
+];
+
+function ReplicaList({ partition: p }: { partition: Partition }) {
+  const away = items(p.replicas).filter((node) => !items(p.isr).includes(node));
+  return (
+    <>
+      {items(p.replicas).join(", ")} {away.length > 0 && <Badge tone="warning">not in sync: {away.join(", ")}</Badge>}
+    </>
+  );
+}
+
+const views: [string, string][] = [
+  ["", "Records"],
+  ["groups", "Groups"],
+  ["schemas", "Schemas"],
+  ["partitions", "Partitions"],
+  ["storage", "Storage"],
+  ["settings", "Settings"],
+];
+
+export function TopicPage({ topic, view }: { topic: string; view: string }) {
+  const { data, error, reload } = useLoaded<TopicDetail>(`/v1/topics/${encodeURIComponent(topic)}`, 15);
+  const tabs = views.map(([name, title]) => ({ title, href: topicLink(topic) + (name && `/${name}`), current: view === name }));
+  return (
+    <>
+      <PageHeading title={visible(topic)} parent={{ title: "Topics", href: "#/topics" }} />
+      {items(data?.configs).some((c) => c.name === "mirror.source") && <MirrorNote topic={topic} />}
+      <Tabs label="Views of the topic" tabs={tabs} />
+      {data ? <Failure error={error} /> : <Pending error={error} />}
+      {data && view === "" && <RecordsView topic={data} about={(r) => <GroupAtRecord topic={r.topic} partition={r.partition} offset={r.offset} />} />}
+      {data && view === "groups" && <Groups topic={topic} />}
+      {data && view === "schemas" && <Schemas topic={topic} />}
+      {data && view === "partitions" && <Partitions topic={data} onDone={reload} />}
+      {data && view === "storage" && <StorageView topic={topic} />}
+      {data && view === "settings" && <SettingsView topic={data} onDone={reload} />}
+      {data && view === "settings" && !data.internal && <Removals topic={data} onDone={reload} />}
+    </>
+  );
+}
+
+function Partitions({ topic, onDone }: { topic: TopicDetail; onDone: () => void }) {
+  const actions = (
+    <div class="choices">
+      <TakeSnapshots label="Write checkpoints" topic={topic.topic} />
+      {!topic.internal && <AddPartitions topic={topic} onDone={onDone} />}
+    </div>
+  );
+  return (
+    <Section title="Partitions" aside={actions}>
+      <Table label="Partitions" columns={partitionColumns} rows={topic.partitions} rowKey={(p) => p.partition} empty="There are no partitions." />
+    </Section>
+  );
+}
+
+const groupColumns: Column<Group>[] = [
+  {
+    title: "Group",
+    cell: (g) => (
+      <span>
+        <a href={groupLink(g.group)}>{visible(g.group) || "(empty name)"}</a> <StuckBadge group={g} />
+      </span>
+    ),
+    order: (g) => g.group,
+    width: "name",
+  },
+  { title: "State", cell: (g) => <State state={g.state} />, order: (g) => g.state },
+  { title: "Kind", cell: (g) => g.kind, order: (g) => g.kind, minor: true },
+  { title: "Lag in this topic", cell: (g) => number(g.lag ?? -1), order: (g) => g.lag ?? -1, number: true },
+];
+
+function Groups({ topic }: { topic: string }) {
+  const { data, error } = useLoaded<GroupList>(withQuery("/v1/groups", { topic }), 15);
+  const command = useCommand();
+  if (!data) return <Pending error={error} />;
+  const empty = <Empty icon="group" title="No group reads this topic" children="A group appears here when a consumer subscribes to the topic, or commits an offset on it." />;
+  return (
+    <Section title="Groups that read this topic">
+      <Failure error={error} />
+      {data.error && <p class="failure">{visible(data.error)}</p>}
+      <Table label="Groups" columns={groupColumns} rows={data.groups} rowKey={(g) => g.group} search={(g) => g.group} empty={empty} />
+      <Command line={command(["group", "list"], [], ["--topic", topic])} />
+    </Section>
+  );
+}
+
+function Schemas({ topic }: { topic: string }) {
+  const { data, error } = useLoaded<TopicSchemas>(`/v1/topics/${encodeURIComponent(topic)}/schemas`, 15);
+  if (!data) return <Pending error={error} />;
+  return (
+    <>
+      <Failure error={error} />
+      {items(data.warnings).map((text) => (
+        <p key={text} class="failure">
+          {visible(text)}
+        </p>
+      ))}
+      {(["value", "key"] as const).map((part) => {
+        const [shape, subject] = [data[part], `${topic}-${part}`];
+        return (
+          <Section key={part} title={part === "key" ? "Keys" : "Values"} aside={<a class="button" href={`${subjectLink(subject)}?action=register`} children={shape ? "New version" : "Register a schema"} />}>
+            {shape ? (
+              <>
+                <p>
+                  <a href={subjectLink(subject)}>{subject}</a>, version {shape.version}. <span class="quiet">{formats[shape.format]}, id {shape.id}.</span>
+                </p>
+                <Fields label={`Fields of the ${part}s`} of={shape} />
+              </>
+            ) : (
+              <p class="quiet">{data.warnings ? "The schema is not known." : `There is no subject ${subject}.`}</p>
+            )}
+          </Section>
+        );
+      })}
+    </>
+  );
+}

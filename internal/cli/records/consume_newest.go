@@ -1,0 +1,90 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"chronik/internal/cli/connect"
+	"chronik/internal/server/operate"
+)
+
+// pageRecords is the highest number of records that --newest-first asks for at once.
+const pageRecords = 500
+
+// printNewest prints the records from the end to the beginning, with the search of the web console.
+func (f *consumeFlags) printNewest(ctx context.Context, topic string, format recordFormatter, out io.Writer) error {
+	cl, err := f.b.Client(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	cluster := operate.New(cl, nil)
+	q := &operate.Search{
+		Topic: topic, Partition: f.partition, From: f.only.from, Newest: true, Before: f.only.before,
+		Filter: f.only.filter, Decoder: f.only.decoder, Whole: true, Limit: pageRecords,
+	}
+	for printed, end := int64(0), false; !end && (f.max == 0 || printed < f.max); {
+		if f.max > 0 {
+			q.Limit = int(min(pageRecords, f.max-printed))
+		}
+		page, err := f.nextPage(ctx, cluster, q)
+		if err != nil {
+			return err
+		}
+		var b []byte
+		for _, r := range page.Records {
+			if f.admits(r.Transaction) {
+				b, printed = format.AppendRecord(b, r.Whole), printed+1
+				if f.json {
+					b = operate.MarkOutcome(b, r.Transaction)
+				}
+			}
+		}
+		if ctx.Err() != nil {
+			return ctx.Err() // Ctrl-C may have ended the request for a schema
+		}
+		if _, err := out.Write(b); err != nil {
+			return err
+		}
+		q.Next, end = page.Next, page.End
+	}
+	return nil
+}
+
+// nextPage returns the next records. It fails if a partition cannot be read, because the order would be wrong.
+func (f *consumeFlags) nextPage(ctx context.Context, c *operate.Cluster, q *operate.Search) (*operate.Records, error) {
+	limited, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
+	defer cancel()
+	page, err := c.Records(limited, q)
+	if err != nil || ctx.Err() != nil {
+		return nil, errors.Join(ctx.Err(), err)
+	}
+	if len(page.Errors) > 0 {
+		return nil, fmt.Errorf("%s-%d: %s", q.Topic, page.Errors[0].Partition, page.Errors[0].Error)
+	}
+	for _, text := range page.Warnings {
+		f.only.warnings.once(text)
+	}
+	if q.Filter != nil {
+		f.only.checked += page.Scanned
+		f.only.found += int64(len(page.Records))
+	}
+	return page, nil
+}
+
+// admits reports whether a record with this outcome is printed. It warns unless the user can know the outcome.
+func (f *consumeFlags) admits(outcome operate.Outcome) bool {
+	switch {
+	case outcome == operate.OutcomeCommitted:
+	case f.isolation == "read_committed":
+		if outcome != operate.OutcomeAborted {
+			f.only.warnings.once("records of " + outcome.Describe() + " were left out")
+		}
+		return false
+	case !f.json:
+		warnOfOutcome(f.only.warnings, outcome)
+	}
+	return true
+}

@@ -1,0 +1,113 @@
+package records
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/textfile"
+	"chronik/internal/cli/ui"
+	"chronik/internal/schema/schemaclient"
+	"chronik/internal/server/operate"
+)
+
+// encodeFlags are the flags of produce that choose schemas.
+type encodeFlags struct {
+	parts   string
+	choices [2]schemaclient.Choice
+}
+
+// encodedParts has the order of operate.Encoding.
+var encodedParts = [2]string{"key", "value"}
+
+func (f *encodeFlags) register(c *cobra.Command) {
+	c.Flags().StringVar(&f.parts, "encode", "",
+		"these parts are JSON, and are sent with their schemas: value, key or key,value")
+	for i, part := range encodedParts {
+		choice := &f.choices[i]
+		c.Flags().StringVar(&choice.Subject, part+"-subject", "",
+			fmt.Sprintf("the subject for the %[1]ss (default: TOPIC-%[1]s)", part))
+		c.Flags().Int32Var(&choice.Version, part+"-version", 0,
+			fmt.Sprintf("the version of the subject for the %ss (default: the newest)", part))
+		c.Flags().Int32Var(&choice.ID, part+"-schema-id", 0,
+			fmt.Sprintf("the id of the schema for the %ss, instead of a version", part))
+		c.Flags().StringVar(&choice.Message, part+"-message", "",
+			fmt.Sprintf("the Protobuf message of the %ss (default: the first)", part))
+	}
+}
+
+// encoding checks the flags. hasKeys says that the input can have keys.
+func (f *encodeFlags) encoding(c *cobra.Command, hasKeys bool) (operate.Encoding, error) {
+	e, err := operate.EncodingOf(f.parts)
+	if err != nil || c.Flags().Changed("encode") && e == (operate.Encoding{}) {
+		return e, ui.Usagef("--encode %q: want value, key or key,value", f.parts)
+	}
+	for i, part := range encodedParts {
+		given := func(name string) bool { return c.Flags().Changed(part + "-" + name) }
+		switch choice := &f.choices[i]; {
+		case e[i] == nil && slices.ContainsFunc([]string{"subject", "version", "schema-id", "message"}, given):
+			return e, ui.Usagef("the flags for the schema of the %[1]ss need --encode %[1]s", part)
+		case given("version") && given("schema-id"):
+			return e, ui.Usagef("--%[1]s-version and --%[1]s-schema-id exclude each other", part)
+		case given("version") && choice.Version < 1, given("schema-id") && choice.ID < 1:
+			return e, ui.Usagef("--%[1]s-version and --%[1]s-schema-id must be 1 or higher", part)
+		case e[i] != nil && part == "key" && !hasKeys:
+			return e, ui.Usagef("--encode key needs --key-separator or --input json")
+		case e[i] != nil:
+			e[i] = choice
+		}
+	}
+	return e, nil
+}
+
+// uncheckedTopic stands for the topic while the input is checked, because a question about a topic can create it.
+var uncheckedTopic = receiver{partitions: math.MaxInt32, limit: maxBuffered}
+
+// checkFirst reads the input of a dry run, and a file that is to be encoded, without sending a record. It then goes
+// back to the beginning of the file.
+func (f *produceFlags) checkFirst(c *cobra.Command, in io.Reader, p *producing) error {
+	if f.fields.encodes() && !f.fields.isJSON() {
+		if err := p.schemas.CheckChoices(c.Context()); err != nil {
+			return err
+		}
+	}
+	file, begin := regularFile(in)
+	if !f.dryRun && (file == nil || !f.fields.encodes()) {
+		return nil
+	}
+	err := p.produceLines(c.Context(), c.Context().Done(), textfile.NewReader(in, textfile.Encoding(f.encoding)))
+	if err != nil {
+		return fmt.Errorf("nothing was sent: %w", err)
+	}
+	if !f.dryRun {
+		_, err = file.Seek(begin, io.SeekStart)
+		return err
+	}
+	ui.Warn(c.ErrOrStderr(), p.doubts()...)
+	switch {
+	case f.json:
+		return json.NewEncoder(c.OutOrStdout()).Encode(produced{Records: p.sent.Load(), DryRun: true})
+	case !f.quiet:
+		fmt.Fprintf(c.ErrOrStderr(), "checked %s, and sent nothing\n", ui.Counted(p.sent.Load(), "record"))
+	}
+	return nil
+}
+
+// regularFile returns an input that can be read twice, and its position. It returns nil for a pipe or a terminal.
+func regularFile(in io.Reader) (file *os.File, position int64) {
+	file, ok := in.(*os.File)
+	if !ok {
+		return nil, 0
+	}
+	info, err1 := file.Stat()
+	position, err2 := file.Seek(0, io.SeekCurrent)
+	if err1 != nil || err2 != nil || !info.Mode().IsRegular() {
+		return nil, 0
+	}
+	return file, position
+}

@@ -1,0 +1,72 @@
+package records
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"chronik/internal/schema/schemaclient"
+	"chronik/internal/server/operate"
+)
+
+// TestEncodedObjects checks which JSON of an object is encoded, and with which schema.
+func TestEncodedObjects(t *testing.T) {
+	registry := registryAt(startRegistry(t).URL)
+	defer registry.Close()
+	outcome := func(object string, choice schemaclient.Choice) string {
+		var warnings strings.Builder
+		schemas := operate.NewSchemaCheck("o", registry, nil)
+		schemas.Encoding = operate.Encoding{nil, &choice}
+		p := &producing{
+			topic: "o", schemas: schemas, warnings: newWarnings(&warnings),
+			fields: &fieldFlags{input: inputJSON, partition: -1, encoding: schemas.Encoding},
+		}
+		switch rec, err := p.checked(t.Context(), 1, []byte(object)); {
+		case err != nil:
+			return "error: " + err.Error()
+		case rec.Value == nil:
+			return "null" + warnings.String()
+		default:
+			return strings.TrimSpace(fmt.Sprintf("%x %s", rec.Value, &warnings))
+		}
+	}
+	const (
+		long    = `"value_base64":"AAAAAAmCgICAgICAIA=="`           // {"n":9007199254740993}
+		branch  = `"value":"\u0000\u0000\u0000\u0000\u0004\u0002T"` // 42 as the second branch
+		message = `"value_base64":"AAAAAAMCAggBeAE="`               // B with n = 1 and an unknown field
+	)
+	for object, want := range map[string]string{
+		`{"value":"42"}`:                            "000000000754",
+		`{"value_decoded":42}`:                      "000000000754",
+		`{"value_decoded":42,"value_version":2}`:    "00000000080054",
+		`{"value_decoded":42,"value_schema_id":4}`:  "00000000040054",
+		`{"value":null,"value_decoded":null}`:       "null",
+		`{` + branch + `}`:                          "00000000040254",
+		`{` + branch + `,"value_decoded":43}`:       "00000000040256",
+		`{` + long + `,"value":"{\"n\":1}"}`:        "000000000902",
+		`{` + message + `,"value_decoded":{"n":1}}`: "0000000003020208017801",
+
+		`{` + message + `,"value_decoded":{"n":2}}`:             "fields that its schema lacks",
+		`{` + branch + `,"value_version":2}`:                    "is encoded already, and keeps its schema",
+		`{"value":"1","value_subject":"ruled"}`:                 "does not execute the rules of ruled version 1: positive",
+		`{"value":"1","value_subject":"secret"}`:                "error: secret version 1 has a rule that encrypts data",
+		`{` + long + `,"value_decoded":{"n":9007199254740992}}`: "error: value_decoded.n has lost digits",
+		`{"value":"4 2"}`:                                       "error: the value is not JSON: line 1, column 3",
+		`{"value":"1","value_version":3}`:                       "error: the registry has no o-value version 3",
+		`{"value":"1","value_schema_id":0}`:                     "error: value_version and value_schema_id must be 1",
+		`{"value":"1","value_message":"A"}`:                     "error: o-value version 4 has the format AVRO",
+		`{"value":"1","key_subject":"k"}`:                       "error: key_subject, key_version and key_message need",
+		`{"value_decoded":1,"tombstone":true}`:                  "error: tombstone is true, and there is a value",
+		`{"value":"1","headers":[{"key":"__value_schema_id"}]}`: "error: the header __value_schema_id names a schema",
+	} {
+		got := outcome(object, schemaclient.Choice{})
+		if !strings.Contains(got, want) || !strings.Contains(want, " ") && got != want {
+			t.Errorf("%s: %s, want %s", object, got, want)
+		}
+	}
+	// The flags count before the object, whose id may belong to another registry.
+	foreign := `{"value_base64":"AAAAAGNU","value_schema_id":99,"value_decoded":42}`
+	if got := outcome(foreign, schemaclient.Choice{Subject: "o-value"}); got != "000000000754" {
+		t.Errorf("with a subject: %s", got)
+	}
+}

@@ -1,0 +1,52 @@
+package topic
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+const emptyLong = "Remove all records of a topic. It keeps its partitions, its settings and its schemas.\n\n" +
+	"New records continue with the next offsets. A consumer that has not read all records loses them, and continues " +
+	"as its auto.offset.reset says.\n\n" +
+	"A topic with cleanup.policy=compact cannot be emptied. Set compact,delete first, and compact afterwards.\n\n" +
+	ui.ConsentLong
+
+func newEmpty(b *connect.Bootstrap) *cobra.Command {
+	consent := ui.Consent{Verb: "removed"}
+	var out ui.Result
+	var dryRun bool
+	c := &cobra.Command{
+		Use: "empty TOPIC", Short: "remove all records of a topic", Long: emptyLong, Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			var done *operate.Emptied
+			empty := func(dry bool) error {
+				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+					done, err = cl.EmptyTopic(ctx, args[0], dry)
+					return err
+				})
+			}
+			what := func() string { return ui.Counted(int(done.Records), "record") + " of " + args[0] }
+			if !dryRun && consent.Needed(c) {
+				if err := empty(true); err != nil {
+					return err
+				}
+				if err := consent.Get(c, "remove "+what()); err != nil {
+					return err
+				}
+			}
+			if err := empty(dryRun); err != nil {
+				return err
+			}
+			return out.Print(c.OutOrStdout(), done, "%s %s", ui.Either(dryRun, "would remove", "removed"), what())
+		},
+	}
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "count the records and remove nothing")
+	out.Register(c)
+	consent.Register(c)
+	return c
+}

@@ -1,0 +1,79 @@
+package consumerlag
+
+import (
+	"sync"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/coordinator/group"
+)
+
+// A partition is overdue if its committed offset stands still for too long while it has lag. The time of a commit
+// cannot show that, because clients commit the same offset again and again.
+const (
+	// minPatience and maxPatience are the limits of the time after which a partition is overdue. Between them, it is
+	// twice the group's recent pause there, so that a slow consumer is not overdue.
+	minPatience = api.StuckAfter
+	maxPatience = 10 * time.Minute
+)
+
+type groupPartition struct {
+	group, topic string
+	partition    int32
+}
+
+// standstill is the past of a committed offset.
+type standstill struct {
+	offset int64
+	// still is the time for which the offset has had lag and has not moved.
+	still time.Duration
+	// pause is the length of the last standstill, or half of the pause before it if that is longer.
+	pause time.Duration
+	// lags is false if the last sample had no lag.
+	lags bool
+}
+
+// next returns the standstill after a further sample.
+func (s standstill) next(offset, lag int64) standstill {
+	switch {
+	case s.lags && offset != s.offset:
+		s.still, s.pause = 0, max(min(s.still+api.HistoryStep, maxPatience/2), s.pause/2)
+	case s.lags && lag > 0:
+		s.still += api.HistoryStep
+	default:
+		s.still = 0
+	}
+	s.offset, s.lags = offset, lag > 0
+	return s
+}
+
+// standstills has the partitions that have lag or a long pause.
+type standstills struct {
+	mu sync.Mutex
+	of map[groupPartition]standstill
+}
+
+// add takes a sample of all committed offsets with their lag, and forgets the other partitions.
+func (all *standstills) add(lags map[group.CommittedOffset]int64) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	next := map[groupPartition]standstill{}
+	for o, lag := range lags {
+		key := groupPartition{o.Group, o.Topic, o.Partition}
+		if s := all.of[key].next(o.Offset, lag); s.lags || 2*s.pause > minPatience {
+			next[key] = s
+		}
+	}
+	all.of = next
+}
+
+// Standstill returns for how long an offset that a group here has committed has not moved although it has lag.
+func (l *Lag) Standstill(o group.CommittedOffset) api.Standstill {
+	l.standstills.mu.Lock()
+	defer l.standstills.mu.Unlock()
+	s := l.standstills.of[groupPartition{o.Group, o.Topic, o.Partition}]
+	if s.offset != o.Offset {
+		return api.Standstill{}
+	}
+	return api.Standstill{Seconds: int64(s.still / time.Second), Overdue: s.still >= max(minPatience, 2*s.pause)}
+}

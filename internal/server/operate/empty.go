@@ -1,0 +1,85 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/security/acl"
+)
+
+// Emptied describes the removal of all records of a topic.
+type Emptied struct {
+	Topic string `json:"topic"`
+	// Records is the number of removed offsets. Markers of transactions and gaps count, too.
+	Records    int64              `json:"records"`
+	Partitions []EmptiedPartition `json:"partitions"`
+	DryRun     bool               `json:"dry_run"`
+}
+
+// EmptiedPartition has the first offset of a partition before and after the removal.
+type EmptiedPartition struct {
+	Partition int32 `json:"partition"`
+	Before    int64 `json:"before"`
+	After     int64 `json:"after"`
+}
+
+// EmptyTopic removes the records that a topic has now. Its settings and offsets stay.
+func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*Emptied, error) {
+	t, err := c.find(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	if t.IsInternal {
+		return nil, api.Errorf(api.ErrConflict, "topic %s is internal", topic)
+	}
+	if err := checkRemoval(ctx, c, "empty", topic, false); err != nil {
+		return nil, err
+	}
+	sizes, _ := c.sizesOf(ctx, topic) // without those of silent leaders
+	out := &Emptied{Topic: topic, DryRun: dryRun}
+	var trial, ends kadm.Offsets
+	for _, p := range t.Partitions.Sorted() {
+		size, ok := sizes.of(topic, p.Partition)
+		if !ok {
+			return nil, fmt.Errorf("nothing was removed: %s: %w", partitionName(topic, p.Partition), errNoLeader)
+		}
+		out.Partitions = append(out.Partitions, EmptiedPartition{p.Partition, size.Start, size.End})
+		out.Records += size.End - size.Start
+		trial.AddOffset(topic, p.Partition, 0, -1)
+		ends.AddOffset(topic, p.Partition, size.End, -1)
+	}
+	// No record lies before the offset 0, so the first request only checks the topic and its leaders.
+	_, err = deleteRecords(ctx, c, trial)
+	if errors.Is(err, kerr.PolicyViolation) {
+		return nil, hint.With(api.Errorf(err, "topic %s is only compacted, so it keeps the last record of each key. "+
+			"To empty it, set its cleanup.policy to compact,delete first", topic),
+			"chronik topic alter "+topic+" --config cleanup.policy=compact,delete; afterwards set it back to compact")
+	}
+	if err != nil || dryRun {
+		return out, topicError("empty", topic, acl.Delete, err, "")
+	}
+	if failed, err := deleteRecords(ctx, c, ends); err != nil {
+		return nil, fmt.Errorf("empty topic %s: the partitions %v may still have their records: %w", topic, failed, err)
+	}
+	return out, nil
+}
+
+// deleteRecords removes the records of one topic before the offsets. It returns the partitions for which that fails.
+func deleteRecords(ctx context.Context, c *Cluster, before kadm.Offsets) (failed []int32, err error) {
+	done, err := c.adm.DeleteRecords(ctx, before)
+	before.Each(func(o kadm.Offset) {
+		if answer, ok := done.Lookup(o.Topic, o.Partition); !ok || answer.Err != nil {
+			failed, err = append(failed, o.Partition), cmp.Or(err, answer.Err, errNoLeader)
+		}
+	})
+	slices.Sort(failed)
+	return failed, err
+}

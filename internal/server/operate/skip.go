@@ -1,0 +1,175 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+)
+
+// Skip moves a consumer group past its waiting record in a partition.
+type Skip struct {
+	Group, Topic string
+	Partition    int32
+	// Offset is that of the record. The skip fails unless the group stands there. -1 is the record that waits.
+	Offset int64
+	// CopyTo is a topic that gets a copy of the record first; empty: none.
+	CopyTo string
+	DryRun bool
+}
+
+// Skipped describes the skip of a record.
+type Skipped struct {
+	Group     string `json:"group"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	// Offset is that of the record. Before and After are the committed offsets.
+	Offset int64 `json:"offset"`
+	Before int64 `json:"before"`
+	After  int64 `json:"after"`
+	// Members must stop before the record can be skipped. Only a dry run succeeds with members.
+	Members []Member `json:"members"`
+	// Copy is the place of the copy, if one is wanted.
+	Copy   *Sent `json:"copy,omitempty"`
+	DryRun bool  `json:"dry_run"`
+}
+
+// Skip carries out s. If the copy is written and the skip fails, it returns both the copy and an error.
+func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
+	g, kind, err := c.describe(ctx, s.Group)
+	if err != nil {
+		return nil, err
+	}
+	if kind == shareKind {
+		return nil, hint.With(api.Errorf(api.ErrConflict, "%s is a share group, and one record cannot block it",
+			s.Group), "it gives a job up after share.delivery.count.limit tries")
+	}
+	out := &Skipped{Group: s.Group, Topic: s.Topic, Partition: s.Partition, Members: g.Members, DryRun: s.DryRun}
+	commit := func(partition int32) error {
+		var offsets kadm.Offsets
+		offsets.AddOffset(s.Topic, partition, out.After, -1)
+		return (&Reset{Group: s.Group}).send(ctx, c, kind, offsets)
+	}
+	// The partition -1 changes nothing, but the coordinator checks the rights and the members.
+	if err := commit(-1); err != nil && !errors.Is(err, kerr.NonEmptyGroup) {
+		return nil, err
+	}
+	if out.Before, err = s.committed(ctx, c); err != nil {
+		return nil, err
+	}
+	if out.Offset, err = s.choose(ctx, c, out.Before); err != nil {
+		return nil, err
+	}
+	out.After = out.Offset + 1
+	if len(g.Members) > 0 && !s.DryRun {
+		return nil, hint.With(hasMembers("skip a record of group "+s.Group, g),
+			"stop the consumers; with --wait, the command skips the record as soon as they are gone")
+	}
+	if out.Copy, err = s.copy(ctx, c, out.Offset); err != nil {
+		return nil, fmt.Errorf("the record was not skipped, because it cannot be copied: %w", err)
+	}
+	if s.DryRun {
+		return out, nil
+	}
+	now, err := s.committed(ctx, c) // a consumer may have come and gone during the copy
+	if err == nil && now != out.Before {
+		err = s.movedOn(now, out.Offset)
+	}
+	if err == nil {
+		err = commit(s.Partition)
+	}
+	if err != nil && out.Copy != nil {
+		return out, fmt.Errorf("the copy is at offset %d of %s, so do not copy again; but the skip has failed: %w",
+			out.Copy.Offset, partitionName(out.Copy.Topic, out.Copy.Partition), err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// committed returns the committed offset.
+func (s *Skip) committed(ctx context.Context, c *Cluster) (int64, error) {
+	all, err := classicKind.shareStateOf(c, ctx, s.Group)
+	at := all.in(topicPartition{s.Topic, s.Partition})
+	if err = cmp.Or(err, at.err); err == nil && at.offset < 0 {
+		err = hint.With(api.Errorf(api.ErrConflict, "group %s has no committed offset in %s", s.Group,
+			partitionName(s.Topic, s.Partition)), "'chronik group reset' sets one")
+	}
+	return at.offset, err
+}
+
+func (s *Skip) movedOn(committed, offset int64) error {
+	return api.Errorf(api.ErrConflict, "group %s does not stand at offset %d of %s: it has committed %d", s.Group,
+		offset, partitionName(s.Topic, s.Partition), committed)
+}
+
+// choose returns the offset of the record. It is the waiting one, or an aborted one before it.
+func (s *Skip) choose(ctx context.Context, c *Cluster, committed int64) (int64, error) {
+	name := partitionName(s.Topic, s.Partition)
+	t, err := c.find(ctx, s.Topic)
+	if err != nil {
+		return 0, err
+	}
+	sizes, _ := c.sizesOf(ctx, s.Topic) // without those of silent leaders
+	size, ok := sizes.of(s.Topic, s.Partition)
+	if !ok {
+		return 0, fmt.Errorf("%s: %w", name, errNoLeader)
+	}
+	w, err := waitingAt(ctx, c, t, s.Partition, max(committed, size.Start))
+	switch {
+	case err != nil:
+		return 0, fmt.Errorf("%s: %w", name, err)
+	case w.Aborted != nil && s.Offset == *w.Aborted:
+		return s.Offset, nil
+	case s.Offset >= 0 && s.Offset != w.Offset:
+		return 0, s.movedOn(committed, s.Offset)
+	case w.Offset < 0:
+		return 0, api.Errorf(api.ErrConflict, "no record waits for group %s in %s", s.Group, name)
+	case w.Open:
+		return 0, hint.With(api.Errorf(api.ErrConflict, "the record at offset %d of %s waits behind an open "+
+			"transaction, and a skip does not end that", w.Offset, name), "'chronik txn list' shows the transactions")
+	}
+	return w.Offset, nil
+}
+
+// copy writes the key, the value and the headers of a record to CopyTo. It returns nil if no copy is wanted.
+func (s *Skip) copy(ctx context.Context, c *Cluster, offset int64) (*Sent, error) {
+	if s.CopyTo == "" {
+		return nil, nil
+	}
+	targets, err := c.adm.ListTopics(kadm.WithAuthorizedOps(ctx), s.CopyTo)
+	if err = cmp.Or(err, targets[s.CopyTo].Err); err != nil {
+		return nil, fmt.Errorf("topic %s: %w", s.CopyTo, err)
+	}
+	if !slices.Contains(targets[s.CopyTo].AuthorizedOperations, kadm.OpWrite) { // a dry run sends no request
+		return nil, sendError(s.CopyTo, kerr.TopicAuthorizationFailed)
+	}
+	reader, err := newRecordReader(ctx, c, s.Topic, s.Partition)
+	if err != nil {
+		return nil, err
+	}
+	r, err := reader.at(ctx, offset)
+	if err != nil || r == nil {
+		return nil, cmp.Or(err, api.Errorf(api.ErrConflict, "it has been removed"))
+	}
+	found := reader.parts[0].found[:1]
+	reader.mark(ctx, found)
+	if outcome := found[0].Transaction; outcome != OutcomeCommitted {
+		return nil, api.Errorf(api.ErrConflict, "it belongs to %s, and the copy would count as committed",
+			outcome.Describe())
+	}
+	rec := &kgo.Record{Key: r.Key, Value: r.Value}
+	for _, h := range r.Headers {
+		rec.Headers = append(rec.Headers, kgo.RecordHeader(h))
+	}
+	return c.Send(ctx, Sending{Topic: s.CopyTo, Partition: -1, DryRun: s.DryRun}, rec)
+}

@@ -134,7 +134,7 @@ func tasksOf(from []kmsg.TaskIDs) Assignment {
 func StreamsWarnings(ctx context.Context, c *Cluster, deleted bool, topics ...string) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	groups, _ := c.listGroups(ctx) // without those of silent nodes
+	groups, _ := listGroups(ctx, c) // without those of silent nodes
 	maps.DeleteFunc(groups, func(_ string, g Group) bool { return g.Kind != KindStreams })
 	if len(groups) == 0 {
 		return nil

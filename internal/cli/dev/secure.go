@@ -20,9 +20,10 @@ import (
 
 // turnOnACLs logs in with the client file of ctx and sets the ACL mode. The first user exists only a moment after the
 // nodes are ready. A login before would fail, and the log would warn of it.
-func turnOnACLs(ctx context.Context, dc *devcluster.Cluster, user string) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+func turnOnACLs(ctx context.Context, dc *devcluster.Cluster, user string, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	var cause error
 	for {
 		var err error
 		for _, n := range dc.Nodes { // each may get the login
@@ -34,8 +35,11 @@ func turnOnACLs(ctx context.Context, dc *devcluster.Cluster, user string) error 
 		if err == nil {
 			return nil
 		}
+		if cause == nil || ctx.Err() == nil { // the last try only says that the time is over
+			cause = err
+		}
 		if !task.Sleep(ctx, 10*time.Millisecond) {
-			return fmt.Errorf("turn on the ACLs: %w", err)
+			return fmt.Errorf("turn on the ACLs within %.0f s: %w", limit.Seconds(), cause)
 		}
 	}
 }

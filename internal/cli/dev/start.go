@@ -71,6 +71,9 @@ func (f *devFlags) withFixedPorts(c *cobra.Command, out io.Writer, use user) err
 	return err
 }
 
+// readyLimit is how long the nodes may need to start.
+const readyLimit = time.Minute
+
 // start starts the nodes, and calls use when they are ready. It writes a line for each node to out. The caller stops
 // the nodes.
 func (f *devFlags) start(ctx context.Context, cl *running, out, errw io.Writer, use user) error {
@@ -86,7 +89,7 @@ func (f *devFlags) start(ctx context.Context, cl *running, out, errw io.Writer, 
 	if err := cl.StartAll(); err != nil {
 		return err
 	}
-	err := cl.WaitReady(ctx, out, time.Minute)
+	err := cl.WaitReady(ctx, out, readyLimit)
 	if err == nil {
 		err = f.setUp(ctx, cl, out, errw)
 	}
@@ -124,7 +127,11 @@ func (f *devFlags) setUp(ctx context.Context, cl *running, out, errw io.Writer) 
 			return err
 		}
 		ctx = connect.WithClientFile(ctx, admin)
-		switch err := turnOnACLs(ctx, cl.Cluster, admin.User); {
+		limit := 10 * time.Second
+		if cl.fixture != nil { // it cannot go on without them, and the machine of a test may be busy
+			limit = readyLimit
+		}
+		switch err := turnOnACLs(ctx, cl.Cluster, admin.User, limit); {
 		case err != nil && cl.fixture != nil:
 			return err
 		case err != nil: // the password may have changed since the first start

@@ -60,7 +60,7 @@ func TestGroups(t *testing.T) {
 		})
 	}
 	p.visit("http://" + c.Node(1).Admin + "/")
-	visit("groups", "billing", "jobs", "classic", "consumer", "share")
+	visit("groups", "billing", "jobs", "Classic", "Consumer", "Share")
 	visit("groups/billing", "Assignor: uniform", "Target epoch", "orders: 0–2", "reached", shown,
 		"consumer.session.timeout.ms")
 	visit("groups/jobs", "A share group", "Start", "Lag\n4", "empty: 0", "share.isolation.level")

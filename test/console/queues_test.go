@@ -54,7 +54,7 @@ func TestQueueAndTasks(t *testing.T) {
 	}
 	p.goTo("groups/jobs")
 	row("Jobs", "^0 3 0 1 0 2 d 3 h$")
-	row("Partitions", "^work 0 1 4 3 1 0 3 0 1 0 2 d 3 h$")
+	row("Partitions", "^work 0 1 4 3 1 0 3 0 1 0 2 d 3 h Reset…$")
 	row("In work", "^work 0 1–3 1 .* s .*127.0.0.1")
 	p.waitFor(shown, "errors.deadletterqueue.topic.name")
 	look("groups/jobs", "queue")
@@ -91,7 +91,7 @@ func TestQueueAndTasks(t *testing.T) {
 	c.CreateTopic("words", 3)
 	beatUntil("Stable")
 	p.goTo("groups")
-	row("Consumer groups", "^app Stable 0 .* streams ")
+	row("Consumer groups", "^app Stable 0 .* Streams$")
 	p.goTo("groups/app")
 	row("Members", "^counter .* 3 words: 0–2 7: 0–2 – reached ")
 	look("groups/app", "streams")

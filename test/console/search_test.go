@@ -99,7 +99,10 @@ func (p *page) enter(text string) {
 // await waits until an expression is true.
 func (p *page) await(expression string) {
 	p.tb.Helper()
-	p.run(fmt.Sprintf(`(async () => { while (!(%s)) await new Promise(r => setTimeout(r, 10)) })()`, expression))
+	p.run(fmt.Sprintf(`(async () => {
+		for (const end = Date.now() + 55000; !(%s); await new Promise(r => setTimeout(r, 10)))
+			if (Date.now() > end) throw Error('it stays false on this page:\n' + document.body.innerText)
+	})()`, expression))
 }
 
 // inAllLooks checks the page on a notebook, and on a phone with dark colors.

@@ -9,7 +9,7 @@ import type { Group, GroupKind, GroupList, LagHistory } from "../types";
 import { State } from "./group";
 import { StuckBadge } from "./group-stuck";
 
-const kinds: Record<GroupKind, string> = { classic: "Classic", consumer: "Consumer", share: "Queue", streams: "Streams" };
+const kinds: Record<GroupKind, string> = { classic: "Classic", consumer: "Consumer", share: "Share", streams: "Streams" };
 
 /** Other programs than consumers use classic groups, too. Kafka Connect is one. */
 const kindOf = (g: Group) => (kinds[g.kind] ?? g.kind) + (g.kind === "classic" && !["", "consumer"].includes(g.protocol_type) ? ` (${visible(g.protocol_type)})` : "");

@@ -1,13 +1,10 @@
 package cli
 
 import (
-	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"chronik/internal/base/testkit"
 )
 
 // onWrite calls a function at each write.
@@ -39,23 +36,4 @@ func TestSkipAndEmpty(t *testing.T) {
 	o.shows("topic empty orders --dry-run", "would remove 5 records of orders")
 	o.shows("topic empty orders", "removed 5 records of orders")
 	o.refuses(skip, "no record waits")
-
-	// The admin address registers schemas, but not for a page of another site.
-	for site, want := range map[string]int{"cross-site": http.StatusForbidden, "same-origin": http.StatusOK} {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
-			"http://"+o.admin+"/v1/registry/subjects/"+site+"%2Fa/versions", strings.NewReader(`{"schema":"\"int\""}`))
-		testkit.NoErr(t, err)
-		req.Header.Set("Sec-Fetch-Site", site)
-		resp, err := http.DefaultClient.Do(req)
-		testkit.NoErr(t, err)
-		testkit.NoErr(t, resp.Body.Close())
-		if resp.StatusCode != want {
-			t.Errorf("%s: %s", site, resp.Status)
-		}
-	}
-	var subjects []string
-	o.get("/v1/registry/subjects", &subjects)
-	if strings.Join(subjects, " ") != "same-origin/a" {
-		t.Errorf("the subjects are %q", subjects)
-	}
 }

@@ -19,8 +19,13 @@ import (
 // startNode runs a node in this process until the test ends, and returns its Kafka and its admin address.
 func startNode(t *testing.T) (kafka, adminAddr string) {
 	t.Helper()
-	dir := t.TempDir() // first, so that it is removed after the node has stopped
-	c := inproc.Real(t, testnode.Start).NewCluster("node", 1, map[string]string{"node.data_dir": dir})
+	return startNodeWith(t, map[string]string{})
+}
+
+func startNodeWith(t *testing.T, settings map[string]string) (kafka, adminAddr string) {
+	t.Helper()
+	settings["node.data_dir"] = t.TempDir() // first, so that it is removed after the node has stopped
+	c := inproc.Real(t, testnode.Start).NewCluster("node", 1, settings)
 	c.Node(1).FS = vfs.Default // only a real disk has the socket for --local
 	c.Start(1)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)

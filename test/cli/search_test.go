@@ -10,7 +10,22 @@ import (
 	"testing"
 
 	"chronik/internal/base/testkit"
+	"chronik/test/harness"
 )
+
+// TestNewestFirstWaitsForLeader searches right after the death of the leader.
+func TestNewestFirstWaitsForLeader(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{})
+	c.CreateTopic("t", 1)
+	testkit.Must(c.CLIInput("a\nb\nc\n", "produce", "t"))
+	leader, _, err := c.Leader("t-0")
+	testkit.NoErr(t, err)
+	c.Kill(leader)
+	if out := c.Must("consume", "t", "--newest-first"); !strings.HasSuffix(out, "c\nb\na\n") {
+		t.Errorf("the command prints %q", out)
+	}
+}
 
 // searchExamples runs the commands of docs/search.md, and each search of its table. admin is the address of a node.
 func searchExamples(t *testing.T, term *terminal, admin string) {

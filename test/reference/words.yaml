@@ -345,12 +345,14 @@ sections:
       - route: POST /v1/registry/
         summary: Register or check a schema
         description: >-
-          The node answers any POST request of Confluent's API here, also without `registry.listen`. An example is
+          A node with `registry.listen` answers any POST request of Confluent's API here. An example is
           `/v1/registry/subjects/orders-value/versions`.
         right: The same as at the address of the registry.
         responses:
           "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
-          4XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+          4XX:
+            description: An error of the registry, or the status 409 and a text without `registry.listen`.
+            content: {application/vnd.schemaregistry.v1+json: {}, text/plain: {}}
           5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
 
   - name: Groups

@@ -5,13 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
+	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/server/operate"
 )
 
 // pageRecords is the highest number of records that --newest-first asks for at once.
 const pageRecords = 500
+
+// leaderPause is the time between two tries to read a partition.
+const leaderPause = 200 * time.Millisecond
 
 // printNewest prints the records from the end to the beginning, with the search of the web console.
 func (f *consumeFlags) printNewest(ctx context.Context, topic string, format recordFormatter, out io.Writer) error {
@@ -53,16 +58,27 @@ func (f *consumeFlags) printNewest(ctx context.Context, topic string, format rec
 	return nil
 }
 
-// nextPage returns the next records. It fails if a partition cannot be read, because the order would be wrong.
+// nextPage returns the next records. Without one partition the order would be wrong, so it waits for a new leader.
 func (f *consumeFlags) nextPage(ctx context.Context, c *operate.Cluster, q *operate.Search) (*operate.Records, error) {
-	limited, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
-	defer cancel()
-	page, err := c.Records(limited, q)
-	if err != nil || ctx.Err() != nil {
-		return nil, errors.Join(ctx.Err(), err)
-	}
-	if len(page.Errors) > 0 {
-		return nil, fmt.Errorf("%s-%d: %s", q.Topic, page.Errors[0].Partition, page.Errors[0].Error)
+	var page *operate.Records
+	for began := time.Now(); ; {
+		limited, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
+		var err error
+		page, err = c.Records(limited, q)
+		cancel()
+		if err != nil || ctx.Err() != nil {
+			return nil, errors.Join(ctx.Err(), err)
+		}
+		if len(page.Errors) == 0 {
+			break
+		}
+		err = fmt.Errorf("%s-%d: %s", q.Topic, page.Errors[0].Partition, page.Errors[0].Error)
+		if time.Since(began) > connect.AdminTimeout {
+			return nil, err
+		}
+		f.only.warnings.once(fmt.Sprintf("%s-%d cannot be read, so the search waits for it for %.0f s", q.Topic,
+			page.Errors[0].Partition, connect.AdminTimeout.Seconds()))
+		task.Sleep(ctx, leaderPause)
 	}
 	for _, text := range page.Warnings {
 		f.only.warnings.once(text)

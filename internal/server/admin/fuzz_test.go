@@ -57,7 +57,7 @@ func (f *fake) AskRegistry(context.Context, *acl.Client, string, string) (int, [
 	return http.StatusInternalServerError, []byte(`{"error_code":50004,"message":"no leader"}`)
 }
 
-func (f *fake) Registry() Registry { return silentRegistry{} }
+func (f *fake) Registry() (Registry, error) { return silentRegistry{}, nil }
 
 // silentRegistry is a registry without a leader.
 type silentRegistry struct{ Registry }

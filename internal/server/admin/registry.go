@@ -38,8 +38,13 @@ func NewRegistryServer(opt Options, registry func() Registry) *Server {
 
 // writeRegistry passes a POST request to the registry, which checks the rights of the user and audits a change.
 func (s *Server) writeRegistry(w http.ResponseWriter, r *http.Request) {
+	registry, err := s.opt.Source.Registry()
+	if err != nil {
+		writeError(w, err)
+		return
+	}
 	http.StripPrefix(registryPath, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.opt.Source.Registry().Serve(w, r, userOf(r.Context()))
+		registry.Serve(w, r, userOf(r.Context()))
 	})).ServeHTTP(w, r)
 }
 

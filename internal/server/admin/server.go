@@ -64,8 +64,8 @@ type Source interface {
 	// AskRegistry sends a GET request to the schema registry with the rights of c, also without registry.listen. The
 	// path and the query are escaped. The body is the registry's JSON, also that of an error.
 	AskRegistry(ctx context.Context, c *acl.Client, path, query string) (status int, body []byte)
-	// Registry returns the schema registry, also without registry.listen.
-	Registry() Registry
+	// Registry returns the schema registry for changes. It fails without registry.listen.
+	Registry() (Registry, error)
 	// Sizes asks all nodes for the sizes of the partitions that they lead.
 	Sizes(ctx context.Context) operate.Sizes
 	// TopicStorage asks all nodes where the records of a topic are.

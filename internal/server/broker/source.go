@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -130,7 +131,13 @@ func (v view) AskRegistry(ctx context.Context, c *acl.Client, path, query string
 	return a.Status, a.Body
 }
 
-func (v view) Registry() admin.Registry { return v.b.session().schemas }
+func (v view) Registry() (admin.Registry, error) {
+	if v.b.opt.Config.Registry.Listen == "" { // another registry may write to _schemas, and would give the same ids
+		return nil, hint.With(api.Errorf(api.ErrConflict, "the schema registry of this node is off, so it only shows "+
+			"schemas"), "set registry.listen on each node, or use the registry that your serializers use")
+	}
+	return v.b.session().schemas, nil
+}
 
 func (v view) Audit(c *acl.Client, request string) { v.b.session().audit.Changed(c, request) }
 

@@ -49,8 +49,8 @@ type shop struct {
 	registry string
 }
 
-// open starts the producers and consumers. They work until the test ends.
-func (s shop) open() {
+// furnish creates the topics, the schemas and the queue.
+func (s shop) furnish() {
 	for _, line := range []string{
 		"topic create orders --partitions 6", "topic create payments --partitions 3",
 		"topic create page-views --partitions 6", "topic create emails --partitions 1",
@@ -63,10 +63,20 @@ func (s shop) open() {
 		s.cli(strings.Fields(line)...)
 	}
 	for _, schema := range shopSchemas {
-		file := filepath.Join(s.tb.TempDir(), schema.file)
-		testkit.NoErr(s.tb, os.WriteFile(file, []byte(schema.text), 0o600))
-		s.cli("schema", "register", schema.subject, file, "--registry", s.registry)
+		s.register(schema.subject, schema.file, schema.text)
 	}
+}
+
+// register adds a schema. The end of the file's name gives its format.
+func (s shop) register(subject, name, text string) {
+	file := filepath.Join(s.tb.TempDir(), name)
+	testkit.NoErr(s.tb, os.WriteFile(file, []byte(text), 0o600))
+	s.cli("schema", "register", subject, file, "--registry", s.registry)
+}
+
+// open starts the producers and consumers. They work until the test ends.
+func (s shop) open() {
+	s.furnish()
 	ctx := s.tb.Context()
 	var staff sync.WaitGroup
 	producer := s.client()

@@ -99,9 +99,12 @@ function Target({ draft, change }: { draft: Draft; change: (changed: Partial<Dra
   const { data, error } = useAnswer<TopicList>("/v1/topics");
   const topics = items(data?.topics).filter((t) => !t.internal);
   const partitions = topics.find((t) => t.topic === draft.topic)?.partitions;
+  // A message of the topic's schema means nothing in another topic.
+  const moved = (part: Part): Part => (part.subject ? part : { ...part, message: undefined });
+  const move = (topic: string) => change({ topic, partition: "", key: moved(draft.key), value: moved(draft.value) });
   return (
     <div class="fields target">
-      <Choice label="Topic" value={draft.topic} options={[...new Set([...topics.map((t) => t.topic), draft.topic])]} set={(topic) => change({ topic, partition: "" })} />
+      <Choice label="Topic" value={draft.topic} options={[...new Set([...topics.map((t) => t.topic), draft.topic])]} set={move} />
       <label>
         Partition
         <input type="number" min="0" max={partitions && partitions - 1} placeholder="by key" value={draft.partition} onInput={(e) => change({ partition: e.currentTarget.value })} />
@@ -179,8 +182,11 @@ function SchemaChoice({ label, part, change }: { label: string; part: Filled; ch
   const { shape, subject = "" } = part;
   const copied = part.original?.schemaID;
   const first = copied === undefined ? (subject ? "the topic's subject" : (shape?.subject ?? "choose a subject")) : `schema ${copied}, as the record`;
+  // The list stays while a chosen message loads, so that it keeps the focus.
+  const known = useRef<string[]>([]);
+  if (!part.loading || !part.message) known.current = items(shape?.messages);
   // The original's bytes name their message.
-  const messages = copied === undefined || subject ? items(shape?.messages) : [];
+  const messages = copied === undefined || subject ? known.current : [];
   return (
     <>
       {shape?.example && part.text !== shape.example && (
@@ -200,7 +206,7 @@ function SchemaChoice({ label, part, change }: { label: string; part: Filled; ch
           ))}
       </select>
       {messages.length > 1 && (
-        <select aria-label={`Message of the ${label.toLowerCase()}`} value={shape?.message} onChange={(e) => change({ form: "schema", message: e.currentTarget.value })}>
+        <select aria-label={`Message of the ${label.toLowerCase()}`} value={part.message ?? shape?.message} onChange={(e) => change({ form: "schema", message: e.currentTarget.value })}>
           {messages.map((name) => (
             <option key={name}>{name}</option>
           ))}

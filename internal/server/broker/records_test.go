@@ -73,7 +73,11 @@ func (c *trio) page(query string) (got operate.Records, next string) {
 	if len(got.Errors)+len(got.Warnings) > 0 || got.End != (got.Left == 0) {
 		c.t.Fatalf("%s: %+v", query, got)
 	}
-	return got, "&next=" + strings.Trim(string(testkit.Must(got.Next.MarshalJSON())), `"`)
+	return got, nextOf(&got)
+}
+
+func nextOf(page *operate.Records) string {
+	return "&next=" + strings.Trim(string(testkit.Must(page.Next.MarshalJSON())), `"`)
 }
 
 // search returns the records of all pages.
@@ -129,6 +133,45 @@ func (c *trio) searchBackwards() {
 			c.t.Errorf("%s: %d %s", query, code, text)
 		}
 	}
+}
+
+// TestNewestBeyondMemory has more bytes in the last records of its partitions than one search keeps. The first page
+// says that it may lack newer records, and the next one has them.
+func TestNewestBeyondMemory(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		const partitions = 20
+		c.must(1, "POST", fmt.Sprint("/v1/topics?topic=t&replication_factor=1&partitions=", partitions), new(any))
+		cl := c.client(1, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		var want []int32
+		for i := range int32(partitions) {
+			r := &kgo.Record{Topic: "t", Partition: i, Value: make([]byte, 950_000), Timestamp: time.Unix(int64(i), 0)}
+			testkit.NoErr(t, cl.ProduceSync(t.Context(), r).FirstErr())
+			want = append(want, i)
+		}
+		if cut, _ := c.page("order=newest&max_bytes=10"); cut.Partial || len(cut.Records) != partitions {
+			t.Errorf("%d records that are cut, partial %v", len(cut.Records), cut.Partial)
+		}
+		const whole = "order=newest&max_bytes=1000000"
+		var first operate.Records
+		c.must(2, "GET", "/v1/topics/t/records?"+whole, (*raw)(&first))
+		if !first.Partial || first.End || !strings.Contains(fmt.Sprint(first.Warnings), "Newer records of other") {
+			t.Errorf("the first page: partial %v, end %v, warnings %q", first.Partial, first.End, first.Warnings)
+		}
+		second, _ := c.page(whole + nextOf(&first))
+		if second.Partial || !second.End {
+			t.Errorf("the second page: partial %v, end %v", second.Partial, second.End)
+		}
+		var got []int32
+		for _, r := range append(first.Records, second.Records...) {
+			got = append(got, r.Partition)
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
+			t.Errorf("the pages have records of the partitions %v", got)
+		}
+	})
 }
 
 func (c *trio) sendRecords(records []*kgo.Record) {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -202,3 +204,50 @@ func (c tasks) withoutRights() {
 	_, err = reader.Skip(ctx, &operate.Skip{Group: "stuck", Topic: "t", Offset: 6})
 	testkit.NoErr(c.t, err)
 }
+
+// TestLossesAreAudited: each skip, reset and removal of records has one line in the audit log. A dry run, a refusal and
+// the commit of a consumer have none.
+func TestLossesAreAudited(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, trio *trio) {
+		trio.Start(1, 2, 3)
+		trio.serving(1, 2, 3)
+		c := tasks{trio, trio.client(1)}
+		for _, topic := range []string{"t", "app-repartition"} {
+			c.posts("/v1/topics?partitions=1&topic="+topic, http.StatusOK, "")
+			testkit.NoErr(t, c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
+		}
+		seen := len(c.env.Logs())
+		audited := func(after string, want ...string) {
+			t.Helper()
+			logs := c.env.Logs()
+			var got []string
+			for _, line := range auditedChange.FindAllStringSubmatch(logs[seen:], -1) {
+				got = append(got, line[1])
+			}
+			seen = len(logs)
+			if !slices.Equal(got, want) {
+				t.Errorf("after %s, the audit log has %q, want %q", after, got, want)
+			}
+		}
+		c.commit("g", 0)
+		audited("a commit")
+		const skip = "/v1/groups/skip?group=g&topic=t&partition=0&offset="
+		c.posts(skip+"5", http.StatusConflict, "")
+		c.posts("/v1/groups/reset?group=g&topic=none&to=latest", http.StatusNotFound, "")
+		c.posts("/v1/groups/reset-all?group=none&to=latest", http.StatusNotFound, "")
+		audited("refusals")
+		for _, path := range []string{
+			skip + "0", "/v1/groups/reset?group=g&topic=t&to=earliest", "/v1/groups/reset-all?group=g&to=latest",
+		} {
+			c.posts(path+"&dry_run=true", http.StatusOK, "")
+			c.posts(path, http.StatusOK, "")
+			audited(path, "POST "+path)
+		}
+		for _, path := range []string{"t/empty?dry_run=true", "t/empty", "t/empty", "app-repartition/empty"} {
+			c.posts("/v1/topics/"+path, http.StatusOK, "")
+		}
+		audited("the removal of records", "delete the records of t-0 before offset 1")
+	})
+}
+
+var auditedChange = regexp.MustCompile(`msg=changed .*audit=true principal=User:.* change="(.*)"`)

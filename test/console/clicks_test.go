@@ -200,7 +200,9 @@ func (d developer) resetPartition() {
 	d.press("Reset")
 	d.waitFor("The offsets are reset.")
 	got := map[int32]int64{}
-	testkit.Must(d.adm.FetchOffsets(d.within(), "shipping")).Each(func(o kadm.OffsetResponse) { got[o.Partition] = o.At })
+	for partition, offset := range testkit.Must(d.adm.FetchOffsets(d.within(), "shipping"))["orders"] {
+		got[partition] = offset.At
+	}
 	if want := map[int32]int64{0: 20, 1: 20, 2: 20, 3: 7, 4: 0, 5: 20}; !maps.Equal(got, want) {
 		d.tb.Errorf("the offsets after the reset are %v, want %v", got, want)
 	}

@@ -64,7 +64,8 @@ const aim = `(async find => {
 		element = find();
 		element?.scrollIntoViewIfNeeded();
 		box = element?.getClientRects()[0];
-		calm = element && !element.matches(':disabled') && !seen.requests && JSON.stringify(box) === before ? calm + 1 : 0;
+		const rests = !seen.requests && JSON.stringify(box) === before;
+		calm = rests && element && !element.matches(':disabled') ? calm + 1 : 0;
 	}
 	if (!box || !element.checkVisibility({ opacityProperty: true, visibilityProperty: true })) {
 		throw new Error('it is hidden');

@@ -8,6 +8,7 @@ package schema
 //   - avro_print.go writes the layout of Java's Schema.toString. Types of references stay names.
 //   - avro_compare.go has the rules of the specification's section "Schema Resolution".
 //   - avro_decode.go turns a value into plain JSON, and avro_encode.go turns that JSON into a value.
+//   - avro_union.go chooses the branches of unions for that JSON.
 
 import (
 	"fmt"

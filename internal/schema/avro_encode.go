@@ -1,15 +1,7 @@
 package schema
 
-// Encode reads the JSON that Decode prints. That JSON does not name the branch of a union, so these rules choose it:
-//
-//  1. the branch that the original has at this place, if the value fits it,
-//  2. the branch that fits and says most about the value, see avroRank,
-//  3. the branch that an object with one member names, as in Avro's own JSON: {"long":5}.
-
 import (
-	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 )
@@ -22,6 +14,11 @@ type avroEncoder struct {
 	// inDefault: the value is the default of a field. It has no logical types, and a character for each byte.
 	inDefault bool
 	depth     int
+	// doubts are the unions whose value fits several branches. spare is the work that is left to find them.
+	doubts []avroDoubt
+	spare  work
+	// inTrial: the result only says whether another branch fits, too.
+	inTrial bool
 }
 
 type avroOriginal struct {
@@ -34,16 +31,20 @@ func (s *avroSchema) Encode(text []byte, opt EncodeOptions) ([]byte, []string, e
 	if err != nil {
 		return nil, nil, err
 	}
-	e := avroEncoder{work: workFor(text), originals: map[*jsonValue]avroOriginal{}}
+	e := avroEncoder{work: workFor(text), spare: workFor(text) / 2, originals: map[*jsonValue]avroOriginal{}}
+	writer := s
+	if other, ok := opt.OriginalSchema.(*avroSchema); ok {
+		writer = other
+	}
 	var old *jsonValue
-	if opt.Original != nil && s.root.kind != avroBytes {
-		if decoded, err := s.Decode(opt.Original); err == nil {
+	if opt.Original != nil && writer.root.kind != avroBytes {
+		if decoded, err := writer.Decode(opt.Original); err == nil {
 			old, _ = parseInput(decoded) // without it, the other rules choose the branches
 			e.work += workFor(decoded)
 		}
 	}
 	if old != nil {
-		e.remember(&avroDecoder{in: opt.Original, limit: maxJSONOutput}, s.root, old)
+		e.remember(&avroDecoder{in: opt.Original, limit: maxJSONOutput}, writer.root, old)
 	}
 	if err := e.value(s.root, v, old, nil); err != nil {
 		return nil, nil, err
@@ -52,7 +53,7 @@ func (s *avroSchema) Encode(text []byte, opt EncodeOptions) ([]byte, []string, e
 		_, n := binary.Varint(e.out)
 		return e.out[n:], nil, nil
 	}
-	return e.out, nil, nil
+	return e.out, e.warnings(), nil
 }
 
 // remember reads the original beside its JSON. Decode has read the same bytes, so there is no error.
@@ -107,7 +108,7 @@ func (e *avroEncoder) value(t *avroType, v, old *jsonValue, at *trail) error {
 	e.depth++
 	defer func() { e.depth-- }()
 	original := e.originals[old]
-	if original.branch != t {
+	if old != nil && original.branch.kind != t.kind {
 		old = nil
 	}
 	switch {
@@ -115,7 +116,7 @@ func (e *avroEncoder) value(t *avroType, v, old *jsonValue, at *trail) error {
 		return e.record(t, v, old, at)
 	case t.kind == avroMap && v.is(jsonObject), t.kind == avroArray && v.is(jsonArray):
 		return e.items(t, v, old, at)
-	case old != nil && original.raw != nil && v.kind == old.kind && sameLeaf(v, old):
+	case old != nil && original.raw != nil && t.sameBytes(original.branch) && sameLeaf(v, old):
 		e.out = append(e.out, original.raw...) // for example, a string that is not UTF-8
 		return nil
 	}
@@ -130,9 +131,14 @@ func (e *avroEncoder) value(t *avroType, v, old *jsonValue, at *trail) error {
 	return nil
 }
 
-// sameLeaf reports whether two values of one kind are equal. Only a duration has items.
+// sameBytes reports whether two types of one kind are sure to have the same bytes for the same JSON.
+func (t *avroType) sameBytes(other *avroType) bool {
+	return t == other || !t.kind.named() && t.logical == "" && other.logical == ""
+}
+
+// sameLeaf reports whether two values are equal. Only a duration has items.
 func sameLeaf(a, b *jsonValue) bool {
-	return a.text == b.text && len(a.items)+len(b.items) == 0
+	return a.kind == b.kind && a.text == b.text && len(a.items)+len(b.items) == 0
 }
 
 func (e *avroEncoder) long(n int) { e.out = binary.AppendVarint(e.out, int64(n)) }
@@ -143,8 +149,8 @@ func (e *avroEncoder) text(s string) {
 }
 
 func (e *avroEncoder) record(t *avroType, v, old *jsonValue, at *trail) error {
-	e.work -= work(len(t.fields))
 	members, olds := v.byKey(), old.byKey()
+	e.work -= work(len(t.fields) + len(olds))
 	values := make([]*jsonValue, len(t.fields))
 	for i, f := range t.fields {
 		values[i] = members[f.name]
@@ -182,7 +188,7 @@ func (e *avroEncoder) fallback(f *avroField, at *trail) error {
 	defer func(before bool) { e.inDefault = before }(e.inDefault)
 	e.inDefault = true
 	err := e.value(f.typ, f.fallback, nil, at)
-	if _, ok := errors.AsType[*misfit](err); ok {
+	if isMisfit(err) {
 		return misfitf(at, "the field is missing, and its default does not fit its type: want %s", later(f.typ.wanted))
 	}
 	return err
@@ -239,60 +245,4 @@ func (e *avroEncoder) partners(v, old *jsonValue) []*jsonValue {
 		}
 	}
 	return partners
-}
-
-func (e *avroEncoder) union(t *avroType, v, old *jsonValue, at *trail) error {
-	order := make([]int, len(t.branches))
-	for i := range order {
-		order[i] = i
-	}
-	rank := func(i int) int {
-		if t.branches[i] == e.originals[old].branch {
-			return -1
-		}
-		return avroRank(t.branches[i], v)
-	}
-	if !e.inDefault { // A default belongs to the first branch that it fits.
-		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(rank(a), rank(b)) })
-	}
-	start, reason := len(e.out), unwanted(at, later(t.wanted), v)
-	for _, i := range order {
-		e.long(i)
-		err := e.value(t.branches[i], v, old, at)
-		if _, unfit := errors.AsType[*misfit](err); !unfit {
-			return err
-		}
-		if depthOf(err) > depthOf(reason) {
-			reason = err
-		}
-		e.out = e.out[:start]
-	}
-	for i, branch := range t.branches {
-		if v.is(jsonObject) && len(v.items) == 1 && branch.hasName(v.items[0].key) {
-			e.long(i)
-			return e.value(branch, v.items[0], nil, at)
-		}
-	}
-	return reason
-}
-
-// avroRank orders the branches of a union for a value. Those that take only few values come first, and those that may
-// change or misread the value last.
-func avroRank(t *avroType, v *jsonValue) int {
-	switch {
-	case t.kind == avroRecord && len(t.fields) != len(v.items), t.kind == avroString && t.logical != "uuid":
-		return 1
-	case t.kind == avroMap, t.kind == avroDouble:
-		return 2
-	case t.kind == avroFloat, (t.kind == avroBytes || t.kind == avroFixed) && t.form() == "":
-		return 3
-	}
-	return 0
-}
-
-func (t *avroType) hasName(name string) bool {
-	if t.kind.named() {
-		return name == t.name.short || name == t.name.String()
-	}
-	return name == t.kind.String()
 }

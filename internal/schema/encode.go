@@ -28,6 +28,8 @@ type EncodeOptions struct {
 	Message string
 	// Original is the payload whose JSON was edited, or nil. It decides between the branches of Avro's unions.
 	Original []byte
+	// OriginalSchema is the Avro schema of Original, if that is another one.
+	OriginalSchema Schema
 }
 
 // SyntaxError means that the input of Encode is not JSON.

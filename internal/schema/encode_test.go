@@ -41,6 +41,9 @@ func TestEncode(t *testing.T) {
 	eachSchemaCase(t, "encode.txt", func(src *Source, c map[string]string) {
 		s := testkit.Must(Parse(src))
 		opt := EncodeOptions{Message: c["message"], Original: fromHex(c["original"])}
+		if c["before"] != "" {
+			opt.OriginalSchema = parsedOf(t, Avro, c["before"])
+		}
 		payload, warnings, err := s.Encode([]byte(c["json"]), opt)
 		if err != nil || c["error"] != "" {
 			if fmt.Sprint(err) != c["error"] {
@@ -176,6 +179,18 @@ func TestEncodeLimits(t *testing.T) {
 		if n := len(c.s.Fields("")); n > MaxFields {
 			t.Errorf("case %d: %d fields", i, n)
 		}
+	}
+}
+
+// TestAvroDoubtsAreLimited: the search for other branches that fit does not make a value fail.
+func TestAvroDoubtsAreLimited(t *testing.T) {
+	// Each level asks whether B fits too, and only the field z, after all deeper levels, rules that out.
+	s := parsedOf(t, Avro, `{"type":"record","name":"A","fields":[{"name":"a","type":["null","A",{"type":"record",`+
+		`"name":"B","fields":[{"name":"a","type":["null","A"]},{"name":"z","type":"null"}]}]},{"name":"z","type":"int"}]}`)
+	text := strings.Repeat(`{"a":`, 900) + "null" + strings.Repeat(`,"z":1}`, 900)
+	_, warnings, err := s.Encode([]byte(text), EncodeOptions{})
+	if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "was not checked") {
+		t.Errorf("%.200q, %v", warnings, err)
 	}
 }
 

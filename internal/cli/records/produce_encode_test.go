@@ -36,15 +36,16 @@ func TestEncodedObjects(t *testing.T) {
 		message = `"value_base64":"AAAAAAMCAggBeAE="`               // B with n = 1 and an unknown field
 	)
 	for object, want := range map[string]string{
-		`{"value":"42"}`:                            "000000000754",
-		`{"value_decoded":42}`:                      "000000000754",
-		`{"value_decoded":42,"value_version":2}`:    "00000000080054",
-		`{"value_decoded":42,"value_schema_id":4}`:  "00000000040054",
-		`{"value":null,"value_decoded":null}`:       "null",
-		`{` + branch + `}`:                          "00000000040254",
-		`{` + branch + `,"value_decoded":43}`:       "00000000040256",
-		`{` + long + `,"value":"{\"n\":1}"}`:        "000000000902",
-		`{` + message + `,"value_decoded":{"n":1}}`: "0000000003020208017801",
+		`{"value":"42"}`:                                        "000000000754",
+		`{"value_decoded":42}`:                                  "000000000754",
+		`{"value_decoded":42,"value_version":2}`:                "00000000080054",
+		`{"value_decoded":42,"value_schema_id":4}`:              "00000000040054",
+		`{"value":null,"value_decoded":null}`:                   "null",
+		`{` + branch + `}`:                                      "00000000040254",
+		`{` + branch + `,"value_decoded":43}`:                   "00000000040256",
+		`{` + branch + `,"value_decoded":42,"value_version":2}`: "00000000080254",
+		`{` + long + `,"value":"{\"n\":1}"}`:                    "000000000902",
+		`{` + message + `,"value_decoded":{"n":1}}`:             "0000000003020208017801",
 
 		`{` + message + `,"value_decoded":{"n":2}}`:             "fields that its schema lacks",
 		`{` + branch + `,"value_version":2}`:                    "is encoded already, and keeps its schema",

@@ -228,11 +228,13 @@ func (e *Encoder) Encode(ctx context.Context, c Choice, edit Edit) (value []byte
 	if opt.Message, err = s.message(opt.Message, nil); err != nil {
 		return nil, nil, err
 	}
-	if old.json != nil && old.id == s.ID && old.message == opt.Message {
+	if old.json != nil && old.ID == s.ID && old.message == opt.Message {
 		if bytes.Equal(old.json, edit.JSON) || schema.SameJSON(old.json, edit.JSON) {
 			return edit.Original, nil, nil
 		}
 		opt.Original = old.payload
+	} else if old.json != nil && old.Format() == schema.Avro && s.Format() == schema.Avro {
+		opt.Original, opt.OriginalSchema = old.payload, old.parsed
 	}
 	if err := s.refusal(edit, old.json); err != nil {
 		return nil, nil, err
@@ -274,7 +276,7 @@ func (s *chosen) refusal(edit Edit, before []byte) error {
 
 // original is a key or value with its JSON. It has none if it cannot be decoded.
 type original struct {
-	id            int32
+	*chosen
 	message       string
 	payload, json []byte
 }
@@ -293,7 +295,7 @@ func (e *Encoder) original(ctx context.Context, subject string, value []byte) (o
 	if err != nil {
 		return original{}, fmt.Errorf("the original: %w", err)
 	}
-	old := original{id: id, payload: payload}
+	old := original{chosen: s, payload: payload}
 	if old.json, err = s.parsed.Decode(payload); err == nil { // An edit may replace a damaged value.
 		old.message, _ = s.message("", payload)
 	}

@@ -14,7 +14,8 @@ info:
     ```
 
     Only POST requests change anything. Their parameters are in the query. A parameter that is true or false is false
-    unless you set it. For a list, repeat the parameter.
+    unless you set it. For a list, repeat the parameter. A request is refused if it asks for a dry run in another way
+    than with `dry_run=true` in the query, or if its route has none.
 
     An empty list in an answer can be `null`. Later releases may add fields, so ignore those that you do not know.
 

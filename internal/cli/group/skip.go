@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
@@ -20,8 +21,8 @@ record if the partition is stuck.
 
 With --offset, the command fails unless the group still stands at this record. So it is safe to repeat.
 
-With --copy-to, the record first goes to another topic, with the same key, value and headers. If the copy fails, the
-record is not skipped.
+With --copy-to, the record first goes to another topic, with the same key, value and headers. That topic must exist. If
+the copy fails, the record is not skipped.
 
 The group must have no members. With --wait, the command waits until they have stopped, and then skips at once. So you
 can start it, and then restart the consumers. A consumer that is killed stays a member until its session ends.
@@ -100,8 +101,11 @@ func (f *skipFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 			done.Copy = copied
 			return f.report(c, done)
 		}
-		if !errors.Is(err, kerr.NonEmptyGroup) || !time.Now().Before(end) || task.Sleep(c.Context(), skipEvery) {
+		if f.wait == 0 || !errors.Is(err, kerr.NonEmptyGroup) || !task.Sleep(c.Context(), skipEvery) {
 			return err
+		}
+		if time.Now().After(end) {
+			return hint.With(err, "the time of --wait is over; stop the consumers while the command waits")
 		}
 		if done != nil {
 			ui.Warn(c.ErrOrStderr(), err.Error())

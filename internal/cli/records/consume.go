@@ -364,7 +364,7 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 	}
 	if f.exitAtEnd && (!f.readsOld() || f.only.from.Name == "latest") {
 		fmt.Fprintln(c.ErrOrStderr(),
-			"chronik: hint: the beginning of what comes now is the end: --from-beginning reads what is there")
+			"chronik: hint: consume begins at the end of the topic; --from-beginning reads the stored records")
 	}
 	p.opts = f.options(topic, all, p.left)
 	return p, nil

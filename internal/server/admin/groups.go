@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"chronik/internal/base/api"
@@ -85,9 +84,8 @@ func (s *Server) auditCommit(r *http.Request, changed bool) {
 
 func (s *Server) skipRecord(c *operate.Cluster, r *http.Request) (any, error) {
 	v := r.URL.Query()
-	known := []string{"group", "topic", "partition", "offset", "copy_to", "dry_run"}
-	if unused := unusedParams(r, known); len(unused) > 0 { // a misspelled copy_to would lose the record
-		return nil, wrong("%s The parameters are %s.", unused[0], strings.Join(known, ", "))
+	if err := onlyParams(r, "group", "topic", "partition", "offset", "copy_to", "dry_run"); err != nil {
+		return nil, err
 	}
 	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
 	offset, err2 := intParam(r, "offset", -1, 0, maxInt64)
@@ -108,7 +106,7 @@ func (s *Server) skipRecord(c *operate.Cluster, r *http.Request) (any, error) {
 
 func deleteGroup(c *operate.Cluster, r *http.Request) (any, error) {
 	dry, err := boolParam(r, "dry_run")
-	if err != nil {
+	if err := errors.Join(err, onlyParams(r, "group", "dry_run")); err != nil {
 		return nil, err
 	}
 	if !r.URL.Query().Has("group") {

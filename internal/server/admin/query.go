@@ -137,6 +137,19 @@ func unusedParams(r *http.Request, single []string, repeatable ...string) []stri
 	return out
 }
 
+// onlyParams returns an error for a request with other parameters, or with a body. It is for changes that cannot be
+// taken back.
+func onlyParams(r *http.Request, known ...string) error {
+	unused := unusedParams(r, known)
+	if r.ContentLength != 0 {
+		unused = append(unused, "The parameters belong into the query, not into the body.")
+	}
+	if len(unused) > 0 {
+		return wrong("%s The parameters are %s.", unused[0], strings.Join(known, ", "))
+	}
+	return nil
+}
+
 func positionOf(text string, now time.Time) (operate.Position, error) {
 	p, err := operate.ParsePosition(text, now)
 	if err != nil {

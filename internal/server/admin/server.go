@@ -230,7 +230,7 @@ func NewServer(opt Options) *Server {
 	mux := http.NewServeMux()
 	routes := slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.sendRoutes(), s.mirrorRoutes())
 	for _, r := range routes {
-		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, r.serve))
+		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, refuseFalseDryRun(r)))
 	}
 	s.http.Handler = withoutWriteTimeout(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, mux)))
 	return s

@@ -133,7 +133,7 @@ func (v view) AskRegistry(ctx context.Context, c *acl.Client, path, query string
 
 func (v view) Registry() (admin.Registry, error) {
 	if v.b.opt.Config.Registry.Listen == "" { // another registry may write to _schemas, and would give the same ids
-		return nil, hint.With(api.Errorf(api.ErrConflict, "the schema registry of this node is off, so it only shows "+
+		return nil, hint.With(api.Errorf(api.ErrRefused, "the schema registry of this node is off, so it only shows "+
 			"schemas"), "set registry.listen on each node, or use the registry that your serializers use")
 	}
 	return v.b.session().schemas, nil

@@ -15,6 +15,9 @@ import (
 	"chronik/internal/security/acl"
 )
 
+// schemasTopic is the topic of the schema registry.
+const schemasTopic = "_schemas"
+
 // Emptied describes the removal of all records of a topic.
 type Emptied struct {
 	Topic string `json:"topic"`
@@ -39,6 +42,10 @@ func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*E
 	}
 	if t.IsInternal {
 		return nil, api.Errorf(api.ErrConflict, "topic %s is internal", topic)
+	}
+	if topic == schemasTopic {
+		return nil, hint.With(api.Errorf(api.ErrConflict, "topic %s has the schemas of the registry, and records "+
+			"cannot be decoded without them", topic), "'chronik schema delete' deletes a subject")
 	}
 	if err := checkRemoval(ctx, c, "empty", topic, false); err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package operate
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
 	"chronik/internal/base/api"
@@ -40,7 +41,7 @@ func ParsePosition(text string, now time.Time) (Position, error) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
 		return Position{Offset: n}, nil
 	}
-	if d, err := config.ParseDuration(text); err == nil && d >= 0 {
+	if d, err := config.ParseDuration(strings.TrimPrefix(text, "now-")); err == nil && d >= 0 {
 		return Position{Time: now.Add(-d)}, nil
 	}
 	if t, err := time.Parse(time.RFC3339, text); err == nil {

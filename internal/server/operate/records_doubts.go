@@ -129,6 +129,11 @@ func (f *Filter) lookForNames(c *candidate) {
 // Warnings returns sentences about conditions that may not mean what their author has meant.
 func (f *Filter) Warnings() []string { return f.warnings }
 
+// ownNames has advice for the names that parts of a record have in the output of 'chronik consume --json'.
+var ownNames = map[string]string{
+	"timestamp": "the time of the record, write time", "headers": "a header, write header.NAME",
+}
+
 // Unseen returns a sentence for each field and header of Where that no record so far has. With "or" and "not", the
 // filter may have found records anyway.
 func (f *Filter) Unseen() []string {
@@ -137,6 +142,9 @@ func (f *Filter) Unseen() []string {
 		text := fmt.Sprintf("No record has the field %q.", s.text)
 		if s.kind == ofHeader {
 			text = fmt.Sprintf("No record has the header %q.", s.path)
+		}
+		if name, _, _ := strings.Cut(s.text, "."); ownNames[name] != "" {
+			text += " For " + ownNames[name] + "."
 		}
 		if !slices.Contains(out, text) {
 			out = append(out, text)

@@ -110,7 +110,7 @@ func jsonCell(value []byte) cell {
 	if string(value) == "null" {
 		return cell{}
 	}
-	if _, isNumber := parseDecimal(value); isNumber {
+	if _, isNumber := parseDecimal(value); isNumber || string(value) == "true" || string(value) == "false" {
 		return cell{text: string(value)}
 	}
 	if firstByte(value) == '"' {
@@ -157,8 +157,10 @@ func (t *Table) AppendRow(ctx context.Context, b []byte, rec *kgo.Record, d *Dec
 var (
 	// formula matches text that a spreadsheet may run.
 	formula = regexp.MustCompile(`^(?:[\t\r\n]|[\s\p{Z}]*[=+\-@＝＋－＠])`)
-	// converted matches text that a spreadsheet turns into another number or into a date: 007, 1e5, 3/4 and 1-2.
-	converted = regexp.MustCompile(`^\s*(?:0\d+|\d{12,}|[\d.]+[eE][+-]?\d+|\d{1,2}[-/]\d{1,4})\s*$`)
+	// converted matches text that a spreadsheet turns into another number, a date or a truth value: 007, 1.10, 1e5,
+	// 3/4, 1-2, 12:30, MARCH1 and true.
+	converted = regexp.MustCompile(`(?i)^\s*(?:0\d+|\d{12,}|\d+\.\d*0|[\d.]+e[+-]?\d+|\d{1,2}[-/]\d{1,4}|\d+:\d\d|` +
+		`(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]{0,6}[ -]?\d{1,4}|true|false)\s*$`)
 	// amount matches a number that a decoder has printed as text.
 	amount = regexp.MustCompile(`^-\d{1,11}(?:\.\d+)?$`)
 )

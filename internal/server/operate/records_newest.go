@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 
@@ -45,6 +46,7 @@ func (s *search) beginAtEnds(ctx context.Context) error {
 	if s.Next == nil {
 		s.out.Warnings = s.doubtsAboutStart()
 	}
+	reached, swapped, fills := false, false, false
 	for _, p := range s.parts {
 		low, _ := lows.Lookup(s.Topic, p.id)
 		high, _ := highs.Lookup(s.Topic, p.id)
@@ -55,13 +57,22 @@ func (s *search) beginAtEnds(ctx context.Context) error {
 		s.out.Ends[p.id] = p.end
 		start, end := p.next, p.end
 		p.next, _ = s.From.in(start, low.Offset, end)
-		at, _ := before.in(start, high.Offset, end)
+		at, inside := before.in(start, high.Offset, end)
+		reached, swapped, fills = reached || inside, swapped || at < p.next, fills || p.next < at
 		if p.err == nil {
 			p.end = min(p.end, at)
 		}
 		if at, continued := s.Next[p.id]; continued {
 			p.end = min(p.end, at)
 		}
+	}
+	switch {
+	case s.Next != nil || s.Before == nil:
+	case !reached:
+		s.out.Warnings = append(s.out.Warnings, fmt.Sprintf("The offset %d is beyond the end of each partition, so "+
+			"the search begins at the ends. A time looks like 2026-12-24T18:00:00Z.", before.Offset))
+	case swapped && !fills:
+		s.out.Warnings = append(s.out.Warnings, `The range is empty, because "from" is later than "before".`)
 	}
 	return nil
 }

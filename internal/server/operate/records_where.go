@@ -285,8 +285,8 @@ func (p *parser) operator() string {
 			return word
 		}
 	}
-	sign := p.sign("==", "!=", "<>", "<=", ">=", "=", "<", ">")
-	return cmp.Or(map[string]string{"==": "=", "<>": "!="}[sign], sign)
+	sign := p.sign("===", "!==", "==", "!=", "<>", "<=", ">=", "=", "<", ">")
+	return cmp.Or(map[string]string{"===": "=", "==": "=", "!==": "!=", "<>": "!="}[sign], sign)
 }
 
 // comparison reads the value after an operator, and returns the test for a record.

@@ -140,6 +140,7 @@ func TestWhereErrors(t *testing.T) {
 // TestWhereExplains: a search that may not mean what its author has meant says so.
 func TestWhereExplains(t *testing.T) {
 	for text, want := range map[string]string{
+		"timestamp !== 5":              `No record has the field "timestamp". For the time of the record, write time.`,
 		"stauts = PAID":                `No record has the field "stauts".`,
 		"total > 9999 and stauts = x":  `No record has the field "stauts".`,
 		"status = PAID or stauts = x":  `No record has the field "stauts".`,

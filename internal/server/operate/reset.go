@@ -111,10 +111,10 @@ func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.O
 	case err == nil:
 		return nil
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
-		return api.Errorf(err, "a reset needs the operation Read on the group %q (%s)", r.Group,
+		return api.Errorf(err, "changing offsets needs the operation Read on the group %q (%s)", r.Group,
 			kerr.GroupAuthorizationFailed.Message)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return api.Errorf(err, "a reset needs the operation Read on the topic %q (%s)", topic,
+		return api.Errorf(err, "changing offsets needs the operation Read on the topic %q (%s)", topic,
 			kerr.TopicAuthorizationFailed.Message)
 	case errors.Is(err, kerr.UnknownMemberID): // a commit without a member needs an empty group
 		return fmt.Errorf("reset group %s: a member has joined: %w", r.Group, kerr.NonEmptyGroup)

@@ -96,18 +96,22 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
 	return out, nil
 }
 
-// committed returns the committed offset.
+// committed returns the committed offset. Without one, the user must name the record, and the result is -1.
 func (s *Skip) committed(ctx context.Context, c *Cluster) (int64, error) {
 	all, err := classicKind.shareStateOf(c, ctx, s.Group)
 	at := all.in(topicPartition{s.Topic, s.Partition})
-	if err = cmp.Or(err, at.err); err == nil && at.offset < 0 {
+	if err = cmp.Or(err, at.err); err == nil && at.offset < 0 && s.Offset < 0 {
 		err = hint.With(api.Errorf(api.ErrConflict, "group %s has no committed offset in %s", s.Group,
-			partitionName(s.Topic, s.Partition)), "'chronik group reset' sets one")
+			partitionName(s.Topic, s.Partition)), "if it is stuck at the first record, name that one with --offset")
 	}
 	return at.offset, err
 }
 
 func (s *Skip) movedOn(committed, offset int64) error {
+	if committed < 0 {
+		return hint.With(api.Errorf(api.ErrConflict, "group %s has no committed offset in %s, so it can only skip the "+
+			"first record", s.Group, partitionName(s.Topic, s.Partition)), "'chronik group reset' sets any offset")
+	}
 	return api.Errorf(api.ErrConflict, "group %s does not stand at offset %d of %s: it has committed %d", s.Group,
 		offset, partitionName(s.Topic, s.Partition), committed)
 }
@@ -118,6 +122,10 @@ func (s *Skip) choose(ctx context.Context, c *Cluster, committed int64) (int64, 
 	t, err := c.find(ctx, s.Topic)
 	if err != nil {
 		return 0, err
+	}
+	if _, ok := t.Partitions[s.Partition]; !ok {
+		return 0, api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", s.Topic, s.Partition,
+			len(t.Partitions))
 	}
 	sizes, _ := c.sizesOf(ctx, s.Topic) // without those of silent leaders
 	size, ok := sizes.of(s.Topic, s.Partition)
@@ -147,7 +155,9 @@ func (s *Skip) copy(ctx context.Context, c *Cluster, offset int64) (*Sent, error
 		return nil, nil
 	}
 	targets, err := c.adm.ListTopics(kadm.WithAuthorizedOps(ctx), s.CopyTo)
-	if err = cmp.Or(err, targets[s.CopyTo].Err); err != nil {
+	if err = cmp.Or(err, targets[s.CopyTo].Err); errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return nil, hint.With(api.Errorf(err, "there is no topic %s", s.CopyTo), "chronik topic create "+s.CopyTo)
+	} else if err != nil {
 		return nil, fmt.Errorf("topic %s: %w", s.CopyTo, err)
 	}
 	if !slices.Contains(targets[s.CopyTo].AuthorizedOperations, kadm.OpWrite) { // a dry run sends no request

@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { filterBy, useQuery } from "./address";
 import { type ApiError, ask } from "./api";
 import { Dialog } from "./dialog";
@@ -36,6 +36,8 @@ export interface ActionProps<Answer> {
   /** The action is not possible, for example because its form is not complete. */
   disabled?: boolean;
   wide?: boolean;
+  /** The form has a long input, which one press of Escape must not discard. */
+  unsaved?: boolean;
 }
 
 /**
@@ -90,7 +92,8 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
   const ready = planned && !disabled && (!confirm || typed.trim() === confirm) && (!risk || accepted);
   const blocked = plan !== undefined && waits?.while(plan);
   useEffect(() => () => void (left.current = true), []);
-  useEffect(() => {
+  // A later effect could begin its dry run after a quick click on the action.
+  useLayoutEffect(() => {
     if (!preview || state !== "asks") return;
     if (disabled) return setKnown({});
     const end = new AbortController();
@@ -125,13 +128,21 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
       setState("asks");
     }
   };
+  const enter = (e: KeyboardEvent) => {
+    if (e.key !== "Enter" || e.isComposing || !(e.target instanceof HTMLInputElement) || state !== "asks" || !ready) return;
+    e.preventDefault();
+    void run();
+  };
+  const asksName = !!confirm && planned && !disabled && state !== "done";
+  const name = useRef<HTMLDivElement>(null);
+  useEffect(() => name.current?.querySelector("input")?.focus(), [asksName]);
   return (
-    <Dialog title={props.title} wide={props.wide} onClose={() => ((left.current = true), props.close(), state === "done" && props.onClosed?.())}>
+    <Dialog title={props.title} wide={props.wide} unsaved={props.unsaved && state !== "done"} onClose={() => ((left.current = true), props.close(), state === "done" && props.onClosed?.())}>
       {(close) => (
         <>
           <p>{props.text}</p>
           {state !== "done" && props.children && (
-            <fieldset class="question" disabled={state !== "asks"}>
+            <fieldset class="question" disabled={state !== "asks"} onKeyDown={enter}>
               {props.children}
             </fieldset>
           )}
@@ -145,8 +156,8 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
               <Command line={props.command} />
             </>
           )}
-          {confirm && planned && !disabled && state !== "done" && (
-            <div class="fields">
+          {asksName && (
+            <div ref={name} class="fields" onKeyDown={enter}>
               <Field label="Type the name to confirm" value={typed} set={setTyped} />
             </div>
           )}

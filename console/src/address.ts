@@ -53,6 +53,12 @@ export function search(values: Record<string, string>): boolean {
 
 /** Changes a filter. The browser's history gets no entry, because filters change with each character. */
 export function filterBy(name: string, value: string) {
-  history.replaceState(null, "", withValues({ [name]: value }));
+  history.replaceState(history.state, "", withValues({ [name]: value }));
   dispatchEvent(new HashChangeEvent("hashchange"));
+}
+
+/** Opens a panel that the browser's button "back" closes. Panels that follow each other share one entry of the history. */
+export function openPanel(name: string, value: string) {
+  if (history.state !== "panel") history.pushState("panel", "");
+  filterBy(name, value);
 }

@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import { useId, useLayoutEffect, useRef } from "preact/hooks";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 interface DialogProps {
   title: string;
@@ -7,6 +7,8 @@ interface DialogProps {
   class?: string;
   /** Is called once, after the dialog has closed and the focus is back at its button. */
   onClose: () => void;
+  /** The dialog has a long input. Escape must then be pressed twice. */
+  unsaved?: boolean;
   children: (close: () => void) => ComponentChildren;
 }
 
@@ -23,9 +25,20 @@ export function Dialog(props: DialogProps) {
     dialog.current?.close();
     props.onClose();
   };
+  const [warned, setWarned] = useState(false);
+  const press = (e: KeyboardEvent) => {
+    const warns = e.key === "Escape" && !!props.unsaved && !warned;
+    if (warns) e.preventDefault();
+    setWarned(warns);
+  };
   return (
-    <dialog ref={dialog} onClose={close} aria-labelledby={id} class={props.wide ? "wide" : props.class}>
+    <dialog ref={dialog} onClose={close} onKeyDown={press} aria-labelledby={id} class={props.wide ? "wide" : props.class}>
       <h2 id={id}>{props.title}</h2>
+      {warned && (
+        <p class="failure doubt unsaved" role="alert">
+          Press Escape again to discard your input.
+        </p>
+      )}
       {props.children(close)}
     </dialog>
   );

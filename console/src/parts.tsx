@@ -34,11 +34,14 @@ export const PageHeading = (props: HeadingProps) => (
   </div>
 );
 
+/** A phone has no room for all tabs. */
+const showTab = (tab: HTMLElement | null) => tab?.scrollIntoView({ block: "nearest", inline: "nearest" });
+
 /** Links to the views of one thing. */
 export const Tabs = (props: { label: string; tabs: { title: string; href: string; current: boolean }[] }) => (
   <nav aria-label={props.label} class="tabs">
     {props.tabs.map((tab) => (
-      <a key={tab.href} href={tab.href} aria-current={tab.current ? "page" : undefined}>
+      <a key={tab.href} href={tab.href} aria-current={tab.current ? "page" : undefined} ref={tab.current ? showTab : undefined}>
         {tab.title}
       </a>
     ))}
@@ -118,9 +121,9 @@ export const RiskConsent = (props: { risk: Risk; accepted: boolean; set: (accept
   </div>
 );
 
-/** Shows an error, or that data is on its way. */
-export const Pending = (props: { error?: ApiError }) =>
-  props.error ? <Failure error={props.error} /> : <p class="quiet">Loading…</p>;
+/** Shows an error, or that data is on its way. missing replaces the text of the status 404. */
+export const Pending = ({ error, missing }: { error?: ApiError; missing?: string }) =>
+  error ? <Failure error={error.status === 404 && missing ? new Error(missing) : error} /> : <p class="quiet">Loading…</p>;
 
 export function Meter(props: { value: number; max: number; label: string; tone?: Tone }) {
   const share = props.max > 0 ? Math.min(1, props.value / props.max) : 0;

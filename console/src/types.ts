@@ -534,6 +534,8 @@ export interface DeletedTopic {
   /** `written` is the sum of the end offsets. It grows with each record, and does not shrink when old ones are removed. */
   written?: number;
   dry_run: boolean;
+  /** `streams_warnings` has a sentence for each `streams_warnings` group that uses the topic. Only a dry run looks for them. */
+  streams_warnings?: string[];
   /** `warning` names a gap in the backup of the topic. */
   warning?: string;
 }

@@ -3602,6 +3602,10 @@ components:
           type: integer
           format: int64
         dry_run: {type: boolean}
+        streams_warnings:
+          description: '`streams_warnings` has a sentence for each `streams_warnings` group that uses the topic. Only a dry run looks for them.'
+          type: array
+          items: {type: string}
         warning:
           description: '`warning` names a gap in the backup of the topic.'
           type: string

@@ -82,6 +82,7 @@ func TestTenTasks(t *testing.T) {
 	} {
 		d.count(task.name, "", task.clicks, task.do)
 	}
+	d.makeMistakes()
 	noProblems(t, d.browser)
 }
 

@@ -4,6 +4,7 @@ package console
 
 import (
 	"errors"
+	"net/url"
 	"os"
 	"testing"
 	"time"
@@ -43,9 +44,11 @@ func (p *page) manual() {
 	p.goTo("groups")
 	p.document("groups", 560, "billing", "shipping", " more")
 	p.goTo("schemas/orders-value")
-	p.document("schemas", 800, "coupon")
-	p.goTo("topics/orders")
-	p.document("records", 800, "o-1", "PAID")
+	p.document("schemas", 1100, "coupon", "lines added")
+	p.goTo("topics/orders?" + url.Values{
+		"where": {"status = PAID and total > 900"}, "columns": {"status,total,customer.name,items[0].sku"},
+	}.Encode())
+	p.document("records", 640, "o-1", "PAID", "50 shown")
 	p.goTo("")
 	p.document("console", 800, "The cluster is healthy", "Throughput")
 }

@@ -95,5 +95,7 @@ func TestQueueAndTasks(t *testing.T) {
 	p.goTo("groups/app")
 	row("Members", "^counter .* 3 words: 0–2 7: 0–2 – reached ")
 	look("groups/app", "streams")
+	p.goTo("topics/words/settings?action=delete")
+	p.waitFor("the Streams group app uses words: it cannot run without this topic")
 	noProblems(t, b)
 }

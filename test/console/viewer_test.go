@@ -112,7 +112,11 @@ func (m manager) changesNothing(password string) {
 		"/registry/", "/registry/subjects/orders-value/versions")
 	for _, route := range routes {
 		address := "https://" + m.c.Node(1).Admin + names.Replace(route) + "?" + changes[route]
-		r, err := http.NewRequest(http.MethodPost, address, strings.NewReader(`{"value":"a record"}`))
+		content := ""
+		if strings.HasSuffix(route, "/records") || strings.HasSuffix(route, "/registry/") {
+			content = `{"value":"a record"}`
+		}
+		r, err := http.NewRequest(http.MethodPost, address, strings.NewReader(content))
 		if err != nil {
 			m.tb.Fatal(err)
 		}

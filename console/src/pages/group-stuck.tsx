@@ -60,7 +60,7 @@ export function StuckNotice({ group }: { group: GroupDetail }) {
     <div class={`notice task ${stopped ? "warning" : "bad"}`}>
       <p>
         <strong>
-          Partition {p.partition} of {visible(p.topic)} is stuck{stuck.length > 1 && `, and ${count(stuck.length - 1)} more`}.
+          Partition {p.partition} of {visible(p.topic)} {stopped ? "stands still" : "is stuck"}{stuck.length > 1 && `, and ${count(stuck.length - 1)} more`}.
         </strong>{" "}
         Its offset has not moved for {duration(p.still_seconds ?? 0)}. {age >= 0 && `The record that waits is ${duration(age)} old. `}
         {p.waiting_unknown && `The record is not known: ${visible(p.waiting_unknown)}. `}

@@ -133,7 +133,7 @@ export function GroupPage(props: { group: string }) {
       <PageHeading title={visible(props.group)} parent={{ title: "Groups", href: "#/groups" }} actions={actions}>
         {data && <State state={data.state} />}
       </PageHeading>
-      {!deleted && (data ? <Failure error={error} /> : <Pending error={error} />)}
+      {!deleted && (data ? <Failure error={error} /> : <Pending error={error} missing="There is no such group. It may have been deleted." />)}
       {!deleted && data && <Details data={data} reload={reload} />}
     </>
   );

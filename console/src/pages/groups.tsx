@@ -51,7 +51,7 @@ export function GroupsPage() {
       <PageHeading title="Consumer groups" count={rows?.length} noun="group" />
       {data ? <Failure error={error} /> : <Pending error={error} />}
       {data?.error && <p class="failure">{visible(data.error)}</p>}
-      {rows && (
+      {rows && (rows.length > 0 || !data?.error) && (
         <section>
           <Table label="Consumer groups" columns={columns} rows={rows} rowKey={(g) => g.group} firstRows={30} rowLink={(g) => groupLink(g.group)} rowTone={toneOf} search={(g) => g.group} tools={rows.length > 0} empty={<NoGroups />} />
         </section>

@@ -13,8 +13,8 @@ export type Wanted = Record<(typeof searchFields)[number], string>;
 /** Reports whether only some records are wanted. */
 export const selects = (w: Wanted): boolean => !!w.where || oldConditions.some((name) => w[name]);
 
-/** The newest records come first, unless the search begins at a position. */
-export const orderOf = (w: Wanted): string => w.order || (w.from && w.from !== "latest" && !w.before ? "oldest" : "newest");
+/** The newest records come first, unless the search begins at a position. Only this order can have both ends. */
+export const orderOf = (w: Wanted): string => (w.before ? "newest" : w.order || (w.from && w.from !== "latest" ? "oldest" : "newest"));
 
 /** The address has commas between the columns. A name in quotes may have commas, too. */
 export const columnsOf = (w: Wanted): string[] => [...new Set(w.columns.match(/(?:"(?:[^"\\]|\\.)*"|[^,])+/g))];

@@ -23,6 +23,11 @@ function exampleOf(fields: Known[]): string {
   return field ? visible(`${field.name} = ${[...field.values][0]}`) : "status = PAID";
 }
 
+const timeWithoutZone = /"(?:[^"\\]|\\.)*"|'[^']*'|((?:^|[\s(])time\s*[<>=!]+\s*)(["']?)(\d{4}-\d\d-\d\d(?:[ T]\d\d:\d\d(?::\d\d(?:\.\d+)?)?)?)\2(?=[\s)]|$)/g;
+
+/** The list shows times in the user's zone, and the node takes a time without a zone for UTC. Text in quotes stays as it is. */
+const withZones = (where: string) => where.replace(timeWithoutZone, (all, before?: string, _?: string, time?: string) => (time ? before + position(time) : all));
+
 interface SearchProps {
   text: string;
   set: (text: string) => void;
@@ -62,7 +67,7 @@ export function SearchField({ text, set, fields, fault, onSearch }: SearchProps)
   useLayoutEffect(() => void document.getElementById(`${id}-${active}`)?.scrollIntoView({ block: "nearest" }), [active]);
   const example = exampleOf(fields);
   return (
-    <form role="search" class="records-search" onSubmit={(e) => (e.preventDefault(), suggest(), onSearch(input.current?.value.trim() ?? ""))}>
+    <form role="search" class="records-search" onSubmit={(e) => (e.preventDefault(), suggest(), onSearch(withZones(input.current?.value.trim() ?? "")))}>
       <button aria-label="Search">
         <Icon name="search" />
       </button>
@@ -155,10 +160,9 @@ export function Options(props: { wanted: Wanted; partitions: number; view: View;
   const { wanted } = props;
   const [form, setForm] = useState({ ...wanted, from: shownPosition(wanted.from), before: shownPosition(wanted.before) });
   const field = (name: keyof Wanted) => ({ value: form[name], set: (value: string) => setForm({ ...form, [name]: value }) });
-  const newest = orderOf(form) === "newest";
   const submit = (e: Event) => {
     e.preventDefault();
-    const range = { from: position(form.from), before: newest ? position(form.before) : "", order: form.order };
+    const range = { from: position(form.from), before: position(form.before), order: form.before ? "" : form.order };
     props.onSearch({ partition: form.partition, ...range, live: Object.values(range).some(Boolean) ? "" : wanted.live });
   };
   return (
@@ -167,9 +171,9 @@ export function Options(props: { wanted: Wanted; partitions: number; view: View;
         Partition
         <input type="number" min="0" max={props.partitions - 1} placeholder="all" value={form.partition} onInput={(e) => field("partition").set(e.currentTarget.value)} />
       </label>
-      <Choice label="Order" value={`${orderOf(form)} first`} options={["newest first", "oldest first"]} set={(order) => field("order").set(order.replace(" first", ""))} />
+      <Choice label="Order" value={`${orderOf(form)} first`} options={form.before ? ["newest first"] : ["newest first", "oldest first"]} set={(order) => field("order").set(order.replace(" first", ""))} />
       <Field label="From" placeholder="earliest" help="range-help" {...field("from")} />
-      {newest && <Field label="Before" placeholder="latest" help="range-help" {...field("before")} />}
+      <Field label="Before" placeholder="latest" help="range-help" {...field("before")} />
       <PositionHelp id="range-help" field="Positions" />
       <Choice label="Shown as" value={props.view} options={views} set={(view) => filterBy("as", view)} />
       <button class="primary">Show</button>

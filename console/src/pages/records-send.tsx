@@ -28,9 +28,17 @@ export function SendDialog(props: { draft: Draft; onSent: () => void; close: () 
   const running = useRef(false);
   const troubles = useRef<HTMLDivElement>(null);
   const command = useCommand();
-  const { topic, partition } = draft;
+  const [chosePartition, setChosePartition] = useState(false);
+  const { topic } = draft;
   const [key, value] = [useFilled(topic, "key", draft.key), useFilled(topic, "value", draft.value)];
-  const change = (changed: Partial<Draft>) => (setDraft((old) => ({ ...old, ...changed })), setAttempt({}));
+  // Another key belongs to another partition than the original.
+  const sameKey = key.original ? key.text === key.original.texts[key.form] : key.form === "none" || !key.text;
+  const partition = sameKey || chosePartition ? draft.partition : "";
+  const change = (changed: Partial<Draft>) => {
+    if (changed.partition !== undefined) setChosePartition(true);
+    setDraft((old) => ({ ...old, ...changed }));
+    setAttempt({});
+  };
   let [object, fault] = ["", ""];
   try {
     object = objectOf(key, value, draft.headers);
@@ -56,11 +64,11 @@ export function SendDialog(props: { draft: Draft; onSent: () => void; close: () 
   useLayoutEffect(() => void ((attempt.error || attempt.warnings) && troubles.current?.scrollIntoView({ block: "center" })), [attempt]);
   const flags = ["--input", "json", ...(encode ? ["--encode", encode] : []), ...(partition ? ["--partition", partition] : []), ...registryFlags(!!encode)];
   return (
-    <Dialog wide title={`Send a record to ${topic}`} onClose={props.close}>
+    <Dialog wide title={`Send a record to ${topic}`} onClose={props.close} unsaved={draft !== props.draft && !attempt.sent}>
       {(close) => (
         <>
           <div class="record-parts send" onKeyDown={(e) => e.key === "Enter" && (e.ctrlKey || e.metaKey) && send()}>
-            <Target draft={draft} change={change} />
+            <Target draft={{ ...draft, partition }} change={change} />
             <Editor label="Key" part={key} change={(changed) => change({ key: { ...draft.key, ...changed } })} />
             <Editor label="Value" part={value} change={(changed) => change({ value: { ...draft.value, ...changed } })} />
             {value.form === "none" && <p>A record without a value is a tombstone. It deletes its key from a compacted topic.</p>}

@@ -1,5 +1,5 @@
 import { useMemo } from "preact/hooks";
-import { filterBy } from "../address";
+import { openPanel } from "../address";
 import { items } from "../api";
 import { type View, decode, line } from "../bytes";
 import { bytes, count, dateAndClock, visible } from "../format";
@@ -83,7 +83,7 @@ function Row({ topic, record: r, columns, numeric, view, open }: ListProps & { r
     if (e.ctrlKey || e.metaKey || e.shiftKey || (e.target !== link && getSelection()?.toString())) return;
     e.preventDefault();
     link?.focus({ preventScroll: true });
-    filterBy("record", placeOf(r));
+    openPanel("record", placeOf(r));
   };
   const marks = (
     <>

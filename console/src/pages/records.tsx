@@ -38,7 +38,7 @@ export function RecordsView(props: { topic: TopicDetail; about?: (open: OpenReco
   const hasSchemas = loaded.schemas || !!(schemas?.key ?? schemas?.value) || (selects(wanted) && found.scanned === 0);
   const command = useCommand();
   const [fault, faultID] = [faultOf(error), useId()];
-  const begin = (values: Partial<Wanted>) => search({ where: text.trim(), ...values }) || again();
+  const begin = (values: Partial<Wanted>) => search({ where: text.trim(), ...values }) || (setText(wanted.where), again());
   const sent = () => !busy && !wanted.live && (orderOf(wanted) === "newest" ? again() : found.last?.end && loaded.more());
   const draft = copy ?? (sendsNew ? newDraft(topic) : undefined);
   const most = wanted.live ? [] : ["--max", `${Math.max(pageSize, records.length)}`];
@@ -91,7 +91,7 @@ function Nothing({ found: { last, scanned, absent }, wanted, busy }: { found: Fo
   if (!last) return null;
   if (wanted.live) return say("New records appear here.", reason && `So far: ${reason}`);
   if (!last.end || busy) return say("No record is found yet.", reason && `So far: ${reason}`);
-  if (last.errors) return say("No record of the other partitions matches.", reason);
+  if (last.errors) return say("No record was found, but the search is not complete.", reason);
   if (selects(wanted) || wanted.partition || wanted.from || wanted.before) return say("No record matches.", reason);
   return say("This topic has no records.", "Send one, or watch live while a producer writes.");
 }

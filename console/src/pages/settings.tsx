@@ -4,13 +4,16 @@ import { filterBy, useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { bytes, duration, visible } from "../format";
-import { Badge, Check, type Column, Failure, Field, Pending, Section, Table } from "../parts";
+import { Badge, Check, type Column, Failure, Field, Pending, type Risk, Section, Table } from "../parts";
 import type { AlteredGroup, AlteredTopic, Config, ConfigChange, ConfigList, TopicDetail, TopicSetting, TopicSettings } from "../types";
+
+/** A time in milliseconds, without a smaller unit that is zero. */
+export const span = (ms: number) => (ms < 1000 ? `${ms} ms` : duration(ms / 1000).replace(/ 0 \w+$/, ""));
 
 /** The value of a setting. Long numbers are also shown in larger units. */
 function Value(props: { name: string; value: string }) {
   const n = /^\d+$/.test(props.value) ? Number(props.value) : 0;
-  const meaning = n >= 1e15 ? "no limit" : props.name.endsWith(".ms") ? duration(n / 1000).replace(/ 0 \w+$/, "") : props.name.endsWith(".bytes") ? bytes(n) : "";
+  const meaning = n >= 1e15 ? "no limit" : props.name.endsWith(".ms") ? span(n) : props.name.endsWith(".bytes") ? bytes(n) : "";
   return (
     <span>
       {visible(props.value) || "(empty)"} {meaning !== "" && n >= 10_000 && <span class="quiet unit">({meaning})</span>}
@@ -100,9 +103,9 @@ interface Props {
 export function SettingsView(props: { topic: TopicDetail; onDone: () => void }) {
   const { topic, configs, config_error } = props.topic;
   const { data, error } = useTopicSettings();
+  if (config_error) return <p class="failure">{config_error.includes("TOPIC_AUTHORIZATION_FAILED") ? "To see the settings, you need the operation DescribeConfigs on the topic." : visible(config_error)}</p>;
   return (
     <>
-      {config_error && <p class="failure">{visible(config_error)}</p>}
       <Failure error={error} />
       <Settings owner={{ kind: "topic", name: topic }} configs={items(configs)} known={items(data?.settings)} onDone={props.onDone} />
     </>
@@ -152,7 +155,15 @@ function ChangeDialog(props: Props & { config: Config }) {
       text={resets ? `The ${owner.kind} then has no value of its own. It follows the default, also when that changes.` : ofTopic ? "The new value holds at once, for all partitions of the topic." : "The new value holds for all members of the group."}
       path={ofTopic ? withQuery(`/v1/topics/${encodeURIComponent(owner.name)}/settings`, query) : withQuery("/v1/groups/settings", { group: owner.name, ...query })}
       command={command([owner.kind, "alter"], [owner.name], resets ? ["--delete-config", name] : ["--config", `${name}=${value}`])}
-      preview={(plan) => <Table label="New values" columns={changeColumns} rows={plan.configs} rowKey={(c) => c.name} empty="Nothing changes." />}
+      risk={name === "retention.ms" && !resets ? forgottenUnit(value.trim()) : undefined}
+      preview={(plan) => (
+        <>
+          <Table label="New values" columns={changeColumns} rows={plan.configs} rowKey={(c) => c.name} empty="Nothing changes." />
+          {items(plan.configs).map((c) => (
+            <Loss key={c.name} change={c} />
+          ))}
+        </>
+      )}
       done={resets ? "The setting has its default." : "The setting is changed."}
       onDone={props.onDone}
       close={() => filterBy("setting", "")}
@@ -163,6 +174,21 @@ function ChangeDialog(props: Props & { config: Config }) {
       </div>
       <Meaning id="setting-help" name={name} doc={config.doc} />
     </Question>
+  );
+}
+
+/** A small number without a unit often means days or hours. */
+const forgottenUnit = (value: string): Risk | undefined =>
+  /^\d{1,4}$/.test(value) ? { text: `A number without a unit counts milliseconds. For days, write ${value}d.`, consent: "Remove nearly all records" } : undefined;
+
+/** Warns of a lower limit of retention. -1 is no limit. */
+function Loss({ change: { name, before, after } }: { change: ConfigChange }) {
+  const [old, now] = [Number(before), Number(after)];
+  if (!/^retention\.(ms|bytes)$/.test(name) || now < 0 || (old >= 0 && now >= old)) return null;
+  return (
+    <p class="failure doubt" role="alert">
+      {name === "retention.ms" ? `Records that are older than ${span(now)} will be removed` : `The oldest records will be removed until each partition has about ${bytes(now)}`}, unless the topic is only compacted.
+    </p>
   );
 }
 

@@ -63,6 +63,7 @@ export function RegisterDialog(props: Props & { latest?: Version }) {
   return (
     <Question<Verdict>
       wide
+      unsaved={text !== first}
       label="Register"
       disabled={!subject || !text.trim() || wrongImport !== undefined}
       title={latest ? `Register a new version of ${visible(subject)}` : props.subject ? `Register ${visible(subject)}` : "Register a schema"}

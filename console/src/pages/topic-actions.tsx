@@ -161,9 +161,16 @@ function DeleteDialog({ topic, close }: { topic: string; close: () => void }) {
       path={topicPath(topic, "delete")}
       command={command(["topic", "delete"], [topic])}
       preview={(t) => (
-        <p>
-          The topic has {counted(t.partitions, "partition")}. Records: {t.records === undefined || t.records < 0 ? "unknown" : count(t.records)}. Size: {wholeSize(t)}.
-        </p>
+        <>
+          <p>
+            The topic has {counted(t.partitions, "partition")}. Records: {t.records === undefined || t.records < 0 ? "unknown" : count(t.records)}. Size: {wholeSize(t)}.
+          </p>
+          {items(t.streams_warnings).map((text) => (
+            <p key={text} class="failure doubt" role="alert">
+              Warning: {visible(text)}.
+            </p>
+          ))}
+        </>
       )}
       confirm={topic}
       done={(t) => `The topic is deleted.${t.warning ? ` Warning: ${visible(t.warning)}.` : ""}`}

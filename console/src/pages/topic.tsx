@@ -1,14 +1,14 @@
 import { groupLink, subjectLink, topicLink } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
-import { count, visible, wholeBytes, wholeSize } from "../format";
+import { bytes, count, counted, visible, wholeBytes, wholeSize } from "../format";
 import { Badge, type Column, Command, Empty, Failure, PageHeading, Pending, Section, Table, Tabs } from "../parts";
 import type { Group, GroupList, Partition, TopicDetail, TopicSchemas } from "../types";
 import { State } from "./group";
 import { GroupAtRecord, StuckBadge } from "./group-stuck";
 import { MirrorNote } from "./mirror-parts";
 import { RecordsView } from "./records";
-import { SettingsView } from "./settings";
+import { SettingsView, span } from "./settings";
 import { TakeSnapshots } from "./snapshots";
 import { Fields, formats } from "./subject-parts";
 import { AddPartitions, Removals } from "./topic-actions";
@@ -48,10 +48,12 @@ export function TopicPage({ topic, view }: { topic: string; view: string }) {
   const tabs = views.map(([name, title]) => ({ title, href: topicLink(topic) + (name && `/${name}`), current: view === name }));
   return (
     <>
-      <PageHeading title={visible(topic)} parent={{ title: "Topics", href: "#/topics" }} />
+      <PageHeading title={visible(topic)} parent={{ title: "Topics", href: "#/topics" }}>
+        {data && <Facts topic={data} />}
+      </PageHeading>
       {items(data?.configs).some((c) => c.name === "mirror.source") && <MirrorNote topic={topic} />}
       <Tabs label="Views of the topic" tabs={tabs} />
-      {data ? <Failure error={error} /> : <Pending error={error} />}
+      {data ? <Failure error={error} /> : <Pending error={error} missing="There is no such topic. It may have been deleted." />}
       {data && view === "" && <RecordsView topic={data} about={(r) => <GroupAtRecord topic={r.topic} partition={r.partition} offset={r.offset} />} />}
       {data && view === "groups" && <Groups topic={topic} />}
       {data && view === "schemas" && <Schemas topic={topic} />}
@@ -61,6 +63,20 @@ export function TopicPage({ topic, view }: { topic: string; view: string }) {
       {data && view === "settings" && !data.internal && <Removals topic={data} onDone={reload} />}
     </>
   );
+}
+
+/** The size of a topic, and how long it keeps its records. It leaves out what is not known. */
+function Facts({ topic }: { topic: TopicDetail }) {
+  const partitions = items(topic.partitions);
+  const setting = (name: string) => items(topic.configs).find((c) => c.name === name)?.value ?? "";
+  const [policy, kept] = [setting("cleanup.policy"), Number(setting("retention.ms"))];
+  const facts = [
+    counted(partitions.length, "partition"),
+    partitions.every((p) => wholeBytes(p) >= 0) && bytes(partitions.reduce((sum, p) => sum + wholeBytes(p), 0)),
+    policy.includes("compact") && "compacted",
+    policy.includes("delete") && kept >= 0 && `retention ${span(kept)}`,
+  ];
+  return <span class="topic-facts quiet">{facts.filter(Boolean).join(" · ")}</span>;
 }
 
 function Partitions({ topic, onDone }: { topic: TopicDetail; onDone: () => void }) {

@@ -46,7 +46,7 @@ function Rate({ rates = [] }: { rates?: Values }) {
   return (
     <span class={last ? "trend" : "trend quiet"}>
       <Spark values={rates.length === 1 ? [last, last] : rates} tone={rates.some(Boolean) ? undefined : "plain"} />
-      {last === null ? "–" : last === 0 ? "idle" : `${brief(last)}/s`}
+      {last === null ? "–" : last === 0 ? "idle" : `${brief(Math.max(0.1, Math.round(10 * last) / 10))}/s`}
     </span>
   );
 }
@@ -55,9 +55,11 @@ const Name = ({ topic: t }: { topic: Topic }) => (
   <>
     <a href={topicLink(t.topic)}>{visible(t.topic)}</a> {t.internal && <Badge tone="plain">internal</Badge>}
     {t.error && <div class="quiet">{visible(t.error)}</div>}
-    {!!t.silent_partitions && <Badge tone="warning">without {counted(t.silent_partitions, "partition")} that does not answer</Badge>}
+    {!!t.silent_partitions && <Badge tone="warning">no answer from {counted(t.silent_partitions, "partition")}</Badge>}
   </>
 );
+
+const silent = (t: Topic) => t.silent_partitions === t.partitions;
 
 function columnsOf(activity: Map<string, Activity>, newest: Map<string, Newest | undefined>): Column<Topic>[] {
   const subject = (t: Topic) => [`${t.topic}-value`, `${t.topic}-key`].find((name) => newest.has(name));
@@ -70,12 +72,12 @@ function columnsOf(activity: Map<string, Activity>, newest: Map<string, Newest |
     );
   return [
     { title: "Topic", cell: (t) => <Name topic={t} />, order: (t) => t.topic, width: "name" },
-    { title: "New records", cell: (t) => <Rate rates={activity.get(t.id)?.rates} />, order: (t) => -(activity.get(t.id)?.rates.at(-1) ?? 0) },
+    { title: "New records", cell: (t) => <Rate rates={activity.get(t.id)?.rates} />, order: (t) => -(activity.get(t.id)?.rates.at(-1) ?? 0), minor: true },
     { title: "Schema", cell: (t) => schema(subject(t)), order: (t) => (subject(t) ? 0 : 1) },
     { title: "Partitions", cell: (t) => count(t.partitions), order: (t) => t.partitions, number: true, minor: true },
     { title: "Replicas", cell: (t) => count(t.replication_factor), order: (t) => t.replication_factor, number: true, minor: true },
-    { title: "Records", cell: (t) => ((t.records ?? -1) < 0 ? "unknown" : count(t.records ?? 0)), order: (t) => t.records ?? -1, number: true, minor: true },
-    { title: "Size", cell: wholeSize, order: wholeBytes, number: true, minor: true },
+    { title: "Records", cell: (t) => (silent(t) || (t.records ?? -1) < 0 ? "unknown" : count(t.records ?? 0)), order: (t) => t.records ?? -1, number: true },
+    { title: "Size", cell: (t) => (silent(t) ? "unknown" : wholeSize(t)), order: wholeBytes, number: true },
   ];
 }
 

@@ -61,6 +61,8 @@ func addPartitions(c *operate.Cluster, r *http.Request) (any, error) {
 type DeletedTopic struct {
 	operate.Topic
 	DryRun bool `json:"dry_run"`
+	// Streams has a sentence for each Streams group that uses the topic. Only a dry run looks for them.
+	Streams []string `json:"streams_warnings,omitempty"`
 	// Warning names a gap in the backup of the topic.
 	Warning string `json:"warning,omitempty"`
 }
@@ -76,6 +78,7 @@ func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	}
 	answer := DeletedTopic{Topic: topics[0].Row, DryRun: dry}
 	if dry {
+		answer.Streams = operate.StreamsWarnings(r.Context(), c, true, r.PathValue("topic"))
 		return answer, c.CheckDelete(r.Context(), r.PathValue("topic"))
 	}
 	done, err := c.DeleteTopics(r.Context(), topics...)

@@ -64,6 +64,11 @@ func TestSchemas(t *testing.T) {
 	term.run(pipeline, 0, "is compatible with orders-value", "the schema exists as orders-value version 1")
 	term.run(`sed -i 's/}]/},{"name":"note","type":"string"}]/' order.avsc`+"\n"+pipeline, 1, "note", "does not accept")
 	term.run(`sed -i 's/"string"/&,"default":""/' order.avsc`+"\n"+pipeline, 0, "registered orders-value version 2")
+	const edit = `sed 's/"id":42/&,"note":"a"/' order.json |
+		chronik produce orders --input json --encode value --dry-run`
+	term.run(edit, 1, "keeps the schema of its original", "--value-version latest")
+	term.run(edit+" --value-version latest", 0, "checked 1 record")
+	term.run(edit+" --value-version newest", 2, "want a number from 1, or latest")
 	term.run(`echo 'syntax = "proto3"; message Money { int64 cents = 1; }' >money.proto
 		chronik schema register money money.proto
 		echo 'syntax = "proto3"; import "m.proto"; message Bill { Money sum = 1; }' |
@@ -90,6 +95,11 @@ func TestSchemas(t *testing.T) {
 	term.run(register+" --client billing.properties", 1, "acl add --user billing --topic counts --operation Write")
 	term.run("chronik acl add --user billing --topic counts --operation Write\n"+register+
 		" --client billing.properties", 0, "with the id 5") // the old registry has used the id 4
+	const dryRun = "echo 1 | chronik produce counts --dry-run --encode value --client "
+	term.run(dryRun+"billing.properties\nchronik topic create counts\n"+dryRun+"billing.properties", 0, "checked 1")
+	term.run("echo 1 | chronik produce counts --dry-run --client reader.properties", 1, "--produce counts")
+	term.run("chronik acl add --user reader --topic counts --operation Read\n"+dryRun+"reader.properties", 1,
+		"the user may not write to topic counts")
 }
 
 // checkEncoding sends JSON to the topic orders, which has the schema and the three records of the manual.

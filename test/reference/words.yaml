@@ -299,7 +299,8 @@ sections:
         summary: Send a record
         description: >-
           The body has at most 4 MiB. An unknown field or parameter is an error. JSON that does not fit its schema
-          sends nothing, and the error names the field.
+          sends nothing, and the error names the field. The form differs from that of `GET`: here `key` and `value` are
+          text, and there they are base64, which belongs in `key_base64` and `value_base64`.
         right: Write on the topic. A schema of another topic needs Describe on that one.
         body: operate.givenRecord
         parameters:

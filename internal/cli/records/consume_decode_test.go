@@ -29,7 +29,13 @@ func startRegistry(t *testing.T) *httptest.Server {
 			`{"domainRules":[{"name":"hide","type":"ENCRYPT","mode":"WRITEREAD"}]}}`,
 		"/subjects/ruled/versions/latest": `{"id":5,"version":1,"schema":"\"int\"","ruleSet":` +
 			`{"domainRules":[{"name":"positive","type":"CEL","mode":"WRITE"}]}}`,
+		"/schemas/ids/3/versions": `[{"subject":"o-value","version":1}]`,
+		"/schemas/ids/4/versions": `[{"subject":"o-value","version":1}]`,
+		"/schemas/ids/5/versions": `[{"subject":"ruled","version":1}]`,
+		"/schemas/ids/9/versions": `[{"subject":"other","version":1},{"subject":"o-value","version":1}]`,
+
 		"/schemas/ids/3": `{"schemaType":"PROTOBUF","schema":"message A {} message B { optional int32 n = 1; }"}`,
+		"/schemas/ids/5": `{"schema":"\"int\""}`,
 		"/schemas/ids/4": `{"schema":"[\"int\",\"long\"]"}`,
 		"/schemas/ids/7": `{"schema":"\"int\""}`,
 		"/schemas/ids/9": `{"schema":"{\"type\":\"record\",\"name\":\"R\",\"fields\":` +

@@ -65,7 +65,7 @@ transaction stops the command.
 
 With --encode value, each value is JSON, and is sent as Avro, Protobuf or JSON Schema with the newest version of the
 subject TOPIC-value. --encode key,value does the same for the keys. With --input json, the JSON is in value_decoded, so
-the output of 'chronik consume --decode --json' can be edited and sent again. It keeps its schema then.
+the output of 'chronik consume --decode --json' can be edited and sent again. It keeps its schema and its time.
 
 A file is checked first, and nothing is sent if a record of it does not fit. A pipe is sent as it comes, and the command
 stops before the first record that does not fit.
@@ -105,7 +105,8 @@ Ctrl-C or an error aborts the transaction of --transactional-id.`,
 		"stop at a line without the key separator; otherwise its record has no key, and a warning follows at the end")
 	f.fields.register(c)
 	f.encode.register(c)
-	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "check the input and its schemas, and send nothing")
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false,
+		"check the input, its schemas and the right to write, and send nothing")
 	c.Flags().StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
 	c.Flags().StringVar(&f.encoding, "encoding", "auto",
 		"encoding of the input: "+strings.Join(textfile.Encodings(), ", "))

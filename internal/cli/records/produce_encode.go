@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/textfile"
+	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/server/operate"
@@ -18,8 +19,9 @@ import (
 
 // encodeFlags are the flags of produce that choose schemas.
 type encodeFlags struct {
-	parts   string
-	choices [2]schemaclient.Choice
+	parts    string
+	choices  [2]schemaclient.Choice
+	versions [2]string
 }
 
 // encodedParts has the order of operate.Encoding.
@@ -32,8 +34,8 @@ func (f *encodeFlags) register(c *cobra.Command) {
 		choice := &f.choices[i]
 		c.Flags().StringVar(&choice.Subject, part+"-subject", "",
 			fmt.Sprintf("the subject for the %[1]ss (default: TOPIC-%[1]s)", part))
-		c.Flags().Int32Var(&choice.Version, part+"-version", 0,
-			fmt.Sprintf("the version of the subject for the %ss (default: the newest)", part))
+		c.Flags().StringVar(&f.versions[i], part+"-version", "", fmt.Sprintf(
+			"the version of the subject for the %ss, or latest (default: that of the original, or latest)", part))
 		c.Flags().Int32Var(&choice.ID, part+"-schema-id", 0,
 			fmt.Sprintf("the id of the schema for the %ss, instead of a version", part))
 		c.Flags().StringVar(&choice.Message, part+"-message", "",
@@ -49,13 +51,19 @@ func (f *encodeFlags) encoding(c *cobra.Command, hasKeys bool) (operate.Encoding
 	}
 	for i, part := range encodedParts {
 		given := func(name string) bool { return c.Flags().Changed(part + "-" + name) }
-		switch choice := &f.choices[i]; {
+		choice := &f.choices[i]
+		if given("version") {
+			if choice.Version, err = schema.ParseVersion(f.versions[i]); err != nil {
+				return e, err
+			}
+		}
+		switch {
 		case e[i] == nil && slices.ContainsFunc([]string{"subject", "version", "schema-id", "message"}, given):
 			return e, ui.Usagef("the flags for the schema of the %[1]ss need --encode %[1]s", part)
 		case given("version") && given("schema-id"):
 			return e, ui.Usagef("--%[1]s-version and --%[1]s-schema-id exclude each other", part)
-		case given("version") && choice.Version < 1, given("schema-id") && choice.ID < 1:
-			return e, ui.Usagef("--%[1]s-version and --%[1]s-schema-id must be 1 or higher", part)
+		case given("schema-id") && choice.ID < 1:
+			return e, ui.Usagef("--%s-schema-id must be 1 or higher", part)
 		case e[i] != nil && part == "key" && !hasKeys:
 			return e, ui.Usagef("--encode key needs --key-separator or --input json")
 		case e[i] != nil:
@@ -71,6 +79,11 @@ var uncheckedTopic = receiver{partitions: math.MaxInt32, limit: maxBuffered}
 // checkFirst reads the input of a dry run, and a file that is to be encoded, without sending a record. It then goes
 // back to the beginning of the file.
 func (f *produceFlags) checkFirst(c *cobra.Command, in io.Reader, p *producing) error {
+	if f.dryRun {
+		if err := f.checkRight(c.Context(), p.topic); err != nil {
+			return err
+		}
+	}
 	if f.fields.encodes() && !f.fields.isJSON() {
 		if err := p.schemas.CheckChoices(c.Context()); err != nil {
 			return err

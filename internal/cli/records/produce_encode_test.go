@@ -2,9 +2,11 @@ package records
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/server/operate"
 )
@@ -52,6 +54,10 @@ func TestEncodedObjects(t *testing.T) {
 		`{"value":"1","value_subject":"ruled"}`:                 "does not execute the rules of ruled version 1: positive",
 		`{"value":"1","value_subject":"secret"}`:                "error: secret version 1 has a rule that encrypts data",
 		`{` + long + `,"value_decoded":{"n":9007199254740992}}`: "error: value_decoded.n has lost digits",
+		`{"value_base64":"AAAAAAVU"}`:                           "schema 5, which the subject o-value lacks",
+		`{"value_base64":"AAAAAAVU","value_decoded":1}`:         "With --encode value and --value-subject o-value,",
+		`{` + long + `,"value_decoded":{"m":1}}`:                "of its original, and --value-version latest",
+		`{"value_decoded":{"n":1},"value_schema_id":3}`:         "the first message, A, and --value-message NAME",
 		`{"value":"4 2"}`:                                       "error: the value is not JSON: line 1, column 3",
 		`{"value":"1","value_version":3}`:                       "error: the registry has no o-value version 3",
 		`{"value":"1","value_schema_id":0}`:                     "error: value_version and value_schema_id must be 1",
@@ -69,5 +75,24 @@ func TestEncodedObjects(t *testing.T) {
 	foreign := `{"value_base64":"AAAAAGNU","value_schema_id":99,"value_decoded":42}`
 	if got := outcome(foreign, schemaclient.Choice{Subject: "o-value"}); got != "000000000754" {
 		t.Errorf("with a subject: %s", got)
+	}
+}
+
+// TestEncodeNamesTheEncoding: the error for JSON that is not UTF-8 names the flag that converts it.
+func TestEncodeNamesTheEncoding(t *testing.T) {
+	registry := registryAt(startRegistry(t).URL)
+	defer registry.Close()
+	for in, want := range map[string]string{
+		"\"Z\xfcrich\"": "--encoding windows-1252", "{\x00}\x00": "--encoding utf-16le", "\x00{\x00}": "utf-16be",
+	} {
+		for _, separator := range []string{"", ";"} {
+			schemas := operate.NewSchemaCheck("o", registry, nil)
+			schemas.Encoding = operate.Encoding{nil, {}}
+			f := produceFlags{keySeparator: separator, fields: fieldFlags{partition: -1, encoding: schemas.Encoding}}
+			p := f.reader("o", &uncheckedTopic, schemas, newWarnings(io.Discard))
+			if err := p.produceLines(t.Context(), nil, strings.NewReader(in)); !strings.Contains(hint.Of(err), want) {
+				t.Errorf("%q with the separator %q: %v; %s", in, separator, err, hint.Of(err))
+			}
+		}
 	}
 }

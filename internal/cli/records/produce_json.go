@@ -64,7 +64,8 @@ func (p *producing) readObjects(in io.Reader, chunks chan<- chunk, done <-chan s
 			ch.first, ch.lines = r.lineAt(dec.InputOffset()-int64(len(object))), [][]byte{object}
 			r.begin = dec.InputOffset()
 		} else if !errors.Is(err, io.EOF) {
-			ch.err = p.objectError(r, r.begin+blanks(dec.Buffered()), err)
+			rest, _ := io.ReadAll(dec.Buffered()) // it reads from memory
+			ch.err = p.objectError(r, rest, err)
 		}
 		select {
 		case chunks <- ch:
@@ -77,20 +78,18 @@ func (p *producing) readObjects(in io.Reader, chunks chan<- chunk, done <-chan s
 	}
 }
 
-// blanks returns the number of bytes before the next object.
-func blanks(in io.Reader) int64 {
-	text, _ := io.ReadAll(in) // it reads from memory
-	return int64(len(text) - len(bytes.TrimLeft(text, " \t\r\n")))
-}
-
-// objectError describes an error in the text of the object that begins at an offset.
-func (p *producing) objectError(r *objectReader, at int64, err error) error {
+// objectError describes an error in the text of an object. rest has what was read after the object before it.
+func (p *producing) objectError(r *objectReader, rest []byte, err error) error {
+	at := r.begin + int64(len(rest)-len(bytes.TrimLeft(rest, " \t\r\n")))
 	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) {
 		at = max(at, syntax.Offset-1)
 	}
 	advice := "'chronik consume --json' prints the right form; without --input json, each line is a value"
 	if p.readsValues() && !p.fields.isJSON() {
 		advice = "with --encode, each value is JSON, so a text needs quotes"
+	}
+	if bytes.IndexByte(rest, 0) >= 0 {
+		advice = operate.EncodingHint(rest)
 	}
 	if errors.Is(err, errTooLong) {
 		err = fmt.Errorf("the object is longer than a record that topic %s takes", p.topic)

@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -40,7 +41,7 @@ func (f *produceFlags) prepare(ctx context.Context, topic string) (*receiver, er
 	defer cancel()
 	may := connect.RightsOn(ctx, cl, topic)
 	if !may.Has(kmsg.ACLOperationWrite) {
-		return nil, fmt.Errorf("the user may not write to topic %s: %w", topic, kerr.TopicAuthorizationFailed)
+		return nil, mayNotWrite(topic)
 	}
 	// as usual for producers; a refused request would appear in the node's audit log
 	if !may.Has(kmsg.ACLOperationDescribeConfigs) {
@@ -58,6 +59,31 @@ func (f *produceFlags) prepare(ctx context.Context, topic string) (*receiver, er
 	}
 	r.read(settings)
 	return r, nil
+}
+
+func mayNotWrite(topic string) error {
+	return fmt.Errorf("the user may not write to topic %s: %w", topic, kerr.TopicAuthorizationFailed)
+}
+
+// checkRight checks that the user may write to the topic, and does not create it. If the topic does not exist, a node
+// only says whether the user may see it.
+func (f *produceFlags) checkRight(ctx context.Context, topic string) error {
+	cl, err := f.b.Client(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
+	defer cancel()
+	resp, err := connect.MetadataRequest(topic).RequestWith(ctx, cl)
+	if err != nil {
+		return fmt.Errorf("topic %s: %w", topic, err)
+	}
+	if errors.Is(connect.TopicError(resp), kerr.TopicAuthorizationFailed) ||
+		!connect.RightsOn(ctx, cl, topic).Has(kmsg.ACLOperationWrite) {
+		return mayNotWrite(topic)
+	}
+	return nil
 }
 
 // read takes the limits from the settings of the topic.

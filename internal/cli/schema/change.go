@@ -30,7 +30,7 @@ func newDelete(f *RegistryFlags) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			p := schemaclient.Place{Subject: args[0]}
 			if c.Flags().Changed("version") {
-				if p.Version, err = parseVersion(version); err != nil {
+				if p.Version, err = ParseVersion(version); err != nil {
 					return err
 				}
 			}

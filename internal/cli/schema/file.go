@@ -125,7 +125,7 @@ func acceptsAll(text string) bool {
 func ParsePlace(text string) (schemaclient.Place, error) {
 	if at := strings.LastIndexByte(text, ':'); at >= 0 {
 		if last := text[at+1:]; last == "latest" || strings.Trim(last, "-0123456789") == "" {
-			version, err := parseVersion(last)
+			version, err := ParseVersion(last)
 			return schemaclient.Place{Subject: text[:at], Version: version}, err
 		}
 	}

@@ -47,8 +47,8 @@ func newList(f *RegistryFlags) *cobra.Command {
 	return c
 }
 
-// parseVersion reads the number of a version, or the word latest.
-func parseVersion(text string) (int32, error) {
+// ParseVersion reads the number of a version, or the word latest.
+func ParseVersion(text string) (int32, error) {
 	if text == "latest" {
 		return schemaclient.Latest, nil
 	}
@@ -81,7 +81,7 @@ func newShow(f *RegistryFlags) *cobra.Command {
 		Long:    "Show a schema with its references. A number is the id of a schema, unless `--version` is given.",
 		PreRunE: checkSubject,
 		RunE: func(c *cobra.Command, args []string) error {
-			v, err := parseVersion(version)
+			v, err := ParseVersion(version)
 			if err != nil {
 				return err
 			}

@@ -19,7 +19,7 @@ import (
 type Choice struct {
 	// Subject gives its context to an ID.
 	Subject string
-	// Version is 0 for the newest one.
+	// Version is 0 or Latest for the newest one.
 	Version int32
 	ID      int32
 	// Message is a name of a Protobuf message, or empty for the default.
@@ -31,7 +31,7 @@ func (c Choice) String() string {
 	switch {
 	case c.ID != 0:
 		return fmt.Sprintf("schema %d", c.ID)
-	case c.Version != 0:
+	case c.Version > 0:
 		return Place{c.Subject, c.Version}.String()
 	}
 	return "subject " + Printable(c.Subject)
@@ -211,6 +211,16 @@ type Edit struct {
 	MayBeRounded bool
 }
 
+// MisfitError means that JSON does not fit its schema.
+type MisfitError struct {
+	error
+	// DefaultMessage is the Protobuf message, if nothing has chosen it and the schema has others.
+	DefaultMessage string
+}
+
+// Unwrap returns the cause.
+func (e MisfitError) Unwrap() error { return e.error }
+
 // Encode returns a key or value with the id of its schema. JSON that was not changed gives the bytes of its original.
 func (e *Encoder) Encode(ctx context.Context, c Choice, edit Edit) (value []byte, warnings []string, err error) {
 	s, err := e.find(ctx, c)
@@ -225,6 +235,7 @@ func (e *Encoder) Encode(ctx context.Context, c Choice, edit Edit) (value []byte
 	if opt.Message == "" && s.Format() == schema.Protobuf {
 		opt.Message = old.message
 	}
+	isDefault := opt.Message == ""
 	if opt.Message, err = s.message(opt.Message, nil); err != nil {
 		return nil, nil, err
 	}
@@ -245,8 +256,13 @@ func (e *Encoder) Encode(ctx context.Context, c Choice, edit Edit) (value []byte
 			strings.TrimPrefix(err.Error(), "invalid JSON in "))
 	}
 	if err != nil {
-		return nil, nil, api.Errorf(api.ErrInput, "the %s does not fit %s: %s", edit.Name, s.name,
-			Printable(err.Error()))
+		misfit := MisfitError{
+			error: api.Errorf(api.ErrInput, "the %s does not fit %s: %s", edit.Name, s.name, Printable(err.Error())),
+		}
+		if p, ok := s.parsed.(schema.Proto); ok && isDefault && len(p.Messages()) > 1 {
+			misfit.DefaultMessage = opt.Message
+		}
+		return nil, nil, misfit
 	}
 	if len(s.rules) > 0 {
 		warnings = append(warnings, fmt.Sprintf("Chronik does not execute the rules of %s: %s", s.name,

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/textfile"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/server/operate"
 )
@@ -21,7 +22,7 @@ const maxRecordBody = 4 << 20
 func (s *Server) sendRoutes() []route {
 	return []route{
 		{"POST /v1/topics/{topic}/records", anyUser, withRecordBody(s.operate(s.send))},
-		{"POST /v1/topics/{topic}/records/again", anyUser, s.operate(sendAgain)},
+		{"POST /v1/topics/{topic}/records/again", anyUser, s.operate(s.sendAgain)},
 		{"GET /v1/topics/{topic}/schemas", anyUser, s.operate(s.topicSchemas)},
 		{"GET /v1/subjects/{subject}/versions/{version}/fields", anyUser, s.operate(s.schemaFields)},
 	}
@@ -53,13 +54,19 @@ func sendingOf(r *http.Request, further ...string) (operate.Sending, error) {
 	return to, errors.Join(err1, err2, err3)
 }
 
+func (s *Server) schemaCheck(r *http.Request, topic string) *operate.SchemaCheck {
+	check := operate.NewSchemaCheck(topic, s.registryOf(userOf(r.Context())), nil)
+	check.InBody = true
+	return check
+}
+
 func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
 	to, err1 := sendingOf(r, "encode")
 	encoding, err2 := operate.EncodingOf(r.URL.Query().Get("encode"))
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}
-	body, err := io.ReadAll(r.Body)
+	body, err := io.ReadAll(textfile.NewReader(r.Body, textfile.Auto))
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return nil, wrong("the record has more than %d MiB as JSON: 'chronik produce' can send it", maxRecordBody>>20)
 	}
@@ -74,8 +81,8 @@ func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
 		return nil, api.Errorf(api.ErrConflict, "the record belongs to %s: uncommitted=true sends it anyway",
 			given.Transaction.Describe())
 	}
-	check := operate.NewSchemaCheck(to.Topic, s.registryOf(userOf(r.Context())), nil)
-	check.Encoding, check.Option = encoding, "encode="
+	check := s.schemaCheck(r, to.Topic)
+	check.Encoding = encoding
 	if err := check.Check(r.Context(), given); err != nil {
 		return nil, err
 	}
@@ -88,7 +95,7 @@ func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
 	return sent, nil
 }
 
-func sendAgain(c *operate.Cluster, r *http.Request) (any, error) {
+func (s *Server) sendAgain(c *operate.Cluster, r *http.Request) (any, error) {
 	to, err1 := sendingOf(r, "offset", "to")
 	offset, err2 := intParam(r, "offset", -1, 0, maxInt64)
 	if err := errors.Join(err1, err2); err != nil {
@@ -98,6 +105,7 @@ func sendAgain(c *operate.Cluster, r *http.Request) (any, error) {
 		return nil, wrong("partition and offset are needed")
 	}
 	to.CopyTo = r.URL.Query().Get("to")
+	to.Schemas = s.schemaCheck(r, to.CopyTo)
 	return c.SendAgain(r.Context(), to, offset)
 }
 

@@ -277,8 +277,11 @@ func (c *trio) recordsWithReadOnly() {
 		c.t.Fatalf("%+v", got)
 	}
 	path := fmt.Sprintf("/v1/topics/t/records/again?partition=%d&offset=%d", got[0].Partition, got[0].Offset)
-	if code, body := c.ask(2, "POST", path, &text); code != http.StatusForbidden || !strings.Contains(body, "Write") {
-		c.t.Errorf("sending again: %d %s", code, body)
+	for _, path := range []string{path, path + "&dry_run=true"} {
+		code, body := c.ask(2, "POST", path, &text)
+		if code != http.StatusForbidden || !strings.Contains(body, "Write") {
+			c.t.Errorf("%s: %d %s", path, code, body)
+		}
 	}
 }
 
@@ -570,6 +573,10 @@ func viewSending(v viewer) {
 		{"&encode=value", `{"value_decoded":{"n":"x"}}`, http.StatusBadRequest, "n: want a whole number"},
 		{"&encode=key", `{"key":"1","value":null}`, http.StatusNotFound, "no subject sending-key"},
 		{"&encode=values", `{"value":"1"}`, http.StatusBadRequest, "want key, value or key,value"},
+		{"", `{"value_base64":"AAAAAAE="}`, http.StatusOK, "schema 1, which the subject sending-value lacks"},
+		{"", "\ufeff" + `{"value":null}`, http.StatusOK, `true}`},
+		{"", `{"time":"2026-01-01T00:00:00Z","value":"YQ==","value_bytes":1}`, http.StatusBadRequest, "in base64"},
+		{"&encode=value", `{` + stored + `,"value_decoded":{}}`, http.StatusBadRequest, `"value_subject":"sending-`},
 		{"&key=a", `{"value":"a"}`, http.StatusBadRequest, `"key" is not known`},
 	} {
 		code, text := v.post("/records?dry_run=true"+c.query, c.body)
@@ -595,6 +602,14 @@ func sendExample(v viewer, id []byte) {
 	}
 	var sent operate.Sent
 	v.must(1, "POST", "/v1/topics/sending/records/again?partition=0&offset=0&to=searches", &sent)
+	if len(sent.Warnings) != 1 || !strings.Contains(sent.Warnings[0], "the subject searches-value lacks") {
+		v.t.Errorf("a copy to a topic with another schema: %+v", sent)
+	}
+	var plain operate.Sent
+	v.must(1, "POST", "/v1/topics/sending/records/again?partition=0&offset=0&to=markers", &plain)
+	if plain.Warnings != nil {
+		v.t.Errorf("a copy to a topic without a subject: %+v", plain)
+	}
 	v.topic = "searches"
 	got := v.list(fmt.Sprint("partition=0&from=", sent.Offset)).Records
 	if sent.Topic != v.topic || len(got) != 1 || string(got[0].Value) != string(append(id, 2)) {

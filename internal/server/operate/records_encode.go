@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -99,6 +101,7 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Given, part int, b *[]byte)
 		if choice := c.choice(part, given, *b); choice.ID != id || choice.Message != "" {
 			g.warn("the %[1]s is encoded already, and keeps its schema. Only %[1]s_decoded can get another one", name)
 		}
+		c.checkID(ctx, g, part, *b)
 		return nil
 	default:
 		edit.JSON, edit.Original = *b, nil
@@ -107,9 +110,49 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Given, part int, b *[]byte)
 		return api.Errorf(api.ErrInput, "the header %s names a schema, and the %s gets the id of its schema in front "+
 			"of its data: remove the header", idHeaders[part], name)
 	}
-	encoded, warnings, err := c.encoder.Encode(ctx, c.choice(part, given, edit.Original), edit)
+	choice := c.choice(part, given, edit.Original)
+	keepsID := choice.ID != 0 && c.Encoding[part].ID == 0
+	encoded, warnings, err := c.encoder.Encode(ctx, choice, edit)
+	if misfit, is := errors.AsType[schemaclient.MisfitError](err); is {
+		return c.explainMisfit(misfit, part, keepsID && (hasID || g.stored))
+	}
+	if err != nil && !g.isObject && EncodingHint(edit.JSON) != "" {
+		return hint.With(err, EncodingHint(edit.JSON))
+	}
 	*b, g.Warnings = encoded, append(g.Warnings, warnings...)
+	if keepsID {
+		c.checkID(ctx, g, part, encoded)
+	}
 	return explainChoice(err, part)
+}
+
+// explainMisfit names the way to another schema or message, if the user has not chosen the one that does not fit.
+func (c *SchemaCheck) explainMisfit(err schemaclient.MisfitError, part int, keepsSchema bool) error {
+	subject := c.topic + "-" + partNames[part]
+	newest := c.option(part, "version", "latest")
+	if c.InBody {
+		newest = c.option(part, "subject", subject)
+	}
+	switch {
+	case err.DefaultMessage != "":
+		return fmt.Errorf("%w. It is read as the first message, %s, and %s chooses another one", err,
+			err.DefaultMessage, c.option(part, "message", "NAME"))
+	case keepsSchema:
+		return fmt.Errorf("%w. The record keeps the schema of its original, and %s takes the newest version of %s",
+			err, newest, subject)
+	}
+	return err
+}
+
+// EncodingHint returns advice for a text that is not JSON because of its encoding, and "" for other texts.
+func EncodingHint(text []byte) string {
+	switch {
+	case bytes.IndexByte(text, 0) >= 0:
+		return "the input has zeros, as UTF-16 has: --encoding utf-16le or utf-16be converts text of that kind"
+	case !utf8.Valid(text):
+		return "--encoding windows-1252 converts text of that kind"
+	}
+	return ""
 }
 
 // TopicSchemas has the schemas for the records of a topic.

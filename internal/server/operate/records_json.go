@@ -154,13 +154,24 @@ func parseObject(object []byte) (*givenRecord, error) {
 	var given givenRecord
 	dec := json.NewDecoder(bytes.NewReader(object))
 	dec.DisallowUnknownFields()
-	if err := dec.Decode(&given); err != nil {
+	switch err := dec.Decode(&given); {
+	case err != nil && isListed(object):
+		return nil, errors.New("this is a record from GET /v1/topics/TOPIC/records, whose key and value are in " +
+			"base64 and may be cut: send whole ones as key_base64 and value_base64, without the other fields")
+	case err != nil:
 		return nil, hint.With(PlainJSONError(err), formHint)
 	}
 	if firstByte(object[dec.InputOffset():]) != 0 {
 		return nil, errors.New("there is more text after the object")
 	}
 	return &given, nil
+}
+
+// isListed reports whether an object has a field that only a Record has.
+func isListed(object []byte) bool {
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(object, &fields) // other JSON has no fields
+	return fields["key_bytes"] != nil || fields["value_bytes"] != nil || fields["header_count"] != nil
 }
 
 // wantedTypes has the content of the fields of a record whose type can be wrong.

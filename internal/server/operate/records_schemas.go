@@ -18,6 +18,9 @@ import (
 // subjectTime limits the question whether a topic has a subject. The answer is only needed for a warning.
 const subjectTime = 3 * time.Second
 
+// maxCheckedIDs limits the questions about ids, because other bytes can look like any number of them.
+const maxCheckedIDs = 100
+
 // withEncodeHint returns an error about a key or value that is sent as bytes.
 func withEncodeHint(name, format string, args ...any) error {
 	return hint.With(api.Errorf(api.ErrInput, format, args...), fmt.Sprintf("--encode %[1]s sends %[1]s_decoded with "+
@@ -30,8 +33,8 @@ var partNames = [2]string{partKey: "key", partValue: "value"}
 // others with their schemas. Only one goroutine may use a SchemaCheck.
 type SchemaCheck struct {
 	Encoding Encoding
-	// Option is the way in which the user asks for a part to be encoded, without the name of the part.
-	Option string
+	// InBody says that the user chooses schemas in the body of a request, and not with flags.
+	InBody bool
 
 	topic    string
 	registry *schemaclient.Client
@@ -41,12 +44,31 @@ type SchemaCheck struct {
 	missing error
 	// asked: the registry was asked for the subject of the keys, or of the values.
 	asked [2]bool
+	// lacks says for the ids in keys and in values whether the subject lacks them. noSubject ends these questions.
+	lacks     [2]map[int32]bool
+	noSubject [2]bool
+}
+
+// encodeOption returns the way in which the user asks for a part to be encoded.
+func (c *SchemaCheck) encodeOption(name string) string {
+	if c.InBody {
+		return "encode=" + name
+	}
+	return "--encode " + name
+}
+
+// option returns the way in which the user chooses the subject, the version or the message of a part.
+func (c *SchemaCheck) option(part int, name, value string) string {
+	if c.InBody {
+		return fmt.Sprintf(`"%s_%s":%q`, partNames[part], name, value)
+	}
+	return fmt.Sprintf("--%s-%s %s", partNames[part], name, value)
 }
 
 // NewSchemaCheck returns the check for a topic. If the registry is nil, missing is the reason.
 func NewSchemaCheck(topic string, registry *schemaclient.Client, missing error) *SchemaCheck {
 	return &SchemaCheck{
-		Option: "--encode ", topic: topic, registry: registry, missing: missing,
+		topic: topic, registry: registry, missing: missing, lacks: [2]map[int32]bool{{}, {}},
 		decoder: schemaclient.NewDecoder(registry), encoder: schemaclient.NewEncoder(registry),
 	}
 }
@@ -70,6 +92,7 @@ func (c *SchemaCheck) Check(ctx context.Context, g *Given) error {
 		if c.registry != nil && !c.asked[part] && len(b) > 0 {
 			c.lookUp(ctx, g, part, b)
 		}
+		c.checkID(ctx, g, part, b)
 	}
 	return nil
 }
@@ -82,10 +105,10 @@ func (c *SchemaCheck) compare(ctx context.Context, g *Given, part int, b []byte)
 	case !ok && given.id == nil && string(given.json) == "null":
 		return nil
 	case !ok && given.json == nil:
-		g.warn("%s_schema_id has no effect without %s", name, c.Option+name)
+		g.warn("%s_schema_id has no effect without %s", name, c.encodeOption(name))
 		return nil
 	case !ok:
-		g.warn("%s_decoded has no effect without %s", name, c.Option+name)
+		g.warn("%s_decoded has no effect without %s", name, c.encodeOption(name))
 		return nil
 	case given.id != nil && *given.id != id:
 		return withEncodeHint(name, "%[1]s_schema_id is %[2]d, but the bytes of the %[1]s have the schema %[3]d", name,
@@ -169,6 +192,43 @@ func (c *SchemaCheck) lookUp(ctx context.Context, g *Given, part int, b []byte) 
 			form = "is plain JSON"
 		}
 		g.warn("the %s %s, but the topic has the subject %s. Consumers that use its schema cannot read "+
-			"such a record. With %s, JSON is sent with the schema", name, form, subject, c.Option+name)
+			"such a record. With %s, JSON is sent with the schema", name, form, subject, c.encodeOption(name))
 	}
+}
+
+// checkID adds a warning to a record whose key or value has the id of a schema, if the topic has a subject for that
+// part, and the subject lacks the schema.
+func (c *SchemaCheck) checkID(ctx context.Context, g *Given, part int, b []byte) {
+	id, _, hasID := schema.Split(b)
+	if !hasID || c.registry == nil || c.noSubject[part] {
+		return
+	}
+	lacks, known := c.lacks[part][id]
+	if !known && len(c.lacks[part]) < maxCheckedIDs {
+		lacks = c.subjectLacks(ctx, part, id)
+		c.lacks[part][id] = lacks
+	}
+	if lacks {
+		name, subject := partNames[part], c.topic+"-"+partNames[part]
+		g.warn("the %s has the schema %d, which the subject %s lacks. Consumers of the topic may fail to read such a "+
+			"record. With %s and %s, its JSON is sent with the schema of the topic", name, id, subject,
+			c.encodeOption(name), c.option(part, "subject", subject))
+	}
+}
+
+// subjectLacks asks the registry. Without an answer, it returns false.
+func (c *SchemaCheck) subjectLacks(ctx context.Context, part int, id int32) bool {
+	ctx, cancel := context.WithTimeout(ctx, subjectTime)
+	defer cancel()
+	subject := c.topic + "-" + partNames[part]
+	newest, err := c.registry.ByVersion(ctx, schemaclient.Place{Subject: subject, Version: schemaclient.Latest})
+	if err != nil || newest.ID == id {
+		c.noSubject[part] = err != nil
+		return false
+	}
+	places, err := c.registry.Places(ctx, id)
+	return err == nil && !slices.ContainsFunc(places, func(p schemaclient.Place) bool {
+		_, name := schema.SplitSubject(p.Subject) // the URL of the registry may name a context
+		return name == subject
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -30,6 +31,8 @@ type Sending struct {
 	Uncommitted bool
 	// CopyTo is the topic for the copy of a stored record, if that is another one. The key chooses its partition.
 	CopyTo string
+	// Schemas is the check for the topic CopyTo, or nil. It adds warnings.
+	Schemas *SchemaCheck
 }
 
 // Sent is the place of a new record. After a dry run, the offset is -1.
@@ -55,11 +58,13 @@ func (c *Cluster) Send(ctx context.Context, to Sending, rec *kgo.Record) (*Sent,
 }
 
 func (c *Cluster) send(ctx context.Context, to Sending, r record.Record) (*Sent, error) {
-	t, err := c.find(ctx, to.Topic)
+	t, err := c.find(kadm.WithAuthorizedOps(ctx), to.Topic)
 	if err != nil {
 		return nil, err
 	}
 	switch n := len(t.Partitions); {
+	case to.DryRun && !slices.Contains(t.AuthorizedOperations, kadm.OpWrite): // a dry run sends no request
+		return nil, sendError(to.Topic, kerr.TopicAuthorizationFailed)
 	case int(to.Partition) >= n || n == 0:
 		return nil, api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", to.Topic, to.Partition, n)
 	case to.Partition >= 0:
@@ -111,9 +116,21 @@ func (c *Cluster) SendAgain(ctx context.Context, to Sending, offset int64) (*Sen
 	}
 	r.Timestamp = time.Now().UnixMilli()
 	if to.CopyTo != "" && to.CopyTo != to.Topic {
-		return c.send(ctx, Sending{Topic: to.CopyTo, Partition: -1, DryRun: to.DryRun}, *r)
+		return c.sendCopy(ctx, to, *r)
 	}
-	return c.write(ctx, s.topic, to, batchOf(*r))
+	return c.send(ctx, to, *r)
+}
+
+// sendCopy writes a stored record to the topic CopyTo.
+func (c *Cluster) sendCopy(ctx context.Context, to Sending, r record.Record) (*Sent, error) {
+	sent, err := c.send(ctx, Sending{Topic: to.CopyTo, Partition: -1, DryRun: to.DryRun}, r)
+	if err == nil && to.Schemas != nil {
+		var g Given
+		to.Schemas.checkID(ctx, &g, partKey, r.Key)
+		to.Schemas.checkID(ctx, &g, partValue, r.Value)
+		sent.Warnings = g.Warnings
+	}
+	return sent, err
 }
 
 // write sends one request and never repeats it, so that the record cannot arrive twice.

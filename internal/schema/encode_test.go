@@ -157,7 +157,8 @@ func TestEncodeLimits(t *testing.T) {
 		`{"name":"a","type":"T^","default":{}},{"name":"b","type":"T^","default":{}}]}`) + `]`
 	twins := `{"type":"record","name":"A","fields":[{"name":"a","type":["A",` +
 		`{"type":"record","name":"B","fields":[{"name":"a","type":["A","B"]}]}]}]}`
-	branches := `{"$ref":"#/$defs/T40","$defs":{"T0":{"minimum":2},` +
+	const top = `"$ref":"#/$defs/T40"`
+	branches := `{` + top + `,"$defs":{"T0":{"minimum":2},` +
 		joined(40, `"T@":{"anyOf":[{"$ref":"#/$defs/T^"},{"$ref":"#/$defs/T^"}]}`) + `}}`
 	huge := `{"type":"fixed","name":"F","size":2000000000,"logicalType":"decimal","precision":2000000000}`
 	for i, c := range []struct {
@@ -167,6 +168,7 @@ func TestEncodeLimits(t *testing.T) {
 		{parsedOf(t, Avro, `"T40"`, "types", doubling), `{}`, "too much work"},
 		{parsedOf(t, Avro, twins), strings.Repeat(`{"a":`, 60) + "1" + strings.Repeat("}", 60), "too much work"},
 		{parsedOf(t, JSON, branches), "1", "too much work"},
+		{parsedOf(t, JSON, strings.Replace(branches, top, `"not":{`+top+`}`, 1)), "1", "too much work"},
 		{parsedOf(t, Avro, huge), "1e1000000000", "want 2000000000 bytes"},
 		{parsedOf(t, JSON, `{"minimum":1}`), "1e1000000000", "at most 1000 digits"},
 	} {

@@ -135,41 +135,62 @@ func (c *trio) searchBackwards() {
 	}
 }
 
-// TestNewestBeyondMemory has more bytes in the last records of its partitions than one search keeps. The first page
-// says that it may lack newer records, and the next one has them.
-func TestNewestBeyondMemory(t *testing.T) {
+// largeRecords writes more bytes than one search keeps, to the partitions in turn. It returns the times of the records.
+func (c *trio) largeRecords(partitions int32) (newestFirst []int64) {
+	c.Start(1, 2, 3)
+	c.serving(1, 2, 3)
+	c.must(1, "POST", fmt.Sprint("/v1/topics?topic=t&replication_factor=1&partitions=", partitions), new(any))
+	cl := c.client(1, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("t"))
+	for i := range int64(20) {
+		r := &kgo.Record{Partition: int32(i) % partitions, Value: make([]byte, 950_000), Timestamp: time.UnixMilli(i)}
+		testkit.NoErr(c.t, cl.ProduceSync(c.t.Context(), r).FirstErr())
+		newestFirst = slices.Insert(newestFirst, 0, i)
+	}
+	return newestFirst
+}
+
+const wholeNewest = "order=newest&max_bytes=1000000"
+
+func timesOf(pages ...operate.Records) (times []int64) {
+	for _, page := range pages {
+		for _, r := range page.Records {
+			times = append(times, r.TimestampMS)
+		}
+	}
+	return times
+}
+
+// TestNewestKeepsItsOrder: a page that reaches the limit of memory ends before a record whose place is unknown.
+func TestNewestKeepsItsOrder(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
-		c.Start(1, 2, 3)
-		c.serving(1, 2, 3)
-		const partitions = 20
-		c.must(1, "POST", fmt.Sprint("/v1/topics?topic=t&replication_factor=1&partitions=", partitions), new(any))
-		cl := c.client(1, kgo.RecordPartitioner(kgo.ManualPartitioner()))
-		var want []int32
-		for i := range int32(partitions) {
-			r := &kgo.Record{Topic: "t", Partition: i, Value: make([]byte, 950_000), Timestamp: time.Unix(int64(i), 0)}
-			testkit.NoErr(t, cl.ProduceSync(t.Context(), r).FirstErr())
-			want = append(want, i)
+		want := c.largeRecords(2)
+		first, next := c.page(wholeNewest)
+		second, _ := c.page(wholeNewest + next)
+		if got := timesOf(first, second); first.End || first.Partial || !slices.Equal(got, want) {
+			t.Errorf("the pages have the times %v and %v", timesOf(first), timesOf(second))
 		}
-		if cut, _ := c.page("order=newest&max_bytes=10"); cut.Partial || len(cut.Records) != partitions {
-			t.Errorf("%d records that are cut, partial %v", len(cut.Records), cut.Partial)
+	})
+}
+
+// TestNewestIsPartial: the limit of memory comes before each partition is read. The first page says that it may lack
+// newer records, and the next one has them.
+func TestNewestIsPartial(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		want := c.largeRecords(20)
+		if cut, _ := c.page("order=newest&max_bytes=10"); cut.Partial || !slices.Equal(timesOf(cut), want) {
+			t.Errorf("records that are cut: partial %v, times %v", cut.Partial, timesOf(cut))
 		}
-		const whole = "order=newest&max_bytes=1000000"
 		var first operate.Records
-		c.must(2, "GET", "/v1/topics/t/records?"+whole, (*raw)(&first))
+		c.must(2, "GET", "/v1/topics/t/records?"+wholeNewest, (*raw)(&first))
 		if !first.Partial || first.End || !strings.Contains(fmt.Sprint(first.Warnings), "Newer records of other") {
 			t.Errorf("the first page: partial %v, end %v, warnings %q", first.Partial, first.End, first.Warnings)
 		}
-		second, _ := c.page(whole + nextOf(&first))
-		if second.Partial || !second.End {
-			t.Errorf("the second page: partial %v, end %v", second.Partial, second.End)
-		}
-		var got []int32
-		for _, r := range append(first.Records, second.Records...) {
-			got = append(got, r.Partition)
-		}
+		second, _ := c.page(wholeNewest + nextOf(&first))
+		got := timesOf(first, second)
 		slices.Sort(got)
-		if !slices.Equal(got, want) {
-			t.Errorf("the pages have records of the partitions %v", got)
+		slices.Reverse(got)
+		if second.Partial || !second.End || !slices.Equal(got, want) {
+			t.Errorf("the second page: partial %v, end %v; both have the times %v", second.Partial, second.End, got)
 		}
 	})
 }

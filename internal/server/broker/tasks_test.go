@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -123,17 +124,19 @@ func (c tasks) skip(poison *kgo.Record) {
 	c.posts(skip+"0&copy_to=failed", http.StatusConflict, "aborted")
 	c.posts(skip+"0&dry_run=true", http.StatusOK, `"after":1`)
 	member := c.client(1, kgo.ConsumerGroup("stuck"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
-	member.PollFetches(c.t.Context())
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	defer cancel()
+	testkit.NoErr(c.t, member.PollFetches(ctx).Err())
 	c.posts(skip+"2&copy_to=failed&dry_run=true", http.StatusOK, `"members":[{`)
 	c.posts(skip+"2&copy_to=failed", http.StatusConflict, "it has 1 member")
 	c.posts("/v1/groups/delete?group=stuck&dry_run=true", http.StatusConflict, "it has 1 member")
 	member.Close()
 	c.posts(skip+"2&copy_to=failed", http.StatusOK, `"copy":{"topic":"failed","partition":0,"offset":0`)
 	c.posts(skip+"2&copy_to=failed", http.StatusConflict, "it has committed 3")
-	copies := c.client(1, kgo.ConsumeTopics("failed")).PollFetches(c.t.Context()).Records()
+	copies := c.client(1, kgo.ConsumeTopics("failed")).PollFetches(ctx).Records()
 	content := func(r *kgo.Record) []any { return []any{r.Key, r.Value, r.Headers} }
 	if len(copies) != 1 || !reflect.DeepEqual(content(copies[0]), content(poison)) {
-		c.t.Errorf("%d copies, the first is %+v", len(copies), copies[0])
+		c.t.Errorf("the copies are %+v", copies)
 	}
 }
 

@@ -109,7 +109,7 @@ func TestAvroSearchAgreesWithDecoding(t *testing.T) {
 		for range 25 {
 			path := m.pick("a", "b", "c", "[0]") + m.pick("", ".a", ".b", "[0]", "[1]") + m.pick("", "", ".a", ".c")
 			where := path + m.pick(" exists", " = 1", " = a", " != 0", " > 0", " contains b", " = null", " = []") +
-				m.pick("", "", " or c.a = 1", " and not b = a")
+				m.pick("", "", " or c.a = 1", " and not b = a", " or [0] contains b")
 			r := &record.Record{Value: write([]byte{0, 0, 0, 0, 1})}
 			if m.IntN(4) == 0 {
 				r.Value[5+m.IntN(len(r.Value)-5)] = byte(m.IntN(256))

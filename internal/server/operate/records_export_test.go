@@ -21,6 +21,7 @@ func TestCSV(t *testing.T) {
 		`9007199254740993`: "'9007199254740993", `-12.5`: "-12.5", `"-12.5"`: "-12.5", `"42"`: "42", `null`: `""`,
 		`1608832800000`: "1608832800000", `"M\u00fcller"`: "Müller", `"2026-12-24"`: "2026-12-24", `[1]`: "[1]",
 		`"1.10"`: "'1.10", `1.10`: "1.10", `"12:30"`: "'12:30", `"MARCH1"`: "'MARCH1", `"true"`: "'true", `true`: "true",
+		`"\uff1d1"`: "'\uff1d1", `"\u00a0=1"`: "'\u00a0=1",
 	} {
 		got := table.AppendRow(t.Context(), nil, &kgo.Record{Value: []byte(`{"a":` + value + `}`)}, nil)
 		if string(got) != want+"\r\n" {
@@ -40,5 +41,28 @@ func TestCSV(t *testing.T) {
 	}
 	if got := table.Empty(); len(got) != 1 || !strings.Contains(got[0], "@type") {
 		t.Errorf("empty columns: %q", got)
+	}
+}
+
+// TestExport: a formula gets its mark in each part of a record, and an aborted record does not pass as committed.
+func TestExport(t *testing.T) {
+	export := func(table *Table) *Records {
+		whole := &kgo.Record{
+			Key: []byte("=k"), Value: []byte("=v"), Headers: []kgo.RecordHeader{{Key: "h", Value: []byte("=h")}},
+		}
+		out := &Records{Records: []Record{{Whole: whole, Transaction: OutcomeAborted}, {Whole: whole}}}
+		out.Export(t.Context(), &Search{}, table)
+		return out
+	}
+	got := export(testkit.Must(NewTable([]string{"key", "value", "header.h"})))
+	if want := "\ufeffkey,value,header.h\r\n" + strings.Repeat("'=k,'=v,'=h\r\n", 2); got.Text != want {
+		t.Errorf("the CSV is %q, want %q", got.Text, want)
+	}
+	if len(got.Warnings) != 1 || !strings.Contains(got.Warnings[0], "aborted") {
+		t.Errorf("the CSV has the warnings %q", got.Warnings)
+	}
+	first, second, _ := strings.Cut(export(nil).Text, "\n")
+	if !strings.HasSuffix(first, `,"transaction":"aborted"}`) || strings.Contains(second, "transaction") {
+		t.Errorf("the lines of JSON are\n%s\n%s", first, second)
 	}
 }

@@ -49,6 +49,7 @@ func TestWhere(t *testing.T) {
 			"header.tries > 2", "header.tries = 3", "partition = 3", "offset >= 70 and offset != 71",
 			"time = 2020-12-24T19:00:00+01:00", "time < 2020-12-24T18:00:00.0005Z", "time > 1608832799999", "time<now",
 			"PAID", " Ada Müller ", `"a=b (c)"`, `"abc" and not "xyz"`, `"status": "PAID"`, "status\u00a0= PAID",
+			"a = 1 and b = 2 or status = PAID",
 		},
 		false: {
 			"status = PAID and total > 991", "status = paid", "status != PAID", "(status = PAID or a = 1) and b = 2",
@@ -59,6 +60,7 @@ func TestWhere(t *testing.T) {
 			"status < 2020-12-24", "key = inner", "key = c", "key = null", "value = null", "key.a = 1",
 			"header.trace != abc", "header.other != abc", "header.other exists", "header.tries > 3",
 			"partition < 3", "offset > 70", "time > now-30m", "time > 2020-12-24T18:00:00Z", "Ada  Müller", `"x" and "y z"`,
+			"note matches null",
 		},
 	} {
 		for _, text := range all {
@@ -81,6 +83,9 @@ func TestWhere(t *testing.T) {
 	if !finds(t, Conditions{Where: "key = null and value = null and not value exists"}, &record.Record{}) ||
 		finds(t, Conditions{Where: "status = PAID", Key: []byte("other")}, &anOrder) {
 		t.Error("a tombstone is not found, or another condition does not count")
+	}
+	if !testkit.Must(ParseConditions(Conditions{Where: "a matches b"})).hasRegex {
+		t.Error("a search with a regular expression does not look at the clock after each record")
 	}
 }
 

@@ -111,7 +111,7 @@ func (d developer) sendWithOtherSubject() {
 	d.begin("topics/returns?send=new")
 	d.pick("Value as", "JSON as a schema says")
 	d.typeInto(dialogField("Value"), `{"cents": 5}`)
-	d.refuses("returns", "returns-value")
+	d.refuses("returns", "no subject returns-value")
 	d.pick("Subject of the value", "payments-value")
 	d.waitFor("JSON as Protobuf")
 	d.pasteSends(d.sends("Send", "returns", &kgo.Record{Value: framed(3, "\x00\x10\x05")}))

@@ -31,17 +31,23 @@ const observer = `{
 	};
 }`
 
+// newUser loads the console anew.
 func newUser(p *page, c *harness.Cluster) user {
 	p.do("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": observer})
+	p.visit("about:blank")
+	p.visit("http://" + c.Node(1).Admin + "/console/")
+	p.waitFor("Times are in the zone")
 	return user{p, c}
 }
 
-// begin loads the console anew, at the part of its address after "#/".
+// begin leaves the open page with its dialogs, and opens the one with this address after "#/".
 func (u user) begin(path string) {
 	u.tb.Helper()
-	u.visit("about:blank")
-	u.visit("http://" + u.c.Node(1).Admin + "/console/#/" + path)
-	u.waitFor("Times are in the zone")
+	u.goTo("nowhere")
+	u.waitFor("This page does not exist")
+	u.goTo(path)
+	u.await("!document.body.innerText.includes('This page does not exist')")
+	u.run("seen.clicks = 0")
 }
 
 // count does a task that begins at a page, and compares the number of its clicks.

@@ -57,12 +57,12 @@ func TestConsumeAroundTransactions(t *testing.T) {
 		"--newest-first":           "0 [later open aborted committed] chronik: warning: records of an open transaction",
 		"--newest-first --isolation read_committed --max 2": "0 [later committed] chronik: warning: records of an " +
 			"open transaction were left out",
-		"--newest-first --before 2":                               "0 [committed] ",
-		"--newest-first --before 1798443203000 --where committed": "0 [committed] chronik: warning: The offset 179",
-		"--newest-first --before 1 --from 2":                      "0 [] chronik: warning: The range is empty",
-		"--newest-first --before now-1h":                          "0 [] ",
-		"--newest-first --group g":                                "2 [] chronik: error: --newest-first excludes --group",
-		"--exact-offset":                                          "2 [] chronik: error: --exact-offset needs --offset",
+		"--newest-first --before 2":             "0 [committed] ",
+		"--newest-first --before 1798443203000": "0 [later open aborted committed] chronik: warning: The offset 179",
+		"--newest-first --before 1 --from 2":    "0 [] chronik: warning: The range is empty",
+		"--newest-first --before now-1h":        "0 [] ",
+		"--newest-first --group g":              "2 [] chronik: error: --newest-first excludes --group",
+		"--exact-offset":                        "2 [] chronik: error: --exact-offset needs --offset",
 	} {
 		got := do("", "consume t "+flags)
 		if !strings.HasPrefix(got, want) || strings.HasSuffix(want, "] ") && got != want {

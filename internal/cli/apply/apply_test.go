@@ -168,6 +168,8 @@ schemas: {m-key: {schema: {type: string}, format: avro}, m-value: {file: money.a
 	s.want(s.load("topics: {n: {settings: {cleanup.policy: compact}, records: [{value: a}]}}"), "needs a key")
 	s.want(s.load("topics: {n: {records: [{value: a, partition: 1}]}}"), "needs 'partitions: 2'")
 	s.want(s.load("topics: {payments: {plain_records: true, records: [{value: a}]}}"), "1 change\n<nil>")
+	s.want(s.load(`{schemas: {open-value: {format: json, schema: '{"properties":{"a":{}}}'}}, `+
+		"topics: {open: {records: [{value: {b: 1}}]}}}"), "a sample record of open: in the value, ")
 	const old = "records: [{value: a, timestamp: 2024-01-01T00:00:00Z}]}}"
 	s.want(s.load("topics: {n: {"+old), "older than the retention of topic n, which is 14d", "'retention.ms: -1'")
 	s.want(s.load("topics: {n: {settings: {retention.ms: -1}, "+old), "2 changes\n<nil>")

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -64,8 +65,13 @@ func (p *plan) checkRecords(ctx context.Context, t *topic) error {
 		return err
 	}
 	encoder := schemaclient.NewEncoder(plannedSchemas{newFinder(p.file, client)})
+	warned := false
 	for _, s := range t.records {
-		record, err := t.encoded(ctx, s, encoder)
+		record, warnings, err := t.encoded(ctx, s, encoder)
+		if len(warnings) > 0 && !warned {
+			p.note("a sample record of %s: %s", t.Name, strings.Join(warnings, "; "))
+			warned = true
+		}
 		problem := ""
 		switch {
 		case errors.Is(err, api.ErrInput), errors.Is(err, api.ErrConflict):
@@ -127,7 +133,8 @@ func (f plannedSchemas) ByID(ctx context.Context, id int32, subject string) (*sc
 }
 
 // encoded returns a copy of a sample record in which each part with a subject has its schema.
-func (t *topic) encoded(ctx context.Context, s sample, encoder *schemaclient.Encoder) (*kgo.Record, error) {
+func (t *topic) encoded(ctx context.Context, s sample, encoder *schemaclient.Encoder,
+) (_ *kgo.Record, warnings []string, _ error) {
 	record := *s.Record
 	record.Topic = t.Name
 	for _, part := range t.encode {
@@ -136,19 +143,19 @@ func (t *topic) encoded(ctx context.Context, s sample, encoder *schemaclient.Enc
 		}
 		b := map[string]*[]byte{"key": &record.Key, "value": &record.Value}[part]
 		choice := schemaclient.Choice{Subject: t.Name + "-" + part}
-		value, _, err := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: *b})
+		value, doubts, err := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: *b})
 		if err != nil && utf8.Valid(*b) { // YAML writes a string without the quotes of JSON.
-			text, _, other := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: quoted(string(*b))})
+			text, its, other := encoder.Encode(ctx, choice, schemaclient.Edit{Name: part, JSON: quoted(string(*b))})
 			if other == nil && !bytes.ContainsAny((*b)[:1], "{[") || !json.Valid(*b) {
-				value, err = text, other
+				value, doubts, err = text, its, other
 			}
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		*b = value
+		*b, warnings = value, append(warnings, doubts...)
 	}
-	return &record, nil
+	return &record, warnings, nil
 }
 
 // batchOverhead is more than a batch of one record adds to its key, value and headers.
@@ -221,7 +228,7 @@ func (p *plan) produce(ctx context.Context, topics []*topic, dryRun bool) (opera
 		}
 		encoder := schemaclient.NewEncoder(plannedSchemas{newFinder(p.file, registry)})
 		for _, s := range t.records {
-			record, err := t.encoded(ctx, s, encoder)
+			record, _, err := t.encoded(ctx, s, encoder) // the plan has noted the warnings
 			if err != nil {
 				return nil, fmt.Errorf("topic %s: %w", t.Name, err)
 			}

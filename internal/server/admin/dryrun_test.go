@@ -16,7 +16,8 @@ import (
 // refused reports whether a request is stopped before its route gets it.
 func refused(pattern, query, body string) bool {
 	served := false
-	h := refuseFalseDryRun(route{"POST " + pattern, anyUser, func(http.ResponseWriter, *http.Request) { served = true }})
+	serve := func(http.ResponseWriter, *http.Request) { served = true }
+	h := refuseFalseDryRun(route{"POST " + pattern, anyUser, serve})
 	h(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/?"+query, strings.NewReader(body)))
 	return !served
 }

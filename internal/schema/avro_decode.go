@@ -262,7 +262,7 @@ func (d *avroDecoder) record(t *avroType, depth int) error {
 		}
 		var err error
 		if d.only == nil || slices.Contains(only.inner, f.name) {
-			d.out = appendJSONKey(d.out, f.name)
+			d.out = append(append(append(appendComma(d.out), '"'), f.name...), '"', ':') // a name needs no escapes
 			err = d.value(f.typ, depth+1)
 		} else {
 			err = d.skip(f.typ, depth+1)

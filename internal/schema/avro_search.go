@@ -52,6 +52,13 @@ func (d *avroDecoder) skip(t *avroType, depth int) error {
 	var size int64
 	switch t.kind {
 	case avroNull:
+	case avroString:
+		// Most strings have a length of one byte, whose lowest bit is the sign.
+		if in := d.in; len(in) > 0 && in[0]&0x81 == 0 && int(in[0]>>1) < len(in) {
+			d.in = in[1+in[0]>>1:]
+			return nil
+		}
+		return d.skipNumbered(t, depth)
 	case avroBoolean:
 		size = 1
 		if len(d.in) > 0 && d.in[0] > 1 {

@@ -32,14 +32,15 @@ const (
 )
 
 // searches find nothing, so they read each record.
-var searches = []struct{ name, topic, condition, value string }{
-	{"text", "json", "contains", "customer-none"},
-	{"field of JSON", "json", "field", "total=-1"},
-	{"field of Avro", "avro", "field", "total=-1"},
-	{"conditions for Avro", "avro", "where", "total < 0 or customer = none"},
-	{"regular expression with a text", "json", "regex", `\w+-none-\d+`},
-	{"the same in any case", "json", "regex", `(?i)error \d+`},
-	{"regular expression without a text", "json", "regex", `\d{12}`},
+var searches = []struct{ name, topic, order, where string }{
+	{"text", "json", "newest", "customer-none"},
+	{"field of JSON", "json", "newest", "total = -1"},
+	{"field of Avro", "avro", "newest", "total = -1"},
+	{"two fields of Avro", "avro", "newest", "total < 0 or customer = none"},
+	{"field of Avro, oldest first", "avro", "oldest", "total = -1"},
+	{"regular expression with a text", "json", "newest", `value matches '\w+-none-\d+'`},
+	{"the same in any case", "json", "newest", `value matches '(?i)error \d+'`},
+	{"regular expression without a text", "json", "newest", `value matches '\d{12}'`},
 }
 
 const schema = `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},
@@ -93,7 +94,7 @@ func TestSearch(t *testing.T) {
 			without = append(without, p99(latencies(t, cl, idle)))
 			with = append(with, p99(latencies(t, cl, func() {
 				began := time.Now()
-				bytes += search(c, s.topic, url.Values{s.condition: {s.value}})
+				bytes += search(c, s.topic, url.Values{"where": {s.where}, "order": {s.order}})
 				took += time.Since(began)
 			})))
 		}

@@ -188,6 +188,8 @@ type search struct {
 	// onFound gets each wanted record before it is cut. It may be nil.
 	onFound func(record.Record)
 	out     Records
+	// current is the record that is compared. A local variable would be allocated for each record.
+	current record.Record
 }
 
 func (c *Cluster) newSearch(ctx context.Context, q *Search) (*search, error) {

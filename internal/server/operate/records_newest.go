@@ -231,13 +231,14 @@ func (s *search) keepOlder(ctx context.Context, p *part, b []byte) error {
 			if s.kept >= maxKept || s.late {
 				return errEnough
 			}
-			wanted, err := s.wants(ctx, p, &r)
+			s.current = r
+			wanted, err := s.wants(ctx, p, &s.current)
 			if err != nil {
 				return errEnough // the context has ended, and the next search begins with this record
 			}
 			p.end, t.reached = r.Offset, min(r.Timestamp, notReached-1)
 			if wanted {
-				found := s.copyOf(ctx, p.id, &r)
+				found := s.copyOf(ctx, p.id, &s.current)
 				found.txn = w.txns[i]
 				p.found = append(p.found, found)
 			}

@@ -17,38 +17,70 @@ import (
 	"chronik/internal/storage/record"
 )
 
-// read asks the leaders once for the next records of the partitions. At most most records of each are kept.
+// read asks the leaders once for the next records of the partitions. At most most records of each are kept. The next
+// leader is asked while the records of the last one are compared.
 func (s *search) read(ctx context.Context, parts []*part, most int) {
 	byLeader := map[int32][]*part{}
 	for _, p := range parts {
 		byLeader[p.leader] = append(byLeader[p.leader], p)
 	}
-	for leader, of := range byLeader {
-		req := newFetch(s.topic, of...)
-		if s.selects() && s.Newest {
-			req.MaxBytes = fetchPartMost // a window must come whole
-		} else if s.selects() {
-			req.MaxBytes = stepBytes
+	var last *fetching
+	for _, of := range byLeader {
+		if last != nil {
+			<-last.done
 		}
-		resp, err := s.c.fetch(ctx, leader, req)
-		if err != nil {
-			for _, p := range of {
-				p.err = err
-			}
-			continue
+		next := s.beginFetch(ctx, of)
+		if s.compare(ctx, last, most); s.late {
+			return // the next search asks again
 		}
-		size, pace := 0, s.Pace
-		for i := range resp {
-			size += len(resp[i].RecordBatches)
-		}
-		if !s.selects() {
-			pace = nil
-		}
-		pace.step(ctx, size, func() { s.keepAll(ctx, of, resp, most) })
-		if s.late {
-			return
-		}
+		last = next
 	}
+	s.compare(ctx, last, most)
+}
+
+// fetching is a request for partitions of one leader. resp and err are set when done is closed.
+type fetching struct {
+	parts []*part
+	done  chan struct{}
+	resp  []kmsg.FetchResponseTopicPartition
+	err   error
+}
+
+func (s *search) beginFetch(ctx context.Context, parts []*part) *fetching {
+	req, leader := newFetch(s.topic, parts...), parts[0].leader
+	if s.selects() && s.Newest {
+		req.MaxBytes = fetchPartMost // a window must come whole
+	} else if s.selects() {
+		req.MaxBytes = stepBytes
+	}
+	f := &fetching{parts: parts, done: make(chan struct{})}
+	go func() {
+		defer close(f.done)
+		f.resp, f.err = s.c.fetch(ctx, leader, req)
+	}()
+	return f
+}
+
+// compare waits for the response, and keeps its wanted records. f may be nil.
+func (s *search) compare(ctx context.Context, f *fetching, most int) {
+	if f == nil {
+		return
+	}
+	<-f.done
+	if f.err != nil {
+		for _, p := range f.parts {
+			p.err = f.err
+		}
+		return
+	}
+	size, pace := 0, s.Pace
+	for i := range f.resp {
+		size += len(f.resp[i].RecordBatches)
+	}
+	if !s.selects() {
+		pace = nil
+	}
+	pace.step(ctx, size, func() { s.keepAll(ctx, f.parts, f.resp, most) })
 }
 
 // keepAll adds the wanted records of a response to their partitions.
@@ -135,7 +167,8 @@ func (s *search) keep(ctx context.Context, p *part, b []byte, most int) error {
 			if len(p.found) >= most || s.kept >= maxKept || s.late {
 				return errEnough
 			}
-			wanted, err := s.wants(ctx, p, &r)
+			s.current = r
+			wanted, err := s.wants(ctx, p, &s.current)
 			if err != nil {
 				return errEnough // the context has ended, and the next search begins with this record
 			}
@@ -143,7 +176,7 @@ func (s *search) keep(ctx context.Context, p *part, b []byte, most int) error {
 			if !wanted {
 				return nil
 			}
-			found := s.copyOf(ctx, p.id, &r)
+			found := s.copyOf(ctx, p.id, &s.current)
 			if h.IsTransactional() {
 				found.txn = txns.Of(p.id, h.ProducerID(), r.Offset)
 			}

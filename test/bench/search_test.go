@@ -85,21 +85,22 @@ func TestSearch(t *testing.T) {
 	syscall.Sync()         // the disk would still write the topics
 	latencies(t, cl, idle) // the connections are new
 
-	fmt.Println("| search | MB/s | p99 of a producer without it | with it | ratio |\n|---|---:|---:|---:|---:|")
+	fmt.Println("| search | alone | beside the producer | its p99 before | during the search |")
+	fmt.Println("|---|---:|---:|---:|---:|")
 	for _, s := range searches {
-		var without, with []float64
-		var bytes int64
-		var took time.Duration
-		for range pairs {
-			without = append(without, p99(latencies(t, cl, idle)))
-			with = append(with, p99(latencies(t, cl, func() {
-				began := time.Now()
-				bytes += search(c, s.topic, url.Values{"where": {s.where}, "order": {s.order}})
-				took += time.Since(began)
-			})))
+		var alone, beside, without, with []float64
+		measure := func(speeds *[]float64) {
+			began := time.Now()
+			bytes := search(c, s.topic, url.Values{"where": {s.where}, "order": {s.order}})
+			*speeds = append(*speeds, float64(bytes)/1e6/time.Since(began).Seconds())
 		}
-		fmt.Printf("| %s | %.0f | %.1f ms | %.1f ms | %.2f |\n", s.name, float64(bytes)/1e6/took.Seconds(),
-			median(without), median(with), median(with)/median(without))
+		for range pairs {
+			measure(&alone)
+			without = append(without, p99(latencies(t, cl, idle)))
+			with = append(with, p99(latencies(t, cl, func() { measure(&beside) })))
+		}
+		fmt.Printf("| %s | %.0f MB/s | %.0f MB/s | %.1f ms | %.1f ms |\n", s.name, median(alone), median(beside),
+			median(without), median(with))
 	}
 }
 

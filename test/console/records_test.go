@@ -193,5 +193,9 @@ func TestNames(t *testing.T) {
 			}
 		}
 	}
+	p.goTo("topics")
+	p.waitFor("Create a topic")
+	p.goTo("topics/" + name + "/settings")
+	p.await("document.querySelector('.tabs [aria-current]')?.getBoundingClientRect().right <= innerWidth")
 	noProblems(t, b)
 }

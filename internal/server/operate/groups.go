@@ -51,7 +51,7 @@ func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
 		list = append(list, all[name])
 	}
 	if withLag && len(list) > 0 {
-		addLag(ctx, c, list, "")
+		_, _ = addLag(ctx, c, list, "") // the lag of these groups is shown as unknown
 	}
 	return list, missing
 }

@@ -48,6 +48,6 @@ func searchExamples(t *testing.T, term *terminal, admin string) {
 	}
 	const forwards = "chronik consume sales --from-beginning --exit-at-end "
 	term.run(forwards+"--where 'total >'", 2, "position 8", "Example: ")
-	term.run(forwards+"--where 'stauts = PAID or total = 12' --csv --column name --column title", 0, "Ada Lovelace,\r\n",
-		`No record has the field "stauts"`, "No record has a value for the column title")
+	term.run(forwards+"--where 'stauts = PAID or total = 12' --csv --column name --column title", 0,
+		"Ada Lovelace,\r\n", `No record has the field "stauts"`, "No record has a value for the column title")
 }

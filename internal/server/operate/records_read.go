@@ -30,7 +30,8 @@ func (s *search) read(ctx context.Context, parts []*part, most int) {
 			<-last.done
 		}
 		next := s.beginFetch(ctx, of)
-		if s.compare(ctx, last, most); s.late {
+		s.compare(ctx, last, most)
+		if s.late {
 			return // the next search asks again
 		}
 		last = next

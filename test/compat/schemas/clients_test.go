@@ -185,8 +185,10 @@ func (c *client) readAll(writer *client, urls ...string) {
 			continue
 		}
 		a := c.do(command{Topic: w.Topic, Format: w.Format, Descriptors: w.Descriptors, Bytes: w.Bytes}, urls)
-		if a.Error != "" || !reflect.DeepEqual(a.Value, w.Value) {
-			c.t.Errorf("%s reads %v from %s, want %v: %s", c.library, a.Value, w.Topic, w.Value, a.Error)
+		// As JSON, because a reader may keep the digits of a number in a json.Number.
+		got, want := string(testkit.Must(json.Marshal(a.Value))), string(testkit.Must(json.Marshal(w.Value)))
+		if a.Error != "" || got != want {
+			c.t.Errorf("%s reads %s from %s, want %s: %s", c.library, got, w.Topic, want, a.Error)
 		}
 	}
 }

@@ -205,7 +205,8 @@ func RoundedField(before, after []byte) (path string, found bool) {
 		}
 	})
 	y.eachNumber(nil, func(text string, at *trail) {
-		if text = jsonOneSpelling(text); !found && rounded[text] && !exact[text] {
+		text = jsonOneSpelling(text)
+		if !found && rounded[text] && !exact[text] {
 			path, found = strings.TrimPrefix(at.String(), "."), true
 		}
 	})

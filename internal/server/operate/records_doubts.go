@@ -106,7 +106,7 @@ func (f *Filter) lookForNames(c *candidate) {
 	if len(f.unseen)+len(f.reserved) == 0 {
 		return
 	}
-	// What only this function cannot read is no reason for a warning.
+	// A key or value that the conditions have not needed causes no warning, even if it cannot be decoded here.
 	problem, doubt := c.problem, c.decoder.Doubt()
 	defer func() {
 		c.problem = problem

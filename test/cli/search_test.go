@@ -3,9 +3,14 @@
 package cli
 
 import (
+	"bufio"
+	"fmt"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,17 +18,33 @@ import (
 	"chronik/test/harness"
 )
 
-// TestNewestFirstWaitsForLeader searches right after the death of the leader.
+// TestNewestFirstWaitsForLeader kills the only replica between two pages of a search, and starts it after the warning.
 func TestNewestFirstWaitsForLeader(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})
-	c.CreateTopic("t", 1)
-	testkit.Must(c.CLIInput("a\nb\nc\n", "produce", "t"))
+	c.Must("topic", "create", "t", "--partitions", "1", "--replication-factor", "1")
+	var lines []string
+	for i := range 1200 { // a page does not fit into the pipe, so the command waits for its reader
+		lines = append(lines, fmt.Sprintf("%01000d\n", i))
+	}
+	testkit.Must(c.CLIInput(strings.Join(lines, ""), "produce", "t"))
 	leader, _, err := c.Leader("t-0")
 	testkit.NoErr(t, err)
+	cmd := exec.CommandContext(t.Context(), c.Exe, "consume", "t", "--newest-first",
+		"--bootstrap", c.Node(leader%3+1).Kafka)
+	out, errs := bufio.NewReader(testkit.Must(cmd.StdoutPipe())), bufio.NewReader(testkit.Must(cmd.StderrPipe()))
+	testkit.NoErr(t, cmd.Start())
+	testkit.Must(out.Peek(1))
 	c.Kill(leader)
-	if out := c.Must("consume", "t", "--newest-first"); !strings.HasSuffix(out, "c\nb\na\n") {
-		t.Errorf("the command prints %q", out)
+	printed := make(chan []byte, 1)
+	go func() { printed <- testkit.Must(io.ReadAll(out)) }()
+	warning, _ := errs.ReadString('\n') // without a line, the check below fails
+	c.Restart(leader)
+	got, rest := string(<-printed), testkit.Must(io.ReadAll(errs))
+	err = cmd.Wait()
+	slices.Reverse(lines)
+	if err != nil || !strings.Contains(warning, "t-0 cannot be read") || got != strings.Join(lines, "") {
+		t.Errorf("%v: the command prints %d lines, and %s%s", err, strings.Count(got, "\n"), warning, rest)
 	}
 }
 

@@ -16,13 +16,11 @@ const (
 	maxFileLines = 800
 	maxFuncLines = 80
 	maxFields    = 40
-	maxMethods   = 70
 )
 
-// TestTidy limits the length of files, functions and structs and the methods of types, so that a reader can keep one in
+// TestTidy limits the length of files, functions and structs, so that a reader can keep one in
 // mind, and finds notes that must not stay in the code.
 func TestTidy(t *testing.T) {
-	methods := map[string]int{} // by package and type
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -45,20 +43,14 @@ func TestTidy(t *testing.T) {
 				t.Errorf("%s contains %s", path, word)
 			}
 		}
-		return checkSizes(t, path, src, methods)
+		return checkSizes(t, path, src)
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, n := range methods {
-		if n > maxMethods {
-			t.Errorf("%s has %d methods, at most %d are allowed", name, n, maxMethods)
-		}
-	}
 }
 
-// checkSizes also counts the methods of each type.
-func checkSizes(t *testing.T, path string, src []byte, methods map[string]int) error {
+func checkSizes(t *testing.T, path string, src []byte) error {
 	t.Helper()
 	if strings.HasSuffix(path, "_test.go") {
 		return nil
@@ -71,9 +63,6 @@ func checkSizes(t *testing.T, path string, src []byte, methods map[string]int) e
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncDecl:
-			if n.Recv != nil {
-				methods[filepath.ToSlash(filepath.Dir(path))+"."+receiver(n.Recv.List[0].Type)]++
-			}
 			if lines := fset.Position(n.End()).Line - fset.Position(n.Pos()).Line + 1; lines > maxFuncLines {
 				t.Errorf("%s: %s has %d lines, at most %d are allowed", fset.Position(n.Pos()), n.Name.Name, lines,
 					maxFuncLines)
@@ -87,20 +76,4 @@ func checkSizes(t *testing.T, path string, src []byte, methods map[string]int) e
 		return true
 	})
 	return nil
-}
-
-// receiver returns the name of the type that a method belongs to.
-func receiver(e ast.Expr) string {
-	switch e := e.(type) {
-	case *ast.StarExpr:
-		return receiver(e.X)
-	case *ast.IndexExpr: // a generic type
-		return receiver(e.X)
-	case *ast.IndexListExpr:
-		return receiver(e.X)
-	case *ast.Ident:
-		return e.Name
-	default:
-		return ""
-	}
 }

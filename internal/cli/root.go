@@ -102,8 +102,7 @@ func newRoot() *cobra.Command {
 		}
 		return ui.Usagef("%w", err)
 	})
-	root.Version = version
-	root.SetVersionTemplate(versionText() + "\n")
+	addVersionFlag(root)
 	root.AddCommand(
 		node.Start(version), dev.Command(), dev.Demo(), cluster.Status(), cluster.Health(), cluster.Verify(),
 		topic.Command(), records.Produce(), records.Consume(),

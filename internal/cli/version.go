@@ -16,6 +16,19 @@ func versionText() string {
 	return fmt.Sprintf("chronik %s %s %s/%s", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
+// addVersionFlag adds --version. Cobra's own flag needs a template for our text. With text/template in use, the linker
+// keeps all exported methods, and the program grows by megabytes.
+func addVersionFlag(root *cobra.Command) {
+	asked := root.Flags().BoolP("version", "v", false, "version for chronik")
+	root.RunE = func(c *cobra.Command, _ []string) error {
+		if !*asked {
+			return c.Help()
+		}
+		_, err := fmt.Fprintln(c.OutOrStdout(), versionText())
+		return err
+	}
+}
+
 func newVersion() *cobra.Command {
 	var r ui.Result
 	c := &cobra.Command{

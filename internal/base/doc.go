@@ -7,5 +7,6 @@
 //	codec, crc          the reader of binary formats; their checksum
 //	hint, invariant     errors with advice; checks that always run, and the points at which tests cut the power
 //	task, bytepool      tools for goroutines; reused buffers
+//	ordered             a sorted map with cheap copies
 //	metric, testkit     metrics; helpers for tests
 package base

@@ -75,14 +75,14 @@ func (w *work) register(c *RegisterBroker) (*RegisterResult, *Error) {
 	case len(c.KafkaHost) > maxAddr || len(c.RaftAddr) > maxAddr || len(c.AdminAddr) > maxAddr || len(c.Rack) > maxAddr:
 		return nil, ErrBadCommand.with("register: an address or rack has more than %d bytes", maxAddr)
 	}
-	if node := w.img.tree.removed.get(string(c.DirectoryID[:])); node != 0 {
+	if node := w.img.tree.removed.Value(string(c.DirectoryID[:])); node != 0 {
 		return nil, ErrRemoved.with("node %d was removed from the cluster", node)
 	}
 	known := w.img.DirectoryIDOf(c.Node)
 	if known != c.DirectoryID && known != c.Previous {
 		return nil, ErrStaleRegistration.with("node %d is store %s now", c.Node, known)
 	}
-	for _, b := range w.img.tree.brokers.all() {
+	for _, b := range w.img.tree.brokers.Scan {
 		if b.DirectoryID == c.DirectoryID && b.Node != c.Node {
 			return nil, ErrStaleRegistration.with("store %s belongs to node %d", c.DirectoryID, b.Node)
 		}
@@ -94,7 +94,7 @@ func (w *work) register(c *RegisterBroker) (*RegisterResult, *Error) {
 	if old := w.img.Broker(c.Node); old != nil {
 		b.Draining, b.Listeners = old.Draining, old.Listeners
 	}
-	w.img.tree.brokers.m.Set(b.Node, b)
+	w.img.tree.brokers.Set(b.Node, b)
 	lost := 0
 	if known != c.DirectoryID {
 		lost = w.loseDataDirs(c.Node, c.DirectoryID)
@@ -238,10 +238,10 @@ func (w *work) retire(c *RetireBroker) *Error {
 		return err
 	}
 	if c.Forever {
-		w.img.tree.removed.m.Set(string(b.DirectoryID[:]), c.Node)
+		w.img.tree.removed.Set(string(b.DirectoryID[:]), c.Node)
 	}
-	w.img.tree.brokers.m.Delete(c.Node)
-	w.img.tree.configs.m.Delete(c.Node)
+	w.img.tree.brokers.Delete(c.Node)
+	w.img.tree.configs.Delete(c.Node)
 	w.balanceMeta()
 	return nil
 }
@@ -262,7 +262,7 @@ func (w *work) drain(c *DrainBroker) *Error {
 	}
 	b := *old
 	b.Draining = c.Draining
-	w.img.tree.brokers.m.Set(b.Node, &b)
+	w.img.tree.brokers.Set(b.Node, &b)
 	return nil
 }
 
@@ -302,6 +302,6 @@ func (w *work) setListeners(c *SetListeners) *Error {
 	}
 	b := *old
 	b.Listeners = slices.Clip(c.Listeners)
-	w.img.tree.brokers.m.Set(b.Node, &b)
+	w.img.tree.brokers.Set(b.Node, &b)
 	return nil
 }

@@ -160,10 +160,10 @@ func (i *Image) version() int {
 	if i.UsesTiers() {
 		return tiersVersion
 	}
-	if i.tree.groupConfigs.m.Len() > 0 {
+	if i.tree.groupConfigs.Len() > 0 {
 		return groupsVersion
 	}
-	if i.tree.mirrors.m.Len() > 0 {
+	if i.tree.mirrors.Len() > 0 {
 		return mirrorVersion
 	}
 	for p := range i.RaftGroups() {
@@ -174,7 +174,7 @@ func (i *Image) version() int {
 	if !i.Security().isEmpty() {
 		return securityVersion
 	}
-	for _, b := range i.tree.brokers.all() {
+	for _, b := range i.tree.brokers.Scan {
 		if len(b.Listeners) > 0 {
 			return securityVersion
 		}
@@ -182,7 +182,7 @@ func (i *Image) version() int {
 	if len(i.TxnCoordinators) > 0 {
 		return txnVersion
 	}
-	if i.tree.removed.m.Len() > 0 {
+	if i.tree.removed.Len() > 0 {
 		return movesVersion
 	}
 	for p := range i.RaftGroups() {
@@ -212,20 +212,20 @@ func (i *Image) encode(enc *json.Encoder) error {
 		return err == nil
 	}
 	if err == nil {
-		i.tree.brokers.m.Scan(func(_ ident.NodeID, b *Broker) bool { return line(imageLine{Broker: b}) })
+		i.tree.brokers.Scan(func(_ ident.NodeID, b *Broker) bool { return line(imageLine{Broker: b}) })
 	}
 	if err == nil {
-		i.tree.removed.m.Scan(func(store string, n ident.NodeID) bool {
+		i.tree.removed.Scan(func(store string, n ident.NodeID) bool {
 			return line(imageLine{Removed: &removedLine{ident.DirectoryID([]byte(store)), n}})
 		})
 	}
 	if err == nil {
-		i.tree.configs.m.Scan(func(n ident.NodeID, c map[string]string) bool {
+		i.tree.configs.Scan(func(n ident.NodeID, c map[string]string) bool {
 			return line(imageLine{Configs: &configLine{n, c}})
 		})
 	}
 	if err == nil {
-		i.tree.groupConfigs.m.Scan(func(id string, own map[string]string) bool {
+		i.tree.groupConfigs.Scan(func(id string, own map[string]string) bool {
 			return line(imageLine{Settings: &settingsLine{id, own}})
 		})
 	}
@@ -236,10 +236,10 @@ func (i *Image) encode(enc *json.Encoder) error {
 		line(imageLine{Tiers: &i.Tiers})
 	}
 	if err == nil {
-		i.tree.mirrors.m.Scan(func(_ string, m *Mirror) bool { return line(imageLine{Mirror: m}) })
+		i.tree.mirrors.Scan(func(_ string, m *Mirror) bool { return line(imageLine{Mirror: m}) })
 	}
 	if err == nil {
-		i.tree.topics.m.Scan(func(_ string, t *Topic) bool {
+		i.tree.topics.Scan(func(_ string, t *Topic) bool {
 			return line(imageLine{Topic: &topicLine{
 				t.ID, t.Name, t.Internal, len(t.Partitions), t.Configs, t.Mirroring, t.Origin, t.Hold, t.Closed,
 				t.CreatedAt,
@@ -247,7 +247,7 @@ func (i *Image) encode(enc *json.Encoder) error {
 		})
 	}
 	if err == nil {
-		i.tree.groups.m.Scan(func(_ ident.RaftGroupID, p *Partition) bool {
+		i.tree.groups.Scan(func(_ ident.RaftGroupID, p *Partition) bool {
 			return line(imageLine{RaftGroup: &raftGroupLine{
 				p.RaftGroup, p.Kind == ident.KindTxn, p.TopicID, p.Partition, p.Generation,
 				p.Replicas, p.Removing, p.Move,
@@ -321,16 +321,16 @@ func (d *imageReader) line(n int, b []byte) error {
 		if l.Broker.Node <= 0 || d.work.img.Broker(l.Broker.Node) != nil {
 			return fmt.Errorf("broker %d", l.Broker.Node)
 		}
-		d.work.img.tree.brokers.m.Set(l.Broker.Node, l.Broker)
+		d.work.img.tree.brokers.Set(l.Broker.Node, l.Broker)
 	case l.Removed != nil:
-		d.work.img.tree.removed.m.Set(string(l.Removed.DirectoryID[:]), l.Removed.Node)
+		d.work.img.tree.removed.Set(string(l.Removed.DirectoryID[:]), l.Removed.Node)
 	case l.Configs != nil:
-		d.work.img.tree.configs.m.Set(l.Configs.Node, l.Configs.Values)
+		d.work.img.tree.configs.Set(l.Configs.Node, l.Configs.Values)
 	case l.Settings != nil:
 		if len(l.Settings.Values) == 0 || d.work.img.GroupConfigs(l.Settings.ID) != nil {
 			return fmt.Errorf("settings of the group %q", l.Settings.ID)
 		}
-		d.work.img.tree.groupConfigs.m.Set(l.Settings.ID, l.Settings.Values)
+		d.work.img.tree.groupConfigs.Set(l.Settings.ID, l.Settings.Values)
 	case l.Auth != nil:
 		return d.security.auth(l.Auth)
 	case l.User != nil:
@@ -349,7 +349,7 @@ func (d *imageReader) line(n int, b []byte) error {
 		if checkMirrorName(l.Mirror.Name) != nil || d.work.img.Mirror(l.Mirror.Name) != nil {
 			return fmt.Errorf("mirror %q", l.Mirror.Name)
 		}
-		d.work.img.tree.mirrors.m.Set(l.Mirror.Name, l.Mirror)
+		d.work.img.tree.mirrors.Set(l.Mirror.Name, l.Mirror)
 	case l.Topic != nil:
 		return d.topic(l.Topic)
 	case l.RaftGroup != nil:
@@ -405,7 +405,7 @@ func (d *imageReader) topic(l *topicLine) error {
 		ID: l.ID, Name: l.Name, Internal: l.Internal, Configs: l.Configs, Mirroring: l.Mirroring, Origin: l.Origin,
 		Hold: l.Hold, Closed: l.Closed, CreatedAt: l.CreatedAt,
 	})
-	d.work.img.tree.normalized.m.Set(normalize(l.Name), strings.Clone(l.Name))
+	d.work.img.tree.normalized.Set(normalize(l.Name), strings.Clone(l.Name))
 	return nil
 }
 

@@ -25,7 +25,7 @@ const allNodes ident.NodeID = 0
 
 // TopicDefaults returns the settings for the whole cluster, which hold where a topic sets nothing.
 // They have Kafka's names for brokers. The result is nil if there are none.
-func (i *Image) TopicDefaults() map[string]string { return i.tree.configs.get(allNodes) }
+func (i *Image) TopicDefaults() map[string]string { return i.tree.configs.Value(allNodes) }
 
 // AlterConfigs changes settings. Each resource is changed completely or not at all. Result: *AlterConfigsResult.
 type AlterConfigs struct {

@@ -108,7 +108,7 @@ func (a *adding) add(t foundTopic, fs []Found) string {
 	case topic != nil:
 		have = len(topic.Partitions)
 	default:
-		if taken, ok := img.tree.normalized.m.Get(normalize(last.Topic)); ok {
+		if taken, ok := img.tree.normalized.Get(normalize(last.Topic)); ok {
 			return fmt.Sprintf("the metadata has another topic %s", taken)
 		}
 	}
@@ -121,7 +121,7 @@ func (a *adding) add(t foundTopic, fs []Found) string {
 	}
 	if t.kind == ident.KindPartition && topic == nil {
 		a.work.putTopic(&Topic{ID: t.id, Name: last.Topic, Configs: a.settings(last.Configs), CreatedAt: img.Index})
-		img.tree.normalized.m.Set(normalize(last.Topic), strings.Clone(last.Topic))
+		img.tree.normalized.Set(normalize(last.Topic), strings.Clone(last.Topic))
 	}
 	for k, g := range groups {
 		a.work.setPartition(&Partition{

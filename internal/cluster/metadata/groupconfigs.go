@@ -41,12 +41,12 @@ func (i *Image) GroupSettings(id string) groupconfig.Settings {
 }
 
 // GroupConfigs returns the settings that clients have given a group, by Kafka's names; nil if there are none.
-func (i *Image) GroupConfigs(id string) map[string]string { return i.tree.groupConfigs.get(id) }
+func (i *Image) GroupConfigs(id string) map[string]string { return i.tree.groupConfigs.Value(id) }
 
 // ConfiguredGroups yields the ids of the groups that have settings of their own, in order.
 func (i *Image) ConfiguredGroups() iter.Seq[string] {
 	return func(yield func(string) bool) {
-		i.tree.groupConfigs.m.Scan(func(id string, _ map[string]string) bool { return yield(id) })
+		i.tree.groupConfigs.Scan(func(id string, _ map[string]string) bool { return yield(id) })
 	}
 }
 
@@ -98,11 +98,11 @@ func (w *work) alterGroup(r *AlterResource) *Error {
 	case len(configs) > maxGroupConfigs:
 		return ErrInvalidConfig.with("a group can have at most %d settings", maxGroupConfigs)
 	case len(configs) == 0:
-		w.img.tree.groupConfigs.m.Delete(r.Name)
-	case old == nil && w.img.tree.groupConfigs.m.Len() >= MaxConfiguredGroups:
+		w.img.tree.groupConfigs.Delete(r.Name)
+	case old == nil && w.img.tree.groupConfigs.Len() >= MaxConfiguredGroups:
 		return ErrTooMany.with("%d groups have settings already; remove those of old groups", MaxConfiguredGroups)
 	default:
-		w.img.tree.groupConfigs.m.Set(r.Name, configs)
+		w.img.tree.groupConfigs.Set(r.Name, configs)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/ordered"
 	"chronik/internal/cluster/topicconfig"
 )
 
@@ -151,10 +152,10 @@ func (t *Topic) Revision() ident.Index {
 }
 
 // Mirror returns the mirror of that name, or nil.
-func (i *Image) Mirror(name string) *Mirror { return i.tree.mirrors.get(name) }
+func (i *Image) Mirror(name string) *Mirror { return i.tree.mirrors.Value(name) }
 
 // Mirrors returns all mirrors by name.
-func (i *Image) Mirrors() []*Mirror { return i.tree.mirrors.m.Values() }
+func (i *Image) Mirrors() []*Mirror { return ordered.Values(&i.tree.mirrors) }
 
 // MirroredTopics returns the topics of a mirror by name.
 func (i *Image) MirroredTopics(mirror string) []*Topic {
@@ -204,7 +205,7 @@ func (w *work) putMirror(c *PutMirror) *Error {
 
 func (w *work) setMirror(m Mirror) {
 	m.ChangedAt = w.img.Index
-	w.img.tree.mirrors.m.Set(m.Name, &m)
+	w.img.tree.mirrors.Set(m.Name, &m)
 }
 
 // WithMirror returns the Image that a new mirror and its topics would give, and the result for each topic.
@@ -227,7 +228,7 @@ type DeleteMirror struct {
 func (*DeleteMirror) Kind() string { return "delete_mirror" }
 
 func (w *work) deleteMirror(c *DeleteMirror) *Error {
-	if _, ok := w.img.tree.mirrors.m.Delete(c.Name); !ok {
+	if _, ok := w.img.tree.mirrors.Delete(c.Name); !ok {
 		return ErrUnknownMirror.with("mirror %s does not exist", c.Name)
 	}
 	for _, t := range w.img.MirroredTopics(c.Name) {

@@ -22,7 +22,7 @@ func (i *Image) NodeConfigs(node ident.NodeID) map[string]string {
 	if node == allNodes {
 		return nil
 	}
-	return i.tree.configs.get(node)
+	return i.tree.configs.Value(node)
 }
 
 func (w *work) alterNodeConfigs(c *AlterNodeConfigs) *AlterConfigsResult {
@@ -54,8 +54,8 @@ func (w *work) alterNode(r *AlterResource) *Error {
 // setConfigs stores the settings of a node, or those for the whole cluster under allNodes.
 func (w *work) setConfigs(node ident.NodeID, configs map[string]string) {
 	if len(configs) == 0 {
-		w.img.tree.configs.m.Delete(node)
+		w.img.tree.configs.Delete(node)
 	} else {
-		w.img.tree.configs.m.Set(node, configs)
+		w.img.tree.configs.Set(node, configs)
 	}
 }

@@ -36,7 +36,7 @@ func newPlacer(img *Image, avoid []ident.NodeID) *placer {
 	at := map[ident.NodeID]int{}
 	racks := map[string]bool{}
 	anyRack := false
-	for _, b := range img.tree.brokers.all() {
+	for _, b := range img.tree.brokers.Scan {
 		if b.Draining {
 			continue
 		}
@@ -139,7 +139,7 @@ func (p *placer) placeAll(count int, replication int, clamp bool) ([][]*placeNod
 // than n if there are fewer nodes that take new replicas.
 func (i *Image) DefaultReplication(n int) int {
 	nodes := 0
-	for _, b := range i.tree.brokers.all() {
+	for _, b := range i.tree.brokers.Scan {
 		if !b.Draining {
 			nodes++
 		}

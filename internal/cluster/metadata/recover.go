@@ -60,7 +60,7 @@ func (i *Image) Recovered(r Recovery) *Image {
 		if b.Node == r.Node {
 			b.DirectoryID, b.RegisteredAt = r.DirectoryID, r.Index
 		}
-		w.img.tree.brokers.m.Set(b.Node, b)
+		w.img.tree.brokers.Set(b.Node, b)
 	}
 	for p := range i.RaftGroups() {
 		n := p.clone()

@@ -136,13 +136,13 @@ func asError(err *Error) error {
 func (w *work) setPartition(p *Partition) {
 	if old := w.img.Partition(p.RaftGroup); old != nil {
 		for _, r := range old.Replicas {
-			w.img.tree.byNode.m.Delete(nodeKey(r.Node, r.ID))
+			w.img.tree.byNode.Delete(nodeKey(r.Node, r.ID))
 		}
 	}
 	for _, r := range p.Replicas {
-		w.img.tree.byNode.m.Set(nodeKey(r.Node, r.ID), p.RaftGroup)
+		w.img.tree.byNode.Set(nodeKey(r.Node, r.ID), p.RaftGroup)
 	}
-	w.img.tree.groups.m.Set(p.RaftGroup, p)
+	w.img.tree.groups.Set(p.RaftGroup, p)
 	invariant.Check(p.Kind != 0, "group %d has no kind", p.RaftGroup)
 	switch p.Kind {
 	case ident.KindMetadata:
@@ -164,9 +164,9 @@ func (w *work) setPartition(p *Partition) {
 // dropPartition removes a group. This retires its replicas.
 func (w *work) dropPartition(p *Partition) {
 	for _, r := range p.Replicas {
-		w.img.tree.byNode.m.Delete(nodeKey(r.Node, r.ID))
+		w.img.tree.byNode.Delete(nodeKey(r.Node, r.ID))
 	}
-	w.img.tree.groups.m.Delete(p.RaftGroup)
+	w.img.tree.groups.Delete(p.RaftGroup)
 }
 
 // ownTopic returns a copy of t that this work may modify.
@@ -183,8 +183,8 @@ func (w *work) ownTopic(t *Topic) *Topic {
 // putTopic stores a topic that this work has created or copied.
 func (w *work) putTopic(t *Topic) {
 	w.owned[t] = true
-	w.img.tree.topics.m.Set(t.Name, t)
-	w.img.tree.topicIDs.m.Set(string(t.ID[:]), t)
+	w.img.tree.topics.Set(t.Name, t)
+	w.img.tree.topicIDs.Set(string(t.ID[:]), t)
 }
 
 func (w *work) nextReplica() ident.ReplicaID {

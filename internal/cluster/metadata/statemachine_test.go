@@ -281,7 +281,7 @@ func checkImage(t fataler, img *Image) {
 		}
 	}
 	indexed := 0
-	for _, k := range img.tree.byNode.all() {
+	for _, k := range img.tree.byNode.Scan {
 		_ = k
 		indexed++
 	}

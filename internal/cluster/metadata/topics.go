@@ -183,7 +183,7 @@ func (w *work) createTopic(n *NewTopic, pl *lazyPlacer) (*Topic, *Error) {
 		w.deleteTopic(old)
 	}
 	w.putTopic(t)
-	w.img.tree.normalized.m.Set(normalize(n.Name), n.Name)
+	w.img.tree.normalized.Set(normalize(n.Name), n.Name)
 	for i, nodes := range all {
 		w.newGroup(t.newPartition(int32(i), n.FirstTerm), nodes) // at most MaxPartitions
 	}
@@ -203,7 +203,7 @@ func (w *work) checkNewTopic(n *NewTopic, old *Topic) *Error {
 	if w.img.Topic(n.Name) != old || n.Name == OffsetsTopic || n.Name == MetaTopic {
 		return ErrTopicExists.with("topic %s already exists", n.Name)
 	}
-	if other := w.img.tree.normalized.get(normalize(n.Name)); other != "" && old == nil {
+	if other := w.img.tree.normalized.Value(normalize(n.Name)); other != "" && old == nil {
 		return ErrInvalidTopic.with("the name %s collides with that of an existing topic: '.' and '_' count as equal",
 			n.Name)
 	}
@@ -384,7 +384,7 @@ func (w *work) deleteTopic(t *Topic) {
 	for _, p := range t.Partitions {
 		w.dropPartition(p)
 	}
-	w.img.tree.topics.m.Delete(t.Name)
-	w.img.tree.topicIDs.m.Delete(string(t.ID[:]))
-	w.img.tree.normalized.m.Delete(normalize(t.Name))
+	w.img.tree.topics.Delete(t.Name)
+	w.img.tree.topicIDs.Delete(string(t.ID[:]))
+	w.img.tree.normalized.Delete(normalize(t.Name))
 }

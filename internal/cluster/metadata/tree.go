@@ -5,63 +5,40 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"chronik/internal/base/ident"
+	"chronik/internal/base/ordered"
 )
 
-// tree is a copy-on-write B-tree held by value. A published tree is never
-// written again, so any number of goroutines may read and clone it.
-type tree[K interface{ ~int32 | ~uint64 | ~string }, V any] struct {
-	m btree.Map[K, V]
-}
-
-// clone returns an independent tree in O(1) without writing to t. btree's Mirroring writes to
-// its receiver, so it is called on a local copy.
-func (t *tree[K, V]) clone() tree[K, V] {
-	local := t.m
-	return tree[K, V]{m: *local.Copy()}
-}
-
-func (t *tree[K, V]) get(k K) V {
-	v, _ := t.m.Get(k)
-	return v
-}
-
-func (t *tree[K, V]) all() iter.Seq2[K, V] {
-	return func(yield func(K, V) bool) { t.m.Scan(yield) }
-}
-
 // imageTree has the trees of an Image. Values are immutable: a change puts a new value
-// into a cloned tree.
+// into a cloned tree. A published tree is never written again, so any number of goroutines may read and clone it.
 type imageTree struct {
-	brokers    tree[ident.NodeID, *Broker]
-	removed    tree[string, ident.NodeID]          // by the 16 bytes of the directory id: the nodes removed forever
-	topics     tree[string, *Topic]                // by name
-	topicIDs   tree[string, *Topic]                // by the id's 16 bytes
-	normalized tree[string, string]                // name with '.' as '_' → name, for collisions
-	groups     tree[ident.RaftGroupID, *Partition] // every group: topics, coordinators, meta
-	byNode     tree[string, ident.RaftGroupID]     // nodeKey(node, replica) → group
-	mirrors    tree[string, *Mirror]               // by name
+	brokers    ordered.Map[ident.NodeID, *Broker]
+	removed    ordered.Map[string, ident.NodeID]          // by the 16 bytes of the directory id: the nodes removed forever
+	topics     ordered.Map[string, *Topic]                // by name
+	topicIDs   ordered.Map[string, *Topic]                // by the id's 16 bytes
+	normalized ordered.Map[string, string]                // name with '.' as '_' → name, for collisions
+	groups     ordered.Map[ident.RaftGroupID, *Partition] // every group: topics, coordinators, meta
+	byNode     ordered.Map[string, ident.RaftGroupID]     // nodeKey(node, replica) → group
+	mirrors    ordered.Map[string, *Mirror]               // by name
 	// configs has the settings for the whole cluster, under the key allNodes, and those of single nodes.
-	configs tree[ident.NodeID, map[string]string]
+	configs ordered.Map[ident.NodeID, map[string]string]
 	// groupConfigs has the settings of consumer groups and share groups, by their ids.
-	groupConfigs tree[string, map[string]string]
+	groupConfigs ordered.Map[string, map[string]string]
 }
 
 func (t *imageTree) clone() imageTree {
 	return imageTree{
-		brokers:    t.brokers.clone(),
-		removed:    t.removed.clone(),
-		topics:     t.topics.clone(),
-		topicIDs:   t.topicIDs.clone(),
-		normalized: t.normalized.clone(),
-		groups:     t.groups.clone(),
-		byNode:     t.byNode.clone(),
-		mirrors:    t.mirrors.clone(),
-		configs:    t.configs.clone(),
+		brokers:    ordered.CopyImmutable(&t.brokers),
+		removed:    ordered.CopyImmutable(&t.removed),
+		topics:     ordered.CopyImmutable(&t.topics),
+		topicIDs:   ordered.CopyImmutable(&t.topicIDs),
+		normalized: ordered.CopyImmutable(&t.normalized),
+		groups:     ordered.CopyImmutable(&t.groups),
+		byNode:     ordered.CopyImmutable(&t.byNode),
+		mirrors:    ordered.CopyImmutable(&t.mirrors),
+		configs:    ordered.CopyImmutable(&t.configs),
 
-		groupConfigs: t.groupConfigs.clone(),
+		groupConfigs: ordered.CopyImmutable(&t.groupConfigs),
 	}
 }
 
@@ -79,12 +56,12 @@ func splitNodeKey(k string) (ident.NodeID, ident.ReplicaID) {
 }
 
 // Broker returns a registered node, or nil.
-func (i *Image) Broker(node ident.NodeID) *Broker { return i.tree.brokers.get(node) }
+func (i *Image) Broker(node ident.NodeID) *Broker { return i.tree.brokers.Value(node) }
 
 // Brokers returns all registered nodes by id.
 func (i *Image) Brokers() []*Broker {
-	bs := make([]*Broker, 0, i.tree.brokers.m.Len())
-	for _, b := range i.tree.brokers.all() {
+	bs := make([]*Broker, 0, i.tree.brokers.Len())
+	for _, b := range i.tree.brokers.Scan {
 		bs = append(bs, b)
 	}
 	return bs
@@ -93,7 +70,7 @@ func (i *Image) Brokers() []*Broker {
 // Removed returns the node that had this data directory and was removed from the cluster forever, 0 if there is none.
 // While the metadata group still counts on the node's replica, the node is not removed yet.
 func (i *Image) Removed(dirID ident.DirectoryID) ident.NodeID {
-	node := i.tree.removed.get(string(dirID[:]))
+	node := i.tree.removed.Value(string(dirID[:]))
 	if node == 0 || len(i.Meta.Removing) > 0 ||
 		slices.ContainsFunc(i.Meta.Replicas, func(r Replica) bool { return r.DirectoryID == dirID }) {
 		return 0
@@ -104,7 +81,7 @@ func (i *Image) Removed(dirID ident.DirectoryID) ident.NodeID {
 // RemovedNodes returns the nodes that are not in the cluster any more, in no particular order.
 func (i *Image) RemovedNodes() []ident.NodeID {
 	var nodes []ident.NodeID
-	for k, n := range i.tree.removed.all() {
+	for k, n := range i.tree.removed.Scan {
 		if i.Broker(n) == nil && i.Removed(ident.DirectoryID([]byte(k))) != 0 {
 			nodes = append(nodes, n)
 		}
@@ -113,26 +90,26 @@ func (i *Image) RemovedNodes() []ident.NodeID {
 }
 
 // Topic returns the topic of that name, or nil.
-func (i *Image) Topic(name string) *Topic { return i.tree.topics.get(name) }
+func (i *Image) Topic(name string) *Topic { return i.tree.topics.Value(name) }
 
 // TopicByID returns the topic with that id, or nil.
-func (i *Image) TopicByID(id TopicID) *Topic { return i.tree.topicIDs.get(string(id[:])) }
+func (i *Image) TopicByID(id TopicID) *Topic { return i.tree.topicIDs.Value(string(id[:])) }
 
 // Topics iterates over the topics by name.
 func (i *Image) Topics() iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
-		i.tree.topics.m.Scan(func(_ string, t *Topic) bool { return yield(t) })
+		i.tree.topics.Scan(func(_ string, t *Topic) bool { return yield(t) })
 	}
 }
 
 // TopicCount is how many topics there are.
-func (i *Image) TopicCount() int { return i.tree.topics.m.Len() }
+func (i *Image) TopicCount() int { return i.tree.topics.Len() }
 
 // RaftGroupCount is how many groups there are, the metadata group and coordinators included.
-func (i *Image) RaftGroupCount() int { return i.tree.groups.m.Len() }
+func (i *Image) RaftGroupCount() int { return i.tree.groups.Len() }
 
 // Partition returns a group of any kind, or nil.
-func (i *Image) Partition(group ident.RaftGroupID) *Partition { return i.tree.groups.get(group) }
+func (i *Image) Partition(group ident.RaftGroupID) *Partition { return i.tree.groups.Value(group) }
 
 // TopicOf returns the topic to which a Raft group belongs, and the partition. Both are nil if there is no such topic.
 func (i *Image) TopicOf(g ident.RaftGroupID) (*Topic, *Partition) {
@@ -154,7 +131,7 @@ func (i *Image) TopicPartition(topic string, partition int32) *Partition {
 // RaftGroups iterates over all groups by id.
 func (i *Image) RaftGroups() iter.Seq[*Partition] {
 	return func(yield func(*Partition) bool) {
-		i.tree.groups.m.Scan(func(_ ident.RaftGroupID, p *Partition) bool { return yield(p) })
+		i.tree.groups.Scan(func(_ ident.RaftGroupID, p *Partition) bool { return yield(p) })
 	}
 }
 
@@ -162,7 +139,7 @@ func (i *Image) RaftGroups() iter.Seq[*Partition] {
 // earlier data directories. Its cost depends on the node's replicas, not on the cluster's.
 func (i *Image) PartitionsOn(node ident.NodeID) iter.Seq2[*Partition, Replica] {
 	return func(yield func(*Partition, Replica) bool) {
-		i.tree.byNode.m.Ascend(nodeKey(node, 0), func(k string, g ident.RaftGroupID) bool {
+		i.tree.byNode.Ascend(nodeKey(node, 0), func(k string, g ident.RaftGroupID) bool {
 			n, id := splitNodeKey(k)
 			if n != node {
 				return false

@@ -254,7 +254,7 @@ func (s *state) readTransactions(r *reader, version byte) {
 		k, o := readOffset(r, before)
 		id := int64(r.U64("producer id"))
 		key := k.encode()
-		if p, ok := s.producers.Get(id); !ok || p.open.IsZero() || s.pendingOf.Contains(producerKey(id, key)) {
+		if p, ok := s.producers.Get(id); !ok || p.open.IsZero() || s.pendingOf.Value(producerKey(id, key)) {
 			r.Fail(at, "a pending offset of producer %d for %s-%d", id, k.topic, k.partition)
 		}
 		if r.Failed() {
@@ -262,7 +262,7 @@ func (s *state) readTransactions(r *reader, version byte) {
 		}
 		ps, had := s.pending.Get(key)
 		s.pending.Set(key, append(ps, pendingOffset{id, o})) // no clone has this list yet
-		s.pendingOf.Insert(producerKey(id, key))
+		s.pendingOf.Set(producerKey(id, key), true)
 		if !had {
 			s.count(k.group, 0, 1)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/ordered"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/raft/raftgroup"
 )
@@ -99,7 +100,7 @@ func (c *Coordinator) ReplaceOffsets(
 
 // offsetsIn returns the deletions of all committed and pending offsets in a topic.
 func (s *state) offsetsIn(topic string) (all []deleted) {
-	for _, key := range slices.Concat(s.offsets.Keys(), s.pending.Keys()) {
+	for _, key := range slices.Concat(ordered.Keys(s.offsets), ordered.Keys(s.pending)) {
 		if k := decodeKey(key); k.topic == topic {
 			all = append(all, deleted{k, -1})
 		}

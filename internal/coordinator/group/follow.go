@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/base/ordered"
 	"chronik/internal/coordinator/shard"
 	"chronik/internal/raft/raftgroup"
 )
@@ -72,7 +73,7 @@ func (c *following) Position(group string) (p Position, ok bool) {
 }
 
 // Stored returns the ids of the consumer groups that the shard has stored.
-func (c *following) Stored() []string { return c.sm.view().groups.Keys() }
+func (c *following) Stored() []string { return ordered.Keys(c.sm.view().groups) }
 
 // PendingTopics returns the topics of which open transactions have offsets. Without an error, the state has all entries
 // that were committed before the call.
@@ -82,7 +83,7 @@ func (c *following) PendingTopics(ctx context.Context) (topics []string, _ error
 	}
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
-	for _, key := range c.sm.st.pending.Keys() {
+	for _, key := range ordered.Keys(c.sm.st.pending) {
 		topics = append(topics, decodeKey(key).topic)
 	}
 	return topics, nil

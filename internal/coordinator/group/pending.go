@@ -66,7 +66,7 @@ func (s *state) addPending(k offsetKey, p pendingOffset) {
 		}
 	}
 	s.pending.Set(key, append(now, p))
-	s.pendingOf.Insert(producerKey(p.producer, key))
+	s.pendingOf.Set(producerKey(p.producer, key), true)
 	if !had {
 		s.count(k.group, 0, 1)
 	}
@@ -123,7 +123,7 @@ func (s *state) end(m txnmarker.Marker, nowMs int64) {
 func (s *state) settle(id int64, commit bool) {
 	prefix := producerKey(id, "")
 	var keys []string
-	s.pendingOf.Ascend(prefix, func(k string) bool {
+	s.pendingOf.Ascend(prefix, func(k string, _ bool) bool {
 		if k[:len(prefix)] != prefix {
 			return false
 		}

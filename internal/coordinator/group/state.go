@@ -6,9 +6,8 @@ import (
 	"math"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"chronik/internal/base/ident"
+	"chronik/internal/base/ordered"
 	"chronik/internal/coordinator/group/nextgen"
 	"chronik/internal/coordinator/shard"
 	"chronik/internal/coordinator/share/sharestate"
@@ -18,16 +17,16 @@ import (
 // state is the replicated state in copy-on-write trees: clone is O(1).
 // The values in the trees are immutable.
 type state struct {
-	groups  *btree.Map[string, *groupState]
-	offsets *btree.Map[string, *Offset] // by offsetKey.encode
+	groups  *ordered.Map[string, *groupState]
+	offsets *ordered.Map[string, *Offset] // by offsetKey.encode
 	// producers has every producer that had a transaction here, until kindForget removes it.
-	producers *btree.Map[int64, *producer]
+	producers *ordered.Map[int64, *producer]
 	// pending has the offsets of open transactions by offsetKey.encode, the oldest of each partition first. No list
 	// is empty. pendingOf has the same by producerKey.
-	pending   *btree.Map[string, []pendingOffset]
-	pendingOf *btree.Set[string]
+	pending   *ordered.Map[string, []pendingOffset]
+	pendingOf *ordered.Map[string, bool]
 	// shareState has the share-partition states, by shareStateKey.
-	shareState *btree.Map[string, *sharestate.State]
+	shareState *ordered.Map[string, *sharestate.State]
 	// index is that of the entry that is being applied. It is not part of a checkpoint.
 	index ident.Index
 	// nowMs is the highest leader's time of any entry: time never goes back.
@@ -98,12 +97,12 @@ func (g *groupState) protocolType() string {
 
 func newState() *state {
 	return &state{
-		groups:     btree.NewMap[string, *groupState](0),
-		offsets:    btree.NewMap[string, *Offset](0),
-		producers:  btree.NewMap[int64, *producer](0),
-		pending:    btree.NewMap[string, []pendingOffset](0),
-		pendingOf:  &btree.Set[string]{},
-		shareState: btree.NewMap[string, *sharestate.State](0),
+		groups:     &ordered.Map[string, *groupState]{},
+		offsets:    &ordered.Map[string, *Offset]{},
+		producers:  &ordered.Map[int64, *producer]{},
+		pending:    &ordered.Map[string, []pendingOffset]{},
+		pendingOf:  &ordered.Map[string, bool]{},
+		shareState: &ordered.Map[string, *sharestate.State]{},
 	}
 }
 
@@ -162,7 +161,7 @@ func (s *state) isPending(k offsetKey) bool {
 }
 
 // ofGroup iterates over the partitions of a consumer group in a tree by offsetKey.encode.
-func ofGroup[V any](tree *btree.Map[string, V], group string) iter.Seq2[offsetKey, V] {
+func ofGroup[V any](tree *ordered.Map[string, V], group string) iter.Seq2[offsetKey, V] {
 	return func(yield func(offsetKey, V) bool) {
 		prefix := string(groupPrefix(nil, group))
 		tree.Ascend(prefix, func(k string, v V) bool {

@@ -158,7 +158,7 @@ func checkState(t interface{ Fatalf(string, ...any) }, st *state) {
 		for i, p := range ps {
 			held++
 			if of, ok := st.producers.Get(p.producer); !ok || of.open.IsZero() ||
-				!st.pendingOf.Contains(producerKey(p.producer, k)) {
+				!st.pendingOf.Value(producerKey(p.producer, k)) {
 				t.Fatalf("%q has the pending offset %d of producer %d: %+v", k, i, p.producer, of)
 			}
 		}

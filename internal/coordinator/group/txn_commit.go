@@ -154,7 +154,7 @@ func (c *txnRequests) PendingGroups(producer int64) []string {
 	}
 	var groups []string
 	prefix := producerKey(producer, "")
-	c.sm.view().pendingOf.Ascend(prefix, func(k string) bool {
+	c.sm.view().pendingOf.Ascend(prefix, func(k string, _ bool) bool {
 		partition, ok := strings.CutPrefix(k, prefix)
 		if ok {
 			groups = append(groups, decodeKey(partition).group)

@@ -1,11 +1,11 @@
 package txn
 
 import (
+	"encoding/binary"
 	"iter"
 
-	"github.com/tidwall/btree"
-
 	"chronik/internal/base/ident"
+	"chronik/internal/base/ordered"
 	"chronik/internal/coordinator/shard"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/txnmarker"
@@ -114,9 +114,9 @@ func (t *Txn) Marker(shard int32) txnmarker.Marker {
 
 // state is the replicated state in copy-on-write trees: clone is O(1). The values in the trees are immutable.
 type state struct {
-	txns *btree.Map[string, *Txn]
-	// busy has those that are not idle, by number. So a new leader need not read the others.
-	busy *btree.BTreeG[*Txn]
+	txns *ordered.Map[string, *Txn]
+	// busy has those that are not idle, by numberKey. So a new leader need not read the others.
+	busy *ordered.Map[string, *Txn]
 	// nowMs is the highest time of any entry: time never goes back.
 	nowMs int64
 	// cluster is the id of the cluster in which the producer ids are valid.
@@ -124,10 +124,15 @@ type state struct {
 }
 
 func newState() *state {
-	byNumber := func(a, b *Txn) bool { return b.Number.After(a.Number) }
-	return &state{
-		txns: btree.NewMap[string, *Txn](0), busy: btree.NewBTreeGOptions(byNumber, btree.Options{NoLocks: true}),
-	}
+	return &state{txns: &ordered.Map[string, *Txn]{}, busy: &ordered.Map[string, *Txn]{}}
+}
+
+// numberKey sorts like the numbers of transactions.
+func numberKey(n txnmarker.Number) string {
+	var b [16]byte
+	binary.BigEndian.PutUint64(b[:8], uint64(n.Term))
+	binary.BigEndian.PutUint64(b[8:], uint64(n.Index))
+	return string(b[:])
 }
 
 func (s *state) clone() *state {
@@ -142,7 +147,7 @@ func (s *state) txn(id string) *Txn {
 
 // numbered returns the transactional id whose transaction has this number and is not settled; nil if there is none.
 func (s *state) numbered(n txnmarker.Number) *Txn {
-	t, _ := s.busy.Get(&Txn{Number: n})
+	t, _ := s.busy.Get(numberKey(n))
 	return t
 }
 
@@ -154,16 +159,20 @@ func (s *state) all() iter.Seq[*Txn] {
 }
 
 // unsettled iterates over the transactions that are open or not settled, the oldest first.
-func (s *state) unsettled() iter.Seq[*Txn] { return func(yield func(*Txn) bool) { s.busy.Scan(yield) } }
+func (s *state) unsettled() iter.Seq[*Txn] {
+	return func(yield func(*Txn) bool) {
+		s.busy.Scan(func(_ string, t *Txn) bool { return yield(t) })
+	}
+}
 
 // put stores the new state of a transactional id.
 func (s *state) put(t Txn) result {
 	old, _ := s.txns.Set(t.ID, &t)
 	if old != nil && old.Phase != PhaseIdle {
-		s.busy.Delete(old)
+		s.busy.Delete(numberKey(old.Number))
 	}
 	if t.Phase != PhaseIdle {
-		s.busy.Set(&t)
+		s.busy.Set(numberKey(t.Number), &t)
 	}
 	return result{&t, nil}
 }

@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/ordered"
 	"chronik/internal/storage/segment"
 )
 
@@ -130,7 +131,7 @@ func (s *StateMachine) applyBegun(payload []byte, term int32, o *outcome, start 
 	}
 	*start, s.epochs, s.begun = st.start, st.epochs, true
 	s.transactional = s.transactional || st.transactional
-	for _, id := range st.open.Values() {
+	for _, id := range ordered.Values(st.open) {
 		p, _ := st.producers.Get(id)
 		s.producers.change(id, p)
 	}
@@ -141,7 +142,7 @@ func (s *StateMachine) applyBegun(payload []byte, term int32, o *outcome, start 
 // ForgetProducers removes all producers but those with an open transaction. A replica that is made from a backup lacks
 // their newest batches, so it would refuse their next ones (rule P7). No replica may run with the state machine yet.
 func (s *StateMachine) ForgetProducers() {
-	for _, id := range s.table.Keys() {
+	for _, id := range ordered.Keys(s.table) {
 		if p, _ := s.table.Get(id); !p.transactions().isOpen() {
 			s.producers.set(id, nil)
 		}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"chronik/internal/base/ordered"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup"
@@ -63,7 +64,7 @@ func TestCloneEqualsItsSource(t *testing.T) {
 		if want, _ := source.Digest(-1, -1); got != want {
 			t.Errorf("seed %d: %+v (%v), the source has %+v", seed, got, err, want)
 		}
-		for _, id := range source.sm.open.Values() {
+		for _, id := range ordered.Values(source.sm.open) {
 			of, _ := source.sm.table.Get(id)
 			source.must(source.apply(markerEntry(1, txnmarker.Marker{TxnRef: of.txn.open, ProducerID: id})))
 		}

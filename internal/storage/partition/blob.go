@@ -7,10 +7,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/ordered"
 	"chronik/internal/storage/segment"
 	"chronik/internal/storage/txnmarker"
 )
@@ -62,9 +61,9 @@ type state struct {
 	maxTime   int64 // the largest leader time seen, ms
 	cfg       Config
 	epochs    epochTable
-	producers *btree.Map[int64, *producer]
+	producers *ordered.Map[int64, *producer]
 	// open is the index of the producers by their open transactions. writeTo does not use it.
-	open          *btree.Map[int64, int64]
+	open          *ordered.Map[int64, int64]
 	transactional bool
 	// sealed: the last segment takes no more batches.
 	sealed bool
@@ -98,8 +97,8 @@ func (s *state) version() byte {
 func newState() *state {
 	return &state{
 		cfg:       DefaultConfig(),
-		producers: btree.NewMap[int64, *producer](32),
-		open:      btree.NewMap[int64, int64](8),
+		producers: &ordered.Map[int64, *producer]{},
+		open:      &ordered.Map[int64, int64]{},
 		maxTime:   math.MinInt64,
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/ordered"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/storage/record"
@@ -179,7 +180,7 @@ func (s *StateMachine) admitMirrored(from int64, batches []record.Batch, term in
 func (s *StateMachine) jump(offset int64) {
 	s.log.StageJump(offset)
 	s.epochs = nil
-	for _, id := range s.table.Keys() {
+	for _, id := range ordered.Keys(s.table) {
 		s.producers.change(id, nil)
 	}
 }
@@ -260,7 +261,7 @@ func (s *StateMachine) applyMirrorChange(payload []byte, term int32, o *outcome)
 
 // abortSourceTransactions ends all open transactions, because their markers will not come any more.
 func (s *StateMachine) abortSourceTransactions(date int64, term int32) {
-	for _, id := range s.open.Values() {
+	for _, id := range ordered.Values(s.open) {
 		p, ok := s.table.Get(id)
 		invariant.Check(ok, "partition in %s: producer %d has a transaction and no state", s.dir, id)
 		s.endSourceTransaction(record.Marker{ProducerID: id, Epoch: p.epoch, Timestamp: date}, term)

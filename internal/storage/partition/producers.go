@@ -5,8 +5,7 @@ import (
 	"math"
 	"sync"
 
-	"github.com/tidwall/btree"
-
+	"chronik/internal/base/ordered"
 	"chronik/internal/storage/record"
 	"chronik/internal/storage/txnmarker"
 )
@@ -56,9 +55,9 @@ func (p *producer) with(epoch int16, b batchRef) *producer {
 type producers struct {
 	// mu is locked while the four fields below change. Other goroutines lock it to read them.
 	mu    *sync.RWMutex
-	table *btree.Map[int64, *producer]
+	table *ordered.Map[int64, *producer]
 	// open has the producers with an open transaction, by the offset of its first record.
-	open *btree.Map[int64, int64]
+	open *ordered.Map[int64, int64]
 	// maxAge is how long a producer without new batches is remembered, in ms of leader time.
 	maxAge int64
 	// forgottenBelow is above the ids of all own producers that were removed. Replicas may differ in it.
@@ -158,7 +157,7 @@ func (t *producers) set(id int64, p *producer) (old *producer) {
 }
 
 // copy returns a copy of the table, for another goroutine.
-func (t *producers) copy() *btree.Map[int64, *producer] {
+func (t *producers) copy() *ordered.Map[int64, *producer] {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.table.Copy()

@@ -96,7 +96,7 @@ func decodeMarkers(payload []byte) (date int64, ms []txnmarker.Marker, err error
 // lastStable returns the offset of the first record that belongs to an open transaction; without one, the end of the
 // log. It depends only on the entries applied so far, also on those that are not yet written.
 func (s *StateMachine) lastStable() int64 {
-	if first, _, ok := s.open.Min(); ok {
+	if first, ok := s.open.Min(); ok {
 		return first
 	}
 	return s.log.StagedOffset()

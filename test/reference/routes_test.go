@@ -4,12 +4,15 @@ import (
 	"go/ast"
 	"go/types"
 	"slices"
+	"strings"
 	"testing"
 )
 
 // route is a row of a table of routes in package admin, with what its handler does.
 type route struct {
 	pattern string
+	// accepts are the parameters that the row names after its path.
+	accepts string
 	need    string // the name of the constant
 	// parameters are those of the query that the handler reads.
 	parameters map[string]*parameter
@@ -54,12 +57,46 @@ func readRoutes(t *testing.T, m *model) []*route {
 		if !isConstant {
 			t.Fatalf("the pattern %s is no constant", types.ExprString(row.Elts[0]))
 		}
-		r := &route{pattern: pattern, need: types.ExprString(row.Elts[1]), parameters: map[string]*parameter{}}
+		r := &route{need: types.ExprString(row.Elts[1]), parameters: map[string]*parameter{}}
+		r.pattern, r.accepts, _ = strings.Cut(pattern, "?")
 		w := walk{t: t, m: m, code: code, seen: map[types.Object]bool{}, route: r}
 		w.visit(row.Elts[2], false)
 		routes = append(routes, r)
 	}
 	return routes
+}
+
+// TestAcceptedParameters: the row of a POST route accepts exactly what has an effect in its handler.
+func TestAcceptedParameters(t *testing.T) {
+	ignored := map[string][]string{}
+	for _, section := range readWords(t).Sections {
+		for _, d := range section.Routes {
+			ignored[d.Route] = d.Ignored
+		}
+	}
+	for _, r := range readRoutes(t, newModel(t)) {
+		if !strings.HasPrefix(r.pattern, "POST ") || r.pattern == "POST /v1/registry/" {
+			continue
+		}
+		var read []string
+		for name, p := range r.parameters {
+			switch {
+			case slices.Contains(ignored[r.pattern], name) && name != "dry_run": // the path of a dry run accepts it
+			case p.repeated:
+				read = append(read, name+"[]")
+			default:
+				read = append(read, name)
+			}
+		}
+		if r.readsBody {
+			read = append(read, "{body}")
+		}
+		slices.Sort(read)
+		accepted := slices.Sorted(strings.SplitSeq(r.accepts, "&"))
+		if strings.Join(accepted, "&") != strings.Join(read, "&") {
+			t.Errorf("%s accepts %v, and its handler reads %v", r.pattern, accepted, read)
+		}
+	}
 }
 
 // walk fills in a route from the code that its handler reaches.

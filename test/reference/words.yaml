@@ -16,8 +16,8 @@ start:
       ```
 
       Only POST requests change anything. Their parameters are in the query. A parameter that is true or false is false
-      unless you set it. For a list, repeat the parameter. A request is refused if it asks for a dry run in another way
-      than with `dry_run=true` in the query, or if its route has none.
+      unless you set it. For a list, repeat the parameter. A POST request is refused with 400, and changes nothing, if it
+      has a parameter that its route lacks, two values for a parameter that is no list, or parameters in its body.
 
       An empty list in an answer can be `null`. Later releases may add fields, so ignore those that you do not know.
 

@@ -87,7 +87,10 @@ func TestRights(t *testing.T) {
 			path = "/debug/pprof/" // the others take their time
 		}
 		path = strings.NewReplacer("{node}", "3", "{user}", "u", "{topic}", "orders", "{mirror}", "m").Replace(path)
-		path += "?topic=orders"
+		path, _, _ = strings.Cut(path, "?")
+		if method == http.MethodGet {
+			path += "?topic=orders"
+		}
 		ask := func(user string, encrypted bool) int {
 			r := httptest.NewRequest(method, path, nil)
 			r.TLS = nil

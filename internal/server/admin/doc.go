@@ -5,6 +5,9 @@
 // the route needs with admin.security = "users". docs/reference/openapi.yaml describes all routes. test/reference makes
 // it from these tables, from the parameters that the handlers read, and from the types that they return.
 //
+// The row of a POST route also names its parameters. A request with anything else is refused before the handler gets
+// it, because a parameter that is ignored can turn a small change into a large one.
+//
 // The routes about topics, consumer groups, transactions and users have the rights that the user has as a Kafka client.
 // Package operate answers them. Without logins at the admin address, they serve only if Kafka clients need none either.
 //

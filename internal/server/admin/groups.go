@@ -84,9 +84,6 @@ func (s *Server) auditCommit(r *http.Request, changed bool) {
 
 func (s *Server) skipRecord(c *operate.Cluster, r *http.Request) (any, error) {
 	v := r.URL.Query()
-	if err := onlyParams(r, "group", "topic", "partition", "offset", "copy_to", "dry_run"); err != nil {
-		return nil, err
-	}
 	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
 	offset, err2 := intParam(r, "offset", -1, 0, maxInt64)
 	dry, err3 := boolParam(r, "dry_run")
@@ -106,7 +103,7 @@ func (s *Server) skipRecord(c *operate.Cluster, r *http.Request) (any, error) {
 
 func deleteGroup(c *operate.Cluster, r *http.Request) (any, error) {
 	dry, err := boolParam(r, "dry_run")
-	if err := errors.Join(err, onlyParams(r, "group", "dry_run")); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if !r.URL.Query().Has("group") {

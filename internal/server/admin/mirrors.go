@@ -61,30 +61,38 @@ func (s *Server) withMirrors(answer func(*http.Request, Mirrors) (any, error)) h
 
 // mirrorRoutes are the routes below /v1/mirrors.
 func (s *Server) mirrorRoutes() []route {
+	const (
+		post      = "POST /v1/mirrors/{mirror}"
+		settings  = "?from[]&topics[]&exclude[]&groups[]&resolve[]&max_rate&group_wait_seconds&forward"
+		topics    = "?topic[]&all&dry_run"
+		timed     = topics + "&timeout_seconds"
+		promotion = timed + "&abort_open&close_source"
+		keeping   = promotion + "&keep_seconds"
+	)
 	with := s.withMirrors
 	return []route{
 		{"GET /v1/mirrors", describe, with(func(r *http.Request, m Mirrors) (any, error) {
 			return api.MirrorList{Mirrors: m.List(r.Context())}, nil
 		})},
 		{"GET /v1/mirrors/{mirror}", describe, with(mirrorStatus)},
-		{"POST /v1/mirrors/{mirror}", administrator, with(createMirror)},
-		{"POST /v1/mirrors/{mirror}/check", administrator, with(checkMirror)},
-		{"POST /v1/mirrors/{mirror}/alter", administrator, with(alterMirror)},
-		{"POST /v1/mirrors/{mirror}/delete", administrator, with(deleteMirror)},
-		{"POST /v1/mirrors/{mirror}/pause", administrator, with(onTopics(Mirrors.Pause))},
-		{"POST /v1/mirrors/{mirror}/resume", administrator, with(onTopics(Mirrors.Resume))},
-		{"POST /v1/mirrors/{mirror}/promote", administrator, with(onTopics(Mirrors.Promote))},
-		{"POST /v1/mirrors/{mirror}/failover", administrator, with(onTopics(Mirrors.Failover))},
-		{"POST /v1/mirrors/{mirror}/recopy", administrator, with(onTopics(Mirrors.Recopy))},
-		{"POST /v1/mirrors/{mirror}/revert", administrator, with(onTopics(Mirrors.Revert))},
-		{"POST /v1/mirrors/{mirror}/promote/keep-source", administrator, with(onTopics(Mirrors.Promote))},
-		{"POST /v1/mirrors/{mirror}/revert" + DryRunPath, administrator, with(onTopics(Mirrors.Revert))},
-		{"POST /v1/mirrors/{mirror}/promote/keep-source" + DryRunPath, administrator, with(onTopics(Mirrors.Promote))},
-		{"POST /v1/mirrors/{mirror}/delete" + DryRunPath, administrator, with(deleteMirror)},
-		{"POST /v1/mirrors/{mirror}/promote" + DryRunPath, administrator, with(onTopics(Mirrors.Promote))},
-		{"POST /v1/mirrors/{mirror}/failover" + DryRunPath, administrator, with(onTopics(Mirrors.Failover))},
-		{"POST /v1/mirrors/{mirror}/recopy" + DryRunPath, administrator, with(onTopics(Mirrors.Recopy))},
-		{"POST /v1/mirrors/{mirror}/verify", administrator, with(func(r *http.Request, m Mirrors) (any, error) {
+		{post + settings + "&open&replace&dry_run", administrator, with(createMirror)},
+		{post + "/check?topic[]&step[]&abort_open", administrator, with(checkMirror)},
+		{post + "/alter" + settings, administrator, with(alterMirror)},
+		{post + "/delete?dry_run", administrator, with(deleteMirror)},
+		{post + "/pause" + topics, administrator, with(onTopics(Mirrors.Pause))},
+		{post + "/resume" + topics, administrator, with(onTopics(Mirrors.Resume))},
+		{post + "/promote" + promotion, administrator, with(onTopics(Mirrors.Promote))},
+		{post + "/failover" + topics, administrator, with(onTopics(Mirrors.Failover))},
+		{post + "/recopy" + topics, administrator, with(onTopics(Mirrors.Recopy))},
+		{post + "/revert" + timed, administrator, with(onTopics(Mirrors.Revert))},
+		{post + "/promote/keep-source" + keeping, administrator, with(onTopics(Mirrors.Promote))},
+		{post + "/revert" + DryRunPath + timed, administrator, with(onTopics(Mirrors.Revert))},
+		{post + "/promote/keep-source" + DryRunPath + keeping, administrator, with(onTopics(Mirrors.Promote))},
+		{post + "/delete" + DryRunPath + "?dry_run", administrator, with(deleteMirror)},
+		{post + "/promote" + DryRunPath + promotion, administrator, with(onTopics(Mirrors.Promote))},
+		{post + "/failover" + DryRunPath + topics, administrator, with(onTopics(Mirrors.Failover))},
+		{post + "/recopy" + DryRunPath + topics, administrator, with(onTopics(Mirrors.Recopy))},
+		{post + "/verify?topic", administrator, with(func(r *http.Request, m Mirrors) (any, error) {
 			all, err := m.Verify(r.Context(), r.PathValue("mirror"), r.URL.Query().Get("topic"))
 			return api.Verification{Partitions: all}, err
 		})},

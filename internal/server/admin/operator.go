@@ -87,34 +87,34 @@ func operateStatus(err error) int {
 func (s *Server) operatorRoutes() []route {
 	type cluster = operate.Cluster
 	return slices.Concat(s.loginRoutes(), []route{
-		{"POST /v1/topics", anyUser, s.operate(createTopic)},
-		{"POST /v1/topics/{topic}/partitions", anyUser, s.operate(addPartitions)},
-		{"POST /v1/topics/{topic}/delete", anyUser, s.operate(deleteTopic)},
-		{"POST /v1/topics/{topic}/empty", anyUser, s.operate(emptyTopic)},
+		{"POST /v1/topics?topic&config[]&partitions&replication_factor&dry_run", anyUser, s.operate(createTopic)},
+		{"POST /v1/topics/{topic}/partitions?partitions&dry_run", anyUser, s.operate(addPartitions)},
+		{"POST /v1/topics/{topic}/delete?dry_run", anyUser, s.operate(deleteTopic)},
+		{"POST /v1/topics/{topic}/empty?dry_run", anyUser, s.operate(emptyTopic)},
 		{"GET /v1/topic-settings", loggedIn, topicSettings},
 		{"GET /v1/topics", anyUser, s.operate(lists("topics", (*cluster).Topics))},
 		{"GET /v1/topics/{topic}", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
 			return usable(c.Topic(r.Context(), r.PathValue("topic")))
 		})},
 		{"GET /v1/topics/{topic}/storage", anyUser, s.operate(s.topicStorage)},
-		{"POST /v1/topics/{topic}/settings", anyUser, s.operate(alterTopic)},
+		{"POST /v1/topics/{topic}/settings?config[]&delete_config[]&dry_run", anyUser, s.operate(alterTopic)},
 		{"GET /v1/groups", anyUser, s.operate(groups)},
 		{"GET /v1/groups/describe", anyUser, s.operate(describeGroup)},
-		{"POST /v1/groups/reset", anyUser, s.operate(s.resetGroup)},
-		{"POST /v1/groups/reset-all", anyUser, s.operate(s.resetAll)},
-		{"POST /v1/groups/skip", anyUser, s.operate(s.skipRecord)},
-		{"POST /v1/groups/delete", anyUser, s.operate(deleteGroup)},
+		{"POST /v1/groups/reset?group&topic&partitions&shift_by&to&dry_run", anyUser, s.operate(s.resetGroup)},
+		{"POST /v1/groups/reset-all?group&shift_by&to&dry_run", anyUser, s.operate(s.resetAll)},
+		{"POST /v1/groups/skip?group&topic&partition&offset&copy_to&dry_run", anyUser, s.operate(s.skipRecord)},
+		{"POST /v1/groups/delete?group&dry_run", anyUser, s.operate(deleteGroup)},
 		{"GET /v1/groups/history", anyUser, s.operate(s.lagHistory)},
 		{"GET /v1/groups/settings", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
 			list, err := c.GroupSettings(r.Context(), r.URL.Query().Get("group"))
 			return listed("configs", list, err)
 		})},
-		{"POST /v1/groups/settings", anyUser, s.operate(alterGroup)},
+		{"POST /v1/groups/settings?group&config[]&delete_config[]&dry_run", anyUser, s.operate(alterGroup)},
 		{"GET /v1/groups/dead-letters", anyUser, s.operate(deadLetters)},
-		{"POST /v1/groups/retry", anyUser, s.operate(retryLetters)},
-		{"POST /v1/registry/", anyUser, s.writeRegistry},
+		{"POST /v1/groups/retry?group&all&dismiss&handled&id[]&topic&dry_run", anyUser, s.operate(retryLetters)},
+		{"POST /v1/registry/?*", anyUser, s.writeRegistry},
 		{"GET /v1/transactions", anyUser, s.operate(transactions)},
-		{"POST /v1/transactions/abort", anyUser, s.operate(abort)},
+		{"POST /v1/transactions/abort?transactional_id&since", anyUser, s.operate(abort)},
 		{"GET /v1/users", anyUser, s.operate(lists("users", (*cluster).Users))},
 		{"GET /v1/acls", anyUser, s.operate(func(c *cluster, r *http.Request) (any, error) {
 			list, err := c.ACLs(r.Context())
@@ -123,9 +123,9 @@ func (s *Server) operatorRoutes() []route {
 			}
 			return listed("acls", operate.InWords(list), nil)
 		})},
-		{"POST /v1/users", anyUser, s.operate(createUser)},
-		{"POST /v1/acls", anyUser, s.operate(createACLs)},
-		{"POST /v1/acls/remove", anyUser, s.operate(removeACLs)},
+		{"POST /v1/users?user&superuser&dry_run", anyUser, s.operate(createUser)},
+		{"POST /v1/acls?user&right[]&deny&host&prefix&dry_run", anyUser, s.operate(createACLs)},
+		{"POST /v1/acls/remove?user&right[]&deny&host&prefix&dry_run", anyUser, s.operate(removeACLs)},
 		{"GET /v1/quotas", anyUser, s.operate(lists("quotas", (*cluster).Quotas))},
 	})
 }

@@ -4,10 +4,8 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -115,39 +113,6 @@ func filterOf(v url.Values) (*operate.Filter, error) {
 		c.Key, c.ExactKey = key, true
 	}
 	return operate.ParseConditions(c)
-}
-
-// unusedParams returns a sentence for each parameter of a request that has no effect. single and repeatable are the
-// names that the route knows.
-func unusedParams(r *http.Request, single []string, repeatable ...string) []string {
-	var out []string
-	v, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil {
-		out = append(out, "A parameter cannot be read: write % as %25, and ; as %3B.")
-	}
-	for _, name := range slices.Sorted(maps.Keys(v)) {
-		switch {
-		case slices.Contains(repeatable, name):
-		case !slices.Contains(single, name):
-			out = append(out, fmt.Sprintf("The parameter %q is not known.", name))
-		case len(slices.Compact(v[name])) > 1:
-			out = append(out, fmt.Sprintf("The parameter %s has several values, and only one is possible.", name))
-		}
-	}
-	return out
-}
-
-// onlyParams returns an error for a request with other parameters, or with a body. It is for changes that cannot be
-// taken back.
-func onlyParams(r *http.Request, known ...string) error {
-	unused := unusedParams(r, known)
-	if r.ContentLength != 0 {
-		unused = append(unused, "The parameters belong into the query, not into the body.")
-	}
-	if len(unused) > 0 {
-		return wrong("%s The parameters are %s.", unused[0], strings.Join(known, ", "))
-	}
-	return nil
 }
 
 func positionOf(text string, now time.Time) (operate.Position, error) {

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"chronik/internal/base/api"
@@ -21,8 +20,14 @@ const maxRecordBody = 4 << 20
 // requests.
 func (s *Server) sendRoutes() []route {
 	return []route{
-		{"POST /v1/topics/{topic}/records", anyUser, withRecordBody(s.operate(s.send))},
-		{"POST /v1/topics/{topic}/records/again", anyUser, s.operate(s.sendAgain)},
+		{
+			"POST /v1/topics/{topic}/records?encode&partition&uncommitted&dry_run&{body}",
+			anyUser, withRecordBody(s.operate(s.send)),
+		},
+		{
+			"POST /v1/topics/{topic}/records/again?partition&offset&to&uncommitted&dry_run",
+			anyUser, s.operate(s.sendAgain),
+		},
 		{"GET /v1/topics/{topic}/schemas", anyUser, s.operate(s.topicSchemas)},
 		{"GET /v1/subjects/{subject}/versions/{version}/fields", anyUser, s.operate(s.schemaFields)},
 	}
@@ -38,18 +43,13 @@ func withRecordBody(h http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// sendingOf reads the parameters of a request that writes a record. It refuses one that would have no effect, because a
-// record cannot be taken back. further has the names that only this route knows.
-func sendingOf(r *http.Request, further ...string) (operate.Sending, error) {
+// sendingOf reads the parameters of a request that writes a record.
+func sendingOf(r *http.Request) (operate.Sending, error) {
 	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
 	dry, err2 := boolParam(r, "dry_run")
 	uncommitted, err3 := boolParam(r, "uncommitted")
 	to := operate.Sending{
 		Topic: r.PathValue("topic"), Partition: int32(partition), DryRun: dry, Uncommitted: uncommitted,
-	}
-	known := append([]string{"partition", "dry_run", "uncommitted"}, further...)
-	if unused := unusedParams(r, known); len(unused) > 0 {
-		return to, wrong("%s The parameters are %s.", unused[0], strings.Join(known, ", "))
 	}
 	return to, errors.Join(err1, err2, err3)
 }
@@ -61,7 +61,7 @@ func (s *Server) schemaCheck(r *http.Request, topic string) *operate.SchemaCheck
 }
 
 func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
-	to, err1 := sendingOf(r, "encode")
+	to, err1 := sendingOf(r)
 	encoding, err2 := operate.EncodingOf(r.URL.Query().Get("encode"))
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
 }
 
 func (s *Server) sendAgain(c *operate.Cluster, r *http.Request) (any, error) {
-	to, err1 := sendingOf(r, "offset", "to")
+	to, err1 := sendingOf(r)
 	offset, err2 := intParam(r, "offset", -1, 0, maxInt64)
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err

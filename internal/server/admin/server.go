@@ -12,6 +12,7 @@ import (
 	"net/http/pprof"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -162,6 +163,8 @@ type Options struct {
 
 // route is one row of the table of routes.
 type route struct {
+	// pattern is that of http.ServeMux. A POST route adds all that it accepts, as in "POST /v1/a?one&list[]&{body}".
+	// With "?*" its handler checks the request.
 	pattern string
 	needs   need
 	serve   http.HandlerFunc
@@ -201,25 +204,29 @@ func (s *Server) routes() []route {
 		{"GET /v1/denied", describe, value(func(context.Context) any { return src.Denied() })},
 		{"GET /v1/security", describe, value(func(context.Context) any { return src.Security() })},
 		{"GET /v1/snapshots", describe, with(snapshots)},
-		{"POST /v1/snapshots", alter, with(takeCheckpoint)},
+		{"POST /v1/snapshots?nodes&partition&topic&upload", alter, with(takeCheckpoint)},
 		{"GET /v1/snapshots/moments", describe, with(restorePoints)},
-		{"POST /v1/snapshots/forget", alter, with(forget)},
-		{"POST /v1/backup/topics/{topic}/restore", anyUser, with(restoreExactly)},
-		{"POST /v1/backup/drills", alter, with(noteDrill)},
-		{"POST /v1/cluster/rebalance", alter, with(rebalance)},
-		{"POST /v1/cluster/release", alter, with(release)},
+		{"POST /v1/snapshots/forget?topic&dry_run", alter, with(forget)},
+		{"POST /v1/backup/topics/{topic}/restore?as&at&cluster&wait&dry_run", anyUser, with(restoreExactly)},
+		{"POST /v1/backup/drills?problem&restore_ms", alter, with(noteDrill)},
+		{"POST /v1/cluster/rebalance?dry_run", alter, with(rebalance)},
+		{"POST /v1/cluster/release?all&topic[]&dry_run", alter, with(release)},
 		{"GET /v1/cluster/moves", describe, value(func(ctx context.Context) any { return src.Moves(ctx) })},
-		{"POST /v1/cluster/nodes/{node}/drain", alter, with(drain)},
+		{"POST /v1/cluster/nodes/{node}/drain?cancel&dry_run", alter, with(drain)},
 		{"POST /v1/cluster/nodes/{node}/remove", alter, with(removeNode)},
-		{"POST /v1/topics/{topic}/replication", alter, with(setReplication)},
-		{"POST /v1/topics/{topic}/compact", alter, with(compact)},
-		{"POST /v1/topics/{topic}/clone", anyUser, with(cloneTopic)},
-		{"POST /v1/topics/{topic}/restore", anyUser, with(restoreTopic)},
+		{"POST /v1/topics/{topic}/replication?factor&dry_run", alter, with(setReplication)},
+		{"POST /v1/topics/{topic}/compact?partition&wait", alter, with(compact)},
+		{"POST /v1/topics/{topic}/clone?as&wait&dry_run", anyUser, with(cloneTopic)},
+		{"POST /v1/topics/{topic}/restore?at&as&cluster&wait&dry_run", anyUser, with(restoreTopic)},
 		{"POST /v1/users/{user}/disconnect", alter, with(disconnect)},
 		{"GET /debug/pprof/", superuser, pprof.Index},
 		{"GET /debug/pprof/profile", superuser, pprof.Profile},
 		{"GET /debug/pprof/trace", superuser, pprof.Trace},
 	}
+}
+
+func (s *Server) allRoutes() []route {
+	return slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.sendRoutes(), s.mirrorRoutes())
 }
 
 // NewServer returns a server that does nothing before Serve.
@@ -228,9 +235,9 @@ func NewServer(opt Options) *Server {
 	s.operating = make(chan struct{}, maxOperating)
 	s.pace = operate.NewPace()
 	mux := http.NewServeMux()
-	routes := slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.sendRoutes(), s.mirrorRoutes())
-	for _, r := range routes {
-		mux.HandleFunc(r.pattern, s.guard.protect(r.needs, refuseFalseDryRun(r)))
+	for _, r := range s.allRoutes() {
+		pattern, _, _ := strings.Cut(r.pattern, "?")
+		mux.HandleFunc(pattern, s.guard.protect(r.needs, refuseUnknown(r)))
 	}
 	s.http.Handler = withoutWriteTimeout(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, mux)))
 	return s

@@ -90,7 +90,7 @@ func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
 
 func emptyTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	dry, err := boolParam(r, "dry_run")
-	if err := errors.Join(err, onlyParams(r, "dry_run")); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	return c.EmptyTopic(r.Context(), r.PathValue("topic"), dry)

@@ -1,0 +1,133 @@
+package admin
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/base/config"
+)
+
+// accepted is what a request to a POST route may have.
+type accepted struct {
+	single, lists []string
+	body          bool
+}
+
+// refuseUnknown returns the handler of a route. For POST, it refuses all that the pattern does not name.
+func refuseUnknown(r route) http.HandlerFunc {
+	_, names, _ := strings.Cut(r.pattern, "?")
+	if !strings.HasPrefix(r.pattern, "POST ") || names == "*" {
+		return r.serve
+	}
+	var a accepted
+	for name := range strings.SplitSeq(names, "&") {
+		switch list, isList := strings.CutSuffix(name, "[]"); {
+		case isList:
+			a.lists = append(a.lists, list)
+		case name == "{body}":
+			a.body = true
+		case name != "":
+			a.single = append(a.single, name)
+		}
+	}
+	known := "This route has no parameters."
+	if all := slices.Concat(a.lists, a.single); len(all) > 0 {
+		known = "The parameters are " + strings.Join(all, ", ") + "."
+	}
+	return func(w http.ResponseWriter, req *http.Request) {
+		if mistake := a.mistake(w, req); mistake != "" {
+			writeError(w, wrong("Nothing was changed. %s %s", mistake, known))
+			return
+		}
+		r.serve(w, req)
+	}
+}
+
+// mistake returns a sentence about a part of the request that would have no effect, or "".
+func (a *accepted) mistake(w http.ResponseWriter, r *http.Request) string {
+	hasDryRun := slices.Contains(a.single, "dry_run")
+	for part := range strings.SplitSeq(r.URL.RawQuery, "&") {
+		name, value, hasValue := strings.Cut(part, "=")
+		name, _ = url.QueryUnescape(name) // unusedParams reports an error
+		switch {
+		case name == "dry_run" && !hasDryRun && value != "false":
+			return "This route has no dry run."
+		case name == "dry_run" && value == "":
+			return "For a dry run, write dry_run=true."
+		case !hasValue && slices.Contains(a.single, name):
+			return "The parameter " + name + " has no value."
+		}
+	}
+	// Each route accepts dry_run=false.
+	if unused := unusedParams(r, append([]string{"dry_run"}, a.single...), a.lists...); len(unused) > 0 {
+		return unused[0]
+	}
+	if !a.body && hasContent(w, r) {
+		return "The parameters belong into the query, not into the body."
+	}
+	return ""
+}
+
+// maxEmptyBody is the size of the largest body that counts as empty.
+const maxEmptyBody = 64
+
+// hasContent reports whether the body of a request says something. Some libraries always send a value of JSON.
+func hasContent(w http.ResponseWriter, r *http.Request) bool {
+	if r.ContentLength == 0 {
+		return false
+	}
+	rc := http.NewResponseController(w)
+	_ = rc.SetReadDeadline(time.Now().Add(operateTimeout)) // a test's recorder has no deadline
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxEmptyBody+1))
+	if err != nil || len(body) > maxEmptyBody {
+		return true
+	}
+	_ = rc.SetReadDeadline(time.Time{})
+	return !slices.Contains([]string{"", "{}", "null", `""`}, strings.Join(strings.Fields(string(body)), ""))
+}
+
+// maxUnused bounds the work for a request with very many parameters.
+const maxUnused = 20
+
+// unusedParams returns a sentence for each parameter of a request that has no effect. single and lists are the names
+// that the route knows.
+func unusedParams(r *http.Request, single []string, lists ...string) []string {
+	var out []string
+	v, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		out = append(out, "A parameter cannot be read: write % as %25, and ; as %3B.")
+	}
+	for _, name := range slices.Sorted(maps.Keys(v)) {
+		switch {
+		case len(out) == maxUnused:
+			return out
+		case slices.Contains(lists, name):
+		case !slices.Contains(single, name):
+			out = append(out, unknownParam(fmt.Sprintf("%.100s", name), slices.Concat(single, lists)))
+		case len(slices.Compact(v[name])) > 1:
+			out = append(out, fmt.Sprintf("The parameter %s has several values, and only one is possible.", name))
+		}
+	}
+	return out
+}
+
+// otherNames has names from Kafka's protocol and tools, with the parameters that mean the same.
+var otherNames = map[string]string{"validate_only": "dry_run", "replicas": "replication_factor"}
+
+func unknownParam(name string, known []string) string {
+	meant := strings.ToLower(name)
+	if slices.Contains(known, otherNames[meant]) {
+		meant = otherNames[meant]
+	}
+	text := fmt.Sprintf("The parameter %q is not known", name)
+	if suggestion := config.DidYouMean(meant, known); suggestion != "" {
+		return text + suggestion
+	}
+	return text + "."
+}

@@ -21,8 +21,10 @@ type CertificateFile struct {
 	Setting string `json:"setting"` // that names the file
 	File    string `json:"file"`
 	// Expires is the end of the certificate in use. For a file with CAs it is that of the CA that has signed the node's
-	// certificate.
+	// certificate. If the file has a CA above it that ends earlier, that end counts.
 	Expires time.Time `json:"expires"`
+	// CA is the subject of the certificate that ends then, if it is that of a CA.
+	CA string `json:"ca,omitempty"`
 	// DaysLeft is the number of whole days until then by the clock of the node. It is negative if the certificate has
 	// expired.
 	DaysLeft int `json:"days_left"`

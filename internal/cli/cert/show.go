@@ -92,18 +92,21 @@ func certsOfNodes(ctx context.Context, cl *operate.Cluster) (rows []shownCert, e
 	}
 	for _, br := range md.Brokers {
 		addr := net.JoinHostPort(br.Host, fmt.Sprint(br.Port))
-		cert, err := presentedCert(ctx, addr)
+		chain, err := presentedChain(ctx, addr)
 		if err != nil {
 			errs = append(errs,
 				fmt.Errorf("node %d presents no certificate at %s: %s", br.NodeID, addr, certs.Explain(err)))
 			continue
 		}
-		rows = append(rows, describeCert(fmt.Sprintf("node %d", br.NodeID), cert))
+		rows = append(rows, describeCert(fmt.Sprintf("node %d", br.NodeID), chain[0]))
+		if ca := certs.FirstToExpire(chain); ca != chain[0] {
+			rows = append(rows, describeCert(fmt.Sprintf("CA of node %d", br.NodeID), ca))
+		}
 	}
 	return rows, errs, nil
 }
 
-func presentedCert(ctx context.Context, addr string) (*x509.Certificate, error) {
+func presentedChain(ctx context.Context, addr string) ([]*x509.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, connect.AskTimeout)
 	defer cancel()
 	// the certificate is shown also if it is not valid; nothing is sent
@@ -113,7 +116,7 @@ func presentedCert(ctx context.Context, addr string) (*x509.Certificate, error) 
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
-	return conn.(*tls.Conn).ConnectionState().PeerCertificates[0], nil
+	return conn.(*tls.Conn).ConnectionState().PeerCertificates, nil
 }
 
 func describeCert(source string, c *x509.Certificate) shownCert {

@@ -126,6 +126,7 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 	var (
 		authority x509.UnknownAuthorityError
 		host      x509.HostnameError
+		invalid   x509.CertificateInvalidError
 		eof       *kgo.ErrFirstReadEOF
 	)
 	path := pathOf(f)
@@ -147,6 +148,9 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 	case errors.As(err, &authority):
 		return "the client does not know the CA of the node's certificate", "does " + f.CA +
 			" have the CA of this cluster? If it does, the file of tls.cert on the node lacks an intermediate CA"
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		return fmt.Sprintf("the certificate %s has expired, or is not valid yet", invalid.Cert.Subject),
+			"check the date of this machine, and see docs/emergencies.md#a-certificate-has-expired"
 	case errors.As(err, &host):
 		return "the node's certificate is for other names", "connect to one of the certificate's names, or make a " +
 			"certificate that has this one"

@@ -48,7 +48,8 @@ type file struct {
 	setting string // for the log
 	name    string // of the certificate's file
 	read    func() error
-	valid   func() (from, until time.Time) // of the certificates in use
+	// firstToExpire returns the certificate in use that ends first.
+	firstToExpire func() *x509.Certificate
 
 	// The next fields are under Reloader.mu.
 	problem  string // why the files are not used, or that the certificate soon expires
@@ -113,7 +114,7 @@ func (k *Reloader) Identity(f IdentityFiles) (*Identity, error) {
 	p.current.Store(first)
 	k.add(&file{
 		setting: f.Setting, name: f.Cert, read: func() error { return k.renew(p, f) },
-		valid: func() (from, until time.Time) { return p.Certificate().Leaf.NotBefore, p.Certificate().Leaf.NotAfter },
+		firstToExpire: func() *x509.Certificate { return FirstToExpire(chainOf(p.Certificate())) },
 	})
 	if f.Trust != nil {
 		f.Trust.depend(k, p, f)
@@ -169,7 +170,7 @@ func (k *Reloader) CAs(setting, name string) (*CAs, error) {
 	if err := read(); err != nil {
 		return nil, fmt.Errorf("%s: %w", setting, err)
 	}
-	k.add(&file{setting: setting, name: name, read: read, valid: c.valid})
+	k.add(&file{setting: setting, name: name, read: read, firstToExpire: c.firstToExpire})
 	return c, nil
 }
 
@@ -199,15 +200,16 @@ func (k *Reloader) Read() {
 		problem := ""
 		f.ending = false
 		err := f.read()
-		from, until := f.valid()
-		left := until.Sub(now)
+		first := f.firstToExpire()
+		left := first.NotAfter.Sub(now)
 		switch {
 		case err != nil:
 			problem = oneLine(err)
 		case left < 0: // a CA
-			problem = "the certificate expired at " + until.Format(time.RFC3339)
-		case left < min(expiresSoon, until.Sub(from)/10):
-			problem, f.ending = fmt.Sprintf("the certificate expires in %s", left.Round(time.Minute)), true
+			problem = k.expired(first).Error()
+		case left < min(expiresSoon, first.NotAfter.Sub(first.NotBefore)/10):
+			problem = fmt.Sprintf("%s expires in %s", nameOf(first), left.Round(time.Minute))
+			f.ending = true
 		}
 		switch {
 		case problem == "":
@@ -225,7 +227,8 @@ func (k *Reloader) Read() {
 type Status struct {
 	Setting string
 	File    string
-	Expires time.Time // of the certificate in use. For CAs see CAs.valid
+	Expires time.Time // of the certificate in use, or of a CA above it that ends earlier
+	CA      string    // the subject of the certificate that ends then, if it is that of a CA
 	Problem string    // why the files are not used, or that the certificate soon expires; empty if all is well
 	Ending  bool      // Problem is only that the certificate soon expires
 }
@@ -236,8 +239,11 @@ func (k *Reloader) Status() []Status {
 	defer k.mu.Unlock()
 	all := make([]Status, len(k.files))
 	for i, f := range k.files {
-		_, until := f.valid()
-		all[i] = Status{Setting: f.setting, File: f.name, Expires: until, Problem: f.problem, Ending: f.ending}
+		first := f.firstToExpire()
+		all[i] = Status{Setting: f.setting, File: f.name, Expires: first.NotAfter, Problem: f.problem, Ending: f.ending}
+		if first.IsCA {
+			all[i].CA = first.Subject.String()
+		}
 	}
 	return all
 }
@@ -245,12 +251,20 @@ func (k *Reloader) Status() []Status {
 func (k *Reloader) expired(c *x509.Certificate) error {
 	switch now := k.now(); {
 	case now.After(c.NotAfter):
-		return fmt.Errorf("the certificate expired at %s", c.NotAfter.Format(time.RFC3339))
+		return fmt.Errorf("%s expired at %s", nameOf(c), c.NotAfter.Format(time.RFC3339))
 	case now.Before(c.NotBefore):
 		return fmt.Errorf("the certificate is valid from %s, and this machine's date is %s",
 			c.NotBefore.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	return nil
+}
+
+// nameOf names a certificate in a message.
+func nameOf(c *x509.Certificate) string {
+	if c.IsCA && !selfSigned(c) {
+		return "the certificate of the intermediate CA " + c.Subject.String()
+	}
+	return "the certificate"
 }
 
 // checkNames returns an error if the certificate lacks a name under which others connect.

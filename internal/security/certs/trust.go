@@ -224,11 +224,29 @@ func within(c *x509.Certificate, now time.Time) time.Time {
 	return now
 }
 
-// valid returns the lifetime of the CA that has signed the node's own certificate. If none of the CAs has, it returns
-// that of the CA that ends last.
-func (c *CAs) valid() (from, until time.Time) {
+// FirstToExpire returns the certificate that limits the life of chain[0]: that one, or a CA above it that ends earlier.
+// If the chain has several certificates of one CA, the one that ends last counts.
+func FirstToExpire(chain []*x509.Certificate) *x509.Certificate {
+	chain = slices.Clone(chain)
+	slices.SortStableFunc(chain[1:], func(a, b *x509.Certificate) int { return b.NotAfter.Compare(a.NotAfter) })
+	first := chain[0]
+	for _, c := range slices.Backward(signedBy(chain)) {
+		if c.NotAfter.Before(first.NotAfter) {
+			first = c
+		}
+		if selfSigned(c) {
+			break
+		}
+	}
+	return first
+}
+
+// firstToExpire is FirstToExpire for the CA that has signed the node's own certificate. If none of the CAs has, it
+// takes the CA that ends last.
+func (c *CAs) firstToExpire() *x509.Certificate {
+	all := c.current.Load().all
 	var signer, last *x509.Certificate
-	for _, ca := range c.current.Load().all {
+	for _, ca := range all {
 		if last == nil || ca.NotAfter.After(last.NotAfter) {
 			last = ca
 		}
@@ -236,6 +254,5 @@ func (c *CAs) valid() (from, until time.Time) {
 			signer = ca
 		}
 	}
-	signer = cmp.Or(signer, last)
-	return signer.NotBefore, signer.NotAfter
+	return FirstToExpire(append([]*x509.Certificate{cmp.Or(signer, last)}, all...))
 }

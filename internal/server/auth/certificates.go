@@ -202,7 +202,7 @@ func (c *Certificates) Files() []api.CertificateFile {
 	for _, s := range c.Reloader.Status() {
 		left := s.Expires.Sub(c.wall())
 		f := api.CertificateFile{
-			Setting: s.Setting, File: s.File, Expires: s.Expires.UTC(),
+			Setting: s.Setting, File: s.File, Expires: s.Expires.UTC(), CA: s.CA,
 			DaysLeft: int(math.Floor(left.Hours() / 24)), Ending: s.Ending,
 		}
 		if !s.Ending {

@@ -40,7 +40,7 @@ func certificateIn(file string) api.Certificate {
 	data, err := os.ReadFile(file)
 	if err == nil {
 		if all, perr := certs.Parse(data); perr == nil {
-			c.Names, c.Expires = certs.Names(all[0]), all[0].NotAfter
+			c.Names, c.Expires = certs.Names(all[0]), certs.FirstToExpire(all).NotAfter
 		} else {
 			err = perr
 		}

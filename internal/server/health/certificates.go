@@ -62,16 +62,19 @@ func withCertificates(problems []api.Problem, nodes []api.Node, answers []Answer
 // end is the end of certificates with the same setting and day.
 type end struct {
 	setting, day string
-	left         int // days; negative if they have expired
+	ca           string // the subject, if it is the certificate of a CA
+	left         int    // days; negative if they have expired
 	near         bool
 }
 
 func endOf(f *api.CertificateFile) end {
-	return end{setting: f.Setting, day: f.Expires.Format(time.DateOnly), left: max(f.DaysLeft, -1), near: f.Ending}
+	return end{
+		setting: f.Setting, day: f.Expires.Format(time.DateOnly), ca: f.CA, left: max(f.DaysLeft, -1), near: f.Ending,
+	}
 }
 
 func compareEnds(a, b end) int {
-	return cmp.Or(cmp.Compare(a.day, b.day), cmp.Compare(a.setting, b.setting))
+	return cmp.Or(cmp.Compare(a.day, b.day), cmp.Compare(a.setting, b.setting), cmp.Compare(a.ca, b.ca))
 }
 
 func (e end) problem(nodes []int32) api.Problem {
@@ -84,7 +87,7 @@ func (e end) problem(nodes []int32) api.Problem {
 		Advice: "replace the files: 'chronik cert node' creates the next ones, and the node uses them without a " +
 			"restart",
 	}
-	if e.setting != "tls.cert" {
+	if e.setting != "tls.cert" || e.ca != "" {
 		p.Advice = "docs/security.md#certificates has the steps to replace it without a restart"
 	}
 	switch {
@@ -94,6 +97,9 @@ func (e end) problem(nodes []int32) api.Problem {
 			nodesText(nodes), e.day)
 	case e.near:
 		p.Level = api.LevelWarning
+	}
+	if e.ca != "" {
+		p.Text += "; it is that of the CA " + e.ca
 	}
 	return p
 }

@@ -45,3 +45,8 @@ type MissingVoter struct {
 	// CurrentDirectoryID is the id of the data directory that the node of a replaced voter has now.
 	CurrentDirectoryID string `json:"current_store,omitempty"`
 }
+
+// PartitionNotReadyError means that a node serves clients, but one of its partitions waits for a leader.
+type PartitionNotReadyError struct{ Reason string }
+
+func (e *PartitionNotReadyError) Error() string { return e.Reason }

@@ -2,11 +2,14 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"sync"
 	"time"
+
+	"chronik/internal/base/api"
 )
 
 // ready answers whether the node serves clients, and with ?replicas=caught-up also whether the next node may be
@@ -40,6 +43,7 @@ func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 
 // caughtUp remembers whether the replicas of the node have caught up since it became ready. Replicas that lag later do
 // not count: under load those of all nodes may lag, and then Kubernetes would lead new clients to no node at all.
+// For the same reason, a partition that loses its leader later does not count.
 type caughtUp struct {
 	mu    sync.Mutex
 	done  bool
@@ -57,6 +61,8 @@ func (c *caughtUp) check(ctx context.Context, src Source, notReady error) error 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
+	case c.done && errors.As(notReady, new(*api.PartitionNotReadyError)):
+		return nil
 	case notReady != nil:
 		c.done, c.asked = false, time.Time{}
 		return notReady

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"chronik/internal/base/api"
 )
 
 // returned is a node that has returned.
@@ -43,6 +45,7 @@ func TestReadyWhenCaughtUp(t *testing.T) {
 		}
 		const path = "/readyz?replicas=caught-up"
 		starting, lags := errors.New("starting"), errors.New("t-0 lags")
+		election := &api.PartitionNotReadyError{Reason: "t-0 has no leader"}
 		for _, step := range []struct {
 			notReady, behind error
 			code             int
@@ -50,9 +53,11 @@ func TestReadyWhenCaughtUp(t *testing.T) {
 			asked            int
 		}{
 			{starting, nil, http.StatusServiceUnavailable, "starting", 0},
+			{election, nil, http.StatusServiceUnavailable, "t-0 has no leader", 0},
 			{nil, lags, http.StatusServiceUnavailable, "t-0 lags", 1},
 			{nil, nil, http.StatusOK, "ready", 2},
 			{nil, lags, http.StatusOK, "ready", 2},
+			{election, lags, http.StatusOK, "ready", 2},
 			{starting, lags, http.StatusServiceUnavailable, "starting", 2},
 			{nil, lags, http.StatusServiceUnavailable, "t-0 lags", 3},
 		} {

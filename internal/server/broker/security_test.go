@@ -518,12 +518,13 @@ func TestForeignCertificateBetweenNodes(t *testing.T) {
 		1: "refuses the TLS certificate of node 2", 2: "refuses the TLS certificate of node 1",
 	} {
 		eventually(t, "the certificate is named as the reason", func() error {
-			err := view{c.broker(i)}.Ready()
-			if err == nil || !strings.Contains(err.Error(), want) {
-				return fmt.Errorf("node %d: %w", i, errors.Join(err, errors.New("want "+want)))
+			node := view{c.broker(i)}
+			text := fmt.Sprint(node.Ready(), node.Warnings()) // the only voter of the metadata stays ready
+			if !strings.Contains(text, want) {
+				return fmt.Errorf("node %d: %s, want %s", i, text, want)
 			}
-			if strings.Contains(err.Error(), "empty data directory") {
-				t.Errorf("node %d gives dangerous advice: %v", i, err)
+			if strings.Contains(text, "empty data directory") {
+				t.Errorf("node %d gives dangerous advice: %s", i, text)
 			}
 			return nil
 		})

@@ -99,14 +99,17 @@ func (v *View) knownCluster() api.Cluster {
 //   - Replicas of this node. Another node whose replicas lag for long does not keep this one from being ready.
 //   - Voters. A partition is complete without replicas that are on their way to a node. So a node that is new, or has
 //     no replicas, has caught up.
+//   - Partitions with a majority. The others have no leader from which a replica could catch up.
 //
 // On a full disk none counts: they cannot catch up before somebody frees space, and that may need this node.
 func (v *View) CaughtUp(ctx context.Context) error {
 	if v.opt.Disk.Full() {
 		return nil
 	}
+	short, _ := v.ownShortfalls(v.presence())
+	stopped := groupSet(short)
 	for p, r := range v.opt.Metadata.Image().PartitionsOn(v.opt.Node) {
-		if r.Voter() && v.Lags(p.RaftGroup, v.opt.Node) {
+		if r.Voter() && v.Lags(p.RaftGroup, v.opt.Node) && !stopped[p.Name()] {
 			return fmt.Errorf("the replica of %s has not caught up with its leader", p.Name())
 		}
 	}

@@ -2,7 +2,6 @@ package observe
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -166,13 +165,18 @@ func (v *View) adviceOn(fs []api.MissingQuorum) string {
 	return api.MissingQuorumHint(fs)
 }
 
-// quorumError returns an error with the groups of this node that have no majority, and the reasons, or nil.
-func (v *View) quorumError() error {
-	fs, _ := v.ownShortfalls(v.presence())
-	if len(fs) == 0 {
-		return nil
+// quorumText describes groups that have no majority, with the reasons and advice.
+func (v *View) quorumText(fs []api.MissingQuorum) string {
+	return shortfallText(fs, 10) + "; " + v.adviceOn(fs)
+}
+
+// groupSet returns the names of the groups as a set.
+func groupSet(fs []api.MissingQuorum) map[string]bool {
+	names := make(map[string]bool, len(fs))
+	for i := range fs {
+		names[fs[i].RaftGroup] = true
 	}
-	return errors.New(shortfallText(fs, 10) + "; " + v.adviceOn(fs))
+	return names
 }
 
 const (

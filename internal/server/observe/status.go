@@ -22,40 +22,54 @@ import (
 func (v *View) Node() int32 { return int32(v.opt.Node) }
 
 // Ready implements admin.Source. A node is ready when its Image is current, clients are served, and every group here
-// has a majority and a leader that can be reached.
+// has a leader that can be reached. Partitions without a majority do not count: they wait for another node, and this
+// one serves the rest. Only the metadata must have a majority.
 func (v *View) Ready() error {
-	short := v.quorumError()
+	short, _ := v.ownShortfalls(v.presence())
 	switch starting := v.opt.Starting(); {
-	case starting != "" && short != nil && v.opt.Member.OneWay() == "":
+	case starting != "" && len(short) > 0 && v.opt.Member.OneWay() == "":
 		// else the address is wrong, and advice about lost nodes would mislead
-		return fmt.Errorf("%s; %w", starting, short)
+		return fmt.Errorf("%s; %s", starting, v.quorumText(short))
 	case starting != "":
 		return errors.New(starting)
-	case short != nil:
-		return short
 	}
-	for _, r := range v.opt.Host.Replicas() {
+	stopped := groupSet(short)
+	if meta := v.opt.Metadata.Image().Meta; meta != nil && stopped[meta.Name()] {
+		return errors.New(v.quorumText(short))
+	}
+	for _, r := range v.opt.Host.Replicas() { // the metadata comes first
 		st := r.Status()
+		var reason string
 		switch {
-		case st.State.Ended() || st.Role == raftgroup.RoleLearner:
+		case st.State.Ended() || st.Role == raftgroup.RoleLearner || stopped[st.Name]:
+			continue
 		case st.LeaderNode == 0:
-			return fmt.Errorf("%s has no leader", st.Name)
+			reason = st.Name + " has no leader"
 		case st.LeaderNode != v.opt.Node && !v.opt.Transport.Connected(st.LeaderNode):
-			return fmt.Errorf("%s: leader node %d is out of reach", st.Name, st.LeaderNode)
+			reason = fmt.Sprintf("%s: leader node %d is out of reach", st.Name, st.LeaderNode)
 		case st.LeaderNode == v.opt.Node && !st.Serving:
-			return fmt.Errorf("%s: leadership is new", st.Name)
+			reason = st.Name + ": leadership is new"
+		default:
+			continue
 		}
+		if st.Group == ident.MetaRaftGroup {
+			return errors.New(reason)
+		}
+		return &api.PartitionNotReadyError{Reason: reason}
 	}
 	return nil
 }
 
-// Warnings implements admin.Source. A node with a full disk stays ready: it serves reads, and load balancers and
-// Kubernetes cut off a node that is not ready.
-func (v *View) Warnings() []string {
+// Warnings implements admin.Source. A node stays ready with a full disk, and with partitions that lack a majority. It
+// still serves clients, and load balancers and Kubernetes cut off a node that is not ready.
+func (v *View) Warnings() (warnings []string) {
 	if d := v.opt.Disk.Report(); d.State != api.DiskOK {
-		return []string{d.Problem}
+		warnings = append(warnings, d.Problem)
 	}
-	return nil
+	if short, _ := v.ownShortfalls(v.presence()); len(short) > 0 {
+		warnings = append(warnings, v.quorumText(short))
+	}
+	return warnings
 }
 
 // Cluster implements admin.Source.

@@ -1,0 +1,45 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chronik/internal/base/testkit"
+	"chronik/test/harness/inproc"
+)
+
+// TestReadyBesidePartitionsWithoutMajority: Kubernetes leads clients only to nodes that are ready. So a topic with two
+// replicas must not make the other nodes unready when one node is away.
+func TestReadyBesidePartitionsWithoutMajority(t *testing.T) {
+	inproc.Run(t, startNode, func(env *inproc.Env) {
+		c := env.Cluster("node", 3, nil)
+		ready := func(ids ...int) (err error) {
+			for _, id := range ids {
+				err = errors.Join(err, c.Get(id, "/readyz", nil), c.Get(id, "/readyz?replicas=caught-up", nil))
+			}
+			return err
+		}
+		testkit.Must(kadm.NewClient(c.Client()).CreateTopic(env.T.Context(), 6, 2, nil, "logs"))
+		time.Sleep(10 * time.Second)
+		c.Crash(3)
+		time.Sleep(30 * time.Second)
+		testkit.NoErr(env.T, ready(1, 2))
+		warnings := fmt.Sprint(c.Node(1).Process.(*Broker).Source().Warnings())
+		if !strings.Contains(warnings, "without a majority: logs-") {
+			env.T.Errorf("the warnings are %s", warnings)
+		}
+
+		c.Crash(2)
+		time.Sleep(30 * time.Second)
+		if ready(1) == nil {
+			env.T.Error("a node is ready although the metadata has no majority")
+		}
+		c.Start(2)
+		env.Eventually(time.Minute, "both nodes are ready again", func() error { return ready(1, 2) })
+	})
+}

@@ -20,7 +20,8 @@ func IsCached(f File, off, n int64) bool {
 	size := uintptr(off + n - from)
 	count := (int64(size) + page - 1) / page
 	var st unix.Cachestat_t // since Linux 6.5, and far quicker
-	if unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &st, 0) == nil {
+	err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &st, 0)
+	if err == nil && st.Cache > 0 { // on overlayfs it always counts 0 pages
 		return int64(st.Cache) == count
 	}
 	at, err := unix.MmapPtr(int(f.Fd()), from, nil, size, unix.PROT_READ, unix.MAP_SHARED)

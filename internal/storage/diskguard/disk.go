@@ -78,12 +78,13 @@ func (v *volume) read(fs vfs.FS) error {
 	return err
 }
 
-// ballast is a file that keeps disk space free until it is needed. disk.mu guards has.
+// ballast is a file that keeps disk space free until it is needed. disk.mu guards has and failed.
 type ballast struct {
-	on    *volume
-	name  string
-	bytes uint64
-	has   bool
+	on     *volume
+	name   string
+	bytes  uint64
+	has    bool
+	failed bool // the last try to make it has failed, and was logged
 }
 
 const (
@@ -266,16 +267,32 @@ func (d *Disk) make(b *ballast) {
 	name := path.Join(b.on.dir, b.name)
 	f, err := d.fs.OpenReadWrite(name)
 	if err == nil {
-		err = errors.Join(f.Preallocate(0, int64(b.bytes)), f.Close())
+		err = errors.Join(allocate(f, int64(b.bytes)), f.Close())
 		if err != nil {
 			err = errors.Join(err, d.fs.Remove(name))
 		}
 	}
-	if err != nil {
+	if err != nil && !b.failed {
 		d.log.Warn("ballast not made", "err", err)
-		return
 	}
-	b.has = true
+	b.failed = err != nil
+	b.has = err == nil
+}
+
+// allocate takes room for the first n bytes of a file. If the file system cannot reserve room, it writes zeros.
+func allocate(f vfs.File, n int64) error {
+	if err := f.Preallocate(0, n); !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	st, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	zeros := make([]byte, 1<<20)
+	for at := st.Size(); at < n && err == nil; at += int64(len(zeros)) {
+		_, err = f.WriteAt(zeros[:min(n-at, int64(len(zeros)))], at)
+	}
+	return err
 }
 
 // MoveBallast makes the ballast the raftlog's next file, at this path. It returns false if there is none.

@@ -186,3 +186,29 @@ func (d twoDisks) GetDiskUsage(dir string) (vfs.DiskUsage, error) {
 type used int64
 
 func (u *used) Used() int64 { return int64(*u) }
+
+// TestBallastWithoutFallocate: on such a file system, the bytes of the ballast are written. A failure is logged once.
+func TestBallastWithoutFallocate(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	testkit.NoErr(t, mem.MkdirAll("/data", 0o755))
+	mem.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 40})
+	failure := syscall.EIO
+	disk := testkit.Watch(mem, func(op testkit.Op) error {
+		if op.Kind == testkit.OpPreallocate {
+			return failure
+		}
+		return nil
+	})
+	var log strings.Builder
+	d := New(disk, "/data", "/data", new(used), 1<<20, slog.New(slog.NewTextHandler(&log, nil)))
+	d.Look()
+	d.Look()
+	if n := strings.Count(log.String(), "ballast not made"); n != len(d.ballasts()) {
+		t.Errorf("%d warnings, want one for each ballast", n)
+	}
+	failure = syscall.EOPNOTSUPP
+	d.Look()
+	if st, err := mem.Stat("/data/" + ballastName); err != nil || st.Size() != int64(d.ballast.bytes) {
+		t.Errorf("the ballast is not written: %v", err)
+	}
+}

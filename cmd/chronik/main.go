@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	_ "time/tzdata" // the image has no time zones, and TZ decides what a time such as --at 14:45 means
 
 	"chronik/internal/cli"
 )

@@ -140,7 +140,7 @@ func (l *loader) flags(flags map[string]string) error {
 		s := find(name)
 		if s == nil {
 			return &FlagError{&hint.Error{
-				Msg:  fmt.Sprintf("flag --set %s: no such setting%s", name, DidYouMean(name, settingNames())),
+				Msg:  fmt.Sprintf("flag --set %s: no such setting%s", name, suggestSetting(name)),
 				Hint: "'chronik config print' lists all settings",
 			}}
 		}
@@ -159,12 +159,36 @@ func (s *setting) flagName() string {
 	return "flag --set"
 }
 
-func settingNames() []string {
-	out := make([]string, len(settings))
-	for i := range settings {
-		out[i] = settings[i].name
+// kafkaNames has our names for common settings of Kafka's brokers.
+var kafkaNames = map[string]string{
+	"advertised.listeners":             "kafka.advertised",
+	"auto.create.topics.enable":        "topic.auto_create",
+	"broker.id":                        "node.id",
+	"broker.rack":                      "node.rack",
+	"default.replication.factor":       "cluster.replication_factor",
+	"group.initial.rebalance.delay.ms": "group.initial_rebalance_delay",
+	"listeners":                        "kafka.listen",
+	"log.dirs":                         "node.data_dir",
+	"log.retention.bytes":              "topic.retention_bytes",
+	"log.retention.hours":              "topic.retention",
+	"log.retention.ms":                 "topic.retention",
+	"log.segment.bytes":                "topic.segment_bytes",
+	"max.connections":                  "kafka.max_connections",
+	"message.max.bytes":                "topic.max_message_bytes",
+	"num.partitions":                   "topic.default_partitions",
+	"offsets.retention.minutes":        "group.offsets_retention",
+}
+
+// suggestSetting returns the end of the message about an unknown setting.
+func suggestSetting(name string) string {
+	if ours := kafkaNames[name]; ours != "" {
+		return "; Chronik has " + ours + " instead"
 	}
-	return out
+	names := make([]string, len(settings))
+	for i := range settings {
+		names[i] = settings[i].name
+	}
+	return DidYouMean(name, names)
 }
 
 // file reads a TOML document. It walks the syntax tree instead of decoding the document into a struct, because the tree
@@ -281,7 +305,7 @@ func (d *document) value(path []string, line int, v *unstable.Node) error {
 	}
 	if s == nil {
 		return d.errorf(line, "'chronik config print' lists all settings", "no such setting %s%s", name,
-			DidYouMean(name, settingNames()))
+			suggestSetting(name))
 	}
 	if first, ok := d.lines[name]; ok {
 		return d.errorf(line, "", "%s is set in line %d already", name, first)

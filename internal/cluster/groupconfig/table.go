@@ -139,6 +139,10 @@ func Find(name string) *Setting {
 
 // Unknown returns the error for a name that Find does not know.
 func Unknown(name string) error {
+	switch name {
+	case "streams.num.warmup.replicas", "streams.acceptable.recovery.lag", "streams.task.offset.interval.ms":
+		return fmt.Errorf("groups have no setting %q, because there are no warm-up tasks: leave it out", name)
+	}
 	var names []string
 	for i := range Table {
 		names = append(names, Table[i].Name)

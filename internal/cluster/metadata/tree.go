@@ -13,7 +13,7 @@ import (
 // into a cloned tree. A published tree is never written again, so any number of goroutines may read and clone it.
 type imageTree struct {
 	brokers    ordered.Map[ident.NodeID, *Broker]
-	removed    ordered.Map[string, ident.NodeID]          // by the 16 bytes of the directory id: the nodes removed forever
+	removed    ordered.Map[string, ident.NodeID]          // by the bytes of the directory id: the nodes removed forever
 	topics     ordered.Map[string, *Topic]                // by name
 	topicIDs   ordered.Map[string, *Topic]                // by the id's 16 bytes
 	normalized ordered.Map[string, string]                // name with '.' as '_' → name, for collisions

@@ -161,8 +161,8 @@ func (s *streamsProblems) find(g *nextgen.Group, layout topology.Layout) (all []
 		note(baseapi.StreamsNotReady, cannotRun(status.Detail+known.failure), remedies[status.Code])
 	}
 	if runs && time.Since(known.refusedAt) <= problemMemory && known.kept.Equal(g.Topology.Topology) {
-		note(baseapi.StreamsTopologyDiffers, known.text, "stop all instances of the application before you start one "+
-			"with a new topology, or give the new one another application.id")
+		note(baseapi.StreamsTopologyDiffers, known.text, "stop all instances of the application, and wait until the "+
+			"group is Empty, before you start one with a new topology; or give the new one another application.id")
 	}
 	if time.Since(known.newTopicsAt) <= newTopicMemory {
 		note(baseapi.StreamsTopicIsNew, fmt.Sprintf("at %s, internal topics were created empty although the group had "+

@@ -26,7 +26,7 @@ import (
 const (
 	// azureVersion is the version of Azure's protocol. The text that a SAS signs depends on it.
 	azureVersion = "2021-08-06"
-	// azurePause is the pause after the first failed try. It grows with each try.
+	// azurePause is the pause after the first disconnect. It grows with each try.
 	azurePause = 200 * time.Millisecond
 	// maxPageBytes bounds a page of a listing, and maxAnswerBytes an error or a token.
 	maxPageBytes, maxAnswerBytes = 16 << 20, 64 << 10
@@ -44,6 +44,7 @@ var (
 
 // azureBucket is a Bucket in a container of Azure Blob Storage. Its objects are block blobs.
 type azureBucket struct {
+	retrier
 	transport http.RoundTripper // unlike a client, it follows no redirect, and puts no SAS into errors
 	login     *azureLogin
 	endpoint  *url.URL
@@ -112,14 +113,14 @@ func (a *azureBucket) urlOf(name string) *url.URL {
 
 // do sends a request until it succeeds, or until another try is of no use.
 func (a *azureBucket) do(ctx context.Context, r azureRequest) error {
-	err := whileBusy(ctx, func() error {
+	err := a.repeat(ctx, func() error {
 		for try := 1; ; try++ {
 			err := a.send(ctx, r)
-			if err == nil || try == tries || !isTemporary(err) {
+			if try == tries || !isDisconnect(err) || errors.Is(err, ErrStalled) {
 				return err
 			}
 			if !task.Sleep(ctx, time.Duration(try)*azurePause) {
-				return errors.Join(err, context.Cause(ctx))
+				return &interruptedError{last: err, cause: context.Cause(ctx)}
 			}
 		}
 	})
@@ -127,15 +128,6 @@ func (a *azureBucket) do(ctx context.Context, r azureRequest) error {
 		return fmt.Errorf("%w: %w", meaning, err)
 	}
 	return err
-}
-
-// isTemporary reports whether a request may succeed if it is sent again at once.
-func isTemporary(err error) bool {
-	if errors.Is(err, ErrStalled) || isBusy(err) {
-		return false
-	}
-	status := refusalOf(err).status
-	return status == 0 || status == http.StatusRequestTimeout || status >= 500 && status != http.StatusNotImplemented
 }
 
 func (a *azureBucket) send(ctx context.Context, r azureRequest) error {
@@ -184,7 +176,7 @@ func (a *azureBucket) refusalIn(resp *http.Response) refusal {
 	switch {
 	case r.code == "":
 		r.message = notAzure
-	case a.login.anonymous():
+	case a.login.anonymous() && !isTemporaryStatus(r.status):
 		r.message = "the request had no credentials, because the environment of this process names none: " + r.message
 	}
 	return r
@@ -265,7 +257,7 @@ func (a *azureBucket) Copy(ctx context.Context, from, to string) error {
 		return opError("copy", a, from, err)
 	}
 	failed := copyBytes(ctx, a, from, to)
-	if failed == nil && err != nil && !isTemporary(err) {
+	if failed == nil && err != nil && !isTemporaryStatus(refusalOf(err).status) {
 		a.cannotCopy.Store(true)
 	}
 	return failed
@@ -293,7 +285,9 @@ type azurePage struct {
 		Name     string
 		Size     int64  `xml:"Properties>Content-Length"`
 		Modified string `xml:"Properties>Last-Modified"`
-		Tier     string `xml:"Properties>AccessTier"`
+		// Only an account with a hierarchical namespace names the type.
+		Type string `xml:"Properties>ResourceType"`
+		Tier string `xml:"Properties>AccessTier"`
 	} `xml:"Blobs>Blob"`
 	Dirs       []string `xml:"Blobs>BlobPrefix>Name"`
 	NextMarker string
@@ -304,8 +298,8 @@ func (a *azureBucket) List(ctx context.Context, dir string, fn func(Object) erro
 	return a.pages(ctx, dir, url.Values{}, func(page *azurePage) error {
 		for _, b := range page.Blobs {
 			name := strings.TrimPrefix(b.Name, a.prefix)
-			if CheckName(name) != nil {
-				continue // a foreign object
+			if CheckName(name) != nil || b.Type == "directory" {
+				continue // no object of this package
 			}
 			modified, err := http.ParseTime(b.Modified)
 			if err != nil {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -140,14 +139,15 @@ func TestAzureContract(t *testing.T) {
 	testkit.WantErr(t, b.Copy(t.Context(), "a/one", "d"), bucket.ErrArchived)
 }
 
-// A busy server is waited for, a failure gets three tries, and a refusal gets one.
+// A server that is busy or fails is waited for, and a refusal gets one try.
 func TestAzureTries(t *testing.T) {
 	for _, c := range []struct {
 		status, passes int
 		code, reason   string
 	}{
 		{503, 9, "ServerBusy", "is overloaded: ServerBusy: no"},
-		{500, 2, "OperationTimedOut", "fails: OperationTimedOut: no"},
+		{500, 9, "InternalError", "fails: InternalError: no"},
+		{409, 0, "BlobImmutableDueToPolicy", "refuses changes: BlobImmutableDueToPolicy: no"},
 		{403, 0, "AuthenticationFailed", "refuses access: AuthenticationFailed: no"},
 	} {
 		t.Setenv("AZURE_STORAGE_KEY", "a2V5")
@@ -167,7 +167,7 @@ func TestAzureTries(t *testing.T) {
 			})
 			fail = 100
 			reason, _ := bucket.Explain(b.Put(t.Context(), "a", nil))
-			if reason != "the object store "+c.reason || c.status != 503 && 100-fail != c.passes+1 {
+			if reason != "the object store "+c.reason || c.status < 500 && 100-fail != c.passes+1 {
 				t.Errorf("%s, after %d requests", reason, 100-fail)
 			}
 		})
@@ -231,7 +231,7 @@ func TestAzureCopies(t *testing.T) {
 			2,
 		},
 		"fails": {
-			func(w http.ResponseWriter, _ *http.Request) { refuseBlob(w, 500, "CannotVerifyCopySource") }, 6,
+			func(w http.ResponseWriter, _ *http.Request) { refuseBlob(w, 500, "CannotVerifyCopySource") }, 2,
 			2,
 		},
 		"ignores the source": {func(w http.ResponseWriter, _ *http.Request) {
@@ -320,8 +320,6 @@ const application = "AZURE_AUTHORITY_HOST=https://127.0.0.1:2/ AZURE_TENANT_ID=t
 
 // TestAzureCredentials checks the address and the credentials of a copy.
 func TestAzureCredentials(t *testing.T) {
-	machine := httptest.NewServer(http.HandlerFunc(identities))
-	defer machine.Close()
 	const connection = "AZURE_STORAGE_CONNECTION_STRING="
 	const sas = "https://account.blob.core.windows.net/box/b?sig=a%2Bb&sv=1 "
 	key := base64.StdEncoding.EncodeToString([]byte("key"))
@@ -335,8 +333,8 @@ func TestAzureCredentials(t *testing.T) {
 			application + "AZURE_CLIENT_SECRET=secret",
 			"Bearer secret https://account.blob.core.windows.net/box/a Bearer s",
 		},
-		{"IDENTITY_ENDPOINT=" + machine.URL + " AZURE_CLIENT_ID=app", "Bearer machine app"},
-		{"IDENTITY_ENDPOINT=" + machine.URL + " IDENTITY_HEADER=header", "Bearer service"},
+		{"IDENTITY_ENDPOINT=http://127.0.0.1:2 AZURE_CLIENT_ID=app", "Bearer machine app"},
+		{"IDENTITY_ENDPOINT=http://127.0.0.1:2 IDENTITY_HEADER=header", "Bearer service"},
 	} {
 		t.Run("", func(t *testing.T) {
 			setEnv(t, c[0])
@@ -381,15 +379,17 @@ func TestAzureTokenIsRenewed(t *testing.T) {
 		b := onAzure(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Host == "127.0.0.1:2" {
 				identities(w, r)
+				return
 			}
 			w.Header().Set("X-Ms-Request-Id", "1")
 			got = r.Header.Get("Authorization")
 		})
-		for i, want := range []string{"0", "0", "2", "2", "2"} {
+		for i, want := range []string{"0", "0", "0", "2", "2"} {
 			testkit.NoErr(t, os.WriteFile(file, fmt.Appendln(nil, i), 0o600))
 			if err := b.Put(t.Context(), "a", nil); err != nil || got != "Bearer "+want {
 				t.Errorf("request %d has %q: %v", i, got, err)
 			}
+			synctest.Wait() // for the renewal
 			if i == 2 {
 				t.Setenv("AZURE_CLIENT_ID", "removed")
 			}

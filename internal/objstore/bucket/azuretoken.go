@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -18,6 +19,10 @@ const (
 	storageResource = "https://storage.azure.com/"
 	// renewAgain is the time after which a failed renewal of a valid token is repeated.
 	renewAgain = 30 * time.Second
+	// tokenTimeout limits a request for a token.
+	tokenTimeout = 10 * time.Second
+	// managedSource is the variable that names a managed identity.
+	managedSource = "IDENTITY_ENDPOINT"
 )
 
 // azureTokens has the token of an identity in Microsoft Entra ID, and renews it after half of its life.
@@ -27,14 +32,44 @@ type azureTokens struct {
 	transport http.RoundTripper
 	request   func(context.Context) (*http.Request, error)
 
-	turn           chan struct{} // a lock for the fields below, whose waiters can give up
-	token          string
+	mu    sync.Mutex
+	token azureToken
+	// renewal is the request that runs; nil if there is none.
+	renewal *renewal
+}
+
+type azureToken struct {
+	value          string
 	renew, expires time.Time
+}
+
+// renewal is a request for a token. It has its result when done is closed.
+type renewal struct {
+	done  chan struct{}
+	token azureToken
+	err   error
+}
+
+// tokenError is the reason why an identity has no token.
+type tokenError struct {
+	source, text string
+	temporary    bool
+}
+
+func (e *tokenError) Error() string { return "no token for " + e.source + ": " + e.text }
+
+func (e *tokenError) explain() (reason, advice string) {
+	if e.temporary {
+		return "the identity service of the object store fails: " + shorten(e.Error()),
+			"check that the nodes reach Microsoft Entra ID, or the endpoint of their managed identity"
+	}
+	return "the object store refuses access: " + shorten(e.Error()),
+		"check the identity that the environment of the nodes names"
 }
 
 // newAzureTokens returns nil if the environment names no identity.
 func newAzureTokens(opt Options) (*azureTokens, error) {
-	t := &azureTokens{transport: newTransport(opt), request: applicationRequest, turn: make(chan struct{}, 1)}
+	t := &azureTokens{transport: newTransport(opt), request: applicationRequest}
 	for _, t.source = range []string{"AZURE_FEDERATED_TOKEN_FILE", "AZURE_CLIENT_SECRET"} {
 		if os.Getenv(t.source) == "" {
 			continue
@@ -44,11 +79,11 @@ func newAzureTokens(opt Options) (*azureTokens, error) {
 		}
 		return t, nil
 	}
-	t.source, t.request = "IDENTITY_ENDPOINT", managedRequest
+	t.source, t.request = managedSource, managedRequest
 	if os.Getenv(t.source) == "" {
 		return nil, nil
 	}
-	t.transport = &stallTransport{next: directClient(0).Transport, stall: opt.Stall}
+	t.transport = &stallTransport{next: cmp.Or(opt.transport, directClient(0).Transport), stall: opt.Stall}
 	return t, nil
 }
 
@@ -81,7 +116,7 @@ func applicationRequest(ctx context.Context) (*http.Request, error) {
 // managedRequest asks for the token of a managed identity: as a virtual machine does, or with IDENTITY_HEADER as App
 // Service and Container Apps do.
 func managedRequest(ctx context.Context) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, os.Getenv("IDENTITY_ENDPOINT"), nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, os.Getenv(managedSource), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -98,39 +133,59 @@ func managedRequest(ctx context.Context) (*http.Request, error) {
 	return req, nil
 }
 
-// get returns a valid token. While it cannot be renewed, the old one serves until it expires.
+// get returns a valid token. The old one serves until it is renewed or expires, so only a call without one waits.
 func (t *azureTokens) get(ctx context.Context) (string, error) {
+	t.mu.Lock()
+	token := t.token
+	valid := time.Now().Before(token.expires)
+	if t.renewal == nil && (!valid || time.Now().After(token.renew)) {
+		t.renewal = &renewal{done: make(chan struct{})}
+		go t.renew(context.WithoutCancel(ctx), t.renewal)
+	}
+	r := t.renewal
+	t.mu.Unlock()
+	if valid {
+		return token.value, nil
+	}
 	select {
-	case t.turn <- struct{}{}:
-		defer func() { <-t.turn }()
+	case <-r.done:
+		return r.token.value, r.err
 	case <-ctx.Done():
 		return "", context.Cause(ctx)
 	}
-	if now := time.Now(); now.Before(t.renew) && now.Before(t.expires) {
-		return t.token, nil
-	}
-	err := t.fetch(ctx)
-	switch {
-	case err == nil:
-	case ctx.Err() != nil:
-		return "", context.Cause(ctx)
-	case time.Now().Before(t.expires):
-		t.renew = time.Now().Add(renewAgain)
-	default:
-		return "", refusal{http.StatusUnauthorized, "no token for " + t.source, err.Error()}
-	}
-	return t.token, nil
 }
 
-func (t *azureTokens) fetch(ctx context.Context) error {
+func (t *azureTokens) renew(ctx context.Context, r *renewal) {
+	defer close(r.done)
+	ctx, cancel := context.WithTimeout(ctx, tokenTimeout)
+	defer cancel()
+	r.token, r.err = t.fetch(ctx)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.renewal = nil
+	if r.err != nil {
+		t.token.renew = time.Now().Add(renewAgain)
+		return
+	}
+	t.token = r.token
+}
+
+// isTemporary reports whether an answer without a token may pass. The endpoint of a managed identity answers 404 or 410
+// while it is updated.
+func (t *azureTokens) isTemporary(status int) bool {
+	updating := t.source == managedSource && (status == http.StatusNotFound || status == http.StatusGone)
+	return updating || isTemporaryStatus(status)
+}
+
+func (t *azureTokens) fetch(ctx context.Context) (azureToken, error) {
 	req, err := t.request(ctx)
 	if err != nil {
-		return err
+		return azureToken{}, &tokenError{source: t.source, text: err.Error()}
 	}
 	now := time.Now()
 	resp, err := t.transport.RoundTrip(req)
 	if err != nil {
-		return fmt.Errorf("%s: %w", req.URL.Host, err)
+		return azureToken{}, &tokenError{source: t.source, text: req.URL.Host + ": " + err.Error(), temporary: true}
 	}
 	defer func() { _ = resp.Body.Close() }() // only read
 	var answer struct {
@@ -142,16 +197,18 @@ func (t *azureTokens) fetch(ctx context.Context) error {
 	err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswerBytes)).Decode(&answer)
 	if err != nil || answer.Token == "" {
 		problem, _, _ := strings.Cut(answer.Problem, "Trace ID:") // the rest differs for each request
-		return fmt.Errorf("status %d: %s", resp.StatusCode, cmp.Or(shorten(problem), "the answer has no token"))
+		return azureToken{}, &tokenError{
+			source: t.source, temporary: t.isTemporary(resp.StatusCode) || isDisconnect(err) || ctx.Err() != nil,
+			text: fmt.Sprintf("status %d: %s", resp.StatusCode, cmp.Or(shorten(problem), "the answer has no token")),
+		}
 	}
 	seconds, err := answer.ExpiresIn.Int64()
 	if on, missing := answer.ExpiresOn.Int64(); missing == nil {
 		seconds, err = on-now.Unix(), nil
 	}
 	if err != nil {
-		return errors.New("the answer does not say when the token expires")
+		return azureToken{}, &tokenError{source: t.source, text: "the answer does not say when the token expires"}
 	}
 	life := time.Duration(seconds) * time.Second
-	t.token, t.renew, t.expires = answer.Token, now.Add(life/2), now.Add(life)
-	return nil
+	return azureToken{value: answer.Token, renew: now.Add(life / 2), expires: now.Add(life)}, nil
 }

@@ -31,8 +31,10 @@
 //
 // # Failures
 //
-// A refused call is not repeated. A temporary error of a server gets three tries, and a server that asks for fewer
-// requests gets 20 s (busy.go). An object in an archive class is listed, but cannot be read: see Object.Archived.
+// A refused call is not repeated. After a temporary error, a call is repeated for 20 s (retry.go): after overload, an
+// error of the server or of the identity service, and a broken connection. A server that has not answered yet, or has
+// stayed away for that long, gets only three tries. A caller that can wait for longer asks IsTemporary.
+// An object in an archive class is listed, but cannot be read: see Object.Archived.
 // Explain puts an error into short words for operators.
 //
 // # Memory

@@ -59,10 +59,14 @@ var fullCodes = []string{"XMinioStorageFull", "XMinioAdminBucketQuotaExceeded", 
 // fail for one cause get the same texts. An error that is not of a store keeps its text, and has no remedy.
 func Explain(err error) (reason, advice string) {
 	e, ofStore := errors.AsType[*Error](err)
+	token, noToken := errors.AsType[*tokenError](err)
+	_, interrupted := errors.AsType[*interruptedError](err)
 	switch {
 	case err == nil:
 		return "", ""
-	case errors.Is(err, ErrStalled), errors.Is(err, context.DeadlineExceeded):
+	case noToken:
+		return token.explain()
+	case errors.Is(err, ErrStalled), errors.Is(err, context.DeadlineExceeded) && !interrupted:
 		return "the object store does not answer", "check the object store, and the network on the way to it"
 	case errors.Is(err, ErrArchived):
 		return "objects are in an archive class of the object store", ThawAdvice
@@ -78,6 +82,9 @@ func Explain(err error) (reason, advice string) {
 	switch {
 	case isFull(err, r):
 		return "the object store is full: " + answer, "give the object store more space, or raise its quota"
+	case strings.HasPrefix(r.code, "BlobImmutable"):
+		return "the object store refuses changes: " + answer,
+			"use a container without an immutability policy or a legal hold"
 	case strings.HasPrefix(e.Store, "azure:") && isDenied(r):
 		return "the object store refuses access: " + answer, azureRights
 	case r.status == http.StatusForbidden:

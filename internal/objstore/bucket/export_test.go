@@ -1,6 +1,8 @@
 package bucket
 
 import (
+	"errors"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -16,6 +18,9 @@ func SetTaskHost(t *testing.T, url string) {
 // ServedBy returns options with which a handler answers all requests without a network, so also in virtual time.
 func ServedBy(h http.Handler) Options { return Options{transport: direct{h}} }
 
+// StatusNoAnswer is the status with which the handler of ServedBy lets the connection fail.
+const StatusNoAnswer = 999
+
 type direct struct{ http.Handler }
 
 func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -24,6 +29,9 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	w := httptest.NewRecorder()
 	d.ServeHTTP(w, r)
+	if w.Code == StatusNoAnswer {
+		return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+	}
 	answer := w.Result()
 	answer.Request = r
 	return answer, nil

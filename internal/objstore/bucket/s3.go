@@ -32,6 +32,7 @@ const (
 
 // s3Bucket is a Bucket on an S3 server.
 type s3Bucket struct {
+	retrier
 	core   minio.Core
 	bucket string
 	prefix string // empty, or ending in a slash
@@ -175,27 +176,13 @@ func (s *s3Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64)
 	if err := opt.SetRange(off, off+int64(len(p))-1); err != nil {
 		return 0, opError("read", s, name, err)
 	}
-	var o object
-	err := whileBusy(ctx, func() error {
-		o = newObject(s.core.GetObject(ctx, s.bucket, s.prefix+name, opt))
-		return o.err
+	var n int
+	err := s.repeat(ctx, func() (err error) {
+		n, err = newObject(s.core.GetObject(ctx, s.bucket, s.prefix+name, opt)).read(p, off)
+		return err
 	})
 	if minio.ToErrorResponse(err).StatusCode == http.StatusRequestedRangeNotSatisfiable {
 		return 0, nil // the object ends at or before off
-	}
-	if err != nil {
-		return 0, s.wrap(ctx, "read", name, err)
-	}
-	defer func() { _ = o.body.Close() }() // only read
-	if o.header.Get("Content-Range") == "" && (off > 0 || o.info.Size > int64(len(p))) {
-		return 0, opError("read", s, name, errors.New("the server ignores ranges"))
-	}
-	n, err := io.ReadFull(o.body, p)
-	if err != nil && int64(n) == o.info.Size && (errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)) {
-		err = nil
-	}
-	if err != nil {
-		err = fmt.Errorf("at byte %d: %w", off+int64(n), err)
 	}
 	return n, s.wrap(ctx, "read", name, err)
 }
@@ -212,6 +199,23 @@ func newObject(body io.ReadCloser, info minio.ObjectInfo, header http.Header, er
 	return object{body, info, header, err}
 }
 
+// read fills p with the answer for the range from off on.
+func (o object) read(p []byte, off int64) (int, error) {
+	if o.err != nil {
+		return 0, o.err
+	}
+	defer func() { _ = o.body.Close() }() // only read
+	if o.header.Get("Content-Range") == "" && (off > 0 || o.info.Size > int64(len(p))) {
+		return 0, errors.New("the server ignores ranges")
+	}
+	n, err := io.ReadFull(o.body, p)
+	ended := errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF)
+	if err == nil || ended && int64(n) == o.info.Size {
+		return n, nil
+	}
+	return n, fmt.Errorf("at byte %d: %w", off+int64(n), err)
+}
+
 // Put implements Bucket.
 func (s *s3Bucket) Put(ctx context.Context, name string, data []byte) error {
 	return s.put(ctx, name, data, minio.PutObjectOptions{})
@@ -221,13 +225,7 @@ func (s *s3Bucket) Put(ctx context.Context, name string, data []byte) error {
 func (s *s3Bucket) PutIfAbsent(ctx context.Context, name string, data []byte) error {
 	var opt minio.PutObjectOptions
 	opt.SetMatchETagExcept("*")
-	for try := 1; ; try++ {
-		// Amazon's server answers so if two writes of an object meet, and asks for another try.
-		err := s.put(ctx, name, data, opt)
-		if r, ok := errors.AsType[minio.ErrorResponse](err); !ok || r.Code != conflict || try == tries {
-			return err
-		}
-	}
+	return s.put(ctx, name, data, opt)
 }
 
 func (s *s3Bucket) put(ctx context.Context, name string, data []byte, opt minio.PutObjectOptions) error {
@@ -239,7 +237,7 @@ func (s *s3Bucket) put(ctx context.Context, name string, data []byte, opt minio.
 	opt.ContentType = "application/octet-stream"
 	ctx, cancel := call(ctx)
 	defer cancel(nil)
-	return s.wrap(ctx, "write", name, whileBusy(ctx, func() error {
+	return s.wrap(ctx, "write", name, s.repeat(ctx, func() error {
 		_, err := s.core.Client.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), opt)
 		return err
 	}))
@@ -252,7 +250,7 @@ func (s *s3Bucket) Delete(ctx context.Context, name string) error {
 	}
 	ctx, cancel := call(ctx)
 	defer cancel(nil)
-	err := whileBusy(ctx, func() error {
+	err := s.repeat(ctx, func() error {
 		return s.core.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
 	})
 	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {

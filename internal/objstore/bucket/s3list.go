@@ -76,10 +76,16 @@ func (s *s3Bucket) list(
 		}
 		return context.Cause(ctx) // after a cancellation the iterator just ends
 	}
-	err := whileBusy(ctx, pages)
-	if errors.Is(err, errAskForThawed) {
-		opt.WithRestoreStatus = true
-		err = whileBusy(ctx, pages)
+	var err error
+	for again := true; again; {
+		before := opt.StartAfter
+		err = s.repeat(ctx, pages)
+		// Each interruption of a long listing gets the whole time.
+		again = opt.StartAfter != before && ctx.Err() == nil && IsTemporary(err)
+		if errors.Is(err, errAskForThawed) {
+			opt.WithRestoreStatus = true
+			again = true
+		}
 	}
 	if ofCaller != nil {
 		return ofCaller

@@ -13,7 +13,7 @@ import (
 // This file has the connections to the servers of S3 and Azure.
 
 const (
-	tries           = 3  // of a request that fails for a temporary reason
+	tries           = 3  // of a request in a quick row, before a retrier decides
 	idleConnections = 64 // remote reads run side by side, and each new connection costs a handshake
 )
 
@@ -22,6 +22,12 @@ func newTransport(opt Options) *stallTransport {
 	tr.ResponseHeaderTimeout = 0 // the stall timer does it, and knows the progress of uploads
 	tr.DisableCompression = true // a range must stay a range
 	tr.MaxIdleConnsPerHost = idleConnections
+	// With HTTP/2, the end of a stalled request would leave its dead connection to the next ones.
+	tr.Protocols = &http.Protocols{}
+	tr.Protocols.SetHTTP1(true)
+	if tr.TLSClientConfig != nil {
+		tr.TLSClientConfig.NextProtos = nil
+	}
 	return &stallTransport{next: cmp.Or[http.RoundTripper](opt.transport, tr), stall: opt.Stall}
 }
 
@@ -74,6 +80,9 @@ func (t *stallTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	w.ctx, w.cancel = context.WithCancelCause(req.Context())
 	w.timer = time.AfterFunc(t.stall, func() {
 		err := fmt.Errorf("%w for %v", ErrStalled, t.stall)
+		if pool, ok := t.next.(*http.Transport); ok {
+			pool.CloseIdleConnections() // they may be dead too, and each would stall another call
+		}
 		if end, ok := req.Context().Value(callKey{}).(context.CancelCauseFunc); ok {
 			end(err)
 		}

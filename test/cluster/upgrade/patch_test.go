@@ -11,7 +11,7 @@ import (
 	"chronik/test/harness"
 )
 
-// This file has the tests with the previous release of the same minor version. Going back to it is promised.
+// This file has the tests with the releases from 0.6.0 on. A cluster can go back to them.
 
 // rollingPatch uses the newest features while the nodes run different programs, and goes back in spite of them.
 func rollingPatch(t *testing.T, from release) {
@@ -40,11 +40,11 @@ func rollingPatch(t *testing.T, from release) {
 	checkLogs(t, c)
 }
 
-// releaseRestored restores the kept store of the previous release with this build, and releases its topic. It returns
+// releaseRestored restores the kept store of release 0.6.0 with this build, and releases its topic. It returns
 // the data directory.
 func releaseRestored(t *testing.T) (dir string) {
 	t.Helper()
-	s := keptSite(t, filepath.Join("testdata", "stores", previous.version+".tar.gz"))
+	s := keptSite(t, filepath.Join("testdata", "stores", lastWithoutHolds.version+".tar.gz"))
 	dir = filepath.Join(t.TempDir(), "restored")
 	says := func(args []string, wanted ...string) {
 		t.Helper()
@@ -75,10 +75,10 @@ func TestReleaseOfARestoredDataDir(t *testing.T) {
 	releaseRestored(t)
 }
 
-// TestGoingBackAfterARestore: the previous release knows no holds. It opens a restored directory after the release
+// TestGoingBackAfterARestore: release 0.6.0 knows no holds. It opens a restored directory after the release
 // and a snapshot.
 func TestGoingBackAfterARestore(t *testing.T) {
-	p := startBuild(t, build(t, previous.commit), releaseRestored(t), roomyLog...)
+	p := startBuild(t, build(t, lastWithoutHolds.commit), releaseRestored(t), roomyLog...)
 	p.checkRecords(t, savedTopic, savedRecords, savedValue)
 	p.awaitOutput(t, "created", "topic", "create", "later")
 }

@@ -35,7 +35,7 @@ func TestRollingUpgrade(t *testing.T) {
 	for _, r := range releases {
 		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()
-			if r == previous {
+			if r.knowsMirrors {
 				rollingPatch(t, r)
 			} else {
 				rollingUpgrade(t, r)
@@ -297,18 +297,20 @@ func git(t *testing.T, args ...string) []byte {
 type release struct {
 	version, commit   string
 	knowsTransactions bool // and moves of replicas and users
+	knowsMirrors      bool // and tiers and the new kinds of groups
 }
 
 // lastWithoutPlaces is the commit of the last release whose raftlog has all entries whole.
 const lastWithoutPlaces = "1b9de09e"
 
-// previous is the release before this build. It has the same minor version, and so the same features.
-var previous = release{version: "0.6.0", commit: "029e3529", knowsTransactions: true}
+// lastWithoutHolds is the last release that does not pause retention after a restore.
+var lastWithoutHolds = release{version: "0.6.0", commit: "029e3529", knowsTransactions: true, knowsMirrors: true}
 
 var releases = []release{
 	{version: "0.4.0", commit: "cbd0f86"},
 	{version: "0.5.0", commit: lastWithoutPlaces, knowsTransactions: true},
-	previous,
+	lastWithoutHolds,
+	{version: "0.6.1", commit: "5c5091a4", knowsTransactions: true, knowsMirrors: true},
 }
 
 // programOf returns the program of a release, and this build for any other version.

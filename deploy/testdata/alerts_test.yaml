@@ -152,6 +152,27 @@ tests:
               summary: "The consumer group stuck lacks 16.1k records of t and does not catch up"
               action: "'chronik group describe stuck' shows its members. Start more consumers, or delete a group that is not used."
 
+  - name: a steady lag does not count twice after the coordinator has moved
+    interval: 1m
+    input_series:
+      - {series: 'chronik_group_consumer_lag_records{job="x",instance="a:1",group="g",topic="t",partition="0"}', values: 6000x20 stale}
+      - {series: 'chronik_group_consumer_lag_records{job="x",instance="b:1",group="g",topic="t",partition="0"}', values: _x20 6000x40}
+    alert_rule_test:
+      - {eval_time: 30m, alertname: ChronikConsumersLag, exp_alerts: []}
+
+  - name: an alert about all nodes names its cluster
+    interval: 1m
+    input_series:
+      - {series: 'chronik_txn_hanging{job="x",namespace="n",instance="a:1"}', values: 2x10}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: ChronikTransactionHangs
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, namespace: "n"}
+            exp_annotations:
+              summary: "2 transactions should have ended: consumers with read_committed wait for them"
+              action: "'chronik status' names them, see docs/emergencies.md#a-transaction-hangs"
+
   - name: dead letters that are blocked for a moment, and then for long
     interval: 1m
     input_series:

@@ -25,7 +25,7 @@ groups:
           action: "'chronik status' shows whether the nodes run, see docs/operating.md#monitor"
 
       - alert: ChronikNoMajority
-        expr: max(chronik_broker_groups_without_quorum) > 0
+        expr: max by (job, namespace) (chronik_broker_groups_without_quorum) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -59,7 +59,7 @@ groups:
           action: "Remove other files from that disk or enlarge it, see docs/emergencies.md#a-disk-is-full"
 
       - alert: ChronikTransactionHangs
-        expr: sum(chronik_txn_hanging) > 0
+        expr: sum by (job, namespace) (chronik_txn_hanging) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -75,7 +75,7 @@ groups:
           action: "'chronik status' shows the reason"
 
       - alert: ChronikUnderReplicated
-        expr: sum(chronik_raftgroup_under_replicated) > 0
+        expr: sum by (job, namespace) (chronik_raftgroup_under_replicated) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -83,7 +83,7 @@ groups:
           action: "'chronik status' shows the replicas that are away, lag or receive a snapshot"
 
       - alert: ChronikReplicaBroken
-        expr: sum by (instance) (chronik_raftgroup_replicas{state=~"halted|quarantined"}) > 0
+        expr: sum by (job, namespace, instance) (chronik_raftgroup_replicas{state=~"halted|quarantined"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -129,7 +129,7 @@ groups:
 
       # A person who mistypes a password fails a few times. A program with a wrong password goes on.
       - alert: ChronikLoginsFail
-        expr: sum by (job, instance) (increase(chronik_auth_logins_total{result="failed"}[10m])) > 30
+        expr: sum by (job, namespace, instance) (increase(chronik_auth_logins_total{result="failed"}[10m])) > 30
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -139,8 +139,10 @@ groups:
       # The lag did not fall below 10,000 records in 15 minutes, and it does not shrink. Choose a limit that suits your topics.
       - alert: ChronikConsumersLag
         expr: |
-          sum by (job, namespace, group, topic) (min_over_time(chronik_group_consumer_lag_records[15m])) > 10000
-          and sum by (job, namespace, group, topic) (delta(chronik_group_consumer_lag_records[15m])) >= 0
+          sum by (job, namespace, group, topic) (min_over_time(
+            max by (job, namespace, group, topic, partition) (chronik_group_consumer_lag_records)[15m:1m])) > 10000
+          and sum by (job, namespace, group, topic) (delta(
+            max by (job, namespace, group, topic, partition) (chronik_group_consumer_lag_records)[15m:1m])) >= 0
         for: 5m
         labels: {severity: warning}
         annotations:

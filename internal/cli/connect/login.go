@@ -135,7 +135,8 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 		return fmt.Sprintf("the node refuses the login of the user %q", userOf(f)), loginHint(f)
 	case errors.Is(err, kerr.IllegalSaslState):
 		return "the node accepts no login at this address", "with TLS, " + path + " needs " + example +
-			" and the CA; without TLS and a login, it needs security.protocol=PLAINTEXT"
+			" and the CA; without TLS and a login, it needs security.protocol=PLAINTEXT. " +
+			"If a listener of kafka.listeners takes the logins, use its port"
 	case err != nil && strings.Contains(err.Error(), "beginning of an HTTP response"):
 		return "an HTTP server answers at this address", "is it the admin address? Commands need the address for " +
 			"Kafka clients, usually with port 9092"

@@ -158,7 +158,7 @@ func (o *loginOutput) login(
 	if own := connect.ClientFileOf(ctx); own != nil {
 		f.TLS, f.CA = own.TLS, own.CA
 	} else if b.Local != "" && len(md.Brokers) > 0 {
-		err = describeTLS(ctx, cl, md.Brokers[0].NodeID, f) // the nodes of a cluster have the same settings
+		err = describeListener(ctx, cl, md.Brokers[0].NodeID, f) // the nodes of a cluster have the same settings
 	}
 	if f.CA != "" && err == nil {
 		f.CA, err = filepath.Abs(f.CA)
@@ -166,13 +166,22 @@ func (o *loginOutput) login(
 	return f, err
 }
 
-// describeTLS reads from the settings of the node on this machine whether its clients use TLS, and the path of the CA.
-func describeTLS(ctx context.Context, cl *operate.Cluster, node int32, f *clientconfig.File) error {
+// describeListener reads from the settings of the node on this machine where its clients log in, whether they use TLS,
+// and the path of the CA.
+func describeListener(ctx context.Context, cl *operate.Cluster, node int32, f *clientconfig.File) error {
 	found, err := cl.Settings(ctx, node)
-	if err == nil && strings.Contains(found["kafka.security"], "ssl") {
+	if err != nil {
+		return err
+	}
+	protocols := found["kafka.security"]
+	if other, addr, ok := strings.Cut(found[operate.LoginSetting], "://"); ok && other != protocols {
+		protocols = other
+		f.Bootstrap = addr
+	}
+	if strings.Contains(protocols, "ssl") {
 		f.TLS, f.CA = &tls.Config{MinVersion: tls.VersionTLS12}, found["tls.ca"]
 	}
-	return err
+	return nil
 }
 
 // print prints the settings in the format of --print. Without it, it prints text and the password.

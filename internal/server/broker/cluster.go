@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/controller"
@@ -226,6 +227,7 @@ func (c cluster) Config() kafka.Config {
 			"log.cleaner.io.buffer.size":       strconv.FormatInt(int64(cfg.Log.Cleaner.IOBuffer), 10),
 			"log.cleaner.threads":              strconv.Itoa(cfg.Log.Cleaner.Threads),
 			operate.StoreSetting:               strconv.FormatBool(c.s.bucket != nil),
+			operate.LoginSetting:               loginListener(cfg),
 			"tls.ca":                           absolute(cfg.TLS.CA),
 			"offsets.retention.minutes":        strconv.Itoa(int(cfg.Group.OffsetsRetention.Minutes())),
 		},
@@ -280,4 +282,14 @@ func (c cluster) NextProducerID(ctx context.Context) (int64, error) {
 		b.next, b.end = first+1, first+int64(block.Count)
 	}
 	return first, nil
+}
+
+// loginListener returns the value of operate.LoginSetting.
+func loginListener(cfg *config.Config) string {
+	for _, l := range cfg.AllListeners() {
+		if l.Accepts.SASL(true) || l.Accepts.SASL(false) {
+			return string(l.Accepts) + "://" + l.Advertised
+		}
+	}
+	return ""
 }

@@ -108,6 +108,15 @@ func (k *tools) addPod(name string) {
 	k.run("kubectl", "create", "-f", k.file("pod.json", string(testkit.Must(json.Marshal(pod)))))
 }
 
+// setReady reports running pods as ready ("True") or not ("False"), as the kubelet does.
+func (k *tools) setReady(status string, pods ...string) {
+	k.t.Helper()
+	for _, pod := range pods {
+		k.run("kubectl", "patch", "pod", pod, "--subresource=status", `--patch={"status": {"phase": "Running",
+			"conditions": [{"type": "Ready", "status": "`+status+`"}]}}`)
+	}
+}
+
 // TestAPIServer installs and upgrades the chart in a real API server.
 func TestAPIServer(t *testing.T) {
 	k := newTools(t)
@@ -141,16 +150,12 @@ func (k *tools) shrink() {
 	k.t.Helper()
 	k.run("helm", upgrade("--reuse-values", "--set=replicas=5")...)
 	k.addPod("chronik-5")
-	ready := func(status string) {
-		k.run("kubectl", "patch", "pod/chronik-5", "--subresource=status",
-			`--patch={"status": {"conditions": [{"type": "Ready", "status": "`+status+`"}]}}`)
-	}
-	ready("True")
+	k.setReady("True", "chronik-5")
 	k.refused("node 4 would stop", "helm", upgrade("--reuse-values", "--set=replicas=3")...)
 	k.refused("node 5 would stop", "helm", upgrade("--reuse-values", "--set=replicas=3,removedNodes={4}")...)
 	both := upgrade("--reuse-values", "--set=replicas=3,removedNodes={4,5}")
 	k.refused("node 5, but it still serves", "helm", both...)
-	ready("False")
+	k.setReady("False", "chronik-5")
 	k.run("helm", both...)
 }
 

@@ -171,6 +171,10 @@ func TestChartExamples(t *testing.T) {
 		t.Errorf("the arguments are %s", got)
 	}
 	k.render("--set=global.storageClass=a,storage.class=b,global.imageRegistry=a.b,image.repository=c.d/chronik")
+	restoring := k.render("--set=restore.cluster=a,restore.from=s3://a,restore.newest=true")["StatefulSet chronik"]
+	if args := restoring.Spec.Template.Spec.InitContainers[0].Args; !slices.Contains(args, "--newest") {
+		t.Errorf("the arguments of the restore are %s", args)
+	}
 	if c.ImagePullPolicy != "Never" {
 		t.Errorf("by default the pods pull %s, which is not our image", c.Image)
 	}

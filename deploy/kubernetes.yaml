@@ -57,7 +57,8 @@ spec:
   replicas: 3
   # The number of a pod is the id of its node, and ids begin at 1.
   ordinals: {start: 1}
-  # A new cluster needs all its nodes at once. A rolling restart still waits for each node.
+  # A new cluster needs all its nodes at once. A rolling restart waits for each node that it has restarted, but not for
+  # a pod with a lower number that is down. So change nothing while a pod is not ready, unless the type is OnDelete.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
   selector:
@@ -91,7 +92,7 @@ spec:
                 matchLabels: {app.kubernetes.io/name: chronik}
       containers:
         - name: chronik
-          image: chronik:0.6.1
+          image: chronik:0.7.0
           resources:
             requests: {cpu: "1", memory: 2Gi}
             limits: {memory: 2Gi}
@@ -136,7 +137,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A restarted node is ready when its replicas have caught up. Until then Kubernetes stops no other node.
+          # A restarted node is ready when its replicas have caught up. Until then the rolling restart waits.
           readinessProbe:
             httpGet: {path: "/readyz?replicas=caught-up", port: admin}
             periodSeconds: 2

@@ -30,6 +30,8 @@ storage:
 oneNodePerMachine: true
 # Lets Kubernetes evict only one node at a time.
 disruptionBudget: true
+# RollingUpdate restarts the pods one by one. With OnDelete, a pod gets new values only when you delete it.
+updateStrategy: RollingUpdate
 
 zones:
   # Spreads the nodes evenly over the zones.
@@ -81,8 +83,10 @@ restore:
   cluster: ""
   # The object store with the backup. Empty means objectStore.url.
   from: ""
-  # A point in time, such as 2026-12-24T18:00:00Z. Empty means the newest backup.
+  # A point in time, such as 2026-12-24T18:00:00Z. Empty means the newest complete one.
   at: ""
+  # Also restores the records after the newest complete point in time. Groups may then be ahead of their output.
+  newest: false
   # With at: takes older backups of the partitions that the point in time lacks.
   allowOlder: false
   # Restores although the store has a cluster that was restored from this one.

@@ -18,6 +18,15 @@
 {{ if .Values.logins.secret }}sasl_ssl{{ else if include "chronik.tlsSecret" . }}ssl{{ else }}plaintext{{ end }}
 {{- end }}
 
+{{/* For a list of the chart's context and a node id: "true" if its pod is ready and is not being deleted. */}}
+{{- define "chronik.ready" -}}
+{{- $release := (first .).Release }}
+{{- $pod := lookup "v1" "Pod" $release.Namespace (print $release.Name "-" (last .)) }}
+{{- range dig "status" "conditions" list $pod }}
+{{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}true{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* The memory of a node in MiB. */}}
 {{- define "chronik.mebibytes" -}}
 {{ mul (regexFind "[0-9]+" .Values.memory) (ternary 1024 1 (hasSuffix "Gi" .Values.memory)) }}

@@ -68,11 +68,14 @@
 {{- end }}
 
 {{- with $v.restore }}
-{{- if and (not .cluster) (or .from .at .allowOlder .again) }}
+{{- if and (not .cluster) (or .from .at .newest .allowOlder .again) }}
 {{- fail "a restore needs restore.cluster: 'chronik backup list --from URL' shows the ids" }}
 {{- end }}
 {{- if and .cluster (not .from) (not $v.objectStore.url) }}
 {{- fail "restore.cluster needs objectStore.url or restore.from" }}
+{{- end }}
+{{- if and .newest .at }}
+{{- fail "restore.newest and restore.at are both set: choose one" }}
 {{- end }}
 {{- if and .allowOlder (not .at) }}
 {{- fail "restore.allowOlder needs restore.at" }}
@@ -126,9 +129,18 @@
 {{- if not (has $id $removed) }}
 {{- fail (printf "replicas is %d, so node %d would stop with its data: run 'chronik cluster remove-node %d', and add %d to removedNodes" $replicas $id $id $id) }}
 {{- end }}
-{{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace (print $.Release.Name "-" $id)) }}
-{{- if and (eq .type "Ready") (eq .status "True") }}
+{{- if include "chronik.ready" (list $ $id) }}
 {{- fail (printf "removedNodes has node %d, but it still serves: run 'chronik cluster remove-node %d'" $id $id) }}
+{{- end }}
+{{- end }}
+{{- /* A rolling update begins at the highest number, and waits only for the pods that it has passed. */}}
+{{- if ne ($v.updateStrategy | default "") "OnDelete" }}
+{{- $down := "" }}
+{{- range $id := untilStep 1 (int (add1 (min $replicas .spec.replicas))) 1 }}
+{{- if not (include "chronik.ready" (list $ $id)) }}
+{{- $down = print $.Release.Name "-" $id }}
+{{- else if $down }}
+{{- fail (printf "the pod %s is not ready, and this upgrade could stop a second node: wait for it. If it needs the new values, upgrade with --set updateStrategy=OnDelete, and delete only that pod" $down) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -13,9 +13,10 @@ spec:
   replicas: {{ $v.replicas }}
   # The number of a pod is the id of its node, and ids begin at 1.
   ordinals: {start: 1}
-  # A new cluster needs all its nodes at once. A rolling restart still waits for each node.
+  # A new cluster needs all its nodes at once. A rolling restart waits for each node that it has restarted, but not for
+  # a pod with a lower number that is down. So change nothing while a pod is not ready, unless the type is OnDelete.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  updateStrategy: {type: {{ $v.updateStrategy | default "RollingUpdate" }}}
   selector:
     matchLabels: {{ include "chronik.labels" . }}
   template:
@@ -89,6 +90,9 @@ spec:
             - --cluster={{ $v.restore.cluster }}
             {{- with $v.restore.at }}
             - --at={{ . }}
+            {{- end }}
+            {{- if $v.restore.newest }}
+            - --newest
             {{- end }}
             {{- if $v.restore.allowOlder }}
             - --allow-older
@@ -168,7 +172,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A restarted node is ready when its replicas have caught up. Until then Kubernetes stops no other node.
+          # A restarted node is ready when its replicas have caught up. Until then the rolling restart waits.
           readinessProbe:
             httpGet: {path: "/readyz?replicas=caught-up", port: admin}
             periodSeconds: 2

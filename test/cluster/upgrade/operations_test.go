@@ -43,7 +43,7 @@ func TestFixtureOfOperations(t *testing.T) {
 			p.checkOperations(t)
 			p.awaitOutput(t, "retention is paused for 1 topic", "status")
 			p.awaitOutput(t, "taken", "mirror", "status", "old")
-			p.awaitOutput(t, "passed", "backup", "status")
+			p.awaitOutput(t, "last good drill", "backup", "status")
 		})
 	}
 }

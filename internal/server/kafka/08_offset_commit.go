@@ -2,7 +2,9 @@ package kafka
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,6 +36,9 @@ func offsetCommit(
 	}
 	known, refused := h.committable(r, req)
 	c.Commit(ctx, known, func(resp *kmsg.OffsetCommitResponse) {
+		if req.Generation < 0 && r.ClientID == commandLineID {
+			h.auditReset(r, known, resp)
+		}
 		if req.Generation < 0 { // it is not from a member
 			h.tellMirrors(req.Group, func(topic string) bool { return hasStored(resp, topic) })
 		}
@@ -47,6 +52,26 @@ func offsetCommit(
 		}
 		reply(h.counting(resp))
 	})
+}
+
+// commandLineID is the client id of Chronik's commands. Only this tells their resets from the commits of a consumer
+// that assigns partitions to itself, which would flood the audit log.
+const commandLineID = "chronik-cli"
+
+// auditReset records the offsets that the coordinator has stored. Its answer has the order of the request.
+func (h *groupRequests) auditReset(r *wire.Request, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
+	var stored []string
+	for i, t := range resp.Topics {
+		for j, p := range t.Partitions {
+			if p.ErrorCode == 0 {
+				offset := req.Topics[i].Partitions[j].Offset
+				stored = append(stored, fmt.Sprintf("%s-%d=%d", t.Topic, p.Partition, offset))
+			}
+		}
+	}
+	if len(stored) > 0 {
+		h.audit.Changed(r.Client(), "set offsets of group "+req.Group+": "+strings.Join(stored, ", "))
+	}
 }
 
 // tellMirrors reports that a consumer group's offsets of some topics were reset or deleted.

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,6 +23,8 @@ type alteration struct {
 	// replace: the resource gets exactly these settings.
 	replace bool
 	ops     []metadata.ConfigAlterOp
+	// before has the old values, for the audit log.
+	before []string
 	// done: alterSecurity has carried it out.
 	done bool
 	// err is the answer; nil if the change succeeded.
@@ -63,6 +66,7 @@ func (h *configRequests) alter(ctx context.Context, r *wire.Request, all []alter
 		if err != nil || res.typ == 0 || len(a.ops) == 0 && !a.replace {
 			continue
 		}
+		a.before = res.oldValues(a)
 		to := &others
 		if res.node {
 			to = &nodes
@@ -142,7 +146,33 @@ func (a *alteration) text() string {
 			metadata.OpSubtract: "-=",
 		}[op.Op] + *op.Value)
 	}
+	if len(a.before) > 0 {
+		b.WriteString("; before: " + strings.Join(a.before, ", "))
+	}
 	return b.String()
+}
+
+// oldValues describes the present values of the settings that an alteration changes.
+func (r *resource) oldValues(a *alteration) (all []string) {
+	var names []string
+	if a.replace {
+		names = slices.Collect(maps.Keys(r.own))
+	}
+	for _, op := range a.ops {
+		names = append(names, op.Name)
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		switch value, isOwn := r.own[name]; {
+		case isOwn:
+			all = append(all, name+"="+value)
+		case r.values != nil:
+			all = append(all, name+"="+r.values(r.find(name))[0].value+" (default)")
+		default:
+			all = append(all, name+" not set")
+		}
+	}
+	return all
 }
 
 // resource is a topic, a node, a group, or the whole cluster. An alteration changes its settings.
@@ -229,7 +259,7 @@ func (h *configRequests) checkAlteration(img *metadata.Image, a *alteration) (*r
 		named[op.Name] = true
 	}
 	if a.typ == kmsg.ConfigResourceTypeGroupConfig {
-		return &resource{typ: metadata.ResourceGroup}, checkGroupAlteration(img, a)
+		return &resource{typ: metadata.ResourceGroup, own: img.GroupConfigs(a.name)}, checkGroupAlteration(img, a)
 	}
 	r, err := h.findResource(img, a)
 	if err != nil {

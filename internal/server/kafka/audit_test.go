@@ -1,0 +1,45 @@
+package kafka
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/security/audit"
+)
+
+func TestAuditOfValuesAndOffsets(t *testing.T) {
+	f := newFakeCluster(t)
+	prepare(t, f)
+	var lines bytes.Buffer
+	h := NewHandler(Options{Cluster: f, Audit: audit.New(slog.New(slog.NewTextHandler(&lines, nil)))})
+	commit := &kmsg.OffsetCommitRequest{
+		Version: 8, Group: "billing", Generation: -1,
+		Topics: []kmsg.OffsetCommitRequestTopic{{
+			Topic: "orders", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 7}, {Partition: 99}},
+		}},
+	}
+	alter := calls[kmsg.AlterConfigs].req(0)
+	for _, c := range []struct {
+		req            kmsg.Request
+		clientID, want string
+	}{
+		{alter, "a", "retention.ms=1; before: "},
+		{alter, "a", `retention.ms=1; before: retention.ms=1"`},
+		{commit, "a", ""},
+		{commit, "chronik-cli", `set offsets of group billing: orders-0=7"`},
+	} {
+		lines.Reset()
+		r, done := request(t, c.req), make(chan struct{})
+		r.ClientID = c.clientID
+		r.SetClient(userClient)
+		h.Serve(t.Context(), r, func(kmsg.Response) { close(done) })
+		<-done
+		if got := lines.String(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%q, want %q", got, c.want)
+		}
+	}
+}

@@ -8,4 +8,5 @@
 //	membership                 how a node joins, rejoins after it was wiped or restored, and leaves
 //	leaders, gossip            the leader of each Raft group; how the nodes tell each other
 //	peers                      asks one node, a leader or all nodes
+//	clock                      the date on which a majority of the nodes agrees
 package cluster

@@ -338,7 +338,7 @@ func (mg *manager) advance(
 		}
 		why := only(append(revertObstacles(t, &leaders), problems[t.Name], back.Problem), isText)
 		switch {
-		case !c.Reverting() && now < c.Back.Until:
+		case !c.Reverting() && mg.link.opt.Reached().UnixMilli() < c.Back.Until:
 			return false
 		case !c.Reverting():
 			c.Back = metadata.WayBack{Step: metadata.Ended, Until: now}

@@ -32,6 +32,8 @@ type Replicas struct {
 	RefusedCertificates []RefusedCertificate `json:"refused_certificates,omitempty"`
 	// UnknownVariables has a sentence for each variable of the node that looks like a setting and is none.
 	UnknownVariables []string `json:"unknown_variables,omitempty"`
+	// ClockAheadSeconds is the node's clock minus that of the other nodes. It is absent below 10 seconds.
+	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
 }
 
 // Replica is a replica on the answering node. Its counters begin with the process.

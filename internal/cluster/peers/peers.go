@@ -22,6 +22,8 @@ type Self struct {
 	Log  *slog.Logger
 	// Wall returns the date.
 	Wall func() time.Time
+	// Reached returns a date that a majority of the nodes has reached. Data expires by this one (rule D1).
+	Reached func() time.Time
 	// Life ends when the node stops.
 	Life     context.Context
 	Metadata *metadata.Cache

@@ -27,9 +27,11 @@ type Options struct {
 	OffsetsRetention time.Duration
 	// RetentionInterval is the time between two scans for expired offsets [10 min].
 	RetentionInterval time.Duration
-	// Wall returns the date for commits and their expiry; nil: time.Now. Sessions do not use it.
-	Wall   func() time.Time
-	Logger *slog.Logger
+	// Wall returns the date for commits; nil: time.Now. Sessions do not use it.
+	Wall func() time.Time
+	// Reached returns the date by which offsets and groups expire; nil: Wall.
+	Reached func() time.Time
+	Logger  *slog.Logger
 	// Cluster has the topics and the settings of next-generation groups. Only these need it.
 	Cluster Cluster
 	// Ends asks the leaders of partitions for their high watermarks, and leaves out those that do not answer soon. With
@@ -47,6 +49,9 @@ func (o Options) withDefaults() Options {
 	o.MaxMetadata = min(cmp.Or(o.MaxMetadata, 4096), maxString/utf8.UTFMax)
 	if o.Wall == nil {
 		o.Wall = time.Now
+	}
+	if o.Reached == nil {
+		o.Reached = o.Wall
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.NodeMembers == nil {
@@ -101,7 +106,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 		shareStateRequests: shareStateRequests{lead, sm, live},
 		sweeper: sweeper{
 			leadership: lead, sm: sm, live: live, retention: opt.OffsetsRetention, interval: opt.RetentionInterval,
-			turn: make(chan struct{}, 1),
+			turn: make(chan struct{}, 1), reached: opt.Reached,
 		},
 	}
 	lead.shard = shard.New(r, &sm.Role, shard.Options{

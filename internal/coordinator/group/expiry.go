@@ -47,7 +47,7 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 	return byTopic, true
 }
 
-// expired returns a filter by age, at the leader's time:
+// expired returns a filter by age, at the date that the cluster has reached:
 //
 //   - The offsets of a consumer group without members expire when it had neither a commit nor
 //     a member for the retention time.
@@ -56,7 +56,7 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 //   - A commit with an expiry of its own expires then.
 //   - None expires while an open transaction has an offset of the same partition.
 func (c *sweeper) expired() offsetFilter {
-	nowMs, keepMs := c.nowMs(), c.retention.Milliseconds()
+	nowMs, keepMs := c.reached().UnixMilli(), c.retention.Milliseconds()
 	var last *groupState
 	var subscribed func(topic string) bool
 	return func(st *state, k offsetKey, o *Offset) bool {

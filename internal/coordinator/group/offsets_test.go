@@ -498,6 +498,7 @@ func TestOffsetsExpireByDates(t *testing.T) {
 		ahead := []time.Duration{-2 * day, 0, 2 * day}
 		for i, n := range s.nodes {
 			n.c.wall = func() time.Time { return time.Now().Add(ahead[i]) }
+			n.c.reached = n.c.wall
 		}
 		looks := func(i int, want string) {
 			t.Helper()

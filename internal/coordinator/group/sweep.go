@@ -33,6 +33,7 @@ type sweeper struct {
 	// retention and interval are Options.OffsetsRetention and Options.RetentionInterval.
 	retention, interval time.Duration
 	turn                chan struct{} // has one place: for the sweep that runs
+	reached             func() time.Time
 }
 
 // DropTopics deletes all offsets of deleted topics in the background. Offsets that are
@@ -146,7 +147,7 @@ func (c *sweeper) forgetProducers(st *state) {
 		})
 		fs = fs[:0]
 	}
-	before := c.nowMs() - forgetAfter.Milliseconds()
+	before := c.reached().Add(-forgetAfter).UnixMilli()
 	st.producers.Scan(func(id int64, p *producer) bool {
 		if p.open.IsZero() && p.activeMs < before {
 			if fs = append(fs, forgotten{id, p.ended}); len(fs) == sweepBatch {
@@ -160,7 +161,7 @@ func (c *sweeper) forgetProducers(st *state) {
 
 // sweepGroups deletes consumer groups that have neither members nor offsets.
 func (c *sweeper) sweepGroups(st *state) int {
-	n, emptyBeforeMs := 0, c.nowMs()-c.retention.Milliseconds()
+	n, emptyBeforeMs := 0, c.reached().Add(-c.retention).UnixMilli()
 	st.groups.Scan(func(id string, g *groupState) bool {
 		if g.hasMembers() || g.offsets+g.pending > 0 || st.keptByShareState(id, emptyBeforeMs) {
 			return true

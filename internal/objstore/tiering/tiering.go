@@ -74,7 +74,7 @@ func (t *Tiers) offload(ctx context.Context) {
 				continue
 			}
 			if leads, _ := p.Leader(); leads {
-				all = append(all, overdue{g, l.name, p, p.Overdue(t.opt.Wall(), l.local)})
+				all = append(all, overdue{g, l.name, p, p.Overdue(t.opt.Reached(), l.local)})
 			}
 		}
 		t.uploads.update(ctx, all, t.Usable())

@@ -156,8 +156,7 @@ func put(p *partition.Partition, batch []byte) (int64, error) {
 }
 
 // TestClocksDifferAndStep: the dates of the nodes are days apart and step forwards and back, and each node leads all
-// groups for a while. Producers continue, offsets stay, and replicas stay equal. Everything that depends on the date
-// uses the leader's. Correctness rule 1.
+// groups for a while. Producers continue, offsets stay, and replicas stay equal. Correctness rule 1.
 func TestClocksDifferAndStep(t *testing.T) {
 	t.Parallel()
 	c := &clocks{trio: newTrio(t), groups: map[string]ident.RaftGroupID{}}
@@ -192,16 +191,14 @@ func TestClocksDifferAndStep(t *testing.T) {
 
 	stop := c.goOn()
 	var q sequence
-	stamped := int64(0)
 	for k, leg := range []struct {
 		leader  int
 		step    time.Duration // of its clock, before it leads
 		leading time.Duration // and once it leads
-		drops   bool          // the leader finds the old timestamp too old
 		refuses bool          // the leader finds current records too new
 	}{
 		{leader: 1, refuses: true},
-		{leader: 3, drops: true},
+		{leader: 3},
 		{leader: 3, leading: 30 * time.Hour},
 		{leader: 2, leading: -5 * time.Hour, refuses: true},
 		{leader: 1, step: 7 * time.Hour, leading: 3 * day},
@@ -230,36 +227,16 @@ func TestClocksDifferAndStep(t *testing.T) {
 
 		s := c.session(leg.leader)
 		s.upkeep.ApplyRetention()
-		start := int64(0)
-		if leg.drops {
-			start = stamped
-		}
-		eventually(t, "retention", func() error {
-			if got := c.partition(leg.leader, "stamped").LogStartOffset(); leg.drops && got != start {
-				return fmt.Errorf("leg %d: log start %d, want %d", k, got, start)
-			}
-			return nil
-		})
 		for _, topic := range []string{"t", "repeated"} {
 			if got := c.partition(leg.leader, topic).LogStartOffset(); got != 0 {
 				t.Fatalf("leg %d: %s begins at %d: it is kept for a week", k, topic, got)
 			}
 		}
 
-		before := d.now()
 		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "stamped"}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		read, err := c.partition(leg.leader, "stamped").Read(stamped, 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		h, err := record.Header(read.Data)
-		if err != nil || h.MaxTimestamp() < before.UnixMilli() || h.MaxTimestamp() > d.now().UnixMilli() {
-			t.Fatalf("leg %d: stamped %v by a clock at %v: %v", k, time.UnixMilli(h.MaxTimestamp()), before, err)
-		}
-		stamped++
-		err = cl.ProduceSync(t.Context(), kgo.StringRecord("of now")).FirstErr()
+		err := cl.ProduceSync(t.Context(), kgo.StringRecord("of now")).FirstErr()
 		if leg.refuses != errors.Is(err, kerr.InvalidTimestamp) || !leg.refuses && err != nil {
 			t.Fatalf("leg %d: a record of now: %v", k, err)
 		}

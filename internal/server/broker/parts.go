@@ -65,7 +65,7 @@ func (s *session) makeTransport() (err error) {
 	s.self = peers.Self{
 		Cluster: cluster{s}, Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Life: s.life, Metadata: s.meta,
 		Leaders: s.leaders, Sender: s.tr, Methods: peers.NewMethods(), TopicSettings: topicSettings(s.cfg),
-		Replication: int16(s.cfg.Cluster.ReplicationFactor),
+		Replication: int16(s.cfg.Cluster.ReplicationFactor), Reached: s.clock.Reached,
 	}
 	return err
 }
@@ -125,8 +125,15 @@ func (s *session) makeTiers() {
 	})
 }
 
-func (s *session) makeMirrors() {
+// selfWithClusterDate is for the parts that store dates by which data expires (rule D3).
+func (s *session) selfWithClusterDate() peers.Self {
 	self := s.self
+	self.Wall = s.clock.Now
+	return self
+}
+
+func (s *session) makeMirrors() {
+	self := s.selfWithClusterDate()
 	self.Cluster = savingCluster{cluster{s}}
 	s.mirrors = mirror.New(mirror.Options{
 		Self: self, Clients: s.cfg.Mirror.Clients, Dial: s.b.opt.Net.Dial, Host: s.host,
@@ -146,8 +153,8 @@ func (s *session) makeShares() {
 		Self: s.self, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
 		Remind: func(of share.Source) { s.shares.Remind(of) },
 	})
-	s.letters = deadletter.New(deadletter.Options{Self: s.self, Topics: s.kafka})
-	s.shares = share.New(share.Options{Send: s.shareLink.Send, Letters: s.letters, Wall: s.b.opt.Wall, Log: s.log})
+	s.letters = deadletter.New(deadletter.Options{Self: s.selfWithClusterDate(), Topics: s.kafka})
+	s.shares = share.New(share.Options{Send: s.shareLink.Send, Letters: s.letters, Wall: s.clock.Now, Log: s.log})
 	s.shareView = shareview.New(shareview.Options{
 		Self: s.self, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators, Queues: s.shares,
 		Wall: s.b.opt.Wall,
@@ -224,6 +231,6 @@ func (s *session) makeRooms() {
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
 		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote,
 		GroupProblems:    []func() []api.GroupProblem{s.shares.Problems, s.letters.Problems, s.kafka.StreamsProblems},
-		UnknownVariables: s.cfg.Ignored(),
+		UnknownVariables: s.cfg.Ignored(), ClockAhead: s.clock.Ahead,
 	})
 }

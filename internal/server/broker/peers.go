@@ -66,6 +66,7 @@ func (s *session) makeMethods() {
 	m := s.self.Methods
 	s.controller.AddMethods(m.Methods)
 	s.member.AddMethods(m.Methods)
+	s.clock.AddMethods(m)
 	s.clients.AddMethods(m)
 	s.backup.AddMethods(m)
 	s.space.AddMethods(m.Methods)
@@ -97,6 +98,7 @@ func (h peerHandler) PeerUp(p transport.PeerInfo) {
 	s.controller.PeerUp(p.Node)
 	s.host.PeerUp(p)
 	s.member.PeerUp(p.Node)
+	s.clock.CompareSoon()
 	s.gossip.Send()
 	s.changed.Notify()
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chronik/internal/cluster/clock"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/membership"
@@ -36,6 +37,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		log:         b.log,
 		node:        cfg.Node.ID,
 		ls:          ls,
+		clock:       clock.New(b.opt.Wall),
 		meta:        metadata.NewNodeCache(groups),
 		storage:     storage{handles: segment.NewHandles(0)},
 		clientSide:  clientSide{quota: wire.NewBudget(requestMemory)},
@@ -44,7 +46,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	}
 	s.served = &served{
 		groupOptions: group.Options{
-			Wall: b.opt.Wall, OffsetsRetention: cfg.Group.OffsetsRetention,
+			Wall: s.clock.Now, Reached: s.clock.Reached, OffsetsRetention: cfg.Group.OffsetsRetention,
 			InitialDelay: cmp.Or(cfg.Group.InitialRebalanceDelay, -1), // 0 would be the default
 			Cluster:      cluster{s}, NodeMembers: new(atomic.Int64), Ends: cluster{s}.ends, Classic: groups.Classic,
 		},
@@ -90,7 +92,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	s.audit = audit.New(s.log)
 	s.logins = auth.NewLogins(cfg, s.meta.Image, s.audit, b.loginCounts, s.log)
 	s.kafka = kafka.NewHandler(kafka.Options{
-		Cluster: cluster{s}, Metrics: b.kafka, Wall: b.opt.Wall, Logger: s.log, Audit: s.audit,
+		Cluster: cluster{s}, Metrics: b.kafka, Wall: b.opt.Wall, AppendTime: s.clock.Now, Logger: s.log, Audit: s.audit,
 		Yield: snapshot.NewEagerYield(b.traffic.Waits(), int64(cfg.Kafka.YieldBytesPerSecond)).Wait,
 	})
 	s.wire = wire.NewServer(wire.Options{
@@ -122,6 +124,7 @@ func (s *session) run(parent context.Context) error {
 	s.tasks.Go(func() { s.b.certs.WatchNodes(ctx, s.tr, s.meta) })
 	s.tasks.Go(func() { s.member.Watch(ctx) })
 	s.tasks.Go(func() { s.gossip.Run(ctx) })
+	s.tasks.Go(func() { s.clock.Run(ctx, s.self) })
 	s.tasks.Go(func() { s.observe.WatchQuorum(ctx) })
 	errs := make(chan error, 1)
 	s.tasks.Go(func() { errs <- s.start(ctx) })
@@ -161,6 +164,7 @@ func (s *session) start(ctx context.Context) error {
 		return err
 	}
 	s.member.PublishListeners(ctx, furtherListeners(s.cfg))
+	s.clock.Compare(ctx, s.self)
 	s.tasks.Go(func() { s.upkeep.Run(ctx) })
 	s.tasks.Go(func() { s.txns.Run(ctx) })
 	s.tasks.Go(func() { s.shareLink.Run(ctx) })

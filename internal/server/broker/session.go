@@ -9,6 +9,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/clock"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/gossip"
 	"chronik/internal/cluster/identity"
@@ -76,6 +77,11 @@ type clientSide struct {
 	shareView *shareview.Viewer
 	schemas   *router.Link
 	audit     *audit.Log
+
+	// producerIDs is the rest of this node's block of producer ids.
+	producerIDs producerIDs
+	// producersAtStart is above the ids of all producers that existed when the node began to serve clients.
+	producersAtStart atomic.Int64
 }
 
 // session is a node with one directory id, from its start to its stop.
@@ -86,7 +92,8 @@ type session struct {
 	node ident.NodeID
 	ls   *listeners
 	// self is the node as its parts see it.
-	self peers.Self
+	self  peers.Self
+	clock *clock.Clock
 
 	storage
 	clientSide
@@ -114,11 +121,6 @@ type session struct {
 	lag        *consumerlag.Lag
 	history    *traffic.History
 	observe    *observe.View
-
-	// producerIDs is the rest of this node's block of producer ids.
-	producerIDs producerIDs
-	// producersAtStart is above the ids of all producers that existed when the node began to serve clients.
-	producersAtStart atomic.Int64
 
 	// changed wakes all that wait for a change of the Image, of leaders or of connections.
 	changed task.Signal

@@ -46,7 +46,7 @@ const (
 	RemoteLost         = "cold_lost"           // partitions whose remote segments are missing or damaged
 	Overdue            = "overdue"             // partitions whose old segments do not become remote
 	Cloning            = "copying"             // partitions whose remote segments are copied from their source
-	Clock              = "clock"               // nodes whose clock differs from that of the object store
+	Clock              = "clock"               // nodes whose clock differs from the other nodes or the object store
 	DifferentVersions  = "different_version"   // nodes with different versions
 	DifferentSettings  = "different_settings"  // nodes with different defaults or bounds for groups
 	AdminAddress       = "admin_address"       // admin addresses that are only reached on the node's own machine
@@ -82,6 +82,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(groupProblems(answers)...)
 	add(v.storeProblems(answers)...)
 	add(v.retentionNotes()...)
+	add(wrongClocks(answers)...)
 	add(v.clockProblems(answers)...)
 	add(damageNotes(answers)...)
 	add(groupSettingNotes(answers)...)

@@ -22,8 +22,10 @@ type Options struct {
 	Cluster Cluster
 	// Metrics counts requests and errors; nil: in a registry that nobody reads.
 	Metrics *Metrics
-	// Wall returns the date, for timestamps of records and their limits; nil: time.Now.
+	// Wall returns the date, for the limits of timestamps; nil: time.Now.
 	Wall func() time.Time
+	// AppendTime returns the timestamp for topics with LogAppendTime; nil: Wall.
+	AppendTime func() time.Time
 	// Logger gets errors that have no Kafka code; nil discards them.
 	Logger *slog.Logger
 	// Audit records refusals and changes; nil records nothing.
@@ -61,6 +63,9 @@ func NewHandler(opt Options) *Handler {
 	if wall == nil {
 		wall = time.Now
 	}
+	if opt.AppendTime == nil {
+		opt.AppendTime = wall
+	}
 	log = cmp.Or(log, slog.New(slog.DiscardHandler))
 	if opt.Metrics == nil {
 		opt.Metrics, _ = NewMetrics(prometheus.NewRegistry()) // no name is taken in a new registry
@@ -87,7 +92,7 @@ func NewHandler(opt Options) *Handler {
 		access:  rights,
 		quotas:  limits,
 
-		produce: produceRequests{rights, codes, view, settings, cluster, wall, recompressions},
+		produce: produceRequests{rights, codes, view, settings, cluster, wall, opt.AppendTime, recompressions},
 		fetch: fetchRequests{
 			rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, opt.Yield,
 			reads,

@@ -23,7 +23,7 @@ type produceRequests struct {
 		Disk
 		Mirroring
 	}
-	wall func() time.Time
+	wall, appendTime func() time.Time
 	// recompressions limits the batches that are compressed anew at the same time, and so their memory.
 	recompressions chan struct{}
 }

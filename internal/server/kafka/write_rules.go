@@ -19,7 +19,11 @@ type writeRules struct {
 }
 
 func (h *produceRequests) writeRules(t *metadata.Topic) writeRules {
-	return writeRules{Values: h.settingsOf(t), topic: t, now: h.wall().UnixMilli()}
+	r := writeRules{Values: h.settingsOf(t), topic: t, now: h.wall().UnixMilli()}
+	if r.LogAppendTime {
+		r.now = h.appendTime().UnixMilli()
+	}
+	return r
 }
 
 // minISR is how many replicas must have a batch before acks=all is answered: the

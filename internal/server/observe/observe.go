@@ -11,6 +11,8 @@
 package observe
 
 import (
+	"time"
+
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/controller"
@@ -72,6 +74,8 @@ type Options struct {
 	Starting func() string
 	// UnknownVariables has the warnings about the environment of the node.
 	UnknownVariables []string
+	// ClockAhead returns the error of the node's clock.
+	ClockAhead func() time.Duration
 }
 
 // View is a node as operators see it.

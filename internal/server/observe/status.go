@@ -174,6 +174,7 @@ func (v *View) replicasHead() api.Replicas {
 		CertificateFiles:    v.opt.Certificates.Files(),
 		RefusedCertificates: v.refusedCertificates(),
 		UnknownVariables:    v.opt.UnknownVariables,
+		ClockAheadSeconds:   int64(v.opt.ClockAhead().Seconds()),
 	}
 }
 

@@ -185,6 +185,7 @@ func (c *Cleaner) update(
 	o := partition.CompactOptions{
 		DeleteRetention: milliseconds(set.DeleteRetentionMs),
 		MinLag:          milliseconds(set.MinCompactionLagMs),
+		Date:            c.opt.Reached(),
 		Deletes:         set.Delete,
 		KeyBytes:        int64(c.opt.Config.Log.Cleaner.DedupeBuffer) / int64(c.opt.Config.Log.Cleaner.Threads),
 		Wait:            c.wait,

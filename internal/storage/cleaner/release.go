@@ -98,7 +98,7 @@ func (u *Upkeep) count(ctx context.Context, img *metadata.Image, held []*metadat
 }
 
 func (u *Upkeep) serveSurplus(context.Context, struct{}) (surplus, error) {
-	own, img, now := surplus{}, u.opt.Metadata.Image(), u.opt.Wall()
+	own, img, now := surplus{}, u.opt.Metadata.Image(), u.opt.Reached()
 	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
 		if img.Topic(topic).Hold == nil {
 			return

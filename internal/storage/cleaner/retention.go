@@ -2,6 +2,7 @@ package cleaner
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -45,17 +46,48 @@ func (u *Upkeep) followSettings(ctx context.Context) {
 }
 
 // ApplyRetention has the partitions that this node leads remove old records. A record's age is the difference between
-// this node's date and the record's.
+// its date and the one that a majority of the nodes has reached (rule D1).
 func (u *Upkeep) ApplyRetention() {
-	now, img := u.opt.Wall(), u.opt.Metadata.Image()
+	now, img := u.opt.Reached(), u.opt.Metadata.Image()
 	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
 		if !set.Delete {
 			return
 		}
-		if start, proposed := p.Retain(now, u.opt.retention(img, img.Topic(topic), set)); proposed {
-			u.opt.Log.Info("proposed a new log start", "topic", topic, "group", uint64(p.RaftGroup), "offset", start)
+		limits := u.opt.retention(img, img.Topic(topic), set)
+		segments := p.Segments()
+		if start, proposed := p.Retain(now, limits); proposed {
+			rule, newest := causeOfRemoval(segments, start, limits, now)
+			u.opt.Log.Info("proposed a new log start", "topic", topic,
+				"partition", img.Partition(p.RaftGroup).Partition, "group", uint64(p.RaftGroup), "offset", start,
+				"rule", rule, "newest_removed", newest)
 		}
 	})
+}
+
+// causeOfRemoval returns the setting that removes the segments before start, and the newest timestamp in them.
+func causeOfRemoval(segments []segment.Info, start int64, r partition.Retention, now time.Time) (rule, newest string) {
+	ms := int64(-1)
+	for _, s := range segments {
+		if s.BaseOffset < start {
+			ms = max(ms, s.MaxTimestamp)
+		}
+	}
+	byAge := fmt.Sprint("retention.ms=", r.Ms)
+	bySize := fmt.Sprint("retention.bytes=", r.Bytes)
+	switch {
+	case r.Bytes < 0:
+		rule = byAge
+	case r.Ms < 0 || now.UnixMilli()-ms <= r.Ms:
+		rule = bySize
+	case ms < 0:
+		rule = byAge + " or " + bySize
+	default:
+		rule = byAge
+	}
+	if ms < 0 {
+		return rule, "no timestamp"
+	}
+	return rule, time.UnixMilli(ms).UTC().Format(time.RFC3339)
 }
 
 // proposeSettings proposes changed settings to a partition's group. Apply uses these settings, so they must come as

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -18,8 +19,9 @@ import (
 type CompactOptions struct {
 	// DeleteRetention is delete.retention.ms.
 	DeleteRetention time.Duration
-	// MinLag is min.compaction.lag.ms.
+	// MinLag is min.compaction.lag.ms. It counts back from Date; zero: from this machine's date.
 	MinLag time.Duration
+	Date   time.Time
 	// Deletes reports whether retention also removes segments. Then an output spans at most segment.ms.
 	Deletes bool
 	// KeyBytes limits the memory for keys.
@@ -103,7 +105,7 @@ func (c *pass) run(ctx context.Context, v *view) error {
 func (c *pass) look(ctx context.Context, v *view) ([]segment.Info, error) {
 	pin := v.log.Capture()
 	defer pin.Release()
-	todo := newPlan(pin.SealedFiles(), pin.StartOffset, min(v.stable, v.back.needed()), latest(c.o.MinLag))
+	todo := newPlan(pin.SealedFiles(), pin.StartOffset, min(v.stable, v.back.needed()), c.o.latest())
 	s, err := readKeys(ctx, pin, todo.from, todo.to, c.o.KeyBytes, c.o.Wait)
 	if err != nil {
 		return nil, err
@@ -126,11 +128,11 @@ func (c *pass) look(ctx context.Context, v *view) ([]segment.Info, error) {
 }
 
 // latest returns the largest time that the records of a pass may have, ms.
-func latest(minLag time.Duration) int64 {
-	if minLag <= 0 {
+func (o *CompactOptions) latest() int64 {
+	if o.MinLag <= 0 {
 		return math.MaxInt64
 	}
-	return time.Now().Add(-minLag).UnixMilli()
+	return cmp.Or(o.Date, time.Now()).Add(-o.MinLag).UnixMilli()
 }
 
 // findLast finds the record before the last stable offset, if the plan has it. Applications wait until they have read

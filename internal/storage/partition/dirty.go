@@ -47,7 +47,7 @@ func (p *Partition) Dirty(o CompactOptions) Dirty {
 	pin := v.log.Capture()
 	defer pin.Release()
 	sealed, files := pin.SealedFiles(), pin.Files()
-	todo := newPlan(sealed, pin.StartOffset, min(v.stable, v.back.needed()), latest(o.MinLag))
+	todo := newPlan(sealed, pin.StartOffset, min(v.stable, v.back.needed()), o.latest())
 	if p.covered.Load() == todo.to {
 		todo.from = todo.to
 	}

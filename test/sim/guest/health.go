@@ -72,7 +72,10 @@ func (f *fault) damages() bool {
 // checkHealth checks the verdict of the repaired cluster. In some runs, a long fault follows.
 func (w *world) checkHealth() {
 	if w.tiers != nil && slices.ContainsFunc(w.nodes, func(n *node) bool { return n.ahead.Load() != 0 }) {
-		return // a wrong date is never repaired, and it is a risk for backups
+		return // a wrong date is a risk for backups
+	}
+	for _, n := range w.nodes {
+		n.ahead.Store(0) // a wrong date is a warning
 	}
 	if !w.await("without a fault the cluster is healthy", convergence, w.healthy) {
 		return

@@ -441,12 +441,15 @@ func TestDryRunsWarnAndChangeNothing(t *testing.T) {
 			kafkamodel.Member{ID: "m", Topics: map[string][]int32{"carts": nil}})
 		x.old.SetOffset("moved", "orders", 0, kafkamodel.Offset{At: 1})
 		x.blockPromotion()
+		params := map[string][]string{
+			"promote/dry-run": {"all=true", "close_source=true"}, "failover/dry-run": {"all=true"},
+		}
 		for action, warning := range map[string]string{
 			"promote/dry-run":  "groups still read from the source, and get no new records there: billing]",
 			"failover/dry-run": "the source still answers",
 			"delete/dry-run":   "not promoted",
 		} {
-			got := x.do(action, "all=true", "close_source=true")
+			got := x.do(action, params[action]...)
 			mentions(x.t, got.Topics, "orders")
 			mentions(x.t, fmt.Sprint(got.Warnings[:1]), warning)
 		}

@@ -314,7 +314,7 @@ func TestFaultsOfTheSourceAreNamed(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.old.Forbid(true, write)
 		x.expectRefusal("may not write", keepSource, "keep_seconds=60")
-		x.expectRefusal("want keep_seconds", "promote", "keep_seconds=60")
+		x.expectRefusal(`"keep_seconds" is not known`, "promote", "keep_seconds=60")
 		x.expectRefusal("it is mirroring", "revert")
 		x.await("orders", api.MirrorStateMirroring)
 		x.old.Forbid(false, write)

@@ -211,8 +211,8 @@ func onTopics(
 		if err := errors.Join(errs[:]...); err != nil {
 			return nil, err
 		}
-		if strings.Contains(r.Pattern, KeepSource) != (keep >= 0) {
-			return nil, wrong("want keep_seconds for the action " + KeepSource + ", and for no other")
+		if strings.Contains(r.Pattern, KeepSource) && keep < 0 {
+			return nil, wrong("want keep_seconds for the action " + KeepSource)
 		}
 		if a.All == (len(a.Topics) > 0) {
 			return nil, wrong("want either topic=NAME or all=true")

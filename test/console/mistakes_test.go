@@ -63,10 +63,10 @@ func (d developer) changeKey() {
 func (d developer) shortenRetention() {
 	d.goTo("topics/returns/settings?setting=retention.ms")
 	d.typeInto(dialogField("Value"), "7")
-	d.waitFor("Records that are older than 7 ms will be removed", "For days, write 7d.")
+	d.waitFor("Records that are older than 7ms will be deleted", "records at once.", "For days, write 7d.")
 	d.await("document.querySelector('dialog button.primary').disabled")
 	d.typeInto(dialogField("Value"), "1d")
-	d.waitFor("Records that are older than 1 d will be removed")
+	d.waitFor("Records that are older than 1d will be deleted")
 	d.await("!document.querySelector('dialog button.primary').disabled")
 	d.key("Enter")
 	d.waitFor("The setting is changed.")

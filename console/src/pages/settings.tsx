@@ -159,9 +159,7 @@ function ChangeDialog(props: Props & { config: Config }) {
       preview={(plan) => (
         <>
           <Table label="New values" columns={changeColumns} rows={plan.configs} rowKey={(c) => c.name} empty="Nothing changes." />
-          {items(plan.configs).map((c) => (
-            <Loss key={c.name} change={c} />
-          ))}
+          {"topic" in plan && <Losses sentences={items(plan.losses)} />}
         </>
       )}
       done={resets ? "The setting has its default." : "The setting is changed."}
@@ -181,13 +179,12 @@ function ChangeDialog(props: Props & { config: Config }) {
 const forgottenUnit = (value: string): Risk | undefined =>
   /^\d{1,4}$/.test(value) ? { text: `A number without a unit counts milliseconds. For days, write ${value}d.`, consent: "Remove nearly all records" } : undefined;
 
-/** Warns of a lower limit of retention. -1 is no limit. */
-function Loss({ change: { name, before, after } }: { change: ConfigChange }) {
-  const [old, now] = [Number(before), Number(after)];
-  if (!/^retention\.(ms|bytes)$/.test(name) || now < 0 || (old >= 0 && now >= old)) return null;
+/** Warns of the records that a change removes, in the words of the command. */
+function Losses({ sentences }: { sentences: string[] }) {
+  if (sentences.length === 0) return null;
   return (
     <p class="failure doubt" role="alert">
-      {name === "retention.ms" ? `Records that are older than ${span(now)} will be removed` : `The oldest records will be removed until each partition has about ${bytes(now)}`}, unless the topic is only compacted.
+      {sentences.map((s) => `${s.charAt(0).toUpperCase()}${s.slice(1)}.`).join(" ")}
     </p>
   );
 }

@@ -156,6 +156,8 @@ type Forgotten struct {
 	// LastBackup is the date of the newest backup of a deleted topic.
 	LastBackup time.Time `json:"last_snapshot,omitzero"`
 	FreedBytes int64     `json:"freed_bytes"`
+	// StoredBytes is the size of the topic in the object store. Only a dry run measures it.
+	StoredBytes int64 `json:"stored_bytes,omitempty"`
 	// OtherClusters are those whose folders in the same object store still have the topic. SearchError is the reason
 	// why there may be more.
 	OtherClusters []string `json:"other_clusters,omitempty"`

@@ -19,6 +19,8 @@ type ExtendedTopic struct {
 type AlteredTopic struct {
 	Topic string `json:"topic"`
 	Altered
+	// Losses has sentences about the records that the change removes. Only a dry run looks for them.
+	Losses []string `json:"losses,omitempty"`
 }
 
 // AlteredGroup has the changed settings of a consumer group or share group.

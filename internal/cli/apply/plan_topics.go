@@ -32,11 +32,13 @@ type topicPlan struct {
 	// The settings of a topic change before those of the cluster, unless it would then lose records.
 	early, late    batch[operate.Alteration]
 	created, grown batch[operate.NewTopic]
+	// settings has the values of existing topics before and after all changes.
+	settings map[string]operate.SettingsChange
 }
 
 // planTopics plans the topics of the file together with the cluster's settings, which are their defaults.
 func (p *plan) planTopics(ctx context.Context) error {
-	t := &topicPlan{plan: p}
+	t := &topicPlan{plan: p, settings: map[string]operate.SettingsChange{}}
 	defaults, err := t.planDefaults(ctx)
 	if err := p.refusal(p.file.lines["settings"], err); err != nil {
 		return err
@@ -46,6 +48,7 @@ func (p *plan) planTopics(ctx context.Context) error {
 			return err
 		}
 	}
+	t.addAmounts(ctx, defaults.changes)
 	alter := p.alter(kmsg.ConfigResourceTypeTopic)
 	p.steps = slices.Concat(p.steps, t.early.steps(alter), defaults.steps(p.alter(kmsg.ConfigResourceTypeBroker)),
 		t.late.steps(alter), t.created.steps(p.cluster.CreateTopics), t.grown.steps(p.cluster.AddPartitions))
@@ -196,6 +199,9 @@ func (t *topicPlan) create(line int, want operate.NewTopic) {
 	}
 	if want.Replicas > 0 {
 		c.set("replicas", want.Replicas)
+		for _, text := range operate.ReplicaWarnings(want.Replicas) {
+			t.note("topic %s: %s", want.Name, text)
+		}
 	}
 	_, want.Settings = t.compareSettings(c, topicSettings, map[string]string{}, want.Settings)
 	values := valuesOf(t.node, t.defaults, want.Settings)
@@ -216,7 +222,8 @@ func (t *topicPlan) compareTopic(line int, want operate.NewTopic, now *operate.L
 	a, next := t.compareSettings(c, topicSettings, now.Own, want.Settings)
 	after := valuesOf(now.Node, defaults, next)
 	t.values[want.Name] = limits{max(have.Partitions, want.Partitions), after}
-	c.Warnings = losses(valuesOf(now.Node, now.Cluster, now.Own), after)
+	t.settings[want.Name] = operate.SettingsChange{Before: valuesOf(now.Node, now.Cluster, now.Own), After: after}
+	c.Warnings = t.settings[want.Name].Losses()
 	switch {
 	case len(a.Values) == 0 || !t.mistakes.check(line, after.CheckTiers()):
 	case len(losses(after, valuesOf(now.Node, now.Cluster, next))) == 0:

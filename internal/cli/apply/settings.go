@@ -180,21 +180,6 @@ func lossesByDefault(node, before, after map[string]string) (lost []string) {
 }
 
 // losses says which records a topic loses if its values change.
-func losses(before, after topicconfig.Values) (lost []string) {
-	lower := func(from, to int64) bool {
-		unlimited := !before.Delete || from < 0
-		return after.Delete && to >= 0 && (unlimited || to < from)
-	}
-	if lower(before.RetentionMs, after.RetentionMs) {
-		lost = append(lost, "records that are older than "+withUnit("retention.ms", fmt.Sprint(after.RetentionMs))+
-			" will be deleted")
-	}
-	if lower(before.RetentionBytes, after.RetentionBytes) {
-		lost = append(lost, fmt.Sprintf("the oldest records of partitions that are larger than %v will be deleted",
-			config.Size(after.RetentionBytes)))
-	}
-	if after.Compact && !before.Compact {
-		lost = append(lost, "compaction will delete all records but the newest one of each key")
-	}
-	return lost
+func losses(before, after topicconfig.Values) []string {
+	return operate.SettingsChange{Before: before, After: after}.Losses()
 }

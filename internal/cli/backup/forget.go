@@ -199,7 +199,7 @@ func (f *forgetting) describe() (all []string) {
 		}
 	}
 	if f.Topic != nil {
-		all = append(all, localTimes("the past of "+f.Topic.Describe()))
+		all = append(all, localTimes(snapshot.PastOf(*f.Topic)))
 	}
 	return all
 }

@@ -55,10 +55,21 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 func newDelete(b *connect.Bootstrap) *cobra.Command {
 	var r ui.Result
 	var q ui.Consent
+	var dry bool
 	c := &cobra.Command{
 		Use: "delete GROUP...", Short: "delete empty groups and their offsets", Args: cobra.MinimumNArgs(1),
 		Long: "Delete empty groups and their offsets. " + ui.ConsentLong,
 		RunE: func(c *cobra.Command, args []string) error {
+			if dry {
+				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+					var would []operate.Deleted
+					for _, name := range args {
+						_, err := cl.DeleteGroup(ctx, name, true)
+						would = append(would, operate.Deleted{Name: name, Err: err})
+					}
+					return ui.PrintDeleted(c.OutOrStdout(), &r, "group", would, true)
+				})
+			}
 			if err := q.Get(c, "delete "+strings.Join(args, ", ")+" with all offsets"); err != nil {
 				return err
 			}
@@ -76,12 +87,13 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 						ui.Warn(c.ErrOrStderr(), "group "+d.Name+": "+streamsStateStays)
 					}
 				}
-				return ui.PrintDeleted(c.OutOrStdout(), &r, "group", done)
+				return ui.PrintDeleted(c.OutOrStdout(), &r, "group", done, false)
 			})
 		},
 	}
 	r.Register(c)
 	q.Register(c)
+	c.Flags().BoolVar(&dry, "dry-run", false, "make all checks, and delete nothing")
 	return c
 }
 

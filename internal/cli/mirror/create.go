@@ -58,7 +58,7 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 				return plan, err
 			}
 			if replace && !dry && consent.Needed(c) {
-				if err := confirmReplaced(c, &consent, m, send); err != nil {
+				if err := confirmReplaced(c, b, &consent, m, send); err != nil {
 					return err
 				}
 			}
@@ -82,7 +82,8 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 }
 
 func confirmReplaced(
-	c *cobra.Command, consent *ui.Consent, m *Mirror, send func(dry bool) (api.MirrorPlan, error),
+	c *cobra.Command, b *connect.Bootstrap, consent *ui.Consent, m *Mirror,
+	send func(dry bool) (api.MirrorPlan, error),
 ) error {
 	plan, err := send(true)
 	var names []string
@@ -96,7 +97,7 @@ func confirmReplaced(
 	}
 	m.warn(c.ErrOrStderr(), plan.Warnings)
 	fmt.Fprintf(c.ErrOrStderr(), "these topics exist here: %s\n", strings.Join(names, ", "))
-	return consent.Get(c, "delete them with all records")
+	return consent.Get(c, "delete them with "+b.RecordsOf(c, names...))
 }
 
 // planError returns the errors of a plan.

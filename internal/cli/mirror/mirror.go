@@ -152,6 +152,7 @@ func newResume(b *connect.Bootstrap) *cobra.Command {
 func newRecopy(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	var consent ui.Consent
+	var dry bool
 	c := a.command("recopy", "delete mirrored topics here, and copy them again",
 		"Delete the records of topics here, and copy them from the source again. `--all` means all stopped topics. "+
 			"A topic that was reverted becomes a mirrored one again.\n\n"+
@@ -161,7 +162,15 @@ func newRecopy(b *connect.Bootstrap) *cobra.Command {
 			question := func(topics []string) string {
 				return "delete the mirrored records of " +
 					ui.Either(len(topics) > 0, ui.SomeOf(topics), "all stopped topics") +
-					" with all records"
+					" (" + b.RecordsOf(c, topics...) + ")"
+			}
+			if dry {
+				would, err := m.dryRun(c.Context(), "recopy", q)
+				if err != nil {
+					return err
+				}
+				m.warn(c.ErrOrStderr(), would.Warnings)
+				return a.out.Print(c.OutOrStdout(), would, "would %s", question(would.Topics))
 			}
 			if err := m.confirm(c, &consent, "recopy", q, question); err != nil {
 				return err
@@ -169,6 +178,7 @@ func newRecopy(b *connect.Bootstrap) *cobra.Command {
 			return a.simple("recopy", "copying again")(c, m, q)
 		})
 	consent.Register(c)
+	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics and the warnings")
 	return c
 }
 

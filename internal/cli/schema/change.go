@@ -21,6 +21,7 @@ const schemaDeleteLong = "Delete a subject, or one of its versions. At a termina
 
 func newDelete(f *RegistryFlags) *cobra.Command {
 	var out ui.Result
+	var dry bool
 	var version string
 	var permanent bool
 	consent := ui.Consent{Verb: "deleted"}
@@ -41,15 +42,18 @@ func newDelete(f *RegistryFlags) *cobra.Command {
 				}
 				doomed := fmt.Sprintf("%s %s %s", p.Subject, ui.Either(len(versions) == 1, "version", "versions"),
 					ui.Ranges(versions)) + ui.Either(permanent, " for good", "")
+				value := map[string]any{"subject": p.Subject, "versions": versions, "permanent": permanent}
+				if dry {
+					value["dry_run"] = true
+					return out.Print(c.OutOrStdout(), value, "would delete %s", doomed)
+				}
 				if err := consent.Get(c, "delete "+doomed); err != nil {
 					return err
 				}
 				if err := cl.Delete(ctx, p, permanent); err != nil {
 					return err
 				}
-				return out.Print(c.OutOrStdout(),
-					map[string]any{"subject": p.Subject, "versions": versions, "permanent": permanent},
-					"deleted %s", doomed)
+				return out.Print(c.OutOrStdout(), value, "deleted %s", doomed)
 			})
 		},
 	}
@@ -57,6 +61,7 @@ func newDelete(f *RegistryFlags) *cobra.Command {
 	c.Flags().StringVar(&version, "version", "", "delete only this version: a number or latest")
 	c.Flags().BoolVar(&permanent, "permanent", false, "delete for good, also after a soft deletion")
 	consent.Register(c)
+	c.Flags().BoolVar(&dry, "dry-run", false, "only name the versions, and delete nothing")
 	return c
 }
 

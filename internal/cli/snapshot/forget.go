@@ -22,6 +22,7 @@ const forgetLong = "Remove the past of a topic from the object store at once.\n\
 func newForget() *cobra.Command {
 	var b connect.Bootstrap
 	var out ui.Result
+	var dry bool
 	consent := ui.Consent{Verb: "removed"}
 	var limit time.Duration
 	c := &cobra.Command{
@@ -32,7 +33,10 @@ func newForget() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := consent.Get(c, "remove the past of "+t.Describe()); err != nil {
+			if dry {
+				return out.Print(c.OutOrStdout(), t, "would remove %s", PastOf(t))
+			}
+			if err := consent.Get(c, "remove "+PastOf(t)); err != nil {
 				return err
 			}
 			if t, err = Forget(c.Context(), &b, url.Values{"topic": {t.TopicID}}, limit); err != nil {
@@ -45,8 +49,18 @@ func newForget() *cobra.Command {
 	b.Register(c)
 	out.Register(c)
 	consent.Register(c)
+	c.Flags().BoolVar(&dry, "dry-run", false, "make all checks, and remove nothing")
 	ui.DurationVar(c.Flags(), &limit, "timeout", time.Hour, "how long to wait")
 	return c
+}
+
+// PastOf describes what Forget removes. After a dry run the text has the amount.
+func PastOf(t api.Forgotten) string {
+	text := "the past of " + t.Describe()
+	if t.StoredBytes > 0 {
+		text += ui.Either(t.Deleted, ", ", ", up to ") + ui.Size(t.StoredBytes)
+	}
+	return text
 }
 
 // elsewhereText returns lines about the records of the topic in the folders of other clusters.

@@ -1,13 +1,16 @@
 package topic
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/cluster"
@@ -17,8 +20,9 @@ import (
 )
 
 const alterLong = "Change the settings of a topic, add partitions, or change the number of replicas.\n\n" +
-	"With `--replication-factor`, the command waits until every partition has that many replicas. Before " +
-	"it adds partitions, it asks at a terminal."
+	"With `--replication-factor`, the command waits until every partition has that many replicas.\n\n" +
+	"If new settings remove records, the command warns and estimates their number. At a terminal it then asks " +
+	"first, and also before it adds partitions."
 
 // topicChange has the flags of 'chronik topic alter'.
 type topicChange struct {
@@ -59,8 +63,6 @@ func (f *topicChange) check(c *cobra.Command) error {
 		return ui.Usagef("--replication-factor %d: want 1 or higher", f.replicas)
 	case !others && f.replicas == 0:
 		return ui.Usagef("nothing to alter: give --config, --delete-config, --partitions or --replication-factor")
-	case f.wait.Dry && (others || f.replicas == 0):
-		return ui.Usagef("--dry-run works with --replication-factor only")
 	}
 	return nil
 }
@@ -70,20 +72,21 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 	if err == nil {
 		err = f.check(c)
 	}
-	if err == nil && f.partitions > 0 {
-		err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-			ui.Warn(c.ErrOrStderr(), operate.StreamsWarnings(ctx, cl, false, topic)...)
-			return nil
-		})
-	}
-	if err == nil && f.partitions > 0 {
-		err = f.consent.Get(c, fmt.Sprintf("keys will go to other partitions, and the number cannot be lowered: give "+
-			"%s %s", topic, ui.Counted(f.partitions, "partition")))
-	}
 	if err != nil {
 		return err
 	}
+	ui.Warn(c.ErrOrStderr(), operate.ReplicaWarnings(f.replicas)...)
 	if len(changes) > 0 || f.partitions > 0 {
+		would, err := f.preview(c, b, topic, changes)
+		if err != nil {
+			return err
+		}
+		if f.wait.Dry {
+			return f.printPreview(c, b, would)
+		}
+		if err := f.confirm(c, would); err != nil {
+			return err
+		}
 		err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 			var err error
 			if len(changes) > 0 {
@@ -109,6 +112,83 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 	return f.out.Print(c.OutOrStdout(), value, "altered %s", topic)
 }
 
+// preview checks the changes, and prints their warnings.
+func (f *topicChange) preview(
+	c *cobra.Command, b *connect.Bootstrap, topic string, changes []kadm.AlterConfig,
+) (*api.AlteredTopic, error) {
+	would := &api.AlteredTopic{Topic: topic}
+	return would, b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+		if len(changes) > 0 {
+			if would.Configs, err = cl.AlterTopic(ctx, topic, changes, true); err != nil {
+				return err
+			}
+			if would.Losses, err = operate.TopicLosses(ctx, cl, topic, would.Configs); err != nil {
+				return err
+			}
+			ui.Warn(c.ErrOrStderr(), would.Losses...)
+		}
+		if f.partitions > 0 {
+			ui.Warn(c.ErrOrStderr(), operate.StreamsWarnings(ctx, cl, false, topic)...)
+		}
+		if f.partitions > 0 && f.wait.Dry {
+			return cl.CheckPartitions(ctx, topic, f.partitions)
+		}
+		return nil
+	})
+}
+
+// confirm asks one question about all steps that cannot be undone.
+func (f *topicChange) confirm(c *cobra.Command, would *api.AlteredTopic) error {
+	var steps []string
+	if f.partitions > 0 {
+		steps = append(steps, "keys will go to other partitions, and the number cannot be lowered: give "+
+			would.Topic+" "+ui.Counted(f.partitions, "partition"))
+	}
+	if len(would.Losses) > 0 {
+		steps = append(steps, "let "+would.Topic+" lose these records")
+	}
+	if len(steps) == 0 {
+		return nil
+	}
+	return f.consent.Get(c, strings.Join(steps, ", and "))
+}
+
+// printPreview prints the result of a dry run that concerns settings or partitions.
+func (f *topicChange) printPreview(c *cobra.Command, b *connect.Bootstrap, would *api.AlteredTopic) error {
+	value := map[string]any{
+		"topic": would.Topic, "altered": false, "dry_run": true, "configs": would.Configs, "losses": would.Losses,
+	}
+	lines := []string{"would alter " + would.Topic}
+	for _, one := range would.Configs {
+		lines = append(lines, fmt.Sprintf("  %s: %s -> %s", one.Name, one.Before, one.After))
+	}
+	if f.partitions > 0 {
+		value["partitions"] = f.partitions
+		lines = append(lines, fmt.Sprint("  partitions: ", f.partitions))
+	}
+	var plan api.Plan
+	if f.replicas > 0 {
+		cl, err := b.Cluster(c.Context())
+		if err != nil {
+			return err
+		}
+		if plan, err = f.setReplicas(c.Context(), cl, would.Topic, true); err != nil {
+			return err
+		}
+		value["changes"] = plan.Changes
+	}
+	return cmp.Or(f.out.Print(c.OutOrStdout(), value, "%s", strings.Join(lines, "\n")),
+		cluster.ShowPlan(c.OutOrStdout(), c.ErrOrStderr(), &plan, f.out.JSON, false, cluster.ReasonsAbove))
+}
+
+func (f *topicChange) setReplicas(ctx context.Context, cl *api.Cluster, topic string, dry bool) (api.Plan, error) {
+	path := connect.PathTo("/v1/topics/"+url.PathEscape(topic)+"/replication", "factor", strconv.Itoa(f.replicas),
+		"dry_run", strconv.FormatBool(dry))
+	var plan api.Plan
+	err := connect.AskAny(ctx, cl, http.MethodPost, path, &plan)
+	return plan, err
+}
+
 // replicate changes the number of replicas and waits until the partitions have them. With --dry-run it prints the plan.
 func (f *topicChange) replicate(c *cobra.Command, b *connect.Bootstrap, topic string) (*api.Plan, error) {
 	ctx := c.Context()
@@ -116,12 +196,7 @@ func (f *topicChange) replicate(c *cobra.Command, b *connect.Bootstrap, topic st
 	if err != nil {
 		return nil, err
 	}
-	ask := func(dry bool) (plan api.Plan, err error) {
-		path := connect.PathTo("/v1/topics/"+url.PathEscape(topic)+"/replication", "factor", strconv.Itoa(f.replicas),
-			"dry_run", strconv.FormatBool(dry))
-		return plan, connect.AskAny(ctx, cl, http.MethodPost, path, &plan)
-	}
-	plan, err := ask(true)
+	plan, err := f.setReplicas(ctx, cl, topic, true)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +205,7 @@ func (f *topicChange) replicate(c *cobra.Command, b *connect.Bootstrap, topic st
 		f.wait.Dry {
 		return &plan, err
 	}
-	if _, err := ask(false); err != nil {
+	if _, err := f.setReplicas(ctx, cl, topic, false); err != nil {
 		return nil, err
 	}
 	follow := cluster.NewFollower(cl, c.ErrOrStderr(), f.wait.Limit,

@@ -22,10 +22,11 @@ import (
 
 const topicCompactLong = "Compact the partitions of a topic now, also if few of their records are new. The topic " +
 	"needs cleanup.policy=compact.\n\n" +
-	"With `--wait`, the command ends when the passes have ended."
+	"With `--wait`, the command ends when the passes have ended. " + ui.ConsentLong
 
 func newCompact(b *connect.Bootstrap) *cobra.Command {
-	var wait bool
+	var wait, dry bool
+	var consent ui.Consent
 	var l ui.Listing
 	c := &cobra.Command{
 		Use: "compact TOPIC", Short: "compact the partitions of a topic now", Long: topicCompactLong,
@@ -35,6 +36,14 @@ func newCompact(b *connect.Bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if dry {
+				return previewCompaction(c, b, &l, args[0])
+			}
+			if consent.Needed(c) {
+				if err := consent.Get(c, "remove "+superseded(c, b, args[0])); err != nil {
+					return err
+				}
+			}
 			all, err := compactTopic(c.Context(), cl, args[0], wait)
 			if len(all) > 0 {
 				err = errors.Join(printCompactions(c.OutOrStdout(), &l, all), err)
@@ -43,8 +52,28 @@ func newCompact(b *connect.Bootstrap) *cobra.Command {
 		},
 	}
 	l.Register(c)
+	consent.Register(c)
+	c.Flags().BoolVar(&dry, "dry-run", false, "count the records, and remove nothing")
 	c.Flags().BoolVar(&wait, "wait", false, "wait until the passes have ended")
 	return c
+}
+
+// superseded describes the records that compaction removes. Only a pass can count them.
+func superseded(c *cobra.Command, b *connect.Bootstrap, topic string) string {
+	return "the older values of each key among " + b.RecordsOf(c, topic) + " of " + topic
+}
+
+func previewCompaction(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, topic string) error {
+	err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+		return operate.CheckCompacted(ctx, cl, topic)
+	})
+	if err != nil {
+		return err
+	}
+	lost := superseded(c, b, topic)
+	out := ui.Result{JSON: l.AsJSON()}
+	return out.Print(c.OutOrStdout(), map[string]any{"topic": topic, "dry_run": true, "losses": []string{lost}},
+		"would remove %s", lost)
 }
 
 // compactTopic asks every node to compact the partitions that it leads. It returns their state, in the order of their

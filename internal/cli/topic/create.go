@@ -18,6 +18,7 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 	var configs []string
 	var ifNotExists bool
 	var out ui.Result
+	var dry bool
 	c := &cobra.Command{
 		Use: "create TOPIC", Short: "create a topic", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -31,8 +32,13 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 			if c.Flags().Changed("replication-factor") && rf < 1 && rf != -1 {
 				return ui.Usagef("--replication-factor %d: want 1 or higher", rf)
 			}
+			ui.Warn(c.ErrOrStderr(), operate.ReplicaWarnings(int(rf))...)
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				r, err := cl.CreateTopic(ctx, args[0], partitions, rf, kv)
+				create := cl.CreateTopic
+				if dry {
+					create = cl.CheckNewTopic
+				}
+				r, err := create(ctx, args[0], partitions, rf, kv)
 				switch {
 				case errors.Is(err, kerr.TopicAlreadyExists) && ifNotExists:
 					return out.Print(c.OutOrStdout(), map[string]any{"topic": args[0], "created": false}, "%s exists",
@@ -41,15 +47,17 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 					return err
 				}
 				value := map[string]any{
-					"topic": r.Topic, "created": true, "partitions": r.NumPartitions,
+					"topic": r.Topic, "created": !dry, "partitions": r.NumPartitions,
 					"replication_factor": r.ReplicationFactor,
 				}
-				return out.Print(c.OutOrStdout(), value, "created %s: %s, replication factor %d", r.Topic,
+				return out.Print(c.OutOrStdout(), value, "%s %s: %s, replication factor %d",
+					ui.Either(dry, "would create", "created"), r.Topic,
 					ui.Counted(r.NumPartitions, "partition"), r.ReplicationFactor)
 			})
 		},
 	}
 	out.Register(c)
+	c.Flags().BoolVar(&dry, "dry-run", false, "make all checks, and create nothing")
 	c.Flags().Int32VarP(&partitions, "partitions", "p", -1, "number of partitions (-1: the cluster's default)")
 	c.Flags().Int16VarP(&rf, "replication-factor", "r", -1, "replicas of each partition (-1: the cluster's default)")
 	c.Flags().StringArrayVar(&configs, "config", nil,

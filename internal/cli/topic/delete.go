@@ -24,6 +24,7 @@ const deleteLong = "Delete topics and their records.\n\n" +
 func newDelete(b *connect.Bootstrap) *cobra.Command {
 	consent := ui.Consent{Verb: "deleted"}
 	var out ui.Result
+	var dry bool
 	c := &cobra.Command{
 		Use: "delete TOPIC...", Short: "delete topics and their records", Long: deleteLong, Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -41,6 +42,15 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if dry {
+				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+					var would []operate.Deleted
+					for _, name := range names {
+						would = append(would, operate.Deleted{Name: name, Err: cl.CheckDelete(ctx, name)})
+					}
+					return ui.PrintDeleted(c.OutOrStdout(), &out, "topic", would, true)
+				})
+			}
 			if err := consent.Get(c, "delete them with all records"); err != nil {
 				return err
 			}
@@ -54,12 +64,13 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 						ui.Warn(c.ErrOrStderr(), "topic "+d.Name+": "+d.Warning)
 					}
 				}
-				return ui.PrintDeleted(c.OutOrStdout(), &out, "topic", done)
+				return ui.PrintDeleted(c.OutOrStdout(), &out, "topic", done, false)
 			})
 		},
 	}
 	out.Register(c)
 	consent.Register(c)
+	c.Flags().BoolVar(&dry, "dry-run", false, "make all checks, print the sizes, and delete nothing")
 	return c
 }
 

@@ -205,7 +205,7 @@ func Repeat(every time.Duration, f func()) (stop func()) {
 }
 
 // PrintDeleted prints the names of the deleted topics or groups, and returns the errors of the others.
-func PrintDeleted(w io.Writer, out *Result, kind string, done []operate.Deleted) error {
+func PrintDeleted(w io.Writer, out *Result, kind string, done []operate.Deleted, dryRun bool) error {
 	list, text := []map[string]string{}, ""
 	var errs []error
 	for _, d := range done {
@@ -214,7 +214,7 @@ func PrintDeleted(w io.Writer, out *Result, kind string, done []operate.Deleted)
 			row["error"] = operate.Text(d.Err)
 			errs = append(errs, d.Err)
 		} else {
-			text += "deleted " + d.Name + "\n"
+			text += Either(dryRun, "would delete ", "deleted ") + d.Name + "\n"
 		}
 		if d.Warning != "" {
 			row["warning"] = d.Warning

@@ -82,7 +82,10 @@ func (b *Service) Forget(ctx context.Context, topic string, dryRun bool) (api.Fo
 		b.findElsewhere(ctx, m.Cluster(), &t.Forgotten)
 	}
 	switch {
-	case err != nil || dryRun:
+	case err != nil:
+		return t.Forgotten, err
+	case dryRun:
+		t.StoredBytes, err = layout.BytesOf(ctx, m.Cluster(), t.groups)
 		return t.Forgotten, err
 	case !t.Deleted:
 		t.FreedBytes, err = b.ForgetPast(ctx, t.groups)

@@ -87,6 +87,20 @@ func UsageOf(ctx context.Context, c *Cluster) (u Usage, _ error) {
 	return u, err
 }
 
+// BytesOf returns the size of the folders of some Raft groups.
+func BytesOf(ctx context.Context, c *Cluster, groups []ident.RaftGroupID) (bytes int64, _ error) {
+	for _, g := range groups {
+		err := c.b.List(ctx, c.groupDir(g), func(o bucket.Object) error {
+			bytes += o.Size
+			return nil
+		})
+		if err != nil {
+			return 0, err
+		}
+	}
+	return bytes, nil
+}
+
 // HasMarkAfter reports whether a node of the cluster has written its mark after a time.
 func HasMarkAfter(ctx context.Context, c *Cluster, t time.Time) (bool, error) {
 	dates, err := c.markDates(ctx)

@@ -171,7 +171,11 @@ func alterTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return api.AlteredTopic{Topic: topic, Altered: api.Altered{Configs: done, DryRun: dry}}, nil
+	answer := api.AlteredTopic{Topic: topic, Altered: api.Altered{Configs: done, DryRun: dry}}
+	if dry {
+		answer.Losses, err = operate.TopicLosses(r.Context(), c, topic, done)
+	}
+	return answer, err
 }
 
 func alterGroup(c *operate.Cluster, r *http.Request) (any, error) {

@@ -185,15 +185,8 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measure
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	sizes, _ := c.sizesOf(ctx, names...)          // without those of silent leaders
-	dirs, _ := c.adm.DescribeAllLogDirs(ctx, nil) // without those of silent nodes
-	bytes := map[string]int64{}                   // of the largest replica of each partition
-	dirs.Each(func(d kadm.DescribedLogDir) {
-		d.Topics.Each(func(p kadm.DescribedLogDirPartition) {
-			name := partitionName(p.Topic, p.Partition)
-			bytes[name] = max(bytes[name], p.Size)
-		})
-	})
+	sizes, _ := c.sizesOf(ctx, names...) // without those of silent leaders
+	bytes := replicaBytes(ctx, c)
 	var local kadm.ListedOffsets
 	if c.sizes == nil {
 		local, _ = c.adm.ListLocalLogStartOffsets(ctx, names...) // without those of silent leaders

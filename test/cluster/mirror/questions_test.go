@@ -54,6 +54,9 @@ func TestQuestions(t *testing.T) {
 	if out := west.run("promote", "--all", "--dry-run"); !strings.Contains(out, "would promote 4 topics") {
 		t.Fatal(out)
 	}
+	if out := west.run("recopy", "a", "--dry-run"); !strings.Contains(out, "records of a (0 records)") {
+		t.Fatal(out)
+	}
 	west.run("pause", "d")
 	for _, line := range []string{
 		"check", "check d --json", "promote --all --if-ready",

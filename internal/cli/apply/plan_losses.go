@@ -1,0 +1,68 @@
+package apply
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/cli/ui"
+	"chronik/internal/server/operate"
+)
+
+// addAmounts adds the number of records to each change that removes some. ofCluster has the change of the cluster's
+// settings, if there is one. It gets the sum of the topics without a change of their own.
+func (t *topicPlan) addAmounts(ctx context.Context, ofCluster []*change) {
+	var rest operate.Loss
+	if len(ofCluster) > 0 {
+		rest.Uncounted = !t.compareUnnamed(ctx)
+	}
+	maps.DeleteFunc(t.settings, func(_ string, s operate.SettingsChange) bool { return len(s.Losses()) == 0 })
+	counted := operate.CountLosses(ctx, t.cluster.Cluster, t.settings)
+	for _, c := range slices.Concat(t.early.changes, t.late.changes) {
+		if loss, ok := counted[c.Name]; ok {
+			c.Warnings = append(c.Warnings, loss.Text())
+			delete(counted, c.Name)
+		}
+	}
+	var losing []string
+	for _, name := range slices.Sorted(maps.Keys(counted)) {
+		rest.Add(counted[name])
+		if counted[name].Removed > 0 || counted[name].Uncounted {
+			losing = append(losing, name)
+		}
+	}
+	for _, c := range ofCluster {
+		if len(counted) > 0 || rest.Uncounted && len(c.Warnings) > 0 {
+			c.Warnings = append(c.Warnings, rest.Text()+ui.Either(len(losing) > 0, ", in "+ui.SomeOf(losing), ""))
+		}
+	}
+}
+
+// compareUnnamed adds the topics that the file lacks to t.settings. It reports whether it has read the settings of all.
+// A user may change the cluster's settings without the right for that.
+func (t *topicPlan) compareUnnamed(ctx context.Context) (complete bool) {
+	rows, err := t.cluster.Topics(ctx)
+	if err != nil {
+		return false
+	}
+	var names []string
+	for _, row := range rows {
+		if _, named := t.settings[row.Topic]; !named && !row.Internal {
+			names = append(names, row.Topic)
+		}
+	}
+	layers, err := t.cluster.SettingLayers(ctx, kmsg.ConfigResourceTypeTopic, names...)
+	complete = err == nil
+	for name, now := range layers {
+		if now.Err != nil {
+			complete = false
+			continue
+		}
+		t.settings[name] = operate.SettingsChange{
+			Before: valuesOf(now.Node, now.Cluster, now.Own), After: valuesOf(now.Node, t.defaults, now.Own),
+		}
+	}
+	return complete
+}

@@ -42,8 +42,13 @@ func (o *operator) Create(ctx context.Context, name string, req api.NewMirror) (
 	if err := o.opt.ReadMetadata(ctx); err != nil {
 		return api.MirrorPlan{}, forOperator(err)
 	}
-	if o.opt.Metadata.Image().Mirror(name) != nil {
-		return api.MirrorPlan{}, conflict("'chronik mirror alter' changes it", "the mirror %s already exists", name)
+	if old := o.opt.Metadata.Image().Mirror(name); old != nil {
+		// Only a request can replace topics, so it may be repeated. The manager creates all others.
+		if !req.Replace || !sameSettings(old, &m) {
+			return api.MirrorPlan{}, conflict("it copies its topics by itself, and 'chronik mirror alter' changes it",
+				"the mirror %s already exists", name)
+		}
+		m = *old
 	}
 	plan := api.MirrorPlan{Mirror: name, Topics: []api.PlannedTopic{}}
 	o.tryAll(ctx, &m, &plan)
@@ -52,6 +57,14 @@ func (o *operator) Create(ctx context.Context, name string, req api.NewMirror) (
 	}
 	o.checkOpen(&m, req.Open, &plan)
 	return o.carryOut(ctx, &m, req, plan)
+}
+
+// sameSettings reports whether the same request would create both mirrors.
+func sameSettings(a, b *metadata.Mirror) bool {
+	patterns := slices.Equal(a.Topics, b.Topics) && slices.Equal(a.Exclude, b.Exclude) &&
+		slices.Equal(a.Groups, b.Groups)
+	others := a.MaxRate == b.MaxRate && a.GroupWaitMs == b.GroupWaitMs && a.Forward == b.Forward
+	return patterns && others && slices.Equal(a.From, b.From) && maps.Equal(a.Resolve, b.Resolve)
 }
 
 // checkOpen refuses mirrored topics that all clients could read, although the source needs a login (rule M18).
@@ -285,7 +298,9 @@ func (o *operator) carryOut(
 	defer src.Close()
 	s := &survey{opt: o.opt, src: src, mirror: m, img: o.opt.Metadata.Image()}
 	if req.Replace {
-		s.replaces = func(t *metadata.Topic) bool { return !t.Mirroring.Live() }
+		s.replaces = func(t *metadata.Topic) bool {
+			return t.Mirroring == nil || !t.Mirroring.Live() && t.Mirroring.Mirror != m.Name
+		}
 	}
 	layout, err := src.LayoutWithRights(ctx, nil)
 	if err == nil {

@@ -14,6 +14,7 @@
 //	ahead      answers for consumers that are ahead of the copy
 //	writes     writes of clients: refused, held until the cutover, or forwarded (forward)
 //	groups     consumer groups: offsets follow, members that join here wait (arrival), and offsets go back (writeback)
+//	barrier    offsets wait until the other side has the records that were written before them
 //	manager    the work of the node that leads the metadata: new topics (survey), settings, and the cutover (promote)
 //	closing    the settings with which the source refuses producers after the cutover
 //	wayback    the copy of new records (wayback_write) and offsets (wayback_groups) to the source; revert has its end
@@ -114,4 +115,10 @@
 //     entry names the state that it replaces. Otherwise the late entry of a cancelled revert could open the partition.
 //   - M34: A commit is answered only if the metadata still allows it after it is stored. A step of a revert needs two
 //     rounds, so all nodes know it before the offsets are read. Otherwise an acknowledged offset could stay behind.
+//   - M35: Offsets are read first, then the ends of all partitions that are copied in the same direction. The other
+//     side gets the offsets when it has these records and the results of their transactions. Otherwise a program would
+//     skip input whose output is lost. Groups that move, and partial copies, are exceptions that a failover names.
+//   - M36: The way back reads the source's offset before it commits. It lowers only one that this coordinator has
+//     written, and commits none while the source has late records. Otherwise a cluster that returns after a loss would
+//     set the groups there back.
 package mirror

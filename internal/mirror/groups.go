@@ -28,6 +28,9 @@ const (
 type groups struct {
 	link     *link
 	operator *operator
+	// followed holds the source's offsets, and writtenBack those that go there before the cutover.
+	followed    barrier[sourceGroup]
+	writtenBack barrier[localGroup]
 
 	mu      sync.Mutex
 	of      map[string]*groupNotes
@@ -69,7 +72,11 @@ func (g *groups) saw(id string, n *groupNotes, there look) {
 }
 
 func newGroups(l *link, o *operator) *groups {
-	return &groups{link: l, operator: o, of: map[string]*groupNotes{}}
+	return &groups{
+		link: l, operator: o, of: map[string]*groupNotes{},
+		followed:    barrier[sourceGroup]{link: l, direction: fromSource{l}},
+		writtenBack: barrier[localGroup]{link: l, direction: toSource{l}},
+	}
 }
 
 // notes calls f with the notes about a consumer group, under the lock.
@@ -170,6 +177,7 @@ func (g *groups) run(ctx context.Context) {
 				followed = time.Now()
 			}
 		}
+		g.storeFollowed(ctx)
 	}
 }
 
@@ -207,6 +215,7 @@ func (g *groups) followAll(ctx context.Context) bool {
 	l, img := g.link, g.link.opt.Metadata.Image()
 	mirror := l.settings()
 	if len(mirror.Groups) == 0 || !slices.ContainsFunc(img.MirroredTopics(l.name), followsOffsets) {
+		g.followed.hold(ctx, img, nil)
 		return false
 	}
 	ids, err := g.list(ctx, mirror)
@@ -222,16 +231,19 @@ func (g *groups) followAll(ctx context.Context) bool {
 	img = l.opt.Metadata.Image()
 	maps.DeleteFunc(ids, func(id string, _ bool) bool { return l.opt.coordinator(img, id) == nil })
 	g.forgetOthers(ids)
+	var due []sourceGroup
 	for some := range slices.Chunk(slices.Sorted(maps.Keys(ids)), groupsAtOnce) {
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
 		seen := time.Now()
 		there := g.look(asking, some)
-		ends := g.operator.ends(asking, l.name)
 		cancel()
 		for _, id := range some {
-			g.follow(ctx, id, there[id], ends, seen)
+			if s, differs := g.follow(id, there[id], seen); differs {
+				due = append(due, s)
+			}
 		}
 	}
+	g.followed.hold(ctx, img, due)
 	return !slices.ContainsFunc(img.Coordinators, func(p *metadata.Partition) bool {
 		return l.opt.Leaders.Get(p.RaftGroup).Node == 0
 	})
@@ -268,14 +280,22 @@ func (g *groups) forgetOthers(ids map[string]bool) {
 	})
 }
 
-// follow stores the source's offsets of a consumer group, if it belongs there (rule M15).
-func (g *groups) follow(ctx context.Context, id string, there look, ends map[source.Key]int64, seen time.Time) {
+// sourceGroup is a consumer group as the source has had it at the time seen.
+type sourceGroup struct {
+	id       string
+	there    look
+	seen     time.Time
+	giveBack bool
+}
+
+// follow takes a look at a consumer group. It reports whether the group belongs to the source (rule M15), and has other
+// offsets there.
+func (g *groups) follow(id string, there look, seen time.Time) (_ sourceGroup, differs bool) {
 	img := g.link.opt.Metadata.Image()
 	p, ok := g.position(img, id)
 	if !ok {
-		return
+		return sourceGroup{}, false
 	}
-	usedHere := p.Members > 0 || newestCommit(p.Offsets) > g.link.opt.Wall().Add(-giveBackAfter).UnixMilli()
 	giveBack := false
 	g.notes(id, func(n *groupNotes) {
 		g.saw(id, n, there)
@@ -288,16 +308,46 @@ func (g *groups) follow(ctx context.Context, id string, there look, ends map[sou
 		case n.onlyThereSince.IsZero():
 			n.onlyThereSince = seen
 		default:
-			giveBack = p.Here && !usedHere && seen.Sub(n.onlyThereSince) >= giveBackAfter
+			giveBack = p.Here && !g.usedHere(p) && seen.Sub(n.onlyThereSince) >= giveBackAfter
 		}
 	})
 	if there.Err != nil || p.Here && !giveBack {
-		return
-	}
-	if changes := g.changes(img, p, there, ends); len(changes) > 0 || giveBack {
-		g.store(ctx, p, changes, giveBack, seen)
+		return sourceGroup{}, false
 	}
 	g.noteFollowed(img, id)
+	ends := map[source.Key]int64{} // as they will be when the copy has caught up
+	for key, o := range there.Offsets {
+		ends[key] = o.Offset
+		if c := g.mirroringOf(img, key.Topic); c != nil && key.Partition >= 0 && int(key.Partition) < len(c.Ends) {
+			ends[key] = c.Ends[key.Partition]
+		}
+	}
+	return sourceGroup{id, there, seen, giveBack}, giveBack || len(g.changes(img, p, there, ends)) > 0
+}
+
+func (g *groups) usedHere(p local) bool {
+	return p.Members > 0 || newestCommit(p.Offsets) > g.link.opt.Wall().Add(-giveBackAfter).UnixMilli()
+}
+
+// storeFollowed stores the newest offsets of the source whose output is here (rule M35).
+func (g *groups) storeFollowed(ctx context.Context) {
+	due := g.followed.release(ctx)
+	if len(due) == 0 {
+		return
+	}
+	ends := g.operator.ends(ctx, g.link.name)
+	for _, s := range due {
+		img := g.link.opt.Metadata.Image()
+		p, ok := g.position(img, s.id)
+		giveBack := s.giveBack && !g.usedHere(p)
+		if !ok || p.Here && !giveBack {
+			continue
+		}
+		if changes := g.changes(img, p, s.there, ends); len(changes) > 0 || giveBack {
+			g.store(ctx, p, changes, giveBack, s.seen)
+		}
+		g.noteFollowed(img, s.id)
+	}
 }
 
 func newestCommit(offsets []group.PartitionOffset) (ms int64) {

@@ -87,6 +87,7 @@ func newLink(ctx context.Context, m *Mirrors, mirror *metadata.Mirror) (*link, e
 	}
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	l.groups = newGroups(l, m.operator)
+	l.offsets.barrier = barrier[groupOffset]{link: l, direction: toSource{l}}
 	l.manager = &manager{link: l, operator: m.operator}
 	return l, nil
 }
@@ -207,6 +208,14 @@ type failure struct {
 
 // lasts reports whether the error has repeated for this long.
 func (f *failure) lasts(d time.Duration) bool { return f.err != nil && time.Since(f.since) >= d }
+
+// age returns how long the error has repeated; 0 without one.
+func (f *failure) age() time.Duration {
+	if f.err == nil {
+		return 0
+	}
+	return time.Since(f.since)
+}
 
 // set records the result of an attempt.
 func (f *failure) set(err error) {

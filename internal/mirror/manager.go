@@ -48,6 +48,8 @@ type manager struct {
 	// the attempts to commit their offsets there.
 	opening    map[string]failure
 	unreturned map[string]failure
+	// moved describes an offset of each topic that somebody else has changed in the source.
+	moved map[string]failure
 }
 
 func (mg *manager) leads() bool {
@@ -261,6 +263,9 @@ func (mg *manager) report(img *metadata.Image) *managerReport {
 		}
 		if text := mg.wayBackProblem(t, 3*passEvery); text != "" {
 			r.Notes[t.Name] = text
+		}
+		if err := mg.moved[t.Name].err; err != nil && t.Mirroring.Step() == metadata.Reverted {
+			r.Notes[t.Name] = err.Error()
 		}
 		f := mg.closing[t.Name]
 		if f.err != nil && t.Mirroring.ClosesSource() && (!errors.Is(f.err, errLagging) || f.lasts(stopDelay)) {

@@ -172,14 +172,34 @@ func (mg *manager) wayBackAlarms(img *metadata.Image) (all []string) {
 
 // wayBackProblem describes an error that has lasted for some time; "" if there is none. The lock is held.
 func (mg *manager) wayBackProblem(t *metadata.Topic, d time.Duration) string {
+	moved := mg.moved[t.Name]
 	switch opening, offsets := mg.opening[t.Name], mg.unreturned[t.Name]; {
 	case !t.Mirroring.CopiesBack():
 	case t.Mirroring.Back.Open && opening.lasts(d):
 		return "the source does not open the topic: " + opening.err.Error()
 	case offsets.lasts(d):
 		return offsets.err.Error()
+	case moved.lasts(d):
+		return moved.err.Error()
 	}
 	return ""
+}
+
+// offsetsStalled returns for how long offsets have not reached the other side, by the direction.
+func (l *link) offsetsStalled(img *metadata.Image) map[string]time.Duration {
+	followed, writtenBack := l.groups.followed.waiting(), l.groups.writtenBack.waiting()
+	back := writtenBack.age()
+	if mg := l.manager; mg.leads() {
+		mg.mu.Lock()
+		defer mg.mu.Unlock()
+		for _, t := range img.MirroredTopics(l.name) {
+			if t.Mirroring.CopiesBack() {
+				unreturned, moved := mg.unreturned[t.Name], mg.moved[t.Name]
+				back = max(back, unreturned.age(), moved.age())
+			}
+		}
+	}
+	return map[string]time.Duration{"from_source": followed.age(), "to_source": back}
 }
 
 // lateShownFor is how long the cluster is not healthy after the source has got a late record.
@@ -368,5 +388,6 @@ func (g *groups) alarms(img *metadata.Image, copying bool) (all []api.MirrorProb
 	if copying && len(mirror.Groups) > 0 && listing.lasts(alarmAfter) {
 		all = append(all, api.MirrorProblem{Text: "consumer groups do not follow: " + listing.err.Error()})
 	}
-	return all
+	held := append(g.followed.problems(heldAlarmAfter), g.writtenBack.problems(heldAlarmAfter)...)
+	return append(all, problemsOf(held)...)
 }

@@ -124,7 +124,7 @@ func (o *operator) checkWayBack(
 				"nothing was changed: topic %s is closed in the source, which refuses to open it: %v", topic, err)
 		}
 	}
-	return warnings, nil
+	return append(warnings, warnOfOutputs(img.MirroredTopics(name), names)...), nil
 }
 
 // checkRevert returns the warnings for the revert of a topic, or the reason why it would give up at once.
@@ -182,8 +182,7 @@ func lacksWayBack(t *metadata.Topic, leaders *reports) string {
 	}
 	switch {
 	case c.Step() == metadata.Ended:
-		return cmp.Or(c.Back.Failure,
-			"it has ended on "+time.UnixMilli(c.Back.Until).UTC().Format("2006-01-02 15:04 MST"))
+		return cmp.Or(c.Back.Failure, endedText(c.Back.Until))
 	case t.Hold != nil:
 		return "it was restored, and nothing goes to the source before 'chronik cluster release'"
 	case c.Step() != "" || c.Live():
@@ -302,16 +301,19 @@ func (mg *manager) watchWayBack(ctx context.Context) {
 // returnOffsets lets all nodes commit offsets in the source. It returns the problems by topic.
 func (mg *manager) returnOffsets(ctx context.Context, img *metadata.Image, names []string) map[string]string {
 	problems, done := map[string]string{}, map[ident.RaftGroupID]bool{}
+	moved := map[string]string{}
 	cause := "" // for a shard that no node has handled
 	for _, reply := range methodReturnOffsets.AskAll(ctx, mg.link.opt.Self, mg.link.name) {
 		if reply.Err != nil {
 			cause += fmt.Sprintf("; node %d: %v", reply.Node, reply.Err)
 		}
 		maps.Copy(problems, reply.Answer.Problems)
+		maps.Copy(moved, reply.Answer.Moved)
 		for _, shard := range reply.Answer.Shards {
 			done[shard] = true
 		}
 	}
+	mg.noteMoved(names, moved)
 	missing := slices.ContainsFunc(img.Coordinators, func(p *metadata.Partition) bool { return !done[p.RaftGroup] })
 	mg.noteFailures(&mg.unreturned, names, func(name string) error {
 		if missing {
@@ -341,7 +343,9 @@ func (mg *manager) advance(
 		case !c.Reverting() && mg.link.opt.Reached().UnixMilli() < c.Back.Until:
 			return false
 		case !c.Reverting():
-			c.Back = metadata.WayBack{Step: metadata.Ended, Until: now}
+			if !endWayBack(t, c, &leaders, now) {
+				return false
+			}
 		case len(why) == 0 && t.Revision() <= known:
 			c.Back.Step = nextStep[c.Step()]
 			c.Promotion.CloseSource = c.Promotion.CloseSource && c.Step() != metadata.Reverted

@@ -26,6 +26,8 @@ type reportRequest struct {
 	Mirror string `json:"mirror"`
 	// Whole asks for the consumer groups and the manager's part, too.
 	Whole bool `json:"whole,omitempty"`
+	// Confirm asks only for the partitions with a way back, and only if their followers confirm the leader.
+	Confirm bool `json:"confirm,omitempty"`
 }
 
 // reportTimeout is the time that another node has for its report.
@@ -38,6 +40,8 @@ type report struct {
 	Manager        *managerReport    `json:"manager,omitempty"`
 	Problems       []string          `json:"problems,omitempty"`
 	BytesPerSecond float64           `json:"bytes_per_second"`
+	// Held has the reason why the source's offsets have not followed for some time.
+	Held []string `json:"held,omitempty"`
 }
 
 type partitionReport struct {
@@ -51,11 +55,21 @@ type partitionReport struct {
 	// the partition was closed, if the source has all its records.
 	Checked ident.Index `json:"checked,omitempty"`
 	Drained ident.Index `json:"drained,omitempty"`
+	// Stable is the last stable offset. Nodes before release 0.7 do not report it.
+	Stable *int64 `json:"stable,omitempty"`
 	api.MirrorPartition
 }
 
-func (m *Mirrors) serveReport(_ context.Context, req reportRequest) (report, error) {
-	return m.ownReport(req), nil
+func (m *Mirrors) serveReport(ctx context.Context, req reportRequest) (report, error) {
+	var confirmed map[ident.RaftGroupID]bool
+	if l := m.link(req.Mirror); l != nil && req.Confirm {
+		confirmed = l.confirmLeaders(ctx)
+	}
+	r := m.ownReport(req)
+	if req.Confirm {
+		r.Partitions = slices.DeleteFunc(r.Partitions, func(p partitionReport) bool { return !confirmed[p.RaftGroup] })
+	}
+	return r, nil
 }
 
 func (o *operator) ownReport(req reportRequest) (r report) {
@@ -67,6 +81,7 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 	for group, f := range l.partitions {
 		p := partitionReport{
 			RaftGroup: group, Term: f.term, Unsure: f.doubtsSource(),
+			Stable:          new(f.p.LastStable()), // before CutOver, because the cutover aborts transactions
 			MirrorPartition: f.describe(time.Now()),
 		}
 		p.Removed = p.CutOver && !f.p.Back().HasAllFrom(cutoverOf(f.topic, f.mp, f.p))
@@ -93,6 +108,8 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 			r.Problems = append(r.Problems, "consumer groups do not follow: "+err.Error())
 		}
 		r.Manager, r.Problems = l.manager.report(img), append(r.Problems, l.failingForwards()...)
+		r.Held = l.groups.followed.problems(followEvery)
+		r.Problems = slices.Concat(r.Problems, r.Held, l.groups.writtenBack.problems(followEvery))
 	}
 	return r
 }
@@ -135,8 +152,12 @@ type reports struct {
 
 // gather asks all nodes for their reports.
 func (o *operator) gather(ctx context.Context, mirror string, whole bool) reports {
+	return o.gatherFor(ctx, reportRequest{Mirror: mirror, Whole: whole})
+}
+
+func (o *operator) gatherFor(ctx context.Context, req reportRequest) reports {
 	got := reports{byGroup: map[ident.RaftGroupID]*partitionReport{}}
-	for _, reply := range methodReport.AskAll(ctx, o.opt.Self, reportRequest{mirror, whole}) {
+	for _, reply := range methodReport.AskAll(ctx, o.opt.Self, req) {
 		r := reply.Answer // the partitions of a node that does not answer count as without a leader
 		got.all = append(got.all, r)
 		for i := range r.Partitions {
@@ -382,6 +403,11 @@ func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
 		metric.Gauge(ch, "chronik_mirror_way_back_lag_seconds{mirror}",
 			"The longest time since the source had all records of a partition with a way back that this node leads.",
 			backLag, l.name)
+		for direction, stalled := range l.offsetsStalled(img) {
+			metric.Gauge(ch, "chronik_mirror_offsets_stalled_seconds{mirror,direction}",
+				"How long offsets of consumer groups have waited for records, or have not been taken by the source. "+
+					"The direction is from_source or to_source.", stalled.Seconds(), l.name, direction)
+		}
 		delete(stopped, "")
 		for reason, n := range stopped {
 			metric.Gauge(ch, "chronik_mirror_stopped_partitions{mirror,reason}",

@@ -61,7 +61,7 @@ func (o *operator) checkPromotion(
 			back = append(back, "the way back needs an open source, so the topics are closed there only when it ends")
 		}
 	}
-	warnings = slices.Concat(readers, closing, back, o.oldProducers(ctx))
+	warnings = slices.Concat(readers, closing, back, o.warnOfLosses(ctx, name, names, req), o.oldProducers(ctx))
 	_, topics, err := o.find(name, nil)
 	var left []string
 	for _, t := range topics {
@@ -131,7 +131,7 @@ const lossesTimeout = time.Second
 func (o *operator) warnOfFailover(ctx context.Context, name string, names []string) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, lossesTimeout)
 	defer cancel()
-	img, leaders := o.opt.Metadata.Image(), o.gather(ctx, name, false)
+	img, leaders := o.opt.Metadata.Image(), o.gather(ctx, name, true)
 	var answering []string
 	var missing int64
 	for _, t := range img.MirroredTopics(name) {
@@ -153,7 +153,97 @@ func (o *operator) warnOfFailover(ctx context.Context, name string, names []stri
 	if missing > 0 {
 		warnings = append(warnings, fmt.Sprintf("offsets of the source that are known to be missing here: %d", missing))
 	}
+	return append(warnings, warnOfOffsets(img.MirroredTopics(name), names, &leaders)...)
+}
+
+const maySkip = "a program may skip input whose output is missing here, because "
+
+// warnOfOffsets names the offsets that are old after a failover of the named topics, or may be ahead of their output
+// (rule M35). It also does so if the command is repeated.
+func warnOfOffsets(topics []*metadata.Topic, names []string, leaders *reports) (warnings []string) {
+	var held, read, moved []string
+	for _, r := range leaders.all {
+		held = append(held, r.Held...)
+		for _, g := range r.Groups {
+			if g.Here {
+				moved = append(moved, g.Group)
+			} else {
+				read = append(read, g.Topics...)
+			}
+		}
+	}
+	var partial, following []string
+	behind := false
+	for _, t := range topics {
+		if !slices.Contains(names, t.Name) {
+			if t.Mirroring.Live() && slices.Contains(read, t.Name) {
+				following = append(following, t.Name)
+			}
+			continue
+		}
+		lags := slices.ContainsFunc(leaders.partitions(t), func(p api.MirrorPartition) bool {
+			return !p.CaughtUp || p.Lag() > 0 || p.OpenTransaction
+		})
+		behind = behind || lags
+		if lags && isPartial(t.Mirroring) {
+			partial = append(partial, t.Name)
+		}
+	}
+	if len(held) > 0 {
+		warnings = append(warnings, held[0]+". So the groups repeat more records than usual, and a new one has no "+
+			"offsets here")
+	}
+	if len(partial) > 0 {
+		warnings = append(warnings, maySkip+"the offsets of groups have not waited for the copies of "+list(partial))
+	}
+	if len(following) > 0 {
+		warnings = append(warnings, maySkip+"the offsets of these topics still follow the source: "+list(following))
+	}
+	if behind && len(moved) > 0 {
+		warnings = append(warnings, maySkip+"a group takes its newest offsets with it. These have moved here before: "+
+			list(sortedSet(moved)))
+	}
 	return warnings
+}
+
+// warnOfOutputs names the topics of a mirror whose new records do not go back with the offsets of the named ones.
+func warnOfOutputs(topics []*metadata.Topic, names []string) []string {
+	var staying []string
+	for _, t := range topics {
+		c := t.Mirroring
+		if !c.Live() && !c.CopiesBack() && c.Step() != metadata.Reverted && !slices.Contains(names, t.Name) {
+			staying = append(staying, t.Name)
+		}
+	}
+	if len(staying) == 0 || len(names) == 0 {
+		return nil
+	}
+	return []string{"these topics have no way back: " + list(staying) + ". A program that writes to them goes on in " +
+		"the source without that output"}
+}
+
+// warnOfLosses names the records that a promotion gives up: by the end of a way back, or in open transactions.
+func (o *operator) warnOfLosses(ctx context.Context, name string, names []string, req api.MirrorAction) (all []string) {
+	ends := req.KeepSource != nil && *req.KeepSource == 0
+	if !ends && !req.AbortOpen {
+		return nil
+	}
+	leaders := o.gather(ctx, name, false)
+	for _, t := range o.opt.Metadata.Image().MirroredTopics(name) {
+		if !slices.Contains(names, t.Name) {
+			continue
+		}
+		parts := leaders.partitions(t)
+		if text := lackingInSource(t.Mirroring, parts); ends && text != "" {
+			all = append(all, t.Name+": "+text)
+		}
+		open := slices.ContainsFunc(parts, func(p api.MirrorPartition) bool { return p.OpenTransaction })
+		if req.AbortOpen && open && t.Mirroring.Live() {
+			all = append(all, t.Name+": if the source commits a transaction that is aborted here, its offsets follow "+
+				"without its output")
+		}
+	}
+	return all
 }
 
 // warnOfDeletion describes the effects of the end of a mirror. live are its topics that have not cut over.

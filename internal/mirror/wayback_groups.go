@@ -41,6 +41,8 @@ type returned struct {
 	Shards []ident.RaftGroupID `json:"shards,omitempty"`
 	// Problems has the reason why some offsets of a topic are not in the source.
 	Problems map[string]string `json:"problems,omitempty"`
+	// Moved describes an offset of a topic that somebody else has changed in the source. It delays no revert.
+	Moved map[string]string `json:"moved,omitempty"`
 }
 
 type translations struct {
@@ -113,10 +115,15 @@ func translate(ctx context.Context, p *partition.Partition, anchors []partition.
 	return max(at, before.Source), err
 }
 
-// groupOffset is the committed offset of a consumer group for a partition with a way back.
-type groupOffset struct {
+// groupPartition names the offset of a consumer group for a partition.
+type groupPartition struct {
 	group string
 	key   source.Key
+}
+
+// groupOffset is the committed offset of a consumer group for a partition with a way back.
+type groupOffset struct {
+	groupPartition
 	// The source gets the offset again if one of these changes.
 	offset   int64
 	metadata string
@@ -126,10 +133,31 @@ type groupOffset struct {
 
 // returnOffsets is the part of one node in the offsets of a mirror's ways back.
 type returnOffsets struct {
-	// turn keeps an older commit from overtaking a newer one. It guards written.
+	// turn keeps an older commit from overtaking a newer one. It guards the other fields.
 	turn    turn
-	written map[groupOffset]bool
+	barrier barrier[groupOffset]
+	of      map[groupPartition]*returnedOffset
 }
+
+// returnedOffset is the last attempt to commit an offset in the source. A new coordinator begins without any.
+type returnedOffset struct {
+	groupOffset
+	err error
+	// own has the values that the source may have if nobody else has changed the offset; none if unknown.
+	own []int64
+}
+
+// isMoved reports whether the source's offset must stay, because somebody else may have set it (rule M36). A revert
+// replaces a lower one, because it promises that no group repeats records.
+func (o *returnedOffset) isMoved(theirs, ours int64, reverting bool) bool {
+	if theirs >= ours {
+		return theirs > ours && !slices.Contains(o.own, theirs)
+	}
+	return !reverting && len(o.own) > 0 && theirs < slices.Min(o.own)
+}
+
+// errMoved is the result for an offset that somebody else has changed in the source.
+var errMoved = errors.New("it stays, because somebody else may have set it")
 
 func (m *Mirrors) serveReturnOffsets(ctx context.Context, mirror string) (returned, error) {
 	l := m.link(mirror)
@@ -143,26 +171,63 @@ func (m *Mirrors) serveReturnOffsets(ctx context.Context, mirror string) (return
 	if err := l.opt.ReadMetadata(ctx); err != nil {
 		return returned{}, err
 	}
-	img, r := l.opt.Metadata.Image(), returned{Problems: map[string]string{}}
-	written, due := map[groupOffset]bool{}, []groupOffset{}
-	for _, o := range l.groups.offsetsToReturn(ctx, img, &r) {
-		if l.offsets.written[o] {
-			written[o] = true
-		} else {
+	img, r := l.opt.Metadata.Image(), returned{Problems: map[string]string{}, Moved: map[string]string{}}
+	due := l.dueOffsets(l.groups.offsetsToReturn(ctx, img, &r))
+	l.offsets.barrier.hold(ctx, img, due)
+	var ready []*returnedOffset
+	for _, o := range l.offsets.barrier.release(ctx) {
+		if last := l.offsets.of[o.groupPartition]; last != nil {
+			last.groupOffset = o
+			ready = append(ready, last)
+		}
+	}
+	l.groups.returnAll(ctx, img, ready)
+	waits := l.offsets.barrier.waiting()
+	for _, o := range due {
+		last, c := l.offsets.of[o.groupPartition], img.Topic(o.key.Topic).Mirroring
+		needed := c.RefusesCommits() || c.Reverting() && last.revision != o.revision
+		if last.groupOffset != o && (needed || waits.lasts(heldAlarmAfter-alarmAfter)) {
+			r.Problems[o.key.Topic] = cmp.Or(waits.err, errNotCopied).Error()
+		}
+		switch {
+		case errors.Is(last.err, errMoved):
+			r.Moved[o.key.Topic] = last.err.Error()
+		case last.err != nil && !errors.Is(last.err, errNotCopied):
+			r.Problems[o.key.Topic] = fmt.Sprintf("the offsets of the consumer group %q are not in the source: %v",
+				o.group, last.err)
+		}
+	}
+	return r, nil
+}
+
+// dueOffsets returns those of all offsets that the source lacks. It forgets the attempts for offsets that are gone.
+func (l *link) dueOffsets(all []groupOffset) (due []groupOffset) {
+	kept := make(map[groupPartition]*returnedOffset, len(all))
+	for _, o := range all {
+		last := l.offsets.of[o.groupPartition]
+		if last == nil {
+			last = &returnedOffset{own: l.groups.takeShared(o.groupPartition)}
+		}
+		kept[o.groupPartition] = last
+		if last.groupOffset != o || last.err != nil {
 			due = append(due, o)
 		}
 	}
-	for i, err := range l.groups.returnAll(ctx, img, due) {
-		switch o := due[i]; {
-		case err == nil:
-			written[o] = true
-		case !errors.Is(err, errNotCopied):
-			r.Problems[o.key.Topic] = fmt.Sprintf("the offsets of the consumer group %q are not in the source: %v",
-				o.group, err)
+	l.offsets.of = kept
+	return due
+}
+
+// takeShared returns the offset that both sides have had before the way back, if this node knows it.
+func (g *groups) takeShared(of groupPartition) []int64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if n := g.of[of.group]; n != nil {
+		if offset, ok := n.shared[of.key]; ok {
+			delete(n.shared, of.key)
+			return []int64{offset}
 		}
 	}
-	l.offsets.written = written
-	return r, nil
+	return nil
 }
 
 // offsetsToReturn returns the offsets of all consumer groups that work here, also those that the mirror does not
@@ -185,8 +250,8 @@ func (g *groups) offsetsToReturn(ctx context.Context, img *metadata.Image, r *re
 			whole = whole && ok
 			for _, o := range p.Offsets {
 				if t := img.Topic(o.Topic); p.Here && t.Mirroring.CopiesBack() && o.Offset.Offset >= 0 {
-					key := source.Key{Topic: o.Topic, Partition: o.Partition}
-					all = append(all, groupOffset{id, key, o.Offset.Offset, o.Metadata, t.Revision(), period})
+					of := groupPartition{id, source.Key{Topic: o.Topic, Partition: o.Partition}}
+					all = append(all, groupOffset{of, o.Offset.Offset, o.Metadata, t.Revision(), period})
 				}
 			}
 		}
@@ -200,50 +265,75 @@ func (g *groups) offsetsToReturn(ctx context.Context, img *metadata.Image, r *re
 // errNotCopied is the result for an offset that is ahead of the way back. The source has got the end of the copy.
 var errNotCopied = errors.New("the source lacks records before the offset")
 
-// returnAll commits offsets in the source. It returns the result for each.
-func (g *groups) returnAll(ctx context.Context, img *metadata.Image, due []groupOffset) []error {
-	errs := make([]error, len(due))
+// returnAll commits offsets in the source, and notes the result in each.
+func (g *groups) returnAll(ctx context.Context, img *metadata.Image, due []*returnedOffset) {
 	var names []string
 	for _, o := range due {
 		names = append(names, o.key.Topic)
 	}
 	others, _, err := g.link.identify(ctx, names) // rule M26
-	translated, sent := g.translateAll(ctx, img, due), map[string]map[source.Key]source.Committed{}
-	for i, o := range due {
-		t, known := translated[o]
-		if errs[i] = cmp.Or(err, others[o.key.Topic]); errs[i] == nil && !known {
-			errs[i] = fmt.Errorf("partition %d has no leader here", o.key.Partition)
+	translated, byGroup := g.translateAll(ctx, img, due), map[string][]*returnedOffset{}
+	for _, o := range due {
+		o.err = cmp.Or(err, others[o.key.Topic])
+		if _, known := translated[o]; o.err == nil && !known {
+			o.err = fmt.Errorf("partition %d has no leader here", o.key.Partition)
 		}
-		if errs[i] != nil {
-			continue
+		if o.err == nil {
+			byGroup[o.group] = append(byGroup[o.group], o)
 		}
-		if sent[o.group] == nil {
-			sent[o.group] = map[source.Key]source.Committed{}
-		}
-		sent[o.group][o.key] = source.Committed{Offset: t.Source, Metadata: o.metadata}
 	}
-	ids := slices.Sorted(maps.Keys(sent))
-	results := make([]error, len(ids))
-	_ = task.Each(len(ids), sendersPerBroker, func(i int) error {
-		results[i] = g.returnGroup(ctx, ids[i], sent[ids[i]])
-		return nil
-	})
+	sent := map[string]map[source.Key]source.Committed{}
+	for ids := range slices.Chunk(slices.Sorted(maps.Keys(byGroup)), groupsAtOnce) {
+		for id, there := range g.link.src.Describe(ctx, ids) {
+			sent[id] = g.toCommit(img, byGroup[id], translated, there)
+		}
+		_ = task.Each(len(ids), sendersPerBroker, func(i int) error {
+			g.returnGroup(ctx, ids[i], byGroup[ids[i]], sent[ids[i]])
+			return nil
+		})
+	}
 	g.withdraw(ctx, sent)
-	for i, o := range due {
-		if k, was := slices.BinarySearch(ids, o.group); was && errs[i] == nil {
-			errs[i] = results[k]
-		}
-		if errs[i] == nil && !translated[o].Copied {
-			errs[i] = errNotCopied
+	for _, o := range due {
+		if o.err == nil && !translated[o].Copied {
+			o.err = errNotCopied
 		}
 	}
-	return errs
+}
+
+var errMembers = errors.New("it has members there, which must stop for a moment")
+
+// toCommit returns those offsets of a consumer group that the source may get. It notes the result in the others.
+func (g *groups) toCommit(
+	img *metadata.Image, due []*returnedOffset, translated map[*returnedOffset]translation, there *source.Group,
+) map[source.Key]source.Committed {
+	offsets := map[source.Key]source.Committed{}
+	for _, o := range due {
+		ours := translated[o].Source
+		switch theirs, has := there.Offsets[o.key]; {
+		case there.Err != nil:
+			o.err = there.Err
+		case has && o.isMoved(theirs.Offset, ours, g.mirroringOf(img, o.key.Topic).Reverting()):
+			o.err = fmt.Errorf("the consumer group %q has the offset %d of partition %d in the source, and not %d: %w",
+				o.group, theirs.Offset, o.key.Partition, ours, errMoved)
+		case there.Members == 0:
+			offsets[o.key] = source.Committed{Offset: ours, Metadata: o.metadata}
+			o.own = []int64{ours}
+			if has { // the commit may fail
+				o.own = append(o.own, theirs.Offset)
+			}
+		case !has || theirs.Offset < ours:
+			o.err = errMembers
+		}
+	}
+	return offsets
 }
 
 // translateAll asks the leaders of the partitions for the source's offsets.
-func (g *groups) translateAll(ctx context.Context, img *metadata.Image, due []groupOffset) map[groupOffset]translation {
+func (g *groups) translateAll(
+	ctx context.Context, img *metadata.Image, due []*returnedOffset,
+) map[*returnedOffset]translation {
 	var req translations
-	asked := map[translation][]groupOffset{}
+	asked := map[translation][]*returnedOffset{}
 	for _, o := range due {
 		if mp := img.TopicPartition(o.key.Topic, o.key.Partition); mp != nil {
 			t := translation{RaftGroup: mp.RaftGroup, Offset: o.offset}
@@ -254,7 +344,7 @@ func (g *groups) translateAll(ctx context.Context, img *metadata.Image, due []gr
 		return nil
 	}
 	req.Of = slices.Collect(maps.Keys(asked))
-	all := map[groupOffset]translation{}
+	all := map[*returnedOffset]translation{}
 	for _, reply := range methodTranslate.AskAll(ctx, g.link.opt.Self, req) {
 		for _, t := range reply.Answer {
 			for _, o := range asked[translation{RaftGroup: t.RaftGroup, Offset: t.Offset}] {
@@ -267,17 +357,40 @@ func (g *groups) translateAll(ctx context.Context, img *metadata.Image, due []gr
 	return all
 }
 
-// returnGroup commits the offsets of one consumer group. If it has members in the source, it must be that far already.
-func (g *groups) returnGroup(ctx context.Context, id string, offsets map[source.Key]source.Committed) error {
-	err := g.link.src.Commit(ctx, id, offsets)
-	if !hasMembers(err) {
-		return err
+// returnGroup commits offsets of one consumer group, and notes the result in those of due that it has sent.
+func (g *groups) returnGroup(
+	ctx context.Context, id string, due []*returnedOffset, offsets map[source.Key]source.Committed,
+) {
+	if len(offsets) == 0 {
+		return
 	}
-	there := g.link.src.Describe(ctx, []string{id})[id]
-	for key, ours := range offsets {
-		if theirs, has := there.Offsets[key]; !has || theirs.Offset < ours.Offset {
-			return errors.New("it has members there, which must stop for a moment")
+	err := g.link.src.Commit(ctx, id, offsets)
+	if hasMembers(err) {
+		err = errMembers
+	}
+	for _, o := range due {
+		switch c, sent := offsets[o.key]; {
+		case !sent:
+		case err != nil:
+			o.err = err
+		default:
+			o.own = []int64{c.Offset}
 		}
 	}
-	return nil
+}
+
+// noteMoved takes the texts about offsets that others have changed, by topic. A reverted topic keeps its last one.
+func (mg *manager) noteMoved(names []string, moved map[string]string) {
+	reverted := mg.topics(func(c *metadata.Mirroring) bool { return c.Step() == metadata.Reverted })
+	mg.noteFailures(&mg.moved, slices.Concat(names, reverted), func(name string) error {
+		switch {
+		case slices.Contains(reverted, name):
+			return mg.moved[name].err
+		case moved[name] == "":
+			return nil
+		case mg.moved[name].err == nil:
+			mg.link.log.Warn("way back leaves an offset in the source", "topic", name, "cause", moved[name])
+		}
+		return errors.New(moved[name])
+	})
 }

@@ -120,15 +120,13 @@ func TestWayBackCopiesCommittedRecordsAndTranslatesOffsets(t *testing.T) {
 			commit := x.transaction("t", "open", "g") // 10 and 11
 			x.switchOnSource()
 			x.expectThere("c", "d", "e", "f")
-			for here, there := range []int64{0, 1, 2, 3, 4, 5, 5, 5, 5, 5, 6, 6, 6} {
+			commit(true)
+			x.expectThere("c", "d", "e", "f", "open", "g")
+			for here, there := range []int64{0, 1, 2, 3, 4, 5, 5, 5, 5, 5, 6, 7, 8, 8, 8} {
 				x.commitHere(int64(here))
 				time.Sleep(7 * time.Second)
 				x.expectOffsetThere(there)
 			}
-			commit(true)
-			x.expectThere("c", "d", "e", "f", "open", "g")
-			time.Sleep(7 * time.Second)
-			x.expectOffsetThere(8)
 			x.awaitHealth()
 
 			x.commitHere(4) // a reset just before the revert

@@ -19,12 +19,26 @@ import (
 // writeBackEvery is the time between two looks at the offsets that were committed here.
 const writeBackEvery = 5 * time.Second
 
-// writeBack commits the new offsets of this cluster's consumer groups in the source.
+// localGroup is a consumer group as this node has had it at the date read.
+type localGroup struct {
+	local
+	read time.Time
+}
+
+// writeBack commits the new offsets of this cluster's consumer groups in the source. Their output may be in topics that
+// have cut over already, so they wait for the ways back (rule M35).
 func (g *groups) writeBack(ctx context.Context, img *metadata.Image) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	read := g.link.opt.Wall()
-	due := slices.DeleteFunc(g.stored(img), func(p local) bool { return len(g.unwritten(img, p)) == 0 })
+	var due []localGroup
+	for _, p := range g.stored(img) {
+		if len(g.unwritten(img, p)) > 0 {
+			due = append(due, localGroup{p, read})
+		}
+	}
+	g.writtenBack.hold(ctx, img, due)
+	due = g.writtenBack.release(ctx)
 	for some := range slices.Chunk(due, groupsAtOnce) {
 		var ids []string
 		for _, p := range some {
@@ -33,14 +47,14 @@ func (g *groups) writeBack(ctx context.Context, img *metadata.Image) {
 		there, sent := g.look(ctx, ids), map[string]map[source.Key]source.Committed{}
 		for _, p := range some {
 			g.notes(p.id, func(n *groupNotes) { g.saw(p.id, n, there[p.id]) })
-			offsets, held := ofSameTopics(g.unwritten(img, p), there[p.id].others)
+			offsets, held := ofSameTopics(g.unwritten(img, p.local), there[p.id].others)
 			var err error
 			sent[p.id], err = g.commitThere(ctx, p.id, offsets, there[p.id])
 			err = cmp.Or(err, held)
 			g.notes(p.id, func(n *groupNotes) {
 				n.writeFailure = err
 				if err == nil { // entries of the same millisecond may still come, so these count as unwritten
-					n.written = max(n.written, min(newestCommit(p.Offsets), read.UnixMilli()-1))
+					n.written = max(n.written, min(newestCommit(p.Offsets), p.read.UnixMilli()-1))
 				}
 			})
 		}

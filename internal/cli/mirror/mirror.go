@@ -16,6 +16,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 )
@@ -126,9 +128,13 @@ func (a *topicsAction) simple(action, done string) func(*cobra.Command, *Mirror,
 			return err
 		}
 		m.warn(c.ErrOrStderr(), changed.Warnings)
-		return a.out.Print(c.OutOrStdout(), changed, "%s %s%s", done, ui.Counted(len(changed.Topics), "topic"),
-			ui.Either(len(changed.Topics) > 0, ": "+ui.SomeOf(changed.Topics), ""))
+		return a.print(c, done, changed)
 	}
+}
+
+func (a *topicsAction) print(c *cobra.Command, done string, changed api.MirrorChanged) error {
+	return a.out.Print(c.OutOrStdout(), changed, "%s %s%s", done, ui.Counted(len(changed.Topics), "topic"),
+		ui.Either(len(changed.Topics) > 0, ": "+ui.SomeOf(changed.Topics), ""))
 }
 
 func newPause(b *connect.Bootstrap) *cobra.Command {
@@ -145,8 +151,47 @@ func newResume(b *connect.Bootstrap) *cobra.Command {
 		"Go on copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is "+
 			"too old goes on if it is named: then keys that the source has deleted may stay here.\n\n"+
 			"The command also cancels a promotion or a revert that still waits. If late records have stopped a "+
-			"way back, it goes on if the topic is named. Then only the source has these records.",
-		a.simple("resume", "resumed"))
+			"way back, it goes on if the topic is named. Then only the source has these records. "+
+			"The exit code is 1 if a way back stays stopped.",
+		func(c *cobra.Command, m *Mirror, q url.Values) error {
+			var changed api.MirrorChanged
+			if err := m.post(c.Context(), "resume", q, &changed); err != nil {
+				return err
+			}
+			m.warn(c.ErrOrStderr(), changed.Warnings)
+			stopped, err := m.stoppedWaysBack(c.Context(), changed)
+			if len(stopped) > 0 {
+				err = hint.With(fmt.Errorf("the way back stays stopped for %s", ui.SomeOf(stopped)),
+					"'chronik mirror status "+m.name+"' shows how to go on; only the name of a topic accepts its "+
+						"late records")
+			}
+			changed.Topics = slices.DeleteFunc(changed.Topics, func(topic string) bool {
+				return slices.Contains(stopped, topic)
+			})
+			return cmp.Or(a.print(c, "resumed", changed), err)
+		})
+}
+
+// resumeWait is the time within which a way back that has stopped tries the source again.
+const resumeWait = 7 * time.Second
+
+// stoppedWaysBack returns the topics whose way back does not go on after a resume.
+func (m *Mirror) stoppedWaysBack(ctx context.Context, resumed api.MirrorChanged) ([]string, error) {
+	if len(resumed.Warnings) == 0 { // the node warns of each one
+		return nil, nil
+	}
+	for until := time.Now().Add(resumeWait); ; {
+		status, err := m.status(ctx, resumed.Topics, false)
+		var stopped []string
+		for i := range status.Topics {
+			if t := &status.Topics[i]; t.WayBack != nil && t.WayBack.Reason != "" {
+				stopped = append(stopped, t.Topic)
+			}
+		}
+		if len(stopped) == 0 || time.Now().After(until) || !task.Sleep(ctx, cutoverPoll) {
+			return stopped, err
+		}
+	}
 }
 
 func newRecopy(b *connect.Bootstrap) *cobra.Command {

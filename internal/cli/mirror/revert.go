@@ -55,6 +55,11 @@ func newRevert(b *connect.Bootstrap) *cobra.Command {
 			if topics == nil {
 				return err
 			}
+			for i := range topics {
+				if t := &topics[i]; t.State == api.MirrorStateReverted && t.Problem != "" {
+					m.warn(c.ErrOrStderr(), []string{t.Topic + ": " + t.Problem})
+				}
+			}
 			text, failed := revertedText(m.name, topics)
 			return cmp.Or(a.out.Print(c.OutOrStdout(), map[string]any{"topics": topics}, "%s", text), failed, err)
 		})
@@ -93,8 +98,9 @@ func localMinute(t time.Time) string { return t.Local().Format("2006-01-02 15:04
 
 // wayBackAdvice has the commands that go on after a way back has stopped, by the reason.
 var wayBackAdvice = map[string]string{
-	"late records": "stop that producer; then 'mirror resume' leaves these records only in the source, and goes on",
-	"refused":      "it goes on when the source takes the writes",
+	"late records": "stop that producer; then 'mirror resume' leaves these records only in the source, and goes on" +
+		"; if the clients have gone back to the source, follow \"If Chronik returns\" in docs/migrating.md",
+	"refused": "it goes on when the source takes the writes",
 }
 
 // wayBackNotes describes the way back of a topic.

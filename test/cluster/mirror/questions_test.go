@@ -196,3 +196,20 @@ func (r *relay) mend() {
 	defer r.mu.Unlock()
 	r.open, r.end = context.WithCancel(context.Background())
 }
+
+func TestResumeFailsIfAWayBackStaysStopped(t *testing.T) {
+	t.Parallel()
+	east := startChronik(t, harness.Options{Nodes: 1})
+	east.create("pay", 1)
+	west := &mirror{startChronik(t, harness.Options{Nodes: 1}), "east"}
+	west.run("create", "--from", east.bootstrap())
+	west.run("promote", "pay", "--keep-source", "1h")
+	testkit.NoErr(t, errors.Join(east.write("pay", "late-", 1), west.write("pay", "own-", 1)))
+	eventually(t, "the way back has stopped", func() error {
+		return onlyIf(west.topics()[0].WayBack.Reason == "", "it has not")
+	})
+	if out, err := west.try("resume", "--all"); err == nil || !strings.Contains(out, "resumed 0 topics") {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	west.run("resume", "pay")
+}

@@ -212,7 +212,16 @@ tests:
       - {series: 'chronik_mirror_stopped_partitions{job="x",instance="a:1",mirror="old",reason="damaged"}', values: 0x60}
       - {series: 'chronik_mirror_late_records_total{job="x",instance="a:1",mirror="old"}', values: 0x20 7x40}
       - {series: 'chronik_mirror_way_back_lag_seconds{job="x",instance="a:1",mirror="old"}', values: 0x10 90x50}
+      - {series: 'chronik_mirror_offsets_stalled_seconds{job="x",instance="a:1",mirror="old",direction="to_source"}', values: 0x10 60+60x50}
+      - {series: 'chronik_mirror_offsets_stalled_seconds{job="x",instance="a:1",mirror="old",direction="from_source"}', values: 5x60}
     alert_rule_test:
+      - eval_time: 25m
+        alertname: ChronikMirrorOffsetsStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old, direction: to_source}
+            exp_annotations:
+              summary: "Offsets of consumer groups do not reach the other side of the mirror old"
+              action: "'chronik mirror status' names the partition or the group. A failover would repeat many records."
       - eval_time: 25m
         alertname: ChronikWayBackBehind
         exp_alerts:

@@ -264,6 +264,14 @@ groups:
           summary: "The source of the mirror {{ $labels.mirror }} lacks new records, so a revert would be slow or impossible"
           action: "'chronik mirror status' shows the reason."
 
+      - alert: ChronikMirrorOffsetsStalled
+        expr: chronik_mirror_offsets_stalled_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Offsets of consumer groups do not reach the other side of the mirror {{ $labels.mirror }}"
+          action: "'chronik mirror status' names the partition or the group. A failover would repeat many records."
+
       - alert: ChronikMirrorLateWrites
         expr: increase(chronik_mirror_late_records_total[10m]) > 0
         labels: {severity: warning}

@@ -98,7 +98,11 @@ func bucketHolds(s shot) error {
 		var skipped error
 		m, err := cl.Newest(ctx, g, func(_ layout.Ref, err error) { skipped = err })
 		if err = errors.Join(err, skipped); err == nil {
-			_, err = cl.Verify(ctx, m, func(d layout.Damage) { skipped = d.Err })
+			var found layout.Findings
+			found, err = layout.NewVerifier(cl).Verify(ctx, m)
+			for _, damage := range found.Damage {
+				skipped = damage
+			}
 		}
 		if err = errors.Join(err, skipped); err != nil {
 			return fmt.Errorf("group %d in the object store: %w", g, err)

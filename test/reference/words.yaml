@@ -507,6 +507,15 @@ sections:
         parameters:
           restore_ms: The time that the restore of a good drill took, in milliseconds.
           problem: The cause for which a drill has failed.
+      - route: POST /v1/backup/damage
+        summary: Report a fault in the backup to this node
+        description: >-
+          The command `chronik backup verify` sends it to each node. The backup is then at risk, until the leaders have
+          read it back and have uploaded the damaged bytes again.
+        required: [problem]
+        parameters:
+          problem: The fault that was found.
+          group_id: The id of a Raft group whose backup has the fault. Without it, the report is about all of them.
       - route: POST /v1/topics/{topic}/clone
         summary: Make a new topic with the records and the offsets of this one
         description: It needs an object store. For a compacted topic, use the command `chronik topic clone`.

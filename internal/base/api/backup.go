@@ -78,6 +78,8 @@ type BackupProgress struct {
 	Pending int `json:"pending_groups,omitempty"`
 	// Late has the Raft groups whose due state is not in the store, or cannot be read there.
 	Late []string `json:"late_groups,omitempty"`
+	// Suspect has the Raft groups, also of other leaders, that wait for a repair after a failed drill or check.
+	Suspect []string `json:"suspect_groups,omitempty"`
 	// Problem is the reason why the backup is at risk, and Advice is the remedy.
 	Problem string `json:"problem,omitempty"`
 	Advice  string `json:"advice,omitempty"`
@@ -89,6 +91,12 @@ type BackupProgress struct {
 	Marks map[int32]time.Time `json:"marks,omitempty"`
 	// OwnMark is a date of this node's mark. Each node with the same store has it in Marks, or a later one.
 	OwnMark time.Time `json:"own_mark,omitzero"`
+}
+
+// DamageReport is the answer to the report of a fault in the backup.
+type DamageReport struct {
+	// Suspect has the Raft groups whose backups wait for a repair.
+	Suspect []string `json:"suspect_groups"`
 }
 
 // States of a BackupState.

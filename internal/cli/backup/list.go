@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
 	"chronik/internal/objstore/catalog"
@@ -121,7 +122,11 @@ func readContent(ctx context.Context, s *snapshot.StoreFlags, args []string) (*c
 	if err != nil {
 		return nil, err
 	}
-	topics, err := topicsIn(ctx, folder, args)
+	all, err := folder.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := chooseTopics(folder, all, args)
 	if err != nil {
 		return nil, err
 	}
@@ -134,19 +139,44 @@ func readContent(ctx context.Context, s *snapshot.StoreFlags, args []string) (*c
 		out.Topics = append(out.Topics, listedTopic{t.Name, t.ID, t.Partitions, t.Records(), t.Newest(), !exists(t)})
 	}
 	points, err := folder.RestorePoints(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ofTopics, listed := groupsOf(all), groupsOf(topics)
+	err = folder.CountLosses(ctx, points, func(g ident.RaftGroupID) bool { return listed[g] || !ofTopics[g] })
 	for _, r := range points.Ranges() {
 		out.Points = append(out.Points, pointRange{r.From, r.To, r.Every.Seconds(), r.Missing == 0})
 	}
 	return out, err
 }
 
-// topicsIn returns the topics in a folder. If args has a name or an id, there must be a topic with it.
-func topicsIn(ctx context.Context, folder *layout.Cluster, args []string) ([]layout.StoredTopic, error) {
-	topics, err := folder.Topics(ctx)
-	if err != nil || len(args) == 0 {
-		return topics, err
+func groupsOf(topics []layout.StoredTopic) map[ident.RaftGroupID]bool {
+	groups := map[ident.RaftGroupID]bool{}
+	for _, t := range topics {
+		for _, p := range t.Parts {
+			groups[p.RaftGroup] = true
+		}
 	}
-	topics = slices.DeleteFunc(topics, func(t layout.StoredTopic) bool { return t.Name != args[0] && t.ID != args[0] })
+	return groups
+}
+
+// topicsIn returns the topics in a folder that args choose.
+func topicsIn(ctx context.Context, folder *layout.Cluster, args []string) ([]layout.StoredTopic, error) {
+	all, err := folder.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return chooseTopics(folder, all, args)
+}
+
+// chooseTopics chooses among all topics of a folder. If args has a name or an id, there must be a topic with it.
+func chooseTopics(folder *layout.Cluster, all []layout.StoredTopic, args []string) ([]layout.StoredTopic, error) {
+	if len(args) == 0 {
+		return all, nil
+	}
+	topics := slices.DeleteFunc(slices.Clone(all), func(t layout.StoredTopic) bool {
+		return t.Name != args[0] && t.ID != args[0]
+	})
 	if len(topics) == 0 {
 		missing := api.Errorf(api.ErrNotFound, "cluster %s has no backup of a topic %s", folder.ID(), args[0])
 		return nil, hint.With(missing, "'chronik backup list --cluster "+folder.ID()+"' shows its topics, and "+

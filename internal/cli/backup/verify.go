@@ -17,16 +17,21 @@ import (
 	"chronik/internal/server/operate"
 )
 
-const verifyLong = "Read all bytes of the newest backup, and check them by their hashes. This includes the old " +
-	"records of tiered topics. The exit code is 1 if something is damaged or missing.\n\n" + readsStore
+const verifyLong = "Read all bytes of the newest backup and of the newest complete point in time. Check them by " +
+	"their hashes, and check each batch. This includes the old records of tiered topics.\n\n" +
+	"The exit code is 1 if something is damaged or missing. Without --from, the command then tells the nodes, " +
+	"which upload these bytes again.\n\n" + readsStore
 
 // verifiedTopic is a row of 'chronik backup verify'. The row for the rest of the cluster has no topic.
 type verifiedTopic struct {
-	Topic  string   `json:"topic"`
-	ID     string   `json:"id"`
-	Bytes  int64    `json:"bytes"`
-	Good   bool     `json:"good"`
-	Errors []string `json:"errors,omitempty"`
+	Topic   string   `json:"topic"`
+	ID      string   `json:"id"`
+	Deleted bool     `json:"deleted"`
+	Bytes   int64    `json:"bytes"`
+	Good    bool     `json:"good"`
+	Errors  []string `json:"errors,omitempty"`
+	// Unsaved counts the partitions that have no backup, unless the running cluster says that they are empty.
+	Unsaved int `json:"partitions_without_backup,omitempty"`
 
 	groups []ident.RaftGroupID
 }
@@ -37,38 +42,7 @@ func newVerify() *cobra.Command {
 	var all bool
 	c := &cobra.Command{
 		Use: "verify [TOPIC]", Short: "check all bytes of the backup", Long: verifyLong, Args: cobra.MaximumNArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			ctx := c.Context()
-			folder, err := s.OpenFolder(ctx)
-			if err != nil {
-				return err
-			}
-			rows, err := toVerify(ctx, folder, args)
-			if err != nil {
-				return err
-			}
-			var read []snapshot.Verified
-			for i := range rows {
-				backups, err := snapshot.Verify(ctx, folder, rows[i].groups, 0, all)
-				if err != nil {
-					return err
-				}
-				rows[i].add(backups)
-				read = append(read, backups...)
-			}
-			failed, err := printVerified(c, &l, rows)
-			if err != nil {
-				return err
-			}
-			if s.Running != nil && s.Running.ClusterID == folder.ID() {
-				s.Running = onlyTopic(s.Running, args)
-				failed = append(failed, snapshot.Incomplete(ctx, &s, read)...)
-			}
-			if len(failed) > 0 {
-				return hint.With(operate.JoinErrors(failed), snapshot.Remedy(read))
-			}
-			return nil
-		},
+		RunE: func(c *cobra.Command, args []string) error { return verify(c, &s, &l, args, all) },
 	}
 	s.Register(c)
 	l.Register(c)
@@ -76,17 +50,85 @@ func newVerify() *cobra.Command {
 	return c
 }
 
+func verify(c *cobra.Command, s *snapshot.StoreFlags, l *ui.Listing, args []string, all bool) error {
+	ctx := c.Context()
+	folder, err := s.OpenFolder(ctx)
+	if err != nil {
+		return err
+	}
+	point, err := folder.NewestCover(ctx)
+	if err != nil {
+		return err
+	}
+	rows, err := toVerify(ctx, folder, s.Running, args)
+	if layout.IsLoss(err) {
+		snapshot.TellNodes(ctx, c.ErrOrStderr(), s, nil, err)
+	}
+	if err != nil {
+		return err
+	}
+	var read []snapshot.Verified
+	for i := range rows {
+		backups, err := snapshot.Verify(ctx, folder, rows[i].groups, snapshot.Choice{All: all, Point: point.RaftGroups})
+		if err != nil {
+			return err
+		}
+		rows[i].add(backups)
+		read = append(read, backups...)
+	}
+	var missing []uint64
+	var gaps []error
+	if s.Running != nil && s.Running.ClusterID == folder.ID() {
+		s.Running = onlyTopic(s.Running, args)
+		missing, gaps = snapshot.Incomplete(ctx, s, read)
+		countUnsaved(rows, s.Running, missing)
+	}
+	failed, unprinted := printVerified(c, l, rows)
+	if err := operate.JoinErrors(append(failed, gaps...)); err != nil {
+		return hint.With(err, snapshot.ReportFaults(ctx, c.ErrOrStderr(), s, read, missing, err))
+	}
+	return unprinted
+}
+
+// countUnsaved sets Unsaved for the topics of a running cluster. missing has its groups that lack a backup.
+func countUnsaved(rows []verifiedTopic, running *api.Cluster, missing []uint64) {
+	partitions := map[string][]api.Partition{"": running.Internal}
+	for _, t := range running.Topics {
+		partitions[t.ID] = t.Partitions
+	}
+	for i := range rows {
+		if rows[i].Deleted {
+			continue
+		}
+		rows[i].Unsaved = 0
+		for _, p := range partitions[rows[i].ID] {
+			if slices.Contains(missing, p.RaftGroupID) {
+				rows[i].Unsaved++
+			}
+		}
+	}
+}
+
 // toVerify returns the rows without their results.
-func toVerify(ctx context.Context, folder *layout.Cluster, args []string) (rows []verifiedTopic, _ error) {
+func toVerify(
+	ctx context.Context, folder *layout.Cluster, running *api.Cluster, args []string,
+) (rows []verifiedTopic, _ error) {
 	topics, err := topicsIn(ctx, folder, args)
 	if err != nil {
 		return nil, err
 	}
-	inTopic := map[ident.RaftGroupID]bool{}
+	exists, err := existing(ctx, folder, running)
+	if layout.IsLoss(err) { // the row of the rest shows that
+		exists = func(layout.StoredTopic) bool { return true }
+	} else if err != nil {
+		return nil, err
+	}
+	inTopic := groupsOf(topics)
 	for _, t := range topics {
-		row := verifiedTopic{Topic: t.Name, ID: t.ID}
+		row := verifiedTopic{Topic: t.Name, ID: t.ID, Deleted: !exists(t)}
+		row.Unsaved = max(int(t.Partitions)-len(t.Parts), 0)
 		for _, p := range t.Parts {
-			row.groups, inTopic[p.RaftGroup] = append(row.groups, p.RaftGroup), true
+			row.groups = append(row.groups, p.RaftGroup)
 		}
 		rows = append(rows, row)
 	}
@@ -113,21 +155,34 @@ func (t *verifiedTopic) add(backups []snapshot.Verified) {
 		t.Errors = append(t.Errors, "the list of topics has no backup")
 	}
 	t.Errors = slices.Compact(t.Errors)
-	t.Good = len(t.Errors) == 0
 }
 
-// printVerified prints the rows, and returns an error for each one that is not good.
+// printVerified judges and prints the rows, and returns their errors. A deleted topic without all its partitions has
+// none, because they may have been empty, and nobody can upload them.
 func printVerified(c *cobra.Command, l *ui.Listing, rows []verifiedTopic) (failed []error, _ error) {
 	var text [][]string
-	for _, r := range rows {
-		name := ui.Either(r.Topic == "", theRest, r.Topic)
-		text = append(text, []string{name, ui.Size(r.Bytes), ui.Either(r.Good, "good", "damaged"), ui.OrDash(r.ID)})
-		if !r.Good {
+	for i, r := range rows {
+		name, result := ui.Either(r.Topic == "", theRest, r.Topic), "good"
+		if len(r.Errors) > 0 {
+			result = "damaged"
+		} else if r.Unsaved > 0 {
+			result = "incomplete"
+		}
+		rows[i].Good = result == "good"
+		text = append(text, []string{
+			name, ui.Size(r.Bytes), result, ui.Either(r.Deleted, "deleted", "-"), ui.OrDash(r.ID),
+		})
+		if r.Deleted {
+			name += " (deleted, id " + r.ID + ")"
+		}
+		if len(r.Errors) > 0 {
 			failed = append(failed, fmt.Errorf("%s: %s", name, strings.Join(r.Errors, "; ")))
+		} else if r.Unsaved > 0 && !r.Deleted {
+			failed = append(failed, fmt.Errorf("%s: no backup of %s", name, ui.Counted(r.Unsaved, "partition")))
 		}
 	}
-	return failed, l.PrintWide(c.OutOrStdout(), map[string]any{"topics": rows},
-		[]string{"TOPIC", "SIZE", "RESULT"}, []string{"ID"}, text)
+	return failed, l.Print(c.OutOrStdout(), map[string]any{"topics": rows},
+		[]string{"TOPIC", "SIZE", "RESULT", "STATE", "ID"}, text)
 }
 
 // onlyTopic returns the cluster with nothing but the topic in args, if there is one.

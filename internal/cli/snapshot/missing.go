@@ -82,21 +82,25 @@ func storeProblems(nodes []nodeStore) []error {
 }
 
 // Incomplete returns the reasons why the backups in rows are not a backup of the whole cluster: nodes that do not
-// use the object store, and groups without a backup.
-func Incomplete(ctx context.Context, s *StoreFlags, rows []Verified) []error {
+// use the object store, and groups without a backup. It also returns the ids of these groups.
+func Incomplete(ctx context.Context, s *StoreFlags, rows []Verified) (ids []uint64, _ []error) {
 	errs := storeProblems(s.stores)
-	missing := withoutSnapshot(ctx, s.Running, rows)
+	var missing []string
+	for _, p := range withoutSnapshot(ctx, s.Running, rows) {
+		missing = append(missing, p.RaftGroup)
+		ids = append(ids, p.RaftGroupID)
+	}
 	if n := len(missing); n > 0 {
 		more := ui.Either(n > maxMissing, fmt.Sprintf(" and %d more", n-maxMissing), "")
 		errs = append(errs, fmt.Errorf("%d of the cluster's partitions %s no backup: %s%s", n,
 			ui.Either(n == 1, "has", "have"),
 			strings.Join(missing[:min(n, maxMissing)], ", "), more))
 	}
-	return errs
+	return ids, errs
 }
 
-// withoutSnapshot returns the names of the cluster's groups that rows lack. It leaves out empty partitions.
-func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []Verified) []string {
+// withoutSnapshot returns the cluster's groups that rows lack. It leaves out empty partitions.
+func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []Verified) []api.Partition {
 	saved := map[uint64]bool{}
 	for _, r := range rows {
 		saved[r.RaftGroupID] = true
@@ -119,11 +123,7 @@ func withoutSnapshot(ctx context.Context, cl *api.Cluster, rows []Verified) []st
 		missing = append(missing[:internal:internal],
 			slices.DeleteFunc(missing[internal:], func(p api.Partition) bool { return empty[p.RaftGroup] })...)
 	}
-	names := make([]string, len(missing))
-	for i, p := range missing {
-		names[i] = p.RaftGroup
-	}
-	return names
+	return missing
 }
 
 // emptyPartitions returns the partitions to which nothing was written, as their leaders report them.

@@ -46,10 +46,14 @@ func TestWithoutSnapshot(t *testing.T) {
 		},
 	}
 	rows := []Verified{{RaftGroupID: 1}, {RaftGroupID: 3}}
-	if got := strings.Join(withoutSnapshot(t.Context(), cl, rows), " "); got != "__consumer_offsets-0 a-1" {
+	var names []string
+	for _, p := range withoutSnapshot(t.Context(), cl, rows) {
+		names = append(names, p.RaftGroup)
+	}
+	if got := strings.Join(names, " "); got != "__consumer_offsets-0 a-1" {
 		t.Error(got)
 	}
-	errs := Incomplete(t.Context(), &StoreFlags{Running: cl}, rows)
+	_, errs := Incomplete(t.Context(), &StoreFlags{Running: cl}, rows)
 	if len(errs) != 1 || !strings.Contains(errs[0].Error(),
 		"2 of the cluster's partitions have no backup: __consumer_offsets-0, a-1") {
 		t.Error(errs)

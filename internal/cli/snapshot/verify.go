@@ -15,7 +15,6 @@ import (
 	"chronik/internal/cli/ui"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/server/operate"
-	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
 )
 
@@ -31,16 +30,6 @@ type Verified struct {
 	Errors      []string `json:"errors,omitempty"`
 	// lacksRemote: a remote segment is missing or damaged.
 	lacksRemote bool
-}
-
-// Remedy returns the advice for backups that are not good.
-func Remedy(rows []Verified) string {
-	if slices.ContainsFunc(rows, func(r Verified) bool { return r.lacksRemote }) {
-		return "the nodes have no copy of remote records, so a new backup does not repair them; put these objects " +
-			"back from a copy or an earlier version"
-	}
-	return "new backups use the same objects, so move the damaged ones out of the store; the nodes upload missing " +
-		"bytes again within minutes, and 'chronik backup now' makes missing backups"
 }
 
 func newVerify() *cobra.Command {
@@ -82,11 +71,14 @@ func newVerify() *cobra.Command {
 			if len(bad) > 0 {
 				errs = append(errs, fmt.Errorf("damaged backups: %w", operate.JoinErrors(bad)))
 			}
+			var missing []uint64
 			if s.Running != nil && len(args) == 0 {
-				errs = append(errs, Incomplete(c.Context(), &s, rows)...)
+				var gaps []error
+				missing, gaps = Incomplete(c.Context(), &s, rows)
+				errs = append(errs, gaps...)
 			}
-			if len(errs) > 0 {
-				return hint.With(operate.JoinErrors(errs), Remedy(rows))
+			if err := operate.JoinErrors(errs); err != nil {
+				return hint.With(err, ReportFaults(c.Context(), c.ErrOrStderr(), &s, rows, missing, err))
 			}
 			return nil
 		},
@@ -118,7 +110,7 @@ func verifyBackups(
 			return nil, err
 		}
 	}
-	rows, err := Verify(ctx, cl, ids, index, all)
+	rows, err := Verify(ctx, cl, ids, Choice{Index: index, All: all})
 	if err == nil && len(rows) == 0 { // an empty object store is an error
 		nothing := fmt.Errorf("nothing to verify: %s has no backup of cluster %s", a, cl.ID())
 		return nil, hint.With(operate.JoinErrors(append([]error{nothing}, storeProblems(s.stores)...)),
@@ -127,24 +119,40 @@ func verifyBackups(
 	return rows, err
 }
 
-// Verify reads the newest backup of each group, or the one at an index, or all. Groups without one get no row.
-func Verify(
-	ctx context.Context, cl *layout.Cluster, ids []ident.RaftGroupID, index uint64, all bool,
-) (rows []Verified, _ error) {
-	for _, g := range ids {
-		refs, err := snapshotsOf(ctx, cl, g, index)
-		if errors.Is(err, layout.ErrNoBackup) {
-			continue
+// Choice names the backups of a group that Verify reads. Its zero value is the newest one.
+type Choice struct {
+	// Index chooses another one, and All all of them.
+	Index uint64
+	All   bool
+	// Point adds the backup at this index, which a point in time names.
+	Point map[ident.RaftGroupID]ident.Index
+}
+
+// of returns the chosen backups. Of several with the same index, the later one is the repair of the others.
+func (c Choice) of(refs []layout.Ref) (chosen []layout.Ref) {
+	for i, r := range slices.CompactFunc(refs, func(a, b layout.Ref) bool { return a.Index == b.Index }) {
+		if i == 0 || c.All || r.Index == c.Point[r.RaftGroup] {
+			chosen = append(chosen, r)
 		}
-		if err != nil {
+	}
+	return chosen
+}
+
+// Verify reads the chosen backups of each group, the newest first. Groups that never had one get no row.
+func Verify(ctx context.Context, cl *layout.Cluster, ids []ident.RaftGroupID, c Choice) (rows []Verified, _ error) {
+	for _, g := range ids {
+		refs, err := snapshotsOf(ctx, cl, g, c.Index)
+		if err != nil && !errors.Is(err, layout.ErrNoBackup) {
 			return nil, err
 		}
-		if !all {
-			refs = refs[:1]
+		if index := c.Point[g]; index > 0 && (len(refs) == 0 || refs[0].Index < index) {
+			rows = append(rows, Verified{RaftGroupID: uint64(g), Index: uint64(index), Errors: []string{
+				fmt.Sprintf("the backup of group %d at the newest point in time is missing", g),
+			}})
 		}
-		remote := remoteVerdicts{}
-		for _, r := range refs {
-			row, err := verifyBackup(ctx, cl, r, remote)
+		files, remote := layout.NewVerifier(cl), remoteVerdicts{}
+		for _, r := range c.of(refs) {
+			row, err := verifyBackup(ctx, cl, r, files, remote)
 			if err != nil {
 				return nil, err
 			}
@@ -154,11 +162,11 @@ func Verify(
 	return rows, nil
 }
 
-// maxDamages limits the list of damaged chunks of a backup.
+// maxDamages limits the list of damaged files of a backup.
 const maxDamages = 10
 
 func verifyBackup(
-	ctx context.Context, cl *layout.Cluster, r layout.Ref, remote remoteVerdicts,
+	ctx context.Context, cl *layout.Cluster, r layout.Ref, files *layout.Verifier, remote remoteVerdicts,
 ) (Verified, error) {
 	row := Verified{RaftGroupID: uint64(r.RaftGroup), Index: uint64(r.Index)}
 	m, err := cl.Manifest(ctx, r)
@@ -170,17 +178,17 @@ func verifyBackup(
 		return row, err
 	}
 	row.RaftGroup, row.Bytes = m.Name, m.Bytes()
-	v, err := cl.Verify(ctx, m, func(d layout.Damage) {
-		if len(row.Errors) < maxDamages {
-			row.Errors = append(row.Errors, d.Err.Error())
-		}
-	})
-	if more := v.Damaged - len(row.Errors); more > 0 {
-		row.Errors = append(row.Errors, "and "+ui.Counted(more, "more chunk"))
+	found, err := files.Verify(ctx, m)
+	if err != nil {
+		return row, err
 	}
-	if err == nil && v.Damaged == 0 && m.Kind == ident.KindPartition {
-		err = remote.verify(ctx, cl, m, &row)
+	for _, damage := range found.Damage[:min(len(found.Damage), maxDamages)] {
+		row.Errors = append(row.Errors, damage.Error())
 	}
+	if more := len(found.Damage) - maxDamages; more > 0 {
+		row.Errors = append(row.Errors, "and "+ui.Counted(more, "more file"))
+	}
+	err = remote.verify(ctx, cl, found.Remote, &row)
 	row.Good = len(row.Errors) == 0
 	return row, err
 }
@@ -191,21 +199,13 @@ type remoteVerdicts map[string]error
 
 // verify reads the remote segments of a partition's backup. It returns an error only if the store does not answer.
 func (known remoteVerdicts) verify(
-	ctx context.Context, cl *layout.Cluster, m *layout.Manifest, row *Verified,
+	ctx context.Context, cl *layout.Cluster, remote []segment.Info, row *Verified,
 ) error {
-	blob, err := cl.State(ctx, m)
-	if err != nil {
-		return err
-	}
-	st, err := partition.ReadState(blob)
-	if err != nil {
-		row.Errors = append(row.Errors, err.Error())
-	}
 	damaged := 0
-	for _, i := range slices.DeleteFunc(st.Segments, func(i segment.Info) bool { return !i.IsRemote() }) {
+	for _, i := range remote {
 		damage, ok := known[i.FolderName()]
 		if !ok {
-			damage = cl.VerifySegment(ctx, m.RaftGroup, i)
+			damage = cl.VerifySegment(ctx, ident.RaftGroupID(row.RaftGroupID), i)
 			if damage != nil && !errors.Is(damage, layout.ErrCorrupt) && !errors.Is(damage, layout.ErrIncomplete) {
 				return damage
 			}

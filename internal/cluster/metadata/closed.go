@@ -46,7 +46,7 @@ func (w *work) closeTopic(c *CloseTopic) *Error {
 }
 
 func (t *Topic) beingReplaced() *Error {
-	return ErrStaleGeneration.with("a restore is about to replace topic %s", t.Name)
+	return ErrStaleGeneration.with("topic %s is about to be deleted, or replaced by a restore", t.Name)
 }
 
 // ReopenTopic clears Topic.Closed, if that still has this value. No result.

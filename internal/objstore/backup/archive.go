@@ -180,6 +180,10 @@ type capture struct {
 	r *raftgroup.Replica
 	// file has the checkpoint after Open.
 	file []byte
+	// segments checks the data files, which only partitions have. open is the last one read, and name its name.
+	segments *partition.SoundFiles
+	open     *segment.SoundFile
+	name     string
 }
 
 // Open implements layout.Capture.
@@ -202,6 +206,9 @@ func (c *capture) Open(at time.Time) (layout.Info, []checkpoint.DataFile, error)
 	if err == nil && spec.Kind == ident.KindPartition {
 		info.LogStartOffset, info.NextOffset, err = partition.Offsets(blob.Bytes())
 	}
+	if err == nil && spec.Kind == ident.KindPartition {
+		c.segments, err = partition.NewSoundFiles(blob.Bytes(), c.b.opt.Partitions.OfReplica(spec.Group, c.r.ID()))
+	}
 	if err != nil {
 		return info, nil, fromCaptured(err)
 	}
@@ -213,10 +220,41 @@ func (c *capture) Open(at time.Time) (layout.Info, []checkpoint.DataFile, error)
 func (c *capture) ReadPinned(ctx context.Context, file string, p []byte, off int64) error {
 	if file == checkpoint.FileName {
 		copy(p, c.file[off:])
-	} else if err := c.ReadAt(file, p, off); err != nil {
+	} else if err := c.readSegment(file, p, off); err != nil {
 		return fromCaptured(err)
 	}
 	return c.b.opt.Server.Pace(ctx, len(p))
+}
+
+// readSegment reads only batches that pass their checks, and reports others to the replica (rule D1).
+func (c *capture) readSegment(name string, p []byte, off int64) error {
+	if name != c.name {
+		f, err := c.segments.Open(name, capturedFile{c.Captured, name})
+		if err != nil {
+			return err
+		}
+		c.open, c.name = f, name
+	}
+	err := c.open.Fill(p, off)
+	if errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrUnreadable) {
+		c.r.Damaged(fmt.Errorf("%w: %w", raftgroup.ErrCorrupt, err))
+		return fmt.Errorf("%w: %w", layout.ErrReplicaDamaged, err)
+	}
+	return err
+}
+
+// capturedFile is a data file of a capture.
+type capturedFile struct {
+	of   *raftgroup.Captured
+	name string
+}
+
+// ReadAt implements io.ReaderAt.
+func (f capturedFile) ReadAt(p []byte, off int64) (int, error) {
+	if err := f.of.ReadAt(f.name, p, off); err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }
 
 func fromCaptured(err error) error {

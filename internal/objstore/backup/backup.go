@@ -7,9 +7,11 @@
 //	checkpoints.go  checkpoints on request, also on all nodes
 //	now.go          uploads of certain groups on request, on their leaders
 //	deleting.go     saves the last state of topics that are being deleted
+//	closing.go      closes these topics, and uploads their last records
 //	ends.go         asks the nodes for the last offsets of these topics
 //	deleted.go      removes deleted topics from the object store, and the past of a topic on request
 //	drills.go       keeps the last results of drills
+//	reports.go      has backups repaired after a failed drill or verification
 //	past.go         lists the restore points
 package backup
 
@@ -20,7 +22,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
@@ -63,9 +64,12 @@ type Service struct {
 	// watched and lateNotes belong to deletions of topics.
 	watched   watched
 	lateNotes lateNotes
-	// drills is nil before Open. noting is held while it changes.
-	drills atomic.Pointer[api.Drills]
-	noting sync.Mutex
+	// results is nil before Open. noting is held while it changes, and noted follows each change.
+	results atomic.Pointer[results]
+	noting  sync.Mutex
+	noted   task.Signal
+	// obstacle is the reason why a repair fails, and unremoved the one why deleted topics stay in the store.
+	obstacle, unremoved atomic.Pointer[string]
 }
 
 // New returns a Service that copies nothing before Open and Run.
@@ -97,7 +101,7 @@ func (b *Service) Open() error {
 	if err != nil {
 		return err
 	}
-	b.loadDrills()
+	b.loadResults()
 	b.manager.Store(layout.NewManager(layout.ManagerOptions{
 		Cluster:       cl,
 		Node:          b.opt.Node,
@@ -120,7 +124,7 @@ func (b *Service) Open() error {
 // store, it returns at once.
 func (b *Service) Run(ctx context.Context) {
 	if m := b.manager.Load(); m != nil {
-		task.Run(ctx, m.Run, b.removeDeleted, b.noteParent, b.storeLateNotes)
+		task.Run(ctx, m.Run, b.removeDeleted, b.noteParent, b.storeLateNotes, b.followReports)
 	}
 }
 

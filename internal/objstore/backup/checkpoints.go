@@ -66,6 +66,8 @@ func (b *Service) AddMethods(m peers.Methods) {
 	methodUpload.Handle(m, b.uploadLed)
 	methodWatch.Handle(m, b.serveWatch)
 	methodEnds.Handle(m, b.serveEnds)
+	methodSending.Handle(m, b.serveSending)
+	methodRepair.Handle(m, b.serveRepair)
 }
 
 // takeOwn takes the checkpoints of this node. Having no such replica is no error, because other nodes may have one.
@@ -133,7 +135,7 @@ func (b *Service) takeCheckpoint(ctx context.Context, r *raftgroup.Replica, uplo
 	if !upload || m == nil || !r.IsLeader() || a.index == 0 {
 		return
 	}
-	ref, err := m.Upload(ctx, ledOf(r))
+	ref, err := b.upload(ctx, ledOf(r))
 	if errors.Is(err, layout.ErrNotLed) { // the next leader may have answered its own request as a follower
 		var refs map[ident.RaftGroupID]layout.Ref
 		group := ident.RaftGroupID(row.RaftGroupID)

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
 )
@@ -31,11 +32,17 @@ func (b *Service) removeDeleted(ctx context.Context) {
 	var last time.Time
 	for range task.Every(ctx, searchLook) {
 		r, sharing := b.opt.Host.Replica(ident.MetaRaftGroup), m.Stats().StoreCheck
-		if r == nil || !r.IsLeader() || sharing.Err != nil || time.Since(last) < searchEvery {
+		if r == nil || !r.IsLeader() {
+			b.unremoved.Store(nil)
+			continue
+		}
+		if sharing.Err != nil || time.Since(last) < searchEvery {
 			continue
 		}
 		last = time.Now()
 		removed, err := m.Cluster().RemoveDeleted(ctx, known(b.opt.Metadata.Image()), b.opt.Config.ObjectStore.Keep)
+		reason, _ := bucket.Explain(err)
+		b.unremoved.Store(&reason)
 		if len(removed) > 0 {
 			b.opt.Log.Info("removed deleted topics from the object store", "groups", removed)
 		}

@@ -18,9 +18,9 @@ import (
 
 // This file saves the last state of topics that are being deleted:
 //
-//  1. The leaders upload the partitions, the shards of the groups and the metadata, as far as these have changed.
+//  1. The topics are closed. The leaders upload the partitions, the shards of the groups and the metadata (closing.go).
 //  2. The nodes begin to watch their replicas, and report the offsets of the groups (ends.go).
-//  3. The metadata deletes the topics. Until then they take records.
+//  3. The metadata deletes the topics. Those that it does not delete are opened again.
 //  4. The nodes report the ends of the partitions.
 //  5. The object store gets a note with the ends and the offsets. If that fails, this node tries it again later.
 //
@@ -35,6 +35,8 @@ const (
 	// A note is tried again each noteEvery. At most maxLateNotes wait.
 	noteEvery    = 10 * time.Second
 	maxLateNotes = 10_000
+	// noteLogEvery is the least time between two lines in the log about such tries.
+	noteLogEvery = 5 * time.Minute
 	// deletedAtOnce is the number of topics for which step 5 runs at the same time.
 	deletedAtOnce = 16
 )
@@ -52,20 +54,38 @@ type lastState struct {
 	uploaded map[ident.RaftGroupID]ident.Index
 	// failure is the error of step 1.
 	failure error
+	// reports has the reports of faults that were open at the deletion.
+	reports map[ident.RaftGroupID]report
 	watchAnswer
 	ends map[ident.RaftGroupID]partitionEnd
 }
 
 // Deleting saves the last state of topics, and calls remove, which deletes them from the metadata. It returns a warning
 // for each deleted topic whose backup is incomplete, or may be so.
-func (b *Service) Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) map[metadata.TopicID]string {
+// After an error, it has not called remove.
+func (b *Service) Deleting(
+	ctx context.Context, topics []*metadata.Topic, remove func(),
+) (map[metadata.TopicID]string, error) {
 	if b.manager.Load() == nil || len(topics) == 0 {
 		remove()
-		return nil
+		return nil, nil
 	}
-	var last lastState
-	last.uploaded, last.failure = b.uploadLast(ctx, topics)
-	last.watchAnswer = b.watchAll(ctx, topics)
+	topics = slices.Clone(topics)
+	c := b.newClosing(topics)
+	defer c.reopen()
+	last := lastState{uploaded: c.uploaded, failure: c.run(ctx)}
+	if last.failure == nil {
+		last.watchAnswer = b.watchAll(ctx, topics)
+		last.failure = c.run(ctx) // it has work only if a topic was opened meanwhile
+	}
+	if last.failure != nil {
+		b.opt.Log.Warn("the last upload before a deletion has failed", "topic", topics[0].Name, "err", last.failure)
+		if c.isSending(ctx) {
+			return nil, errStillUploading
+		}
+		last.watchAnswer = b.watchAll(ctx, topics)
+	}
+	last.reports = b.results.Load().Reports
 	remove()
 	img := b.opt.Metadata.Image()
 	topics = slices.DeleteFunc(slices.Clone(topics), func(t *metadata.Topic) bool {
@@ -84,11 +104,11 @@ func (b *Service) Deleting(ctx context.Context, topics []*metadata.Topic, remove
 			}
 		}
 	}
-	return warnings
+	return warnings, nil
 }
 
 // Replacing is Deleting for a command that may put new topics in the place of others, as those of mirrors do.
-func (b *Service) Replacing(ctx context.Context, cmd metadata.Command, submit func()) {
+func (b *Service) Replacing(ctx context.Context, cmd metadata.Command, submit func()) error {
 	var replaced []*metadata.Topic
 	if create, ok := cmd.(*metadata.CreateTopics); ok {
 		for _, n := range create.Topics {
@@ -97,23 +117,8 @@ func (b *Service) Replacing(ctx context.Context, cmd metadata.Command, submit fu
 			}
 		}
 	}
-	b.Deleting(ctx, replaced, submit)
-}
-
-// uploadLast does step 1. It returns the indexes of the backups, also with an error.
-func (b *Service) uploadLast(ctx context.Context, topics []*metadata.Topic) (map[ident.RaftGroupID]ident.Index, error) {
-	ctx, cancel := partOf(ctx, 2, lastUploadWithin)
-	defer cancel()
-	all, err := b.onLeaders(ctx,
-		uploadRequest{RaftGroups: append(b.sharedGroups(), groupsOf(topics...)...), Changed: true})
-	if err != nil {
-		b.opt.Log.Warn("the last upload before a deletion has failed", "topic", topics[0].Name, "err", err)
-	}
-	indexes := map[ident.RaftGroupID]ident.Index{}
-	for _, s := range all.Backups {
-		indexes[s.RaftGroup] = s.Index
-	}
-	return indexes, err
+	_, err := b.Deleting(ctx, replaced, submit) // the log has the warnings
+	return err
 }
 
 // sharedGroups returns the groups that the restore of any topic needs: the metadata and the shards of the offsets.
@@ -140,11 +145,16 @@ func (b *Service) conclude(ctx context.Context, t *metadata.Topic, last *lastSta
 		}
 		note.Ends = append(note.Ends, end)
 	}
-	noted := b.manager.Load().NoteDeletion(ctx, first, note) == nil
+	err := b.manager.Load().NoteDeletion(ctx, first, note)
+	noted := err == nil
 	if !noted {
-		b.lateNotes.add(first, note)
+		b.opt.Log.Warn("the object store lacks the note about a deleted topic", "topic", t.Name,
+			"repeated", b.lateNotes.add(first, note), "err", err)
 	}
 	var gaps []string
+	if slices.ContainsFunc(groupsOf(t), func(g ident.RaftGroupID) bool { return !last.reports[g].at.IsZero() }) {
+		gaps = append(gaps, "may be damaged")
+	}
 	switch missing, known := b.missingRecords(ctx, t, last); {
 	case !known:
 		gaps = append(gaps, "may lack its last records")
@@ -207,20 +217,24 @@ type lateNotes struct {
 	all map[ident.RaftGroupID]layout.Deletion
 }
 
-func (n *lateNotes) add(g ident.RaftGroupID, d layout.Deletion) {
+// add returns false if too many notes wait.
+func (n *lateNotes) add(g ident.RaftGroupID, d layout.Deletion) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.all == nil {
 		n.all = map[ident.RaftGroupID]layout.Deletion{}
 	}
-	if len(n.all) < maxLateNotes {
-		n.all[g] = d
+	if len(n.all) >= maxLateNotes {
+		return false
 	}
+	n.all[g] = d
+	return true
 }
 
 // storeLateNotes repeats step 5 until the store takes the notes.
 func (b *Service) storeLateNotes(ctx context.Context) {
 	n := &b.lateNotes
+	var logged time.Time
 	for range task.Every(ctx, noteEvery) {
 		n.mu.Lock()
 		all := maps.Clone(n.all)
@@ -229,6 +243,10 @@ func (b *Service) storeLateNotes(ctx context.Context) {
 			limited, cancel := context.WithTimeout(ctx, time.Minute)
 			err := b.manager.Load().NoteDeletion(limited, g, d)
 			cancel()
+			if err != nil && ctx.Err() == nil && time.Since(logged) >= noteLogEvery {
+				logged = time.Now()
+				b.opt.Log.Warn("the object store still lacks notes about deleted topics", "notes", len(all), "err", err)
+			}
 			if err != nil {
 				break
 			}

@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/metric"
@@ -13,6 +15,10 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	st := m.Stats()
+	isSuspect := len(b.results.Load().Reports) > 0
+	if isSuspect {
+		st.Progress.UpTo = time.Time{}
+	}
 	metric.Counter(ch, "chronik_archive_uploads_total", "Snapshots uploaded to the object store.", st.Uploads)
 	metric.Counter(ch, "chronik_archive_failures_total", "Failed uploads and garbage collections.", st.Failures)
 	metric.Counter(ch, "chronik_archive_sent_bytes_total", "Bytes sent to the object store.", st.BytesSent)
@@ -45,8 +51,8 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_archive_clock_ahead_seconds", "The clock of this node minus that of the object store.",
 		st.ClockAhead.Seconds())
 	metric.Gauge(ch, "chronik_archive_at_risk",
-		"1 while uploads of this node keep failing or fall behind, or its newest backups cannot be read.",
-		metric.Bool(st.Progress.AtRisk()))
+		"1 while uploads of this node keep failing or fall behind, or backups cannot be read or wait for a repair.",
+		metric.Bool(st.Progress.AtRisk() || isSuspect))
 	metric.Gauge(ch, "chronik_archive_complete_timestamp_seconds",
 		"Unix time up to which the object store has all groups led here; 0 if there are none, or if it is not known.",
 		max(st.Progress.UpTo.Unix(), 0))
@@ -55,7 +61,7 @@ func (b *Service) Collect(ch chan<- prometheus.Metric) {
 		"1 if the running nodes use the same object store as this one; otherwise it uploads nothing.", shared)
 	metric.Gauge(ch, "chronik_archive_absent_nodes", "Running nodes that do not use the object store of this node.",
 		len(st.StoreCheck.Absent))
-	drills := b.drills.Load()
+	drills := b.results.Load().Drills
 	metric.Gauge(ch, "chronik_archive_last_good_drill_timestamp_seconds",
 		"Unix time of the last drill that has passed; 0 if there was none.", max(drills.LastGood.Unix(), 0))
 	metric.Gauge(ch, "chronik_archive_last_failed_drill_timestamp_seconds",

@@ -17,12 +17,17 @@ import (
 // methodUpload asks a node to upload those of some groups that it leads. Nodes up to release 0.5 do not know it.
 var methodUpload = peers.Method[uploadRequest, uploadAnswer]{Name: "backup.upload", Timeout: checkpointTimeout}
 
+// errNoStore is the answer of a leader without a Manager.
+var errNoStore = errors.New("it has no object store, or has not opened it yet")
+
 type uploadRequest struct {
 	RaftGroups []ident.RaftGroupID `json:"groups"`
 	// Forget removes all earlier backups, too.
 	Forget bool `json:"forget,omitempty"`
 	// Changed spares the groups whose present state is in the store. Nodes of release 0.6.0 ignore it.
 	Changed bool `json:"changed,omitempty"`
+	// Closed has the metadata index with which a partition is closed first. Nodes up to release 0.6.1 ignore it.
+	Closed map[ident.RaftGroupID]ident.Index `json:"closed,omitempty"`
 }
 
 type uploadAnswer struct {
@@ -108,7 +113,7 @@ func (b *Service) uploadLed(ctx context.Context, r uploadRequest) (a uploadAnswe
 		return !slices.Contains(r.RaftGroups, l.RaftGroup)
 	})
 	if m == nil && len(led) > 0 {
-		return uploadAnswer{}, errors.New("it has no object store, or has not opened it yet")
+		return uploadAnswer{}, errNoStore
 	}
 	type result struct {
 		ref   layout.Ref
@@ -119,10 +124,12 @@ func (b *Service) uploadLed(ctx context.Context, r uploadRequest) (a uploadAnswe
 		switch {
 		case r.Forget:
 			res.ref, res.freed, res.err = m.Forget(ctx, l)
+		case r.Closed[l.RaftGroup] != 0:
+			res.ref, res.err = b.uploadClosed(ctx, l, r.Closed[l.RaftGroup])
 		case r.Changed:
 			res.ref, res.err = m.UploadChanged(ctx, l)
 		default:
-			res.ref, res.err = m.Upload(ctx, l)
+			res.ref, res.err = b.upload(ctx, l)
 		}
 		return res
 	}) {

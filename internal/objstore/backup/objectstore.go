@@ -83,9 +83,13 @@ func (b *Service) ObjectStore() *api.ObjectStore {
 		return out
 	}
 	st := m.Stats()
-	out.Drills = *b.drills.Load()
+	out.Drills = b.results.Load().Drills
 	out.Behind, out.ClockAheadSeconds = st.Behind, int64(st.ClockAhead/time.Second)
 	out.Backup = progressView(st.Progress)
+	b.showReports(out.Backup)
+	if reason := b.unremoved.Load(); reason != nil && out.Backup.Cleaning == "" {
+		out.Backup.Cleaning = *reason
+	}
 	out.Backup.OwnMark, out.Backup.Marks = st.Marks.Own.UTC(), map[int32]time.Time{}
 	for n, date := range st.Marks.Seen {
 		out.Backup.Marks[int32(n)] = date.UTC()
@@ -115,6 +119,9 @@ func progressView(p layout.Progress) *api.BackupProgress {
 		out.Problem = "the uploads hang, or take longer than the distance of two points in time"
 		out.Advice = "check the object store; if it is only slow, raise snapshot.max_concurrent, " +
 			"snapshot.max_bytes_per_second or object_store.upload_interval"
+	case errors.Is(p.Err, layout.ErrReplicaDamaged):
+		out.Problem = layout.ErrReplicaDamaged.Error()
+		out.Advice = "the uploads go on when the replica is repaired, another one leads, or these records are deleted"
 	case out.Advice == "":
 		out.Advice = "the nodes go on uploading; if this lasts, see their logs"
 	}

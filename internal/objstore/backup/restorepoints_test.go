@@ -70,7 +70,9 @@ func (s *site) wantRestorePoint(records int64) {
 			s.t.Fatalf("group %d is missing at %s", g, cover.At)
 		}
 		m := testkit.Must(cover.Backup(ctx, g))
-		testkit.Must(c.Verify(ctx, m, func(d layout.Damage) { s.t.Error(d.Err) }))
+		for _, damage := range testkit.Must(layout.NewVerifier(c).Verify(ctx, m)).Damage {
+			s.t.Error(damage)
+		}
 		if m.Kind == ident.KindPartition && m.NextOffset != records {
 			s.t.Errorf("%s has %d records, want %d", m.Name, m.NextOffset, records)
 		}

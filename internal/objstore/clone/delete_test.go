@@ -72,20 +72,23 @@ func TestDeletionSavesTheLastState(t *testing.T) {
 	})
 }
 
-// TestDeletionUnderAProducer: the deletion and the restore name the record that came after the last upload. The
-// producer then creates the topic again, and the advice of the restore leads to the old one.
+// TestDeletionUnderAProducer: an open transaction may still write, and the deletion and the restore name its record
+// that came after the last upload. A producer then creates the topic again, and the advice of the restore leads to
+// the old one.
 func TestDeletionUnderAProducer(t *testing.T) {
 	run(t, 1, func(s *shop) {
 		s.create("orders", 2)
 		s.write("orders", 0, 5)
 		s.commit("billing", "orders", 4)
 		s.restorePoint()
-		s.write("orders", 0, 1)
+		payer := s.Client(kgo.TransactionalID("payer"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		must(s.t, payer.BeginTransaction())
+		must(s.t, payer.ProduceSync(context.Background(), &kgo.Record{Topic: "orders"}).FirstErr())
 		id, folder := s.copy("orders/restore?at=last&as=x&dry_run=true").SourceID, s.folder("orders", 0)
 		var written atomic.Bool
 		s.store.Fault(func(op buckettest.Op, name string) error {
 			if op != buckettest.OpList && strings.HasPrefix(name, folder+"manifests/") && !written.Swap(true) {
-				return s.client.ProduceSync(context.Background(), &kgo.Record{Topic: "orders"}).FirstErr()
+				return payer.ProduceSync(context.Background(), &kgo.Record{Topic: "orders"}).FirstErr()
 			}
 			return nil
 		})

@@ -20,7 +20,7 @@ import (
 const (
 	// closeTimeout limits the wait for the last backups of a closed topic.
 	closeTimeout = 15 * time.Second
-	// closedAtMost is the time after which any node opens a closed topic, because its restore has died.
+	// closedAtMost is the time after which any node opens a closed topic, because its restore or deletion has died.
 	closedAtMost = 30 * time.Second
 )
 
@@ -115,7 +115,7 @@ func (o *Options) reopen(ctx context.Context, t *metadata.Topic) {
 		return
 	}
 	_, err := o.Submit(ctx, &metadata.ReopenTopic{Topic: t.ID, Closed: t.Closed})
-	o.Log.Warn("a restore has not replaced a topic, which is opened again", "topic", t.Name, "err", err)
+	o.Log.Warn("a closed topic was not replaced or deleted, and is opened again", "topic", t.Name, "err", err)
 }
 
 // reopenAbandoned opens the topics that have been closed for too long, until ctx ends.

@@ -110,6 +110,8 @@ func (m *Manager) loseLocked(g *managed, err error) {
 	g.upTo, g.inherited, g.lost = time.Time{}, true, ErrLost
 	if errors.Is(err, bucket.ErrArchived) {
 		g.lost = bucket.ErrArchived
+	} else if err != nil && !errors.Is(err, ErrIncomplete) {
+		g.lost = ErrDamaged
 	}
 	m.loss, m.lossAt = g.lost, time.Now()
 }

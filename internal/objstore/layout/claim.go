@@ -48,6 +48,8 @@ type Claim struct {
 	uncleaned time.Duration
 	// steadyAfter: each backup of this term with a higher index names only new objects, and those of the one before.
 	steadyAfter atomic.Uint64
+	// filled is the time at which an upload has last stored a full object.
+	filled atomic.Pointer[time.Time]
 
 	mu sync.Mutex // one upload or refresh at a time
 	// base is the newest backup, nil if there is none. lost has those of its objects that the store lacks.

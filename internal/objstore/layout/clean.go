@@ -74,7 +74,7 @@ func (cl *Claim) clean(ctx context.Context, opt cleanOptions) (cleaned, error) {
 	p := &pass{cleanOptions: opt, cl: cl, waiting: names{}, current: names{}, needed: names{}}
 	for _, step := range []func(context.Context) error{
 		p.list, p.confirm, p.readLists, p.readDrafts, p.thin, p.readKept, p.writeList, p.removeBackups, p.workOff,
-		p.removeClaims,
+		p.removeDamageMarks, p.removeClaims,
 	} {
 		if err := step(ctx); err != nil {
 			return p.out, fmt.Errorf("clean the folder of group %d: %w", cl.group, err)
@@ -89,6 +89,7 @@ type listing struct {
 	refs          []Ref // newest first
 	there         map[Sum]int64
 	drafts, lists []bucket.Object
+	damageMarks   []string
 	// folders has the objects of each remote segment, by the name of its folder.
 	folders map[string][]bucket.Object
 }
@@ -127,6 +128,8 @@ func (p *pass) add(o bucket.Object) error {
 		if folder, _, ok := strings.Cut(name, "/"); ok {
 			p.folders[segmentsDir+folder] = append(p.folders[segmentsDir+folder], o)
 		}
+	case damagedDir:
+		p.damageMarks = append(p.damageMarks, o.Name)
 	case draftsDir:
 		p.drafts = append(p.drafts, o)
 	case garbageDir:

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -44,17 +45,13 @@ func TestDamage(t *testing.T) {
 				}
 			}
 			m := testkit.Must(r.c.Newest(t.Context(), testGroup, nil))
-			v, err := r.c.Verify(t.Context(), m, func(d Damage) { t.Fatal(d) })
-			testkit.NoErr(t, err)
-			if v.Bytes != m.Bytes() || v.Damaged != 0 {
-				t.Fatalf("verified %+v of %d bytes", v, m.Bytes())
-			}
+			m.Kind = ident.KindMetadata // its files have no batches
+			verify := func() []error { return testkit.Must(NewVerifier(r.c).Verify(t.Context(), m)).Damage }
+			testkit.NoErr(t, errors.Join(verify()...))
 			d.do(r.b, object)
-			var found []Damage
-			_, err = r.c.Verify(t.Context(), m, func(d Damage) { found = append(found, d) })
-			testkit.NoErr(t, err)
-			if len(found) == 0 || !errors.Is(found[0].Err, d.want) ||
-				!strings.Contains(found[0].Err.Error(), object) || !strings.Contains(found[0].Err.Error(), d.naming) {
+			found := verify()
+			if len(found) == 0 || !errors.Is(found[0], d.want) ||
+				!strings.Contains(found[0].Error(), object) || !strings.Contains(found[0].Error(), d.naming) {
 				t.Fatalf("found %v", found)
 			}
 			got, fs, skipped := r.fetch()

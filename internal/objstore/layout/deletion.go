@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"chronik/internal/base/codec"
@@ -77,7 +78,26 @@ func (d *Deletion) End(partition int) int64 {
 	return max(d.Ends[partition], UnknownEnd)
 }
 
-// UploadChanged is Upload, but it sends no request if this leader has uploaded the present state already.
+// UploadLast is Upload for a partition that is about to be deleted. It has no time to read a backup back.
+func (m *Manager) UploadLast(ctx context.Context, l Led) (Ref, error) {
+	return m.request(ctx, l, m.run)
+}
+
+// IsSending reports whether an upload of one of the groups has stored a full object within this time, and had more.
+func (m *Manager) IsSending(groups []ident.RaftGroupID, within time.Duration) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(groups, func(id ident.RaftGroupID) bool {
+		g := m.groups[id]
+		if g == nil || g.claim == nil || g.failure.err != nil {
+			return false
+		}
+		at := g.claim.filled.Load()
+		return at != nil && time.Since(*at) <= within
+	})
+}
+
+// UploadChanged is UploadLast, but it sends no request if this leader has uploaded the present state already.
 func (m *Manager) UploadChanged(ctx context.Context, l Led) (Ref, error) {
 	m.mu.Lock()
 	g := m.groupLocked(l)
@@ -86,5 +106,5 @@ func (m *Manager) UploadChanged(ctx context.Context, l Led) (Ref, error) {
 	if stored {
 		return ref, m.describe(ctx, g)
 	}
-	return m.Upload(ctx, l)
+	return m.UploadLast(ctx, l)
 }

@@ -17,6 +17,7 @@
 //	groups/<group id>/terms/<leader term>                    the claim of a leader
 //	groups/<group id>/drafts/<leader term>                   the progress of an interrupted upload
 //	groups/<group id>/deletion                               the end of a deleted topic (deletion.go)
+//	groups/<group id>/damaged/<SHA-256>                      the damage mark of an object (restorepoints_losses.go)
 //	groups/<group id>/waste/<hash>                           a waste list
 //
 // A manifest lists the files of the backup as the manifest of package backup does, with a SHA-256 for every 1 MiB
@@ -101,6 +102,23 @@
 //   - H5. A node writes its mark at its start and every 5 minutes, and reports the dates of all marks (split.go). If
 //     another node still sees an older date of that mark 75 s later, the two use different stores. Package health
 //     compares the reports. Only dates of stores are compared, so the clocks of the nodes do not matter.
+//
+// # Damage and deletions
+//
+//   - D1. An upload gets a byte of a segment only after its whole batch has passed the checks of CRC, offset and epoch.
+//     Otherwise the upload fails, and the replica counts as damaged. So a chunk that differs from that of the store
+//     replaces it only if it is sound.
+//   - D2. A failed drill or verification is a report to each node, which keeps it on its disk. The backup is at risk
+//     while a node has a report. The node asks the present leader until that has settled it, so the repair outlives
+//     restarts and elections. Leaders keep their part only in memory.
+//   - D3. After a report, the leader reads the newest backup back (repair.go). No later upload refers to an object that
+//     has not passed. An upload on request waits for that, except the one before a deletion.
+//   - D4. A report is settled only by a reading that has begun after it. All remote segments must have passed, and the
+//     newest complete restore point must name a sound backup, because a restore takes that one.
+//   - D5. A topic is closed before its last upload. Otherwise it acknowledges records that the backup lacks. Its
+//     deletion is refused while a large upload makes progress. A store that fails does not prevent it.
+//
+// Package backup carries out D1, D2 and D5.
 //
 // # Cleaning
 //

@@ -159,6 +159,7 @@ func (m *Manager) run(ctx context.Context, j *job) (ref Ref, err error) {
 func (m *Manager) claim(ctx context.Context, g *managed) (cl *Claim, err error) {
 	m.mu.Lock()
 	cl, doubts, checked := g.claim, g.doubts, g.checked
+	unproven := g.repair.unproven
 	m.mu.Unlock()
 	switch {
 	case cl == nil:
@@ -168,6 +169,9 @@ func (m *Manager) claim(ctx context.Context, g *managed) (cl *Claim, err error) 
 	}
 	if err != nil {
 		return nil, err
+	}
+	if doubts != checked {
+		cl.avoid(unproven)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -203,7 +207,16 @@ func (m *Manager) upload(ctx context.Context, g *managed, cl *Claim, c Capture, 
 
 // Upload uploads the present state of a group that this node leads, without regard to the interval and to earlier
 // failures. It lists the group's folder first, so the backup is complete even if the store has lost objects.
-func (m *Manager) Upload(ctx context.Context, l Led) (Ref, error) { return m.request(ctx, l, m.run) }
+// After a report of a fault, it also reads the backup back (rule D3).
+func (m *Manager) Upload(ctx context.Context, l Led) (Ref, error) {
+	m.mu.Lock()
+	g := m.groupLocked(l)
+	m.mu.Unlock()
+	if _, err := m.readBack(ctx, g); err != nil {
+		return Ref{}, err
+	}
+	return m.request(ctx, l, m.run)
+}
 
 // request captures a group now, and calls run with the group's turn.
 func (m *Manager) request(ctx context.Context, l Led, run func(context.Context, *job) (Ref, error)) (Ref, error) {

@@ -109,6 +109,8 @@ type Manager struct {
 	// requests has a token for each running upload on request. changed wakes the workers.
 	requests chan struct{}
 	changed  task.Signal
+	// reports wakes repairGroups.
+	reports chan struct{}
 
 	mu     sync.Mutex
 	groups map[ident.RaftGroupID]*managed
@@ -131,6 +133,8 @@ type Manager struct {
 type managed struct {
 	led  Led           // its indexes are not current
 	turn chan struct{} // has a token during an upload
+	// readTurn has a token while its backup is read back.
+	readTurn chan struct{}
 
 	// Guarded by Manager.mu.
 	claim  *Claim
@@ -152,6 +156,7 @@ type managed struct {
 	cleanErr   error
 	// audited is the time of the last audit, or of the claim.
 	audited time.Time
+	repair  repair
 	standing
 }
 
@@ -174,6 +179,7 @@ func NewManager(opt ManagerOptions) *Manager {
 	return &Manager{
 		opt: opt, marks: newMarks(opt, time.Now()), requests: make(chan struct{}, opt.MaxConcurrent),
 		groups: map[ident.RaftGroupID]*managed{}, holds: holds{all: map[*hold]bool{}},
+		reports: make(chan struct{}, 1),
 	}
 }
 
@@ -184,7 +190,7 @@ func (m *Manager) Cluster() *Cluster { return m.opt.Cluster }
 func (m *Manager) Run(ctx context.Context) {
 	var notes sync.WaitGroup
 	all := []func(context.Context){
-		m.watchMarks, m.watchGroups, m.removeOldRestorePoints, m.auditGroups, m.inherit,
+		m.watchMarks, m.watchGroups, m.removeOldRestorePoints, m.auditGroups, m.inherit, m.repairGroups,
 		func(ctx context.Context) { m.keepRestorePoints(ctx, &notes) },
 		// The metadata has a worker of its own, so it never waits for large partitions.
 		func(ctx context.Context) { m.work(ctx, true) },
@@ -254,7 +260,7 @@ func (g *managed) isUrgent(l Led) bool {
 func (m *Manager) groupLocked(l Led) *managed {
 	g := m.groups[l.RaftGroup]
 	if g == nil || g.led.Term < l.Term {
-		g = &managed{led: l, turn: make(chan struct{}, 1), tried: time.Now()}
+		g = &managed{led: l, turn: make(chan struct{}, 1), readTurn: make(chan struct{}, 1), tried: time.Now()}
 		m.groups[l.RaftGroup] = g
 	}
 	return g

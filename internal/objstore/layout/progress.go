@@ -3,6 +3,7 @@ package layout
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -107,7 +108,8 @@ func (m *Manager) progressLocked(groups []*managed, interval time.Duration) (p P
 			p.UpTo = g.upTo
 		}
 		fails := cmp.Or(g.failure.lasting(), m.failure.lasting()) != nil || m.failsSinceStart(g, interval)
-		if g.lost != nil || !g.due.IsZero() && (fails || time.Since(g.due) >= max(interval, leastDelay)) {
+		broken := g.lost != nil || errors.Is(g.failure.err, ErrReplicaDamaged)
+		if broken || !g.due.IsZero() && (fails || time.Since(g.due) >= max(interval, leastDelay)) {
 			p.Late = append(p.Late, g.led.Name)
 			p.Err = cmp.Or(p.Err, g.failure.err, m.failure.err, g.lost)
 		}

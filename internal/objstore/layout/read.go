@@ -68,7 +68,8 @@ func (c *Cluster) blame(ctx context.Context, m *Manifest, extents []Extent) erro
 			return err
 		}
 		if sum := sha256.Sum256(buf[:n]); sum != o.Sum || n != int(o.Size) {
-			return c.corrupt(name, "bytes %d to %d are not what their SHA-256 says", e.Off, e.Off+e.Len)
+			err = c.corrupt(name, "bytes %d to %d are not what their SHA-256 says", e.Off, e.Off+e.Len)
+			return &objectError{err, o.Sum}
 		}
 	}
 	e := extents[0]
@@ -114,40 +115,6 @@ func (c *Cluster) eachChunk(ctx context.Context, m *Manifest, do func(r chunkRef
 	close(jobs)
 	wg.Wait()
 	return context.Cause(ctx)
-}
-
-// Damage is a damaged part of a backup.
-type Damage struct {
-	// Err names the object and the bytes.
-	Err error
-}
-
-// Verified counts the parts that Verify has read.
-type Verified struct {
-	Bytes   int64
-	Damaged int
-}
-
-// Verify reads every byte of a backup and compares the hashes. It calls found for each damaged chunk, one
-// call at a time, and continues. It returns an error only if the store does not answer.
-func (c *Cluster) Verify(ctx context.Context, m *Manifest, found func(Damage)) (Verified, error) {
-	var v Verified
-	var mu sync.Mutex
-	err := c.eachChunk(ctx, m, func(_ chunkRef, b []byte, err error) error {
-		mu.Lock()
-		defer mu.Unlock()
-		switch {
-		case err == nil:
-			v.Bytes += int64(len(b))
-		case !isDamage(err):
-			return err
-		default:
-			v.Damaged++
-			found(Damage{Err: err})
-		}
-		return nil
-	})
-	return v, err
 }
 
 // Source returns the newest backups of the group as a source of chunks, nil if the store has no readable one.

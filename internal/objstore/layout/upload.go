@@ -23,7 +23,7 @@ const (
 	// saltBytes is the length of the random end of an object (rule W7).
 	saltBytes = 16
 	// compareChunks is the number of an earlier leader's chunks that an upload compares with the local files. So a
-	// backup loses the bytes of a damaged replica over time, and no upload reads a whole partition.
+	// backup loses the damage that an older release has uploaded, and no upload reads a whole partition.
 	compareChunks = 8
 )
 
@@ -36,7 +36,7 @@ var (
 
 // Pinned is a state whose files stay during the upload.
 type Pinned interface {
-	// ReadPinned fills p with the bytes of a file from off.
+	// ReadPinned fills p with the bytes of a file from off. It returns ErrReplicaDamaged in place of damaged bytes.
 	ReadPinned(ctx context.Context, file string, p []byte, off int64) error
 }
 
@@ -229,6 +229,7 @@ func (u *upload) readChunk(
 		if err := u.flush(ctx); err != nil {
 			return false, err
 		}
+		u.cl.filled.Store(new(time.Now()))
 		if time.Since(u.saved) >= min(draftEvery, u.cl.opt.uploadLimit()/4) {
 			if err := u.saveDraft(ctx); err != nil {
 				return false, err

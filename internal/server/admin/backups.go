@@ -3,9 +3,11 @@ package admin
 import (
 	"errors"
 	"net/http"
+	"strconv"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 )
 
 func restorePoints(r *http.Request, src Source) (any, error) { return src.RestorePoints(r.Context()) }
@@ -32,6 +34,22 @@ func noteDrill(r *http.Request, src Source) (any, error) {
 		return nil, wrong("want either restore_ms of a good drill, or the problem of a failed one")
 	}
 	return src.NoteDrill(time.Duration(ms)*time.Millisecond, problem)
+}
+
+func noteDamage(r *http.Request, src Source) (any, error) {
+	var groups []ident.RaftGroupID
+	for _, text := range r.URL.Query()["group_id"] {
+		id, err := strconv.ParseUint(text, 10, 64)
+		if err != nil {
+			return nil, wrong("group_id=%.40q: want the id of a Raft group", text)
+		}
+		groups = append(groups, ident.RaftGroupID(id))
+	}
+	problem := r.URL.Query().Get("problem")
+	if problem == "" {
+		return nil, wrong("problem is missing: want the fault that was found")
+	}
+	return src.NoteDamage(groups, problem)
 }
 
 // cloneRequest reads the parameters that both routes have.

@@ -16,6 +16,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -119,6 +120,10 @@ func (f *fake) RestorePoints(context.Context) (api.RestorePoints, error) {
 
 func (f *fake) Forget(_ context.Context, topic string, _ bool) (api.Forgotten, error) {
 	return api.Forgotten{Topic: topic}, nil
+}
+
+func (*fake) NoteDamage([]ident.RaftGroupID, string) (api.DamageReport, error) {
+	return api.DamageReport{}, nil
 }
 
 func (f *fake) NoteDrill(restore time.Duration, problem string) (api.Drills, error) {

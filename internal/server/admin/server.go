@@ -21,6 +21,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/console"
@@ -88,6 +89,8 @@ type Source interface {
 	Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error)
 	// NoteDrill keeps the result of a drill on this node. The drill has failed if there is a problem.
 	NoteDrill(restore time.Duration, problem string) (api.Drills, error)
+	// NoteDamage keeps the report of a fault in the backups of these groups on this node. No groups stand for all.
+	NoteDamage(groups []ident.RaftGroupID, problem string) (api.DamageReport, error)
 	// TakeCheckpoint takes checkpoints of a topic's partition, of a topic (-1), or
 	// of all Raft groups (""), here, and waits until they are durable. With upload it
 	// also uploads those of the Raft groups that this node leads to the object store. The row of a checkpoint
@@ -209,6 +212,7 @@ func (s *Server) routes() []route {
 		{"POST /v1/snapshots/forget?topic&dry_run", alter, with(forget)},
 		{"POST /v1/backup/topics/{topic}/restore?as&at&cluster&wait&dry_run", anyUser, with(restoreExactly)},
 		{"POST /v1/backup/drills?problem&restore_ms", alter, with(noteDrill)},
+		{"POST /v1/backup/damage?problem&group_id[]", alter, with(noteDamage)},
 		{"POST /v1/cluster/rebalance?dry_run", alter, with(rebalance)},
 		{"POST /v1/cluster/release?all&topic[]&dry_run", alter, with(release)},
 		{"GET /v1/cluster/moves", describe, value(func(ctx context.Context) any { return src.Moves(ctx) })},

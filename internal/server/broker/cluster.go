@@ -164,7 +164,9 @@ func (c cluster) Mirrors() kafka.Mirrors { return c.s.mirrors }
 func (c cluster) RemoteTopics(ctx context.Context) []string { return c.s.tiers.RemoteTopics(ctx) }
 
 // Deleting implements kafka.Cluster.
-func (c cluster) Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) map[metadata.TopicID]string {
+func (c cluster) Deleting(
+	ctx context.Context, topics []*metadata.Topic, remove func(),
+) (map[metadata.TopicID]string, error) {
 	return c.s.backup.Deleting(ctx, topics, remove)
 }
 
@@ -173,7 +175,10 @@ type savingCluster struct{ cluster }
 
 // Submit saves the last state of the topics that mirrored topics replace.
 func (c savingCluster) Submit(ctx context.Context, cmd metadata.Command) (res any, err error) {
-	c.s.backup.Replacing(ctx, cmd, func() { res, err = c.cluster.Submit(ctx, cmd) })
+	refused := c.s.backup.Replacing(ctx, cmd, func() { res, err = c.cluster.Submit(ctx, cmd) })
+	if refused != nil {
+		return nil, refused
+	}
 	return res, err
 }
 

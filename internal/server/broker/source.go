@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -71,6 +72,11 @@ func (v view) Forget(ctx context.Context, topic string, dryRun bool) (api.Forgot
 
 func (v view) NoteDrill(restore time.Duration, problem string) (api.Drills, error) {
 	return v.b.session().backup.NoteDrill(restore, problem)
+}
+
+// NoteDamage implements admin.Source.
+func (v view) NoteDamage(groups []ident.RaftGroupID, problem string) (api.DamageReport, error) {
+	return v.b.session().backup.NoteDamage(groups, problem)
 }
 
 func (v view) Checkpoints() []api.Checkpoint { return v.b.session().backup.Checkpoints() }

@@ -20,7 +20,7 @@ type caused struct {
 // names the reason.
 func (v *View) storeProblems(answers []Answer) (all []api.Problem) {
 	found := slices.Concat(v.wrongStores(answers), v.tierProblems(), v.differentStores(answers),
-		v.unusedStores(answers), v.lateBackups(answers), v.backupNotes(answers))
+		v.unusedStores(answers), v.suspectBackups(answers), v.lateBackups(answers), v.backupNotes(answers))
 	slices.SortStableFunc(found, func(a, b caused) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	named := map[string]bool{"": true}
 	for _, c := range found {
@@ -131,6 +131,35 @@ func (v *View) readersOfMark(answers []Answer, writer int32, date time.Time) (sa
 	return same, other
 }
 
+// BackupDrill is the kind of the note about a failed drill after which the leaders have checked the backup.
+const BackupDrill = "backup_drill"
+
+// suspectBackups reports the backups that wait for a repair after a failed drill or check.
+func (v *View) suspectBackups(answers []Answer) []caused {
+	c := caused{Problem: api.Problem{Kind: Backup, Level: api.LevelWarning}}
+	var drills api.Drills
+	v.eachStore(answers, func(_ int32, store *api.ObjectStore) {
+		drills.Merge(store.Drills)
+		if b := store.Backup; b != nil && len(b.Suspect) > 0 {
+			c.RaftGroups = append(c.RaftGroups, b.Suspect...)
+			c.reason, c.Advice = b.Problem, b.Advice
+		}
+	})
+	switch {
+	case len(c.RaftGroups) > 0:
+		slices.Sort(c.RaftGroups)
+		c.RaftGroups = slices.Compact(c.RaftGroups)
+		c.Text = fmt.Sprintf("the backup of %s may be damaged", names(c.RaftGroups))
+		return []caused{c}
+	case drills.LastFailed.After(drills.LastGood):
+		return []caused{{reason: drills.Problem, Problem: api.Problem{
+			Kind: BackupDrill, Level: api.LevelNote, Text: "the last drill has failed",
+			Advice: "no repair of the backup is left to do; run 'chronik backup drill' again",
+		}}}
+	}
+	return nil
+}
+
 // lateBackups reports nodes that use the store, and whose backup is at risk nevertheless.
 func (v *View) lateBackups(answers []Answer) []caused {
 	c := caused{Problem: api.Problem{Kind: Backup, Level: api.LevelWarning}}
@@ -138,6 +167,9 @@ func (v *View) lateBackups(answers []Answer) []caused {
 		b := store.Backup
 		if b == nil || b.Problem == "" || store.Problem != "" {
 			return
+		}
+		if len(b.Suspect) > 0 && len(b.Late) == 0 {
+			return // suspectBackups has its problem
 		}
 		c.Nodes, c.RaftGroups = append(c.Nodes, node), append(c.RaftGroups, b.Late...)
 		if c.reason == "" {
@@ -212,6 +244,8 @@ func (v *View) backup(answers []Answer, problems []api.Problem) (out api.BackupS
 	case len(reports) == 0 && len(v.Missing) < len(answers):
 		out.State = api.BackupNone
 	case has(ObjectStore, Backup, RemoteLost):
+		out.State = api.BackupAtRisk
+	case out.CompleteUpTo.IsZero() && has(Damaged): // the missing uploads may never come
 		out.State = api.BackupAtRisk
 	case unknown || len(reports) == 0:
 		out.State = api.BackupUnknown

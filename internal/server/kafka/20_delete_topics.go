@@ -68,9 +68,11 @@ func deleteTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *k
 	if len(topics) == 0 {
 		return resp
 	}
-	warnings := h.cluster.Deleting(ctx, topics, func() { h.submitDeletes(ctx, r, cmd, slots) })
+	warnings, err := h.cluster.Deleting(ctx, topics, func() { h.submitDeletes(ctx, r, cmd, slots) })
 	for i, wt := range slots {
-		if text := warnings[topics[i].ID]; text != "" && wt.ErrorCode == 0 {
+		if err != nil {
+			h.deleteFailed(r.Key, wt, failf(kerr.RequestTimedOut, "%v", err))
+		} else if text := warnings[topics[i].ID]; text != "" && wt.ErrorCode == 0 {
 			wt.ErrorMessage = &text
 		}
 	}

@@ -113,9 +113,10 @@ type Tiers interface {
 
 // Backups keeps the state of topics in the object store.
 type Backups interface {
-	// Deleting saves the last state of topics in a part of the time that ctx has, and calls remove in any case. It
-	// returns a warning for each deleted topic whose backup may be incomplete.
-	Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) map[metadata.TopicID]string
+	// Deleting saves the last state of topics in a part of the time that ctx has, and calls remove. It returns a
+	// warning for each deleted topic whose backup may be incomplete. An error means that the time was too short, and
+	// that it has not called remove.
+	Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) (map[metadata.TopicID]string, error)
 }
 
 // Mirroring has the mirrors of the node.

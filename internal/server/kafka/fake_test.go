@@ -310,9 +310,11 @@ func (f *fakeCluster) Mirrors() Mirrors { return nil }
 
 func (f *fakeCluster) RemoteTopics(context.Context) []string { return f.remoteTopics }
 
-func (f *fakeCluster) Deleting(_ context.Context, _ []*metadata.Topic, remove func()) map[metadata.TopicID]string {
+func (f *fakeCluster) Deleting(
+	_ context.Context, _ []*metadata.Topic, remove func(),
+) (map[metadata.TopicID]string, error) {
 	remove()
-	return nil
+	return nil, nil
 }
 
 func (f *fakeCluster) Full() bool {

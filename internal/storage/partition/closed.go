@@ -10,10 +10,10 @@ import (
 	"chronik/internal/storage/record"
 )
 
-// This file closes a partition whose topic is about to be replaced. Package clone has the rules.
+// This file closes a partition whose topic is about to be replaced or deleted. Package clone has the rules.
 
 // errClosed refuses a batch. Clients ask for the leader and repeat the batch, so it gets into the next topic.
-var errClosed = fmt.Errorf("%w: a restore is about to replace the topic", ErrNotLeader)
+var errClosed = fmt.Errorf("%w: the topic is about to be deleted, or replaced by a restore", ErrNotLeader)
 
 // Closed returns the metadata index with which the partition was closed; 0 if it is open.
 func Closed(p *Partition) ident.Index { return p.sm.view.Load().closed }

@@ -148,7 +148,7 @@ func TestObjectStore(t *testing.T) {
 
 	// Flip a bit in an object that only the second snapshot names.
 	flip(t, added)
-	_, err = c.CLI("snapshot", "verify", "orders-0")
+	_, err = c.CLI("snapshot", "verify", "orders-0", "--from", url) // so that the nodes do not repair it
 	if err == nil || !strings.Contains(err.Error(), filepath.Base(added)) || !strings.Contains(err.Error(), "bytes") {
 		t.Fatalf("verify: %v", err)
 	}

@@ -192,7 +192,9 @@ func TestS3Cluster(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out, err := c.CLI("snapshot", "verify", "orders-0"); err == nil || !strings.Contains(err.Error(), "/objects/") {
+	// With --from, the nodes do not learn of the damage, and do not repair it.
+	if out, err := c.CLI("snapshot", "verify", "orders-0", "--from", url); err == nil ||
+		!strings.Contains(err.Error(), "/objects/") {
 		t.Fatalf("verify: %v %s", err, out)
 	}
 	if out := must(c.CLI("snapshot", "download", "orders-0", "--from", url, "--to", to+"b")); strings.Contains(out,

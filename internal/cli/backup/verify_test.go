@@ -1,0 +1,160 @@
+package backup_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+	"chronik/internal/cli"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/raft/checkpoint"
+	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
+)
+
+// site is a node with a backup of the topic orders. It makes no points in time by itself.
+type site struct {
+	*inproc.Env
+	c      *inproc.Cluster
+	store  bucket.Bucket
+	folder *layout.Cluster
+	// first is the backup of orders-0.
+	first *layout.Manifest
+}
+
+func newSite(t *testing.T) *site {
+	url := "file://" + t.TempDir()
+	s := &site{Env: inproc.Real(t, testnode.Start), store: testkit.Must(bucket.Open(url, bucket.Options{}))}
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	s.c = s.ClusterWithStore("a", 1, s.store,
+		map[string]string{"object_store.url": url, "object_store.upload_interval": "365d"})
+	s.want("topic create orders -p 2", 0, "")
+	s.write()
+	s.folder = testkit.Must(layout.New(s.store).Cluster(testnode.Broker(s.c, 1).Source().Cluster().ClusterID))
+	group := testkit.Must(s.folder.Topics(t.Context()))[0].Parts[0].RaftGroup
+	s.first = testkit.Must(s.folder.Newest(t.Context(), group, nil))
+	return s
+}
+
+// try returns an error unless a command has this exit code, and its output matches.
+func (s *site) try(line string, code int, pattern string) error {
+	var out, errs strings.Builder
+	if !strings.Contains(line, "--from") {
+		line += " --bootstrap " + s.c.Addr(1)
+	}
+	got := cli.Run(s.T.Context(), strings.Fields(line), strings.NewReader("a record\n"), &out, &errs)
+	if text := out.String() + errs.String(); got != code || !regexp.MustCompile("(?s)"+pattern).MatchString(text) {
+		return fmt.Errorf("%s: exit code %d, want %d and %q:\n%s", line, got, code, pattern, text)
+	}
+	return nil
+}
+
+func (s *site) want(line string, code int, pattern string) {
+	s.T.Helper()
+	testkit.NoErr(s.T, s.try(line, code, pattern))
+}
+
+func (s *site) write() {
+	s.want("produce orders --partition 0", 0, "")
+	s.want("backup now", 0, "")
+}
+
+// notePoint makes the newest backups a point in time.
+func (s *site) notePoint() {
+	ctx, groups := s.T.Context(), map[ident.RaftGroupID]ident.Index{}
+	for _, g := range testkit.Must(s.folder.RaftGroups(ctx)) {
+		groups[g] = testkit.Must(s.folder.Backups(ctx, g))[0].Index
+	}
+	testkit.NoErr(s.T, s.folder.NoteRestorePoint(ctx, layout.Note{
+		At: time.Now(), Node: 1, Every: time.Minute, Keep: time.Hour, Total: len(groups), RaftGroups: groups,
+	}))
+}
+
+// object returns the name of the object with the first record.
+func (s *site) object() string {
+	m := s.first
+	return fmt.Sprintf("%s/groups/%d/objects/%s", m.Cluster, m.RaftGroup, m.Objects[m.Files[1].Extents[0].Object].Sum)
+}
+
+// ReadPinned implements layout.Pinned. It gives the first backup a wrong bit in its last record.
+func (s *site) ReadPinned(ctx context.Context, file string, p []byte, off int64) error {
+	_, err := testkit.Must(layout.OpenAt(ctx, s.folder, s.first, file)).ReadAt(p, off)
+	if file != checkpoint.FileName {
+		p[len(p)-2] ^= 1
+	}
+	return err
+}
+
+// A leader of release 0.6.1 has uploaded a damaged batch, so all hashes are right.
+func TestVerifyHasABatchRepaired(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	var files []checkpoint.DataFile
+	for _, f := range s.first.Files {
+		files = append(files, checkpoint.DataFile{Name: f.Name, Size: f.Size})
+	}
+	time.Sleep(20 * time.Millisecond) // the dates of files are coarse
+	claim := testkit.Must(s.folder.Claim(t.Context(), s.first.RaftGroup, s.first.LeaderTerm, 1, layout.WriteOptions{}))
+	testkit.Must(claim.Upload(t.Context(), s.first.Info, files, s))
+	s.want("backup verify", 1, "damaged.*CRC.*the nodes now upload")
+	s.Eventually(time.Minute, "the repair", func() error { return s.try("backup status", 0, "uploaded again") })
+	s.want("backup verify --all", 0, "good")
+}
+
+// Rule D4: the risk lasts while the newest point in time has the damage.
+func TestDamagedPointInTime(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.notePoint()
+	s.write()
+	b := make([]byte, 1<<16)
+	b = b[:testkit.Must(s.store.ReadAt(t.Context(), s.object(), b, 0))]
+	b[30] ^= 1
+	testkit.NoErr(t, s.store.Put(t.Context(), s.object(), b))
+	s.want("backup verify", 1, "damaged")
+	s.want("backup now", 0, "")
+	s.want("backup verify", 1, "orders: at an earlier point in time")
+	s.want("backup list orders", 0, " incomplete\n")
+	s.want("health", 1, "the backup of orders-0 may be damaged")
+	s.want("backup status", 1, "^backup at risk, and not complete")
+	s.notePoint()
+	s.Eventually(time.Minute, "the repair", func() error { return s.try("backup status", 0, "") })
+	s.want("backup verify", 0, "good")
+	s.want("backup list orders", 0, " incomplete\n.* complete\n")
+}
+
+func TestListShowsLosses(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.notePoint()
+	s.write()
+	s.want("backup list orders", 0, " complete\n")
+	testkit.NoErr(t, s.store.Delete(t.Context(), s.object()))
+	s.want("backup list orders", 0, " incomplete\n")
+	s.write()
+	s.notePoint()
+	s.write()
+	s.want("backup list orders", 0, " complete\n$")
+	s.want("backup forget orders", 0, "")
+	s.want("backup list orders", 0, " incomplete\n$")
+}
+
+func TestVerifyNamesWhatItHasNotRead(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.want("topic delete orders", 0, "")
+	s.want("backup verify", 0, "good +deleted +"+s.first.TopicID)
+	s.c.Stop(1)
+	s.notePoint()
+	for _, r := range testkit.Must(s.folder.Backups(t.Context(), s.first.RaftGroup)) {
+		testkit.NoErr(t, s.store.Delete(t.Context(), r.Object))
+	}
+	s.want("backup verify --from "+s.store.String(), 1, "incomplete.*newest point in time is missing")
+}

@@ -1,0 +1,177 @@
+package layout
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"path"
+	"slices"
+	"sync"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/objstore/bucket"
+)
+
+// A note says that a backup was in the store. This file finds out whether it still is.
+
+const (
+	// damagedDir has a damage mark for each object in which a leader has found wrong bytes.
+	damagedDir = "damaged/"
+	// lossReaders is the number of restore points or groups that CountLosses reads at a time.
+	lossReaders = 16
+)
+
+// NewestCover reads the newest restore point whose notes count all groups. If there is none, the Cover has no groups.
+func (c *Cluster) NewestCover(ctx context.Context) (*Cover, error) {
+	all, err := c.RestorePoints(ctx)
+	for _, point := range slices.Backward(all) {
+		if point.Missing == 0 {
+			return c.ReadRestorePoint(ctx, point)
+		}
+	}
+	return &Cover{c: c}, err
+}
+
+// CountLosses adds the groups to Missing whose backups of a restore point are gone, lack an object, or have an object
+// with a damage mark. It looks for the objects only of the groups that closely accepts, because that needs a request
+// for each of their manifests.
+func (c *Cluster) CountLosses(ctx context.Context, points RestorePoints, closely func(ident.RaftGroupID) bool) error {
+	covers := make([]*Cover, len(points))
+	err := task.Each(len(points), lossReaders, func(i int) (err error) {
+		covers[i], err = c.ReadRestorePoint(ctx, points[i])
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	named := map[ident.RaftGroupID]ident.Index{}
+	for i, cv := range covers {
+		maps.Copy(named, cv.RaftGroups)
+		for _, n := range points[i].notes { // a damaged note names no groups
+			points[i].Missing = max(points[i].Missing, n.Total-len(cv.RaftGroups))
+		}
+	}
+	var mu sync.Mutex
+	groups := slices.Sorted(maps.Keys(named))
+	return task.Each(len(groups), lossReaders, func(k int) error {
+		lost, err := c.lossesOf(ctx, groups[k], covers, closely(groups[k]))
+		mu.Lock()
+		defer mu.Unlock()
+		for _, i := range lost {
+			points[i].Missing++
+		}
+		return err
+	})
+}
+
+// lossesOf returns the positions of the covers whose backup of a group is lost.
+func (c *Cluster) lossesOf(ctx context.Context, g ident.RaftGroupID, covers []*Cover, closely bool) ([]int, error) {
+	refs, err := c.Backups(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	var there map[Sum]int64
+	if closely {
+		if there, err = c.unmarkedObjects(ctx, g); err != nil {
+			return nil, err
+		}
+	}
+	var lost []int
+	var m *Manifest
+	read := "" // the name of m
+	for i, cv := range covers {
+		index := cv.RaftGroups[g]
+		at := positionOf(refs, index)
+		switch {
+		case index == 0:
+			continue
+		case at < 0:
+			lost = append(lost, i)
+			continue
+		case !closely && refs[at].Index == index:
+			continue
+		case read != refs[at].Object:
+			read = refs[at].Object
+			if m, err = c.Manifest(ctx, refs[at]); err != nil && !isDamage(err) {
+				return nil, err
+			}
+		}
+		fits := m != nil && (m.Index == index || !m.CreatedAt.After(cv.At)) // as in Cover.Backup
+		if !fits || closely && len(lostObjects(m, there)) > 0 {
+			lost = append(lost, i)
+		}
+	}
+	return lost, nil
+}
+
+// positionOf returns the position of the newest backup at an index, or else that of the next higher one, or else -1.
+func positionOf(refs []Ref, index ident.Index) int {
+	at := slices.IndexFunc(refs, func(r Ref) bool { return r.Index <= index })
+	switch {
+	case at < 0:
+		return len(refs) - 1
+	case refs[at].Index < index:
+		return at - 1
+	}
+	return at
+}
+
+// unmarkedObjects is objects without those that have a damage mark. An object that was put back is newer than its mark.
+func (c *Cluster) unmarkedObjects(ctx context.Context, g ident.RaftGroupID) (map[Sum]int64, error) {
+	marked := map[string]time.Time{}
+	err := c.b.List(ctx, c.groupDir(g)+damagedDir, func(o bucket.Object) error {
+		marked[path.Base(o.Name)] = o.Modified
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	there := map[Sum]int64{}
+	err = c.b.List(ctx, c.groupDir(g)+objectsDir, func(o bucket.Object) error {
+		name := path.Base(o.Name)
+		if sum, ok := parseSum(name); ok && o.Modified.After(marked[name]) {
+			there[sum] = listedSize(o)
+		}
+		return nil
+	})
+	return there, err
+}
+
+// objectError is the error of an object whose SHA-256 is not its name.
+type objectError struct {
+	error
+	sum Sum
+}
+
+func (e *objectError) Unwrap() error { return e.error }
+
+// markDamaged writes a damage mark for each object that one of the errors blames.
+func (m *Manager) markDamaged(ctx context.Context, g ident.RaftGroupID, damage []error) error {
+	if err := m.marks.usable(ctx); err != nil {
+		return err
+	}
+	c := m.opt.Cluster
+	for _, err := range damage {
+		if e, ok := errors.AsType[*objectError](err); ok {
+			if err := c.b.Put(ctx, c.groupDir(g)+damagedDir+e.sum.String(), []byte(e.Error()+"\n")); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// removeDamageMarks removes the marks of objects that are gone.
+func (p *pass) removeDamageMarks(ctx context.Context) error {
+	for _, name := range p.damageMarks {
+		if sum, _ := parseSum(path.Base(name)); p.there[sum] != 0 {
+			continue
+		}
+		if err := p.remove(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -9,6 +9,7 @@ package schema
 //   - avro_compare.go has the rules of the specification's section "Schema Resolution".
 //   - avro_decode.go turns a value into plain JSON, and avro_encode.go turns that JSON into a value.
 //   - avro_union.go chooses the branches of unions for that JSON.
+//   - avro_logical.go has the rules of logical types.
 
 import (
 	"fmt"
@@ -70,6 +71,8 @@ type avroType struct {
 	scale    int          // of a decimal
 	element  *avroType    // of an array or map
 	branches []*avroType  // of a union
+	// invalidDecimal marks bytes that are declared as a decimal with an invalid precision or scale.
+	invalidDecimal bool
 	*avroDefinition
 }
 
@@ -107,8 +110,9 @@ func (t *avroType) String() string {
 
 // avroSchema implements Schema and Expander.
 type avroSchema struct {
-	root  *avroType
-	names map[avroName]*avroType
+	root     *avroType
+	names    map[avroName]*avroType
+	warnings []string
 }
 
 // place returns the beginning of the places in messages.

@@ -8,9 +8,9 @@ import (
 // avroPair is a type of the reader and a type of the writer.
 type avroPair struct{ reader, writer *avroType }
 
-// avroComparison applies the specification's rules. It is stricter than Java's SchemaCompatibility in two cases, in
-// which Java's reader fails or reads other numbers: a decimal with another scale, and a needed default that does not
-// fit its type.
+// avroComparison applies the specification's rules. It is stricter than Java's SchemaCompatibility in three cases, in
+// which Java's reader fails or reads other numbers: a decimal with another scale, a time with another unit, and a
+// needed default that does not fit its type.
 type avroComparison struct {
 	pairQueue[avroPair]
 	unions map[*avroType]map[avroBranchKey]*avroType
@@ -64,6 +64,8 @@ func (c *avroComparison) match(r, w *avroType, at *trail) {
 		} else {
 			c.refuse(at, "the reader's union has no type that can read the writer's %s", w)
 		}
+	case r.otherUnit(w):
+		c.refuse(at, "the reader's %s has another unit than the writer's %s", r.logical, w.logical)
 	case r.kind != w.kind:
 		if !slices.Contains(avroPromotions[w.kind], r.kind) {
 			c.refuse(at, "the reader's %s cannot read the writer's %s", r, w)

@@ -23,7 +23,6 @@ import (
 	"math/big"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -351,15 +350,8 @@ func appendAvroInteger(out []byte, t *avroType, n int64) []byte {
 	if !ok || form.kind != t.kind {
 		return strconv.AppendInt(out, n, 10)
 	}
-	when := time.Unix(n*int64(form.unit/time.Second), 0).UTC()
-	if perSecond := int64(time.Second / form.unit); perSecond > 0 {
-		when = time.Unix(n/perSecond, n%perSecond*int64(form.unit)).UTC()
-	}
-	valid := when.Year() >= 1 && when.Year() <= 9999
-	if strings.HasPrefix(t.logical, "time-") {
-		valid = n >= 0 && n < int64(24*time.Hour/form.unit)
-	}
-	if !valid {
+	when := avroMoment(n, form.unit)
+	if when.Year() < 1 || when.Year() > 9999 || !t.holdsNumber(n) {
 		return strconv.AppendInt(out, n, 10)
 	}
 	return when.AppendFormat(out, form.layout)

@@ -14,7 +14,7 @@ type avroEncoder struct {
 	// inDefault: the value is the default of a field. It has no logical types, and a character for each byte.
 	inDefault bool
 	depth     int
-	// doubts are the unions whose value fits several branches. spare is the work that is left to find them.
+	// doubts become the warnings. spare is the work that is left to find values that fit several branches of a union.
 	doubts []avroDoubt
 	spare  work
 	// inTrial: the result only says whether another branch fits, too.
@@ -51,7 +51,7 @@ func (s *avroSchema) Encode(text []byte, opt EncodeOptions) ([]byte, []string, e
 	}
 	if s.root.kind == avroBytes { // Confluent's serializers write such a value without its length.
 		_, n := binary.Varint(e.out)
-		return e.out[n:], nil, nil
+		return e.out[n:], e.warnings(), nil
 	}
 	return e.out, e.warnings(), nil
 }
@@ -128,12 +128,17 @@ func (e *avroEncoder) value(t *avroType, v, old *jsonValue, at *trail) error {
 		return unwanted(at, later(t.wanted), v)
 	}
 	e.work -= work((len(e.out) - before) / bytesPerStep)
+	if e.mayDoubt(t) {
+		if text := t.oddity(v); text != "" {
+			e.doubts = append(e.doubts, avroDoubt{t, at, func() string { return text }})
+		}
+	}
 	return nil
 }
 
 // sameBytes reports whether two types of one kind are sure to have the same bytes for the same JSON.
 func (t *avroType) sameBytes(other *avroType) bool {
-	return t == other || !t.kind.named() && t.logical == "" && other.logical == ""
+	return t == other || !t.kind.named() && t.logical == other.logical && t.logical != "decimal"
 }
 
 // sameLeaf reports whether two values are equal. Only a duration has items.

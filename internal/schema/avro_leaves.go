@@ -24,6 +24,8 @@ func (t *avroType) form() string {
 	switch t.logical {
 	case "decimal":
 		fits = t.scale <= maxAvroDecimal && (t.kind == avroBytes || t.size > 0 && t.size <= maxAvroDecimal)
+	case "big-decimal":
+		fits = t.kind == avroBytes
 	case "uuid":
 		fits = t.kind == avroString || t.kind == avroFixed && t.size == 16
 	case "duration":
@@ -59,7 +61,7 @@ func (e *avroEncoder) leaf(t *avroType, v *jsonValue) bool {
 	case avroInt, avroLong:
 		n, ok := avroIntegerOf(form, v)
 		e.out = binary.AppendVarint(e.out, n)
-		return ok && (t.kind == avroLong || n == int64(int32(n)))
+		return ok && t.holdsNumber(n)
 	case avroFloat:
 		f, ok := floatOf(v, 32)
 		e.out = binary.LittleEndian.AppendUint32(e.out, math.Float32bits(float32(f)))
@@ -81,7 +83,7 @@ func (e *avroEncoder) leaf(t *avroType, v *jsonValue) bool {
 			e.long(len(b))
 		}
 		e.out = append(e.out, b...)
-		return ok && (t.kind == avroBytes || len(b) == t.size)
+		return ok && t.holdsBytes(b)
 	default:
 		return false
 	}
@@ -102,7 +104,7 @@ func avroIntegerOf(form string, v *jsonValue) (n int64, ok bool) {
 	if strings.HasPrefix(form, "timestamp") {
 		layout = time.RFC3339
 	}
-	when, err := time.Parse(layout, v.text)
+	when, err := time.Parse(layout, standardTime(v.text))
 	if strings.HasPrefix(form, "time-") {
 		when = when.AddDate(1970, 0, 0)
 	}
@@ -120,11 +122,13 @@ func (e *avroEncoder) bytesOf(t *avroType, form string, v *jsonValue) (b []byte,
 			b = append(b, byte(c))
 		}
 		return b, v.is(jsonString) && !strings.ContainsFunc(v.text, func(c rune) bool { return c > 0xff })
-	case form == "decimal" && v.is(jsonNumber):
+	case form == "big-decimal" && isDecimal(v):
+		return bigDecimalOf(v.text)
+	case form == "decimal" && isDecimal(v):
 		return t.decimalOf(v.text)
-	case form == "decimal": // Only these lengths are printed as base64. Otherwise "1230" would be misread.
+	case form == "decimal": // Only such a long number is printed as base64.
 		b, ok = bytesOf(v)
-		return b, ok && (v.text == "" || len(b) > maxAvroDecimal)
+		return b, ok && min(len(b), t.precision()) > maxAvroDecimal
 	case form == "uuid":
 		b, _ = hex.DecodeString(strings.ReplaceAll(v.text, "-", ""))
 		return b, v.is(jsonString) && uuidForm.MatchString(v.text)
@@ -157,22 +161,27 @@ func (t *avroType) decimalOf(number string) (b []byte, ok bool) {
 	if zeros < 0 || int64(len(strings.TrimPrefix(digits, "-")))+zeros > int64(most) {
 		return nil, false
 	}
-	n, _ := new(big.Int).SetString(digits+strings.Repeat("0", int(zeros)), 10)
+	size := 0
+	if t.kind == avroFixed {
+		size = t.size
+	}
+	return twosComplement(digits+strings.Repeat("0", int(zeros)), size), true
+}
+
+// twosComplement returns a whole number in at least size bytes.
+func twosComplement(digits string, size int) []byte {
+	n, _ := new(big.Int).SetString(digits, 10)
 	negative := n.Sign() < 0
 	if negative {
 		n.Not(n)
 	}
-	size := n.BitLen()/8 + 1
-	if t.kind == avroFixed {
-		size = max(size, t.size)
-	}
-	b = n.FillBytes(make([]byte, size))
+	b := n.FillBytes(make([]byte, max(size, n.BitLen()/8+1)))
 	for i := range b {
 		if negative {
 			b[i] = ^b[i]
 		}
 	}
-	return b, true
+	return b
 }
 
 // avroWanted describes the JSON of the types whose description does not depend on their definition.
@@ -214,6 +223,8 @@ func (t *avroType) appendLeafExample(out []byte) []byte {
 	switch form := t.form(); {
 	case form == "decimal":
 		return append(out, '0')
+	case form == "big-decimal":
+		return append(out, "1.5"...)
 	case form == "uuid":
 		return appendJSONString(out, exampleUUID)
 	case form == "duration":

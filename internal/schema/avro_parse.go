@@ -32,6 +32,7 @@ var avroPrimitives = func() map[string]*avroType {
 type avroParser struct {
 	names    map[avroName]*avroType
 	imported bool // the current text is an import
+	warnings []string
 }
 
 func parseAvro(src *Source) (Schema, error) {
@@ -43,6 +44,7 @@ func parseAvro(src *Source) (Schema, error) {
 		}
 		p := avroParser{names: s.names, imported: part != src}
 		s.root, err = p.typeOf(tree, "", nil)
+		s.warnings = p.warnings
 		return err
 	})
 	if err != nil {
@@ -149,8 +151,11 @@ func (p *avroParser) object(v *jsonValue, space string, at *trail) (t *avroType,
 		t.element, err = p.typeOf(v.get(key), space, at.to(mark, ""))
 	case avroRecord, avroEnum, avroFixed:
 		t.avroDefinition = &avroDefinition{doc: avroDoc(v), imported: p.imported, isError: name == "error"}
-		return p.define(t, v, space, at)
+		t, err = p.define(t, v, space, at)
 	default:
+	}
+	if err == nil {
+		p.checkLogicalType(t, at)
 	}
 	return t, err
 }
@@ -167,6 +172,7 @@ func (t *avroType) setLogicalType(v *jsonValue) {
 	binary := t.kind == avroBytes || t.kind == avroFixed
 	if !ok || !binary || precision == 0 || t.scale > precision {
 		t.logical = ""
+		t.invalidDecimal = binary
 	}
 }
 
@@ -267,6 +273,9 @@ func (p *avroParser) setField(f *avroField, v *jsonValue, space string, at *trai
 	}
 	if f.typ, err = p.typeOf(v.get("type"), space, at); err != nil {
 		return err
+	}
+	if name, ok := v.stringAt("logicalType"); ok && name != f.typ.logical {
+		p.warn(at, `readers ignore "logicalType" on a field: write "type":{"type":…,"logicalType":%.100q}`, name)
 	}
 	if f.aliases, err = avroAliases(v); err != nil {
 		return at.errorf("%w", err)

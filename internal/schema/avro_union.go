@@ -18,10 +18,11 @@ import (
 // maxDoubts limits the warnings for one value.
 const maxDoubts = 10
 
-// avroDoubt is a value of a union that fits two named branches equally well.
+// avroDoubt is a value that fits its type, but may be meant in another way.
 type avroDoubt struct {
-	union, chosen, other *avroType
-	at                   *trail
+	about *avroType
+	at    *trail
+	text  later
 }
 
 func (e *avroEncoder) union(t *avroType, v, old *jsonValue, at *trail) error {
@@ -54,6 +55,7 @@ func (e *avroEncoder) union(t *avroType, v, old *jsonValue, at *trail) error {
 		err := e.branch(t, i, v, old, at)
 		if err == nil && i != kept {
 			e.doubt(t, i, v, at)
+			e.doubtMap(t, i, named, v, at)
 		}
 		if !isMisfit(err) {
 			return err
@@ -129,48 +131,72 @@ func (e *avroEncoder) namedBranch(t *avroType, v *jsonValue) (i int, isFull bool
 // change or misread the value last.
 func avroRank(t *avroType, v *jsonValue) int {
 	switch {
+	case t.isOtherSpelling(v):
+		return 4
 	case t.kind == avroRecord && len(t.fields) != len(v.items), t.kind == avroString && t.logical != "uuid":
 		return 1
 	case t.kind == avroMap, t.kind == avroDouble:
 		return 2
-	case t.kind == avroFloat, (t.kind == avroBytes || t.kind == avroFixed) && t.form() == "":
+	case t.kind == avroFloat, t.form() == "big-decimal", (t.kind == avroBytes || t.kind == avroFixed) && t.form() == "":
 		return 3
 	}
 	return 0
 }
 
-// doubt notes if only the order of the schema has chosen the named branch i. A union gets one such note.
+// mayDoubt reports whether a value of a type can still get a warning. Each type gets only one.
+func (e *avroEncoder) mayDoubt(t *avroType) bool {
+	return !e.inDefault && !e.inTrial && len(e.doubts) < maxDoubts &&
+		!slices.ContainsFunc(e.doubts, func(d avroDoubt) bool { return d.about == t })
+}
+
+// alsoFits reports whether a value fits a branch that was not chosen.
+func (e *avroEncoder) alsoFits(branch *avroType, v *jsonValue) bool {
+	if e.spare < 0 {
+		return false
+	}
+	trial := avroEncoder{work: e.spare, depth: e.depth, inTrial: true}
+	err := trial.value(branch, v, nil, nil)
+	e.spare = trial.work
+	return err == nil
+}
+
+// doubt notes if only the order of the schema has chosen the named branch i.
 func (e *avroEncoder) doubt(t *avroType, i int, v *jsonValue, at *trail) {
 	chosen := t.branches[i]
-	if !chosen.kind.named() || e.inDefault || e.inTrial || len(e.doubts) == maxDoubts {
-		return
-	}
-	if slices.ContainsFunc(e.doubts, func(d avroDoubt) bool { return d.union == t }) {
+	if !chosen.kind.named() || !e.mayDoubt(t) {
 		return
 	}
 	for _, other := range t.branches[i+1:] {
-		if !other.kind.named() || avroRank(other, v) != avroRank(chosen, v) || e.spare < 0 {
+		if !other.kind.named() || avroRank(other, v) != avroRank(chosen, v) || !e.alsoFits(other, v) {
 			continue
 		}
-		trial := avroEncoder{work: e.spare, depth: e.depth, inTrial: true}
-		err := trial.value(other, v, nil, at)
-		e.spare = trial.work
-		if err == nil {
-			e.doubts = append(e.doubts, avroDoubt{t, chosen, other, at})
-			return
+		content := "…"
+		if other.kind == avroRecord {
+			content = "{…}"
 		}
+		e.doubts = append(e.doubts, avroDoubt{t, at, func() string {
+			return fmt.Sprintf("the JSON fits several branches, and is sent as %s: {%q:%s} chooses another one",
+				chosen.name, other.name, content)
+		}})
+		return
 	}
+}
+
+// doubtMap notes if the branch i is a map, and Avro's own JSON would mean the branch named. The map counts, because
+// Decode prints it in this way.
+func (e *avroEncoder) doubtMap(t *avroType, i, named int, v *jsonValue, at *trail) {
+	if named < 0 || t.branches[i].kind != avroMap || !e.mayDoubt(t) || !e.alsoFits(t.branches[named], v.items[0]) {
+		return
+	}
+	e.doubts = append(e.doubts, avroDoubt{t, at, func() string {
+		return fmt.Sprintf(`the object is sent as a map, although its key names the branch %s: {"map":{…}} ends this `+
+			"warning", t.branches[named])
+	}})
 }
 
 func (e *avroEncoder) warnings() (warnings []string) {
 	for _, d := range e.doubts {
-		content := "…"
-		if d.other.kind == avroRecord {
-			content = "{…}"
-		}
-		warnings = append(warnings, placed(d.at, fmt.Sprintf(
-			"the JSON fits several branches, and is sent as %s: {%q:%s} chooses another one", d.chosen.name,
-			d.other.name, content)))
+		warnings = append(warnings, placed(d.at, d.text()))
 	}
 	if e.spare < 0 {
 		warnings = append(warnings, "it was not checked whether the JSON fits several branches of a union, because "+

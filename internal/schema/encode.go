@@ -3,10 +3,12 @@ package schema
 // This file has what the encoders of the three formats share.
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -179,6 +181,26 @@ func bytesOf(v *jsonValue) (b []byte, ok bool) {
 	}
 	b, err := encoding.Strict().DecodeString(strings.TrimRight(v.text, "="))
 	return b, err == nil && v.is(jsonString)
+}
+
+// otherTime matches a time as databases and programming languages write it.
+var otherTime = regexp.MustCompile(
+	`^(?i)(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:[.,]\d{1,9})?)? ?(?:(Z|UTC)|([-+]\d\d)(?::?(\d\d))?)?$`)
+
+// standardTime returns a date with a time in the spelling of RFC 3339, and other text as it is. It adds no zone.
+func standardTime(text string) string {
+	parts := otherTime.FindStringSubmatch(text)
+	if parts == nil {
+		return text
+	}
+	text = parts[1] + "T" + parts[2] + cmp.Or(parts[3], ":00")
+	switch {
+	case parts[4] != "":
+		return text + "Z"
+	case parts[5] != "":
+		return text + parts[5] + ":" + cmp.Or(parts[6], "00")
+	}
+	return text
 }
 
 // SameJSON reports whether two texts are JSON with the same meaning. All digits of their numbers count.

@@ -97,14 +97,17 @@ func TestEncodeReadsWhatDecodePrints(t *testing.T) {
 	eachCase(t, "avro_values.txt", func(c map[string]string) {
 		if c["json"] != "" {
 			s := parsedOf(t, Avro, c["schema"])
-			wantRoundTrip(t, s, []byte(c["json"]), nil)
+			if c["note"] != "outside its logical type" {
+				wantRoundTrip(t, s, []byte(c["json"]), nil)
+			}
 			wantRoundTrip(t, s, []byte(c["json"]), avroPayload(t, c))
 		}
 	})
 	s := protoMust(t, protoValues)
 	for _, c := range protoValueCases {
-		// Other programs refuse a value without a required field, and one whose Any is damaged.
-		if !strings.HasPrefix(c.value, "G ") && !strings.Contains(c.value, `"x/V"`) {
+		// Other programs refuse a value without a required field, one whose Any is damaged, and one out of range.
+		if !strings.HasPrefix(c.value, "G ") && !strings.Contains(c.value, `"x/V"`) &&
+			!strings.Contains(c.want, `"seconds"`) {
 			wantRoundTrip(t, s, []byte(c.want), nil)
 		}
 	}
@@ -193,6 +196,26 @@ func TestAvroDoubtsAreLimited(t *testing.T) {
 	_, warnings, err := s.Encode([]byte(text), EncodeOptions{})
 	if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "was not checked") {
 		t.Errorf("%.200q, %v", warnings, err)
+	}
+}
+
+func TestInvalidLogicalTypes(t *testing.T) {
+	const decimal = `"logicalType":"decimal","precision":`
+	for typ, want := range map[string]string{
+		`{"type":"bytes",` + decimal + `"12"}`: `R.f: readers ignore the logical type "decimal" and see only bytes`,
+		`{"type":"bytes",` + decimal + `12.0}`: "without a point",
+
+		`{"type":"fixed","name":"F","size":4,` + decimal + `10}`: "4 bytes are too few",
+		`{"type":"fixed","name":"F","size":4,` + decimal + `9}`:  "",
+		`["null",{"type":"int","logicalType":"time-micros"}]`:    "needs the type long",
+		`{"type":"long","logicalType":"timestamp_millis"}`:       "does not define",
+		`"int","logicalType":"date"`:                             "on a field",
+		`{"type":"int","logicalType":"date"}`:                    "",
+	} {
+		s := parsedOf(t, Avro, `{"type":"record","name":"R","fields":[{"name":"f","type":`+typ+`}]}`)
+		if got := strings.Join(Warnings(s), " "); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: %q, want %s", typ, got, want)
+		}
 	}
 }
 

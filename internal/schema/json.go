@@ -28,6 +28,9 @@ type jsonSchema struct {
 	root    *jsonNode
 	texts   []*jsonValue // those of the imports, and then its own
 	dynamic bool         // the target of a reference depends on the way to it
+	// checked is the root for the check of documents. If the schema is dynamic, it has nodes of its own, in which the
+	// dynamic references stay rules. It is nil if a target of such a reference is not valid.
+	checked *jsonNode
 	// patterns has a jsonRegexp for each pattern that a document has needed.
 	patterns sync.Map
 }

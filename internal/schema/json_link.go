@@ -35,6 +35,8 @@ type jsonScope struct {
 	address *url.URL
 	draft   int
 	anchors map[string]*jsonNode
+	// dynamic has the subschemas with a dynamic anchor. The name of $recursiveAnchor is empty.
+	dynamic map[string]*jsonNode
 	// known has the imports and the subschemas with an $id of the whole text, by their addresses.
 	known map[string]*jsonNode
 }
@@ -48,12 +50,29 @@ type jsonParser struct {
 	dynamics map[string]int                       // how many subschemas have each dynamic anchor
 	dynamic  bool
 	budget   int
+	// keepsDynamic leaves the dynamic references to the check of a document. anchored has their possible targets.
+	keepsDynamic bool
+	anchored     []*jsonNode
 }
 
 func parseJSON(src *Source) (Schema, error) {
+	s, err := linkJSON(src, false)
+	if err != nil {
+		return nil, err
+	}
+	if !s.dynamic {
+		s.checked = s.root
+	} else if exact, err := linkJSON(src, true); err == nil {
+		s.checked = exact.root
+	}
+	return s, nil
+}
+
+func linkJSON(src *Source, keepsDynamic bool) (*jsonSchema, error) {
 	p := jsonParser{
 		nodes: map[*jsonValue]*jsonNode{}, roots: map[*Source]*jsonNode{}, anywhere: map[string]*jsonNode{},
 		members: map[*jsonValue]map[string]*jsonValue{}, dynamics: map[string]int{}, budget: jsonBudgetBase,
+		keepsDynamic: keepsDynamic,
 	}
 	s := &jsonSchema{}
 	err := eachSource(src, func(name string, part *Source) (err error) {
@@ -160,6 +179,13 @@ func (p *jsonParser) enter(n *jsonNode, scope *jsonScope) (*jsonScope, error) {
 	if recursive := n.value.get("$recursiveAnchor"); isDynamic || recursive != nil && recursive.text == "true" {
 		p.dynamics[dynamic]++
 		p.dynamic = p.dynamic || p.dynamics[dynamic] > 1 // With one anchor, a dynamic reference is a plain one.
+		if p.keepsDynamic && (isDynamic || n == scope.root) {
+			if scope.dynamic == nil {
+				scope.dynamic = map[string]*jsonNode{}
+			}
+			scope.dynamic[dynamic] = n
+			p.anchored = append(p.anchored, n)
+		}
 	}
 	return scope, nil
 }
@@ -172,6 +198,8 @@ func (p *jsonParser) link(root *jsonNode) error {
 		if err := p.replaceReferences(used[i]); err != nil {
 			return err
 		}
+		used = append(used, p.anchored...)
+		p.anchored = nil
 		for _, rule := range used[i].rules {
 			for _, sub := range rule.subs {
 				if !seen[sub] {
@@ -184,6 +212,11 @@ func (p *jsonParser) link(root *jsonNode) error {
 	for _, n := range used {
 		if err := n.complete(0); err != nil {
 			return err
+		}
+	}
+	if p.keepsDynamic {
+		for _, n := range used {
+			n.target = nil // The check must pass each scope on its way.
 		}
 	}
 	return nil
@@ -199,6 +232,10 @@ func (p *jsonParser) replaceReferences(n *jsonNode) error {
 		target, err := p.find(ref.text, n.scope)
 		if err != nil {
 			return n.at.to("/", keyword).errorf("%w", err)
+		}
+		if _, anchor, _ := strings.Cut(ref.text, "#"); keyword != "$ref" && target.scope.dynamic[anchor] == target {
+			ref.subs = []*jsonNode{target}
+			continue
 		}
 		n.rules = slices.DeleteFunc(n.rules, func(r jsonRule) bool { return r.name == keyword })
 		if !n.has("allOf") {

@@ -9,21 +9,18 @@ import (
 	"fmt"
 	"maps"
 	"math/big"
-	"net/mail"
-	"net/netip"
-	"net/url"
 	"regexp"
 	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 )
 
 const (
 	// maxPatternWork limits the bytes of the strings of a document, each one times the size of its pattern.
 	maxPatternWork = 1 << 28
+	maxPatternSize = stepsBase / 3
 	maxWarnings    = 10
 )
 
@@ -34,10 +31,9 @@ func (s *jsonSchema) Encode(text []byte, _ EncodeOptions) ([]byte, []string, err
 		return nil, nil, err
 	}
 	c := jsonChecker{jsonSchema: s, work: workFor(text)}
-	if s.dynamic {
-		c.doubt("the dynamic references of the schema were checked like plain ones")
-	}
-	if err := c.document(s.root, v, nil); err != nil {
+	if s.checked == nil {
+		c.doubt("the document was not checked, because a subschema with a dynamic anchor is not valid")
+	} else if err := c.document(s.checked, v, nil); err != nil {
 		return nil, nil, err
 	}
 	return jsonStyle{}.append(nil, v), slices.Concat(c.doubts, c.unnamed), nil
@@ -50,9 +46,14 @@ type jsonChecker struct {
 	depth       int
 	doubts      []string // about rules that were not checked
 	unnamed     []string // about properties that the schema allows and does not name
+	// guesses counts the rules that have passed without a check. Such a result must not make a document invalid.
+	guesses int
+	// scopes are those with dynamic anchors on the way to the current node, the outermost first.
+	scopes []*jsonScope
 }
 
 func (c *jsonChecker) doubt(text string) {
+	c.guesses++
 	if len(c.doubts) < maxWarnings && !slices.Contains(c.doubts, text) {
 		c.doubts = append(c.doubts, text)
 	}
@@ -91,6 +92,10 @@ func (c *jsonChecker) check(n *jsonNode, v *jsonValue, at *trail) (seen []bool, 
 	kind := v.jsonType()
 	if n.types&kind == 0 {
 		return nil, unwanted(at, later(n.wanted), v)
+	}
+	if n.scope != nil && n.scope.dynamic != nil {
+		c.scopes = append(c.scopes, n.scope)
+		defer func() { c.scopes = c.scopes[:len(c.scopes)-1] }()
 	}
 	c.depth++
 	unnamed := len(c.unnamed)
@@ -154,6 +159,8 @@ func (c *jsonChecker) rule(r *jsonRule, x jsonVisit) error {
 			return unwanted(x.at, later(func() string { return shortened(orList(r.list)) }), x.v)
 		}
 		return nil
+	case r.name[0] == '$' && len(r.subs) > 0:
+		return c.inPlace(c.dynamicTarget(r), x)
 	case r.name[0] == '$':
 		c.doubt("a reference to a draft of JSON Schema was not checked")
 		return nil
@@ -167,6 +174,18 @@ func (c *jsonChecker) rule(r *jsonRule, x jsonVisit) error {
 		return c.object(r, x)
 	}
 	return c.combination(r, x)
+}
+
+// dynamicTarget returns the outermost subschema with the anchor of a dynamic reference.
+func (c *jsonChecker) dynamicTarget(r *jsonRule) *jsonNode {
+	_, anchor, _ := strings.Cut(r.text, "#")
+	for _, scope := range c.scopes {
+		c.work -= work(1 + len(r.text)/bytesPerStep)
+		if n := scope.dynamic[anchor]; n != nil {
+			return n
+		}
+	}
+	return r.subs[0]
 }
 
 func (c *jsonChecker) canonical(v *jsonValue) string {
@@ -185,6 +204,7 @@ func (c *jsonChecker) inPlace(n *jsonNode, x jsonVisit) error {
 }
 
 func (c *jsonChecker) combination(r *jsonRule, x jsonVisit) error {
+	guesses := c.guesses
 	switch r.name {
 	case "allOf":
 		for _, sub := range r.subs {
@@ -195,12 +215,15 @@ func (c *jsonChecker) combination(r *jsonRule, x jsonVisit) error {
 	case "anyOf", "oneOf":
 		return c.branches(r, x)
 	case "not":
-		if _, err := c.check(r.subs[0], x.v, x.at); err == nil {
+		if _, err := c.check(r.subs[0], x.v, x.at); err == nil && c.guesses == guesses {
 			return misfitf(x.at, `the rule "not" of the schema forbids %s`, x.v)
 		}
 	case "if":
 		if c.inPlace(r.subs[0], x) == nil {
-			return c.inPlace(x.n.sub("then"), x)
+			sure := c.guesses == guesses
+			if err := c.inPlace(x.n.sub("then"), x); err == nil || sure {
+				return err
+			}
 		}
 		return c.inPlace(x.n.sub("else"), x)
 	}
@@ -208,6 +231,7 @@ func (c *jsonChecker) combination(r *jsonRule, x jsonVisit) error {
 }
 
 func (c *jsonChecker) branches(r *jsonRule, x jsonVisit) error {
+	guesses := c.guesses
 	var reasons []error // of the branches for the type of the value
 	fitting := 0
 	for _, sub := range r.subs {
@@ -221,7 +245,7 @@ func (c *jsonChecker) branches(r *jsonRule, x jsonVisit) error {
 		}
 	}
 	switch {
-	case fitting > 1 && r.name == "oneOf":
+	case fitting > 1 && r.name == "oneOf" && c.guesses == guesses:
 		return misfitf(x.at, "want a value that fits one branch of oneOf, found %s that fits %d", x.v, fitting)
 	case fitting > 0:
 		return nil
@@ -298,37 +322,6 @@ func (c *jsonChecker) text(r *jsonRule, x jsonVisit) error {
 	return nil
 }
 
-// jsonFormats has an example for each format, and a check for the common ones.
-var jsonFormats = map[string]struct {
-	example string
-	valid   func(string) bool
-}{
-	"date-time": {exampleTime.Format(time.RFC3339), hasLayout(time.RFC3339)},
-	"date":      {exampleTime.Format(time.DateOnly), hasLayout(time.DateOnly)},
-	"time":      {exampleTime.Format("15:04:05Z07:00"), hasLayout("15:04:05Z07:00")},
-	"uuid":      {exampleUUID, uuidForm.MatchString},
-	"email": {"name@example.com", func(s string) bool {
-		address, err := mail.ParseAddress(s)
-		return err == nil && address.Name == ""
-	}},
-	"uri": {"https://example.com/", func(s string) bool {
-		u, err := url.Parse(s)
-		return err == nil && u.IsAbs()
-	}},
-	"ipv4":     {"192.0.2.1", func(s string) bool { a, _ := netip.ParseAddr(s); return a.Is4() }},
-	"ipv6":     {"2001:db8::1", func(s string) bool { a, _ := netip.ParseAddr(s); return a.Is6() }},
-	"hostname": {example: "example.com"}, "duration": {example: "P1D"}, "json-pointer": {example: "/name"},
-	"idn-email": {example: "name@example.com"}, "iri": {example: "https://example.com/"},
-	"relative-json-pointer": {example: "0"},
-}
-
-func hasLayout(layout string) func(string) bool {
-	return func(s string) bool {
-		_, err := time.Parse(layout, strings.Replace(strings.ToUpper(s), ":59:60", ":59:59", 1)) // a leap second
-		return err == nil
-	}
-}
-
 // jsonRegexp is a regular expression. It has no Regexp if Go lacks a feature of it, such as (?=...).
 type jsonRegexp struct {
 	*regexp.Regexp
@@ -336,19 +329,11 @@ type jsonRegexp struct {
 	size int
 }
 
-var unicodeEscape = regexp.MustCompile(`\\(?:u[0-9a-fA-F]{4}|.)`)
-
 func (c *jsonChecker) pattern(text string) jsonRegexp {
 	c.work -= work(len(text) / bytesPerStep)
 	if known, ok := c.patterns.Load(text); ok {
 		return known.(jsonRegexp)
 	}
-	source := unicodeEscape.ReplaceAllStringFunc(text, func(escape string) string {
-		if len(escape) == len(`\u0000`) {
-			return `\x{` + escape[2:] + `}`
-		}
-		return escape
-	})
 	var p jsonRegexp
 	const stepsPerSlowByte = 100
 	if jsonSlowPattern.MatchString(text) {
@@ -357,12 +342,14 @@ func (c *jsonChecker) pattern(text string) jsonRegexp {
 	if c.work < 0 {
 		return p
 	}
-	if tree, err := syntax.Parse(source, syntax.Perl); err == nil {
+	source, ok := goPattern(text)
+	c.work -= work(len(source))
+	if tree, err := syntax.Parse(source, syntax.Perl); ok && err == nil && patternSize(tree) <= maxPatternSize {
+		if work(patternSize(tree)) > c.work/2 {
+			return p // The other rules need work, too. The next document can compile this pattern.
+		}
 		p.size = patternSize(tree)
 		c.work -= work(p.size)
-		if c.work < 0 {
-			return p
-		}
 		p.tree = tree
 		p.Regexp, _ = regexp.Compile(source)
 	}
@@ -444,6 +431,7 @@ func (c *jsonChecker) array(r *jsonRule, x jsonVisit) error {
 }
 
 func (c *jsonChecker) contains(r *jsonRule, x jsonVisit) error {
+	guesses := c.guesses
 	count := 0
 	for i, item := range x.v.items {
 		if _, err := c.check(r.subs[0], item, nil); err == nil {
@@ -452,7 +440,7 @@ func (c *jsonChecker) contains(r *jsonRule, x jsonVisit) error {
 		}
 	}
 	least := &jsonRule{name: "minContains", text: cmp.Or(x.n.rule("minContains").text, "1")}
-	if err := c.limit(least, strconv.Itoa(count), x.at); err != nil || !x.n.has("maxContains") {
+	if err := c.limit(least, strconv.Itoa(count), x.at); err != nil || !x.n.has("maxContains") || c.guesses > guesses {
 		return err
 	}
 	return c.limit(x.n.rule("maxContains"), strconv.Itoa(count), x.at)
@@ -468,7 +456,8 @@ func (c *jsonChecker) object(r *jsonRule, x jsonVisit) error {
 			one := &jsonRule{subs: []*jsonNode{r.byName[pattern]}}
 			c.work -= work(1 + len(members))
 			err := c.where(one, x, func(i int) bool {
-				matches, _ := c.matches(pattern, members[i].key)
+				matches, known := c.matches(pattern, members[i].key)
+				x.seen[i] = x.seen[i] || !known
 				return matches
 			})
 			if err != nil || c.work < 0 {

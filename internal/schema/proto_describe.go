@@ -35,7 +35,7 @@ type protoExample struct {
 func (x *protoExample) fill(m protoreflect.Message) {
 	desc := m.Descriptor()
 	switch desc.FullName() {
-	case "google.protobuf.Any":
+	case "google.protobuf.Any", "google.type.Color", "google.type.Decimal": // the usual values do not fit them
 		return
 	case "google.protobuf.Timestamp":
 		m.Set(desc.Fields().ByName("seconds"), protoreflect.ValueOfInt64(exampleTime.Unix()))

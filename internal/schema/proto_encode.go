@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -104,6 +105,8 @@ func (s *protoSchema) Encode(text []byte, opt EncodeOptions) (_ []byte, warnings
 		return nil, nil, err
 	}
 	m, r := dynamicpb.NewMessage(desc), protoReader{types: s.types, work: workFor(text)}
+	inOriginal := sync.OnceValue(func() map[string]bool { return s.outOfRange(desc, opt.Original) })
+	r.tolerates = func(value string) bool { return inOriginal()[value] }
 	if err := r.message(m, v, nil); err != nil {
 		return nil, nil, err
 	}
@@ -114,7 +117,7 @@ func (s *protoSchema) Encode(text []byte, opt EncodeOptions) (_ []byte, warnings
 	if err != nil {
 		return nil, nil, protoError(err)
 	}
-	return payload, warnings, nil
+	return payload, append(warnings, r.warnings...), nil
 }
 
 // hasUnknownFields reports whether a payload has fields that Decode does not print.
@@ -140,6 +143,9 @@ func (s *protoSchema) hasUnknownFields(payload []byte) bool {
 type protoReader struct {
 	types *dynamicpb.Types
 	work  work
+	// tolerates reports whether a well-known message may be outside its range. It gets its name and its bytes.
+	tolerates func(value string) bool
+	warnings  []string
 }
 
 // protoForms describes the JSON of the well-known messages, except that of the wrappers.
@@ -154,6 +160,9 @@ func (r *protoReader) message(m protoreflect.Message, v *jsonValue, at *trail) e
 	if err := r.work.spend(v, desc.RequiredNumbers().Len()); err != nil {
 		return err
 	}
+	if desc.FullName() == "google.protobuf.Timestamp" && v.is(jsonString) {
+		v = &jsonValue{kind: jsonString, text: standardTime(v.text)}
+	}
 	switch own := protoHasOwnJSON(desc); {
 	case own && desc.Name() == "Any" && v.get("@type").is(jsonString):
 		return r.any(m, v, at)
@@ -163,6 +172,10 @@ func (r *protoReader) message(m protoreflect.Message, v *jsonValue, at *trail) e
 		return unwanted(at, protoWantedMessage(desc), v)
 	case own: // Decode prints the fields of a value that has no special form.
 		proto.Reset(m.Interface())
+		if err := r.fields(m, v.items, at); err != nil {
+			return err
+		}
+		return r.checkRange(m, at)
 	}
 	return r.fields(m, v.items, at)
 }
@@ -244,6 +257,7 @@ func (r *protoReader) fields(m protoreflect.Message, members []*jsonValue, at *t
 			return misfitf(at.field(f.JSONName()), "the field is missing: want %s", protoWanted(f))
 		}
 	}
+	r.checkCommon(desc.FullName(), members, at)
 	return nil
 }
 

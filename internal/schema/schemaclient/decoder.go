@@ -47,6 +47,23 @@ func Load(ctx context.Context, finder VersionFinder, s *Schema) (schema.Schema, 
 	return (&loader{finder: finder}).load(ctx, s)
 }
 
+// Warnings returns a sentence for each declaration of a schema that readers ignore. A schema that cannot be loaded has
+// none, because its registration names the reason.
+func Warnings(ctx context.Context, finder VersionFinder, s *Schema) []string {
+	if s.Format() != schema.Avro {
+		return nil
+	}
+	parsed, err := Load(ctx, finder, s)
+	if err != nil {
+		return nil
+	}
+	warnings := schema.Warnings(parsed)
+	for i, text := range warnings {
+		warnings[i] = Printable(text)
+	}
+	return warnings
+}
+
 func (l *loader) load(ctx context.Context, s *Schema) (schema.Schema, error) {
 	l.seen = map[Place]*schema.Source{}
 	src, err := l.source(ctx, s)

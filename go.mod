@@ -31,9 +31,11 @@ require (
 require (
 	github.com/bufbuild/protocompile v0.14.1
 	github.com/go-jose/go-jose/v4 v4.1.9
+	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
 	github.com/twmb/avro v1.11.0
 	github.com/twmb/franz-go/pkg/sr v1.9.0
+	software.sslmate.com/src/go-pkcs12 v0.8.0
 )
 
 require golang.org/x/sync v0.23.0 // indirect

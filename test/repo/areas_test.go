@@ -34,6 +34,9 @@ var soleImporters = map[string]string{
 	"github.com/minio/":    "internal/objstore/bucket/",
 	"github.com/go-jose/":  "internal/security/sasl/",
 	"github.com/bufbuild/": "internal/schema/",
+
+	"software.sslmate.com/":        "internal/security/clientconfig/",
+	"github.com/pavlo-v-chernykh/": "internal/security/clientconfig/",
 }
 
 // TestAreas checks that each folder of internal is an area with a doc.go, and imports only areas below it. A test may

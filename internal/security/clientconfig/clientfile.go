@@ -3,7 +3,6 @@ package clientconfig
 import (
 	"cmp"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -15,7 +14,6 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
-	"chronik/internal/base/textfile"
 )
 
 // The mechanisms of SASL that a file can name.
@@ -32,6 +30,7 @@ var mechanisms = []string{ScramSHA512, ScramSHA256, Plain, OAuthBearer, AWSMSKIA
 // mechanismOfModule has the classes of sasl.jaas.config that belong to only one mechanism.
 var mechanismOfModule = map[string]string{
 	"PlainLoginModule": Plain, "OAuthBearerLoginModule": OAuthBearer, "IAMLoginModule": AWSMSKIAM,
+	"Krb5LoginModule": "GSSAPI",
 }
 
 // File has the settings of a client.
@@ -43,6 +42,8 @@ type File struct {
 	TLS *tls.Config
 	// CA is the path of the file with the CAs. It is empty if the file names none, or contains them itself.
 	CA string
+	// TrustStore replaces CA if that file is a store of Java, which other clients cannot read.
+	TrustStore string
 	// Mechanism is empty if the client does not log in.
 	Mechanism string
 	User      string
@@ -66,13 +67,9 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, hint.With(fmt.Errorf("cannot read the client file: %w", err), "--client or CHRONIK_CLIENT names it")
 	}
-	text, err := textfile.Decode(data)
-	if at := (*textfile.LineError)(nil); errors.As(err, &at) {
-		return nil, hint.With(fmt.Errorf("%s:%d: %w", path, at.Line, at.Err), "save the file as UTF-8")
-	}
-	found, err := parse(string(text))
+	found, err := parseFile(path, data)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		return nil, err
 	}
 	r := &reader{f: &File{Path: path, found: found}, found: found}
 	if err := r.read(); err != nil {
@@ -101,9 +98,11 @@ func (r *reader) errorf(name, advice, format string, args ...any) error {
 // text returns the first of the named properties that exists, without quotes around it, and its name.
 func (r *reader) text(names ...string) (value, name string, err error) {
 	for _, name := range names {
-		if p, ok := r.found[name]; ok {
-			value, err := config.Plain(p.value)
-			if err != nil {
+		if _, ok := r.found[name]; ok {
+			if value, err = r.provided(name); err != nil {
+				return "", name, err
+			}
+			if value, err = config.Plain(value); err != nil {
 				return "", name, r.errorf(name, "", "%w", err)
 			}
 			return value, name, nil
@@ -112,10 +111,16 @@ func (r *reader) text(names ...string) (value, name string, err error) {
 	return "", names[0], nil
 }
 
+var listenerName = regexp.MustCompile(`[\w.%-]+://`)
+
+// WithoutProtocols removes the protocol from each address of a list, such as SSL://HOST:9093. Kafka's tools ignore it.
+func WithoutProtocols(addrs string) string { return listenerName.ReplaceAllString(addrs, "") }
+
 func (r *reader) read() (err error) {
 	if r.f.Bootstrap, _, err = r.text("bootstrap.servers", "metadata.broker.list"); err != nil {
 		return err
 	}
+	r.f.Bootstrap = WithoutProtocols(r.f.Bootstrap)
 	protocol, _, err := r.text("security.protocol")
 	if err != nil {
 		return err
@@ -172,11 +177,16 @@ func (r *reader) readLogin() error {
 		return r.errorf(name, "", "%s: want one of %s", mechanism, strings.Join(mechanisms, ", "))
 	}
 	r.f.Mechanism = mechanism
+	const handler = "sasl.client.callback.handler.class"
 	switch {
 	case mechanism == OAuthBearer:
 		return cmp.Or(r.readToken(), r.readExtensions(l))
 	case mechanism == AWSMSKIAM:
 		return r.readMSK(l)
+	case strings.EqualFold(l.options["tokenauth"], "true"):
+		return r.errorf("sasl.jaas.config", "log in as a user", "chronik does not support delegation tokens")
+	case r.f.Password == "" && r.found[handler].value != "":
+		return r.errorf(handler, "put the login into sasl.jaas.config", "chronik cannot run a class of Java")
 	case r.f.User == "":
 		return r.errorf("sasl.jaas.config",
 			`it is org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…"; or set sasl.username and sasl.password`,
@@ -194,8 +204,9 @@ func (r *reader) readCredentials() (login, error) {
 		return login{}, err
 	}
 	if jaas == "" {
-		r.f.User, _, err = r.text("sasl.username")
-		r.f.Password = r.found["sasl.password"].value // quotes belong to it, as in librdkafka
+		if r.f.User, _, err = r.text("sasl.username"); err == nil {
+			r.f.Password, err = r.provided("sasl.password") // quotes belong to it, as in librdkafka
+		}
 		return login{}, err
 	}
 	l, err := parseLogin(jaas)
@@ -212,7 +223,8 @@ func (r *reader) readToken() error {
 	if err != nil {
 		return err
 	}
-	path, ok := strings.CutPrefix(url, "file://")
+	path, ok := strings.CutPrefix(url, "file:")
+	path = strings.TrimPrefix(path, "//")
 	if !ok || !strings.HasPrefix(path, "/") {
 		return r.errorf(name, "write the token to a file and name it: "+name+"=file:///path/of/token",
 			"chronik reads tokens only from a file")

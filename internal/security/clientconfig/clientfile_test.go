@@ -214,11 +214,11 @@ func TestReadErrors(t *testing.T) {
 		{"security.protocol=SSL\nssl.truststore.location=none.crt", "none.crt: no such file", "beside the client file"},
 		{
 			"security.protocol=SSL\nssl.truststore.location=store.jks",
-			":2: ssl.truststore.location: it has no certificate in the PEM format", "keytool",
+			":2: ssl.truststore.location: cannot read the store", "keytool",
 		},
 		{
 			"security.protocol=SSL\nssl.certificate.location=ca.crt\nssl.key.location=locked.key",
-			"does not read encrypted keys", "openssl pkey",
+			"ssl.key.password: the password of the key is missing", "",
 		},
 		{
 			"security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\n" +
@@ -226,7 +226,7 @@ func TestReadErrors(t *testing.T) {
 			"reads tokens only from a file", "file:///",
 		},
 		{`security.protocol=\u12`, `line 1: after \u come four hexadecimal digits`, ""},
-		{"security.protocol=SSL\n\x80", ":2: byte 0x80 is not UTF-8", "UTF-8"},
+		{"security.protocol=SSL\n\x80\x00", ":2: byte 0x80 is not UTF-8", "UTF-8"},
 	} {
 		_, err := Read(write(t, filepath.Join(dir, "client.properties"), c.text))
 		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(hint.Of(err), c.advice) ||

@@ -2,6 +2,8 @@ package clientconfig
 
 import (
 	"errors"
+	"regexp"
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -16,9 +18,6 @@ type login struct {
 // wants the semicolon, whose absence has only one meaning. Errors do not contain the text, because it has the password.
 func parseLogin(text string) (login, error) {
 	l := login{options: map[string]string{}}
-	if strings.ContainsAny(text, "“”„‘’«»") {
-		return l, errors.New(`it has typographic quotes: type " instead`)
-	}
 	words, err := splitLogin(text)
 	if err != nil {
 		return l, err
@@ -45,12 +44,13 @@ type word struct {
 	equals bool // an equals sign outside quotes
 }
 
-// splitLogin splits the text at blanks and equals signs, up to the semicolon. It removes quotes and the backslashes in
-// them.
+// splitLogin splits the text at blanks and equals signs, up to the semicolon. It removes comments and quotes, and
+// replaces the escapes in these.
 func splitLogin(text string) ([]word, error) {
 	var words []word
 	var now strings.Builder
-	quote, begun, escaped := rune(0), false, false
+	quote, begun := rune(0), false
+	resume := 0 // the end of an escape or a comment
 	end := func() {
 		if begun {
 			words = append(words, word{text: now.String()})
@@ -58,19 +58,25 @@ func splitLogin(text string) ([]word, error) {
 		now.Reset()
 		begun = false
 	}
-	for _, r := range text {
+	for i, r := range text {
+		inValue := len(words) > 0 && words[len(words)-1].equals && text[i-1] != '"'
 		switch {
-		case escaped:
-			now.WriteRune(r)
-			escaped = false
+		case i < resume:
 		case quote != 0 && r == '\\':
-			escaped = true
+			escape := loginEscape.FindString(text[i+1:])
+			now.WriteString(unescapeLogin(escape))
+			resume = i + 1 + len(escape)
 		case quote != 0 && r == quote:
 			quote = 0
 		case quote != 0:
 			now.WriteRune(r)
 		case r == '"' || r == '\'':
 			quote, begun = r, true
+		case strings.ContainsRune("“”„‘’«»", r):
+			return nil, errors.New(`it has typographic quotes: type " instead`)
+		case r == '/' && !inValue && loginComment.MatchString(text[i:]):
+			end()
+			resume = i + len(loginComment.FindString(text[i:]))
 		case r == ';':
 			end()
 			return words, nil
@@ -89,4 +95,20 @@ func splitLogin(text string) ([]word, error) {
 	}
 	end()
 	return words, nil
+}
+
+var (
+	loginComment = regexp.MustCompile(`^(?://.*|(?s)/\*.*?(?:\*/|$))`)
+	loginEscape  = regexp.MustCompile(`^(?s:[0-3][0-7]{2}|[0-7]{1,2}|.)`)
+)
+
+// unescapeLogin returns the character for the text after a backslash, as Java's StreamTokenizer does.
+func unescapeLogin(escape string) string {
+	if n, err := strconv.ParseUint(escape, 8, 8); err == nil {
+		return string(rune(n))
+	}
+	if i := strings.IndexAny("abfnrtv", escape); i >= 0 {
+		return "\a\b\f\n\r\t\v"[i : i+1]
+	}
+	return escape
 }

@@ -23,7 +23,16 @@ func (f *File) Print(w io.Writer, format string) error {
 	if !slices.Contains(Formats(), format) {
 		return fmt.Errorf("unknown format %q: want one of %s", format, strings.Join(Formats(), ", "))
 	}
-	_, err := io.WriteString(w, formats[format](f))
+	text := formats[format](f)
+	if f.TrustStore != "" { // Its password does not belong in the file of another user.
+		comment := "#"
+		if format == "go" || format == "js" {
+			comment = "//"
+		}
+		text += fmt.Sprintf("%s Add the CA of the cluster. 'keytool -list -rfc -keystore %s' prints it.\n", comment,
+			escape(f.TrustStore))
+	}
+	_, err := io.WriteString(w, text)
 	return err
 }
 

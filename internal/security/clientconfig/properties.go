@@ -1,11 +1,18 @@
 package clientconfig
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf16"
+
+	"golang.org/x/text/encoding/charmap"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/base/textfile"
 )
 
 // properties are the lines of a file by name.
@@ -23,9 +30,25 @@ var literal = map[string]bool{
 	"ssl.key.location": true,
 }
 
+// parseFile reads the content of a file. A text that is not Unicode is Latin-1, as for Java.
+func parseFile(path string, data []byte) (properties, error) {
+	text, err := textfile.Decode(data)
+	if err != nil && bytes.IndexByte(data, 0) < 0 && !bytes.HasPrefix(data, []byte("\ufeff")) {
+		text, err = charmap.ISO8859_1.NewDecoder().Bytes(data)
+	}
+	if at, ok := errors.AsType[*textfile.LineError](err); ok {
+		return nil, hint.With(fmt.Errorf("%s:%d: %w", path, at.Line, at.Err), "save the file as UTF-8")
+	}
+	found, err := parse(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return found, nil
+}
+
 // parse reads properties. The last line with a name counts, as in Java.
 func parse(text string) (properties, error) {
-	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n")
+	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)+"\n", "\n")
 	found := properties{}
 	for i := 0; i < len(lines); i++ {
 		line, at := trimLeft(lines[i]), i+1

@@ -86,31 +86,33 @@ func (f *File) namesRegistry(u *url.URL) (bool, error) {
 
 // sameHost reports whether an address, with or without a port, has the host of u.
 func sameHost(addr string, u *url.URL) bool {
-	if _, rest, ok := strings.Cut(addr, "://"); ok { // some files name the protocol of each broker
-		addr = rest
-	}
+	addr = WithoutProtocols(addr)
 	loopback := func(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 	a, b := strings.ToLower((&url.URL{Host: addr}).Hostname()), strings.ToLower(u.Hostname())
 	return a == b || loopback(a) && loopback(b)
 }
 
 // registrySetting returns a setting that clients accept with and without the prefix, and its name.
-func (r *reader) registrySetting(name string) (value, fullName string) {
+func (r *reader) registrySetting(name string) (value, fullName string, err error) {
 	if _, ok := r.found[registryPrefix+name]; ok {
 		name = registryPrefix + name
 	}
-	if value, err := config.Plain(r.found[name].value); err == nil {
-		return value, name
+	value, err = r.provided(name)
+	if plain, err := config.Plain(value); err == nil { // a password may begin or end with a quote
+		value = plain
 	}
-	return r.found[name].value, name // a password may begin or end with a quote
+	return value, name, err
 }
 
 // registryLogin returns the login that the file names for a registry, or nil.
 func (r *reader) registryLogin() (func(*http.Request) error, error) {
-	basic, basicName := r.registrySetting(basicSource)
-	bearer, bearerName := r.registrySetting(bearerSource)
-	login, loginName := r.registrySetting(basicLogin)
-	token, _ := r.registrySetting(bearerToken)
+	basic, basicName, err1 := r.registrySetting(basicSource)
+	bearer, bearerName, err2 := r.registrySetting(bearerSource)
+	login, loginName, err3 := r.registrySetting(basicLogin)
+	token, _, err4 := r.registrySetting(bearerToken)
+	if err := cmp.Or(err1, err2, err3, err4); err != nil {
+		return nil, err
+	}
 	basic, bearer = strings.ToUpper(basic), strings.ToUpper(bearer)
 	switch {
 	case !slices.Contains([]string{"", "URL", "USER_INFO", "SASL_INHERIT"}, basic):
@@ -153,13 +155,13 @@ func (r *reader) foreignTLS() (*tls.Config, error) {
 		pool = x509.NewCertPool()
 	}
 	c.RootCAs = pool
-	_, err = (&reader{f: &File{Path: r.f.Path}, found: r.found}).addCA(pool)
+	_, err = (&reader{f: &File{Path: r.f.Path, found: r.found}, found: r.found}).addCA(pool)
 	return c, err
 }
 
 // registryTLS returns base with the changes that the settings schema.registry.ssl.* make. base may be nil.
 func (r *reader) registryTLS(base *tls.Config) (*tls.Config, error) {
-	own := &reader{f: &File{Path: r.f.Path}, found: properties{}, prefix: registryPrefix}
+	own := &reader{f: &File{Path: r.f.Path, found: r.found}, found: properties{}, prefix: registryPrefix}
 	for name, p := range r.found {
 		if short, ok := strings.CutPrefix(name, registryPrefix); ok {
 			own.found[short] = p

@@ -1,6 +1,7 @@
 package clientconfig
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -13,6 +14,9 @@ import (
 // readTLS reads the certificates. Without a CA, those of the system count, as for other clients.
 func (r *reader) readTLS() error {
 	r.f.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
+	if err := r.checkStoreTypes(); err != nil {
+		return err
+	}
 	if err := r.readCA(); err != nil {
 		return err
 	}
@@ -64,14 +68,22 @@ func (r *reader) addCA(pool *x509.CertPool) (bool, error) {
 	if err != nil || data == nil {
 		return false, err
 	}
-	if !pool.AppendCertsFromPEM(data) {
-		cert, err := x509.ParseCertificate(data) // some tools save one certificate in this form
-		if err != nil {
-			return false, r.errorf(from, r.conversion(from, data), "it has no certificate in the PEM format")
-		}
+	if pool.AppendCertsFromPEM(withLineBreaks(data)) {
+		return true, nil
+	}
+	if !certs.IsKeystore(data) {
+		return false, r.errorf(from, storeAdvice, "it has no certificate in a known format")
+	}
+	all, err := x509.ParseCertificates(data) // some tools save a certificate in this form
+	if err != nil {
+		all, err = r.trustStore(data, from)
+		r.f.TrustStore = r.f.CA
+		r.f.CA = ""
+	}
+	for _, cert := range all {
 		pool.AddCert(cert)
 	}
-	return true, nil
+	return err == nil, err
 }
 
 // readCertificate reads the client's own certificate and its key.
@@ -81,6 +93,10 @@ func (r *reader) readCertificate() error {
 	if err != nil || chain == nil {
 		return err
 	}
+	if from == "ssl.keystore.location" && certs.IsKeystore(chain) && !bytes.Contains(chain, []byte("-----BEGIN")) {
+		r.f.TLS.Certificates, err = r.keyStore(chain, from)
+		return err
+	}
 	key, keyFrom, err := r.pem([]string{"ssl.keystore.key", "ssl.key.pem"}, []string{"ssl.key.location"})
 	if err != nil {
 		return err
@@ -88,13 +104,15 @@ func (r *reader) readCertificate() error {
 	if key == nil {
 		key, keyFrom = chain, from // Java has both in one file
 	}
-	pair, err := certs.ParsePair(chain, key)
+	chain = withLineBreaks(chain)
+	pair, err := certs.ParsePair(chain, withLineBreaks(key))
 	switch {
 	case errors.Is(err, certs.ErrEncrypted):
-		return r.errorf(keyFrom, "decrypt it into a file that only you can read: openssl pkey -in KEY -out NEW",
-			"chronik does not read encrypted keys")
+		if pair, err = r.encryptedPair(chain, key, keyFrom); err != nil {
+			return err
+		}
 	case err != nil:
-		return r.errorf(from, r.conversion(from, chain), "%w", err)
+		return r.errorf(from, "", "%w", err)
 	}
 	r.f.TLS.Certificates = []tls.Certificate{*pair}
 	return nil
@@ -122,17 +140,4 @@ func (r *reader) pem(inline, files []string) (data []byte, name string, err erro
 		r.f.CA = path
 	}
 	return data, name, nil
-}
-
-// conversion returns advice for a file in one of Java's own formats.
-func (r *reader) conversion(name string, data []byte) string {
-	if !certs.IsKeystore(data) {
-		return ""
-	}
-	if strings.HasPrefix(name, "ssl.truststore") {
-		return "convert the file: keytool -exportcert -rfc -keystore STORE -alias NAME >ca.crt; then set " +
-			r.prefix + name + "=ca.crt and " + r.prefix + "ssl.truststore.type=PEM"
-	}
-	return "convert the file: openssl pkcs12 -in STORE -nodes -out client.pem; then set " + r.prefix + name +
-		"=client.pem and " + r.prefix + "ssl.keystore.type=PEM"
 }

@@ -3,7 +3,7 @@ import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hook
 import { filterBy, search } from "../address";
 import type { ApiError } from "../api";
 import { type View, views } from "../bytes";
-import { position, shownPosition, visible } from "../format";
+import { position, readTime, shownPosition, visible } from "../format";
 import { Icon, type IconName } from "../icon";
 import { Choice, Field, PositionHelp } from "../parts";
 import type { WhereError } from "../types";
@@ -25,8 +25,16 @@ function exampleOf(fields: Known[]): string {
 
 const timeWithoutZone = /"(?:[^"\\]|\\.)*"|'[^']*'|((?:^|[\s(])time\s*[<>=!]+\s*)(["']?)(\d{4}-\d\d-\d\d(?:[ T]\d\d:\d\d(?::\d\d(?:\.\d+)?)?)?)\2(?=[\s)]|$)/g;
 
+/** Adds the user's zone to a time. A day stays a day, because it stands for all of its hours. */
+function withZone(text: string): string {
+  const behind = readTime(text)?.getTimezoneOffset();
+  if (behind === undefined) return text;
+  const zone = new Date(Math.abs(behind) * 60_000).toISOString().slice(11, 16);
+  return text.replace(" ", "T") + (behind > 0 ? "-" : "+") + zone;
+}
+
 /** The list shows times in the user's zone, and the node takes a time without a zone for UTC. Text in quotes stays as it is. */
-const withZones = (where: string) => where.replace(timeWithoutZone, (all, before?: string, _?: string, time?: string) => (time ? before + position(time) : all));
+const withZones = (where: string) => where.replace(timeWithoutZone, (all, before?: string, _?: string, time?: string) => (time ? before + withZone(time) : all));
 
 interface SearchProps {
   text: string;

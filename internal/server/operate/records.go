@@ -133,6 +133,8 @@ type Record struct {
 	Whole *kgo.Record `json:"-"`
 
 	txn *Txn // nil if the record has no transaction
+	// rank is the time by which a search that reads backwards orders the record (records_late.go).
+	rank int64
 }
 
 // Header is a header of a record.
@@ -185,6 +187,8 @@ type search struct {
 	until time.Time
 	// late is set when that time is over.
 	late bool
+	// hiding is a partition whose newer records lie before too many late ones. It is usually nil.
+	hiding *part
 	// onFound gets each wanted record before it is cut. It may be nil.
 	onFound func(record.Record)
 	out     Records
@@ -284,6 +288,12 @@ func (s *search) finish(out *Records) {
 		out.Warnings = append(out.Warnings,
 			"No records have arrived in time. Old records may still be on their way from the object store.")
 	}
+	if s.hiding != nil && !s.Live {
+		out.Partial = true
+		out.Warnings = append(out.Warnings, fmt.Sprintf("Partition %d has newer records than these. They come later, "+
+			"because many records with older times were written after them. A condition for time finds them.",
+			s.hiding.id))
+	}
 	for _, p := range s.parts {
 		next, left := p.rest()
 		out.Next[p.id] = next
@@ -303,7 +313,7 @@ func allRefused(parts []*part) error {
 			return nil
 		}
 	}
-	return parts[0].err
+	return api.Errorf(parts[0].err, "to see the records, the user needs the operation Read on the topic")
 }
 
 var errNoLeader = errors.New("the partition has no leader that answers")

@@ -45,6 +45,8 @@ type subject struct {
 	example string
 	// exists finds the field, whatever its value is.
 	exists field
+	// kindCheck is nil unless a condition compares the field with a value.
+	kindCheck *kindCheck
 }
 
 func (s *subject) isField() bool { return s.kind <= ofValue && s.path != "" }
@@ -127,19 +129,28 @@ type operand struct {
 	number           decimal
 	time             time.Time
 	isNumber, isTime bool
+	// span is the length of the day, the minute or the second that begins at time; 0 for an exact time.
+	span time.Duration
+	// lacksZone is set for a time of day without a zone.
+	lacksZone bool
+	// word is null, true or false, if the text is one of them in any case and without quotes.
+	word string
 }
 
 // equality returns the condition that a field equals the operand. One in quotes is only a text.
 func (o *operand) equality(path string) field {
 	f := newField(reading{path, o.text})
 	meansNull := string(o.text) == "null"
-	byMeaning := !o.quoted && (o.isTime || o.isNumber && json.Valid(o.text))
-	if byMeaning {
+	byMeaning := o.equalsByTime() || !o.quoted && o.isNumber && json.Valid(o.text)
+	if byMeaning || o.word != "" && o.word != string(o.text) {
 		f.needle = nil
 	}
 	f.accepts = func(text []byte, isString bool) bool {
 		if bytes.Equal(text, o.text) {
 			return !meansNull || isString == o.quoted
+		}
+		if o.word != "" {
+			return !isString && string(text) == o.word
 		}
 		if !byMeaning || o.isNumber && hasLeadingZero(text) {
 			return false
@@ -164,7 +175,7 @@ func (o *operand) compare(text []byte, isString bool) (order int, ok bool) {
 		return n.compare(&o.number), ok
 	case o.isTime:
 		t, ok := timeIn(text)
-		return t.Compare(o.time), ok
+		return o.compareTime(t), ok
 	}
 	return bytes.Compare(text, o.text), isString
 }

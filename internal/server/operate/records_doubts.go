@@ -127,7 +127,15 @@ func (f *Filter) lookForNames(c *candidate) {
 }
 
 // Warnings returns sentences about conditions that may not mean what their author has meant.
-func (f *Filter) Warnings() []string { return f.warnings }
+func (f *Filter) Warnings() []string {
+	all := slices.Clone(f.warnings)
+	for _, k := range f.kinds {
+		if k.warning != "" {
+			all = append(all, k.warning)
+		}
+	}
+	return all
+}
 
 // ownNames has advice for the names that parts of a record have in the output of 'chronik consume --json'.
 var ownNames = map[string]string{

@@ -114,7 +114,7 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Given, part int, b *[]byte)
 	keepsID := choice.ID != 0 && c.Encoding[part].ID == 0
 	encoded, warnings, err := c.encoder.Encode(ctx, choice, edit)
 	if misfit, is := errors.AsType[schemaclient.MisfitError](err); is {
-		return c.explainMisfit(misfit, part, keepsID && (hasID || g.stored))
+		return c.explainMisfit(misfit, part, keepsID && (hasID || g.stored), firstByte(edit.JSON) == '[')
 	}
 	if err != nil && !g.isObject && EncodingHint(edit.JSON) != "" {
 		return hint.With(err, EncodingHint(edit.JSON))
@@ -127,13 +127,15 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Given, part int, b *[]byte)
 }
 
 // explainMisfit names the way to another schema or message, if the user has not chosen the one that does not fit.
-func (c *SchemaCheck) explainMisfit(err schemaclient.MisfitError, part int, keepsSchema bool) error {
+func (c *SchemaCheck) explainMisfit(err schemaclient.MisfitError, part int, keepsSchema, isArray bool) error {
 	subject := c.topic + "-" + partNames[part]
 	newest := c.option(part, "version", "latest")
 	if c.InBody {
 		newest = c.option(part, "subject", subject)
 	}
 	switch {
+	case !c.InBody && isArray && strings.HasSuffix(err.Error(), "found an array"):
+		return hint.With(err, "an array counts as one record; jq -c '.[]' prints its elements")
 	case err.DefaultMessage != "":
 		return fmt.Errorf("%w. It is read as the first message, %s, and %s chooses another one", err,
 			err.DefaultMessage, c.option(part, "message", "NAME"))

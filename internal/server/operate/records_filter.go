@@ -55,6 +55,7 @@ type Filter struct {
 	unseen, reserved []*subject
 	checked          int64
 	warnings         []string
+	kinds            []*kindCheck
 	doubts           [obstacles]Doubt
 	// doubted has the lowest and the highest offset in each partition that doubts has counted.
 	doubted map[int32][2]int64

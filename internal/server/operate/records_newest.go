@@ -73,12 +73,14 @@ func (s *search) beginAtEnds(ctx context.Context) error {
 			"the search begins at the ends. A time looks like 2026-12-24T18:00:00Z.", before.Offset))
 	case swapped && !fills:
 		s.out.Warnings = append(s.out.Warnings, `The range is empty, because "from" is later than "before".`)
+	case !before.Time.IsZero():
+		s.warnOfLate(ctx)
 	}
 	return nil
 }
 
 // newest returns the last wanted records of the partitions, the newest first. Within a partition the offsets give the
-// order, and between partitions the times. It leaves out the offsets before next of each partition.
+// order, and between partitions the ranks. It leaves out the offsets before next of each partition.
 func (s *search) newest(ctx context.Context) []Record {
 	for _, p := range s.parts {
 		most := min(s.Limit, max(2, 2*s.Limit/len(s.parts)))
@@ -86,16 +88,33 @@ func (s *search) newest(ctx context.Context) []Record {
 			first: p.next, last: p.end, step: int64(most) + 1, dense: math.MaxInt64, most: most, reached: notReached,
 		}
 	}
+	records := s.merge(ctx)
+	if len(s.parts) == 1 || len(records) == 0 || s.out.Partial {
+		return records
+	}
+	return s.withHidden(ctx, records)
+}
+
+// readOlder reads the next window of each of the partitions.
+func (s *search) readOlder(ctx context.Context, parts []*part) {
+	for _, p := range parts {
+		p.next = max(p.tail.first, p.end-p.tail.step)
+	}
+	s.readInTime(ctx, parts, 0)
+	for _, p := range parts {
+		p.rerank()
+	}
+}
+
+// merge takes a page from the records of the partitions, and reads as many as it needs.
+func (s *search) merge(ctx context.Context) []Record {
 	records := []Record{}
 	for len(records) < s.Limit {
 		latest := s.latestFound()
 		lacking := s.mayBeNewer(latest)
 		switch {
 		case len(lacking) > 0 && s.mayRead(ctx):
-			for _, p := range lacking {
-				p.next = max(p.tail.first, p.end-p.tail.step)
-			}
-			s.readInTime(ctx, lacking, 0)
+			s.readOlder(ctx, lacking)
 			continue
 		case len(lacking) == 0 || s.out.Partial:
 		case !s.Newest: // there is no next page
@@ -133,7 +152,7 @@ func (s *search) latest(ctx context.Context) (records []Record, older int64) {
 // latestFound returns the partition with the latest of the records that were found; nil if there is none.
 func (s *search) latestFound() (latest *part) {
 	for _, p := range s.parts {
-		if len(p.found) > 0 && (latest == nil || p.found[0].TimestampMS >= latest.found[0].TimestampMS) {
+		if len(p.found) > 0 && (latest == nil || p.found[0].rank >= latest.found[0].rank) {
 			latest = p
 		}
 	}
@@ -145,7 +164,7 @@ func (s *search) latestFound() (latest *part) {
 func (s *search) mayBeNewer(latest *part) []*part {
 	lacking := s.empty()
 	if latest != nil {
-		at := latest.found[0].TimestampMS
+		at := latest.found[0].rank
 		lacking = slices.DeleteFunc(lacking, func(p *part) bool {
 			return cmp.Or(cmp.Compare(p.tail.reached, at), cmp.Compare(p.id, latest.id)) < 0
 		})

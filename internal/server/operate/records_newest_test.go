@@ -1,10 +1,14 @@
 package operate
 
 import (
+	"errors"
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/storage/record"
@@ -77,5 +81,12 @@ func TestTail(t *testing.T) {
 		if !slices.Equal(got, want) || reads > 2*l.bytes/fetchPartMost+60*gaps {
 			t.Fatalf("%d of %d records after %d reads of %d bytes", len(got), len(want), reads, l.bytes)
 		}
+	}
+}
+
+func TestRefusedSearchNamesTheRight(t *testing.T) {
+	err := allRefused([]*part{{err: kerr.TopicAuthorizationFailed}})
+	if !errors.Is(err, kerr.TopicAuthorizationFailed) || !strings.Contains(err.Error(), "operation Read") {
+		t.Error(err)
 	}
 }

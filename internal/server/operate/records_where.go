@@ -20,7 +20,6 @@ import (
 	"unicode/utf8"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/config"
 )
 
 // maxWhereDepth limits the brackets and the uses of "not" around a condition.
@@ -255,6 +254,7 @@ func (p *parser) condition() term {
 	p.subjects = append(p.subjects, s)
 	n := p.noted(from, nil)
 	n.about, n.test = s, func(c *candidate) bool {
+		s.kindCheck.probe(c)
 		found := test(c)
 		if !found && !n.met {
 			s.noteExample(c)
@@ -301,12 +301,16 @@ func (p *parser) comparison(s *subject, operator string) func(*candidate) bool {
 	from := p.at
 	o, raw := p.operand(operator)
 	want := field{path: s.path, objects: true}
+	if s.kind == ofTime {
+		p.filter.forRecordTime(o)
+	} else if orders[operator] != nil {
+		p.filter.checkKind(s, operator, o)
+	}
 	switch {
+	case s.kind == ofTime && o.isTime:
+		wanted := orders[operator]
+		return func(c *candidate) bool { return slices.Contains(wanted, o.compareTime(time.UnixMilli(c.Timestamp))) }
 	case s.kind >= ofPartition:
-		if s.kind == ofTime && o.isTime {
-			ms := fmt.Sprintf("%d.%06d", o.time.UnixMilli(), o.time.Nanosecond()%1e6)
-			o.number, o.isNumber = parseDecimal([]byte(ms))
-		}
 		if !o.isNumber && s.kind == ofTime {
 			p.fail(from, p.at, "time > 2026-12-24T18:00:00Z or time > now-30m", "this is no time")
 		} else if !o.isNumber {
@@ -360,13 +364,9 @@ func (p *parser) operand(operator string) (o *operand, raw string) {
 		}
 		raw = text
 	}
-	o = &operand{text: append([]byte{}, text...), quoted: isQuoted}
-	o.number, o.isNumber = parseDecimal(o.text)
-	if beginsWithDate(o.text) {
-		o.time, o.isTime = ParseTime(text, time.UTC)
-	} else if age, ok := strings.CutPrefix(text, "now-"); !isQuoted && (ok || text == "now") {
-		d, err := config.ParseDuration(age)
-		o.time, o.isTime = p.now.Add(-d), err == nil || !ok
+	o = newOperand(text, isQuoted, p.now)
+	if o.span == time.Minute && !isEquality(operator) {
+		o.span = 0 // For people, 18:00:30 is after 18:00.
 	}
 	return o, raw
 }

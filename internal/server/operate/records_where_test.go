@@ -42,7 +42,7 @@ func TestWhere(t *testing.T) {
 			`customer = '{"first name": "Ada", "name": "Ada Müller"}'`, "items.sku != z", `notes = "a=b (c)"`,
 			"customer.name contains Müller", "customer contains Müller", `customer.name matches "(?i)^ada\b"`,
 			"id matches 993$", "at = 2020-12-24T18:00:00.25Z", `at > "2020-12-24 18:00"`, "at < 2020-12-25",
-			"seconds = 2020-12-24T18:00:00Z", "millis > 2020-12-24 and millis < 2020-12-25", "at < now-30m",
+			"seconds = 2020-12-24T18:00:00Z", "millis > 2020-12-23 and millis < 2020-12-25", "at < now-30m",
 			"key = c-7", "key contains -", "key exists", "key != null", "value contains PAID", "value.key = inner",
 			`"key" = inner`, ".key = inner", `["key"] = inner`, "value.not = 1", "offset.x = 1",
 			"header.trace = abc", `header["a b.c"] = quoted`, "header.empty exists", "header.empty = null",

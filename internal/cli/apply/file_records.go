@@ -28,9 +28,17 @@ type sample struct {
 
 // records reads a list of records, or the file that n names.
 func (r *fileReader) records(n *yaml.Node) (all []sample) {
+	if n.Kind == yaml.MappingNode && len(n.Content) == 2 && n.Content[0].Value == "values" {
+		for _, p := range r.pairs(n, "records") {
+			if name := r.text(p.value, "values"); name != "" && r.samples {
+				return r.recordFile(n.Line, name, true)
+			}
+		}
+		return nil
+	}
 	if n.Kind == yaml.ScalarNode {
 		if name := r.text(n, "records"); name != "" && r.samples {
-			return r.recordFile(n.Line, name)
+			return r.recordFile(n.Line, name, false)
 		}
 		return nil
 	}
@@ -82,8 +90,8 @@ func (r *fileReader) headers(n *yaml.Node) json.RawMessage {
 	return fmt.Appendf(nil, "[%s]", bytes.Join(all, []byte(",")))
 }
 
-// recordFile reads a file of JSON objects, up to its first mistake.
-func (r *fileReader) recordFile(line int, name string) (all []sample) {
+// recordFile reads a file of JSON with records or only with their values, up to its first mistake.
+func (r *fileReader) recordFile(line int, name string, onlyValues bool) (all []sample) {
 	data, err := r.open(name)
 	if !r.check(line, err) {
 		return nil
@@ -97,14 +105,18 @@ func (r *fileReader) recordFile(line int, name string) (all []sample) {
 		begin := len(data) - len(bytes.TrimLeft(data[decoder.InputOffset():], " \t\r\n"))
 		at, counted = at+bytes.Count(data[counted:begin], []byte("\n")), begin
 		s := sample{line: line, origin: fmt.Sprintf("%s:%d: ", name, at)}
-		var object map[string]json.RawMessage
-		switch err = decoder.Decode(&object); {
+		var text json.RawMessage
+		switch err = decoder.Decode(&text); {
 		case errors.Is(err, io.EOF):
 			return all
 		case err != nil:
-			err = hint.With(err, `want one object for each record, such as {"key":"42","value":"paid"}`)
+			err = hint.With(err, "want one line of JSON for each record")
+		case onlyValues:
+			var value bytes.Buffer
+			err = json.Compact(&value, text)
+			s.Record = &kgo.Record{Value: value.Bytes(), Partition: -1}
 		default:
-			s.Record, err = recordOf(object)
+			s.Record, err = recordIn(text, name)
 		}
 		if err != nil {
 			r.check(line, fmt.Errorf("%s%w", s.origin, err))
@@ -112,6 +124,22 @@ func (r *fileReader) recordFile(line int, name string) (all []sample) {
 		}
 		all = append(all, s)
 	}
+}
+
+// recordIn reads a record of the file with this name.
+func recordIn(text []byte, name string) (*kgo.Record, error) {
+	var object map[string]json.RawMessage
+	var record *kgo.Record
+	err := json.Unmarshal(text, &object)
+	if err != nil {
+		err = operate.PlainJSONError(err)
+	} else {
+		record, err = recordOf(object)
+	}
+	if err != nil && object["offset"] == nil {
+		err = hint.With(err, fmt.Sprintf("if the file has only the values, write 'records: {values: %s}'", name))
+	}
+	return record, err
 }
 
 // recordOf reads a record in the form of 'chronik consume --json'. Its key and value may also be other JSON than text.

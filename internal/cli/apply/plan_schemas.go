@@ -21,7 +21,7 @@ type subjectPlan struct {
 	dry      *schemaclient.Client // nil if the registry has no dry runs
 	steps    []step
 	mistakes mistakes
-	note     string
+	notes    []string
 }
 
 func (p *plan) planSchemas(ctx context.Context) error {
@@ -51,8 +51,8 @@ func (p *plan) planSchemas(ctx context.Context) error {
 		})
 		for _, s := range plans {
 			p.steps, p.mistakes.list = append(p.steps, s.steps...), append(p.mistakes.list, s.mistakes.list...)
-			if s.note != "" {
-				p.note("%s", s.note)
+			for _, text := range s.notes {
+				p.note("%s", text)
 			}
 		}
 	}
@@ -100,6 +100,9 @@ func (s *subjectPlan) plan(ctx context.Context) error {
 				return err
 			}
 		}
+		for _, text := range schemaclient.Warnings(ctx, s.finder, &v.Schema) {
+			s.notes = append(s.notes, fmt.Sprintf("subject %s: %s", s.name, text))
+		}
 		s.register(c, v)
 	}
 	s.setLevel(level, wanted, "")
@@ -124,8 +127,8 @@ func (s *subjectPlan) missingVersions(ctx context.Context, numbers []int32) (mis
 		}
 	}
 	if len(missing) == 0 && newest > 0 && newest < numbers[len(numbers)-1] {
-		s.note = fmt.Sprintf("subject %s has the file's schema as version %d, and version %d stays the latest one",
-			s.name, newest, numbers[len(numbers)-1])
+		s.notes = append(s.notes, fmt.Sprintf("subject %s has the file's schema as version %d, and version %d stays "+
+			"the latest one", s.name, newest, numbers[len(numbers)-1]))
 	}
 	for _, v := range s.versions[:len(s.versions)-len(missing)] {
 		v.number = cmp.Or(v.number, leftOut)

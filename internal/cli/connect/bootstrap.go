@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
+	"chronik/internal/security/clientconfig"
 	"chronik/internal/server/operate"
 )
 
@@ -59,7 +60,7 @@ func (b *Bootstrap) Seeds() ([]string, error) {
 	if err != nil {
 		return nil, ui.Usagef("--bootstrap or CHRONIK_BOOTSTRAP: %w", err)
 	}
-	for _, s := range config.List(addrs) {
+	for _, s := range config.List(clientconfig.WithoutProtocols(addrs)) {
 		if s != "" {
 			seeds = append(seeds, s)
 		}

@@ -143,11 +143,11 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
 		return "the node does not accept this mechanism", "the node's setting kafka.mechanisms names those that it " +
 			"accepts; sasl.mechanism is in " + path
-	case errors.As(err, &authority) && f != nil && f.CA == "":
+	case errors.As(err, &authority) && f != nil && cmp.Or(f.CA, f.TrustStore) == "":
 		return "the client does not know the CA of the node's certificate", "add ssl.truststore.location=ca.crt " +
 			"(Java) or ssl.ca.location=ca.crt (librdkafka) to " + path
 	case errors.As(err, &authority):
-		return "the client does not know the CA of the node's certificate", "does " + f.CA +
+		return "the client does not know the CA of the node's certificate", "does " + cmp.Or(f.CA, f.TrustStore) +
 			" have the CA of this cluster? If it does, the file of tls.cert on the node lacks an intermediate CA"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Sprintf("the certificate %s has expired, or is not valid yet", invalid.Cert.Subject),

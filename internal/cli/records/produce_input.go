@@ -161,7 +161,8 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 	if p.cl == nil {
 		return nil
 	}
-	if p.retention > 0 && !rec.Timestamp.IsZero() && time.Since(rec.Timestamp) > p.retention {
+	meant := !rec.Timestamp.IsZero() && !operate.LooksLikeSeconds(rec.Timestamp.UnixMilli())
+	if p.retention > 0 && meant && time.Since(rec.Timestamp) > p.retention {
 		p.old++
 	}
 	began := time.Now()
@@ -270,6 +271,9 @@ func (p *producing) checked(ctx context.Context, n int64, line []byte) (*kgo.Rec
 	if p.appendTime && !given.Timestamp.IsZero() {
 		given.Warnings = append(given.Warnings,
 			"the time has no effect, because the topic has message.timestamp.type=LogAppendTime")
+	} else if operate.LooksLikeSeconds(given.Timestamp.UnixMilli()) {
+		given.Warnings = append(given.Warnings, "the time is in the year 1970, so the topic may delete the record "+
+			"soon: a number counts milliseconds, not seconds")
 	}
 	for _, text := range given.Warnings {
 		if !p.warnings.seen[text] {

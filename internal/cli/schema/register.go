@@ -37,6 +37,7 @@ func (fc *fileCommand) complete(c *cobra.Command, f *RegistryFlags,
 			if err := pinReferences(ctx, cl, &s); err != nil {
 				return err
 			}
+			ui.Warn(c.ErrOrStderr(), schemaclient.Warnings(ctx, cl, &s)...)
 			return do(c, cl, s)
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -82,8 +83,7 @@ func (f *RegistryFlags) Open(c *cobra.Command) (*schemaclient.Client, error) {
 		return nil, hint.With(ui.Usagef("the registry of the cluster at %s is not known", strings.Join(brokers, ",")),
 			"name it with --registry URL, with schema.registry.url in the client file, or with CHRONIK_REGISTRY")
 	}
-	scheme := ui.Either(file != nil && file.TLS != nil, "https://", "http://")
-	return openRegistry("the default", scheme+defaultRegistry, file, brokers)
+	return openRegistry("the default", defaultRegistry, file, brokers)
 }
 
 // OpenAt returns a client of the registry at URLs, which belongs to the cluster with these brokers.
@@ -97,7 +97,7 @@ func openRegistry(origin, urls string, file *clientconfig.File, brokers []string
 	if plain, err := config.Plain(urls); err == nil {
 		urls = plain
 	}
-	servers, err := schemaclient.ParseURLs(urls)
+	servers, err := schemaclient.ParseURLs(withSchemes(urls, file))
 	if err != nil {
 		return nil, ui.Usagef("%s: %w", origin, err)
 	}
@@ -113,6 +113,19 @@ func openRegistry(origin, urls string, file *clientconfig.File, brokers []string
 		}
 	}
 	return schemaclient.New(servers), nil
+}
+
+var hostAndPort = regexp.MustCompile(`^[^/@]+:\d+$`)
+
+// withSchemes makes a URL of each HOST:PORT in a list. It has TLS if the client file has.
+func withSchemes(urls string, file *clientconfig.File) string {
+	all := strings.Split(urls, ",")
+	for i, one := range all {
+		if addr := strings.TrimSpace(one); hostAndPort.MatchString(addr) {
+			all[i] = ui.Either(file != nil && file.TLS != nil, "https://", "http://") + addr
+		}
+	}
+	return strings.Join(all, ",")
 }
 
 // with runs do with a client of the registry, and adds advice to its error. access is the flags of 'chronik acl

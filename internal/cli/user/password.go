@@ -157,6 +157,7 @@ func (o *loginOutput) login(
 	f.Bootstrap = strings.Join(addrs, ",")
 	if own := connect.ClientFileOf(ctx); own != nil {
 		f.TLS, f.CA = own.TLS, own.CA
+		f.TrustStore = own.TrustStore
 	} else if b.Local != "" && len(md.Brokers) > 0 {
 		err = describeListener(ctx, cl, md.Brokers[0].NodeID, f) // the nodes of a cluster have the same settings
 	}

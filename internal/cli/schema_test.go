@@ -110,6 +110,7 @@ func TestSchemaCommands(t *testing.T) {
 		{"level o-value --set none", 0, "the level of o-value is NONE\n", `{"compatibility":"NONE"}`},
 		{"level --set none", 1, "acl add --user ANONYMOUS --cluster --operation AlterConfigs", ""},
 		{"delete o-value --version latest --permanent", 0, "version 4 for good", "/versions/4?permanent=true"},
+		{"delete o-value --version latest --dry-run", 0, "would delete o-value version 4", ""},
 		{"delete new", 1, "new has no versions", ""},
 		{"verify", 1, "1 subject with 3 versions: 1 finding\n  - id 7 has two schemas\n", ""},
 		{"takeover", 1, "nothing was changed because of 1 finding", ""},

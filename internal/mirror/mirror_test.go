@@ -500,6 +500,9 @@ func TestDeletedTopicLeavesTheStore(t *testing.T) {
 		await("the topic is gone", func() bool { return count("/deleted/") == 2 && count("/topics/") == 1 })
 		var topics map[string]any
 		must(t, site.Post(1, "/v1/snapshots/forget?dry_run=true&topic=kept", &topics))
+		if topics["stored_bytes"] == nil {
+			t.Errorf("the dry run lacks the size: %v", topics)
+		}
 		if err := site.Post(1, "/v1/snapshots/forget?dry_run=true&topic=gone", nil); err == nil {
 			t.Error("the store still has a snapshot of the deleted topic")
 		}

@@ -7,12 +7,14 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"go.yaml.in/yaml/v3"
+
+	"chronik/internal/base/testkit"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/clientconfig"
 )
@@ -133,23 +135,17 @@ func (m manager) changesNothing(password string) {
 	}
 }
 
-// postRoutes returns the POST routes in the sources of package admin, except those of the login.
-func postRoutes(tb testing.TB) []string {
+// postRoutes returns the POST routes of the reference, which is made from the code, except those of the login.
+func postRoutes(tb testing.TB) (routes []string) {
 	tb.Helper()
-	files, _ := filepath.Glob("../../internal/server/admin/*.go") // the pattern is valid
-	var routes []string
-	for _, file := range files {
-		source, err := os.ReadFile(file)
-		if err != nil {
-			tb.Fatal(err)
-		}
-		if strings.HasSuffix(file, "_test.go") || filepath.Base(file) == "login.go" {
-			continue
-		}
-		for _, found := range regexp.MustCompile(`"POST (/[^"]+)"`).FindAllSubmatch(source, -1) {
-			routes = append(routes, string(found[1]))
+	var reference struct{ Paths map[string]map[string]any }
+	testkit.NoErr(tb, yaml.Unmarshal(testkit.Must(os.ReadFile("../../docs/reference/openapi.yaml")), &reference))
+	for path, methods := range reference.Paths {
+		if methods["post"] != nil && path != "/v1/login" && path != "/v1/logout" {
+			routes = append(routes, strings.TrimSuffix(path, "{path}"))
 		}
 	}
+	slices.Sort(routes)
 	return routes
 }
 

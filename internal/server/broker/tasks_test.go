@@ -164,6 +164,7 @@ func (c tasks) remove() {
 	if p := c.place("stuck"); p.Waiting.Offset != 6 {
 		c.t.Errorf("after the removal of the records: %+v", p.Waiting)
 	}
+	c.posts("/v1/topics/t/settings?config=retention.bytes=1&dry_run=true", http.StatusOK, "about 1 of 1 records")
 	c.posts("/v1/topics/t/settings?config=retention.ms=1d", http.StatusOK, `"after":"86400000"`)
 	if _, text := c.ask(1, "GET", "/v1/topic-settings", new(any)); !strings.Contains(text, `["compact","delete"]`) {
 		c.t.Errorf("the settings lack the choices of cleanup.policy: %s", text)

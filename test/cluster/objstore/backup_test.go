@@ -402,6 +402,9 @@ func TestForget(t *testing.T) {
 	if len(objectsWith(t, dir, "secret ")) == 0 {
 		t.Fatal("the past is gone without the command")
 	}
+	if out, err := c.CLI("snapshot", "forget", "orders", "--dry-run"); err != nil || !strings.Contains(out, "up to") {
+		t.Errorf("the dry run: %q, %v", out, err)
+	}
 	cli("snapshot", "forget", "orders")
 	if left := objectsWith(t, dir, "secret "); len(left) > 0 {
 		t.Errorf("removed records are left in %v", left)

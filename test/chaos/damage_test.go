@@ -45,14 +45,14 @@ func damagedCluster(t *testing.T) (c *harness.Cluster, leader int) {
 	if r.CheckpointIndex < 200 {
 		t.Fatalf("snapshot index %d", r.CheckpointIndex)
 	}
-	flipEarly(t, c.Node(leader).Dir)
+	flipAt(t, c.Node(leader).Dir, 20_000)
 	return c, leader
 }
 
 func orderValue(i int) []byte { return fmt.Appendf(nil, "%d:%s", i, strings.Repeat("x", 500)) }
 
-// flipEarly flips a bit of a record's value in the only segment of orders-0.
-func flipEarly(t *testing.T, dir string) {
+// flipAt changes a byte in the only segment of orders-0.
+func flipAt(t *testing.T, dir string, at int64) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "replicas", "*-0.*", "g*", "*.seg"))
 	if err != nil || len(files) != 1 {
@@ -63,7 +63,7 @@ func flipEarly(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	defer func() { _ = f.Close() }()
-	if _, err := f.WriteAt([]byte("y"), 20_000); err != nil {
+	if _, err := f.WriteAt([]byte("y"), at); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -73,7 +73,7 @@ func readsAll(c *harness.Cluster) error {
 	return c.CheckRecords("orders", 0, damagedRecords, func(n int) string { return string(orderValue(n)) })
 }
 
-// repaired waits until the damaged replica is replaced and no other replica is damaged.
+// repaired waits until the damaged replica is repaired and no other replica is damaged.
 func repaired(t *testing.T, c *harness.Cluster, leader int) {
 	t.Helper()
 	c.Eventually(30*time.Second, "all replicas are whole and equal", func() error {
@@ -87,7 +87,7 @@ func repaired(t *testing.T, c *harness.Cluster, leader int) {
 	}
 }
 
-// TestDamageFoundByAReader checks that a consumer still gets every record, and that the replica is replaced.
+// TestDamageFoundByAReader checks that a consumer still gets every record, and that the replica is repaired.
 func TestDamageFoundByAReader(t *testing.T) {
 	c, leader := damagedCluster(t)
 	began := time.Now()
@@ -98,8 +98,20 @@ func TestDamageFoundByAReader(t *testing.T) {
 	repaired(t, c, leader)
 }
 
+// TestAllReplicasDamaged checks the repair on real files: each replica has another wrong batch.
+func TestAllReplicasDamaged(t *testing.T) {
+	t.Parallel()
+	c, leader := damagedCluster(t)
+	flipAt(t, c.Node(1+leader%3).Dir, 40_000)
+	flipAt(t, c.Node(1+(leader+1)%3).Dir, 60_000)
+	if err := readsAll(c); err != nil {
+		t.Fatal(err)
+	}
+	repaired(t, c, leader)
+}
+
 // TestDamageDoesNotSpread checks that a node which gets a snapshot from the damaged leader does
-// not take over the damage. The leader learns of it and is replaced.
+// not take over the damage. The leader learns of it and is repaired.
 func TestDamageDoesNotSpread(t *testing.T) {
 	t.Parallel()
 	c, leader := damagedCluster(t)
@@ -151,8 +163,8 @@ func flip(t *testing.T, rng *rand.Rand, dir, kind string) string {
 	return fmt.Sprintf("%s byte %d of %d", rel, at, end)
 }
 
-// TestFlippedBits damages a file of a stopped or killed node. The node quarantines
-// and replaces the damaged replica, or refuses to start. It never serves damaged data.
+// TestFlippedBits damages a file of a stopped or killed node. The node repairs
+// or replaces the damaged replica, or refuses to start. It never serves damaged data.
 func TestFlippedBits(t *testing.T) {
 	t.Parallel()
 	rng := seed(t)

@@ -473,7 +473,7 @@ func flipOne(dir, text string) (string, error) {
 }
 
 // damage changes a byte in a file of a replica. 'chronik verify' must find it and name the file, and the cluster must
-// replace the replica.
+// repair the replica.
 func damage(t *testing.T, c *harness.Cluster) {
 	must(t, c, "", "topic", "create", "hurt", "--partitions", "1")
 	must(t, c, strings.Repeat("precious\n", 1000), "produce", "hurt")
@@ -487,7 +487,7 @@ func damage(t *testing.T, c *harness.Cluster) {
 		return err
 	})
 	fails(t, c, "hurt-0: node 3: 500", "verify", "hurt")
-	c.Eventually(20*time.Second, "the replica is replaced", func() error {
+	c.Eventually(20*time.Second, "the replica is repaired", func() error {
 		if r := runCLI(t, c, nil, "verify", "hurt"); r.code != 0 || strings.Contains(r.out, "false") {
 			return fmt.Errorf("%s%s", r.out, r.errs)
 		}
@@ -503,14 +503,6 @@ func damage(t *testing.T, c *harness.Cluster) {
 	}
 	if !strings.Contains(c.NodeLog(3), hurt+": byte ") {
 		t.Errorf("the log of node 3 does not name %s", hurt)
-	}
-	if _, err := os.Stat(hurt); err == nil {
-		c.Eventually(10*time.Second, "the damaged file is gone", func() error {
-			if _, err := os.Stat(hurt); err == nil {
-				return fmt.Errorf("%s is still there", hurt)
-			}
-			return nil
-		})
 	}
 }
 

@@ -23,6 +23,8 @@ func Hindrance(f raftgroup.Follower) string {
 		return fmt.Sprintf("the replica on node %d waits for a file from another replica", f.Node)
 	case f.Halted:
 		return fmt.Sprintf("the replica on node %d is damaged and waits to be replaced", f.Node)
+	case f.Damaged:
+		return fmt.Sprintf("the replica on node %d is damaged and is being repaired", f.Node)
 	case f.Full:
 		return fmt.Sprintf("the disk of node %d is full", f.Node)
 	case f.State != "StateReplicate" || f.Lag > metadata.CatchUpEntries:

@@ -236,6 +236,8 @@ type Follower struct {
 	Halted bool
 	// Waits: it has reported lately that Apply waits for a file (MissingFile).
 	Waits bool
+	// Damaged: it has reported lately that it has damaged files, and repairs them.
+	Damaged bool
 	// Full: its node refuses records, because its disk is full.
 	Full bool
 }
@@ -355,6 +357,8 @@ type Options struct {
 	Checksum func(kind ident.RaftGroupKind, data []byte) (size, sum uint32)
 	// Verify, if set, checks a received snapshot before it is installed.
 	Verify VerifyFunc
+	// Repair, if set, repairs a damaged replica. Without it, the replica is replaced.
+	Repair RepairFunc
 	// OnDamage, if set, receives damaged data when it is found. It must not block.
 	OnDamage func(Damage)
 }

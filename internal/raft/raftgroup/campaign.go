@@ -146,21 +146,21 @@ func (r *campaign) quorumReachable(ids []uint64) bool {
 
 // delay orders the voters: a sole voter and one that voted for itself
 // last go first. The others follow in the order of their succession, 100 ms apart, so
-// that two rarely stand for election at once. A voter whose node refuses records comes after all others.
+// that two rarely stand for election at once. A voter that is damaged, or whose node refuses records, comes last.
 func (r *campaign) delay() time.Duration {
 	voters := r.mem.conf.GetVoters()
 	if len(voters) == 1 && len(r.mem.conf.GetVotersOutgoing()) == 0 {
 		return 0
 	}
-	full := r.h.isFull(r.h.opt.Node)
-	if !full && r.attempts < ownVoteAttempts && !r.led && r.durable.Vote == r.spec.Replica {
+	last := r.h.isFull(r.h.opt.Node) || r.damage.err != nil
+	if !last && r.attempts < ownVoteAttempts && !r.led && r.durable.Vote == r.spec.Replica {
 		if r.attempts == 0 {
 			return 0
 		}
 		return ownVoteRetry
 	}
 	d := campaignFirst + r.turn()
-	if full {
+	if last {
 		d += r.h.opt.ElectionTimeout / 2
 	}
 	if r.attempts > 0 {

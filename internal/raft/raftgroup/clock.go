@@ -46,7 +46,7 @@ func (r *raftSide) stepClock(o *outbox, in *inbox) {
 func (r *raftSide) slowTick(o *outbox) {
 	r.offers.watch()
 	r.install.slowTick(o)
-	r.requestReplacement()
+	r.reportDamage(o)
 	r.trim()
 	r.unpublished.indexes = true
 	if r.state == StateRunning && !r.nextCkpt.IsZero() && r.now.After(r.nextCkpt) {

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"go.etcd.io/raft/v3"
+
 	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
 )
 
@@ -20,11 +23,16 @@ type ownDamage struct {
 	verifying context.CancelFunc
 	// requested is when a replacement was requested last.
 	requested time.Time
+	// handedOver is the time of the last attempt to hand over the leadership because of damage.
+	handedOver time.Time
+	// reportedIn is the last term whose leader was told of the damage.
+	reportedIn ident.Term
+	repairs    repairs
 }
 
 // Damaged reports that stored data of the replica has changed since it was written. Unlike a quarantined replica it
-// goes on voting: its log is sound, and the group may need the vote to replace it. It asks for a replacement and
-// leads only while no other voter can.
+// goes on voting: its log is sound, and the group may need the vote to replace it. It is repaired, or else
+// replaced. Meanwhile it leads only while no sound voter can.
 func (r *Replica) Damaged(err error) {
 	if r.standBack(err) {
 		r.noticed(DamagedRead, err)
@@ -38,32 +46,76 @@ func (r *shared) standBack(err error) bool {
 	}
 	r.log.Error("found damage", "err", err)
 	r.onRaftWorker(func(r *raftSide, _ *outbox) {
-		if r.ended() {
+		if r.ended() || r.stateless {
 			return
 		}
 		r.damage.err, r.unpublished.status = err, true
 		if r.reason == nil {
 			r.reason = err
 		}
-		r.requestReplacement()
+		r.handleDamage()
 	})
 	return true
 }
 
-// requestInterval is how often a replacement is requested until it is granted.
+// requestInterval is the time between two requests for a replacement, and between two attempts of a damaged leader to
+// hand over. Followers of older releases do not report their damage, and may hand the leadership back.
 const requestInterval = 10 * time.Second
 
-// requestReplacement hands leadership to a replica with sound data and has this one
-// replaced, if it is damaged. A sole voter stays: there is no other copy to replace it from.
-func (r *raftSide) requestReplacement() {
+// handleDamage takes the next step for a replica that is damaged or halted (correctness rule 35).
+//
+// A damaged replica is replaced only while another one leads. Its successor takes over the node's clients at once, and
+// gets no snapshot from a damaged leader, so the group would serve nobody.
+func (r *raftSide) handleDamage() {
 	d := &r.damage
-	if d.err == nil || len(r.mem.voters()) < 2 {
+	if d.err == nil {
 		return
+	}
+	if !r.givenUp() {
+		r.repairIfDue()
+		r.leaveToSoundVoter()
+		follows := r.role == raft.StateFollower && r.lead != raft.None
+		if !d.repairs.failed || d.repairs.cancel != nil || !follows {
+			return
+		}
 	}
 	r.handover.transfer(0)
 	if d.requested.IsZero() || time.Since(d.requested) >= requestInterval {
 		d.requested = time.Now()
 		r.askForReplacement(d.err)
+	}
+}
+
+// givenUp reports whether the replica waits for its replacement.
+func (r *raftCore) givenUp() bool { return r.state == StateHalted || !r.damage.requested.IsZero() }
+
+// leaveToSoundVoter hands over the leadership if a voter can serve more than this replica.
+func (r *raftSide) leaveToSoundVoter() {
+	if r.role != raft.StateLeader || time.Since(r.damage.handedOver) < requestInterval {
+		return
+	}
+	to := r.handover.bestSuccessor()
+	if to == 0 || r.answers.isDamaged(to) || r.h.isFull(r.nodeOf(uint64(to))) && !r.h.isFull(r.h.opt.Node) {
+		return
+	}
+	r.damage.handedOver = time.Now()
+	r.handover.transfer(to)
+}
+
+// reportDamage tells the leader that this replica should not lead, and takes the next step. It runs on each slow tick,
+// and as soon as there is a new leader.
+func (r *raftSide) reportDamage(o *outbox) {
+	if r.damage.err == nil {
+		return
+	}
+	if r.lead != raft.None {
+		r.damage.reportedIn = r.hs.Term
+	}
+	r.handleDamage()
+	if r.givenUp() {
+		r.sendStatus(o, haltedHere, 0)
+	} else {
+		r.sendStatus(o, damagedHere, 0)
 	}
 }
 

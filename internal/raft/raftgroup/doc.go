@@ -25,7 +25,8 @@
 //	applyqueue
 //	places                           entries whose blocks lie in the state machine's files
 //	status, leadership, trim,        the work of a replica on its own state
-//	checkpoint, noticed, damage
+//	checkpoint, noticed, damage,
+//	repair
 //	sources, offer                   snapshots for followers
 //	fetch                            the files of a snapshot from a leader
 //	steps                            the steps of an install, without I/O
@@ -98,8 +99,9 @@
 //     start. The replica takes no part any more.
 //   - Halt: a panic in a state machine, an unreadable file, or a failed sync of the group's own files. The replica has
 //     no state machine any more, but its log goes on (halt in life.go).
-//   - Damage: a file that cannot be sent to others. A checkpoint is written again; for any other file the replica hands
-//     over its leadership and asks to be replaced (onDamagedFile in peers.go).
+//   - Damage: a file with wrong bytes, or one that cannot be sent to others. A checkpoint is written again. Other files
+//     are repaired in place (repair.go). Meanwhile the replica offers no snapshot, and leads only if no sound voter
+//     can. It asks to be replaced if the repair fails for another reason than the lack of a sound copy (damage.go).
 //   - Options.OnDamage receives each of these when it is found, unless the cause is no damage: a full disk, a lack of
 //     descriptors or memory, or a file that compaction has replaced everywhere (noticed.go).
 //   - Data of a newer release quarantines or halts a replica, too, but it is not replaced (askForReplacement in

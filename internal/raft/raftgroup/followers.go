@@ -16,6 +16,8 @@ type followerContacts struct {
 	all []followerContact
 	// stateless holds the last report of each follower without a current state.
 	stateless map[ident.ReplicaID]statelessReport
+	// damaged has the time of the last report of each follower with damaged files.
+	damaged map[ident.ReplicaID]time.Time
 	// probe: in this pass a follower answered a heartbeat, and entries sent to it before may be lost. Raft's next
 	// append to it is sent even if it carries nothing new.
 	probe bool
@@ -89,6 +91,23 @@ func (c *followerContacts) expire() {
 func (c *followerContacts) reset() {
 	c.all = nil
 	clear(c.stateless)
+	clear(c.damaged)
+}
+
+// reportValid is the time for which a follower's report about itself counts.
+const reportValid = 5 * slowInterval
+
+func (c *followerContacts) noteDamaged(id ident.ReplicaID) {
+	if c.damaged == nil {
+		c.damaged = make(map[ident.ReplicaID]time.Time)
+	}
+	c.damaged[id] = time.Now()
+}
+
+// isDamaged reports whether a follower had damaged files a moment ago.
+func (c *followerContacts) isDamaged(id ident.ReplicaID) bool {
+	at, ok := c.damaged[id]
+	return ok && time.Since(at) < reportValid
 }
 
 // noteStateless records a report of a follower: haltedHere, fileMissing or fileHere.
@@ -106,7 +125,7 @@ func (c *followerContacts) noteStateless(id ident.ReplicaID, st transferState) {
 // lacksState reports whether a follower was halted or waited for a file a moment ago. A restart heals it.
 func (c *followerContacts) lacksState(id ident.ReplicaID) (why transferState, lacks bool) {
 	last, ok := c.stateless[id]
-	return last.why, ok && time.Since(last.at) < 5*slowInterval
+	return last.why, ok && time.Since(last.at) < reportValid
 }
 
 // isHalted reports whether a follower was halted a moment ago.
@@ -158,6 +177,7 @@ func (r *raftCore) followers() []Follower {
 		why, lacks := r.answers.lacksState(f.Replica)
 		f.Halted = f.Alive && lacks // reports end with the connection
 		f.Waits = f.Halted && why == fileMissing
+		f.Damaged = f.Alive && r.answers.isDamaged(f.Replica)
 		f.Full = f.Alive && r.h.isFull(f.Node)
 		out = append(out, f)
 	})

@@ -77,10 +77,11 @@ const (
 	transferDamaged // failed, because the leader's own files are damaged
 	wakeAsked       // not of a transfer: the sender is awake and asks the receiver to wake
 	heartbeatPart   // not of a transfer: a node heartbeat
-	haltedHere      // not of a transfer: the sender is halted
+	haltedHere      // not of a transfer: the sender is halted, or waits for its replacement
 	nodeFull        // not of a transfer: the node refuses records
 	fileMissing     // not of a transfer: the sender's Apply waits for a file, or may have to at an entry in its log
 	fileHere        // not of a transfer: this wait is over
+	damagedHere     // not of a transfer: the sender has damaged files, and repairs them
 )
 
 // item is a decoded piece of a frame.

@@ -142,7 +142,7 @@ func (r *installer) reportFailedFetch(o *outbox, offer snapshot.Offer, err error
 		"index", offer.Index, "term", offer.Term, "bytes", got.Received, "reused", got.Reused, "took", got.Took, "err",
 		err)
 	st := transferFailed
-	if errors.Is(err, errSentDamage) {
+	if errors.Is(err, errSentDamage) || errors.Is(err, snapshot.ErrWrongHash) {
 		st = transferDamaged
 	}
 	r.sendStatus(o, st, offer.Index)
@@ -295,12 +295,9 @@ func (r *installer) dropTransfers() {
 }
 
 // reportTransfer reports to the leader that the transfer is alive, also one that waits for its turn
-// (correctness rule 15). A halted replica takes no snapshot and reports that instead.
+// (correctness rule 15). A halted replica takes no snapshot.
 func (r *installer) reportTransfer(o *outbox) {
-	switch {
-	case r.state == StateHalted:
-		r.sendStatus(o, haltedHere, 0)
-	case r.recv.installing():
+	if r.state != StateHalted && r.recv.installing() {
 		r.sendStatus(o, transferAlive, 0)
 	}
 	if r.state != StateHalted && r.files.lacksFile() {

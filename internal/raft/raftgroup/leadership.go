@@ -123,6 +123,8 @@ func (t *handover) transfer(to ident.ReplicaID) {
 		to = t.bestSuccessor()
 	case t.underWay():
 		return // a second successor would stand for election against the first
+	case t.answers.isDamaged(to):
+		to = t.bestSuccessor()
 	}
 	if to != 0 && to != t.spec.Replica {
 		t.begin(to, t.hs.Term, t.h.opt.ElectionTimeout)
@@ -136,11 +138,14 @@ const successorLag = 16
 
 // bestSuccessor is the first connected voter in the succession that has nearly all entries that any of them has. A
 // voter that was asked in this term and did not take over is asked again after all others. A voter whose node refuses
-// records is asked only if all others' nodes do too.
+// records is asked only if all others' nodes do too. Among the rest, a damaged one is asked only if all are.
 func (t *handover) bestSuccessor() ident.ReplicaID {
 	fs := slices.DeleteFunc(t.followers(), func(f Follower) bool { return f.Learner || !f.keepsUp() })
 	if room := withRoom(fs); len(room) > 0 {
 		fs = room
+	}
+	if sound := slices.DeleteFunc(slices.Clone(fs), func(f Follower) bool { return f.Damaged }); len(sound) > 0 {
+		fs = sound
 	}
 	if len(fs) == 0 {
 		return 0

@@ -101,6 +101,9 @@ func (r *raftSide) closeState(err error) {
 	if cancel := r.damage.verifying; cancel != nil {
 		cancel()
 	}
+	if cancel := r.damage.repairs.cancel; cancel != nil {
+		cancel()
+	}
 	r.toApply.resume()
 	r.onApplyWorker((*applySide).closeStateMachine)
 }
@@ -176,5 +179,5 @@ func (r *raftSide) halt(err error) {
 	r.damage.err = err
 	r.unpublished.status = true
 	r.h.opt.Events.Quarantined(r.spec.Group, r.spec.Replica, err)
-	r.requestReplacement()
+	r.handleDamage()
 }

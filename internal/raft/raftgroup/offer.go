@@ -95,6 +95,10 @@ func (r *offers) pin(to ident.ReplicaID, seq uint64) {
 		if void || r.ckpt == nil || r.ended() {
 			return
 		}
+		if r.damage.err != nil && !r.stateless { // the receiver would fetch all files, and refuse them
+			r.offers.failed(to)
+			return
+		}
 		dir := checkpoint.GenDir(r.base, r.gen)
 		r.h.pins.run(1, func() {
 			p, err := r.h.opt.Server.Pin(r.spec.Group, r.spec.Replica, dir, node)
@@ -142,6 +146,11 @@ func (r *offers) transferStatus(it *item) {
 		r.unpublished.status = true
 		return
 	}
+	if it.state == damagedHere {
+		r.answers.noteDamaged(it.from)
+		r.unpublished.status = true
+		return
+	}
 	of := r.all[it.from]
 	if of == nil {
 		return
@@ -154,13 +163,14 @@ func (r *offers) transferStatus(it *item) {
 	case transferDamaged:
 		r.failed(it.from)
 		r.noticed(DamagedTransfer, errSentDamage)
+		r.h.opt.Server.ForgetHashes()
 		r.verifySelf()
 		r.renewCheckpoint(errSentDamage) // the receiver does not report which file it was
 	case transferDone:
 		r.h.opt.Server.Unpin(of.pin)
 		of.pin = 0
 		r.rn.ReportSnapshot(uint64(it.from), raft.SnapshotFinish)
-	case wakeAsked, heartbeatPart, nodeFull, haltedHere, fileMissing, fileHere: // not of a transfer
+	case wakeAsked, heartbeatPart, nodeFull, haltedHere, fileMissing, fileHere, damagedHere: // not of a transfer
 	}
 }
 

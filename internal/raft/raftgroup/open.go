@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -97,6 +98,10 @@ func (h *Host) open(c raftlog.Creation) error {
 		r.askForReplacement(err)
 	case d != nil:
 		r.failLog(d) // found after load checked, when the replica was not known yet
+	default:
+		if sm, ok := r.sm.(DamageReporter); ok && sm.DamageAtOpen() != nil {
+			r.Damaged(sm.DamageAtOpen())
+		}
 	}
 	return nil
 }
@@ -112,6 +117,7 @@ func (h *Host) newReplica(spec Spec) *Replica {
 	r.toApply.shard = h.apply.shardOf(uint64(spec.Replica), spec.Priority)
 	r.base, r.done = h.baseOf(spec), make(chan struct{})
 	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
+	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }
 	r.raft.learned = make(map[ident.ReplicaID]Member)
 	r.raft.offers.all = make(map[ident.ReplicaID]*offering)
 	r.raft.mem = initialMembership(spec.Members)

@@ -110,7 +110,8 @@ func (r *idling) goIdle(recheck time.Duration) {
 		r.hs.Commit)
 	q.on, q.request = true, item{}
 	// No tick corrects the status of an idle group. Time alone ends a follower's state of being halted.
-	r.unpublished.status = r.unpublished.status || r.unpublished.followers || len(r.answers.stateless) > 0
+	r.unpublished.status = r.unpublished.status || r.unpublished.followers || len(r.answers.stateless) > 0 ||
+		len(r.answers.damaged) > 0
 	r.h.ticking.remove(&r.toRaft)
 	now := time.Now()
 	q.recheckAt = now.Add(jitter(recheck, r.spec.Replica))
@@ -209,6 +210,9 @@ func (r *idling) mayQuiesce() bool {
 // hasWholeLog reports whether a follower has the whole log and its state, and has answered since the last activity.
 func (r *idling) hasWholeLog(id uint64, pr *tracker.Progress) bool {
 	if pr.Match != uint64(r.last) || pr.State != tracker.StateReplicate {
+		return false
+	}
+	if r.answers.isDamaged(ident.ReplicaID(id)) {
 		return false
 	}
 	heard := pr.RecentActive || r.answers.ackedRecently(id)

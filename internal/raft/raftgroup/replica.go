@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"sync"
@@ -56,8 +57,10 @@ type lifecycle struct {
 	released atomic.Bool
 	// dying: it is closed or about to be, so nothing more is applied or captured.
 	dying atomic.Bool
-	// damagedOrHalted: Damaged was called, or the replica was halted. It gives no bytes to others.
+	// damagedOrHalted: the replica has damage that is not repaired, or was halted. It gives no files to others.
 	damagedOrHalted atomic.Bool
+	// repair is Options.Repair for this replica.
+	repair func(ctx context.Context, onlyKnown bool) (int, error)
 	// done is closed after the replica and its files are closed.
 	done chan struct{}
 	// fetches are the goroutines of this replica: they receive snapshots and work on files.

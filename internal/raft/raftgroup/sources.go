@@ -30,7 +30,7 @@ func (r *raftCore) peersFor(to ident.ReplicaID, index ident.Index) []ident.NodeI
 	receiver := r.nodeOf(uint64(to))
 	for _, f := range r.followers() {
 		isReceiver := f.Replica == to || f.Node == receiver
-		hasBytes := !f.Learner && f.keepsUp() && f.Match >= index
+		hasBytes := !f.Learner && f.keepsUp() && !f.Damaged && f.Match >= index
 		if hasBytes && !isReceiver && !slices.Contains(peers, f.Node) {
 			peers = append(peers, f.Node)
 		}

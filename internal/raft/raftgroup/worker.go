@@ -246,6 +246,9 @@ func (r *raftSide) finishPass(o *outbox, in *inbox) {
 	if r.files.reported {
 		r.files.reportWait(o)
 	}
+	if r.role == raft.StateFollower && r.lead != raft.None && r.damage.reportedIn != r.hs.Term {
+		r.reportDamage(o)
+	}
 	mayServe := r.role == raft.StateLeader && r.termStart > 0 && !r.dying.Load()
 	if mayServe && !r.serving.Load() && r.applied.Load() >= uint64(r.termStart) {
 		r.serving.Store(true)

@@ -18,6 +18,8 @@ var (
 	ErrSource = errors.New("source refused")
 	// ErrMismatch reports that the source's checkpoint is not the offered one.
 	ErrMismatch = errors.New("not the offered snapshot")
+	// ErrWrongHash reports that the source of an offer has sent other bytes than those that it has hashed.
+	ErrWrongHash = errors.New("hash differs from the manifest's")
 	// ErrBusy reports that another Fetch into the same directory is running.
 	ErrBusy = errors.New("a fetch into this directory is running")
 	// ErrClosed reports that the Server is closed.

@@ -383,8 +383,8 @@ func (t *fetch) fromOffer(
 		}
 		if !slices.Equal(sum[:], f.Hash(i)) {
 			off, n := f.Range(i)
-			return fmt.Errorf("file %s bytes %d to %d from %s: %w: hash differs from the manifest's",
-				f.Name, off, off+int64(n), t.sources[source].name, checkpoint.ErrCorrupt)
+			return fmt.Errorf("file %s bytes %d to %d from %s: %w: %w",
+				f.Name, off, off+int64(n), t.sources[source].name, checkpoint.ErrCorrupt, ErrWrongHash)
 		}
 		chunk, reused = b, prefix
 		return nil

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"strconv"
 	"sync"
 	"time"
 
@@ -23,6 +24,8 @@ type pinManifest struct {
 	encoded []byte
 	id      ManifestID
 	err     error
+	// era ends the keys of its hashes in the cache.
+	era int
 
 	mu     sync.Mutex
 	hashes [][]byte      // by file: those of its first chunks
@@ -56,6 +59,7 @@ func (s *Server) startManifest(p *servedPin) (*pinManifest, error) {
 		}
 		p.man = &pinManifest{
 			ready: make(chan struct{}), hashes: make([][]byte, len(p.files)), grown: make(chan struct{}),
+			era: s.hashEra,
 		}
 		p.inflight++ // the files stay open while they are hashed
 		s.wg.Add(1)
@@ -114,7 +118,7 @@ func (s *Server) computeManifest(p *servedPin, m *pinManifest) {
 // path in a generation directory always means the same file, and a data file only grows. The checkpoint file
 // is replaced by the next one, so its hashes are not cached.
 func (s *Server) hashFile(p *servedPin, f *pinnedFile, buf []byte, known func([]byte)) ([]byte, error) {
-	key := path.Join(p.dir, f.name)
+	key := path.Join(p.dir, f.name) + "#" + strconv.Itoa(p.man.era)
 	n, whole := chunkCount(f.size), int(f.size/ChunkBytes)
 	hashes := make([]byte, 0, n*sha256.Size)
 	if f.name != checkpoint.FileName {
@@ -236,6 +240,14 @@ func (s *Server) awaitHashes(ctx context.Context, p *servedPin, i, from int) ([]
 			return nil, errNotReady
 		}
 	}
+}
+
+// ForgetHashes makes later manifests read their files again. Hashes of bytes that a repair has changed must not be
+// used, also not those that are being computed now. They leave the cache when it needs their room.
+func (s *Server) ForgetHashes() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hashEra++
 }
 
 // hashCacheBytes limits the cached hashes: 8 MiB are the hashes of 256 GiB.

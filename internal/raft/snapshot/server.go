@@ -78,6 +78,8 @@ type Server struct {
 	slots  int          // free shares
 	files  int
 	finder Finder
+	// hashEra counts the calls of ForgetHashes.
+	hashEra int
 	// preparer and releaser answer for prepared files. They may be nil.
 	preparer Preparer
 	releaser Releaser

@@ -75,7 +75,8 @@ func TestRecordsAreSentFromTheirFile(t *testing.T) {
 			now := time.Now() // the kernel's own clock for files may be some milliseconds behind
 			testkit.NoErr(t, errors.Join(err, f.Close(), os.Chtimes(segment, now, now)))
 			got = c.fetchAll(how.version, how.isolation).Topics[0].Partitions[0]
-			if got.ErrorCode == 0 || len(got.RecordBatches) > 0 {
+			// The answer ends before the damaged batch, and is an error if that is the first.
+			if n := int64(len(got.RecordBatches)); n > how.at || (n == 0) != (got.ErrorCode != 0) {
 				t.Errorf("error %d, and %d bytes", got.ErrorCode, len(got.RecordBatches))
 			}
 		})

@@ -76,6 +76,7 @@ func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 			Compacts:  func() bool { return s.compacts(spec.Topic) },
 			Log:       s.rlog.Replica(spec.Replica),
 			Store:     s.remoteStore(spec),
+			Repairs:   true,
 			PlaceFrom: int(s.cfg.Raftlog.WriteOnceBytes),
 		}.Open
 	case ident.KindOffsets:

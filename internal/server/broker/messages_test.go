@@ -75,6 +75,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 				"error: the node does not lead",
 			},
 			{"mirror.old_producers", "", "null"},
+			{"repair.read", `{"group":77,"file":"00000000000000000000.seg","at":61}`, ""},
 			{"upkeep.surplus", "", "{}"},
 			{"tier.usable", "", "false"},
 			{"tier.cold_topics", "", "null"},

@@ -31,6 +31,7 @@ import (
 	"chronik/internal/server/traffic"
 	"chronik/internal/storage/cleaner"
 	"chronik/internal/storage/diskguard"
+	"chronik/internal/storage/repair"
 )
 
 // openGroups makes all parts that need the data directory, and opens the groups. Nothing is sent yet, and no replica
@@ -104,6 +105,9 @@ func (s *session) makeHost() error {
 		OpenBackup: func(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
 			return s.backup.Chunks(ctx, g, size)
 		},
+		Repair: func(ctx context.Context, r *raftgroup.Replica, onlyKnown bool) (int, error) {
+			return s.repairs.Repair(ctx, r, onlyKnown)
+		},
 		Succession: s.succession,
 		Policy: raftgroup.Policy{
 			ThresholdEntries: s.cfg.Snapshot.ThresholdEntries, ThresholdBytes: int64(s.cfg.Snapshot.ThresholdBytes),
@@ -144,6 +148,14 @@ func (s *session) makeMirrors() {
 		Yield: func() *snapshot.Yield {
 			return snapshot.NewYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond))
 		},
+	})
+}
+
+// makeRepairs makes the part that finds sound copies of damaged batches.
+func (s *session) makeRepairs() {
+	s.repairs = repair.New(repair.Options{
+		Self: s.self, Host: s.host, Backups: s.backup.Copies,
+		Yield: snapshot.NewEagerYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond)),
 	})
 }
 
@@ -222,6 +234,7 @@ func (s *session) makeRooms() {
 			return snapshot.NewCalmYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond))
 		},
 	})
+	s.makeRepairs()
 	s.makeClones()
 	s.observe = observe.New(observe.Options{
 		Self: s.self, Version: s.b.opt.Version, DataDir: s.dataDir, Raftlog: s.rlog, Lagging: s.lagging,

@@ -81,6 +81,7 @@ func (s *session) makeMethods() {
 	s.clones.AddMethods(m)
 	s.tiers.AddMethods(m)
 	s.upkeep.AddMethods(m)
+	s.repairs.AddMethods(m)
 	methodKafka.Handle(m, s.serveAsked)
 	s.methods = m.Methods
 }

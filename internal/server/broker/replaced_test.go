@@ -353,7 +353,7 @@ func TestReplacementWaitsForACurrentImage(t *testing.T) {
 	}
 }
 
-// TestScrubFindsDamage: a flipped bit in a record that no client reads has the replica replaced.
+// TestScrubFindsDamage: a flipped bit in a record that no client reads is repaired.
 func TestScrubFindsDamage(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		for i := 1; i <= 3; i++ {
@@ -365,10 +365,9 @@ func TestScrubFindsDamage(t *testing.T) {
 		c.records(2, 10)
 		s := c.session(2)
 		group := s.meta.Image().TopicPartition("t", 0).RaftGroup
-		damaged := s.host.Replica(group).ID()
 		flipLastByte(t, c.Disk(2), s.replicasDir())
-		eventually(t, "another replica", func() error {
-			if s.served.partitions.Get(group) == nil || s.served.partitions.OfReplica(group, damaged) != nil {
+		eventually(t, "the repair", func() error {
+			if c.logged("repaired replica") == 0 {
 				return errors.New("not yet")
 			}
 			return nil

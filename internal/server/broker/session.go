@@ -44,6 +44,7 @@ import (
 	"chronik/internal/storage/cleaner"
 	"chronik/internal/storage/diskguard"
 	"chronik/internal/storage/partition"
+	"chronik/internal/storage/repair"
 	"chronik/internal/storage/segment"
 )
 
@@ -116,6 +117,7 @@ type session struct {
 	letters    *deadletter.Writer
 	backup     *backup.Service
 	upkeep     *cleaner.Upkeep
+	repairs    *repair.Service
 	mirrors    *mirror.Mirrors
 	space      *diskguard.Space
 	lag        *consumerlag.Lag

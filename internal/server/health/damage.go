@@ -1,13 +1,102 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"syscall"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
+	"chronik/internal/raft/raftgroup"
 )
+
+// Kinds of problems with damage that no replacement removes.
+const (
+	DamagedRecords  = "damaged_records"  // replicas that run, and cannot read some of their records
+	DamagedMajority = "damaged_majority" // Raft groups with too many halted or quarantined replicas
+)
+
+const seeDamage = "see 'Records are damaged' in docs/emergencies.md"
+
+// damageProblems collects the partitions whose replicas have damaged records, or have stopped because of damage.
+type damageProblems struct {
+	stopped, noCopy, failed, leads, follows affected
+	// offsets has a text for each partition in noCopy.
+	offsets []string
+}
+
+// add looks at one partition, and reports whether damage has stopped it.
+func (d *damageProblems) add(p api.Partition, rows map[uint64]*api.Replica) (stopped bool) {
+	stopped = stoppedByDamage(p, rows)
+	for _, r := range p.Replicas {
+		row := rows[r.ReplicaID]
+		switch {
+		case row == nil || row.Reason == "":
+		case stopped:
+			d.stopped.add(p.RaftGroup, r.Node, row.Reason)
+		case row.State != stateRunning:
+		case raftgroup.LacksSoundCopy(row.Reason):
+			d.noCopy.add(p.RaftGroup, r.Node, row.Reason)
+			if len(d.offsets) < len(d.noCopy.groups) {
+				d.offsets = append(d.offsets, fmt.Sprintf("%s: node %d has %s", p.RaftGroup, r.Node, row.Reason))
+			}
+		case row.Role == "leader" && raftgroup.RepairFailed(row.Reason):
+			d.failed.add(p.RaftGroup, r.Node, row.Reason)
+		case row.Role == "leader":
+			d.leads.add(p.RaftGroup, r.Node, row.Reason)
+		case !r.Lost:
+			d.follows.add(p.RaftGroup, r.Node, row.Reason)
+		}
+	}
+	return stopped
+}
+
+// stoppedByDamage reports whether no voter of a partition can lead, or too few can vote. A halted replica still votes.
+func stoppedByDamage(p api.Partition, rows map[uint64]*api.Replica) bool {
+	var voters, halted, quarantined int
+	for _, r := range p.Replicas {
+		if r.Joining || r.Learner {
+			continue
+		}
+		voters++
+		switch row := rows[r.ReplicaID]; {
+		case row == nil || strings.Contains(row.Reason, codec.ErrNewer.Error()):
+		case row.State == raftgroup.StateHalted.String():
+			halted++
+		case row.State == raftgroup.StateQuarantined.String():
+			quarantined++
+		}
+	}
+	return voters > 0 && (halted+quarantined == voters || voters-quarantined <= voters/2)
+}
+
+func (d *damageProblems) problems() (out []api.Problem) {
+	add := func(a affected, kind, level, what, details, advice string) {
+		if len(a.groups) == 0 {
+			return
+		}
+		details = cmp.Or(details, names(a.groups)+": "+a.reason)
+		out = append(out, api.Problem{
+			Kind: kind, Level: level, RaftGroups: a.groups, Nodes: a.nodes, Advice: advice,
+			Text: fmt.Sprintf("%s %s on %s: %s", count(len(a.groups), "partition"), what, nodesText(a.nodes), details),
+		})
+	}
+	const stand = "whose consumers stand at damaged records"
+	add(d.stopped, DamagedMajority, api.LevelError, "stopped by damaged replicas", "",
+		"the cluster cannot replace so many replicas; keep the data directories, and "+seeDamage)
+	add(d.noCopy, DamagedRecords, api.LevelError, stand, names(d.offsets),
+		"bring back each node or store that has not answered; if no copy is left, move the groups past these "+
+			"offsets with 'chronik group reset', and later delete them with kafka-delete-records; until then, the "+
+			"partition gets no new replica, so empty no disk; "+seeDamage)
+	add(d.failed, DamagedRecords, api.LevelError, stand, "",
+		"no sound replica can take over; check the disk, start the nodes that are away, and "+seeDamage)
+	add(d.leads, DamagedRecords, api.LevelError, stand, "",
+		"the node repairs them from other replicas or the backup; check the disk")
+	add(d.follows, DamagedRecords, api.LevelWarning, "with damaged records", "",
+		"another replica serves while this one is repaired; stop no other node until then, and check the disk")
+	return out
+}
 
 // damagedAdvice returns the advice about a replica that has stopped for this reason.
 func damagedAdvice(reason string) string {
@@ -26,7 +115,7 @@ func damagedAdvice(reason string) string {
 	return replaced + "check the disk"
 }
 
-// damageNotes names the nodes that found damaged data recently. The replicas were replaced, but the disk may fail soon.
+// damageNotes names the nodes that found damaged data recently. The replicas are repaired, but the disk may fail soon.
 func damageNotes(answers []Answer) []api.Problem {
 	var out []api.Problem
 	for _, a := range answers {

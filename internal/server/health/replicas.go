@@ -31,16 +31,18 @@ func (a *affected) add(group string, node int32, reason string) {
 func (v *View) replicaProblems() []api.Problem {
 	rows := v.rows()
 	found := map[string]*affected{Damaged: {}, Receiving: {}, Behind: {}, TooFewReplicas: {}}
+	var damage damageProblems
 	for _, p := range v.partitions() {
 		if v.lacksMajority(p.RaftGroup) {
 			continue
 		}
+		stopped := damage.add(p, rows)
 		for _, r := range p.Replicas {
 			if r.Joining || r.Learner {
 				continue // the partition is complete without it
 			}
 			row := rows[r.ReplicaID]
-			if kind := v.replicaKind(r, row); kind != "" {
+			if kind := v.replicaKind(r, row); kind != "" && (!stopped || kind == TooFewReplicas) {
 				reason := ""
 				if row != nil {
 					reason = row.Reason
@@ -49,7 +51,7 @@ func (v *View) replicaProblems() []api.Problem {
 			}
 		}
 	}
-	var out []api.Problem
+	out := damage.problems()
 	for _, kind := range []string{Damaged, TooFewReplicas, Receiving, Behind} {
 		if a := found[kind]; len(a.groups) > 0 {
 			out = append(out, v.replicaProblem(kind, a))

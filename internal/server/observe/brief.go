@@ -85,7 +85,7 @@ func isOrdinary(r *api.Replica) bool {
 	if r.MirrorWaits != "" || r.Compaction != nil && r.Compaction.State == api.CompactionFailed {
 		return false
 	}
-	if !r.Tier.IsQuiet() || r.FutureRecordMs != 0 {
+	if !r.Tier.IsQuiet() || r.FutureRecordMs != 0 || r.Reason != "" {
 		return false
 	}
 	return !slices.ContainsFunc(r.Followers, func(f api.Follower) bool {

@@ -18,7 +18,7 @@ import (
 const scrubLook = time.Minute
 
 // scrub reads the records of each topic partition on this node once in node.scrub_interval and checks them. So it finds
-// damage in records that no client reads, while other replicas still have them. The engine then replaces the replica.
+// damage in records that no client reads, while other replicas still have them. The engine then repairs the replica.
 //
 // Each replica has its own time within the interval, which follows from its id. So the work is spread evenly, the
 // replicas of a partition are read at different times, and nothing has to be stored. A node that is down at that time

@@ -48,6 +48,8 @@ type Opener struct {
 	Store func(wake func()) segment.Store
 	// Awaits reports whether the topic is a clone whose partitions may not have begun; nil: no. Apply does not use it.
 	Awaits func() bool
+	// Repairs is that of segment.Options.
+	Repairs bool
 }
 
 // Open is a raftgroup.OpenFunc.
@@ -64,6 +66,7 @@ func (o Opener) Open(
 		compacts: o.Compacts,
 		raftLog:  o.Log,
 		awaits:   o.Awaits,
+		repairs:  o.Repairs,
 	}
 	if o.Store != nil {
 		s.store = o.Store(s.watchers.notify)
@@ -141,6 +144,7 @@ type StateMachine struct {
 	raftLog  Log           // nil: none
 	store    segment.Store // nil: none
 	awaits   func() bool   // nil: never
+	repairs  bool
 	planner  planner
 
 	// Only the apply goroutine uses these fields. They depend only on the applied entries
@@ -220,7 +224,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 	log, err := segment.Open(segment.Options{
 		FS: s.fs, Dir: dir, Segments: st.segments, StartOffset: st.start, NextOffset: st.next,
 		SegmentBytes: st.cfg.SegmentBytes, SegmentMs: st.cfg.SegmentMs, Sealed: st.sealed, Handles: s.handles,
-		Referred: s.isReferred, Store: s.store,
+		Referred: s.isReferred, Store: s.store, Repairs: s.repairs,
 	})
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@
 //
 // A file's content ends at its length, which is kept in memory and in the replica's checkpoint. Bytes behind it are
 // remains of a crash or of a failed write, and are overwritten, or they are blocks of later batches that the Raft log
-// has written to their places (place.go). A file is never cut, and its bytes below the length never change.
+// has written to their places (place.go). A file is never cut, and only a repair writes below the length.
 //
 // # Ownership
 //
@@ -28,7 +28,7 @@
 // limits, both of which come from the log, so they land at the same bytes (correctness rules 1 to 3). Dropped files
 // stay until a durable checkpoint no longer names them, no pin holds them, and the Raft log does not refer to them
 // (rule 12). A file that is shorter than its checkpoint requires, or bytes that fail their CRC, are ErrCorrupt: nothing
-// is repaired or removed here.
+// is removed because of them.
 //
 // An index file is only a shortcut. It is written without sync, is not part of a snapshot, and is built again from the
 // batches when it is missing, torn, or contradicts them.
@@ -48,6 +48,21 @@
 // (extent.go). Its bytes are checked unless checkedRuns has them and the page cache has kept them (correctness rule
 // 32). oldPages drops old records from that cache before they push the newest ones out. A large read of a remote
 // segment may return a Loan, which stays in the memory of the Store (loan.go).
+//
+// # Repairs
+//
+// Log.Repair overwrites a damaged batch with the same batch of another replica or of a backup (correctness rule 34):
+//
+//  1. The copy is checked in memory: its offset, its length, its CRC and its leader epoch.
+//  2. An index file that was built from the damaged header is removed, and the directory is synced.
+//  3. The batch is written to its place. No other byte of the file changes.
+//  4. The directory and the file are synced, and the batch is read back from the device.
+//
+// After a power cut, each byte of the batch is the old one or the right one. So the batch is sound, or it is still
+// damaged and is found again. Nothing else records a repair.
+//
+// A damaged batch without a sound copy stays. When the start of the log has passed it, an empty batch of the same size
+// takes its place, so that snapshots and uploads accept the file again.
 //
 // # Compaction
 //

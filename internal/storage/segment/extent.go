@@ -81,7 +81,7 @@ func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query)
 		}
 	}
 	e.Release()
-	if errors.Is(err, errEmptyBatch) {
+	if errors.Is(err, errEmptyBatch) || IsDamage(err) { // a copy has the batches before the damage
 		return nil, nil
 	}
 	return nil, err

@@ -49,6 +49,17 @@ func (l *fileLog) inFile(from int64, maxBytes int) (Batches, error) {
 	return l.Read(Query{From: from, MaxBytes: maxBytes, Limit: math.MaxInt64, InFile: true, Check: l.count})
 }
 
+// wantDamageAt checks that a read has ended before the batch at an offset, and that the next one fails.
+func (l *fileLog) wantDamageAt(offset int64, read Batches) {
+	l.t.Helper()
+	defer read.Release()
+	if read.Next != offset {
+		l.t.Errorf("the read ends at offset %d, want %d", read.Next, offset)
+	}
+	_, err := l.inFile(offset, 1<<20)
+	testkit.WantErr(l.t, err, ErrCorrupt)
+}
+
 func (l *fileLog) count(record.Batch) error {
 	l.checked++
 	return nil
@@ -199,8 +210,7 @@ func TestExtentFindsDamage(t *testing.T) {
 			l.checks(0, 50)
 			damage(l, l.Size()/2+500)
 			for range 2 {
-				_, err := l.inFile(200, 100_000)
-				testkit.WantErr(t, err, ErrCorrupt)
+				l.wantDamageAt(250, testkit.Must(l.inFile(200, 100_000)))
 			}
 		})
 	}
@@ -222,8 +232,7 @@ func TestExtentFindsDamage(t *testing.T) {
 		testkit.Must(l.StagePlaced(b, 1, 0, Placed{Blocks: placed}))
 		testkit.NoErr(t, l.Flush())
 		testkit.Must(os.ReadFile(l.active().path))
-		_, err := l.inFile(0, 1<<20)
-		testkit.WantErr(t, err, ErrCorrupt)
+		l.wantDamageAt(100, testkit.Must(l.inFile(0, 1<<20)))
 	})
 	t.Run("during the check", func(t *testing.T) {
 		l := newFileLog(t, 50)

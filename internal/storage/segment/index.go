@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sort"
 
 	"chronik/internal/base/crc"
@@ -68,6 +69,20 @@ func findOffset(entries []entry, offset, size int64) (e entry, nextPos int64) {
 		nextPos = entries[i].pos
 	}
 	return entries[i-1], nextPos
+}
+
+// firstAfter returns the number of the first entry behind a position.
+func (x index) firstAfter(pos int64) int {
+	return sort.Search(len(x.entries), func(i int) bool { return x.entries[i].pos > pos })
+}
+
+// knows reports whether the index has the timestamp of the batch at pos, and its transaction if it aborts one.
+func (x index) knows(pos int64, b record.Batch) bool {
+	if k := x.firstAfter(pos); k < len(x.entries) && x.entries[k].maxBefore < b.MaxTimestamp() {
+		return false
+	}
+	m, ok := b.Marker()
+	return !ok || m.Commit || slices.ContainsFunc(x.aborted, func(a Aborted) bool { return a.Marker == b.BaseOffset() })
 }
 
 // findTimestamp returns the last entry in front of which every batch is older than ts.

@@ -16,7 +16,7 @@ import (
 // Errors. They come wrapped with the place.
 var (
 	// ErrCorrupt: a file's bytes have changed since they were written. The message names file
-	// and byte. Nothing is removed: the replica is quarantined.
+	// and byte. Nothing is removed.
 	ErrCorrupt = errors.New("corrupt segment")
 	// ErrUnreadable: the device cannot read a part of a file any more.
 	ErrUnreadable = errors.New("unreadable segment")
@@ -65,6 +65,8 @@ type Options struct {
 	Referred func(path string) bool
 	// Store has the remote segments; nil: reading them fails.
 	Store Store
+	// Repairs: the caller repairs the log if Log.DamageAtOpen is set. Open then accepts a last batch with a wrong CRC.
+	Repairs bool
 }
 
 // Log is one partition's applied batches. Stage, StageStart, StageJump, Flush, Discard,
@@ -86,6 +88,9 @@ type Log struct {
 	maxSegments int     // MaxSegments, but for tests
 	limits      limits  // the applier's
 	stage       staging // the applier's
+
+	damageAtOpen error
+	unrepaired   []stretch // Repair's
 
 	created   atomic.Uint64 // files created here so far
 	writeBack atomic.Bool   // a write-back goroutine runs
@@ -142,7 +147,7 @@ func Open(o Options) (*Log, error) {
 		list = append(list, listed{s, i.Clean})
 	}
 	if len(list) > 0 && !list[len(list)-1].isRemote() {
-		if err := l.openActive(list[len(list)-1].segment); err != nil {
+		if err := l.openActive(list[len(list)-1].segment, o.Repairs); err != nil {
 			return nil, err
 		}
 	}
@@ -225,7 +230,7 @@ func storedSegment(fs vfs.FS, dir string, i Info) *segment {
 }
 
 // openActive loads the index of the segment that is appended to, and proves its end.
-func (l *Log) openActive(s *segment) error {
+func (l *Log) openActive(s *segment, repairs bool) error {
 	f, err := l.fs.Open(s.path)
 	if err != nil {
 		return err
@@ -233,16 +238,20 @@ func (l *Log) openActive(s *segment) error {
 	defer func() { _ = f.Close() }() // read only
 	p := s.pub.Load()
 	x, indexed := l.loadIndex(s, p.size)
-	last, err := extendIndex(f, s, x, p)
+	last, err := extendIndex(f, s, x, p, false)
 	if err != nil && indexed > 0 {
 		// The index may be wrong, not the file: only the batches decide.
 		x, indexed = newIndexer(s.base), 0
-		last, err = extendIndex(f, s, x, p)
+		last, err = extendIndex(f, s, x, p, false)
 	}
 	if err != nil {
 		return err
 	}
-	if err := verifyBatch(f, s.path, last, p.size); err != nil {
+	err = verifyBatch(f, s.path, last, p.size)
+	if repairs && IsDamage(err) {
+		l.damageAtOpen = err
+		s.suspect.Store(true)
+	} else if err != nil {
 		return err
 	}
 	s.indexed.Store(indexed)
@@ -272,8 +281,8 @@ func newIndexer(base int64) *indexer {
 }
 
 // extendIndex walks from the last entry of x to the end of p, adds the
-// missing entries to x and returns the position of the last batch.
-func extendIndex(f vfs.File, s *segment, x *indexer, p *published) (last int64, err error) {
+// missing entries to x and returns the position of the last batch. With checkAll, it checks the CRC of each batch.
+func extendIndex(f vfs.File, s *segment, x *indexer, p *published, checkAll bool) (last int64, err error) {
 	covered := x.size
 	from := entry{offset: s.base}
 	if n := len(x.index.entries); n > 0 {
@@ -290,7 +299,7 @@ func extendIndex(f vfs.File, s *segment, x *indexer, p *published) (last int64, 
 		}
 		last = sc.start
 		if sc.start >= covered {
-			if sc.h.IsControl() {
+			if checkAll || sc.h.IsControl() {
 				if err := sc.whole(); err != nil {
 					return 0, err
 				}

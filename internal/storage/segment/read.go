@@ -63,6 +63,7 @@ func (b *Batches) Release() {
 }
 
 // Read returns checked batches, or none if there is none before q.Limit. Errors: ErrOutOfRange, ErrCorrupt, ErrClosed.
+// The batches end before a damaged one, so only a read that begins there fails.
 // Read never waits for a remote segment: it returns ErrFetching or ErrStore.
 func (l *Log) Read(q Query) (b Batches, err error) {
 	err = l.withList(func(list []listed) error {
@@ -115,6 +116,9 @@ func (l *Log) read(list []listed, q Query, wait bool) (b Batches, err error) {
 			return err
 		})
 		if err != nil {
+			if IsDamage(err) {
+				s.suspect.Store(true)
+			}
 			return Batches{}, err
 		}
 	}
@@ -135,7 +139,12 @@ func (l *Log) readSegment(f source, s *segment, p *published, index []entry, q Q
 			return Batches{Extent: e, Next: e.to.offset}, nil
 		}
 	}
-	return readBatches(f, s, p, index, q)
+	b, err := readBatches(f, s, p, index, q)
+	if IsDamage(err) && q.MaxBytes > 1 { // the lost sector, or the end of a cut file, may lie behind the first batch
+		q.MaxBytes = 1
+		return readBatches(f, s, p, index, q)
+	}
+	return b, err
 }
 
 // hasBytes reports whether the segments have at least n bytes.
@@ -209,7 +218,7 @@ func (l *Log) open(s *segment) (*handle, error) {
 }
 
 // sealedIndex loads the index of a sealed segment, or builds it from the batches
-// and writes it again.
+// and writes it again. A rebuild checks all batches, so that a damaged header does not spoil a sound index.
 func (l *Log) sealedIndex(h *handle, p *published, rebuild bool) (index, error) {
 	s := h.seg
 	if !rebuild {
@@ -219,7 +228,7 @@ func (l *Log) sealedIndex(h *handle, p *published, rebuild bool) (index, error) 
 		}
 	}
 	x := newIndexer(s.base)
-	if _, err := extendIndex(h.file, s, x, p); err != nil {
+	if _, err := extendIndex(h.file, s, x, p, rebuild); err != nil {
 		return index{}, err
 	}
 	l.saveIndex(s, &x.published)
@@ -265,6 +274,9 @@ func readBatches(f source, s *segment, p *published, index []entry, q Query) (b 
 	var batches []byte
 	if err == nil && r.end > r.start {
 		batches, err = checked(s, e.pos+int64(r.start), buf[r.start:r.end:r.end], q.Check)
+	}
+	if err != nil && len(batches) > 0 {
+		r.next, err = offsetAfter(batches)
 	}
 	if err != nil || len(batches) == 0 || r.hidden {
 		bytepool.Put(buf)
@@ -315,7 +327,7 @@ func findSpan(
 	for r.end+record.HeaderSize <= len(buf) {
 		b, err = header(r.end, r.next)
 		if err != nil {
-			return r, err
+			break // the read that begins there reports it
 		}
 		end := r.end + b.Size()
 		if b.NextOffset() > limit || end > len(buf) || end-start > maxBytes {
@@ -327,17 +339,17 @@ func findSpan(
 }
 
 // checked verifies each batch in b, which lies at pos, by its CRC and by check. It returns the batches that have
-// records, moved together in b.
+// records, moved together in b. With an error, it returns those before the damaged one.
 func checked(s *segment, pos int64, b []byte, check func(record.Batch) error) ([]byte, error) {
 	kept := 0
 	for at := 0; at < len(b); {
 		h, n, err := record.ParseBatch(b[at:])
 		if err != nil {
-			return nil, corrupt(s.where(), pos+int64(at), err)
+			return b[:kept:kept], corrupt(s.where(), pos+int64(at), err)
 		}
 		if h.NumRecords() > 0 {
 			if err := check(h); err != nil {
-				return nil, err
+				return b[:kept:kept], err
 			}
 			if kept < at {
 				copy(b[kept:], h.Bytes())
@@ -347,6 +359,19 @@ func checked(s *segment, pos int64, b []byte, check func(record.Batch) error) ([
 		at += n
 	}
 	return b[:kept:kept], nil
+}
+
+// offsetAfter returns the offset after the last of some checked batches.
+func offsetAfter(batches []byte) (next int64, _ error) {
+	for len(batches) > 0 {
+		h, err := record.Header(batches)
+		if err != nil {
+			return 0, err
+		}
+		next = h.NextOffset()
+		batches = batches[h.Size():]
+	}
+	return next, nil
 }
 
 // readAt returns n bytes of a segment in a buffer of their own.

@@ -113,12 +113,17 @@ func TestLoans(t *testing.T) {
 		}
 		testkit.NoErr(t, errors.Join(read(10, 20, 20), read(15, 10, 0), read(20, 20, 10), read(0, 15, 15)))
 		store.bytes[51*size-1] ^= 1
-		if err := read(35, 20, 0); !errors.Is(err, ErrStore) || !strings.Contains(err.Error(), "0-1.1 in the object") {
+		before := testkit.Must(l.Read(Query{From: 35, Limit: 100, MaxBytes: 20 * size, InFile: true}))
+		if !bytes.Equal(before.Data, want[35*size:50*size]) {
+			t.Errorf("a read before a flipped bit ends at offset %d", before.Next)
+		}
+		before.Release()
+		if err := read(50, 20, 0); !errors.Is(err, ErrStore) || !strings.Contains(err.Error(), "0-1.1 in the object") {
 			t.Errorf("a flipped bit gives the error %v", err)
 		}
 		store.bytes[21*size-1] ^= 1
 		time.Sleep(checkedFor + time.Second)
-		testkit.WantErr(t, read(15, 10, 0), ErrStore)
+		testkit.WantErr(t, read(20, 10, 0), ErrStore)
 		if store.loans != 0 {
 			t.Errorf("%d loans were not released", store.loans)
 		}

@@ -35,6 +35,8 @@ type segment struct {
 	// rebuilt: the index was built again because it contradicted the batches. Once
 	// is enough: if they still differ, the file is damaged.
 	rebuilt atomic.Bool
+	// suspect: a reader has met damage since the last repair began.
+	suspect atomic.Bool
 
 	checked checkedRuns
 

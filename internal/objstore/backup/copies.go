@@ -1,0 +1,49 @@
+package backup
+
+import (
+	"context"
+	"errors"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/storage/repair"
+)
+
+// backupsForRepair is how many backups of a partition a repair asks. Most bytes of neighbouring ones are in the same
+// objects, so they are spread from the newest to the oldest.
+const backupsForRepair = 8
+
+// Copies implements repair.Options.Backups.
+func (b *Service) Copies(ctx context.Context, g ident.RaftGroupID) ([]repair.ReadFunc, error) {
+	id := b.opt.DataDir.ClusterID()
+	if b.opt.Bucket == nil || id == "" {
+		return nil, nil
+	}
+	cl, err := layout.New(b.opt.Bucket).Cluster(id)
+	if err != nil {
+		return nil, err
+	}
+	refs, err := cl.Backups(ctx, g)
+	if err != nil {
+		return nil, err
+	}
+	copies := make([]repair.ReadFunc, min(len(refs), backupsForRepair))
+	for i := range copies {
+		ref := refs[i*(len(refs)-1)/max(len(copies)-1, 1)]
+		var m *layout.Manifest
+		var failed error
+		copies[i] = func(ctx context.Context, name string, p []byte, off int64) (int, error) {
+			if m == nil && failed == nil {
+				m, failed = cl.Manifest(ctx, ref)
+			}
+			switch {
+			case errors.Is(failed, layout.ErrCorrupt) || errors.Is(failed, layout.ErrIncomplete):
+				return 0, nil
+			case failed != nil:
+				return 0, failed
+			}
+			return layout.ReadUnchecked(ctx, cl, m, name, p, off)
+		}
+	}
+	return copies, nil
+}

@@ -1,0 +1,155 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"chronik/internal/raft/checkpoint"
+)
+
+// RepairFunc overwrites the damaged parts of a replica's files with sound copies, and returns their number. With
+// onlyKnown it looks only at those that the last call has left. It runs concurrently with Apply, and ends soon after
+// ctx. After an ErrNoSoundCopy it is called again later. After most other errors the replica is replaced.
+type RepairFunc func(ctx context.Context, r *Replica, onlyKnown bool) (repaired int, err error)
+
+// DamageReporter is an optional interface of state machines that open in spite of damage which a repair can remove.
+type DamageReporter interface {
+	DamageAtOpen() error
+}
+
+// ErrNoSoundCopy is an error of a RepairFunc. A replacement would not help, and would give up the parts that only this
+// replica has whole.
+var ErrNoSoundCopy = errors.New("found no sound copy")
+
+var (
+	errRepairFailed = errors.New("the repair has failed")
+	errFoundNothing = errors.New("damage is reported again and again, but a check of all files finds none")
+)
+
+// LacksSoundCopy reports whether the reason of a running replica is an ErrNoSoundCopy. It takes a text, because the
+// reason may come from another node.
+func LacksSoundCopy(reason string) bool { return strings.HasPrefix(reason, ErrNoSoundCopy.Error()) }
+
+// RepairFailed reports whether the reason of a running replica is any other error of its repair.
+func RepairFailed(reason string) bool { return strings.HasPrefix(reason, errRepairFailed.Error()) }
+
+const (
+	// The pause after a repair that has left damage doubles from firstRepairPause to longestRepairPause.
+	firstRepairPause   = time.Second
+	longestRepairPause = 30 * time.Second
+	// searchPauses is how many times its duration passes before a search through all files is repeated.
+	searchPauses = 20
+	// maxEmptyRepairs is the number of repairs in a row that may find nothing. One such is usual: a reader has read the
+	// bytes before their repair, and reports them after it.
+	maxEmptyRepairs = 3
+)
+
+// repairs is the state of the attempts to repair a replica.
+type repairs struct {
+	// cancel ends the attempt, nil: none runs.
+	cancel context.CancelFunc
+	// next is the time of the next attempt, and nextSearch that of the next one that reads all files.
+	next, nextSearch time.Time
+	pause            time.Duration
+	// failed: only a replacement helps.
+	failed bool
+	empty  int
+}
+
+// repairIfDue begins an attempt on a goroutine of its own.
+func (r *raftSide) repairIfDue() {
+	rp, began := &r.damage.repairs, time.Now()
+	if r.h.opt.Repair == nil {
+		rp.failed = true
+		return
+	}
+	if rp.cancel != nil || began.Before(rp.next) || !r.released.Load() {
+		return
+	}
+	ctx, cancel := context.WithCancel(r.h.ctx)
+	rp.cancel = cancel
+	onlyKnown := began.Before(rp.nextSearch)
+	r.fetches.Go(func() {
+		defer cancel()
+		n, err := r.repair(ctx, onlyKnown)
+		if ctx.Err() == nil {
+			r.onRaftWorker(func(r *raftSide, _ *outbox) { r.repairEnded(began, n, err) })
+		}
+	})
+}
+
+func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
+	rp := &r.damage.repairs
+	rp.cancel = nil
+	if r.stateless {
+		return
+	}
+	r.unpublished.status = true
+	if repaired > 0 {
+		rp.empty = 0
+	} else if err == nil && rp.pause == 0 {
+		rp.empty++
+	}
+	if err == nil && rp.empty > maxEmptyRepairs {
+		rp.empty = 0
+		err = fmt.Errorf("%w: %w", errFoundNothing, r.damage.err)
+	}
+	if err == nil {
+		r.log.Info("repaired replica", "batches", repaired, "took", time.Since(began))
+		r.forgetDamage()
+		return
+	}
+	rp.pause = min(max(2*rp.pause, firstRepairPause), longestRepairPause)
+	rp.next = time.Now().Add(rp.pause)
+	nextSearch := rp.next.Add(searchPauses * time.Since(began))
+	rp.failed = false
+	if !errors.Is(err, ErrNoSoundCopy) {
+		err = fmt.Errorf("%w: %w", errRepairFailed, err)
+		rp.failed = isDamage(err)
+		rp.next = nextSearch
+	} else if !began.Before(rp.nextSearch) {
+		rp.nextSearch = nextSearch
+	}
+	if r.reason == nil || r.reason.Error() != err.Error() {
+		r.log.Error("replica stays damaged", "err", err)
+	}
+	r.reason = err
+	r.handleDamage()
+}
+
+// forgetDamage makes a repaired replica one like all others.
+func (r *raftSide) forgetDamage() {
+	r.h.opt.Server.ForgetHashes()
+	r.damage.err = nil
+	r.damage.repairs = repairs{empty: r.damage.repairs.empty}
+	r.damage.reportedIn = 0
+	r.reason = nil
+	r.damagedOrHalted.Store(false)
+	// The last checkpoint may still name records that were deleted to get rid of their damage.
+	r.onApplyWorker(func(a *applySide) { a.checkpointNow("damage", nil) })
+}
+
+// ReadCheckpointed reads bytes of a data file that the replica's checkpoint names. It needs no state machine, and does
+// not check the bytes. It returns fewer than len(p) at the end of the file, and none if there is no such file.
+func (r *Replica) ReadCheckpointed(name string, p []byte, off int64) (int, error) {
+	dir := checkpoint.GenDir(r.base, r.liveGen.Load())
+	ck, err := checkpoint.ReadHeader(r.h.opt.FS, dir)
+	if err != nil {
+		return 0, err
+	}
+	i := slices.IndexFunc(ck.Files, func(f checkpoint.DataFile) bool { return f.Name == name })
+	if i < 0 || off >= ck.Files[i].Size {
+		return 0, nil
+	}
+	f, err := r.h.opt.FS.Open(path.Join(dir, name))
+	if err != nil {
+		return 0, err
+	}
+	n, err := f.ReadAt(p[:min(int64(len(p)), ck.Files[i].Size-off)], off)
+	return n, errors.Join(err, f.Close())
+}

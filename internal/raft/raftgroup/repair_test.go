@@ -1,0 +1,86 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"syscall"
+	"testing"
+	"time"
+)
+
+var errFlipped = errors.New("a flipped bit")
+
+// repairsEndWith makes each repair return this error.
+func repairsEndWith(err error) func(*cluster) {
+	return func(c *cluster) {
+		c.tune = func(o *Options) {
+			o.Repair = func(context.Context, *Replica, bool) (int, error) { return 0, err }
+		}
+	}
+}
+
+func (nd *node) wantsReplacement() bool {
+	nd.ev.mu.Lock()
+	defer nd.ev.mu.Unlock()
+	return len(nd.ev.replace) > 0
+}
+
+// Rule 35: the sound voter gets the leadership at the first attempt, and keeps it. When it is damaged too, it stays.
+func TestDamagedVoterIsNoSuccessor(t *testing.T) {
+	inCluster(t, 3, repairsEndWith(ErrNoSoundCopy), func(c *cluster) {
+		c.create(3)
+		c.fill("k", 0, 10)
+		first, next := c.leader(), c.follower() // the lowest id: with equal logs it is the first candidate
+		term := first.replica().Status().Term
+		next.replica().Damaged(errFlipped)
+		time.Sleep(2 * slowInterval)
+		first.replica().Damaged(errFlipped)
+		time.Sleep(3 * requestInterval)
+		sound := c.leader()
+		sound.replica().Damaged(errFlipped)
+		time.Sleep(3 * requestInterval)
+		if st := sound.replica().Status(); sound == first || sound == next || !st.Serving || st.Term != term+1 {
+			t.Errorf("node %d leads, %d terms later", c.leader().id, st.Term-term)
+		}
+		c.fill("k", 10, 20)
+		for _, nd := range c.nodes {
+			if nd.wantsReplacement() || !LacksSoundCopy(nd.replica().Status().Reason) {
+				t.Errorf("node %d gives up its copy, or has the reason %q", nd.id, nd.replica().Status().Reason)
+			}
+		}
+	})
+}
+
+// Rule 35: a replica whose repair fails is replaced, but not the last one that can lead.
+func TestFailedRepair(t *testing.T) {
+	inCluster(t, 3, repairsEndWith(syscall.EIO), func(c *cluster) {
+		c.create(3)
+		c.fill("k", 0, 10)
+		for range c.nodes {
+			c.leader().replica().Damaged(errFlipped)
+			time.Sleep(3 * requestInterval)
+		}
+		for _, nd := range c.nodes {
+			if nd.wantsReplacement() == (nd == c.leader()) {
+				t.Errorf("node %d leads; node %d wants a replacement: %v", c.leader().id, nd.id, nd.wantsReplacement())
+			}
+		}
+		c.fill("k", 10, 20)
+	})
+}
+
+// Damage that no repair finds does not start repairs for ever.
+func TestRepairsThatFindNothing(t *testing.T) {
+	inCluster(t, 3, repairsEndWith(nil), func(c *cluster) {
+		c.create(3)
+		c.fill("k", 0, 10)
+		hurt := c.follower()
+		for i := range maxEmptyRepairs + 1 {
+			hurt.replica().Damaged(errFlipped)
+			time.Sleep(slowInterval)
+			if hurt.wantsReplacement() != (i == maxEmptyRepairs) {
+				t.Errorf("report %d: wants a replacement: %v", i+1, hurt.wantsReplacement())
+			}
+		}
+	})
+}

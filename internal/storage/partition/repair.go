@@ -1,0 +1,32 @@
+package partition
+
+import (
+	"context"
+
+	"chronik/internal/storage/record"
+	"chronik/internal/storage/segment"
+)
+
+// Repair overwrites damaged batches with sound copies. It sets the Check of o.
+func (s *StateMachine) Repair(ctx context.Context, o segment.RepairOptions) (done segment.Repaired, err error) {
+	o.Check = func(b record.Batch) error {
+		v := s.view.Load()
+		if b.NextOffset() > v.next {
+			return nil // it is being applied
+		}
+		return v.epochs.checkBatch(b)
+	}
+	err = s.read(func(v *view) error {
+		done, err = v.log.Repair(ctx, o)
+		return err
+	})
+	return done, err
+}
+
+// ReadFile is that of the log. It serves the repair of another replica.
+func (s *StateMachine) ReadFile(name string, p []byte, off int64) (int, error) {
+	return s.view.Load().log.ReadFile(name, p, off)
+}
+
+// DamageAtOpen implements raftgroup.DamageReporter.
+func (s *StateMachine) DamageAtOpen() error { return fromSegment(s.view.Load().log.DamageAtOpen()) }

@@ -1,0 +1,132 @@
+// Package repair finds sound copies of the damaged batches of a replica (correctness rule 34).
+//
+// All replicas of a partition and its backups have the same bytes at the same place of the same file. So a repair asks
+// for bytes by file and position: first the other nodes, then the object store. They answer without a check, also if
+// they are damaged themselves, because their damage may lie in other batches.
+//
+// Package raftgroup decides when a repair runs, and who leads meanwhile. Package segment checks the copies and writes
+// them.
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/snapshot"
+	"chronik/internal/storage/partition"
+	"chronik/internal/storage/segment"
+)
+
+// ReadFunc reads bytes of a segment file of a copy. It may return fewer than len(p), and returns none if the copy does
+// not have them. An error means that it is unknown whether the copy has them.
+type ReadFunc func(ctx context.Context, name string, p []byte, off int64) (int, error)
+
+// Options of a Service. All are needed.
+type Options struct {
+	peers.Self
+	Host *raftgroup.Host
+	// Backups returns backups of a partition, the newest first.
+	Backups func(context.Context, ident.RaftGroupID) ([]ReadFunc, error)
+	// Yield limits the reads of all repairs.
+	Yield *snapshot.Yield
+}
+
+// maxRepairs is how many replicas of a node are repaired at a time. A failing disk may damage thousands.
+const maxRepairs = 4
+
+// Service repairs the replicas of one node, and gives bytes to the repairs of other nodes.
+type Service struct {
+	opt   Options
+	slots chan struct{}
+}
+
+// New returns a Service.
+func New(opt Options) *Service { return &Service{opt: opt, slots: make(chan struct{}, maxRepairs)} }
+
+// readRequest asks for up to pieceBytes of a segment file.
+type readRequest struct {
+	Group ident.RaftGroupID `json:"group"`
+	File  string            `json:"file"`
+	At    int64             `json:"at"`
+}
+
+var methodRead = peers.Method[readRequest, []byte]{Name: "repair.read", Timeout: 10 * time.Second}
+
+// AddMethods adds the methods that the Service answers.
+func (s *Service) AddMethods(m peers.Methods) { methodRead.Handle(m, s.serveRead) }
+
+// serveRead also looks at replicas that have stopped and wait for their successors.
+func (s *Service) serveRead(_ context.Context, req readRequest) ([]byte, error) {
+	if req.At < 0 {
+		return nil, fmt.Errorf("a read at byte %d", req.At)
+	}
+	piece := make([]byte, pieceBytes)
+	for _, r := range s.opt.Host.Replicas() {
+		if r.Group() != req.Group {
+			continue
+		}
+		read := r.ReadCheckpointed
+		if sm, ok := r.StateMachine().(*partition.StateMachine); ok && !r.Status().State.Ended() {
+			read = sm.ReadFile
+		}
+		// After an error, this node would not be asked for other batches, which it may be able to read.
+		if n, _ := read(req.File, piece, req.At); n > 0 {
+			return piece[:n], nil
+		}
+	}
+	return nil, nil
+}
+
+// Repair is a raftgroup.RepairFunc.
+func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bool) (int, error) {
+	sm, ok := r.StateMachine().(*partition.StateMachine)
+	if !ok {
+		return 0, errors.New("only the records of topics can be repaired")
+	}
+	select {
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+	from := s.sourcesOf(r)
+	done, err := sm.Repair(ctx, segment.RepairOptions{
+		Copies: from.copies(ctx), Limit: s.opt.Yield.Wait, OnlyKnown: onlyKnown,
+	})
+	if err != nil || len(done.Unreadable) == 0 {
+		return done.Batches, err
+	}
+	offsets := offsetsText(done.Unreadable)
+	silent, older := from.failures()
+	switch {
+	case older: // such a node can only send a snapshot
+		return done.Batches, fmt.Errorf("a node with an older release cannot send its copy of %s", offsets)
+	case len(silent) > 0:
+		offsets += " (no answer from " + strings.Join(silent, ", ") + ")"
+	}
+	return done.Batches, fmt.Errorf("%w of %s", raftgroup.ErrNoSoundCopy, offsets)
+}
+
+// shownRanges is how many ranges of offsets an error names.
+const shownRanges = 5
+
+func offsetsText(all []segment.Offsets) string {
+	var parts []string
+	for _, o := range all[:min(len(all), shownRanges)] {
+		if o.To-o.From == 1 {
+			parts = append(parts, fmt.Sprintf("offset %d", o.From))
+		} else {
+			parts = append(parts, fmt.Sprintf("offsets %d to %d", o.From, o.To-1))
+		}
+	}
+	if len(all) > shownRanges {
+		parts = append(parts, fmt.Sprintf("and more up to offset %d", all[len(all)-1].To-1))
+	}
+	return strings.Join(parts, ", ")
+}

@@ -1,0 +1,278 @@
+package repair_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
+)
+
+const records = 30
+
+// site is a cluster with the partition t-0, which has a replica on each node. Each record is a batch of its own.
+type site struct {
+	*inproc.Cluster
+	env     *inproc.Env
+	written int
+}
+
+func run(t *testing.T, nodes int, store bucket.Bucket, test func(*testing.T, *site)) {
+	t.Helper()
+	inproc.Run(t, testnode.Start, func(env *inproc.Env) {
+		s := &site{Cluster: env.ClusterWithStore("site", nodes, store, nil), env: env}
+		s.write(records)
+		time.Sleep(5 * time.Second)
+		testkit.NoErr(env.T, s.Post(1, fmt.Sprintf("/v1/snapshots?nodes=all&upload=%v", store != nil), nil))
+		test(env.T, s)
+	})
+}
+
+func value(offset int) []byte {
+	return fmt.Appendf(nil, "record %d:%s", offset, strings.Repeat("x", 500))
+}
+
+func (s *site) write(n int) {
+	s.env.T.Helper()
+	cl := s.Client(kgo.AllowAutoTopicCreation(), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(time.Minute))
+	defer cl.Close()
+	for range n {
+		r := &kgo.Record{Topic: "t", Value: value(s.written)}
+		testkit.NoErr(s.env.T, cl.ProduceSync(s.env.T.Context(), r).FirstErr())
+		s.written++
+	}
+}
+
+// flip changes a bit of a record on the disk of a node.
+func (s *site) flip(node, offset int) {
+	s.env.T.Helper()
+	fs := s.Disk(node)
+	dir := path.Join(inproc.DataDir, "replicas")
+	for _, replica := range testkit.Must(fs.List(dir)) {
+		name := path.Join(dir, replica, "g1", "00000000000000000000.seg")
+		b, err := vfs.ReadFile(fs, name, 1<<30)
+		if at := bytes.Index(b, value(offset)); err == nil && at >= 0 {
+			f := testkit.Must(fs.OpenReadWrite(name))
+			_, err = f.WriteAt([]byte{b[at] ^ 1}, int64(at))
+			testkit.NoErr(s.env.T, errors.Join(err, f.Sync(), f.Close()))
+			return
+		}
+	}
+	s.env.T.Fatalf("node %d does not have record %d", node, offset)
+}
+
+// readReplicas lets each node read its replica.
+func (s *site) readReplicas() (err error) {
+	for _, node := range s.Running() {
+		var d api.Digest
+		err = errors.Join(err, s.Get(node, "/v1/digest?topic=t", &d))
+		if err == nil && d.To != int64(s.written) {
+			err = fmt.Errorf("the replica of node %d ends at %d", node, d.To)
+		}
+	}
+	return err
+}
+
+func (s *site) health() (h api.Health) {
+	s.env.T.Helper()
+	testkit.NoErr(s.env.T, s.Get(s.Running()[0], "/v1/health", &h))
+	return h
+}
+
+func (s *site) term() uint64 {
+	s.env.T.Helper()
+	var all struct{ Replicas []api.Replica }
+	testkit.NoErr(s.env.T, s.Get(s.Running()[0], "/v1/replicas", &all))
+	return all.Replicas[slices.IndexFunc(all.Replicas, func(r api.Replica) bool { return r.RaftGroup == "t-0" })].Term
+}
+
+// awaitRepair waits until a consumer gets all records from an offset on, and all replicas are sound.
+func (s *site) awaitRepair(from int) {
+	s.env.T.Helper()
+	s.env.Eventually(90*time.Second, "the partition is repaired", func() error {
+		time.Sleep(time.Second)
+		if err := s.readReplicas(); err != nil {
+			return err
+		}
+		log, err := s.Read("t", 0)
+		if err != nil || len(log.Records) != s.written-from {
+			return fmt.Errorf("%d records: %w", len(log.Records), err)
+		}
+		for i, r := range log.Records {
+			if !bytes.Equal(r.Value, value(from+i)) {
+				s.env.T.Fatalf("offset %d has %q", from+i, r.Value)
+			}
+		}
+		if h := s.health(); !h.Healthy {
+			return fmt.Errorf("%+v", h.Problems)
+		}
+		return nil
+	})
+}
+
+// awaitError waits until the health has an error whose text or advice has all these words.
+func (s *site) awaitError(words ...string) {
+	s.env.T.Helper()
+	s.env.Eventually(30*time.Second, "health has an error", func() error {
+		time.Sleep(time.Second)
+		h := s.health()
+		for _, p := range h.Problems {
+			lacks := func(word string) bool { return !strings.Contains(p.Text+p.Advice, word) }
+			if p.Level == api.LevelError && !slices.ContainsFunc(words, lacks) {
+				return nil
+			}
+		}
+		return fmt.Errorf("%+v", h.Problems)
+	})
+}
+
+// fetch returns the number of records that one fetch from an offset gets.
+func (s *site) fetch(offset int64) int {
+	s.env.T.Helper()
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.FetchOffset, part.PartitionMaxBytes = offset, 1<<20
+	req := kmsg.NewPtrFetchRequest()
+	req.Version = 12
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	resp := testkit.Must(s.Request(testkit.Must(s.Leader("t", 0)), req)).(*kmsg.FetchResponse)
+	return bytes.Count(resp.Topics[0].Partitions[0].RecordBatches, []byte("record "))
+}
+
+func (s *site) deleteBefore(offset int64) {
+	s.env.T.Helper()
+	req := kmsg.NewPtrDeleteRecordsRequest()
+	req.Topics = []kmsg.DeleteRecordsRequestTopic{
+		{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}},
+	}
+	testkit.Must(s.Request(testkit.Must(s.Leader("t", 0)), req))
+}
+
+// Rule 34: one sound copy of each batch is enough. All damage lies in one chunk of one segment.
+func TestOneSoundCopyIsEnough(t *testing.T) {
+	for name, damaged := range map[string][][]int{ // by replica, the leader first
+		"two replicas":           {{5}, {20}},
+		"the other two":          {{5}, {}, {20}},
+		"all replicas":           {{5}, {6}, {20}},
+		"two copies of each one": {{5, 6}, {6, 7}, {7, 5}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 3, nil, func(t *testing.T, s *site) {
+				leader, term := testkit.Must(s.Leader("t", 0)), s.term()
+				for i, offsets := range damaged {
+					for _, offset := range offsets {
+						s.flip((leader-1+i)%3+1, offset)
+					}
+				}
+				s.awaitRepair(0)
+				if elections := s.term() - term; elections > 4 {
+					t.Errorf("%d elections", elections)
+				}
+				s.write(1)
+			})
+		})
+	}
+}
+
+func TestRepairFromTheBackup(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			run(t, nodes, buckettest.NewMem(), func(_ *testing.T, s *site) {
+				for _, node := range s.Running() {
+					s.flip(node, 5)
+				}
+				s.awaitRepair(0)
+			})
+		})
+	}
+}
+
+// A node reads the last batch of each replica at its start.
+func TestDamageAtTheStart(t *testing.T) {
+	run(t, 3, nil, func(_ *testing.T, s *site) {
+		s.Stop(1, 2, 3)
+		s.flip(1, records-1)
+		s.flip(2, records-1)
+		s.Start(1, 2, 3)
+		s.AwaitReady()
+		s.awaitRepair(0)
+	})
+}
+
+func TestSoundCopyIsAway(t *testing.T) {
+	run(t, 3, nil, func(t *testing.T, s *site) {
+		s.Stop(3)
+		s.flip(1, 5)
+		s.flip(2, 5)
+		if s.readReplicas() == nil {
+			t.Fatal("no node has found damage")
+		}
+		s.awaitError("offset 5", "node 3")
+		s.write(1)
+		s.Start(3)
+		s.awaitRepair(0)
+	})
+}
+
+func TestNoSoundCopy(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			run(t, nodes, nil, func(t *testing.T, s *site) {
+				for _, node := range s.Running() {
+					s.flip(node, 5)
+					s.flip(node, 6)
+				}
+				term := s.term()
+				for range 60 { // a consumer stands at the damage
+					_, _ = s.Read("t", 0)
+					time.Sleep(time.Second)
+				}
+				s.awaitError("t-0", "offsets 5 to 6", "kafka-delete-records")
+				if elections := s.term() - term; elections > 3 {
+					t.Errorf("%d elections", elections)
+				}
+				s.write(1)
+				if before, after := s.fetch(0), s.fetch(7); before != 5 || after != s.written-7 {
+					t.Errorf("%d records before the damage, and %d after it", before, after)
+				}
+				s.deleteBefore(7)
+				s.awaitRepair(7)
+				if nodes > 1 { // the segment is fit for a snapshot
+					s.Stop(3)
+					s.Node(3).Disk = vfs.NewCrashableMem()
+					s.Start(3)
+					s.awaitRepair(7)
+				}
+			})
+		})
+	}
+}
+
+// A replica with a damaged checkpoint cannot be opened, and no other one can take its place.
+func TestOnlyReplicaIsQuarantined(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, s *site) {
+		s.Stop(1)
+		dir := path.Join(inproc.DataDir, "replicas")
+		for _, replica := range testkit.Must(s.Disk(1).List(dir)) {
+			if _, err := s.Disk(1).Stat(path.Join(dir, replica, "g1", "00000000000000000000.seg")); err == nil {
+				testkit.NoErr(t, vfs.WriteFileSync(s.Disk(1), path.Join(dir, replica, "g1", "checkpoint"), []byte("x")))
+			}
+		}
+		s.Start(1)
+		s.awaitError("t-0", "cannot replace")
+	})
+}

@@ -1,0 +1,133 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/storage/segment"
+)
+
+const (
+	// pieceBytes is how many bytes of a copy are read at once.
+	pieceBytes = 256 << 10
+	// readTimeout is the time that a source has for one answer.
+	readTimeout = 30 * time.Second
+	storeName   = "the object store"
+)
+
+// source is another node or a backup, during one repair. After an error it is not asked again.
+type source struct {
+	name string
+	read ReadFunc
+	err  error
+	// piece has the bytes of file from at on that were read last.
+	file  string
+	at    int64
+	piece []byte
+}
+
+// fill is a segment.Copy.
+func (s *source) fill(ctx context.Context, file string, p []byte, off int64) error {
+	for len(p) > 0 {
+		if file != s.file || off < s.at || off >= s.at+int64(len(s.piece)) {
+			if err := s.load(ctx, file, off); err != nil {
+				return err
+			}
+		}
+		n := copy(p, s.piece[off-s.at:])
+		p = p[n:]
+		off += int64(n)
+	}
+	return nil
+}
+
+func (s *source) load(ctx context.Context, file string, off int64) error {
+	if s.err != nil {
+		return s.err
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	buf := slices.Grow(s.piece[:0], pieceBytes)[:pieceBytes]
+	n, err := s.read(ctx, file, buf, off)
+	s.file = file
+	s.at = off
+	s.piece = buf[:n]
+	s.err = err
+	if n == 0 && err == nil {
+		return io.EOF
+	}
+	return err
+}
+
+// sources are those of one repair.
+type sources struct {
+	all []*source
+	// backups is nil after they were added to all.
+	backups func(context.Context) ([]ReadFunc, error)
+}
+
+// sourcesOf returns the nodes of the other members. The backups follow when these lack a batch.
+func (s *Service) sourcesOf(r *raftgroup.Replica) *sources {
+	from := &sources{backups: func(ctx context.Context) ([]ReadFunc, error) { return s.opt.Backups(ctx, r.Group()) }}
+	seen := []ident.NodeID{s.opt.Node}
+	for _, m := range r.Status().Members {
+		if slices.Contains(seen, m.Node) {
+			continue
+		}
+		seen = append(seen, m.Node)
+		read := func(ctx context.Context, file string, p []byte, off int64) (int, error) {
+			b, err := methodRead.Ask(ctx, s.opt.Self, m.Node, readRequest{Group: r.Group(), File: file, At: off})
+			return copy(p, b), err
+		}
+		from.all = append(from.all, &source{name: fmt.Sprintf("node %d", m.Node), read: read})
+	}
+	return from
+}
+
+func (s *sources) copies(ctx context.Context) iter.Seq[segment.Copy] {
+	return func(yield func(segment.Copy) bool) {
+		for i := 0; i < len(s.all) || s.addBackups(ctx); i++ {
+			if !yield(func(file string, p []byte, off int64) error { return s.all[i].fill(ctx, file, p, off) }) {
+				return
+			}
+		}
+	}
+}
+
+// addBackups reports whether it has added a source.
+func (s *sources) addBackups(ctx context.Context) bool {
+	if s.backups == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	reads, err := s.backups(ctx)
+	s.backups = nil
+	if err != nil {
+		s.all = append(s.all, &source{name: storeName, err: err})
+		return true
+	}
+	for _, read := range reads {
+		s.all = append(s.all, &source{name: storeName, read: read})
+	}
+	return len(reads) > 0
+}
+
+// failures returns the sources that have not answered, and whether one of them has an older release.
+func (s *sources) failures() (names []string, older bool) {
+	for _, src := range s.all {
+		if src.err != nil {
+			names = append(names, src.name)
+			older = older || errors.Is(src.err, peers.ErrOldRelease)
+		}
+	}
+	return slices.Compact(names), older
+}

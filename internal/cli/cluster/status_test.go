@@ -57,20 +57,21 @@ func TestVerifyWithoutANode(t *testing.T) {
 			{Topic: "u", Partitions: []api.Partition{{RaftGroup: "u-0", Replicas: []api.PartitionReplica{{Node: 1}}}}},
 		},
 	}
-	missed := leaveOutAway(t.Context(), cl, []*api.Topic{cl.Topic("t")})
-	if err := missedError(missed); err == nil ||
-		!strings.Contains(err.Error(), "not all replicas were compared: node 2: ") {
+	v := verification{cl: cl}
+	v.askNodes(t.Context(), []*api.Topic{cl.Topic("t")})
+	if err := v.topic(t.Context(), cl.Topic("t")); err != nil || len(v.missed) != 1 {
+		t.Fatal(v.missed, err)
+	}
+	if err := v.verdict(); err == nil || !strings.Contains(err.Error(), "not all replicas were compared: node 2: ") {
 		t.Errorf("%v", err)
 	}
-	rows, errs, err := digests(t.Context(), cl, "t", cl.Topic("t").Partitions[0])
-	if err != nil || len(errs) > 0 {
-		t.Fatal(errs, err)
+	if len(v.rows) != 2 || v.rows[0].Node != 1 || v.rows[1].Node != 3 {
+		t.Errorf("%+v", v.rows)
 	}
-	if len(rows) != 2 || rows[0].Node != 1 || rows[1].Node != 3 {
-		t.Errorf("%+v, %v, %v", rows, errs, err)
-	}
-	if missed := leaveOutAway(t.Context(), cl, []*api.Topic{cl.Topic("u")}); len(missed) > 0 {
-		t.Errorf("node 2 has no replica of u: %v", missed)
+	v = verification{cl: cl}
+	v.askNodes(t.Context(), []*api.Topic{cl.Topic("u")})
+	if err := v.topic(t.Context(), cl.Topic("u")); err != nil || v.verdict() != nil || !v.rows[0].OnlyCopy {
+		t.Errorf("only node 1 has a replica of u: %+v, %v, %v", v.rows, err, v.verdict())
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -16,9 +18,11 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/server/operate"
+	"chronik/internal/storage/segment"
 )
 
 // Verify returns the command 'chronik verify'.
@@ -45,7 +49,13 @@ type VerifyRow struct {
 	Records   int64  `json:"records"`
 	Batches   int64  `json:"batches"`
 	SHA256    string `json:"sha256"`
-	Equal     bool   `json:"equal"`
+	// Equal: another replica has the same bytes, and no other bytes are more common. It is also true for the sound
+	// replica of a partition that has only one.
+	Equal bool `json:"equal"`
+	// OnlyCopy: there is nothing to compare. The partition has one replica, or all its records are remote.
+	OnlyCopy bool `json:"only_copy,omitempty"`
+	// RemoteBytes are only in the object store, so all replicas read the same copy.
+	RemoteBytes int64 `json:"remote_bytes,omitempty"`
 }
 
 func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []string) error {
@@ -66,7 +76,8 @@ func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []strin
 		}
 		topics = append(topics, t)
 	}
-	v := verification{cl: cl, rows: []VerifyRow{}, missed: leaveOutAway(c.Context(), cl, topics)}
+	v := verification{cl: cl, rows: []VerifyRow{}, patience: lagPatience}
+	v.askNodes(c.Context(), topics)
 	for _, t := range topics {
 		if err := v.topic(c.Context(), t); err != nil {
 			return err
@@ -75,82 +86,141 @@ func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []strin
 	if err := printVerified(c.OutOrStdout(), l, v.rows, len(names) != 1); err != nil {
 		return err
 	}
-	if len(v.differ) > 0 {
-		return hint.With(fmt.Errorf("replicas differ: %s", strings.Join(v.differ, "; ")),
-			"keep the data directories: this must not happen")
+	if slices.ContainsFunc(v.rows, func(r VerifyRow) bool { return r.RemoteBytes > 0 }) {
+		ui.Warn(c.ErrOrStderr(), "records in the object store have one copy, so only their checksums were checked")
 	}
-	return missedError(v.missed)
+	return v.verdict()
 }
+
+const (
+	// lagPatience is how long a replica may take to get the records that another one has.
+	lagPatience = 20 * time.Second
+	lagPoll     = 50 * time.Millisecond
+)
 
 // verification collects the results of all topics.
 type verification struct {
-	cl     *api.Cluster
-	rows   []VerifyRow
-	differ []string // replicas that differ
-	missed []error  // replicas that could not be compared
+	cl       *api.Cluster
+	patience time.Duration
+	// away are the nodes that do not answer. late are those that have used up the patience once.
+	away, late []int32
+	tiered     map[replicaOf]tierSizes
+	rows       []VerifyRow
+	differ     []error // replicas that differ
+	damaged    []error
+	missed     []error // other replicas that could not be compared
+}
+
+type replicaOf struct {
+	topic           string
+	partition, node int32
+}
+
+type tierSizes struct{ local, remote int64 }
+
+// verdict returns an error with all findings, and the advice for the worst.
+func (v *verification) verdict() error {
+	var found []error
+	var advice []string
+	if len(v.differ) > 0 {
+		found = append(found, fmt.Errorf("replicas differ: %w", operate.JoinErrors(v.differ)))
+		advice = append(advice, "keep the data directories: this must not happen")
+	}
+	if len(v.damaged) > 0 {
+		found = append(found, firstErrors(v.damaged))
+		advice = append(advice, "check the disk, and verify again; 'chronik health' says if a repair does not succeed")
+	}
+	if len(v.missed) > 0 {
+		found = append(found, fmt.Errorf("not all replicas were compared: %w", firstErrors(v.missed)))
+		advice = append(advice, cmp.Or(hint.Of(v.missed[0]), "'chronik status' shows the nodes"))
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return hint.With(operate.JoinErrors(found), advice[0])
+}
+
+// firstErrors joins the first errors, and counts the others.
+func firstErrors(all []error) error {
+	const shown = 5
+	text := operate.JoinErrors(all[:min(len(all), shown)])
+	if more := len(all) - shown; more > 0 {
+		text = fmt.Errorf("%w; and %d more", text, more)
+	}
+	return text
 }
 
 func (v *verification) topic(ctx context.Context, t *api.Topic) error {
 	for _, p := range t.Partitions {
-		got, errs, err := digestsWithRetry(ctx, v.cl, t.Topic, p)
+		all := nodesOf(p)
+		nodes, end := v.caughtUp(ctx, t.Topic, p.Partition, all)
+		rows, err := v.digests(ctx, t.Topic, p.Partition, nodes, end)
+		if err == nil && len(rows) > 0 {
+			err = v.compare(ctx, rows, len(all))
+		}
 		if err != nil {
 			return err
 		}
-		v.missed = append(v.missed, errs...)
-		for i := range got {
-			got[i].Topic = t.Topic
-			got[i].Equal = got[i].SHA256 == got[0].SHA256 && got[i].Records == got[0].Records && got[i].To == got[0].To
-			if !got[i].Equal {
-				at, err := FirstDifference(ctx, v.cl, t.Topic, p.Partition, got[0], got[i])
-				if err != nil {
-					return err
-				}
-				v.differ = append(v.differ,
-					fmt.Sprintf("%s-%d: nodes %d and %d differ from offset %d", t.Topic, p.Partition, got[0].Node,
-						got[i].Node, at))
-			}
-		}
-		v.rows = append(v.rows, got...)
+		v.rows = append(v.rows, rows...)
 	}
 	return nil
 }
 
-// leaveOutAway removes the replicas of nodes that do not answer from topics. It returns an error for each such node.
-func leaveOutAway(ctx context.Context, cl *api.Cluster, topics []*api.Topic) (missed []error) {
-	_, errs := connect.AskEach[api.State](ctx, cl, "/v1/transfers")
-	for i, n := range cl.Nodes {
-		if errs[i] == nil {
-			continue
-		}
-		had := false
-		for _, t := range topics {
-			for p := range t.Partitions {
-				t.Partitions[p].Replicas = slices.DeleteFunc(t.Partitions[p].Replicas,
-					func(r api.PartitionReplica) bool {
-						had = had || r.Node == n.ID
-						return r.Node == n.ID
-					})
-			}
-		}
-		if had {
-			missed = append(missed, fmt.Errorf("node %d: %w", n.ID, errs[i]))
+// nodesOf returns each node of a partition once. A node with a replica and its successor answers for only one of them.
+func nodesOf(p api.Partition) (nodes []int32) {
+	for _, r := range p.Replicas {
+		if !slices.Contains(nodes, r.Node) {
+			nodes = append(nodes, r.Node)
 		}
 	}
-	return missed
+	return nodes
 }
 
-// missedError returns an error with the replicas that could not be compared, nil if there are none.
-func missedError(missed []error) error {
-	if len(missed) == 0 {
-		return nil
+// compare sets Equal in the rows of a partition with so many replicas.
+func (v *verification) compare(ctx context.Context, rows []VerifyRow, replicas int) error {
+	votes := map[string]int{}
+	for _, r := range rows {
+		votes[r.SHA256]++
 	}
-	const shown = 5
-	text := operate.JoinErrors(missed[:min(len(missed), shown)])
-	if more := len(missed) - shown; more > 0 {
-		text = fmt.Errorf("%w; and %d more", text, more)
+	common := slices.MaxFunc(rows, func(a, b VerifyRow) int { return cmp.Compare(votes[a.SHA256], votes[b.SHA256]) })
+	for i, r := range rows {
+		sizes, tiered := v.tiered[replicaOf{r.Topic, r.Partition, r.Node}]
+		rows[i].RemoteBytes = sizes.remote
+		rows[i].OnlyCopy = replicas == 1 || tiered && sizes.local == 0
+		if r.SHA256 == common.SHA256 {
+			rows[i].Equal = votes[r.SHA256] > 1 || replicas == 1
+			continue
+		}
+		at, err := FirstDifference(ctx, v.cl, r.Topic, r.Partition, common, r)
+		if err != nil {
+			return err
+		}
+		v.differ = append(v.differ,
+			fmt.Errorf("%s-%d: nodes %d and %d differ from offset %d", r.Topic, r.Partition, common.Node, r.Node, at))
 	}
-	return hint.With(fmt.Errorf("not all replicas were compared: %w", text),
-		cmp.Or(hint.Of(missed[0]), "'chronik status' shows the nodes"))
+	return nil
+}
+
+// askNodes notes the nodes that do not answer and have replicas of the topics, and the replicas with remote records.
+func (v *verification) askNodes(ctx context.Context, topics []*api.Topic) {
+	answers, errs := connect.AskEach[api.Replicas](ctx, v.cl, "/v1/replicas")
+	v.tiered = map[replicaOf]tierSizes{}
+	for i, n := range v.cl.Nodes {
+		if errs[i] == nil {
+			for _, r := range answers[i].Replicas {
+				if r.Tier != nil && r.Tier.RemoteBytes > 0 {
+					v.tiered[replicaOf{r.Topic, r.Partition, n.ID}] = tierSizes{r.SizeBytes, r.Tier.RemoteBytes}
+				}
+			}
+			continue
+		}
+		onNode := func(p api.Partition) bool { return slices.Contains(nodesOf(p), n.ID) }
+		hasReplica := func(t *api.Topic) bool { return slices.ContainsFunc(t.Partitions, onNode) }
+		if slices.ContainsFunc(topics, hasReplica) {
+			v.away = append(v.away, n.ID)
+			v.missed = append(v.missed, fmt.Errorf("node %d: %w", n.ID, errs[i]))
+		}
+	}
 }
 
 // printVerified prints the rows, with the names of the topics if there may be several.
@@ -165,9 +235,13 @@ func printVerified(w io.Writer, l *ui.Listing, rows []VerifyRow, named bool) err
 		if !l.Wide() {
 			sum = sum[:min(16, len(sum))]
 		}
+		equal := strconv.FormatBool(r.Equal)
+		if r.Equal && r.OnlyCopy {
+			equal = "-"
+		}
 		row := []string{
 			fmt.Sprint(r.Partition), fmt.Sprint(r.Node), fmt.Sprint(r.From), fmt.Sprint(r.To), fmt.Sprint(r.Records),
-			sum, strconv.FormatBool(r.Equal), fmt.Sprint(r.Batches),
+			sum, equal, fmt.Sprint(r.Batches),
 		}
 		if named {
 			row = append([]string{r.Topic}, row...)
@@ -177,38 +251,81 @@ func printVerified(w io.Writer, l *ui.Listing, rows []VerifyRow, named bool) err
 	return l.PrintWide(w, rows, header, []string{"BATCHES"}, text)
 }
 
-// digests returns the digest of every replica of p for the same range of offsets. The range begins at the highest log
-// start and ends at the lowest high watermark, so that a replica that lags a little does not count as different.
-// Replicas that give no digest are in missed.
-func digests(
-	ctx context.Context, cl *api.Cluster, topic string, p api.Partition,
-) (rows []VerifyRow, missed []error, err error) {
-	from, to := int64(0), int64(-1)
-	var nodes []int32
-	for _, r := range p.Replicas {
-		d, err := DigestOf(ctx, cl, topic, p.Partition, r.Node, -1, -1)
+// caughtUp returns the highest end of the replicas of a partition, and the nodes that reach it in time.
+func (v *verification) caughtUp(
+	ctx context.Context, topic string, partition int32, nodes []int32,
+) (ready []int32, end int64) {
+	ends := map[int32]int64{}
+	ask := func(node int32) bool {
+		d, err := DigestOf(ctx, v.cl, topic, partition, node, math.MaxInt64, -1) // it covers no batch
 		if err != nil {
-			missed = append(missed, err)
-			continue
+			v.missed = append(v.missed, err)
 		}
-		nodes = append(nodes, r.Node)
-		from = max(from, d.From)
-		if to < 0 || d.To < to {
-			to = d.To
-		}
+		ends[node] = d.To
+		return err == nil
 	}
+	var answered []int32
 	for _, node := range nodes {
-		d, err := DigestOf(ctx, cl, topic, p.Partition, node, from, max(from, to))
-		if err != nil {
-			missed = append(missed, err)
-			continue
+		if !slices.Contains(v.away, node) && ask(node) {
+			answered = append(answered, node)
+			end = max(end, ends[node])
 		}
-		if d.From > from {
-			return nil, nil, errMoved
-		}
-		rows = append(rows, RowOf(p.Partition, node, &d))
 	}
-	return rows, missed, ctx.Err()
+	for _, node := range answered {
+		deadline, answers := time.Now().Add(v.patience), true
+		if slices.Contains(v.late, node) {
+			deadline = time.Now().Add(lagPoll)
+		}
+		for answers && ends[node] < end && time.Now().Before(deadline) && task.Sleep(ctx, lagPoll) {
+			answers = ask(node)
+		}
+		switch {
+		case !answers:
+		case ends[node] < end:
+			v.late = append(v.late, node)
+			v.missed = append(v.missed, lagError(topic, partition, node, ends[node], end))
+		default:
+			ready = append(ready, node)
+		}
+	}
+	return ready, end
+}
+
+func lagError(topic string, partition, node int32, from, end int64) error {
+	return fmt.Errorf("%s-%d: node %d lacks offsets %d to %d", topic, partition, node, from, end-1)
+}
+
+// digests returns the digests of the nodes for the offsets from the highest log start up to end. It asks again if the
+// log starts differ.
+func (v *verification) digests(
+	ctx context.Context, topic string, partition int32, nodes []int32, end int64,
+) ([]VerifyRow, error) {
+	from := int64(0)
+	for range 6 {
+		var rows []VerifyRow
+		var answered []int32
+		for _, node := range nodes {
+			switch d, err := DigestOf(ctx, v.cl, topic, partition, node, from, end); {
+			case errors.Is(err, errDamaged):
+				v.damaged = append(v.damaged, err)
+			case err != nil:
+				v.missed = append(v.missed, err)
+			case d.To < end: // the replica was replaced a moment ago
+				v.missed = append(v.missed, lagError(topic, partition, node, d.To, end))
+			default:
+				row := RowOf(partition, node, &d)
+				row.Topic = topic
+				rows = append(rows, row)
+				answered = append(answered, node)
+				from = d.From
+			}
+		}
+		if len(rows) == 0 || rows[0].From == from {
+			return rows, ctx.Err()
+		}
+		nodes = answered
+	}
+	return nil, errors.New("the log start moves too fast to compare replicas")
 }
 
 // RowOf returns the row for the digest of a replica.
@@ -224,19 +341,13 @@ func RowOf(partition, node int32, d *api.Digest) VerifyRow {
 	}
 }
 
-// errMoved means that retention raised the log start between two requests.
-var errMoved = errors.New("the log start moves too fast to compare replicas")
+// errDamaged continues a sentence about a node.
+var errDamaged = errors.New("has damaged records, and has begun to repair them")
 
-// digestsWithRetry calls digests again if retention raised the log start meanwhile.
-func digestsWithRetry(
-	ctx context.Context, cl *api.Cluster, topic string, p api.Partition,
-) (rows []VerifyRow, missed []error, err error) {
-	for range 5 {
-		if rows, missed, err = digests(ctx, cl, topic, p); !errors.Is(err, errMoved) {
-			break
-		}
-	}
-	return rows, missed, err
+// isDamage reports whether the error of a node is about the files of its replica. Only the text says so.
+func isDamage(err error) bool {
+	has := func(cause error) bool { return strings.Contains(err.Error(), cause.Error()) }
+	return (has(segment.ErrCorrupt) || has(segment.ErrUnreadable)) && !has(segment.ErrStore)
 }
 
 // DigestOf asks a node for the digest of its replica. If from is negative, the digest covers all records.
@@ -255,7 +366,10 @@ func DigestOf(
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // the node reads the whole partition
 	defer cancel()
-	if err := connect.GetJSON(ctx, *n, "/v1/digest?"+q.Encode(), &d); err != nil {
+	if err := connect.AskJSON(ctx, http.MethodGet, *n, "/v1/digest?"+q.Encode(), &d); err != nil {
+		if isDamage(err) {
+			return d, fmt.Errorf("%s-%d: node %d %w: %w", topic, partition, node, errDamaged, err)
+		}
 		return d, fmt.Errorf("%s-%d: node %d: %w", topic, partition, node, err)
 	}
 	return d, nil

@@ -50,7 +50,8 @@ func (c *trio) fetchAll(version int16, isolation int8) *kmsg.FetchResponse {
 	return testkit.Must(conn.Request(req)).(*kmsg.FetchResponse)
 }
 
-// A client gets the bytes of the file. After a bit of it was flipped it gets none, although they were sent before.
+// A client gets the bytes of the file. After a bit of it was flipped it does not get that batch, although
+// it was sent before.
 func TestRecordsAreSentFromTheirFile(t *testing.T) {
 	t.Parallel()
 	const epochField = 15 // of the first batch; its CRC does not cover it

@@ -111,7 +111,7 @@ func (s *site) awaitRepair(from int) {
 		}
 		log, err := s.Read("t", 0)
 		if err != nil || len(log.Records) != s.written-from {
-			return fmt.Errorf("%d records: %w", len(log.Records), err)
+			return errors.Join(err, fmt.Errorf("%d records", len(log.Records)))
 		}
 		for i, r := range log.Records {
 			if !bytes.Equal(r.Value, value(from+i)) {
@@ -160,6 +160,45 @@ func (s *site) deleteBefore(offset int64) {
 		{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}},
 	}
 	testkit.Must(s.Request(testkit.Must(s.Leader("t", 0)), req))
+}
+
+// replaceDisk starts a node with an empty disk, and waits for its records. It reads no other replica.
+func (s *site) replaceDisk(node int) {
+	s.env.T.Helper()
+	s.Stop(node)
+	s.Node(node).Disk = vfs.NewCrashableMem()
+	s.Start(node)
+	s.env.Eventually(90*time.Second, "the new disk has the records", func() error {
+		time.Sleep(time.Second)
+		var d api.Digest
+		if err := s.Get(node, "/v1/digest?topic=t", &d); err != nil || d.To != int64(s.written) {
+			return errors.Join(err, fmt.Errorf("it has %d", d.To))
+		}
+		if h := s.health(); !h.Healthy {
+			return fmt.Errorf("%+v", h.Problems)
+		}
+		return nil
+	})
+}
+
+// Both sources of a snapshot are damaged in the same chunk. A node remembers the hashes of whole chunks: in the first
+// round those of the damaged bytes, and in the second those of the sound ones.
+func TestSnapshotFromDamagedSources(t *testing.T) {
+	run(t, 3, nil, func(t *testing.T, s *site) {
+		cl := s.Client(kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DefaultProduceTopic("t"))
+		for range 2 {
+			testkit.NoErr(t, cl.ProduceSync(t.Context(), kgo.SliceRecord(make([]byte, 600<<10))).FirstErr())
+			s.written++
+		}
+		time.Sleep(5 * time.Second)
+		testkit.NoErr(t, s.Post(1, "/v1/snapshots?nodes=all", nil))
+		leader := testkit.Must(s.Leader("t", 0))
+		for round := range 2 {
+			s.flip(leader, 5+round)
+			s.flip(leader%3+1, 20+round)
+			s.replaceDisk((leader+1)%3 + 1)
+		}
+	})
 }
 
 // Rule 34: one sound copy of each batch is enough. All damage lies in one chunk of one segment.
@@ -252,9 +291,7 @@ func TestNoSoundCopy(t *testing.T) {
 				s.deleteBefore(7)
 				s.awaitRepair(7)
 				if nodes > 1 { // the segment is fit for a snapshot
-					s.Stop(3)
-					s.Node(3).Disk = vfs.NewCrashableMem()
-					s.Start(3)
+					s.replaceDisk(3)
 					s.awaitRepair(7)
 				}
 			})

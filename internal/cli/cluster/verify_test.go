@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"testing"
+
+	"chronik/internal/base/api"
+	"chronik/internal/server/admin"
+)
+
+// fakeReplica answers requests for digests. Each letter is a record.
+type fakeReplica struct {
+	records string
+	start   int64
+	failure string
+}
+
+func (f fakeReplica) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set(admin.NodeHeader, r.Header.Get(admin.NodeHeader))
+	d := api.Digest{From: f.start, To: int64(len(f.records))}
+	if to, err := strconv.ParseInt(r.FormValue("to"), 10, 64); err == nil && to >= 0 {
+		d.To = min(d.To, to)
+	}
+	if from, err := strconv.ParseInt(r.FormValue("from"), 10, 64); err == nil {
+		d.From = min(max(d.From, from), d.To)
+	}
+	d.SHA256 = f.records[d.From:d.To]
+	if f.failure != "" && d.From < d.To {
+		http.Error(w, f.failure, http.StatusInternalServerError)
+		return
+	}
+	_ = json.NewEncoder(w).Encode(d) // the client reports it
+}
+
+func TestVerifySaysWhatItHasCompared(t *testing.T) {
+	whole := fakeReplica{records: "abcd"}
+	damaged := fakeReplica{records: "abcd", failure: "replica state is corrupt: corrupt segment: 0.seg: byte 7"}
+	remote := fakeReplica{records: "abcd", failure: "the records cannot be read from the object store: corrupt segment"}
+	for name, c := range map[string]struct {
+		replicas  []fakeReplica
+		rows, err string
+	}{
+		"equal":         {[]fakeReplica{whole, whole}, "1:0-4:true 2:0-4:true", ""},
+		"a later start": {[]fakeReplica{whole, {records: "abcd", start: 2}}, "1:2-4:true 2:2-4:true", ""},
+		"one is empty":  {[]fakeReplica{whole, whole, {}}, "1:0-4:true 2:0-4:true", "node 3 lacks offsets 0 to 3"},
+		"one lags, and the others differ": {
+			[]fakeReplica{whole, {records: "abcX"}, {records: "ab"}}, "1:0-4:false 2:0-4:false", "differ from offset 3",
+		},
+		"the first differs": {
+			[]fakeReplica{{records: "aXcd"}, whole, whole}, "1:0-4:false 2:0-4:true 3:0-4:true", "differ from offset 1",
+		},
+		"damage":        {[]fakeReplica{whole, damaged}, "1:0-4:false", "node 2 has damaged records, and has begun"},
+		"remote damage": {[]fakeReplica{remote}, "", "node 1: the records cannot be read from the object store"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := verification{cl: &api.Cluster{}}
+			var p api.Partition
+			for i, r := range c.replicas {
+				server := httptest.NewServer(r)
+				defer server.Close()
+				v.cl.Nodes = append(v.cl.Nodes, api.Node{ID: int32(i + 1), Admin: server.Listener.Addr().String()})
+				p.Replicas = append(p.Replicas, api.PartitionReplica{Node: int32(i + 1)})
+			}
+			if err := v.topic(t.Context(), &api.Topic{Topic: "t", Partitions: []api.Partition{p}}); err != nil {
+				t.Fatal(err)
+			}
+			var rows []string
+			for _, r := range v.rows {
+				rows = append(rows, fmt.Sprintf("%d:%d-%d:%v", r.Node, r.From, r.To, r.Equal))
+			}
+			if got := strings.Join(rows, " "); got != c.rows {
+				t.Errorf("rows %q, want %q", got, c.rows)
+			}
+			if err := v.verdict(); (err == nil) != (c.err == "") || !strings.Contains(fmt.Sprint(err), c.err) {
+				t.Errorf("error %v, want %q", err, c.err)
+			}
+		})
+	}
+}

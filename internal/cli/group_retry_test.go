@@ -109,10 +109,12 @@ func TestRetry(t *testing.T) {
 		t.Errorf("these wait: %s", got)
 	}
 	jobs := o.work(2, kgo.AckAccept)
+	id := testkit.Must(kadm.NewClient(cl).ListTopics(t.Context()))["dlq.jobs"].ID
 	want := []kgo.RecordHeader{
 		trace,
 		{Key: "__chronik.retry.group", Value: []byte("jobs")},
 		{Key: "__chronik.retry.offset", Value: []byte("5")},
+		{Key: "__chronik.retry.letter", Value: fmt.Appendf(nil, "%x 0:5", id[:])},
 	}
 	if len(jobs) != 2 || string(jobs[0].Value) != "b" || string(jobs[1].Key) != "k" {
 		t.Fatalf("the group gets %d other jobs", len(jobs))
@@ -161,9 +163,8 @@ func TestRetryOfUnusualLetters(t *testing.T) {
 	start := kadm.OffsetsList{{Topic: "orders", At: 2}}
 	_, err := kadm.NewClient(o.client()).DeleteRecords(t.Context(), start.Offsets())
 	testkit.NoErr(t, err)
-	old := madeLetter("jobs", "orders", 3, nil)
-	old.Timestamp = time.Now().Add(-8 * 24 * time.Hour)
-	o.produce(old, madeLetter("other", "orders", 4, nil), madeLetter("jobs", "orders", 3, nil),
+	twice := func() *kgo.Record { return madeLetter("jobs", "orders", 3, nil) }
+	o.produce(twice(), madeLetter("other", "orders", 4, nil), twice(),
 		&kgo.Record{Topic: "dlq.jobs"}, madeLetter("jobs", "orders", 0, []byte("copy")),
 		madeLetter("jobs", "orders", 1, nil), madeLetter("jobs", "payments", 0, []byte("pay me")))
 	if got := o.waiting(); got != "0:0 0:4 0:5 0:6" {
@@ -171,7 +172,7 @@ func TestRetryOfUnusualLetters(t *testing.T) {
 	}
 	o.refuses("group retry jobs --all", "0:0 orders 0 3 sent back as offset 6", "0:4 orders 0 0 sent back as offset 5",
 		"0:5 orders 0 1 the queue does not have the job", "0:6 payments 0 0 the group does not read this partition",
-		"but no headers", "older than 7 days", "2 jobs cannot be sent back")
+		"but no headers", "2 jobs cannot be sent back")
 	if got := o.waiting(); got != "0:5 0:6" {
 		t.Errorf("afterwards, these wait: %s", got)
 	}
@@ -181,6 +182,22 @@ func TestRetryOfUnusualLetters(t *testing.T) {
 	o.refuses("group dead-letters jobs.retried", "not a share group")
 	o.refuses("group dead-letters job", "there is no group job")
 	o.refuses("group dead-letters jobs --topic dlq.gone", "no such topic")
+}
+
+// The rights that the manual names are enough.
+func TestRightsOfARetry(t *testing.T) {
+	o := withDeadLetters(t)
+	o.produce(madeLetter("jobs", "orders", 0, nil))
+	allow := o.withACLs()
+	allow("describe --group jobs")
+	allow("describe-configs --group jobs")
+	allow("read --group jobs.retried --topic dlq.jobs")
+	for _, operation := range []string{"read", "write"} {
+		o.shows("group dead-letters jobs", "0:0 waiting")
+		o.refuses("group retry jobs --all", `needs the operations Read and Write on the topic "orders"`)
+		allow(operation + " --topic orders")
+	}
+	o.shows("group retry jobs --all", "sent back as offset 5")
 }
 
 // A new topic of the same name has another record at the letter's offset.

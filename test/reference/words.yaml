@@ -413,6 +413,7 @@ sections:
           all: Choose all letters that wait.
           handled: Allow the ids of letters that were sent back or dismissed.
           dismiss: Send nothing, and only note the letters as handled.
+          uncommitted: Also send jobs whose transaction is aborted or open. They then count as committed.
           dry_run:
       - route: POST /v1/groups/reset
         summary: Set the offsets of a group in one topic

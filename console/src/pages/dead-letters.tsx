@@ -38,7 +38,7 @@ export function DeadLetterList(props: { group: string; onDone: () => void }) {
     },
     { title: "Written", cell: (one) => dateAndClock(new Date(one.time)), order: (one) => Date.parse(one.time) },
     { title: "Job", cell: (one) => <Job of={one} />, width: "name" },
-    { title: "Reason", cell: (one) => (one.rejected ? "rejected" : "out of tries"), order: (one) => Number(one.rejected) },
+    { title: "Reason", cell: (one) => (one.rejected ? "rejected" : "out of tries") + (one.transaction ? ` (transaction ${one.transaction})` : ""), order: (one) => Number(one.rejected) },
     { title: "Tries", cell: (one) => one.tries, number: true },
     { title: "Value", cell: (one) => beginning(one.value), width: "rest" },
   ];

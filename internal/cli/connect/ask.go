@@ -58,8 +58,8 @@ func neverSent(err error) bool {
 }
 
 // AskAny sends a request to one node after the other until one carries it out or refuses it. A silent node delays a
-// GET request only for a moment. A change goes to the next node only after an error, because it must not be carried
-// out twice.
+// GET request only for a moment. A change goes to the next node after an error or a timeout, so it may be carried out
+// twice. It must therefore name a state to reach, as a drain does. All other changes need AskOneNode.
 func AskAny(ctx context.Context, cl *api.Cluster, method, path string, into any) error {
 	type answer struct {
 		body    json.RawMessage

@@ -65,11 +65,15 @@ func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error 
 	var rows [][]string
 	for i := range found.Letters {
 		one := &found.Letters[i]
+		reason := ui.Either(one.Rejected, "rejected", "out of tries")
+		if one.Transaction != operate.OutcomeCommitted {
+			reason += fmt.Sprintf(" (transaction %s)", one.Transaction)
+		}
 		rows = append(rows, []string{
 			one.ID, ui.Either(one.Handled, cmp.Or(one.Outcome, "handled"), "waiting"),
 			one.Time.Local().Format(time.DateTime),
 			one.Topic, fmt.Sprint(one.Partition), fmt.Sprint(one.Offset),
-			ui.Either(one.Rejected, "rejected", "out of tries"), fmt.Sprint(one.Tries),
+			reason, fmt.Sprint(one.Tries),
 			preview(one.Value), preview(one.Key),
 		})
 	}
@@ -102,7 +106,10 @@ func newRetry(b *connect.Bootstrap) *cobra.Command {
 		`Send the jobs of dead letters back to their queue. 'chronik group dead-letters' shows the ids.
 
 Each job becomes a new record at the end of its partition, with its key, value and headers. So each group that reads
-the topic gets it again. The group GROUP.retried notes the letters that are handled.`)
+the topic gets it again. The group GROUP.retried notes the letters that are handled. The command can be repeated
+after a failure, and sends no job twice.`)
+	c.Flags().BoolVar(&f.Uncommitted, "uncommitted", false,
+		"also send jobs whose transaction is aborted or open; they then count as committed")
 	c.Flags().BoolVar(&f.Handled, "again", false, "allow the ids of letters that were sent back or dismissed")
 	return c
 }

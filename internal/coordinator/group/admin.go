@@ -113,6 +113,8 @@ func (c *adminRequests) Delete(_ context.Context, group string, reply func(code 
 			code = errNonEmpty
 		case c.sm.group(group) == nil:
 			code = errGroupNotFound
+		case c.live.hasNotes(group):
+			code = errProtected
 		default:
 			c.live.delete(group, false, reply)
 			return

@@ -99,7 +99,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	commits := committer{lead, opt.MaxMetadata}
 	c := &Coordinator{
 		leadership: lead, liveGroups: live, sm: sm,
-		offsetRequests:     offsetRequests{commits, sm, live},
+		offsetRequests:     offsetRequests{committer: commits, sm: sm, live: live},
 		txnRequests:        txnRequests{committer: commits, sm: sm, live: live},
 		adminRequests:      adminRequests{lead, sm, live},
 		following:          following{lead, sm, live},

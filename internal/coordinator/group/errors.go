@@ -31,6 +31,8 @@ var (
 	errSubscribed           = kerr.GroupSubscribedToTopic.Code
 	errUnknownPartition     = kerr.UnknownTopicOrPartition.Code
 	errProducerEpoch        = kerr.InvalidProducerEpoch.Code
+	errProtected            = kerr.PolicyViolation.Code
+	errChanged              = kerr.InvalidUpdateVersion.Code
 	errUnstable             = kerr.UnstableOffsetCommit.Code
 )
 

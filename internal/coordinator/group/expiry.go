@@ -55,6 +55,7 @@ func (c *sweeper) HeldOffsets() (byTopic map[string]int, serves bool) {
 //     expire the retention time after their commit.
 //   - A commit with an expiry of its own expires then.
 //   - None expires while an open transaction has an offset of the same partition.
+//   - Notes about dead letters do not expire.
 func (c *sweeper) expired() offsetFilter {
 	nowMs, keepMs := c.reached().UnixMilli(), c.retention.Milliseconds()
 	var last *groupState
@@ -65,7 +66,7 @@ func (c *sweeper) expired() offsetFilter {
 		if o.ExpireMs > 0 {
 			end = o.ExpireMs
 		}
-		if nowMs < end || st.isPending(k) {
+		if nowMs < end || st.isPending(k) || st.isNote(c.live.cluster, k) {
 			return false
 		}
 		if !g.hasMembers() {

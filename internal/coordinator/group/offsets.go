@@ -3,10 +3,12 @@ package group
 import (
 	"context"
 	"iter"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/coordinator/group/letternotes"
 	"chronik/internal/raft/raftgroup"
 )
 
@@ -18,6 +20,8 @@ type offsetRequests struct {
 	committer
 	sm   *StateMachine
 	live *liveGroups // decides which members may commit and delete
+	// swapping has the groups with a conditional commit on its way.
+	swapping sync.Map
 }
 
 // committer proposes the offsets that clients commit.
@@ -37,9 +41,18 @@ func (c *offsetRequests) Commit(
 		if code == 0 {
 			accepted, code = c.toCommit(req)
 		}
+		answer := func(code int16) { reply(c.commitResponse(req, code)) }
+		switch {
+		case code != 0:
+		case letternotes.IsConditional(req):
+			c.commitNotes(req, accepted, answer)
+			return
+		case c.live.changesNotes(req.Group, accepted) && !letternotes.Tagged(&req.UnknownTags):
+			code = errProtected
+		}
 		e := &txnCommit{generation: req.Generation, group: req.Group, offsets: accepted}
 		encode := func() []byte { return c.live.commitEntry(req.MemberID, e) }
-		c.commit(code, accepted, encode, func(code int16) { reply(c.commitResponse(req, code)) })
+		c.commit(code, accepted, encode, answer)
 	})
 }
 
@@ -156,7 +169,11 @@ func (c *offsetRequests) Fetch(
 				resp.Topics = append(resp.Topics, kmsg.OffsetFetchResponseGroupTopic{Topic: k.topic})
 			}
 			t := &resp.Topics[len(resp.Topics)-1]
-			t.Partitions = append(t.Partitions, answer(k, o))
+			p := answer(k, o)
+			if c.sm.st.isNote(c.live.cluster, k) {
+				p.UnknownTags.Set(letternotes.Tag, nil)
+			}
+			t.Partitions = append(t.Partitions, p)
 		}
 		return resp
 	}
@@ -212,9 +229,12 @@ func (c *offsetRequests) DeleteOffsets(
 			for _, p := range t.Partitions {
 				rp := kmsg.OffsetDeleteResponseTopicPartition{Partition: p.Partition}
 				key := offsetKey{req.Group, t.Topic, p.Partition}
-				if subscribed(t.Topic) {
+				switch {
+				case subscribed(t.Topic):
 					rp.ErrorCode = errSubscribed
-				} else if len(t.Topic) <= maxString && !listed[key] {
+				case c.live.isNote(key):
+					rp.ErrorCode = errProtected
+				case len(t.Topic) <= maxString && !listed[key]:
 					listed[key] = true
 					ds = append(ds, deleted{key, -1})
 				}
@@ -242,15 +262,19 @@ type CommittedOffset struct {
 
 // Committed iterates over all committed offsets of the moment of the call, with their
 // number, in order of consumer group, topic and partition. It yields none unless the
-// Coordinator serves.
+// Coordinator serves. It leaves out the notes about dead letters.
 func (c *offsetRequests) Committed() iter.Seq2[int, CommittedOffset] {
 	return func(yield func(int, CommittedOffset) bool) {
 		if !c.Ready() {
 			return
 		}
 		n := 0
-		c.sm.view().offsets.Scan(func(key string, o *Offset) bool {
+		st := c.sm.view()
+		st.offsets.Scan(func(key string, o *Offset) bool {
 			k := decodeKey(key)
+			if !st.hasLag(c.live.cluster, k) {
+				return true
+			}
 			n++
 			return yield(n-1, CommittedOffset{k.group, k.topic, k.partition, o.Offset})
 		})

@@ -18,7 +18,7 @@ func (c *offsetRequests) Uncommitted() iter.Seq[CommittedOffset] {
 			if g.isShare() {
 				return true
 			}
-			for _, name := range st.topicsOf(id, g) {
+			for _, name := range st.topicsOf(c.live.cluster, id, g) {
 				t, _ := topics.Topic(name) // without partitions if it does not exist
 				for n := range t.Partitions {
 					if st.offset(offsetKey{id, name, n}) == nil && !yield(CommittedOffset{id, name, n, -1}) {
@@ -32,10 +32,12 @@ func (c *offsetRequests) Uncommitted() iter.Seq[CommittedOffset] {
 }
 
 // topicsOf returns the topics that a consumer group reads or has read, in order.
-func (s *state) topicsOf(id string, g *groupState) []string {
+func (s *state) topicsOf(cluster Cluster, id string, g *groupState) []string {
 	names := map[string]bool{}
 	for k := range ofGroup(s.offsets, id) {
-		names[k.topic] = true
+		if s.hasLag(cluster, k) {
+			names[k.topic] = true
+		}
 	}
 	if g.nextGen != nil {
 		for _, t := range g.nextGen.Topics {

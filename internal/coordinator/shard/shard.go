@@ -147,6 +147,13 @@ func (s *Shard) Propose(data []byte, done func(raftgroup.Result, error)) {
 	})
 }
 
+// ProposeInTerm is Propose for an entry that depends on the present state. It is appended only during this leadership,
+// and has no deadline. So after done, no coordinator serves from a state that the entry will still change.
+func (s *Shard) ProposeInTerm(data []byte, done func(raftgroup.Result, error)) {
+	opt := raftgroup.ProposeOptions{Term: s.term}
+	s.Later(func() { s.replica.Propose(data, opt, waiter(done)) })
+}
+
 type waiter func(raftgroup.Result, error)
 
 // Applied implements raftgroup.Waiter.

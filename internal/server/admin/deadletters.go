@@ -31,13 +31,14 @@ func retryLetters(c *operate.Cluster, r *http.Request) (any, error) {
 	all, err2 := boolParam(r, "all")
 	dismiss, err3 := boolParam(r, "dismiss")
 	dry, err4 := boolParam(r, "dry_run")
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
+	uncommitted, err5 := boolParam(r, "uncommitted")
+	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		return nil, err
 	}
 	ids := r.URL.Query()["id"]
 	if all == (len(ids) > 0) {
 		return nil, wrong("either id or all is needed")
 	}
-	retry := &operate.Retry{LetterQuery: q, IDs: ids, Dismiss: dismiss, DryRun: dry}
+	retry := &operate.Retry{LetterQuery: q, IDs: ids, Dismiss: dismiss, DryRun: dry, Uncommitted: uncommitted}
 	return operate.Letters{Cluster: c}.Retry(r.Context(), retry)
 }

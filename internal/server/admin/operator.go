@@ -111,7 +111,10 @@ func (s *Server) operatorRoutes() []route {
 		})},
 		{"POST /v1/groups/settings?group&config[]&delete_config[]&dry_run", anyUser, s.operate(alterGroup)},
 		{"GET /v1/groups/dead-letters", anyUser, s.operate(deadLetters)},
-		{"POST /v1/groups/retry?group&all&dismiss&handled&id[]&topic&dry_run", anyUser, s.operate(retryLetters)},
+		{
+			"POST /v1/groups/retry?group&all&dismiss&handled&id[]&topic&uncommitted&dry_run", anyUser,
+			s.operate(retryLetters),
+		},
 		{"POST /v1/registry/?*", anyUser, s.writeRegistry},
 		{"GET /v1/transactions", anyUser, s.operate(transactions)},
 		{"POST /v1/transactions/abort?transactional_id&since", anyUser, s.operate(abort)},

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group/letternotes"
 	"chronik/internal/server/wire"
 )
 
@@ -35,6 +36,9 @@ func offsetCommit(
 		return
 	}
 	known, refused := h.committable(r, req)
+	if req.Generation < 0 && strings.HasSuffix(req.Group, letternotes.Suffix) && writesNotes(r.ClientID) {
+		known.UnknownTags.Set(letternotes.Tag, nil)
+	}
 	c.Commit(ctx, known, func(resp *kmsg.OffsetCommitResponse) {
 		if req.Generation < 0 && r.ClientID == commandLineID {
 			h.auditReset(r, known, resp)
@@ -57,6 +61,12 @@ func offsetCommit(
 // commandLineID is the client id of Chronik's commands. Only this tells their resets from the commits of a consumer
 // that assigns partitions to itself, which would flood the audit log.
 const commandLineID = "chronik-cli"
+
+// writesNotes reports whether a client may change the notes about dead letters with any commit. The commands and the
+// console of release 0.6.1 commit after they have sent the jobs, so a refusal would double these. Mirrors copy notes.
+func writesNotes(clientID string) bool {
+	return clientID == commandLineID || clientID == "chronik-admin" || strings.HasPrefix(clientID, "chronik-mirror-")
+}
 
 // auditReset records the offsets that the coordinator has stored. Its answer has the order of the request.
 func (h *groupRequests) auditReset(r *wire.Request, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {

@@ -3,10 +3,14 @@ package operate
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
+	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/task"
@@ -17,9 +21,10 @@ import (
 
 const (
 	// failoverTime is how long a request about a group is repeated.
-	failoverTime = 10 * time.Second
-	greetTimeout = 2 * time.Second
-	repeatPause  = 100 * time.Millisecond
+	failoverTime  = 10 * time.Second
+	greetTimeout  = 2 * time.Second
+	forgetTimeout = 500 * time.Millisecond
+	repeatPause   = 100 * time.Millisecond
 )
 
 // atCoordinator calls ask when the coordinator of a group answers, and again if it has met a node that is away. ask
@@ -36,8 +41,34 @@ func atCoordinator(ctx context.Context, c *Cluster, group string, ask func() err
 			return err
 		}
 		c.reached.Delete(group)
+		forgetAway(patience, c)
 	}
 	return ask()
+}
+
+// whileAway calls ask again as long as it meets a node that is away, for failoverTime after its first failure. ask must
+// be safe to repeat.
+func whileAway(ctx context.Context, c *Cluster, ask func() error) error {
+	err := ask()
+	patience, cancel := context.WithTimeout(ctx, failoverTime)
+	defer cancel()
+	for isAway(err) && task.Sleep(patience, repeatPause) {
+		forgetAway(patience, c)
+		err = ask()
+	}
+	return err
+}
+
+// forgetAway makes the library forget the coordinators on all nodes that are away, because it does not tell which one
+// it has kept. It forgets a node after a failed dial, and when the metadata lacks it. The answers do not matter.
+func forgetAway(ctx context.Context, c *Cluster) {
+	ctx, cancel := context.WithTimeout(ctx, forgetTimeout)
+	defer cancel()
+	c.client.ForceMetadataRefresh()
+	task.Map(c.client.DiscoveredBrokers(), func(node *kgo.Broker) error {
+		_, err := node.RetriableRequest(ctx, kmsg.NewPtrApiVersionsRequest())
+		return err
+	})
 }
 
 // greet returns false if the coordinator of a group is away. It leaves all other errors to the request that follows.
@@ -53,10 +84,21 @@ func greet(ctx context.Context, c *Cluster, group string) bool {
 	return ctx.Err() == nil && !isAway(err)
 }
 
-// isAway reports whether a node cannot be reached, or has just lost its groups.
+// awayErrors are those of a connection that has ended, and of a leadership that changes.
+var awayErrors = []error{
+	io.EOF, errNoLeader, errNoRecords,
+	kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.CoordinatorLoadInProgress,
+	kerr.NotLeaderForPartition, kerr.LeaderNotAvailable, kerr.OffsetNotAvailable, kerr.RequestTimedOut,
+}
+
+// isAway reports whether a node cannot be reached, or has just lost its groups or partitions.
 func isAway(err error) bool {
+	if all, ok := errors.AsType[*kadm.ShardErrors](err); ok && len(all.Errs) > 0 {
+		err = all.Errs[0].Err
+	}
 	_, network := errors.AsType[*net.OpError](err)
-	return network || errors.Is(err, kerr.CoordinatorNotAvailable) || errors.Is(err, kerr.NotCoordinator)
+	return network || kgo.IsRetryableBrokerErr(err) ||
+		slices.ContainsFunc(awayErrors, func(away error) bool { return errors.Is(err, away) })
 }
 
 // askAbout returns the answer for one group to a request that can name many.

@@ -3,8 +3,10 @@ package operate
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,11 +18,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/coordinator/share/deadletter"
+	"chronik/internal/storage/record"
 )
-
-// A dead-letter topic has only letters, because other programs read it. So the handled letters of GROUP are noted as
-// the committed offsets of the consumer group GROUP.retried: see letterNote.
-const notesSuffix = ".retried"
 
 // Limits of one reading of a dead-letter topic.
 const (
@@ -29,8 +28,8 @@ const (
 	lettersPage = 5000
 	// previewBytes is the length at which the key and the value of a listed letter are cut.
 	previewBytes = 256
-	// notesLast is the default of group.offsets_retention.
-	notesLast = 7 * 24 * time.Hour
+	// markTime limits the search for the transactions of listed jobs.
+	markTime = 3 * time.Second
 )
 
 // LetterQuery selects the dead letters of a share group.
@@ -75,6 +74,9 @@ type DeadLetter struct {
 	Handled bool `json:"handled"`
 	// Outcome is retried or dismissed. It is empty if the letter waits, or if that is not known any more.
 	Outcome string `json:"outcome,omitempty"`
+	// Transaction is aborted, open or unknown if the job's transaction is not committed. A list has it only if the user
+	// may read the queue, and as far as the jobs can be read in 3 seconds.
+	Transaction Outcome `json:"transaction,omitempty"`
 	// Key and Value have the first bytes of the letter's copy of the job. They are null without a copy.
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
@@ -82,6 +84,41 @@ type DeadLetter struct {
 	topicID string
 	// at has the letter, and then its duplicates. They are written if a leader fails before it has noted the first.
 	at []letterPlace
+}
+
+func (one *DeadLetter) queue() topicPartition { return topicPartition{one.Topic, one.Partition} }
+
+// readJob returns the letter's job, and sets Transaction. It returns nil if the queue does not have the job any more.
+func (one *DeadLetter) readJob(ctx context.Context, queue *recordReader) (*record.Record, error) {
+	if one.topicID != "" && one.topicID != hex.EncodeToString(queue.topic.ID[:]) {
+		return nil, nil
+	}
+	r, err := queue.at(ctx, one.Offset)
+	if r != nil {
+		one.Transaction, err = queue.outcomeAt(ctx, one.Offset)
+	}
+	return r, err
+}
+
+// byQueue returns the letters of each partition of the queues, in the order of their jobs.
+func byQueue(letters []DeadLetter) (all [][]*DeadLetter) {
+	of := map[topicPartition][]*DeadLetter{}
+	for i := range letters {
+		of[letters[i].queue()] = append(of[letters[i].queue()], &letters[i])
+	}
+	for _, p := range slices.SortedFunc(maps.Keys(of), topicPartition.compare) {
+		slices.SortFunc(of[p], func(a, b *DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
+		all = append(all, of[p])
+	}
+	return all
+}
+
+// placesOf returns the places of letters and their duplicates, in the order of byQueue.
+func placesOf(letters []DeadLetter) (all []letterPlace) {
+	for _, one := range slices.Concat(byQueue(letters)...) {
+		all = append(all, one.at...)
+	}
+	return all
 }
 
 type letterPlace struct {
@@ -95,7 +132,11 @@ func (p letterPlace) String() string { return fmt.Sprintf("%d:%d", p.partition, 
 type letterScan struct {
 	DeadLetters
 	// done has the notes of each partition. Offsets without a letter of the group count as handled.
-	done map[int32]letterNote
+	done  topicNotes
+	notes *storedNotes
+	// queues has the partitions that the group reads, as far as the user may describe them.
+	queues  shareState
+	topicID string
 }
 
 // Letters has the actions on dead letters.
@@ -107,7 +148,29 @@ func (c Letters) List(ctx context.Context, q LetterQuery) (*DeadLetters, error) 
 	if err != nil {
 		return nil, err
 	}
+	c.markUncommitted(ctx, l)
+	l.warnOfUnfinished()
 	return &l.DeadLetters, nil
+}
+
+// markUncommitted sets Transaction in the letters whose jobs can be read soon. A retry looks at each job itself.
+func (c Letters) markUncommitted(ctx context.Context, l *letterScan) {
+	ctx, cancel := context.WithTimeout(ctx, markTime)
+	defer cancel()
+	for _, letters := range byQueue(l.Letters) {
+		p := letters[0].queue()
+		if _, reads := l.queues[p]; !reads {
+			continue
+		}
+		t, err := c.find(kadm.WithAuthorizedOps(ctx), p.topic)
+		if err != nil || !slices.Contains(t.AuthorizedOperations, kadm.OpRead) {
+			continue // a fetch would fill the log of refusals
+		}
+		queue, err := newRecordReader(ctx, c.Cluster, p.topic, p.number)
+		for i := 0; i < len(letters) && err == nil; i++ {
+			_, err = letters[i].readJob(ctx, queue)
+		}
+	}
 }
 
 // ErrNoDeadLetterTopic explains an empty DeadLetters.Topic.
@@ -122,15 +185,16 @@ func (c Letters) readLetters(ctx context.Context, q LetterQuery) (*letterScan, e
 	if err != nil || topic == "" {
 		return l, err
 	}
-	l.done, err = c.handledLetters(ctx, q.Group, topic)
-	if err != nil {
+	if l.notes, err = readNotes(ctx, c.Cluster, q.Group); err != nil {
 		return nil, err
 	}
-	at, err := shareKind.shareStateOf(c.Cluster, ctx, q.Group)
-	if err != nil {
+	if l.done, err = l.notes.about(topic); err != nil {
 		return nil, err
 	}
-	l.Unwritten, l.Warnings = at.unwritten()
+	if l.queues, err = shareKind.shareStateOf(c.Cluster, ctx, q.Group); err != nil {
+		return nil, err
+	}
+	l.Unwritten, l.Warnings = l.queues.unwritten()
 	page := &Search{
 		Topic: topic, Partition: -1, Next: Offsets{}, Limit: lettersPage, MaxBytes: max(previewBytes, len(q.Group)+1),
 	}
@@ -148,7 +212,7 @@ func (c Letters) readLetters(ctx context.Context, q LetterQuery) (*letterScan, e
 		}
 		if len(found.Errors) > 0 {
 			e := found.Errors[0]
-			return nil, fmt.Errorf("%s: %s", partitionName(topic, e.Partition), e.Error)
+			return nil, api.Errorf(errNoRecords, "%s: %s", partitionName(topic, e.Partition), e.Error)
 		}
 		l.addPage(page.Next, found, jobs, q.Handled)
 		page.Next, l.More = found.Next, !found.End
@@ -156,8 +220,9 @@ func (c Letters) readLetters(ctx context.Context, q LetterQuery) (*letterScan, e
 	if len(l.Letters) > limit {
 		l.Letters, l.More = l.Letters[:limit], true
 	}
-	l.warnOfOld()
-	return l, nil
+	t, err := c.find(ctx, topic)
+	l.topicID = hex.EncodeToString(t.ID[:])
+	return l, err
 }
 
 // afterAThird returns a function that reports whether a third of the time until the context's deadline has passed. The
@@ -188,32 +253,6 @@ func (c Letters) letterTopic(ctx context.Context, q LetterQuery) (string, error)
 		}
 	}
 	return "", err
-}
-
-// handledLetters reads the notes about a dead-letter topic.
-func (c Letters) handledLetters(ctx context.Context, group, topic string) (map[int32]letterNote, error) {
-	notes := group + notesSuffix
-	var all kadm.OffsetResponses
-	err := atCoordinator(ctx, c.Cluster, notes, func() (err error) {
-		all, err = c.adm.FetchOffsets(ctx, notes)
-		return err
-	})
-	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, needsRight(groupError(notes, err), "dead letters need the operation Describe", notes)
-	}
-	done := map[int32]letterNote{}
-	for partition, o := range all[topic] {
-		note, ok := letterNoteOf(o.At, o.Metadata)
-		switch {
-		case o.Err != nil:
-			return nil, groupError(notes, o.Err)
-		case !ok:
-			return nil, api.Errorf(api.ErrConflict, "the group %s has offsets of another program. Chronik needs it "+
-				"to note the dead letters that were sent back", notes)
-		}
-		done[partition] = note
-	}
-	return done, nil
 }
 
 // job identifies a record that was given up.
@@ -255,11 +294,13 @@ func (l *letterScan) addPage(from Offsets, page *Records, jobs map[job]int, hand
 	}
 }
 
-func (l *letterScan) warnOfOld() {
-	isOld := func(one DeadLetter) bool { return !one.Handled && time.Since(one.Time) > notesLast }
-	if slices.ContainsFunc(l.Letters, isOld) {
-		l.Warnings = append(l.Warnings, fmt.Sprintf("Letters that are older than 7 days may have been handled before. "+
-			"The group %s%s notes that only for the time group.offsets_retention.", l.Group, notesSuffix))
+func (l *letterScan) warnOfUnfinished() {
+	for i := range l.Letters {
+		if t, err := l.notes.ticket(l.Letters[i].queue()); err == nil && t.producer != noProducer {
+			l.Warnings = append(l.Warnings, "A retry has not finished, so some waiting jobs may have been sent. The "+
+				"next retry finds these, and does not send them again.")
+			return
+		}
 	}
 }
 

@@ -38,6 +38,12 @@ func (n *letterNote) mark(offset int64, dismissed bool) {
 	}
 }
 
+// room returns the number of bytes by which the handled letters may grow.
+func (n letterNote) room() int {
+	_, handled := n.handled.asCommit()
+	return maxNoteBytes - dismissedBytes - len(handled)
+}
+
 // asCommit returns the note as a committed offset with its metadata. It is that of the handled letters. If letters were
 // dismissed, since and the offset and metadata of their set follow, each after a semicolon. The oldest of them are
 // forgotten if there is no room.
@@ -69,4 +75,44 @@ func letterNoteOf(offset int64, metadata string) (n letterNote, ok bool) {
 	n.since = int64(since)
 	n.dismissed, ok = offsetSetOf(int64(first), parts[3])
 	return n, ok && err1 == nil && err2 == nil
+}
+
+// topicNotes has the notes about the partitions of a dead-letter topic.
+type topicNotes map[int32]letterNote
+
+func (all topicNotes) has(at letterPlace) bool { return all[at.partition].handled.has(at.offset) }
+
+func (all topicNotes) mark(at letterPlace, dismissed bool) {
+	n := all[at.partition]
+	n.mark(at.offset, dismissed)
+	all[at.partition] = n
+}
+
+func (all topicNotes) addHandled(from topicNotes) {
+	for partition, known := range from {
+		n := all[partition]
+		for _, r := range known.handled {
+			n.handled.add(r.first, r.end)
+		}
+		all[partition] = n
+	}
+}
+
+// rangeBytes is about the most that a note needs for a range.
+const rangeBytes = 12
+
+// haveRoom reports whether the notes have room at each moment while the letters are noted in this order.
+func (all topicNotes) haveRoom(letters []letterPlace) bool {
+	trial, most := topicNotes{}, map[int32]int{}
+	trial.addHandled(all)
+	for partition, n := range trial {
+		most[partition] = len(n.handled) + n.room()/rangeBytes
+	}
+	for _, at := range letters {
+		trial.mark(at, false)
+		if len(trial[at.partition].handled) > most[at.partition] {
+			return false
+		}
+	}
+	return true
 }

@@ -3,26 +3,26 @@ package operate
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/storage/record"
 )
 
-// The headers that a job gets when it is sent back: the group that has given it up, and its former offset.
+// The headers that a job gets when it is sent back: the group that has given it up, its former offset, and its letter.
 const (
 	headerRetryGroup  = "__chronik.retry.group"
 	headerRetryOffset = "__chronik.retry.offset"
+	headerRetryLetter = "__chronik.retry.letter"
 )
 
 const (
@@ -46,6 +46,8 @@ type Retry struct {
 	IDs     []string
 	Dismiss bool
 	DryRun  bool
+	// Uncommitted allows jobs whose transaction is not committed.
+	Uncommitted bool
 }
 
 // Retried is the result of a Retry.
@@ -67,8 +69,8 @@ type RetriedLetter struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Retry carries out r. It first sends the jobs, and then notes their letters as handled. So a failure can leave a job
-// that is sent twice later, but none that is lost. A result that comes with an error has the jobs that were sent.
+// Retry carries out r. It can be repeated after any failure, and may run beside another one. A result that comes with
+// an error has the jobs that are known to be sent.
 func (c Letters) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 	for _, id := range r.IDs {
 		if !letterID.MatchString(id) {
@@ -76,7 +78,11 @@ func (c Letters) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 				"'chronik group dead-letters GROUP' shows the ids. Put blanks between them")
 		}
 	}
-	l, err := c.readLetters(ctx, r.LetterQuery)
+	var l *letterScan
+	err := whileAway(ctx, c.Cluster, func() (err error) {
+		l, err = c.readLetters(ctx, r.LetterQuery)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -90,13 +96,14 @@ func (c Letters) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &resending{c: c.Cluster, of: l, dryRun: r.DryRun, late: afterAThird(ctx)}
+	if r.DryRun || r.Dismiss {
+		l.warnOfUnfinished()
+	}
+	s := &resending{c: c.Cluster, of: l, dryRun: r.DryRun, uncommitted: r.Uncommitted, late: afterAThird(ctx)}
 	s.out = Retried{Group: r.Group, DryRun: r.DryRun, Letters: []RetriedLetter{}, Warnings: l.Warnings}
 	s.out.More = l.More && len(r.IDs) == 0
-	if r.Dismiss {
-		for _, one := range chosen {
-			s.finish(one, -1, "")
-		}
+	if r.Dismiss || len(chosen) == 0 {
+		err = s.dismiss(ctx, chosen)
 	} else {
 		err = s.sendAll(ctx, chosen)
 	}
@@ -105,10 +112,7 @@ func (c Letters) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 	}
 	if err != nil {
 		err = fmt.Errorf("stopped after %d of %d letters: %w", len(s.out.Letters), len(chosen), err)
-		err = hint.With(err, cmp.Or(hint.Of(err), "'chronik group dead-letters' shows the letters that still wait"))
-	}
-	if !r.DryRun {
-		err = errors.Join(err, c.note(context.WithoutCancel(ctx), l, s.out.Letters, r.Dismiss))
+		err = hint.With(err, cmp.Or(hint.Of(err), "repeat the command: it sends no job twice"))
 	}
 	return &s.out, err
 }
@@ -170,73 +174,26 @@ func (c Letters) whyNotWaiting(ctx context.Context, q LetterQuery, missing *notW
 
 // checkNotes makes sure, before any job is sent, that the letters can be noted afterwards.
 func (c Letters) checkNotes(ctx context.Context, l *letterScan, chosen []DeadLetter) error {
-	for _, o := range l.notes(chosen, false, nil)[l.Topic] {
-		if len(o.Metadata) > maxNoteBytes-dismissedBytes {
-			return hint.With(api.Errorf(api.ErrConflict, "too many single letters wait between the handled ones in %s",
-				partitionName(l.Topic, o.Partition)), "first retry or dismiss the oldest letters")
-		}
+	if err := l.notes.checkRoom(l, placesOf(chosen)); err != nil {
+		return err
 	}
 	trial := kadm.Offsets{} // as in Reset, it changes nothing
 	trial.Add(kadm.Offset{Topic: l.Topic, Partition: -1, LeaderEpoch: -1})
-	notes := l.Group + notesSuffix
+	notes := l.notes.group
 	err := (&Reset{Group: notes}).send(ctx, c.Cluster, classicKind, trial)
 	return needsRight(err, "to note handled dead letters needs the operation Read", notes)
 }
 
-// notes returns the commits that mark these letters as handled, besides those that were handled meanwhile.
-func (l *letterScan) notes(handled []DeadLetter, dismissed bool, meanwhile map[int32]letterNote) kadm.Offsets {
-	all := map[int32]letterNote{}
-	for partition, known := range l.done {
-		n := meanwhile[partition]
-		for _, r := range known.handled {
-			n.handled.add(r.first, r.end)
-		}
-		all[partition] = n
-	}
-	for i := range handled {
-		for _, at := range handled[i].at {
-			n := all[at.partition]
-			n.mark(at.offset, dismissed)
-			all[at.partition] = n
-		}
-	}
-	commits := kadm.Offsets{}
-	for partition, n := range all {
-		o := kadm.Offset{Topic: l.Topic, Partition: partition, LeaderEpoch: -1}
-		o.At, o.Metadata = n.asCommit()
-		commits.Add(o)
-	}
-	return commits
-}
-
-// note stores that the letters without an error are handled.
-func (c Letters) note(ctx context.Context, l *letterScan, finished []RetriedLetter, dismissed bool) error {
-	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
-	defer cancel()
-	var handled []DeadLetter
-	for i := range finished {
-		if finished[i].Error == "" {
-			handled = append(handled, finished[i].DeadLetter)
-		}
-	}
-	meanwhile, err := c.handledLetters(ctx, l.Group, l.Topic)
-	if err == nil && len(handled)+len(meanwhile) > 0 { // notes that exist are renewed
-		notes, commits := l.Group+notesSuffix, l.notes(handled, dismissed, meanwhile)
-		err = atCoordinator(ctx, c.Cluster, notes, func() error { return c.adm.CommitAllOffsets(ctx, notes, commits) })
-	}
-	if err != nil && len(handled) > 0 {
-		return fmt.Errorf("%d letters are handled, but still show as waiting: %w", len(handled), err)
-	}
-	return nil
-}
-
 // resending is the state of a Retry while it sends.
 type resending struct {
-	c      *Cluster
-	of     *letterScan
-	dryRun bool
-	late   func() bool
-	out    Retried
+	c           *Cluster
+	of          *letterScan
+	dryRun      bool
+	uncommitted bool
+	late        func() bool
+	out         Retried
+	// left has the chosen letters that have no result yet.
+	left map[letterPlace]*DeadLetter
 
 	queue  kadm.TopicDetail
 	unsent []unsentJob // of one partition of queue
@@ -256,43 +213,106 @@ func (s *resending) finish(one DeadLetter, offset int64, problem string) {
 		}
 	}
 	s.out.Letters = append(s.out.Letters, RetriedLetter{one, offset, problem})
+	delete(s.left, one.at[0])
+}
+
+func (s *resending) warn(text string) {
+	if !slices.Contains(s.out.Warnings, text) {
+		s.out.Warnings = append(s.out.Warnings, text)
+	}
+}
+
+// dismiss notes letters as dismissed. Without letters, it moves existing notes past the records of other groups.
+func (s *resending) dismiss(ctx context.Context, chosen []DeadLetter) error {
+	if !s.dryRun && len(chosen)+len(s.of.notes.stored) > 0 {
+		err := changeNotes(ctx, s.c, s.of, func(n *storedNotes) error {
+			now, err := n.about(s.of.Topic)
+			if err != nil {
+				return err
+			}
+			meanwhile := func(at letterPlace) bool { return now.has(at) && !s.of.done.has(at) }
+			return n.mark(s.of.Topic, s.of.done, slices.DeleteFunc(placesOf(chosen), meanwhile), true)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for _, one := range chosen {
+		s.finish(one, -1, "")
+	}
+	return nil
 }
 
 // errRetryTime ends the sending.
 var errRetryTime = errors.New("the time is over")
 
+// sendAll sends the jobs partition by partition. The letters of several partitions may alternate, and the notes have no
+// room for thousands of gaps. So it works in rounds, the oldest letters first.
 func (s *resending) sendAll(ctx context.Context, chosen []DeadLetter) error {
-	// Anybody who may write to the dead-letter topic can make up a letter. It must not lead to another topic.
-	state, err := shareKind.shareStateOf(s.c, ctx, s.of.Group)
-	if err != nil {
-		return err
+	s.left = map[letterPlace]*DeadLetter{}
+	for i := range chosen {
+		s.left[chosen[i].at[0]] = &chosen[i]
 	}
-	byQueue := map[topicPartition][]DeadLetter{}
-	for _, one := range chosen {
-		p := topicPartition{one.Topic, one.Partition}
-		if _, ok := state[p]; ok {
-			byQueue[p] = append(byQueue[p], one)
-		} else {
-			s.finish(one, -1, "the group does not read this partition")
+	notes := topicNotes{}
+	notes.addHandled(s.of.done)
+	for n := len(chosen); len(chosen) > 0; n = min(2*n, len(chosen)) {
+		for n > 1 && !notes.haveRoom(placesOf(chosen[:n])) {
+			n /= 2
 		}
-	}
-	for _, p := range slices.SortedFunc(maps.Keys(byQueue), topicPartition.compare) {
-		err = s.sendPartition(ctx, p, byQueue[p])
-		if errors.Is(err, errRetryTime) {
-			s.out.More = true
-			return nil
+		before := len(s.out.Letters)
+		for _, letters := range byQueue(chosen[:n]) {
+			err := whileAway(ctx, s.c, func() error { return s.sendPartition(ctx, letters) })
+			if errors.Is(err, errRetryTime) {
+				s.out.More = true
+				return nil
+			}
+			if err != nil {
+				return err
+			}
 		}
-		if err != nil {
-			return err
+		for _, one := range s.out.Letters[before:] {
+			for i := 0; i < len(one.at) && one.Error == ""; i++ {
+				notes.mark(one.at[i], false)
+			}
 		}
+		chosen = chosen[n:]
 	}
 	return nil
 }
 
+// obstacle returns the reason why no job can be sent to a partition, or "".
+func (s *resending) obstacle(ctx context.Context, p topicPartition) (string, error) {
+	rights := fmt.Sprintf("a retry needs the operations Read and Write on the topic %q", p.topic)
+	t, err := s.c.find(kadm.WithAuthorizedOps(ctx), p.topic)
+	may := func(op kadm.ACLOperation) bool { return slices.Contains(t.AuthorizedOperations, op) }
+	switch _, reads := s.of.queues[p]; {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return rights, nil
+	case !reads: // anybody who may write to the dead-letter topic can make up a letter that names another topic
+		return "the group does not read this partition", nil
+	case err == nil && (!may(kadm.OpRead) || !may(kadm.OpWrite)):
+		return "", api.Errorf(kerr.TopicAuthorizationFailed, "%s", rights)
+	}
+	return "", err
+}
+
 // sendPartition sends the jobs of one partition. It takes each from the queue, where it has its headers, or else from
-// the letter's copy.
-func (s *resending) sendPartition(ctx context.Context, p topicPartition, all []DeadLetter) error {
-	slices.SortFunc(all, func(a, b DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
+// the letter's copy. It can be repeated.
+func (s *resending) sendPartition(ctx context.Context, all []*DeadLetter) error {
+	p := all[0].queue()
+	problem, err := s.obstacle(ctx, p)
+	if err != nil {
+		return err
+	}
+	if problem != "" {
+		for _, one := range all {
+			s.finish(*one, -1, problem)
+		}
+		return nil
+	}
+	if err := s.settleEarlier(ctx, p); err != nil {
+		return err
+	}
 	queue, err := newRecordReader(ctx, s.c, p.topic, p.number)
 	if err != nil {
 		return err
@@ -300,10 +320,10 @@ func (s *resending) sendPartition(ctx context.Context, p topicPartition, all []D
 	s.queue = queue.topic
 	var copies *recordReader
 	for _, one := range all {
-		var r *record.Record
-		if one.topicID == "" || one.topicID == hex.EncodeToString(s.queue.ID[:]) {
-			r, err = queue.at(ctx, one.Offset)
+		if s.left[one.at[0]] == nil {
+			continue
 		}
+		r, err := one.readJob(ctx, queue)
 		if r == nil && err == nil && (one.Key != nil || one.Value != nil) {
 			r, err = s.copyIn(ctx, &copies, one.at[0])
 		}
@@ -311,9 +331,12 @@ func (s *resending) sendPartition(ctx context.Context, p topicPartition, all []D
 		case err != nil:
 			return errors.Join(err, s.flush(ctx))
 		case r == nil:
-			s.finish(one, -1, "the queue does not have the job any more, and the letter has no copy")
+			s.finish(*one, -1, "the queue does not have the job any more, and the letter has no copy")
+		case one.Transaction != OutcomeCommitted && !s.uncommitted:
+			s.finish(*one, -1, "the job belongs to "+one.Transaction.Describe()+", and would count as committed; "+
+				"'chronik group retry --uncommitted' sends it anyway")
 		default:
-			s.add(one, *r)
+			s.add(*one, *r)
 		}
 		late := s.late()
 		if s.size >= retryBatchBytes || late {
@@ -336,20 +359,19 @@ func (s *resending) copyIn(ctx context.Context, reader **recordReader, at letter
 	if r == nil {
 		return nil, err
 	}
-	const lost = "Some jobs are not in their queue any more. Their letters have the key and the value, but no headers."
-	if !slices.Contains(s.out.Warnings, lost) {
-		s.out.Warnings = append(s.out.Warnings, lost)
-	}
+	s.warn("Some jobs are not in their queue any more. Their letters have the key and the value, but no headers, " +
+		"and do not show whether a transaction was aborted.")
 	return &record.Record{Key: r.Key, Value: r.Value}, nil
 }
 
 func (s *resending) add(one DeadLetter, r record.Record) {
 	r.Timestamp = time.Now().UnixMilli()
 	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h record.HeaderField) bool {
-		return h.Key == headerRetryGroup || h.Key == headerRetryOffset
+		return h.Key == headerRetryGroup || h.Key == headerRetryOffset || h.Key == headerRetryLetter
 	})
 	r.Headers = append(r.Headers, record.HeaderField{Key: headerRetryGroup, Value: []byte(s.of.Group)},
-		record.HeaderField{Key: headerRetryOffset, Value: strconv.AppendInt(nil, one.Offset, 10)})
+		record.HeaderField{Key: headerRetryOffset, Value: strconv.AppendInt(nil, one.Offset, 10)},
+		record.HeaderField{Key: headerRetryLetter, Value: letterHeader(s.of.topicID, one.at)})
 	s.unsent = append(s.unsent, unsentJob{one, r})
 	s.size += len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
@@ -368,18 +390,7 @@ func (s *resending) flush(ctx context.Context) error {
 
 // send writes jobs in batches that the topic takes. A job may have fitted only because its producer compressed it.
 func (s *resending) send(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
-	b := record.Builder{Codec: codec}
-	for i := range jobs {
-		b.Append(jobs[i].record)
-	}
-	to := Sending{Topic: s.queue.Topic, Partition: jobs[0].letter.Partition, DryRun: s.dryRun}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	// An interruption waits for the answer, because only that tells which letters to note.
-	writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
-	defer cancel()
-	sent, err := s.c.write(writing, s.queue, to, &b)
+	err := s.sendBatch(ctx, jobs, codec)
 	switch refused, half := errors.Is(err, api.ErrInput), len(jobs)/2; {
 	case refused && half > 0:
 		if err := s.send(ctx, jobs[:half], codec); err != nil {
@@ -391,14 +402,34 @@ func (s *resending) send(ctx context.Context, jobs []unsentJob, codec record.Cod
 	case refused:
 		s.finish(jobs[0].letter, -1, err.Error())
 		return nil
-	case err != nil:
+	}
+	return err
+}
+
+func (s *resending) sendBatch(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if !s.dryRun {
+		// An interruption waits for the batch, so that the command can say how far it came.
+		writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
+		defer cancel()
+		return s.sendOnce(writing, jobs, codec)
+	}
+	to := Sending{Topic: s.queue.Topic, Partition: jobs[0].letter.Partition, DryRun: true}
+	if _, err := s.c.write(ctx, s.queue, to, batchOfJobs(jobs, codec)); err != nil {
 		return err
 	}
 	for i := range jobs {
-		s.finish(jobs[i].letter, sent.Offset, "")
-		if !s.dryRun {
-			sent.Offset++
-		}
+		s.finish(jobs[i].letter, -1, "")
 	}
 	return nil
+}
+
+func batchOfJobs(jobs []unsentJob, codec record.Codec) *record.Builder {
+	b := &record.Builder{Codec: codec}
+	for i := range jobs {
+		b.Append(jobs[i].record)
+	}
+	return b
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -14,6 +15,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/coordinator/group/letternotes"
 	"chronik/internal/security/acl"
 )
 
@@ -33,7 +35,9 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted,
 			_, err := c.adm.DeleteGroup(ctx, name)
 			return err
 		})
-		if err != nil {
+		if errors.Is(err, kerr.PolicyViolation) && strings.HasSuffix(name, letternotes.Suffix) {
+			err = errNotes(name)
+		} else if err != nil {
 			err = explainKept(ctx, c, "delete", name, fmt.Errorf("delete group %s: %w", name, err))
 		}
 		list = append(list, Deleted{Name: name, Err: err})
@@ -67,6 +71,7 @@ func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*
 		return nil, hasMembers("delete group "+group, g)
 	}
 	at, err := kind.shareStateOf(c, ctx, group)
+	err = cmp.Or(err, at.refuseNotes(group))
 	if err == nil && !dryRun {
 		var done []Deleted
 		done, err = c.DeleteGroups(ctx, group)
@@ -127,7 +132,15 @@ const mirrorSetting = "mirror.source"
 
 // CheckDelete returns the error that DeleteTopics would have for a topic that exists. Kafka's request has no dry run.
 func (c *Cluster) CheckDelete(ctx context.Context, topic string) error {
-	return checkRemoval(ctx, c, "delete", topic, true)
+	if err := checkRemoval(ctx, c, "delete", topic, true); err != nil || topic != schemasTopic {
+		return err
+	}
+	// The registry refuses more partitions for the same reason, and that request has a dry run.
+	answers, _ := c.adm.ValidateCreatePartitions(ctx, 1, topic) // the user may lack the right
+	if a := answers[topic]; errors.Is(a.Err, kerr.PolicyViolation) {
+		return topicError("delete", topic, acl.Delete, a.Err, a.ErrMessage)
+	}
+	return nil
 }
 
 // checkRemoval returns an error if the user may not remove the records of a topic, or if it is a mirror. With

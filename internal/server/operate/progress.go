@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/coordinator/group/letternotes"
 )
 
 type topicPartition struct {
@@ -33,6 +35,10 @@ type place struct {
 	err error
 	// detail is the field api.DetailTag, if the coordinator has sent it.
 	detail []byte
+	// metadata is that of a committed offset.
+	metadata string
+	// note: the offset is a note about dead letters.
+	note bool
 }
 
 func (at shareState) in(p topicPartition) place {
@@ -62,8 +68,19 @@ func (k *kind) shareStateOf(c *Cluster, ctx context.Context, group string) (shar
 	return a.value, nil
 }
 
-// commits does not use kadm, which drops the tagged fields.
+// commits returns the committed offsets of consumer groups.
 func (c *Cluster) commits(ctx context.Context, groups []string) answers[shareState] {
+	all := commitsAndTickets(c, ctx, groups)
+	for group, a := range all {
+		maps.DeleteFunc(a.value, func(_ topicPartition, at place) bool {
+			return letternotes.IsTicket(group, at.metadata)
+		})
+	}
+	return all
+}
+
+// commitsAndTickets does not use kadm, which drops the tagged fields.
+func commitsAndTickets(c *Cluster, ctx context.Context, groups []string) answers[shareState] {
 	all, req := answers[shareState]{}, kmsg.NewPtrOffsetFetchRequest()
 	for _, group := range groups {
 		asked := kmsg.NewOffsetFetchRequestGroup() // all its topics
@@ -75,8 +92,11 @@ func (c *Cluster) commits(ctx context.Context, groups []string) answers[shareSta
 			at := shareState{}
 			for _, t := range g.Topics {
 				for _, p := range t.Partitions {
-					found := place{p.Offset, -1, kerr.ErrorForCode(p.ErrorCode), detailOf(&p.UnknownTags)}
-					at[topicPartition{t.Topic, p.Partition}] = found
+					note := letternotes.Tagged(&p.UnknownTags)
+					at[topicPartition{t.Topic, p.Partition}] = place{
+						offset: p.Offset, lag: -1, err: kerr.ErrorForCode(p.ErrorCode),
+						detail: detailOf(&p.UnknownTags), metadata: valueOf(p.Metadata), note: note,
+					}
 				}
 			}
 			all.set(g.Group, at, kerr.ErrorForCode(g.ErrorCode))
@@ -99,8 +119,10 @@ func (c *Cluster) startOffsets(ctx context.Context, groups []string) answers[sha
 			at := shareState{}
 			for _, t := range g.Topics {
 				for _, p := range t.Partitions {
-					found := place{p.StartOffset, p.Lag, kerr.ErrorForCode(p.ErrorCode), detailOf(&p.UnknownTags)}
-					at[topicPartition{t.Topic, p.Partition}] = found
+					at[topicPartition{t.Topic, p.Partition}] = place{
+						offset: p.StartOffset, lag: p.Lag, err: kerr.ErrorForCode(p.ErrorCode),
+						detail: detailOf(&p.UnknownTags),
+					}
 				}
 			}
 			all.set(g.GroupID, at, kerr.ErrorForCode(g.ErrorCode))

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"chronik/internal/storage/record"
@@ -58,4 +59,14 @@ func (r *recordReader) at(ctx context.Context, offset int64) (*record.Record, er
 		return nil, fmt.Errorf("%s: %w", partitionName(r.Topic, p.id), p.err)
 	}
 	return r.ahead[offset], nil
+}
+
+// outcomeAt returns the outcome of the transaction of the record that at has just returned.
+func (r *recordReader) outcomeAt(ctx context.Context, offset int64) (Outcome, error) {
+	found := r.parts[0].found
+	i, ok := slices.BinarySearchFunc(found, offset, func(r Record, at int64) int { return cmp.Compare(r.Offset, at) })
+	if !ok || found[i].txn == nil {
+		return OutcomeCommitted, nil
+	}
+	return (&Outcomes{c: r.c, name: r.Topic, topic: r.topic}).Of(ctx, found[i].txn)
 }

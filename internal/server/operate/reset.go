@@ -98,6 +98,9 @@ func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.O
 	var done kadm.OffsetResponses
 	err := atCoordinator(ctx, c, r.Group, func() (err error) {
 		done, err = kind.reset(c, ctx, r.Group, offsets)
+		if err == nil && isAway(done.Error()) {
+			return done.Error()
+		}
 		return err
 	})
 	topic := ""
@@ -126,6 +129,9 @@ func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.O
 func planReset(ctx context.Context, c *Cluster, r *Reset, kind *kind) ([]ResetOffset, error) {
 	committed, err := kind.shareStateOf(c, ctx, r.Group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, err
+	}
+	if err := committed.refuseNotes(r.Group); err != nil {
 		return nil, err
 	}
 	topics := []string{r.Topic}

@@ -100,7 +100,8 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
 func (s *Skip) committed(ctx context.Context, c *Cluster) (int64, error) {
 	all, err := classicKind.shareStateOf(c, ctx, s.Group)
 	at := all.in(topicPartition{s.Topic, s.Partition})
-	if err = cmp.Or(err, at.err); err == nil && at.offset < 0 && s.Offset < 0 {
+	err = cmp.Or(err, at.err, all.refuseNotes(s.Group))
+	if err == nil && at.offset < 0 && s.Offset < 0 {
 		err = hint.With(api.Errorf(api.ErrConflict, "group %s has no committed offset in %s", s.Group,
 			partitionName(s.Topic, s.Partition)), "if it is stuck at the first record, name that one with --offset")
 	}

@@ -141,9 +141,13 @@ func (c *Cluster) Transaction(ctx context.Context, id string) (*Transaction, err
 	if !slices.Contains(ids, id) {
 		return nil, cmp.Or(missing, fmt.Errorf("transactional id %s: %w", id, kerr.TransactionalIDNotFound))
 	}
-	described, err := c.adm.DescribeTransactions(ctx, id)
-	found := described[id]
-	if err := cmp.Or(err, found.Err); err != nil {
+	var found kadm.DescribedTransaction
+	err = whileAway(ctx, c, func() error {
+		described, err := c.adm.DescribeTransactions(ctx, id)
+		found = described[id]
+		return cmp.Or(err, found.Err)
+	})
+	if err != nil {
 		return nil, fmt.Errorf("transactional id %s: %w", id, err)
 	}
 	return new(transactionOf(&found)), nil

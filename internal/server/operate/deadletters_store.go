@@ -1,0 +1,177 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
+	"chronik/internal/coordinator/group/letternotes"
+)
+
+// This file reads and changes the notes about dead letters. Package letternotes has the rules.
+
+// maxConflicts limits the attempts at one step while other commands come first.
+const maxConflicts = 100
+
+var errConflicts = api.Errorf(api.ErrConflict, "other commands keep changing the notes about these dead letters")
+
+// storedNotes has the offsets of the group GROUP.retried at one moment, and the changes that a command has made since.
+type storedNotes struct {
+	group   string
+	stored  shareState
+	changed shareState
+}
+
+// readNotes returns the notes of a share group.
+func readNotes(ctx context.Context, c *Cluster, queue string) (*storedNotes, error) {
+	group := queue + letternotes.Suffix
+	a := askAbout(ctx, c, group, commitsAndTickets)
+	for _, at := range a.value {
+		a.err = cmp.Or(a.err, at.err)
+	}
+	if a.err != nil && !errors.Is(a.err, kerr.GroupIDNotFound) {
+		return nil, needsRight(groupError(group, a.err), "dead letters need the operation Describe", group)
+	}
+	return &storedNotes{group, a.value, shareState{}}, nil
+}
+
+func (n *storedNotes) errForeign() error {
+	return api.Errorf(api.ErrConflict, "the group %s has offsets of another program. Chronik needs it to note the "+
+		"dead letters that were sent back", n.group)
+}
+
+// about returns the stored notes about a dead-letter topic.
+func (n *storedNotes) about(topic string) (topicNotes, error) {
+	all := topicNotes{}
+	for p, at := range n.stored {
+		if p.topic != topic {
+			continue
+		}
+		note, ok := letterNoteOf(at.offset, at.metadata)
+		if !ok {
+			return nil, n.errForeign()
+		}
+		all[p.number] = note
+	}
+	return all, nil
+}
+
+// mark notes letters of a topic as handled, and with them the offsets that are handled in known.
+func (n *storedNotes) mark(topic string, known topicNotes, letters []letterPlace, dismissed bool) error {
+	all, err := n.about(topic)
+	if err != nil {
+		return err
+	}
+	all.addHandled(known)
+	for _, at := range letters {
+		all.mark(at, dismissed)
+	}
+	for partition, note := range all {
+		if note.room() < 0 {
+			return hint.With(api.Errorf(api.ErrConflict, "too many single letters wait between the handled ones in %s",
+				partitionName(topic, partition)), "first retry or dismiss the oldest letters")
+		}
+		offset, metadata := note.asCommit()
+		n.changed[topicPartition{topic, partition}] = place{offset: offset, metadata: metadata}
+	}
+	return nil
+}
+
+// checkRoom returns an error if the letters could not be noted.
+func (n *storedNotes) checkRoom(l *letterScan, letters []letterPlace) error {
+	trial := storedNotes{n.group, n.stored, shareState{}}
+	return trial.mark(l.Topic, l.done, letters, false)
+}
+
+// store commits the changes. It returns kerr.InvalidUpdateVersion if their offsets are not the stored ones any more.
+func (n *storedNotes) store(ctx context.Context, c *Cluster, l *letterScan) error {
+	if len(n.changed) == 0 {
+		return nil
+	}
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group = n.group
+	for _, p := range slices.SortedFunc(maps.Keys(n.changed), topicPartition.compare) {
+		if len(req.Topics) == 0 || req.Topics[len(req.Topics)-1].Topic != p.topic {
+			t, err := c.find(ctx, p.topic)
+			if err != nil {
+				return err
+			}
+			if p.topic == l.Topic && hex.EncodeToString(t.ID[:]) != l.topicID {
+				return api.Errorf(api.ErrConflict, "topic %s was replaced meanwhile", l.Topic)
+			}
+			req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: p.topic, TopicID: t.ID})
+		}
+		after := n.changed[p]
+		one := kmsg.OffsetCommitRequestTopicPartition{
+			Partition: p.number, Offset: after.offset, LeaderEpoch: -1, Metadata: &after.metadata,
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, one)
+	}
+	req.MemberID = letternotes.Condition(req, func(topic string, partition int32) (int64, string) {
+		before := n.stored.in(topicPartition{topic, partition})
+		return before.offset, before.metadata
+	})
+	return atCoordinator(ctx, c, n.group, func() error {
+		resp, err := req.RequestWith(ctx, c.client)
+		if err != nil {
+			return err
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if err == nil || errors.Is(err, kerr.InvalidUpdateVersion) { // a refused partition causes this one
+					err = cmp.Or(ResponseError("group "+n.group, p.ErrorCode, nil), err)
+				}
+			}
+		}
+		return err
+	})
+}
+
+// changeNotes stores a change of the present notes of a share group. change may be called again, also with notes that
+// have the change already.
+func changeNotes(ctx context.Context, c *Cluster, l *letterScan, change func(*storedNotes) error) error {
+	for range maxConflicts {
+		n, err := readNotes(ctx, c, l.Group)
+		if err != nil {
+			return err
+		}
+		if err := change(n); err != nil {
+			return err
+		}
+		if err := n.store(ctx, c, l); !errors.Is(err, kerr.InvalidUpdateVersion) {
+			return err
+		}
+		if !task.Sleep(ctx, repeatPause) {
+			return ctx.Err()
+		}
+	}
+	return errConflicts
+}
+
+// refuseNotes returns an error if a group has notes.
+func (at shareState) refuseNotes(group string) error {
+	for _, one := range at {
+		if one.note {
+			return errNotes(group)
+		}
+	}
+	return nil
+}
+
+func errNotes(group string) error {
+	queue := strings.TrimSuffix(group, letternotes.Suffix)
+	return hint.With(api.Errorf(api.ErrConflict, "group %s notes which dead letters of %s are handled. Only a retry "+
+		"or a dismissal changes these notes, and they are deleted with their dead-letter topic", group, queue),
+		"'chronik group dead-letters "+queue+"' shows the letters that wait")
+}

@@ -114,6 +114,10 @@ func TestSchemaCommands(t *testing.T) {
 		{"delete new", 1, "new has no versions", ""},
 		{"verify", 1, "1 subject with 3 versions: 1 finding\n  - id 7 has two schemas\n", ""},
 		{"takeover", 1, "nothing was changed because of 1 finding", ""},
+		{
+			"takeover --yes --highest-id 9", 1, "has ignored the highest id",
+			`PUT /chronik/writer {"highest_id":9,"writer":"chronik"}`,
+		},
 		{"takeover --yes", 0, "Chronik's registry writes the topic", `PUT /chronik/writer {"writer":"chronik"}`},
 		{"level FULL", 2, "use --set FULL", ""},
 		{"level --unset", 2, "needs a subject", ""},

@@ -105,6 +105,7 @@ func TestTopicOfSchemasIsCreatedOnDemand(t *testing.T) {
 
 		// A topic with the same name is another registry.
 		adm := kadm.NewClient(s.Client())
+		must(r.T, s.Registry(http.MethodPut, 1, "/chronik/writer", `{"writer":"producers"}`, nil))
 		_, err = adm.DeleteTopic(r.T.Context(), "_schemas")
 		must(r.T, err)
 		_, err = adm.CreateTopic(r.T.Context(), 2, 1, nil, "_schemas")

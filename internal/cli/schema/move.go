@@ -139,6 +139,7 @@ const takeoverLong = "Make Chronik's registry the only writer of the topic _sche
 func newTakeover(f *RegistryFlags) *cobra.Command {
 	var out ui.Result
 	var undo bool
+	var highestID int32
 	var consent ui.Consent
 	c := &cobra.Command{
 		Use: "takeover", Short: "make Chronik's registry the only writer of _schemas", Long: takeoverLong,
@@ -155,7 +156,7 @@ func newTakeover(f *RegistryFlags) *cobra.Command {
 						return err
 					}
 				}
-				if state, err = cl.SetWriter(ctx, writer); err != nil {
+				if state, err = cl.SetWriter(ctx, writer, highestID); err != nil {
 					return err
 				}
 				return out.Print(c.OutOrStdout(), state, "%s", writerText(state.Writer))
@@ -164,6 +165,7 @@ func newTakeover(f *RegistryFlags) *cobra.Command {
 	}
 	out.Register(c)
 	c.Flags().BoolVar(&undo, "undo", false, "let producers, such as the old registry, write the topic again")
+	c.Flags().Int32Var(&highestID, "highest-id", 0, "go on after a loss of schemas, and give only ids above this one")
 	consent.Register(c)
 	c.Flag("yes").Usage = "do not ask, and go on after findings"
 	return c

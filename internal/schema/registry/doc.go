@@ -42,6 +42,9 @@
 //   - G18: The answer to a registration has the data contract of its id, also an inherited one. A lookup finds no
 //     version with rules for encryption that the request lacks.
 //   - G19: A dry run is the request itself, up to the append of its records.
+//   - G20: Retention spares the topic. After the takeover, no request deletes it or its records, adds partitions, or
+//     changes its policy (packages cleaner and kafka).
+//   - G21: If the log start has moved, the registry gives no new id until an operator has named the highest old one.
 //
 // # Where to look
 //
@@ -53,5 +56,5 @@
 //	draft, show                  the schema in a request, and in an answer
 //	contract, guid               metadata and rules; the id in the headers of records
 //	parse, compare               references and equal schemas; compatibility levels
-//	settings, state              config and mode; Chronik's own requests
+//	settings, state, loss        config and mode; Chronik's own requests; removed records
 package registry

@@ -53,6 +53,8 @@ func get[T any](l *memLog, f func() T) T {
 
 func (l *memLog) Watch(w *partition.Watcher) { l.set(func() { l.watcher = w }) }
 func (l *memLog) Unwatch(*partition.Watcher) {}
+func (l *memLog) IsMirror() bool             { return false }
+func (l *memLog) MirrorEnded() bool          { return false }
 func (l *memLog) LogStartOffset() int64      { return 0 }
 func (l *memLog) HighWatermark() int64       { return get(l, func() int64 { return l.end }) }
 func (l *memLog) LastStable() int64          { return get(l, l.stable) }

@@ -27,7 +27,7 @@ func (u UsedIDs) Owned(topicID string) bool { return u.view.summary().owner == t
 // Reserve returns a batch that keeps the registry from giving the ids of a later snapshot again, like rule G6. It
 // returns nil if that snapshot has no higher ids.
 func (u UsedIDs) Reserve(later UsedIDs, now time.Time) ([]byte, error) {
-	own := ownValue{Topic: u.view.summary().owner, IDs: u.view.highest()}
+	own := ownValue{Topic: u.view.summary().owner, IDs: u.view.highest(), acceptedLoss: u.view.summary().accepted}
 	var changes []change
 	higher := false
 	for _, context := range later.view.contextNames() {

@@ -163,6 +163,7 @@ type ownValue struct {
 	Topic string `json:"topic"`
 	// IDs has the highest id that each context has ever had (rule G6).
 	IDs map[string]int32 `json:"ids"`
+	acceptedLoss
 }
 
 // fields is the value of a CONFIG or MODE record. It never changes: a new one takes its place.

@@ -285,6 +285,10 @@ func (c *call) chooseID(context string, highest int32, n *newVersion) (int32, er
 	if id, ok := c.view.idOf(context, h); ok {
 		return id, nil
 	}
+	if c.lost() { // rule G21
+		return 0, errLost
+	}
+	highest = max(highest, c.view.summary().accepted.Floor)
 	if highest == math.MaxInt32 {
 		return 0, NotPermitted.Errorf("no id follows %d", highest)
 	}

@@ -32,6 +32,8 @@ type Log interface {
 	LogStartOffset() int64
 	LastStable() int64
 	HighWatermark() int64
+	IsMirror() bool
+	MirrorEnded() bool
 	AppendOwn(batch []byte, epoch int32, done func(error))
 	Watch(w *partition.Watcher)
 	Unwatch(w *partition.Watcher)
@@ -162,6 +164,8 @@ func (noLog) ReadIndex(context.Context) error               { return nil }
 func (noLog) LogStartOffset() int64                         { return 0 }
 func (noLog) LastStable() int64                             { return 0 }
 func (noLog) HighWatermark() int64                          { return 0 }
+func (noLog) IsMirror() bool                                { return false }
+func (noLog) MirrorEnded() bool                             { return false }
 func (noLog) AppendOwn(_ []byte, _ int32, done func(error)) { done(ErrAgain) }
 func (noLog) Watch(*partition.Watcher)                      {}
 func (noLog) Unwatch(*partition.Watcher)                    {}

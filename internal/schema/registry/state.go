@@ -18,6 +18,8 @@ type state struct {
 	Subjects int      `json:"subjects"`
 	Versions int      `json:"versions"`
 	Findings []string `json:"findings"`
+	// HighestID is only in a request that accepts the loss of schemas, and in its answer.
+	HighestID int32 `json:"highest_id,omitempty"`
 }
 
 // The writers of the topic. An unused one belongs to the first that writes.
@@ -50,6 +52,9 @@ func (c *call) state(parse bool) (*state, error) {
 		st.Writer = writerProducers
 	}
 	st.Findings = slices.Concat(c.opt.Cluster.Findings(), sum.unreadable, c.view.sharedIDs())
+	if c.lost() {
+		st.Findings = slices.Insert(st.Findings, 0, "Some "+LossText+": "+LossAdvice+".")
+	}
 	var newest []*version
 	for _, s := range c.view.list(func(string) bool { return true }) {
 		st.Findings = append(st.Findings, c.findingsOf(&s)...)
@@ -139,17 +144,37 @@ func putWriter(c *call) (any, error) {
 	if wanted.Writer != writerChronik && wanted.Writer != writerProducers {
 		return nil, BadRequest.Errorf("writer must be %s or %s", writerChronik, writerProducers)
 	}
-	err := c.locked(func() error {
-		switch owns := c.view.summary().owner == c.topicID; {
-		case wanted.Writer == writerChronik && !owns:
-			return c.takeOver(false)
-		case wanted.Writer == writerProducers && owns:
-			return c.appendAudited("give the topic "+Topic+" back to its producers", []change{c.ownRecord("")})
-		}
-		return nil
-	})
+	if wanted.HighestID < 0 || wanted.HighestID > maxFloor {
+		return nil, BadRequest.Errorf("highest_id must be between 1 and %d", maxFloor)
+	}
+	if err := c.locked(func() error { return c.setWriter(&wanted) }); err != nil {
+		return nil, err
+	}
+	st, err := c.state(false)
 	if err != nil {
 		return nil, err
 	}
-	return c.state(false)
+	st.HighestID = wanted.HighestID
+	return st, nil
+}
+
+// maxFloor leaves ids for new schemas, because a floor cannot be lowered.
+const maxFloor = 2_000_000_000
+
+// setWriter needs the lock.
+func (c *call) setWriter(wanted *state) (err error) {
+	switch owns := c.view.summary().owner == c.topicID; {
+	case wanted.Writer == writerChronik && !owns:
+		err = c.takeOver(false)
+	case wanted.Writer == writerProducers && owns:
+		err = c.appendAudited("give the topic "+Topic+" back to its producers", []change{c.ownRecord("")})
+	}
+	switch {
+	case err != nil || wanted.HighestID == 0:
+		return err
+	case wanted.Writer == writerProducers && !c.lost():
+		return nil // another registry chooses the ids
+	}
+	return c.appendAudited(fmt.Sprint("give only schema ids above ", wanted.HighestID),
+		[]change{c.acceptLoss(wanted.HighestID)})
 }

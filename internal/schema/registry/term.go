@@ -130,7 +130,7 @@ func (t *term) definitionOf(v *version) (*definition, error) {
 		return nil, err
 	}
 	if d == nil {
-		if t.view.at(v.slot) == v { // retention has removed it, because the topic is not compacted
+		if t.view.at(v.slot) == v { // the log start has passed it
 			t.forget(t)
 		}
 		return nil, fmt.Errorf("%w: the record of %v has just been removed", ErrAgain, v.slot)

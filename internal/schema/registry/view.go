@@ -22,7 +22,8 @@ type view struct {
 	spellings map[key][]string
 	versions  int
 	// owner is the id of the topic that Chronik has taken over; that of another topic in a copy.
-	owner string
+	owner    string
+	accepted acceptedLoss
 	// used is set by each record but a plain NOOP.
 	used bool
 	// unreadable describes the first records that were skipped.
@@ -103,6 +104,7 @@ func (w *view) apply(entries []entry) {
 		case e.key == ownKey:
 			own, _ := e.value.(ownValue)
 			w.owner = own.Topic
+			w.accepted = own.acceptedLoss
 			for context, id := range own.IDs {
 				w.idsOf(context).raise(id)
 			}
@@ -375,6 +377,7 @@ func (w *view) tombstones(k key) []change {
 // summary describes the whole view.
 type summary struct {
 	owner      string
+	accepted   acceptedLoss
 	used       bool
 	versions   int
 	unreadable []string
@@ -383,7 +386,7 @@ type summary struct {
 func (w *view) summary() summary {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
-	return summary{w.owner, w.used, w.versions, slices.Clip(w.unreadable)}
+	return summary{w.owner, w.accepted, w.used, w.versions, slices.Clip(w.unreadable)}
 }
 
 func (w *view) contextNames() []string { return slices.Sorted(maps.Keys(w.highest())) }

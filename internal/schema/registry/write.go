@@ -100,7 +100,7 @@ func (t *term) append(changes ...change) error {
 
 // ownRecord returns Chronik's own record. owner is empty if producers write the topic.
 func (t *term) ownRecord(owner string) change {
-	return put(ownKey, ownValue{Topic: owner, IDs: t.view.highest()})
+	return put(ownKey, ownValue{Topic: owner, IDs: t.view.highest(), acceptedLoss: t.accepted()})
 }
 
 // prepareWait bounds the change of the topic's settings.

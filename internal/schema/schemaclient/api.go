@@ -351,6 +351,8 @@ type State struct {
 	Versions int    `json:"versions"`
 	// Findings are sentences about records that need attention.
 	Findings []string `json:"findings"`
+	// HighestID confirms that of SetWriter.
+	HighestID int32 `json:"highest_id,omitempty"`
 }
 
 // ErrNotChronik means that a request needs Chronik's registry, and went to another server.
@@ -361,9 +363,18 @@ func (c *Client) State(ctx context.Context) (*State, error) {
 	return c.state(ctx, http.MethodGet, "/chronik/state", nil)
 }
 
-// SetWriter takes the topic over, or gives it back to the producers.
-func (c *Client) SetWriter(ctx context.Context, writer string) (*State, error) {
-	return c.state(ctx, http.MethodPut, "/chronik/writer", map[string]string{"writer": writer})
+// SetWriter takes the topic over, or gives it back to the producers. A highestID other than 0 accepts the loss of
+// schemas, and all new ids are above it.
+func (c *Client) SetWriter(ctx context.Context, writer string, highestID int32) (*State, error) {
+	body := map[string]any{"writer": writer}
+	if highestID != 0 {
+		body["highest_id"] = highestID
+	}
+	s, err := c.state(ctx, http.MethodPut, "/chronik/writer", body)
+	if err == nil && s.HighestID != highestID {
+		return nil, errors.New("the registry has ignored the highest id: finish the upgrade of all nodes")
+	}
+	return s, err
 }
 
 func (c *Client) state(ctx context.Context, method, path string, body any) (*State, error) {

@@ -160,6 +160,9 @@ func (c cluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRef, er
 // Mirrors implements kafka.Cluster.
 func (c cluster) Mirrors() kafka.Mirrors { return c.s.mirrors }
 
+// OwnsSchemas implements kafka.Cluster.
+func (c cluster) OwnsSchemas(ctx context.Context) (bool, error) { return c.s.schemas.OwnsTopic(ctx) }
+
 // RemoteTopics implements kafka.Cluster.
 func (c cluster) RemoteTopics(ctx context.Context) []string { return c.s.tiers.RemoteTopics(ctx) }
 

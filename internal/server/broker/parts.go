@@ -48,8 +48,8 @@ func (s *session) openGroups() error {
 	s.makeTiers()
 	s.makeMirrors()
 	s.makeShares()
-	s.makeRooms()
 	s.makeSchemas()
+	s.makeRooms()
 	s.makeMethods()
 	return s.host.OpenAll(s.openFunc)
 }
@@ -243,7 +243,9 @@ func (s *session) makeRooms() {
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
 		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote,
-		GroupProblems:    []func() []api.GroupProblem{s.shares.Problems, s.letters.Problems, s.kafka.StreamsProblems},
+		GroupProblems: []func() []api.GroupProblem{
+			s.shares.Problems, s.letters.Problems, s.kafka.StreamsProblems, s.schemas.Problems,
+		},
 		UnknownVariables: s.cfg.Ignored(), ClockAhead: s.clock.Ahead,
 	})
 }

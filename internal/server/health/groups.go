@@ -33,7 +33,10 @@ func groupProblems(answers []Answer) (all []api.Problem) {
 			continue
 		}
 		if i == 0 || order(found[i-1], p) != 0 {
-			text := fmt.Sprintf("group %q: %s", p.Group, p.Text)
+			text := p.Text
+			if p.Group != "" { // lost schemas concern no group
+				text = fmt.Sprintf("group %q: %s", p.Group, text)
+			}
 			all = append(all, api.Problem{Kind: p.Kind, Level: p.Level, Text: text, Advice: p.Advice})
 		}
 		last := &all[len(all)-1]

@@ -53,6 +53,9 @@ func deleteTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *k
 			err = failf(kerr.InvalidRequest, "the topic is named more than once")
 		}
 		if err == nil {
+			err = protectSchemas(ctx, h.cluster, t.Name)
+		}
+		if err == nil {
 			err = h.mutates(r, len(t.Partitions))
 		}
 		if err != nil {

@@ -39,6 +39,9 @@ func deleteRecords(
 				err = kerr.PolicyViolation // a compacted topic keeps the last record of each key
 			}
 		}
+		if err == nil {
+			err = protectSchemas(ctx, h.cluster, t.Name)
+		}
 		for j := range rt.Partitions {
 			rp, wp := &rt.Partitions[j], &wt.Partitions[j]
 			wp.Partition = rp.Partition

@@ -37,6 +37,9 @@ func createPartitions(
 		if times[rt.Topic] > 1 {
 			err = failf(kerr.InvalidRequest, "the topic is named more than once")
 		}
+		if err == nil && added > 0 {
+			err = protectSchemas(ctx, h.cluster, rt.Topic)
+		}
 		if err == nil {
 			err = claimPartitions(&left, added, int(rt.Count))
 		}

@@ -60,6 +60,9 @@ func (h *configRequests) alter(ctx context.Context, r *wire.Request, all []alter
 		}
 		res, err := h.checkAlteration(img, a)
 		if err == nil {
+			err = h.keepSchemasCompacted(ctx, a, res)
+		}
+		if err == nil {
 			err = h.checkAlteredTiers(ctx, img, a, res)
 		}
 		a.err = err

@@ -30,6 +30,7 @@ type Cluster interface {
 	Progress
 	Tiers
 	Backups
+	Schemas
 	// Config returns the node's settings. They do not change; NewHandler calls it once.
 	Config() Config
 }

@@ -308,6 +308,8 @@ func (f *fakeCluster) DiskBytes() (total, free int64) { return 1 << 40, 1 << 39 
 // Mirrors is never called: internal/mirror has the tests of mirrored topics.
 func (f *fakeCluster) Mirrors() Mirrors { return nil }
 
+func (f *fakeCluster) OwnsSchemas(context.Context) (bool, error) { return false, nil }
+
 func (f *fakeCluster) RemoteTopics(context.Context) []string { return f.remoteTopics }
 
 func (f *fakeCluster) Deleting(

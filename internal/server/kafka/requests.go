@@ -58,6 +58,7 @@ type offsetRequests struct {
 	cluster interface {
 		Metadata
 		Mirroring
+		Schemas
 	}
 }
 
@@ -74,6 +75,7 @@ type topicRequests struct {
 		Leaders
 		Mirroring
 		Backups
+		Schemas
 	}
 	config *Config
 }
@@ -118,6 +120,7 @@ type configRequests struct {
 		Metadata
 		Leaders
 		Tiers
+		Schemas
 		ShareGroups
 	}
 	config *Config

@@ -64,6 +64,9 @@ func (u *Upkeep) Run(ctx context.Context) {
 	task.Run(ctx, u.followSettings, u.forgetDeleted, u.Cleaner.run, u.scrub)
 }
 
+// schemasTopic has the state of a schema registry. Retention spares it, whatever its settings are (rule G20).
+const schemasTopic = "_schemas"
+
 // led calls fn for each topic partition this node leads, with its topic's name and settings.
 func (o *Options) led(img *metadata.Image, fn func(replicas.LedPartition, string, topicconfig.Values)) {
 	known := map[*metadata.Topic]topicconfig.Values{} // the key nil is for all topics without settings
@@ -81,6 +84,7 @@ func (o *Options) led(img *metadata.Image, fn func(replicas.LedPartition, string
 			set = o.Settings(img, t)
 			known[sets] = set
 		}
+		set.Delete = set.Delete && t.Name != schemasTopic
 		fn(p, t.Name, set)
 	}
 }

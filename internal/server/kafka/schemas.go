@@ -1,0 +1,53 @@
+package kafka
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/schema/registry"
+)
+
+// This file keeps requests from erasing the schemas of Chronik's registry (rule G20).
+
+// Schemas is the schema registry.
+type Schemas interface {
+	// OwnsSchemas reports whether Chronik's registry has taken over its topic.
+	OwnsSchemas(ctx context.Context) (bool, error)
+}
+
+// protectSchemas returns an error if a topic has the schemas of Chronik's registry, or if nobody can tell.
+func protectSchemas(ctx context.Context, s Schemas, topic string) error {
+	if topic != registry.Topic {
+		return nil
+	}
+	defer waits(ctx)()
+	owns, err := s.OwnsSchemas(ctx)
+	if err != nil {
+		return failf(kerr.LeaderNotAvailable, "%v", err)
+	}
+	if owns {
+		return failf(kerr.PolicyViolation, "topic %s has the schemas of the registry, so it keeps its records, its "+
+			"one partition and cleanup.policy=compact; 'chronik schema takeover --undo' ends that", topic)
+	}
+	return nil
+}
+
+// keepSchemasCompacted refuses a valid alteration that gives the registry's topic another policy. One that only leaves
+// the policy out keeps it, because scripts replace the settings of all topics.
+func (h *configRequests) keepSchemasCompacted(ctx context.Context, a *alteration, r *resource) error {
+	const policy, compact = "cleanup.policy", "compact"
+	if a.typ != kmsg.ConfigResourceTypeTopic || a.name != registry.Topic || a.result(r.own)[policy] == compact {
+		return nil
+	}
+	if slices.ContainsFunc(a.ops, func(op metadata.ConfigAlterOp) bool { return op.Name == policy }) {
+		return protectSchemas(ctx, h.cluster, a.name)
+	}
+	if r.own[policy] == compact && protectSchemas(ctx, h.cluster, a.name) != nil {
+		a.ops = append(a.ops, metadata.ConfigAlterOp{Name: policy, Op: metadata.OpSet, Value: new(compact)})
+	}
+	return nil
+}

@@ -107,6 +107,8 @@ type CloneProgress struct {
 	LeftBytes int64 `json:"left_bytes"`
 	// Problem is the error of the last attempt, if that failed.
 	Problem string `json:"problem,omitempty"`
+	// Lost is set if the problem is a damaged or missing backup, so that waiting does not help.
+	Lost bool `json:"lost,omitempty"`
 }
 
 // TopicOrigin is the source of a restored or cloned topic whose segments are still being copied.

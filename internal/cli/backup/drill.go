@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"os/signal"
@@ -50,7 +51,9 @@ func newDrill() *cobra.Command {
 	d.store.RegisterStore(c)
 	d.out.Register(c)
 	c.Flags().StringVar(&d.at, "at", "",
-		"a point in time, such as 14:45, 'yesterday 14:45' or 10m; default: the newest backup")
+		"a point in time, such as 14:45, 'yesterday 14:45' or 10m; default: what a restore takes")
+	c.Flags().BoolVar(&d.opt.AllowOlder, "allow-older", false,
+		"with --at: take older backups of the partitions that the point in time lacks, and show what they have")
 	c.Flags().StringVar(&d.opt.Dir, "dir", "", "where to make the temporary directory; default: TMPDIR, then /tmp")
 	c.Flags().BoolVar(&d.keep, "keep", false, "serve the restored cluster, read-only and only to you, until Ctrl-C")
 	ui.DurationVar(c.Flags(), &d.opt.MaxAge, "max-age", 2*time.Hour,
@@ -108,6 +111,8 @@ func (d *drillCommand) readFlags(c *cobra.Command) (err error) {
 	switch {
 	case d.opt.MaxAge < 0:
 		return ui.Usagef("--max-age must not be negative")
+	case d.opt.AllowOlder && !c.Flags().Changed("at"):
+		return ui.Usagef("--allow-older needs --at")
 	case c.Flags().Changed("at") && c.Flags().Changed("max-age"):
 		return ui.Usagef("--max-age is for the newest backup, and --at chooses another one")
 	case c.Flags().Changed("at"):
@@ -182,6 +187,10 @@ func (d *drillCommand) tellNodes(ctx context.Context, c *cobra.Command, name, va
 	path, errs := connect.PathTo("/v1/backup/drills", name, fmt.Sprintf("%.500s", value)), make([]error, len(cl.Nodes))
 	connect.AtOnce(cl, func(i int) { errs[i] = connect.PostJSON(ctx, cl.Nodes[i], path, &struct{}{}) })
 	for i, err := range errs {
+		refusal, answered := errors.AsType[*connect.StatusError](err)
+		if answered && refusal.Code == http.StatusNotFound && refusal.Name == "" {
+			err = errors.New("it runs a release without drills")
+		}
 		if err != nil {
 			ui.Warn(c.ErrOrStderr(),
 				fmt.Sprintf("the status and the metrics of node %d lack the result of this drill: %v",

@@ -69,6 +69,12 @@ func writeDrill(w *strings.Builder, r *drill.Report) {
 	}
 	_ = ui.Table(w, []string{"TOPIC", "RECORDS", "COMPARED", "WOULD BE LOST"}, rows) // a Builder does not fail
 	w.WriteString("\n")
+	for _, split := range r.Split {
+		fmt.Fprintf(w, "warning: %s\n", split)
+	}
+	if r.Ahead != nil {
+		fmt.Fprintf(w, "warning: after a restore, %s\n", r.Ahead)
+	}
 	groups := 0
 	for _, g := range r.Groups {
 		groups += min(1, g.Restored)

@@ -139,7 +139,8 @@ func printRestored(w io.Writer, got *api.Cloned) {
 		fmt.Fprintf(w, "dry run: topic %s is not restored; %s\n", got.Topic, place)
 		return
 	}
-	fmt.Fprintf(w, "restored topic %s, which can be used now; %s\n", got.Topic, place)
+	harm := ui.Either(got.MissingRecords > 0 || got.LostSegments > 0, " with the loss named above", "")
+	fmt.Fprintf(w, "restored topic %s%s, which can be used now; %s\n", got.Topic, harm, place)
 	fmt.Fprintf(w, "its retention is paused; when the consumers have caught up: chronik cluster release %s\n",
 		got.Topic)
 }
@@ -160,10 +161,25 @@ func awaitRecords(ctx context.Context, cl *api.Cluster, got *api.Cloned, w io.Wr
 		case s.Origin == nil:
 			return nil
 		default:
+			if err := lostSource(&s, got); err != nil {
+				return err
+			}
 			line.Show(restoreProgress(&s, got))
 		}
 	}
 	return hint.With(ui.ErrInterrupted, "the nodes go on with the restore, and 'chronik status' shows the rest")
+}
+
+// lostSource returns an error if the restore cannot end, because its backup is damaged.
+func lostSource(s *api.TopicStorage, got *api.Cloned) error {
+	for _, p := range s.Partitions {
+		if p.Cloning != nil && p.Cloning.Lost {
+			return hint.With(fmt.Errorf("the restore of %s-%d is incomplete: %s", got.Topic, p.Partition,
+				p.Cloning.Problem), fmt.Sprintf("'chronik backup verify %s --all' finds the sound backups; to take "+
+				"one of them, delete %s and restore it with --at", got.Source, got.Topic))
+		}
+	}
+	return nil
 }
 
 func restoreProgress(s *api.TopicStorage, got *api.Cloned) string {

@@ -27,6 +27,8 @@ func withClusterForm(c *cobra.Command) *cobra.Command {
 			return ui.Usagef("--node-id and --allow-older are for a whole cluster, and need --data-dir or --config")
 		case !whole && (given("if-empty") || given("again")):
 			return ui.Usagef("--if-empty and --again are for a whole cluster, and need --data-dir or --config")
+		case !whole && given("newest"):
+			return ui.Usagef("--newest is for a whole cluster, and needs --data-dir or --config")
 		case !whole:
 			return topicForm(c, args)
 		case len(args) > 0 || slices.ContainsFunc([]string{"as", "no-wait"}, given):
@@ -43,8 +45,8 @@ func withClusterForm(c *cobra.Command) *cobra.Command {
 
 // restoredTopic sums up the partitions of a topic in a report.
 type restoredTopic struct {
-	partitions, empty int
-	records           int64
+	partitions, empty, harmed int
+	records                   int64
 }
 
 // printRestoredTopics implements cluster.ReportTable with a row for each topic.
@@ -53,6 +55,10 @@ func printRestoredTopics(w io.Writer, _ *ui.Listing, rep *restore.Report) {
 		layout.LocalText(rep.BackupAt), rep.Node)
 	var names, notes []string
 	topics := map[string]*restoredTopic{}
+	harmed := map[string]bool{}
+	for _, loss := range rep.Losses {
+		harmed[loss.RaftGroup] = true
+	}
 	for i := range rep.RaftGroups {
 		g := &rep.RaftGroups[i]
 		name := ui.Either(isInternal(g.Topic), theRest, g.Topic)
@@ -65,6 +71,9 @@ func printRestoredTopics(w io.Writer, _ *ui.Listing, rep *restore.Report) {
 		if g.Outcome != restore.Kept {
 			t.empty++
 		}
+		if harmed[g.RaftGroup] {
+			t.harmed++
+		}
 		for _, note := range g.Notes {
 			notes = append(notes, fmt.Sprintf("%s, partition %d: %s", cmp.Or(g.Topic, g.RaftGroup), g.Partition, note))
 		}
@@ -73,6 +82,9 @@ func printRestoredTopics(w io.Writer, _ *ui.Listing, rep *restore.Report) {
 	for _, name := range names {
 		t := topics[name]
 		result := ui.Either(t.empty == 0, "restored", "LOST: "+ui.Counted(t.empty, "partition")+" without a backup")
+		if t.empty == 0 && t.harmed > 0 {
+			result = "INCOMPLETE: " + ui.Counted(t.harmed, "partition") + " with a loss"
+		}
 		records := ui.Either(name == theRest, "-", fmt.Sprint(t.records))
 		rows = append(rows, []string{name, fmt.Sprint(t.partitions), records, result})
 	}

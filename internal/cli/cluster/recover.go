@@ -61,6 +61,7 @@ func printRecovery(c *cobra.Command, l *ui.Listing, rep *restore.Report, err err
 	if rep.Resumed {
 		printResumed(w, rep)
 	} else {
+		printHarm(w, rep)
 		table(w, l, rep)
 		printKept(w, rep, time.Now())
 	}
@@ -69,6 +70,22 @@ func printRecovery(c *cobra.Command, l *ui.Listing, rep *restore.Report, err err
 	}
 	printNext(w, rep)
 	return nil
+}
+
+// printHarm prints what is known to be lost, and what may not fit together.
+func printHarm(w io.Writer, rep *restore.Report) {
+	for _, loss := range rep.Losses {
+		fmt.Fprintf(w, "LOSS: %s\n", loss)
+	}
+	for _, split := range rep.Split {
+		fmt.Fprintf(w, "WARNING: %s\n", split)
+	}
+	if rep.Ahead != nil {
+		fmt.Fprintf(w, "WARNING: %s\n", rep.Ahead)
+	}
+	if len(rep.Losses)+len(rep.Split) > 0 || rep.Ahead != nil {
+		fmt.Fprintln(w)
+	}
 }
 
 func printResumed(w io.Writer, rep *restore.Report) {

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"fmt"
+	"io"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,7 +17,9 @@ import (
 
 // RestoreLong is the help for the restore of a whole cluster.
 const RestoreLong = "The command fills an empty data directory. Start the node on it as usual; the other nodes then " +
-	"join with empty directories. Records after the newest complete backup of a partition are lost. All topics keep " +
+	"join with empty directories. Offsets and transactions are those of the newest complete point in time, or of " +
+	"a later `chronik backup now`. A partition without later transactions gets its newest backup. The command first " +
+	"prints what is known to be lost. If it fails, run it again: it keeps its downloads. All topics keep " +
 	"their records and committed offsets, whatever their age, until `chronik cluster release`.\n\n" +
 	"With --at, the cluster comes back as it was at that time: topics, settings, records and committed offsets. " +
 	"Users, ACLs and quotas are the newest ones. The time goes back to the nearest point in time that " +
@@ -51,6 +55,7 @@ func Restore() *cobra.Command {
 type Restoring struct {
 	settings   ui.NodeSettings
 	allowOlder bool
+	newest     bool
 	ifEmpty    bool
 	again      bool
 }
@@ -62,6 +67,8 @@ func (r *Restoring) Register(c *cobra.Command) {
 		"the node that will use the data directory (node.id)")
 	c.Flags().BoolVar(&r.allowOlder, "allow-older", false,
 		"with --at and a data directory: take older backups of the partitions that the point in time lacks")
+	c.Flags().BoolVar(&r.newest, "newest", false, "with a data directory: take the newest backup of each partition "+
+		"and of the offsets, although that may split transactions and make programs skip records")
 	c.Flags().BoolVar(&r.ifEmpty, "if-empty", false, "for a step before each start of a node: restore only on the "+
 		"first node of cluster.peers, and only if none of them belongs to a cluster. It waits for the others, and "+
 		"asks them at the port of admin.listen")
@@ -73,6 +80,10 @@ func (r *Restoring) Register(c *cobra.Command) {
 func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err error) {
 	o := restore.Options{
 		From: ui.FlagValue(c, "cluster"), DryRun: ui.FlagValue(c, "dry-run") == "true", AllowOlder: r.allowOlder,
+		Newest: r.newest, Waiting: warnOfWaiting(c.ErrOrStderr()),
+	}
+	if r.newest && c.Flags().Changed("at") {
+		return ui.Usagef("--newest and --at exclude each other")
 	}
 	from := ui.FlagValue(c, "from")
 	if from == "" {
@@ -105,9 +116,30 @@ func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err
 			return err
 		}
 	}
+	if r.newest {
+		ui.Warn(c.ErrOrStderr(), "with --newest, the partitions are of different times: transactions may be split, "+
+			"and programs may skip or repeat records")
+	}
 	rep, err := restore.Restore(c.Context(), o)
+	if err != nil && bucket.IsTemporary(err) && !o.DryRun && hint.Of(err) == "" {
+		err = hint.With(err, "when the store answers, run the same command again: it keeps what it has downloaded")
+	}
 	if err != nil && rep == nil {
 		return fmt.Errorf("restore: %w", err)
 	}
 	return printRecovery(c, l, rep, err, table)
+}
+
+// warnOfWaiting returns a restore.Options.Waiting that warns once a minute at most.
+func warnOfWaiting(w io.Writer) func(error) {
+	var mu sync.Mutex
+	var last time.Time
+	return func(err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(last) >= time.Minute {
+			last = time.Now()
+			ui.Warn(w, fmt.Sprintf("trying again for up to %.0f minutes: %v", layout.Patience.Minutes(), err))
+		}
+	}
 }

@@ -107,3 +107,56 @@ func (m *StateMachine) DropMembers(now time.Time) {
 		return true
 	})
 }
+
+// Transactions returns the progress of each transactional producer.
+func (m *StateMachine) Transactions() map[int64]txnmarker.Progress {
+	all := map[int64]txnmarker.Progress{}
+	m.view().producers.Scan(func(id int64, p *producer) bool {
+		all[id] = txnmarker.Progress{Ended: p.ended, Open: p.open}
+		return true
+	})
+	return all
+}
+
+// Committer is a group with offsets, or with share-partition state.
+type Committer struct {
+	Group string
+	Share bool
+	// Pending is the open transaction that the offsets wait for. It is zero if they are committed.
+	Pending txnmarker.TxnRef
+}
+
+// LastCommits returns the date of each group's newest offset, in Unix milliseconds. Share-partition state has no dates,
+// so a share group gets that of the shard's last entry.
+func (m *StateMachine) LastCommits() map[Committer]int64 { return m.view().lastCommits() }
+
+// ReadLastCommits is StateMachine.LastCommits for the blob of a backup.
+func ReadLastCommits(blob []byte) (map[Committer]int64, error) {
+	s, err := readState(blob)
+	if err != nil {
+		return nil, err
+	}
+	return s.lastCommits(), nil
+}
+
+func (s *state) lastCommits() map[Committer]int64 {
+	all := map[Committer]int64{}
+	add := func(c Committer, ms int64) { all[c] = max(all[c], ms) }
+	s.offsets.Scan(func(key string, o *Offset) bool {
+		add(Committer{Group: decodeKey(key).group}, o.CommitMs)
+		return true
+	})
+	s.pending.Scan(func(key string, offsets []pendingOffset) bool {
+		for _, o := range offsets {
+			p, _ := s.producers.Get(o.producer)
+			add(Committer{Group: decodeKey(key).group, Pending: p.open}, o.offset.CommitMs)
+		}
+		return true
+	})
+	for group, p := range s.shareStateFrom("") {
+		if !isSubscriptionMark(p.Partition) && p.End() > 0 {
+			add(Committer{Group: group, Share: true}, s.nowMs)
+		}
+	}
+	return all
+}

@@ -1,15 +1,13 @@
 package txn
 
-import "chronik/internal/storage/txnmarker"
-
-// Committed returns the transactions whose commit the state remembers. A restore aborts all others, as the coordinator
-// would (moveTo, Ask).
-func (m *StateMachine) Committed() []txnmarker.Number {
-	var committed []txnmarker.Number
+// Outcomes returns the ids whose last transaction is decided. A restore aborts all other transactions, as the
+// coordinator would (moveTo, Ask).
+func (m *StateMachine) Outcomes() []*Txn {
+	var decided []*Txn
 	for t := range m.view().all() {
-		if t.Committed && t.Phase != PhaseOpen {
-			committed = append(committed, t.Number)
+		if !t.Number.IsZero() && t.Phase != PhaseOpen {
+			decided = append(decided, t)
 		}
 	}
-	return committed
+	return decided
 }

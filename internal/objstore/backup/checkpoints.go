@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -102,12 +103,23 @@ func (b *Service) TakeCheckpoint(ctx context.Context, topic string, part int32, 
 	out := task.Map(rs, func(r *raftgroup.Replica) api.Checkpoint {
 		row := checkpointRow(r)
 		b.takeCheckpoint(ctx, r, upload, &row)
-		first := topic != "" && r.Spec().Kind == ident.KindPartition && r.Spec().Partition == max(part, 0)
-		if first && row.Uploaded > 0 {
-			b.uploadShared(ctx, &row)
-		}
 		return row
 	})
+	first := slices.IndexFunc(rs, func(r *raftgroup.Replica) bool {
+		if topic == "" {
+			return r.Spec().Kind == ident.KindMetadata
+		}
+		return r.Spec().Kind == ident.KindPartition && r.Spec().Partition == max(part, 0)
+	})
+	if first < 0 || out[first].Uploaded == 0 {
+		return out, ctx.Err()
+	}
+	if topic != "" {
+		b.uploadShared(ctx, &out[first])
+	}
+	if !slices.ContainsFunc(out, func(row api.Checkpoint) bool { return row.Error != "" }) {
+		b.completeRequest(ctx, topic, &out[first])
+	}
 	return out, ctx.Err()
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"time"
@@ -163,7 +164,20 @@ func (j *job) copyFromOrigin(own *layout.Cluster, i segment.Info, parts chan str
 	if err != nil {
 		return err
 	}
-	return own.CopyFile(j.ctx, j.mp.RaftGroup, i, from, m)
+	err = own.CopyFile(j.ctx, j.mp.RaftGroup, i, from, m)
+	if !layout.IsLoss(err) {
+		return err
+	}
+	// The source may have uploaded these bytes again since. Files only grow, so a later one begins with them.
+	newest, other := from.Newest(j.ctx, m.RaftGroup, nil)
+	if other != nil || !newest.CreatedAt.After(m.CreatedAt) {
+		return cmp.Or(other, err)
+	}
+	file, other := from.Open(j.ctx, newest, i.Name())
+	if other != nil {
+		return err
+	}
+	return own.PutSegment(j.ctx, j.mp.RaftGroup, i, io.LimitReader(file, i.Size))
 }
 
 // The methods below need the lock of the copier.
@@ -234,10 +248,12 @@ func (j *job) progress() (p api.CloneProgress) {
 	}
 	if j.failures >= quietFailures && !j.done() {
 		p.Problem, _ = bucket.Explain(j.failure)
+		p.Lost = layout.IsLoss(j.failure)
 	}
 	for _, it := range slices.Backward(j.left) {
 		p.LeftBytes += it.Size
 		if it.lost != nil {
+			p.Lost = true
 			p.Problem = fmt.Sprintf("the object store has lost the source of records before offset %d; the copy ends "+
 				"when the objects are back or these records are deleted: %v", it.NextOffset, it.lost)
 		}

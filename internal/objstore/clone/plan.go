@@ -33,6 +33,8 @@ type plan struct {
 	// replaced is the topic whose place the new one takes, and aside the plan for its records. Both may be nil.
 	replaced *metadata.Topic
 	aside    *plan
+	// unfinished is the topic that the same request has made before, while its records are still copied.
+	unfinished *metadata.Topic
 }
 
 // Clone makes a copy of a topic for a client. It returns when the new topic takes records, or after a few seconds.
@@ -69,6 +71,9 @@ func (c *Clones) Clone(ctx context.Context, client *acl.Client, req api.CloneReq
 
 // carryOut does steps 2 and 3.
 func (p *plan) carryOut(ctx context.Context) (*metadata.Topic, error) {
+	if p.unfinished != nil {
+		return p.unfinished, nil
+	}
 	if p.replaced != nil {
 		return p.replace(ctx)
 	}
@@ -112,9 +117,14 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 	if err := p.inspect(ctx); err != nil {
 		return nil, err
 	}
-	if req.Last {
+	if req.Last && !p.current {
 		p.oldOffsets = p.oldOffsets && !p.out.Compacted
 		p.nameGaps(&p.out)
+	}
+	p.nameWriters(ctx, req)
+	if p.unfinished != nil {
+		p.join(req)
+		return p, nil
 	}
 	if p.out.Compacted {
 		p.dropGroups(&p.out)
@@ -145,12 +155,44 @@ func (p *plan) find(ctx context.Context, req api.CloneRequest) (err error) {
 	switch {
 	case req.Last:
 		p.source, err = atLast(ctx, folder, req.Source, p.here)
+		if err == nil && req.Exact && req.As != "" && req.Cluster == p.here.ClusterID {
+			p.preferPresent(ctx)
+		}
 	case req.At.IsZero():
 		p.source, err = p.opt.present(ctx, folder, req.Source)
 	default:
 		p.source, err = atRestorePoint(ctx, folder, req.Source, req.At)
 	}
 	return err
+}
+
+// preferPresent uploads a source that still exists. If that fails, its last backups stay, and nameGaps says so.
+func (p *plan) preferPresent(ctx context.Context) {
+	if s, err := p.opt.present(ctx, p.folder, p.topic.ID.String()); err == nil {
+		p.source = s
+	}
+}
+
+// isOriginOf reports whether an exact restore is copying the same state of the source into a topic.
+func (p *plan) isOriginOf(t *metadata.Topic) bool {
+	o := t.Origin
+	if o == nil || o.Cluster != p.folder.ID() || o.Topic != p.topic.ID {
+		return false
+	}
+	return o.At == p.at.UnixMilli() && t.Hold != nil
+}
+
+// join describes the unfinished topic, so that a command that was interrupted can be repeated.
+func (p *plan) join(req api.CloneRequest) {
+	p.chooseGroups()
+	if !req.DryRun {
+		p.out.ID = p.unfinished.ID.String()
+	}
+	for _, st := range p.states {
+		if p.unfinished.Origin.Load {
+			p.out.DiskBytes += sizeOf(forDisks(st.Segments))
+		}
+	}
 }
 
 // checkRequest refuses a request before the object store is used for it.
@@ -191,6 +233,8 @@ func (p *plan) checkSource(req api.CloneRequest) error {
 		return err
 	}
 	switch have := p.here.Topic(p.out.Topic); {
+	case have != nil && req.Exact && p.isOriginOf(have):
+		p.unfinished = have
 	case have != nil && req.Exact:
 		if err := p.checkTaken(have); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -31,6 +32,8 @@ type source struct {
 	// deletion and oldOffsets belong to the last state of a topic. oldOffsets: groups may have committed later ones.
 	deletion   layout.Deletion
 	oldOffsets bool
+	// current: the topic was uploaded for this request.
+	current bool
 }
 
 // topicOf returns the topic with a name or an id, or nil.
@@ -106,11 +109,16 @@ func (o *Options) present(ctx context.Context, folder *layout.Cluster, name stri
 	case s.topic.Origin != nil:
 		return nil, stillCopied(s.topic.Name)
 	}
-	refs, err := o.Upload(ctx, metadata.RaftGroupsOf(slices.Concat(img.Coordinators, s.topic.Partitions)))
-	if err != nil {
-		return nil, fmt.Errorf("upload %s and the offsets of its groups: %w", s.topic.Name, err)
+	refs := map[ident.RaftGroupID]layout.Ref{}
+	for _, groups := range [][]*metadata.Partition{img.Coordinators, s.topic.Partitions} { // in this order (rule P12)
+		uploaded, err := o.Upload(ctx, metadata.RaftGroupsOf(groups))
+		if err != nil {
+			return nil, fmt.Errorf("upload %s and the offsets of its groups: %w", s.topic.Name, err)
+		}
+		maps.Copy(refs, uploaded)
 	}
-	err = s.read(ctx, func(ctx context.Context, g ident.RaftGroupID) (*layout.Manifest, error) {
+	s.current = true
+	err := s.read(ctx, func(ctx context.Context, g ident.RaftGroupID) (*layout.Manifest, error) {
 		if refs[g].Index == 0 {
 			return nil, nil
 		}

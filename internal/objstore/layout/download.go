@@ -1,7 +1,10 @@
 package layout
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -11,9 +14,13 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/snapshot"
 )
+
+const stagingSuffix = ".staging"
 
 // Download writes a backup into dir, which must not exist: the checkpoint and the data files, ready for
 // checkpoint.Read and the state machine. It builds everything in dir+".staging". It checks each chunk by its
@@ -28,7 +35,7 @@ func (c *Cluster) Download(ctx context.Context, m *Manifest, fs vfs.FS, dir stri
 
 func (c *Cluster) download(ctx context.Context, m *Manifest, fs vfs.FS, dir string) (err error) {
 	dir = path.Clean(dir)
-	staging := dir + ".staging"
+	staging := dir + stagingSuffix
 	if _, err := fs.Stat(dir); err == nil {
 		return ErrExists
 	} else if !errors.Is(err, os.ErrNotExist) {
@@ -37,16 +44,62 @@ func (c *Cluster) download(ctx context.Context, m *Manifest, fs vfs.FS, dir stri
 	if err := fs.RemoveAll(staging); err != nil {
 		return err
 	}
+	if err := c.stage(ctx, m, fs, dir); err != nil {
+		return errors.Join(err, fs.RemoveAll(staging))
+	}
+	return nil
+}
+
+// DownloadOver is Download into a directory that may have an earlier download, also an unfinished one or one of
+// another backup. It keeps the chunks there whose hashes fit. After an error, its files stay for the next call.
+func (c *Cluster) DownloadOver(ctx context.Context, m *Manifest, fs vfs.FS, dir string) error {
+	err := reopen(m, fs, dir)
+	if err == nil {
+		err = c.stage(ctx, m, fs, dir)
+	}
+	if err != nil {
+		return fmt.Errorf("download %s at index %d into %s: %w", m.Name, m.Index, dir, err)
+	}
+	return nil
+}
+
+// reopen makes a finished download an unfinished one, and removes the files that cannot become those of m.
+func reopen(m *Manifest, fs vfs.FS, dir string) error {
+	staging := dir + stagingSuffix
+	_, err := fs.Stat(dir)
+	if err == nil {
+		err = errors.Join(fs.RemoveAll(staging), fs.Rename(dir, staging))
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	names, err := vfs.List(fs, staging)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	for _, name := range names {
+		info, err := fs.Stat(path.Join(staging, name))
+		if f := m.file(name); err == nil && (f == nil || info.Size() > f.Size) {
+			err = fs.RemoveAll(path.Join(staging, name))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stage completes the files beside dir, and then gives them that name.
+func (c *Cluster) stage(ctx context.Context, m *Manifest, fs vfs.FS, dir string) error {
+	staging := dir + stagingSuffix
 	if err := vfs.MkdirAllSync(fs, staging); err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, fs.RemoveAll(staging))
+	// One file after the other: few files are open at a time, and several workers read each.
+	for i := range m.Files {
+		if err := c.fetchFile(ctx, m, &m.Files[i], fs, staging); err != nil {
+			return err
 		}
-	}()
-	if err := c.fetchFiles(ctx, m, fs, staging); err != nil {
-		return err
 	}
 	invariant.Point("archive.download.files")
 	if err := vfs.SyncDir(fs, staging); err != nil {
@@ -67,39 +120,41 @@ func (c *Cluster) download(ctx context.Context, m *Manifest, fs vfs.FS, dir stri
 	return vfs.SyncDir(fs, path.Dir(dir))
 }
 
-// fetchFiles writes and syncs every file of m into dir.
-func (c *Cluster) fetchFiles(ctx context.Context, m *Manifest, fs vfs.FS, dir string) (err error) {
-	files := make([]vfs.File, len(m.Files))
-	defer func() {
-		for _, f := range files {
-			if f != nil {
-				err = errors.Join(err, f.Close())
-			}
-		}
-	}()
-	// One file after the other: few files are open at a time, and several workers read each.
-	for i := range m.Files {
-		if files[i], err = fs.Create(path.Join(dir, m.Files[i].Name)); err != nil {
-			return err
-		}
-		one := &Manifest{Info: m.Info, Objects: m.Objects, Files: m.Files[i : i+1]}
-		err = c.eachChunk(ctx, one, func(r chunkRef, b []byte, err error) error {
-			if err == nil {
-				off, _ := m.Files[i].Range(r.i)
-				_, err = files[i].WriteAt(b, off)
-			}
-			return err
-		})
-		if err == nil {
-			err = files[i].Sync()
-		}
-		err = errors.Join(err, files[i].Close())
-		files[i] = nil
-		if err != nil {
-			return err
-		}
+// fetchFile writes the chunks that a file in dir lacks, and syncs it.
+func (c *Cluster) fetchFile(ctx context.Context, m *Manifest, f *File, fs vfs.FS, dir string) (err error) {
+	name := path.Join(dir, f.Name)
+	open, had := fs.Create, int64(0)
+	if info, err := fs.Stat(name); err == nil {
+		open, had = fs.OpenReadWrite, info.Size()
 	}
-	return nil
+	file, err := open(name)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	buffers := make(chan []byte, readers)
+	for range min(readers, f.Chunks()) {
+		buffers <- make([]byte, min(f.Size, snapshot.ChunkBytes))
+	}
+	err = task.Each(f.Chunks(), readers, func(i int) error {
+		buf := <-buffers
+		defer func() { buffers <- buf }()
+		off, n := f.Range(i)
+		if off+int64(n) <= had && vfs.ReadFullAt(file, buf[:n], off) == nil {
+			if sum := sha256.Sum256(buf[:n]); bytes.Equal(sum[:], f.Hash(i)) {
+				return ctx.Err()
+			}
+		}
+		chunk, err := c.readChunk(ctx, m, f, i, buf)
+		if err == nil {
+			_, err = file.WriteAt(chunk, off)
+		}
+		return cmp.Or(err, ctx.Err())
+	})
+	if err != nil {
+		return err
+	}
+	return file.Sync()
 }
 
 // checkStaged opens the downloaded checkpoint and compares it with the manifest.

@@ -12,8 +12,8 @@ import (
 
 // A round is this node's work for one restore point: the captures, their uploads, and the note.
 
-// maxLate is the time after its restore point within which a capture must be taken to belong to it.
-const maxLate = 5 * time.Second
+// MaxLate is the time after its restore point within which a capture must be taken to belong to it.
+const MaxLate = 5 * time.Second
 
 // round is the state of a round.
 type round struct {
@@ -39,7 +39,7 @@ func (r *round) accepts(at time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.spread = max(r.spread, late)
-	return late < min(maxLate, r.note.Every)
+	return late < min(MaxLate, r.note.Every)
 }
 
 // interval returns the distance of the restore points. It depends only on the metadata, so all nodes agree (rule P9).
@@ -98,8 +98,12 @@ func (m *Manager) beginRound(at time.Time, every time.Duration) (*round, []uncha
 	began := time.Now()
 	jobs, same := m.changedGroups(r)
 	r.jobs.Add(len(jobs))
-	for _, j := range jobs {
-		j.hold = m.capture(j.g.led, false)
+	for _, offsets := range []bool{true, false} { // the offsets first (rule P12)
+		for _, j := range jobs {
+			if (j.g.led.Kind == ident.KindOffsets) == offsets {
+				j.hold = m.capture(j.g.led, false)
+			}
+		}
 	}
 	replaced := m.replaceQueue(jobs)
 	m.changed.Notify()

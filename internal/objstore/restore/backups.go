@@ -10,7 +10,6 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
-	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
@@ -30,6 +29,7 @@ func (r *restorer) choose(ctx context.Context) (err error) {
 func (r *restorer) list(ctx context.Context) error {
 	r.newest, r.notes = map[ident.RaftGroupID]*layout.Manifest{}, map[ident.RaftGroupID][]string{}
 	r.terms = map[ident.RaftGroupID]ident.Term{}
+	r.last = map[ident.RaftGroupID]layout.Info{}
 	groups, err := r.from.RaftGroups(ctx)
 	if err != nil {
 		return err
@@ -43,6 +43,12 @@ func (r *restorer) list(ctx context.Context) error {
 			if errors.Is(err, codec.ErrNewer) { // no damage, for which an older one would do
 				return fmt.Errorf("the backup of Raft group %d at index %d: %w", ref.RaftGroup, ref.Index,
 					codec.ErrNewer)
+			}
+			if ref.Index > r.last[g].Index {
+				r.last[g] = layout.Info{Index: ref.Index, NextOffset: -1}
+			}
+			if err == nil && ref.Index == r.last[g].Index {
+				r.last[g] = m.Info
 			}
 			if err == nil {
 				err = r.from.Check(ctx, m)
@@ -81,25 +87,6 @@ func (r *restorer) raiseTerms() {
 	for p := range r.img.RaftGroups() {
 		r.terms[p.RaftGroup] = max(r.terms[p.RaftGroup], byName[p.Name()])
 	}
-}
-
-// download writes the group's chosen backup into dir, or an older one if that is damaged and allowed.
-func (r *restorer) download(ctx context.Context, g ident.RaftGroupID, fs vfs.FS, dir string) (*layout.Manifest, error) {
-	m := r.chosen[g]
-	switch {
-	case r.restorePoint == nil:
-		m, err := r.from.DownloadNewest(ctx, g, fs, dir, r.skipped)
-		return m, cmp.Or(r.archived, err)
-	case m == nil:
-		return nil, layout.ErrNoBackup
-	case r.exact():
-		err := r.from.Download(ctx, m, fs, dir)
-		if isDamage(err) {
-			err = damagedRestorePoint(err)
-		}
-		return m, err
-	}
-	return r.tryFrom(ctx, m, func(m *layout.Manifest) error { return r.from.Download(ctx, m, fs, dir) })
 }
 
 // tryFrom calls use for a backup and those before it, and returns the first that is not damaged.

@@ -87,6 +87,8 @@ type builder struct {
 	rep    *Report
 	// img is the old cluster's metadata.
 	img *metadata.Image
+	// agreement gets the state of each group.
+	agreement *agreement
 	// ids are the new replicas' by group. least lies above every id that may have been given.
 	ids   map[ident.RaftGroupID]ident.ReplicaID
 	least ident.ReplicaID
@@ -109,6 +111,7 @@ func (b *builder) begin(chosen string, rep Report) (cluster string) {
 // plan takes the metadata from which everything is made.
 func (b *builder) plan(img *metadata.Image, meta *salvage.Loaded) {
 	b.img = img
+	b.agreement = newAgreement(img)
 	b.ids, _ = img.RecoveredIDs(b.least)
 	b.at, _ = meta.Point()
 }
@@ -120,6 +123,8 @@ func (b *builder) spec(p *metadata.Partition) raftgroup.Spec {
 // completeReport adds the parts of the report that are the same for a recovery and a restore.
 func (b *builder) completeReport() {
 	b.rep.Held = topicNames(b.img)
+	b.rep.Ahead = b.agreement.ahead()
+	b.rep.Split = b.agreement.gapsByProducer()
 	b.listNodes()
 	b.dateUsers()
 	b.noteMoves()
@@ -212,9 +217,6 @@ func (b *builder) save(spec raftgroup.Spec, g *RaftGroup, l *salvage.Loaded) (er
 	if p, ok := l.SM.(*partition.StateMachine); ok {
 		g.LogStart, g.NextOffset = p.Offsets()
 		g.RemoteSegments = len(layout.RemoteOf(p.Segments()))
-		if err := b.verify(p); err != nil {
-			g.note("kept with damage, which nobody can read or copy: %v", err)
-		}
 	}
 	if b.target.scratch != nil {
 		return nil
@@ -225,13 +227,21 @@ func (b *builder) save(spec raftgroup.Spec, g *RaftGroup, l *salvage.Loaded) (er
 	return err
 }
 
-// verify checks the records of a partition. The dry run of a restore has compared their bytes with the hashes of the
-// backup, and does not download them a second time.
-func (b *builder) verify(p *partition.StateMachine) error {
-	if b.target.backup != nil {
-		return nil
+// verify checks the records of a partition.
+func verify(ctx context.Context, l *salvage.Loaded) error {
+	if p, ok := l.SM.(*partition.StateMachine); ok {
+		return p.Verify(ctx)
 	}
-	return p.Verify(context.Background())
+	return nil
+}
+
+// keepDamage reports the result of verify for a state that is kept.
+func (b *builder) keepDamage(g *RaftGroup, damage error) {
+	if damage != nil {
+		g.note("kept with damage, which nobody can read or copy: %v", damage)
+		b.rep.harm(g, "a batch is damaged; readers stop there, and the partition gets no further replicas until "+
+			"that segment is deleted: "+damage.Error())
+	}
 }
 
 // saveMeta writes the metadata group's replica with the new Image in place of its state.

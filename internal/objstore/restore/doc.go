@@ -31,12 +31,28 @@
 //  3. Each shard of the consumer groups ends its transactions, too. Then it lowers offsets to the ends of the
 //     partitions (rule P5).
 //
+// # No offset is ahead of its output
+//
+// That is rule P12. Without a time, the shards of offsets and of transactions get their states of the newest complete
+// restore point (recent.go). So does each partition with later transactions. Other partitions and the metadata get
+// their newest backups, because later records put no offset ahead. Consumer groups lose their members, which could
+// commit their later positions.
+//
+// Damage, a flag or a survivor's disk can break the rule. So each run compares the states that it has really taken
+// (agreement.go), and reports the groups, the split transactions and the losses (losses.go).
+//
+// # A restore can be repeated
+//
+// Only an answer of the store is damage. A temporary error is waited out, and any other one ends the run. The replicas
+// that are built by then stay. The next run trusts none of their files: it keeps the chunks with the right hashes,
+// syncs each file, and takes all later steps again.
+//
 // # A restore of the past
 //
 // With a time, the restore takes the backups that the notes of one restore point name (restorepoint.go). It refuses a
 // restore point that lacks a group of its metadata, unless the operator allows older backups. It adds no later groups
-// (rule P3), and takes access and the counters for ids from the newest metadata (rule P4). Consumer groups lose their
-// members. The schema registry keeps the ids of later schemas reserved (schemas.go).
+// (rule P3), and takes access and the counters for ids from the newest metadata (rule P4). The schema registry keeps
+// the ids of later schemas reserved (schemas.go).
 //
 // # Order of a recovery, in one data directory
 //

@@ -140,17 +140,14 @@ func (f backupFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 // stage puts the backup of a group into dir of the target. A dry run reads and checks every byte, too.
-func (r *restorer) stage(ctx context.Context, g *RaftGroup, dir string) (*layout.Manifest, error) {
+func (r *restorer) stage(ctx context.Context, m *layout.Manifest, dir string) error {
 	t := r.target
 	if t.scratch == nil {
-		return r.download(ctx, g.id, t.fs, dir)
+		return r.from.DownloadOver(ctx, m, t.fs, dir)
 	}
-	m, err := r.download(ctx, g.id, discarding{t.fs}, dir)
-	if err != nil {
-		return nil, err
+	t.scratch.Forget()
+	if err := r.from.Download(ctx, m, discarding{t.fs}, dir); err != nil {
+		return err
 	}
-	for i := range m.Files {
-		t.needed += m.Files[i].Size
-	}
-	return m, t.backup.lend(ctx, r.from, m, t.scratch, dir)
+	return t.backup.lend(ctx, r.from, m, t.scratch, dir)
 }

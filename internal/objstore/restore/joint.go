@@ -7,7 +7,6 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
-	"chronik/internal/coordinator/txn"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/raft/raftgroup/salvage"
 	"chronik/internal/schema/registry"
@@ -17,8 +16,8 @@ import (
 
 // joint has the facts with which a restore makes its groups agree. Their backups are never of exactly the same time.
 type joint struct {
-	// committed has the commits that the coordinators remember. aborted has the other transactions that were open.
-	committed, aborted map[txnmarker.TxnRef]bool
+	// aborted has the open transactions whose commit no coordinator remembers.
+	aborted map[txnmarker.TxnRef]bool
 	// ends has the offset after the last restored record of each partition that limits committed offsets.
 	ends map[ident.RaftGroupID]int64
 	// lowered and deleted count committed offsets.
@@ -27,19 +26,17 @@ type joint struct {
 
 func newJoint() joint {
 	return joint{
-		committed: map[txnmarker.TxnRef]bool{}, aborted: map[txnmarker.TxnRef]bool{},
-		ends: map[ident.RaftGroupID]int64{},
+		aborted: map[txnmarker.TxnRef]bool{},
+		ends:    map[ident.RaftGroupID]int64{},
 	}
 }
 
 // adapt changes the state of a backup before it is saved.
 func (r *restorer) adapt(ctx context.Context, p *metadata.Partition, m *layout.Manifest, l *salvage.Loaded) error {
 	index, term := l.Point()
+	r.agreement.add(p, l.SM)
+	r.dateCommits(r.agreement, m)
 	switch sm := l.SM.(type) {
-	case *txn.StateMachine:
-		for _, n := range sm.Committed() {
-			r.committed[txnmarker.TxnRef{Shard: p.Partition, Number: n}] = true
-		}
 	case *partition.StateMachine:
 		_, next := sm.Offsets()
 		r.setEnd(p, next)
@@ -56,19 +53,17 @@ func (r *restorer) adapt(ctx context.Context, p *metadata.Partition, m *layout.M
 		sm.MarkOffline(r.decide(sm.OpenMarkers()))
 		lowered, deleted := sm.Limit(r.img, r.ends) // rule P5
 		r.lowered, r.deleted = r.lowered+lowered, r.deleted+deleted
-		if r.restorePoint != nil {
-			sm.DropMembers(time.Now())
-		}
+		sm.DropMembers(time.Now())
 	}
 	return nil
 }
 
 // decide gives the markers of open transactions the outcomes that their coordinators would give. The running cluster
 // would need up to 40 s for a transaction that the backup of its coordinator does not list.
-func (j *joint) decide(ms []txnmarker.Marker) []txnmarker.Marker {
+func (r *restorer) decide(ms []txnmarker.Marker) []txnmarker.Marker {
 	for i := range ms {
-		if ms[i].Commit = j.committed[ms[i].TxnRef]; !ms[i].Commit {
-			j.aborted[ms[i].TxnRef] = true
+		if ms[i].Commit = r.agreement.committed(ms[i].TxnRef); !ms[i].Commit {
+			r.aborted[ms[i].TxnRef] = true
 		}
 	}
 	return ms
@@ -78,6 +73,9 @@ func (j *joint) decide(ms []txnmarker.Marker) []txnmarker.Marker {
 func (r *restorer) setEnd(p *metadata.Partition, next int64) {
 	if limitsOffsets(r.img, p, next) {
 		r.ends[p.RaftGroup] = next
+	}
+	if r.base != nil && !r.base.Covers(p.RaftGroup) { // offsets under its name are those of an earlier topic
+		r.ends[p.RaftGroup] = 0
 	}
 }
 

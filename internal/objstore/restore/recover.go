@@ -243,6 +243,7 @@ func (r *recoverer) run(ctx context.Context, logs []*raftlog.Log, loss error) (*
 				return nil, fmt.Errorf("%s: %w", p.Name(), err)
 			}
 			conf[p.RaftGroup] = g.conf
+			r.findLoss(g, loss != nil)
 		}
 		r.rep.RaftGroups = append(r.rep.RaftGroups, *g)
 	}
@@ -373,7 +374,9 @@ func (r *recoverer) recoverGroup(p *metadata.Partition, g *RaftGroup) error {
 			if r.img.Retired(p.RaftGroup, m.Spec.Replica) {
 				g.note("replica %d had left the group: its state may be old", m.Spec.Replica)
 			}
+			r.agreement.add(p, l.SM)
 			r.limitOffsets(g, l)
+			r.keepDamage(g, verify(context.Background(), l))
 			return r.save(spec, g, l)
 		}
 		if vfs.IsNoSpace(err) {
@@ -398,6 +401,7 @@ func (g *RaftGroup) found(m *salvage.Remains, l *salvage.Loaded) {
 		g.Beyond = uint64(l.Index - m.Commit)
 	}
 	g.Term = uint64(max(m.Term, l.Term))
+	g.cut = m.Damage != nil || l.Cut != nil || l.Index < m.Commit
 	if m.Damage != nil {
 		g.note("raftlog: %v", m.Damage)
 	}

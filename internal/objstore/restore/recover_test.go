@@ -496,6 +496,7 @@ func TestDroppedMovesAreNamed(t *testing.T) {
 	must(sm.Apply([]raftgroup.Entry{{Index: 1, Data: genesis}}))
 	b := &builder{img: cache.Image(), rep: &Report{}}
 	b.img.Meta.Move = &metadata.Move{Nodes: []ident.NodeID{2}}
+	b.agreement = newAgreement(b.img)
 	b.completeReport()
 	if len(b.rep.Notes) != 1 || !strings.HasSuffix(b.rep.Notes[0], "repeat those of __meta") {
 		t.Errorf("%q", b.rep.Notes)

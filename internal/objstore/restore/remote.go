@@ -83,6 +83,7 @@ func (r *restorer) checkRemote(ctx context.Context, p *metadata.Partition, g *Ra
 		g.note("%d of its %d remote segments are missing in the store, the first at offset %d, the last at offset %d: "+
 			"readers get errors there until the log start is behind them", len(missing), g.RemoteSegments,
 			missing[0].BaseOffset, missing[len(missing)-1].BaseOffset)
+		r.rep.harm(g, g.Notes[len(g.Notes)-1])
 	}
 	return nil
 }

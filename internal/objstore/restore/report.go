@@ -45,10 +45,14 @@ type RaftGroup struct {
 	NextOffset int64 `json:"next_offset"`
 	// BackupEnd is the next offset of the backup. A restore may add markers of transactions behind it.
 	BackupEnd int64 `json:"-"`
+	// DueIndex is the index of the last backup that the group is known to have had.
+	DueIndex uint64 `json:"-"`
+	// HeldBack: it has the state of the restore point on purpose, although it has a later backup.
+	HeldBack bool `json:"-"`
 	// RemoteSegments are only in the object store. MissingSegments counts those that a restore does not find there.
 	RemoteSegments  int `json:"cold_segments,omitempty"`
 	MissingSegments int `json:"missing_segments,omitempty"`
-	// At is the time whose state a restore brings back: the restore point, or else the date of the backup.
+	// At is the time up to which the restored backup is known to have all changes.
 	At time.Time `json:"at,omitzero"`
 	// Others are the replicas elsewhere, as the group last knew.
 	Others []Other `json:"others"`
@@ -58,6 +62,7 @@ type RaftGroup struct {
 	id   ident.RaftGroupID
 	conf uint64 // the highest generation of an applied membership change
 	kept salvage.Kept
+	cut  bool // a recovery lacks the end of its log
 	// remarks are those of Notes that report no damage.
 	remarks []string
 }
@@ -97,8 +102,13 @@ type Report struct {
 	DryRun bool   `json:"dry_run"`
 	// At is the restore point of a restore of the past.
 	At time.Time `json:"at,omitzero"`
-	// BackupAt is the date of the state that a restore brings back: the restore point, or else that of the newest
-	// backup.
+	// OffsetsAt is the restore point whose offsets and transactions a restore without a time has taken.
+	OffsetsAt time.Time `json:"offsets_at,omitzero"`
+	// Losses, Ahead and Split are the known harm.
+	Losses []Loss  `json:"losses,omitempty"`
+	Ahead  *Ahead  `json:"offsets_ahead,omitempty"`
+	Split  []Split `json:"split_transactions,omitempty"`
+	// BackupAt is the date of the state that a restore brings back: the oldest date of its groups.
 	BackupAt time.Time `json:"backup_at,omitzero"`
 	// Behind are the groups that the newest restore point lacks, and whose backups are older. They may lack records.
 	Behind []string `json:"behind_groups,omitempty"`

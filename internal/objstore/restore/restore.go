@@ -5,10 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"path"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"chronik/internal/base/hint"
@@ -35,8 +36,13 @@ type Options struct {
 	DryRun bool
 	// Cluster is the new cluster's id; "": a random one.
 	Cluster string
-	// At is the time whose state comes back; zero: the newest backup of each group.
+	// At is the time whose state comes back; zero: the newest complete restore point, and later records that
+	// belong to no transaction.
 	At time.Time
+	// Newest takes the newest backup of each group, so offsets may be ahead of their output. It excludes At.
+	Newest bool
+	// Waiting gets the temporary errors of the store that the restore waits out, from any goroutine. It may be nil.
+	Waiting func(error)
 	// AllowOlder takes an older backup of a group that the restore point of At lacks. Without it, such a restore point
 	// is refused.
 	AllowOlder bool
@@ -50,6 +56,7 @@ type Options struct {
 // Restore makes a new cluster of the backups in an object store.
 func Restore(ctx context.Context, o Options) (rep *Report, err error) {
 	o.FS = cmp.Or(o.FS, vfs.Default)
+	o.Archive = o.Archive.Patient(o.Waiting)
 	r := &restorer{o: o, builder: builder{d: &dir{fs: o.FS, path: o.Dir}, node: o.Node}, joint: newJoint()}
 	if o.Node <= 0 {
 		return nil, &hint.Error{Msg: "whose data directory is it to be?", Hint: "--node-id says it"}
@@ -84,14 +91,17 @@ func Restore(ctx context.Context, o Options) (rep *Report, err error) {
 	if errors.Is(err, bucket.ErrArchived) {
 		err = hint.With(err, bucket.ThawAdvice)
 	}
-	if !o.DryRun {
-		err = r.d.abandon(err)
+	_, ofStore := errors.AsType[layout.StoreError](err)
+	switch {
+	case o.DryRun || err == nil:
+		return rep, err
+	case rep == nil && (ofStore || ctx.Err() != nil || !r.downloading): // the next run uses the downloads
+		return nil, err
 	}
-	return rep, err
+	return rep, r.d.abandon(err)
 }
 
-// empty refuses a directory that holds anything but the remains of an attempt, and
-// removes these unless it is a dry run.
+// empty refuses a directory that holds anything but the remains of an attempt.
 func (r *restorer) empty() error {
 	names, err := vfs.List(r.o.FS, r.o.Dir)
 	if err != nil {
@@ -106,10 +116,35 @@ func (r *restorer) empty() error {
 			}
 		}
 	}
+	return nil
+}
+
+// clearUnused removes the remains of an earlier attempt, except the replicas whose bytes the downloads can use.
+func (r *restorer) clearUnused() error {
 	if r.o.DryRun {
 		return nil
 	}
-	return r.d.clear()
+	r.downloading = true
+	used := map[string]bool{}
+	for _, p := range r.img.RaftGroupsByImportance()[1:] { // without the metadata
+		used[raftgroup.ReplicaDir(r.target.replicas, r.spec(p))] = true
+	}
+	names, err := vfs.List(r.o.FS, r.target.replicas)
+	if errors.Is(err, fs.ErrNotExist) {
+		return r.d.clear()
+	}
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if dir := path.Join(r.target.replicas, name); !used[dir] {
+			if err := r.o.FS.RemoveAll(dir); err != nil {
+				return err
+			}
+		}
+	}
+	// An attempt that was killed may not have synced the names of the replicas.
+	return errors.Join(vfs.SyncDir(r.o.FS, r.target.replicas), r.d.remove("raftlog"))
 }
 
 // restorer is one run of Restore.
@@ -119,6 +154,17 @@ type restorer struct {
 	from *layout.Cluster
 	// newest is each group's newest backup that seems whole. chosen has those that are restored.
 	newest, chosen map[ident.RaftGroupID]*layout.Manifest
+	// last describes the backup that a group would get if nothing were damaged or held back. Its NextOffset is -1 if
+	// the manifest cannot be read.
+	last map[ident.RaftGroupID]layout.Info
+	// recent has the last restore points, the newest first. With Options.At, it has only that one.
+	recent []layout.Recent
+	// base is the restore point that a restore without a time has chosen, or nil. heldBack has the groups that get its
+	// state although they have later backups.
+	base     *layout.Cover
+	heldBack map[ident.RaftGroupID]bool
+	// downloading: this run has begun to change the directory.
+	downloading bool
 	// restorePoint is nil without Options.At.
 	restorePoint *restorePoint
 	notes        map[ident.RaftGroupID][]string
@@ -141,6 +187,9 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 	cluster := r.begin(r.o.Cluster, Report{
 		DataDir: r.o.Dir, Source: r.o.Archive.String(), DryRun: r.o.DryRun, OldCluster: r.from.ID(),
 	})
+	if err := r.readRecent(ctx); err != nil {
+		return nil, err
+	}
 	if err := r.list(ctx); err != nil {
 		return nil, err
 	}
@@ -149,6 +198,14 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	defer func() { _ = meta.Close() }() // it holds no files
+	if r.o.At.IsZero() && !r.o.Newest {
+		if err := r.chooseRecent(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.clearUnused(); err != nil {
+		return nil, err
+	}
 	if err := r.announceSize(); err != nil {
 		return nil, err
 	}
@@ -156,8 +213,8 @@ func (r *restorer) run(ctx context.Context) (*Report, error) {
 	if err := r.restoreGroups(ctx, meta); err != nil {
 		return nil, err
 	}
-	r.dateBackup()
-	r.findBehind(ctx)
+	r.findBehind()
+	r.findLosses()
 	r.noteJoint()
 	r.noteRestorePoint()
 	r.completeReport()
@@ -248,8 +305,15 @@ func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
 
 // loadMeta loads the chosen backup of the metadata, or the one that takes its place.
 func (r *restorer) loadMeta(ctx context.Context) (*salvage.Loaded, *metadata.Image, error) {
-	scratch := vfs.NewScratch(r.o.FS)
-	m, err := r.download(ctx, ident.MetaRaftGroup, scratch, salvage.Dir("/meta"))
+	l, err := r.loadBest(ctx, r.chosen[ident.MetaRaftGroup], func(m *layout.Manifest) (*loaded, error) {
+		scratch := vfs.NewScratch(r.o.FS)
+		if err := r.from.Download(ctx, m, scratch, salvage.Dir("/meta")); err != nil {
+			return nil, err
+		}
+		l, err := salvage.LoadStaged(r.term(m),
+			salvage.LoadOptions{FS: scratch, Dir: "/meta", Open: r.target.openers.of(ident.KindMetadata)})
+		return &loaded{Loaded: l, m: m}, err
+	})
 	if errors.Is(err, layout.ErrNoBackup) {
 		return nil, nil, &hint.Error{
 			Msg:  "the archive has no metadata",
@@ -260,13 +324,8 @@ func (r *restorer) loadMeta(ctx context.Context) (*salvage.Loaded, *metadata.Ima
 	if err != nil {
 		return nil, nil, err
 	}
-	r.chosen[ident.MetaRaftGroup] = m
-	l, err := salvage.LoadStaged(r.term(m),
-		salvage.LoadOptions{FS: scratch, Dir: "/meta", Open: r.target.openers.of(ident.KindMetadata)})
-	if err != nil {
-		return nil, nil, err
-	}
-	return l, l.SM.(*metadata.StateMachine).Image(), nil
+	r.chosen[ident.MetaRaftGroup] = l.m
+	return l.Loaded, l.SM.(*metadata.StateMachine).Image(), nil
 }
 
 // withFound adds the groups that are younger than the Image.
@@ -335,15 +394,6 @@ func (r *restorer) lackedSettings(p *metadata.Partition) string {
 	return "; the topic has the settings that the store describes, but may lack " + strings.Join(lacked, ", ")
 }
 
-// dateBackup adds the date of the restored state to the report.
-func (r *restorer) dateBackup() {
-	for i := range r.rep.RaftGroups {
-		if at := r.rep.RaftGroups[i].At; at.After(r.rep.BackupAt) {
-			r.rep.BackupAt = at
-		}
-	}
-}
-
 // term is the highest known of the backup's group.
 func (r *restorer) term(m *layout.Manifest) ident.Term {
 	return max(m.Term, m.LeaderTerm, r.terms[m.RaftGroup])
@@ -351,9 +401,10 @@ func (r *restorer) term(m *layout.Manifest) ident.Term {
 
 // describeBackup fills in the values of the backup that a group keeps.
 func (r *restorer) describeBackup(g *RaftGroup, m *layout.Manifest) {
-	g.Outcome, g.At = Kept, m.CreatedAt
+	g.Outcome, g.At = Kept, r.reach(g.id, m)
+	g.HeldBack = r.heldBack[g.id] && m.Index == r.base.RaftGroups[g.id]
 	if r.restorePoint != nil {
-		r.restorePoint.describe(g, m)
+		r.describeAtRestorePoint(g, m)
 	}
 	g.FromIndex = uint64(m.Index)
 	g.ToIndex = uint64(m.Index)
@@ -369,6 +420,9 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 	switch {
 	case m == nil && r.restorePoint.wasEmpty(p.RaftGroup):
 		g.Outcome, g.At = Kept, r.restorePoint.At
+	case m == nil && r.heldBack[p.RaftGroup]:
+		g.Outcome, g.At = Kept, r.base.At
+		g.HeldBack = true
 	case m == nil && len(r.notes[p.RaftGroup]) > 0:
 		g.Outcome = Damaged
 		g.note("no backup of it can be used")
@@ -378,11 +432,10 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 	if m == nil {
 		return r.startEmpty(p, g, r.terms[p.RaftGroup])
 	}
-	base := raftgroup.ReplicaDir(r.target.replicas, spec)
 	known := len(r.notes[p.RaftGroup])
-	m, err := r.stage(ctx, g, salvage.Dir(base))
+	l, err := r.loadBest(ctx, m, func(m *layout.Manifest) (*loaded, error) { return r.openReplica(ctx, spec, m) })
 	g.Notes = append(g.Notes, r.notes[p.RaftGroup][known:]...)
-	if errors.Is(err, layout.ErrNoBackup) {
+	if errors.Is(err, layout.ErrNoBackup) && !r.exact() {
 		g.Outcome = Damaged
 		g.note("%v", err)
 		return r.startEmpty(p, g, r.terms[p.RaftGroup])
@@ -390,26 +443,14 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 	if err != nil {
 		return err
 	}
-	l, err := salvage.LoadStaged(r.term(m), r.target.options(spec))
-	if _, ok := errors.AsType[syscall.Errno](err); ok {
-		return err // an error of this disk; the backup may be sound
-	}
-	if failure := r.target.backup.failure(); err != nil && failure != nil {
-		return failure
-	}
-	if err != nil && r.exact() {
-		return damagedRestorePoint(err)
-	}
-	if err != nil {
-		g.Outcome = Damaged
-		g.note("the backup at index %d: %v", m.Index, err)
-		return errors.Join(r.target.clean(spec), r.startEmpty(p, g, r.term(m)))
-	}
+	m = l.m
+	r.target.needed += m.Bytes()
+	r.keepDamage(g, l.badBatch)
 	r.describeBackup(g, m)
-	if err := r.adapt(ctx, p, m, l); err != nil {
+	if err := r.adapt(ctx, p, m, l.Loaded); err != nil {
 		return errors.Join(err, l.Close())
 	}
-	if err := r.save(spec, g, l); err != nil || g.RemoteSegments == 0 {
+	if err := r.save(spec, g, l.Loaded); err != nil || g.RemoteSegments == 0 {
 		return err
 	}
 	return r.checkRemote(ctx, p, g, m)
@@ -418,5 +459,8 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 // startEmpty makes the replica of a group without a backup.
 func (r *restorer) startEmpty(p *metadata.Partition, g *RaftGroup, term ident.Term) error {
 	r.setEnd(p, 0)
+	if err := r.target.clean(r.spec(p)); err != nil {
+		return err
+	}
 	return r.fresh(r.spec(p), g, term)
 }

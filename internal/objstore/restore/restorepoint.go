@@ -27,13 +27,41 @@ func (m *restorePoint) wasEmpty(g ident.RaftGroupID) bool {
 	return m != nil && m.Covers(g) && m.RaftGroups[g] == 0
 }
 
-// describe dates the row of a group that keeps this backup.
-func (m *restorePoint) describe(g *RaftGroup, kept *layout.Manifest) {
-	if index, ok := m.RaftGroups[g.id]; ok && kept.Index >= index {
-		g.At = m.At // the backup of an idle group is older, and has the same state
-		return
+// describeAtRestorePoint says how the backup that a group keeps differs from the restore point.
+func (r *restorer) describeAtRestorePoint(g *RaftGroup, kept *layout.Manifest) {
+	date := layout.RestorePointText(kept.CreatedAt)
+	switch index, named := r.restorePoint.RaftGroups[g.id]; {
+	case !named || kept.Index < index:
+		g.note("the point in time lacks it; it has the older state of %s", date)
+	case kept.Index > index && kept.CreatedAt.After(r.restorePoint.At):
+		g.remark("its past was removed from the store; it has the later state of %s", date)
+		r.rep.harm(g, g.Notes[len(g.Notes)-1])
+	default:
+		g.At = r.restorePoint.At
 	}
-	g.note("the point in time lacks it; it has the older state of %s", layout.RestorePointText(kept.CreatedAt))
+}
+
+// backupOrSuccessor returns the backup of a group at a restore point. 'chronik backup forget' must not spoil that point
+// for other topics. So a partition without any backup up to then gets its first later one, or nil if its whole folder
+// is gone.
+func (r *restorer) backupOrSuccessor(
+	ctx context.Context, cv *layout.Cover, p *metadata.Partition,
+) (*layout.Manifest, error) {
+	g := p.RaftGroup
+	m, missing := cv.Backup(ctx, g)
+	if !errors.Is(missing, layout.ErrNoBackup) || p.Kind != ident.KindPartition || !cv.Covers(g) {
+		return m, missing
+	}
+	refs, err := r.from.Backups(ctx, g)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(refs) == 0 && r.terms[g] == 0:
+		return nil, nil
+	case len(refs) > 0 && refs[len(refs)-1].Index > cv.RaftGroups[g]:
+		return r.from.Manifest(ctx, refs[len(refs)-1])
+	}
+	return nil, missing
 }
 
 // exact reports whether each group must have the state of the restore point.
@@ -49,13 +77,13 @@ func damagedRestorePoint(err error) error {
 
 // chooseRestorePoint finds the restore point of Options.At, and chooses its backups.
 func (r *restorer) chooseRestorePoint(ctx context.Context, newest *metadata.Image) error {
-	s := &search{from: r.from}
+	s := &search{restorer: r}
 	cv, err := r.from.ChooseRestorePoint(ctx, r.o.At, s.lacks)
 	uncovered, _ := errors.AsType[*layout.UncoveredError](err)
 	switch {
 	case errors.Is(err, layout.ErrNoRestorePoints):
 		return hint.With(err, cmp.Or(layout.EarlierFolder(ctx, r.from, r.o.At),
-			"without --at, the command restores the newest backups"))
+			"without --at, the command restores the last state"))
 	case uncovered != nil && uncovered.Cover == nil:
 		return hint.With(err, cmp.Or(layout.EarlierFolder(ctx, r.from, r.o.At),
 			"'chronik backup list --cluster "+r.from.ID()+"' shows all points in time"))
@@ -71,10 +99,17 @@ func (r *restorer) chooseRestorePoint(ctx context.Context, newest *metadata.Imag
 		r.rep.note("newer users and ACLs may be missing: %s: %s", metadata.MetaTopic, note)
 	}
 	clear(r.notes) // damage of later backups has no effect
+	clear(r.last)
+	r.recent = []layout.Recent{{Cover: cv}}
 	if uncovered != nil {
 		return r.chooseOlder(ctx)
 	}
 	r.chosen = s.found
+	for g, m := range r.chosen {
+		if m != nil {
+			r.last[g] = m.Info
+		}
+	}
 	return nil
 }
 
@@ -84,6 +119,12 @@ func (r *restorer) chooseOlder(ctx context.Context) error {
 	r.chosen = map[ident.RaftGroupID]*layout.Manifest{}
 	for g := range r.terms {
 		m, err := r.restorePoint.Backup(ctx, g)
+		if p := r.restorePoint.newest.Partition(g); p != nil && isDamage(err) {
+			m, err = r.backupOrSuccessor(ctx, r.restorePoint.Cover, p)
+		}
+		if err == nil && m != nil {
+			r.last[g] = m.Info
+		}
 		if isDamage(err) {
 			m, err = r.from.BackupAt(ctx, g, r.restorePoint.At)
 		}
@@ -101,7 +142,7 @@ func (r *restorer) chooseOlder(ctx context.Context) error {
 
 // search looks for a restore point that has all groups of its metadata.
 type search struct {
-	from *layout.Cluster
+	*restorer
 	// found has the backups of the last restore point that lacks has accepted; nil for an empty group.
 	found map[ident.RaftGroupID]*layout.Manifest
 	// damaged has the groups whose backups of an earlier call could not be used. Neighbouring restore points share
@@ -142,7 +183,7 @@ func (s *search) check(ctx context.Context, cv *layout.Cover, groups []*metadata
 	s.found = map[ident.RaftGroupID]*layout.Manifest{}
 	var missing []string
 	for _, p := range groups {
-		m, err := cv.Backup(ctx, p.RaftGroup)
+		m, err := s.backupOrSuccessor(ctx, cv, p)
 		if err == nil && m != nil {
 			err = s.from.Check(ctx, m)
 		}
@@ -173,23 +214,13 @@ func (s *search) image(ctx context.Context, cv *layout.Cover) (*metadata.Image, 
 	return metadata.ReadImage(bytes.NewReader(blob))
 }
 
-// findBehind names the groups that may be older than the rest of a restore of the newest backups. The date of a
+// findBehind names the groups that may be older than the rest of a restore without a time. The date of a
 // backup does not show that, because an idle group has an old one, too.
-func (r *restorer) findBehind(ctx context.Context) {
-	if r.restorePoint != nil {
+func (r *restorer) findBehind() {
+	if r.restorePoint != nil || len(r.recent) == 0 {
 		return
 	}
-	var newest *layout.Cover
-	all, err := r.from.RestorePoints(ctx)
-	if len(all) > 0 {
-		newest, err = r.from.ReadRestorePoint(ctx, all[len(all)-1])
-	}
-	if err != nil { // the backups need no notes
-		r.rep.note("some partitions may be older than the rest, because the points in time cannot be read: %v", err)
-	}
-	if newest == nil {
-		return
-	}
+	newest := r.recent[0]
 	for i := range r.rep.RaftGroups {
 		if g := &r.rep.RaftGroups[i]; g.Outcome == Kept && !newest.Covers(g.id) && g.At.Before(newest.At) {
 			r.rep.Behind = append(r.rep.Behind, g.RaftGroup)

@@ -40,8 +40,11 @@ func (d *dir) exists(name string) (bool, error) {
 }
 
 // clear removes the files of an attempt that was never announced.
-func (d *dir) clear() error {
-	for _, part := range parts {
+func (d *dir) clear() error { return d.remove(parts...) }
+
+// remove is clear for some parts.
+func (d *dir) remove(some ...string) error {
+	for _, part := range some {
 		if err := d.fs.RemoveAll(d.built(part)); err != nil {
 			return err
 		}

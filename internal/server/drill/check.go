@@ -78,7 +78,7 @@ const lastPoints = 10
 
 // readRestorePoints does step 2. The restore of a point in time checks that one itself.
 func (c *check) readRestorePoints(ctx context.Context) error {
-	from, err := layout.New(c.overlay).Cluster(c.opt.Cluster)
+	from, err := layout.New(c.overlay).Patient(nil).Cluster(c.opt.Cluster)
 	if err != nil || !c.opt.At.IsZero() {
 		return err
 	}
@@ -114,6 +114,7 @@ func (c *check) run(ctx context.Context, restored *restore.Report) error {
 			c.report.CompleteUpTo = g.At
 		}
 	}
+	c.judgeOffsets(restored)
 	age := c.began.Sub(c.report.CompleteUpTo)
 	if c.opt.At.IsZero() && c.opt.MaxAge > 0 && age > c.opt.MaxAge {
 		c.problem("the backup is %v old, and --max-age allows %v", age.Round(time.Second), c.opt.MaxAge)
@@ -142,13 +143,33 @@ func (c *check) judgeBackup(g *restore.RaftGroup) {
 	switch {
 	case len(damage) > 0:
 		c.problem("%s: %s", g.RaftGroup, strings.Join(damage, "; "))
+	case g.HeldBack:
 	case point != nil && uint64(point.RaftGroups[g.ID()]) > g.ToIndex:
 		c.problem("%s: the store lacks its backup of %s", g.RaftGroup, layout.RestorePointText(point.At))
+	case g.Outcome == restore.Kept && g.ToIndex < g.DueIndex:
+		c.problem("%s: the store lacks its newest backup", g.RaftGroup)
 	case point != nil && point.At.After(g.At):
 		g.At = point.At
 	case g.Outcome == restore.Kept:
 	case compared && p.end > p.start, !compared && g.ID() <= c.existing:
 		c.problem("%s has no backup", g.RaftGroup)
+	}
+}
+
+// judgeOffsets checks that no offset is ahead of its output (rule P12 in package layout). A doubt is a problem if the
+// running cluster has records that such a partition lacks.
+func (c *check) judgeOffsets(restored *restore.Report) {
+	ahead := restored.Ahead
+	c.report.Ahead, c.report.Split = ahead, restored.Split
+	if ahead == nil || ahead.Momentary {
+		return
+	}
+	for i := range restored.RaftGroups {
+		g := &restored.RaftGroups[i]
+		if c.running[g.ID()].end > g.BackupEnd && slices.Contains(ahead.Partitions, g.RaftGroup) {
+			c.problem("%s lacks records that may be older than the offsets of %s", g.RaftGroup,
+				strings.Join(ahead.Groups, ", "))
+		}
 	}
 }
 

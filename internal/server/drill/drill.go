@@ -32,6 +32,8 @@ type Options struct {
 	// At is the point in time. Zero means the newest backup, which may be as old as MaxAge, unless that is 0.
 	At     time.Time
 	MaxAge time.Duration
+	// AllowOlder is that of restore.Options.
+	AllowOlder bool
 	// Dir is the absolute path of an existing directory. The drill makes its own in it.
 	Dir string
 	// Running and Client are the cluster to compare with. Both are nil if there is none.
@@ -111,7 +113,7 @@ func (d *Drill) restore(ctx context.Context) (_ *restore.Report, err error) {
 	}
 	return restore.Restore(ctx, restore.Options{
 		Archive: layout.New(d.overlay), From: d.opt.Cluster, At: d.opt.At, Dir: filepath.Join(d.Dir, "node"), Node: 1,
-		Cluster: path.Dir(d.overlay.folder), Planned: d.checkRoom, ReadOnly: true,
+		Cluster: path.Dir(d.overlay.folder), Planned: d.checkRoom, ReadOnly: true, AllowOlder: d.opt.AllowOlder,
 	})
 }
 

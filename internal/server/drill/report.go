@@ -1,6 +1,10 @@
 package drill
 
-import "time"
+import (
+	"time"
+
+	"chronik/internal/objstore/restore"
+)
 
 // Report is the result of a drill.
 type Report struct {
@@ -8,6 +12,9 @@ type Report struct {
 	Store   string `json:"store"`
 	// Problems are the reasons why the drill has failed. It has passed if there are none.
 	Problems []string `json:"problems"`
+	// Ahead and Split are the offsets and the transactions that may not fit the restored records.
+	Ahead *restore.Ahead  `json:"offsets_ahead,omitempty"`
+	Split []restore.Split `json:"split_transactions,omitempty"`
 	// Compared is false without a running cluster. The losses are then unknown, and shown as 0.
 	Compared bool `json:"compared"`
 	// CompleteUpTo is the time up to which the backup has everything.

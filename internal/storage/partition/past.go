@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/ordered"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/segment"
 	"chronik/internal/storage/txnmarker"
@@ -44,4 +45,28 @@ func (s *StateMachine) applyOffline(index ident.Index, term ident.Term, kind Kin
 		return err
 	}
 	return results[0].(*outcome).err
+}
+
+// Transactions returns the progress of each transactional producer, except those of a mirror's source.
+func (s *StateMachine) Transactions() map[int64]txnmarker.Progress { return txnProgress(s.table) }
+
+// ReadTransactions is StateMachine.Transactions for the blob of a backup.
+func ReadTransactions(blob []byte) (map[int64]txnmarker.Progress, error) {
+	s, err := decodeState(blob)
+	if err != nil {
+		return nil, err
+	}
+	return txnProgress(s.producers), nil
+}
+
+func txnProgress(table *ordered.Map[int64, *producer]) map[int64]txnmarker.Progress {
+	all := map[int64]txnmarker.Progress{}
+	table.Scan(func(id int64, p *producer) bool {
+		txn := p.transactions()
+		if txn.open != ofSource && (txn.isOpen() || !txn.ended.IsZero()) {
+			all[id] = txnmarker.Progress{Ended: txn.ended, Open: txn.open}
+		}
+		return true
+	})
+	return all
 }

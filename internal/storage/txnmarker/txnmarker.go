@@ -114,3 +114,9 @@ func ReadMarkers(r *codec.Reader) []Marker {
 	}
 	return ms
 }
+
+// Progress says how far a participant has come with the transactions of one producer.
+type Progress struct {
+	Ended Number // the newest that has ended there; zero: none
+	Open  TxnRef // zero: none
+}

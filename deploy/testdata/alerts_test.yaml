@@ -93,7 +93,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "old:1", dir: /data, kind: scrub}
             exp_annotations:
-              summary: "old:1 found damaged records in /data and replaces the replica"
+              summary: "old:1 found damaged records in /data and repairs them"
               action: "Check that disk: 'chronik status' and the node's log name the file. 'chronik verify TOPIC' compares the replicas."
       - {eval_time: 170m, alertname: ChronikRecordsDamaged}
 

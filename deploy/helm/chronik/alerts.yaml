@@ -83,11 +83,14 @@ groups:
           action: "'chronik status' shows the replicas that are away, lag or receive a snapshot"
 
       - alert: ChronikReplicaBroken
-        expr: sum by (job, namespace, instance) (chronik_raftgroup_replicas{state=~"halted|quarantined"}) > 0
+        expr: |
+          sum by (job, namespace, instance) (
+            chronik_raftgroup_replicas{state=~"halted|quarantined"} or chronik_raftgroup_damaged_replicas
+          ) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged and were not replaced"
+          summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged and were not repaired or replaced"
           action: "Check the disk and the node's log. 'chronik status' shows the reason."
 
       - alert: ChronikReplicaQuarantined
@@ -108,7 +111,7 @@ groups:
             and on (job, instance) time() - process_start_time_seconds < 3600
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} found damaged records in {{ $labels.dir }} and replaces the replica"
+          summary: "{{ $labels.instance }} found damaged records in {{ $labels.dir }} and repairs them"
           action: "Check that disk: 'chronik status' and the node's log name the file. 'chronik verify TOPIC' compares the replicas."
 
       - alert: ChronikCertificateExpires

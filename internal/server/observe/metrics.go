@@ -77,7 +77,7 @@ func (v *View) collectLog(ch chan<- prometheus.Metric) {
 func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 	type key struct{ role, state string }
 	count := map[key]int{}
-	resting, under := 0, 0
+	var resting, under, damaged int
 	var installs, received, reused uint64
 	for _, r := range v.opt.Host.Replicas() {
 		st := r.Status()
@@ -88,6 +88,9 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 		}
 		if slices.ContainsFunc(st.Followers, isBehind) {
 			under++
+		}
+		if st.Reason != "" && !st.State.Ended() {
+			damaged++
 		}
 		installs += st.SnapshotsInstalled
 		received += st.SnapshotBytesReceived
@@ -100,6 +103,8 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_raftgroup_resting_replicas", "Replicas of idle Raft groups on this node.", resting)
 	metric.Gauge(ch, "chronik_raftgroup_under_replicated",
 		"Raft groups led here in which a replica is away, halted, receives a snapshot or lags.", under)
+	metric.Gauge(ch, "chronik_raftgroup_damaged_replicas",
+		"Replicas on this node that run with damaged records, which are not repaired yet.", damaged)
 	for k, n := range count {
 		metric.Gauge(ch, "chronik_raftgroup_replicas{role,state}", "Replicas on this node by role and state.", n,
 			k.role, k.state)

@@ -224,7 +224,7 @@ func (s *StateMachine) load(dir string, st *state) error {
 	log, err := segment.Open(segment.Options{
 		FS: s.fs, Dir: dir, Segments: st.segments, StartOffset: st.start, NextOffset: st.next,
 		SegmentBytes: st.cfg.SegmentBytes, SegmentMs: st.cfg.SegmentMs, Sealed: st.sealed, Handles: s.handles,
-		Referred: s.isReferred, Store: s.store, Repairs: s.repairs,
+		Referred: s.isReferred, Store: s.store, Repairs: s.repairs, Transactional: st.transactional,
 	})
 	if err != nil {
 		return err

@@ -59,7 +59,13 @@ func (s *site) write(n int) {
 }
 
 // flip changes a bit of a record on the disk of a node.
-func (s *site) flip(node, offset int) {
+func (s *site) flip(node, offset int) { s.flipBefore(node, offset, 0) }
+
+// lengthBeforeValue is the distance from the last byte of a batch's length to the value of its record.
+const lengthBeforeValue = 58
+
+// flipBefore changes a bit at a distance before the value of a record.
+func (s *site) flipBefore(node, offset, distance int) {
 	s.env.T.Helper()
 	fs := s.Disk(node)
 	dir := path.Join(inproc.DataDir, "replicas")
@@ -67,6 +73,7 @@ func (s *site) flip(node, offset int) {
 		name := path.Join(dir, replica, "g1", "00000000000000000000.seg")
 		b, err := vfs.ReadFile(fs, name, 1<<30)
 		if at := bytes.Index(b, value(offset)); err == nil && at >= 0 {
+			at -= distance
 			f := testkit.Must(fs.OpenReadWrite(name))
 			_, err = f.WriteAt([]byte{b[at] ^ 1}, int64(at))
 			testkit.NoErr(s.env.T, errors.Join(err, f.Sync(), f.Close()))
@@ -240,16 +247,24 @@ func TestRepairFromTheBackup(t *testing.T) {
 	}
 }
 
-// A node reads the last batch of each replica at its start.
+// At its start, a node reads the last batch of each replica, and the headers before it.
 func TestDamageAtTheStart(t *testing.T) {
-	run(t, 3, nil, func(_ *testing.T, s *site) {
-		s.Stop(1, 2, 3)
-		s.flip(1, records-1)
-		s.flip(2, records-1)
-		s.Start(1, 2, 3)
-		s.AwaitReady()
-		s.awaitRepair(0)
-	})
+	for name, damage := range map[string]func(s *site, node int){
+		"the last batch": func(s *site, node int) { s.flip(node, records-1) },
+		"a header":       func(s *site, node int) { s.flipBefore(node, 10*node, lengthBeforeValue) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 3, nil, func(_ *testing.T, s *site) {
+				s.Stop(1, 2, 3)
+				damage(s, 1)
+				damage(s, 2)
+				s.Start(1, 2, 3)
+				s.AwaitReady()
+				s.write(10)
+				s.awaitRepair(0)
+			})
+		})
+	}
 }
 
 func TestSoundCopyIsAway(t *testing.T) {

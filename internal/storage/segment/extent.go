@@ -63,7 +63,7 @@ func (e *Extent) File() (f vfs.File, pos int64, err error) {
 
 // extent returns the batches that readBatches would return. It returns nil if they are better copied, or must be.
 func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query) (*Extent, error) {
-	first, _ := findOffset(index, q.From, p.size)
+	first, nextPos := findOffset(index, q.From, p.size)
 	file, isFile := f.(vfs.File)
 	if !isFile || file.Fd() == vfs.InvalidFd || min(p.size-first.pos, int64(q.MaxBytes)) < leastExtent {
 		return nil, nil
@@ -73,8 +73,12 @@ func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query)
 		return nil, err
 	}
 	e := &Extent{l: l, h: h, check: q.Check}
+	begin := first.pos // the first batch begins here at the latest
+	if q.From > first.offset {
+		begin = nextPos
+	}
 	// This comes before the first read, after which the kernel may have read the other pages again, too.
-	e.noticeEviction(first.boundary(), min(first.pos+indexInterval+int64(q.MaxBytes), p.size))
+	e.noticeEviction(first.boundary(), min(begin+int64(q.MaxBytes), p.size))
 	if err = e.locate(p, index, first, q); err == nil && e.Len() >= leastExtent {
 		if err = e.confirm(); err == nil {
 			return e, nil

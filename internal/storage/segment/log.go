@@ -66,7 +66,8 @@ type Options struct {
 	// Store has the remote segments; nil: reading them fails.
 	Store Store
 	// Repairs: the caller repairs the log if Log.DamageAtOpen is set. Open then accepts a last batch with a wrong CRC.
-	Repairs bool
+	// Unless the log is Transactional, it also accepts damaged headers. They could hide an aborted transaction.
+	Repairs, Transactional bool
 }
 
 // Log is one partition's applied batches. Stage, StageStart, StageJump, Flush, Discard,
@@ -147,7 +148,7 @@ func Open(o Options) (*Log, error) {
 		list = append(list, listed{s, i.Clean})
 	}
 	if len(list) > 0 && !list[len(list)-1].isRemote() {
-		if err := l.openActive(list[len(list)-1].segment, o.Repairs); err != nil {
+		if err := l.openActive(list[len(list)-1].segment, &o); err != nil {
 			return nil, err
 		}
 	}
@@ -230,7 +231,7 @@ func storedSegment(fs vfs.FS, dir string, i Info) *segment {
 }
 
 // openActive loads the index of the segment that is appended to, and proves its end.
-func (l *Log) openActive(s *segment, repairs bool) error {
+func (l *Log) openActive(s *segment, o *Options) error {
 	f, err := l.fs.Open(s.path)
 	if err != nil {
 		return err
@@ -244,11 +245,14 @@ func (l *Log) openActive(s *segment, repairs bool) error {
 		x, indexed = newIndexer(s.base), 0
 		last, err = extendIndex(f, s, x, p, false)
 	}
+	if o.Repairs && !o.Transactional && IsDamage(err) {
+		return l.openDamaged(s, err)
+	}
 	if err != nil {
 		return err
 	}
 	err = verifyBatch(f, s.path, last, p.size)
-	if repairs && IsDamage(err) {
+	if o.Repairs && IsDamage(err) {
 		l.damageAtOpen = err
 		s.suspect.Store(true)
 	} else if err != nil {
@@ -256,6 +260,29 @@ func (l *Log) openActive(s *segment, repairs bool) error {
 	}
 	s.indexed.Store(indexed)
 	s.pub.Store(&x.published)
+	return nil
+}
+
+// maxUnindexed bounds the bytes that openDamaged leaves without an entry. A read among them may have to read them all.
+const maxUnindexed = 16 << 20
+
+// openDamaged opens an active segment whose headers cannot be followed to its end. The batches behind the saved index
+// get no entries. So the index stays right when they are repaired.
+func (l *Log) openDamaged(s *segment, damage error) error {
+	p := *s.pub.Load()
+	x, indexed := l.loadIndex(s, p.size)
+	if p.size-indexed > maxUnindexed {
+		return damage
+	}
+	p.index = x.index
+	p.indexOnDisk = false
+	if len(p.index.entries) == 0 {
+		p.index.entries = []entry{{offset: s.base, maxBefore: math.MinInt64}}
+	}
+	l.damageAtOpen = damage
+	s.suspect.Store(true)
+	s.indexed.Store(indexed)
+	s.pub.Store(&p)
 	return nil
 }
 

@@ -192,3 +192,28 @@ func TestRepairWithAFailedSync(t *testing.T) {
 		}
 	}
 }
+
+// A damaged header in the active segment may be that of a marker. Without it, aborted records would count.
+func TestOpenWithADamagedHeader(t *testing.T) {
+	o := filled(t)
+	s := o.Segments[len(o.Segments)-1]
+	want := content(t, o, s.Name())
+	from, _ := batchAround(want, s.Size/2)
+	patch(t, o, s.Name(), from.pos, []byte{1})
+	o.Repairs = true
+	o.Transactional = true
+	_, err := Open(o)
+	testkit.WantErr(t, err, ErrCorrupt)
+	o.Transactional = false
+	l := mustOpen(t, o)
+	defer closeLog(t, l)
+	testkit.WantErr(t, l.DamageAtOpen(), ErrCorrupt)
+	mustAppend(t, l, build(t, 1, 50, 1), 1)
+	testkit.Must(l.Repair(t.Context(), withCopies(want)))
+	for offset := s.BaseOffset; offset < l.NextOffset(); offset++ {
+		h := newScanned(testkit.Must(l.readBytes(offset, 1, math.MaxInt64)))
+		if h.BaseOffset() > offset || h.NextOffset() <= offset {
+			t.Fatalf("offset %d gives the batch at %d", offset, h.BaseOffset())
+		}
+	}
+}

@@ -55,6 +55,8 @@ export interface AlteredTopic {
   topic: string;
   configs: ConfigChange[] | null;
   dry_run: boolean;
+  /** `losses` has sentences about the records that the change removes. Only a dry run looks for them. */
+  losses?: string[];
 }
 
 /** BackupList has the cluster's backups in the object store. */
@@ -76,6 +78,8 @@ export interface BackupProgress {
   pending_groups?: number;
   /** `late_groups` has the Raft groups whose due state is not in the store, or cannot be read there. */
   late_groups?: string[];
+  /** `suspect_groups` has the Raft groups, also of other leaders, that wait for a repair after a failed drill or check. */
+  suspect_groups?: string[];
   /** `problem` is the reason why the backup is at risk, and `advice` is the remedy. */
   problem?: string;
   advice?: string;
@@ -146,8 +150,10 @@ export interface CertificateFile {
   /** that names the file */
   setting: string;
   file: string;
-  /** `expires` is the end of the certificate in use. For a file with CAs it is that of the CA that has signed the node's certificate. */
+  /** `expires` is the end of the certificate in use. For a file with CAs it is that of the CA that has signed the node's certificate. If the file has a CA above it that ends earlier, that end counts. */
   expires: string;
+  /** `ca` is the subject of the certificate that ends then, if it is that of a CA. */
+  ca?: string;
   /** `days_left` is the number of whole days until then by the clock of the node. It is negative if the certificate has expired. */
   days_left: number;
   /** `ending`: the end is so near that the metric chronik_broker_certificate_problem is 1. */
@@ -236,6 +242,8 @@ export interface CloneProgress {
   left_bytes: number;
   /** `problem` is the error of the last attempt, if that failed. */
   problem?: string;
+  /** `lost` is set if the problem is a damaged or missing backup, so that waiting does not help. */
+  lost?: boolean;
 }
 
 /** Cloned describes a topic that is made from the backups of another one, its source. */
@@ -463,6 +471,12 @@ export interface CreatedUser {
   dry_run: boolean;
 }
 
+/** DamageReport is the answer to the report of a fault in the backup. */
+export interface DamageReport {
+  /** `suspect_groups` has the Raft groups whose backups wait for a repair. */
+  suspect_groups: string[] | null;
+}
+
 /** DeadLetter stands for a job that a share group has given up. */
 export interface DeadLetter {
   /** `id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17. */
@@ -480,6 +494,8 @@ export interface DeadLetter {
   handled: boolean;
   /** `outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more. */
   outcome?: string;
+  /** `transaction` is aborted, open or unknown if the job's transaction is not committed. A list has it only if the user may read the queue, and as far as the jobs can be read in 3 seconds. */
+  transaction?: string;
   /** `key` and `value` have the first bytes of the letter's copy of the job. They are null without a copy. */
   key: string | null;
   value: string | null;
@@ -669,6 +685,8 @@ export interface Forgotten {
   /** `last_snapshot` is the date of the newest backup of a deleted topic. */
   last_snapshot?: string;
   freed_bytes: number;
+  /** `stored_bytes` is the size of the topic in the object store. Only a dry run measures it. */
+  stored_bytes?: number;
   /** `other_clusters` are those whose folders in the same object store still have the topic. `search_error` is the reason why there may be more. */
   other_clusters?: string[];
   search_error?: string;
@@ -1602,6 +1620,8 @@ export interface Replicas {
   refused_certificates?: RefusedCertificate[];
   /** `unknown_variables` has a sentence for each variable of the node that looks like a setting and is none. */
   unknown_variables?: string[];
+  /** `clock_ahead_seconds` is the node's clock minus that of the other nodes. It is absent below 10 seconds. */
+  clock_ahead_seconds?: number;
 }
 
 /** RequestedCheckpoints are the checkpoints that one node has written on request. */
@@ -1684,6 +1704,8 @@ export interface RetriedLetter {
   handled: boolean;
   /** `outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more. */
   outcome?: string;
+  /** `transaction` is aborted, open or unknown if the job's transaction is not committed. A list has it only if the user may read the queue, and as far as the jobs can be read in 3 seconds. */
+  transaction?: string;
   /** `key` and `value` have the first bytes of the letter's copy of the job. They are null without a copy. */
   key: string | null;
   value: string | null;

@@ -14,8 +14,8 @@ info:
     ```
 
     Only POST requests change anything. Their parameters are in the query. A parameter that is true or false is false
-    unless you set it. For a list, repeat the parameter. A request is refused if it asks for a dry run in another way
-    than with `dry_run=true` in the query, or if its route has none.
+    unless you set it. For a list, repeat the parameter. A POST request is refused with 400, and changes nothing, if it
+    has a parameter that its route lacks, two values for a parameter that is no list, or parameters in its body.
 
     An empty list in an answer can be `null`. Later releases may add fields, so ignore those that you do not know.
 
@@ -1214,6 +1214,10 @@ paths:
           in: query
           description: The dead-letter topic, if it is not the group's present one.
           schema: {type: string}
+        - name: uncommitted
+          in: query
+          description: Also send jobs whose transaction is aborted or open. They then count as committed.
+          schema: {type: boolean}
       responses:
         "200":
           description: Success.
@@ -1580,6 +1584,35 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Drills'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/backup/damage:
+    post:
+      tags: [Backups]
+      operationId: postBackupDamage
+      summary: Report a fault in the backup to this node
+      description: |-
+        The command `chronik backup verify` sends it to each node. The backup is then at risk, until the leaders have read it back and have uploaded the damaged bytes again.
+
+        Right: Alter on the cluster.
+      parameters:
+        - name: problem
+          in: query
+          description: The fault that was found.
+          required: true
+          schema: {type: string}
+        - name: group_id
+          in: query
+          description: The id of a Raft group whose backup has the fault. Without it, the report is about all of them.
+          schema: {type: array, items: {type: string}}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/DamageReport'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
@@ -2918,6 +2951,10 @@ components:
         topic: {type: string}
         configs: {type: [array, "null"], items: {$ref: '#/components/schemas/ConfigChange'}}
         dry_run: {type: boolean}
+        losses:
+          description: '`losses` has sentences about the records that the change removes. Only a dry run looks for them.'
+          type: array
+          items: {type: string}
     BackupList:
       description: BackupList has the cluster's backups in the object store.
       type: object
@@ -2948,6 +2985,10 @@ components:
           format: int64
         late_groups:
           description: '`late_groups` has the Raft groups whose due state is not in the store, or cannot be read there.'
+          type: array
+          items: {type: string}
+        suspect_groups:
+          description: '`suspect_groups` has the Raft groups, also of other leaders, that wait for a repair after a failed drill or check.'
           type: array
           items: {type: string}
         problem:
@@ -3050,9 +3091,12 @@ components:
           type: string
         file: {type: string}
         expires:
-          description: '`expires` is the end of the certificate in use. For a file with CAs it is that of the CA that has signed the node''s certificate.'
+          description: '`expires` is the end of the certificate in use. For a file with CAs it is that of the CA that has signed the node''s certificate. If the file has a CA above it that ends earlier, that end counts.'
           type: string
           format: date-time
+        ca:
+          description: '`ca` is the subject of the certificate that ends then, if it is that of a CA.'
+          type: string
         days_left:
           description: '`days_left` is the number of whole days until then by the clock of the node. It is negative if the certificate has expired.'
           type: integer
@@ -3178,6 +3222,9 @@ components:
         problem:
           description: '`problem` is the error of the last attempt, if that failed.'
           type: string
+        lost:
+          description: '`lost` is set if the problem is a damaged or missing backup, so that waiting does not help.'
+          type: boolean
     Cloned:
       description: Cloned describes a topic that is made from the backups of another one, its source.
       type: object
@@ -3499,6 +3546,15 @@ components:
           type: string
         superuser: {type: boolean}
         dry_run: {type: boolean}
+    DamageReport:
+      description: DamageReport is the answer to the report of a fault in the backup.
+      type: object
+      required: [suspect_groups]
+      properties:
+        suspect_groups:
+          description: '`suspect_groups` has the Raft groups whose backups wait for a repair.'
+          type: [array, "null"]
+          items: {type: string}
     DeadLetter:
       description: DeadLetter stands for a job that a share group has given up.
       type: object
@@ -3525,6 +3581,9 @@ components:
           type: boolean
         outcome:
           description: '`outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more.'
+          type: string
+        transaction:
+          description: '`transaction` is aborted, open or unknown if the job''s transaction is not committed. A list has it only if the user may read the queue, and as far as the jobs can be read in 3 seconds.'
           type: string
         key:
           description: '`key` and `value` have the first bytes of the letter''s copy of the job. They are null without a copy.'
@@ -3786,6 +3845,10 @@ components:
           type: string
           format: date-time
         freed_bytes: {type: integer, format: int64}
+        stored_bytes:
+          description: '`stored_bytes` is the size of the topic in the object store. Only a dry run measures it.'
+          type: integer
+          format: int64
         other_clusters:
           description: '`other_clusters` are those whose folders in the same object store still have the topic. `search_error` is the reason why there may be more.'
           type: array
@@ -5156,6 +5219,10 @@ components:
           description: '`unknown_variables` has a sentence for each variable of the node that looks like a setting and is none.'
           type: array
           items: {type: string}
+        clock_ahead_seconds:
+          description: '`clock_ahead_seconds` is the node''s clock minus that of the other nodes. It is absent below 10 seconds.'
+          type: integer
+          format: int64
     RequestedCheckpoints:
       description: RequestedCheckpoints are the checkpoints that one node has written on request.
       type: object
@@ -5265,6 +5332,9 @@ components:
           type: boolean
         outcome:
           description: '`outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more.'
+          type: string
+        transaction:
+          description: '`transaction` is aborted, open or unknown if the job''s transaction is not committed. A list has it only if the user may read the queue, and as far as the jobs can be read in 3 seconds.'
           type: string
         key:
           description: '`key` and `value` have the first bytes of the letter''s copy of the job. They are null without a copy.'

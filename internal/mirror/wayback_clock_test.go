@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Rule D1: each node in turn has a clock that is a month ahead.
+// Rule E1: each node in turn has a clock that is a month ahead.
 func TestOneWrongClockEndsNoWayBack(t *testing.T) {
 	takeoverOptions{nodes: 3}.run(t, func(x *takeover) {
 		var days [4]atomic.Int32

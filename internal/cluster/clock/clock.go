@@ -3,9 +3,9 @@
 // Each node asks all others for their dates. It lets each answer run on with its monotonic clock, so a step of its own
 // date does not change them. The last answer of a node that is down still counts.
 //
-//   - D1: Data expires at a date that this node and a majority of the known clocks have reached.
-//   - D2: One clock is no majority, unless the cluster has one node, or only nodes of older releases answer.
-//   - D3: A date that is stored is the node's own, unless the other clocks contradict it. In doubt it is the later one,
+//   - E1: Data expires at a date that this node and a majority of the known clocks have reached.
+//   - E2: One clock is no majority, unless the cluster has one node, or only nodes of older releases answer.
+//   - E3: A date that is stored is the node's own, unless the other clocks contradict it. In doubt it is the later one,
 //     because that keeps the data longer.
 //
 // Nothing is durable. A node asks again before it serves clients.
@@ -49,7 +49,7 @@ type Clock struct {
 	// own is this node's reading at the last comparison, and ahead is its error then.
 	own   reading
 	ahead time.Duration
-	// alone is set if no other date can be expected (rule D2).
+	// alone is set if no other date can be expected (rule E2).
 	alone bool
 }
 
@@ -133,7 +133,7 @@ func (c *Clock) medians(own reading) (earlier, later time.Time) {
 	return dates[(len(dates)-1)/2], dates[len(dates)/2]
 }
 
-// Reached returns the date by which data expires (rule D1). Without a majority it is the beginning of 1970, so that
+// Reached returns the date by which data expires (rule E1). Without a majority it is the beginning of 1970, so that
 // nothing is old.
 func (c *Clock) Reached() time.Time {
 	c.mu.Lock()
@@ -148,7 +148,7 @@ func (c *Clock) Reached() time.Time {
 	return own.date
 }
 
-// Now returns the date to store with data that expires later (rule D3).
+// Now returns the date to store with data that expires later (rule E3).
 func (c *Clock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"chronik/internal/cluster/peers"
 )
 
-// Rules D1 to D3. All numbers are the hours by which a date is ahead.
+// Rules E1 to E3. All numbers are the hours by which a date is ahead.
 func TestDates(t *testing.T) {
 	const down, old, never = 100, 101, 102
 	errs := map[int]error{down: peers.ErrNotConnected, old: peers.ErrOldRelease}

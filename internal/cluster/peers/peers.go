@@ -22,7 +22,7 @@ type Self struct {
 	Log  *slog.Logger
 	// Wall returns the date.
 	Wall func() time.Time
-	// Reached returns a date that a majority of the nodes has reached. Data expires by this one (rule D1).
+	// Reached returns a date that a majority of the nodes has reached. Data expires by this one (rule E1).
 	Reached func() time.Time
 	// Life ends when the node stops.
 	Life     context.Context

@@ -129,7 +129,7 @@ func (s *session) makeTiers() {
 	})
 }
 
-// selfWithClusterDate is for the parts that store dates by which data expires (rule D3).
+// selfWithClusterDate is for the parts that store dates by which data expires (rule E3).
 func (s *session) selfWithClusterDate() peers.Self {
 	self := s.self
 	self.Wall = s.clock.Now

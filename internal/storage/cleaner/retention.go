@@ -46,7 +46,7 @@ func (u *Upkeep) followSettings(ctx context.Context) {
 }
 
 // ApplyRetention has the partitions that this node leads remove old records. A record's age is the difference between
-// its date and the one that a majority of the nodes has reached (rule D1).
+// its date and the one that a majority of the nodes has reached (rule E1).
 func (u *Upkeep) ApplyRetention() {
 	now, img := u.opt.Reached(), u.opt.Metadata.Image()
 	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {

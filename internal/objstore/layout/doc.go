@@ -9,6 +9,7 @@
 //	nodes/<node id>                                          the mark of a node
 //	store                                                    the id of the store (storeid.go)
 //	moments/<moment>-<node>-…                                a node's note of a restore point (restorepoints_note.go)
+//	requested/<time>                                         the note of the last backup on request
 //	removing/…                                               unfinished removals by an operator (removal.go)
 //	deleted/…                                                the dates of deleted groups (deleted.go)
 //	groups/<group id>/manifests/<index>-<leader term>-<hash> the contents of a backup
@@ -64,8 +65,11 @@
 //     topic. Otherwise that topic would come back without the offsets of its consumer groups.
 //   - P11. A node uploads a group, or names it in a note, only if its leadership is confirmed after the capture.
 //     A deposed leader has an old state. An idle group is confirmed by the contacts of its nodes, so it is not woken.
+//   - P12. No restored offset is newer than the records that were written before it, or the report names its group.
+//     Otherwise a program would skip records. So a node captures the offsets first, and a backup on request leaves a
+//     note of all groups (restorepoints_recent.go).
 //
-// Package restore carries out P3, P4, P5 and P7.
+// Package restore carries out P3, P4, P5, P7 and P12.
 //
 // # Uploads
 //

@@ -136,6 +136,9 @@ func TestTopicRestoreNamesDamagedBatches(t *testing.T) {
 		s.mentions(storage, `"lost"`)
 		// The same request joins the unfinished restore.
 		testkit.NoErr(s.t, s.Post(1, "/v1/backup/topics/orders/restore?as=copy&at="+at, nil))
+		s.produce(s.cl, "orders", "1") // the next backup is sound
+		time.Sleep(5 * time.Minute)
+		s.reads("copy", "0")
 	})
 }
 

@@ -77,10 +77,19 @@ func (r *raftSide) repairIfDue() {
 	r.fetches.Go(func() {
 		defer cancel()
 		n, err := r.repair(ctx, onlyKnown)
+		if needsReplacement(err) && ctx.Err() == nil {
+			// The right bytes may be only in the page cache. A successor must copy them, and not link the files.
+			r.h.opt.Receiver.MarkUnsynced(checkpoint.GenDir(r.base, r.liveGen.Load()))
+		}
 		if ctx.Err() == nil {
 			r.onRaftWorker(func(r *raftSide, _ *outbox) { r.repairEnded(began, n, err) })
 		}
 	})
+}
+
+// needsReplacement reports whether a repair has ended with an error that a new replica would not have.
+func needsReplacement(err error) bool {
+	return err != nil && !errors.Is(err, ErrNoSoundCopy) && isDamage(err)
 }
 
 func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
@@ -107,10 +116,9 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 	rp.pause = min(max(2*rp.pause, firstRepairPause), longestRepairPause)
 	rp.next = time.Now().Add(rp.pause)
 	nextSearch := rp.next.Add(searchPauses * time.Since(began))
-	rp.failed = false
+	rp.failed = needsReplacement(err)
 	if !errors.Is(err, ErrNoSoundCopy) {
 		err = fmt.Errorf("%w: %w", errRepairFailed, err)
-		rp.failed = isDamage(err)
 		rp.next = nextSearch
 	} else if !began.Before(rp.nextSearch) {
 		rp.nextSearch = nextSearch

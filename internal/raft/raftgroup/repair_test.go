@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"chronik/internal/raft/checkpoint"
 )
 
 var errFlipped = errors.New("a flipped bit")
@@ -63,6 +65,10 @@ func TestFailedRepair(t *testing.T) {
 		for _, nd := range c.nodes {
 			if nd.wantsReplacement() == (nd == c.leader()) {
 				t.Errorf("node %d leads; node %d wants a replacement: %v", c.leader().id, nd.id, nd.wantsReplacement())
+			}
+			dir := checkpoint.GenDir(nd.replica().base, firstGeneration)
+			if _, err := nd.fs.Stat(dir + checkpoint.UnsyncedSuffix); err != nil {
+				t.Errorf("a successor on node %d may link the files (rule 13): %v", nd.id, err)
 			}
 		}
 		c.fill("k", 10, 20)

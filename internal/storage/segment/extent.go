@@ -73,9 +73,9 @@ func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query)
 		return nil, err
 	}
 	e := &Extent{l: l, h: h, check: q.Check}
-	begin := first.pos // the first batch begins here at the latest
-	if q.From > first.offset {
-		begin = nextPos
+	begin := first.pos + indexInterval // the first batch begins here at the latest
+	if q.From > first.offset {         // openDamaged leaves larger distances between entries
+		begin = max(begin, nextPos)
 	}
 	// This comes before the first read, after which the kernel may have read the other pages again, too.
 	e.noticeEviction(first.boundary(), min(begin+int64(q.MaxBytes), p.size))

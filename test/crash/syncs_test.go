@@ -38,7 +38,7 @@ var notWalked = map[string]string{
 	"storage/segment/repair.go":                    "storage/segment: TestRepairPowerCut",
 	"raft/snapshot/fetch.go run":                   "as segment/log.go",
 	"storage/partition/load.go Load":               "it makes the same directory as the pass of compaction",
-	"objstore/backup/drills.go":                    "a power cut can lose only the date of the last drill",
+	"objstore/backup/drills.go":                    "TestFailedDrillIsRepaired cuts the power after it",
 	"raft/snapshot/prepared.go":                    "raft/snapshot: TestFetchFile",
 	"raft/snapshot/stage.go write":                 "raft/snapshot: TestFetchCrashInLargeFile",
 }

@@ -118,8 +118,9 @@ func TestDamagedPointInTime(t *testing.T) {
 	b = b[:testkit.Must(s.store.ReadAt(t.Context(), s.object(), b, 0))]
 	b[30] ^= 1
 	testkit.NoErr(t, s.store.Put(t.Context(), s.object(), b))
+	s.want("produce orders --partition 0", 0, "")
 	s.want("backup verify", 1, "damaged")
-	s.want("backup now", 0, "")
+	s.want("backup now orders", 0, "")
 	s.want("backup verify", 1, "orders: at an earlier point in time")
 	s.want("backup list orders", 0, " incomplete\n")
 	s.want("health", 1, "the backup of orders-0 may be damaged")

@@ -147,6 +147,20 @@ func TestDamageBlocksTheUpload(t *testing.T) {
 	}
 }
 
+// The damage is known before the first upload has been tried.
+func TestDamageIsNoPendingUpload(t *testing.T) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		s := newSite(r, 1, 1, nil, nil)
+		s.produce(1000)
+		testkit.NoErr(r.T, s.isBackup(api.BackupPending, ""))
+		s.flipOnDisk(1, "/data", 500)
+		testkit.WantErr(r.T, testnode.Broker(s.Cluster, 1).Partition(s.group()).Scrub(r.T.Context(), nil),
+			segment.ErrCorrupt)
+		time.Sleep(5 * time.Second)
+		testkit.NoErr(r.T, s.isBackup(api.BackupAtRisk, ""))
+	})
+}
+
 // Rules D2 and D4: all nodes crash before the repair, and the leader does not come back.
 func TestFailedDrillIsRepaired(t *testing.T) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {

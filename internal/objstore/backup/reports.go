@@ -81,7 +81,7 @@ func (b *Service) showReports(p *api.BackupProgress) {
 	p.Pending = max(p.Pending, len(r.Reports))
 	if p.Problem == "" {
 		p.Advice = "the leaders read these backups, and upload the damaged bytes again; this problem ends when a " +
-			"point in time has the repair"
+			"point in time or 'chronik backup now' has the repair"
 	}
 	text := r.Cause
 	if obstacle := b.obstacle.Load(); obstacle != nil && *obstacle != "" {

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"sync"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/snapshot"
@@ -75,46 +74,6 @@ func (c *Cluster) blame(ctx context.Context, m *Manifest, extents []Extent) erro
 	e := extents[0]
 	return c.corrupt(c.objectName(m.RaftGroup, m.Objects[e.Object].Sum),
 		"bytes %d to %d were wrong when read before, or the manifest's hash of them is", e.Off, e.Off+e.Len)
-}
-
-// chunkRef is chunk i of m.Files[file].
-type chunkRef struct{ file, i int }
-
-// eachChunk reads every chunk and calls do with its bytes, or with the error, from several goroutines. It
-// returns the first error of do.
-func (c *Cluster) eachChunk(ctx context.Context, m *Manifest, do func(r chunkRef, b []byte, err error) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	jobs := make(chan chunkRef)
-	var wg sync.WaitGroup
-	for range readers {
-		wg.Go(func() {
-			var buf []byte // as large as the largest chunk so far: most files are small
-			for r := range jobs {
-				if ctx.Err() != nil {
-					continue
-				}
-				b, err := c.readChunk(ctx, m, &m.Files[r.file], r.i, buf)
-				if err := do(r, b, err); err != nil {
-					cancel(err)
-				}
-				if cap(b) > cap(buf) {
-					buf = b
-				}
-			}
-		})
-	}
-	for fi := range m.Files {
-		for i := range m.Files[fi].Chunks() {
-			select {
-			case jobs <- chunkRef{fi, i}:
-			case <-ctx.Done():
-			}
-		}
-	}
-	close(jobs)
-	wg.Wait()
-	return context.Cause(ctx)
 }
 
 // Source returns the newest backups of the group as a source of chunks, nil if the store has no readable one.

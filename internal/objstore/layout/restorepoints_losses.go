@@ -23,12 +23,13 @@ const (
 	lossReaders = 16
 )
 
-// NewestCover reads the newest restore point whose notes count all groups. If there is none, the Cover has no groups.
+// NewestCover reads the newest complete restore point or backup on request, with which a restore begins. If there is
+// none, the Cover has no groups.
 func (c *Cluster) NewestCover(ctx context.Context) (*Cover, error) {
-	all, err := c.RestorePoints(ctx)
-	for _, point := range slices.Backward(all) {
-		if point.Missing == 0 {
-			return c.ReadRestorePoint(ctx, point)
+	all, err := c.RecentRestorePoints(ctx, 1)
+	for _, point := range all {
+		if point.Complete {
+			return point.Cover, nil
 		}
 	}
 	return &Cover{c: c}, err

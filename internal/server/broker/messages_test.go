@@ -54,6 +54,9 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"admin.quorum", "", `{"term":`},
 			{"backup.upload", `{"groups":[77],"forget":true}`, `{"snapshots":null}`},
 			{"backup.watch", `[{"name":"none","groups":[77]}]`, `{}`},
+			{"backup.upload", `{"groups":[77],"changed":true,"closed":{"77":5}}`, `{"snapshots":null}`},
+			{"backup.sending", `[77]`, `false`},
+			{"backup.repair", `{"77":2000000000}`, `{}`},
 			{"backup.ends", `[77]`, `{}`},
 			{"admin.snapshot", `{"topic":"none","partition":-1,"upload":false}`, `{"snapshots":null}`},
 			{

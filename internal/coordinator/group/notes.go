@@ -43,15 +43,6 @@ func (s *state) isNote(cluster Cluster, k offsetKey) bool {
 	return present == k.topic || present != "" && t.Configs[topicconfig.DeadLetters] == "true"
 }
 
-// hasLag reports whether an offset is the place of a consumer.
-func (s *state) hasLag(cluster Cluster, k offsetKey) bool {
-	if !strings.HasSuffix(k.group, letternotes.Suffix) {
-		return true
-	}
-	o := s.offset(k)
-	return !s.isNote(cluster, k) && (o == nil || !letternotes.IsTicket(k.group, o.Metadata))
-}
-
 func (c *liveGroups) isNote(k offsetKey) bool {
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()

@@ -258,11 +258,13 @@ type CommittedOffset struct {
 	Group, Topic string
 	Partition    int32
 	Offset       int64
+	// IsNote is set for a note about dead letters. It has a lag, but no consumer that could be stuck.
+	IsNote bool
 }
 
 // Committed iterates over all committed offsets of the moment of the call, with their
 // number, in order of consumer group, topic and partition. It yields none unless the
-// Coordinator serves. It leaves out the notes about dead letters.
+// Coordinator serves. It leaves out the tickets of retries.
 func (c *offsetRequests) Committed() iter.Seq2[int, CommittedOffset] {
 	return func(yield func(int, CommittedOffset) bool) {
 		if !c.Ready() {
@@ -272,11 +274,14 @@ func (c *offsetRequests) Committed() iter.Seq2[int, CommittedOffset] {
 		st := c.sm.view()
 		st.offsets.Scan(func(key string, o *Offset) bool {
 			k := decodeKey(key)
-			if !st.hasLag(c.live.cluster, k) {
+			if letternotes.IsTicket(k.group, o.Metadata) {
 				return true
 			}
 			n++
-			return yield(n-1, CommittedOffset{k.group, k.topic, k.partition, o.Offset})
+			return yield(n-1, CommittedOffset{
+				Group: k.group, Topic: k.topic, Partition: k.partition, Offset: o.Offset,
+				IsNote: st.isNote(c.live.cluster, k),
+			})
 		})
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"iter"
 	"maps"
 	"slices"
+
+	"chronik/internal/coordinator/group/letternotes"
 )
 
 // Uncommitted iterates over the partitions in which a consumer group has no offset, although it has one elsewhere in
@@ -18,10 +20,11 @@ func (c *offsetRequests) Uncommitted() iter.Seq[CommittedOffset] {
 			if g.isShare() {
 				return true
 			}
-			for _, name := range st.topicsOf(c.live.cluster, id, g) {
+			for _, name := range st.topicsOf(id, g) {
 				t, _ := topics.Topic(name) // without partitions if it does not exist
 				for n := range t.Partitions {
-					if st.offset(offsetKey{id, name, n}) == nil && !yield(CommittedOffset{id, name, n, -1}) {
+					none := CommittedOffset{Group: id, Topic: name, Partition: n, Offset: -1}
+					if st.offset(offsetKey{id, name, n}) == nil && !yield(none) {
 						return false
 					}
 				}
@@ -32,10 +35,10 @@ func (c *offsetRequests) Uncommitted() iter.Seq[CommittedOffset] {
 }
 
 // topicsOf returns the topics that a consumer group reads or has read, in order.
-func (s *state) topicsOf(cluster Cluster, id string, g *groupState) []string {
+func (s *state) topicsOf(id string, g *groupState) []string {
 	names := map[string]bool{}
-	for k := range ofGroup(s.offsets, id) {
-		if s.hasLag(cluster, k) {
+	for k, o := range ofGroup(s.offsets, id) {
+		if !letternotes.IsTicket(id, o.Metadata) {
 			names[k.topic] = true
 		}
 	}

@@ -303,6 +303,11 @@ func TestNotesSurviveAdministration(t *testing.T) {
 						t.Errorf("%s is stuck", g.Group)
 					}
 				}
+				var metrics string
+				testkit.NoErr(t, q.Get(1, "/metrics", &metrics))
+				if !strings.Contains(metrics, `lag_records{group="workers.retried",partition="0",topic="dlq.jobs"} 3`) {
+					t.Error("the metrics lack the lag of the notes, by which alerts see letters that wait")
+				}
 				q.administerNotes()
 				time.Sleep(10 * time.Minute)
 				q.createGroup()

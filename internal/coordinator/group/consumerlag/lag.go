@@ -133,7 +133,7 @@ func (l *Lag) Update(ctx context.Context) {
 	sum, committed := map[string]int64{}, map[group.CommittedOffset]int64{}
 	for o, lag := range l.Offsets() {
 		sum[o.Group] += lag
-		if o.Offset >= 0 {
+		if o.Offset >= 0 && !o.IsNote {
 			committed[o] = lag
 		}
 	}

@@ -121,7 +121,8 @@ func endings(s *api.Security, now time.Time) []string {
 	var all []string
 	for _, f := range files {
 		if left := f.Expires.Sub(now); !f.Expires.IsZero() && left > 0 && left < renewal {
-			all = append(all, fmt.Sprintf("%s ends on %s, in %s", f.File, f.Expires.Format(time.DateOnly),
+			name := f.File + ui.Either(f.CA != "", " (the CA "+f.CA+")", "")
+			all = append(all, fmt.Sprintf("%s ends on %s, in %s", name, f.Expires.Format(time.DateOnly),
 				ui.Counted(int(left.Hours()/24), "day")))
 		}
 	}

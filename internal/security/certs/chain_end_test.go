@@ -60,7 +60,9 @@ func TestEndOfAnyCertificateInTheChain(t *testing.T) {
 				return path
 			}
 			key := &pem.Block{Type: "PRIVATE KEY", Bytes: testkit.Must(x509.MarshalPKCS8PrivateKey(m.key("node")))}
-			k := NewReloader(slog.New(slog.DiscardHandler), func() time.Time { return m.now })
+			var log strings.Builder
+			now := m.now
+			k := NewReloader(slog.New(slog.NewTextHandler(&log, nil)), func() time.Time { return now })
 			testkit.Must(k.Identity(IdentityFiles{
 				Setting: "tls.cert", Cert: save(c.cert), Key: save(string(pem.EncodeToMemory(key))),
 				Trust: &Trust{CAs: testkit.Must(k.CAs("tls.ca", save(c.ca)))},
@@ -76,6 +78,14 @@ func TestEndOfAnyCertificateInTheChain(t *testing.T) {
 			}
 			if !strings.Contains(s.Problem, c.problem) || (s.Problem == "") != (c.problem == "") {
 				t.Errorf("the problem is %q, want %q", s.Problem, c.problem)
+			}
+			for _, after := range []time.Duration{-time.Second, time.Second} {
+				log.Reset()
+				now = s.Expires.Add(after)
+				k.Read()
+			}
+			if !strings.Contains(log.String(), "expired at") {
+				t.Errorf("the end is not logged at once: %s", &log)
 			}
 		})
 	}

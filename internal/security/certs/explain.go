@@ -17,7 +17,7 @@ var refusals = []struct{ alert, cause string }{
 	{"unknown certificate", distrust + ", or the certificate lacks the name that it used"},
 	{
 		"bad certificate", "the other end refuses this node's certificate: it lacks the name that was used, or its " +
-			"CA is not trusted",
+			"CA is not trusted, or a certificate of its chain has expired",
 	},
 	{
 		"expired certificate",

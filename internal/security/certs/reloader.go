@@ -139,7 +139,7 @@ func (k *Reloader) renew(p *Identity, f IdentityFiles) error {
 	}
 	p.current.Store(next)
 	k.log.Info("uses a new certificate", "setting", f.Setting, "serial", Serial(next.Leaf), "expires",
-		next.Leaf.NotAfter)
+		FirstToExpire(chainOf(next)).NotAfter)
 	return nil
 }
 
@@ -198,6 +198,7 @@ func (k *Reloader) Read() {
 	now := k.now()
 	for _, f := range k.files {
 		problem := ""
+		wasEnding := f.ending
 		f.ending = false
 		err := f.read()
 		first := f.firstToExpire()
@@ -214,10 +215,13 @@ func (k *Reloader) Read() {
 		switch {
 		case problem == "":
 			f.reported = time.Time{}
-		case f.reported.IsZero() || now.Sub(f.reported) >= reportEvery || f.problem == "":
+		case f.reported.IsZero() || now.Sub(f.reported) >= reportEvery || f.problem == "" || wasEnding != f.ending:
 			f.reported = now
-			k.log.Error("certificate needs attention; the node uses the last good one", "setting", f.setting, "reason",
-				problem)
+			text := "certificate needs attention"
+			if err != nil && left >= 0 {
+				text += "; the node uses the last good one"
+			}
+			k.log.Error(text, "setting", f.setting, "reason", problem)
 		}
 		f.problem = problem
 	}

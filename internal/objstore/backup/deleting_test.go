@@ -83,7 +83,7 @@ func TestDeletionKeepsAcknowledgedRecords(t *testing.T) {
 					}
 				case "the asked node dies":
 					s.Crash(asked)
-					<-deleted
+					r.T.Logf("the first deletion: %v", <-deleted)
 					deleted <- s.deleteAt(leader)
 				}
 				testkit.NoErr(r.T, <-deleted)

@@ -95,7 +95,9 @@ chaos.kill = CHRONIK_ROUNDS=50 $(CHAOS) -run TestKillRounds && CHRONIK_ROUNDS=20
 chaos.rounds = CHRONIK_ROUNDS=$${CHRONIK_ROUNDS:-20} $(CHAOS)
 # Transactions of all clients while nodes and clients die. run.sh installs the clients.
 chaos.txn = test/compat/run.sh && CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestTransactions$$'
-chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn) or in rounds (WHAT=kill|rounds)
+# An application runs while an operator does the manual's procedures in random order, with faults.
+chaos.operator = CHRONIK_TEST_MINUTES=$(MINUTES) $(CHAOS) -run '^TestOperator$$'
+chaos: ## real nodes under load and faults, for MINUTES (WHAT=storm|txn|operator) or in rounds (WHAT=kill|rounds)
 	$(call variant,storm)
 
 STRESS := $(TEST) -timeout 60m
@@ -225,7 +227,7 @@ nightly: ## the tests named TestNightly..., limits of time, the race detector, f
 full: lint test systems console chart race long examples ## everything; takes hours
 	for what in clients connect groups queues streams schemas kafka mirror kubernetes; do $(MAKE) compat WHAT=$$what || exit; done
 	$(MAKE) crash sim
-	for what in kill storm rounds txn; do $(MAKE) chaos WHAT=$$what || exit; done
+	for what in kill storm rounds txn operator; do $(MAKE) chaos WHAT=$$what || exit; done
 	for what in shares limits balance transfer input start; do $(MAKE) stress WHAT=$$what || exit; done
 	$(MAKE) mutation
 	$(MAKE) bench WHAT=guard

@@ -486,7 +486,7 @@ func members(c *harness.Cluster, id, groups int) error {
 		return fmt.Errorf("node %d has %d replicas of %d groups", id, len(v.Replicas), groups)
 	}
 	for _, r := range v.Replicas {
-		if r.State != "running" || r.Role == "learner" {
+		if r.State != "running" || r.Role == "learner" || r.Reason != "" {
 			return fmt.Errorf("node %d: %s is %s %s %s", id, r.Group, r.State, r.Role, r.Reason)
 		}
 	}

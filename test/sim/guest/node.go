@@ -109,7 +109,7 @@ func newNode(w *world, id, of int) *node {
 	}
 	cfg.Node.ID, cfg.Node.DataDir, cfg.Node.ScrubInterval = ident.NodeID(id), "data", 10*time.Second
 	cfg.Node.Rack = w.racks.ofNode(id)
-	cfg.Raft.Listen = cfg.Cluster.Peers[id-1].Addr
+	cfg.Raft.Listen = loopback(9100 + id)
 	cfg.Kafka.Listen, cfg.Admin.Listen = kafkaAddr(id), loopback(9200+id)
 	cfg.Kafka.Advertised = cfg.Kafka.Listen
 	cfg.Raft.ElectionTimeout, cfg.Raft.HeartbeatInterval = 500*time.Millisecond, 100*time.Millisecond

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"chronik/test/operator"
 )
 
 // A step is this much virtual time. The invariants are checked after each.
@@ -26,7 +28,9 @@ type options struct {
 	skip  map[int]bool
 	// always names the optional parts that the run has with any seed.
 	always []string
-	log    *slog.Logger
+	// plan has the rounds of the operator; nil: the seed decides.
+	plan []operator.Round
+	log  *slog.Logger
 }
 
 // world holds everything in a run.
@@ -47,6 +51,8 @@ type world struct {
 	racks *racks
 	// tiers has the object store; nil: the run has none.
 	tiers *tiers
+	// site has the operator; nil: the run has none.
+	site *site
 
 	mu        sync.Mutex
 	streams   map[string]*rand.Rand
@@ -81,9 +87,14 @@ func newWorld(opt options) *world {
 		streams: map[string]*rand.Rand{},
 		counts: map[string]int64{
 			placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0, lettersRead: 0,
+			roundsDone: 0,
 		},
 	}
 	w.net = newNetwork(w)
+	if w.has("operator", operatorEvery) || opt.plan != nil {
+		w.site = newSite(w)
+		return w
+	}
 	w.check = newChecker(w)
 	n := opt.nodes
 	if n == 0 {
@@ -164,6 +175,10 @@ func (w *world) say(what string, args ...any) {
 
 // run is the whole run: a cluster is founded, loaded and disturbed, the faults end, and it must recover completely.
 func (w *world) run() {
+	if w.site != nil {
+		w.site.run()
+		return
+	}
 	for _, n := range w.nodes {
 		n.start()
 	}
@@ -296,8 +311,8 @@ func (w *world) whole() error {
 			}
 		}
 		for _, r := range src.Replicas().Replicas {
-			if r.State != "running" || r.Transfer != nil {
-				return fmt.Errorf("node %d: %s is %s", n.id, r.RaftGroup, r.State)
+			if r.State != "running" || r.Transfer != nil || r.Reason != "" {
+				return fmt.Errorf("node %d: %s is %s %s", n.id, r.RaftGroup, r.State, r.Reason)
 			}
 			for _, f := range r.Followers {
 				if !f.Alive || f.State != "StateReplicate" {
@@ -331,6 +346,11 @@ func (w *world) result() result {
 // faults are the planned faults in order.
 func (w *world) faults() []string {
 	out := []string{}
+	if w.site != nil {
+		for _, round := range w.site.plan {
+			out = append(out, round.String())
+		}
+	}
 	for _, f := range w.plan {
 		out = append(out, f.String())
 	}

@@ -92,7 +92,7 @@ func (o *operator) ownReport(req reportRequest) (r report) {
 			p.WayBack = describeReverted(f.p)
 		}
 		if p.WayBack != nil && p.WayBack.LateRecords > 0 {
-			p.LateFrom = lateFrom(f.p)
+			p.LateFrom = f.lateFrom()
 		}
 		if f.topic.Mirroring.State == metadata.Promoted {
 			p.OpenTransaction = f.openTransaction()

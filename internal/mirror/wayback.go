@@ -94,6 +94,16 @@ type backState struct {
 	checked ident.Index
 	// addr is the broker that the step has used; empty if the source has not named it.
 	addr string
+	// stop is valid while late records stop the copy.
+	stop stopPosition
+}
+
+// stopPosition includes the own writes that the source has after the progress. It is only shown to operators, because
+// the progress must stay before late records until they are accepted.
+type stopPosition struct {
+	copiedTo, sourceEnd int64
+	// lateFrom is the source's offset of the first late record; 0 if there are earlier ones that were accepted.
+	lateFrom int64
 }
 
 // steerCopy starts or ends the copy of the way back. The lock is held.
@@ -186,6 +196,10 @@ func (b *backCopy) describe(now time.Time) (_ *api.WayBackPartition, drained ide
 	if b.state.at.Offset > at.Offset {
 		at = b.state.at
 	}
+	if stop := b.state.stop; b.stopped == lateWrite && stop.copiedTo > at.Offset {
+		at.Offset = stop.copiedTo
+		at.Source = stop.sourceEnd
+	}
 	end := p.HighWatermark() // after the state, so that it is final if that is closed and no transaction is open
 	row := &api.WayBackPartition{
 		End: end, CopiedTo: at.Offset, SourceEnd: at.Source, LateRecords: max(b.state.late, at.Late), Reason: b.stopped,
@@ -212,9 +226,12 @@ func describeReverted(p *partition.Partition) *api.WayBackPartition {
 	return &api.WayBackPartition{End: at.Offset, CopiedTo: at.Offset, SourceEnd: at.Source, LateRecords: at.Late}
 }
 
-// lateFrom returns an offset of the source before which it has no late record.
-func lateFrom(p *partition.Partition) (offset int64) {
-	for _, a := range p.Back().Anchors() {
+// lateFrom returns an offset of the source before which it has no late record. The lock is held.
+func (f *fetchedPartition) lateFrom() (offset int64) {
+	if b := f.back; b != nil && b.stopped == lateWrite && b.state.stop.lateFrom > 0 {
+		return b.state.stop.lateFrom
+	}
+	for _, a := range f.p.Back().Anchors() {
 		if a.Late == 0 {
 			offset = a.Source
 		}

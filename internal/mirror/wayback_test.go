@@ -267,6 +267,34 @@ func TestWriteOfSomebodyElseStopsTheWayBack(t *testing.T) {
 	}
 }
 
+// The source has a write that no anchor counts, and then a late record.
+func TestStoppedWayBackShowsItsLastWrites(t *testing.T) {
+	takeoverOptions{}.run(t, func(x *takeover) {
+		x.promoteAndKeep()
+		time.Sleep(5 * time.Second)
+		x.onRequest(kmsg.Produce, func(kafkamodel.Call) kafkamodel.Action {
+			return kafkamodel.Action{DelayAnswer: time.Minute}
+		})
+		x.writeHere("c")
+		time.Sleep(time.Second)
+		x.writeHere("d")
+		x.Crash(1)
+		x.old.Hook(nil)
+		x.orders.Partition(0).Append("late")
+		x.Start(1)
+		x.awaitBackStop("late records")
+		got, err := x.topic("orders")
+		if err != nil {
+			x.t.Fatal(err)
+		}
+		if p := got.Details[0]; p.WayBack.CopiedTo != 3 || p.WayBack.SourceEnd != 3 || p.LateFrom != 3 {
+			x.t.Errorf("the way back is %+v, with late records from %d", p.WayBack, p.LateFrom)
+		}
+		x.do("resume", "topic=orders")
+		x.expectThere("c", "late", "d")
+	})
+}
+
 // The source removes a batch whose answer is lost. Only Kafka 4 still says who has written it.
 func TestWayBackGoesOnAfterTheSourceHasRemovedItsRecords(t *testing.T) {
 	for flavour, want := range [][]string{kafkamodel.Kafka4: {"d"}, kafkamodel.Kafka22: {"c", "d"}} {

@@ -70,7 +70,11 @@ type backWriter struct {
 }
 
 // sourceTail counts offsets of the source. Those in missing have no record any more, and their writer is unknown.
-type sourceTail struct{ own, others, missing int64 }
+type sourceTail struct {
+	own, others, missing int64
+	// beforeLate counts the offsets before the first late one, and ownEnd those up to the end of the last own batch.
+	beforeLate, ownEnd int64
+}
 
 func (s sourceTail) size() int64 { return s.own + s.others + s.missing }
 
@@ -175,11 +179,11 @@ func (w *backWriter) check(ctx context.Context, conn *source.Conn, t *metadata.T
 		}
 	}
 	if size := w.seen.size(); size > w.seen.own && w.wroteAll(ctx, conn, size) {
-		w.seen = sourceTail{own: size}
+		w.seen = sourceTail{own: size, beforeLate: size, ownEnd: size}
 	}
 	w.late = w.Late + w.seen.others + w.seen.missing
 	if err := w.accept(t); err != nil {
-		return err
+		return w.locateStop(ctx, err)
 	}
 	to, err := w.skip(ctx, w.seen.own)
 	if err != nil {
@@ -193,6 +197,22 @@ func (w *backWriter) check(ctx context.Context, conn *source.Conn, t *metadata.T
 	}
 	w.seen, w.sureAt, w.checked = sourceTail{}, time.Now(), t.Revision()
 	return nil
+}
+
+// locateStop finds the position at which late records have stopped the copy, and returns the error for that stop.
+func (w *backWriter) locateStop(ctx context.Context, stop error) error {
+	at := stopPosition{copiedTo: w.stop.copiedTo, sourceEnd: w.Source + w.seen.ownEnd}
+	if w.Late == 0 {
+		at.lateFrom = w.Source + w.seen.beforeLate
+	}
+	if at.sourceEnd != w.stop.sourceEnd { // otherwise an earlier step has read these records
+		var err error
+		if at.copiedTo, err = w.skip(ctx, w.seen.own); err != nil {
+			return fmt.Errorf("%w; more records may be copied back than shown: %w", stop, err)
+		}
+	}
+	w.stop = at
+	return stop
 }
 
 // wroteAll reports whether the source's last sequence of the producer shows that it has written the next n offsets. The
@@ -232,7 +252,14 @@ func (w *backWriter) readTail(ctx context.Context, conn *source.Conn, ask source
 		return nil
 	}
 	for h := range wholeBatches(a.Batches) {
+		before := w.seen.own
 		w.count(h)
+		if w.seen.own > before {
+			w.seen.ownEnd = w.seen.size()
+		}
+		if w.seen.own == w.seen.size() {
+			w.seen.beforeLate = w.seen.own
+		}
 	}
 	if w.Source+w.seen.size() == ask.Offset {
 		return cmp.Or(a.Err, fmt.Errorf("the source sends no records for its offset %d", ask.Offset))

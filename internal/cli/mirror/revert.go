@@ -149,6 +149,6 @@ func printWayBack(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 		}
 	}
 	err := ui.Table(w, []string{"PARTITION", "CUTOVER", "END", "COPIED BACK TO", "SOURCE OFFSET", "LATE", "NOTE"}, rows)
-	printLateCommands(w, m, "the late records, and those of the way back after them,", late)
+	printLateCommands(w, m, "the late records, perhaps with some of the way back,", late)
 	return err
 }

@@ -56,6 +56,13 @@ type VerifyRow struct {
 	OnlyCopy bool `json:"only_copy,omitempty"`
 	// RemoteBytes are only in the object store, so all replicas read the same copy.
 	RemoteBytes int64 `json:"remote_bytes,omitempty"`
+	// NotCompared: all other replicas are damaged, away or behind.
+	NotCompared bool `json:"not_compared,omitempty"`
+}
+
+// equalText returns the cell in the column EQUAL.
+func (r VerifyRow) equalText() string {
+	return ui.Either(r.NotCompared || r.Equal && r.OnlyCopy, "-", strconv.FormatBool(r.Equal))
 }
 
 func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []string) error {
@@ -89,6 +96,11 @@ func verify(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, names []strin
 	if slices.ContainsFunc(v.rows, func(r VerifyRow) bool { return r.RemoteBytes > 0 }) {
 		ui.Warn(c.ErrOrStderr(), "records in the object store have one copy, so only their checksums were checked")
 	}
+	if len(v.damaged) > 1 { // the verdict has only their topics
+		for _, err := range v.damaged {
+			ui.Warn(c.ErrOrStderr(), err.Error())
+		}
+	}
 	return v.verdict()
 }
 
@@ -109,6 +121,8 @@ type verification struct {
 	differ     []error // replicas that differ
 	damaged    []error
 	missed     []error // other replicas that could not be compared
+	// damagedTopics has the topic of each error in damaged.
+	damagedTopics []string
 }
 
 type replicaOf struct {
@@ -127,8 +141,9 @@ func (v *verification) verdict() error {
 		advice = append(advice, "keep the data directories: this must not happen")
 	}
 	if len(v.damaged) > 0 {
-		found = append(found, firstErrors(v.damaged))
-		advice = append(advice, "check the disk, and verify again; 'chronik health' says if a repair does not succeed")
+		found = append(found, v.damage())
+		advice = append(advice, "the nodes repair the records that have a sound copy, and 'chronik health' names "+
+			"the others; check the disk, and verify again")
 	}
 	if len(v.missed) > 0 {
 		found = append(found, fmt.Errorf("not all replicas were compared: %w", firstErrors(v.missed)))
@@ -138,6 +153,15 @@ func (v *verification) verdict() error {
 		return nil
 	}
 	return hint.With(operate.JoinErrors(found), advice[0])
+}
+
+// damage returns the error of the only damaged replica, or one that names all topics with damage.
+func (v *verification) damage() error {
+	if len(v.damaged) == 1 {
+		return v.damaged[0]
+	}
+	topics := slices.Compact(slices.Clone(v.damagedTopics))
+	return fmt.Errorf("%d replicas have damaged records, in %s", len(v.damaged), strings.Join(topics, ", "))
 }
 
 // firstErrors joins the first errors, and counts the others.
@@ -187,6 +211,7 @@ func (v *verification) compare(ctx context.Context, rows []VerifyRow, replicas i
 		sizes, tiered := v.tiered[replicaOf{r.Topic, r.Partition, r.Node}]
 		rows[i].RemoteBytes = sizes.remote
 		rows[i].OnlyCopy = replicas == 1 || tiered && sizes.local == 0
+		rows[i].NotCompared = len(rows) == 1 && replicas > 1
 		if r.SHA256 == common.SHA256 {
 			rows[i].Equal = votes[r.SHA256] > 1 || replicas == 1
 			continue
@@ -235,13 +260,9 @@ func printVerified(w io.Writer, l *ui.Listing, rows []VerifyRow, named bool) err
 		if !l.Wide() {
 			sum = sum[:min(16, len(sum))]
 		}
-		equal := strconv.FormatBool(r.Equal)
-		if r.Equal && r.OnlyCopy {
-			equal = "-"
-		}
 		row := []string{
 			fmt.Sprint(r.Partition), fmt.Sprint(r.Node), fmt.Sprint(r.From), fmt.Sprint(r.To), fmt.Sprint(r.Records),
-			sum, equal, fmt.Sprint(r.Batches),
+			sum, r.equalText(), fmt.Sprint(r.Batches),
 		}
 		if named {
 			row = append([]string{r.Topic}, row...)
@@ -308,6 +329,7 @@ func (v *verification) digests(
 			switch d, err := DigestOf(ctx, v.cl, topic, partition, node, from, end); {
 			case errors.Is(err, errDamaged):
 				v.damaged = append(v.damaged, err)
+				v.damagedTopics = append(v.damagedTopics, topic)
 			case err != nil:
 				v.missed = append(v.missed, err)
 			case d.To < end: // the replica was replaced a moment ago
@@ -342,7 +364,7 @@ func RowOf(partition, node int32, d *api.Digest) VerifyRow {
 }
 
 // errDamaged continues a sentence about a node.
-var errDamaged = errors.New("has damaged records, and has begun to repair them")
+var errDamaged = errors.New("has damaged records")
 
 // isDamage reports whether the error of a node is about the files of its replica. Only the text says so.
 func isDamage(err error) bool {

@@ -69,6 +69,9 @@ func writeDrill(w *strings.Builder, r *drill.Report) {
 	}
 	_ = ui.Table(w, []string{"TOPIC", "RECORDS", "COMPARED", "WOULD BE LOST"}, rows) // a Builder does not fail
 	w.WriteString("\n")
+	if r.Stale != "" {
+		fmt.Fprintf(w, "warning: %s\n", r.Stale)
+	}
 	for _, split := range r.Split {
 		fmt.Fprintf(w, "warning: %s\n", split)
 	}

@@ -55,7 +55,7 @@ func newRestore() *cobra.Command {
 	c.Flags().StringVar(&f.at, "at", "",
 		"a point in time: 14:45, 'yesterday 14:45', '2026-12-24 18:00', or a duration before now such as 10m")
 	c.Flags().StringVar(&f.as, "as", "", "another name for the topic")
-	c.Flags().BoolVar(&f.dry, "dry-run", false, "make all checks and describe the restore, but change nothing")
+	c.Flags().BoolVar(&f.dry, "dry-run", false, "check all but the records, describe the restore, and change nothing")
 	c.Flags().BoolVar(&f.noWait, "no-wait", false, "end as soon as the topic can be used")
 	return c
 }
@@ -105,6 +105,7 @@ func (f *restoreFlags) run(c *cobra.Command, args []string) error {
 	}
 	printRestored(w, &got)
 	if !f.dry && !f.noWait && got.LostSegments == 0 {
+		fmt.Fprintln(w, "the restore is not complete until the nodes have copied and checked the records")
 		if err := awaitRecords(ctx, cl, &got, c.ErrOrStderr()); err != nil {
 			return err
 		}
@@ -136,6 +137,7 @@ func printRestored(w io.Writer, got *api.Cloned) {
 		place = ui.Size(got.DiskBytes) + " go back to the disks"
 	}
 	if dry {
+		fmt.Fprintf(w, "the records were not read; 'chronik backup verify %s --all' checks them\n", got.Source)
 		fmt.Fprintf(w, "dry run: topic %s is not restored; %s\n", got.Topic, place)
 		return
 	}

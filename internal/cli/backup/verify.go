@@ -14,6 +14,7 @@ import (
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/restore"
 	"chronik/internal/server/operate"
 )
 
@@ -60,6 +61,10 @@ func verify(c *cobra.Command, s *snapshot.StoreFlags, l *ui.Listing, args []stri
 	if err != nil {
 		return err
 	}
+	stale, err := restore.StaleWarning(ctx, folder)
+	if err != nil {
+		return err
+	}
 	rows, err := toVerify(ctx, folder, s.Running, args)
 	if layout.IsLoss(err) {
 		snapshot.TellNodes(ctx, c.ErrOrStderr(), s, nil, err)
@@ -84,10 +89,30 @@ func verify(c *cobra.Command, s *snapshot.StoreFlags, l *ui.Listing, args []stri
 		countUnsaved(rows, s.Running, missing)
 	}
 	failed, unprinted := printVerified(c, l, rows)
+	if stale != "" {
+		ui.Warn(c.ErrOrStderr(), stale)
+	}
 	if err := operate.JoinErrors(append(failed, gaps...)); err != nil {
-		return hint.With(err, snapshot.ReportFaults(ctx, c.ErrOrStderr(), s, read, missing, err))
+		advice := snapshot.ReportFaults(ctx, c.ErrOrStderr(), s, read, missing, err)
+		return hint.With(err, withForgetAdvice(advice, rows, len(failed)+len(gaps)))
 	}
 	return unprinted
+}
+
+// withForgetAdvice adds the advice about deleted topics. It stands alone if these have all the faults.
+func withForgetAdvice(advice string, rows []verifiedTopic, faults int) string {
+	var ids []string
+	for _, r := range rows {
+		if r.Deleted && len(r.Errors) > 0 {
+			ids = append(ids, r.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return advice
+	}
+	forget := "the nodes cannot repair the backup of a deleted topic; if you do not need it, remove it with " +
+		"'chronik backup forget -- " + ui.Either(len(ids) == 1, ids[0], "ID") + "'"
+	return ui.Either(len(ids) == faults, forget, advice+"; "+forget)
 }
 
 // countUnsaved sets Unsaved for the topics of a running cluster. missing has its groups that lack a backup.

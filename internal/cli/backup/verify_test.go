@@ -159,3 +159,27 @@ func TestVerifyNamesWhatItHasNotRead(t *testing.T) {
 	}
 	s.want("backup verify --from "+s.store.String(), 1, "incomplete.*newest point in time is missing")
 }
+
+func TestIncompletePointsInTimeAreAWarning(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.notePoint()
+	for i := range 2 {
+		testkit.NoErr(t, s.folder.NoteRestorePoint(t.Context(), layout.Note{
+			At: time.Now().Add(time.Duration(i+1) * time.Second), Node: 1, Every: time.Minute, Keep: time.Hour,
+			Total: 3, RaftGroups: map[ident.RaftGroupID]ident.Index{s.first.RaftGroup: s.first.Index},
+		}))
+	}
+	for _, line := range []string{"backup verify", "backup drill --dir " + t.TempDir()} {
+		s.want(line, 0, "warning: no point in time after .* for all topics")
+	}
+}
+
+func TestDamagedBackupOfADeletedTopic(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.want("topic delete orders", 0, "")
+	s.want("backup restore orders --dry-run", 0, "records were not read")
+	testkit.NoErr(t, s.store.Delete(t.Context(), s.object()))
+	s.want("backup verify", 1, "backup forget -- "+s.first.TopicID)
+}

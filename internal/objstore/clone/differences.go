@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/cluster/metadata"
@@ -46,19 +45,18 @@ func (p *plan) changes(t metadata.NewTopic, replicas int) []api.ConfigChange {
 
 // nameGaps describes the records and the offsets that the last backups of the source lack, or may lack.
 func (s *source) nameGaps(out *api.Cloned) {
-	var lost, unsure []string
-	var oldest time.Time
+	var lost, empty []string
+	var unsure []int
 	for i, m := range s.backups {
 		info := layout.Info{}
 		if m != nil {
 			info = m.Info
 		}
 		switch end := s.deletion.End(i); {
+		case end == layout.UnknownEnd && m == nil:
+			empty = append(empty, strconv.Itoa(i))
 		case end == layout.UnknownEnd:
-			if m != nil && (oldest.IsZero() || info.CreatedAt.Before(oldest)) {
-				oldest = info.CreatedAt
-			}
-			unsure = append(unsure, strconv.Itoa(i))
+			unsure = append(unsure, i)
 		case end > info.NextOffset:
 			out.MissingRecords += end - info.NextOffset
 			lost = append(lost, fmt.Sprintf("%d to %d in partition %d", info.NextOffset, end-1, i))
@@ -68,22 +66,37 @@ func (s *source) nameGaps(out *api.Cloned) {
 		out.Gaps = append(out.Gaps, fmt.Sprintf("the backup lacks the last records of %s, %d in all: the offsets %s",
 			s.topic.Name, out.MissingRecords, firstOf(lost)))
 	}
-	if len(unsure) > 0 {
-		since := "the last records"
-		if !oldest.IsZero() {
-			since = "records after " + layout.RestorePointText(oldest)
-		}
-		out.Gaps = append(out.Gaps, fmt.Sprintf("the backup may lack %s: it does not have the end of these partitions "+
-			"of %s: %s", since, s.topic.Name, firstOf(unsure)))
+	if len(empty) > 0 {
+		out.Gaps = append(out.Gaps, fmt.Sprintf("these partitions of %s have no backup, so they come back empty, "+
+			"whatever records they had: %s", s.topic.Name, strings.Join(empty, ", ")))
 	}
+	out.Gaps = append(out.Gaps, s.ages(unsure)...)
 	if s.oldOffsets {
 		out.Gaps = append(out.Gaps, "the backup may lack the last offsets of groups, so they may repeat records")
 	}
 }
 
+// shown limits the lists in gaps.
+const shown = 8
+
+// ages describes the backups of partitions whose ends are unknown, the oldest first.
+func (s *source) ages(partitions []int) (lines []string) {
+	slices.SortStableFunc(partitions, func(a, b int) int {
+		return s.backups[a].CreatedAt.Compare(s.backups[b].CreatedAt)
+	})
+	for n, i := range partitions {
+		at := layout.RestorePointText(s.backups[i].CreatedAt)
+		if left := len(partitions) - n; n == shown && left > 1 {
+			return append(lines, fmt.Sprintf("the backups of %d more partitions may lack records after %s", left, at))
+		}
+		lines = append(lines, fmt.Sprintf("the backup of %s-%d may lack records after %s, from offset %d on",
+			s.topic.Name, i, at, s.backups[i].NextOffset))
+	}
+	return lines
+}
+
 // firstOf joins the first items of a list.
 func firstOf(items []string) string {
-	const shown = 8
 	if more := len(items) - shown; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(items[:shown], ", "), more)
 	}

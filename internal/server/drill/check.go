@@ -82,6 +82,9 @@ func (c *check) readRestorePoints(ctx context.Context) error {
 	if err != nil || !c.opt.At.IsZero() {
 		return err
 	}
+	if c.report.Stale, err = restore.StaleWarning(ctx, from); err != nil {
+		return err
+	}
 	all, err := from.RestorePoints(ctx)
 	c.points = map[ident.RaftGroupID]*layout.Cover{}
 	for i := max(0, len(all)-lastPoints); i < len(all); i++ {

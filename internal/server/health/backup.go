@@ -14,6 +14,8 @@ import (
 type caused struct {
 	api.Problem
 	reason string
+	// effect follows the reason.
+	effect string
 }
 
 // storeProblems reports the backup and the tiers. An object store that fails has many effects, and only the worst one
@@ -29,6 +31,9 @@ func (v *View) storeProblems(answers []Answer) (all []api.Problem) {
 			c.Text += ": " + c.reason
 		case c.reason != "":
 			c.Text += ", for the same reason"
+		}
+		if c.effect != "" {
+			c.Text += "; " + c.effect
 		}
 		if c.Advice != "" && slices.ContainsFunc(all, func(p api.Problem) bool { return p.Advice == c.Advice }) {
 			c.Advice = ""
@@ -184,6 +189,9 @@ func (v *View) lateBackups(answers []Answer) []caused {
 	c.Text = fmt.Sprintf("the backup of %s is not up to date", names(c.RaftGroups))
 	if len(c.RaftGroups) == 0 {
 		c.Text = fmt.Sprintf("%s cannot write or read the backup", nodesText(c.Nodes))
+	} else {
+		c.effect = "meanwhile no new point in time is complete, so a restore of the cluster takes old offsets and " +
+			"transactions for all topics"
 	}
 	return []caused{c}
 }

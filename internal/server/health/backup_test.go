@@ -31,7 +31,9 @@ func TestBackup(t *testing.T) {
 				b.Late, b.Problem, b.Advice = []string{"t-0"}, "it is full", "give it space"
 			},
 			api.BackupAtRisk, true,
-			"warning backup: the backup of t-0 is not up to date: it is full; give it space\n",
+			"warning backup: the backup of t-0 is not up to date: it is full; meanwhile no new point in time is " +
+				"complete, so a restore of the cluster takes old offsets and transactions for all topics; " +
+				"give it space\n",
 		},
 		{
 			func(n nodes) { n[1].ObjectStore.Backup.Problem = "it is full" },

@@ -210,6 +210,8 @@ func (v *View) withoutMajority() []api.Problem {
 		if lost {
 			one, several, advice = "has another disk than before", "have other disks than before",
 				api.MissingQuorumHint(v.WithoutQuorum)
+		} else if slices.ContainsFunc(v.WithoutQuorum, func(f api.MissingQuorum) bool { return f.Voters < 3 }) {
+			advice += "; that does not bring back partitions with one or two replicas, so see docs/emergencies.md first"
 		}
 		if len(nodes[lost]) == 1 {
 			several = one

@@ -87,10 +87,15 @@ func (v *View) tierProblems() (all []caused) {
 	var lost, stalled, overdue, cloning troubled
 	for _, r := range rows {
 		t := r.Tier
-		if t.Lost != "" { // followers serve readers, too
+		source := v.lostSource(r.RaftGroup)
+		switch {
+		case t.Lost != "" && source != "": // the segment is missing because it could not be copied
+			lost.add(r.RaftGroup, 0, source)
+			lost.advice = cmp.Or(lost.advice, lostSourceAdvice)
+		case t.Lost != "": // followers serve readers, too
 			lost.add(r.RaftGroup, 0, t.Lost)
 			lost.advice = cmp.Or(lost.advice, t.Advice)
-		} else if t.Stalled != "" {
+		case t.Stalled != "":
 			stalled.add(r.RaftGroup, 0, t.Stalled)
 			stalled.advice = cmp.Or(stalled.advice, t.Advice)
 		}
@@ -102,6 +107,9 @@ func (v *View) tierProblems() (all []caused) {
 		}
 		if t.Cloning != nil && (t.Cloning.LeftBytes > 0 || !t.Cloning.Begun) {
 			cloning.add(r.RaftGroup, t.Cloning.LeftBytes, t.Cloning.Problem)
+		}
+		if source != "" {
+			cloning.advice = lostSourceAdvice
 		}
 	}
 	if len(lost.groups) > 0 {
@@ -129,6 +137,21 @@ func (v *View) tierProblems() (all []caused) {
 	return append(all, v.cloneProblems(cloning)...)
 }
 
+const lostSourceAdvice = "put the objects of the source back; or find a sound point in time with 'chronik backup " +
+	"verify --all', delete the new topic, and restore it with --at"
+
+// lostSource returns the problem of a partition that is copied from a damaged or missing backup of a topic, or "".
+func (v *View) lostSource(group string) string {
+	l := v.leaders[group]
+	if l == nil || l.Tier == nil || len(v.Cluster.Ancestors) > 0 {
+		return ""
+	}
+	if c := l.Tier.Cloning; c != nil && c.Lost {
+		return c.Problem
+	}
+	return ""
+}
+
 // cloneProblems reports the partitions of cloned or restored topics, or of a restored cluster, that still need the
 // objects of their source.
 func (v *View) cloneProblems(t troubled) []caused {
@@ -143,6 +166,9 @@ func (v *View) cloneProblems(t troubled) []caused {
 	}
 	if len(t.groups) == 0 {
 		p.Text = "the copying of the remote segments from the old cluster has not ended yet"
+	}
+	if t.reason != "" {
+		p.Advice = cmp.Or(t.advice, "remove that cause; the nodes keep trying, and readers of old records may wait")
 	}
 	if len(ancestors) > 0 {
 		p.Advice = "keep the folder " + strings.Join(ancestors, " and the folder ") +

@@ -74,3 +74,14 @@ func TestTierProblems(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreFromADamagedBackup(t *testing.T) {
+	cl, answers := healthy()
+	answers[0].State.Replicas.Replicas[0].Tier = &api.ReplicaTier{
+		Lost: "segment 7 is missing", Cloning: &api.CloneProgress{LeftBytes: 1, Lost: true, Problem: "it is corrupt"},
+	}
+	got := fmt.Sprint(Look(cl, answers).Problems)
+	if strings.Contains(got, "missing") || strings.Contains(got, "by itself") || !strings.Contains(got, "--at") {
+		t.Error(got)
+	}
+}

@@ -149,8 +149,9 @@ func printKept(w io.Writer, rep *restore.Report, now time.Time) {
 	if len(rep.Behind) > 0 {
 		fmt.Fprintf(w, "but the newest point in time lacks %s, whose state may be as old as the table shows: %s\n",
 			ui.Counted(len(rep.Behind), "partition"), ui.SomeOf(rep.Behind))
-		fmt.Fprintf(w, "their leaders have failed, or wrote to another object store; 'chronik backup list --cluster "+
-			"%s' shows the complete points in time\n", rep.OldCluster)
+		fmt.Fprintln(w, "possible causes: they had no leader, damaged records blocked their uploads, or their leaders "+
+			"were late, could not reach this object store or wrote to another one")
+		fmt.Fprintf(w, "'chronik backup list --cluster %s' shows the complete points in time\n", rep.OldCluster)
 	}
 	if len(rep.Held) == 0 {
 		return

@@ -38,11 +38,28 @@ func (r *Restoring) isDue(c *cobra.Command, cfg *config.Config, o *restore.Optio
 		fmt.Fprintf(w, "nothing is restored: %s belongs to cluster %s\n", o.Dir, own)
 		return false, nil
 	}
-	if empty, err := othersAreEmpty(ctx, w, cfg); !empty || r.again {
-		return empty, err
+	switch empty, err := othersAreEmpty(ctx, w, cfg); {
+	case err != nil:
+		return false, err
+	case !empty:
+		return false, giveUp(w, o)
+	case r.again:
+		return true, nil
 	}
 	err := checkNoSuccessor(ctx, o)
 	return err == nil, err
+}
+
+// giveUp lets the node join the cluster of the others, although a restore has begun in its directory.
+func giveUp(w io.Writer, o *restore.Options) error {
+	if o.DryRun {
+		return nil
+	}
+	removed, err := restore.GiveUp(vfs.Default, o.Dir)
+	if removed {
+		fmt.Fprintf(w, "removed the downloads of an unfinished restore from %s\n", o.Dir)
+	}
+	return err
 }
 
 // clusterIn returns the cluster of a data directory, and whether a restore must be finished there. If the directory

@@ -27,7 +27,7 @@ import (
 // emptyCase is a start of a node with --if-empty.
 type emptyCase struct {
 	node ident.NodeID
-	// own is the state of the node's directory: "", "blank", "member" or "interrupted".
+	// own is the state of the node's directory: "", "blank", "member", "downloading" or "interrupted".
 	own string
 	// peers has the clusters of nodes 2 and 3. With "silent", that node gives no valid answer.
 	peers            [2]string
@@ -47,6 +47,10 @@ func TestRestoreIfEmpty(t *testing.T) {
 		"one volume is lost": {
 			node: 1, peers: [2]string{"silent", "new"},
 			says: "node 3 belongs to cluster new",
+		},
+		"an interrupted download": {node: 1, own: "downloading", due: true},
+		"a download beside a cluster": {
+			node: 1, own: "downloading", peers: [2]string{"new"}, says: "removed the downloads",
 		},
 		"a node is silent":   {node: 1, peers: [2]string{"", "silent"}, again: true, says: "waiting for node 3"},
 		"all are lost again": {node: 1, successor: true, says: "cluster new may have newer records"},
@@ -104,7 +108,11 @@ func (c emptyCase) run(t *testing.T) (due bool, said string) {
 	cmd.SetContext(ctx)
 	cmd.SetErr(out)
 	r := Restoring{again: c.again}
-	due, err := r.isDue(cmd, cfg, &restore.Options{Archive: store, From: "old", Dir: c.directory(t), Node: c.node})
+	dir := c.directory(t)
+	due, err := r.isDue(cmd, cfg, &restore.Options{Archive: store, From: "old", Dir: dir, Node: c.node})
+	if !due && err == nil { // the node starts next
+		testkit.NoErr(t, testkit.Must(identity.OpenDataDir(vfs.Default, dir, "", c.node)).Close())
+	}
 	if err != nil && !errors.Is(err, context.Canceled) {
 		return due, err.Error()
 	}
@@ -115,6 +123,10 @@ func (c emptyCase) directory(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	if c.own == "" {
+		return dir
+	}
+	if c.own == "downloading" {
+		testkit.NoErr(t, os.MkdirAll(filepath.Join(dir, "replicas.recovered", "a replica"), 0o700))
 		return dir
 	}
 	data := testkit.Must(identity.OpenDataDir(vfs.Default, dir, "", c.node))

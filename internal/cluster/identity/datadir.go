@@ -154,6 +154,9 @@ func (s *DataDir) open(node ident.NodeID, logDir string) error {
 	c, err := read(s.fs, path.Join(s.dir, fileName))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
+		if err := checkNoRestore(s.fs, s.dir); err != nil {
+			return err
+		}
 		c = &content{Node: node, DirectoryID: ident.NewDirectoryID(), State: Blank}
 	case err != nil:
 		return err

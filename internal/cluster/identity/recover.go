@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
@@ -21,6 +22,9 @@ import (
 //
 // Before Announce nothing has changed. After it, only a program that continues these steps can open the directory:
 // OpenDataDir refuses it. The old store.id stays under another name.
+//
+// A restore has no old store.id, so a node would take its directory for a new one. OpenDataDir refuses it from
+// BeginRestore on.
 
 // ErrRecovering means that a recovery of the directory was begun and not finished.
 var ErrRecovering = errors.New("a recovery of the data directory was interrupted")
@@ -30,6 +34,8 @@ const (
 	RecoveredSuffix = ".recovered"
 	// BeforeSuffix marks a file that a recovery has replaced. The old data directory's id follows.
 	BeforeSuffix = ".before-recovery-"
+	// downloadsName is the directory that a restore fills. Without a store.id, it marks an unfinished restore.
+	downloadsName = "replicas" + RecoveredSuffix
 )
 
 // Identity is the content of store.id.
@@ -74,6 +80,14 @@ func (h *LockedDataDir) identity(name string) (Identity, error) {
 		return Identity{}, err
 	}
 	return Identity{Node: c.Node, DirectoryID: c.DirectoryID, Cluster: c.Cluster, State: c.State}, nil
+}
+
+// BeginRestore durably keeps nodes from starting in a directory without store.id.
+func (h *LockedDataDir) BeginRestore() error {
+	if err := vfs.MkdirAllSync(h.fs, path.Join(h.dir, downloadsName)); err != nil {
+		return err
+	}
+	return vfs.SyncDir(h.fs, h.dir) // an attempt that was killed may have made the name
 }
 
 // Announce makes it durable that the directory will become a data directory of a new cluster, whose only member it is
@@ -143,5 +157,21 @@ func recovering(fsys vfs.FS, dir string) error {
 		return nil
 	default:
 		return err
+	}
+}
+
+// checkNoRestore refuses a directory without store.id in which a restore has begun.
+func checkNoRestore(fsys vfs.FS, dir string) error {
+	_, err := fsys.Stat(path.Join(dir, downloadsName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return &hint.Error{
+		Msg: "the restore into " + dir + " is not finished",
+		Hint: "run 'chronik backup restore' again for this directory; to give the restore up and start without its " +
+			"data, remove " + path.Join(dir, "*"+RecoveredSuffix),
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/snapshot"
 )
 
@@ -48,6 +49,9 @@ func (c *Cluster) readChunk(ctx context.Context, m *Manifest, f *File, i int, bu
 		if sum := sha256.Sum256(buf); err == nil && bytes.Equal(sum[:], f.Hash(i)) {
 			return buf, nil
 		}
+	}
+	if c.unchecked && f.Name != checkpoint.FileName && (err == nil || isDamage(err)) {
+		return c.readRemains(ctx, m, extents, buf)
 	}
 	if err == nil {
 		err = c.blame(ctx, m, extents)

@@ -70,6 +70,8 @@ func validCluster(id string) bool {
 type Cluster struct {
 	b  bucket.Bucket
 	id string
+	// unchecked is set by Unchecked.
+	unchecked bool
 }
 
 // ID is the cluster's id.

@@ -1,6 +1,29 @@
 package layout
 
-import "context"
+import (
+	"context"
+	"errors"
+
+	"chronik/internal/objstore/bucket"
+)
+
+// Unchecked returns a view of c for a caller that checks each batch. It delivers the chunks of data files in spite of
+// their hashes, with zeros for missing bytes. Manifests and checkpoints are still checked.
+func Unchecked(c *Cluster) *Cluster { return &Cluster{b: c.b, id: c.id, unchecked: true} }
+
+// readRemains fills buf with what the store still has of the extents.
+func (c *Cluster) readRemains(ctx context.Context, m *Manifest, extents []Extent, buf []byte) ([]byte, error) {
+	rest := buf
+	for _, e := range extents {
+		n, err := c.b.ReadAt(ctx, c.objectName(m.RaftGroup, m.Objects[e.Object].Sum), rest[:e.Len], int64(e.Off))
+		if err != nil && !errors.Is(err, bucket.ErrNotFound) {
+			return nil, err
+		}
+		clear(rest[n:e.Len])
+		rest = rest[e.Len:]
+	}
+	return buf, nil
+}
 
 // ReadUnchecked reads bytes of a file of a backup, for a caller that checks each batch. The hash of a chunk would also
 // reject the sound batches beside a damaged one. It reads from one object, so it may return fewer bytes than len(p).

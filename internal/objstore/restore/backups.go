@@ -30,6 +30,7 @@ func (r *restorer) list(ctx context.Context) error {
 	r.newest, r.notes = map[ident.RaftGroupID]*layout.Manifest{}, map[ident.RaftGroupID][]string{}
 	r.terms = map[ident.RaftGroupID]ident.Term{}
 	r.last = map[ident.RaftGroupID]layout.Info{}
+	r.incomplete = map[ident.RaftGroupID]*layout.Manifest{}
 	groups, err := r.from.RaftGroups(ctx)
 	if err != nil {
 		return err
@@ -52,6 +53,9 @@ func (r *restorer) list(ctx context.Context) error {
 			}
 			if err == nil {
 				err = r.from.Check(ctx, m)
+				if err != nil && m.Kind == ident.KindPartition {
+					r.incomplete[g] = cmp.Or(r.incomplete[g], m)
+				}
 			}
 			if err == nil {
 				r.newest[g] = m
@@ -71,10 +75,14 @@ func (r *restorer) skipped(ref layout.Ref, err error) {
 	if errors.Is(err, bucket.ErrArchived) {
 		r.archived = cmp.Or(r.archived, err)
 	}
-	note := fmt.Sprintf("the backup at index %d cannot be used: ", ref.Index)
+	note := skippedText(ref.Index)
 	if !slices.ContainsFunc(r.notes[ref.RaftGroup], func(n string) bool { return strings.HasPrefix(n, note) }) {
 		r.notes[ref.RaftGroup] = append(r.notes[ref.RaftGroup], note+err.Error())
 	}
+}
+
+func skippedText(index ident.Index) string {
+	return fmt.Sprintf("the backup at index %d cannot be used: ", index)
 }
 
 // raiseTerms puts the terms of each group above those of all groups with the same name. A topic may have been deleted

@@ -2,7 +2,6 @@ package restore
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"strings"
 	"time"
@@ -29,7 +28,7 @@ func (o openers) of(kind ident.RaftGroupKind) raftgroup.OpenFunc {
 	case ident.KindMetadata:
 		return metadata.Open(metadata.NewCache())
 	case ident.KindPartition:
-		return partition.Opener{Handles: o.handles}.Open
+		return partition.Opener{Handles: o.handles, Repairs: true}.Open
 	case ident.KindOffsets:
 		return group.Open
 	case ident.KindTxn:
@@ -225,23 +224,6 @@ func (b *builder) save(spec raftgroup.Spec, g *RaftGroup, l *salvage.Loaded) (er
 		To: spec, Node: b.node, DirectoryID: b.target.dirID, Codec: checkpoint.Zstd,
 	})
 	return err
-}
-
-// verify checks the records of a partition.
-func verify(ctx context.Context, l *salvage.Loaded) error {
-	if p, ok := l.SM.(*partition.StateMachine); ok {
-		return p.Verify(ctx)
-	}
-	return nil
-}
-
-// keepDamage reports the result of verify for a state that is kept.
-func (b *builder) keepDamage(g *RaftGroup, damage error) {
-	if damage != nil {
-		g.note("kept with damage, which nobody can read or copy: %v", damage)
-		b.rep.harm(g, "a batch is damaged; readers stop there, and the partition gets no further replicas until "+
-			"that segment is deleted: "+damage.Error())
-	}
 }
 
 // saveMeta writes the metadata group's replica with the new Image in place of its state.

@@ -47,6 +47,14 @@
 // that are built by then stay. The next run trusts none of their files: it keeps the chunks with the right hashes,
 // syncs each file, and takes all later steps again.
 //
+// A restore makes replicas.recovered as soon as it has found its cluster in the store, and no failure removes that
+// directory. A node refuses to start beside it without a store.id, because it would found an empty cluster.
+//
+// # Damage costs few records
+//
+// A backup of a partition with wrong or missing bytes is read in spite of its hashes, because each batch has a
+// checksum. It is kept with its damage if it has more readable records than the last sound backup (load.go).
+//
 // # A restore of the past
 //
 // With a time, the restore takes the backups that the notes of one restore point name (restorepoint.go). It refuses a

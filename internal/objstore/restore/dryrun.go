@@ -140,14 +140,14 @@ func (f backupFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 // stage puts the backup of a group into dir of the target. A dry run reads and checks every byte, too.
-func (r *restorer) stage(ctx context.Context, m *layout.Manifest, dir string) error {
+func (r *restorer) stage(ctx context.Context, from *layout.Cluster, m *layout.Manifest, dir string) error {
 	t := r.target
 	if t.scratch == nil {
-		return r.from.DownloadOver(ctx, m, t.fs, dir)
+		return from.DownloadOver(ctx, m, t.fs, dir)
 	}
 	t.scratch.Forget()
-	if err := r.from.Download(ctx, m, discarding{t.fs}, dir); err != nil {
+	if err := from.Download(ctx, m, discarding{t.fs}, dir); err != nil {
 		return err
 	}
-	return t.backup.lend(ctx, r.from, m, t.scratch, dir)
+	return t.backup.lend(ctx, from, m, t.scratch, dir)
 }

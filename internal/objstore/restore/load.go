@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 
 	"chronik/internal/base/codec"
@@ -13,6 +14,8 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftgroup/salvage"
+	"chronik/internal/schema/registry"
+	"chronik/internal/storage/partition"
 )
 
 // This file loads the chosen backup of a group, or another one in the place of a damaged one.
@@ -20,13 +23,38 @@ import (
 // loaded is the open state of a backup.
 type loaded struct {
 	*salvage.Loaded
-	m *layout.Manifest
-	// badBatch is the error of a batch that was damaged before its upload, so that the hashes fit.
-	badBatch error
+	m   *layout.Manifest
+	bad badBatches
 }
 
-// opener downloads a backup and opens its state.
-type opener func(*layout.Manifest) (*loaded, error)
+// breakEven returns the end that an earlier, sound backup needs to be as good as this damaged one.
+func (l *loaded) breakEven() int64 {
+	start, next := l.offsets()
+	if l.m.Topic == registry.Topic { // the registry cannot skip a batch
+		return start + 1
+	}
+	for _, o := range l.bad.lost {
+		next -= o.To - o.From
+	}
+	return max(next, start+1)
+}
+
+// offsets returns those of a partition.
+func (l *loaded) offsets() (start, next int64) { return l.SM.(*partition.StateMachine).Offsets() }
+
+// opener downloads a backup from a folder and opens its state.
+type opener func(*layout.Cluster, *layout.Manifest) (*loaded, error)
+
+// firstChoice returns the backup with which the search for a group's state begins, or nil. A backup that lacks objects
+// may have far more records than the last whole one.
+func (r *restorer) firstChoice(g ident.RaftGroupID) *layout.Manifest {
+	m := r.chosen[g]
+	reachesBase := m != nil && r.base != nil && m.Index >= r.base.RaftGroups[g]
+	if reachesBase || r.heldBack[g] || r.restorePoint != nil {
+		return m
+	}
+	return cmp.Or(r.incomplete[g], m)
+}
 
 // candidates returns the backups to try, in order, and the position of the first one that is older than the chosen
 // state. A partition loses nothing by a later backup. Later offsets are only the last resort (rule P12).
@@ -53,8 +81,8 @@ func (r *restorer) candidates(ctx context.Context, chosen *layout.Manifest) (all
 	return slices.Concat(same, earlier, latest), len(same), err
 }
 
-// loadBest returns the first sound candidate. If there is none with records, it returns the first whose only fault is
-// a damaged batch. The error is layout.ErrNoBackup if there is neither.
+// loadBest returns the first sound candidate. It returns the first whose only fault is in its batches instead, if that
+// has more records that can be read. The error is layout.ErrNoBackup if there is neither.
 func (r *restorer) loadBest(ctx context.Context, chosen *layout.Manifest, open opener) (*loaded, error) {
 	if chosen == nil {
 		return nil, layout.ErrNoBackup
@@ -74,7 +102,7 @@ func (r *restorer) loadBest(ctx context.Context, chosen *layout.Manifest, open o
 	}
 	switch {
 	case t.spoiled != nil:
-		return open(t.spoiled)
+		return t.openSpoiled()
 	case r.exact():
 		return nil, damagedRestorePoint(t.damage)
 	}
@@ -88,30 +116,50 @@ type trial struct {
 	// spoiled is the first backup with a damaged batch. damage is the fault of the last backup that was tried.
 	spoiled *layout.Manifest
 	damage  error
+	// breakEven is that of spoiled.
+	breakEven int64
 }
 
 // try returns nil for a backup that is not sound.
 func (t *trial) try(ctx context.Context, ref layout.Ref) (l *loaded, err error) {
 	m, err := t.from.Manifest(ctx, ref)
 	if err == nil {
-		l, err = t.open(m)
+		l, err = t.open(t.from, m)
+		if isDamage(err) && m.Kind == ident.KindPartition && t.spoiled == nil && !t.exact() {
+			t.skipped(ref, err)
+			l, err = t.open(layout.Unchecked(t.from), m)
+		}
 	}
 	switch {
 	case isDamage(err):
 		t.damage = err
 		t.skipped(ref, err)
 		return nil, nil
-	case err != nil || l.badBatch == nil:
+	case err != nil || l.bad.cause == nil:
 		return l, err
 	}
-	t.spoiled = cmp.Or(t.spoiled, m)
-	t.skipped(ref, l.badBatch)
+	if t.spoiled == nil {
+		t.spoiled = m
+		t.breakEven = l.breakEven()
+	}
+	t.skipped(ref, l.bad.cause)
 	return nil, l.Close()
+}
+
+// openSpoiled takes the damaged backup after all.
+func (t *trial) openSpoiled() (*loaded, error) {
+	m := t.spoiled
+	for i, note := range t.notes[m.RaftGroup] {
+		if cause, ok := strings.CutPrefix(note, skippedText(m.Index)); ok {
+			t.notes[m.RaftGroup][i] = fmt.Sprintf("the backup at index %d is used in part: %s", m.Index, cause)
+		}
+	}
+	return t.open(layout.Unchecked(t.from), m)
 }
 
 // bisect finds the last backup from before a batch was damaged. Hundreds of backups may share that batch.
 func (t *trial) bisect(ctx context.Context, refs []layout.Ref) (*loaded, error) {
-	best := t.spoiled
+	var best *layout.Manifest
 	for len(refs) > 0 {
 		mid := len(refs) / 2
 		l, err := t.try(ctx, refs[mid])
@@ -122,7 +170,7 @@ func (t *trial) bisect(ctx context.Context, refs []layout.Ref) (*loaded, error) 
 			refs = refs[mid+1:]
 			continue
 		}
-		if l.m.NextOffset > t.spoiled.LogStartOffset {
+		if _, next := l.offsets(); next >= t.breakEven {
 			best = l.m
 		}
 		refs = refs[:mid]
@@ -130,23 +178,28 @@ func (t *trial) bisect(ctx context.Context, refs []layout.Ref) (*loaded, error) 
 			return nil, err
 		}
 	}
-	return t.open(best)
+	if best == nil {
+		return t.openSpoiled()
+	}
+	return t.open(t.from, best)
 }
 
 // openReplica downloads a backup into the directory of a replica, and checks its records.
-func (r *restorer) openReplica(ctx context.Context, spec raftgroup.Spec, m *layout.Manifest) (*loaded, error) {
-	if err := r.stage(ctx, m, salvage.Dir(raftgroup.ReplicaDir(r.target.replicas, spec))); err != nil {
+func (r *restorer) openReplica(
+	ctx context.Context, spec raftgroup.Spec, from *layout.Cluster, m *layout.Manifest,
+) (*loaded, error) {
+	if err := r.stage(ctx, from, m, salvage.Dir(raftgroup.ReplicaDir(r.target.replicas, spec))); err != nil {
 		return nil, err
 	}
 	l, err := salvage.LoadStaged(r.term(m), r.target.options(spec))
 	if err != nil {
 		return nil, cmp.Or(r.otherCause(ctx, err), fmt.Errorf("%w: %w", layout.ErrCorrupt, err))
 	}
-	badBatch := verify(ctx, l)
-	if err := r.otherCause(ctx, badBatch); err != nil {
+	bad, err := findBadBatches(ctx, l)
+	if err := cmp.Or(r.otherCause(ctx, bad.cause), err); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	return &loaded{Loaded: l, m: m, badBatch: badBatch}, nil
+	return &loaded{Loaded: l, m: m, bad: bad}, nil
 }
 
 // otherCause returns the reason for which a downloaded backup cannot be read although it may be sound, or nil.

@@ -92,7 +92,9 @@ func (r *restorer) findLosses() {
 		g.DueIndex = uint64(due)
 		isPartition := r.img.Partition(g.id).Kind == ident.KindPartition
 		if isPartition {
-			r.agreement.reach[g.id] = cmp.Or(g.At, r.reach(g.id, nil))
+			if _, damaged := r.agreement.reach[g.id]; !damaged {
+				r.agreement.reach[g.id] = cmp.Or(g.At, r.reach(g.id, nil))
+			}
 			loss.FromOffset = g.BackupEnd
 			if last := r.last[g.id]; last.Index == due && due > 0 {
 				loss.NextOffset = last.NextOffset

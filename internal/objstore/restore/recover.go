@@ -152,7 +152,7 @@ func (r *recoverer) finished(err error) error {
 	if r.o.DryRun {
 		return err
 	}
-	return r.d.abandon(err)
+	return r.d.abandon(err, r.d.clear)
 }
 
 func holdError(dir string, err error) error {
@@ -376,7 +376,11 @@ func (r *recoverer) recoverGroup(p *metadata.Partition, g *RaftGroup) error {
 			}
 			r.agreement.add(p, l.SM)
 			r.limitOffsets(g, l)
-			r.keepDamage(g, verify(context.Background(), l))
+			bad, err := findBadBatches(context.Background(), l)
+			if err != nil {
+				r.rep.harm(g, "it has damaged records, whose offsets are unknown: "+err.Error())
+			}
+			r.keepDamage(g, bad)
 			return r.save(spec, g, l)
 		}
 		if vfs.IsNoSpace(err) {

@@ -98,7 +98,28 @@ func Restore(ctx context.Context, o Options) (rep *Report, err error) {
 	case rep == nil && (ofStore || ctx.Err() != nil || !r.downloading): // the next run uses the downloads
 		return nil, err
 	}
-	return rep, r.d.abandon(err)
+	return rep, r.d.abandon(err, func() error { return r.clearExcept(nil) })
+}
+
+// GiveUp removes the downloads of an unfinished restore, so that a node can start in the directory. It reports whether
+// there were any. It leaves a directory alone that has an identity, or an announced one.
+func GiveUp(fsys vfs.FS, dataDir string) (removed bool, err error) {
+	d := &dir{fs: fsys, path: dataDir}
+	if begun, err := d.exists(d.built("replicas")); !begun {
+		return false, err
+	}
+	if d.hold, err = identity.Hold(fsys, dataDir); err != nil {
+		return false, holdError(dataDir, err)
+	}
+	defer func() { err = errors.Join(err, d.hold.Close()) }()
+	if _, err := d.hold.Identity(); !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	if _, err := d.hold.Announced(); !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	err = d.clear()
+	return err == nil, err
 }
 
 // empty refuses a directory that holds anything but the remains of an attempt.
@@ -129,9 +150,14 @@ func (r *restorer) clearUnused() error {
 	for _, p := range r.img.RaftGroupsByImportance()[1:] { // without the metadata
 		used[raftgroup.ReplicaDir(r.target.replicas, r.spec(p))] = true
 	}
+	return r.clearExcept(used)
+}
+
+// clearExcept removes the files of an attempt, except some replicas. Their parent stays, so that no node starts.
+func (r *restorer) clearExcept(used map[string]bool) error {
 	names, err := vfs.List(r.o.FS, r.target.replicas)
-	if errors.Is(err, fs.ErrNotExist) {
-		return r.d.clear()
+	if errors.Is(err, fs.ErrNotExist) { // they are in place
+		return nil
 	}
 	if err != nil {
 		return err
@@ -154,6 +180,8 @@ type restorer struct {
 	from *layout.Cluster
 	// newest is each group's newest backup that seems whole. chosen has those that are restored.
 	newest, chosen map[ident.RaftGroupID]*layout.Manifest
+	// incomplete has the last backup of each partition, if objects of it are missing.
+	incomplete map[ident.RaftGroupID]*layout.Manifest
 	// last describes the backup that a group would get if nothing were damaged or held back. Its NextOffset is -1 if
 	// the manifest cannot be read.
 	last map[ident.RaftGroupID]layout.Info
@@ -163,7 +191,7 @@ type restorer struct {
 	// state although they have later backups.
 	base     *layout.Cover
 	heldBack map[ident.RaftGroupID]bool
-	// downloading: this run has begun to change the directory.
+	// downloading: this run has begun to change the downloads.
 	downloading bool
 	// restorePoint is nil without Options.At.
 	restorePoint *restorePoint
@@ -183,6 +211,11 @@ type restorer struct {
 func (r *restorer) run(ctx context.Context) (*Report, error) {
 	if err := r.choose(ctx); err != nil {
 		return nil, err
+	}
+	if !r.o.DryRun {
+		if err := r.d.hold.BeginRestore(); err != nil {
+			return nil, err
+		}
 	}
 	cluster := r.begin(r.o.Cluster, Report{
 		DataDir: r.o.Dir, Source: r.o.Archive.String(), DryRun: r.o.DryRun, OldCluster: r.from.ID(),
@@ -238,7 +271,7 @@ func (r *restorer) announceSize() error {
 	}
 	var bytes int64
 	for p := range r.img.RaftGroups() {
-		if m := r.chosen[p.RaftGroup]; m != nil {
+		if m := r.firstChoice(p.RaftGroup); m != nil {
 			bytes += m.Bytes()
 		}
 	}
@@ -305,9 +338,10 @@ func (r *restorer) openMeta(ctx context.Context) (*salvage.Loaded, error) {
 
 // loadMeta loads the chosen backup of the metadata, or the one that takes its place.
 func (r *restorer) loadMeta(ctx context.Context) (*salvage.Loaded, *metadata.Image, error) {
-	l, err := r.loadBest(ctx, r.chosen[ident.MetaRaftGroup], func(m *layout.Manifest) (*loaded, error) {
+	chosen := r.chosen[ident.MetaRaftGroup]
+	l, err := r.loadBest(ctx, chosen, func(from *layout.Cluster, m *layout.Manifest) (*loaded, error) {
 		scratch := vfs.NewScratch(r.o.FS)
-		if err := r.from.Download(ctx, m, scratch, salvage.Dir("/meta")); err != nil {
+		if err := from.Download(ctx, m, scratch, salvage.Dir("/meta")); err != nil {
 			return nil, err
 		}
 		l, err := salvage.LoadStaged(r.term(m),
@@ -416,7 +450,7 @@ func (r *restorer) describeBackup(g *RaftGroup, m *layout.Manifest) {
 // restoreGroup makes the group's replica of its chosen backup, or of an older one if that is damaged.
 func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *RaftGroup) error {
 	spec := r.spec(p)
-	m := r.chosen[p.RaftGroup]
+	m := r.firstChoice(p.RaftGroup)
 	switch {
 	case m == nil && r.restorePoint.wasEmpty(p.RaftGroup):
 		g.Outcome, g.At = Kept, r.restorePoint.At
@@ -433,8 +467,10 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 		return r.startEmpty(p, g, r.terms[p.RaftGroup])
 	}
 	known := len(r.notes[p.RaftGroup])
-	l, err := r.loadBest(ctx, m, func(m *layout.Manifest) (*loaded, error) { return r.openReplica(ctx, spec, m) })
-	g.Notes = append(g.Notes, r.notes[p.RaftGroup][known:]...)
+	l, err := r.loadBest(ctx, m, func(from *layout.Cluster, m *layout.Manifest) (*loaded, error) {
+		return r.openReplica(ctx, spec, from, m)
+	})
+	g.Notes = slices.Concat(r.notes[p.RaftGroup], g.Notes[known:])
 	if errors.Is(err, layout.ErrNoBackup) && !r.exact() {
 		g.Outcome = Damaged
 		g.note("%v", err)
@@ -445,7 +481,7 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 	}
 	m = l.m
 	r.target.needed += m.Bytes()
-	r.keepDamage(g, l.badBatch)
+	r.keepDamage(g, l.bad)
 	r.describeBackup(g, m)
 	if err := r.adapt(ctx, p, m, l.Loaded); err != nil {
 		return errors.Join(err, l.Close())

@@ -27,10 +27,10 @@ func (r *restorer) reserveSchemaIDs(
 		return nil
 	}
 	ids, err := r.schemaIDs(ctx, m)
-	if err != nil {
-		return err
+	var later registry.UsedIDs
+	if err == nil {
+		later, err = r.schemaIDs(ctx, newest)
 	}
-	later, err := r.schemaIDs(ctx, newest)
 	if isDamage(err) {
 		r.rep.note("ids of later schemas may be given again: %s; %v", schemaAdvice, err)
 		return nil

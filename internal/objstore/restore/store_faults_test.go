@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -104,6 +106,13 @@ func TestSoundBackupIsPreferredToDamagedBatches(t *testing.T) {
 		s.create("orders")
 		s.create("broken")
 		s.produce(s.cl, "broken", "0", "1")
+		// The damaged batch has as many records as the sound backup lacks.
+		first := []string{"0", "0", "0", "0"}
+		batcher := s.Client(kgo.ManualFlushing())
+		for _, value := range first {
+			batcher.Produce(s.ctx, &kgo.Record{Topic: "orders", Value: []byte(value)}, nil)
+		}
+		testkit.NoErr(s.t, batcher.Flush(s.ctx))
 		for i := range 6 {
 			s.produce(s.cl, "orders", fmt.Sprint(i))
 			s.minute()
@@ -113,11 +122,12 @@ func TestSoundBackupIsPreferredToDamagedBatches(t *testing.T) {
 		s.spoilBatch("broken-0", 1)
 		for _, dry := range []bool{true, false} {
 			s.mentions(asJSON(testkit.Must(s.try(restore.Options{DryRun: dry}))),
-				`"group":"orders-0","from_offset":2,"next_offset":6`, `"group":"broken-0","from_offset":-1`)
+				`"group":"orders-0","from_offset":6,"next_offset":10`,
+				`"group":"broken-0","from_offset":0,"next_offset":1`)
 		}
 		if !s.t.Failed() {
 			s.replace(restore.Options{})
-			s.reads("orders", "0", "1")
+			s.reads("orders", append(first, "0", "1")...)
 		}
 	})
 }

@@ -52,9 +52,9 @@ func (d *dir) remove(some ...string) error {
 	return vfs.SyncDir(d.fs, d.path)
 }
 
-// abandon removes the files of an attempt that failed with err, so that they take no space,
+// abandon calls free to remove the files of an attempt that failed with err, so that they take no space,
 // unless its result was announced and has to be finished.
-func (d *dir) abandon(err error) error {
+func (d *dir) abandon(err error, free func() error) error {
 	if err == nil {
 		return nil
 	}
@@ -64,7 +64,7 @@ func (d *dir) abandon(err error) error {
 			Hint: "run the same command again: it goes on from here",
 		})
 	}
-	return errors.Join(err, d.clear())
+	return errors.Join(err, free())
 }
 
 // seedFileBytes is small: the node begins another file when it starts.

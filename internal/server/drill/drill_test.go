@@ -217,6 +217,9 @@ func TestRestorePoints(t *testing.T) {
 		return slices.Contains(older, n)
 	}), true)
 	s.drill("--from "+s.url(), 1, "orders-0: the store lacks its backup of")
+	incomplete := "--at " + last.Format(time.RFC3339)
+	s.drill(incomplete, 1, "--allow-older takes")
+	s.drill(incomplete+" --allow-older", 1, "it has the older state of")
 }
 
 func TestBadInput(t *testing.T) {

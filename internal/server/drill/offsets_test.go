@@ -1,6 +1,7 @@
 package drill_test
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"slices"
@@ -48,4 +49,38 @@ func TestOffsetAheadFailsTheDrill(t *testing.T) {
 	s.must(os.RemoveAll(filepath.Join(s.store, testnode.Broker(s.c, 1).Source().Cluster().ClusterID, "requested")))
 	s.drill("", 1, "out-0 lacks records that may be older than the offsets of copier")
 	s.drill("--allow-older", 2, "--allow-older needs --at")
+}
+
+func TestRestoreWithTheFlagNewest(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, nil)
+	s.do("", "backup now")
+	s.backUp()
+	line := "backup restore --dry-run --json --node-id 1 --data-dir " + s.dir + "/new --from " + s.url()
+	for flag, newest := range map[string]bool{"": false, " --newest": true} {
+		code, out, errs := run(t.Context(), "", line+flag)
+		if code != 0 || strings.Contains(out, "offsets_at") == newest || strings.Contains(errs, "be split") != newest {
+			t.Errorf("%q: exit code %d\n%s%s", flag, code, out, errs)
+		}
+	}
+	code, _, errs := run(t.Context(), "", line+" --newest --at 1m")
+	if code != 2 || !strings.Contains(errs, "exclude") {
+		t.Errorf("with --at: exit code %d: %s", code, errs)
+	}
+}
+
+// The restore keeps the sound batches of this backup.
+func TestDamagedBatchFailsTheDrill(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, nil)
+	s.do("", "topic create -p 1 orders")
+	s.do("first\n", "produce orders")
+	s.do("second\n", "produce orders")
+	s.backUp()
+	for _, name := range s.objects("orders", "objects/*") {
+		content, err := os.ReadFile(name)
+		s.must(err)
+		s.must(os.WriteFile(name, bytes.ReplaceAll(content, []byte("first"), []byte("firsu")), 0o600))
+	}
+	s.drill("", 1, "is used in part")
 }

@@ -25,6 +25,8 @@ type RepairOptions struct {
 	Limit Limit
 	// OnlyKnown looks only at the batches of which the last Repair has found no sound copy.
 	OnlyKnown bool
+	// DryRun only finds the unreadable offsets. It needs no Copies, and changes no segment.
+	DryRun bool
 }
 
 // Offsets are those from From up to To, which is not included.
@@ -279,7 +281,7 @@ func (m *mender) replace(ctx context.Context, at boundary) (boundary, error) {
 		return at, err
 	}
 	next := m.boundaryAfter(at)
-	if next.offset <= m.l.start.Load() && !m.s.dropped.Load() {
+	if next.offset <= m.l.start.Load() && !m.s.dropped.Load() && !m.DryRun {
 		if filler, ok := record.Filler(at.offset, next.offset, int(next.pos-at.pos)); ok {
 			return next, m.write(filler, at, next)
 		}
@@ -294,6 +296,9 @@ func (m *mender) replace(ctx context.Context, at boundary) (boundary, error) {
 
 // soundCopy returns the batch at a boundary. The page cache comes first: it may have what the device has lost.
 func (m *mender) soundCopy(at boundary) (record.Batch, bool) {
+	if m.DryRun {
+		return record.Batch{}, false
+	}
 	if b, ok := m.batchOf(m.readOwn, at); ok {
 		return b, true
 	}

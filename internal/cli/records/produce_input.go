@@ -190,7 +190,7 @@ func explainRefusal(err error) error {
 	if errors.Is(err, kerr.PolicyViolation) {
 		return hint.With(err, "a topic that a mirror copies takes no writes, unless the mirror forwards them and "+
 			"its user may write to the source; a reverted one takes them only in the source: 'chronik mirror status' "+
-			"shows the topics and the forwarding")
+			"shows the topics and the forwarding. The topic _schemas takes writes only from its registry")
 	}
 	return err
 }

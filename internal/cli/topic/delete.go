@@ -19,7 +19,7 @@ const deleteLong = "Delete topics and their records.\n\n" +
 	"first.\n\n" +
 	"With an object store, the cluster first uploads the last records and the offsets of the groups, for up to 10 " +
 	"seconds. `chronik backup restore` brings them back. The command warns if the backup is incomplete, for example " +
-	"because a producer was still writing."
+	"because the store has failed."
 
 func newDelete(b *connect.Bootstrap) *cobra.Command {
 	consent := ui.Consent{Verb: "deleted"}
@@ -33,6 +33,9 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 			err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
 				topics, err = cl.MeasureTopics(ctx, names...)
 				if err != nil {
+					return err
+				}
+				if err := cl.CheckProtected(ctx, names...); err != nil {
 					return err
 				}
 				addRemoteBytes(ctx, b, topics)

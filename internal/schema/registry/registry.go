@@ -133,6 +133,9 @@ func (r *Registry) leadership() *term {
 		r.term = nil
 	case r.term == nil || r.term.epoch != epoch:
 		r.term = newTerm(r, epoch)
+	case r.term.start != r.log.LogStartOffset():
+		r.term = newTerm(r, epoch)
+		r.wakeUp()
 	}
 	return r.term
 }

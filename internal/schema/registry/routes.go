@@ -210,7 +210,7 @@ func (r *Registry) serve(ctx context.Context, req *Request) (_ any, err error) {
 	if c.query, err = parseQuery(req.Query); err != nil {
 		return nil, err
 	}
-	if err := refuseUnknown(req.Method, c.query); err != nil {
+	if err := refuseUnknown(req.Method, c.query, req.Body); err != nil {
 		return nil, err
 	}
 	if c.term == nil {

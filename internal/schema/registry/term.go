@@ -19,6 +19,8 @@ import (
 type term struct {
 	*Registry
 	epoch int32
+	// start is the log start of the view. If that moves, the view has versions that no restart would find.
+	start int64
 	view  *view
 
 	reading lock
@@ -33,7 +35,10 @@ type term struct {
 }
 
 func newTerm(r *Registry, epoch int32) *term {
-	return &term{Registry: r, epoch: epoch, view: newView(), reading: make(lock, 1), began: time.Now()}
+	return &term{
+		Registry: r, epoch: epoch, start: r.log.LogStartOffset(), view: newView(), reading: make(lock, 1),
+		began: time.Now(),
+	}
 }
 
 // confirm returns when the view has all records that were committed before the call (rule G11).

@@ -132,8 +132,17 @@ const mirrorSetting = "mirror.source"
 
 // CheckDelete returns the error that DeleteTopics would have for a topic that exists. Kafka's request has no dry run.
 func (c *Cluster) CheckDelete(ctx context.Context, topic string) error {
-	if err := checkRemoval(ctx, c, "delete", topic, true); err != nil || topic != schemasTopic {
+	if err := checkRemoval(ctx, c, "delete", topic, true); err != nil {
 		return err
+	}
+	return c.CheckProtected(ctx, topic)
+}
+
+// CheckProtected returns an error if the schema registry would refuse the deletion of one of the topics.
+func (c *Cluster) CheckProtected(ctx context.Context, topics ...string) error {
+	const topic = schemasTopic
+	if !slices.Contains(topics, topic) {
+		return nil
 	}
 	// The registry refuses more partitions for the same reason, and that request has a dry run.
 	answers, _ := c.adm.ValidateCreatePartitions(ctx, 1, topic) // the user may lack the right

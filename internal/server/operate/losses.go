@@ -124,6 +124,7 @@ func TopicLosses(ctx context.Context, c *Cluster, topic string, changes []api.Co
 		values[one.Name] = one.After
 	}
 	s.After = topicconfig.Effective(nil, nil, values)
+	s.After.Delete = s.After.Delete && topic != schemasTopic // retention spares it (rule G20)
 	lost := s.Losses()
 	if len(lost) == 0 {
 		return nil, nil

@@ -82,6 +82,7 @@ func TestSchemasSurviveAdministration(t *testing.T) {
 			t.Error(state.Findings)
 		}
 		expectError(t, refused, s.set("cleanup.policy", "compact,delete"))
+		expectError(t, "takeover --undo", s.command().CheckProtected(ctx, "jobs", schemas))
 		expectError(t, refused, testkit.Must(s.adm.CreatePartitions(ctx, 1, schemas)).Error())
 		expectError(t, "takeover --undo", s.command().CheckDelete(ctx, schemas))
 		expectError(t, refused, testkit.Must(s.adm.DeleteTopics(ctx, schemas)).Error())
@@ -126,6 +127,11 @@ func TestLostSchemas(t *testing.T) {
 		}
 		s.setWriter(`{"writer":"producers"}`)
 		testkit.NoErr(t, errors.Join(s.set("cleanup.policy", "delete"), s.empty()))
+		var subjects []string
+		testkit.NoErr(t, s.Registry(http.MethodGet, 1, "/subjects", "", &subjects))
+		if len(subjects) > 0 {
+			t.Errorf("%v is only in the leader's memory, so an import would leave it out", subjects)
+		}
 		for range 2 { // a takeover alone does not accept the loss
 			s.restart()
 			expectHealthy(false)

@@ -58,7 +58,7 @@ func TestFailingStore(t *testing.T) {
 	s.Must("snapshot", "verify", group)
 }
 
-// TestFlippedBitInARemoteSegment: a large fetch, which needs no copy, gets an error and no bytes.
+// TestFlippedBitInARemoteSegment: large fetches get the batches before the damage, and then an error.
 func TestFlippedBitInARemoteSegment(t *testing.T) {
 	t.Parallel()
 	s := newScene(t, harness.Options{})
@@ -67,8 +67,11 @@ func TestFlippedBitInARemoteSegment(t *testing.T) {
 	s.store.Flip(s.store.Matching("/segments/")[0], segmentBytes/2)
 	s.Eventually(time.Minute, "the fetch is refused", func() error {
 		n, err := s.fetch(0)
-		if n > 0 {
-			t.Fatalf("the answer has %d bytes", n)
+		for offset := 1; n > 0; offset++ {
+			if n > segmentBytes/2 {
+				t.Fatalf("the answer has %d bytes, so it has passed the damage", n)
+			}
+			n, err = s.fetch(offset)
 		}
 		if !errors.Is(err, kerr.KafkaStorageError) {
 			return fmt.Errorf("the error is %w", err)

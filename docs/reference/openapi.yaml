@@ -1254,7 +1254,7 @@ paths:
           schema: {type: boolean}
         - name: partitions
           in: query
-          description: Change only these partitions, such as `0,3`.
+          description: Change only these partitions, such as `0,3`. An empty value means all.
           schema: {type: string}
         - name: shift_by
           in: query

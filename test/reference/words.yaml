@@ -425,7 +425,7 @@ sections:
           topic:
           to:
           shift_by: &shift In place of `to`, move each committed offset by this number. A negative one goes back.
-          partitions: Change only these partitions, such as `0,3`.
+          partitions: Change only these partitions, such as `0,3`. An empty value means all.
           dry_run:
       - route: POST /v1/groups/reset-all
         summary: Set the offsets of a group in all topics in which it has some

@@ -125,6 +125,11 @@ func (r *reading) pollStored(ctx context.Context) kgo.Fetches {
 				fmt.Fprintf(r.waiting.w, "chronik: waiting: %s-%d: %v\n", p.Topic, p.Partition,
 					operate.ExplainFetch(p.Err))
 			}
+			if errors.Is(p.Err, kerr.CorruptMessage) && !r.unreadable[p.Partition] {
+				r.unreadable[p.Partition] = true
+				fmt.Fprintf(r.waiting.w, "chronik: waiting: %s-%d: the next batch is damaged; 'chronik health' says "+
+					"if it cannot be repaired\n", p.Topic, p.Partition)
+			}
 			retried = retried && p.Topic != "" && len(p.Records) == 0 && kerr.IsRetriable(p.Err)
 		})
 		if !retried || !task.Sleep(ctx, retryPause) {

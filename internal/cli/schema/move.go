@@ -128,7 +128,7 @@ func writerText(writer string) string {
 	case schemaclient.WriterProducers:
 		return "producers write the topic _schemas, and Chronik's registry only reads it"
 	}
-	return "the topic _schemas does not exist yet"
+	return "the topic _schemas does not exist yet, or is empty"
 }
 
 const takeoverLong = "Make Chronik's registry the only writer of the topic _schemas. Until then, an old registry or " +

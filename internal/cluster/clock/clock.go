@@ -8,7 +8,7 @@
 //   - E3: A date that is stored is the node's own, unless the other clocks contradict it. In doubt it is the later one,
 //     because that keeps the data longer.
 //
-// Nothing is durable. A node asks again before it serves clients.
+// The answers are only in memory. A node asks again before it serves clients.
 package clock
 
 import (

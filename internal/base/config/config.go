@@ -42,6 +42,8 @@ type Node struct {
 	ID      ident.NodeID
 	DataDir string
 	Rack    string
+	// Memory is 0 while it is unknown. Budget divides it.
+	Memory Size
 	// ScrubInterval is the time in which the node checks all records on its disk once. 0: never.
 	ScrubInterval time.Duration
 	Container     bool // the node runs in the container image
@@ -260,6 +262,7 @@ func (c *Config) derive() {
 		}
 	}
 	c.deriveContainer()
+	c.deriveBuffers()
 	switch host, port, err := net.SplitHostPort(c.Kafka.Listen); {
 	case err != nil: // Validate reports it
 	case c.Kafka.Advertised == "" && !isWildcard(host):

@@ -36,6 +36,7 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *string { return &c.Node.DataDir }).withFlag("data-dir").check(notEmpty),
 	textSetting("node.rack", "", "The failure domain of this node. Replicas of a partition are spread over the racks.",
 		func(c *Config) *string { return &c.Node.Rack }),
+	memorySetting(),
 	durationSetting("node.scrub_interval", "168h", 0, maxDuration,
 		"In this time, the node reads and checks all its records once. `0s` means never.",
 		func(c *Config) *time.Duration { return &c.Node.ScrubInterval }),
@@ -219,7 +220,7 @@ var settings = slices.Concat([]setting{
 			"this time. Then the next one continues it."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.ObjectStore.Grace }),
 	sizeSetting("object_store.cache_bytes", "128MiB", 16<<20, 1<<40,
-		"The memory for records that consumers read from the object store.",
+		"The memory for records that consumers read from the object store."+followsMemory,
 		func(c *Config) *Size { return &c.ObjectStore.CacheBytes }),
 
 	textSetting("raftlog.dir", "", "An existing directory for the node's Raft log, on a disk of its own. It is an "+
@@ -299,7 +300,7 @@ var settings = slices.Concat([]setting{
 		func(c *Config) intPtr { return millis(&c.Log.Cleaner.Backoff) }),
 	sizeSetting("log.cleaner.dedupe.buffer.size", "128MiB", 1<<20, 1<<40,
 		"The most memory for the keys of all running compactions. A key needs 16 bytes, and a pass gets at least "+
-			"128 KiB. More keys need more passes.",
+			"128 KiB. More keys need more passes."+followsMemory,
 		func(c *Config) *Size { return &c.Log.Cleaner.DedupeBuffer }),
 	sizeSetting("log.cleaner.io.buffer.size", "512KiB", 64<<10, 1<<30,
 		"Accepted for configurations of Kafka. It has no effect.",

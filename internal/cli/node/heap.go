@@ -1,9 +1,12 @@
 package node
 
 import (
+	"math"
 	"os"
 	"path"
+	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"strconv"
 	"strings"
 )
@@ -15,18 +18,65 @@ const (
 	// ballastBytes is the size of the ballast. Without it, a node with little state would collect garbage many times a
 	// second, and each time look at all of its state.
 	ballastBytes = 256 << 20
-	// ballastShare is the part of the machine's memory that the ballast may have.
+	// ballastShare is the part of the node's memory that the ballast may have.
 	ballastShare = 16
 	// ballastPiece is small, because Go writes zeros into a whole allocation if one of its pages was used before.
 	ballastPiece = 1 << 20
+	// programBytes is the least memory that is left for what Go's limit does not count, above all the program's code.
+	programBytes = 80 << 20
+	// leastGrowth is the percentage by which the limit always lets the heap grow. A node that is too large for
+	// its budget would otherwise do little else than collect garbage.
+	leastGrowth = 20
 )
 
 // ballast counts as a part of the heap, but its pages are never written, so they take no memory. It makes the heap grow
 // by at least heapGrowth percent of its size before the next garbage collection.
 var ballast [][]byte
 
-// tuneCollector sets how often garbage is collected, unless the user has done it.
-func tuneCollector() {
+// userLimit is GOMEMLIMIT in bytes, or math.MaxInt64.
+var userLimit = debug.SetMemoryLimit(-1)
+
+// usableMemory returns the memory of a process with these limits, or 0 if it is unknown. Go's limit is commonly set to
+// nine tenths of it.
+func usableMemory(system, goLimit int64) int64 {
+	if goLimit > math.MaxInt64/2 || system > 0 && system < goLimit/9*10 {
+		return system
+	}
+	return goLimit / 9 * 10
+}
+
+// tuneCollector makes the process stay within memory bytes. 0 means no limit.
+func tuneCollector(memory int64) {
+	setGrowth(memory)
+	if memory > 0 && os.Getenv("GOMEMLIMIT") != "off" {
+		keepLimit(memory)
+	}
+}
+
+// keepLimit sets Go's soft limit, now and after each garbage collection.
+func keepLimit(memory int64) {
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+	}
+	metrics.Read(samples)
+	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	untouched := int64(len(ballast)) * ballastPiece
+	overhead := value(1) - value(2) - value(3) - value(4)
+	debug.SetMemoryLimit(min(userLimit, softLimit(memory, value(0)-untouched, overhead)+untouched))
+	runtime.AddCleanup(new(*byte), keepLimit, memory)
+}
+
+// softLimit returns Go's limit for a process with live bytes on its heap, whose runtime needs overhead bytes more.
+func softLimit(memory, live, overhead int64) int64 {
+	return max(memory-max(memory/10, programBytes), overhead+live+live/100*leastGrowth)
+}
+
+// setGrowth sets how often garbage is collected, unless the user has done it.
+func setGrowth(memory int64) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
@@ -35,9 +85,9 @@ func tuneCollector() {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return // it would count the ballast
 	}
-	size := uint64(ballastBytes)
-	if m := memoryLimit(os.ReadFile); m > 0 {
-		size = min(size, m/ballastShare)
+	size := int64(ballastBytes)
+	if memory > 0 {
+		size = min(size, memory/ballastShare)
 	}
 	for range size / ballastPiece {
 		ballast = append(ballast, make([]byte, ballastPiece))
@@ -69,14 +119,20 @@ func memoryLimit(read func(string) ([]byte, error)) uint64 {
 }
 
 // limitFiles returns the files that may have a memory limit, in both versions of cgroups. A container sees its own
-// group as the root. A service of systemd has its limit in a group below it.
+// group as the root. A service of systemd has its limit in a group below it, or in a parent of that group.
 func limitFiles(read func(string) ([]byte, error)) (names []string) {
 	own, _ := read("/proc/self/cgroup") // without it, only the root counts
 	for line := range strings.Lines("0::/\n" + string(own)) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(f) == 3 && (f[1] == "" || f[1] == "memory") {
-			names = append(names, path.Join("/sys/fs/cgroup", f[2], "memory.max"),
-				path.Join("/sys/fs/cgroup/memory", f[2], "memory.limit_in_bytes"))
+		if len(f) != 3 || f[1] != "" && f[1] != "memory" {
+			continue
+		}
+		for group := path.Join("/", f[2]); ; group = path.Dir(group) {
+			names = append(names, path.Join("/sys/fs/cgroup", group, "memory.max"),
+				path.Join("/sys/fs/cgroup/memory", group, "memory.limit_in_bytes"))
+			if group == "/" {
+				break
+			}
 		}
 	}
 	return names

@@ -2,6 +2,7 @@ package node
 
 import (
 	"io/fs"
+	"math"
 	"os"
 	"os/exec"
 	"runtime"
@@ -41,7 +42,7 @@ func TestBallast(t *testing.T) {
 	ballast = nil
 	runtime.GC()
 	before := resident()
-	tuneCollector()
+	setGrowth(0)
 	runtime.GC()
 	size := 0
 	for _, piece := range ballast {
@@ -94,6 +95,12 @@ func TestMemoryLimit(t *testing.T) {
 				"/sys/fs/cgroup/system.slice/chronik.service/memory.max": "256000\n",
 			}, 256000,
 		},
+		{
+			"a slice", map[string]string{
+				"/proc/self/cgroup":                      "0::/system.slice/chronik.service\n",
+				"/sys/fs/cgroup/system.slice/memory.max": "128000\n",
+			}, 128000,
+		},
 		{"another system", nil, 0},
 	} {
 		got := memoryLimit(func(name string) ([]byte, error) {
@@ -105,5 +112,25 @@ func TestMemoryLimit(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
+	}
+}
+
+func TestUsableMemory(t *testing.T) {
+	for _, c := range []struct{ system, goLimit, want int64 }{
+		{0, math.MaxInt64, 0}, {2000, math.MaxInt64, 2000}, {2000, 900, 1000}, {0, 900, 1000}, {500, 900, 500},
+	} {
+		if got := usableMemory(c.system, c.goLimit); got != c.want {
+			t.Errorf("%+v: %d", c, got)
+		}
+	}
+}
+
+func TestSoftLimitLeavesRoomToGrow(t *testing.T) {
+	const mib = 1 << 20
+	if got := softLimit(512*mib, 200*mib, 30*mib); got != 432*mib {
+		t.Errorf("a state that fits has a limit of %d MiB", got/mib)
+	}
+	if got := softLimit(512*mib, 1000*mib, 30*mib); got != 1230*mib {
+		t.Errorf("a state that is too large has a limit of %d MiB", got/mib)
 	}
 }

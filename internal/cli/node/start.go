@@ -57,7 +57,8 @@ func Start(version string) *cobra.Command {
 // runNode runs the node until ctx ends. It returns an error if the node had to stop.
 func runNode(ctx context.Context, cfg *config.Config, log *slog.Logger, version string, out io.Writer) error {
 	free := cfg.HasFreePort()
-	tuneCollector()
+	cfg.FoundMemory(usableMemory(int64(memoryLimit(os.ReadFile)), userLimit))
+	tuneCollector(int64(cfg.Node.Memory))
 	for _, w := range cfg.Warnings() {
 		log.Warn(w.Msg, "hint", w.Hint)
 	}

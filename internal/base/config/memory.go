@@ -1,0 +1,93 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+)
+
+const (
+	// leastMemory is the smallest budget. A node that finds less memory plans with this much.
+	leastMemory = 256 << 20
+	// assumedMemory is the budget of a node that cannot find out how much memory it has.
+	assumedMemory = 8 << 30
+)
+
+// Budget divides the memory of a node into shares, in bytes. They count live data. Together with the two buffers of
+// deriveBuffers, they make at most three quarters of Total. The rest is for the program, its stacks, and garbage.
+type Budget struct {
+	Total int64
+	// Replicas is for the state that replicas have even when they are idle.
+	Replicas int64
+	// Requests and Responses are those of Kafka clients, and Sessions their fetch sessions.
+	Requests, Responses, Sessions int64
+	// Proposed is for the entries of this node's leaders, and Received for those of its followers. Both count until an
+	// entry is stored and applied.
+	Proposed, Received int64
+	// Sent is for entries on their way to followers.
+	Sent int64
+	// Replay is for entries that are read from the Raft log to be applied.
+	Replay int64
+	// LogCache is for the newest entries of the Raft log.
+	LogCache int64
+	// Mirrors is for the records that mirrors have fetched.
+	Mirrors int64
+}
+
+// Budget returns the shares of node.memory. A buffer stops growing at the size from which more brings no speed.
+func (c *Config) Budget() Budget {
+	total := int64(cmp.Or(c.Node.Memory, assumedMemory))
+	return Budget{
+		Total:     total,
+		Replicas:  total / 4,
+		Requests:  min(total/16, 256<<20),
+		Responses: min(total/32, 128<<20),
+		Sessions:  min(total/64, 64<<20),
+		Proposed:  min(total/16, 256<<20),
+		Received:  min(total/16, 256<<20),
+		Sent:      min(total/16, 256<<20),
+		Replay:    min(total/32, 128<<20),
+		LogCache:  min(total/64, 32<<20),
+		Mirrors:   min(total/32, 64<<20),
+	}
+}
+
+// FoundMemory gives node.memory the bytes that the process may use, unless it is set. 0 means that they are unknown.
+func (c *Config) FoundMemory(bytes int64) {
+	if c.Node.Memory != 0 || bytes == 0 {
+		return
+	}
+	const mib = 1 << 20
+	c.Node.Memory = Size(max(bytes/mib*mib, leastMemory))
+	c.origins["node.memory"] = "from the limits of the process"
+	c.deriveBuffers()
+}
+
+// deriveBuffers lowers the defaults of the buffers that have settings of their own.
+func (c *Config) deriveBuffers() {
+	share := Size(c.Budget().Total / 16)
+	lower := func(name string, size *Size) {
+		if c.origins[name] == "" && *size > share {
+			*size = share
+			c.origins[name] = "from node.memory"
+		}
+	}
+	lower("object_store.cache_bytes", &c.ObjectStore.CacheBytes)
+	lower("log.cleaner.dedupe.buffer.size", &c.Log.Cleaner.DedupeBuffer)
+}
+
+// followsMemory ends the documentation of the settings of deriveBuffers.
+const followsMemory = " Unless it is set, it is at most a sixteenth of `node.memory`."
+
+func memorySetting() setting {
+	doc := fmt.Sprintf("The [budget of memory](../production.md#memory) of this node. `auto` takes the limit of its "+
+		"container or service, ten ninths of `GOMEMLIMIT`, or the memory of the machine, whichever is least. If none "+
+		"is known, it means %s.", Size(assumedMemory))
+	s := sizeSetting("node.memory", "auto", leastMemory, 1<<50, doc, func(c *Config) *Size { return &c.Node.Memory })
+	s.text = func(c *Config) string {
+		if c.Node.Memory == 0 {
+			return "auto"
+		}
+		return c.Node.Memory.String()
+	}
+	return s.orAuto(func(c *Config) { c.Node.Memory = 0 })
+}

@@ -9,6 +9,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -322,6 +323,13 @@ type Options struct {
 	NeverQuiesce bool
 	// Workers is the number of raft workers and of apply workers beside the priority ones. Default: GOMAXPROCS.
 	Workers int
+	// RecoverySlots bounds the elections, hand-overs and wake-ups under way (rule B1) [512].
+	RecoverySlots int
+	// TickBudget bounds the replicas that are ticked in one HeartbeatInterval (rule B3) [1,024 for each worker]. It
+	// does not apply with NeverQuiesce: then only the ticks of a leader keep its followers from electing.
+	TickBudget int
+	// Lateness gets the host's ticks. Other parts of the node may share it [a new one].
+	Lateness *lateness.Meter
 	// MaxInflightBytes bounds the entries sent to a follower and not acknowledged [64 MiB].
 	MaxInflightBytes int64
 	// MaxUnstoredBytes is the approximate bound of the entries of all groups that came from leaders and are not on

@@ -1,36 +1,49 @@
 package raftgroup
 
 import (
+	"math/rand/v2"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 )
 
-// campaign is the state of early elections, which save a group its election timeout: at start as soon as a majority is
-// connected (correctness rule 29), and when the leader's node goes away. They are safe because each begins with a
-// PreVote: a group whose majority hears a leader refuses it.
+// campaign holds the elections of a replica that has no leader. Raft gets no ticks meanwhile. An election is planned
+// with a timer, is then due, and begins when the replica has a slot (rule B1).
+//
+// The first attempts come early, and save the group its election timeout: at start as soon as a majority is connected
+// (correctness rule 29), and when the leader's node goes away. They are safe because each begins with a PreVote: a
+// group whose majority hears a leader refuses it.
 type campaign struct {
 	*raftDriver
 
-	// armed: a timer will set flagCampaign.
-	armed bool
+	// at is when a timer will set flagCampaign; zero: none will. due: that time has come.
+	at  time.Time
+	due bool
 	// attempts since a leader was last known or the peers changed.
 	attempts int
+	// resting: the early attempts have failed, and the replica waits for the next one without a slot.
+	resting bool
 	// led: a leader was known since the process started.
 	led bool
-	// term is the latest term whose candidates had time to win. In a later one an election is under way.
-	term ident.Term
+	// term is the latest term whose candidates had time to win. In a later one an election is under way. failed
+	// counts such terms since a leader was last known.
+	term   ident.Term
+	failed int
 }
 
 const (
 	campaignFirst = 50 * time.Millisecond  // the shortest delay
 	campaignRank  = 100 * time.Millisecond // from one voter to the next
 	campaignRetry = 100 * time.Millisecond // added after an attempt that did not win
-	// campaignAttempts bounds the early elections. After that raft's own timeout decides.
+	// campaignAttempts bounds the early elections. The later ones are one to two election timeouts apart.
 	campaignAttempts = 8
+	// campaignDoublings is how often the time for an election doubles (rule B6).
+	campaignDoublings = 3
 	// A voter that voted for itself last asks ownVoteAttempts times before the first attempt of any other: a peer is
 	// connected a little before its replicas are released, and messages that reach it in between are dropped.
 	// Inequality: (ownVoteAttempts-1) * ownVoteRetry < campaignFirst.
@@ -39,25 +52,30 @@ const (
 )
 
 // peersChanged reacts to nodes that came and went.
-func (r *campaign) peersChanged(o *outbox, downs []ident.NodeID) {
-	for _, node := range downs {
-		if r.h.reachable(node) {
-			continue // back already
+func (r *campaign) peersChanged(o *outbox, events []nodeEvent) {
+	lost := false
+	for _, ev := range events {
+		if ev.what == nodeLost {
+			lost = true
+			r.nodeDown(ev.node)
 		}
-		r.nodeDown(node)
 	}
 	r.handleReady(o)
 	r.attempts = 0
-	r.consider(o)
-	if len(downs) > 0 {
+	if r.resting || lost && r.role != raft.StateCandidate {
+		r.cancel() // the candidate for which it waits may be gone
+	}
+	r.term = r.hs.Term
+	if lost {
 		r.trim() // a disconnected follower keeps no log (rule 28)
 	}
-	r.unpublished.status = true
+	r.unpublished.status = r.unpublished.status || r.role == raft.StateLeader || r.lead == raft.None
 }
 
+// nodeDown handles a lost connection. Members that are back already stay as they are.
 func (r *campaign) nodeDown(node ident.NodeID) {
 	if r.role != raft.StateLeader {
-		if r.lead != raft.None && r.nodeOf(r.lead) == node {
+		if r.lead != raft.None && r.nodeOf(r.lead) == node && !r.isPresent(r.lead) {
 			// Without this the followers would refuse each other's PreVote until
 			// their lease on the dead leader runs out.
 			_ = r.rn.ForgetLeader() // never fails on a follower
@@ -65,7 +83,7 @@ func (r *campaign) nodeDown(node ident.NodeID) {
 		return
 	}
 	for _, f := range r.followers() {
-		if f.Node != node {
+		if f.Node != node || r.isPresent(uint64(f.Replica)) {
 			continue
 		}
 		r.rn.ReportUnreachable(uint64(f.Replica))
@@ -82,66 +100,123 @@ func (r *campaign) forgetUnreachableLeader(o *outbox) {
 		return
 	}
 	r.newLeader, r.term = false, r.hs.Term // its election is over
+	r.cancel()
 	node := r.nodeOf(r.lead)
-	if node == 0 || r.h.reachable(node) {
-		r.attempts = 0
-		return
+	if node != 0 && !r.h.reachable(node) || r.hs.Term <= r.endedTerm {
+		r.forgetLeader(o)
 	}
+}
+
+func (r *campaign) forgetLeader(o *outbox) {
 	_ = r.rn.ForgetLeader() // never fails on a follower
 	r.handleReady(o)
-	r.consider(o)
 }
 
-// watchSuccession plans an election after this replica has lost its leadership. The candidate of the new term may lack
-// entries, or get too few votes. An election may take half of the election timeout.
-func (r *campaign) watchSuccession() {
-	if !r.deposed {
+// leaderResigned takes the report that the leadership of a term has ended.
+func (r *campaign) leaderResigned(o *outbox, term ident.Term) {
+	r.handleReady(o) // the next leader may have come in this pass
+	r.endedTerm = max(r.endedTerm, term)
+	if r.role == raft.StateFollower && r.lead != raft.None && r.hs.Term <= term {
+		r.forgetLeader(o)
+		r.deposed = true
+	}
+}
+
+// beforePreVote ends the lease of a leader that is gone, or that stands for election itself.
+func (r *campaign) beforePreVote(o *outbox, m *pb.Message) {
+	r.handleReady(o)
+	if r.role != raft.StateFollower || r.lead == raft.None {
 		return
 	}
+	stands := m.GetFrom() == r.lead && m.GetTerm() > uint64(r.hs.Term)
+	if stands || r.leaderIsSilent() || !r.isPresent(r.lead) {
+		r.forgetLeader(o)
+	}
+}
+
+func (r *campaign) isPlanned() bool { return r.due || !r.at.IsZero() }
+
+func (r *campaign) cancel() {
+	r.at = time.Time{}
+	r.due = false
+	r.resting = false
+}
+
+// plan ends each pass. Invariant: a replica that may stand for election has one planned.
+func (r *campaign) plan() {
+	deposed := r.deposed
 	r.deposed = false
-	if r.armed || !r.mayBegin() {
+	if r.lead != raft.None && !r.leaderIsSilent() {
+		*r = campaign{raftDriver: r.raftDriver, led: true, term: r.hs.Term}
 		return
 	}
-	r.attempts, r.term = 0, r.hs.Term
-	r.after(r.h.opt.ElectionTimeout/2 + r.turn())
+	switch {
+	case !r.mayBegin():
+		r.cancel()
+	case r.hs.Term > r.term:
+		// An election is under way. Each vote takes a way through the network and a sync, and a new term would void
+		// them. But the candidate may lack entries, or get too few votes.
+		wait := r.h.opt.ElectionTimeout
+		if deposed || r.attempts > 0 {
+			wait /= 2
+		}
+		r.term = r.hs.Term
+		r.after(wait<<min(r.failed, campaignDoublings) + r.turn() + r.h.opt.Lateness.Grace())
+		r.failed++
+	case r.isPlanned():
+	case deposed:
+		r.after(r.h.opt.ElectionTimeout/2 + r.turn())
+	case r.lead != raft.None: // see Options.silence
+		r.after(r.h.opt.HeartbeatInterval + r.delay())
+	default:
+		r.after(r.delay())
+	}
 }
 
-// consider plans an early election if this voter knows no leader and a majority is connected.
-func (r *campaign) consider(o *outbox) {
-	if r.armed || r.attempts >= campaignAttempts || !r.mayBegin() {
-		return
-	}
-	r.term = r.hs.Term
-	d := r.delay()
-	if d == 0 {
-		r.begin(o)
-		return
-	}
-	r.after(d)
-}
-
+// after replaces the plan.
 func (r *campaign) after(d time.Duration) {
-	r.armed = true
-	r.h.timers.after(d, func() { r.toRaft.raise(flagCampaign) })
+	r.cancel()
+	if d == 0 {
+		r.due = true
+		return
+	}
+	r.at = time.Now().Add(d)
+	r.h.timers.after(d, func() { r.notify(func(in *inbox) { in.flags |= flagCampaign }) })
 }
 
-// mayBegin reports whether this replica is released, a voter, and without a leader, and a majority is connected.
+// onTimer makes the planned election due. The timer of a plan that was replaced does nothing.
+func (r *campaign) onTimer() {
+	if r.at.IsZero() || time.Now().Before(r.at) {
+		return
+	}
+	if r.attempts < campaignAttempts || r.resting {
+		r.after(0)
+		return
+	}
+	r.after(r.h.opt.ElectionTimeout/2 + rand.N(r.h.opt.ElectionTimeout))
+	r.resting = true
+}
+
+// mayBegin reports whether this replica is a released voter with a state machine, and a majority is connected.
 func (r *campaign) mayBegin() bool {
-	if r.state != StateRunning || r.lead != raft.None || !r.released.Load() {
+	if r.state.Ended() || !r.released.Load() {
 		return false
 	}
-	return r.votes() && r.quorumReachable(r.mem.conf.GetVoters()) && r.quorumReachable(r.mem.conf.GetVotersOutgoing())
+	leaves := slices.Contains(r.mem.conf.GetVotersOutgoing(), uint64(r.spec.Replica))
+	return (r.votes() || leaves) && r.isMajority(r.isPresent)
 }
 
-// quorumReachable reports whether most of the ids live on connected nodes.
-func (r *campaign) quorumReachable(ids []uint64) bool {
-	n := 0
-	for _, id := range ids {
-		if node := r.nodeOf(id); node != 0 && r.h.reachable(node) {
-			n++
-		}
+// isLastChoice reports whether this replica should lead only if no other can.
+func (r *campaign) isLastChoice() bool {
+	return r.h.isFull(r.h.opt.Node) || r.damage.err != nil || r.state != StateRunning || !r.votes()
+}
+
+// isFirstChoice reports whether no other voter is expected to stand before this one.
+func (r *campaign) isFirstChoice() bool {
+	if vote := r.durable.Vote; !r.led && vote != 0 && r.mayAnswer(uint64(vote)) {
+		return vote == r.spec.Replica
 	}
-	return len(ids) == 0 || n > len(ids)/2
+	return r.rank() == 0
 }
 
 // delay orders the voters: a sole voter and one that voted for itself
@@ -149,10 +224,10 @@ func (r *campaign) quorumReachable(ids []uint64) bool {
 // that two rarely stand for election at once. A voter that is damaged, or whose node refuses records, comes last.
 func (r *campaign) delay() time.Duration {
 	voters := r.mem.conf.GetVoters()
-	if len(voters) == 1 && len(r.mem.conf.GetVotersOutgoing()) == 0 {
+	if len(voters) == 1 && len(r.mem.conf.GetVotersOutgoing()) == 0 && r.attempts == 0 {
 		return 0
 	}
-	last := r.h.isFull(r.h.opt.Node) || r.damage.err != nil
+	last := r.isLastChoice()
 	if !last && r.attempts < ownVoteAttempts && !r.led && r.durable.Vote == r.spec.Replica {
 		if r.attempts == 0 {
 			return 0
@@ -169,41 +244,32 @@ func (r *campaign) delay() time.Duration {
 	return d
 }
 
-// turn is this voter's place among those connected, as a delay.
-func (r *campaign) turn() time.Duration {
+// rank is this voter's place among those that may answer.
+func (r *campaign) rank() int {
 	rank := 0
 	for _, m := range r.handover.succession() {
 		if m.Replica == r.spec.Replica {
 			break
 		}
-		if r.h.reachable(m.Node) {
+		if r.mayAnswer(uint64(m.Replica)) {
 			rank++
 		}
 	}
-	return time.Duration(min(rank,
-		2))*campaignRank + time.Duration(uint64(r.spec.Replica)*0x9E3779B97F4A7C15>>58)*time.Millisecond/2
+	return rank
 }
 
-// begin stands for election, and plans another attempt in case the others
-// were not there yet. If an election is under way already, also this voter's own, it waits for the
-// votes: each takes a way through the network and a sync, and a new term would void them.
-func (r *campaign) begin(o *outbox) {
-	r.armed = false
-	r.handleReady(o) // the votes of this pass may have begun an election or ended one
-	if !r.mayBegin() {
-		return
-	}
-	if r.hs.Term > r.term {
-		r.term = r.hs.Term
-		r.after(r.h.opt.ElectionTimeout/2 + r.turn())
-		return
-	}
+// turn is the rank as a delay.
+func (r *campaign) turn() time.Duration {
+	spread := time.Duration(uint64(r.spec.Replica)*0x9E3779B97F4A7C15>>58) * time.Millisecond / 2
+	return time.Duration(min(r.rank(), 2))*campaignRank + spread
+}
+
+// stand stands for election, and plans another attempt in case the others were not there yet.
+func (r *campaign) stand(o *outbox) {
 	r.attempts++
 	_ = r.rn.Campaign() // refused while a membership change is not applied: the retry comes
 	r.handleReady(o)
-	if r.lead == raft.None && r.attempts < campaignAttempts {
-		r.after(r.delay())
-	}
+	r.after(r.delay() + r.h.opt.Lateness.Recent())
 }
 
 // confChanged gives an accepted membership change to raft, before the response of its entry (correctness rule 22). An
@@ -218,8 +284,6 @@ func (r *raftSide) confChanged(o *outbox, c *confApplied) {
 	r.lastConf = c.index
 	r.setMembers(c.after)
 	if _, ok := c.after.find(ident.ReplicaID(r.lead)); !ok && r.lead != raft.None && r.role == raft.StateFollower {
-		_ = r.rn.ForgetLeader() // it stepped down because it was removed: do not wait until its lease ends
-		r.handleReady(o)
-		r.campaign.consider(o)
+		r.campaign.forgetLeader(o) // it stepped down because it was removed: do not wait until its lease ends
 	}
 }

@@ -80,19 +80,18 @@ func (c *Captured) Release() {
 
 // LeadsIdleGroup reports whether this replica leads an idle group in the term, and its node is in contact with those of
 // a majority of the voters. Then no other leader has been elected: idle followers stand for election only after their
-// contact with this node has ended, and the end of a contact wakes this replica, too. Unlike ReadIndex, it wakes no
+// contact with this node has ended, and a leader without a majority is not idle. Unlike ReadIndex, it wakes no
 // replica. It relies on time, so no read of a client may depend on it (correctness rule 26).
 func (r *Replica) LeadsIdleGroup(term ident.Term) bool {
 	st := r.Status()
 	if !st.Idle || !r.IsLeader() || st.Term != term || st.Changing {
 		return false
 	}
-	current := r.h.contacts.isCurrent(r.h.opt.silence())
 	balance := 0
 	for _, m := range st.Members {
 		switch {
 		case m.Learner:
-		case m.Replica == r.spec.Replica, current && r.h.contacts.epochOf(m.Node) != 0:
+		case m.Replica == r.spec.Replica, r.h.contacts.isCertain(m, r.h.opt.silence()):
 			balance++
 		default:
 			balance--

@@ -12,10 +12,10 @@ func (r *raftSide) stepClock(o *outbox, in *inbox) {
 		return
 	}
 	if in.flags&(flagStart|flagPeers) != 0 && r.released.Load() {
-		r.campaign.peersChanged(o, in.downs)
+		r.campaign.peersChanged(o, in.events)
 	}
 	if in.flags&flagCampaign != 0 {
-		r.campaign.begin(o)
+		r.campaign.onTimer()
 	}
 	if in.ticks == 0 || r.idle.on {
 		return
@@ -25,7 +25,12 @@ func (r *raftSide) stepClock(o *outbox, in *inbox) {
 		r.urgentCommit = 0 // the followers have been informed
 	}
 	r.answers.skipHeartbeats = !quiesce && !r.needHeartbeats(in.ticks)
-	r.tickRaft(in.ticks)
+	ticks := r.ticksForRaft(in.ticks)
+	if quiesce {
+		ticks = max(ticks, 1) // for the last heartbeat
+	}
+	r.slot.ticks += ticks
+	r.tickRaft(ticks)
 	if quiesce && r.idling.quiesce(o) {
 		return
 	}
@@ -34,9 +39,8 @@ func (r *raftSide) stepClock(o *outbox, in *inbox) {
 	r.unpublished.status = r.unpublished.status || r.unpublished.followers
 	r.waiters.expire(in.now)
 	r.reads.expire(in.now)
-	r.slowTicks += in.ticks
-	if time.Duration(r.slowTicks)*r.h.opt.HeartbeatInterval >= slowInterval {
-		r.slowTicks = 0
+	if r.sinceSlowTick >= slowInterval-r.h.opt.HeartbeatInterval/2 {
+		r.sinceSlowTick = 0
 		r.handleReady(o)
 		r.slowTick(o)
 	}

@@ -16,13 +16,15 @@ import (
 // within silence, and its node heartbeats show that it hears this node. Releases before 0.4 ignore node heartbeats and
 // send none, so groups become idle only after the last node is upgraded.
 //
-// Two events always wake every group with a member on the peer: contact that
-// ends, and an epoch that changes. Both are recorded here before the wakes are posted. So a replica that reads
-// here that there is contact and becomes idle gets the wake afterwards.
+// When leaderships have ended on a node, its next heartbeat lists them, has a higher epoch, and names the epoch before.
+// A peer that knows that one has missed nothing. Releases before 0.7 send no lists, and ignore them.
+//
+// Two events go to every replica: contact that ends, and an epoch that changes without a list. Both are recorded here
+// before they are posted. So a replica that reads here that there is contact and becomes idle gets the event
+// afterwards.
 type contacts struct {
 	mu sync.RWMutex
-	// epoch is this node's. It differs after every start, and is raised when a leader whose followers are idle loses
-	// its leadership: they learn that from the next node heartbeat, even if all other messages were lost.
+	// epoch is this node's. It differs after every start.
 	epoch uint64
 	peers map[ident.NodeID]*contact
 	// checked is when check last ran.
@@ -31,12 +33,27 @@ type contacts struct {
 
 // contact is one connected peer.
 type contact struct {
-	heard time.Time // the last node heartbeat
-	epoch uint64    // the peer's, 0: no node heartbeat yet
-	hears bool      // the peer hears this node
-	full  time.Time // when the peer last said that it refuses records
-	// inContact: there was contact at the last check, everInContact: at any. Only check sets them.
-	inContact, everInContact bool
+	dirID ident.DirectoryID
+	// heard is the time of the last node heartbeat, echoed that of the last one which showed that the peer hears this
+	// node. hears: these are the same heartbeat.
+	heard, echoed time.Time
+	hears         bool
+	// epoch is the peer's, 0: no node heartbeat yet. No list of resignations was missed from the epoch since on.
+	epoch, since uint64
+	// lists: the peer sends such lists. resigned is the next list for the peer.
+	lists    bool
+	resigned []resignation
+	full     time.Time // when the peer last said that it refuses records
+	// inContact: there was contact at the last check, everInContact: at any. certain: that needed no grace. Only check
+	// sets them.
+	inContact, everInContact, certain bool
+}
+
+// resignation tells a follower that the leadership of a term has ended.
+type resignation struct {
+	group    ident.RaftGroupID
+	from, to ident.ReplicaID
+	term     ident.Term
 }
 
 func newContacts() *contacts {
@@ -44,9 +61,9 @@ func newContacts() *contacts {
 }
 
 // connect begins a contact. An earlier one is forgotten.
-func (c *contacts) connect(node ident.NodeID) {
+func (c *contacts) connect(node ident.NodeID, dirID ident.DirectoryID) {
 	c.mu.Lock()
-	c.peers[node] = &contact{}
+	c.peers[node] = &contact{dirID: dirID}
 	c.mu.Unlock()
 }
 
@@ -74,16 +91,41 @@ func (c *contacts) epochOf(node ident.NodeID) uint64 {
 	return 0
 }
 
-// isCurrent reports whether check has run within silence. Otherwise this process stood still, and the contacts may have
-// ended meanwhile.
-func (c *contacts) isCurrent(silence time.Duration) bool {
+// hasDirectory reports whether a peer is connected with this data directory. The zero id stands for any.
+func (c *contacts) hasDirectory(node ident.NodeID, dirID ident.DirectoryID) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return time.Since(c.checked) < silence
+	p := c.peers[node]
+	return p != nil && (dirID.IsZero() || p.dirID == dirID)
+}
+
+// knowsAllSince reports whether a peer is in contact, and none of its resignations after an epoch was missed.
+func (c *contacts) knowsAllSince(node ident.NodeID, epoch uint64) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	p := c.peers[node]
+	return p != nil && p.inContact && p.since <= epoch && epoch <= p.epoch
+}
+
+// listsResignations reports whether a peer is in contact, and lists the leaderships that end there.
+func (c *contacts) listsResignations(node ident.NodeID) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	p := c.peers[node]
+	return p != nil && p.inContact && p.lists
+}
+
+// isCertain reports whether a member is in contact without grace. If check has not run within silence, this process
+// stood still, and the contact may have ended meanwhile.
+func (c *contacts) isCertain(m Member, silence time.Duration) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	p := c.peers[m.Node]
+	return p != nil && p.dirID == m.DirectoryID && p.certain && time.Since(c.checked) < silence
 }
 
 // isSilent reports whether a connected peer was in contact and is not any more. It returns false for a peer that never
-// was, or not since this process stood still: such a peer may be one that sends no node heartbeats.
+// was: such a peer may be one that sends no node heartbeats.
 func (c *contacts) isSilent(node ident.NodeID) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -114,13 +156,28 @@ func (c *contacts) ownEpoch() uint64 {
 	return c.epoch
 }
 
-func (c *contacts) raiseEpoch() {
+// resign adds to the next list for a peer. One that is not connected has forgotten the leaders on this node.
+func (c *contacts) resign(node ident.NodeID, r resignation) {
 	c.mu.Lock()
-	c.epoch++
-	c.mu.Unlock()
+	defer c.mu.Unlock()
+	if p := c.peers[node]; p != nil {
+		p.resigned = append(p.resigned, r)
+	}
 }
 
-// onHeartbeat records a node heartbeat. It reports whether the peer's epoch changed.
+// onList records that a peer has listed all its resignations between two epochs.
+func (c *contacts) onList(node ident.NodeID, before, epoch uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.peers[node]; p != nil {
+		p.lists = true
+		if p.epoch == before {
+			p.epoch = epoch
+		}
+	}
+}
+
+// onHeartbeat records a node heartbeat. It reports whether the peer's epoch changed without a list.
 func (c *contacts) onHeartbeat(node ident.NodeID, epoch, echo uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,34 +186,55 @@ func (c *contacts) onHeartbeat(node ident.NodeID, epoch, echo uint64) bool {
 		return false // a node heartbeat from before the connection, or after it
 	}
 	changed := p.epoch != 0 && p.epoch != epoch
+	if p.epoch != epoch {
+		p.since = epoch
+	}
 	p.heard, p.epoch, p.hears = time.Now(), epoch, echo != 0
+	if p.hears {
+		p.echoed = p.heard
+	}
 	return changed
 }
 
 // nodeHeartbeat is the heartbeat that this node sends to a peer.
 type nodeHeartbeat struct {
-	node        ident.NodeID
-	epoch, echo uint64
+	node                ident.NodeID
+	before, epoch, echo uint64
+	resigned            []resignation
 }
 
-// check updates every peer. It returns the node heartbeats to send and the peers with which contact has ended. If the
-// time between two checks is as long as silence, this process stood still: then nothing is known of any peer.
-func (c *contacts) check(now time.Time, silence time.Duration) (heartbeats []nodeHeartbeat, lost []ident.NodeID) {
+// check updates every peer. It returns the node heartbeats to send and the peers with which contact has ended.
+//
+// A late node gives its peers the time grace on top of silence (rule B6). If the time between two checks is as long as
+// silence, this process stood still, and that time does not count at all.
+func (c *contacts) check(
+	now time.Time, silence, grace time.Duration,
+) (heartbeats []nodeHeartbeat, lost []ident.NodeID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	stood := !c.checked.IsZero() && now.Sub(c.checked) >= silence
 	c.checked = now
-	for node, p := range c.peers {
-		if stood {
-			p.heard, p.hears, p.everInContact = time.Time{}, false, false
+	before := c.epoch
+	for _, p := range c.peers {
+		if len(p.resigned) > 0 {
+			c.epoch = before + 1
 		}
-		lately := p.epoch != 0 && now.Sub(p.heard) < silence
-		b := nodeHeartbeat{node: node, epoch: c.epoch}
+	}
+	for node, p := range c.peers {
+		if stood && p.inContact {
+			p.heard, p.echoed, p.hears = now, now, false
+		}
+		lately := p.epoch != 0 && now.Sub(p.heard) < silence+grace
+		b := nodeHeartbeat{node: node, before: before, epoch: c.epoch, resigned: p.resigned}
+		p.resigned = nil
 		if lately {
 			b.echo = p.epoch
 		}
 		heartbeats = append(heartbeats, b)
-		good := lately && p.hears
+		p.certain = !stood && p.hears && now.Sub(p.heard) < silence
+		// A peer may not hear this node only because this node is late.
+		hears := p.hears || now.Sub(p.echoed) < grace
+		good := lately && hears && (p.inContact || p.hears)
 		if p.inContact && !good {
 			lost = append(lost, node)
 		}

@@ -14,13 +14,13 @@ func TestNobodyIsSilentAfterAStandstill(t *testing.T) {
 	const silence = time.Second
 	for _, step := range []time.Duration{silence / 2, 3 * silence} {
 		c := newContacts()
-		c.connect(2)
+		c.connect(2, dirIDOf(2, 0))
 		c.onHeartbeat(2, 7, c.ownEpoch())
-		now := time.Now()
-		c.check(now, silence)
+		now, grace := time.Now(), max(step-silence, 0)
+		c.check(now, silence, grace)
 		for range 3 {
 			now = now.Add(step)
-			c.check(now, silence)
+			c.check(now, silence, grace)
 		}
 		if stood := step >= silence; c.isSilent(2) == stood {
 			t.Errorf("looks every %v: silent %v", step, c.isSilent(2))
@@ -54,8 +54,8 @@ func TestContacts(t *testing.T) {
 	t0 := time.Now()
 	at := func(d time.Duration) time.Time { return t0.Add(d) }
 	c := newContacts()
-	c.connect(2)
-	look := func(d time.Duration) []ident.NodeID { _, lost := c.check(at(d), silence); return lost }
+	c.connect(2, dirIDOf(2, 0))
+	look := func(d time.Duration) []ident.NodeID { _, lost := c.check(at(d), silence, 0); return lost }
 	if c.onHeartbeat(3, 1, 1) || c.epochOf(3) != 0 {
 		t.Error("an unknown peer counts")
 	}
@@ -67,7 +67,7 @@ func TestContacts(t *testing.T) {
 		t.Error("the first epoch is taken for a change")
 	}
 	c.peers[2].heard = at(0)
-	heartbeats, _ := c.check(at(100*time.Millisecond), silence)
+	heartbeats, _ := c.check(at(100*time.Millisecond), silence, 0)
 	if c.epochOf(2) != 0 || len(heartbeats) != 1 || heartbeats[0].echo != 7 {
 		t.Errorf("in contact with one that does not hear us, or %+v", heartbeats)
 	}
@@ -88,7 +88,7 @@ func TestContacts(t *testing.T) {
 	if lost := look(700 * time.Millisecond); len(lost) != 1 || c.epochOf(2) != 0 {
 		t.Errorf("silent for 500 ms: lost %v, contact %d", lost, c.epochOf(2))
 	}
-	if heartbeats, _ := c.check(at(800*time.Millisecond), silence); heartbeats[0].echo != 0 {
+	if heartbeats, _ := c.check(at(800*time.Millisecond), silence, 0); heartbeats[0].echo != 0 {
 		t.Error("a beat names the epoch of a silent peer")
 	}
 	c.onHeartbeat(2, 8, c.ownEpoch())

@@ -22,7 +22,8 @@
 //	followers, readers
 //	lazy                             a table of the work that may wait for other work
 //	outbox, inbox, reads, ticking,   the queues to the two workers and to the peers
-//	applyqueue
+//	applyqueue, slots
+//	patience                         whether a missing answer is late or will not come
 //	places                           entries whose blocks lie in the state machine's files
 //	status, leadership, trim,        the work of a replica on its own state
 //	checkpoint, noticed, damage,
@@ -35,7 +36,7 @@
 //	confirm                          what follower and leader do while clients read from the follower
 //	install                          snapshots from a leader
 //	campaign, quiesce, life,         steps that need raft's answer at once: elections, idling, and the end
-//	pressure, capture                of a replica
+//	pressure, capture, recovery      of a replica
 //	clock, propose, apply, worker    the passes of the two workers, which call all of the above
 //	host, open, peers, room, start,  the host
 //	stop
@@ -68,6 +69,9 @@
 //
 // The replicas of an idle group are not ticked and send nothing. idle.go describes when a group becomes idle and which
 // events wake it, contact.go how nodes watch each other in the meantime.
+//
+// Elections, hand-overs and wake-ups wait for one of the slots of the node (recovery.go). Decision 47 has the rules B1
+// to B6, by which an overloaded cluster recovers.
 //
 // # Snapshots
 //

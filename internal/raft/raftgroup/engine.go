@@ -29,6 +29,10 @@ type engine struct {
 	// contacts holds the connected peers, ticking the replicas that are not idle.
 	contacts *contacts
 	ticking  ticking
+	slots    slots
+	// replicas is the number of replicas on this node.
+	replicas atomic.Int64
+	started  time.Time
 	dirs     directories
 	ctx      context.Context // ends when Host.Stop has begun to close replicas
 	cancel   context.CancelFunc
@@ -38,12 +42,13 @@ type engine struct {
 const slowInterval = time.Second
 
 // silence is how long a peer may be silent and still count as in contact. Two lost node heartbeats do not end contact.
-// It is one tick shorter than an election timeout: the followers then get the ticks that they missed while idle, so
-// that they stand for election as early as without idling, and a node that is merely late does not wake thousands of
-// groups before an election would begin.
+// It is one tick shorter than an election timeout, and the followers wait that tick before they stand for election.
 func (o *Options) silence() time.Duration {
 	return max(o.ElectionTimeout-o.HeartbeatInterval, 3*o.HeartbeatInterval)
 }
+
+// ticksIn returns the number of whole ticks in a time.
+func (o *Options) ticksIn(d time.Duration) int { return int(d / o.HeartbeatInterval) }
 
 // reachable reports whether a node is this one or connected.
 func (h *engine) reachable(node ident.NodeID) bool {

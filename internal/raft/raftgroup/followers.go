@@ -39,6 +39,8 @@ type followerContact struct {
 	acked bool
 	// silent counts the ticks since it acknowledged entries, up to ackValidTicks.
 	silent int
+	// heard: it has answered anything since listenAgain.
+	heard bool
 }
 
 // ackValidTicks is the number of ticks for which an acknowledgement of entries replaces the answer to a heartbeat.
@@ -53,12 +55,23 @@ func (c *followerContacts) noteAnswer(m *pb.Message) {
 		c.all = append(c.all, followerContact{id: m.GetFrom(), silent: ackValidTicks})
 	}
 	f := &c.all[at]
+	f.heard = true
 	switch {
 	case m.GetType() == pb.MsgAppResp && !m.GetReject():
 		f.acked, f.silent = true, 0
 	case m.GetType() == pb.MsgHeartbeatResp:
 		c.probe = c.probe || !f.acked
 		f.acked = false
+	}
+}
+
+func (c *followerContacts) wasHeard(id uint64) bool {
+	return slices.ContainsFunc(c.all, func(f followerContact) bool { return f.id == id && f.heard })
+}
+
+func (c *followerContacts) listenAgain() {
+	for i := range c.all {
+		c.all[i].heard = false
 	}
 }
 

@@ -34,8 +34,10 @@ import (
 // (contact.go): its epoch in the place of the term, and in the place of the index the receiver's epoch that it last
 // heard. One with state 6 reports that a follower is halted. One with state 7, between group 0's replicas 0, follows
 // the node heartbeats of a node that refuses records, because its disk is full. One with state 8 reports that a
-// follower waits for a file, or may have to, and one with state 9 that it does not any more. Programs that do not know
-// these states drop them.
+// follower waits for a file, or may have to, and one with state 9 that it does not any more. One with state 11 reports
+// that the sender's leadership of the term has ended. These come in the frame of a node heartbeat, followed by one with
+// state 12 between group 0's replicas 0. It has the node's epoch in the place of the term, and the epoch before these
+// resignations in the place of the index. Programs that do not know these states drop them.
 const (
 	// FrameMagic is the first byte of every raft frame, so that they can share a stream with other frames.
 	FrameMagic   byte = 0xC7
@@ -82,6 +84,8 @@ const (
 	fileMissing     // not of a transfer: the sender's Apply waits for a file, or may have to at an entry in its log
 	fileHere        // not of a transfer: this wait is over
 	damagedHere     // not of a transfer: the sender has damaged files, and repairs them
+	leaderResigned  // not of a transfer: the sender has lost its leadership
+	listPart        // not of a transfer: the end of a list of resignations
 )
 
 // item is a decoded piece of a frame.
@@ -230,6 +234,13 @@ func (f *frameBuilder) quiesce(
 
 func (f *frameBuilder) heartbeat(epoch, echo uint64) {
 	f.status(0, 0, 0, ident.Term(epoch), ident.Index(echo), heartbeatPart)
+}
+
+func (f *frameBuilder) resignations(b nodeHeartbeat) {
+	for _, r := range b.resigned {
+		f.status(r.group, r.from, r.to, r.term, 0, leaderResigned)
+	}
+	f.status(0, 0, 0, ident.Term(b.epoch), ident.Index(b.before), listPart)
 }
 
 func (f *frameBuilder) full() { f.status(0, 0, 0, 0, 0, nodeFull) }

@@ -27,6 +27,8 @@ type Host struct {
 	stopping bool
 	// leftAt is when leaveWhileFull last looked for leaderships. Only the ticker uses it.
 	leftAt time.Time
+	// posted has the events that postEvent has not delivered yet.
+	posted sync.Map
 
 	loops sync.WaitGroup // the ticker, the raftlog's watcher
 }
@@ -81,6 +83,7 @@ func (h *Host) insert(r *Replica) error {
 	}
 	h.byReplica[r.ID()] = r
 	h.changes.Add(1)
+	h.replicas.Store(int64(len(h.byReplica)))
 	old := h.byGroup[r.Group()]
 	if old != nil { // any third replica of the group shares with old already
 		old.sharesFiles.Store(true)
@@ -109,6 +112,7 @@ func (h *Host) forget(gone []*Replica) {
 		}
 	}
 	h.changes.Add(1)
+	h.replicas.Store(int64(len(h.byReplica)))
 	if len(left) == 0 {
 		return
 	}

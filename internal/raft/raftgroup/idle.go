@@ -14,13 +14,13 @@ import (
 //   - for idleAfter ticks there was no activity but heartbeats;
 //   - every entry is committed and applied;
 //   - every member on a connected node holds the whole log, is in contact and has answered since the last
-//     activity. Those members are a majority;
+//     activity. Those members are a majority. A member whose node has another data directory now is not among them;
 //   - no membership change, leadership transfer, read, snapshot or pin is under way;
 //   - no node to which the leader has sent clients is away (recallReaders).
 //
 // The leader sends them a last heartbeat, which carries the commit index, and behind it the request to quiesce. It
 // becomes idle without waiting for their answer. A follower becomes idle after it has applied everything, if the
-// request fits its term, leader and last index, and names the leader's epoch that the follower's node has heard.
+// request fits its term, leader and last index, and its node has missed no resignation since.
 //
 // This happens soon after the last entry: a thousand groups with one entry a second each are idle most of the time.
 //
@@ -28,14 +28,15 @@ import (
 // replace a leader that no member hears, and to make it step down. In an idle group these events do it:
 //
 //   - the leader's node dies or restarts: its connection ends;
-//   - no member hears the leader, or it hears none: contact ends on either side, and both wake;
-//   - the leader alone ends, by quarantine, a lost election or removal: its node raises its epoch;
+//   - no member hears the leader, or it hears no majority: contact ends on either side;
+//   - the leader alone ends, by quarantine, a lost election or removal: its node's heartbeat lists it (resign);
 //   - a member comes back: its node connects;
 //   - a request to quiesce was lost: a follower that is awake and hears nothing asks the leader to wake, and
 //     each idle replica wakes by itself from time to time, leaders before their followers.
 //
-// Any other message, proposal, read or event wakes the replica too, so an idle replica never steps raft. A cut off
-// leader that has woken steps down (CheckQuorum), and its followers elect another.
+// These events come for thousands of groups at once, so their wake-ups and elections wait for a slot (recovery.go).
+// Any other message, proposal, read or event wakes the replica at once. A cut off leader that has woken
+// steps down (CheckQuorum), and its followers elect another.
 //
 // Without idle groups, 3,000 partitions took 13 % of a core for heartbeats and ticks, now 3 to 4 %. The metadata group
 // is never idle. In clusters of hundreds of nodes, the node heartbeats (contacts) will be the larger part.
@@ -48,10 +49,8 @@ type idleState struct {
 	// request is the leader's request to quiesce. A follower obeys after it has applied everything. Any other
 	// item from the leader cancels it. Its kind is 0 if there is none.
 	request item
-	// revocable: in this leadership, followers were asked to quiesce. They rely on this leader.
-	revocable bool
-	// ticksUnheard counts a follower's ticks since it heard its leader.
-	ticksUnheard int
+	// wakeDue: the replica is idle, and wakes when it gets a slot.
+	wakeDue bool
 	// ticksWithoutLeader counts a halted follower's ticks since it heard its leader (tickRaft).
 	ticksWithoutLeader int
 	// armed: a timer will set flagRecheck. recheckAt is when the replica wakes by itself.
@@ -59,12 +58,20 @@ type idleState struct {
 	recheckAt time.Time
 }
 
-// wakeUp wakes the replicas that have a member on node.
-type wakeUp struct {
+// nodeEvent is a change of a peer. Every replica gets it.
+type nodeEvent struct {
 	node ident.NodeID
-	// silent: the node was not heard for Options.silence.
-	silent bool
+	what nodeChange
 }
+
+type nodeChange uint8
+
+const (
+	nodeConnected nodeChange = iota
+	nodeLost                 // its connection has ended
+	nodeSilent               // the contact has ended
+	epochChanged             // leaderships have ended there, and it is not known which
+)
 
 const (
 	// idleAfter is the number of ticks without activity after which a leader may quiesce: two, so that one whole
@@ -78,13 +85,7 @@ const (
 	// healthy group never reach theirs.
 	recheckLeader   = 30 * time.Second
 	recheckFollower = 75 * time.Second
+	// recheckReplicas is the number of replicas on a node above which these times grow in proportion. So the cost of
+	// an idle node has a bound.
+	recheckReplicas = 2000
 )
-
-// revokeQuiesce raises the node's epoch if followers may be idle because this leader asked them to. It ends a
-// leadership.
-func (r *raftCore) revokeQuiesce() {
-	if r.idle.revocable {
-		r.idle.revocable = false
-		r.h.contacts.raiseEpoch()
-	}
-}

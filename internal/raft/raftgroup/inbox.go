@@ -1,6 +1,8 @@
 package raftgroup
 
 import (
+	"container/list"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,8 +21,9 @@ type flag uint8
 const (
 	flagStart    flag = 1 << iota // released by Host.Start
 	flagPeers                     // a peer's connection came or went
-	flagCampaign                  // the time of an early election has come
+	flagCampaign                  // the time of an election has come
 	flagRecheck                   // an idle replica must check on its group
+	flagSlot                      // the replica has got a slot, or its work has become more urgent
 )
 
 // proposal is a proposal that is not yet stepped.
@@ -60,14 +63,17 @@ type mailbox struct {
 	// side has its turn on the raft worker shard, a place in engine.raft.
 	side  raftTurn
 	shard int
-	// tickAt is the position in engine.ticking, from 1; 0: it is not ticked. The mutex of ticking guards it.
-	tickAt int
+	// ticked is the place in engine.ticking, whose mutex guards it; nil: it is not ticked.
+	ticked *list.Element
+	claim  slotClaim
 
 	mu sync.Mutex
 	// in is nil while it is empty. The raft worker takes it whole.
 	in *inbox
 	// queued: the replica is in the worker's queue, so the worker will see the inbox.
 	queued bool
+	// queuedLater: the same for the queue of work that may wait.
+	queuedLater bool
 	// closed is why the replica accepts nothing any more; nil while it is open.
 	closed error
 }
@@ -83,11 +89,17 @@ type inbox struct {
 	props     []proposal
 	propBytes int
 	reads     []readRequest
-	downs     []ident.NodeID
-	wakes     []wakeUp
+	events    []nodeEvent
+	handOver  func(*handover)
 	ticks     int
 	now       time.Time // of the last tick
 	flags     flag
+}
+
+func (in *inbox) addEvent(ev nodeEvent) {
+	if !slices.Contains(in.events, ev) {
+		in.events = append(in.events, ev)
+	}
 }
 
 // inboxes are empty inboxes. A replica has one only while something waits for its worker or is worked on, so
@@ -106,8 +118,8 @@ func (in *inbox) reset() {
 	in.local = reuse(in.local)
 	in.props = reuse(in.props)
 	in.reads = reuse(in.reads)
-	in.downs = reuse(in.downs)
-	in.wakes = reuse(in.wakes)
+	in.events = reuse(in.events)
+	in.handOver = nil
 	in.itemBytes = 0
 	in.propBytes = 0
 	in.ticks = 0
@@ -136,6 +148,44 @@ func (b *mailbox) wakeLocked() {
 	if !b.queued {
 		b.queued = true
 		b.h.raft.add(b.shard, b.side)
+	}
+}
+
+// wakeLaterLocked is wakeLocked for work that may wait behind messages and proposals.
+func (b *mailbox) wakeLaterLocked() {
+	if !b.queued && !b.queuedLater {
+		b.queuedLater = true
+		b.h.raft.addLater(b.shard, laterTurn{b})
+	}
+}
+
+// laterTurn is a replica in the queue of work that may wait. An earlier pass has often done that work.
+type laterTurn struct{ b *mailbox }
+
+func (t laterTurn) pass(o *outbox) {
+	t.b.mu.Lock()
+	t.b.queuedLater = false
+	due := t.b.in != nil && !t.b.queued
+	t.b.mu.Unlock()
+	if due {
+		t.b.side.pass(o)
+	}
+}
+
+// notify changes the inbox for an event that thousands of replicas may get at once. Groups with clients handle it
+// first. A closed replica ignores it.
+func (r *shared) notify(change func(in *inbox)) {
+	b := &r.toRaft
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed != nil {
+		return
+	}
+	change(b.inboxLocked())
+	if r.Wanted() {
+		b.wakeLocked()
+	} else {
+		b.wakeLaterLocked()
 	}
 }
 
@@ -183,7 +233,7 @@ func (b *mailbox) tick(now time.Time) {
 		in := b.inboxLocked()
 		in.ticks = min(in.ticks+1, maxTicks)
 		in.now = now
-		b.wakeLocked()
+		b.wakeLaterLocked()
 	}
 	b.mu.Unlock()
 }

@@ -94,9 +94,10 @@ func (t *handover) refuseHeld(err error) {
 }
 
 // TransferLeadership hands the group's leadership to another voter: to, or if 0 the most advanced one on a connected
-// node. Nothing happens if this replica does not lead, or hands over to another one already.
+// node. The hand-over waits for a slot. Nothing happens if this replica does not lead, or hands over to another one
+// already.
 func (r *Replica) TransferLeadership(to ident.ReplicaID) {
-	r.onRaftWorker(func(r *raftSide, _ *outbox) { r.handover.transfer(to) })
+	r.handOverSoon(func(t *handover) { t.transfer(to) })
 }
 
 // NextTerm makes the leader stand for election again, so that clients see a new leader epoch. Nothing happens if this

@@ -242,7 +242,7 @@ func TestRule18SilencedHostTakesNoPart(t *testing.T) {
 				break
 			}
 		}
-		<-time.After(5 * time.Second)
+		<-time.After(2 * slowdown * time.Second) // the node of the silenced host is in contact
 		if l := c.leads(); l != nil {
 			t.Errorf("node %d leads by the vote of the silenced one", l.id)
 		}

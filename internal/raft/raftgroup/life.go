@@ -81,7 +81,8 @@ func (r *raftSide) close(st State, reason, err error) {
 	r.toRaft.close(err)
 	r.idle.on = false
 	r.h.ticking.remove(&r.toRaft)
-	r.revokeQuiesce()
+	r.releaseSlot()
+	r.resign()
 	r.lead, r.role = raft.None, raft.StateFollower
 	r.closeState(err)
 	r.publishStatus()

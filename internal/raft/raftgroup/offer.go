@@ -171,6 +171,7 @@ func (r *offers) transferStatus(it *item) {
 		of.pin = 0
 		r.rn.ReportSnapshot(uint64(it.from), raft.SnapshotFinish)
 	case wakeAsked, heartbeatPart, nodeFull, haltedHere, fileMissing, fileHere, damagedHere: // not of a transfer
+	case leaderResigned, listPart:
 	}
 }
 

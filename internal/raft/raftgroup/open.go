@@ -423,8 +423,7 @@ func (s *Spec) check() error {
 // (correctness rule 18 defines when that is safe).
 func (h *Host) Start(group ident.RaftGroupID) {
 	if r := h.Replica(group); r != nil && !r.released.Swap(true) {
-		h.ticking.add(&r.toRaft)
-		r.toRaft.raise(flagStart)
+		r.notify(func(in *inbox) { in.flags |= flagStart })
 	}
 }
 

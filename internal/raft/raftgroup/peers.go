@@ -44,7 +44,7 @@ func IsFrame(b []byte) bool { return len(b) > 0 && b[0] == FrameMagic }
 
 // PeerUp must be called when a node is connected.
 func (h *Host) PeerUp(p transport.PeerInfo) {
-	h.contacts.connect(p.Node)
+	h.contacts.connect(p.Node, p.DirectoryID)
 	h.peersChanged(p.Node, false)
 }
 
@@ -55,33 +55,31 @@ func (h *Host) PeerDown(node ident.NodeID) {
 }
 
 func (h *Host) peersChanged(node ident.NodeID, down bool) {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	for _, r := range h.byReplica {
-		_ = r.toRaft.update(func(in *inbox) { // a closed replica has no peers
-			in.flags |= flagPeers
-			in.wakes = append(in.wakes, wakeUp{node: node})
-			if down {
-				in.downs = append(in.downs, node)
-			}
-		})
-	}
+	h.notifyAll(func(in *inbox) {
+		in.flags |= flagPeers
+		if !down {
+			in.addEvent(nodeEvent{node, nodeConnected})
+			return
+		}
+		in.addEvent(nodeEvent{node, nodeLost})
+	})
 }
 
-// sendHeartbeats sends the peers their node heartbeats, at each tick of the host, and wakes the groups of those with
-// which contact has ended. While a raft worker is stuck it sends none: peers must not rely on groups whose worker
+// sendHeartbeats sends the peers their node heartbeats, at each tick of the host, and tells the replicas of each
+// contact that has ended. While a raft worker is stuck it sends none: peers must not rely on groups whose worker
 // stands still. A node with NeverQuiesce sends none either, so no replica becomes idle relying on it. With them it says
 // whether this node refuses records.
 func (h *Host) sendHeartbeats(now time.Time) {
-	silence := h.opt.silence()
-	heartbeats, lost := h.contacts.check(now, silence)
-	awake, full := !h.opt.NeverQuiesce && !h.raft.stuck(now, silence), h.isFull(h.opt.Node)
+	silence, grace := h.opt.silence(), h.opt.Lateness.Grace()
+	heartbeats, lost := h.contacts.check(now, silence, grace)
+	awake, full := !h.opt.NeverQuiesce && !h.raft.stuck(h.opt.ticksIn(silence+grace)), h.isFull(h.opt.Node)
 	if awake || full {
 		src := frameSource{node: h.opt.Node, dirID: h.opt.DirectoryID, lsn: h.opt.Log.DurableLSN()}
 		for _, b := range heartbeats {
 			var f frameBuilder
 			f.begin(src)
 			if awake {
+				f.resignations(b)
 				f.heartbeat(b.epoch, b.echo)
 			}
 			if full {
@@ -92,7 +90,7 @@ func (h *Host) sendHeartbeats(now time.Time) {
 	}
 	for _, node := range lost {
 		h.log.Info("lost contact with node", "peer", node)
-		h.wakeAll(wakeUp{node: node, silent: true})
+		h.postEvent(nodeEvent{node, nodeSilent})
 	}
 }
 
@@ -108,6 +106,8 @@ func (h *Host) onNodeStatus(from ident.NodeID, it *item) {
 	switch it.state { //nolint:exhaustive // the others are not a node's
 	case heartbeatPart:
 		h.onHeartbeat(from, it)
+	case listPart:
+		h.contacts.onList(from, uint64(it.index), uint64(it.term))
 	case nodeFull:
 		h.contacts.onFull(from)
 	}
@@ -116,17 +116,26 @@ func (h *Host) onNodeStatus(from ident.NodeID, it *item) {
 // onHeartbeat handles a peer's node heartbeat.
 func (h *Host) onHeartbeat(from ident.NodeID, it *item) {
 	if h.contacts.onHeartbeat(from, uint64(it.term), uint64(it.index)) {
-		h.wakeAll(wakeUp{node: from})
+		h.postEvent(nodeEvent{from, epochChanged})
 	}
 }
 
-// wakeAll wakes every idle replica whose group has a member on a node. An idle replica finds out whether it has one
-// only by checking, so all get the event.
-func (h *Host) wakeAll(w wakeUp) {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	for _, r := range h.byReplica {
-		_ = r.toRaft.update(func(in *inbox) { in.wakes = append(in.wakes, w) }) // a closed replica stays idle
+// postEvent has all replicas told of an event. Node heartbeats must not wait for that, so the timers' goroutine does
+// it. An event that still waits there is not posted again.
+func (h *Host) postEvent(ev nodeEvent) {
+	if _, waits := h.posted.LoadOrStore(ev, true); waits {
+		return
+	}
+	h.timers.after(0, func() {
+		h.posted.Delete(ev)
+		h.notifyAll(func(in *inbox) { in.addEvent(ev) })
+	})
+}
+
+// notifyAll changes the inbox of every replica. Each finds out by itself whether the change concerns it.
+func (h *Host) notifyAll(change func(in *inbox)) {
+	for _, r := range h.Replicas() {
+		r.notify(change)
 	}
 }
 

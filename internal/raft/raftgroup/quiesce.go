@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"math/bits"
 	"slices"
 	"time"
 
@@ -22,17 +23,11 @@ func (r *idling) mustWake(in *inbox) bool {
 	if len(in.props)+len(in.reads)+len(in.local) > 0 || in.flags&flagStart != 0 {
 		return true
 	}
-	if in.flags&flagRecheck != 0 && !time.Now().Before(r.idle.recheckAt) {
-		return true
-	}
-	if slices.ContainsFunc(in.items, func(it item) bool { return !r.allowedWhileIdle(&it) }) {
-		return true
-	}
-	return slices.ContainsFunc(in.wakes, func(w wakeUp) bool { return r.hasMemberOn(w.node) })
+	return slices.ContainsFunc(in.items, func(it item) bool { return !r.allowedWhileIdle(&it) })
 }
 
 // allowedWhileIdle reports whether an idle replica takes an item without waking: an answer to an earlier heartbeat,
-// and its leader's request to quiesce.
+// its leader's request to quiesce, and a resignation, which is mostly that of an earlier leader.
 func (r *idling) allowedWhileIdle(it *item) bool {
 	switch it.kind {
 	case itemMessage:
@@ -40,67 +35,86 @@ func (r *idling) allowedWhileIdle(it *item) bool {
 			it.msg.GetTerm() == uint64(r.hs.Term) && len(it.msg.GetContext()) == 0
 	case itemQuiesce:
 		return r.lead == uint64(it.from) && it.term == r.hs.Term && it.index == r.last
-	case itemOffer, itemStatus:
+	case itemStatus:
+		return it.state == leaderResigned
+	case itemOffer:
 	}
 	return false
 }
 
-// hasMemberOn reports whether a member lives on a node, or may live there.
-func (r *idling) hasMemberOn(node ident.NodeID) bool {
-	if node == 0 || len(r.mem.members) == 0 || len(r.learned) > 0 {
-		return true
+// noteEvent takes a change of a peer, and reports whether an idle replica must wake for it (rule B5).
+func (r *idling) noteEvent(ev nodeEvent) bool {
+	if r.role == raft.StateLeader {
+		switch ev.what {
+		case nodeConnected:
+			isBack := func(m Member) bool { return m.Node == ev.node && r.isPresent(uint64(m.Replica)) }
+			return slices.ContainsFunc(r.mem.members, isBack) || !r.isMajority(r.mayAnswer)
+		case nodeLost, nodeSilent:
+			return !r.isMajority(r.mayAnswer) || r.namedIsAway()
+		case epochChanged:
+		}
+		return false
 	}
-	return slices.ContainsFunc(r.mem.members, func(m Member) bool { return m.Node == node })
+	if r.lead == raft.None || r.nodeOf(r.lead) != ev.node {
+		return false
+	}
+	if ev.what == nodeSilent {
+		r.patience.suspects = r.idle.on || r.patience.unheard > lateAfter
+		return false
+	}
+	r.patience.doubts = true
+	return true
 }
 
-// wakeIfNeeded begins a pass. A follower that wakes by itself asks its leader to wake too. It returns true if
-// the replica woke because it was time to check on the group: a slow tick must follow.
-func (r *idling) wakeIfNeeded(o *outbox, in *inbox) (recheck bool) {
+// wakeIfNeeded begins a pass. A follower that its leader has not woken asks the leader to wake too.
+func (r *idling) wakeIfNeeded(o *outbox, in *inbox) {
 	q := &r.idle
-	if in.flags&flagRecheck != 0 {
-		q.armed = false
-	}
-	if !q.on {
-		return false
-	}
-	if !r.mustWake(in) {
-		r.armRecheck()
-		return false
-	}
-	r.wake()
-	for _, w := range in.wakes {
-		if w.silent && r.role != raft.StateLeader && r.lead != raft.None && r.nodeOf(r.lead) == w.node {
-			// The ticks that the replica missed while idle. Raft's clock for this leader then stands where it would be
-			// without idling.
-			for range int(r.h.opt.silence() / r.h.opt.HeartbeatInterval) {
-				r.rn.Tick()
-			}
-			break
+	for _, ev := range in.events {
+		if r.noteEvent(ev) && q.on {
+			q.wakeDue = true
 		}
 	}
-	if r.role == raft.StateFollower && r.lead != raft.None &&
-		!slices.ContainsFunc(in.items, func(it item) bool { return uint64(it.from) == r.lead }) {
+	if in.flags&flagRecheck != 0 {
+		q.armed = false
+		if q.on && !time.Now().Before(q.recheckAt) {
+			q.wakeDue = true
+		}
+	}
+	switch {
+	case !q.on:
+	case r.mustWake(in):
+		r.wake()
+		if r.role == raft.StateFollower &&
+			!slices.ContainsFunc(in.items, func(it item) bool { return uint64(it.from) == r.lead }) {
+			r.sendWake(o, r.lead)
+		}
+	case !q.wakeDue:
+		r.armRecheck()
+	}
+}
+
+// wakeToCheck wakes the replica to find out whether its group is still as it was.
+func (r *idling) wakeToCheck(o *outbox) {
+	r.wake()
+	r.idle.ticks = idleAfter - 1 // it was idle all the time
+	if r.role == raft.StateFollower {
 		r.sendWake(o, r.lead)
 	}
-	if in.flags&flagRecheck == 0 {
-		return false
-	}
-	q.ticks = idleAfter - 1 // it was idle all the time
-	return true
 }
 
 // wake makes an idle replica take part again.
 func (r *idling) wake() {
 	q := &r.idle
+	if !q.on {
+		return
+	}
 	q.on = false
+	q.wakeDue = false
 	q.ticks = 0
-	q.ticksUnheard = 0
 	q.answered = q.answered[:0]
 	q.request = item{}
 	r.isIdle.Store(false)
-	r.now = time.Now() // it was the time of the last tick
 	r.answers.expire()
-	r.h.ticking.add(&r.toRaft)
 }
 
 // goIdle ends the replica's ticks and messages. It wakes by itself after the given time.
@@ -112,7 +126,9 @@ func (r *idling) goIdle(recheck time.Duration) {
 	// No tick corrects the status of an idle group. Time alone ends a follower's state of being halted.
 	r.unpublished.status = r.unpublished.status || r.unpublished.followers || len(r.answers.stateless) > 0 ||
 		len(r.answers.damaged) > 0
-	r.h.ticking.remove(&r.toRaft)
+	q.wakeDue = false
+	r.patience = patience{}
+	recheck = max(recheck, recheck/recheckReplicas*time.Duration(r.h.replicas.Load()))
 	now := time.Now()
 	q.recheckAt = now.Add(jitter(recheck, r.spec.Replica))
 	if !r.nextCkpt.IsZero() && r.applied.Load() > r.snapIndex.Load() && r.nextCkpt.Before(q.recheckAt) {
@@ -128,14 +144,20 @@ func (r *idling) armRecheck() {
 		return
 	}
 	q.armed = true
-	r.h.timers.after(max(time.Until(q.recheckAt), time.Millisecond), func() { r.toRaft.raise(flagRecheck) })
+	r.h.timers.after(max(time.Until(q.recheckAt), time.Millisecond), func() {
+		r.notify(func(in *inbox) { in.flags |= flagRecheck })
+	})
 }
 
 // noteActivity takes every item that a replica receives while it is awake.
 func (r *idling) noteActivity(it *item) {
 	q := &r.idle
 	if uint64(it.from) == r.lead {
-		q.ticksUnheard, q.ticksWithoutLeader, q.request = 0, 0, item{}
+		q.ticksWithoutLeader, q.request = 0, item{}
+		r.patience = patience{}
+	}
+	if it.kind == itemStatus && it.state == wakeAsked {
+		return // a leader whose ticks are rare would never become idle
 	}
 	if it.kind != itemMessage {
 		q.ticks = 0
@@ -165,9 +187,9 @@ func (r *idling) idleTick(o *outbox, ticks int) bool {
 		if r.lead == raft.None {
 			break
 		}
-		q.ticksUnheard += ticks
-		if q.ticksUnheard >= askLeaderAfter {
-			q.ticksUnheard = 0
+		// The pause doubles after each question.
+		asked := bits.Len(uint(r.patience.unheard / askLeaderAfter))
+		if bits.Len(uint((r.patience.unheard+ticks)/askLeaderAfter)) > asked {
 			r.sendWake(o, r.lead)
 		}
 	case raft.StateCandidate, raft.StatePreCandidate:
@@ -194,7 +216,7 @@ func (r *idling) mayQuiesce() bool {
 		voter := slices.Contains(conf.GetVoters(), id)
 		if id != uint64(r.spec.Replica) {
 			node := r.nodeOf(id)
-			if node != 0 && !r.h.reachable(node) {
+			if node != 0 && !r.isPresent(id) {
 				return // the group wakes when the node connects
 			}
 			all = all && node != 0 && r.h.contacts.epochOf(node) != 0 && r.hasWholeLog(id, &pr)
@@ -239,13 +261,12 @@ func (r *idling) quiesce(o *outbox) bool {
 		return false
 	}
 	r.trim()
-	// read before the requests are sent: a follower that hears of a later epoch ignores this one
+	// read before the requests are sent: a follower that has missed a later list of resignations ignores them
 	epoch := r.h.contacts.ownEpoch()
 	for _, m := range r.mem.members {
-		if m.Replica == r.spec.Replica || !r.h.reachable(m.Node) {
+		if m.Replica == r.spec.Replica || !r.isPresent(uint64(m.Replica)) {
 			continue
 		}
-		r.idle.revocable = true
 		o.frame(m.Node, transport.Control).quiesce(r.spec.Group, r.spec.Replica, m.Replica, r.hs.Term, r.last, epoch)
 	}
 	r.goIdle(recheckLeader)
@@ -274,5 +295,5 @@ func (r *idling) fits(q *item) bool {
 	if r.role != raft.StateFollower || r.lead != uint64(q.from) || q.term != r.hs.Term || q.index != r.last {
 		return false
 	}
-	return q.epoch != 0 && r.h.contacts.epochOf(q.src.node) == q.epoch && r.nodeOf(r.lead) == q.src.node
+	return r.h.contacts.knowsAllSince(q.src.node, q.epoch) && r.nodeOf(r.lead) == q.src.node
 }

@@ -57,11 +57,13 @@ func (r *raftDriver) handleReady(o *outbox) {
 func (r *raftDriver) softState(ss *raft.SoftState) {
 	was := r.role
 	r.lead, r.role = ss.Lead, ss.RaftState
+	r.patience = patience{}
 	if was == raft.StateLeader && r.role != raft.StateLeader {
 		r.leadershipLost()
 	}
 	if r.role == raft.StateLeader && was != raft.StateLeader {
 		r.termStart = 0
+		r.ledTerm = r.hs.Term
 		r.noteCommitted(r.last) // a new leader has to apply everything in its log
 	}
 	r.newLeader = r.lead != raft.None && r.role == raft.StateFollower
@@ -84,7 +86,7 @@ func (r *raftDriver) leadershipLost() {
 		r.h.opt.Server.UnpinUnused(of.pin)
 	}
 	clear(r.offers.all)
-	r.revokeQuiesce()
+	r.resign()
 }
 
 // storageAppend submits one MsgStorageAppend as one frame with the whole latest
@@ -105,6 +107,9 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 	if es := m.GetEntries(); len(es) > 0 {
 		a.Entries = toLog(es)
 		r.setSums(a.Entries)
+		if a.Entries[0].Summed > 0 { // it has records
+			r.noteUse(r.now)
+		}
 		r.last = a.Entries[len(es)-1].Index
 		if r.role == raft.StateLeader {
 			a.Own = true // raft has copied the proposed data

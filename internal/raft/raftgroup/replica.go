@@ -49,6 +49,8 @@ type shared struct {
 	count   counters
 	// dropped counts the appends from leaders that found no room.
 	dropped atomic.Uint64
+	// wantedUntil is the time after the start of the host until which the group is Wanted.
+	wantedUntil atomic.Int64
 }
 
 // lifecycle is how far a replica is between its opening and its end.
@@ -86,9 +88,10 @@ type raftSide struct {
 	campaign campaign
 	idling   idling
 
-	// slowTicks counts the ticks since the last slow tick.
-	slowTicks  int
-	applyDelay applyDelay
+	// ticked: the replica is in engine.ticking. sinceSlowTick is for how long it was ticked since the last slow tick.
+	ticked        bool
+	sinceSlowTick time.Duration
+	applyDelay    applyDelay
 }
 
 // raftDriver is raft and everything that it hands its results to.
@@ -126,6 +129,8 @@ type raftCore struct {
 	answers     followerContacts
 	recv        receiving
 	idle        idleState
+	patience    patience
+	slot        slotUse
 	damage      ownDamage
 	pressure    logPressure
 	unpublished unpublished
@@ -151,8 +156,11 @@ type leaderState struct {
 	role raft.StateType
 	// newLeader: a leader became known in this pass. Its node may be gone already (forgetUnreachableLeader).
 	newLeader bool
-	// deposed: this replica has lost its leadership in this pass (watchSuccession).
+	// deposed: in this pass, this replica has lost its leadership, or its leader has resigned (campaign.plan).
 	deposed bool
+	// ledTerm is the term in which this replica leads, 0 if it does not. endedTerm is the last term whose leader has
+	// told this follower of its resignation.
+	ledTerm, endedTerm ident.Term
 	// termStart is the index of this leader's own term's empty entry, 0 before it is known.
 	termStart ident.Index
 	// urgentCommit is the latest entry of this leadership whose commit followers must learn at once: its first,

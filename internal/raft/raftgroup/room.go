@@ -17,7 +17,7 @@ func (h *Host) leaveWhileFull(now time.Time) {
 		st := r.Status()
 		canLead := func(f Follower) bool { return !f.Learner && h.reachable(f.Node) && !h.isFull(f.Node) }
 		if st.Role == RoleLeader && slices.ContainsFunc(st.Followers, canLead) {
-			r.onRaftWorker(func(r *raftSide, _ *outbox) { r.handover.leaveFullNode() })
+			r.handOverSoon((*handover).leaveFullNode)
 		}
 	}
 }

@@ -2,33 +2,44 @@ package raftgroup
 
 import (
 	"runtime"
+	"slices"
 	"sync"
-	"time"
+	"sync/atomic"
 )
 
 // pool runs items on sharded workers: one goroutine a shard, one queue a shard, no goroutine, channel or timer an
-// item. An item's own queued flag makes sure that it is queued at most once.
+// item. An item's own queued flag makes sure that it is in each queue at most once.
 type pool[T any] struct {
 	shards []*shard[T]
 	wg     sync.WaitGroup
 }
+
+const (
+	// laterShare is the number of items of shard.later in a batch, unless the batch has even more other items.
+	laterShare = 64
+	// progressEvery is the number of items after which a worker shows that it is not stuck.
+	progressEvery = 128
+)
 
 // shard is one worker's queue.
 type shard[T any] struct {
 	mu   sync.Mutex
 	cond sync.Cond
 	// queue holds the waiting items, in order. The worker swaps it for an empty one.
-	queue  []T
+	queue []T
+	// later holds the items that may wait for those in queue (rule B2). Each batch has some of them.
+	later  []T
 	closed bool
-	// began is when the worker took its current batch, zero while it waits.
-	began time.Time
+	// busy: the worker has a batch. looks counts the calls of stuck since it last made progress.
+	busy  bool
+	looks atomic.Int64
 	// yields: the worker lets other goroutines run before it takes a batch. Go runs a woken goroutine before all
 	// others. So without this, a raft worker begins after the first of many connections that have input, and it sends
 	// a message and writes a frame for each of them. If nothing else can run, the worker does not wait.
 	yields bool
 }
 
-// newPool starts n workers. newWork is called once for each worker and returns its work: a function that takes all
+// newPool starts n workers. newWork is called once for each worker and returns its work: a function that takes
 // waiting items, in order. For yields, see shard.
 func newPool[T any](n int, yields bool, newWork func() func([]T)) *pool[T] {
 	p := &pool[T]{}
@@ -46,11 +57,11 @@ func (s *shard[T]) loop(work func([]T)) {
 	var batch []T
 	for {
 		s.mu.Lock()
-		s.began = time.Time{}
-		for len(s.queue) == 0 && !s.closed {
+		s.busy = false
+		for len(s.queue)+len(s.later) == 0 && !s.closed {
 			s.cond.Wait()
 		}
-		if len(s.queue) == 0 {
+		if len(s.queue)+len(s.later) == 0 {
 			s.mu.Unlock()
 			return
 		}
@@ -60,9 +71,16 @@ func (s *shard[T]) loop(work func([]T)) {
 			s.mu.Lock()
 		}
 		s.queue, batch = batch[:0], s.queue
-		s.began = time.Now()
+		n := min(len(s.later), max(laterShare, len(batch)))
+		batch = append(batch, s.later[:n]...)
+		clear(s.later[:n])
+		s.later = s.later[n:]
+		s.busy = true
 		s.mu.Unlock()
-		work(batch)
+		for part := range slices.Chunk(batch, progressEvery) {
+			work(part)
+			s.looks.Store(0)
+		}
 		clear(batch)
 	}
 }
@@ -80,17 +98,28 @@ func (p *pool[T]) add(at int, item T) {
 	s.mu.Unlock()
 }
 
-// stuck reports whether a worker has worked on one batch for as long as limit.
-func (p *pool[T]) stuck(now time.Time, limit time.Duration) bool {
+// addLater is add for an item that may wait.
+func (p *pool[T]) addLater(at int, item T) {
+	s := p.shards[at]
+	s.mu.Lock()
+	if !s.closed {
+		s.later = append(s.later, item)
+		s.cond.Signal()
+	}
+	s.mu.Unlock()
+}
+
+// stuck is called at each tick. It reports whether a worker has made no progress for this many ticks. So a worker with
+// a long queue is not stuck, and neither is one whose whole process stood still.
+func (p *pool[T]) stuck(ticks int) (stuck bool) {
 	for _, s := range p.shards {
 		s.mu.Lock()
-		began := s.began
-		s.mu.Unlock()
-		if !began.IsZero() && now.Sub(began) >= limit {
-			return true
+		if s.busy && s.looks.Add(1) > int64(ticks) {
+			stuck = true
 		}
+		s.mu.Unlock()
 	}
-	return false
+	return stuck
 }
 
 // close waits until the workers have finished all queued items.

@@ -58,7 +58,7 @@ func TestReusedIDIsQuarantined(t *testing.T) {
 				o.kill(0)
 			}
 		}
-		time.Sleep(5 * time.Second)
+		time.Sleep(2 * slowdown * time.Second) // its node is in contact
 		if c.leads() != nil {
 			t.Fatal("a node leads with the vote of a quarantined replica")
 		}

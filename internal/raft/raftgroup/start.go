@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"runtime"
 	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/lateness"
 )
 
 // NewHost returns a host without replicas; OpenAll opens them.
@@ -21,6 +23,7 @@ func NewHost(opt Options) (*Host, error) {
 	h := &Host{
 		engine: engine{
 			opt: opt, log: opt.Logger, timers: newTimers(), contacts: newContacts(),
+			slots: slots{size: opt.RecoverySlots}, started: time.Now(),
 			bg: newBackground(opt.Policy.MaxConcurrent * checkpointShares), pins: newBackground(1),
 		},
 		byReplica: make(map[ident.ReplicaID]*Replica),
@@ -72,6 +75,12 @@ func (o *Options) complete() error {
 	if o.Workers <= 0 {
 		o.Workers = runtime.GOMAXPROCS(0)
 	}
+	o.RecoverySlots = cmp.Or(o.RecoverySlots, 512)
+	o.TickBudget = cmp.Or(o.TickBudget, 1024*o.Workers)
+	if o.NeverQuiesce {
+		o.TickBudget = math.MaxInt
+	}
+	o.Lateness = cmp.Or(o.Lateness, &lateness.Meter{})
 	if o.MaxInflightBytes <= 0 {
 		o.MaxInflightBytes = 64 << 20
 	}
@@ -105,10 +114,12 @@ func (h *Host) tickLoop() {
 	defer t.Stop()
 	for {
 		select {
-		case now := <-t.C:
+		case <-t.C:
+			now := time.Now() // the ticker has the time at which the tick was due
+			h.opt.Lateness.Tick(h.opt.HeartbeatInterval)
 			h.sendHeartbeats(now)
 			h.leaveWhileFull(now)
-			h.ticking.tick(now)
+			h.ticking.tick(now, h.opt.TickBudget)
 			h.opt.Log.Nudge()
 		case <-h.ctx.Done():
 			return

@@ -2,6 +2,7 @@ package raftgroup
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -50,9 +51,9 @@ func (h *Host) Silence() {
 
 // handOver hands leaderships over to connected voters and waits until no other can be handed over. A leadership that
 // has returned in a later term stays: the other node is stopping too, and the two would hand it back and forth.
+// It gives up when no leadership has left for two election timeouts.
 func (h *Host) handOver(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*h.opt.ElectionTimeout)
-	defer cancel()
+	fewest, progress := math.MaxInt, time.Now()
 	given := map[ident.ReplicaID]ident.Term{} // the term in which it was first handed over
 	for {
 		left := 0
@@ -68,7 +69,10 @@ func (h *Host) handOver(ctx context.Context) {
 			left++
 			r.TransferLeadership(0)
 		}
-		if left == 0 {
+		if left < fewest {
+			fewest, progress = left, time.Now()
+		}
+		if left == 0 || time.Since(progress) >= 2*h.opt.ElectionTimeout {
 			return
 		}
 		select {

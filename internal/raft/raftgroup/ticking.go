@@ -1,43 +1,55 @@
 package raftgroup
 
 import (
+	"container/list"
 	"sync"
 	"time"
 )
 
-// ticking is the set of replicas that are ticked: the released ones that are not idle.
+// ticking is the set of replicas that are ticked (updateTicked).
 type ticking struct {
-	mu  sync.Mutex
-	all []*mailbox
+	mu sync.Mutex
+	// inTurn share a budget (rule B3). The first of them has waited longest. always has the replicas with Priority.
+	inTurn, always list.List // of *mailbox
 }
 
-func (t *ticking) add(b *mailbox) {
+func (t *ticking) add(b *mailbox, priority bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if b.tickAt == 0 {
-		t.all = append(t.all, b)
-		b.tickAt = len(t.all)
+	switch {
+	case b.ticked != nil:
+	case priority:
+		b.ticked = t.always.PushBack(b)
+	default:
+		b.ticked = t.inTurn.PushBack(b)
 	}
 }
 
 func (t *ticking) remove(b *mailbox) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if b.tickAt == 0 {
-		return
+	if b.ticked != nil { // a list ignores the element of another one
+		t.inTurn.Remove(b.ticked)
+		t.always.Remove(b.ticked)
+		b.ticked = nil
 	}
-	n := len(t.all) - 1
-	last := t.all[n]
-	t.all[b.tickAt-1], last.tickAt = last, b.tickAt
-	t.all[n] = nil
-	t.all = t.all[:n]
-	b.tickAt = 0
 }
 
-func (t *ticking) tick(now time.Time) {
+func (t *ticking) count() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, b := range t.all {
-		b.tick(now)
+	return t.inTurn.Len() + t.always.Len()
+}
+
+func (t *ticking) tick(now time.Time, budget int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for e := t.always.Front(); e != nil; e = e.Next() {
+		e.Value.(*mailbox).tick(now)
+	}
+	for range min(budget, t.inTurn.Len()) {
+		e := t.inTurn.Front()
+		e.Value.(*mailbox).tick(now)
+		t.inTurn.MoveToBack(e)
 	}
 }

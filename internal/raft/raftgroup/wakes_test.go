@@ -130,12 +130,12 @@ func TestRule30WakesByItself(t *testing.T) {
 			t.Error("the leader did not wake by itself in 35 s")
 		}
 		c.waitIdle()
-		// As if its end had not raised the epoch.
+		// As if its end were in no list of resignations.
 		done := make(chan struct{})
-		l.replica().onRaftWorker(func(_ *raftSide, _ *outbox) { l.replica().raft.idle.revocable = false; close(done) })
+		l.replica().onRaftWorker(func(_ *raftSide, _ *outbox) { l.replica().raft.ledTerm = 0; close(done) })
 		<-done
 		l.replica().failLog(errors.New("gone"))
-		c.within(recheckFollower+5*time.Second, "another one leads", func() bool {
+		c.within(recheckFollower+20*time.Second, "another one leads", func() bool {
 			n := c.leads()
 			return n != nil && n != l
 		})

@@ -3,6 +3,7 @@ package raftgroup
 import (
 	"fmt"
 	"runtime/debug"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -48,12 +49,16 @@ func (r *raftSide) pass(o *outbox) {
 	}
 	r.handover.returnHeld(in)
 	if !in.now.IsZero() {
+		r.sinceSlowTick += max(in.now.Sub(r.now), 0)
 		r.now = in.now
+	} else if !r.ticked {
+		r.now = time.Now()
 	}
-	if r.idling.wakeIfNeeded(o, in) {
-		r.slowTick(o)
+	if r.slot.handOver == nil {
+		r.slot.handOver = in.handOver
 	}
-	if len(in.props)+len(in.reads)+len(in.local) > 0 || in.flags&^(flagPeers|flagRecheck) != 0 {
+	r.idling.wakeIfNeeded(o, in)
+	if len(in.props)+len(in.reads)+len(in.local) > 0 {
 		r.idle.ticks = 0
 	}
 	if len(in.props)+len(in.reads) > 0 {
@@ -144,6 +149,10 @@ func (r *raftSide) stepItem(o *outbox, it *item) {
 	if r.ended() || !r.admit(it) {
 		return
 	}
+	if it.kind == itemStatus && it.state == leaderResigned {
+		r.campaign.leaderResigned(o, it.term)
+		return
+	}
 	r.idling.noteActivity(it)
 	switch it.kind {
 	case itemMessage:
@@ -190,6 +199,8 @@ func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
 			// wins
 			return
 		}
+	case pb.MsgPreVote:
+		r.campaign.beforePreVote(o, m)
 	case pb.MsgReadIndex:
 		if r.hs.Commit < r.termStart && len(r.mem.voters()) == 1 {
 			return // as in reads.answered; the learner asks again
@@ -240,7 +251,7 @@ func (r *raftSide) finishPass(o *outbox, in *inbox) {
 		return
 	}
 	r.campaign.forgetUnreachableLeader(o)
-	r.campaign.watchSuccession()
+	r.campaign.plan()
 	r.idling.goIdleIfAsked()
 	r.setAwaited()
 	if r.files.reported {
@@ -254,14 +265,19 @@ func (r *raftSide) finishPass(o *outbox, in *inbox) {
 		r.serving.Store(true)
 		r.unpublished.status = true
 	}
+	r.useSlot(o)
+	if r.ended() {
+		return
+	}
+	if r.lead == raft.None {
+		r.idling.wake()
+	}
+	r.updateTicked()
 	if len(in.items)+len(in.local)+len(in.props) > 0 {
 		r.updateProgress()
 	}
 	r.reads.finish()
 	r.announceLeader()
-	if r.lead != raft.None {
-		r.campaign.led = true
-	}
 	if r.unpublished.indexes && !r.unpublished.status {
 		r.publishChanges()
 	}
@@ -269,6 +285,6 @@ func (r *raftSide) finishPass(o *outbox, in *inbox) {
 		r.publishStatus()
 	}
 	if r.idle.on {
-		r.isIdle.Store(true)
+		r.isIdle.Store(!r.idle.wakeDue)
 	}
 }

@@ -82,7 +82,7 @@ func (t *Transport) serve(raw net.Conn) {
 	_ = raw.SetDeadline(time.Time{})
 	c.leave = leave
 	if preface == http2Preface {
-		c.Conn = readTimeoutConn{&rewound{Conn: c.Conn, head: []byte(preface)}}
+		c.Conn = readTimeoutConn{&rewound{Conn: c.Conn, head: []byte(preface)}, t.opt.Lateness}
 	}
 	c.hello = time.AfterFunc(helloTimeout, c.close)
 	if preface == http2Preface {

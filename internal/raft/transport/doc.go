@@ -67,6 +67,8 @@
 // control falls silent, it is closed after the same time and opened again. When one control stream ends, the streams of
 // both directions are closed and opened again, so that no half-dead connection waits for a retransmission after a cut.
 //
+// A node that is late itself waits up to 10 s longer (Options.Lateness).
+//
 // A peer that comes back is dialed at once: its stream to us ends the pause of our link to it.
 //
 // # Non-goals

@@ -116,7 +116,7 @@ func (l *link) session(addr string, older bool) (accepted bool, err error) {
 	}
 	_ = conn.SetDeadline(time.Time{})
 	s := &outStream{info: info, end: end}
-	talk := newTalk(conn)
+	talk := newTalk(conn, l.p.t.opt.Lateness)
 	if l.class >= calls {
 		s.calls = talkTo{talk, &l.p.open}
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"chronik/internal/raft/lateness"
 )
 
 // This file has the streams: how they begin at both ends, and those that carry one-way frames. Frames are written
@@ -89,9 +91,9 @@ func (l *link) sendFrames(conn net.Conn, end func()) {
 	}()
 	// The peer sends a byte each second. The answer is a sign of life, unless frames are being sent.
 	var b [16]byte
+	src := readTimeoutConn{conn, l.p.t.opt.Lateness}
 	for {
-		_ = conn.SetReadDeadline(time.Now().Add(quiet))
-		if _, err := conn.Read(b[:]); err != nil {
+		if _, err := src.Read(b[:]); err != nil {
 			end()
 			return
 		}
@@ -166,7 +168,7 @@ func (t *Transport) serveStream(c *conn) {
 	}
 	defer a.leave()
 	if a.class >= calls {
-		a.in.talk = newTalk(c.Conn)
+		a.in.talk = newTalk(c.Conn, t.opt.Lateness)
 	}
 	if err := answerHello(c, helloAccepted, a.reply); err != nil {
 		return
@@ -190,7 +192,7 @@ func (t *Transport) receiveFrames(c *conn, a *admission) {
 	src := &watched{conn: c, began: time.Now()}
 	done := make(chan struct{})
 	var life sync.WaitGroup
-	life.Go(func() { src.sendSigns(done) })
+	life.Go(func() { src.sendSigns(done, t.opt.Lateness) })
 	defer life.Wait()
 	defer c.close()
 	defer close(done)
@@ -237,7 +239,7 @@ func (w *watched) Read(b []byte) (int, error) {
 }
 
 // sendSigns sends a sign of life each second until done. It closes the connection if the other end sends none.
-func (w *watched) sendSigns(done <-chan struct{}) {
+func (w *watched) sendSigns(done <-chan struct{}, late *lateness.Meter) {
 	tick := time.NewTicker(keepaliveTime)
 	defer tick.Stop()
 	for {
@@ -247,7 +249,7 @@ func (w *watched) sendSigns(done <-chan struct{}) {
 		case <-tick.C:
 		}
 		since := w.since.Load()
-		if since != 0 && time.Since(w.began)-time.Duration(since) > quiet {
+		if since != 0 && time.Since(w.began)-time.Duration(since) > quiet+late.Grace() {
 			_ = w.conn.Close() // which ends the read
 			return
 		}

@@ -3,9 +3,13 @@ package transport
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"time"
+
+	"chronik/internal/raft/lateness"
 )
 
 // This file has the streams that carry calls and their answers. Each peer has two, for short and for long messages. The
@@ -25,13 +29,14 @@ const talkHeader = 1 + 8
 // talk is one end of such a stream.
 type talk struct {
 	conn  net.Conn
+	late  *lateness.Meter
 	write func(net.Buffers) error
 	// turn is a lock for write. It is a channel, because a context can end the wait for it.
 	turn chan struct{}
 }
 
-func newTalk(conn net.Conn) *talk {
-	return &talk{conn: conn, write: writerTo(conn), turn: make(chan struct{}, 1)}
+func newTalk(conn net.Conn, late *lateness.Meter) *talk {
+	return &talk{conn: conn, late: late, write: writerTo(conn), turn: make(chan struct{}, 1)}
 }
 
 // send writes one frame. It waits for other frames of the same stream until ctx ends. If the write fails, it ends the
@@ -86,7 +91,7 @@ func (s *talk) listen(handle func(kind byte, id uint64, r *frameReader, n int) e
 	done := make(chan struct{})
 	defer close(done)
 	go s.sendSigns(done)
-	for r := newFrameReader(readTimeoutConn{s.conn}); ; {
+	for r := newFrameReader(readTimeoutConn{s.conn, s.late}); ; {
 		n, err := r.length()
 		if err != nil {
 			return err
@@ -106,10 +111,19 @@ func (s *talk) listen(handle func(kind byte, id uint64, r *frameReader, n int) e
 }
 
 // readTimeoutConn is a connection from which a read fails if the other end is silent for too long.
-type readTimeoutConn struct{ net.Conn }
+type readTimeoutConn struct {
+	net.Conn
+	late *lateness.Meter
+}
 
 // Read implements io.Reader.
 func (c readTimeoutConn) Read(b []byte) (int, error) {
 	_ = c.SetReadDeadline(time.Now().Add(quiet)) // if it fails, the read fails too
+	n, err := c.Conn.Read(b)
+	if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
+		return n, err
+	}
+	// If this process stood still, the deadline has passed although bytes are waiting.
+	_ = c.SetReadDeadline(time.Now().Add(c.late.Grace()))
 	return c.Conn.Read(b)
 }

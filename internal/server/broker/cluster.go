@@ -81,6 +81,13 @@ func (c cluster) Changing(g ident.RaftGroupID) bool {
 	return c.s.leaders.Changing(g, leaderGap)
 }
 
+// Want implements kafka.Cluster.
+func (c cluster) Want(g ident.RaftGroupID) {
+	if r := c.s.host.Replica(g); r != nil {
+		r.Want()
+	}
+}
+
 // Alive implements kafka.Cluster.
 func (c cluster) Alive(node ident.NodeID) bool { return c.s.controller.Alive(node) }
 

@@ -61,7 +61,7 @@ func (s *session) makeTransport() (err error) {
 	}
 	s.tr, err = transport.New(transport.Options{
 		Node: s.node, Listen: s.ls.raft, Peers: addrs, Handler: s.b.opt.Net.receive(peerHandler{s}),
-		Dial: s.b.opt.Net.Dial, TLS: s.b.certs.ForNodes(s.meta), Logger: s.log,
+		Dial: s.b.opt.Net.Dial, TLS: s.b.certs.ForNodes(s.meta), Logger: s.log, Lateness: &s.lateness,
 	})
 	s.self = peers.Self{
 		Cluster: cluster{s}, Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Life: s.life, Metadata: s.meta,
@@ -98,6 +98,7 @@ func (s *session) makeHost() error {
 		Sender: s.b.opt.Net.send(s.tr), Server: s.server, Receiver: s.receiver, Events: s, OnDamage: s.b.damage.Add,
 		Logger: s.log, ElectionTimeout: s.cfg.Raft.ElectionTimeout, HeartbeatInterval: s.cfg.Raft.HeartbeatInterval,
 		Workers: runtime.GOMAXPROCS(0), MaxInflightBytes: int64(s.cfg.Raft.MaxInflightBytes),
+		Lateness:     &s.lateness,
 		NeverQuiesce: !s.cfg.Raft.Quiesce, Compression: codec, Checksum: checksum, Verify: verifyStaged,
 		DiskReserve: s.disk.Reserve(), DiskFull: s.disk.Refuse(s.rlog), RefusesRecords: s.disk.StaysFull,
 		ShortOfSpace: s.disk.Short,

@@ -30,6 +30,7 @@ import (
 	"chronik/internal/objstore/clone"
 	"chronik/internal/objstore/tiering"
 	"chronik/internal/objstore/tiering/remotecache"
+	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
@@ -85,6 +86,15 @@ type clientSide struct {
 	producersAtStart atomic.Int64
 }
 
+// peerSide has the parts of a session that talk to other nodes.
+type peerSide struct {
+	lateness lateness.Meter
+	tr       *transport.Transport
+	methods  transport.Methods
+	server   *snapshot.Server
+	receiver *snapshot.Receiver
+}
+
 // session is a node with one directory id, from its start to its stop.
 type session struct {
 	b    *Broker
@@ -98,15 +108,12 @@ type session struct {
 
 	storage
 	clientSide
-	tr       *transport.Transport
-	methods  transport.Methods
-	server   *snapshot.Server
-	receiver *snapshot.Receiver
-	host     *raftgroup.Host
-	meta     *metadata.Cache
-	leaders  *leaders.Table
-	lagging  *leaders.Lagging
-	served   *served
+	peerSide
+	host    *raftgroup.Host
+	meta    *metadata.Cache
+	leaders *leaders.Table
+	lagging *leaders.Lagging
+	served  *served
 
 	// Parts that work with the groups. Their packages describe the work.
 	controller *controller.Controller

@@ -52,7 +52,9 @@ func clusterMetadata(h *topicRequests, ctx context.Context, r *wire.Request, req
 		img = h.cluster.Image()
 	}
 	if !all { // some clients ask again only after 5 s
-		h.awaitHandOver(ctx, partitionsOf(img, req.Topics))
+		partitions := partitionsOf(img, req.Topics)
+		h.wantLeaders(partitions)
+		h.awaitHandOver(ctx, partitions)
 	}
 	m := &metadataAnswer{h: h, from: r, req: req, img: img, refused: refused}
 	defer func() { h.sendAwayIfCutOff(r, m.leaderless) }()

@@ -55,6 +55,8 @@ type Leaders interface {
 	Leader(g ident.RaftGroupID) (node ident.NodeID, epoch int32, ok bool)
 	// Changing reports whether a Raft group's leadership has ended a moment ago and the next leader is not known yet.
 	Changing(g ident.RaftGroupID) bool
+	// Want reports that a client waits for the group's leader. Its election then comes before others.
+	Want(g ident.RaftGroupID)
 	// Alive reports whether a node can be reached. Clients are only sent to such nodes.
 	Alive(node ident.NodeID) bool
 	// AliveLately reports whether a node could be reached a short time ago, and then closed its connections, as it does

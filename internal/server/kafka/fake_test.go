@@ -23,6 +23,8 @@ import (
 // fakeCluster is a node with the real metadata state machine, which applies commands
 // at once, and partitions in memory. It leads them unless a test changes that.
 type fakeCluster struct {
+	wanted sync.Map // the groups of Want
+
 	remoteTopics []string
 
 	t       testing.TB
@@ -191,6 +193,8 @@ func (f *fakeCluster) Lags(_ ident.RaftGroupID, node ident.NodeID) bool { return
 func (f *fakeCluster) Applies(node ident.NodeID, _ int) bool { return !f.older[node] }
 
 func (f *fakeCluster) Changing(g ident.RaftGroupID) bool { return f.leaders.Changing(g, f.gap) }
+
+func (f *fakeCluster) Want(g ident.RaftGroupID) { f.wanted.Store(g, true) }
 
 func (f *fakeCluster) ReadMetadata(context.Context) error {
 	if f.onRead != nil {

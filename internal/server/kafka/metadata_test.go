@@ -264,6 +264,11 @@ func TestMetadataWaitsForTheNextLeader(t *testing.T) {
 		if took := time.Since(began); took != 50*time.Millisecond {
 			t.Errorf("answered after %v", took)
 		}
+		for i, p := range f.Image().Topic("orders").Partitions {
+			if _, wanted := f.wanted.Load(p.RaftGroup); wanted != (i == 1) {
+				t.Errorf("the election of partition %d comes first: %v", i, wanted)
+			}
+		}
 	})
 }
 

@@ -26,6 +26,7 @@ const handOverWait = 500 * time.Millisecond
 
 // afterHandOver calls answer when awaitHandOver has returned, at once if no leadership moves.
 func (n *nodes) afterHandOver(ctx context.Context, partitions []*metadata.Partition, answer func()) {
+	n.wantLeaders(partitions)
 	if !n.anyMoves(partitions) {
 		answer()
 		return
@@ -46,6 +47,15 @@ func (n *nodes) awaitHandOver(ctx context.Context, partitions []*metadata.Partit
 	ctx, cancel := context.WithTimeout(ctx, handOverWait)
 	defer cancel()
 	n.await(ctx, func(*metadata.Image) bool { return !n.anyMoves(partitions) })
+}
+
+// wantLeaders reports those of a client's partitions that have no leader.
+func (n *nodes) wantLeaders(partitions []*metadata.Partition) {
+	for _, mp := range partitions {
+		if _, _, ok := n.cluster.Leader(mp.RaftGroup); !ok {
+			n.cluster.Want(mp.RaftGroup)
+		}
+	}
 }
 
 func (n *nodes) anyMoves(partitions []*metadata.Partition) bool {

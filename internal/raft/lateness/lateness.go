@@ -1,0 +1,58 @@
+// Package lateness measures whether this process is short of processor time. A node that is late itself must not
+// conclude that its peers are dead (rule B6).
+package lateness
+
+import (
+	"math"
+	"sync"
+	"time"
+)
+
+const (
+	// halfLife is the time after which a late tick counts half.
+	halfLife = 2 * time.Second
+	// graceFactor and graceMost turn lateness into patience. A message passes several goroutines on both nodes, and
+	// each of them may be as late as the ticker.
+	graceFactor = 8
+	graceMost   = 10 * time.Second
+)
+
+// Meter measures how late the ticks of a ticker come, and so whether the process is short of processor time. The
+// zero value is on time, and so is nil.
+type Meter struct {
+	mu sync.Mutex
+	// worst is the lateness at the last tick. The next tick is late after due.
+	worst       time.Duration
+	ticked, due time.Time
+}
+
+// Tick records a tick. Half an interval of delay is normal on a busy machine, and does not count.
+func (l *Meter) Tick(interval time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	l.worst = min(l.at(now), graceMost/graceFactor)
+	l.ticked = now
+	l.due = now.Add(interval + interval/2)
+}
+
+func (l *Meter) at(now time.Time) time.Duration {
+	if l.ticked.IsZero() {
+		return 0
+	}
+	faded := float64(l.worst) * math.Exp2(-float64(now.Sub(l.ticked))/float64(halfLife))
+	return max(time.Duration(faded), now.Sub(l.due))
+}
+
+// Recent returns the longest delay of the last seconds. It includes a tick that is overdue now.
+func (l *Meter) Recent() time.Duration {
+	if l == nil {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.at(time.Now()).Truncate(time.Millisecond)
+}
+
+// Grace returns the time that this process adds to its timeouts, because it is late itself.
+func (l *Meter) Grace() time.Duration { return min(graceFactor*l.Recent(), graceMost) }

@@ -1,0 +1,177 @@
+package raftgroup
+
+import (
+	"time"
+
+	"go.etcd.io/raft/v3"
+)
+
+// Recovery is the state of a node's budget for elections, hand-overs and wake-ups. Decision 47 has its rules.
+type Recovery struct {
+	// Waiting replicas need a slot, and Running ones have one.
+	Waiting, Running int
+	// Awake is the number of replicas that are ticked.
+	Awake int
+	// Late is how late this node's ticks were in the last seconds. It is 0 on a node with enough processor time.
+	Late time.Duration
+}
+
+// Recovery returns the state of the budget.
+func (h *Host) Recovery() Recovery {
+	r := h.slots.count()
+	r.Awake = h.ticking.count()
+	r.Late = h.opt.Lateness.Recent()
+	return r
+}
+
+const (
+	// wantedFor is how long a group counts as used after its last records, or after a client has asked for its leader.
+	wantedFor = 30 * time.Second
+	// wakeTicks is the number of raft's ticks for which a wake-up keeps its slot. A healthy group is idle again sooner.
+	wakeTicks = 4
+)
+
+// Want records that a client waits for the group's leader.
+func (r *Replica) Want() {
+	known := r.Wanted()
+	r.noteUse(time.Now())
+	if !known {
+		r.toRaft.raise(flagSlot)
+	}
+}
+
+func (r *shared) noteUse(now time.Time) {
+	r.wantedUntil.Store(int64(now.Sub(r.h.started) + wantedFor))
+}
+
+// Wanted reports whether clients have used the group lately or wait for it. They need the metadata and the coordinators
+// at any time.
+func (r *shared) Wanted() bool {
+	if r.spec.Priority || r.spec.Kind.IsCoordinator() {
+		return true
+	}
+	until := r.wantedUntil.Load()
+	return until != 0 && int64(time.Since(r.h.started)) < until
+}
+
+// slotUse is the raft worker's knowledge of the replica's slot.
+type slotUse struct {
+	// asked: the replica waits for a slot or has one. begun: its work in that slot has begun.
+	asked, begun bool
+	// waking: the work is a wake-up. ticks counts raft's ticks since the work began.
+	waking bool
+	ticks  int
+	// handOver begins the hand-over that waits for the slot.
+	handOver func(*handover)
+}
+
+// handOverSoon runs begin on the raft worker when the replica has a slot, if it leads then. An idle group stays idle
+// meanwhile. A call does nothing while an earlier one waits.
+func (r *shared) handOverSoon(begin func(*handover)) {
+	r.notify(func(in *inbox) {
+		if in.handOver == nil {
+			in.handOver = begin
+		}
+	})
+}
+
+// useSlot ends each pass. It asks for a slot if work is due, begins that work if there is one, and releases the slot
+// when the work is done. It looks only at the replica's state, so no event can be missed.
+func (r *raftSide) useSlot(o *outbox) {
+	s := &r.slot
+	if r.role != raft.StateLeader {
+		s.handOver = nil
+	}
+	if u, due := r.dueWork(); due {
+		s.asked = true
+		if !r.spec.Priority && !r.h.slots.take(&r.toRaft, u) {
+			return
+		}
+		r.beginWork(o)
+	}
+	if s.asked && (!s.begun || !r.workGoesOn()) {
+		r.releaseSlot()
+	}
+}
+
+func (r *raftCore) releaseSlot() {
+	r.slot = slotUse{}
+	r.h.slots.release(&r.toRaft)
+}
+
+func (r *raftSide) dueWork() (u urgency, due bool) {
+	switch {
+	case r.campaign.due && r.campaign.attempts >= campaignAttempts:
+		return routine, true // also with clients: groups that cannot elect must not keep out those that can
+	case r.campaign.due && !r.campaign.isFirstChoice():
+		u = secondChoice
+	case r.campaign.due, r.slot.handOver != nil:
+		u = firstChoice
+	case r.idle.wakeDue:
+		u = routine
+	default:
+		return 0, false
+	}
+	if r.Wanted() {
+		u = forClients
+	}
+	return u, true
+}
+
+func (r *raftSide) beginWork(o *outbox) {
+	handOver := r.slot.handOver
+	r.slot = slotUse{asked: true, begun: true}
+	switch {
+	case r.campaign.due:
+		r.campaign.stand(o)
+	case handOver != nil:
+		r.idling.wake()
+		r.idle.ticks = 0
+		handOver(&r.handover)
+	default:
+		r.slot.waking = true
+		r.idling.wakeToCheck(o)
+		r.slowTick(o)
+	}
+	r.handleReady(o)
+}
+
+// workGoesOn reports whether the work in the slot is neither finished nor given up.
+func (r *raftSide) workGoesOn() bool {
+	switch {
+	case r.lead == raft.None:
+		return r.campaign.isPlanned() && !r.campaign.resting
+	case r.role == raft.StateLeader && (!r.serving.Load() || r.handover.underWay()):
+		return r.slot.ticks < 2*r.h.opt.ticksIn(r.h.opt.ElectionTimeout)
+	}
+	return r.slot.waking && !r.idle.on && r.slot.ticks < wakeTicks
+}
+
+// updateTicked ends each pass. A replica without a leader needs no ticks: timers and slots drive its elections.
+func (r *raftSide) updateTicked() {
+	ticked := r.released.Load() && !r.idle.on
+	if ticked && r.lead == raft.None && !r.needsClock() {
+		ticked = false
+		if r.applied.Load() < uint64(r.hs.Commit) {
+			r.toApply.wake() // the next tick would have done it
+		}
+	}
+	if ticked == r.ticked {
+		return
+	}
+	r.ticked = ticked
+	if !ticked {
+		r.h.ticking.remove(&r.toRaft)
+		return
+	}
+	r.now = time.Now()
+	r.h.ticking.add(&r.toRaft, r.spec.Priority)
+}
+
+// needsClock reports whether the replica has deadlines, or work for slow ticks.
+func (r *raftSide) needsClock() bool {
+	if r.spec.Priority || r.damage.err != nil {
+		return true
+	}
+	return !r.reads.empty() || r.waiters.waiting()
+}

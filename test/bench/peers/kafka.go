@@ -135,7 +135,7 @@ func (p *apacheKafka) layout(ctx context.Context, dir string, nodes, port int) (
 		java := append([]string{p.java}, jvmFlags...)
 		java = append(java, "-Dlog4j2.configurationFile="+conf, "-cp", filepath.Join(p.libs(), "*"))
 		n.argv = append(java[:len(java):len(java)], "kafka.Kafka", props)
-		if err := p.format(ctx, n, props, nodes); err != nil {
+		if err := p.format(ctx, n, nodes); err != nil {
 			return nil, err
 		}
 		ns = append(ns, n)
@@ -145,15 +145,13 @@ func (p *apacheKafka) layout(ctx context.Context, dir string, nodes, port int) (
 
 // format makes the node's directory. That takes a JVM two seconds, so that a later
 // cluster of this run gets a copy; nothing in it depends on the place.
-func (p *apacheKafka) format(ctx context.Context, n *node, props string, nodes int) error {
+func (p *apacheKafka) format(ctx context.Context, n *node, nodes int) error {
 	of := fmt.Sprintf("%d of %d", n.id, nodes)
 	if kept := p.formatted[of]; kept != "" {
 		return os.CopyFS(n.dir, os.DirFS(kept))
 	}
-	cmd := exec.CommandContext(ctx, p.java, "-cp", filepath.Join(p.libs(), "*"), "kafka.tools.StorageTool", "format",
-		"-t", clusterID, "-c", props)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("format node %d: %w: %s", n.id, err, out)
+	if err := p.formatAnew(ctx, n); err != nil {
+		return err
 	}
 	kept := filepath.Join(p.dir, fmt.Sprintf("%s-formatted-%d-%d", p.name(), n.id, nodes))
 	if err := os.CopyFS(kept, os.DirFS(n.dir)); err != nil {
@@ -163,6 +161,16 @@ func (p *apacheKafka) format(ctx context.Context, n *node, props string, nodes i
 		p.formatted = map[string]string{}
 	}
 	p.formatted[of] = kept
+	return nil
+}
+
+// formatAnew makes a directory with a new id, as an operator does on a new disk.
+func (p *apacheKafka) formatAnew(ctx context.Context, n *node) error {
+	cmd := exec.CommandContext(ctx, p.java, "-cp", filepath.Join(p.libs(), "*"), "kafka.tools.StorageTool", "format",
+		"-t", clusterID, "-c", n.argv[len(n.argv)-1])
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("format node %d: %w: %s", n.id, err, out)
+	}
 	return nil
 }
 

@@ -12,6 +12,7 @@
 //
 //	go run ./test/bench/peers -docs docs    # the table and the chart of docs/benchmarks.md
 //	go run ./test/bench/peers -peers chronik -build old=PROGRAM -only REGEXP    # beside another build
+//	go run ./test/bench/peers -part recovery [-partitions 2000 -steps kill,wipe]    # failover and return
 //	go run ./test/bench/peers -part retention [-length 30m]    # p99 and memory over time
 //	go run ./test/bench/peers -part throughput,latency -peers chronik,kafka,kafka-flush,nats
 //	go run ./test/bench/peers -render    # measure nothing, print the tables
@@ -19,6 +20,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -64,6 +66,7 @@ type bench struct {
 	window, longest time.Duration // of Kafka's warm-up in the part workloads
 	backlog         int64         // the bytes that the readers of that part read
 	longRun         time.Duration // of the part retention
+	recovery        recoveryOptions
 }
 
 // part is a group of workloads that is measured together.
@@ -91,7 +94,7 @@ func main() {
 		b.builds.add)
 	flag.Func("set", "a setting of chronik or of an earlier -build: NAME:KEY=VALUE; repeatable", b.builds.set)
 	flag.IntVar(&b.batch, "batch", batchBytes, "the producer's largest batch in bytes; Kafka's own client has 16384")
-	flag.IntVar(&b.rounds, "rounds", 5, "interleaved rounds")
+	flag.IntVar(&b.rounds, "rounds", 0, "interleaved rounds (default 5, or 1 for -part recovery)")
 	seconds := flag.Float64("seconds", 0, "seconds of each measurement (default 5, or 2 for workloads without Kafka)")
 	warm := flag.Float64("warm", steady, "seconds of the same load before the first measurement of a fresh cluster")
 	flag.DurationVar(&b.window, "window", 5*time.Minute,
@@ -109,7 +112,13 @@ func main() {
 	docs := flag.String("docs", "", "also renew the chart, and the tables of "+pageFile+", in this directory")
 	render := flag.Bool("render", false, "measure nothing, only print the tables of the results that are kept")
 	running := flag.String("bootstrap", "", "measure only the transactions of the running cluster at this address")
+	flag.StringVar(&b.builds[0].program, "program", "", "measure this file as chronik, and not a build of the tree")
+	b.recovery.addFlags()
 	flag.Parse()
+	if *which == recoveryPart {
+		b.rounds = cmp.Or(b.rounds, 1)
+	}
+	b.rounds = cmp.Or(b.rounds, enoughRounds)
 	b.length, b.warm = time.Duration(*seconds*float64(time.Second)), time.Duration(*warm*float64(time.Second))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -170,7 +179,7 @@ func (b *bench) run(ctx context.Context, which, who, data, kept string) (err err
 	if err != nil {
 		return err
 	}
-	if !onlyBuilds(which, who) {
+	if !onlyBuilds(which, who) && which != recoveryPart {
 		if b.disk, err = b.bareLoop(ctx); err != nil {
 			return err
 		}

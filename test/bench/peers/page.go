@@ -29,10 +29,6 @@ func publish(kept, docs string) error {
 	if err != nil {
 		return err
 	}
-	long, err := openResults(kept, retentionPart)
-	if err != nil {
-		return err
-	}
 	if s := summarize(compared); len(s.lines) > 0 {
 		table, chart := s.table(), []byte(s.chart())
 		fmt.Print("\n", table)
@@ -42,14 +38,22 @@ func publish(kept, docs string) error {
 				renew(filepath.Join(docs, pageFile), workloadsPart, table))
 		}
 	}
-	if len(long.Rows) > 0 {
-		table := overTime(long)
-		fmt.Print("\n", table)
-		if docs != "" {
-			err = errors.Join(err, renew(filepath.Join(docs, pageFile), retentionPart, table))
-		}
+	return errors.Join(err, publishPart(kept, docs, retentionPart, overTime),
+		publishPart(kept, docs, recoveryPart, recoveryTables))
+}
+
+// publishPart does that for a part with a table of its own.
+func publishPart(kept, docs, part string, table func(*results) string) error {
+	r, err := openResults(kept, part)
+	if err != nil || len(r.Rows) == 0 {
+		return err
 	}
-	return err
+	text := table(r)
+	fmt.Print("\n", text)
+	if docs == "" {
+		return nil
+	}
+	return renew(filepath.Join(docs, pageFile), part, text)
 }
 
 // renew replaces the text between the two marks of a part in a page.

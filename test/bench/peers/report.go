@@ -32,7 +32,7 @@ func tables(kept string) (string, error) {
 	var w strings.Builder
 	writeTargets(&w, all)
 	for _, r := range all {
-		if r.Part != retentionPart || len(r.Rows) == 0 { // its own table has all its values
+		if r.Part != retentionPart && r.Part != recoveryPart || len(r.Rows) == 0 { // its own table has all its values
 			r.write(&w)
 		}
 	}
@@ -366,10 +366,11 @@ func writeSettings(w *strings.Builder, all []*results) {
 			fmt.Fprintf(w, "- %s: %s.\n", name, about[name])
 		}
 	}
-	if !slices.ContainsFunc(all, func(r *results) bool { return r.Part != workloadsPart && r.Part != retentionPart }) {
+	ownClient := []string{workloadsPart, retentionPart, recoveryPart}
+	if !slices.ContainsFunc(all, func(r *results) bool { return !slices.Contains(ownClient, r.Part) }) {
 		return
 	}
-	fmt.Fprintf(w, "- Client, except for workloads and retention: franz-go, idempotent with acks=all, "+
+	fmt.Fprintf(w, "- Client, except for workloads, retention and recovery: franz-go, idempotent with acks=all, "+
 		"linger %v (0 at fixed rates), batches of at most %d KiB unless a table says otherwise, "+
 		"%d requests in flight to a broker, %d MiB outstanding in all, records to partitions in turn.\n",
 		lingerTime, batchBytes>>10, inFlight, bufferBytes>>20)

@@ -37,6 +37,8 @@ type row struct {
 	Unit     string                     `json:"unit"`
 	Values   map[string]map[int]float64 `json:"values"` // by peer and round, from 1
 	Session  *session                   `json:"session"`
+	// Failure is the reason why a round of the part recovery has no value.
+	Failure string `json:"failure,omitempty"`
 }
 
 // session is when and where a row was measured.
@@ -102,7 +104,8 @@ func (r *results) begin(machine string, b *bench, skipped []string) {
 	}
 }
 
-func (r *results) add(workload, metric, unit, peer string, round int, v float64) {
+// current returns a row of this session, which replaces that of an earlier one.
+func (r *results) current(workload, metric, unit string) *row {
 	at := slices.IndexFunc(r.Rows, func(w *row) bool { return w.Workload == workload && w.Metric == metric })
 	if at < 0 {
 		at = len(r.Rows)
@@ -113,10 +116,15 @@ func (r *results) add(workload, metric, unit, peer string, round int, v float64)
 			Workload: workload, Metric: metric, Unit: unit, Values: map[string]map[int]float64{}, Session: r.now,
 		}
 	}
-	if r.Rows[at].Values[peer] == nil {
-		r.Rows[at].Values[peer] = map[int]float64{}
+	return r.Rows[at]
+}
+
+func (r *results) add(workload, metric, unit, peer string, round int, v float64) {
+	w := r.current(workload, metric, unit)
+	if w.Values[peer] == nil {
+		w.Values[peer] = map[int]float64{}
 	}
-	r.Rows[at].Values[peer][round] = v
+	w.Values[peer][round] = v
 }
 
 const (

@@ -1,0 +1,217 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/sys/unix"
+
+	"chronik/test/bench/loadgen"
+)
+
+var (
+	copyTime  = quantity{"a wiped node returns with its records", "s"}
+	copyRate  = quantity{"speed of the return", "MB/s"}
+	bareRate  = quantity{"speed of a bare copy", "MB/s"}
+	copyRatio = quantity{"return ÷ bare copy", ""}
+
+	// copyStage has a cluster of its own, with few partitions and many bytes.
+	copyStage = stage{name: "copy", run: (*trial).copyAll, shows: []quantity{copyTime, copyRate, bareRate, copyRatio}}
+)
+
+func (t *trial) copyAll(ctx context.Context) error {
+	acked, err := t.fillUp(ctx)
+	if err != nil {
+		return err
+	}
+	n, old, err := t.lose(ctx)
+	if err != nil {
+		return err
+	}
+	if err := t.coolDown(old); err != nil {
+		return err
+	}
+	files, bytes, err := segmentFiles(t.others(n)[0].dir)
+	if err != nil {
+		return err
+	}
+	bare, err := bareCopy(ctx, files, old)
+	if err != nil {
+		return fmt.Errorf("the bare copy: %w", err)
+	}
+	t.note(bareRate, float64(bytes)/1e6/bare.Seconds())
+	if err := t.coolDown(old); err != nil {
+		return err
+	}
+	took, err := t.comeBack(ctx)
+	if err != nil {
+		return err
+	}
+	if err := t.checkCopy(ctx, n, acked); err != nil {
+		return err
+	}
+	t.note(copyTime, took.Seconds())
+	t.note(copyRate, float64(bytes)/1e6/took.Seconds())
+	t.note(copyRatio, bare.Seconds()/took.Seconds())
+	return nil
+}
+
+// fillUp makes a topic and writes the chosen bytes to it.
+func (t *trial) fillUp(ctx context.Context) (acked loadgen.Counts, err error) {
+	bytes := t.bench.recovery.bytes
+	var disk unix.Statfs_t
+	if err := unix.Statfs(t.dir, &disk); err != nil {
+		return acked, err
+	}
+	if need := float64((replicas + 1) * bytes); float64(disk.Bavail)*float64(disk.Bsize) < need {
+		return acked, fmt.Errorf("the disk needs %.0f GB of free space; lower -copy-bytes", need/1e9)
+	}
+	t.topics = []sizedTopic{{probeTopic, probePartitions}}
+	if err := createTopics(ctx, t.cluster, probePartitions, probeTopic); err != nil {
+		return acked, err
+	}
+	l, err := loadgen.New(ctx, t.seeds(), &net.Dialer{})
+	if err != nil {
+		return acked, err
+	}
+	err = l.Produce(probeTopic, large, nil)
+	for err == nil && acked.Written < bytes {
+		acked, err = l.Count()
+		err = first(err, pause(ctx, 10*time.Millisecond))
+	}
+	if err := first(err, l.Stop()); err != nil {
+		return acked, err
+	}
+	if err := t.awaitHealthy(ctx); err != nil {
+		return acked, err
+	}
+	return l.Count()
+}
+
+// coolDown removes a directory, and leaves the disk without work and the page cache without the nodes' files.
+func (t *trial) coolDown(dir string) error {
+	if err := os.RemoveAll(dir); err != nil {
+		return err
+	}
+	_, err := t.dropCache()
+	return errors.Join(err, syncDisk(t.dir))
+}
+
+// checkCopy fails if the node has fewer bytes, or the topic fewer records, than were acknowledged.
+func (t *trial) checkCopy(ctx context.Context, n *node, acked loadgen.Counts) error {
+	_, bytes, err := segmentFiles(n.dir)
+	if err != nil {
+		return err
+	}
+	if bytes < acked.Written {
+		return fmt.Errorf("node %d counts as in sync with %d of %d bytes", n.id, bytes, acked.Written)
+	}
+	return t.poll(ctx, func() error {
+		ends, err := kadm.NewClient(t.clients[n]).ListEndOffsets(ctx, probeTopic)
+		var records int64
+		ends.Each(func(o kadm.ListedOffset) { records += o.Offset })
+		if records < acked.Records {
+			return first(err, ends.Error(), fmt.Errorf("the topic has %d of %d records", records, acked.Records))
+		}
+		return nil
+	})
+}
+
+type segmentFile struct {
+	path string
+	size int64
+}
+
+// segmentFiles returns the files with records below a node's directory.
+func segmentFiles(dir string) (files []segmentFile, bytes int64, err error) {
+	err = fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		ofKafka := strings.HasPrefix(path, probeTopic) && filepath.Ext(path) == ".log"
+		if err != nil || !ofKafka && filepath.Ext(path) != ".seg" {
+			return err
+		}
+		info, err := d.Info()
+		if err != nil {
+			return err
+		}
+		files = append(files, segmentFile{filepath.Join(dir, path), info.Size()})
+		bytes += info.Size()
+		return nil
+	})
+	return files, bytes, err
+}
+
+// bareCopy sends the files through one connection on loopback into a new directory. It computes no checksum, and syncs
+// each file while it receives the next ones.
+func bareCopy(ctx context.Context, files []segmentFile, dir string) (time.Duration, error) {
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return 0, err
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = l.Close() }()
+	out, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		return 0, err
+	}
+	in, err := l.Accept()
+	if err != nil {
+		return 0, errors.Join(err, out.Close())
+	}
+	stop := context.AfterFunc(ctx, func() { _ = in.Close() })
+	defer stop()
+	began := time.Now()
+	sent := make(chan error, 1)
+	go func() { sent <- errors.Join(sendFiles(out, files), out.Close()) }()
+	err = errors.Join(receiveFiles(in, files, dir), in.Close())
+	return time.Since(began), errors.Join(err, <-sent)
+}
+
+func sendFiles(to net.Conn, files []segmentFile) error {
+	for _, file := range files {
+		f, err := os.Open(file.path)
+		if err != nil {
+			return err
+		}
+		_, err = io.CopyN(to, f, file.size)
+		if err := errors.Join(err, f.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func receiveFiles(from net.Conn, files []segmentFile, dir string) error {
+	var syncs sync.WaitGroup
+	errs := make([]error, len(files))
+	for i, file := range files {
+		f, err := os.Create(filepath.Join(dir, fmt.Sprint(i)))
+		if err != nil {
+			errs[i] = err
+			break
+		}
+		if _, err := io.CopyN(f, from, file.size); err != nil {
+			errs[i] = errors.Join(err, f.Close())
+			break
+		}
+		syncs.Go(func() { errs[i] = errors.Join(f.Sync(), f.Close()) })
+	}
+	syncs.Wait()
+	return errors.Join(errs...)
+}

@@ -131,7 +131,8 @@ func (m *Mirrors) Run(ctx context.Context) {
 func (m *Mirrors) pass(ctx context.Context, img *metadata.Image) (busy bool) {
 	m.keepLinks(ctx, img)
 	led := map[string][]ledPartition{}
-	for _, p := range m.opt.Partitions.Led() {
+	isCopy := func(t *metadata.Topic) bool { return t.Mirroring != nil || t.Partitions[0].FirstTerm != 0 }
+	for _, p := range m.opt.Partitions.LedOf(img, isCopy) {
 		t, mp := img.TopicOf(p.RaftGroup)
 		if t == nil || mp.FirstTerm == 0 {
 			continue

@@ -186,8 +186,7 @@ func (i *Image) Retired(group ident.RaftGroupID, replica ident.ReplicaID) bool {
 // deleted. If a mirror only begins its copy again, the topic stays, because its offsets keep their meaning.
 func DeletedTopics(old, cur *Image) []string {
 	var names []string
-	// a new topic takes group ids
-	if old.Index > cur.Index || old.NextRaftGroup == cur.NextRaftGroup && old.TopicCount() == cur.TopicCount() {
+	if old.Index > cur.Index || old.TopicCount()+cur.topicsSince(old.NextRaftGroup) == cur.TopicCount() {
 		return nil
 	}
 	for t := range old.Topics() {
@@ -196,4 +195,15 @@ func DeletedTopics(old, cur *Image) []string {
 		}
 	}
 	return names
+}
+
+// topicsSince counts the topics that were created since first was the next id of a group.
+func (i *Image) topicsSince(first ident.RaftGroupID) (n int) {
+	i.tree.groups.Ascend(first, func(_ ident.RaftGroupID, p *Partition) bool {
+		if p.Kind == ident.KindPartition && p.Partition == 0 {
+			n++
+		}
+		return true
+	})
+	return n
 }

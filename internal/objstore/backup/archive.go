@@ -24,9 +24,8 @@ var _ layout.RaftGroups = groups{}
 
 // Led implements layout.RaftGroups.
 func (a groups) Led() []layout.Led {
-	all := a.opt.Host.Replicas()
-	out := make([]layout.Led, 0, len(all))
-	for _, r := range all {
+	var out []layout.Led
+	for _, r := range a.opt.Host.Replicas() {
 		if !r.IsLeader() {
 			continue
 		}
@@ -35,6 +34,16 @@ func (a groups) Led() []layout.Led {
 		}
 	}
 	return out
+}
+
+// LedMetadata implements layout.RaftGroups.
+func (a groups) LedMetadata() (layout.Led, bool) {
+	r := a.opt.Host.Replica(ident.MetaRaftGroup)
+	if r == nil || !r.IsLeader() {
+		return layout.Led{}, false
+	}
+	l := ledOf(r)
+	return l, l.Term != 0
 }
 
 // ledOf describes a replica that leads. The term is 0 if its status shows no leader that serves.

@@ -31,12 +31,12 @@ func (b *Service) removeDeleted(ctx context.Context) {
 	m := b.manager.Load()
 	var last time.Time
 	for range task.Every(ctx, searchLook) {
-		r, sharing := b.opt.Host.Replica(ident.MetaRaftGroup), m.Stats().StoreCheck
+		r := b.opt.Host.Replica(ident.MetaRaftGroup)
 		if r == nil || !r.IsLeader() {
 			b.unremoved.Store(nil)
 			continue
 		}
-		if sharing.Err != nil || time.Since(last) < searchEvery {
+		if time.Since(last) < searchEvery || m.Stats().StoreCheck.Err != nil {
 			continue
 		}
 		last = time.Now()

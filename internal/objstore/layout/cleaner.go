@@ -34,22 +34,30 @@ func (m *Manager) cleanGroups(ctx context.Context) {
 }
 
 // takeUncleaned returns the group whose pass has been due longest, nil if there is none.
-func (m *Manager) takeUncleaned() (first *managed) {
+func (m *Manager) takeUncleaned() *managed {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.pause.lasts() || m.marks.state().Refused() {
 		return nil
 	}
-	at := time.Now()
-	for _, g := range m.groups {
-		if !g.cleanAt.IsZero() && !g.cleanAt.After(at) {
-			first, at = g, g.cleanAt
+	if len(m.uncleaned) == 0 {
+		now := time.Now()
+		for _, g := range m.groups {
+			if !g.cleanAt.IsZero() && !g.cleanAt.After(now) {
+				m.uncleaned = append(m.uncleaned, g)
+			}
+		}
+		slices.SortFunc(m.uncleaned, func(a, b *managed) int { return a.cleanAt.Compare(b.cleanAt) })
+	}
+	for len(m.uncleaned) > 0 {
+		g := m.uncleaned[0]
+		m.uncleaned = m.uncleaned[1:]
+		if m.groups[g.led.RaftGroup] == g {
+			g.cleanAt = time.Time{}
+			return g
 		}
 	}
-	if first != nil {
-		first.cleanAt = time.Time{}
-	}
-	return first
+	return nil
 }
 
 // cleanGroup runs a pass. It has the group uploaded again if the store has lost a part of its newest backup.
@@ -104,7 +112,7 @@ func (m *Manager) removeOldRestorePoints(ctx context.Context) {
 		if time.Now().Before(next) || m.marks.state().Refused() {
 			continue
 		}
-		if !slices.ContainsFunc(m.opt.RaftGroups.Led(), func(l Led) bool { return l.Kind == ident.KindMetadata }) {
+		if _, leads := m.opt.RaftGroups.LedMetadata(); !leads {
 			continue
 		}
 		next = time.Now().Add(restorePointsEvery)

@@ -335,3 +335,12 @@ func (e earlierDates) List(ctx context.Context, dir string, fn func(bucket.Objec
 		return fn(o)
 	})
 }
+
+func (n *fakeNode) LedMetadata() (Led, bool) {
+	for _, l := range n.Led() {
+		if l.Kind == ident.KindMetadata {
+			return l, true
+		}
+	}
+	return Led{}, false
+}

@@ -45,6 +45,8 @@ type Capture interface {
 type RaftGroups interface {
 	// Led lists the groups that this node leads now.
 	Led() []Led
+	// LedMetadata returns the group of the metadata, if it is among them.
+	LedMetadata() (Led, bool)
 	// Nodes returns the registered nodes, in a new map. The value is true if the node runs.
 	Nodes() map[ident.NodeID]bool
 	// Count returns the number of groups in the metadata, and the number of nodes there.
@@ -87,6 +89,8 @@ type ManagerOptions struct {
 const (
 	// lookEvery is the interval at which the Manager looks for groups that cannot wait for the next restore point.
 	lookEvery = time.Second
+	// lookEach is the least time between two looks at all groups, for each of them. The metadata does not wait for it.
+	lookEach = time.Millisecond
 	// promptEvery is the least time between two such uploads of the metadata. A restore needs its newest state.
 	promptEvery = 2 * time.Second
 	// firstWithin is the time in which a new leader, or a partition with its first record, uploads a backup.
@@ -116,6 +120,8 @@ type Manager struct {
 	groups map[ident.RaftGroupID]*managed
 	// queue has the jobs that wait, in their order.
 	queue []*job
+	// uncleaned has the groups whose cleaning passes are due, the oldest first.
+	uncleaned []*managed
 	// pause follows failures of the store. No group is tried during it.
 	pause pause
 	// emptied is the last value of marks.emptied that the Manager has seen.
@@ -205,6 +211,7 @@ func (m *Manager) Run(ctx context.Context) {
 
 // watchGroups queues the uploads that cannot wait for the next restore point, and ends captures early (rule P8).
 func (m *Manager) watchGroups(ctx context.Context) {
+	var nextLook time.Time
 	for range task.Every(ctx, lookEvery) {
 		m.mu.Lock()
 		storeFails := time.Until(m.pause.until) > shortHold
@@ -212,10 +219,19 @@ func (m *Manager) watchGroups(ctx context.Context) {
 		if short := m.opt.RaftGroups.DiskShort(); short || storeFails {
 			m.release(func(h *hold) bool { return (short || !h.requested) && time.Since(h.began) >= shortHold })
 		}
-		if !m.marks.state().Refused() {
-			m.queueUrgent(m.opt.RaftGroups.Led())
-			m.changed.Notify()
+		if m.marks.state().Refused() {
+			continue
 		}
+		if !time.Now().Before(nextLook) {
+			led := m.opt.RaftGroups.Led()
+			m.queueUrgent(led)
+			nextLook = time.Now().Add(time.Duration(len(led)) * lookEach)
+		} else if l, leads := m.opt.RaftGroups.LedMetadata(); leads {
+			m.mu.Lock()
+			m.queueIfUrgent(m.groupLocked(l), l)
+			m.mu.Unlock()
+		}
+		m.changed.Notify()
 	}
 }
 
@@ -230,14 +246,19 @@ func (m *Manager) queueUrgent(led []Led) {
 		if emptied != m.emptied && g.claim != nil {
 			m.loseLocked(g, nil)
 		}
-		if g.jobs == 0 && !g.pause.lasts() && g.isUrgent(l) {
-			g.jobs++
-			g.owe()
-			m.queue = append(m.queue, &job{g: g})
-		}
+		m.queueIfUrgent(g, l)
 	}
 	m.emptied = emptied
 	maps.DeleteFunc(m.groups, func(id ident.RaftGroupID, _ *managed) bool { return !seen[id] })
+}
+
+// queueIfUrgent needs Manager.mu.
+func (m *Manager) queueIfUrgent(g *managed, l Led) {
+	if g.jobs == 0 && !g.pause.lasts() && g.isUrgent(l) {
+		g.jobs++
+		g.owe()
+		m.queue = append(m.queue, &job{g: g})
+	}
 }
 
 // isUrgent reports whether the group needs an upload before the next restore point. Manager.mu is held.

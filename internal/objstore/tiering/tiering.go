@@ -17,8 +17,11 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// lookEvery is the time between two searches for overdue segments.
-const lookEvery = 500 * time.Millisecond
+// lookEvery is the time between two searches for overdue segments. It is at least lookEach for each tiered replica.
+const (
+	lookEvery = 500 * time.Millisecond
+	lookEach  = 500 * time.Microsecond
+)
 
 // Options of a Tiers. All but Bucket are needed.
 type Options struct {
@@ -63,7 +66,7 @@ func (t *Tiers) offload(ctx context.Context) {
 	defer t.uploads.wait()
 	var img *metadata.Image
 	var limits map[ident.RaftGroupID]limited
-	for range task.Every(ctx, lookEvery) {
+	for task.Sleep(ctx, max(lookEvery, time.Duration(len(limits))*lookEach)) {
 		if now := t.opt.Metadata.Image(); now != img {
 			img, limits = now, t.limits(now)
 		}

@@ -226,7 +226,7 @@ func TestClocksDifferAndStep(t *testing.T) {
 		}
 
 		s := c.session(leg.leader)
-		s.upkeep.ApplyRetention()
+		s.upkeep.ApplyRetention(c.t.Context())
 		for _, topic := range []string{"t", "repeated"} {
 			if got := c.partition(leg.leader, topic).LogStartOffset(); got != 0 {
 				t.Fatalf("leg %d: %s begins at %d: it is kept for a week", k, topic, got)

@@ -64,7 +64,7 @@ func TestOneClockAheadRemovesNothing(t *testing.T) {
 	withClocks(t, func(t *testing.T, c *clocks, cl *kgo.Client) {
 		testkit.NoErr(t, cl.ProduceSync(t.Context(), kgo.StringRecord("a")).FirstErr())
 		c.date[3].step(30 * day)
-		c.session(3).upkeep.ApplyRetention()
+		c.session(3).upkeep.ApplyRetention(c.t.Context())
 		c.startsAt(0, "after the jump")
 		c.blames(3, "ahead of")
 		time.Sleep(10 * time.Minute)

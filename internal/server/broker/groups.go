@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/config"
@@ -72,7 +73,7 @@ func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 			Own:       s.ownProducers(),
 			Older:     s.olderProducers(),
 			Upgraded:  s.upgraded,
-			Awaits:    func() bool { return s.hasOrigin(spec.Group) },
+			Awaits:    s.hasOrigin(spec.Group),
 			Compacts:  func() bool { return s.compacts(spec.Topic) },
 			Log:       s.rlog.Replica(spec.Replica),
 			Store:     s.remoteStore(spec),
@@ -182,8 +183,16 @@ func (s *session) remoteStore(spec raftgroup.Spec) func(wake func()) segment.Sto
 	return func(wake func()) segment.Store { return s.remote.Stream(spec.Group, spec.Name, wake) }
 }
 
-// hasOrigin reports whether a partition begins with the snapshot of another one.
-func (s *session) hasOrigin(g ident.RaftGroupID) bool {
-	t, p := s.meta.Image().TopicOf(g)
-	return t != nil && t.Origin.Backup(p.Partition) != nil
+// hasOrigin returns a function that reports whether a partition begins with the snapshot of another one. Each look at
+// an empty partition calls it. A topic never gets an origin later, so that answer is kept.
+func (s *session) hasOrigin(g ident.RaftGroupID) func() bool {
+	var never atomic.Bool
+	return func() bool {
+		if never.Load() {
+			return false
+		}
+		t, p := s.meta.Image().TopicOf(g)
+		never.Store(t != nil && t.Origin == nil)
+		return t != nil && t.Origin.Backup(p.Partition) != nil
+	}
 }

@@ -53,6 +53,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		txnOptions: s.txnOptions,
 	}
 	s.limitOldPages()
+	s.limitWriters()
 	s.life, s.cancel = context.WithCancel(context.Background())
 	s.setPhase("opening the data directory")
 	s.leaders, s.lagging = leaders.New(s.node), leaders.NewLagging()
@@ -113,6 +114,7 @@ func (s *session) run(parent context.Context) error {
 	context.AfterFunc(s.life, cancel)
 	s.tasks.Go(func() { s.disk.Watch(ctx) })
 	s.tasks.Go(func() { s.space.Run(ctx) })
+	s.tasks.Go(func() { s.shareFiles(ctx) })
 	s.tasks.Go(func() { s.history.Run(ctx) })
 	s.tasks.Go(func() { s.lag.Run(ctx) })
 	stopWatch := s.meta.Watch(func(_, _ *metadata.Image) {

@@ -46,7 +46,12 @@ func (n *nodes) awaitHandOver(ctx context.Context, partitions []*metadata.Partit
 	}
 	ctx, cancel := context.WithTimeout(ctx, handOverWait)
 	defer cancel()
-	n.await(ctx, func(*metadata.Image) bool { return !n.anyMoves(partitions) })
+	n.await(ctx, func(*metadata.Image) bool {
+		for len(partitions) > 0 && !n.moves(partitions[0]) { // each change of any leader leads here
+			partitions = partitions[1:]
+		}
+		return len(partitions) == 0
+	})
 }
 
 // wantLeaders reports those of a client's partitions that have no leader.
@@ -167,13 +172,18 @@ func (n *nodes) led(groups []*metadata.Partition) bool {
 	return true
 }
 
-// awaitLeaders waits until every partition of the topics has a leader that can be reached, or ctx ends.
+// awaitLeaders waits until every partition of the topics has had a leader that can be reached, or ctx ends. Each
+// election wakes it, so it continues where it has stopped.
 func (n *nodes) awaitLeaders(ctx context.Context, names []string) {
+	next := 0
 	n.await(ctx, func(img *metadata.Image) bool {
-		for _, name := range names {
-			if t := img.Topic(name); t != nil && !n.led(t.Partitions) {
-				return false
+		for ; len(names) > 0; names = names[1:] {
+			for t := img.Topic(names[0]); t != nil && next < len(t.Partitions); next++ {
+				if !n.led(t.Partitions[next : next+1]) {
+					return false
+				}
 			}
+			next = 0
 		}
 		return true
 	})

@@ -39,6 +39,10 @@ type Cleaner struct {
 	mu    sync.Mutex
 	parts map[ident.RaftGroupID]*cleaning
 	stats cleanerStats
+	// shortlist has the running and the most urgent partitions, if the last look found many that are due. While the
+	// Image is the one of that look, their passes follow each other without a look at all partitions.
+	shortlist []*cleaning
+	looked    *metadata.Image
 }
 
 // cleanerStats count since the start of the node.
@@ -141,6 +145,8 @@ func (c *Cleaner) look(ctx context.Context, now time.Time) {
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.shortlist = nil
+	c.looked = img
 	for id, part := range c.parts {
 		if led[id] {
 			continue

@@ -32,6 +32,30 @@ func (c *Cleaner) startDue(ctx context.Context, now time.Time) {
 	for _, p := range next(all, c.opt.Config.Log.Cleaner.Threads, now) {
 		c.start(ctx, p, now)
 	}
+	all = slices.DeleteFunc(all, func(p *cleaning) bool { return p.running.IsZero() && !p.due(now) })
+	if size := shortlistSize + c.opt.Config.Log.Cleaner.Threads; len(all) > size {
+		slices.SortFunc(all, func(a, b *cleaning) int {
+			return cmp.Or(before(!a.running.IsZero(), !b.running.IsZero()), byUrgency(a, b))
+		})
+		c.shortlist = all[:size]
+	}
+}
+
+const shortlistSize = 100
+
+// startNext follows a pass. It starts others from the shortlist, or asks for a look.
+func (c *Cleaner) startNext(ctx context.Context) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	chosen := next(c.shortlist, c.opt.Config.Log.Cleaner.Threads, now)
+	if len(chosen) == 0 || ctx.Err() != nil || c.looked != c.opt.Metadata.Image() || c.refusal() != "" {
+		c.wake.Notify()
+		return
+	}
+	for _, p := range chosen {
+		c.start(ctx, p, now)
+	}
 }
 
 // next returns the partitions whose passes begin now, if at most threads may run. Partitions that no pass has ever
@@ -47,10 +71,7 @@ func next(all []*cleaning, threads int, now time.Time) []*cleaning {
 			due = append(due, p)
 		}
 	}
-	slices.SortFunc(due, func(a, b *cleaning) int {
-		return cmp.Or(before(a.asked, b.asked), before(a.overdue, b.overdue),
-			cmp.Compare(b.dirty.Ratio(), a.dirty.Ratio()), cmp.Compare(a.group, b.group))
-	})
+	slices.SortFunc(due, byUrgency)
 	for _, p := range due {
 		if len(chosen) >= threads || p.dirty.First && first {
 			continue
@@ -59,6 +80,11 @@ func next(all []*cleaning, threads int, now time.Time) []*cleaning {
 		chosen = append(chosen, p)
 	}
 	return chosen
+}
+
+func byUrgency(a, b *cleaning) int {
+	return cmp.Or(before(a.asked, b.asked), before(a.overdue, b.overdue),
+		cmp.Compare(b.dirty.Ratio(), a.dirty.Ratio()), cmp.Compare(a.group, b.group))
 }
 
 // before orders true before false.
@@ -73,18 +99,19 @@ func before(a, b bool) int {
 }
 
 func (c *Cleaner) start(ctx context.Context, p *cleaning, now time.Time) {
-	ctx, p.stop = context.WithCancel(ctx)
+	pass, stop := context.WithCancel(ctx)
+	p.stop = stop
 	p.running, p.granted, p.asked = now, p.asked, false
 	part, options := p.partition, p.options
 	c.passes.Go(func() {
-		res, err := part.Compact(ctx, options)
+		res, err := part.Compact(pass, options)
 		c.finish(p, res, err)
+		c.startNext(ctx)
 	})
 }
 
-// finish records the result of a pass, and starts the next ones.
+// finish records the result of a pass.
 func (c *Cleaner) finish(p *cleaning, res partition.CompactResult, err error) {
-	defer c.wake.Notify()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()

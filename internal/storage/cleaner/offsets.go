@@ -39,5 +39,8 @@ func (u *Upkeep) dropOffsets(old, cur *metadata.Image) {
 	if len(gone) == 0 {
 		return
 	}
-	u.opt.DropOffsets(func(topic string) bool { return slices.Contains(gone, topic) })
+	u.opt.DropOffsets(func(topic string) bool {
+		_, found := slices.BinarySearch(gone, topic) // an Image lists its topics by name
+		return found
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/storage/partition"
@@ -16,52 +17,81 @@ import (
 // Intervals of work that no event starts.
 const (
 	retentionEvery = 30 * time.Second
-	settingsEvery  = 5 * time.Second
+	settingsAgain  = 5 * time.Second
 )
 
-// followSettings applies retention and changed topic settings to the partitions that this node leads.
+// Retention pauses for removalPause after so many proposals. Each wakes a Raft group on all its nodes, and a lowered
+// setting makes all partitions due at once.
+const (
+	removalsAtOnce = 100
+	removalPause   = 200 * time.Millisecond
+)
+
+// followSettings applies changed topic settings to the partitions that this node leads. A second pass follows soon
+// after each event or proposal.
 func (u *Upkeep) followSettings(ctx context.Context) {
-	retention := time.NewTicker(retentionEvery)
-	settings := time.NewTicker(settingsEvery)
-	defer retention.Stop()
-	defer settings.Stop()
-	for {
+	for hadEvent := true; ; {
 		image, leaders := u.opt.Metadata.Changed(), u.opt.Leaders.Changed()
-		u.proposeSettings(ctx, u.opt.Metadata.Image())
+		pause := retentionEvery
+		if proposed := u.proposeSettings(ctx, u.opt.Metadata.Image()); proposed || hadEvent {
+			pause = settingsAgain
+		}
+		hadEvent = true
 		select {
 		case <-ctx.Done():
 			return
-		case <-settings.C:
+		case <-time.After(pause):
+			hadEvent = false
 		case <-image:
 			u.opt.Settle(ctx)
 		case <-leaders:
 			u.opt.Settle(ctx)
-		case <-retention.C:
-			u.ApplyRetention()
-			if err := u.RemoveRetired(u.opt.Metadata.Image()); err != nil {
-				u.opt.Log.Warn("old replica directories not removed yet", "err", err)
-			}
 		}
 	}
 }
 
-// ApplyRetention has the partitions that this node leads remove old records. A record's age is the difference between
-// its date and the one that a majority of the nodes has reached (rule E1).
-func (u *Upkeep) ApplyRetention() {
-	now, img := u.opt.Reached(), u.opt.Metadata.Image()
-	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
-		if !set.Delete {
-			return
+// removeOld removes old records and the directories of retired replicas until ctx ends.
+func (u *Upkeep) removeOld(ctx context.Context) {
+	for range task.Every(ctx, retentionEvery) {
+		u.ApplyRetention(ctx)
+		if err := u.RemoveRetired(u.opt.Metadata.Image()); err != nil {
+			u.opt.Log.Warn("old replica directories not removed yet", "err", err)
 		}
-		limits := u.opt.retention(img, img.Topic(topic), set)
+	}
+}
+
+// ApplyRetention has the partitions that this node leads remove old records.
+func (u *Upkeep) ApplyRetention(ctx context.Context) {
+	rest := u.retainSome(u.opt.Partitions.Led())
+	for len(rest) > 0 && task.Sleep(ctx, removalPause) {
+		rest = u.retainSome(rest)
+	}
+}
+
+// retainSome applies the present settings until it has made removalsAtOnce proposals, and returns the other partitions.
+// A record's age is the difference between its date and the one that a majority of the nodes has reached (rule E1).
+func (u *Upkeep) retainSome(led []replicas.LedPartition) []replicas.LedPartition {
+	now, img := u.opt.Reached(), u.opt.Metadata.Image()
+	settingsOf, proposals := u.opt.settingsIn(img), 0
+	for i, p := range led {
+		if proposals == removalsAtOnce {
+			return led[i:]
+		}
+		t, set := settingsOf(p.RaftGroup)
+		if !set.Delete {
+			continue
+		}
+		limits := u.opt.retention(img, t, set)
 		segments := p.Segments()
 		if start, proposed := p.Retain(now, limits); proposed {
+			proposals++
 			rule, newest := causeOfRemoval(segments, start, limits, now)
-			u.opt.Log.Info("proposed a new log start", "topic", topic,
+			u.opt.Log.Info("proposed a new log start", "topic", t.Name,
 				"partition", img.Partition(p.RaftGroup).Partition, "group", uint64(p.RaftGroup), "offset", start,
 				"rule", rule, "newest_removed", newest)
 		}
-	})
+	}
+	return nil
 }
 
 // causeOfRemoval returns the setting that removes the segments before start, and the newest timestamp in them.
@@ -91,11 +121,12 @@ func causeOfRemoval(segments []segment.Info, start int64, r partition.Retention,
 }
 
 // proposeSettings proposes changed settings to a partition's group. Apply uses these settings, so they must come as
-// an entry, never from the configuration (correctness rule 1).
-func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) {
+// an entry, never from the configuration (correctness rule 1). It wakes one group at a time.
+func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) (proposed bool) {
 	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
 		if closed := img.Topic(topic).Closed; closed != partition.Closed(p.Partition) {
 			u.followClosed(ctx, p, closed)
+			proposed = true
 		}
 		want := p.Config()
 		want.SegmentBytes, want.SegmentMs = segmentLimits(set)
@@ -105,12 +136,14 @@ func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) {
 		if want == p.Config() {
 			return
 		}
+		proposed = true
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		if err := p.SetConfig(ctx, want); err != nil && ctx.Err() == nil {
 			u.opt.Log.Warn("settings not applied yet", "topic", topic, "group", uint64(p.RaftGroup), "err", err)
 		}
 	})
+	return proposed
 }
 
 // followClosed closes a partition whose topic is closed, and opens it when the present metadata says that the topic is

@@ -61,7 +61,7 @@ func New(opt Options) *Upkeep { return &Upkeep{opt: opt, Cleaner: newCleaner(opt
 
 // Run works until ctx ends.
 func (u *Upkeep) Run(ctx context.Context) {
-	task.Run(ctx, u.followSettings, u.forgetDeleted, u.Cleaner.run, u.scrub)
+	task.Run(ctx, u.followSettings, u.removeOld, u.forgetDeleted, u.Cleaner.run, u.scrub)
 }
 
 // schemasTopic has the state of a schema registry. Retention spares it, whatever its settings are (rule G20).
@@ -69,11 +69,21 @@ const schemasTopic = "_schemas"
 
 // led calls fn for each topic partition this node leads, with its topic's name and settings.
 func (o *Options) led(img *metadata.Image, fn func(replicas.LedPartition, string, topicconfig.Values)) {
-	known := map[*metadata.Topic]topicconfig.Values{} // the key nil is for all topics without settings
+	settingsOf := o.settingsIn(img)
 	for _, p := range o.Partitions.Led() {
-		t, _ := img.TopicOf(p.RaftGroup)
+		if t, set := settingsOf(p.RaftGroup); t != nil {
+			fn(p, t.Name, set)
+		}
+	}
+}
+
+// settingsIn returns a function that finds the topic of a partition and its settings. Both are zero if it is deleted.
+func (o *Options) settingsIn(img *metadata.Image) func(ident.RaftGroupID) (*metadata.Topic, topicconfig.Values) {
+	known := map[*metadata.Topic]topicconfig.Values{} // the key nil is for all topics without settings
+	return func(g ident.RaftGroupID) (*metadata.Topic, topicconfig.Values) {
+		t, _ := img.TopicOf(g)
 		if t == nil {
-			continue
+			return nil, topicconfig.Values{}
 		}
 		sets := t
 		if len(t.Configs) == 0 {
@@ -85,6 +95,6 @@ func (o *Options) led(img *metadata.Image, fn func(replicas.LedPartition, string
 			known[sets] = set
 		}
 		set.Delete = set.Delete && t.Name != schemasTopic
-		fn(p, t.Name, set)
+		return t, set
 	}
 }

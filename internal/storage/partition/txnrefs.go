@@ -95,6 +95,9 @@ func (p *Partition) Oldest() (oldest OpenTxn, ok bool) {
 
 // eachOpen calls fn with the open transactions, the oldest first, until it returns false.
 func (p *Partition) eachOpen(fn func(OpenTxn) bool) {
+	if p.sm.view.Load().open == 0 {
+		return
+	}
 	now := p.now()
 	p.sm.producersMu.RLock()
 	defer p.sm.producersMu.RUnlock()

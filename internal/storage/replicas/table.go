@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
 )
@@ -90,6 +91,25 @@ type Partitions struct{ Table[*partition.Partition] }
 type LedPartition struct {
 	*partition.Partition
 	RaftGroup ident.RaftGroupID
+}
+
+// LedOf is Led for the topics that a function selects. It does not touch the partitions of other topics.
+func (p *Partitions) LedOf(img *metadata.Image, selects func(*metadata.Topic) bool) (led []LedPartition) {
+	for t := range img.Topics() {
+		if !selects(t) {
+			continue
+		}
+		for _, mp := range t.Partitions {
+			here := p.Get(mp.RaftGroup)
+			if here == nil {
+				continue
+			}
+			if ok, _ := here.Leader(); ok {
+				led = append(led, LedPartition{here, mp.RaftGroup})
+			}
+		}
+	}
+	return led
 }
 
 // Led returns the topic partitions that this node leads.

@@ -281,6 +281,8 @@ func (l *Log) hasMaxSegments() bool {
 // behind their lengths.
 func (l *Log) Flush() error {
 	st := &l.stage
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
 	defer l.Discard()
 	st.cut()
 	if err := l.writePieces(); err != nil {
@@ -391,8 +393,10 @@ func (l *Log) write(k int) error {
 // writer returns the segment's write handle, creating the file for its first batch.
 func (l *Log) writer(s *segment) (*refFile, error) {
 	if w := s.w.Load(); w != nil {
+		s.writtenAgain.Store(true)
 		return w, nil
 	}
+	l.handles.writers.closeOne(1)
 	f, err := l.fs.OpenReadWrite(s.path)
 	if err != nil {
 		return nil, err
@@ -401,7 +405,7 @@ func (l *Log) writer(s *segment) (*refFile, error) {
 		l.created.Add(1)
 	}
 	w := newRefFile(f)
-	s.w.Store(w)
+	l.handles.writers.add(l, s, w)
 	return w, nil
 }
 
@@ -414,12 +418,14 @@ func (l *Log) startWriteBack(s *segment) {
 		return
 	}
 	w := s.w.Load()
+	if w == nil || !w.acquire() {
+		l.writeBack.Store(false)
+		return
+	}
 	select {
 	case l.handles.writeBack <- struct{}{}:
 	default:
-		w = nil
-	}
-	if w == nil || !w.acquire() {
+		w.release()
 		l.writeBack.Store(false)
 		return
 	}

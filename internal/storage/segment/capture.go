@@ -189,9 +189,7 @@ func (p *Pin) saveIndexes() {
 			}
 			continue
 		}
-		if w := s.w.Swap(nil); w != nil {
-			w.release()
-		}
+		p.l.handles.writers.close(s.segment)
 		v := s.pub.Load()
 		if v.indexOnDisk || s.dropped.Load() {
 			continue
@@ -261,9 +259,7 @@ func (l *Log) unlink(gone []*segment) {
 		invariant.Point("segment.file.before-unlink")
 		_ = vfs.RemoveLarge(l.fs, s.path)
 		_ = l.fs.Remove(l.idxPath(s))
-		if w := s.w.Swap(nil); w != nil {
-			w.release()
-		}
+		l.handles.writers.close(s)
 		l.handles.forget(s, nil)
 	}
 }

@@ -18,6 +18,7 @@
 // the list of segments and each segment's length, next offset and index are replaced as a whole, behind atomic
 // pointers. No lock that a reader or the applier needs is held across I/O. A background goroutine of the engine syncs
 // and publishes captures (Pin). Files open for reading, and the indexes of sealed segments, live in the node's Handles.
+// These also bound the files open for writing: at the limit, an applier first syncs and closes another (writers.go).
 //
 // # Why a crash loses nothing
 //

@@ -19,6 +19,7 @@ type Handles struct {
 	// writeBack holds the free slots. No slot free: the step is left to the next append.
 	writeBack chan struct{}
 	old       oldPages
+	writers   writers
 
 	mu   sync.Mutex
 	max  int

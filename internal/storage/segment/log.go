@@ -98,7 +98,10 @@ type Log struct {
 	closing   atomic.Bool
 	wg        sync.WaitGroup
 
-	// syncMu serializes Pin.Sync. It guards dirSynced and failed.
+	// flushMu is held by Flush. syncAndClose only tries it, and does no I/O with it.
+	flushMu sync.Mutex
+
+	// syncMu serializes Pin.Sync and syncAndClose. It guards dirSynced and failed.
 	syncMu    sync.Mutex
 	dirSynced uint64 // created as of the last directory sync
 	failed    error  // the first failed sync; never retried
@@ -463,9 +466,7 @@ func (l *Log) Close() error {
 	l.drops, l.kept = nil, nil
 	l.mu.Unlock()
 	for _, s := range all {
-		if w := s.w.Swap(nil); w != nil {
-			w.release()
-		}
+		l.handles.writers.close(s)
 		l.handles.forget(s, nil)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"container/list"
 	"sync/atomic"
 
 	"chronik/internal/base/vfs"
@@ -21,8 +22,11 @@ type segment struct {
 	pub atomic.Pointer[published]
 
 	// w is the write handle: opened by the first write, closed by the sync that
-	// follows sealing (until then an error of write-back is reported to it).
+	// follows sealing (until then an error of write-back is reported to it). The node's writers may close it earlier.
 	w atomic.Pointer[refFile]
+	// inWriters is its place in that list, under writers.mu. writtenAgain: the handle was used since its last turn.
+	inWriters    *list.Element
+	writtenAgain atomic.Bool
 
 	// synced is how many bytes are known durable. Only the syncer moves it, under
 	// Log.syncMu. Invariant: synced <= pub.size.

@@ -1,0 +1,122 @@
+package segment
+
+import (
+	"container/list"
+	"fmt"
+	"sync"
+)
+
+// writers bounds the segment files that a node has open for writing. Each replica that gets records needs one, and a
+// node may have more replicas than it may open files.
+//
+// A file is closed only after a sync that covers all its bytes. A later handle might not learn of a failed write-back.
+type writers struct {
+	mu    sync.Mutex
+	limit int       // 0: none
+	open  list.List // of writing; the front is closed first
+}
+
+// writing is a segment that has a write handle.
+type writing struct {
+	log *Log
+	seg *segment
+}
+
+// LimitWriters sets how many files stay open for writing, and closes the others. Files in use may exceed the limit.
+func (c *Handles) LimitWriters(limit int) {
+	ws := &c.writers
+	ws.mu.Lock()
+	ws.limit = limit
+	ws.mu.Unlock()
+	for ws.closeOne(0) {
+	}
+}
+
+// closeTries bounds the files in use that closeOne passes over.
+const closeTries = 8
+
+// closeOne closes a file unless there is room for so many more. It reports whether it did.
+func (ws *writers) closeOne(more int) bool {
+	for range closeTries {
+		w, isFull := ws.nextToClose(more)
+		if !isFull {
+			return false
+		}
+		if w.log.syncAndClose(w.seg) {
+			return true
+		}
+	}
+	return false
+}
+
+// nextToClose goes round the list, and spares the files that were written since their last turn.
+func (ws *writers) nextToClose(more int) (w writing, isFull bool) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.limit == 0 || ws.open.Len()+more <= ws.limit {
+		return w, false
+	}
+	for range ws.open.Len() {
+		first := ws.open.Front()
+		ws.open.MoveToBack(first)
+		w = first.Value.(writing)
+		if !w.seg.writtenAgain.Swap(false) {
+			break
+		}
+	}
+	return w, true
+}
+
+// add gives a segment its write handle.
+func (ws *writers) add(l *Log, s *segment, w *refFile) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	s.w.Store(w)
+	s.inWriters = ws.open.PushBack(writing{l, s})
+}
+
+// close releases the write handle of a segment, if it has one.
+func (ws *writers) close(s *segment) {
+	if s.w.Load() == nil {
+		return
+	}
+	ws.mu.Lock()
+	w := s.w.Swap(nil)
+	if w != nil {
+		ws.open.Remove(s.inWriters)
+		s.inWriters = nil
+	}
+	ws.mu.Unlock()
+	if w != nil {
+		w.release()
+	}
+}
+
+// syncAndClose takes the write handle from a segment, unless the log is being written or synced. Any goroutine may call
+// it. If the sync fails, so does the next checkpoint.
+func (l *Log) syncAndClose(s *segment) bool {
+	if !l.syncMu.TryLock() {
+		return false
+	}
+	defer l.syncMu.Unlock()
+	if l.failed == nil {
+		// Without a handle, the file was removed meanwhile or the log was closed.
+		if err := l.syncSegment(s, s.pub.Load().size); err != nil && s.w.Load() != nil {
+			l.failed = fmt.Errorf("sync %s: %w", s.path, err)
+		}
+	}
+	w := s.w.Load()
+	if w == nil || !w.acquire() {
+		return true
+	}
+	defer w.release() // so the applier does not wait while the file is closed
+	if !l.flushMu.TryLock() {
+		return false
+	}
+	defer l.flushMu.Unlock()
+	if l.failed == nil && s.synced.Load() < s.pub.Load().size {
+		return false
+	}
+	l.handles.writers.close(s)
+	return true
+}

@@ -244,7 +244,7 @@ func sampleAt(ctx context.Context, src *source.Client, addr string, asks []sourc
 // rehearse applies the planned topics to a copy of the Image, and leaves out those that it refuses. It returns that
 // copy.
 func (s *survey) rehearse() (*metadata.Image, error) {
-	after, created, err := s.img.WithMirror(*s.mirror, s.create)
+	after, created, err := s.img.WithMirror(*s.mirror, s.create, s.opt.ReplicaLimit)
 	if err != nil {
 		return nil, err
 	}
@@ -289,10 +289,24 @@ func (s *survey) submit(ctx context.Context) (created []string, err error) {
 	if len(created) > 0 {
 		s.opt.Log.Info("mirror has new topics", "mirror", s.mirror.Name, "topics", list(created))
 	}
-	if len(s.grow) > 0 { // the next survey repeats those that have failed
-		_, err = s.opt.Submit(ctx, &metadata.CreatePartitions{Topics: s.grow, Avoid: avoid})
+	return created, s.submitGrowth(ctx, avoid)
+}
+
+// submitGrowth adds the planned partitions. The next survey repeats those that have failed.
+func (s *survey) submitGrowth(ctx context.Context, avoid []ident.NodeID) error {
+	if len(s.grow) == 0 {
+		return nil
 	}
-	return created, err
+	res, err := s.opt.Submit(ctx, &metadata.CreatePartitions{Topics: s.grow, Avoid: avoid})
+	if err != nil {
+		return err
+	}
+	for _, t := range res.(*metadata.CreatePartitionsResult).Topics {
+		if t.Err != nil && errors.Is(t.Err, metadata.ErrReplicaLimit) {
+			return fmt.Errorf("the new partitions of %s are not copied: %s", t.Name, t.Err.Message)
+		}
+	}
+	return nil
 }
 
 // list returns the first names, for a message.

@@ -30,6 +30,10 @@ type Replicas struct {
 	// other nodes.
 	CertificateFiles    []CertificateFile    `json:"certificate_files,omitempty"`
 	RefusedCertificates []RefusedCertificate `json:"refused_certificates,omitempty"`
+	// TopicReplicas is the number of the node's replicas that count against its limit.
+	TopicReplicas int `json:"topic_replicas,omitempty"`
+	// MaxReplicas is that limit.
+	MaxReplicas int `json:"max_replicas,omitempty"`
 	// UnknownVariables has a sentence for each variable of the node that looks like a setting and is none.
 	UnknownVariables []string `json:"unknown_variables,omitempty"`
 	// ClockAheadSeconds is the node's clock minus that of the other nodes. It is absent below 10 seconds.

@@ -44,6 +44,8 @@ type Node struct {
 	Rack    string
 	// Memory is 0 while it is unknown. Budget divides it.
 	Memory Size
+	// MaxReplicas is 0 if the limit follows from Memory.
+	MaxReplicas int
 	// ScrubInterval is the time in which the node checks all records on its disk once. 0: never.
 	ScrubInterval time.Duration
 	Container     bool // the node runs in the container image

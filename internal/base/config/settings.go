@@ -37,6 +37,7 @@ var settings = slices.Concat([]setting{
 	textSetting("node.rack", "", "The failure domain of this node. Replicas of a partition are spread over the racks.",
 		func(c *Config) *string { return &c.Node.Rack }),
 	memorySetting(),
+	maxReplicasSetting(),
 	durationSetting("node.scrub_interval", "168h", 0, maxDuration,
 		"In this time, the node reads and checks all its records once. `0s` means never.",
 		func(c *Config) *time.Duration { return &c.Node.ScrubInterval }),

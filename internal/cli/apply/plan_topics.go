@@ -52,7 +52,7 @@ func (p *plan) planTopics(ctx context.Context) error {
 	alter := p.alter(kmsg.ConfigResourceTypeTopic)
 	p.steps = slices.Concat(p.steps, t.early.steps(alter), defaults.steps(p.alter(kmsg.ConfigResourceTypeBroker)),
 		t.late.steps(alter), t.created.steps(p.cluster.CreateTopics), t.grown.steps(p.cluster.AddPartitions))
-	return nil
+	return t.checkRoom(ctx)
 }
 
 func (p *plan) alter(

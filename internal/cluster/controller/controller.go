@@ -77,6 +77,8 @@ type Options struct {
 	Renewing func() map[ident.RaftGroupID]bool
 	// ReplaceAfter is the time after which other nodes get the replicas of a node that is away; 0: never.
 	ReplaceAfter time.Duration
+	// ReplicaLimit returns how many replicas of topics a node takes.
+	ReplicaLimit metadata.Limit
 	// Replication is the number of replicas that consumer group coordinators should have.
 	Replication int
 	Logger      *slog.Logger
@@ -97,6 +99,8 @@ type Controller struct {
 	traffic traffic
 	known   knownLoads
 	coming  coming
+	// admitted has the commands that count against the limit of replicas.
+	admitted admitted
 
 	// The fields of Run's goroutine. dialed has the addresses that the transport has from the metadata.
 	dialed map[ident.NodeID]string
@@ -130,7 +134,7 @@ func New(opt Options) *Controller {
 		view: v, commands: c, broker: opt.Broker, known: &c.known, askLoads: c.askLoads,
 		replaceAfter: opt.ReplaceAfter, replication: opt.Replication,
 	}
-	c.requests = &requests{planner: p, leaderships: c.leaderships}
+	c.requests = &requests{planner: p, leaderships: c.leaderships, limit: opt.ReplicaLimit}
 	c.mover = &mover{planner: p, traffic: &c.traffic, balance: opt.BalanceLeaders}
 	return c
 }

@@ -16,8 +16,8 @@ import (
 // Reasons of assignments that the controller makes. The metadata stores them with a move. Moves for the first two end
 // when their reason does: see outdated.
 const (
-	ReasonDrain       = "drain"
-	ReasonAway        = "node away"
+	ReasonDrain       = metadata.ReasonDrain
+	ReasonAway        = metadata.ReasonAway
 	ReasonRebalance   = "rebalance"
 	ReasonReplication = "replication factor"
 	ReasonEnded       = "the reason to move has ended"

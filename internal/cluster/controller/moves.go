@@ -74,6 +74,7 @@ type Plan struct {
 type requests struct {
 	*planner
 	leaderships *leaderships
+	limit       metadata.Limit
 }
 
 // Rebalance stores the assignments that spread the replicas and the leaderships evenly, unless it is a dry run. The
@@ -89,6 +90,9 @@ func (r *requests) Rebalance(ctx context.Context, dryRun bool) (Moves, error) {
 	var out Moves
 	if !dryRun {
 		changes := r.state(img).Even()
+		if err := r.checkLimit(img, changes); err != nil {
+			return out, err
+		}
 		err := r.assign(ctx, assignments(changes, ReasonRebalance), func(i int) {
 			out.Begun = append(out.Begun, r.known.movesOf(changes[i])...)
 		})
@@ -245,7 +249,7 @@ func (r *requests) SetReplication(ctx context.Context, topic string, n int, dryR
 			return Plan{}, refuse("'chronik topic list' shows the topics", "there is no topic %s", topic)
 		}
 		changes, blocked := s.Replication(t.Partitions, n)
-		return Plan{changes, blocked}, nil
+		return Plan{changes, blocked}, r.checkLimit(s.Image, changes)
 	})
 }
 

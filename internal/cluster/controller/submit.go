@@ -178,8 +178,11 @@ func (c *Controller) proposeHere(ctx context.Context, data []byte) (*metadata.Re
 	if reply := c.tooNew(cmd); reply != nil {
 		return reply, nil
 	}
+	if !metadata.AddsReplicas(cmd) {
+		return proposeTo(r, data, deadline)
+	}
 	return c.proposePlaced(cmd, data,
-		func(data []byte) (*metadata.Reply, error) { return proposeTo(r, data, deadline) })
+		func(data []byte) (*metadata.Reply, error) { return c.proposeWithinLimit(r, data, deadline) })
 }
 
 // proposeTo proposes an encoded command to this node's replica of the metadata group, the leader.

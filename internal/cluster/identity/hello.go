@@ -35,6 +35,8 @@ type Hello struct {
 	Seen []Sighting `json:"seen,omitempty"`
 	// Entries is the newest generation of entries that the node can apply. Releases up to 0.4.0 do not send it.
 	Entries int `json:"entries,omitempty"`
+	// MaxReplicas is how many replicas of topics the node takes. Releases up to 0.6.1 do not send it.
+	MaxReplicas int `json:"max_replicas,omitempty"`
 }
 
 // helloVersion is the encoding's version.

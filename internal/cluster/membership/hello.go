@@ -28,6 +28,7 @@ func (m *Member) Hello() identity.Hello {
 		RaftAddr:    m.raftAddr(),
 		Seen:        m.opt.Memory.Witness.Sightings(),
 		Entries:     KnownEntries,
+		MaxReplicas: m.opt.Config.MaxReplicas(),
 	}
 	if h.State == identity.Prepared {
 		h.Genesis = st.Genesis()
@@ -148,6 +149,7 @@ func (m *Member) AcceptHello(b []byte) (transport.PeerInfo, error) {
 	}
 	m.boot.greeted(hello)
 	m.upgrades.greeted(hello)
+	m.limits.Store(hello.Node, hello.MaxReplicas)
 	return info, nil
 }
 

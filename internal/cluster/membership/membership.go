@@ -61,6 +61,7 @@ type Member struct {
 	boot     *bootstrapper
 	gate     *releaseGate
 	upgrades upgrades
+	limits   sync.Map // Hello.MaxReplicas by node
 	seen     *seenNodes
 	tasks    sync.WaitGroup
 	// advertised is nil until Advertise.

@@ -209,14 +209,18 @@ func (w *work) setMirror(m Mirror) {
 }
 
 // WithMirror returns the Image that a new mirror and its topics would give, and the result for each topic.
-func (i *Image) WithMirror(m Mirror, topics []NewTopic) (*Image, []CreatedTopic, error) {
+func (i *Image) WithMirror(m Mirror, topics []NewTopic, limit Limit) (*Image, []CreatedTopic, error) {
 	w := newWork(i)
 	w.img.Index++
 	if _, err := w.apply(&PutMirror{Mirror: m}); err != nil {
 		return nil, nil, err
 	}
-	created := w.createTopics(&CreateTopics{Topics: topics})
-	return w.done(), created.Topics, nil
+	a := w.img.Admit(&CreateTopics{Topics: topics}, limit, nil)
+	var created any
+	if admitted, ok := a.Command.(*CreateTopics); ok {
+		created = w.createTopics(admitted)
+	}
+	return w.done(), a.Complete(created).(*CreateTopicsResult).Topics, nil
 }
 
 // DeleteMirror deletes a mirror. Its topics become ordinary ones. No result.

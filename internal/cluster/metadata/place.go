@@ -176,7 +176,7 @@ func outcomes(result any) []*Error {
 	return errs
 }
 
-// only returns a command for some of the topics.
+// only returns a command for some of the topics or groups.
 func only(cmd Command, topics []int) Command {
 	switch c := cmd.(type) {
 	case *ForClient:
@@ -185,6 +185,8 @@ func only(cmd Command, topics []int) Command {
 		return &CreateTopics{Avoid: c.Avoid, Topics: pick(c.Topics, topics)}
 	case *CreatePartitions:
 		return &CreatePartitions{Avoid: c.Avoid, Topics: pick(c.Topics, topics)}
+	case *AssignReplicas:
+		return &AssignReplicas{RaftGroups: pick(c.RaftGroups, topics)}
 	}
 	return nil
 }
@@ -207,6 +209,10 @@ func Complete(first, second any, topics []int) {
 	case *CreatePartitionsResult:
 		if more, ok := second.(*CreatePartitionsResult); ok && len(more.Topics) == len(topics) {
 			put(res.Topics, more.Topics, topics)
+		}
+	case *AssignReplicasResult:
+		if more, ok := second.(*AssignReplicasResult); ok && len(more.Errors) == len(topics) {
+			put(res.Errors, more.Errors, topics)
 		}
 	}
 }

@@ -33,6 +33,8 @@ type Self struct {
 	Methods Methods
 	// Replication is the number of replicas of a new topic or coordinator shard.
 	Replication int16
+	// ReplicaLimit returns how many replicas of topics a node takes.
+	ReplicaLimit metadata.Limit
 	// TopicSettings are this node's values of topic settings. They hold where neither the topic nor the cluster has
 	// one.
 	TopicSettings map[string]string

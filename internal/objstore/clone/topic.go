@@ -90,7 +90,7 @@ func (p *plan) tryCreate(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	reply := p.here.DryRun(cmd)
+	reply := p.here.DryRunWithin(cmd, p.opt.ReplicaLimit)
 	if reply.Err != nil {
 		return refusal(reply.Err)
 	}

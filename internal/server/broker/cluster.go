@@ -223,6 +223,7 @@ func (c cluster) Config() kafka.Config {
 		AutoCreateTopics:  cfg.Topic.AutoCreate,
 		DefaultPartitions: int32(cfg.Topic.DefaultPartitions),
 		ReplicationFactor: int16(cfg.Cluster.ReplicationFactor),
+		ReplicaLimit:      c.s.replicaLimit,
 		TxnPartitions:     int32(cfg.Txn.Partitions),
 		TopicSettings:     topicSettings(cfg),
 		ObjectStore:       c.s.bucket != nil,
@@ -248,6 +249,9 @@ func (c cluster) Config() kafka.Config {
 		},
 	}
 }
+
+// replicaLimit is the metadata.Limit for the parts that are made before the Member.
+func (s *session) replicaLimit(node ident.NodeID) int { return s.member.ReplicaLimit(node) }
 
 // absolute returns the path for programs with another working directory.
 func absolute(path string) string {

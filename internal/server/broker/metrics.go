@@ -50,6 +50,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	c.b.certs.Collect(ch)
 	s.observe.Collect(ch)
 	s.controller.Collect(ch)
+	s.member.Collect(ch)
 	s.disk.Collect(ch)
 	s.backup.Collect(ch)
 	s.requests.Collect(ch)

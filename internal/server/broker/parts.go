@@ -66,7 +66,7 @@ func (s *session) makeTransport() (err error) {
 	s.self = peers.Self{
 		Cluster: cluster{s}, Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Life: s.life, Metadata: s.meta,
 		Leaders: s.leaders, Sender: s.tr, Methods: peers.NewMethods(), TopicSettings: topicSettings(s.cfg),
-		Replication: int16(s.cfg.Cluster.ReplicationFactor), Reached: s.clock.Reached,
+		Replication: int16(s.cfg.Cluster.ReplicationFactor), Reached: s.clock.Reached, ReplicaLimit: s.replicaLimit,
 	}
 	return err
 }
@@ -190,6 +190,7 @@ func (s *session) makeRooms() {
 		Metadata: s.meta, Leaders: s.leaders, Current: s.metaCurrent, Coordinators: int32(s.cfg.Group.Partitions),
 		BalanceLeaders: s.cfg.Cluster.BalanceLeaders, ReplaceAfter: s.cfg.Cluster.ReplaceAfter,
 		Replication: s.cfg.Cluster.ReplicationFactor, Renewing: s.shares.Renewing, Logger: s.log,
+		ReplicaLimit: s.replicaLimit,
 	})
 	s.member = membership.New(membership.Options{
 		Node: s.node, Config: s.cfg, Log: s.log, DataDir: s.dataDir, Memory: s.memory, Metadata: s.meta, Host: s.host,

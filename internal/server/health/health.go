@@ -36,6 +36,7 @@ const (
 	FutureRecord       = "future_record"       // partitions whose retention waits for a record with a future time
 	SingleReplica      = "single_replica"      // partitions with one replica, in a cluster of several nodes
 	FewReplicas        = "few_replicas"        // partitions that should have more replicas
+	TooManyReplicas    = "too_many_replicas"   // nodes above their limit of replicas
 	Draining           = "draining"            // nodes that are being emptied
 	Moving             = "moving"              // partitions whose replicas move
 	Stalled            = "stalled"             // partitions whose replicas should move and cannot
@@ -85,6 +86,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(wrongClocks(answers)...)
 	add(v.clockProblems(answers)...)
 	add(damageNotes(answers)...)
+	add(limitNotes(answers)...)
 	add(groupSettingNotes(answers)...)
 	add(versionNote(h.Nodes)...)
 	add(adminNote(v.Cluster)...)

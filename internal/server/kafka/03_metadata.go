@@ -239,6 +239,7 @@ func (h *topicRequests) autoCreate(
 	ctx, cancel := context.WithTimeout(ctx, autoCreateWait)
 	defer cancel()
 	h.leaveToMirrors(ctx, img, cmd, refused)
+	h.noRoom.refuseAgain(img, cmd, refused)
 	if len(cmd.Topics) == 0 {
 		return refused
 	}
@@ -255,6 +256,9 @@ func (h *topicRequests) autoCreate(
 		t := &created.Topics[i]
 		if t.Err != nil && t.Err.Code != kerr.TopicAlreadyExists.Code {
 			refused[t.Name] = t.Err
+			if h.noRoom.note(img, t.Err) { // the response has no field for the reason
+				h.log.Warn("topic not created on demand", "topic", t.Name, "err", t.Err.Message)
+			}
 			continue
 		}
 		names = append(names, t.Name)

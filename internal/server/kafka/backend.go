@@ -146,6 +146,8 @@ type Disk interface {
 
 // Config is the part of a node's settings that requests depend on.
 type Config struct {
+	// ReplicaLimit returns how many replicas of topics a node takes.
+	ReplicaLimit metadata.Limit
 	// AutoCreateTopics: a Metadata request creates missing topics.
 	AutoCreateTopics bool
 	// DefaultPartitions is the number of partitions of a topic that is created without a number.

@@ -126,7 +126,7 @@ func shownDynamic(
 }
 
 // shownNode returns the settings of a node. All nodes of a cluster are assumed to have the same settings, so those of
-// this node are shown for any other node. Only the ids, the rack and the data directory are the node's own.
+// this node are shown for any other node. Only the ids, the rack, the limit and the data directory are its own.
 func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []shownConfig {
 	c := h.config
 	static := map[string]string{}
@@ -136,6 +136,10 @@ func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []sho
 	static["default.replication.factor"] = strconv.Itoa(max(1, img.DefaultReplication(int(c.ReplicationFactor))))
 	static["delete.topic.enable"] = "true"
 	static["num.partitions"] = strconv.Itoa(int(c.DefaultPartitions))
+	if c.ReplicaLimit != nil {
+		static["node.max_replicas"] = strconv.Itoa(c.ReplicaLimit(node))
+		static["cluster.free_replicas"] = strconv.Itoa(replicaRoom(img, c.ReplicaLimit))
+	}
 	if node == h.cluster.Self() && c.DataDir != "" {
 		static["log.dirs"] = c.DataDir
 	}

@@ -77,13 +77,13 @@ func NewHandler(opt Options) *Handler {
 	view := &nodes{cluster}
 	settings := &topicSettings{cluster, &config}
 	limits := &quotas{cluster: cluster, buckets: quota.NewBuckets()}
-	sender := &commands{cluster, opt.Audit}
+	sender := &commands{cluster, opt.Audit, config.ReplicaLimit}
 	shards := &coordinators{rights, view, sender, cluster, &config, log}
 	late := &latecomers{log: log}
 	sessions := newFetchSessions(config.MaxFetchSessions, opt.Metrics)
 	shared := &shareSessions{all: map[shareMember]*shareSession{}}
 	recompressions, reads := make(chan struct{}, maxRecompressions), make(chan struct{}, maxReads)
-	topics := topicRequests{rights, codes, view, settings, limits, sender, cluster, &config}
+	topics := topicRequests{rights, codes, view, settings, limits, sender, cluster, &config, &noRoom{}}
 	streams := &streamsProblems{topics: &topics, coordinators: shards, groups: map[string]*troubled{}}
 	return &Handler{
 		cluster: cluster,

@@ -78,6 +78,7 @@ type topicRequests struct {
 		Schemas
 	}
 	config *Config
+	noRoom *noRoom
 }
 
 // groupRequests is for consumer groups and their offsets.

@@ -14,8 +14,9 @@ import (
 
 // commands sends commands to the metadata leader.
 type commands struct {
-	cluster Metadata
-	audit   *audit.Log // of changes
+	cluster      Metadata
+	audit        *audit.Log // of changes
+	replicaLimit metadata.Limit
 }
 
 // submit sends a command to the metadata leader and returns its result, with the type that the command's docstring
@@ -43,7 +44,7 @@ func (c *commands) send(ctx context.Context, by *acl.Client, cmd metadata.Comman
 		return nil, err
 	}
 	if try {
-		r := c.cluster.Image().DryRun(signed)
+		r := c.cluster.Image().DryRunWithin(signed, c.replicaLimit)
 		return r.Result, r.Err
 	}
 	res, err := c.cluster.Submit(ctx, signed)

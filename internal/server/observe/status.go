@@ -173,6 +173,8 @@ func (v *View) replicasHead() api.Replicas {
 		Damage:              v.opt.Damage.Recent(),
 		CertificateFiles:    v.opt.Certificates.Files(),
 		RefusedCertificates: v.refusedCertificates(),
+		TopicReplicas:       img.LimitedReplicas()[v.opt.Node],
+		MaxReplicas:         v.opt.ReplicaLimit(v.opt.Node),
 		UnknownVariables:    v.opt.UnknownVariables,
 		ClockAheadSeconds:   int64(v.opt.ClockAhead().Seconds()),
 	}

@@ -175,3 +175,25 @@ func TestRequestEnds(t *testing.T) {
 		t.Error("the partition of another node is still waited for")
 	}
 }
+
+func TestManyDuePartitionsShareALook(t *testing.T) {
+	c := newCleaner(Options{
+		Self:      peers.Self{Cluster: upgraded{}, Log: slog.New(slog.DiscardHandler), Metadata: metadata.NewCache()},
+		Config:    config.Default(),
+		DiskTight: func() bool { return false },
+		Yield:     func() *snapshot.Yield { return nil },
+	})
+	for g := range ident.RaftGroupID(3 * shortlistSize) {
+		c.parts[g] = &cleaning{partition: fakePartition{}, group: g, dirty: partition.Dirty{Bytes: 9, Total: 9}}
+	}
+	nextLook := c.wake.Wait()
+	c.mu.Lock()
+	c.looked = c.opt.Metadata.Image()
+	c.startDue(t.Context(), time.Now())
+	c.mu.Unlock()
+	<-nextLook
+	c.passes.Wait()
+	if c.stats.passes < shortlistSize {
+		t.Errorf("one look has led to %d passes", c.stats.passes)
+	}
+}

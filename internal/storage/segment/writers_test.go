@@ -14,7 +14,7 @@ import (
 // logsWithLimit returns logs that share so many write handles. before sees the calls of their segment files.
 func logsWithLimit(t *testing.T, count, limit int, before func(testkit.Op) error) (logs []*Log) {
 	t.Helper()
-	fs := testkit.Watch(vfs.NewMem(), func(op testkit.Op) error {
+	fs := testkit.Watch(vfs.NewCrashableMem(), func(op testkit.Op) error {
 		if !strings.HasSuffix(op.Path, segSuffix) {
 			return nil
 		}

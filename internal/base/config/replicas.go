@@ -1,0 +1,25 @@
+package config
+
+import "fmt"
+
+const (
+	// replicaBytes is the live heap that is planned for a replica. It includes the peak while a node returns.
+	replicaBytes = 32 << 10
+	// testedReplicas is the highest limit that follows from the memory. Larger nodes are not tested.
+	testedReplicas = 100_000
+)
+
+// MaxReplicas returns how many replicas of topics the node takes.
+func (c *Config) MaxReplicas() int {
+	if c.Node.MaxReplicas > 0 {
+		return c.Node.MaxReplicas
+	}
+	return int(min(c.Budget().Replicas/replicaBytes, testedReplicas))
+}
+
+func maxReplicasSetting() setting {
+	doc := fmt.Sprintf("The [limit of replicas](../production.md#partitions) on this node. Partitions beyond it are "+
+		"refused. 0 means that it follows from `node.memory`, and is at most %d.", testedReplicas)
+	return intSetting("node.max_replicas", "0", 0, 1<<31-1, doc,
+		func(c *Config) intPtr { return ref(&c.Node.MaxReplicas) })
+}

@@ -11,6 +11,9 @@ import (
 const (
 	// halfLife is the time after which a late tick counts half.
 	halfLife = 2 * time.Second
+	// lostHalfLife is the same for the sum of all delays. On an overloaded machine, many short delays announce the
+	// rare long ones, also those of other processes.
+	lostHalfLife = 10 * time.Second
 	// graceFactor and graceMost turn lateness into patience. A message passes several goroutines on both nodes, and
 	// each of them may be as late as the ticker.
 	graceFactor = 8
@@ -21,8 +24,8 @@ const (
 // zero value is on time, and so is nil.
 type Meter struct {
 	mu sync.Mutex
-	// worst is the lateness at the last tick. The next tick is late after due.
-	worst       time.Duration
+	// worst is the lateness at the last tick, and lost the sum of the delays. The next tick is late after due.
+	worst, lost time.Duration
 	ticked, due time.Time
 }
 
@@ -32,6 +35,9 @@ func (l *Meter) Tick(interval time.Duration) {
 	defer l.mu.Unlock()
 	now := time.Now()
 	l.worst = min(l.at(now), graceMost/graceFactor)
+	if !l.ticked.IsZero() {
+		l.lost = fade(l.lost, now.Sub(l.ticked), lostHalfLife) + min(max(now.Sub(l.due), 0), l.worst)
+	}
 	l.ticked = now
 	l.due = now.Add(interval + interval/2)
 }
@@ -40,8 +46,11 @@ func (l *Meter) at(now time.Time) time.Duration {
 	if l.ticked.IsZero() {
 		return 0
 	}
-	faded := float64(l.worst) * math.Exp2(-float64(now.Sub(l.ticked))/float64(halfLife))
-	return max(time.Duration(faded), now.Sub(l.due))
+	return max(fade(l.worst, now.Sub(l.ticked), halfLife), now.Sub(l.due))
+}
+
+func fade(d, age, halfLife time.Duration) time.Duration {
+	return time.Duration(float64(d) * math.Exp2(-float64(age)/float64(halfLife)))
 }
 
 // Recent returns the longest delay of the last seconds. It includes a tick that is overdue now.
@@ -55,4 +64,11 @@ func (l *Meter) Recent() time.Duration {
 }
 
 // Grace returns the time that this process adds to its timeouts, because it is late itself.
-func (l *Meter) Grace() time.Duration { return min(graceFactor*l.Recent(), graceMost) }
+func (l *Meter) Grace() time.Duration {
+	if l == nil {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return min(max(graceFactor*l.at(time.Now()), l.lost), graceMost).Truncate(10 * time.Millisecond)
+}

@@ -18,7 +18,8 @@ func TestGraceFollowsLateTicks(t *testing.T) {
 			{"slightly late ticks", 10, 140 * time.Millisecond, 0},
 			{"a late tick", 1, 650 * time.Millisecond, 4 * time.Second},
 			{"a standstill", 1, time.Hour, graceMost},
-			{"half a minute on time", 300, interval, 0},
+			{"two minutes on time", 1200, interval, 0},
+			{"many short delays", 1000, 200 * time.Millisecond, 3630 * time.Millisecond},
 		} {
 			for range step.ticks {
 				time.Sleep(step.apart)

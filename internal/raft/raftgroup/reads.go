@@ -30,9 +30,11 @@ type reads struct {
 	// seq is the context of the request in flight. It begins with a random number, so that a leader's answer to an
 	// earlier process, or to another follower, does not match it (correctness rule 26).
 	seq uint64
-	// since is when it was sent. Raft may drop it silently, so it is given up after an election timeout, and a new
-	// request is sent for its calls.
-	since time.Time
+	// since is when it was sent. Raft may drop it silently, so another request is sent for the same calls after an
+	// election timeout. repeats counts those. A late answer to any of them counts, because all were sent after the
+	// calls.
+	since   time.Time
+	repeats uint64
 }
 
 func (q *reads) empty() bool { return len(q.waiting)+len(q.inflight)+len(q.applying) == 0 }
@@ -79,6 +81,11 @@ func (q *reads) request() {
 	if q.seq == 0 {
 		q.seq = rand.Uint64()
 	}
+	q.repeats = 0
+	q.send()
+}
+
+func (q *reads) send() {
 	q.seq++
 	q.since = time.Now()
 	q.rn.ReadIndex(binary.LittleEndian.AppendUint64(nil, q.seq))
@@ -87,8 +94,8 @@ func (q *reads) request() {
 // answered handles raft's answers.
 func (q *reads) answered(states []raft.ReadState) {
 	for _, s := range states {
-		if len(s.RequestCtx) != 8 || binary.LittleEndian.Uint64(s.RequestCtx) != q.seq {
-			continue // given up before
+		if len(s.RequestCtx) != 8 || q.seq-binary.LittleEndian.Uint64(s.RequestCtx) > q.repeats {
+			continue // it was sent for earlier calls
 		}
 		for _, rq := range q.inflight {
 			// Raft lets a sole voter answer before it has committed an entry of its own term, with an index that may be
@@ -145,8 +152,8 @@ func (q *reads) expire(now time.Time) {
 		rq.done(0, ErrTimeout)
 	}
 	if len(q.inflight) > 0 && now.Sub(q.since) >= q.h.opt.ElectionTimeout {
-		q.waiting = append(q.inflight, q.waiting...)
-		q.inflight = nil
+		q.repeats++
+		q.send()
 	}
 	if q.lead == raft.None {
 		q.fail(ErrNotLeader)

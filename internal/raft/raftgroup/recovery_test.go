@@ -269,3 +269,29 @@ func TestRuleB6SlowElectionIsFinished(t *testing.T) {
 		c.within(time.Minute, "a leader", func() bool { return c.leads() != nil })
 	})
 }
+
+// A read ends with a late answer, although it was repeated meanwhile. The answers to those repeats do not end the next
+// read (rule 26).
+func TestRuleB6SlowReadIsFinished(t *testing.T) {
+	inCluster(t, 3, nil, func(c *cluster) {
+		const delay = 2500 * time.Millisecond
+		c.create(3)
+		c.waitIdle()
+		f := c.follower()
+		r := f.replica()
+		f.setFilter(func(_ transport.PeerInfo, it item) bool {
+			if !ofType(pb.MsgReadIndexResp)(it) {
+				return false
+			}
+			time.AfterFunc(delay, func() { r.postItem(it) })
+			return true
+		})
+		for range 2 {
+			began, done := time.Now(), make(chan error, 1)
+			r.ReadIndex(began.Add(4*delay), func(_ ident.Index, err error) { done <- err })
+			if err := <-done; err != nil || time.Since(began) < delay {
+				t.Errorf("the read has ended with %v after %v", err, time.Since(began))
+			}
+		}
+	})
+}

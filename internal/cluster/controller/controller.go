@@ -81,7 +81,9 @@ type Options struct {
 	ReplicaLimit metadata.Limit
 	// Replication is the number of replicas that consumer group coordinators should have.
 	Replication int
-	Logger      *slog.Logger
+	// Waits returns how long the producers of this node have waited, see snapshot.Waits.
+	Waits  func() time.Duration
+	Logger *slog.Logger
 }
 
 // Controller reconciles one node with the metadata. Each of its parts names the state that it may touch.
@@ -91,8 +93,10 @@ type Controller struct {
 	*leaderships
 	*replicas
 	*requests
-	mover *mover
-	opt   Options
+	mover   *mover
+	changes *changes
+	updates *updates
+	opt     Options
 	// inSync has the followers that lag, see LookForLagging.
 	inSync *syncState
 	// traffic has the loads of the groups that this node leads, known those of all groups, if it plans moves.
@@ -123,12 +127,17 @@ func New(opt Options) *Controller {
 	v.away.set(opt.Node, true) // no connection leads to the node itself
 	w := &work{wake: make(chan struct{}, 1)}
 	c := &Controller{view: v, work: w, opt: opt, inSync: newSyncState(), dialed: map[ident.NodeID]string{}}
+	c.changes = newChanges(c)
+	c.updates = &updates{
+		view: v, commands: c, older: opt.Broker.Older, moreCome: c.changes.many, wake: make(chan struct{}, 1),
+	}
 	c.leaderships = &leaderships{
 		view: v, peers: c, balance: opt.BalanceLeaders, renewing: opt.Renewing, sources: opt.Broker,
+		replacing: c.changes.many,
 	}
 	c.replicas = &replicas{
 		view: v, work: w, commands: c, broker: opt.Broker, dataDir: opt.DataDir, raftlog: opt.Log, host: opt.Host,
-		current: opt.Current,
+		updates: c.updates, feed: opt.Metadata.Follow(),
 	}
 	p := &planner{
 		view: v, commands: c, broker: opt.Broker, known: &c.known, askLoads: c.askLoads,
@@ -141,7 +150,8 @@ func New(opt Options) *Controller {
 
 // Run reconciles until ctx ends: on events, and every reconcileEvery.
 func (c *Controller) Run(ctx context.Context) {
-	c.tasks.Go(func() { task.Run(ctx, c.watchReach, c.followPreferred, c.mover.run) })
+	c.tasks.Go(func() { task.Run(ctx, c.watchDelay, c.watchReach, c.followPreferred, c.mover.run) })
+	c.tasks.Go(func() { runAfter(ctx, c.opt.Current, c.changes.run, c.updates.run) })
 	tick := time.NewTicker(reconcileEvery)
 	defer tick.Stop()
 	logged := ""
@@ -156,25 +166,44 @@ func (c *Controller) Run(ctx context.Context) {
 		if c.opt.Metadata.Image().ClusterID == "" || !c.caughtUp(ctx) {
 			continue
 		}
-		img := c.opt.Metadata.Image()
-		c.learnAddresses(img)
+		c.learnAddresses(c.opt.Metadata.Image())
 		text := ""
-		if err := c.reconcileReplicas(ctx, img); err != nil && ctx.Err() == nil {
+		if err := c.reconcileReplicas(ctx); err != nil && ctx.Err() == nil {
 			text = err.Error()
 		}
 		if text != logged && text != "" { // with a full disk, each pass ends with the same error
 			c.log.Warn("reconciled in part", "err", text)
 		}
 		logged = text
-		c.reconcileMembers(ctx, img)
-		c.Pause(ctx, 0)
+		if text != "" {
+			c.Pause(ctx, 0) // the next pass compares all replicas
+		}
+	}
+}
+
+// runAfter is task.Run, once ready is closed.
+func runAfter(ctx context.Context, ready <-chan struct{}, all ...func(context.Context)) {
+	select {
+	case <-ctx.Done():
+	case <-ready:
+		task.Run(ctx, all...)
 	}
 }
 
 // Pause waits between two passes over all replicas of this node: longer with more replicas, and at least for least.
 func (v *view) Pause(ctx context.Context, least time.Duration) {
-	each := time.Duration(len(v.groups.Replicas())) * pauseEach
-	task.Sleep(ctx, max(least, min(each, pauseMost)))
+	task.Sleep(ctx, max(least, v.PauseLength()))
+}
+
+// PauseLength returns the shortest time between two passes over all replicas of this node.
+func (v *view) PauseLength() time.Duration {
+	return min(time.Duration(len(v.groups.Replicas()))*pauseEach, pauseMost)
+}
+
+// checkEvery returns the time after which all groups are compared with the Image again. This is a safety net against
+// bugs: each change should come with an event.
+func checkEvery(img *metadata.Image) time.Duration {
+	return max(10*time.Second, time.Duration(img.RaftGroupCount())*5*time.Millisecond)
 }
 
 // foundCluster proposes the first command of a new metadata group. Each leader of the group proposes it until one
@@ -209,8 +238,6 @@ func (c *Controller) caughtUp(ctx context.Context) bool {
 		return true
 	default:
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
 	if c.ReadMetadata(ctx) != nil {
 		return false
 	}
@@ -250,7 +277,7 @@ type work struct {
 	underway sync.Map // pieces of work that must not run twice at once, see begin
 }
 
-// ReconcileSoon asks for a pass.
+// ReconcileSoon asks for a pass over the replicas whose groups have changed in the Image.
 func (w *work) ReconcileSoon() { task.Nudge(w.wake) }
 
 // Wait returns when no work of the controller runs any more. The contexts of Run and RequestReplacement must have

@@ -5,7 +5,10 @@
 //
 //	replicas.go   which replicas exist on this node: it alone creates them, removes them, and
 //	              replaces damaged ones
-//	members.go    the members of the groups that this node leads
+//	changes.go    the groups that this node leads and whose members must change; members.go takes the steps of one
+//	window.go     when a replacement may begin; pace.go leaves room for producers
+//	updates.go    reports of membership and requests for replacements, which share entries of the metadata
+//	progress.go   how far a node is with its replicas, and whether it is overloaded
 //	mover.go      moves of replicas to other nodes, also those of a dead node: only the node that leads the metadata
 //	              group begins them
 //	moves.go      requests to move replicas, and moves of leaderships away from a replica that moves
@@ -23,4 +26,20 @@
 //
 // The controller remembers no plan. Each pass compares the Image with the groups as they are. So a crash or a new
 // leader in the middle of a change loses nothing: the next pass continues.
+//
+// # Cost
+//
+// A new Image or an event costs time only for the groups that it concerns (metadata.Feed). Passes over all replicas
+// become rarer with their number. No group has a goroutine or a timer of its own.
+//
+// # Replacements
+//
+//		the Image names a new replica ─▶ its node creates it ─▶ window ─▶ learner ─▶ snapshot ─▶ joint change ─▶ report
+//
+//	  - A node creates replicas in portions, in the order of their ids. No portion follows one that is not durable
+//	    (correctness rule 8). A leader asks the node how far it is, and adds no learner before.
+//	  - Only the first step waits. Work that has begun is finished, also by the next leader.
+//	  - The metadata group never waits. Coordinators and partitions with clients go before the others.
+//	  - A group without progress leaves the window, but still counts for the node that gets the replica. So a slow, full
+//	    or dead node holds up only its own replicas, and overload does not make the window larger.
 package controller

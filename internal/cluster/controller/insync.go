@@ -143,17 +143,17 @@ func (c *Controller) BeginLeadership(group ident.RaftGroupID, known bool, lags f
 	}, time.Now())
 }
 
-// LookForLagging updates the voters that are not in sync, in the groups that this node leads.
-func (c *Controller) LookForLagging() {
+// LookForLagging returns the voters that are not in sync, in the groups that this node leads or led a moment ago. It
+// is a pass over all replicas.
+func (c *Controller) LookForLagging() []leaders.Voter {
 	now := time.Now()
-	away := func(node ident.NodeID) bool { return !c.opt.Transport.Connected(node) }
+	reached := setOf(c.Reached()[1:])
+	away := func(node ident.NodeID) bool { return !reached[node] }
 	for _, r := range c.opt.Host.Replicas() {
 		if r.IsLeader() {
 			st := r.Status()
 			c.inSync.look(&st, away, now)
 		}
 	}
+	return c.inSync.lagging(now)
 }
-
-// Lagging lists the voters that are not in sync, in the groups that this node leads or led a moment ago.
-func (c *Controller) Lagging() []leaders.Voter { return c.inSync.lagging(time.Now()) }

@@ -3,7 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
-	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -12,29 +12,148 @@ import (
 	"chronik/internal/raft/raftgroup"
 )
 
-// reconcileMembers takes the next step towards the Image's membership in each group that this node leads.
-func (c *Controller) reconcileMembers(ctx context.Context, img *metadata.Image) {
-	for _, r := range c.opt.Host.Replicas() {
-		if !r.IsLeader() {
-			continue
+// proposeTimeout bounds the wait for a change of membership. After it, the next look proposes what is still missing.
+const proposeTimeout = 10 * time.Second
+
+// change is the state of a group that this node leads, and whose membership is not that of the Image.
+type change struct {
+	replica *raftgroup.Replica
+	// ticket is nil unless a replacement waits in the window, or has begun there.
+	ticket *ticket
+	// step is the last one that was taken, first at steppedAt. It is not repeated before repeatAt: for a moment, the
+	// replica's status may not show its effect.
+	step                metadata.Step
+	steppedAt, repeatAt time.Time
+	// outcome gets the result of the proposal that is under way. It is nil if there is none.
+	outcome chan error
+}
+
+// look takes the next step towards the Image's membership in a group, if this node leads it.
+func (cs *changes) look(ctx context.Context, g ident.RaftGroupID) {
+	r, p := cs.c.groups.Replica(g), cs.img.Partition(g)
+	if r == nil || p == nil || !r.IsLeader() {
+		cs.forget(g)
+		return
+	}
+	if g == ident.MetaRaftGroup {
+		if swap := metadata.PlanMetaSwap(cs.img, cs.c.unfitToVote(cs.img)); swap != nil {
+			cs.c.submitInBackground(ctx, swap)
 		}
-		if r.Group() == ident.MetaRaftGroup {
-			if swap := metadata.PlanMetaSwap(img, c.unfitToVote(img)); swap != nil {
-				c.submitInBackground(ctx, swap)
+	}
+	st := r.Status()
+	if st.Serving && p.Settled() && !slices.ContainsFunc(st.Members, isLearner) {
+		cs.forget(g)
+		return
+	}
+	ch := cs.open[g]
+	if ch == nil {
+		ch = &change{}
+		cs.open[g] = ch
+	}
+	ch.replica = r
+	if cs.answered(ch) && !st.Changing {
+		cs.advance(ctx, ch, p, groupStatus(st))
+	}
+	cs.schedule(g, ch)
+}
+
+// answered reports whether no proposal is under way.
+func (cs *changes) answered(ch *change) bool {
+	if ch.outcome == nil {
+		return true
+	}
+	select {
+	case err := <-ch.outcome:
+		ch.outcome, ch.repeatAt = nil, time.Now().Add(reconcileEvery)
+		switch {
+		case err == nil || errors.Is(err, raftgroup.ErrNotLeader) || errors.Is(err, raftgroup.ErrStopped):
+		case errors.Is(err, raftgroup.ErrConfChangeRefused): // Raft has not applied the previous change yet
+			ch.repeatAt = time.Now().Add(quickEvery)
+		default:
+			cs.failed.add(ch.replica.Group(), err.Error())
+		}
+		return true
+	default:
+		return false
+	}
+}
+
+// advance takes the steps that are due. Only the first step of a replacement waits for the window. The metadata group
+// never waits, and the mover has a bound of its own for moves.
+func (cs *changes) advance(ctx context.Context, ch *change, p *metadata.Partition, st metadata.RaftGroupStatus) {
+	isMeta := p.Kind == ident.KindMetadata
+	inTurn := !isMeta && (p.Move == nil || !p.Move.Begun)
+	if inTurn {
+		st.Absent = cs.absent
+	}
+	adds, steps := false, metadata.Plan(cs.img, p.RaftGroup, st)
+	for _, step := range steps {
+		switch {
+		case step.Kind == metadata.StepReport && isMeta:
+			cs.c.submitInBackground(ctx, step.Report)
+		case step.Kind == metadata.StepReport:
+			cs.c.updates.report(step.Report)
+			if len(steps) == 1 {
+				ch.steppedAt = time.Time{} // the next Image brings the next look
 			}
-		}
-		st := r.Status()
-		p := img.Partition(r.Group())
-		if p != nil && p.Settled() && !slices.ContainsFunc(st.Members, isLearner) {
-			continue
-		}
-		status := groupStatus(st)
-		for _, step := range metadata.Plan(img, r.Group(), status) {
-			step = keepLeader(p, step, status)
-			if !c.handOverLeadership(r, p, step, status) {
-				c.takeStep(ctx, r, step)
+		case step.Kind == metadata.StepAddLearner && inTurn:
+			adds = true
+			if cs.hasTurn(ch, p, step.Add[0]) {
+				cs.takeStep(ch, p, step, st)
 			}
+		default:
+			cs.takeStep(ch, p, keepLeader(p, step, st), st)
 		}
+	}
+	if t := ch.ticket; t != nil && !adds && (!t.begun || !slices.Contains(st.Learners, t.replica)) {
+		cs.returnTicket(ch)
+	}
+}
+
+// hasTurn reports whether a new replica may become a learner now. Otherwise it waits in the window.
+func (cs *changes) hasTurn(ch *change, p *metadata.Partition, fresh metadata.Replica) bool {
+	if t := ch.ticket; t != nil && (t.replica == fresh.ID || t.begun && p.Replica(t.replica) != nil) {
+		return t.begun // a group that has begun gets all its new replicas
+	}
+	cs.returnTicket(ch)
+	ch.ticket = &ticket{group: p.RaftGroup, node: fresh.Node, replica: fresh.ID}
+	cs.window.enter(ch.ticket, ch.replica.Wanted())
+	return false
+}
+
+func (cs *changes) returnTicket(ch *change) {
+	if ch.ticket != nil {
+		cs.window.leave(ch.ticket)
+		ch.ticket = nil
+	}
+}
+
+// schedule decides how often a group gets a look.
+func (cs *changes) schedule(g ident.RaftGroupID, ch *change) {
+	waits := ch.ticket != nil && !ch.ticket.begun
+	switch {
+	case time.Since(ch.steppedAt) < stallAfter:
+		cs.slow.Delete(g)
+		cs.quick.Set(g, ch)
+	case waits && !slices.ContainsFunc(ch.replica.Status().Members, isLearner):
+		cs.quick.Delete(g)
+		cs.slow.Delete(g)
+	default:
+		cs.quick.Delete(g)
+		cs.slow.Set(g, ch)
+		if ch.ticket != nil {
+			cs.window.stall(ch.ticket)
+		}
+	}
+}
+
+// forget ends the work on a group.
+func (cs *changes) forget(g ident.RaftGroupID) {
+	if ch := cs.open[g]; ch != nil {
+		cs.returnTicket(ch)
+		cs.quick.Delete(g)
+		cs.slow.Delete(g)
+		delete(cs.open, g)
 	}
 }
 
@@ -71,13 +190,25 @@ func groupStatus(st raftgroup.Status) metadata.RaftGroupStatus {
 	return gs
 }
 
-// takeStep proposes a membership change to the group, or reports a finished one to the metadata. At most one change of
-// a group is under way.
-func (c *Controller) takeStep(ctx context.Context, r *raftgroup.Replica, step metadata.Step) {
-	if step.Kind == metadata.StepReport {
-		c.submitInBackground(ctx, step.Report)
+// takeStep proposes a membership change to the group, or hands the leadership to a replica that will.
+func (cs *changes) takeStep(ch *change, p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus) {
+	if !reflect.DeepEqual(step, ch.step) {
+		ch.step, ch.steppedAt = step, time.Now()
+	} else if time.Now().Before(ch.repeatAt) {
 		return
 	}
+	ch.repeatAt = time.Now().Add(reconcileEvery)
+	if cs.c.handOverLeadership(ch.replica, p, step, st) {
+		return
+	}
+	outcome := make(chan error, 1)
+	ch.outcome = outcome
+	ch.replica.ProposeConfChange(confChange(step), raftgroup.ProposeOptions{Deadline: time.Now().Add(proposeTimeout)},
+		waiterFunc(func(_ raftgroup.Result, err error) { outcome <- err }))
+}
+
+// confChange converts a step that is no report.
+func confChange(step metadata.Step) raftgroup.ConfChange {
 	change := raftgroup.ConfChange{Generation: step.Generation, Demote: step.Demote, Remove: step.Remove}
 	for _, a := range step.Add {
 		m := raftgroup.Member{Replica: a.ID, Node: a.Node, DirectoryID: a.DirectoryID}
@@ -90,23 +221,7 @@ func (c *Controller) takeStep(ctx context.Context, r *raftgroup.Replica, step me
 			change.AddVoter = append(change.AddVoter, m)
 		}
 	}
-	key := fmt.Sprintf("conf %d", r.Group())
-	if !c.begin(key) {
-		return
-	}
-	r.ProposeConfChange(change, raftgroup.ProposeOptions{Deadline: time.Now().Add(10 * time.Second)},
-		waiterFunc(func(_ raftgroup.Result, err error) {
-			c.end(key)
-			switch {
-			case err == nil || errors.Is(err, raftgroup.ErrNotLeader) || errors.Is(err, raftgroup.ErrStopped):
-			case errors.Is(err, raftgroup.ErrConfChangeRefused):
-				// Raft has not applied the previous change yet. The next pass proposes this one again, or a newer one.
-				c.log.Debug("membership change refused", "group", uint64(r.Group()), "err", err)
-			default:
-				c.log.Warn("membership not changed yet", "group", uint64(r.Group()), "err", err)
-			}
-			c.ReconcileSoon()
-		}))
+	return change
 }
 
 // waiterFunc is a raftgroup.Waiter that does not use the place of the entry.

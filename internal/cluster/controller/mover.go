@@ -95,7 +95,7 @@ func (m *mover) run(ctx context.Context) {
 		if m.mayMove() {
 			img := m.metadata.Image()
 			s := m.situation(img)
-			if m.leadersDue(ctx, img, s.calm()) {
+			if !m.view.overloaded() && m.leadersDue(ctx, img, s.calm()) {
 				s.State, s.balance = m.state(img), true
 			}
 			next := s.next()

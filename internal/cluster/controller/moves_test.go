@@ -137,7 +137,7 @@ func TestMovesOf(t *testing.T) {
 // TestOwnNodeIsNotAway: a node has no connection with itself. Otherwise the leader of the metadata group would give its
 // vote to a learner after some minutes, and moves to its node would never end.
 func TestOwnNodeIsNotAway(t *testing.T) {
-	c := New(Options{Node: 1})
+	c := New(Options{Node: 1, Broker: upgraded{}, Metadata: metadata.NewCache()})
 	c.away.start = time.Now().Add(-time.Hour)
 	if own, other := c.away.since(1), c.away.since(2); own != 0 || other < time.Hour {
 		t.Errorf("away: node 1 itself for %v, node 2, which never connected, for %v", own, other)

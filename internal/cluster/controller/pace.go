@@ -31,3 +31,57 @@ func beginNow(may []ident.RaftGroupID, atOnce int) []ident.RaftGroupID {
 func restAfter(stored time.Duration) time.Duration {
 	return min(max(restFactor*stored, movePause), restMost)
 }
+
+// While producers write, replacements begin at an even rate. It changes as in TCP: it grows step by step, and falls at
+// once when producers wait longer than usual. The rates are in groups a second.
+const (
+	rateFirst, rateLeast, rateMost = 50, 25, 5000
+	rateFaster, rateSlower         = 1.15, 0.6
+	// waitsAllowed is the factor by which producers may wait longer than usual.
+	waitsAllowed = 1.3
+	// producersGoneAfter is the time without enough answers after which a node counts as one without producers.
+	producersGoneAfter = 2 * time.Second
+)
+
+// replacePace leaves room for producers beside replacements. The bytes of snapshots have a pace of their own,
+// snapshot.Yield. This one is for the work that each group costs, however small it is.
+type replacePace struct {
+	rate  float64
+	usual time.Duration // how long producers wait without replacements
+	heard time.Time     // when producers were last seen
+	next  time.Time     // when the next replacement may begin
+}
+
+// adapt takes the result of snapshot.Waits. working: replacements have begun lately.
+func (p *replacePace) adapt(waits time.Duration, working bool) {
+	if waits == 0 {
+		return
+	}
+	switch {
+	case time.Since(p.heard) >= producersGoneAfter && !working || p.usual == 0:
+		p.usual, p.rate = waits, rateFirst
+	case !working:
+		p.usual, p.rate = p.usual+(waits-p.usual)/8, rateFirst
+	case float64(waits) > waitsAllowed*float64(p.usual):
+		p.usual += (waits - p.usual) / 256 // a new load becomes the usual one within minutes
+		p.rate = max(p.rate*rateSlower, rateLeast)
+	default:
+		p.usual = min(p.usual, (3*p.usual+waits)/4)
+		p.rate = min(p.rate*rateFaster, rateMost)
+	}
+	p.heard = time.Now()
+}
+
+// allows reports whether a replacement may begin now.
+func (p *replacePace) allows() bool { return !time.Now().Before(p.next) }
+
+// count records that one has begun.
+func (p *replacePace) count() {
+	if time.Since(p.heard) >= producersGoneAfter {
+		return
+	}
+	if earliest := time.Now().Add(-2 * quickEvery); p.next.Before(earliest) {
+		p.next = earliest
+	}
+	p.next = p.next.Add(time.Duration(float64(time.Second) / p.rate))
+}

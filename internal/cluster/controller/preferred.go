@@ -18,10 +18,12 @@ import (
 const (
 	// preferredEvery is the time between two looks at the leaderships of a node that drains.
 	preferredEvery = time.Second
-	// returnEvery is the time between two rounds in which leaderships return to their preferred leaders, and returnMost
-	// the number that returns in each. Every round makes clients look for leaders, so there are few rounds.
-	returnEvery = 5 * time.Second
-	returnMost  = 50
+	// returnEvery is the time between two rounds in which leaderships return to their preferred leaders. Every round
+	// makes clients look for leaders, so there are few rounds: see roundSize.
+	returnEvery  = 5 * time.Second
+	returnLeast  = 50
+	returnFirst  = 200
+	returnRounds = 8
 	// settleAfter is how long a node must be connected before leaderships return to it. A node that keeps restarting
 	// gets none.
 	settleAfter = 5 * time.Second
@@ -44,9 +46,10 @@ type handOver struct {
 type leaderships struct {
 	*view
 	peers
-	balance  bool                              // Options.BalanceLeaders
-	renewing func() map[ident.RaftGroupID]bool // Options.Renewing
-	sources  interface {
+	balance   bool                              // Options.BalanceLeaders
+	renewing  func() map[ident.RaftGroupID]bool // Options.Renewing
+	replacing func() bool                       // many replacements are on their way
+	sources   interface {
 		CutOff(ident.RaftGroupID, ident.NodeID) bool
 	}
 }
@@ -54,6 +57,7 @@ type leaderships struct {
 // peers asks other nodes.
 type peers interface {
 	askPeers(ctx context.Context, method transport.Method[struct{}, []byte]) map[ident.NodeID]nodeSet
+	askProgress(ctx context.Context, node ident.NodeID) progress
 	electAt(ctx context.Context, leader ident.NodeID, groups []ident.RaftGroupID) elections
 }
 
@@ -64,34 +68,68 @@ type peers interface {
 // Leadership does not go back and forth with watchReach: the preferred leader must reach every member that this node
 // reaches. Nor does it with a full disk: a node that refuses records gets no leadership. Nor with a
 // node that does not reach the source of a mirror, or lacks the object store of a tiered topic.
+//
+// The balance can wait. No leadership returns while this node or the preferred leader is overloaded, or while many
+// replicas are being replaced.
 func (l *leaderships) followPreferred(ctx context.Context) {
-	tried := leaders.HandOvers{}
-	var returned time.Time // when leaderships returned last
+	tried, size := leaders.HandOvers{}, 0
+	var next time.Time // of the next look for the balance
 	for range task.Every(ctx, preferredEvery) {
 		img := l.metadata.Image()
 		leave := drains(img, l.node)
-		if !leave && (!l.balance || time.Since(returned) < returnEvery) {
+		if !leave && (time.Now().Before(next) || !l.mayBalance()) {
 			continue
 		}
+		next = time.Now().Add(2 * l.PauseLength())
 		due := l.misplaced(ctx, img, leave)
 		if len(due) == 0 {
 			clear(tried)
+			size = 0
 			continue
 		}
 		due = slices.DeleteFunc(due, func(h handOver) bool { return !tried.Due(h.replica.Group(), h.term) })
+		if !leave {
+			due = l.withoutBusy(ctx, due)
+		}
 		if len(due) == 0 {
 			continue
 		}
 		if !leave {
-			due = due[:min(len(due), max(returnMost, len(due)/8))]
-			returned = time.Now()
-		}
-		for _, h := range due {
-			tried.Note(h.replica.Group(), h.term, h.to.Replica)
+			size = roundSize(size, len(due))
+			due = due[:min(len(due), size)]
+			next = time.Now().Add(returnEvery - preferredEvery/2)
 		}
 		l.log.Info("handing over leaderships", "groups", len(due), "draining", leave)
-		l.handOverAll(ctx, due)
+		for batch := range slices.Chunk(due, handOversAtOnce) {
+			for _, h := range batch {
+				tried.Note(h.replica.Group(), h.term, h.to.Replica)
+			}
+			if moved := l.handOverBatch(ctx, batch); 2*moved < len(batch) {
+				break // further ones would only wait behind these
+			}
+		}
 	}
+}
+
+func (l *leaderships) mayBalance() bool { return l.balance && !l.overloaded() && !l.replacing() }
+
+// roundSize returns how many of the due leaderships return in a round. last is the result for the round before, or 0.
+// All return in about returnRounds rounds. The first ones are small, so a node that goes away again has got few.
+func roundSize(last, due int) int {
+	return max(returnLeast, last, min(due/returnRounds, max(returnFirst, 2*last)))
+}
+
+// withoutBusy leaves out the hand-overs to nodes that are overloaded.
+func (l *leaderships) withoutBusy(ctx context.Context, due []handOver) []handOver {
+	busy := nodeSet{}
+	return slices.DeleteFunc(due, func(h handOver) bool {
+		if _, asked := busy[h.to.Node]; !asked {
+			soon, cancel := context.WithTimeout(ctx, reachEvery)
+			defer cancel()
+			busy[h.to.Node] = l.askProgress(soon, h.to.Node).Busy
+		}
+		return busy[h.to.Node]
+	})
 }
 
 // drains reports whether a node is being emptied.
@@ -111,7 +149,7 @@ func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave 
 			continue
 		}
 		p := img.Partition(r.Group())
-		if p != nil && (leave || p.Kind != ident.KindMetadata && preferredLeader(p) != l.node) {
+		if p != nil && (leave || p.Kind != ident.KindMetadata && l.hasBetterLeader(p)) {
 			led = append(led, r)
 		}
 	}
@@ -131,6 +169,11 @@ func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave 
 		}
 	}
 	return due
+}
+
+// hasBetterLeader reports whether another node should lead the group, if it can.
+func (l *leaderships) hasBetterLeader(p *metadata.Partition) bool {
+	return nextLeader(p, l.node, false, l.gone, func(ident.ReplicaID) bool { return true }) != 0
 }
 
 // mayReturn reports whether a node may get the leadership of a group back.
@@ -237,19 +280,27 @@ func (k fitness) readySoon(f raftgroup.Follower) bool {
 // leader or has had handOverMost to get one.
 func (l *leaderships) handOverAll(ctx context.Context, due []handOver) {
 	for batch := range slices.Chunk(due, handOversAtOnce) {
-		for _, h := range batch {
-			h.replica.TransferLeadership(h.to.Replica)
-		}
-		most, cancel := context.WithTimeout(ctx, handOverMost)
-		_ = task.Await(most, l.leaders.Changed, func() bool {
-			return !slices.ContainsFunc(batch, func(h handOver) bool {
-				now := l.leaders.Get(h.replica.Group())
-				return now.Node == 0 || now.Term <= h.term
-			})
-		})
-		cancel()
-		if ctx.Err() != nil {
-			return
-		}
+		l.handOverBatch(ctx, batch)
 	}
+}
+
+// handOverBatch transfers leaderships at the same time, and returns how many have moved within handOverMost.
+func (l *leaderships) handOverBatch(ctx context.Context, batch []handOver) (moved int) {
+	if ctx.Err() != nil {
+		return 0
+	}
+	for _, h := range batch {
+		h.replica.TransferLeadership(h.to.Replica)
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverMost)
+	defer cancel()
+	left := slices.Clone(batch)
+	_ = task.Await(ctx, l.leaders.Changed, func() bool { // left has the outcome
+		left = slices.DeleteFunc(left, func(h handOver) bool {
+			now := l.leaders.Get(h.replica.Group())
+			return now.Node != 0 && now.Term > h.term
+		})
+		return len(left) == 0
+	})
+	return len(batch) - len(left)
 }

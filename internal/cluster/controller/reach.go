@@ -22,6 +22,9 @@ const (
 	reachAfter = 2 * time.Second
 	// reachEvery is the time between two checks, and the time that a peer has to answer.
 	reachEvery = time.Second
+	// reachFirst is the number of leaderships that move in the first round, and in each round of an overloaded node. It
+	// doubles with each further round, up to reachMost. So a connection that is missing for a moment moves few.
+	reachFirst, reachMost = 100, 800
 	// maxReached bounds the nodes in an answer.
 	maxReached = 1 << 10
 )
@@ -36,6 +39,7 @@ type view struct {
 		Replica(group ident.RaftGroupID) *raftgroup.Replica
 		Silent(node ident.NodeID) bool
 		Full(node ident.NodeID) bool
+		Recovery() raftgroup.Recovery
 	}
 	connections interface {
 		Connected(node ident.NodeID) bool
@@ -55,34 +59,67 @@ type nodeSet map[ident.NodeID]bool
 // the network is repaired, followPreferred returns it. A dead node changes nothing, because no node reaches it. If no
 // node reaches all members, the one that reaches most of them leads.
 func (l *leaderships) watchReach(ctx context.Context) {
-	tried := leaders.HandOvers{}
+	tried, most := leaders.HandOvers{}, reachFirst
 	for range task.Every(ctx, reachEvery) {
-		led := l.ledWithAway()
-		if len(led) == 0 {
+		theirs := l.askAboutAway(ctx)
+		if theirs == nil {
 			clear(tried)
+			most = reachFirst
 			continue
 		}
-		mine, theirs := setOf(l.Reached()), l.askPeers(ctx, methodReached)
-		for _, r := range led {
-			st := r.Status()
-			if to := tried.Try(r, betterPlaced(st, mine, theirs)); to != nil {
-				l.log.Info("handing over leadership: a follower reaches nodes that this one does not",
-					"group", st.Name, "term", uint64(st.Term), "replica", uint64(to.Replica), "peer", int32(to.Node))
+		if l.overloaded() {
+			most = reachFirst
+		}
+		mine := setOf(l.Reached())
+		var moved summary
+		for _, r := range l.ledWithAway() {
+			if moved.count < most && tried.Try(r, betterPlaced(r.Status(), mine, theirs)) != nil {
+				moved.add(r.Group(), "")
 			}
 		}
+		moved.write(l.log.Info, "handing over leaderships: followers reach nodes that this one does not")
+		most = min(2*most, reachMost)
 	}
 }
 
-// ledWithAway lists the replicas that lead a group with a member whose node has been out of reach for reachAfter.
-func (l *leaderships) ledWithAway() []*raftgroup.Replica {
-	isAway := func(m raftgroup.Member) bool { return l.away.since(m.Node) >= reachAfter }
-	var led []*raftgroup.Replica
-	for _, r := range l.groups.Replicas() {
-		if r.IsLeader() && slices.ContainsFunc(r.Status().Members, isAway) {
-			led = append(led, r)
+// askAboutAway returns the nodes that each peer reaches. It returns nil if no peer reaches a node that has been out of
+// reach here for reachAfter. So a dead node costs no look at the groups.
+func (l *leaderships) askAboutAway(ctx context.Context) map[ident.NodeID]nodeSet {
+	var away []ident.NodeID
+	for _, p := range l.connections.Peers() {
+		away = append(away, p.Node)
+	}
+	for _, m := range l.metadata.Image().MetaMembers() {
+		away = append(away, m.Node)
+	}
+	away = slices.DeleteFunc(away, func(n ident.NodeID) bool { return l.away.since(n) < reachAfter })
+	if len(away) == 0 {
+		return nil
+	}
+	theirs := l.askPeers(ctx, methodReached)
+	for _, reached := range theirs {
+		if slices.ContainsFunc(away, func(n ident.NodeID) bool { return reached[n] }) {
+			return theirs
 		}
 	}
-	return led
+	return nil
+}
+
+// ledWithAway lists the replicas that lead a group with a member whose node has been out of reach for reachAfter.
+// Partitions without clients come last.
+func (l *leaderships) ledWithAway() []*raftgroup.Replica {
+	isAway := func(m raftgroup.Member) bool { return l.away.since(m.Node) >= reachAfter }
+	var first, last []*raftgroup.Replica
+	for _, r := range l.groups.Replicas() {
+		switch {
+		case !r.IsLeader() || !slices.ContainsFunc(r.Status().Members, isAway):
+		case r.Wanted():
+			first = append(first, r)
+		default:
+			last = append(last, r)
+		}
+	}
+	return append(first, last...)
 }
 
 // Reached lists this node, first, and the nodes that it is connected with.
@@ -238,6 +275,19 @@ func (a *absence) set(node ident.NodeID, up bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.up[node], a.from[node] = up, time.Now()
+}
+
+// excuse shortens the absence of all peers that are out of reach.
+func (a *absence) excuse(d time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	later := func(t time.Time) time.Time { return t.Add(min(d, time.Since(t))) }
+	a.start = later(a.start)
+	for node, from := range a.from {
+		if !a.up[node] {
+			a.from[node] = later(from)
+		}
+	}
 }
 
 // connectedFor returns for how long node has been connected, 0 if it is not.

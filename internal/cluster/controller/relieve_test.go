@@ -134,6 +134,7 @@ func (n *loadedNode) Replicas() []*raftgroup.Replica {
 }
 
 func (*loadedNode) Replica(ident.RaftGroupID) *raftgroup.Replica { return nil }
+func (*loadedNode) Recovery() raftgroup.Recovery                 { return raftgroup.Recovery{} }
 func (*loadedNode) Silent(ident.NodeID) bool                     { return false }
 func (*loadedNode) Full(ident.NodeID) bool                       { return false }
 func (*loadedNode) Peers() []transport.PeerStatus                { return nil }

@@ -1,10 +1,12 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -15,9 +17,9 @@ import (
 	"chronik/internal/raft/raftlog"
 )
 
-// placeEvery is the time after which the replicas here are compared again with an Image that they agreed with. This is
-// a safety net against bugs: only a new Image or the controller itself should change the result.
-const placeEvery = 10 * time.Second
+// createAtOnce bounds the replicas that are created together. They take part in their groups while the next ones are
+// created.
+const createAtOnce = 256
 
 // replicas creates, replaces and removes the replicas on this node.
 type replicas struct {
@@ -28,72 +30,116 @@ type replicas struct {
 	dataDir *identity.DataDir
 	raftlog *raftlog.Log
 	host    *raftgroup.Host
-	current <-chan struct{} // Options.Current
+	updates *updates
+	feed    *metadata.Feed
+	// created is progress.Created.
+	created atomic.Uint64
 
-	// placed is the last Image with which the replicas agreed, placedAt the time of that comparison.
-	placed   *metadata.Image
-	placedAt time.Time
+	// here has the replicas in the raftlog by their groups. comparedAt is when all of them were last compared with the
+	// Image, or zero after an error.
+	here       map[ident.RaftGroupID][]metadata.Local
+	comparedAt time.Time
 }
 
-// reconcileReplicas makes the replicas on this node those that img names.
-func (rs *replicas) reconcileReplicas(ctx context.Context, img *metadata.Image) error {
-	if img == rs.placed && time.Since(rs.placedAt) < placeEvery {
-		return nil
-	}
-	plan := metadata.CreateLocal(img, rs.node, rs.dataDir.ID(), rs.locals(), rs.broker.CreatedUpTo())
-	rs.placed = nil
-	if len(plan.Create)+len(plan.Retired)+len(plan.Lost) == 0 {
-		rs.placed, rs.placedAt = img, time.Now()
-	}
-	var errs []error
-	if len(plan.Create) > 0 {
-		errs = append(errs, rs.create(plan.Create))
+// reconcileReplicas makes the replicas on this node those that the Image names.
+func (rs *replicas) reconcileReplicas(ctx context.Context) error {
+	news := rs.feed.Take()
+	plan := rs.plan(news)
+	complete, err := rs.create(ctx, plan.Create, rs.createPortion)
+	if complete {
+		rs.created.Store(uint64(news.Image.NextReplica))
 	}
 	if len(plan.Retired) > 0 {
-		errs = append(errs, rs.retire(plan.Retired))
+		err = errors.Join(err, rs.retire(plan.Retired))
+	}
+	if len(plan.Lost) > 0 {
+		w := plan.Lost[0]
+		rs.log.Error("replica is lost", "topic", w.Partition.Topic, "partition", w.Partition.Partition, "replica",
+			uint64(w.Replica.ID), "replicas", len(plan.Lost))
 	}
 	for _, w := range plan.Lost {
-		rs.log.Error("replica is lost", "topic", w.Partition.Topic, "partition", w.Partition.Partition, "replica",
-			uint64(w.Replica.ID))
 		rs.RequestReplacement(ctx, w.Partition.RaftGroup, w.Replica.ID, "absent from its node's log")
 	}
-	return errors.Join(errs...)
-}
-
-// locals lists the replicas in the raftlog.
-func (rs *replicas) locals() func(yield func(metadata.Local) bool) {
-	return func(yield func(metadata.Local) bool) {
-		for _, r := range rs.raftlog.Creations() {
-			// The metadata group's own replica is opened by boot and by replace, not by reconcileReplicas.
-			unopened := r.Group != ident.MetaRaftGroup && rs.host.ByID(r.Replica) == nil
-			if !yield(metadata.Local{
-				Replica: r.Replica, RaftGroup: r.Group, CreatedAt: r.CreatedAt, Unopened: unopened,
-			}) {
-				return
-			}
-		}
+	if err != nil {
+		rs.comparedAt = time.Time{}
 	}
+	return err
 }
 
-// create creates the replicas that the Image names and that never existed, all with one batch of log records. It also
-// opens replicas that exist and could not be opened. Without disk space, some may not open: the next pass tries them
-// again, and the others serve.
-func (rs *replicas) create(wanted []metadata.Wanted) error {
+// plan compares the groups that have changed with the replicas here, or all groups if that is not enough.
+func (rs *replicas) plan(news metadata.News) metadata.LocalPlan {
+	// The metadata group's own replica is created and opened by boot and by replace, not by reconcileReplicas.
+	all := news.All || slices.Contains(news.Groups, ident.MetaRaftGroup)
+	var locals []metadata.Local
+	if !all && time.Since(rs.comparedAt) < checkEvery(news.Image) {
+		for _, g := range news.Groups {
+			locals = append(locals, rs.here[g]...)
+		}
+		return metadata.CreateLocalIn(news.Image, news.Groups, rs.dataDir.ID(), slices.Values(locals),
+			rs.broker.CreatedUpTo())
+	}
+	rs.here, rs.comparedAt = map[ident.RaftGroupID][]metadata.Local{}, time.Now()
+	for _, r := range rs.raftlog.Creations() {
+		l := metadata.Local{Replica: r.Replica, RaftGroup: r.Group, CreatedAt: r.CreatedAt}
+		rs.here[r.Group] = append(rs.here[r.Group], l)
+		l.Unopened = r.Group != ident.MetaRaftGroup && rs.host.ByID(r.Replica) == nil
+		locals = append(locals, l)
+	}
+	return metadata.CreateLocal(news.Image, rs.node, rs.dataDir.ID(), slices.Values(locals), rs.broker.CreatedUpTo())
+}
+
+// create creates the replicas that the Image names and that never existed, in portions. It also opens replicas that
+// exist and could not be opened. Without disk space, some may not open: the next pass tries them again, and the others
+// serve. complete means that the log has all of them.
+func (rs *replicas) create(
+	ctx context.Context, wanted []metadata.Wanted, createPortion func([]metadata.Wanted) (bool, error),
+) (complete bool, first error) {
+	for portion := range slices.Chunk(wanted, createAtOnce) {
+		if ctx.Err() != nil {
+			return false, ctx.Err()
+		}
+		durable, err := createPortion(portion)
+		first = cmp.Or(first, err)
+		if !durable {
+			// After a later creation, these replicas would count as lost (correctness rule 8).
+			return false, cmp.Or(first, errors.New("the raftlog lacks new replicas"))
+		}
+		rs.created.Store(max(rs.created.Load(), uint64(portion[len(portion)-1].Replica.ID)+1))
+	}
+	return true, first
+}
+
+// createPortion creates replicas with one batch of log records. durable means that the log has all of them.
+func (rs *replicas) createPortion(wanted []metadata.Wanted) (durable bool, _ error) {
 	specs := make([]raftgroup.Spec, 0, len(wanted))
 	for _, w := range wanted {
 		specs = append(specs, w.Spec())
 	}
 	errs := []error{rs.host.Create(specs)}
-	for _, w := range wanted {
-		if rs.raftlog.Replica(w.Replica.ID) != nil { // the log has the whole batch or nothing of it
-			rs.broker.CreationDurable(w.Replica.CreatedAt)
+	durable = true
+	for _, s := range specs {
+		if rs.raftlog.Replica(s.Replica) == nil { // the log has the whole batch or nothing of it
+			durable = false
+			continue
 		}
-		if r := rs.host.ByID(w.Replica.ID); r != nil {
+		rs.broker.CreationDurable(s.CreatedAt)
+		rs.unlist(s.Group, s.Replica) // it is listed if it was only unopened
+		rs.here[s.Group] = append(rs.here[s.Group],
+			metadata.Local{Replica: s.Replica, RaftGroup: s.Group, CreatedAt: s.CreatedAt})
+		if r := rs.host.ByID(s.Replica); r != nil {
 			errs = append(errs, rs.broker.Adopt(r))
 		}
 	}
 	rs.broker.ReplicasChanged()
-	return errors.Join(errs...)
+	return durable, errors.Join(errs...)
+}
+
+// unlist takes a replica out of rs.here.
+func (rs *replicas) unlist(g ident.RaftGroupID, id ident.ReplicaID) {
+	rs.here[g] = slices.DeleteFunc(rs.here[g], func(l metadata.Local) bool { return l.Replica == id })
+	if len(rs.here[g]) == 0 {
+		delete(rs.here, g)
+	}
 }
 
 // retire deletes replicas that an applied Image does not name any more. Before, it makes durable which replicas were
@@ -108,15 +154,18 @@ func (rs *replicas) retire(ls []metadata.Local) error {
 		ids = append(ids, l.Replica)
 	}
 	err := rs.host.Remove(ids...)
+	var removed summary
 	for _, l := range ls {
 		if rs.host.ByID(l.Replica) != nil || rs.raftlog.Replica(l.Replica) != nil {
 			continue // err has the reason
 		}
-		rs.log.Info("removed retired replica", "group", uint64(l.RaftGroup), "replica", uint64(l.Replica))
+		removed.add(l.RaftGroup, "")
+		rs.unlist(l.RaftGroup, l.Replica)
 		if rs.metadata.Image().Partition(l.RaftGroup) == nil {
 			rs.leaders.Forget(l.RaftGroup)
 		}
 	}
+	removed.write(rs.log.Info, "removed retired replicas")
 	rs.broker.ReplicasChanged()
 	return err
 }
@@ -126,20 +175,19 @@ func (rs *replicas) retire(ls []metadata.Local) error {
 func (rs *replicas) RequestReplacement(
 	ctx context.Context, group ident.RaftGroupID, replica ident.ReplicaID, why string,
 ) {
+	cmd := &metadata.ReplaceReplica{RaftGroup: group, Replica: replica, Reason: why}
+	if group != ident.MetaRaftGroup {
+		rs.updates.request(cmd)
+		return
+	}
 	key := fmt.Sprintf("replace %d", replica)
 	if !rs.begin(key) {
 		return
 	}
 	rs.tasks.Go(func() {
 		defer rs.end(key)
-		if group != ident.MetaRaftGroup {
-			select { // an Image as old as this node's checkpoint may not name the replica yet
-			case <-ctx.Done():
-			case <-rs.current:
-			}
-		}
-		for ctx.Err() == nil && !rs.isReplaced(group, replica) {
-			err := rs.replace(ctx, &metadata.ReplaceReplica{RaftGroup: group, Replica: replica, Reason: why})
+		for ctx.Err() == nil && !isReplaced(rs.metadata.Image(), group, replica) {
+			err := rs.replace(ctx, cmd)
 			if err == nil {
 				rs.log.Info("asked for a replacement", "group", uint64(group), "replica", uint64(replica), "err", why)
 				rs.ReconcileSoon()
@@ -152,8 +200,7 @@ func (rs *replicas) RequestReplacement(
 }
 
 // isReplaced reports whether the Image already names a successor of the replica, or does not know the replica.
-func (rs *replicas) isReplaced(group ident.RaftGroupID, replica ident.ReplicaID) bool {
-	img := rs.metadata.Image()
+func isReplaced(img *metadata.Image, group ident.RaftGroupID, replica ident.ReplicaID) bool {
 	p := img.Partition(group)
 	if p == nil {
 		return img.ClusterID != ""
@@ -162,13 +209,9 @@ func (rs *replicas) isReplaced(group ident.RaftGroupID, replica ident.ReplicaID)
 	return r == nil || slices.ContainsFunc(p.Replicas, func(o metadata.Replica) bool { return o.Replaces == replica })
 }
 
-// replace has cmd applied. Without a metadata replica this node receives no new Image. So the successor of the metadata
-// replica is created from the answer.
+// replace replaces the metadata replica. Without it, this node receives no new Image. So its successor is created from
+// the answer.
 func (rs *replicas) replace(ctx context.Context, cmd *metadata.ReplaceReplica) error {
-	if cmd.RaftGroup != ident.MetaRaftGroup {
-		_, err := rs.Submit(ctx, cmd)
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
 	defer cancel()
 	next, err := rs.metaSuccessor(ctx, cmd)

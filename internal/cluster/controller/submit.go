@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -25,6 +26,8 @@ const (
 	methodElect transport.Method[[]ident.RaftGroupID, elections] = "leaders.elect"
 	// methodLoads asks a peer for the sizes and loads of the groups that it leads.
 	methodLoads transport.Method[[]byte, []byte] = "groups.loads"
+	// methodProgress asks a peer how far it is with its own work.
+	methodProgress transport.Method[struct{}, progress] = "peers.progress"
 )
 
 // The first byte of the answer to methodSubmit.
@@ -51,6 +54,7 @@ func (c *Controller) AddMethods(m transport.Methods) {
 	methodServing.Handle(m, c.serveServing)
 	methodElect.Handle(m, c.serveElect)
 	methodLoads.Handle(m, c.serveLoads)
+	methodProgress.Handle(m, c.serveProgress)
 }
 
 // Submit has the metadata leader apply cmd. It returns the result once this node's Image includes the change.
@@ -219,11 +223,11 @@ func (c *Controller) submitInBackground(ctx context.Context, cmd metadata.Comman
 		return
 	}
 	c.tasks.Go(func() {
-		defer c.ReconcileSoon()
 		defer c.end(key)
 		if _, err := c.Submit(ctx, cmd); err != nil && ctx.Err() == nil &&
 			!errors.Is(err, metadata.ErrStaleGeneration) {
 			c.log.Warn("command not applied yet", "err", err)
+			task.Sleep(ctx, reconcileEvery)
 		}
 	})
 }

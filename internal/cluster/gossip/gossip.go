@@ -1,11 +1,14 @@
 // Package gossip sends the other nodes the leaderships of this one, the voters that are not in sync there, and the
-// position up to which its raftlog is durable. Each message has all of it, so a lost one does no harm.
+// position up to which its raftlog is durable. Changes of leaderships are sent at once. Complete lists follow from time
+// to time, so a lost message does no lasting harm.
 package gossip
 
 import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -43,42 +46,58 @@ type Options struct {
 // Gossip sends and receives these messages.
 type Gossip struct {
 	opt Options
-	// lagChanged wakes Run, which then sends the voters that are not in sync.
-	lagChanged task.Signal
+	// These wake the goroutines that send the voters that are not in sync, and the changes of leaderships.
+	lagChanged, leadersChanged chan struct{}
+	// lagging is the last frame with those voters.
+	lagging atomic.Pointer[[]byte]
+
+	// mu is held while leaderships are read and sent, so that no older frame follows a newer one.
+	mu sync.Mutex
+	// listAt is the time of the next complete list of leaderships.
+	listAt time.Time
 }
 
 // New returns a Gossip that sends nothing on its own before Run.
-func New(opt Options) *Gossip { return &Gossip{opt: opt} }
+func New(opt Options) *Gossip {
+	g := &Gossip{opt: opt, lagChanged: make(chan struct{}, 1), leadersChanged: make(chan struct{}, 1)}
+	g.lagging.Store(new(leaders.EncodeVoters(nil)))
+	return g
+}
 
-// broadcast sends a control frame to every connected peer.
-func (g *Gossip) broadcast(kind byte, body []byte) {
-	if body == nil {
-		return
-	}
-	for _, p := range g.opt.Transport.Peers() {
-		if p.Up {
-			g.opt.Transport.Send(p.Node, transport.Control, []byte{kind}, body) // a lost frame is repeated by the timer
+// send sends a control frame to peers. It returns false if one of them will not get it.
+func (g *Gossip) send(nodes []ident.NodeID, kind byte, body []byte) bool {
+	sent := true
+	for _, node := range nodes {
+		if kind != frameLagging || g.opt.Applies(node, laggingEntries) {
+			sent = g.opt.Transport.Send(node, transport.Control, []byte{kind}, body) && sent
 		}
+	}
+	return sent
+}
+
+// peers returns the connected nodes.
+func (g *Gossip) peers() []ident.NodeID { return g.opt.Controller.Reached()[1:] }
+
+// sendLeaders sends a frame of leaderships. If it is lost, the next complete list comes soon. mu is held.
+func (g *Gossip) sendLeaders(nodes []ident.NodeID, body []byte) {
+	if body != nil && !g.send(nodes, frameLeaders, body) {
+		g.listAt = time.Time{}
 	}
 }
 
-// sendLagging sends the voters that are not in sync to the peers, and records them here.
-func (g *Gossip) sendLagging() {
-	voters := g.opt.Controller.Lagging()
-	g.opt.Lagging.Set(g.opt.Node, voters)
-	body := leaders.EncodeVoters(voters)
-	for _, p := range g.opt.Transport.Peers() {
-		if p.Up && g.opt.Applies(p.Node, laggingEntries) {
-			g.opt.Transport.Send(p.Node, transport.Control, []byte{frameLagging}, body)
-		}
-	}
+func (g *Gossip) sendLSN(nodes []ident.NodeID) {
+	g.send(nodes, frameLSN, binary.BigEndian.AppendUint64(nil, g.opt.Raftlog.DurableLSN()))
 }
 
-// Send sends all leaderships of this node, the voters that lag there, and its durable LSN to the peers.
-func (g *Gossip) Send() {
-	g.sendLagging() // before the leaderships: a peer that learns of a leader knows then which followers lag
-	g.broadcast(frameLeaders, g.opt.Leaders.All())
-	g.broadcast(frameLSN, binary.BigEndian.AppendUint64(nil, g.opt.Raftlog.DurableLSN()))
+// Greet sends all leaderships of this node, the voters that lag there, and its durable LSN to a node that has
+// connected.
+func (g *Gossip) Greet(node ident.NodeID) {
+	to := []ident.NodeID{node}
+	g.send(to, frameLagging, *g.lagging.Load()) // first: a peer that learns of a leader knows then which followers lag
+	g.mu.Lock()
+	g.sendLeaders(to, g.opt.Leaders.All())
+	g.mu.Unlock()
+	g.sendLSN(to)
 }
 
 // IsFrame reports whether a control frame is from this package.
@@ -106,14 +125,17 @@ func (g *Gossip) Frame(from transport.PeerInfo, frame []byte) error {
 func (g *Gossip) LeaderChanged(group ident.RaftGroupID, leader ident.NodeID, term ident.Term, isMe bool) {
 	if isMe {
 		g.opt.Controller.BeginLeadership(group, g.opt.Leaders.Get(group).Term > 0, g.opt.Lagging.Has)
-		g.lagChanged.Notify()
+		g.LagChanged()
 	}
-	delta := g.opt.Leaders.Set(group, term, isMe)
-	if !isMe {
+	if g.opt.Leaders.Set(group, term, isMe) {
+		task.Nudge(g.leadersChanged)
+	}
+	if isMe {
+		g.opt.Controller.GroupChanged(group)
+	} else {
 		g.opt.Leaders.Observe(group, term, leader)
 	}
-	g.broadcast(frameLeaders, delta)
-	if isMe || group == ident.MetaRaftGroup {
+	if group == ident.MetaRaftGroup {
 		// with a leader of the metadata, the controller can learn whether the Image is current
 		g.opt.Controller.ReconcileSoon()
 	}
@@ -123,29 +145,63 @@ const (
 	// gossipEvery is the time between two reports to the peers.
 	gossipEvery   = time.Second
 	lagSettleTime = 20 * time.Millisecond
+	// changesEvery is the shortest time between two frames with changes of leaderships. Those in between share one.
+	changesEvery = 5 * time.Millisecond
+	// listEach is the time between two complete lists for each of their bytes, up to listMost.
+	listEach = 500 * time.Microsecond
+	listMost = 30 * time.Second
 )
 
 // LagChanged has the lagging voters sent soon.
-func (g *Gossip) LagChanged() { g.lagChanged.Notify() }
+func (g *Gossip) LagChanged() { task.Nudge(g.lagChanged) }
 
-// Run sends everything to the peers on a timer until ctx ends. When a peer goes away or this node becomes a leader, it
-// sends the lagging voters soon.
-func (g *Gossip) Run(ctx context.Context) {
-	t := time.NewTicker(gossipEvery)
-	defer t.Stop()
-	changed := g.lagChanged.Wait()
+// Run sends until ctx ends. It should last while the groups stop, so that the peers hear of the last hand-overs.
+func (g *Gossip) Run(ctx context.Context) { task.Run(ctx, g.sendChanges, g.sendLists, g.sendLagging) }
+
+// sendChanges sends the changes of leaderships.
+func (g *Gossip) sendChanges(ctx context.Context) {
+	for task.Sleep(ctx, changesEvery) {
+		select {
+		case <-ctx.Done():
+		case <-g.leadersChanged:
+		}
+		g.mu.Lock()
+		g.sendLeaders(g.peers(), g.opt.Leaders.Changes())
+		g.mu.Unlock()
+	}
+}
+
+// sendLists sends the durable LSN, and all leaderships when that is due.
+func (g *Gossip) sendLists(ctx context.Context) {
+	for range task.Every(ctx, gossipEvery) {
+		g.mu.Lock()
+		if !time.Now().Before(g.listAt) {
+			list := g.opt.Leaders.All()
+			g.listAt = time.Now().Add(min(time.Duration(len(list))*listEach, listMost))
+			g.sendLeaders(g.peers(), list)
+		}
+		g.mu.Unlock()
+		g.sendLSN(g.peers())
+	}
+}
+
+// sendLagging sends the voters that are not in sync, and records them here: on a timer, and soon after a peer has gone
+// away or this node has become a leader.
+func (g *Gossip) sendLagging(ctx context.Context) {
 	for {
+		pause := g.opt.Controller.PauseLength()
+		task.Sleep(ctx, pause)
 		select {
 		case <-ctx.Done():
 			return
-		case <-changed:
-			g.opt.Controller.Pause(ctx, lagSettleTime) // many groups change at once
-			changed = g.lagChanged.Wait()
-			g.opt.Controller.LookForLagging()
-			g.sendLagging()
-		case <-t.C:
-			g.opt.Controller.LookForLagging()
-			g.Send()
+		case <-g.lagChanged:
+			task.Sleep(ctx, lagSettleTime) // many groups change at once
+		case <-time.After(gossipEvery - pause):
 		}
+		voters := g.opt.Controller.LookForLagging()
+		g.opt.Lagging.Set(g.opt.Node, voters)
+		body := leaders.EncodeVoters(voters)
+		g.lagging.Store(&body)
+		g.send(g.peers(), frameLagging, body)
 	}
 }

@@ -14,7 +14,8 @@ import (
 func FuzzFrame(f *testing.F) {
 	testkit.AddCorpus(f)
 	l := leaders.New(2)
-	f.Add(append([]byte{frameLeaders}, l.Set(7, 3, true)...))
+	l.Set(7, 3, true)
+	f.Add(append([]byte{frameLeaders}, l.Changes()...))
 	f.Add(append([]byte{frameLeaders}, l.All()...))
 	f.Add(append([]byte{frameLagging}, leaders.EncodeVoters([]leaders.Voter{{RaftGroup: 7, Node: 3}})...))
 	f.Add(binary.BigEndian.AppendUint64([]byte{frameLSN}, 77))

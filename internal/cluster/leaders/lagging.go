@@ -33,7 +33,7 @@ type lagList struct {
 	voters   map[Voter]struct{}
 }
 
-// listValid is how long a list counts. Each node repeats its own every second.
+// listValid is how long a list counts. Each node repeats its own every one or two seconds.
 const listValid = 10 * time.Second
 
 // NewLagging returns a table without lists.

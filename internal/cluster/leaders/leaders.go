@@ -31,6 +31,7 @@ type Table struct {
 	mu      sync.Mutex
 	mine    map[ident.RaftGroupID]ident.Term                // the groups that this node leads
 	led     map[ident.NodeID]map[ident.RaftGroupID]struct{} // the groups of each leader
+	unsent  []claim                                         // see Changes
 	self    ident.NodeID
 	changed task.Signal
 }
@@ -64,9 +65,8 @@ func (l *Table) Changing(group ident.RaftGroupID, lately time.Duration) bool {
 	return ok && v.(*known).Node == 0 && time.Since(v.(*known).ended) < lately
 }
 
-// Set records whether this node leads a group in a term. It returns a delta for the
-// other nodes, nil if nothing changed.
-func (l *Table) Set(group ident.RaftGroupID, term ident.Term, leading bool) []byte {
+// Set records whether this node leads a group in a term. It reports whether that is news for the other nodes.
+func (l *Table) Set(group ident.RaftGroupID, term ident.Term, leading bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := claim{group, term, leading}
@@ -76,15 +76,28 @@ func (l *Table) Set(group ident.RaftGroupID, term ident.Term, leading bool) []by
 		delete(l.mine, group)
 		cur := l.Get(group)
 		if cur.Node != l.self {
-			return nil // this node never claimed it
+			return false // this node never claimed it
 		}
 		c.term = cur.Term
 	}
 	if !l.put(l.self, c) {
-		return nil
+		return false
 	}
 	l.changed.Notify()
-	return encodeClaims(claimDelta, []claim{c})
+	l.unsent = append(l.unsent, c)
+	return true
+}
+
+// Changes returns a delta with all that Set has changed since the last call, nil if that is nothing.
+func (l *Table) Changes() []byte {
+	l.mu.Lock()
+	claims := l.unsent
+	l.unsent = nil
+	l.mu.Unlock()
+	if len(claims) == 0 {
+		return nil
+	}
+	return encodeClaims(claimDelta, claims)
 }
 
 // Observe records a leader that a local replica has learned from Raft. It never replaces

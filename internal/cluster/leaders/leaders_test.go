@@ -32,21 +32,21 @@ func TestNewestTermWins(t *testing.T) {
 			t.Fatalf("group %d: %+v, want node %d term %d", g, got, node, term)
 		}
 	}
-	d := a.Set(7, 3, true)
+	d := delta(a, 7, 3, true)
 	merge(b, 1, d)
 	want(b, 7, 1, 3)
-	if a.Set(7, 3, true) != nil {
+	if delta(a, 7, 3, true) != nil {
 		t.Fatal("a delta without a change")
 	}
-	d5 := b.Set(7, 5, true)
+	d5 := delta(b, 7, 5, true)
 	merge(b, 1, d) // late
 	want(b, 7, 2, 5)
 	merge(a, 2, d5)
 	want(a, 7, 2, 5)
-	if a.Set(7, 5, false) != nil {
+	if delta(a, 7, 5, false) != nil {
 		t.Fatal("node 1 resigns from what it no longer led")
 	}
-	merge(a, 2, b.Set(7, 6, false)) // stepped down when it heard of term 6
+	merge(a, 2, delta(b, 7, 6, false)) // stepped down when it heard of term 6
 	want(a, 7, 0, 5)
 	a.Observe(7, 5, 2) // a follower that has not heard of it
 	want(a, 7, 0, 5)
@@ -85,12 +85,12 @@ func TestConverge(t *testing.T) {
 		for range rapid.IntRange(0, 60).Draw(rt, "steps") {
 			g := ident.RaftGroupID(rapid.IntRange(1, 4).Draw(rt, "group"))
 			if old, ok := leads[g]; ok {
-				nodes[old].Set(g, terms[g]+1, false)
+				delta(nodes[old], g, terms[g]+1, false)
 			}
 			terms[g]++
 			n := rapid.IntRange(0, 2).Draw(rt, "node")
 			leads[g] = n
-			d := nodes[n].Set(g, terms[g], true)
+			d := delta(nodes[n], g, terms[g], true)
 			to := rapid.IntRange(0, 2).Draw(rt, "to")
 			for range rapid.IntRange(0, 2).Draw(rt, "copies") {
 				if err := nodes[to].Merge(ident.NodeID(n+1), d); err != nil {
@@ -158,7 +158,7 @@ func TestGetDoesNotAllocate(t *testing.T) {
 func FuzzMerge(f *testing.F) {
 	testkit.AddCorpus(f)
 	l := New(1)
-	f.Add(l.Set(7, 3, true))
+	f.Add(delta(l, 7, 3, true))
 	f.Add(l.All())
 	f.Add([]byte{1, 1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -183,4 +183,24 @@ func FuzzMerge(f *testing.F) {
 func (l *Table) Wait(ctx context.Context, groups ...ident.RaftGroupID) error {
 	unknown := func(g ident.RaftGroupID) bool { return l.Get(g).Node == 0 }
 	return task.Await(ctx, l.Changed, func() bool { return !slices.ContainsFunc(groups, unknown) })
+}
+
+// delta returns the frame of one change.
+func delta(l *Table, group ident.RaftGroupID, term ident.Term, leading bool) []byte {
+	l.Set(group, term, leading)
+	return l.Changes()
+}
+
+// TestChangesShareAFrame: the receiver applies them in their order.
+func TestChangesShareAFrame(t *testing.T) {
+	a, b := New(1), New(2)
+	a.Set(7, 3, true)
+	a.Set(8, 3, true)
+	a.Set(7, 4, false)
+	if err := b.Merge(1, a.Changes()); err != nil || b.Get(7).Node != 0 || b.Get(8).Node != 1 {
+		t.Errorf("the leaders are %v and %v: %v", b.Get(7), b.Get(8), err)
+	}
+	if again := a.Changes(); again != nil {
+		t.Errorf("sent again: %x", again)
+	}
 }

@@ -58,7 +58,9 @@ func (m *Member) ReleaseAll() {
 		return
 	}
 	for _, r := range m.opt.Host.Replicas() {
-		m.Release(r.Group())
+		if r.Status().State != raftgroup.StateRunning {
+			m.Release(r.Group())
+		}
 	}
 }
 

@@ -19,8 +19,9 @@ type Cache struct {
 
 	publishing sync.Mutex // held while the watchers are called, so that they see changes in order
 
-	mu       sync.Mutex // guards watchers
+	mu       sync.Mutex // guards these
 	watchers []*watcher
+	feeds    []*Feed
 }
 
 type watcher struct{ fn func(old, cur *Image) }
@@ -77,8 +78,9 @@ func (s *Cache) WaitUntil(ctx context.Context, cond func(*Image) bool) (*Image, 
 	return nil, ctx.Err()
 }
 
-// publish makes img the current Image unless the current one is newer.
-func (s *Cache) publish(img *Image) {
+// publish makes an Image the current one, unless the current one is newer.
+func (s *Cache) publish(news News) {
+	img := news.Image
 	s.publishing.Lock()
 	defer s.publishing.Unlock()
 	s.mu.Lock()
@@ -93,6 +95,9 @@ func (s *Cache) publish(img *Image) {
 		img = &own
 	}
 	s.img.Store(img)
+	for _, f := range s.feeds {
+		f.add(news)
+	}
 	watchers := s.watchers
 	s.changed.Notify()
 	s.mu.Unlock()

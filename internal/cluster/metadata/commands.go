@@ -51,6 +51,8 @@ var commands = table(
 
 	silent((*work).closeTopic, RestoreEntries, onlyNodes),
 	silent((*work).reopenTopic, RestoreEntries, onlyNodes),
+
+	each((*work).updateReplicas, BulkEntries, onlyNodes),
 )
 
 // row describes one command.
@@ -118,6 +120,7 @@ const (
 	RestoreEntries  = 11 // the entries of restores that keep the settings of a topic, in all groups
 	WayBackEntries  = 12 // the way back of promoted topics, in all groups
 	QueueEntries    = 13 // dead letters, Streams groups and their settings, in all groups
+	BulkEntries     = 14 // many reports of membership and requests for replacements in one entry
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).

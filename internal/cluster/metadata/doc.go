@@ -8,7 +8,8 @@
 //
 // # Contents
 //
-//   - Image, an immutable value of copy-on-write trees; Cache, the node's current Image
+//   - Image, an immutable value of copy-on-write trees; Cache, the node's current Image; Feed, the groups that have
+//     changed in it
 //   - Command and Reply with their encodings, the StateMachine that applies them, and the
 //     encoding of the Image (docs/internals/formats/metadata.md). commands.go lists all commands
 //   - pure functions of an Image that return the next steps: Plan for the leader of a group

@@ -61,6 +61,8 @@ const (
 type Image struct {
 	tree imageTree // brokers, topics by name and id, partitions by group, configs: copy-on-write
 
+	census census
+
 	security *Security // nil: nothing is set
 
 	groupNode *groupconfig.Node // see GroupNode

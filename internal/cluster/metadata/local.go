@@ -48,6 +48,33 @@ type LocalPlan struct {
 func CreateLocal(
 	img *Image, node ident.NodeID, dirID ident.DirectoryID, locals iter.Seq[Local], createdUpTo ident.Index,
 ) LocalPlan {
+	return compareLocal(img, img.ReplicasOn(node, dirID), locals, createdUpTo)
+}
+
+// CreateLocalIn is CreateLocal for some groups. locals are the node's replicas of these. In all other groups, the node
+// must have created the replicas that img names.
+func CreateLocalIn(
+	img *Image, groups []ident.RaftGroupID, dirID ident.DirectoryID, locals iter.Seq[Local], createdUpTo ident.Index,
+) LocalPlan {
+	named := func(yield func(*Partition, Replica) bool) {
+		for _, g := range groups {
+			p := img.Partition(g)
+			if p == nil {
+				continue
+			}
+			for _, r := range p.Replicas {
+				if r.DirectoryID == dirID && !yield(p, r) {
+					return
+				}
+			}
+		}
+	}
+	return compareLocal(img, named, locals, createdUpTo)
+}
+
+func compareLocal(
+	img *Image, named iter.Seq2[*Partition, Replica], locals iter.Seq[Local], createdUpTo ident.Index,
+) LocalPlan {
 	var plan LocalPlan
 	have := map[ident.ReplicaID]Local{}
 	for l := range locals {
@@ -57,7 +84,7 @@ func CreateLocal(
 			plan.Retired = append(plan.Retired, l)
 		}
 	}
-	for p, r := range img.ReplicasOn(node, dirID) {
+	for p, r := range named {
 		w := Wanted{Partition: p, Replica: r, Founder: p.Founder(r.ID)}
 		l, made := have[r.ID]
 		switch {

@@ -67,12 +67,7 @@ func (c *ForClient) with(cmd Command) Command {
 // newSpreader returns a placer that makes the successions even, too.
 func newSpreader(img *Image, avoid []ident.NodeID, coming [][]ident.NodeID) *placer {
 	p := newPlacer(img, avoid)
-	p.successions = map[succession]int{}
-	for g := range img.RaftGroups() {
-		if nodes := g.TargetNodes(); g.Kind != ident.KindMetadata && len(nodes) > 1 {
-			p.successions[succession{nodes[0], nodes[1]}]++
-		}
-	}
+	p.successions = img.census.clone().successions
 	for _, nodes := range coming {
 		p.expect(nodes)
 	}

@@ -32,36 +32,22 @@ type placeNode struct {
 }
 
 func newPlacer(img *Image, avoid []ident.NodeID) *placer {
-	p := &placer{}
-	at := map[ident.NodeID]int{}
+	p := &placer{turn: img.census.groups}
 	racks := map[string]bool{}
 	anyRack := false
 	for _, b := range img.tree.brokers.Scan {
 		if b.Draining {
 			continue
 		}
-		at[b.Node] = len(p.nodes)
-		p.nodes = append(p.nodes,
-			placeNode{id: b.Node, dirID: b.DirectoryID, rack: b.Rack, avoid: slices.Contains(avoid, b.Node)})
+		p.nodes = append(p.nodes, placeNode{
+			id: b.Node, dirID: b.DirectoryID, rack: b.Rack, avoid: slices.Contains(avoid, b.Node),
+			replicas: img.census.replicas[b.Node], leaders: img.census.leaders[b.Node],
+		})
 		racks[b.Rack] = true
 		anyRack = anyRack || b.Rack != ""
 	}
 	if anyRack {
 		p.racks = len(racks)
-	}
-	for g := range img.RaftGroups() {
-		if g.Kind == ident.KindMetadata {
-			continue
-		}
-		p.turn++
-		for i, r := range g.Replicas {
-			if n, ok := at[r.Node]; ok && !r.Lost {
-				p.nodes[n].replicas++
-				if i == 0 {
-					p.nodes[n].leaders++
-				}
-			}
-		}
 	}
 	return p
 }

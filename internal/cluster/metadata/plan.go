@@ -23,6 +23,8 @@ type RaftGroupStatus struct {
 	Commit         ident.Index
 	// Progress is the leader's view of the other replicas; unknown ones are missing.
 	Progress map[ident.ReplicaID]Progress
+	// Absent are nodes whose replacements shall not begin now, because the leader does not reach them.
+	Absent []ident.NodeID
 }
 
 // Progress is a leader's view of another replica.
@@ -226,7 +228,7 @@ func (pl *planner) addLearner() (Step, bool) {
 	}
 	for _, r := range pl.p.Replicas {
 		wanted := (r.Joining || r.Learner) && !r.Lost && !pl.p.leaves(&r)
-		if wanted && !pl.voter(r.ID) && !pl.learner(r.ID) {
+		if wanted && !pl.voter(r.ID) && !pl.learner(r.ID) && !slices.Contains(pl.st.Absent, r.Node) {
 			s.Add = []Replica{r}
 			return s, true
 		}

@@ -57,7 +57,7 @@ func (m *StateMachine) Apply(entries []raftgroup.Entry) ([]raftgroup.Result, err
 		results[i] = r
 	}
 	m.img = w.done()
-	m.cache.publish(m.img)
+	m.cache.publish(News{Image: m.img, Groups: w.changed})
 	return results, nil
 }
 
@@ -85,7 +85,7 @@ func (m *StateMachine) Install(dir string, blob []byte) error {
 		return fmt.Errorf("%s: %w", dir, err)
 	}
 	m.img = img
-	m.cache.publish(img)
+	m.cache.publish(News{Image: img, All: true})
 	return nil
 }
 
@@ -98,6 +98,8 @@ func (m *StateMachine) Close() error { return nil }
 type work struct {
 	img   *Image
 	owned map[*Topic]bool
+	// changed lists the groups that were created, changed or deleted.
+	changed []ident.RaftGroupID
 }
 
 func newWork(base *Image) *work {
@@ -134,14 +136,7 @@ func asError(err *Error) error {
 
 // setPartition puts a new version of a group into all trees and lists of the Image.
 func (w *work) setPartition(p *Partition) {
-	if old := w.img.Partition(p.RaftGroup); old != nil {
-		for _, r := range old.Replicas {
-			w.img.tree.byNode.Delete(nodeKey(r.Node, r.ID))
-		}
-	}
-	for _, r := range p.Replicas {
-		w.img.tree.byNode.Set(nodeKey(r.Node, r.ID), p.RaftGroup)
-	}
+	w.account(p.RaftGroup, w.img.Partition(p.RaftGroup), p)
 	w.img.tree.groups.Set(p.RaftGroup, p)
 	invariant.Check(p.Kind != 0, "group %d has no kind", p.RaftGroup)
 	switch p.Kind {
@@ -163,9 +158,7 @@ func (w *work) setPartition(p *Partition) {
 
 // dropPartition removes a group. This retires its replicas.
 func (w *work) dropPartition(p *Partition) {
-	for _, r := range p.Replicas {
-		w.img.tree.byNode.Delete(nodeKey(r.Node, r.ID))
-	}
+	w.account(p.RaftGroup, p, nil)
 	w.img.tree.groups.Delete(p.RaftGroup)
 }
 

@@ -243,6 +243,7 @@ type fataler interface{ Fatalf(string, ...any) }
 
 // checkImage checks that the image's indexes agree and that ids are unique.
 func checkImage(t fataler, img *Image) {
+	checkCensus(t, img)
 	seen := map[ident.ReplicaID]bool{}
 	onNodes := 0
 	for p := range img.RaftGroups() {

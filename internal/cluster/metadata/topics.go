@@ -130,7 +130,7 @@ func (w *work) createTopics(c *CreateTopics) *CreateTopicsResult {
 	return res
 }
 
-// lazyPlacer counts the replicas of the cluster at most once in a command.
+// lazyPlacer makes the placer of a command when it is first needed. So it counts the partitions created until then.
 type lazyPlacer struct {
 	img   *Image
 	avoid []ident.NodeID

@@ -229,7 +229,8 @@ func TestChangingAfterADeath(t *testing.T) {
 		c.serving(1, 2)
 		s := cluster{c.session(1)}
 		other := c.session(2).leaders
-		if err := s.s.leaders.Merge(2, other.Set(99, 7, true)); err != nil {
+		other.Set(99, 7, true)
+		if err := s.s.leaders.Merge(2, other.Changes()); err != nil {
 			t.Fatal(err)
 		}
 		if s.Changing(99) || s.s.controller.JustLost(2, time.Hour) {

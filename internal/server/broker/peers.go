@@ -100,7 +100,7 @@ func (h peerHandler) PeerUp(p transport.PeerInfo) {
 	s.host.PeerUp(p)
 	s.member.PeerUp(p.Node)
 	s.clock.CompareSoon()
-	s.gossip.Send()
+	s.gossip.Greet(p.Node)
 	s.changed.Notify()
 }
 
@@ -139,7 +139,9 @@ func (s *session) ReplacementNeeded(group ident.RaftGroupID, replica ident.Repli
 }
 
 // MembersChanged implements raftgroup.Events.
-func (s *session) MembersChanged(ident.RaftGroupID, []raftgroup.Member) { s.controller.ReconcileSoon() }
+func (s *session) MembersChanged(group ident.RaftGroupID, _ []raftgroup.Member) {
+	s.controller.GroupChanged(group)
+}
 
 // Saw implements raftgroup.Events.
 func (s *session) Saw(_ ident.NodeID, dirID ident.DirectoryID, lsn uint64) {

@@ -312,47 +312,6 @@ func flip(t *testing.T, fs vfs.FS, name string, text []byte) {
 	}
 }
 
-// TestReplacementWaitsForACurrentImage: a replica that is found damaged at the start may be newer than the Image in
-// this node's checkpoint.
-func TestReplacementWaitsForACurrentImage(t *testing.T) {
-	t.Parallel()
-	fs := vfs.NewCrashableMem()
-	cfg := testConfig(t, nil)
-	c := alone(t, cfg, fs)
-	c.serving(1)
-	c.Stop(1)
-	b := unopened(t, cfg, fs)
-	ls, err := b.listen()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ls.close()
-	s, err := b.open(ls)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s.meta.Image().ClusterID == "" {
-		t.Fatal("the checkpoint holds no Image")
-	}
-	ended := make(chan struct{})
-	s.ReplacementNeeded(999, 77, "damaged")
-	go func() {
-		s.controller.Wait()
-		close(ended)
-	}()
-	select {
-	case <-ended:
-		t.Error("given up by an Image that is not known to be current")
-	case <-time.After(100 * time.Millisecond):
-	}
-	close(s.metaCurrent)
-	<-ended // now the Image shows that the replica is unknown
-	s.stop(t.Context())
-	if err := s.dataDir.Close(); err != nil {
-		t.Error(err)
-	}
-}
-
 // TestScrubFindsDamage: a flipped bit in a record that no client reads is repaired.
 func TestScrubFindsDamage(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {

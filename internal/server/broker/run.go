@@ -125,7 +125,7 @@ func (s *session) run(parent context.Context) error {
 	s.tr.Start()
 	s.tasks.Go(func() { s.b.certs.WatchNodes(ctx, s.tr, s.meta) })
 	s.tasks.Go(func() { s.member.Watch(ctx) })
-	s.tasks.Go(func() { s.gossip.Run(ctx) })
+	s.tasks.Go(func() { s.gossip.Run(s.life) })
 	s.tasks.Go(func() { s.clock.Run(ctx, s.self) })
 	s.tasks.Go(func() { s.observe.WatchQuorum(ctx) })
 	errs := make(chan error, 1)

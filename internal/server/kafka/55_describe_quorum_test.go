@@ -111,7 +111,14 @@ func (f *fakeCluster) leadMeta(node ident.NodeID, term ident.Term) {
 	f.t.Helper()
 	if node == fakeSelf {
 		f.leaders.Set(ident.MetaRaftGroup, term, true)
-	} else if err := f.leaders.Merge(node, leaders.New(node).Set(ident.MetaRaftGroup, term, true)); err != nil {
+	} else if err := f.leaders.Merge(node, claimOf(node, ident.MetaRaftGroup, term)); err != nil {
 		f.t.Fatal(err)
 	}
+}
+
+// claimOf returns the frame with which a node says that it leads a group.
+func claimOf(node ident.NodeID, group ident.RaftGroupID, term ident.Term) []byte {
+	l := leaders.New(node)
+	l.Set(group, term, true)
+	return l.Changes()
 }

@@ -357,8 +357,7 @@ func (f *fakeCluster) moveLeader(topic string, n int32, to ident.NodeID, term id
 	f.t.Helper()
 	mp := f.Image().TopicPartition(topic, n)
 	f.parts[mp.RaftGroup].resign()
-	other := leaders.New(to)
-	if err := f.leaders.Merge(to, other.Set(mp.RaftGroup, term, true)); err != nil {
+	if err := f.leaders.Merge(to, claimOf(to, mp.RaftGroup, term)); err != nil {
 		f.t.Fatal(err)
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/storage/record"
 )
@@ -90,7 +89,7 @@ func TestCutOffNodeSendsClientsAway(t *testing.T) {
 func (f *fakeCluster) ledBy(node ident.NodeID, groups ...*metadata.Partition) {
 	f.t.Helper()
 	for _, p := range groups {
-		if err := f.leaders.Merge(node, leaders.New(node).Set(p.RaftGroup, 99, true)); err != nil {
+		if err := f.leaders.Merge(node, claimOf(node, p.RaftGroup, 99)); err != nil {
 			f.t.Fatal(err)
 		}
 	}

@@ -392,7 +392,9 @@ func TestProduceWaitsForTheNextLeader(t *testing.T) {
 		}
 		other := leaders.New(3)
 		other.Set(mp.RaftGroup, 6, true)
-		if err := f.leaders.Merge(3, other.Set(mp.RaftGroup, 6, false)); err != nil {
+		other.Changes() // this frame is lost
+		other.Set(mp.RaftGroup, 6, false)
+		if err := f.leaders.Merge(3, other.Changes()); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range []time.Duration{handOverWait, 0} { // no leader comes: only the first answers wait

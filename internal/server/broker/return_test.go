@@ -1,0 +1,57 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/metadata"
+)
+
+// unsettled counts the groups that wait for a change of their members, and those without a leader.
+func unsettled(s *session) (n int) {
+	for p := range s.meta.Image().RaftGroups() {
+		if !p.Settled() || s.leaders.Get(p.RaftGroup).Node == 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// TestManyReplicasReturnTogether: a node loses its disk, and loses the next one in the middle of its return.
+func TestManyReplicasReturnTogether(t *testing.T) {
+	const partitions = 600
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		s := c.session(1)
+		_, err := s.controller.Submit(t.Context(), &metadata.CreateTopics{Topics: []metadata.NewTopic{
+			{Name: "t", ID: metadata.NewTopicID(), Partitions: partitions, ReplicationFactor: 3},
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		whole := func() error {
+			if n := unsettled(s); n > 0 {
+				return fmt.Errorf("%d are not", n)
+			}
+			return nil
+		}
+		eventually(t, "the new groups are whole", whole)
+		before := s.meta.Image().Index
+		for range 2 {
+			c.Crash(3)
+			time.Sleep(3 * time.Second)
+			c.Node(3).Disk = vfs.NewCrashableMem()
+			c.Start(3)
+			c.serving(3)
+			time.Sleep(60 * time.Millisecond)
+		}
+		eventually(t, "the groups are whole again", whole)
+		if entries := s.meta.Image().Index - before; entries > ident.Index(partitions/2) {
+			t.Errorf("%d entries of the metadata for %d partitions", entries, partitions)
+		}
+	})
+}

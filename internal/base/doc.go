@@ -8,5 +8,6 @@
 //	hint, invariant     errors with advice; checks that always run, and the points at which tests cut the power
 //	task, bytepool      tools for goroutines; reused buffers
 //	ordered             a sorted map with cheap copies
-//	metric, testkit     metrics; helpers for tests
+//	metric, logsum      metrics; sums of repeated log lines
+//	testkit             helpers for tests
 package base

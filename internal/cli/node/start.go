@@ -15,6 +15,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/logsum"
 	"chronik/internal/cli/devnode"
 	"chronik/internal/cli/ui"
 	"chronik/internal/server/broker"
@@ -42,11 +43,12 @@ func Start(version string) *cobra.Command {
 						"docs/kubernetes.md#zones",
 				}
 			}
-			log, err := newLogger(cfg)
+			handler, err := newLogHandler(cfg)
 			if err != nil {
 				return err
 			}
-			return runNode(c.Context(), cfg, log, version, c.OutOrStdout())
+			defer handler.Close()
+			return runNode(c.Context(), cfg, slog.New(handler), version, c.OutOrStdout())
 		},
 	}
 	s.Register(c)
@@ -92,7 +94,7 @@ func printAddresses(out io.Writer, cfg *config.Config) error {
 	return json.NewEncoder(out).Encode(line)
 }
 
-func newLogger(cfg *config.Config) (*slog.Logger, error) {
+func newLogHandler(cfg *config.Config) (*logsum.Handler, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(cfg.Log.Level)); err != nil {
 		return nil, fmt.Errorf("log.level: %w", err)
@@ -102,5 +104,5 @@ func newLogger(cfg *config.Config) (*slog.Logger, error) {
 	if cfg.Log.Format == "json" {
 		h = slog.NewJSONHandler(os.Stderr, opts)
 	}
-	return slog.New(h).With("node", strconv.Itoa(int(cfg.Node.ID))), nil
+	return logsum.New(h.WithAttrs([]slog.Attr{slog.String("node", strconv.Itoa(int(cfg.Node.ID)))})), nil
 }

@@ -145,11 +145,17 @@ sections:
       - route: GET /metrics
         summary: Get the metrics of the node
         description: docs/reference/metrics.md lists them.
+        parameters:
+          partitions: With `false`, the series of single partitions are left out, except for the lag of consumers.
         responses:
           "200": {description: The metrics in the format of Prometheus., content: {text/plain: {}}}
       - route: GET /v1/health
         summary: Find out whether the cluster is healthy
         description: The node asks all other nodes. The status is 200 even if the cluster is not healthy.
+      - route: GET /v1/status
+        summary: Get the verdict with the nodes, the transfers and the compactions
+        parameters:
+          all_groups: Name all Raft groups of each problem, and not only the first ten.
       - route: GET /v1/overview
         summary: Get a short state of the whole cluster
       - route: GET /v1/history
@@ -162,6 +168,8 @@ sections:
     routes:
       - route: GET /v1/cluster
         summary: Get the metadata and the current leaders
+        parameters:
+          max_partitions: Leave out the topics if they have more partitions than this.
       - route: GET /v1/replicas
         summary: List the replicas of this node
       - route: GET /v1/transfers

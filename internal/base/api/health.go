@@ -83,6 +83,8 @@ type NodeHealth struct {
 	// all its replicas.
 	Leaders  int `json:"leaders"`
 	Replicas int `json:"replicas"`
+	// Return is nil unless the node catches up after an absence.
+	Return *Return `json:"return,omitempty"`
 }
 
 // Disk is the file system that has a node's data directory.

@@ -38,6 +38,10 @@ type Replicas struct {
 	UnknownVariables []string `json:"unknown_variables,omitempty"`
 	// ClockAheadSeconds is the node's clock minus that of the other nodes. It is absent below 10 seconds.
 	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
+	// Return is nil unless the node catches up after an absence.
+	Return *Return `json:"return,omitempty"`
+	// Backlog is absent if the node is on time and no work waits.
+	Backlog Backlog `json:"backlog,omitzero"`
 }
 
 // Replica is a replica on the answering node. Its counters begin with the process.

@@ -40,11 +40,15 @@ func newStatus() *cobra.Command {
 		Use: "status", Short: "show whether the backup is complete; exit code 1 if it is not", Long: statusLong,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			cl, err := b.Cluster(c.Context())
+			cl, err := b.Outline(c.Context())
 			if err != nil {
 				return err
 			}
-			s := statusOf(connect.ViewOf(c.Context(), cl))
+			v, err := connect.Verdict(c.Context(), cl, true)
+			if err != nil {
+				return err
+			}
+			s := statusOf(v)
 			if err := out.Print(c.OutOrStdout(), s, "%s", s.text(time.Now())); err != nil {
 				return err
 			}

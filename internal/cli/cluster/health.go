@@ -2,16 +2,33 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
+	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
+	"chronik/internal/server/health"
 )
 
 const healthLong = "Print whether the cluster is healthy, and what helps if it is not. The exit code is 1 if it is " +
-	"not healthy."
+	"not healthy. With `--wait`, the progress goes to the standard error every 5 seconds."
+
+const progressEvery = 5 * time.Second
+
+// printProgress prints what an unhealthy cluster waits for: the nodes that return, or else its worst problem.
+func printProgress(w io.Writer, h *api.Health) {
+	returns := slices.ContainsFunc(h.Problems, func(p api.Problem) bool { return p.Kind == health.Returning })
+	for i, p := range h.Problems {
+		if p.Kind == health.Returning || i == 0 && (!returns || p.Level == api.LevelError) {
+			fmt.Fprintln(w, "waiting:", p.Text)
+		}
+	}
+}
 
 // Health returns the command 'chronik health'.
 func Health() *cobra.Command {
@@ -23,13 +40,20 @@ func Health() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			began := time.Now()
+			shown := began
 			for {
-				v, err := t.look(c.Context())
+				asked := time.Now()
+				v, err := t.look(c.Context(), ui.Either(l.AsJSON(), allGroups, verdictOnly))
 				if c.Context().Err() != nil {
 					return c.Context().Err()
 				}
 				if left := wait - time.Since(began); left > 0 && (err != nil || !v.Healthy) {
-					if !task.Sleep(c.Context(), min(time.Second, left)) {
+					if err == nil && !l.AsJSON() && time.Since(shown) >= progressEvery {
+						printProgress(c.ErrOrStderr(), &v.Health)
+						shown = time.Now()
+					}
+					pause := pauseAfter(time.Since(asked), ui.Either(err == nil, time.Second/4, time.Second))
+					if !task.Sleep(c.Context(), min(pause, left)) {
 						return c.Context().Err()
 					}
 					continue

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
@@ -35,7 +36,8 @@ func Status() *cobra.Command {
 		Long:  statusLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			for {
-				v, err := t.look(c.Context())
+				began := time.Now()
+				v, err := t.look(c.Context(), ui.Either(l.AsJSON() || l.Wide(), everything, verdictOnly))
 				if err != nil && (!watch || c.Context().Err() != nil) {
 					return err
 				}
@@ -47,7 +49,7 @@ func Status() *cobra.Command {
 				} else if err := printStatus(c.OutOrStdout(), &l, v); err != nil || !watch {
 					return err
 				}
-				if !task.Sleep(c.Context(), time.Second) {
+				if !task.Sleep(c.Context(), pauseAfter(time.Since(began), time.Second)) {
 					return nil
 				}
 			}
@@ -71,24 +73,42 @@ func (t *target) register(c *cobra.Command) {
 		"ask these admin addresses, host:port,host:port; needed while the cluster's metadata has no majority")
 }
 
-// look asks the nodes at the admin addresses. If none are given, it finds the nodes through the Kafka brokers.
-func (t *target) look(ctx context.Context) (*health.View, error) {
-	if t.admin != "" {
-		cl, err := connect.ClusterAt(ctx, config.List(t.admin))
-		if err != nil {
-			return nil, err
-		}
-		return connect.ViewOf(ctx, cl), nil
-	}
-	cl, err := t.b.Cluster(ctx)
-	if silent := (*connect.NoBrokerError)(nil); errors.As(err, &silent) {
-		return nil, hint.With(err, "is a node running there? 'chronik dev' starts a local cluster. A node that waits "+
-			"for others answers only at its admin.listen: "+t.adminCommand())
+// pauseAfter returns the pause after a look that took this long. A large or overloaded cluster is asked less often.
+func pauseAfter(took, atLeast time.Duration) time.Duration {
+	return min(max(5*took, atLeast), 3*time.Second)
+}
+
+// depth is how much a look finds out about a large cluster.
+type depth int
+
+const (
+	verdictOnly depth = iota
+	allGroups         // each problem names all its Raft groups
+	everything        // all partitions and replicas
+)
+
+func (t *target) look(ctx context.Context, d depth) (*health.View, error) {
+	cl, err := t.outline(ctx)
+	if err == nil && d == everything {
+		err = connect.AddTopics(ctx, cl)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return connect.ViewOf(ctx, cl), nil
+	return connect.Verdict(ctx, cl, d == allGroups)
+}
+
+// outline asks the nodes at the admin addresses. If none are given, it finds the nodes through the Kafka brokers.
+func (t *target) outline(ctx context.Context) (*api.Cluster, error) {
+	if t.admin != "" {
+		return connect.ClusterAt(ctx, config.List(t.admin))
+	}
+	cl, err := t.b.Outline(ctx)
+	if silent := (*connect.NoBrokerError)(nil); errors.As(err, &silent) {
+		return nil, hint.With(err, "is a node running there? 'chronik dev' starts a local cluster. A node that waits "+
+			"for others answers only at its admin.listen: "+t.adminCommand())
+	}
+	return cl, err
 }
 
 // adminCommand returns the command that asks the brokers' hosts at the default port of admin.listen.

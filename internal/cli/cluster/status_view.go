@@ -54,7 +54,20 @@ func printStatus(w io.Writer, l *ui.Listing, v *health.View) error {
 		return err
 	}
 	fmt.Fprintln(w)
-	return printTransfers(w, v.Transfers)
+	return printTransfers(w, l, v.Transfers)
+}
+
+// shownRows is the number of transfers or compactions that status lists without -o wide.
+const shownRows = 20
+
+// shortTable prints a table. Without -o wide, it prints the first rows and the number of the others.
+func shortTable(w io.Writer, l *ui.Listing, header []string, rows [][]string) error {
+	if l.Wide() || len(rows) <= shownRows {
+		return ui.Table(w, header, rows)
+	}
+	err := ui.Table(w, header, rows[:shownRows])
+	fmt.Fprintf(w, "and %d more; -o wide lists all\n", len(rows)-shownRows)
+	return err
 }
 
 // printCompaction lists the partitions that are being compacted or whose compaction failed; with -o wide all compacted
@@ -66,7 +79,7 @@ func printCompaction(w io.Writer, l *ui.Listing, v *health.View) error {
 		if c == nil || r.Role != "leader" {
 			continue
 		}
-		if l.Wide() || c.State == api.CompactionRunning || c.State == api.CompactionFailed {
+		if l.Wide() || health.Compacts(&r) {
 			rows = append(rows, append([]string{r.RaftGroup, fmt.Sprint(r.Node)}, CompactionRow(c)...))
 		}
 	}
@@ -74,7 +87,7 @@ func printCompaction(w io.Writer, l *ui.Listing, v *health.View) error {
 		return nil
 	}
 	fmt.Fprintln(w)
-	return ui.Table(w, append([]string{"PARTITION", "NODE"}, CompactionHeader...), rows)
+	return shortTable(w, l, append([]string{"PARTITION", "NODE"}, CompactionHeader...), rows)
 }
 
 // PrintHealth prints the verdict and the problems with advice.
@@ -124,7 +137,10 @@ func diskText(d *api.Disk) string {
 	return fmt.Sprintf("%d%% of %s", (100*used+all-1)/all, ui.Size(d.SizeBytes))
 }
 
-func printTransfers(w io.Writer, all []api.Transfer) error {
+func printTransfers(w io.Writer, l *ui.Listing, all []api.Transfer) error {
+	if len(all) > shownRows {
+		slices.SortStableFunc(all, func(a, b api.Transfer) int { return cmp.Compare(b.BytesTotal, a.BytesTotal) })
+	}
 	var rows [][]string
 	for _, t := range all {
 		rows = append(rows, []string{
@@ -133,7 +149,7 @@ func printTransfers(w io.Writer, all []api.Transfer) error {
 			ui.Size(int64(t.BytesPerSecond)) + "/s", TimeLeft(t), fmt.Sprint(t.Attempts),
 		})
 	}
-	return ui.Table(w, []string{
+	return shortTable(w, l, []string{
 		"TRANSFER", "FROM", "TO", "STATE", "DONE", "TOTAL", "REUSED", "RATE", "LEFT",
 		"ATTEMPTS",
 	},

@@ -37,6 +37,19 @@ const ConnectTimeout = 5 * time.Second
 // Cluster returns the nodes of the cluster with their admin addresses. It asks a broker for its admin address over the
 // Kafka protocol, and that address for all others.
 func (b *Bootstrap) Cluster(ctx context.Context) (*api.Cluster, error) {
+	cl, err := b.outline(ctx, AskTimeout)
+	if err != nil {
+		return nil, err
+	}
+	return cl, AddTopics(ctx, cl)
+}
+
+// Outline is Cluster, but a large cluster comes without its topics. It waits longer, for nodes that are overloaded.
+func (b *Bootstrap) Outline(ctx context.Context) (*api.Cluster, error) {
+	return b.outline(ctx, 3*AskTimeout)
+}
+
+func (b *Bootstrap) outline(ctx context.Context, timeout time.Duration) (*api.Cluster, error) {
 	cctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
 	kcl, err := b.Client(cctx)
 	cancel()
@@ -50,7 +63,7 @@ func (b *Bootstrap) Cluster(ctx context.Context) (*api.Cluster, error) {
 		return nil, err
 	}
 	cl, errs := firstAnswer(ctx, len(md.Brokers), headStart, func(ctx context.Context, i int) (*api.Cluster, error) {
-		ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		cl, err := clusterOf(ctx, kafka, md.Brokers[i], md.Cluster)
 		if err != nil {
@@ -98,7 +111,7 @@ func clusterOf(ctx context.Context, kafka *operate.Cluster, br kadm.BrokerDetail
 	}
 	cl := &api.Cluster{}
 	addr = api.Reachable(addr, net.JoinHostPort(br.Host, "0"))
-	if err := GetJSON(ctx, api.Node{Admin: addr}, "/v1/cluster", cl); err != nil {
+	if err := GetJSON(ctx, api.Node{Admin: addr}, outlinePath, cl); err != nil {
 		return nil, err
 	}
 	if cl.ClusterID != id {
@@ -109,7 +122,7 @@ func clusterOf(ctx context.Context, kafka *operate.Cluster, br kadm.BrokerDetail
 }
 
 // ClusterAt asks the admin addresses at the same time, and uses the newest metadata. It adds nodes that have no
-// metadata yet.
+// metadata yet. A large cluster comes without its topics.
 func ClusterAt(ctx context.Context, addrs []string) (*api.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
 	defer cancel()
@@ -117,7 +130,7 @@ func ClusterAt(ctx context.Context, addrs []string) (*api.Cluster, error) {
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
-			failed[i] = GetJSON(ctx, api.Node{Admin: strings.TrimSpace(addr)}, "/v1/cluster", &answers[i])
+			failed[i] = GetJSON(ctx, api.Node{Admin: strings.TrimSpace(addr)}, outlinePath, &answers[i])
 		})
 	}
 	wg.Wait()

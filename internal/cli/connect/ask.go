@@ -150,11 +150,18 @@ func ViewOf(ctx context.Context, cl *api.Cluster) *health.View {
 	return health.Look(cl, answers)
 }
 
-// eachNode calls f for all nodes at the same time, and waits for at most AskTimeout.
+// eachNode calls f for all nodes at the same time. A node that is away has AskTimeout. The others have more time in a
+// large cluster.
 func eachNode(ctx context.Context, cl *api.Cluster, f func(ctx context.Context, i int)) {
-	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
-	defer cancel()
-	AtOnce(cl, func(i int) { f(ctx, i) })
+	AtOnce(cl, func(i int) {
+		limit := AskTimeout
+		if cl.Nodes[i].Alive {
+			limit = patience(cl)
+		}
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		f(ctx, i)
+	})
 }
 
 // AskEach sends a GET request to all nodes at the same time. It returns the answer or the error of each.

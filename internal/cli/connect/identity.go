@@ -45,7 +45,7 @@ func askIdentity(ctx context.Context, n api.Node) error {
 		ClusterID string `json:"cluster_id"`
 		Node      int32  `json:"node"`
 	}
-	err := GetJSON(ctx, api.Node{Admin: n.Admin}, "/v1/cluster", &got)
+	err := GetJSON(ctx, api.Node{Admin: n.Admin}, "/v1/cluster?max_partitions=0", &got)
 	if refusal, ok := errors.AsType[*StatusError](err); ok && refusal.Code == http.StatusNotFound {
 		return fmt.Errorf("at the admin address of node %d, %s, no chronik node answers", n.ID, n.Admin)
 	}

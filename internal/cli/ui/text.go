@@ -15,7 +15,7 @@ import (
 func OrDash(s string) string { return cmp.Or(s, "-") }
 
 // Either returns one of two texts.
-func Either(first bool, a, b string) string {
+func Either[T any](first bool, a, b T) T {
 	if first {
 		return a
 	}

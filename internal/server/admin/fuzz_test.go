@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -34,6 +35,9 @@ func (f *fake) Cluster() api.Cluster              { return api.Cluster{} }
 func (f *fake) Replicas() api.Replicas            { return api.Replicas{} }
 func (f *fake) Health(context.Context) api.Health { return api.Health{} }
 
+func (f *fake) ClusterUpTo(int) api.Cluster           { return api.Cluster{} }
+func (f *fake) Status(bool) api.Status                { return api.Status{} }
+func (f *fake) WriteReplicaMetrics(io.Writer) error   { return nil }
 func (f *fake) Mirrors() (Mirrors, error)             { return nil, api.ErrUnavailable }
 func (f *fake) Audit(*acl.Client, string)             {}
 func (f *fake) Overview(context.Context) api.Overview { return api.Overview{} }

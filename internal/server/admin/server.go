@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -16,7 +17,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/net/netutil"
 
@@ -46,6 +46,10 @@ type Source interface {
 	// Warnings returns problems of a node that serves nevertheless.
 	Warnings() []string
 	Cluster() api.Cluster
+	// ClusterUpTo is Cluster, but leaves out the topics if they have more partitions than this.
+	ClusterUpTo(partitions int) api.Cluster
+	// WriteReplicaMetrics writes the series of single replicas in the text format of Prometheus.
+	WriteReplicaMetrics(w io.Writer) error
 	Replicas() api.Replicas
 	Transfers() []api.Transfer
 	// Denied returns the last requests of clients that the ACLs refuse.
@@ -57,6 +61,8 @@ type Source interface {
 	Security() api.Security
 	// Health asks all nodes for their state and returns the verdict.
 	Health(ctx context.Context) api.Health
+	// Status is Health with the nodes and the transfers. Without allGroups, a problem names only its first Raft groups.
+	Status(allGroups bool) api.Status
 	// Overview asks all nodes for their state and returns a short form of it.
 	Overview(ctx context.Context) api.Overview
 	// History asks all nodes for the values of the last hour, or for those after a Unix time.
@@ -194,12 +200,13 @@ func (s *Server) routes() []route {
 		{"GET " + console.Path, anybody, console.Handler().ServeHTTP}, // its files have no data of the cluster
 		{"GET /healthz", anybody, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }},
 		{"GET /readyz", anybody, s.ready},
-		{"GET /metrics", describe, promhttp.HandlerFor(s.opt.Metrics, promhttp.HandlerOpts{}).ServeHTTP},
-		{"GET /v1/cluster", describe, value(func(context.Context) any { return src.Cluster() })},
+		{"GET /metrics", describe, s.metrics},
+		{"GET /v1/cluster", describe, with(cluster)},
 		{"GET /v1/replicas", describe, value(func(context.Context) any { return src.Replicas() })},
 		{"GET /v1/transfers", describe, with(transfers)},
 		{"GET /v1/state", describe, with(state)},
 		{"GET /v1/health", describe, value(func(ctx context.Context) any { return src.Health(ctx) })},
+		{"GET /v1/status", describe, with(clusterStatus)},
 		{"GET /v1/overview", describe, value(func(ctx context.Context) any { return src.Overview(ctx) })},
 		{"GET /v1/history", describe, with(history)},
 		{"GET /v1/pending-groups", describe, with(pendingGroups)},
@@ -308,6 +315,22 @@ func (s *Server) Close(ctx context.Context) error {
 		return s.http.Close()
 	}
 	return nil
+}
+
+func cluster(r *http.Request, src Source) (any, error) {
+	most, err := intParam(r, "max_partitions", maxInt32, 0, maxInt32)
+	if err != nil {
+		return nil, err
+	}
+	return src.ClusterUpTo(int(most)), nil
+}
+
+func clusterStatus(r *http.Request, src Source) (any, error) {
+	all, err := boolParam(r, "all_groups")
+	if err != nil {
+		return nil, err
+	}
+	return src.Status(all), nil
 }
 
 func transfers(_ *http.Request, src Source) (any, error) {

@@ -50,6 +50,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"clock.date", "", "946"}, // virtual time begins in the year 2000
 			{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},
 			{"admin.brief", "", `{"state":{"replicas":{"node":1,"version":"test",`},
+			{"admin.report", "", "\x01"},
 			{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
 			{"admin.quorum", "", `{"term":`},
 			{"backup.upload", `{"groups":[77],"forget":true}`, `{"snapshots":null}`},

@@ -17,7 +17,6 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/raft/transport"
 	"chronik/internal/server/health"
@@ -26,9 +25,12 @@ import (
 )
 
 // TestOverview: the short form has the same verdict as /v1/health, also while a node is away, and the leaders and sizes
-// of all nodes.
+// of all nodes. One node answers like release 0.6.1.
 func TestOverview(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Node(2).Net.Receive = func(h transport.Handler) transport.Handler {
+			return oldHandler{h, []string{"admin.report"}}
+		}
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
 		c.produce(0, 5)
@@ -83,92 +85,6 @@ func TestOverview(t *testing.T) {
 type briefly struct {
 	State    api.State `json:"state"`
 	Ordinary []uint64  `json:"ordinary"`
-	Same     bool      `json:"same"`
-}
-
-// briefs counts the questions for the whole state of a node, and the answers that leave it out.
-type briefs struct {
-	transport.Handler
-	whole, same *atomic.Int32
-}
-
-func (h briefs) Call(ctx context.Context, from transport.PeerInfo, method string, req []byte) ([]byte, error) {
-	answer, err := h.Handler.Call(ctx, from, method, req)
-	var b briefly
-	switch {
-	case method != "admin.brief":
-	case len(req) == 0:
-		h.whole.Add(1)
-	case json.Unmarshal(answer, &b) == nil && b.Same && len(b.Ordinary) == 0 && b.State.Replicas.Disk != nil:
-		h.same.Add(1)
-	}
-	return answer, err
-}
-
-// TestVerdictIsReused: while nothing changes, a new overview needs no new verdict, and the other nodes send only their
-// tags. Records change nothing. A new partition, or a node that stops, does.
-func TestVerdictIsReused(t *testing.T) {
-	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
-		var whole, same atomic.Int32 // for a new verdict, node 1 asks node 2 for its whole state
-		c.Node(2).Net.Receive = func(h transport.Handler) transport.Handler { return briefs{h, &whole, &same} }
-		c.Start(1, 2, 3)
-		c.serving(1, 2, 3)
-		c.produce(0, 5)
-		last := time.Time{}
-		look := func() (o api.Overview) {
-			t.Helper()
-			eventually(t, "a new overview", func() error {
-				if o = c.broker(1).Source().Overview(t.Context()); !o.Time.After(last) {
-					return errors.New("the last one")
-				}
-				return nil
-			})
-			last = o.Time
-			return o
-		}
-		settled := func() {
-			t.Helper()
-			eventually(t, "the verdict stays", func() error {
-				before := whole.Load()
-				if o := look(); !o.Healthy || whole.Load() != before {
-					return fmt.Errorf("a new one: %+v", o)
-				}
-				return nil
-			})
-		}
-		look()
-		settled()
-		// new producer ids would change the metadata
-		cl := c.client(1, kgo.DisableIdempotentWrite())
-		if err := cl.ProduceSync(t.Context(), &kgo.Record{
-			Topic: "t",
-			Value: []byte("one more"),
-		}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-		wholeBefore, sameBefore := whole.Load(), same.Load()
-		look()
-		if whole.Load() != wholeBefore || same.Load() == sameBefore {
-			t.Errorf("after records, node 2 was asked for its whole state: %d and %d", whole.Load(), same.Load())
-		}
-		c.submit(&metadata.CreateTopics{
-			Topics: []metadata.NewTopic{{Name: "new", ID: metadata.TopicID{9}, Partitions: 1, ReplicationFactor: 3}},
-		})
-		eventually(t, "the new topic is counted", func() error {
-			if o := look(); o.Topics != 2 {
-				return fmt.Errorf("%+v", o)
-			}
-			return nil
-		})
-		settled()
-		c.Stop(3)
-		eventually(t, "node 3 is missed", func() error {
-			if o := look(); o.Healthy || o.Nodes[2].State != api.NodeUnreachable {
-				return fmt.Errorf("%+v", o)
-			}
-			return nil
-		})
-	})
 }
 
 // TestHealth: a node gives a verdict about the whole cluster. It asks the others over the connections between the
@@ -211,17 +127,22 @@ func TestHealth(t *testing.T) {
 		})
 		c.Stop(3)
 		c.config(3).Raft.Listen = right
-		c.Node(3).Net = inproc.Hooks{Receive: func(h transport.Handler) transport.Handler { return oldHandler{h} }}
+		c.Node(3).Net = inproc.Hooks{Receive: func(h transport.Handler) transport.Handler {
+			return oldHandler{h, []string{"admin.report", "admin.brief", "admin.state"}}
+		}}
 		c.Start(3)
 		verdict("release 0.4.0 or older")
 	})
 }
 
-// oldHandler does not know the method, like a node of release 0.4.0.
-type oldHandler struct{ transport.Handler }
+// oldHandler does not know some methods, like a node of an older release.
+type oldHandler struct {
+	transport.Handler
+	unknown []string
+}
 
 func (h oldHandler) Call(ctx context.Context, from transport.PeerInfo, method string, req []byte) ([]byte, error) {
-	if method == "admin.state" {
+	if slices.Contains(h.unknown, method) {
 		method = "no method"
 	}
 	return h.Handler.Call(ctx, from, method, req)

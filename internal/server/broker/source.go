@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
 
@@ -35,6 +36,10 @@ func (v view) Cluster() api.Cluster               { return v.now().Cluster() }
 func (v view) Replicas() api.Replicas             { return v.now().Replicas() }
 func (v view) Transfers() []api.Transfer          { return v.now().Transfers() }
 func (v view) Denied() []audit.Refusal            { return v.now().Denied() }
+
+func (v view) ClusterUpTo(partitions int) api.Cluster { return v.now().ClusterUpTo(partitions) }
+func (v view) Status(allGroups bool) api.Status       { return v.now().Status(allGroups) }
+func (v view) WriteReplicaMetrics(w io.Writer) error  { return v.now().WriteReplicaMetrics(w) }
 
 func (v view) StateOf(ctx context.Context, node int32) (api.State, error) {
 	return v.now().StateOf(ctx, node)

@@ -237,9 +237,8 @@ func (v *View) backup(answers []Answer, problems []api.Problem) (out api.BackupS
 			out.CompleteUpTo = b.CompleteUpTo
 		}
 	})
-	unknown := slices.ContainsFunc(v.partitions(), func(p api.Partition) bool {
-		l := v.leaders[p.RaftGroup]
-		return l == nil || reports[l.Node] == nil
+	unknown := slices.ContainsFunc(v.groups, func(p *api.Partition) bool {
+		return reports[v.led[p.RaftGroup].node] == nil
 	})
 	has := func(kinds ...string) bool {
 		return slices.ContainsFunc(problems, func(p api.Problem) bool { return slices.Contains(kinds, p.Kind) })

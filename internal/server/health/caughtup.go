@@ -3,11 +3,15 @@ package health
 import (
 	"errors"
 	"slices"
+
+	"chronik/internal/base/api"
 )
 
 // CaughtUp returns an error with the problem if a replica of the node is missing, damaged or behind.
-func (v *View) CaughtUp(node int32) error {
-	for _, p := range v.Problems {
+func (v *View) CaughtUp(node int32) error { return caughtUp(v.Problems, node) }
+
+func caughtUp(problems []api.Problem, node int32) error {
+	for _, p := range problems {
 		if slices.Contains([]string{Damaged, TooFewReplicas, Receiving, Behind}, p.Kind) &&
 			slices.Contains(p.Nodes, node) {
 			return errors.New(p.Text)

@@ -26,11 +26,11 @@ type damageProblems struct {
 	offsets []string
 }
 
-// add looks at one partition, and reports whether damage has stopped it.
-func (d *damageProblems) add(p api.Partition, rows map[uint64]*api.Replica) (stopped bool) {
+// add looks at one partition, and reports whether damage has stopped it. rows[i] is that of p.Replicas[i], or nil.
+func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 	stopped = stoppedByDamage(p, rows)
-	for _, r := range p.Replicas {
-		row := rows[r.ReplicaID]
+	for i, r := range p.Replicas {
+		row := rows[i]
 		switch {
 		case row == nil || row.Reason == "":
 		case stopped:
@@ -53,15 +53,15 @@ func (d *damageProblems) add(p api.Partition, rows map[uint64]*api.Replica) (sto
 }
 
 // stoppedByDamage reports whether no voter of a partition can lead, or too few can vote. A halted replica still votes.
-func stoppedByDamage(p api.Partition, rows map[uint64]*api.Replica) bool {
+func stoppedByDamage(p *api.Partition, rows []*Row) bool {
 	var voters, halted, quarantined int
-	for _, r := range p.Replicas {
+	for i, r := range p.Replicas {
 		if r.Joining || r.Learner {
 			continue
 		}
 		voters++
-		switch row := rows[r.ReplicaID]; {
-		case row == nil || strings.Contains(row.Reason, codec.ErrNewer.Error()):
+		switch row := rows[i]; {
+		case row == nil || row.State == stateRunning || strings.Contains(row.Reason, codec.ErrNewer.Error()):
 		case row.State == raftgroup.StateHalted.String():
 			halted++
 		case row.State == raftgroup.StateQuarantined.String():

@@ -45,7 +45,7 @@ func (v *View) fewReplicas() []api.Problem {
 	for _, t := range v.Cluster.Topics {
 		wanted := min(nodes, v.Cluster.ReplicationFactor)
 		for i := range t.Partitions {
-			wanted = max(wanted, len(voterNodes(&t.Partitions[i])))
+			wanted = max(wanted, voters(&t.Partitions[i]))
 		}
 		for i := range t.Partitions {
 			found.add(v, &t.Partitions[i], t.Topic, wanted)
@@ -62,8 +62,7 @@ func (v *View) fewReplicas() []api.Problem {
 
 // add adds the partition if it has fewer replicas than wanted, or a single one in a cluster of several nodes.
 func (f few) add(v *View, p *api.Partition, topic string, wanted int) {
-	nodes := voterNodes(p)
-	have := len(nodes)
+	have := voters(p)
 	if p.Move != nil && !p.Move.Cancelled {
 		have = max(have, len(p.Move.Nodes)) // the others are on their way
 	}
@@ -81,7 +80,9 @@ func (f few) add(v *View, p *api.Partition, topic string, wanted int) {
 		s = &shortage{}
 		f[kind] = s
 	}
-	s.groups, s.nodes, s.wanted = append(s.groups, p.RaftGroup), append(s.nodes, nodes...), max(s.wanted, wanted)
+	s.groups = append(s.groups, p.RaftGroup)
+	s.nodes = append(s.nodes, voterNodes(p)...)
+	s.wanted = max(s.wanted, wanted)
 	// the partitions of a topic come one after the other
 	if n := len(s.topics); topic != "" && (n == 0 || s.topics[n-1] != topic) {
 		s.topics = append(s.topics, topic)

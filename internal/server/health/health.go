@@ -70,11 +70,13 @@ func judge(v *View, answers []Answer) api.Health {
 	h := api.Health{Healthy: true, Problems: []api.Problem{}, Nodes: v.nodes(answers)}
 	add := func(p ...api.Problem) { h.Problems = append(h.Problems, p...) }
 	add(v.withoutMajority()...)
-	add(v.withoutLeader()...)
+	add(v.withoutLeader(answers)...)
 	add(v.txnProblems()...)
 	add(notJoined(h.Nodes)...)
 	add(nodeProblems(h.Nodes, answers)...)
-	add(v.replicaProblems()...)
+	add(v.replicaProblems(answers)...)
+	add(returnNotes(&h, answers)...)
+	add(backlogNotes(h.Problems, answers)...)
 	add(v.moveProblems()...)
 	add(v.fewReplicas()...)
 	add(v.compactionProblems()...)
@@ -102,7 +104,7 @@ func judge(v *View, answers []Answer) api.Health {
 	}
 	h.Healthy, h.Backup = n == 0, v.backup(answers, h.Problems)
 	h.Summary = fmt.Sprintf("healthy: %s, %s, all replicas are up to date", count(len(h.Nodes), "node"),
-		count(len(v.topicPartitions()), "partition"))
+		count(len(v.groups)-len(v.Cluster.Internal), "partition"))
 	if !h.Healthy {
 		h.Summary = "not healthy: " + count(n, "problem")
 	}
@@ -136,19 +138,7 @@ func names[T any](all []T) string {
 	return strings.Join(text, ", ")
 }
 
-// topicPartitions returns the partitions of all topics, without the internal Raft groups.
-func (v *View) topicPartitions() []api.Partition {
-	var all []api.Partition
-	for _, t := range v.Cluster.Topics {
-		all = append(all, t.Partitions...)
-	}
-	return all
-}
-
-// partitions returns all Raft groups of the metadata.
-func (v *View) partitions() []api.Partition {
-	return append(slices.Clone(v.Cluster.Internal), v.topicPartitions()...)
-}
+func isInternal(topic string) bool { return topic == "" || strings.HasPrefix(topic, "__") }
 
 func (v *View) lacksMajority(group string) bool {
 	_, short := v.missingQuorums[group]
@@ -158,9 +148,9 @@ func (v *View) lacksMajority(group string) bool {
 // nodes returns the state of every node.
 func (v *View) nodes(answers []Answer) []api.NodeHealth {
 	led := map[int32]int{}
-	for _, l := range v.leaders {
-		if l.Topic != "" && !strings.HasPrefix(l.Topic, "__") {
-			led[l.Node]++
+	for _, l := range v.led {
+		if !l.Internal {
+			led[l.node]++
 		}
 	}
 	out, awaited := []api.NodeHealth{}, v.Cluster.NotJoined()
@@ -168,7 +158,7 @@ func (v *View) nodes(answers []Answer) []api.NodeHealth {
 		h := api.NodeHealth{Node: n.ID, State: api.NodeUp, Leaders: led[n.ID], Draining: n.Draining}
 		switch st := answers[i].State; {
 		case st != nil:
-			h.Version, h.Disk, h.Replicas = st.Replicas.Version, st.Replicas.Disk, len(st.Replicas.Replicas)
+			h.Version, h.Disk, h.Replicas = st.Replicas.Version, st.Replicas.Disk, len(answers[i].Figures.Rows)
 			if st.Replicas.Starting != "" {
 				h.State, h.Reason = api.NodeStarting, st.Replicas.Starting
 			}
@@ -228,20 +218,27 @@ func (v *View) withoutMajority() []api.Problem {
 }
 
 // withoutLeader reports Raft groups that have a majority and no leader.
-func (v *View) withoutLeader() []api.Problem {
+func (v *View) withoutLeader(answers []Answer) []api.Problem {
 	var groups []string
-	for _, p := range v.partitions() {
-		if v.isDown(p.Leader) && !v.lacksMajority(p.RaftGroup) {
+	for _, p := range v.groups {
+		_, led := v.led[p.RaftGroup]
+		resigned := !led && !slices.Contains(v.Missing, p.Leader) // the last known leader says that it does not lead
+		if (resigned || v.isDown(p.Leader)) && !v.lacksMajority(p.RaftGroup) {
 			groups = append(groups, p.RaftGroup)
 		}
 	}
 	if len(groups) == 0 {
 		return nil
 	}
+	advice := "an election takes about a second; if it takes longer, see the logs of the nodes"
+	waits := func(a Answer) bool { return a.State != nil && a.State.Replicas.Backlog.Waiting > 0 }
+	if slices.ContainsFunc(answers, waits) {
+		advice = "wait; the elections take turns, and partitions with clients come first"
+	}
 	return []api.Problem{{
 		Kind: NoLeader, Level: api.LevelError, RaftGroups: groups,
 		Text:   fmt.Sprintf("%s without a leader: %s", count(len(groups), "partition"), names(groups)),
-		Advice: "an election takes about a second; if it takes longer, see the logs of the nodes",
+		Advice: advice,
 	}}
 }
 

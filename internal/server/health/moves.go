@@ -19,16 +19,14 @@ const (
 // moves returns the changes of replicas that have not ended, and the nodes that are being emptied.
 func (v *View) moves() api.Moves {
 	out := api.Moves{Moves: []api.MoveProgress{}, Draining: []api.Draining{}}
-	var sizes map[string]int64
-	var rows map[uint64]*api.Replica
-	for _, p := range v.partitions() {
-		if p.Move == nil {
-			continue
+	transfers := map[string][]*api.Transfer{}
+	for i, t := range v.Transfers {
+		transfers[t.RaftGroup] = append(transfers[t.RaftGroup], &v.Transfers[i])
+	}
+	for _, p := range v.groups {
+		if p.Move != nil {
+			out.Moves = append(out.Moves, v.moveOf(p, transfers[p.RaftGroup]))
 		}
-		if rows == nil {
-			sizes, rows = v.sizes(), v.rows()
-		}
-		out.Moves = append(out.Moves, v.moveOf(&p, sizes[p.RaftGroup], rows))
 	}
 	for _, n := range v.Cluster.Nodes {
 		if n.Draining {
@@ -38,8 +36,9 @@ func (v *View) moves() api.Moves {
 	return out
 }
 
-// moveOf returns the progress of a partition that moves. size is that of one replica.
-func (v *View) moveOf(p *api.Partition, size int64, rows map[uint64]*api.Replica) api.MoveProgress {
+// moveOf returns the progress of a partition that moves. The transfers are those of this partition.
+func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgress {
+	size := v.sizeOf(p)
 	topic, _ := cutPartition(p.RaftGroup)
 	m := api.MoveProgress{
 		RaftGroup: p.RaftGroup, RaftGroupID: p.RaftGroupID, Topic: topic, From: voterNodes(p), To: p.Move.Nodes,
@@ -53,7 +52,7 @@ func (v *View) moveOf(p *api.Partition, size int64, rows map[uint64]*api.Replica
 		if slices.Contains(m.From, node) {
 			continue
 		}
-		done, rate := v.received(p, node, size, rows)
+		done, rate := v.received(p, node, size, transfers)
 		m.BytesTotal += size
 		m.BytesDone += done
 		m.BytesPerSecond += rate
@@ -98,37 +97,40 @@ func voterNodes(p *api.Partition) []int32 {
 	return nodes
 }
 
-// sizes returns the bytes of each Raft group on the replica that has the most.
-func (v *View) sizes() map[string]int64 {
-	sizes := map[string]int64{}
-	for i := range v.Replicas {
-		r := &v.Replicas[i]
-		sizes[r.RaftGroup] = max(sizes[r.RaftGroup], r.SizeBytes)
+// voters returns the number of the partition's voters.
+func voters(p *api.Partition) (n int) {
+	for _, r := range p.Replicas {
+		if !r.Joining && !r.Learner {
+			n++
+		}
 	}
-	return sizes
+	return n
 }
 
-// rows returns the reports about the replicas by their id.
-func (v *View) rows() map[uint64]*api.Replica {
-	rows := make(map[uint64]*api.Replica, len(v.Replicas))
-	for i := range v.Replicas {
-		rows[v.Replicas[i].ReplicaID] = &v.Replicas[i]
+// sizeOf returns the bytes of a partition on the replica that has the most.
+func (v *View) sizeOf(p *api.Partition) (size int64) {
+	for _, r := range p.Replicas {
+		if row := v.rows[r.ReplicaID]; row != nil {
+			size = max(size, row.SizeBytes)
+		}
 	}
-	return rows
+	return size
 }
 
 // received returns how many of the partition's bytes its new replica on the node has, and how many it gets a second.
-func (v *View) received(
-	p *api.Partition, node int32, size int64, rows map[uint64]*api.Replica,
-) (done int64, rate float64) {
-	for i := range v.Transfers {
-		if t := &v.Transfers[i]; t.Target == node && t.RaftGroup == p.RaftGroup {
+func (v *View) received(p *api.Partition, node int32, size int64, transfers []*api.Transfer) (int64, float64) {
+	for _, t := range transfers {
+		if t.Target == node {
 			return min(size, int64(t.BytesDone)), t.BytesPerSecond
 		}
 	}
 	for _, r := range p.Replicas {
-		if row, ok := rows[r.ReplicaID]; ok && r.Node == node && row.Progress != nil && row.State == stateRunning {
-			return max(0, size-row.LagBytes), 0
+		row := v.rows[r.ReplicaID]
+		if row == nil || r.Node != node || row.State != stateRunning {
+			continue
+		}
+		if progress, known := v.progress[r.ReplicaID]; known || row.Role != "learner" {
+			return max(0, size-progress.LagBytes), 0
 		}
 	}
 	return 0, 0
@@ -158,18 +160,18 @@ func (v *View) missingQuorumText(at int) string {
 // draining returns the replicas and leaderships that a node still has, without its replica of the metadata.
 func (v *View) draining(node int32) api.Draining {
 	out := api.Draining{Node: node, Blocked: []api.Blocked{}}
-	for group, l := range v.leaders {
-		if l.Node == node && group != metaGroup {
+	for group, l := range v.led {
+		if l.node == node && group != metaGroup {
 			out.Leaders++
 		}
 	}
-	for _, p := range v.partitions() {
+	for _, p := range v.groups {
 		if p.RaftGroup == metaGroup ||
 			!slices.ContainsFunc(p.Replicas, func(r api.PartitionReplica) bool { return r.Node == node }) {
 			continue
 		}
 		out.Replicas++
-		if reason := v.staysOn(&p); reason != "" {
+		if reason := v.staysOn(p); reason != "" {
 			out.Blocked = append(out.Blocked, api.Blocked{RaftGroup: p.RaftGroup, Reason: reason})
 		}
 	}
@@ -190,7 +192,7 @@ func (v *View) staysOn(p *api.Partition) string {
 	if strings.HasPrefix(p.RaftGroup, offsetsTopic) || strings.HasPrefix(p.RaftGroup, txnTopic) {
 		return "" // the cluster gives it fewer replicas if there are too few nodes
 	}
-	if want := len(voterNodes(p)); p.Move == nil && want > others {
+	if want := voters(p); p.Move == nil && want > others {
 		return fmt.Sprintf("%s has %s, and only %s can have one: add a node, or lower the replication factor",
 			p.RaftGroup,
 			count(want, "replica"), count(others, "other node"))

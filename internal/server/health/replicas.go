@@ -28,20 +28,27 @@ func (a *affected) add(group string, node int32, reason string) {
 }
 
 // replicaProblems reports partitions that serve, but not with all their replicas.
-func (v *View) replicaProblems() []api.Problem {
-	rows := v.rows()
+func (v *View) replicaProblems(answers []Answer) []api.Problem {
 	found := map[string]*affected{Damaged: {}, Receiving: {}, Behind: {}, TooFewReplicas: {}}
+	if slices.ContainsFunc(answers, func(a Answer) bool { return a.Newer }) {
+		found[Behind].add(metaGroup, v.Cluster.Node, "")
+	}
+	var rows []*Row
 	var damage damageProblems
-	for _, p := range v.partitions() {
+	for _, p := range v.groups {
 		if v.lacksMajority(p.RaftGroup) {
 			continue
 		}
-		stopped := damage.add(p, rows)
+		rows = rows[:0]
 		for _, r := range p.Replicas {
+			rows = append(rows, v.rows[r.ReplicaID])
+		}
+		stopped := damage.add(p, rows)
+		for i, r := range p.Replicas {
 			if r.Joining || r.Learner {
 				continue // the partition is complete without it
 			}
-			row := rows[r.ReplicaID]
+			row := rows[i]
 			if kind := v.replicaKind(r, row); kind != "" && (!stopped || kind == TooFewReplicas) {
 				reason := ""
 				if row != nil {
@@ -62,7 +69,7 @@ func (v *View) replicaProblems() []api.Problem {
 
 // replicaKind returns the kind of problem that a voter has, "" if it has none. row is the report of its node, nil
 // if there is none.
-func (v *View) replicaKind(r api.PartitionReplica, row *api.Replica) string {
+func (v *View) replicaKind(r api.PartitionReplica, row *Row) string {
 	switch {
 	case v.isDown(r.Node):
 		return TooFewReplicas
@@ -76,7 +83,7 @@ func (v *View) replicaKind(r api.PartitionReplica, row *api.Replica) string {
 		return Receiving // it halts to get a snapshot
 	case row.State != stateRunning:
 		return Damaged
-	case row.Role != "leader" && row.Progress != nil && lags(*row.Progress):
+	case row.Role != "leader" && lags(v.progress[r.ReplicaID]):
 		return Behind
 	}
 	return ""
@@ -100,7 +107,7 @@ func (v *View) replicaProblem(kind string, a *affected) api.Problem {
 		p.Advice = "stop no other node until they are complete"
 	case Receiving:
 		p.Text = fmt.Sprintf("%s with a replica that still receives its data on %s: %s%s", partitions, on,
-			names(a.groups), v.timeLeft(a.nodes))
+			names(a.groups), v.timeLeft(a))
 		p.Advice = "wait; stop no other node until it is complete"
 	case Behind:
 		p.Text = fmt.Sprintf("%s with a replica that lags on %s: %s", partitions, on, names(a.groups))
@@ -109,20 +116,21 @@ func (v *View) replicaProblem(kind string, a *affected) api.Problem {
 	return p
 }
 
-// timeLeft returns the longest estimate of the transfers to the nodes as text. It is "" if one of them has none,
-// because it may take longer.
-func (v *View) timeLeft(nodes []int32) string {
-	left := 0.0
+// timeLeft returns the longest estimate of the transfers to the nodes as text. It is "" if one of them has none or has
+// not begun, because it may take longer.
+func (v *View) timeLeft(a *affected) string {
+	left, begun := 0.0, 0
 	for _, t := range v.Transfers {
-		if !slices.Contains(nodes, t.Target) {
+		if !slices.Contains(a.nodes, t.Target) {
 			continue
 		}
 		if t.SecondsLeft == 0 {
 			return ""
 		}
 		left = max(left, t.SecondsLeft)
+		begun++
 	}
-	if left < 1 {
+	if left < 1 || begun < len(a.groups) {
 		return ""
 	}
 	return fmt.Sprintf("; about %s left", roughly(left))

@@ -10,6 +10,11 @@ import (
 type Answer struct {
 	// State is nil if the node did not answer.
 	State *api.State
+	// Figures are those of all replicas. State then needs only the replicas for which NeedsDetails holds. If Figures is
+	// nil, State has all replicas.
+	Figures *Figures
+	// Newer is set if the node knows of replicas that the metadata of the View lacks.
+	Newer bool
 	// Err is the reason if State is nil.
 	Err error
 }
@@ -29,7 +34,11 @@ type View struct {
 	HangingTransactions []api.Transaction `json:"hanging_transactions"`
 	api.Health
 
-	leaders        map[string]*api.Replica // by Raft group
+	groups         []*api.Partition        // all Raft groups, the internal ones first
+	rows           map[uint64]*Row         // by replica id
+	progress       map[uint64]api.Progress // of the learners, and of the voters that lack entries
+	led            map[string]leadership   // by Raft group
+	leaders        map[string]*api.Replica // the leaders among Replicas, by Raft group
 	missingQuorums map[string]int          // index in WithoutQuorum by Raft group
 }
 
@@ -39,12 +48,19 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 		Cluster: cl, Transfers: []api.Transfer{}, Missing: []int32{}, WithoutQuorum: []api.MissingQuorum{},
 		HangingTransactions: []api.Transaction{}, missingQuorums: map[string]int{},
 	}
+	answers = slices.Clone(answers)
 	rows := 0
-	for _, a := range answers {
-		if a.State != nil {
-			rows += len(a.State.Replicas.Replicas)
+	for i, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		rows += len(a.State.Replicas.Replicas)
+		if a.Figures == nil {
+			answers[i].Figures = FiguresOf(a.State.Replicas.Replicas)
 		}
 	}
+	v.groups = groupsOf(cl)
+	v.addFigures(answers)
 	v.Replicas = make([]api.Replica, 0, rows)
 	for i, n := range cl.Nodes {
 		st := answers[i].State
@@ -59,7 +75,6 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 		}
 		v.HangingTransactions = append(v.HangingTransactions, st.Replicas.HangingTransactions...)
 	}
-	v.leaders = leadersOf(v.Replicas)
 	v.addMissingQuorums(answers)
 	for _, a := range answers {
 		if a.State == nil {
@@ -72,6 +87,7 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 		}
 	}
 	v.addProgress()
+	v.leaders = v.detailedLeaders()
 	v.Moves = v.moves()
 	v.Health = judge(v, answers)
 	return v
@@ -99,7 +115,7 @@ func (v *View) addMissingQuorums(answers []Answer) {
 			continue
 		}
 		for _, f := range a.State.Replicas.WithoutQuorum {
-			if l, ok := v.leaders[f.RaftGroup]; ok && !reported[key{l.Node, f.RaftGroup}] {
+			if l, ok := v.led[f.RaftGroup]; ok && !reported[key{l.node, f.RaftGroup}] {
 				continue
 			}
 			at, known := v.missingQuorums[f.RaftGroup]
@@ -114,13 +130,24 @@ func (v *View) addMissingQuorums(answers []Answer) {
 	}
 }
 
-// leadersOf returns the leader of each Raft group. A former leader that was cut off may still report its old role. The
-// highest term counts.
-func leadersOf(replicas []api.Replica) map[string]*api.Replica {
+// groupsOf returns all Raft groups of the metadata.
+func groupsOf(cl *api.Cluster) (all []*api.Partition) {
+	for i := range cl.Internal {
+		all = append(all, &cl.Internal[i])
+	}
+	for _, t := range cl.Topics {
+		for i := range t.Partitions {
+			all = append(all, &t.Partitions[i])
+		}
+	}
+	return all
+}
+
+// detailedLeaders returns the present leaders among Replicas.
+func (v *View) detailedLeaders() map[string]*api.Replica {
 	leaders := map[string]*api.Replica{}
-	for i := range replicas {
-		r := &replicas[i]
-		if was := leaders[r.RaftGroup]; r.Role == "leader" && (was == nil || r.Term > was.Term) {
+	for i := range v.Replicas {
+		if r := &v.Replicas[i]; r.Role == "leader" && v.led[r.RaftGroup].node == r.Node {
 			leaders[r.RaftGroup] = r
 		}
 	}
@@ -134,10 +161,10 @@ func (v *View) addProgress() {
 	for i := range v.Replicas {
 		at[v.Replicas[i].ReplicaID] = i
 	}
-	for _, l := range v.leaders {
+	for _, l := range v.detailedLeaders() {
 		for _, f := range l.Followers {
 			if i, ok := at[f.ReplicaID]; ok {
-				v.Replicas[i].Progress = new(progressNow(l, &v.Replicas[i], f.Progress))
+				v.Replicas[i].Progress = new(progressNow(l.LastIndex, v.Replicas[i].AppliedIndex, f.Progress))
 				continue
 			}
 			if !slices.Contains(v.Missing, f.Node) {
@@ -157,12 +184,12 @@ func (v *View) addProgress() {
 
 // progressNow returns the progress of a follower. The leader's figures may be a moment old. Entries that the follower
 // has applied since then do not count as lag.
-func progressNow(leader, follower *api.Replica, p api.Progress) api.Progress {
-	lag := leader.LastIndex - min(leader.LastIndex, follower.AppliedIndex)
+func progressNow(last, applied uint64, p api.Progress) api.Progress {
+	lag := last - min(last, applied)
 	if lag < p.LagEntries {
 		p.LagBytes = int64(float64(p.LagBytes) * float64(lag) / float64(p.LagEntries))
 		p.LagEntries = lag
-		p.MatchIndex = max(p.MatchIndex, follower.AppliedIndex)
+		p.MatchIndex = max(p.MatchIndex, applied)
 	}
 	return p
 }

@@ -3,9 +3,9 @@ package observe
 import (
 	"testing"
 
-	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/metadata"
 )
 
 // FuzzState decodes a peer's report of its replicas and transfers.
@@ -27,17 +27,12 @@ func FuzzBrief(f *testing.F) {
 	testkit.AddCorpus(f)
 	f.Add([]byte(`{"state":{"replicas":{"replicas":[{"group":"orders-0"}]}},"ordinary":[7,2,30,1],"lag":[{"group":"g","lag":3}]}`))
 	f.Add([]byte(`{"ordinary":[7]}`))
-	cl := &api.Cluster{
-		Topics: []api.Topic{
-			{Topic: "orders", Partitions: []api.Partition{{Replicas: []api.PartitionReplica{{ReplicaID: 7}}}}},
-		},
-	}
-	names := namesOf(cl)
+	partitions := map[uint64]*metadata.Partition{7: {Topic: "orders"}}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
 		var got brief
-		if codec.UnmarshalJSON(b, &got) == nil && got.check() == nil {
-			got.complete(names)
+		if codec.UnmarshalJSON(b, &got) == nil {
+			_, _ = got.complete(partitions)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"chronik/internal/base/api"
@@ -19,7 +20,7 @@ import (
 )
 
 // methodState asks a node for its state. Nodes up to release 0.4.0 do not know it.
-var methodState = peers.Method[struct{}, state]{Name: "admin.state", Timeout: stateTimeout}
+var methodState = peers.Method[struct{}, state]{Name: "admin.state", Timeout: maxPatience}
 
 // stateTimeout is the time that another node has to report its state.
 const stateTimeout = 2 * time.Second
@@ -33,6 +34,7 @@ func (v *View) AddMethods(m peers.Methods) {
 	methodState.Handle(m, func(context.Context, struct{}) (state, error) {
 		return state(v.ownState()), nil
 	})
+	methodReport.Handle(m, func(context.Context, struct{}) ([]byte, error) { return v.ownReport().encode() })
 	methodBrief.Handle(m, v.serveBrief)
 	methodStorage.Handle(m, v.serveStorage)
 	methodQuorum.Handle(m, v.serveQuorum)
@@ -40,6 +42,8 @@ func (v *View) AddMethods(m peers.Methods) {
 
 // StateOf implements admin.Source.
 func (v *View) StateOf(ctx context.Context, node int32) (api.State, error) {
+	ctx, cancel := context.WithTimeout(ctx, v.patience())
+	defer cancel()
 	st, err := v.askState(ctx, node)
 	if err != nil {
 		return st, fmt.Errorf("%w: %w", api.ErrUnavailable, err)
@@ -69,19 +73,61 @@ func (s *state) UnmarshalJSON(b []byte) error {
 }
 
 // Health implements admin.Source.
-func (v *View) Health(ctx context.Context) api.Health { return v.look(ctx).Health }
+func (v *View) Health(context.Context) api.Health {
+	h := v.look().Health
+	h.Problems = slices.Clone(h.Problems) // other callers have the same verdict
+	return h
+}
 
-// look asks all nodes for their state.
-func (v *View) look(ctx context.Context) *health.View {
-	cl := v.knownCluster()
-	answers := task.Map(cl.Nodes, func(n api.Node) health.Answer {
-		st, err := v.askState(ctx, n.ID)
-		if err != nil {
-			return health.Answer{Err: err}
+// survey is a verdict with the reports that have led to it.
+type survey struct {
+	*health.View
+	reports map[int32]*report
+	// took is the time that this node has worked on it, without the wait for other nodes.
+	took time.Duration
+}
+
+// look asks all nodes for their reports, and judges. Its callers share the work, so none of them can cancel it.
+func (v *View) look() *survey { return v.surveys.get(v.survey) }
+
+func (v *View) survey() *survey {
+	s := &survey{reports: map[int32]*report{}}
+	errs := map[int32]error{}
+	var newest ident.ReplicaID
+	for _, r := range v.askReports(v.opt.Life, append(v.opt.Others(), v.opt.Node)) {
+		errs[int32(r.Node)] = r.Err
+		if r.Err == nil {
+			s.reports[int32(r.Node)] = r.Answer
+			newest = max(newest, r.Answer.NextReplica)
 		}
-		return health.Answer{State: &st}
-	})
-	return health.Look(&cl, answers)
+	}
+	outdated := v.opt.Starting() == "" && !v.awaitReplicas(newest)
+	began := time.Now()
+	cl := v.knownCluster()
+	answers := make([]health.Answer, len(cl.Nodes))
+	for i, n := range cl.Nodes {
+		answers[i].Err = errs[n.ID]
+		if r := s.reports[n.ID]; r != nil {
+			answers[i] = health.Answer{
+				State: (*api.State)(&r.State), Figures: r.figures, Newer: outdated && r.NextReplica == newest,
+			}
+		}
+	}
+	s.View = health.Look(&cl, answers)
+	s.took = time.Since(began) + s.reports[v.Node()].took
+	return s
+}
+
+// awaitReplicas waits a moment until the Image knows the replica ids below next, and reports whether it does. A verdict
+// from an older Image would overlook new partitions.
+func (v *View) awaitReplicas(next ident.ReplicaID) bool {
+	const pause = 20 * time.Millisecond
+	for began := time.Now(); v.opt.Metadata.Image().NextReplica < next; {
+		if time.Since(began) > time.Second || !task.Sleep(v.opt.Life, pause) {
+			return false
+		}
+	}
+	return true
 }
 
 // knownCluster returns the cluster, with this node even if it does not know its cluster yet.
@@ -102,7 +148,7 @@ func (v *View) knownCluster() api.Cluster {
 //   - Partitions with a majority. The others have no leader from which a replica could catch up.
 //
 // On a full disk none counts: they cannot catch up before somebody frees space, and that may need this node.
-func (v *View) CaughtUp(ctx context.Context) error {
+func (v *View) CaughtUp(context.Context) error {
 	if v.opt.Disk.Full() {
 		return nil
 	}
@@ -113,7 +159,7 @@ func (v *View) CaughtUp(ctx context.Context) error {
 			return fmt.Errorf("the replica of %s has not caught up with its leader", p.Name())
 		}
 	}
-	return v.look(ctx).CaughtUp(v.Node())
+	return v.look().CaughtUp(v.Node())
 }
 
 // Lags reports whether the replica of a group on a node is not in sync. A leader has all committed records, even if it

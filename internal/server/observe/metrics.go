@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -13,12 +14,14 @@ import (
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
+	"chronik/internal/storage/partition"
 )
 
 // Collect writes the metrics of the replicas, the raftlog, and the connections with other nodes.
 func (v *View) Collect(ch chan<- prometheus.Metric) {
 	v.collectLog(ch)
 	v.collectReplicas(ch)
+	v.collectReturn(ch)
 	v.collectTimings(ch)
 	v.collectTransfers(ch)
 	v.collectSources(ch)
@@ -77,12 +80,12 @@ func (v *View) collectLog(ch chan<- prometheus.Metric) {
 func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 	type key struct{ role, state string }
 	count := map[key]int{}
+	total := sums{lag: map[ident.NodeID]api.Progress{}}
 	var resting, under, damaged int
 	var installs, received, reused uint64
 	for _, r := range v.opt.Host.Replicas() {
 		st := r.Status()
-		row := replicaRow(st)
-		count[key{row.Role, row.State}]++
+		count[key{st.Role.String(), shownState(st.State)}]++
 		if st.Idle {
 			resting++
 		}
@@ -95,11 +98,9 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 		installs += st.SnapshotsInstalled
 		received += st.SnapshotBytesReceived
 		reused += st.SnapshotBytesReused
-		if v.opt.Host.Replica(st.Group) != r {
-			continue // replaced and not yet removed: the series belong to its successor
-		}
-		v.collectReplica(ch, r, st, row)
+		total.add(&st, v.opt.Partitions.OfReplica(st.Group, st.Replica))
 	}
+	total.collect(ch)
 	metric.Gauge(ch, "chronik_raftgroup_resting_replicas", "Replicas of idle Raft groups on this node.", resting)
 	metric.Gauge(ch, "chronik_raftgroup_under_replicated",
 		"Raft groups led here in which a replica is away, halted, receives a snapshot or lags.", under)
@@ -115,40 +116,57 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 		"Bytes of received snapshots that this node already had.", reused)
 }
 
-// collectReplica writes the series of one replica.
-func (v *View) collectReplica(
-	ch chan<- prometheus.Metric, r *raftgroup.Replica, st raftgroup.Status, row api.Replica,
-) {
-	part := metric.Label(st.Partition)
-	metric.Gauge(ch, "chronik_raftgroup_replica_info{topic,partition,role,state}",
-		"1 for each replica on this node, by role and state.", 1, st.Topic, part, row.Role, row.State)
-	metric.Gauge(ch, "chronik_raftgroup_first_index{topic,partition}", "First index of a replica's Raft log.",
-		st.FirstIndex, st.Topic, part)
-	metric.Gauge(ch, "chronik_raftgroup_last_index{topic,partition}", "Last index of a replica's Raft log.",
-		st.LastIndex, st.Topic, part)
-	metric.Gauge(ch, "chronik_raftgroup_snapshot_index{topic,partition}",
-		"Index of a replica's latest checkpoint, 0 if it has none.", st.CheckpointIndex, st.Topic, part)
-	for node, f := range newestByNode(st.Followers) {
-		metric.Gauge(ch, "chronik_raftgroup_replication_lag_entries{topic,partition,node}",
-			"Entries that a follower lacks, as its leader sees it.", f.Lag, st.Topic, part, node.String())
-		metric.Gauge(ch, "chronik_raftgroup_replication_lag_bytes{topic,partition,node}",
-			"Estimated size of the entries that a follower lacks.", f.LagBytes, st.Topic, part, node.String())
-		metric.Gauge(ch, "chronik_raftgroup_match_index{topic,partition,node}",
-			"Highest index known to be durable on a follower, as its leader sees it.", f.Match, st.Topic, part,
-			node.String())
-	}
-	if p := v.opt.Partitions.OfReplica(st.Group, st.Replica); p != nil && v.opt.Host.Replica(st.Group) == r {
+// sums has the sums of the series of single replicas, for a scrape that leaves these out.
+type sums struct {
+	bytes, unstable int64
+	leaderless      int
+	lag             map[ident.NodeID]api.Progress
+}
+
+func (s *sums) add(st *raftgroup.Status, p *partition.Partition) {
+	if p != nil {
 		of := p.Stats()
-		metric.Gauge(ch, "chronik_partition_high_watermark_offset{topic,partition}",
-			"Offset after the last readable record.", of.HighWatermark, st.Topic, part)
-		metric.Gauge(ch, "chronik_partition_unstable_records{topic,partition}",
-			"Records that consumers with read_committed do not get yet, because a transaction is open.",
-			of.HighWatermark-of.LastStable, st.Topic, part)
-		metric.Gauge(ch, "chronik_partition_log_start_offset{topic,partition}", "First readable offset.",
-			of.LogStartOffset, st.Topic, part)
-		metric.Gauge(ch, "chronik_partition_size_bytes{topic,partition}", "Bytes of a partition's segments.",
-			of.Bytes, st.Topic, part)
+		s.bytes += of.Bytes
+		s.unstable += of.HighWatermark - of.LastStable
 	}
+	if st.LeaderNode == 0 && !st.State.Ended() && st.Role != raftgroup.RoleLearner {
+		s.leaderless++
+	}
+	for _, f := range newestByNode(st.Followers) {
+		lag := s.lag[f.Node]
+		lag.LagEntries += f.Lag
+		lag.LagBytes += f.LagBytes
+		s.lag[f.Node] = lag
+	}
+}
+
+func (s *sums) collect(ch chan<- prometheus.Metric) {
+	metric.Gauge(ch, "chronik_broker_segment_bytes", "Bytes of the segments of all partitions on this node.", s.bytes)
+	metric.Gauge(ch, "chronik_broker_unstable_records", "The sum of chronik_partition_unstable_records.", s.unstable)
+	metric.Gauge(ch, "chronik_raftgroup_leaderless_replicas", "Voters on this node that know no leader.", s.leaderless)
+	for node, lag := range s.lag {
+		metric.Gauge(ch, "chronik_raftgroup_node_lag_entries{node}",
+			"Entries that the followers on a node lack, in all Raft groups led here.", lag.LagEntries, node.String())
+		metric.Gauge(ch, "chronik_raftgroup_node_lag_bytes{node}",
+			"Estimated size of the entries that the followers on a node lack.", lag.LagBytes, node.String())
+	}
+}
+
+// collectReturn writes the progress of this node's return. All values are 0 if there is none.
+func (v *View) collectReturn(ch chan<- prometheus.Metric) {
+	r := cmp.Or(v.returning.Load(), &api.Return{})
+	metric.Gauge(ch, "chronik_broker_return_replicas",
+		"Replicas of this node while it returns after an absence, and otherwise 0.", r.ReplicasTotal)
+	metric.Gauge(ch, "chronik_broker_return_done_replicas", "Replicas of this returning node that are up to date.",
+		r.ReplicasDone)
+	metric.Gauge(ch, "chronik_broker_return_size_bytes",
+		"Size of the replicas of this returning node that had to catch up.", r.BytesTotal)
+	metric.Gauge(ch, "chronik_broker_return_done_bytes",
+		"The part of chronik_broker_return_size_bytes that this node has.", r.BytesDone)
+	metric.Gauge(ch, "chronik_broker_return_left_seconds",
+		"Estimated time until this node has returned, 0 if it is unknown.", r.SecondsLeft)
+	metric.Gauge(ch, "chronik_broker_return_stalled_seconds",
+		"Time for which the return of this node has made no progress, 0 below 30 seconds.", r.StalledSeconds)
 }
 
 // collectTimings writes how long the work of all replicas takes.
@@ -178,17 +196,6 @@ func (v *View) collectTimings(ch chan<- prometheus.Metric) {
 func isBehind(f raftgroup.Follower) bool {
 	receives := f.Alive && !f.Halted && f.State == "StateReplicate"
 	return !f.Learner && (!receives || f.Lag > metadata.CatchUpEntries)
-}
-
-// newestByNode returns one follower for each node. While one replica replaces another, a group has both on the node.
-func newestByNode(followers []raftgroup.Follower) map[ident.NodeID]raftgroup.Follower {
-	newest := make(map[ident.NodeID]raftgroup.Follower, len(followers))
-	for _, f := range followers {
-		if n, ok := newest[f.Node]; !ok || f.Replica > n.Replica {
-			newest[f.Node] = f
-		}
-	}
-	return newest
 }
 
 // collectTransfers emits the state of each peer, and of the transfers from and to it.

@@ -12,10 +12,10 @@ import (
 // of /metrics an error.
 func TestNewestOnTellsANodeOnce(t *testing.T) {
 	got := map[ident.NodeID]uint64{}
-	for node, f := range newestByNode([]raftgroup.Follower{
+	for _, f := range newestByNode([]raftgroup.Follower{
 		{Node: 2, Replica: 5, Lag: 1}, {Node: 3, Replica: 9, Lag: 20}, {Node: 3, Replica: 6, Lag: 999},
 	}) {
-		got[node] = f.Lag
+		got[f.Node] += f.Lag
 	}
 	want := map[ident.NodeID]uint64{2: 1, 3: 20}
 	if !maps.Equal(got, want) {

@@ -4,17 +4,29 @@
 //	quorum.go    groups without a majority, and the reasons; metaquorum.go has the replicas of the metadata
 //	metrics.go   the metrics of the replicas, the raftlog and the connections with other nodes
 //	storage.go   where the records of a topic are, on all nodes and in the object store
-//	health.go    the state of all nodes; package health has the verdict
-//	overview.go  the same in few bytes, for the web console; brief.go has the messages between the nodes
+//	series.go    the metrics of single replicas
+//	report.go    what a node tells another one for a verdict; brief.go has the form of older releases
+//	health.go    the reports of all nodes; package health has the verdict
+//	overview.go  the same in few bytes, for the web console and the commands
+//	returning.go the progress of this node after an absence
+//
+// Looking must not add to an overload, also with 100,000 replicas:
+//
+//   - It reads what the replicas have published. It wakes no Raft group, and waits for no worker.
+//   - Concurrent callers share a pass over the replicas (shared.go). The pass begins after their calls.
+//   - Periodic passes take a fixed part of the time, so they are rarer on a larger node.
 //
 // Other packages have metrics of their own, next to the code that counts.
 package observe
 
 import (
+	"context"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/leaders"
@@ -80,9 +92,18 @@ type Options struct {
 
 // View is a node as operators see it.
 type View struct {
-	opt  Options
-	last lastOverview
+	opt       Options
+	reports   shared[*report]
+	surveys   shared[*survey]
+	series    shared[[]replicaSeries]
+	readiness shared[error]
+	warnings  shared[[]string]
+	overview  atomic.Pointer[lastOverview]
+	returning atomic.Pointer[api.Return] // nil: this node is not returning
 }
 
 // New returns a View.
 func New(opt Options) *View { return &View{opt: opt} }
+
+// Run watches the majorities of the groups and the returns of this node, until ctx ends.
+func (v *View) Run(ctx context.Context) { task.Run(ctx, v.watchQuorum, v.watchReturn) }

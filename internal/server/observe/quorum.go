@@ -3,6 +3,7 @@ package observe
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -59,13 +60,18 @@ func shortfallOf(voters []raftgroup.Member, at presence) *api.MissingQuorum {
 
 // presence returns the data directories that are connected now, and this node's own.
 func (v *View) presence() presence {
+	dirIDs := v.connected()
+	return func(n ident.NodeID) ident.DirectoryID { return dirIDs[n] }
+}
+
+func (v *View) connected() map[ident.NodeID]ident.DirectoryID {
 	dirIDs := map[ident.NodeID]ident.DirectoryID{v.opt.Node: v.opt.DataDir.ID()}
 	for _, p := range v.opt.Transport.Peers() {
 		if p.Up {
 			dirIDs[p.Node] = p.Info.DirectoryID
 		}
 	}
-	return func(n ident.NodeID) ident.DirectoryID { return dirIDs[n] }
+	return dirIDs
 }
 
 // missingQuorums lists the groups without a majority as this node sees them. For groups with a replica here, it uses
@@ -181,20 +187,31 @@ func groupSet(fs []api.MissingQuorum) map[string]bool {
 
 const (
 	quorumEvery = time.Second
+	// While the connections stay, the checks take one part in quorumShare of the time. One comes after maxQuorumPause.
+	quorumShare    = 1000
+	maxQuorumPause = time.Minute
 	// quorumNames bounds the number of groups in one log line.
 	quorumNames = 100
 )
 
-// WatchQuorum logs which groups have no majority, once for each change. A state must last for two checks, because
+// watchQuorum logs which groups have no majority, once for each change. A state must last for two checks, because
 // nodes come and go at a start.
-func (v *View) WatchQuorum(ctx context.Context) {
+func (v *View) watchQuorum(ctx context.Context) {
 	var w quorumWatch
+	var connected map[ident.NodeID]ident.DirectoryID
+	var due time.Time
 	for range task.Every(ctx, quorumEvery) {
+		began, now := time.Now(), v.connected()
+		if maps.Equal(now, connected) && began.Before(due) && w.seen == w.said {
+			continue
+		}
+		connected = now
 		fs := v.missingQuorums()
 		text := ""
 		if len(fs) > 0 {
 			text = shortfallText(fs, quorumNames)
 		}
+		due = began.Add(min(quorumShare*time.Since(began), maxQuorumPause))
 		switch w.look(text) {
 		case quorumNothing:
 		case quorumShort:

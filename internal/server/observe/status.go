@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -24,7 +25,9 @@ func (v *View) Node() int32 { return int32(v.opt.Node) }
 // Ready implements admin.Source. A node is ready when its Image is current, clients are served, and every group here
 // has a leader that can be reached. Partitions without a majority do not count: they wait for another node, and this
 // one serves the rest. Only the metadata must have a majority.
-func (v *View) Ready() error {
+func (v *View) Ready() error { return v.readiness.paced(v.ready) }
+
+func (v *View) ready() error {
 	short, _ := v.ownShortfalls(v.presence())
 	switch starting := v.opt.Starting(); {
 	case starting != "" && len(short) > 0 && v.opt.Member.OneWay() == "":
@@ -62,7 +65,9 @@ func (v *View) Ready() error {
 
 // Warnings implements admin.Source. A node stays ready with a full disk, and with partitions that lack a majority. It
 // still serves clients, and load balancers and Kubernetes cut off a node that is not ready.
-func (v *View) Warnings() (warnings []string) {
+func (v *View) Warnings() []string { return v.warnings.paced(v.findWarnings) }
+
+func (v *View) findWarnings() (warnings []string) {
 	if d := v.opt.Disk.Report(); d.State != api.DiskOK {
 		warnings = append(warnings, d.Problem)
 	}
@@ -73,7 +78,10 @@ func (v *View) Warnings() (warnings []string) {
 }
 
 // Cluster implements admin.Source.
-func (v *View) Cluster() api.Cluster {
+func (v *View) Cluster() api.Cluster { return v.ClusterUpTo(math.MaxInt) }
+
+// ClusterUpTo implements admin.Source.
+func (v *View) ClusterUpTo(partitions int) api.Cluster {
 	c := api.Cluster{
 		Node:     int32(v.opt.Node),
 		Version:  v.opt.Version,
@@ -98,8 +106,18 @@ func (v *View) Cluster() api.Cluster {
 			Draining:    b.Draining,
 		})
 	}
+	if img.Meta != nil {
+		c.Internal = append(c.Internal, v.partitionView(img.Meta))
+	}
+	for _, p := range slices.Concat(img.Coordinators, img.TxnCoordinators) {
+		c.Internal = append(c.Internal, v.partitionView(p))
+	}
+	if n := partitionsOf(img); n > partitions {
+		c.OmittedPartitions = n
+		return c
+	}
 	for t := range img.Topics() {
-		at := api.Topic{Topic: t.Name, ID: t.ID.String(), Partitions: []api.Partition{}}
+		at := api.Topic{Topic: t.Name, ID: t.ID.String(), Partitions: make([]api.Partition, 0, len(t.Partitions))}
 		if t.Mirroring != nil {
 			at.Mirroring = &api.TopicMirroring{
 				Mirror: t.Mirroring.Mirror, Live: t.Mirroring.Live(), Stopped: t.Mirroring.Stopped.Text,
@@ -110,12 +128,6 @@ func (v *View) Cluster() api.Cluster {
 		}
 		c.Topics = append(c.Topics, at)
 	}
-	if img.Meta != nil {
-		c.Internal = append(c.Internal, v.partitionView(img.Meta))
-	}
-	for _, p := range slices.Concat(img.Coordinators, img.TxnCoordinators) {
-		c.Internal = append(c.Internal, v.partitionView(p))
-	}
 	return c
 }
 
@@ -124,7 +136,7 @@ func (v *View) partitionView(p *metadata.Partition) api.Partition {
 	ap := api.Partition{
 		RaftGroup: p.Name(), RaftGroupID: uint64(p.RaftGroup), Partition: p.Partition, Leader: int32(l.Node),
 		Term:       uint64(l.Term),
-		Generation: p.Generation, Replicas: []api.PartitionReplica{},
+		Generation: p.Generation, Replicas: make([]api.PartitionReplica, 0, len(p.Replicas)),
 	}
 	for _, r := range p.Replicas {
 		ap.Replicas = append(ap.Replicas, api.PartitionReplica{
@@ -177,6 +189,7 @@ func (v *View) replicasHead() api.Replicas {
 		MaxReplicas:         v.opt.ReplicaLimit(v.opt.Node),
 		UnknownVariables:    v.opt.UnknownVariables,
 		ClockAheadSeconds:   int64(v.opt.ClockAhead().Seconds()),
+		Return:              v.returning.Load(),
 	}
 }
 
@@ -193,7 +206,7 @@ func (v *View) eachRow(use func(row *api.Replica, retired bool)) {
 		st := r.Status()
 		row = replicaRow(st)
 		for i, f := range st.Followers {
-			row.Followers[i].Late = v.opt.Controller.IsLate(st.Group, f)
+			row.Followers[i].Late = f.Lag > 0 && v.opt.Controller.IsLate(st.Group, f)
 		}
 		if p := v.shownPartition(r, st.State); p != nil {
 			of := p.Stats()
@@ -243,6 +256,7 @@ func replicaRow(st raftgroup.Status) api.Replica {
 		SnapshotBytesReceived: st.SnapshotBytesReceived,
 		SnapshotBytesReused:   st.SnapshotBytesReused,
 		EntriesReplayed:       st.EntriesReplayed,
+		State:                 shownState(st.State),
 		Reason:                st.Reason,
 		Idle:                  st.Idle,
 	}
@@ -258,15 +272,19 @@ func replicaRow(st raftgroup.Status) api.Replica {
 	if st.Role == raftgroup.RoleLeader {
 		row.Progress = &api.Progress{MatchIndex: uint64(st.LastIndex)}
 	}
-	switch st.State {
-	case raftgroup.StateHeld:
-		row.State = raftgroup.StateRunning.String()
-	case raftgroup.StateStopped:
-		row.State = raftgroup.StateQuarantined.String()
-	default:
-		row.State = st.State.String()
-	}
 	return row
+}
+
+// shownState returns the name of a state for operators.
+func shownState(s raftgroup.State) string {
+	switch s {
+	case raftgroup.StateHeld:
+		return raftgroup.StateRunning.String()
+	case raftgroup.StateStopped:
+		return raftgroup.StateQuarantined.String()
+	default:
+		return s.String()
+	}
 }
 
 func (v *View) transferView(t snapshot.Status) *api.Transfer {
@@ -384,4 +402,4 @@ func NodeIDs(nodes []ident.NodeID) []int32 {
 }
 
 // Moves implements admin.Source.
-func (v *View) Moves(ctx context.Context) api.Moves { return v.look(ctx).Moves }
+func (v *View) Moves(context.Context) api.Moves { return v.look().Moves }

@@ -1,0 +1,96 @@
+package connect
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/server/health"
+	"chronik/internal/server/operate"
+)
+
+// outlinePath asks for the metadata, but for the topics only if the cluster is small. Nodes up to release 0.6.1 always
+// send them.
+const outlinePath = "/v1/cluster?max_partitions=200"
+
+// patience returns the time that a node has for an answer about all partitions.
+func patience(cl *api.Cluster) time.Duration {
+	n := cl.OmittedPartitions
+	for _, t := range cl.Topics {
+		n += len(t.Partitions)
+	}
+	return min(AskTimeout+time.Duration(n)*3*time.Millisecond, time.Minute)
+}
+
+// AddTopics adds the topics to the outline of a large cluster.
+func AddTopics(ctx context.Context, cl *api.Cluster) error {
+	if cl.OmittedPartitions == 0 {
+		return nil
+	}
+	var whole api.Cluster
+	if err := AskOneNode(ctx, cl, http.MethodGet, "/v1/cluster", patience(cl), "metadata", &whole); err != nil {
+		return err
+	}
+	whole.Nodes = cl.Nodes // they have the addresses that work from here
+	*cl = whole
+	return nil
+}
+
+// Verdict returns the health of the cluster with this outline. In a small cluster, it asks each node for all replicas.
+// In a large one, a node judges, and the View has only what an api.Status has. With allGroups, each problem names all
+// its Raft groups.
+func Verdict(ctx context.Context, cl *api.Cluster, allGroups bool) (*health.View, error) {
+	if cl.OmittedPartitions == 0 {
+		return ViewOf(ctx, cl), nil
+	}
+	var best *health.View
+	var errs []error
+	for _, n := range readyFirst(cl) {
+		v, err := verdictOf(ctx, cl, n, allGroups)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("node %d: %w", n.ID, err))
+			continue
+		}
+		if best == nil || len(v.Missing) < len(best.Missing) {
+			best = v
+		}
+		if 2*len(best.Missing) < len(best.Nodes) { // otherwise that node may be the one that is cut off
+			break
+		}
+	}
+	if best == nil {
+		return nil, cmp.Or(ctx.Err(), operate.JoinErrors(errs))
+	}
+	return best, nil
+}
+
+// verdictOf asks one node for its verdict.
+func verdictOf(ctx context.Context, cl *api.Cluster, n api.Node, allGroups bool) (*health.View, error) {
+	limit := ConnectTimeout
+	if n.Alive {
+		limit += patience(cl)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var st api.Status
+	if err := GetJSON(ctx, n, PathTo("/v1/status", "all_groups", strconv.FormatBool(allGroups)), &st); err != nil {
+		return nil, err
+	}
+	if st.Cluster.ClusterID != cl.ClusterID || len(st.Health.Nodes) != len(st.Cluster.Nodes) {
+		return nil, fmt.Errorf("it does not know cluster %s yet", cl.ClusterID)
+	}
+	v := &health.View{Cluster: &st.Cluster, Health: st.Health, Transfers: st.Transfers, Replicas: st.Compacting}
+	for i, h := range v.Nodes {
+		if known := cl.NodeByID(h.Node); known != nil {
+			v.Cluster.Nodes[i].Admin = known.Admin
+		}
+		if h.State == api.NodeUnreachable {
+			v.Missing = append(v.Missing, h.Node)
+		}
+	}
+	return v, nil
+}

@@ -1,0 +1,67 @@
+package admin
+
+import (
+	"compress/gzip"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+)
+
+// consumerLag stays without the series of partitions. It has a bound of its own, and an alert needs it.
+const consumerLag = "chronik_group_consumer_lag_records"
+
+// metrics answers in the text format of Prometheus. With ?partitions=false, it leaves out the series of partitions.
+func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
+	partitions, err := boolParam(r, "partitions")
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+	partitions = partitions || r.URL.Query().Get("partitions") == ""
+	families, err := s.opt.Metrics.Gather()
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+	if !partitions {
+		families = slices.DeleteFunc(families, isOfPartitions)
+	}
+	w.Header().Set("Content-Type", string(expfmt.NewFormat(expfmt.TypeTextPlain)))
+	out := io.Writer(w)
+	if acceptsGzip(r.Header.Get("Accept-Encoding")) {
+		w.Header().Set("Content-Encoding", "gzip")
+		packed, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+		defer func() { _ = packed.Close() }()
+		out = packed
+	}
+	// From here on, an error means that the client is gone.
+	for _, f := range families {
+		if _, err := expfmt.MetricFamilyToText(out, f); err != nil {
+			return
+		}
+	}
+	if partitions {
+		_ = s.opt.Source.WriteReplicaMetrics(out)
+	}
+}
+
+func isOfPartitions(f *dto.MetricFamily) bool {
+	isPartition := func(l *dto.LabelPair) bool { return l.GetName() == "partition" }
+	return f.GetName() != consumerLag && slices.ContainsFunc(f.GetMetric()[0].GetLabel(), isPartition)
+}
+
+// acceptsGzip reads the header Accept-Encoding.
+func acceptsGzip(header string) bool {
+	for item := range strings.SplitSeq(strings.ReplaceAll(header, " ", ""), ",") {
+		if name, quality, _ := strings.Cut(item, ";q="); name == "gzip" {
+			q, err := strconv.ParseFloat(quality, 64)
+			return err != nil || q > 0
+		}
+	}
+	return false
+}

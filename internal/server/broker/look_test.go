@@ -1,0 +1,148 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/transport"
+)
+
+// verdict waits until the text is in the verdict of node 1.
+func (c *trio) verdict(text string) (h api.Health) {
+	c.t.Helper()
+	c.env.Eventually(2*time.Minute, "the verdict has "+text, func() error {
+		h = c.broker(1).Source().Health(c.t.Context())
+		if !strings.Contains(fmt.Sprint(h.Summary, h.Problems), text) {
+			return fmt.Errorf("%+v", h.Problems)
+		}
+		return nil
+	})
+	return h
+}
+
+const allWell = "all replicas are up to date"
+
+// slowReports delays the answers about a node's state, and counts their bytes.
+type slowReports struct {
+	transport.Handler
+	delay, bytes *atomic.Int64
+}
+
+func (h slowReports) Call(ctx context.Context, from transport.PeerInfo, method string, req []byte) ([]byte, error) {
+	answer, err := h.Handler.Call(ctx, from, method, req)
+	if strings.HasPrefix(method, "admin.") {
+		h.bytes.Add(int64(len(answer)))
+		time.Sleep(time.Duration(h.delay.Load()))
+	}
+	return answer, err
+}
+
+// TestLookingIsCheap: concurrent verdicts share small reports. A slow node has more time with more partitions, and is
+// not called down when that has passed.
+func TestLookingIsCheap(t *testing.T) {
+	inVirtualTime(t, 2, func(t *testing.T, c *trio) {
+		var delay, bytes atomic.Int64
+		c.Node(2).Net.Receive = func(h transport.Handler) transport.Handler { return slowReports{h, &delay, &bytes} }
+		c.Start(1, 2)
+		c.serving(1, 2)
+		c.submit(&metadata.CreateTopics{
+			Topics: []metadata.NewTopic{{Name: "t", ID: metadata.TopicID{9}, Partitions: 100, ReplicationFactor: 2}},
+		})
+		c.verdict("100 partitions, " + allWell)
+		time.Sleep(20 * time.Second)
+		bytes.Store(0)
+		delay.Store(int64(2050 * time.Millisecond))
+		var callers sync.WaitGroup
+		for range 10 {
+			callers.Go(func() {
+				if h := c.broker(1).Source().Health(t.Context()); !h.Healthy {
+					t.Errorf("%+v", h.Problems)
+				}
+			})
+		}
+		callers.Wait()
+		if bytes.Load() > 5000 {
+			t.Errorf("ten verdicts took %d bytes", bytes.Load())
+		}
+		delay.Store(int64(3 * time.Second))
+		c.verdict("node 2 runs, but its state is unknown: it does not answer in time")
+		time.Sleep(time.Second)
+	})
+}
+
+// TestMetricsOfPartitions: the series of single partitions are valid, and can be left out.
+func TestMetricsOfPartitions(t *testing.T) {
+	inVirtualTime(t, 1, func(t *testing.T, c *trio) {
+		c.Start(1)
+		c.serving(1)
+		c.produce(0, 3)
+		var all, sums string
+		testkit.NoErr(t, c.Get(1, "/metrics", &all))
+		testkit.NoErr(t, c.Get(1, "/metrics?partitions=false", &sums))
+		_, err := promlint.New(strings.NewReader(all)).Lint()
+		testkit.NoErr(t, err)
+		for _, want := range []string{
+			`chronik_partition_high_watermark_offset{partition="0",topic="t"} 3`,
+			`chronik_raftgroup_replica_info{partition="0",role="leader",state="running",topic="t"} 1`,
+		} {
+			if !strings.Contains(all, "\n"+want+"\n") {
+				t.Errorf("no line %s", want)
+			}
+		}
+		if strings.Contains(sums, `partition="`) || !strings.Contains(sums, "\nchronik_broker_segment_bytes ") {
+			t.Error("partitions=false has series of partitions, or lacks their sums")
+		}
+		if c.Get(1, "/metrics?partitions=no", &sums) == nil {
+			t.Error("partitions=no is accepted")
+		}
+	})
+}
+
+// TestReturnShowsProgress: a node that was wiped or long away tells how far it is, and its estimate is about right.
+func TestReturnShowsProgress(t *testing.T) {
+	for _, wiped := range []bool{true, false} {
+		inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+			c.Configure(func(cfg *config.Config) { cfg.Snapshot.MaxBytesPerSecond = 512 << 10 })
+			c.Start(1, 2, 3)
+			c.serving(1, 2, 3)
+			c.produce(0, 1)
+			c.verdict(allWell)
+			c.Stop(3)
+			cl := c.client(1, kgo.ProducerBatchCompression(kgo.NoCompression()))
+			for range 800 {
+				r := &kgo.Record{Topic: "t", Value: make([]byte, 30_000)}
+				testkit.NoErr(t, cl.ProduceSync(t.Context(), r).FirstErr())
+			}
+			time.Sleep(time.Minute)
+			if wiped {
+				c.Node(3).Disk = vfs.NewCrashableMem()
+			}
+			c.Start(3)
+			c.verdict("node 3 is returning")
+			time.Sleep(10 * time.Second)
+			r := c.verdict(" of 24 MB, about ").Nodes[2].Return
+			estimated := time.Now()
+			c.verdict(allWell)
+			if took := time.Since(estimated).Seconds(); took < r.SecondsLeft/2 || took > 2*r.SecondsLeft {
+				t.Errorf("it took %.0f s after %+v", took, r)
+			}
+			time.Sleep(5 * time.Second)
+			if c.logged("this node is returning") == 0 || c.logged("this node has caught up") != 1 {
+				t.Error("the log lacks the return")
+			}
+		})
+	}
+}

@@ -1,0 +1,96 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"chronik/internal/base/api"
+)
+
+// Kinds of notes that explain why a cluster is not complete yet, or slow.
+const (
+	Returning  = "returning"  // a node that catches up after an absence
+	Overloaded = "overloaded" // a node that does its work late
+	WorkWaits  = "work_waits" // a node on which elections, wake-ups or hand-overs wait for their turn
+)
+
+// lateSeconds is the lateness from which a node is reported as overloaded.
+const lateSeconds = 0.5
+
+// returnNotes reports the progress of the nodes that return, and adds it to their state. A node's figures may be some
+// seconds old. So they count only while the node starts or has a problem with its replicas.
+func returnNotes(h *api.Health, answers []Answer) (notes []api.Problem) {
+	for i, a := range answers {
+		n := &h.Nodes[i]
+		if a.State == nil || a.State.Replicas.Return == nil {
+			continue
+		}
+		if n.State == api.NodeUp && caughtUp(h.Problems, n.Node) == nil {
+			continue
+		}
+		n.Return = a.State.Replicas.Return
+		p := api.Problem{
+			Kind: Returning, Level: api.LevelNote, Nodes: []int32{n.Node},
+			Text: fmt.Sprintf("node %d is returning: %s", n.Node, ReturnText(n.Return)),
+		}
+		if n.Return.StalledSeconds > 0 {
+			p.Advice = "see the log of that node, and 'Watch a return' in docs/emergencies.md"
+		}
+		notes = append(notes, p)
+	}
+	return notes
+}
+
+// ReturnText describes a return: "12,400 of 20,000 replicas, 3.1 of 10.0 GB, about 40 s left".
+func ReturnText(r *api.Return) string {
+	text := fmt.Sprintf("%s of %s replicas", thousands(r.ReplicasDone), thousands(r.ReplicasTotal))
+	switch done, total := float64(r.BytesDone), float64(r.BytesTotal); {
+	case total >= 1e9:
+		text += fmt.Sprintf(", %.1f of %.1f GB", done/1e9, total/1e9)
+	case total >= 1e6:
+		text += fmt.Sprintf(", %.0f of %.0f MB", done/1e6, total/1e6)
+	}
+	switch {
+	case r.StalledSeconds > 0:
+		return text + ", no progress for " + roughly(r.StalledSeconds)
+	case r.SecondsLeft > 0:
+		return text + ", about " + roughly(max(r.SecondsLeft, 1)) + " left"
+	}
+	return text + ", the time left is not known yet"
+}
+
+// thousands writes a number that is not negative with commas.
+func thousands(n int) string {
+	if n < 1000 {
+		return strconv.Itoa(n)
+	}
+	return fmt.Sprintf("%s,%03d", thousands(n/1000), n%1000)
+}
+
+// backlogNotes reports the nodes that are late, or on which work waits. These are notes, because a busy cluster may
+// serve all its clients. Waiting work is usual for a moment, so it appears only to explain a problem.
+func backlogNotes(problems []api.Problem, answers []Answer) (notes []api.Problem) {
+	unhealthy := slices.ContainsFunc(problems, func(p api.Problem) bool { return p.Level != api.LevelNote })
+	for _, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		node, b := a.State.Replicas.Node, a.State.Replicas.Backlog
+		if b.LateSeconds >= lateSeconds {
+			notes = append(notes, api.Problem{
+				Kind: Overloaded, Level: api.LevelNote, Nodes: []int32{node},
+				Text:   fmt.Sprintf("node %d is short of processor time: its work is %.1f s late", node, b.LateSeconds),
+				Advice: "do not restart it; if this lasts, see 'The cluster is overloaded' in docs/emergencies.md",
+			})
+		}
+		if b.Waiting > 0 && unhealthy {
+			notes = append(notes, api.Problem{
+				Kind: WorkWaits, Level: api.LevelNote, Nodes: []int32{node},
+				Text: fmt.Sprintf("on node %d, elections and wake-ups take turns: %s waiting, %s under way", node,
+					thousands(b.Waiting), thousands(b.Running)),
+			})
+		}
+	}
+	return notes
+}

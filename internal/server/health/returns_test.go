@@ -1,0 +1,48 @@
+package health
+
+import (
+	"slices"
+	"testing"
+
+	"chronik/internal/base/api"
+)
+
+// TestOldKnowledgeIsNotHealthy: the node that judges may not have heard of an election or of a new topic yet.
+func TestOldKnowledgeIsNotHealthy(t *testing.T) {
+	for kind, change := range map[string]func([]Answer){
+		NoLeader: func(a []Answer) { a[0].State.Replicas.Replicas[0].Role = "follower" },
+		Behind:   func(a []Answer) { a[1].Newer = true },
+	} {
+		cl, answers := healthy()
+		change(answers)
+		if h := Look(cl, answers).Health; h.Healthy || !slices.Equal(kinds(h), []string{kind}) {
+			t.Errorf("want %s: %+v", kind, h.Problems)
+		}
+	}
+}
+
+// TestReturnAndBacklog: both explain a problem, and neither is one.
+func TestReturnAndBacklog(t *testing.T) {
+	cl, answers := healthy()
+	third := &answers[2].State.Replicas
+	third.Backlog = api.Backlog{Waiting: 5000, Running: 256, LateSeconds: 2}
+	third.Return = &api.Return{
+		ReplicasDone: 12400, ReplicasTotal: 20000, BytesDone: 3.1e9, BytesTotal: 1e10, SecondsLeft: 40,
+	}
+	if h := Look(cl, answers).Health; !h.Healthy || !slices.Equal(kinds(h), []string{Overloaded}) {
+		t.Errorf("%+v", h)
+	}
+	third.Replicas[0].State = stateReceiving
+	h := Look(cl, answers).Health
+	if !slices.Equal(kinds(h), []string{Receiving, Returning, Overloaded, WorkWaits}) || h.Nodes[2].Return == nil {
+		t.Fatalf("%+v", h)
+	}
+	got := h.Problems[1].Text
+	if got != "node 3 is returning: 12,400 of 20,000 replicas, 3.1 of 10.0 GB, about 40 s left" {
+		t.Error(got)
+	}
+	got = ReturnText(&api.Return{ReplicasTotal: 5, StalledSeconds: 120})
+	if got != "0 of 5 replicas, no progress for 2 min" {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,134 @@
+package observe
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/server/health"
+)
+
+// methodReport asks a node for its encoded report. Nodes up to release 0.6.1 do not know it.
+var methodReport = peers.Method[struct{}, []byte]{Name: "admin.report", Timeout: maxPatience}
+
+// report is the state of a node for a verdict. It takes a few bytes for each replica, also if all of them lag, receive
+// a snapshot or have no leader.
+type report struct {
+	// State has only the replicas for which health.NeedsDetails holds. figures has all.
+	State   state `json:"state"`
+	figures *health.Figures
+	Lag     []api.GroupLag `json:"lag"`
+	// LastUpload is the Unix time of the last success of the object store; 0: there was none.
+	LastUpload int64 `json:"last_upload"`
+	// NextReplica is that of the node's Image.
+	NextReplica ident.ReplicaID `json:"next_replica,omitempty"`
+	// took is the time that this node needed for its own report.
+	took time.Duration
+}
+
+// reportHead returns a report without replicas.
+func (v *View) reportHead() report {
+	return report{
+		State: state{Replicas: v.replicasHead(), Transfers: v.Transfers()}, Lag: v.opt.Lag.Worst(),
+		LastUpload: v.opt.Backup.LastSuccess(), NextReplica: v.opt.Metadata.Image().NextReplica,
+	}
+}
+
+func (v *View) ownReport() *report {
+	return v.reports.paced(func() *report {
+		began := time.Now()
+		r := v.reportHead()
+		n := len(v.opt.Host.Replicas())
+		r.figures = &health.Figures{Rows: make([]health.Row, 0, n), Leaders: make([]health.Leader, 0, n/2)}
+		v.eachRow(func(row *api.Replica, retired bool) {
+			if retired {
+				return
+			}
+			r.figures.Add(row)
+			if health.NeedsDetails(row) {
+				r.State.Replicas.Replicas = append(r.State.Replicas.Replicas, *row)
+			}
+		})
+		r.took = time.Since(began)
+		return &r
+	})
+}
+
+// A node has stateTimeout for its report. While it sends heartbeats, it has patienceEach more for each partition of the
+// cluster, up to maxPatience.
+const (
+	patienceEach = time.Millisecond
+	maxPatience  = 20 * time.Second
+)
+
+func (v *View) patience() time.Duration {
+	return min(stateTimeout+time.Duration(partitionsOf(v.opt.Metadata.Image()))*patienceEach, maxPatience)
+}
+
+var errSlow = hint.With(errors.New("it does not answer in time"),
+	"it may be short of processor time: see 'The cluster is overloaded' in docs/emergencies.md")
+
+// askReport asks a node for its report.
+func (v *View) askReport(ctx context.Context, node ident.NodeID) (*report, error) {
+	if node == v.opt.Node {
+		return v.ownReport(), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, v.patience())
+	defer cancel()
+	go func() {
+		for range task.Every(ctx, stateTimeout) {
+			if !v.opt.Controller.Alive(node) {
+				cancel()
+			}
+		}
+	}()
+	b, err := methodReport.Ask(ctx, v.opt.Self, node, struct{}{})
+	switch {
+	case errors.Is(err, peers.ErrOldRelease):
+		return v.askBrief(ctx, node)
+	case err != nil && ctx.Err() != nil:
+		return nil, errSlow
+	case err != nil:
+		return nil, err
+	}
+	return decodeReport(b)
+}
+
+// askReports asks nodes at the same time.
+func (v *View) askReports(ctx context.Context, nodes []ident.NodeID) []peers.Reply[*report] {
+	return task.Map(nodes, func(node ident.NodeID) peers.Reply[*report] {
+		r, err := v.askReport(ctx, node)
+		return peers.Reply[*report]{Node: node, Answer: r, Err: err}
+	})
+}
+
+// askLeaders returns the leaders on some nodes, by the names of their groups.
+func (v *View) askLeaders(ctx context.Context, nodes []ident.NodeID) map[string]*health.Leader {
+	all := map[string]*health.Leader{}
+	for _, r := range v.askReports(ctx, nodes) {
+		if r.Err != nil {
+			continue
+		}
+		for i := range r.Answer.figures.Leaders {
+			l := &r.Answer.figures.Leaders[i]
+			if was := all[l.RaftGroup]; was == nil || l.Term > was.Term { // a former leader may not know the next one
+				all[l.RaftGroup] = l
+			}
+		}
+	}
+	return all
+}
+
+// partitionsOf returns the number of partitions of all topics.
+func partitionsOf(img *metadata.Image) (n int) {
+	for t := range img.Topics() {
+		n += len(t.Partitions)
+	}
+	return n
+}

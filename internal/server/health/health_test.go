@@ -237,6 +237,8 @@ func TestVerdict(t *testing.T) {
 				{RaftGroup: "__transaction_state-3", Leader: 1, Replicas: partition(s).Replicas},
 			}
 			row(s, 0).OldestTransaction = &api.OpenTransaction{Coordinator: "__transaction_state-3"}
+			first := &s.answers[0].State.Replicas
+			first.Replicas = append(first.Replicas, api.Replica{RaftGroup: "__transaction_state-3", Role: "leader"})
 		}, healthy: true},
 		{name: "a full disk", change: func(s state) {
 			s.answers[1].State.Replicas.Disk = &api.Disk{State: api.DiskFull, Problem: "the disk is full"}

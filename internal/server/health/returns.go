@@ -15,8 +15,11 @@ const (
 	WorkWaits  = "work_waits" // a node on which elections, wake-ups or hand-overs wait for their turn
 )
 
-// lateSeconds is the lateness from which a node is reported as overloaded.
-const lateSeconds = 0.5
+// A node is reported as overloaded from a lateness of veryLateSeconds, and in an unhealthy cluster from lateSeconds.
+const (
+	lateSeconds     = 0.1
+	veryLateSeconds = 1
+)
 
 // returnNotes reports the progress of the nodes that return, and adds it to their state. A node's figures may be some
 // seconds old. So they count only while the node starts or has a problem with its replicas.
@@ -77,7 +80,7 @@ func backlogNotes(problems []api.Problem, answers []Answer) (notes []api.Problem
 			continue
 		}
 		node, b := a.State.Replicas.Node, a.State.Replicas.Backlog
-		if b.LateSeconds >= lateSeconds {
+		if b.LateSeconds >= veryLateSeconds || b.LateSeconds >= lateSeconds && unhealthy {
 			notes = append(notes, api.Problem{
 				Kind: Overloaded, Level: api.LevelNote, Nodes: []int32{node},
 				Text:   fmt.Sprintf("node %d is short of processor time: its work is %.1f s late", node, b.LateSeconds),

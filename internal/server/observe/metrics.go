@@ -22,6 +22,7 @@ func (v *View) Collect(ch chan<- prometheus.Metric) {
 	v.collectLog(ch)
 	v.collectReplicas(ch)
 	v.collectReturn(ch)
+	v.collectBacklog(ch)
 	v.collectTimings(ch)
 	v.collectTransfers(ch)
 	v.collectSources(ch)
@@ -150,6 +151,18 @@ func (s *sums) collect(ch chan<- prometheus.Metric) {
 		metric.Gauge(ch, "chronik_raftgroup_node_lag_bytes{node}",
 			"Estimated size of the entries that the followers on a node lack.", lag.LagBytes, node.String())
 	}
+}
+
+// collectBacklog writes the work that waits for the node's budget, and how late the node is.
+func (v *View) collectBacklog(ch chan<- prometheus.Metric) {
+	r := v.opt.Host.Recovery()
+	metric.Gauge(ch, "chronik_raftgroup_recovery_waiting",
+		"Elections, wake-ups and hand-overs that wait for their turn on this node.", r.Waiting)
+	metric.Gauge(ch, "chronik_raftgroup_recovery_running",
+		"Elections, wake-ups and hand-overs that this node has begun.", r.Running)
+	metric.Gauge(ch, "chronik_raftgroup_awake_replicas", "Replicas on this node whose Raft timers run.", r.Awake)
+	metric.Gauge(ch, "chronik_broker_late_seconds",
+		"How late this node's timers were in the last seconds. It is 0 with enough processor time.", r.Late.Seconds())
 }
 
 // collectReturn writes the progress of this node's return. All values are 0 if there is none.

@@ -55,7 +55,7 @@ func shorten(p api.Problem) api.ShortProblem {
 // maxOverviewAge is the longest time for which an overview is used again.
 const maxOverviewAge = 3 * time.Second
 
-// lastOverview is the last overview. It is used again for a hundred times as long as this node worked on it, so that
+// lastOverview is the last overview. It is used again for 300 times as long as this node worked on it, so that
 // open web consoles, however many, take little of the node's time. A healthy one ends at once when the metadata changes
 // or a node goes.
 type lastOverview struct {
@@ -74,7 +74,7 @@ func (v *View) Overview(context.Context) api.Overview {
 	}
 	s := v.look()
 	o := v.overviewOf(s)
-	v.overview.Store(&lastOverview{o, time.Now().Add(min(100*s.took, maxOverviewAge)), img.Index})
+	v.overview.Store(&lastOverview{o, time.Now().Add(min(300*s.took, maxOverviewAge)), img.Index})
 	return o
 }
 

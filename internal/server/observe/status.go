@@ -168,6 +168,8 @@ func (v *View) replicasHead() api.Replicas {
 	for _, find := range v.opt.GroupProblems {
 		groupProblems = append(groupProblems, find()...)
 	}
+	work := v.opt.Host.Recovery()
+	backlog := api.Backlog{Waiting: work.Waiting, Running: work.Running, LateSeconds: work.Late.Seconds()}
 	return api.Replicas{
 		Node:                v.Node(),
 		Version:             v.opt.Version,
@@ -190,6 +192,7 @@ func (v *View) replicasHead() api.Replicas {
 		UnknownVariables:    v.opt.UnknownVariables,
 		ClockAheadSeconds:   int64(v.opt.ClockAhead().Seconds()),
 		Return:              v.returning.Load(),
+		Backlog:             backlog,
 	}
 }
 

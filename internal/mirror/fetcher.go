@@ -21,8 +21,6 @@ const (
 	// fetchBytes and partitionBytes limit an answer. The source sends its first batch even if that is larger.
 	fetchBytes     = 8 << 20
 	partitionBytes = 2 << 20
-	// maxInFlight bounds the bytes of a node that are proposed and not applied. Copies that catch up get half of it.
-	maxInFlight = 64 << 20
 	// retryAfter is the pause after an error, and maxThrottle the longest one that a source can demand.
 	retryAfter  = 500 * time.Millisecond
 	maxThrottle = 30 * time.Second
@@ -294,7 +292,7 @@ func (fr *fetcher) probe(ctx context.Context) error {
 
 func (fr *fetcher) fetch(ctx context.Context) error {
 	l, j := fr.link, &fr.round.fetch
-	limit := int64(maxInFlight)
+	limit := l.opt.FetchedBytes
 	if fr.behind {
 		limit /= 2
 	}

@@ -42,6 +42,8 @@ type Options struct {
 	OffsetsRetention time.Duration
 	// HeldBytes bounds the writes that wait for a cutover or for a source.
 	HeldBytes int64
+	// FetchedBytes bounds the records that are proposed and not applied. Copies that catch up get half of it.
+	FetchedBytes int64
 	// DiskFull reports whether the node refuses records.
 	DiskFull func() bool
 	// Yield returns a new limit for mirrored topics that catch up, which gives way to producers.

@@ -174,7 +174,7 @@ answer also has the usual metrics of the Go runtime (´go_*´) and of the proces
 
 // metricSections has the headings of the reference, each with the words that may follow chronik_ in a name.
 var metricSections = []struct{ heading, words string }{
-	{"The node and its disk", "broker|build"},
+	{"The node and its disk", "broker|build|memory"},
 	{"Clients", "auth|kafka|wire"},
 	{"Partitions", "partition"},
 	{"Compaction", "compaction"},

@@ -332,11 +332,9 @@ type Options struct {
 	Lateness *lateness.Meter
 	// MaxInflightBytes bounds the entries sent to a follower and not acknowledged [64 MiB].
 	MaxInflightBytes int64
-	// MaxUnstoredBytes is the approximate bound of the entries of all groups that came from leaders and are not on
-	// disk yet. Beyond it entries are dropped, as on a full disk. Without it, a disk that hangs would cost memory for
-	// each group [256 MiB].
-	MaxUnstoredBytes int64
-	Policy           Policy
+	// Memory bounds the entries of all groups together.
+	Memory Memory
+	Policy Policy
 	// Compression of checkpoint blobs. The zero value is none.
 	Compression checkpoint.Compression
 	// DiskReserve is how many bytes a snapshot transfer leaves free.

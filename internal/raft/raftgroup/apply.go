@@ -20,7 +20,8 @@ const spaceRetry = time.Second
 
 // pass is one turn on the apply worker: it does everything in the queue.
 func (a *applySide) pass() {
-	items := a.toApply.take()
+	items, size := a.toApply.take()
+	defer a.h.memory.applying.add(-size)
 	for i := range items {
 		if items[i].ahead {
 			a.applyOne(&items[i])

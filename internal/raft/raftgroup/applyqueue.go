@@ -48,7 +48,7 @@ type applyQueue struct {
 
 	mu    sync.Mutex
 	items []applyItem
-	// size of the entries queued since the last pass, in bytes.
+	// size of the entries queued since the last pass, in bytes, as far as Memory.Applying counts them.
 	size int
 	// queued: on an apply worker. paused: waits for disk space (rule 31).
 	queued, paused bool
@@ -87,12 +87,16 @@ func (q *applyQueue) postEntries(it applyItem, lazy bool, checkpoint uint64) {
 		lazy = lazy && e.GetType() == pb.EntryNormal && e.GetIndex() < due
 	}
 	q.mu.Lock()
+	defer q.mu.Unlock()
 	q.items = append(q.items, it)
+	if q.paused {
+		return
+	}
 	q.size += size
-	if total := q.h.unapplied.Add(int64(size)); !lazy || q.size >= maxUnapplied || total >= maxUnappliedAll {
+	total := q.h.memory.applying.add(int64(size))
+	if !lazy || q.size >= maxUnapplied || total >= min(maxUnappliedAll, q.h.opt.Memory.Applying/2) {
 		q.wakeLocked()
 	}
-	q.mu.Unlock()
 }
 
 // wake starts an apply pass if the queue is not empty.
@@ -109,15 +113,15 @@ func (q *applyQueue) wakeLocked() {
 	}
 }
 
-// take gives the apply worker everything that is queued.
-func (q *applyQueue) take() []applyItem {
+// take gives the apply worker everything that is queued, and the bytes that it must give back to Memory.Applying.
+func (q *applyQueue) take() (items []applyItem, size int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.queued = false
-	items := q.items
-	q.h.unapplied.Add(-int64(q.size))
+	items = q.items
+	size = int64(q.size)
 	q.items, q.size = nil, 0
-	return items
+	return items, size
 }
 
 // pause puts back the items that must be repeated, until resume is called. It returns everything that waits.
@@ -126,6 +130,8 @@ func (q *applyQueue) pause(items []applyItem) (waiting []applyItem) {
 	defer q.mu.Unlock()
 	q.items = append(slices.Clip(items), q.items...)
 	q.paused = true
+	q.h.memory.applying.add(-int64(q.size))
+	q.size = 0
 	return slices.Clip(q.items)
 }
 
@@ -159,6 +165,7 @@ func (a *applySide) reportApplied(it *applyItem) {
 		a.toRaft.post(ev)
 		return
 	}
+	forgetData(it.responses)
 	a.toRaft.leave(ev)
 }
 

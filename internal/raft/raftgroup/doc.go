@@ -24,6 +24,7 @@
 //	outbox, inbox, reads, ticking,   the queues to the two workers and to the peers
 //	applyqueue, slots
 //	patience                         whether a missing answer is late or will not come
+//	quota, memory, flow, pace        the node's memory for entries, and flow control between nodes
 //	places                           entries whose blocks lie in the state machine's files
 //	status, leadership, trim,        the work of a replica on its own state
 //	checkpoint, noticed, damage,
@@ -111,7 +112,7 @@
 //   - Data of a newer release quarantines or halts a replica, too, but it is not replaced (askForReplacement in
 //     damage.go).
 //   - A write on a full disk makes apply wait (rule 31). If a disk hangs, the node accepts no more entries from leaders
-//     than its memory allows (Options.MaxUnstoredBytes).
+//     than its memory allows (Options.Memory).
 //   - A failure of the raftlog ends the node: Events.Fatal. A broken invariant panics.
 //
 // # Non-goals

@@ -21,11 +21,7 @@ type engine struct {
 	pins   *background // opens checkpoints to offer them; never waits behind a write
 	timers *timers
 	timing timings
-	// unapplied is the size of the entries in the apply queues, in bytes.
-	unapplied atomic.Int64
-	// unstored is the size of the entries that leaders sent and that are not on disk yet, in bytes. Raft workers
-	// add to it, the raftlog subtracts.
-	unstored atomic.Int64
+	memory memoryUse
 	// contacts holds the connected peers, ticking the replicas that are not idle.
 	contacts *contacts
 	ticking  ticking

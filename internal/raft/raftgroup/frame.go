@@ -37,7 +37,9 @@ import (
 // follower waits for a file, or may have to, and one with state 9 that it does not any more. One with state 11 reports
 // that the sender's leadership of the term has ended. These come in the frame of a node heartbeat, followed by one with
 // state 12 between group 0's replicas 0. It has the node's epoch in the place of the term, and the epoch before these
-// resignations in the place of the index. Programs that do not know these states drop them.
+// resignations in the place of the index. The states 32 and 33 are for flow control (flow.go).
+//
+// Programs that do not know these states drop them.
 const (
 	// FrameMagic is the first byte of every raft frame, so that they can share a stream with other frames.
 	FrameMagic   byte = 0xC7

@@ -244,6 +244,7 @@ func (b *mailbox) propose(p proposal) {
 		full = in.propBytes > 0 && in.propBytes+len(p.data) > maxInboxBytes
 		if !full {
 			in.propBytes += len(p.data)
+			b.h.memory.proposed.Add(int64(len(p.data)))
 			in.props = append(in.props, p)
 		}
 	})
@@ -288,11 +289,14 @@ func (r *shared) postItem(it item) {
 		return
 	}
 	in := b.inboxLocked()
-	if it.size > 0 && in.itemBytes+it.size > maxInboxBytes && in.itemBytes > 0 {
+	if it.size > 0 && (in.itemBytes+it.size > maxInboxBytes && in.itemBytes > 0 || r.refusesItem(&it)) {
 		r.dropped.Add(1)
 		return
 	}
-	in.itemBytes += it.size
+	if it.size > 0 {
+		in.itemBytes += it.size
+		r.h.memory.received.Add(int64(it.size))
+	}
 	in.items = append(in.items, it)
 	if !r.canDelay(&it) {
 		b.wakeLocked()

@@ -298,7 +298,7 @@ func (r *Replica) startRaft() error {
 		ID:            uint64(r.spec.Replica),
 		ElectionTick:  int((o.ElectionTimeout + o.HeartbeatInterval - 1) / o.HeartbeatInterval),
 		HeartbeatTick: 1,
-		Storage:       rs.st,
+		Storage:       pacedStorage{rs.st, &rs.raftDriver},
 		Applied:       uint64(r.apply.index),
 
 		AsyncStorageWrites:        true,

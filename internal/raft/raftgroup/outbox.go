@@ -22,6 +22,17 @@ type outFrame struct {
 	frameBuilder
 	// sent lists the appends and offers in the frame, for onDrop.
 	sent []dropNote
+	// counted is the number of bytes that the frame's entries have taken of window.
+	window  *window
+	counted int64
+}
+
+func (f *outFrame) count(w *window, bytes int64) {
+	if f.window != w { // the first entries, or the node has connected again
+		f.window = w
+		f.counted = 0
+	}
+	f.counted += bytes
 }
 
 // dropNote is an append or an offer within a frame.
@@ -59,7 +70,11 @@ func (o *outbox) flush() {
 }
 
 func (o *outbox) send(k frameKey, f *outFrame) {
-	if o.h.opt.Sender.Send(k.node, k.class, f.take()...) {
+	queued := o.h.opt.Sender.Send(k.node, k.class, f.take()...)
+	if f.window != nil {
+		o.h.memory.flow.noteSent(f.window, f.counted)
+	}
+	if queued {
 		return
 	}
 	for _, d := range f.sent {

@@ -27,6 +27,7 @@ func (h *Host) HandleFrame(from transport.PeerInfo, frame []byte) error {
 			return
 		}
 		if r := h.byID(it.to); r != nil && r.Group() == it.group && r.released.Load() {
+			h.detach(&it, len(frame))
 			r.postItem(it)
 		}
 	})
@@ -45,11 +46,13 @@ func IsFrame(b []byte) bool { return len(b) > 0 && b[0] == FrameMagic }
 // PeerUp must be called when a node is connected.
 func (h *Host) PeerUp(p transport.PeerInfo) {
 	h.contacts.connect(p.Node, p.DirectoryID)
+	h.memory.flow.connect(p.Node)
 	h.peersChanged(p.Node, false)
 }
 
 // PeerDown must be called when a node's connection has ended.
 func (h *Host) PeerDown(node ident.NodeID) {
+	h.memory.flow.disconnect(node)
 	h.contacts.disconnect(node)
 	h.peersChanged(node, true)
 }
@@ -108,6 +111,8 @@ func (h *Host) onNodeStatus(from ident.NodeID, it *item) {
 		h.onHeartbeat(from, it)
 	case listPart:
 		h.contacts.onList(from, uint64(it.index), uint64(it.term))
+	case roomAsked, roomGranted:
+		h.memory.flow.onStatus(from, it)
 	case nodeFull:
 		h.contacts.onFull(from)
 	}

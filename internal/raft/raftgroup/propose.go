@@ -17,6 +17,10 @@ func (r *Replica) Propose(data []byte, opt ProposeOptions, w Waiter) {
 		w.Applied(0, 0, nil, fmt.Errorf("%w: %d bytes, at most %d are possible", ErrTooLarge, len(data), MaxEntry))
 		return
 	}
+	if r.refusesProposal(data) {
+		w.Applied(0, 0, nil, ErrBusy)
+		return
+	}
 	r.toRaft.propose(proposal{data: data, opt: opt, w: w})
 }
 

@@ -16,8 +16,7 @@ import (
 
 // handleReady hands on everything that raft has ready: to the raftlog, the apply worker and the peers.
 func (r *raftDriver) handleReady(o *outbox) {
-	for !r.ended() && r.rn.HasReady() {
-		rd := r.rn.Ready()
+	for rd, ok := r.nextReady(); ok; rd, ok = r.nextReady() {
 		r.unpublished.indexes = true
 		if !raft.IsEmptyHardState(rd.HardState) {
 			r.hs = raftlog.HardState{
@@ -76,6 +75,7 @@ func (r *raftDriver) softState(ss *raft.SoftState) {
 func (r *raftDriver) leadershipLost() {
 	r.termStart, r.urgentCommit, r.idle.answered = 0, 0, nil
 	r.answers.reset()
+	r.pace.held = nil
 	r.theirReaders = followerReaders{}
 	r.deposed = true
 	r.serving.Store(false)
@@ -103,7 +103,7 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 		r.last = inst.index
 		r.st.installed(inst.index, inst.term)
 	}
-	var sent int64 // bytes of entries that a leader sent
+	var proposed, received int64
 	if es := m.GetEntries(); len(es) > 0 {
 		a.Entries = toLog(es)
 		r.setSums(a.Entries)
@@ -114,16 +114,19 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 		if r.role == raft.StateLeader {
 			a.Own = true // raft has copied the proposed data
 			r.ownEntries(es)
+			proposed = dataBytes(es)
 		} else {
-			sent = dataBytes(es)
-			r.h.unstored.Add(sent)
+			received = dataBytes(es)
 		}
 	}
 	r.plan(a)
+	r.h.memory.proposed.Add(proposed)
+	r.h.memory.received.Add(received)
 	responses := m.GetResponses()
 	hs := r.hs
 	a.Done = func(err error) {
-		r.h.unstored.Add(-sent)
+		r.h.memory.flow.stored.Add(received)
+		r.h.release(proposed, received)
 		switch {
 		case err == nil && (len(responses) > 0 || inst != nil):
 			r.toRaft.post(localEvent{durable: &hs, install: inst, responses: responses})
@@ -234,15 +237,11 @@ func (r *raftDriver) route(o *outbox, m *pb.Message) {
 	if node == 0 || node == r.h.opt.Node || !sendable(m.GetType()) {
 		return
 	}
-	class := transport.Control
 	if m.GetType() == pb.MsgApp {
-		class = transport.Append
+		r.sendAppend(o, node, m)
+		return
 	}
-	f := o.frame(node, class)
-	f.message(r.spec.Group, m)
-	if m.GetType() == pb.MsgApp {
-		f.sent = append(f.sent, dropNote{r: r.shared, to: m.GetTo()})
-	}
+	o.frame(node, transport.Control).message(r.spec.Group, m)
 }
 
 // onDrop handles an append or an offer that the transport dropped: raft must probe the follower again. It may be

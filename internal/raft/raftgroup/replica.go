@@ -101,6 +101,7 @@ type raftDriver struct {
 	offers   offers
 	files    preparedFiles
 	handover handover
+	pace     pacing
 }
 
 // raftCore is the lowest layer: every part of the raft side sees it.

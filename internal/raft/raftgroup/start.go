@@ -41,6 +41,7 @@ func NewHost(opt Options) (*Host, error) {
 			}
 		}
 	})
+	h.memory.start(&h.engine)
 	h.loops.Go(h.tickLoop)
 	h.loops.Go(h.watchLog)
 	opt.Log.OnPressure(h.onLogPressure)
@@ -84,9 +85,7 @@ func (o *Options) complete() error {
 	if o.MaxInflightBytes <= 0 {
 		o.MaxInflightBytes = 64 << 20
 	}
-	if o.MaxUnstoredBytes <= 0 {
-		o.MaxUnstoredBytes = 256 << 20
-	}
+	o.Memory.complete()
 	o.MaxInflightBytes = max(o.MaxInflightBytes, maxSizePerMsg) // raft refuses less
 	o.Policy.complete()
 	return vfs.MkdirAllSync(o.FS, o.Dir)
@@ -121,6 +120,7 @@ func (h *Host) tickLoop() {
 			h.leaveWhileFull(now)
 			h.ticking.tick(now, h.opt.TickBudget)
 			h.opt.Log.Nudge()
+			h.memory.tick()
 		case <-h.ctx.Done():
 			return
 		}

@@ -34,6 +34,7 @@ func (o *outbox) run(rs []raftTurn) {
 func (r *raftSide) pass(o *outbox) {
 	in := r.toRaft.take()
 	defer in.recycle()
+	defer r.h.release(int64(in.propBytes), int64(in.itemBytes)) // storageAppend counts those that raft has taken
 	defer func() {
 		if p := recover(); p != nil {
 			r.quarantineAfterPanic(p)
@@ -209,8 +210,7 @@ func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
 	case pb.MsgHeartbeatResp, pb.MsgAppResp:
 		r.noteAnswer(m)
 	case pb.MsgApp:
-		if !isSmall(m.GetEntries()) &&
-			(r.h.unstored.Load() > r.h.opt.MaxUnstoredBytes || r.lacksSpace(false) || r.files.needsSnapshot()) {
+		if !isSmall(m.GetEntries()) && (r.lacksSpace(false) || r.files.needsSnapshot()) {
 			r.dropped.Add(1)
 			return
 		}

@@ -206,8 +206,13 @@ func (v *View) read(s *selection, refs []entryRef) error {
 		if err := f.readAt(b, off); err != nil {
 			return err
 		}
+		had := len(s.entries)
+		left := s.left
 		if err := v.pick(s, refs[i:i+n], b, off); err != nil {
 			return err
+		}
+		if picked := left - s.left; picked < int64(len(b))/2 {
+			detach(s.entries[had:], picked) // the reader counts only these bytes
 		}
 		i += n
 	}

@@ -37,7 +37,6 @@ var methodKafka = peers.Method[[]byte, []byte]{Name: "kafka.request", Timeout: i
 // Limits of requests in memory.
 const (
 	insideFrame   = 16 << 20
-	insideMemory  = 64 << 20 // of the records in all responses
 	insideTimeout = 30 * time.Second
 )
 
@@ -63,9 +62,9 @@ type inside struct {
 	once   sync.Once
 }
 
-func newInside(h *kafka.Handler, log *slog.Logger) *inside {
+func newInside(h *kafka.Handler, responseBytes int64, log *slog.Logger) *inside {
 	return &inside{conns: make(chan net.Conn), closed: make(chan struct{}), server: wire.NewServer(wire.Options{
-		Handler: identified{h}, MaxFrame: insideFrame, Responses: wire.NewBudget(insideMemory), Logger: log,
+		Handler: identified{h}, MaxFrame: insideFrame, Responses: wire.NewBudget(responseBytes), Logger: log,
 	})}
 }
 

@@ -102,6 +102,7 @@ func (s *session) makeHost() error {
 		NeverQuiesce: !s.cfg.Raft.Quiesce, Compression: codec, Checksum: checksum, Verify: verifyStaged,
 		DiskReserve: s.disk.Reserve(), DiskFull: s.disk.Refuse(s.rlog), RefusesRecords: s.disk.StaysFull,
 		ShortOfSpace: s.disk.Short,
+		Memory:       s.entryMemory(),
 		MinReplicas:  s.minReplicas,
 		OpenBackup: func(ctx context.Context, g ident.RaftGroupID, size int64) (snapshot.ChunkSource, error) {
 			return s.backup.Chunks(ctx, g, size)
@@ -143,7 +144,8 @@ func (s *session) makeMirrors() {
 	s.mirrors = mirror.New(mirror.Options{
 		Self: self, Clients: s.cfg.Mirror.Clients, Dial: s.b.opt.Net.Dial, Host: s.host,
 		Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
-		OffsetsRetention: s.cfg.Group.OffsetsRetention, HeldBytes: requestMemory / 8, DiskFull: s.disk.Full,
+		OffsetsRetention: s.cfg.Group.OffsetsRetention, DiskFull: s.disk.Full,
+		HeldBytes: s.cfg.Budget().Requests / 8, FetchedBytes: s.cfg.Budget().Mirrors,
 		ListACLs: operate.ListACLs, ListQuotas: operate.ListQuotas,
 		Health: func(ctx context.Context) api.Health { return s.observe.Health(ctx) },
 		Yield: func() *snapshot.Yield {

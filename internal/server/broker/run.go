@@ -24,12 +24,10 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// responseMemory bounds the bytes of records on their way to Kafka clients.
-const responseMemory = 128 << 20
-
 // open opens the data directory and the raftlog. So it finds all errors that concern this machine alone.
 func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	cfg := b.opt.Config
+	budget := cfg.Budget()
 	groups := groupconfig.NewNode(cfg)
 	s := &session{
 		b:           b,
@@ -40,7 +38,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		clock:       clock.New(b.opt.Wall),
 		meta:        metadata.NewNodeCache(groups),
 		storage:     storage{handles: segment.NewHandles(0)},
-		clientSide:  clientSide{quota: wire.NewBudget(requestMemory)},
+		clientSide:  clientSide{quota: wire.NewBudget(budget.Requests), responses: wire.NewBudget(budget.Responses)},
 		fatal:       make(chan error, 4),
 		metaCurrent: make(chan struct{}),
 	}
@@ -90,22 +88,30 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		return nil, err
 	}
 	s.disk.Look()
-	s.audit = audit.New(s.log)
-	s.logins = auth.NewLogins(cfg, s.meta.Image, s.audit, b.loginCounts, s.log)
-	s.kafka = kafka.NewHandler(kafka.Options{
-		Cluster: cluster{s}, Metrics: b.kafka, Wall: b.opt.Wall, AppendTime: s.clock.Now, Logger: s.log, Audit: s.audit,
-		Yield: snapshot.NewEagerYield(b.traffic.Waits(), int64(cfg.Kafka.YieldBytesPerSecond)).Wait,
-	})
-	s.wire = wire.NewServer(wire.Options{
-		Handler: b.traffic.Measure(s.kafka),
-		Memory:  s.quota, Responses: wire.NewBudget(responseMemory), Backlog: wire.NewBacklog(requestMemory),
-		MaxConns: s.maxConns(), Logins: s.logins, Admit: s.kafka.Admit, Logger: s.log,
-	})
-	s.inside = newInside(s.kafka, s.log)
+	s.makeKafka()
 	if err := s.openGroups(); err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+// makeKafka makes the servers for Kafka's protocol.
+func (s *session) makeKafka() {
+	budget := s.cfg.Budget()
+	s.audit = audit.New(s.log)
+	s.logins = auth.NewLogins(s.cfg, s.meta.Image, s.audit, s.b.loginCounts, s.log)
+	s.kafka = kafka.NewHandler(kafka.Options{
+		Cluster: cluster{s}, Metrics: s.b.kafka, Wall: s.b.opt.Wall, AppendTime: s.clock.Now,
+		Logger: s.log, Audit: s.audit,
+		Yield:        snapshot.NewEagerYield(s.b.traffic.Waits(), int64(s.cfg.Kafka.YieldBytesPerSecond)).Wait,
+		SessionBytes: budget.Sessions,
+	})
+	s.wire = wire.NewServer(wire.Options{
+		Handler: s.b.traffic.Measure(s.kafka),
+		Memory:  s.quota, Responses: s.responses, Backlog: wire.NewBacklog(budget.Requests), AwaitRoom: s.awaitRoom,
+		MaxConns: s.maxConns(), Logins: s.logins, Admit: s.kafka.Admit, Logger: s.log,
+	})
+	s.inside = newInside(s.kafka, budget.Responses/2, s.log)
 }
 
 // run starts the session's work in order. It returns the reason why the session ended.

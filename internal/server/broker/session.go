@@ -49,9 +49,6 @@ import (
 	"chronik/internal/storage/segment"
 )
 
-// requestMemory bounds the bytes of Kafka requests in flight.
-const requestMemory = 256 << 20
-
 // storage has the parts of a session that use the node's disk.
 type storage struct {
 	dataDir *identity.DataDir
@@ -70,6 +67,7 @@ type storage struct {
 // clientSide has the parts of a session that serve Kafka clients.
 type clientSide struct {
 	quota     *wire.Budget // bytes of Kafka requests in flight
+	responses *wire.Budget // bytes of records on their way to Kafka clients
 	wire      *wire.Server
 	inside    *inside
 	logins    *auth.Logins

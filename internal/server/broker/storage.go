@@ -80,7 +80,7 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 		DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
 		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true,
-		Crowded: s.disk.Tight,
+		Crowded: s.disk.Tight, CacheBytes: s.cfg.Budget().LogCache,
 	}
 	l, err := raftlog.Open(opts)
 	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {

@@ -33,13 +33,14 @@ import (
 // other watermarks than the last ones sent. After an error, the next answer always counts as changed.
 //
 // Memory is limited (fetch_limits.go): a session ends with the connection that began it, and a connection has one
-// session. There are at most kafka.max_fetch_sessions, which together take at most maxSessionsBytes. Without room for a
+// session. There are at most kafka.max_fetch_sessions, which together take at most SessionBytes. Without room for a
 // session, a client is served without one, unless another session is unused for sessionIdle and can be dropped.
 
 // fetchSessions are the sessions of the node.
 type fetchSessions struct {
-	limit   int
-	metrics *Metrics
+	limit    int
+	maxBytes int64
+	metrics  *Metrics
 
 	mu     sync.Mutex // protects the fields below and the first group of fields of each session
 	byID   map[int32]*fetchSession
@@ -83,9 +84,10 @@ type sessionPart struct {
 	high, low int64
 }
 
-func newFetchSessions(limit int, m *Metrics) *fetchSessions {
+func newFetchSessions(limit int, maxBytes int64, m *Metrics) *fetchSessions {
 	return &fetchSessions{
-		limit: limit, metrics: m, byID: map[int32]*fetchSession{}, byConn: map[*wire.Conn]*fetchSession{},
+		limit:    limit,
+		maxBytes: maxBytes, metrics: m, byID: map[int32]*fetchSession{}, byConn: map[*wire.Conn]*fetchSession{},
 	}
 }
 
@@ -226,7 +228,7 @@ func (t *fetchSessions) leave(s *fetchSession) {
 // makeRoom removes unused sessions until there is room for more sessions and bytes. It returns
 // false if there is not enough room. t.mu is held.
 func (t *fetchSessions) makeRoom(now time.Time, sessions int, bytes int64) bool {
-	for len(t.byID)+sessions > t.limit || t.bytes+bytes > maxSessionsBytes {
+	for len(t.byID)+sessions > t.limit || t.bytes+bytes > t.maxBytes {
 		if t.byUse.Len() == 0 {
 			return false
 		}

@@ -32,6 +32,8 @@ type Options struct {
 	Audit *audit.Log
 	// Yield returns when n more bytes of a backlog may be sent without harm to producers; nil: they never wait.
 	Yield func(ctx context.Context, n int) error
+	// SessionBytes bounds the memory of all fetch sessions; 0: maxSessionsBytes.
+	SessionBytes int64
 }
 
 // Handler answers Kafka requests. It implements wire.Handler.
@@ -80,7 +82,7 @@ func NewHandler(opt Options) *Handler {
 	sender := &commands{cluster, opt.Audit, config.ReplicaLimit}
 	shards := &coordinators{rights, view, sender, cluster, &config, log}
 	late := &latecomers{log: log}
-	sessions := newFetchSessions(config.MaxFetchSessions, opt.Metrics)
+	sessions := newFetchSessions(config.MaxFetchSessions, cmp.Or(opt.SessionBytes, maxSessionsBytes), opt.Metrics)
 	shared := &shareSessions{all: map[shareMember]*shareSession{}}
 	recompressions, reads := make(chan struct{}, maxRecompressions), make(chan struct{}, maxReads)
 	topics := topicRequests{rights, codes, view, settings, limits, sender, cluster, &config, &noRoom{}}

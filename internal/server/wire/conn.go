@@ -410,7 +410,7 @@ func (c *Conn) serveOne() error {
 	}
 	if f.key == keyProduce {
 		// The frame is complete, so a slow sender does not keep others waiting.
-		if p.work = c.srv.opt.Backlog.acquire(req.client.User, int64(f.size), c.ctx.Done()); p.work == nil {
+		if p.work = c.admitProduce(req); p.work == nil {
 			c.srv.opt.Memory.release(p.held)
 			return net.ErrClosed
 		}
@@ -424,6 +424,14 @@ func (c *Conn) serveOne() error {
 	c.note(req)
 	c.srv.opt.Handler.Serve(c.ctx, req, p.reply)
 	return nil
+}
+
+// admitProduce waits until a Produce request may begin. It returns nil if the connection ends first.
+func (c *Conn) admitProduce(req *Request) *work {
+	if await := c.srv.opt.AwaitRoom; await != nil && await(c.ctx) != nil {
+		return nil
+	}
+	return c.srv.opt.Backlog.acquire(req.client.User, int64(req.Size), c.ctx.Done())
 }
 
 // setReadDeadline starts the idle timeout for the next bytes. It fails if the connection is draining.

@@ -44,6 +44,8 @@
 //     disconnected (room.go).
 //   - Backlog admits as many Produce requests as the node answers in half a second. The others wait on their
 //     connections (backlog.go).
+//   - The records of a request that has timed out stay in memory until they are stored. So Produce requests also wait
+//     for Options.AwaitRoom.
 //   - The reader stops at MaxInflight requests, and while responses of about MaxPendingBytes (size.go) wait for a slow
 //     client.
 //

@@ -53,3 +53,25 @@ func TestParkedRequestDelaysNoOther(t *testing.T) {
 		}
 	})
 }
+
+func TestProduceWaitsForRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const pause = 3 * time.Second
+		await := func(context.Context) error {
+			time.Sleep(pause)
+			return nil
+		}
+		serve := func(_ context.Context, req *Request, reply func(kmsg.Response)) { reply(req.Body.ResponseKind()) }
+		dial, _, done := piped(t, Options{AwaitRoom: await, Handler: &testHandler{serve}})
+		defer done()
+		c := dial()
+		began := time.Now()
+		_, err := c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.ProduceRequest{Version: 7, Acks: 1}, 1))
+		if err == nil {
+			_, err = io.ReadFull(c, make([]byte, 16))
+		}
+		if took := time.Since(began); err != nil || took != pause {
+			t.Errorf("answered after %v: %v", took, err)
+		}
+	})
+}

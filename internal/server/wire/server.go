@@ -60,6 +60,8 @@ type Options struct {
 	Memory          *Budget  // for requests in flight; several servers may share it; nil: unlimited
 	Responses       *Budget  // for responses whose handlers call Room, until they are written; nil: unlimited
 	Backlog         *Backlog // for Produce requests in progress; nil: unlimited
+	// AwaitRoom returns when the node has memory for the records of a Produce request; nil: it always has.
+	AwaitRoom func(context.Context) error
 	// a connection without a request in flight, or a peer that takes no byte, for this long is closed
 	IdleTimeout time.Duration
 	MaxConns    int    // 0: unlimited

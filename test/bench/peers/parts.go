@@ -26,6 +26,11 @@ var parts = []*part{
 		whole: longRuns,
 	},
 	{
+		name:  slowPart,
+		title: "30 MB/s to 192 partitions with a budget of 512 MiB, while the disk of node 2 does 5 MB/s",
+		whole: slowDisks,
+	},
+	{
 		name: "overview",
 		title: "the main workloads one after the other on one cluster; acks=all; 1 KiB records and 12 partitions " +
 			"unless a row says otherwise",

@@ -36,14 +36,7 @@ type rentedDisk struct {
 // rentDisks makes a disk for each node. It returns errMissing if this machine or user cannot do that. The caller must
 // call returnDisks, also after an error.
 func rentDisks(ctx context.Context, dir string, size int64) (disks []*rentedDisk, err error) {
-	if os.Geteuid() != 0 {
-		return nil, fmt.Errorf("%w: only root can make disks with limits", errMissing)
-	}
-	groups, err := os.ReadFile("/proc/self/cgroup")
-	if err != nil {
-		return nil, err
-	}
-	rules, err := throttleRules("/sys/fs/cgroup", string(groups))
+	rules, err := ownRules()
 	if err != nil {
 		return nil, err
 	}
@@ -55,6 +48,18 @@ func rentDisks(ctx context.Context, dir string, size int64) (disks []*rentedDisk
 		}
 	}
 	return disks, disks[0].checkLimits()
+}
+
+// ownRules returns the rules that limit a disk for this process and its children.
+func ownRules() ([]rule, error) {
+	if os.Geteuid() != 0 {
+		return nil, fmt.Errorf("%w: only root can make disks with limits", errMissing)
+	}
+	groups, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil {
+		return nil, err
+	}
+	return throttleRules("/sys/fs/cgroup", string(groups))
 }
 
 // returnDisks removes everything that rentDisks has made. No process may use the disks any more.

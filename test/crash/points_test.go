@@ -35,6 +35,11 @@ var elsewhere = map[string]string{
 	"snapshot.staging.discarded":  "raft/checkpoint: TestDiscardStagingCrash",
 	"snapshot.stage.part-sync":    "raft/snapshot: TestFetchCrashInLargeFile",
 	"snapshot.stage.part-synced":  "raft/snapshot: TestFetchCrashInLargeFile",
+	"snapshot.batch.write":        "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
+	"snapshot.batch.written":      "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
+	"snapshot.batch.synced":       "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
+	"snapshot.batch.renamed":      "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
+	"snapshot.batch.durable":      "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
 	"snapshot.stage.keep-names":   "raft/snapshot: TestFetchCrash",
 }
 

@@ -187,20 +187,16 @@ func DiscardStaging(fs vfs.FS, base string, live uint64) error {
 
 // Donors lists the complete generation directories of other replicas of the group on this node, newest first:
 // <replicas>/<groupKey>.<replica id>/g<n>. A Fetch uses their bytes where they have the hash of the manifest,
-// and ignores the rest.
-func Donors(fs vfs.FS, replicas, groupKey string, own ident.ReplicaID) ([]string, error) {
-	names, err := vfs.List(fs, replicas)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("list donors in %s: %w", replicas, err)
-	}
+// and ignores the rest. names are those in the directory replicas, sorted. Some may be gone.
+func Donors(fs vfs.FS, replicas string, names []string, groupKey string, own ident.ReplicaID) ([]string, error) {
 	var ids []uint64
-	for _, name := range names {
+	for _, name := range names[sort.SearchStrings(names, groupKey+"."):] {
 		digits, ok := strings.CutPrefix(name, groupKey+".")
+		if !ok {
+			break
+		}
 		id, err := strconv.ParseUint(digits, 10, 64)
-		if ok && err == nil && ident.ReplicaID(id) != own {
+		if err == nil && ident.ReplicaID(id) != own {
 			ids = append(ids, id)
 		}
 	}

@@ -188,11 +188,11 @@ func TestDonors(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	testkit.Mkdirs(t, fs, "/r/meta.5/g1", "/r/meta.9/g2", "/r/meta.9/g3", "/r/meta.9/g4.staging", "/r/meta.12/g1",
 		"/r/metabolism.1/g1", "/r/meta.x/g1", "/r/offsets-0.7/g1")
-	got := testkit.Must(Donors(fs, "/r", "meta", 12))
+	got := testkit.Must(Donors(fs, "/r", testkit.Must(vfs.List(fs, "/r")), "meta", 12))
 	if !slices.Equal(got, []string{"/r/meta.9/g3", "/r/meta.9/g2", "/r/meta.5/g1"}) {
 		t.Fatal(got)
 	}
-	if got := testkit.Must(Donors(fs, "/none", "meta", 1)); len(got) != 0 {
+	if got := testkit.Must(Donors(fs, "/none", []string{"meta.5"}, "meta", 1)); len(got) != 0 {
 		t.Fatal(got)
 	}
 }

@@ -126,7 +126,7 @@ func (f *File) decode(emit func([]byte)) error {
 		return f.blobError(0, err)
 	}
 	defer func() { _ = dec.Close() }() // frees memory only
-	buf := make([]byte, writeBlock)
+	buf := make([]byte, min(f.foot.raw, writeBlock)+1)
 	var n int64
 	var sum uint32
 	for {
@@ -196,4 +196,14 @@ func ReadHeader(fs vfs.FS, dir string) (Checkpoint, error) {
 		return Checkpoint{}, err
 	}
 	return f.Checkpoint, f.Close()
+}
+
+// HeaderOf is ReadHeader for the bytes of a checkpoint file.
+func HeaderOf(file []byte) (Checkpoint, error) {
+	n, err := headerLength(file)
+	if err != nil {
+		return Checkpoint{}, err
+	}
+	ck, _, err := decodeHeader(file[:min(n, len(file))])
+	return ck, err
 }

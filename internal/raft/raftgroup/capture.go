@@ -25,7 +25,9 @@ type Captured struct {
 // Capture calls done on the apply worker with the applied state, so done must not block. It writes nothing, does not
 // wake an idle group, and does not wait for entries that wait for disk space. After the end of the host, done may never
 // be called.
-func (r *Replica) Capture(done func(*Captured, error)) {
+func (r *Replica) Capture(done func(*Captured, error)) { r.capture(done) }
+
+func (r *shared) capture(done func(*Captured, error)) {
 	r.toApply.post(applyItem{ahead: true, fn: func(a *applySide) {
 		if !a.open || a.dying.Load() {
 			done(nil, ErrStopped)

@@ -311,14 +311,17 @@ func (r *raftCore) adoptCheckpoint(c *checkpointInfo) {
 	r.trim() // also one at the same index may have dropped files
 }
 
-// checkpointFor takes a checkpoint for a follower unless one at or above need is there or being written: raft asks
-// again with every message until it is published.
-func (a *applySide) checkpointFor(need ident.Index) {
-	c := &a.ckpt
-	if c.has && c.index >= need || c.busy && c.writing >= need {
-		return
+// checkpointFor calls done when a checkpoint at or above need is durable. It takes one for a follower unless one is
+// there or being written.
+func (a *applySide) checkpointFor(need ident.Index, done func(ident.Index, error)) {
+	switch c := &a.ckpt; {
+	case c.has && c.index >= need:
+		done(c.index, nil)
+	case c.busy && c.writing >= need:
+		c.done = append(c.done, ckptWaiter{index: need, done: done})
+	default:
+		a.checkpointNow("follower", done)
 	}
-	a.checkpointNow("follower", nil)
 }
 
 // renewCheckpoint replaces a checkpoint that cannot be read or sent, even if no entry was applied since.
@@ -333,16 +336,24 @@ func (r *shared) renewCheckpoint(why error) {
 }
 
 // snapshotForRaft answers raft when it wants to send a snapshot, inside Step: O(1). The result is only a placeholder;
-// the offer pins the newest checkpoint. A checkpoint below the last applied membership change would carry an old
-// configuration, and raft would ignore it each time (correctness rule 14).
+// the follower gets a capture or the newest checkpoint when its turn comes.
 func (r *raftCore) snapshotForRaft() (*pb.Snapshot, error) {
-	c := r.ckpt
-	if c == nil || c.index < r.lastConf || c.index+1 < r.st.first {
-		need := max(r.lastConf, r.st.first-1)
-		r.onApplyWorker(func(a *applySide) { a.checkpointFor(need) })
+	if r.canOfferCheckpoint() {
+		return r.ckpt.raftSnapshot(), nil
+	}
+	if r.stateless {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	return c.raftSnapshot(), nil
+	least := checkpointInfo{index: r.leastSnapshot(), mem: r.mem}
+	return least.raftSnapshot(), nil
+}
+
+// leastSnapshot returns the lowest index of a snapshot that helps a follower. One below the last applied membership
+// change would carry an old configuration, and raft would ignore it each time (correctness rule 14).
+func (r *raftCore) leastSnapshot() ident.Index { return max(r.lastConf, r.st.first-1) }
+
+func (r *raftCore) canOfferCheckpoint() bool {
+	return r.ckpt != nil && r.ckpt.index >= r.leastSnapshot()
 }
 
 // raftSnapshot is the checkpoint as raft sees it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -27,6 +28,8 @@ type install struct {
 	from             []snapshot.SourceBytes
 	// started is when the offer arrived, staged when the snapshot was complete.
 	started, staged time.Time
+	// level is that of its log lines.
+	level slog.Level
 }
 
 // stage builds the next generation's directory from an offered snapshot. It returns when the snapshot is
@@ -43,17 +46,13 @@ func (r *shared) stage(ctx context.Context, offer snapshot.Offer, gen uint64, vo
 			return nil, err
 		}
 	}
-	donors, err := checkpoint.Donors(h.opt.FS, h.opt.Dir, r.spec.Key, r.spec.Replica)
-	if err != nil {
-		r.log.Warn("no donor directories", "err", err)
-	}
 	var more []snapshot.ChunkSource
 	if src := r.openBackup(ctx, offer.Bytes); src != nil {
 		defer src.Close()
 		more = append(more, src)
 	}
 	staged, err := h.opt.Receiver.Fetch(ctx, offer, snapshot.FetchOptions{
-		Base: r.base, Live: gen, Next: gen + 1, Donors: donors, Reserve: h.opt.DiskReserve,
+		Base: r.base, Live: gen, Next: gen + 1, Donors: r.donors(), Reserve: h.opt.DiskReserve,
 		Priority: r.priority(voter, offer), Node: h.opt.Node, More: more,
 	}, h.opt.Sender)
 	if err != nil {
@@ -100,6 +99,18 @@ func (r *shared) verifySnapshot(ctx context.Context, staged *snapshot.Staged) (*
 		from:     staged.From,
 		reused:   staged.BytesReused,
 	}, nil
+}
+
+// logStep logs a step of an install.
+func (r *shared) logStep(inst *install, step string, more ...any) {
+	if !r.log.Enabled(r.h.ctx, inst.level) {
+		return
+	}
+	facts := append([]any{
+		"topic", r.spec.Topic, "partition", r.spec.Partition, "index", inst.index, "term", inst.term,
+		"bytes", inst.received, "reused", inst.reused,
+	}, more...)
+	r.log.Log(r.h.ctx, inst.level, step+r.spec.Name, append(facts, "took", time.Since(inst.started))...)
 }
 
 // fromText lists the sources and the bytes that each sent: "node 2: 1048576, node 1: 300".

@@ -30,6 +30,9 @@ type Host struct {
 	// posted has the events that postEvent has not delivered yet.
 	posted sync.Map
 
+	// transfers exists from OpenAll on.
+	transfers *transfers
+
 	loops sync.WaitGroup // the ticker, the raftlog's watcher
 }
 

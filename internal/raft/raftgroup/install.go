@@ -65,20 +65,25 @@ func (r *installer) takeOffer(o *outbox, it *item) {
 		r.log.Warn("bad snapshot offer", "peer", it.src.node, "err", err)
 		return
 	}
-	if !r.adoptLeader(o, it) {
-		return
-	}
-	if r.durable.Commit+1 >= msg.first {
-		// The leader's log reaches down to the durable commit index here: no transfer (correctness rule 15). That index
-		// is durable with all entries up to it, so the acknowledgement is true.
-		r.step(o, logSuffices, nil, nil)
-		index, term := uint64(r.durable.Commit), uint64(r.hs.Term)
-		from, to := uint64(r.spec.Replica), uint64(it.from)
-		r.route(o, &pb.Message{Type: pb.MsgAppResp.Enum(), From: &from, To: &to, Term: &term, Index: &index})
+	if !r.adoptLeader(o, it) || r.acknowledgeIfWithinReach(o, it.from, msg.first) {
 		return
 	}
 	r.sendStatus(o, transferAlive, msg.offer.Index)
 	r.step(o, offerArrived, &msg, nil)
+}
+
+// acknowledgeIfWithinReach returns true if the leader's log, which begins at first, reaches down to the durable commit
+// index here. Then there is no transfer (correctness rule 15). That index is durable with all entries up to it, so the
+// acknowledgement is true.
+func (r *installer) acknowledgeIfWithinReach(o *outbox, leader ident.ReplicaID, first ident.Index) bool {
+	if r.durable.Commit+1 < first {
+		return false
+	}
+	r.step(o, logSuffices, nil, nil)
+	index, term := uint64(r.durable.Commit), uint64(r.hs.Term)
+	from, to := uint64(r.spec.Replica), uint64(leader)
+	r.route(o, &pb.Message{Type: pb.MsgAppResp.Enum(), From: &from, To: &to, Term: &term, Index: &index})
+	return true
 }
 
 // adoptLeader makes raft accept the offer's sender as leader of its term, because an offer
@@ -129,9 +134,7 @@ func (r *installer) fetchEnded(o *outbox, inst *install, err error) {
 	r.h.timing.received.observe(inst.staged.Sub(inst.started))
 	r.count.received.Add(uint64(inst.received))
 	r.count.reused.Add(uint64(inst.reused))
-	r.log.Info("Received snapshot for "+r.spec.Name, "topic", r.spec.Topic, "partition", r.spec.Partition,
-		"index", inst.index, "term", inst.term, "bytes", inst.received, "reused", inst.reused, "from",
-		fromText(inst.from), "took", time.Since(inst.started))
+	r.logStep(inst, "Received snapshot for ", "from", fromText(inst.from))
 	r.step(o, fetchDone, nil, inst)
 }
 
@@ -209,9 +212,7 @@ func (a *applySide) switchState(inst *install) bool {
 	a.count.installed.Add(1)
 	a.h.timing.installed.observe(time.Since(inst.staged))
 	a.waiters.applied(inst.index, func(ident.Index, ident.Term, bool) (Result, error) { return nil, ErrLeadershipLost })
-	a.log.Info("Successfully installed snapshot for "+a.spec.Name, "topic", a.spec.Topic, "partition", a.spec.Partition,
-		"index", inst.index, "term", inst.term, "bytes", inst.received, "reused", inst.reused, "took",
-		time.Since(inst.started))
+	a.logStep(inst, "Successfully installed snapshot for ")
 	a.onRaftWorker(func(r *raftSide, o *outbox) { r.install.finish(o, inst) })
 	return true
 }
@@ -226,9 +227,12 @@ func (r *installer) finish(o *outbox, inst *install) {
 	r.scheduleCheckpoint()
 	r.sendStatus(o, transferDone, inst.index)
 	r.releasePins()
-	r.fetches.Go(func() {
+	r.offers.transfers.removals.run(1, func() {
 		r.bg.Lock()
 		defer r.bg.Unlock()
+		if r.dying.Load() || r.keepsFirstGeneration(inst.gen) {
+			return
+		}
 		if err := checkpoint.RemoveOlder(r.h.opt.FS, r.base, inst.gen); err != nil && r.h.ctx.Err() == nil {
 			r.log.Warn("old generation not removed", "err", err) // the next start removes it
 		}
@@ -286,12 +290,7 @@ func (r *installer) dropTransfers() {
 		r.recv.cancel()
 	}
 	r.releasePins()
-	for _, of := range r.offers.all {
-		if of.pin != 0 {
-			r.h.opt.Server.Unpin(of.pin)
-		}
-	}
-	clear(r.offers.all)
+	r.offers.dropAll(r.h.opt.Server.Unpin)
 }
 
 // reportTransfer reports to the leader that the transfer is alive, also one that waits for its turn

@@ -420,7 +420,7 @@ func (c slowCapture) Sync() error {
 	return c.Capture.Sync()
 }
 
-// While a checkpoint for a follower is being written, raft asks again with every message. One is enough, even if more
+// While a checkpoint for a follower is being written, other attempts ask for one, too. One is enough, even if more
 // entries are applied meanwhile.
 func TestOneCheckpointForAFollower(t *testing.T) {
 	var gate chan struct{}
@@ -439,11 +439,7 @@ func TestOneCheckpointForAFollower(t *testing.T) {
 		before := created()
 		shut.Store(true)
 		ask := func() {
-			l.onRaftWorker(func(_ *raftSide, _ *outbox) {
-				if _, err := l.raft.snapshotForRaft(); err == nil {
-					t.Error("there is a checkpoint already")
-				}
-			})
+			l.onRaftWorker(func(r *raftSide, _ *outbox) { r.offers.checkpointAndPin(99, 1) })
 			time.Sleep(time.Second)
 		}
 		ask()

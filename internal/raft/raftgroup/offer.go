@@ -2,6 +2,7 @@ package raftgroup
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -17,15 +18,21 @@ import (
 )
 
 // offering is a snapshot on its way to a follower, on the leader. Invariant: a follower in raft's StateSnapshot has one
-// that was heard of lately, or offers.watch reports Failure.
+// that waits for this node or was heard of lately, or offers.watch reports Failure.
 type offering struct {
 	// seq is the number of the latest attempt. Earlier ones may still be being prepared.
 	seq uint64
-	pin uint64 // of the snapshot server; 0: none yet
+	// ticket is its place in the node's queue, or nil.
+	ticket *ticket
+	// alone: it does not travel in a batch, because it is too large or a batch did not bring it.
+	alone bool
+	pin   *snapshot.Pin // nil: none
 	// index of the pinned checkpoint, or raft's placeholder before.
 	index ident.Index
-	// heard is when the transfer last showed life.
+	// heard is when the transfer last showed life. It is zero while the next step is this node's.
 	heard time.Time
+	// repeats counts how often the offer was sent again since then.
+	repeats int
 	// attempts without success; they space out the next.
 	attempts int
 }
@@ -33,13 +40,18 @@ type offering struct {
 // offers are the snapshots on their way to followers.
 type offers struct {
 	*raftCore
-	all map[ident.ReplicaID]*offering
+	transfers *transfers // the node's
+	all       map[ident.ReplicaID]*offering
+	// lastSeq numbers the attempts of all leaderships.
+	lastSeq uint64
 }
 
 const (
 	// offerBackoff is the least time between a failed offer and the next, doubled each time.
 	offerBackoff    = 200 * time.Millisecond
 	offerBackoffMax = 10 * time.Second
+	// offerRepeats is how often an offer is sent again to a silent receiver before the transfer fails.
+	offerRepeats = 5
 )
 
 // offerMsg is the body of an offer item: uvarint FirstIndex of the sender's log, then package snapshot's offer.
@@ -63,7 +75,7 @@ func decodeOfferMsg(b []byte) (offerMsg, error) {
 	return m, err
 }
 
-// begin takes raft's MsgSnap: the checkpoint is pinned in the background and offered to the follower.
+// begin takes raft's MsgSnap: the snapshot joins the node's queue, after a pause if an attempt has failed.
 func (r *offers) begin(m *pb.Message) {
 	to := ident.ReplicaID(m.GetTo())
 	of := r.all[to]
@@ -71,69 +83,119 @@ func (r *offers) begin(m *pb.Message) {
 		of = &offering{}
 		r.all[to] = of
 	}
-	of.seq++
+	r.endAttempt(of, r.h.opt.Server.Unpin)
 	of.attempts++
-	of.heard = time.Now()
+	of.heard = time.Time{}
 	of.index = ident.Index(m.GetSnapshot().GetMetadata().GetIndex())
 	seq := of.seq
-	pin := func() { r.pin(to, seq) }
+	enqueue := func() { r.inAttempt(to, seq, (*offers).enqueue) }
 	if of.attempts == 1 {
-		pin()
+		enqueue()
 		return
 	}
-	wait := min(offerBackoff<<min(of.attempts-2, 10), offerBackoffMax)
-	of.heard = of.heard.Add(wait) // waiting is not silence
-	r.h.timers.after(wait, pin)
+	r.h.timers.after(min(offerBackoff<<min(of.attempts-2, 10), offerBackoffMax), enqueue)
 }
 
-// pin has the checkpoint pinned in the background, unless the attempt is void by then.
-func (r *offers) pin(to ident.ReplicaID, seq uint64) {
+// inAttempt takes the next step of an attempt on the raft worker, unless the attempt is void by then.
+func (r *shared) inAttempt(to ident.ReplicaID, seq uint64, step func(*offers, ident.ReplicaID, *offering)) {
 	r.onRaftWorker(func(r *raftSide, _ *outbox) {
-		node := r.nodeOf(uint64(to))
-		of := r.offers.all[to]
-		void := of == nil || of.seq != seq || r.isHalted(to)
-		if void || r.ckpt == nil || r.ended() {
-			return
+		if of := r.offers.all[to]; of != nil && of.seq == seq && !r.ended() {
+			step(&r.offers, to, of)
 		}
-		if r.damage.err != nil && !r.stateless { // the receiver would fetch all files, and refuse them
-			r.offers.failed(to)
-			return
-		}
+	})
+}
+
+// enqueue lets a snapshot wait for its turn. That of the metadata does not wait.
+func (r *offers) enqueue(to ident.ReplicaID, of *offering) {
+	if r.spec.Priority {
+		r.pin(to, of)
+		return
+	}
+	of.ticket = &ticket{r: r.shared, to: to, node: r.nodeOf(uint64(to)), seq: of.seq, term: r.hs.Term, rank: r.rank(to)}
+	large := r.ckpt != nil && r.ckpt.size > snapshot.SmallBytes
+	r.transfers.add(of.ticket, !of.alone && !large, r.canOfferCheckpoint())
+}
+
+// sendAlone is for a snapshot that no batch has brought. Its offer will show the reason, if there is a lasting one.
+func (r *offers) sendAlone(to ident.ReplicaID, of *offering) {
+	if !r.h.reachable(of.ticket.node) {
+		r.failed(to)
+		return
+	}
+	of.alone = true
+	r.enqueue(to, of)
+}
+
+// expectReports begins the timeout: the next step is the receiver's.
+func (*offers) expectReports(_ ident.ReplicaID, of *offering) {
+	of.heard = time.Now()
+	of.repeats = 0
+}
+
+// pin has the checkpoint pinned in the background. It has a newer one taken first if that is necessary.
+func (r *offers) pin(to ident.ReplicaID, of *offering) {
+	seq, node := of.seq, r.nodeOf(uint64(to))
+	switch {
+	case r.isHalted(to):
+		r.endAttempt(of, r.h.opt.Server.Unpin) // watch tries again
+	case r.damage.err != nil && !r.stateless: // the receiver would fetch all files, and refuse them
+		r.failed(to)
+	case !r.canOfferCheckpoint():
+		r.checkpointAndPin(to, seq)
+	default:
 		dir := checkpoint.GenDir(r.base, r.gen)
 		r.h.pins.run(1, func() {
 			p, err := r.h.opt.Server.Pin(r.spec.Group, r.spec.Replica, dir, node)
 			r.onRaftWorker(func(r *raftSide, o *outbox) { r.offers.pinned(o, to, seq, p, err) })
 		})
-	})
+	}
+}
+
+func (r *offers) checkpointAndPin(to ident.ReplicaID, seq uint64) {
+	need := r.leastSnapshot()
+	done := func(index ident.Index, err error) {
+		r.inAttempt(to, seq, func(r *offers, to ident.ReplicaID, of *offering) {
+			if err != nil || index < need { // the checkpoint has logged its error
+				r.failed(to)
+				return
+			}
+			r.pin(to, of)
+		})
+	}
+	r.toApply.post(applyItem{ahead: true, fn: func(a *applySide) { a.checkpointFor(need, done) }})
 }
 
 // pinned sends the offer.
 func (r *offers) pinned(o *outbox, to ident.ReplicaID, seq uint64, p *snapshot.Pin, err error) {
-	of := r.all[to]
-	if of == nil || of.seq != seq || r.role != raft.StateLeader {
+	switch of := r.all[to]; {
+	case of == nil || of.seq != seq || r.role != raft.StateLeader:
 		if err == nil {
 			r.h.opt.Server.Unpin(p.ID)
 		}
-		return
-	}
-	if err != nil {
+	case errors.Is(err, snapshot.ErrTooManyPins): // it keeps its slot until other pins end or expire
+		r.h.timers.after(slowInterval, func() { r.inAttempt(to, seq, (*offers).pin) })
+	case err != nil:
 		r.log.Warn("snapshot not offered", "replica", to, "err", err)
 		r.failed(to)
-		return
+	default:
+		of.pin = p
+		of.index = p.Point.Index
+		r.expectReports(to, of)
+		r.h.opt.Server.Attempt(p.ID, of.attempts)
+		peers := r.send(o, to, p)
+		r.log.Info("offered snapshot", "peer", p.To, "index", p.Point.Index, "term", p.Point.Term, "bytes", p.Bytes,
+			"peers", peers)
 	}
-	if of.pin != 0 {
-		r.h.opt.Server.Unpin(of.pin)
-	}
-	of.pin, of.index, of.heard = p.ID, p.Point.Index, time.Now()
-	r.h.opt.Server.Attempt(p.ID, of.attempts)
-	node := r.nodeOf(uint64(to))
-	f := o.frame(node, transport.Control)
+}
+
+// send sends the offer of a pin, and returns the number of peers that it names.
+func (r *offers) send(o *outbox, to ident.ReplicaID, p *snapshot.Pin) int {
+	f := o.frame(p.To, transport.Control)
 	body := offerMsg{first: r.st.first, offer: p.Offer(r.h.opt.Node)}
 	body.offer.Peers = r.peersFor(to, p.Point.Index)
 	f.offer(r.spec.Group, r.spec.Replica, to, r.hs.Term, body.encode())
 	f.sent = append(f.sent, dropNote{r: r.shared, to: uint64(to), offer: true})
-	r.log.Info("offered snapshot", "peer", node, "index", p.Point.Index, "term", p.Point.Term, "bytes", p.Bytes,
-		"peers", len(body.offer.Peers))
+	return len(body.offer.Peers)
 }
 
 // transferStatus is a receiver's word about the transfer.
@@ -157,7 +219,9 @@ func (r *offers) transferStatus(it *item) {
 	}
 	switch it.state {
 	case transferAlive:
-		of.heard = time.Now()
+		if !of.heard.IsZero() {
+			r.expectReports(it.from, of)
+		}
 	case transferFailed:
 		r.failed(it.from)
 	case transferDamaged:
@@ -167,9 +231,9 @@ func (r *offers) transferStatus(it *item) {
 		r.verifySelf()
 		r.renewCheckpoint(errSentDamage) // the receiver does not report which file it was
 	case transferDone:
-		r.h.opt.Server.Unpin(of.pin)
-		of.pin = 0
+		r.endAttempt(of, r.h.opt.Server.Unpin)
 		r.rn.ReportSnapshot(uint64(it.from), raft.SnapshotFinish)
+		r.onRaftWorker(func(r *raftSide, _ *outbox) { r.offers.watch() }) // so that the group can become idle soon
 	case wakeAsked, heartbeatPart, nodeFull, haltedHere, fileMissing, fileHere, damagedHere: // not of a transfer
 	case leaderResigned, listPart:
 	}
@@ -188,11 +252,7 @@ func (r *raftCore) sendStatus(o *outbox, st transferState, index ident.Index) {
 // failed reports the failure to raft, which probes the follower and sends another snapshot if it must.
 func (r *offers) failed(to ident.ReplicaID) {
 	if of := r.all[to]; of != nil {
-		if of.pin != 0 {
-			r.h.opt.Server.Unpin(of.pin)
-			of.pin = 0
-		}
-		of.seq++ // attempts still being prepared are void
+		r.endAttempt(of, r.h.opt.Server.Unpin)
 	}
 	if r.rn != nil {
 		r.rn.ReportSnapshot(uint64(to), raft.SnapshotFailure)
@@ -222,9 +282,8 @@ func (r *offers) watch() {
 		switch {
 		case f.State == "StateSnapshot" && of == nil:
 			r.rn.ReportSnapshot(uint64(f.Replica), raft.SnapshotFailure)
-		case f.State == "StateSnapshot" && now.Sub(of.heard) > r.timeout():
-			r.log.Warn("snapshot transfer shows no life", "peer", f.Node, "index", of.index)
-			r.failed(f.Replica)
+		case f.State == "StateSnapshot" && !of.heard.IsZero() && now.Sub(of.heard) > r.timeout():
+			r.repeatOrFail(f, of)
 		case of != nil && (f.State == stateReplicate || f.State == "StateProbe" && f.Match >= of.index):
 			// probed: it installed it and was cut off
 			r.forget(f.Replica, of)
@@ -232,9 +291,51 @@ func (r *offers) watch() {
 	}
 }
 
-func (r *offers) forget(to ident.ReplicaID, of *offering) {
-	if of.pin != 0 {
-		r.h.opt.Server.Unpin(of.pin)
+// repeatOrFail handles a silent receiver. It may only be slow, or the offer may be lost. So it gets the same offer
+// again, which does not disturb a running fetch, and which it answers without waiting for a tick.
+func (r *offers) repeatOrFail(f Follower, of *offering) {
+	pin := of.pin
+	switch {
+	case pin == nil: // nothing is lost by another attempt
+		r.failed(f.Replica)
+	case !f.Alive || r.isHalted(f.Replica) || of.repeats == offerRepeats || of.index < r.leastSnapshot():
+		r.log.Warn("snapshot transfer shows no life", "peer", f.Node, "index", of.index)
+		r.failed(f.Replica)
+	default:
+		of.repeats++
+		of.heard = time.Now()
+		r.onRaftWorker(func(r *raftSide, o *outbox) {
+			if of.pin == pin {
+				r.offers.send(o, f.Replica, pin)
+			}
+		})
 	}
+}
+
+// endAttempt frees the pin and the ticket of an offering. Steps that are under way become void.
+func (r *offers) endAttempt(of *offering, unpin func(id uint64)) {
+	if of.pin != nil {
+		unpin(of.pin.ID)
+		of.pin = nil
+	}
+	if of.ticket != nil {
+		r.transfers.end(of.ticket)
+		of.ticket = nil
+	}
+	r.lastSeq++
+	of.seq = r.lastSeq
+	of.heard = time.Now()
+}
+
+func (r *offers) forget(to ident.ReplicaID, of *offering) {
+	r.endAttempt(of, r.h.opt.Server.Unpin)
 	delete(r.all, to)
+}
+
+// dropAll ends all offerings.
+func (r *offers) dropAll(unpin func(id uint64)) {
+	for _, of := range r.all {
+		r.endAttempt(of, unpin)
+	}
+	clear(r.all)
 }

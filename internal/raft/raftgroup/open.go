@@ -1,12 +1,15 @@
 package raftgroup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math"
+	"os"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -119,6 +122,7 @@ func (h *Host) newReplica(spec Spec) *Replica {
 	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
 	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }
 	r.raft.learned = make(map[ident.ReplicaID]Member)
+	r.raft.offers.transfers = h.transfers
 	r.raft.offers.all = make(map[ident.ReplicaID]*offering)
 	r.raft.mem = initialMembership(spec.Members)
 	r.raft.state = StateRunning
@@ -188,25 +192,12 @@ func (r *Replica) load(c raftlog.Creation) (err error) {
 func (r *Replica) openState(c raftlog.Creation) error {
 	fs, a, rs := r.h.opt.FS, &r.apply, &r.raft
 	a.gen, a.dir = rs.gen, checkpoint.GenDir(r.base, rs.gen)
-	if err := checkpoint.RemoveOthers(fs, r.base, rs.gen); err != nil {
+	if err := r.removeRemains(c); err != nil {
 		return err
-	}
-	if err := checkpoint.DistrustPrepared(fs, r.base); err != nil {
-		return err
-	}
-	gens, err := checkpoint.Generations(fs, r.base)
-	if err != nil {
-		return err
-	}
-	if slices.ContainsFunc(gens, func(g checkpoint.Generation) bool { return g.Staging }) {
-		rs.recv.step = stepLeftover
 	}
 	ck, blob, err := checkpoint.Read(fs, a.dir)
 	switch {
 	case errors.Is(err, checkpoint.ErrNoCheckpoint) && rs.gen == firstGeneration:
-		if err := fs.MkdirAll(a.dir, 0o755); err != nil {
-			return err
-		}
 		r.made = r.h.dirs.made.Add(1)
 		a.index = c.First
 		a.term = c.FirstTerm
@@ -249,6 +240,37 @@ func (r *Replica) openState(c raftlog.Creation) error {
 	}
 	r.applied.Store(uint64(a.index))
 	return nil
+}
+
+// removeRemains removes what a crash has left beside the live generation, and makes the first one of a new replica.
+// Most replicas need only one look at their directory.
+func (r *Replica) removeRemains(c raftlog.Creation) error {
+	fs, rs := r.h.opt.FS, &r.raft
+	names, err := fs.List(r.base)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	hasLive := slices.Contains(names, path.Base(r.apply.dir))
+	if hasLive && (len(names) == 1 || len(names) == 2 && r.keepsFirstGeneration(rs.gen)) {
+		return nil
+	}
+	// While the log is whole, the first generation need not be durable. A power loss may leave only the next one.
+	if !hasLive && rs.gen == firstGeneration && rs.view.FirstIndex() <= c.First+1 {
+		if err := fs.MkdirAll(r.apply.dir, 0o755); err != nil || len(names) == 0 {
+			return err
+		}
+	}
+	if err := checkpoint.RemoveOthers(fs, r.base, rs.gen); err != nil {
+		return err
+	}
+	if err := checkpoint.DistrustPrepared(fs, r.base); err != nil {
+		return err
+	}
+	gens, err := checkpoint.Generations(fs, r.base)
+	if slices.ContainsFunc(gens, func(g checkpoint.Generation) bool { return g.Staging }) {
+		rs.recv.step = stepLeftover
+	}
+	return err
 }
 
 // checkLog compares the log with the checkpoint: the log must reach from at
@@ -330,6 +352,9 @@ type Chooser func(Spec) OpenFunc
 func (h *Host) OpenAll(choose Chooser) error {
 	h.mu.Lock()
 	h.choose = choose
+	if h.transfers == nil && !h.stopping {
+		h.startTransfers()
+	}
 	h.mu.Unlock()
 	return h.openEach(h.opt.Log.Creations())
 }
@@ -437,10 +462,11 @@ func (h *Host) Remove(ids ...ident.ReplicaID) error {
 		mu   sync.Mutex
 		gone []*Replica
 	)
+	creations := sync.OnceValue(h.opt.Log.Creations)
 	err := each(ids, removing, func(id ident.ReplicaID) error {
 		r := h.byID(id)
 		if r == nil {
-			return h.removeUnopened(id)
+			return h.removeUnopened(id, creations())
 		}
 		r.shutdown(ErrStopped)
 		<-r.done
@@ -460,18 +486,19 @@ func (h *Host) Remove(ids ...ident.ReplicaID) error {
 }
 
 // removeUnopened removes a replica that has a creation in the raftlog but was never opened.
-func (h *Host) removeUnopened(id ident.ReplicaID) error {
-	for _, c := range h.opt.Log.Creations() {
-		if c.Replica != id {
-			continue
-		}
-		spec, err := specOf(c)
-		if err == nil {
-			err = h.newReplica(spec).remove()
-		}
-		if err != nil {
-			return fmt.Errorf("raftgroup: remove replica %d, which was not opened: %w", id, err)
-		}
+func (h *Host) removeUnopened(id ident.ReplicaID, byID []raftlog.Creation) error {
+	at, found := slices.BinarySearchFunc(byID, id, func(c raftlog.Creation, id ident.ReplicaID) int {
+		return cmp.Compare(c.Replica, id)
+	})
+	if !found {
+		return nil
+	}
+	spec, err := specOf(byID[at])
+	if err == nil {
+		err = h.newReplica(spec).remove()
+	}
+	if err != nil {
+		return fmt.Errorf("raftgroup: remove replica %d, which was not opened: %w", id, err)
 	}
 	return nil
 }

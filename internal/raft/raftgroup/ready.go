@@ -82,10 +82,7 @@ func (r *raftDriver) leadershipLost() {
 	r.waiters.fail(r.hs.Commit, ErrLeadershipLost)
 	r.handover.refuseHeld(ErrNotLeader)
 	r.reads.fail(ErrLeadershipLost)
-	for _, of := range r.offers.all { // a receiver that has begun goes on, and ends its pin
-		r.h.opt.Server.UnpinUnused(of.pin)
-	}
-	clear(r.offers.all)
+	r.offers.dropAll(r.h.opt.Server.UnpinUnused) // a receiver that has begun goes on, and ends its pin
 	r.resign()
 }
 
@@ -174,9 +171,7 @@ func (r *raftDriver) acceptSnapshot(s *pb.Snapshot) *install {
 		"group %d: raft stores a snapshot at %d that is not staged", r.spec.Group, s.GetMetadata().GetIndex())
 	r.recv.advance(raftAccepted, nil, nil)
 	r.fence.Store(uint64(inst.index))
-	r.log.Info("Installing snapshot for "+r.spec.Name, "topic", r.spec.Topic, "partition", r.spec.Partition,
-		"index", inst.index, "term", inst.term, "bytes", inst.received, "reused", inst.reused, "took",
-		time.Since(inst.started))
+	r.logStep(inst, "Installing snapshot for ")
 	return inst
 }
 

@@ -109,7 +109,7 @@ func (r *shared) priority(voter bool, offer snapshot.Offer) snapshot.Priority {
 	switch {
 	case r.spec.Group == ident.MetaRaftGroup:
 		return snapshot.PriorityMeta
-	case r.spec.Priority:
+	case r.spec.Priority || r.spec.Kind.IsCoordinator():
 		return snapshot.PriorityCoordinator
 	case !voter:
 		return snapshot.PriorityLearner

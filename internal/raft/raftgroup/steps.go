@@ -9,7 +9,7 @@ package raftgroup
 //	             the replica acknowledges that index and needs no snapshot (correctness rule 15). Otherwise:
 //	1 fetching   A goroutine builds the next generation in staging: it reuses the bytes that this disk has and
 //	             fetches the others. It syncs all files, renames staging to its final name, and reads the
-//	             whole state to verify it.
+//	             whole state to verify it. One goroutine does that for all snapshots of a batch (batch_take.go).
 //	2 staged     The snapshot is complete, durable and verified. The replica steps it into its own raft as a
 //	             message of the current leader; without a leader it waits for one.
 //	3 recording  Raft has accepted the snapshot. One record in the raftlog makes the new generation the live one.
@@ -38,7 +38,7 @@ package raftgroup
 //   - From recording on, no entry at or below the snapshot's index is applied (correctness rule 10).
 //   - The leader learns that the install is done only after step switching (correctness rule 16).
 //   - From the offer until then the replica reports each second that the transfer is alive. A leader that
-//     hears nothing gives the transfer up (offers.watch).
+//     hears nothing repeats its offer a few times, and then gives the transfer up (offers.watch).
 
 import (
 	"context"
@@ -122,6 +122,9 @@ func (rc *receiving) advance(ev installEvent, offer *offerMsg, inst *install) in
 	case at{stepIdle, offerArrived}, at{stepLeftover, offerArrived}:
 		return rc.fetch(offer)
 	case at{stepFetching, offerArrived}:
+		if rc.offer.offer.Sources[0] == offer.offer.Sources[0] && rc.offer.offer.Index == offer.offer.Index {
+			break // the leader repeats its offer, because this node is slow
+		}
 		rc.next = offer
 		if now := rc.offer; now.offer.Index+1 < offer.first ||
 			now.offer.Sources[0].Node == offer.offer.Sources[0].Node {

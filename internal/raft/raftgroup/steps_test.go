@@ -40,7 +40,8 @@ func TestInstallSteps(t *testing.T) {
 		{staged, raftAccepted, nil, recording, doNothing},
 		{recording, recordDurable, nil, switching, switchState},
 		{switching, stateSwitched, nil, idle, doNothing},
-		// Another offer.
+		// The same offer again, and another one.
+		{fetching, offerArrived, testOffer(1, 60, 100), fetching, doNothing},
 		{leftover, offerArrived, tooFar, fetch(tooFar), startFetch},
 		{
 			fetching, offerArrived, sameLeader,

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
@@ -70,6 +71,7 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 	}
 	if !pressed {
 		in.Pinned = r.h.opt.Server.Live(r.spec.Group)
+		in.Followers = append(in.Followers, r.awaitingBatches(in.Pinned)...)
 	}
 	to := trimTo(in)
 	if to < r.st.first {
@@ -82,4 +84,18 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 	invariant.Point("raftgroup.trim")
 	r.h.opt.Log.Trim(r.spec.Replica, to)
 	r.unpublished.status = true
+}
+
+// awaitingBatches returns the followers that may get a snapshot without a pin, as if they had it already. They keep the
+// log like others that lag (correctness rule 28).
+func (r *raftCore) awaitingBatches(pinned []ident.Index) (all []trimFollower) {
+	if r.role != raft.StateLeader || len(pinned) > 0 {
+		return nil
+	}
+	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if pr.State == tracker.StateSnapshot && !r.isHalted(ident.ReplicaID(id)) && !r.h.isFull(r.nodeOf(id)) {
+			all = append(all, trimFollower{Alive: r.h.reachable(r.nodeOf(id)), Match: ident.Index(pr.PendingSnapshot)})
+		}
+	})
+	return all
 }

@@ -166,8 +166,13 @@ func FuzzDecodeProtocol(f *testing.F) {
 	f.Add(request{pin: 1, offset: 2, length: 3, name: "a"}.encode())
 	f.Add(Offer{Group: 1, Sources: []OfferSource{{1, 2}}}.Append(nil))
 	f.Add(manifestPage{total: 5, data: []byte("hello")}.encode()[1:])
+	file := SmallFile{DataFile: checkpoint.DataFile{Name: "a", Size: 9}, Data: []byte("end")}
+	f.Add((&Batch{From: 1, Snapshots: []Small{{Checkpoint: []byte("c"), Files: []SmallFile{file}}}}).encode(true))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
+		if batch, err := decodeBatch(b); err == nil && !bytes.Equal(batch.encode(true), b) {
+			t.Fatalf("batch %x", b)
+		}
 		if r, err := decodeRequest(b); err == nil && !bytes.Equal(r.encode(), b) {
 			t.Fatalf("request %x", b)
 		}

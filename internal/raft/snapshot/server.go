@@ -78,6 +78,7 @@ type Server struct {
 	slots  int          // free shares
 	files  int
 	finder Finder
+	taker  BatchTaker
 	// hashEra counts the calls of ForgetHashes.
 	hashEra int
 	// preparer and releaser answer for prepared files. They may be nil.
@@ -193,6 +194,12 @@ func (s *Server) Handle(ctx context.Context, method string, req []byte) ([]byte,
 			return nil, err
 		}
 		return s.prefixReply(ctx, r), nil
+	case MethodHave, MethodBatch:
+		b, err := decodeBatch(req)
+		if err != nil {
+			return nil, err
+		}
+		return s.batchReply(ctx, method, b), nil
 	case MethodPrepare:
 		r, err := decodePrepareRequest(req)
 		if err != nil {

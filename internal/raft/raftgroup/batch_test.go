@@ -283,3 +283,24 @@ func (c *crowd) cutAt(point string, keep int) {
 	startAll(back.host)
 	c.await(0, len(c.data))
 }
+
+func TestManyEmptyReplicasTakeNoCheckpoints(t *testing.T) {
+	inCrowd(t, 260, 8, nil, func(c *crowd) {
+		host := c.nodes[1].host
+		for i, reason := range []func(*raftSide, *outbox){
+			func(r *raftSide, _ *outbox) { r.onLogPressure(r.last, false) },
+			func(r *raftSide, o *outbox) { r.nextCkpt = r.now.Add(-time.Second); r.slowTick(o) },
+		} {
+			c.grow(i, 100<<10)
+			for _, r := range host.Replicas() {
+				r.onRaftWorker(reason)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		c.grow(2, 100<<10)
+		c.nodes[1].stop(context.Background())
+		if n := host.Timings().Created.Count; n != 3 {
+			t.Errorf("%d checkpoints, want one each for the log, the interval and the stop", n)
+		}
+	})
+}

@@ -368,6 +368,41 @@ func (r *Replica) TakeCheckpoint(done func(ident.Index, error)) {
 	r.onApplyWorker(func(a *applySide) { a.checkpointNow("request", done) })
 }
 
+// A checkpoint costs up to five syncs, however little it has. So a node with many replicas leaves out those that gain
+// next to nothing. The entries stay in the log.
+const (
+	manyReplicas = 256
+	// emptyLogBytes is the size of a log with some elections and membership changes.
+	emptyLogBytes = 2 << 10
+	// quickReplayBytes is the size of the entries that a start applies in less time than a checkpoint takes.
+	quickReplayBytes = 64 << 10
+)
+
+func (h *engine) hasManyReplicas() bool { return h.dirs.replicas.Load() > manyReplicas }
+
+// isOneOfManyEmpty reports whether the node has many replicas, and a checkpoint of this one would free neither files
+// nor much of the log.
+func (r *raftCore) isOneOfManyEmpty() bool {
+	hasFiles := r.ckpt != nil && r.ckpt.size > 0
+	return r.h.hasManyReplicas() && !r.ended() && !hasFiles && r.view.Bytes() <= emptyLogBytes
+}
+
+// gainsByCheckpoint reports whether a periodic checkpoint is worth its syncs.
+func (r *raftCore) gainsByCheckpoint() bool {
+	return r.applied.Load() > r.snapIndex.Load() && !r.isOneOfManyEmpty()
+}
+
+// takeLastCheckpoint takes a checkpoint before the node stops, unless that takes more time than it saves.
+func (r *Replica) takeLastCheckpoint(done func(ident.Index, error)) {
+	r.onApplyWorker(func(a *applySide) {
+		if a.h.hasManyReplicas() && a.ckpt.bytes <= quickReplayBytes && !a.spec.Priority {
+			done(a.ckpt.index, nil)
+			return
+		}
+		a.checkpointNow("request", done)
+	})
+}
+
 // scheduleCheckpoint sets the time of the next periodic one.
 func (r *raftCore) scheduleCheckpoint() {
 	if iv := r.h.opt.Policy.Interval; iv > 0 {

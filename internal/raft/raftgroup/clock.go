@@ -55,7 +55,7 @@ func (r *raftSide) slowTick(o *outbox) {
 	r.unpublished.indexes = true
 	if r.state == StateRunning && !r.nextCkpt.IsZero() && r.now.After(r.nextCkpt) {
 		r.scheduleCheckpoint()
-		if r.applied.Load() > r.snapIndex.Load() {
+		if r.gainsByCheckpoint() {
 			r.onApplyWorker(func(a *applySide) { a.checkpointNow("interval", nil) })
 		}
 	}

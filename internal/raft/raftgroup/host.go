@@ -86,6 +86,7 @@ func (h *Host) insert(r *Replica) error {
 	}
 	h.byReplica[r.ID()] = r
 	h.changes.Add(1)
+	h.dirs.replicas.Store(int64(len(h.byReplica)))
 	h.replicas.Store(int64(len(h.byReplica)))
 	old := h.byGroup[r.Group()]
 	if old != nil { // any third replica of the group shares with old already
@@ -115,6 +116,7 @@ func (h *Host) forget(gone []*Replica) {
 		}
 	}
 	h.changes.Add(1)
+	h.dirs.replicas.Store(int64(len(h.byReplica)))
 	h.replicas.Store(int64(len(h.byReplica)))
 	if len(left) == 0 {
 		return

@@ -261,7 +261,7 @@ func (r *offers) failed(to ident.ReplicaID) {
 
 // timeout is how long a transfer may show no life.
 func (r *offers) timeout() time.Duration {
-	return max(5*r.h.opt.ElectionTimeout, 4*slowInterval)
+	return max(5*r.h.opt.ElectionTimeout, 4*slowInterval) + r.h.opt.Lateness.Grace()
 }
 
 // watch reports Failure for every follower in StateSnapshot whose

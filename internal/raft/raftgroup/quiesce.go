@@ -131,7 +131,7 @@ func (r *idling) goIdle(recheck time.Duration) {
 	recheck = max(recheck, recheck/recheckReplicas*time.Duration(r.h.replicas.Load()))
 	now := time.Now()
 	q.recheckAt = now.Add(jitter(recheck, r.spec.Replica))
-	if !r.nextCkpt.IsZero() && r.applied.Load() > r.snapIndex.Load() && r.nextCkpt.Before(q.recheckAt) {
+	if !r.nextCkpt.IsZero() && r.gainsByCheckpoint() && r.nextCkpt.Before(q.recheckAt) {
 		q.recheckAt = r.nextCkpt
 	}
 	r.armRecheck()

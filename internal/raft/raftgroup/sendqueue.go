@@ -172,7 +172,7 @@ func (r *raftCore) rank(to ident.ReplicaID) int {
 	switch {
 	case r.priority(true, snapshot.Offer{Peers: r.peersFor(to, 0)}) <= snapshot.PriorityUnderMinISR:
 		return 0
-	case false: // WANTED
+	case r.Wanted():
 		return 1
 	case !member.Learner:
 		return 2

@@ -98,7 +98,7 @@ func (h *Host) lastCheckpoints(ctx context.Context) {
 		st := r.Status()
 		if (st.State == StateRunning || st.State == StateReceiving) && st.AppliedIndex > st.CheckpointIndex &&
 			!r.toApply.waits() {
-			r.TakeCheckpoint(func(ident.Index, error) { done <- struct{}{} })
+			r.takeLastCheckpoint(func(ident.Index, error) { done <- struct{}{} })
 			n++
 		}
 	}

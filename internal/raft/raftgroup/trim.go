@@ -18,6 +18,8 @@ type logPressure struct {
 	// upTo is the last entry in the file that must become free.
 	upTo   ident.Index
 	urgent bool
+	// repeats counts the earlier requests with the same upTo.
+	repeats int
 }
 
 // pressureLasts is how long a request of the raftlog is active. The raftlog repeats it.

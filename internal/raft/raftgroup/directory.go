@@ -112,7 +112,8 @@ func (d *directories) list(o *Options) ([]string, error) {
 }
 
 // keepsFirstGeneration reports whether the only generation before the live one is the empty directory with which the
-// replica joined its group. That one stays: to free its block can take a disk longer than a small snapshot does.
+// replica joined its group. On a node with many replicas that one stays: to free its block can take a disk longer than
+// a small snapshot does.
 func (r *shared) keepsFirstGeneration(live uint64) bool {
 	if live != firstGeneration+1 || len(r.spec.Members) > 0 {
 		return false

@@ -230,7 +230,7 @@ func (r *installer) finish(o *outbox, inst *install) {
 	r.offers.transfers.removals.run(1, func() {
 		r.bg.Lock()
 		defer r.bg.Unlock()
-		if r.dying.Load() || r.keepsFirstGeneration(inst.gen) {
+		if r.dying.Load() || r.h.hasManyReplicas() && r.keepsFirstGeneration(inst.gen) {
 			return
 		}
 		if err := checkpoint.RemoveOlder(r.h.opt.FS, r.base, inst.gen); err != nil && r.h.ctx.Err() == nil {

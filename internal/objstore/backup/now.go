@@ -92,9 +92,11 @@ func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAns
 				silent = errors.Join(silent, fmt.Errorf("node %d: %w", reply.Node, reply.Err))
 			}
 		}
-		r.RaftGroups = slices.DeleteFunc(r.RaftGroups, func(g ident.RaftGroupID) bool {
-			return slices.ContainsFunc(all.Backups, func(s uploadedBackup) bool { return s.RaftGroup == g })
-		})
+		uploaded := map[ident.RaftGroupID]bool{}
+		for _, s := range all.Backups {
+			uploaded[s.RaftGroup] = true
+		}
+		r.RaftGroups = slices.DeleteFunc(r.RaftGroups, func(g ident.RaftGroupID) bool { return uploaded[g] })
 		switch {
 		case err != nil || len(r.RaftGroups) == 0:
 			return all, err
@@ -106,11 +108,14 @@ func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAns
 	}
 }
 
-// uploadLed uploads those of the groups that this node leads. It captures all of them at once.
+// uploadLed uploads those of the groups that this node leads. It captures all of them at once, unless it must
+// close them first.
 func (b *Service) uploadLed(ctx context.Context, r uploadRequest) (a uploadAnswer, _ error) {
 	m := b.manager.Load()
+	asked := slices.Sorted(slices.Values(r.RaftGroups))
 	led := slices.DeleteFunc(groups{b}.Led(), func(l layout.Led) bool {
-		return !slices.Contains(r.RaftGroups, l.RaftGroup)
+		_, found := slices.BinarySearch(asked, l.RaftGroup)
+		return !found
 	})
 	if m == nil && len(led) > 0 {
 		return uploadAnswer{}, errNoStore
@@ -120,8 +125,16 @@ func (b *Service) uploadLed(ctx context.Context, r uploadRequest) (a uploadAnswe
 		freed int64
 		err   error
 	}
-	for _, res := range task.Map(led, func(l layout.Led) (res result) {
+	results, atOnce := make([]result, len(led)), len(led)
+	if len(r.Closed) > 0 {
+		led = b.unsavedFirst(led)
+		atOnce = closedAtOnce
+	}
+	_ = task.Each(len(led), atOnce, func(i int) error { // the results have the errors
+		l, res := led[i], &results[i]
 		switch {
+		case ctx.Err() != nil:
+			res.err = context.Cause(ctx)
 		case r.Forget:
 			res.ref, res.freed, res.err = m.Forget(ctx, l)
 		case r.Closed[l.RaftGroup] != 0:
@@ -131,8 +144,9 @@ func (b *Service) uploadLed(ctx context.Context, r uploadRequest) (a uploadAnswe
 		default:
 			res.ref, res.err = b.upload(ctx, l)
 		}
-		return res
-	}) {
+		return nil
+	})
+	for _, res := range results {
 		a.Freed += res.freed
 		switch {
 		case res.err == nil:
@@ -142,6 +156,23 @@ func (b *Service) uploadLed(ctx context.Context, r uploadRequest) (a uploadAnswe
 		}
 	}
 	return a, nil
+}
+
+// closedAtOnce bounds the groups that a deletion wakes on a node.
+const closedAtOnce = 64
+
+// unsavedFirst moves the partitions whose records are all in the store to the end. A deletion may have too little time
+// for all partitions.
+func (b *Service) unsavedFirst(led []layout.Led) []layout.Led {
+	var unsaved, saved []layout.Led
+	for _, l := range led {
+		if p := b.opt.Partitions.Get(l.RaftGroup); p != nil && p.HighWatermark() <= b.manager.Load().StoredEnd(l) {
+			saved = append(saved, l)
+		} else {
+			unsaved = append(unsaved, l)
+		}
+	}
+	return append(unsaved, saved...)
 }
 
 func (b *Service) groupName(g ident.RaftGroupID) string {

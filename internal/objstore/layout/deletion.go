@@ -83,6 +83,16 @@ func (m *Manager) UploadLast(ctx context.Context, l Led) (Ref, error) {
 	return m.request(ctx, l, m.run)
 }
 
+// StoredEnd returns the offset after the records that this leader has uploaded. It is 0 before its first upload.
+func (m *Manager) StoredEnd(l Led) int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if newest := m.groupLocked(l).newest.manifest; newest != nil {
+		return newest.NextOffset
+	}
+	return 0
+}
+
 // IsSending reports whether an upload of one of the groups has stored a full object within this time, and had more.
 func (m *Manager) IsSending(groups []ident.RaftGroupID, within time.Duration) bool {
 	m.mu.Lock()

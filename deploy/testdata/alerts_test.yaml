@@ -249,3 +249,41 @@ tests:
       - eval_time: 45m
         alertname: ChronikMirrorLateWrites
         exp_alerts: []
+
+  # A lasting overload or standstill fires, and a short one does not.
+  - interval: 1m
+    input_series:
+      - series: 'chronik_raftgroup_leaderless_replicas{job="x", instance="a:1"}'
+        values: 7x30
+      - series: 'chronik_raftgroup_leaderless_replicas{job="x", instance="b:1"}'
+        values: 0x22 7 7 7 0x5
+      - series: 'chronik_broker_late_seconds{job="x", instance="a:1"}'
+        values: 0.3x30
+      - series: 'chronik_broker_late_seconds{job="x", instance="b:1"}'
+        values: 0 0 0 1 0 0 0 1 0 0 0 1 0 0 0 1 0 0 0 1 0 0 0 1 0 0 0 1 0 0 0 1
+      - series: 'chronik_broker_return_stalled_seconds{job="x", instance="a:1"}'
+        values: 0+60x30
+      - series: 'chronik_broker_return_stalled_seconds{job="x", instance="b:1"}'
+        values: 0 60 0 60 0 60 0 60 0 60 0 60 0 60 0 60 0 60 0 60 0 60 0 60 0 60 0 60 0 60
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: ChronikNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: x, instance: "a:1"}
+            exp_annotations:
+              summary: "7 replicas of a:1 know no leader"
+              action: "'chronik health' shows the reason. If elections wait, see docs/emergencies.md#the-cluster-is-overloaded"
+      - eval_time: 25m
+        alertname: ChronikNodeOverloaded
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, instance: "a:1"}
+            exp_annotations:
+              summary: "a:1 is short of processor time"
+              action: "Give it more processors, or less work. Do not restart it, see docs/emergencies.md#the-cluster-is-overloaded"
+      - eval_time: 25m
+        alertname: ChronikReturnStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, instance: "a:1"}
+            exp_annotations:
+              summary: "a:1 has replicas to catch up, and makes no progress"
+              action: "'chronik status' and the node's log show the reason, see docs/emergencies.md#watch-a-return"

@@ -22,7 +22,7 @@ export function OverviewPage(props: { overview: Loaded<Overview> }) {
       <Section title="Nodes">
         <Table label="Nodes" columns={nodeColumns} rows={data.nodes} rowKey={(n) => n.node} rowTone={(n) => (n.state === "unreachable" ? "bad" : undefined)} empty="No node is registered." />
       </Section>
-      <ReturningReplicas returning={data.returning} />
+      <ReturningReplicas returning={data.returning} nodes={items(data.nodes).filter((n) => n.return)} />
       <div class="columns">
         <Lags lag={items(data.lag)} />
         <BackupState overview={data} />
@@ -124,14 +124,41 @@ function DiskUse({ node: { disk } }: { node: NodeOverview }) {
   );
 }
 
-function ReturningReplicas({ returning: r }: { returning: CatchingUp }) {
-  if (r.replicas === 0 && items(r.transfers).length === 0) return null;
+function NodeReturn({ node: { node, return: r } }: { node: NodeOverview }) {
+  if (!r) return null;
+  const replicas = `${count(r.replicas_done)} of ${counted(r.replicas_total, "replica")}`;
+  const size = `${bytes(r.bytes_done)} of ${bytes(r.bytes_total)}`;
+  return (
+    <p>
+      <strong>Node {node}</strong>{" "}
+      <span class="measure">
+        <Meter value={r.replicas_done} max={r.replicas_total} label={replicas} /> <span aria-hidden="true">{replicas}</span>
+      </span>{" "}
+      {r.bytes_total > 0 && (
+        <span class="measure">
+          <Meter value={r.bytes_done} max={r.bytes_total} label={size} /> <span aria-hidden="true">{size}</span>
+        </span>
+      )}{" "}
+      {r.seconds_left > 0 && <Badge tone="plain">{`about ${duration(r.seconds_left)} left`}</Badge>}
+      {!!r.stalled_seconds && <Badge tone="warning">{`no progress for ${duration(r.stalled_seconds)}`}</Badge>}
+    </p>
+  );
+}
+
+/** The running transfers may be a small part of a return. So their sum appears only if no node reports its own. */
+function ReturningReplicas({ returning: r, nodes }: { returning: CatchingUp; nodes: NodeOverview[] }) {
+  if (r.replicas === 0 && items(r.transfers).length === 0 && nodes.length === 0) return null;
   return (
     <Section title="Replicas that come back">
-      <p>
-        {counted(r.replicas, "replica")}: {bytes(r.bytes_done)} of {bytes(r.bytes_total)}, {rate(r.bytes_per_second)}
-        {r.seconds_left > 0 && `, ${duration(r.seconds_left)} left`}
-      </p>
+      {nodes.map((n) => (
+        <NodeReturn key={n.node} node={n} />
+      ))}
+      {nodes.length === 0 && (
+        <p>
+          {counted(r.replicas, "replica")}: {bytes(r.bytes_done)} of {bytes(r.bytes_total)}, {rate(r.bytes_per_second)}
+          {r.seconds_left > 0 && `, ${duration(r.seconds_left)} left`}
+        </p>
+      )}
       <TransferTable transfers={items(r.transfers)} />
     </Section>
   );

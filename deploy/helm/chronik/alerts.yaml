@@ -32,6 +32,30 @@ groups:
           summary: "{{ $value }} partitions have no majority, so they serve nobody"
           action: "'chronik status' names the missing nodes. Start them. If their disks are lost: docs/emergencies.md#a-majority-of-the-disks-is-lost"
 
+      - alert: ChronikNoLeader
+        expr: chronik_raftgroup_leaderless_replicas > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} replicas of {{ $labels.instance }} know no leader"
+          action: "'chronik health' shows the reason. If elections wait, see docs/emergencies.md#the-cluster-is-overloaded"
+
+      - alert: ChronikNodeOverloaded
+        expr: quantile_over_time(0.5, chronik_broker_late_seconds[5m]) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is short of processor time"
+          action: "Give it more processors, or less work. Do not restart it, see docs/emergencies.md#the-cluster-is-overloaded"
+
+      - alert: ChronikReturnStalled
+        expr: chronik_broker_return_stalled_seconds > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has replicas to catch up, and makes no progress"
+          action: "'chronik status' and the node's log show the reason, see docs/emergencies.md#watch-a-return"
+
       - alert: ChronikDiskFull
         expr: chronik_broker_disk_full == 1
         for: 10s

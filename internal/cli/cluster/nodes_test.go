@@ -21,6 +21,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/server/admin"
+	"chronik/internal/server/health"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -200,5 +201,31 @@ func TestAdminCommand(t *testing.T) {
 	tg := target{b: connect.Bootstrap{Addrs: "10.0.0.1:9092,10.0.0.1:9093,10.0.0.2:9092"}}
 	if got, want := tg.adminCommand(), "'chronik status --admin 10.0.0.1:9292,10.0.0.2:9292'"; got != want {
 		t.Errorf("%s, want %s", got, want)
+	}
+}
+
+// Status is the verdict in a cluster of three nodes, of which node 1 is cut off.
+func (f *fakeNode) Status(bool) api.Status {
+	cl := api.Cluster{Node: f.id, Nodes: []api.Node{{ID: 1}, {ID: 2}, {ID: 3}}}
+	answers := []health.Answer{{}, {State: &api.State{}}, {State: &api.State{}}}
+	if f.id == 1 {
+		answers = []health.Answer{{State: &api.State{}}, {}, {}}
+	}
+	return api.Status{Cluster: cl, Health: health.Look(&cl, answers).Health}
+}
+
+// TestVerdictOfTheMajority: in a large cluster, a node that is cut off does not judge, and is not called down.
+func TestVerdictOfTheMajority(t *testing.T) {
+	cl := &api.Cluster{Node: 1, OmittedPartitions: 1000}
+	for id := int32(1); id <= 3; id++ {
+		cl.Nodes = append(cl.Nodes, api.Node{ID: id, Admin: (&fakeNode{id: id}).serve(t)})
+	}
+	v, err := connect.Verdict(t.Context(), cl, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "node 1 runs, but its state is unknown: node 2 does not reach it"
+	if v.Healthy || len(v.Problems) != 1 || v.Problems[0].Text != want {
+		t.Errorf("%+v", v.Health)
 	}
 }

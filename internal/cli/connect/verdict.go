@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/task"
 	"chronik/internal/server/health"
 	"chronik/internal/server/operate"
 )
@@ -65,7 +66,23 @@ func Verdict(ctx context.Context, cl *api.Cluster, allGroups bool) (*health.View
 	if best == nil {
 		return nil, cmp.Or(ctx.Err(), operate.JoinErrors(errs))
 	}
+	findRunning(ctx, cl, best)
 	return best, nil
+}
+
+// findRunning corrects the verdict about nodes that seem to be down, but answer this command.
+func findRunning(ctx context.Context, cl *api.Cluster, v *health.View) {
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	runs := task.Map(v.Missing, func(id int32) bool {
+		n := cl.NodeByID(id)
+		return n != nil && n.Admin != "" && askIdentity(ctx, *n) == nil
+	})
+	for i, id := range v.Missing {
+		if runs[i] {
+			v.Runs(id)
+		}
+	}
 }
 
 // verdictOf asks one node for its verdict.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bufio"
 	"compress/gzip"
 	"io"
 	"net/http"
@@ -32,10 +33,12 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 		families = slices.DeleteFunc(families, isOfPartitions)
 	}
 	w.Header().Set("Content-Type", string(expfmt.NewFormat(expfmt.TypeTextPlain)))
-	out := io.Writer(w)
+	buffered := bufio.NewWriterSize(w, 1<<20) // on an overloaded node, each write waits for the scheduler
+	defer func() { _ = buffered.Flush() }()
+	out := io.Writer(buffered)
 	if acceptsGzip(r.Header.Get("Accept-Encoding")) {
 		w.Header().Set("Content-Encoding", "gzip")
-		packed, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+		packed, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
 		defer func() { _ = packed.Close() }()
 		out = packed
 	}

@@ -132,7 +132,7 @@ func TestReturnShowsProgress(t *testing.T) {
 			}
 			c.Start(3)
 			c.verdict("node 3 is returning")
-			time.Sleep(10 * time.Second)
+			time.Sleep(20 * time.Second)
 			r := c.verdict(" of 24 MB, about ").Nodes[2].Return
 			estimated := time.Now()
 			c.verdict(allWell)

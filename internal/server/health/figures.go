@@ -20,7 +20,8 @@ type Condition struct{ Role, State, Reason string }
 type Row struct {
 	*Condition
 	ReplicaID, AppliedIndex uint64
-	SizeBytes               int64
+	// SizeBytes may be 0 for a replica that follows a leader.
+	SizeBytes int64
 }
 
 // Leader is a replica that leads. It also has a Row.

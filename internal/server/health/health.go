@@ -293,6 +293,24 @@ func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 	return out
 }
 
+// Runs corrects the verdict about a node that runs, although the node that has judged does not reach it.
+func (v *View) Runs(node int32) {
+	reason := fmt.Sprintf("node %d does not reach it", v.Cluster.Node)
+	for i := range v.Nodes {
+		if n := &v.Nodes[i]; n.Node == node && !Awaited(*n) {
+			n.State = api.NodeUnknown
+			n.Reason = reason
+		}
+	}
+	for i := range v.Problems {
+		if p := &v.Problems[i]; p.Kind == NodeDown && slices.Contains(p.Nodes, node) {
+			p.Kind = NodeUnknown
+			p.Text = fmt.Sprintf("node %d runs, but its state is unknown: %s", node, reason)
+			p.Advice = "check the network between them, and whether they are short of processor time"
+		}
+	}
+}
+
 // versionNote reports nodes with different versions. Nodes up to release 0.4.0 do not send theirs.
 func versionNote(nodes []api.NodeHealth) []api.Problem {
 	by := map[string][]int32{}

@@ -38,7 +38,7 @@ func (v *View) serveBrief(context.Context, []byte) (brief, error) {
 		}
 	}
 	rs := &b.State.Replicas
-	v.eachRow(func(r *api.Replica, retired bool) {
+	v.eachRow(true, func(r *api.Replica, retired bool) {
 		switch {
 		case retired:
 			rs.Retired = append(rs.Retired, *r)

@@ -107,6 +107,9 @@ func (v *View) survey() *survey {
 	answers := make([]health.Answer, len(cl.Nodes))
 	for i, n := range cl.Nodes {
 		answers[i].Err = errs[n.ID]
+		if errors.Is(errs[n.ID], errSlow) && v.opt.Transport.Connected(ident.NodeID(n.ID)) {
+			cl.Nodes[i].Alive = true // its heartbeats may be late, too
+		}
 		if r := s.reports[n.ID]; r != nil {
 			answers[i] = health.Answer{
 				State: (*api.State)(&r.State), Figures: r.figures, Newer: outdated && r.NextReplica == newest,

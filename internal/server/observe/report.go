@@ -46,7 +46,8 @@ func (v *View) ownReport() *report {
 		r := v.reportHead()
 		n := len(v.opt.Host.Replicas())
 		r.figures = &health.Figures{Rows: make([]health.Row, 0, n), Leaders: make([]health.Leader, 0, n/2)}
-		v.eachRow(func(row *api.Replica, retired bool) {
+		followers := v.opt.Remote != nil // a verdict needs only their troubles with remote segments
+		v.eachRow(followers, func(row *api.Replica, retired bool) {
 			if retired {
 				return
 			}
@@ -60,15 +61,17 @@ func (v *View) ownReport() *report {
 	})
 }
 
-// A node has stateTimeout for its report. While it sends heartbeats, it has patienceEach more for each partition of the
-// cluster, up to maxPatience.
+// A node has stateTimeout for its report. It has patienceEach more for each partition of the cluster, and lateFactor
+// times the lateness of this node, up to maxPatience. The wait ends sooner if the connection does.
 const (
 	patienceEach = time.Millisecond
+	lateFactor   = 8
 	maxPatience  = 20 * time.Second
 )
 
 func (v *View) patience() time.Duration {
-	return min(stateTimeout+time.Duration(partitionsOf(v.opt.Metadata.Image()))*patienceEach, maxPatience)
+	more := time.Duration(partitionsOf(v.opt.Metadata.Image()))*patienceEach + lateFactor*v.opt.Host.Recovery().Late
+	return min(stateTimeout+more, maxPatience)
 }
 
 var errSlow = hint.With(errors.New("it does not answer in time"),
@@ -81,13 +84,6 @@ func (v *View) askReport(ctx context.Context, node ident.NodeID) (*report, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, v.patience())
 	defer cancel()
-	go func() {
-		for range task.Every(ctx, stateTimeout) {
-			if !v.opt.Controller.Alive(node) {
-				cancel()
-			}
-		}
-	}()
 	b, err := methodReport.Ask(ctx, v.opt.Self, node, struct{}{})
 	switch {
 	case errors.Is(err, peers.ErrOldRelease):

@@ -101,14 +101,20 @@ func TestSharedIsNeverStale(t *testing.T) {
 // TestSpeed: the estimate follows the speed. A transfer that fails at the same place each time is no progress.
 func TestSpeed(t *testing.T) {
 	var s speed
+	for second := range int64(60) {
+		s.add(sample{time.Unix(second-60, 0), 0, second})
+	}
+	if left, stalled := s.estimate(600); left != 0 || stalled != 0 {
+		t.Errorf("while replicas are only created: %v s left, stalled for %v s", left, stalled)
+	}
 	for second := range int64(100) {
-		s.add(time.Unix(second, 0), 10*second)
+		s.add(sample{time.Unix(second, 0), 10 * second, 60})
 	}
 	if left, stalled := s.estimate(600); left != 60 || stalled != 0 {
 		t.Errorf("%v s left, stalled for %v s", left, stalled)
 	}
 	for second := range int64(100) {
-		s.add(time.Unix(100+second, 0), 900+second%10*10)
+		s.add(sample{time.Unix(100+second, 0), 900 + second%10*10, 60})
 	}
 	if left, stalled := s.estimate(600); left != 0 || stalled != 100 {
 		t.Errorf("%v s left, stalled for %v s", left, stalled)

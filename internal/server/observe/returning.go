@@ -30,11 +30,12 @@ const (
 	logReturnEvery = 10 * time.Second
 	// speedWindow is the time over which the speed is measured. A return without progress in it has stalled.
 	speedWindow = 30 * time.Second
-	// stepBytes is the number of bytes that take about as long as one step of a replica.
-	stepBytes = 100 << 10
+	// replicaBytes is the number of bytes that take about as long as an empty replica.
+	replicaBytes = 256 << 10
 )
 
-// The steps that a returning replica has made.
+// The steps that a returning replica has made. They show that a return moves. They say little about its speed, because
+// a node may create all its replicas long before it fills them.
 const (
 	stepNone = iota
 	stepCreated
@@ -133,7 +134,7 @@ func (v *View) measureReturn(c *comeback) *api.Return {
 	arriving := time.Since(c.away) <= arrival
 	directory := v.opt.DataDir.ID()
 	out := &api.Return{}
-	var stepsDone, stepsLeft int64
+	var steps int64
 	for p := range v.opt.Metadata.Image().RaftGroups() {
 		at := slices.IndexFunc(p.Replicas, func(r metadata.Replica) bool { return r.Node == v.opt.Node && r.Voter() })
 		if at < 0 {
@@ -156,16 +157,17 @@ func (v *View) measureReturn(c *comeback) *api.Return {
 		if g != nil {
 			out.BytesDone += g.update(step == stepDone, end, c.leaders[g.name], transfers[p.RaftGroup])
 			out.BytesTotal += g.size
-			stepsDone += step
-			stepsLeft += stepDone - step
+			steps += step
 		}
 	}
-	if stepsLeft == 0 {
+	left := out.ReplicasTotal - out.ReplicasDone
+	if left == 0 {
 		return nil
 	}
 	if !c.asked.IsZero() {
-		c.speed.add(time.Now(), out.BytesDone+stepsDone*stepBytes)
-		out.SecondsLeft, out.StalledSeconds = c.speed.estimate(out.BytesTotal - out.BytesDone + stepsLeft*stepBytes)
+		c.speed.add(sample{time.Now(), out.BytesDone + int64(len(c.groups)-left)*replicaBytes, steps})
+		rest := out.BytesTotal - out.BytesDone + int64(left)*replicaBytes
+		out.SecondsLeft, out.StalledSeconds = c.speed.estimate(rest)
 	}
 	return out
 }
@@ -222,17 +224,21 @@ type speed struct {
 }
 
 type sample struct {
-	at   time.Time
-	done int64
+	at          time.Time
+	done, steps int64
 }
 
 // add notes how much is done. Work that is lost and done again is no progress.
-func (s *speed) add(now time.Time, done int64) {
-	if !slices.ContainsFunc(s.samples, func(old sample) bool { return old.done >= done }) {
-		s.advanced = now
+func (s *speed) add(now sample) {
+	asFar := func(old sample) bool { return old.done >= now.done && old.steps >= now.steps }
+	if !slices.ContainsFunc(s.samples, asFar) {
+		s.advanced = now.at
 	}
-	s.samples = append(s.samples, sample{now, done})
-	for len(s.samples) > 2 && now.Sub(s.samples[1].at) >= speedWindow {
+	if len(s.samples) > 0 && s.samples[0].done == now.done && s.advanced.Equal(now.at) {
+		s.samples = nil // the steps before the first result are no part of the speed
+	}
+	s.samples = append(s.samples, now)
+	for len(s.samples) > 2 && now.at.Sub(s.samples[1].at) >= speedWindow {
 		s.samples = s.samples[1:]
 	}
 }

@@ -151,7 +151,7 @@ func (v *View) partitionView(p *metadata.Partition) api.Partition {
 func (v *View) Replicas() api.Replicas {
 	out := v.replicasHead()
 	out.Replicas = make([]api.Replica, 0, len(v.opt.Host.Replicas()))
-	v.eachRow(func(row *api.Replica, retired bool) {
+	v.eachRow(true, func(row *api.Replica, retired bool) {
 		if retired {
 			out.Retired = append(out.Retired, *row)
 		} else {
@@ -197,8 +197,9 @@ func (v *View) replicasHead() api.Replicas {
 }
 
 // eachRow calls use for each replica here. A retired one waits for its removal. The row is valid only during the call,
-// because thousands of them would cost much memory.
-func (v *View) eachRow(use func(row *api.Replica, retired bool)) {
+// because thousands of them would cost much memory. Unless followers is set, the rows of replicas that follow a leader
+// lack the facts of their partitions, which take most of the time.
+func (v *View) eachRow(followers bool, use func(row *api.Replica, retired bool)) {
 	img := v.opt.Metadata.Image()
 	transfers := map[ident.RaftGroupID]*api.Transfer{}
 	for _, t := range v.opt.Receiver.Transfers() {
@@ -211,7 +212,11 @@ func (v *View) eachRow(use func(row *api.Replica, retired bool)) {
 		for i, f := range st.Followers {
 			row.Followers[i].Late = f.Lag > 0 && v.opt.Controller.IsLate(st.Group, f)
 		}
-		if p := v.shownPartition(r, st.State); p != nil {
+		var p *partition.Partition
+		if followers || st.Role == raftgroup.RoleLeader || st.LeaderNode == 0 {
+			p = v.shownPartition(r, st.State)
+		}
+		if p != nil {
 			of := p.Stats()
 			row.LogStartOffset = of.LogStartOffset
 			row.HighWatermark = of.HighWatermark

@@ -367,6 +367,8 @@ type Options struct {
 	Repair RepairFunc
 	// OnDamage, if set, receives damaged data when it is found. It must not block.
 	OnDamage func(Damage)
+	// OnWork, if set, is called before each step of the ticker and the workers. A simulation lets time pass in it.
+	OnWork func(Work)
 }
 
 // Policy defines when checkpoints are taken and how much of the log is kept behind them. Zero fields take the default

@@ -22,6 +22,7 @@ const spaceRetry = time.Second
 func (a *applySide) pass() {
 	items, size := a.toApply.take()
 	defer a.h.memory.applying.add(-size)
+	a.h.onWork(Work{Kind: WorkApply, Priority: a.spec.Priority, Events: len(items)})
 	for i := range items {
 		if items[i].ahead {
 			a.applyOne(&items[i])

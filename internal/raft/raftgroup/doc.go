@@ -13,7 +13,7 @@
 //
 // The files are listed from the innermost to the outermost.
 //
-//	errors, limits, api              the interface for callers, and the bounds of all queues and messages
+//	errors, limits, api, work        the interface for callers, and the bounds of all queues and messages
 //	storage, frame, members, logger  raft's view of the log, bytes between nodes, membership
 //	timers, background, scheduler,   tools that know no replica
 //	timing, waiter, contact, policy

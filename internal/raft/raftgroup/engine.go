@@ -66,3 +66,9 @@ func (h *engine) logDamage(id ident.ReplicaID) error {
 	}
 	return nil
 }
+
+func (h *engine) onWork(w Work) {
+	if h.opt.OnWork != nil {
+		h.opt.OnWork(w)
+	}
+}

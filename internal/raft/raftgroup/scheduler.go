@@ -2,7 +2,6 @@ package raftgroup
 
 import (
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -14,12 +13,8 @@ type pool[T any] struct {
 	wg     sync.WaitGroup
 }
 
-const (
-	// laterShare is the number of items of shard.later in a batch, unless the batch has even more other items.
-	laterShare = 64
-	// progressEvery is the number of items after which a worker shows that it is not stuck.
-	progressEvery = 128
-)
+// laterShare is the number of items of shard.later in a batch, unless the batch has even more other items.
+const laterShare = 64
 
 // shard is one worker's queue.
 type shard[T any] struct {
@@ -40,17 +35,24 @@ type shard[T any] struct {
 }
 
 // newPool starts n workers. newWork is called once for each worker and returns its work: a function that takes
-// waiting items, in order. For yields, see shard.
-func newPool[T any](n int, yields bool, newWork func() func([]T)) *pool[T] {
+// waiting items, in order, and calls progress after each. For yields, see shard.
+func newPool[T any](n int, yields bool, newWork func(progress func()) func([]T)) *pool[T] {
 	p := &pool[T]{}
 	for range n {
 		s := &shard[T]{yields: yields}
 		s.cond.L = &s.mu
 		p.shards = append(p.shards, s)
-		work := newWork()
+		work := newWork(s.progress)
 		p.wg.Go(func() { s.loop(work) })
 	}
 	return p
+}
+
+// progress shows that the worker is not stuck. The load spares nearly all items the costlier store.
+func (s *shard[T]) progress() {
+	if s.looks.Load() != 0 {
+		s.looks.Store(0)
+	}
 }
 
 func (s *shard[T]) loop(work func([]T)) {
@@ -77,10 +79,7 @@ func (s *shard[T]) loop(work func([]T)) {
 		s.later = s.later[n:]
 		s.busy = true
 		s.mu.Unlock()
-		for part := range slices.Chunk(batch, progressEvery) {
-			work(part)
-			s.looks.Store(0)
-		}
+		work(batch)
 		clear(batch)
 	}
 }

@@ -30,14 +30,15 @@ func NewHost(opt Options) (*Host, error) {
 		byGroup:   make(map[ident.RaftGroupID]*Replica),
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
-	h.raft = newPool(opt.Workers+1, true, func() func([]raftTurn) {
+	h.raft = newPool(opt.Workers+1, true, func(progress func()) func([]raftTurn) {
 		o := newOutbox(&h.engine, func(d dropNote) { d.r.onDrop(d) })
-		return func(rs []raftTurn) { o.run(rs) }
+		return func(rs []raftTurn) { o.run(rs, progress) }
 	})
-	h.apply = newPool(opt.Workers+1, false, func() func([]applyTurn) {
+	h.apply = newPool(opt.Workers+1, false, func(progress func()) func([]applyTurn) {
 		return func(as []applyTurn) {
 			for _, a := range as {
 				a.pass()
+				progress()
 			}
 		}
 	})
@@ -114,6 +115,7 @@ func (h *Host) tickLoop() {
 	for {
 		select {
 		case <-t.C:
+			h.onWork(Work{Kind: WorkTicker})
 			now := time.Now() // the ticker has the time at which the tick was due
 			h.opt.Lateness.Tick(h.opt.HeartbeatInterval)
 			h.sendHeartbeats(now)

@@ -17,9 +17,10 @@ import (
 const passGroups = 32
 
 // run gives each replica its turn and sends their messages.
-func (o *outbox) run(rs []raftTurn) {
+func (o *outbox) run(rs []raftTurn, progress func()) {
 	for i, r := range rs {
 		r.pass(o)
+		progress()
 		if (i+1)%passGroups == 0 {
 			o.flush()
 		}
@@ -35,6 +36,7 @@ func (r *raftSide) pass(o *outbox) {
 	in := r.toRaft.take()
 	defer in.recycle()
 	defer r.h.release(int64(in.propBytes), int64(in.itemBytes)) // storageAppend counts those that raft has taken
+	r.h.beforePass(in, r.spec.Priority)
 	defer func() {
 		if p := recover(); p != nil {
 			r.quarantineAfterPanic(p)
@@ -82,6 +84,14 @@ func (r *raftSide) pass(o *outbox) {
 	r.confirmForReaders()
 	r.handleReady(o)
 	r.finishPass(o, in)
+}
+
+// beforePass reports the pass that handles an inbox to Options.OnWork.
+func (h *engine) beforePass(in *inbox, priority bool) {
+	h.onWork(Work{
+		Kind: WorkPass, Priority: priority, Ticks: in.ticks, Messages: len(in.items),
+		Events: len(in.local) + len(in.props) + len(in.reads),
+	})
 }
 
 // refuse answers the proposals and reads left in a closed replica's inbox.

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/coordinator/txn"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/auth"
@@ -42,6 +43,8 @@ type Options struct {
 	// Wall returns the date. It is for times that are stored or compared on other nodes too. nil means time.Now. It
 	// may step. All waiting uses time.Now, which does not step.
 	Wall func() time.Time
+	// Raft changes the options of the Raft groups, for simulations. It may be nil.
+	Raft func(*raftgroup.Options)
 }
 
 // Net has the network functions that a simulation replaces. Each may be nil.

@@ -93,7 +93,7 @@ func (s *session) makeHost() error {
 	if keep == 0 {
 		keep = -1 // raftgroup uses its default for 0
 	}
-	s.host, err = raftgroup.NewHost(raftgroup.Options{
+	opt := raftgroup.Options{
 		Node: s.node, DirectoryID: s.dataDir.ID(), FS: s.b.fs, Dir: s.replicasDir(), Log: s.rlog,
 		Sender: s.b.opt.Net.send(s.tr), Server: s.server, Receiver: s.receiver, Events: s, OnDamage: s.b.damage.Add,
 		Logger: s.log, ElectionTimeout: s.cfg.Raft.ElectionTimeout, HeartbeatInterval: s.cfg.Raft.HeartbeatInterval,
@@ -116,7 +116,11 @@ func (s *session) makeHost() error {
 			Interval: s.cfg.Snapshot.Interval, KeepEntries: keep, HoldBytes: int64(s.cfg.Snapshot.HoldBytes),
 			MaxConcurrent: s.cfg.Snapshot.MaxConcurrent,
 		},
-	})
+	}
+	if s.b.opt.Raft != nil {
+		s.b.opt.Raft(&opt)
+	}
+	s.host, err = raftgroup.NewHost(opt)
 	if err != nil {
 		return err
 	}

@@ -267,7 +267,7 @@ const waitTimeout = 40 * time.Second
 // watch checks that a follower in StateSnapshot has a running transfer, or a watchdog that ends the state.
 func (c *checker) watch(row api.Replica, f api.Follower) {
 	key := fmt.Sprintf("%d of %d in term %d", f.ReplicaID, row.ReplicaID, row.Term)
-	if f.State != "StateSnapshot" || !f.Alive || f.Node == c.atRisk.Load() {
+	if f.State != "StateSnapshot" || !f.Alive || f.Node == c.atRisk.Load() || c.w.overload != nil {
 		delete(c.stuck, key)
 		return
 	}

@@ -46,6 +46,8 @@ type mount struct {
 	dead bool // under d.mu
 	// removes is called before a file is removed.
 	removes func(name string)
+	// spend charges an operation to the node's processor.
+	spend func(cost time.Duration, ofPartition bool)
 }
 
 // op numbers the operations of a disk for the trace.
@@ -176,7 +178,8 @@ func (d *disk) setRoom(free int64) {
 }
 
 // enter begins every operation: it takes the operation's time, and waits while the disk hangs.
-func (m *mount) enter(op, n int) error {
+func (m *mount) enter(op int, name string, n int) error {
+	m.spend(fileCosts[op], isOfPartition(name))
 	d := m.d
 	d.mu.Lock()
 	dead, hung, slow := m.dead, d.hung, max(1, d.slow)
@@ -227,25 +230,25 @@ func used(fs *vfs.MemFS, dir string) (n int64) {
 	return n
 }
 
-func (m *mount) name(fn func() error) error {
-	if err := m.enter(opName, 0); err != nil {
+func (m *mount) name(name string, fn func() error) error {
+	if err := m.enter(opName, name, 0); err != nil {
 		return err
 	}
 	return fn()
 }
 
 func (m *mount) Create(name string) (f vfs.File, err error) {
-	err = m.name(func() error { f, err = m.MemFS.Create(name); return err })
+	err = m.name(name, func() error { f, err = m.MemFS.Create(name); return err })
 	return m.file(f, name), err
 }
 
 func (m *mount) OpenReadWrite(name string) (f vfs.File, err error) {
-	err = m.name(func() error { f, err = m.MemFS.OpenReadWrite(name); return err })
+	err = m.name(name, func() error { f, err = m.MemFS.OpenReadWrite(name); return err })
 	return m.file(f, name), err
 }
 
 func (m *mount) Open(name string) (vfs.File, error) {
-	if err := m.enter(opRead, 0); err != nil {
+	if err := m.enter(opRead, name, 0); err != nil {
 		return nil, err
 	}
 	f, err := m.MemFS.Open(name)
@@ -253,7 +256,7 @@ func (m *mount) Open(name string) (vfs.File, error) {
 }
 
 func (m *mount) OpenDir(name string) (vfs.File, error) {
-	if err := m.enter(opRead, 0); err != nil {
+	if err := m.enter(opRead, name, 0); err != nil {
 		return nil, err
 	}
 	f, err := m.MemFS.OpenDir(name)
@@ -261,26 +264,26 @@ func (m *mount) OpenDir(name string) (vfs.File, error) {
 }
 
 func (m *mount) Link(old, name string) error {
-	return m.name(func() error { return m.MemFS.Link(old, name) })
+	return m.name(name, func() error { return m.MemFS.Link(old, name) })
 }
 
 func (m *mount) Remove(name string) error {
-	return m.name(func() error {
+	return m.name(name, func() error {
 		m.removes(name)
 		return m.MemFS.Remove(name)
 	})
 }
 
 func (m *mount) RemoveAll(name string) error {
-	return m.name(func() error { return m.MemFS.RemoveAll(name) })
+	return m.name(name, func() error { return m.MemFS.RemoveAll(name) })
 }
 
 func (m *mount) MkdirAll(name string, perm os.FileMode) error {
-	return m.name(func() error { return m.MemFS.MkdirAll(name, perm) })
+	return m.name(name, func() error { return m.MemFS.MkdirAll(name, perm) })
 }
 
 func (m *mount) Rename(old, name string) error {
-	return m.name(func() error { return m.MemFS.Rename(old, name) })
+	return m.name(name, func() error { return m.MemFS.Rename(old, name) })
 }
 
 // Lock belongs to the run: a killed process holds no lock.
@@ -331,7 +334,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (f *file) room(grow int64) error {
-	if err := f.m.enter(opWrite, int(grow)); err != nil {
+	if err := f.m.enter(opWrite, f.name, int(grow)); err != nil {
 		return err
 	}
 	if grow > 0 && f.m.full(grow) {
@@ -350,14 +353,14 @@ func (f *file) Preallocate(off, length int64) error {
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.m.enter(opRead, len(p)); err != nil {
+	if err := f.m.enter(opRead, f.name, len(p)); err != nil {
 		return 0, err
 	}
 	return f.File.ReadAt(p, off)
 }
 
 func (f *file) sync() error {
-	if err := f.m.enter(opSync, 0); err != nil {
+	if err := f.m.enter(opSync, f.name, 0); err != nil {
 		return err
 	}
 	if f.failed.Load() {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ type frames struct {
 	transport.Handler
 	w    *world
 	node int
+	run  *run
 
 	mu   sync.Mutex
 	gone bool
@@ -25,6 +27,7 @@ type chances struct{ lost, twice, late int }
 
 // Frame implements transport.Handler.
 func (f *frames) Frame(from transport.PeerInfo, class transport.Class, frame []byte) {
+	f.run.spend(costFrame, false)
 	f.w.trace.frame(int(from.Node), f.node, len(frame))
 	c, rng := f.w.chances(), f.w.rand("frames")
 	roll := func(percent int) bool { return rng.IntN(100) < percent }
@@ -72,6 +75,7 @@ func (f *frames) Sent(method string, resp []byte) {
 
 // Call implements transport.Handler.
 func (f *frames) Call(ctx context.Context, from transport.PeerInfo, method string, req []byte) ([]byte, error) {
+	f.run.spend(costCall, strings.HasPrefix(method, "snapshot."))
 	f.w.trace.call(int(from.Node), f.node, method, len(req))
 	return f.Handler.Call(ctx, from, method, req)
 }

@@ -29,6 +29,10 @@ func (h halts) Handle(ctx context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "replica has missed passes of compaction") {
 		h.n.w.count("replicas seen halted behind compaction", 1)
 	}
+	if strings.HasPrefix(r.Message, "lost contact with node") {
+		h.n.w.count(lostContacts, 1)
+	}
+	h.disk.spend(costLine, true)
 	return err
 }
 

@@ -24,11 +24,13 @@ func main() {
 	skip := flag.String("skip", "", "numbers of faults to leave out, with commas between")
 	always := flag.String("always", "",
 		"optional parts that every seed has, with commas between: racks, outage, consumers, classic, shares, tiers, "+
-			"no-letters, streams, clone, cleaning, growth, risk, store-risk, drill, old-peers, operator")
+			"no-letters, streams, clone, cleaning, growth, risk, store-risk, drill, old-peers, "+
+			"budgets, operator, overload")
 	flag.Func("plan", "rounds of the operator, such as retry+kill,restore+flip", func(text string) (err error) {
 		opt.plan, err = operator.ParsePlan(text)
 		return err
 	})
+	opt.overload.addFlags()
 	flag.Parse()
 	opt.always = strings.Split(*always, ",")
 	opt.skip = map[int]bool{}

@@ -27,6 +27,7 @@ type node struct {
 	id   int
 	cfg  *config.Config
 	disk *disk
+	cpu  *processor
 
 	mu   sync.Mutex
 	run  *run // nil: it does not run
@@ -47,6 +48,7 @@ type run struct {
 	b      *broker.Broker // set under mu; readers that got the run from its node need no lock
 	frames *frames
 	disk   *mount
+	cpu    *processor
 	// counted is the raftlog whose stats the world has counted. Only the checks after a step use them.
 	counted *raftlog.Log
 	stats   raftlog.Stats
@@ -122,7 +124,7 @@ func newNode(w *world, id, of int) *node {
 		cfg.Kafka.Listeners = append(cfg.Kafka.Listeners, userListener(id))
 	}
 	w.tiers.configure(cfg)
-	n := &node{w: w, id: id, cfg: cfg}
+	n := &node{w: w, id: id, cfg: cfg, cpu: &processor{w: w}}
 	n.disk = &disk{w: w, node: id}
 	n.disk.wipe()
 	return n
@@ -138,10 +140,11 @@ func (n *node) start() {
 	if n.run != nil || n.held > 0 || n.w.over() {
 		return
 	}
-	r := &run{done: make(chan struct{}), disk: n.disk.mount()}
+	r := &run{done: make(chan struct{}), disk: n.disk.mount(), cpu: n.cpu}
 	cfg := n.w.large.configure(n.cfg, n.starts)
 	n.starts++
 	r.disk.removes = func(name string) { r.removes(n, name) }
+	r.disk.spend = r.spend
 	log := slog.New(halts{n.w.opt.log.With("at", n.id).Handler(), n, r.disk})
 	dead := func() error {
 		if r.ended() {
@@ -151,6 +154,10 @@ func (n *node) start() {
 	}
 	b, err := broker.Start(context.Background(), broker.Options{
 		Config: cfg, Log: log, FS: r.disk, Version: "sim", Wall: n.wall, Bucket: n.w.tiers.link(r),
+		Raft: func(o *raftgroup.Options) {
+			o.OnWork = r.onWork
+			o.RecoverySlots, o.TickBudget = n.w.budgets.slots, n.w.budgets.ticks
+		},
 		Net: broker.Net{
 			Listen: func(addr string) (net.Listener, error) {
 				if err := dead(); err != nil {
@@ -165,7 +172,7 @@ func (n *node) start() {
 				return n.w.net.dial(ctx, n.id, addr)
 			},
 			Receive: func(h transport.Handler) transport.Handler {
-				f := &frames{Handler: h, w: n.w, node: n.id}
+				f := &frames{Handler: h, w: n.w, node: n.id, run: r}
 				r.mu.Lock()
 				r.frames = f
 				r.mu.Unlock()

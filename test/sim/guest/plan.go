@@ -36,7 +36,7 @@ func (f *fault) String() string {
 var kinds = []string{
 	"kill", "kill", "kill", "power", "power", "power", "power-all", "power-all", "kill-all", "roll", "pause", "pause",
 	"cut", "isolate", "isolate", "hole", "hole", "frames", "frames", "frames", "crawl", "delay", "slow-disk",
-	"hung-disk", "full-disk", "bad-disk",
+	"hung-disk", "full-disk", "bad-disk", "starve", "starve",
 	"wipe", "wipe", "restore", "restore", "flip", "flip", "clock", "date", "date", "checkpoint", "delete-records",
 	"transfer", "transfer", "cut-of-power-while-starting",
 	"move", "move", "move", "replication", "replication", "drain", "drain", "drain", "rebalance", "elect",
@@ -168,6 +168,8 @@ func (f *fault) injectMore(n *node) {
 		w.net.setDelay(time.Millisecond, time.Duration(2+f.n%150)*time.Millisecond)
 		f.last()
 		w.net.setDelay(50*time.Microsecond, 400*time.Microsecond)
+	case "starve":
+		f.starve(n)
 	case "slow-disk":
 		n.disk.setSlow(2 + f.n%60)
 		f.last()

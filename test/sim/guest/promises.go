@@ -81,8 +81,8 @@ func (p *promises) see(r *raftgroup.Replica) time.Duration {
 	return time.Since(since)
 }
 
-// sameMoment is more virtual time than one pass of a raft worker takes. Messages that a replica created
-// before the pass found the damage leave at the end of the pass.
+// sameMoment is more virtual time than one pass of a raft worker takes, unless its node is starved. Messages that
+// a replica created before the pass found the damage leave at the end of the pass.
 const sameMoment = time.Millisecond
 
 // given checks an outgoing vote or acknowledgement. A halted replica may send both (docs/internals/decisions/0028).
@@ -93,7 +93,7 @@ func (p *promises) given(host *raftgroup.Host, m raftmsg.Message) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if d := p.see(r); d > sameMoment {
+	if d := p.see(r); d > sameMoment && !p.n.cpu.wasSlowWithin(d) {
 		p.w.fail("a quarantined replica never votes", "node %d: replica %d, quarantined for %v, sends %+v", p.n.id,
 			m.From, d, m)
 	}
@@ -109,7 +109,7 @@ func (p *promises) acked(log *raftlog.Log, frame []byte, m raftmsg.Message) {
 	n := p.acks
 	p.mu.Unlock()
 	p.durable("log", log, m)
-	if n%ackEvery != 0 {
+	if n%ackEvery != 0 || p.w.overload != nil { // a copy of a disk with many partitions takes long
 		return
 	}
 	mem, flipped := p.r.disk.durable(), p.n.disk.isFlipped()

@@ -29,8 +29,9 @@ type options struct {
 	// always names the optional parts that the run has with any seed.
 	always []string
 	// plan has the rounds of the operator; nil: the seed decides.
-	plan []operator.Round
-	log  *slog.Logger
+	plan     []operator.Round
+	overload overloadOptions
+	log      *slog.Logger
 }
 
 // world holds everything in a run.
@@ -53,6 +54,9 @@ type world struct {
 	tiers *tiers
 	// site has the operator; nil: the run has none.
 	site *site
+	// overload has the many partitions; nil: the run has few.
+	overload *overload
+	budgets  budgets
 
 	mu        sync.Mutex
 	streams   map[string]*rand.Rand
@@ -91,6 +95,11 @@ func newWorld(opt options) *world {
 		},
 	}
 	w.net = newNetwork(w)
+	if opt.hasOverload() {
+		w.overload = newOverload(w)
+		return w
+	}
+	w.budgets = newBudgets(w)
 	if w.has("operator", operatorEvery) || opt.plan != nil {
 		w.site = newSite(w)
 		return w
@@ -151,6 +160,12 @@ func (w *world) count(what string, n int64) {
 	w.counts[what] += n
 }
 
+func (w *world) counted(what string) int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.counts[what]
+}
+
 // fail ends the run at the first violation, because later ones would only hide it.
 func (w *world) fail(check, format string, args ...any) {
 	w.mu.Lock()
@@ -177,6 +192,10 @@ func (w *world) say(what string, args ...any) {
 func (w *world) run() {
 	if w.site != nil {
 		w.site.run()
+		return
+	}
+	if w.overload != nil {
+		w.overload.run()
 		return
 	}
 	for _, n := range w.nodes {
@@ -226,6 +245,7 @@ func (w *world) mend() {
 	w.net.mend()
 	w.tiers.mend()
 	for _, n := range w.nodes {
+		n.cpu.set(0, 0)
 		n.disk.setHung(false)
 		n.disk.setSlow(0)
 		n.disk.setRoom(0)
@@ -346,6 +366,9 @@ func (w *world) result() result {
 // faults are the planned faults in order.
 func (w *world) faults() []string {
 	out := []string{}
+	if w.overload != nil {
+		out = append(out, w.overload.trigger)
+	}
 	if w.site != nil {
 		for _, round := range w.site.plan {
 			out = append(out, round.String())

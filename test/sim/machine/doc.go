@@ -27,5 +27,5 @@
 // kept as a test of its package.
 //
 // Not covered: data races and the memory model (one thread), real disks and sockets, clocks that run at different
-// speeds, and the duration of computations. It needs Linux.
+// speeds, and the real duration of computations. It needs Linux.
 package machine

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
 // The ballast delays garbage collections and takes no memory. The test runs in a process of its own, because memory
@@ -133,4 +134,28 @@ func TestSoftLimitLeavesRoomToGrow(t *testing.T) {
 	if got := softLimit(512*mib, 1000*mib, 30*mib); got != 1230*mib {
 		t.Errorf("a state that is too large has a limit of %d MiB", got/mib)
 	}
+}
+
+// The test runs in a process of its own, because the limit stays.
+func TestLimitFollowsTheHeap(t *testing.T) {
+	if os.Getenv("CHRONIK_TEST_LIMIT") == "" {
+		c := exec.Command(os.Args[0], "-test.run=^TestLimitFollowsTheHeap$", "-test.timeout=1m")
+		c.Env = append(os.Environ(), "CHRONIK_TEST_LIMIT=1", "GOMEMLIMIT=")
+		if out, err := c.CombinedOutput(); err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+		return
+	}
+	const planned = 128 << 20
+	collectUntil := func(ok func(limit int64) bool) {
+		for !ok(debug.SetMemoryLimit(-1)) {
+			runtime.GC()
+			time.Sleep(time.Millisecond)
+		}
+	}
+	keepLimit(planned + programBytes)
+	state := make([]byte, 2*planned)
+	collectUntil(func(limit int64) bool { return limit > 2*planned })
+	runtime.KeepAlive(state)
+	collectUntil(func(limit int64) bool { return limit == planned })
 }

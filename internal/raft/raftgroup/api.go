@@ -328,6 +328,8 @@ type Options struct {
 	// TickBudget bounds the replicas that are ticked in one HeartbeatInterval (rule B3) [1,024 for each worker]. It
 	// does not apply with NeverQuiesce: then only the ticks of a leader keep its followers from electing.
 	TickBudget int
+	// ManyReplicas is the number of replicas above which the node leaves out checkpoints that gain little [256].
+	ManyReplicas int
 	// Lateness gets the host's ticks. Other parts of the node may share it [a new one].
 	Lateness *lateness.Meter
 	// MaxInflightBytes bounds the entries sent to a follower and not acknowledged [64 MiB].

@@ -371,6 +371,7 @@ func (r *Replica) TakeCheckpoint(done func(ident.Index, error)) {
 // A checkpoint costs up to five syncs, however little it has. So a node with many replicas leaves out those that gain
 // next to nothing. The entries stay in the log.
 const (
+	// manyReplicas is the default of Options.ManyReplicas.
 	manyReplicas = 256
 	// emptyLogBytes is the size of a log with some elections and membership changes.
 	emptyLogBytes = 2 << 10
@@ -378,7 +379,7 @@ const (
 	quickReplayBytes = 64 << 10
 )
 
-func (h *engine) hasManyReplicas() bool { return h.dirs.replicas.Load() > manyReplicas }
+func (h *engine) hasManyReplicas() bool { return int(h.dirs.replicas.Load()) > h.opt.ManyReplicas }
 
 // isOneOfManyEmpty reports whether the node has many replicas, and a checkpoint of this one would free neither files
 // nor much of the log.

@@ -88,6 +88,7 @@ func (o *Options) complete() error {
 	}
 	o.Memory.complete()
 	o.MaxInflightBytes = max(o.MaxInflightBytes, maxSizePerMsg) // raft refuses less
+	o.ManyReplicas = cmp.Or(o.ManyReplicas, manyReplicas)
 	o.Policy.complete()
 	return vfs.MkdirAllSync(o.FS, o.Dir)
 }

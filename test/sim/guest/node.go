@@ -156,7 +156,7 @@ func (n *node) start() {
 		Config: cfg, Log: log, FS: r.disk, Version: "sim", Wall: n.wall, Bucket: n.w.tiers.link(r),
 		Raft: func(o *raftgroup.Options) {
 			o.OnWork = r.onWork
-			o.RecoverySlots, o.TickBudget = n.w.budgets.slots, n.w.budgets.ticks
+			n.w.budgets.configure(o)
 		},
 		Net: broker.Net{
 			Listen: func(addr string) (net.Listener, error) {

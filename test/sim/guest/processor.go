@@ -194,25 +194,3 @@ func (f *fault) starve(n *node) {
 		n.cpu.set(0, 0)
 	}
 }
-
-const budgetsEvery = 3 // seeds
-
-// budgets are RecoverySlots and TickBudget of raftgroup.Options; 0: the default.
-type budgets struct{ slots, ticks int }
-
-// newBudgets gives some seeds budgets for which even their few groups must wait.
-func newBudgets(w *world) budgets {
-	if !w.has("budgets", budgetsEvery) {
-		return budgets{}
-	}
-	rng := w.rand("budgets")
-	return budgets{slots: 1 + rng.IntN(4), ticks: 2 + rng.IntN(7)}
-}
-
-// scaledBudgets returns the default budgets on two cores, for partitions that each stand for weight ones.
-func scaledBudgets(weight int) budgets {
-	if weight == 0 {
-		return budgets{}
-	}
-	return budgets{slots: max(1, 512/weight), ticks: max(1, 2048/weight)}
-}

@@ -100,6 +100,7 @@ func newWorld(opt options) *world {
 		return w
 	}
 	w.budgets = newBudgets(w)
+	w.say(fmt.Sprintf("budgets %+v", w.budgets))
 	if w.has("operator", operatorEvery) || opt.plan != nil {
 		w.site = newSite(w)
 		return w

@@ -16,6 +16,7 @@
 //
 //	go run ./test/mutation                    all of them, all layers
 //	go run ./test/mutation -only 07,12 -layers packages,crash
+//	go run ./test/mutation -only raft,cluster -layers packages
 //
 // Results are kept in tmp/mutation.tsv as they come, so that a run can be continued layer by layer. At the end the
 // command prints them as a Markdown table.
@@ -48,7 +49,7 @@ type options struct {
 
 func main() {
 	o := options{dir: "test/mutation"}
-	only := flag.String("only", "", "numbers of mutations, with commas; empty: all")
+	only := flag.String("only", "", "numbers of mutations or names of areas, with commas; empty: all")
 	layers := flag.String("layers", strings.Join(layerNames, ","), "layers to ask, with commas")
 	flag.IntVar(&o.seeds, "seeds", 50, "seeds for the simulation")
 	flag.StringVar(&o.sim, "sim", "go run ./test/sim -n {seeds} -minimise 0 -check 0", "the simulation's command")

@@ -452,3 +452,14 @@ func TestJudgeSeeds(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 }
+
+func TestOnlyTakesAreas(t *testing.T) {
+	text, err := os.ReadFile("cluster.patches")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := strings.Count("\n"+string(text), "\n"+firstLine) + 1
+	if ms, err := readMutations(".", []string{"cluster", "01"}); err != nil || len(ms) != want {
+		t.Errorf("%d mutations, want %d: %v", len(ms), want, err)
+	}
+}

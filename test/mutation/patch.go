@@ -46,7 +46,7 @@ var errPatch = errors.New("bad patch")
 const firstLine = "Mutation: "
 
 // readMutations reads the mutations of all files in dir, in the order of their numbers. only, if not empty, names the
-// wanted numbers.
+// wanted numbers and areas.
 func readMutations(dir string, only []string) ([]mutation, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.patches"))
 	if err != nil {
@@ -59,6 +59,7 @@ func readMutations(dir string, only []string) ([]mutation, error) {
 		if err != nil {
 			return nil, err
 		}
+		area := strings.TrimSuffix(filepath.Base(file), ".patches")
 		parts := strings.Split("\n"+string(b), "\n"+firstLine)
 		if parts[0] != "" {
 			return nil, fmt.Errorf("%s: %w: it does not begin with %q", file, errPatch, firstLine)
@@ -73,14 +74,14 @@ func readMutations(dir string, only []string) ([]mutation, error) {
 				return nil, fmt.Errorf("%w: %s and %s have the same number", errPatch, other, m.name)
 			}
 			seen[m.nr] = m.name
-			if len(only) == 0 || slices.Contains(only, m.nr) {
+			if len(only) == 0 || slices.Contains(only, m.nr) || slices.Contains(only, area) {
 				ms = append(ms, m)
 			}
 		}
 	}
 	slices.SortFunc(ms, func(a, b mutation) int { return cmp.Or(len(a.nr)-len(b.nr), strings.Compare(a.nr, b.nr)) })
 	for _, nr := range only {
-		if seen[nr] == "" {
+		if seen[nr] == "" && !slices.Contains(files, filepath.Join(dir, nr+".patches")) {
 			return nil, fmt.Errorf("%w: there is no mutation %s in %s", errPatch, nr, dir)
 		}
 	}

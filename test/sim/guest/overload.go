@@ -40,7 +40,7 @@ var triggers = []string{"starve", "restart", "wipe", "wipe+kill", "wipe+starve",
 func usualWeight(trigger string) int {
 	switch trigger {
 	case "starve", "none":
-		return 1500
+		return 2000
 	case "wipe", "wipe+kill", "wipe+starve":
 		return 100
 	}

@@ -40,7 +40,8 @@
 //
 // A generation directory gets its final name only when it is complete and durable (package snapshot). Until the raftlog
 // names it, the old generation is the live one. RemoveOthers removes the other generations. It can be repeated after a
-// crash, and it removes nothing unless the generation to keep is readable.
+// crash, and it removes nothing unless the generation to keep is readable. On a node with many replicas, package
+// raftgroup leaves an empty g1 beside g2.
 //
 // # Why a directory for each generation
 //

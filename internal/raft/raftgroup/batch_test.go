@@ -34,6 +34,7 @@ func inCrowd(t *testing.T, n, size int, before func(ident.NodeID, testkit.Op) er
 	inCluster(t, 2, func(c *cluster) {
 		c.open = openFileMachine
 		c.tune = func(o *Options) {
+			o.Policy.KeepEntries = -1
 			if before != nil {
 				o.FS = testkit.Watch(o.FS, func(op testkit.Op) error { return before(o.Node, op) })
 				o.Receiver = snapshot.NewReceiver(snapshot.ReceiverOptions{FS: o.FS})
@@ -301,6 +302,37 @@ func TestManyEmptyReplicasTakeNoCheckpoints(t *testing.T) {
 		c.nodes[1].stop(context.Background())
 		if n := host.Timings().Created.Count; n != 3 {
 			t.Errorf("%d checkpoints, want one each for the log, the interval and the stop", n)
+		}
+	})
+}
+
+// A node returns with its disk. It fetches a few snapshots, and the others come in batches. Meanwhile the groups go on
+// and take checkpoints, but keep the log after the snapshots.
+func TestAbsentNodeGetsEachSnapshotOnce(t *testing.T) {
+	const n, size = 24, 40_000
+	inCrowd(t, n, size, nil, func(c *crowd) {
+		c.addLearners(0, n)
+		c.await(0, n)
+		disk := c.nodes[2].kill(0)
+		outrun := func() {
+			for i := range n {
+				c.grow(i, 100)
+				c.grow(i, 100)
+				c.at(1, i).TakeCheckpoint(nil)
+			}
+			time.Sleep(2 * time.Second)
+		}
+		outrun()
+		slow := func(string) error { time.Sleep(2 * time.Second); return nil }
+		c.hold = true
+		back := c.boot(2, dirIDOf(2, 0), disk)
+		c.onCalls(slow)
+		startAll(back.host)
+		time.Sleep(2 * time.Second)
+		outrun()
+		c.await(0, n)
+		if st := back.rcv.Stats(); st.Completed != n || st.BytesReused != n*size || c.logged("offered") > fewOffers {
+			t.Errorf("%+v, %d offers", st, c.logged("offered"))
 		}
 	})
 }

@@ -97,6 +97,26 @@
 // offer, but keeps its chunks. Hashes that are always kept up to date would cost a read and a hash of every byte on
 // every replica.
 //
+// # Batches
+//
+// A small snapshot costs calls and syncs, and hardly any bytes. So a leader's node may send many of them in a Batch
+// (batch.go), from memory, without a checkpoint on its own disk and without a pin. The first call asks which bytes the
+// receiver has. The second one brings the rest, with the SHA-256 of each whole file. The receiver copies its own bytes
+// instead of linking them. It takes each durable step for all snapshots together (batch_stage.go):
+//
+//  1. It checks each file by its hash, and writes it under its own name into a new staging directory.
+//  2. It syncs the files and the staging directories, many at a time.
+//  3. It renames the staging directories.
+//  4. It syncs the replicas' directories, many at a time. The caller then reads the states back.
+//
+// A crash may leave an incomplete file under its own name in staging. A later Fetch hashes it like any other.
+//
+// A batch has no retries and reports no damage. A snapshot that it did not bring is offered and fetched, whatever the
+// reason was. That is also the way to a node of an older release.
+//
+// One syncfs would cost less processor time. But it waits for all dirty pages of the file system, also those of other
+// programs. It does not tell which file has failed, and before Linux 5.8 it reports no failed write at all.
+//
 // # Prepared files
 //
 // An output of compaction is on a majority of the nodes before a checkpoint names it (prepared.go). The leader asks
@@ -107,7 +127,8 @@
 //
 // A transfer holds 1 MiB twice for each call in flight (Parallel, 4), one hashing buffer, and the manifest: 32 bytes
 // for each MiB of state. The source holds the replies in flight, 64 KiB for each prefix request, and the manifest. The
-// memory of a reply is used again when the transport reports that it is sent (Server.Sent).
+// memory of a reply is used again when the transport reports that it is sent (Server.Sent). A batch has about
+// BatchBytes. Its sender holds them twice, and its receiver once.
 //
 // # Cost of a pin
 //

@@ -348,16 +348,16 @@ func (t *fetch) fetchChunk(
 	f *ManifestFile, i int, buf []byte, reply *replyBuf, prefix int,
 ) (chunk []byte, reused int, err error) {
 	if prefix == 0 {
-		if chunk = t.fromOthers(f, i, buf); chunk != nil {
+		if chunk = t.fromOthers(f, i, buf, reply[:]); chunk != nil {
 			return chunk, 0, nil
 		}
-	} else if t.restFromPeers(f, i, buf, prefix) {
+	} else if t.restFromPeers(f, i, buf, reply[:], prefix) {
 		_, n := f.Range(i)
 		return buf[:n], prefix, nil
 	}
 	chunk, reused, err = t.fromOffer(f, i, buf, reply, prefix)
 	if err != nil && prefix > 0 && t.ctx.Err() == nil {
-		if chunk = t.fromOthers(f, i, buf); chunk != nil {
+		if chunk = t.fromOthers(f, i, buf, reply[:]); chunk != nil {
 			return chunk, 0, nil
 		}
 	}

@@ -152,7 +152,7 @@ func (s *Server) hashFile(p *servedPin, f *pinnedFile, buf []byte, known func([]
 
 const (
 	// publishEvery is after how many chunks the known hashes of a file are published.
-	publishEvery = 32
+	publishEvery = 8
 	// maxHashes limits the hashes in one reply.
 	maxHashes = ChunkBytes / sha256.Size
 )

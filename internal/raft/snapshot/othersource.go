@@ -80,8 +80,8 @@ func (o *other) failed(err error) (first bool) {
 
 // fromOthers fetches a chunk from the ChunkSources: first those of the caller, then the followers. Each chunk
 // starts with another follower, so that they share the work. nil means that no source has the chunk now. The
-// result is verified and may be buf.
-func (t *fetch) fromOthers(f *ManifestFile, i int, buf []byte) []byte {
+// result is verified and may be buf or part of reply.
+func (t *fetch) fromOthers(f *ManifestFile, i int, buf, reply []byte) []byte {
 	named := len(t.opt.More)
 	for k, o := range t.others {
 		peers := len(t.others) - named
@@ -91,7 +91,7 @@ func (t *fetch) fromOthers(f *ManifestFile, i int, buf []byte) []byte {
 		if !o.available() {
 			continue
 		}
-		b, err := t.askOther(o, f, i, buf)
+		b, err := t.askOther(o, f, i, buf, reply)
 		if err == nil {
 			o.succeeded()
 			_ = t.localProgress() // renews the pins of the offer and the watchdog
@@ -107,7 +107,7 @@ func (t *fetch) fromOthers(f *ManifestFile, i int, buf []byte) []byte {
 
 // restFromPeers fetches the bytes of a chunk after the prefix in buf from a follower. If the hash of the
 // whole chunk is wrong, the prefix or the follower may be the reason, so the caller uses the offer's source.
-func (t *fetch) restFromPeers(f *ManifestFile, i int, buf []byte, prefix int) bool {
+func (t *fetch) restFromPeers(f *ManifestFile, i int, buf, reply []byte, prefix int) bool {
 	_, n := f.Range(i)
 	for _, o := range t.others[len(t.opt.More):] {
 		p, ok := o.ChunkSource.(*peerSource)
@@ -115,7 +115,7 @@ func (t *fetch) restFromPeers(f *ManifestFile, i int, buf []byte, prefix int) bo
 			continue
 		}
 		ctx, cancel := context.WithTimeout(t.ctx, t.r.opt.ProgressTimeout/otherTimeoutShare)
-		b, err := p.readChunk(ctx, f, i, buf, prefix)
+		b, err := p.readChunk(ctx, f, i, buf, reply, prefix)
 		cancel()
 		if err != nil {
 			t.recordFailure(o, f, err)
@@ -146,10 +146,14 @@ func (t *fetch) recordFailure(o *other, f *ManifestFile, err error) {
 }
 
 // askOther fetches a chunk from o in limited time and compares its hash.
-func (t *fetch) askOther(o *other, f *ManifestFile, i int, buf []byte) ([]byte, error) {
+func (t *fetch) askOther(o *other, f *ManifestFile, i int, buf, reply []byte) (b []byte, err error) {
 	ctx, cancel := context.WithTimeout(t.ctx, t.r.opt.ProgressTimeout/otherTimeoutShare)
 	defer cancel()
-	b, err := o.ReadChunk(ctx, f, i, buf)
+	if p, ok := o.ChunkSource.(*peerSource); ok {
+		b, err = p.readChunk(ctx, f, i, buf, reply, 0) // saves a copy
+	} else {
+		b, err = o.ReadChunk(ctx, f, i, buf)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -40,11 +40,13 @@ func (p *peerSource) Name() string { return p.name }
 
 // ReadChunk implements ChunkSource.
 func (p *peerSource) ReadChunk(ctx context.Context, f *ManifestFile, i int, buf []byte) ([]byte, error) {
-	return p.readChunk(ctx, f, i, buf, 0)
+	return p.readChunk(ctx, f, i, buf, nil, 0)
 }
 
-// readChunk is ReadChunk for a chunk whose first got bytes are in buf already.
-func (p *peerSource) readChunk(ctx context.Context, f *ManifestFile, i int, buf []byte, got int) ([]byte, error) {
+// readChunk is ReadChunk for a chunk whose first got bytes are in buf already. The result may be part of reply.
+func (p *peerSource) readChunk(
+	ctx context.Context, f *ManifestFile, i int, buf, reply []byte, got int,
+) ([]byte, error) {
 	if f.Name == checkpoint.FileName {
 		return nil, ErrNoChunk // each replica has its own
 	}
@@ -56,11 +58,9 @@ func (p *peerSource) readChunk(ctx context.Context, f *ManifestFile, i int, buf 
 	if pin.sizes[f.Name] < off+int64(n) {
 		return nil, ErrNoChunk
 	}
-	reply := replyBufs.Get().(*replyBuf)
-	defer replyBufs.Put(reply)
 	for got < n {
 		b, err := p.call(ctx, MethodChunk,
-			request{pin: pin.pin, offset: off + int64(got), length: n - got, name: f.Name}.encode(), reply[:])
+			request{pin: pin.pin, offset: off + int64(got), length: n - got, name: f.Name}.encode(), reply)
 		if errors.Is(err, ErrPinGone) {
 			p.open.CompareAndSwap(pin, nil)
 		}
@@ -70,6 +70,9 @@ func (p *peerSource) readChunk(ctx context.Context, f *ManifestFile, i int, buf 
 		if len(b) == 0 || len(b) > n-got {
 			return nil, fmt.Errorf("file %s byte %d from %s: %w: reply of %d bytes, asked for %d",
 				f.Name, off+int64(got), p.name, checkpoint.ErrCorrupt, len(b), n-got)
+		}
+		if len(b) == n {
+			return b, nil
 		}
 		got += copy(buf[got:n], b)
 	}

@@ -37,7 +37,7 @@ func callInto(ctx context.Context, src Source, node ident.NodeID, method string,
 // replyBuf holds a reply to MethodChunk: the transport's byte, the status and the chunk.
 type replyBuf [2 + ChunkBytes + 1]byte
 
-// replyBufs has buffers for workers, and for the calls of peerSource.
+// replyBufs has buffers for workers.
 var replyBufs = sync.Pool{New: func() any { return new(replyBuf) }}
 
 // ReceiverOptions configures a Receiver. Zero fields take the defaults named here.

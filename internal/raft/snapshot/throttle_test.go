@@ -227,3 +227,24 @@ func TestYield(t *testing.T) {
 		})
 	}
 }
+
+// Producers that wrote before a transfer began do not slow it down, until they write again.
+func TestYieldForgetsEarlierProducers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var waited atomic.Int64
+		y := NewYield(func() time.Duration { return time.Duration(waited.Swap(0)) }, mib)
+		waited.Store(int64(time.Millisecond))
+		start := time.Now()
+		for range 1024 {
+			testkit.NoErr(t, y.Wait(t.Context(), mib))
+		}
+		if took := time.Since(start); took > 2*time.Second {
+			t.Errorf("1 GiB took %v", took)
+		}
+		waited.Store(int64(time.Second))
+		time.Sleep(yieldEvery)
+		if rate := y.limit(); rate == 0 || rate > yieldStart {
+			t.Errorf("the rate beside waiting producers is %d", rate)
+		}
+	})
+}

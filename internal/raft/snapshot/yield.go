@@ -68,6 +68,8 @@ type Yield struct {
 	usual  time.Duration // how long producers wait beside little such work; 0: unknown
 	rate   float64       // bytes a second
 	silent int           // steps in a row without answers
+	// heard: producers have got answers since the work began.
+	heard bool
 }
 
 // NewYield returns a Yield for urgent work, whose rate never falls below least bytes a second. Only in the first
@@ -117,6 +119,7 @@ func (y *Yield) limit() int64 {
 		y.usual = y.waits()
 		y.rate = max(y.first, y.least)
 		y.silent = 0
+		y.heard = false
 		if y.usual == 0 {
 			y.rate = yieldMost // there were no producers
 		}
@@ -134,11 +137,20 @@ func (y *Yield) limit() int64 {
 func (y *Yield) step(w time.Duration) {
 	care := y.care()
 	factor := care.faster
+	if w > 0 && !y.heard {
+		y.heard = true
+		if y.usual > 0 {
+			y.rate = min(y.rate, y.first) // the producers were taken for gone, but they only write seldom
+		}
+	}
 	switch {
 	case w == 0:
 		y.silent++
 		if y.silent < yieldSilence {
 			return // perhaps all of them wait
+		}
+		if !y.heard && y.doubles == 0 {
+			y.rate = yieldMost // the producers had ended before the work began
 		}
 	case y.usual == 0 || w < y.usual:
 		y.usual, y.silent = w, 0

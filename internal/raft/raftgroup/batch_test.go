@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
 )
@@ -298,10 +299,19 @@ func TestManyEmptyReplicasTakeNoCheckpoints(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
+		time.Sleep(5 * time.Second)
+		idle := c.at(1, 9)
+		for range patientRequests + 1 {
+			host.onLogPressure([]raftlog.Holder{{Replica: idle.ID(), UpTo: 2}}, false)
+		}
+		time.Sleep(time.Millisecond)
+		if st := idle.Status(); !st.Idle || st.FirstIndex <= 2 {
+			t.Errorf("after repeated requests of the raftlog: idle %v, first index %d", st.Idle, st.FirstIndex)
+		}
 		c.grow(2, 100<<10)
 		c.nodes[1].stop(context.Background())
-		if n := host.Timings().Created.Count; n != 3 {
-			t.Errorf("%d checkpoints, want one each for the log, the interval and the stop", n)
+		if n := host.Timings().Created.Count; n != 4 {
+			t.Errorf("%d checkpoints, want two for the log, one for the interval and one for the stop", n)
 		}
 	})
 }

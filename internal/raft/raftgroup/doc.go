@@ -29,7 +29,8 @@
 //	status, leadership, trim,        the work of a replica on its own state
 //	checkpoint, noticed, damage,
 //	repair
-//	sources, offer                   snapshots for followers
+//	sources, offer, sendqueue        snapshots for followers, and the queue in which they wait
+//	batch_send, batch_take           small snapshots that travel together
 //	fetch                            the files of a snapshot from a leader
 //	steps                            the steps of an install, without I/O
 //	prepare                          files that a majority must have before the log names them
@@ -55,7 +56,7 @@
 // The sides cannot name each other's fields. They and all other goroutines send messages: through the inbox to the raft
 // worker (onRaftWorker), through the apply queue to the apply worker (onApplyWorker). Both keep their order. No group
 // has a goroutine, channel or timer of its own: one ticker and one timer heap serve the host. Only a snapshot that is
-// being received has a goroutine.
+// being received has a goroutine, and so has a batch of small ones.
 //
 // A pass of a raft worker steps everything in the inbox, proposals first, then hands on raft's results. Messages of all
 // groups in a pass share frames by (node, class).
@@ -81,6 +82,10 @@
 // a MsgSnap from the current leader into its own raft. offer.go is the sender, install.go the receiver. sources.go
 // chooses the sources of the bytes: the object store and caught-up followers before the leader. The leader's watchdog
 // ends a transfer that shows no progress.
+//
+// Before that, a snapshot waits in a queue of its node, without a checkpoint, a pin or a timeout (sendqueue.go). Each
+// receiving node has a number of slots for offers. Small snapshots do not need one: they are captured in memory, and
+// travel in one batch after the other. So large snapshots do not delay them.
 //
 // A backup is made from a capture, without a checkpoint or a sync (capture.go).
 //

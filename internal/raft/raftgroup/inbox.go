@@ -46,6 +46,8 @@ type localEvent struct {
 	failure *failure
 	// fn is for rare events.
 	fn func(r *raftSide, o *outbox)
+	// quiet: fn concerns only this node's disk, so an idle group stays idle.
+	quiet bool
 	// responses are raft's. They are delivered after the fields above.
 	responses []*pb.Message
 }

@@ -352,9 +352,6 @@ type Chooser func(Spec) OpenFunc
 func (h *Host) OpenAll(choose Chooser) error {
 	h.mu.Lock()
 	h.choose = choose
-	if h.transfers == nil && !h.stopping {
-		h.startTransfers()
-	}
 	h.mu.Unlock()
 	return h.openEach(h.opt.Log.Creations())
 }

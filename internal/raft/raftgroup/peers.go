@@ -151,7 +151,8 @@ func (h *Host) notifyAll(change func(in *inbox)) {
 func (h *Host) onLogPressure(holders []raftlog.Holder, urgent bool) {
 	for _, held := range holders {
 		if r := h.byID(held.Replica); r != nil {
-			r.onRaftWorker(func(r *raftSide, _ *outbox) { r.onLogPressure(held.UpTo, urgent) })
+			ev := localEvent{quiet: true, fn: func(r *raftSide, _ *outbox) { r.onLogPressure(held.UpTo, urgent) }}
+			r.notify(func(in *inbox) { in.local = append(in.local, ev) })
 		}
 	}
 }

@@ -20,7 +20,8 @@ type idling struct{ *raftDriver }
 // mustWake reports whether anything in the inbox wakes an idle replica.
 func (r *idling) mustWake(in *inbox) bool {
 	// flagCampaign belongs to an election that is over
-	if len(in.props)+len(in.reads)+len(in.local) > 0 || in.flags&flagStart != 0 {
+	local := slices.ContainsFunc(in.local, func(ev localEvent) bool { return !ev.quiet })
+	if len(in.props)+len(in.reads) > 0 || local || in.flags&flagStart != 0 {
 		return true
 	}
 	return slices.ContainsFunc(in.items, func(it item) bool { return !r.allowedWhileIdle(&it) })

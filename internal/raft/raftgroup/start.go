@@ -43,6 +43,7 @@ func NewHost(opt Options) (*Host, error) {
 		}
 	})
 	h.memory.start(&h.engine)
+	h.startTransfers()
 	h.loops.Go(h.tickLoop)
 	h.loops.Go(h.watchLog)
 	opt.Log.OnPressure(h.onLogPressure)

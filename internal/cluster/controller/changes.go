@@ -85,7 +85,7 @@ func (cs *changes) run(ctx context.Context) {
 	for {
 		changed := cs.c.metadata.Changed()
 		cs.round(ctx)
-		if !task.Sleep(ctx, quickEvery) {
+		if !task.Sleep(ctx, max(quickEvery, time.Duration(cs.quick.Len())*pauseEach)) {
 			return
 		}
 		if cs.quick.Len() > 0 || cs.window.waiting > 0 && !cs.pace.allows() {

@@ -35,8 +35,8 @@ func restAfter(stored time.Duration) time.Duration {
 // While producers write, replacements begin at an even rate. It changes as in TCP: it grows step by step, and falls at
 // once when producers wait longer than usual. The rates are in groups a second.
 const (
-	rateFirst, rateLeast, rateMost = 50, 25, 5000
-	rateFaster, rateSlower         = 1.15, 0.6
+	rateLeast, rateMost    = 25, 5000
+	rateFaster, rateSlower = 1.15, 0.6
 	// waitsAllowed is the factor by which producers may wait longer than usual.
 	waitsAllowed = 1.3
 	// producersGoneAfter is the time without enough answers after which a node counts as one without producers.
@@ -59,9 +59,11 @@ func (p *replacePace) adapt(waits time.Duration, working bool) {
 	}
 	switch {
 	case time.Since(p.heard) >= producersGoneAfter && !working || p.usual == 0:
-		p.usual, p.rate = waits, rateFirst
+		p.usual, p.rate = waits, rateLeast
 	case !working:
-		p.usual, p.rate = p.usual+(waits-p.usual)/8, rateFirst
+		// A short disturbance, such as the death of the node that will return, must not count as usual.
+		p.usual = min(p.usual+(waits-p.usual)/8, p.usual*9/8, waits*5/4)
+		p.rate = rateLeast
 	case float64(waits) > waitsAllowed*float64(p.usual):
 		p.usual += (waits - p.usual) / 256 // a new load becomes the usual one within minutes
 		p.rate = max(p.rate*rateSlower, rateLeast)
@@ -80,7 +82,7 @@ func (p *replacePace) count() {
 	if time.Since(p.heard) >= producersGoneAfter {
 		return
 	}
-	if earliest := time.Now().Add(-2 * quickEvery); p.next.Before(earliest) {
+	if earliest := time.Now().Add(-3 * quickEvery); p.next.Before(earliest) {
 		p.next = earliest
 	}
 	p.next = p.next.Add(time.Duration(float64(time.Second) / p.rate))

@@ -197,7 +197,7 @@ func (v *view) Pause(ctx context.Context, least time.Duration) {
 
 // PauseLength returns the shortest time between two passes over all replicas of this node.
 func (v *view) PauseLength() time.Duration {
-	return min(time.Duration(len(v.groups.Replicas()))*pauseEach, pauseMost)
+	return min(time.Duration(v.groups.ReplicaCount())*pauseEach, pauseMost)
 }
 
 // checkEvery returns the time after which all groups are compared with the Image again. This is a safety net against

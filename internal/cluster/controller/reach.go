@@ -36,6 +36,7 @@ type view struct {
 	leaders  *leaders.Table
 	groups   interface {
 		Replicas() []*raftgroup.Replica
+		ReplicaCount() int
 		Replica(group ident.RaftGroupID) *raftgroup.Replica
 		Silent(node ident.NodeID) bool
 		Full(node ident.NodeID) bool

@@ -127,12 +127,13 @@ func (c *loadedCluster) logged() string {
 	return c.log.String()
 }
 
-// Replicas is called before each pass. It takes a moment, so that the passes are as irregular as real ones.
-func (n *loadedNode) Replicas() []*raftgroup.Replica {
+// ReplicaCount is called before each pass. It takes a moment, so that the passes are as irregular as real ones.
+func (n *loadedNode) ReplicaCount() int {
 	time.Sleep(time.Duration(n.jitter.Int64N(int64(time.Millisecond))))
-	return nil
+	return 0
 }
 
+func (*loadedNode) Replicas() []*raftgroup.Replica               { return nil }
 func (*loadedNode) Replica(ident.RaftGroupID) *raftgroup.Replica { return nil }
 func (*loadedNode) Recovery() raftgroup.Recovery                 { return raftgroup.Recovery{} }
 func (*loadedNode) Silent(ident.NodeID) bool                     { return false }

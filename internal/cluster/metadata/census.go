@@ -7,18 +7,21 @@ import (
 )
 
 // census has the sums that the placement of new partitions needs, so that a new topic costs no look at all groups. It
-// follows from the groups of its Image, and is not stored. The metadata group and lost replicas do not count.
+// follows from the groups of its Image, and is not stored. The metadata group does not count.
 type census struct {
-	groups   int
-	replicas map[ident.NodeID]int
-	// leaders counts the first replicas of groups.
+	groups int
+	// These count all replicas that are not lost, and those of them that are the first of their groups.
+	replicas    map[ident.NodeID]int
 	leaders     map[ident.NodeID]int
 	successions map[succession]int
+	// limited is Image.LimitedReplicas.
+	limited map[ident.NodeID]int
 }
 
 // clone returns a copy that may be changed.
 func (t census) clone() census {
-	c := census{t.groups, map[ident.NodeID]int{}, map[ident.NodeID]int{}, map[succession]int{}}
+	c := census{t.groups, map[ident.NodeID]int{}, map[ident.NodeID]int{}, map[succession]int{}, map[ident.NodeID]int{}}
+	maps.Copy(c.limited, t.limited)
 	maps.Copy(c.replicas, t.replicas)
 	maps.Copy(c.leaders, t.leaders)
 	maps.Copy(c.successions, t.successions)
@@ -40,7 +43,13 @@ func (t *census) add(p *Partition, n int) {
 			t.leaders[r.Node] += n
 		}
 	}
-	if nodes := p.TargetNodes(); len(nodes) > 1 {
+	nodes := p.TargetNodes()
+	if p.Kind == ident.KindPartition && isLimited(p.Topic, p.Partition) {
+		for _, node := range nodes {
+			t.limited[node] += n
+		}
+	}
+	if len(nodes) > 1 {
 		t.successions[succession{nodes[0], nodes[1]}] += n
 	}
 }

@@ -31,14 +31,12 @@ const (
 func isLimited(topic string, partition int32) bool { return topic != "_schemas" || partition != 0 }
 
 // LimitedReplicas counts the replicas of each node to which its limit applies. A replica that moves counts at its
-// target. The cost follows the number of partitions.
+// target.
 func (i *Image) LimitedReplicas() map[ident.NodeID]int {
 	counts := map[ident.NodeID]int{}
-	for p := range i.RaftGroups() {
-		if p.Kind == ident.KindPartition && isLimited(p.Topic, p.Partition) {
-			for _, node := range p.TargetNodes() {
-				counts[node]++
-			}
+	for node, n := range i.census.limited {
+		if n > 0 {
+			counts[node] = n
 		}
 	}
 	return counts

@@ -11,13 +11,14 @@ import (
 	"chronik/internal/base/ident"
 )
 
-// checkCensus counts as release 0.6.1 does. Apply must choose the same nodes as that.
+// checkCensus counts all groups again, as older releases do. Apply must choose the same nodes as they.
 func checkCensus(t fataler, img *Image) {
 	got, want := img.census.clone(), census{}.clone()
 	for p := range img.RaftGroups() {
 		want.add(p, 1)
 	}
 	maps.DeleteFunc(got.replicas, func(_ ident.NodeID, n int) bool { return n == 0 })
+	got.limited = img.LimitedReplicas()
 	maps.DeleteFunc(got.leaders, func(_ ident.NodeID, n int) bool { return n == 0 })
 	maps.DeleteFunc(got.successions, func(_ succession, n int) bool { return n == 0 })
 	if !reflect.DeepEqual(got, want) {

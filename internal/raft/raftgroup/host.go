@@ -52,6 +52,13 @@ func (h *Host) byID(id ident.ReplicaID) *Replica {
 // ByID returns a replica by its id, nil if it does not live here.
 func (h *Host) ByID(id ident.ReplicaID) *Replica { return h.byID(id) }
 
+// ReplicaCount returns the number of replicas here. Unlike Replicas, it is cheap while replicas come and go.
+func (h *Host) ReplicaCount() int {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return len(h.byReplica)
+}
+
 // listing is all replicas at one moment.
 type listing struct {
 	changes uint64 // as the Host's

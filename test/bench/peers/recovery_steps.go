@@ -211,8 +211,12 @@ func (t *trial) wipeLoaded(ctx context.Context) error {
 	if err := t.spreadLeaders(ctx); err != nil { // or Chronik would move them in the time that counts as before
 		return err
 	}
+	if err := syncDisk(t.dir); err != nil {
+		return err
+	}
 	return t.withProbe(ctx, func(p *probe) error {
-		before, err := p.p99(ctx, time.Now(), time.Now().Add(5*time.Second))
+		calm := time.Now().Add(4 * time.Second) // work that is left from the step before would flatter the ratio
+		before, err := p.p99(ctx, calm, calm.Add(5*time.Second))
 		if err != nil {
 			return err
 		}

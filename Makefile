@@ -49,10 +49,12 @@ race: ## the packages with goroutines under the race detector
 long.packages = CHRONIK_TEST_LONG=1 go test -count=1 -v -vet=off -timeout 30m -run '^TestLong' \
 	$(call first,./test/crash/,$(call packages,^func TestLong[A-Z]))
 # Real processes mostly wait, for elections and timeouts. So three packages run at a time.
-long.processes = $(TEST) -vet=off -p 3 -timeout 30m \
+long.processes = $(TEST) -vet=off -p 3 -timeout 30m -skip '^TestRecoveryStorm$$' \
 	$(call first,$(addprefix ./test/,chaos/ cluster/upgrade/ console/ secure/ cluster/nodes/ cluster/clients/),$(call packages,^//go:build long))
-long.all = $(long.packages) && $(long.processes)
-long: ## the tests named TestLong..., and all with real processes (WHAT=packages|processes)
+# This one takes all processors, so it runs alone.
+long.recovery = $(TEST) -vet=off -run '^TestRecoveryStorm$$' ./test/cluster/nodes
+long.all = $(long.packages) && $(long.processes) && $(long.recovery)
+long: ## the tests named TestLong..., and all with real processes (WHAT=packages|processes|recovery)
 	$(call variant,all)
 
 docs: ## write docs/reference and the console's types anew
@@ -197,6 +199,7 @@ bench.fixture = $(BENCH) -run '^TestFixture$$'
 bench.guard = $(BENCH) -run '^Test(Disk|Reads)$$' -rounds 3 -seconds 2 -most 3 -dearest 10 -least-reads $(LEAST_READS)
 bench.peers = go run ./test/bench/peers
 bench.reads = $(BENCH) -run '^TestReads$$' -least-reads $(LEAST_READS)
+bench.recovery = $(bench.peers) -part recovery
 bench.scale = $(BENCH) -run '^TestScale$$' -seconds 20
 bench.schemas = $(BENCH) -run '^TestSchemas$$'
 bench.search = $(BENCH) -run '^TestSearch$$'
@@ -206,7 +209,7 @@ bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-st
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
-bench: ## measure (WHAT=console|disk|fixture|guard|peers|reads|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
+bench: ## measure (WHAT=console|disk|fixture|guard|peers|reads|recovery|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

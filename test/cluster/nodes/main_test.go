@@ -7,6 +7,7 @@
 //	recover  a majority of the disks is lost: the survivor waits, reports the reason, and can become a new cluster
 //	leaders  what Kafka's clients see of leaderships and of replicas in sync, and how they change them
 //	balance  operators grow, shrink, drain and restart a cluster while clients write
+//	storm    thousands of partitions, too little processor time, a wiped node, and a second fault in its repair
 //	manual   the commands of the manual for operators, word for word
 //
 // 'make long' balances few partitions and only reports the times. 'make stress WHAT=balance' has the full sizes, and

@@ -151,7 +151,7 @@ func (l *Log) relievePressure() {
 		return
 	}
 	oldest := w.files[0]
-	limit := oldest.size / 8
+	limit := l.littleOf(oldest, total)
 	urgent := total > l.opts.MaxBytes/8*7
 	if urgent {
 		limit = oldest.size / 2
@@ -180,6 +180,30 @@ func (l *Log) relievePressure() {
 	l.log.Info("raftlog under pressure", "file", oldest.path, "bytes", total, "live", oldest.live, "replicas", len(rs),
 		"urgent", urgent)
 	fn(holders, urgent)
+}
+
+const (
+	// manyOwners is the number of replicas in one file from which their own records count.
+	manyOwners = 256
+	// ownerBytes is about the size of an idle replica's records: its creation, its HardState and some elections.
+	ownerBytes = 1 << 10
+	// mostlyDead is the factor by which the log must exceed its live records, and one file, before a whole file of such
+	// records is relocated. One round over the files ends that.
+	mostlyDead = 4
+)
+
+// littleOf returns how many live bytes of a file are relocated while the log is not near its limit. The records of
+// thousands of idle replicas may fill a file, and their checkpoints would free hardly any of them.
+func (l *Log) littleOf(f *logFile, total int64) int64 {
+	little := f.size / 8
+	if len(f.touched) <= manyOwners {
+		return little
+	}
+	little += ownerBytes * int64(len(f.touched))
+	if len(l.w.files) >= mostlyDead && l.w.live() < total/mostlyDead {
+		return little
+	}
+	return min(little, f.size/2)
 }
 
 // owners returns the replicas with something live in f, by id.

@@ -175,7 +175,8 @@ var settings = slices.Concat([]setting{
 		"A replica writes a checkpoint after log entries of this total size.",
 		func(c *Config) *Size { return &c.Snapshot.ThresholdBytes }),
 	durationSetting("snapshot.interval", "1h", time.Second, 365*24*time.Hour,
-		"A replica with new entries writes a checkpoint after this time.",
+		"A replica with new entries writes a checkpoint after this time. On a node with more than 256 replicas, "+
+			"nearly empty ones do not.",
 		func(c *Config) *time.Duration { return &c.Snapshot.Interval }),
 	intSetting("snapshot.keep_entries", "auto", 0, 1<<40,
 		"The number of older log entries that are kept after a checkpoint, for followers that lag a little. "+
@@ -188,7 +189,8 @@ var settings = slices.Concat([]setting{
 	enumSetting("snapshot.compression", "zstd", "The compression of the state in checkpoints and snapshots.",
 		func(c *Config) *string { return &c.Snapshot.Compression }, "zstd", "gzip", "none"),
 	intSetting("snapshot.max_concurrent", "2", 1, 1000, "The number of checkpoints and snapshots that a node "+
-		"writes, sends or receives at the same time. One with at most 1 MiB of new data counts as an eighth.",
+		"writes, sends or receives at the same time. One with at most 1 MiB of new data counts as an eighth. "+
+		"Batches of small snapshots do not count.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.MaxConcurrent) }),
 	sizeSetting("snapshot.max_bytes_per_second", "0", 0, 1<<50,
 		"The highest rate at which a node sends snapshots. 0 means no limit.",

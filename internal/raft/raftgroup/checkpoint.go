@@ -379,7 +379,7 @@ const (
 	quickReplayBytes = 64 << 10
 )
 
-func (h *engine) hasManyReplicas() bool { return int(h.dirs.replicas.Load()) > h.opt.ManyReplicas }
+func (h *engine) hasManyReplicas() bool { return int(h.replicas.Load()) > h.opt.ManyReplicas }
 
 // isOneOfManyEmpty reports whether the node has many replicas, and a checkpoint of this one would free neither files
 // nor much of the log.

@@ -13,8 +13,6 @@ import (
 
 // directories makes replicas' directories durable with few syncs.
 type directories struct {
-	// replicas is the number of replicas that are open.
-	replicas atomic.Int64
 	// made counts the directories that were made, synced those that existed at the last sync of Options.Dir.
 	made   atomic.Uint64
 	mu     sync.Mutex // guards synced

@@ -30,7 +30,7 @@ type Host struct {
 	// posted has the events that postEvent has not delivered yet.
 	posted sync.Map
 
-	// transfers exists from OpenAll on.
+	// transfers has the snapshots that wait for their turn.
 	transfers *transfers
 
 	loops sync.WaitGroup // the ticker, the raftlog's watcher
@@ -93,7 +93,6 @@ func (h *Host) insert(r *Replica) error {
 	}
 	h.byReplica[r.ID()] = r
 	h.changes.Add(1)
-	h.dirs.replicas.Store(int64(len(h.byReplica)))
 	h.replicas.Store(int64(len(h.byReplica)))
 	old := h.byGroup[r.Group()]
 	if old != nil { // any third replica of the group shares with old already
@@ -123,7 +122,6 @@ func (h *Host) forget(gone []*Replica) {
 		}
 	}
 	h.changes.Add(1)
-	h.dirs.replicas.Store(int64(len(h.byReplica)))
 	h.replicas.Store(int64(len(h.byReplica)))
 	if len(left) == 0 {
 		return

@@ -60,11 +60,13 @@ func TestRecoveryStorm(t *testing.T) {
 	c.Kill(2) // the partitions that are not repaired yet lose their majority
 	t.Logf("node 2 died when %d of %d partitions were repaired", renewed(before, view(t, c)), stormPartitions)
 	c.Restart(2)
+	c.Eventually(time.Minute, "node 2 serves", func() error { return c.Ready(2) })
+	t.Logf("the producer: %v", l.look())
+	l.cancel() // a repair yields to producers, so beside one its number of entries would depend on the machine
 	s.awaitHealthy("the repair", effort{elections: 4, entries: 0.3, logBytes: 400})
 	if n := renewed(before, view(t, c)); n != stormPartitions {
 		t.Errorf("the cluster is healthy, but only %d partitions are repaired", n)
 	}
-	t.Logf("the producer: %v", l.look())
 	l.finish()
 }
 

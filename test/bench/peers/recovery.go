@@ -124,8 +124,9 @@ type trial struct {
 	topics  []sizedTopic
 	clients map[*node]*kgo.Client // each knows one node as its seed
 	ledger  ledger
-	peak    float64    // the largest RSS of a process so far
-	noted   []quantity // in this step
+	peak    float64       // the largest RSS of a process so far
+	noted   []quantity    // in this step
+	gap     time.Duration // the least pause of poll
 }
 
 type sizedTopic struct {
@@ -151,6 +152,7 @@ func (t *trial) run(ctx context.Context, chosen []stage) (failed error) {
 	broken := false
 	for i, s := range chosen {
 		t.noted = nil
+		t.gap = 50 * time.Millisecond
 		if broken {
 			t.noteFailure(s, notRun)
 			continue

@@ -227,6 +227,7 @@ func (t *trial) wipeLoaded(ctx context.Context) error {
 		if err := p.flowing(ctx); err != nil { // the failover is no part of the return
 			return err
 		}
+		t.gap = time.Second // more frequent questions could show in the p99
 		began := time.Now()
 		if err := t.timeReturn(ctx, loadedReturn); err != nil {
 			return err

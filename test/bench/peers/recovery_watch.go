@@ -44,7 +44,7 @@ func (t *trial) poll(ctx context.Context, f func() error) error {
 			t.say("waiting", last.Error())
 		}
 		spent := time.Since(began)
-		if pause(ctx, max(50*time.Millisecond, spent/50, min(time.Since(asked), spent/20))) != nil {
+		if pause(ctx, max(t.gap, spent/50, min(time.Since(asked), spent/20))) != nil {
 			return last
 		}
 	}

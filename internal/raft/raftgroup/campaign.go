@@ -239,7 +239,10 @@ func (r *campaign) delay() time.Duration {
 		d += r.h.opt.ElectionTimeout / 2
 	}
 	if r.attempts > 0 {
-		d += campaignRetry
+		return d + campaignRetry
+	}
+	if r.last == initialVoterIndex && r.h.hasManyReplicas() && r.rank() > 0 {
+		d += 2 * r.h.opt.ElectionTimeout // the first choice may not have created its replica of this new group yet
 	}
 	return d
 }

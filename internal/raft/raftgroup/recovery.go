@@ -104,7 +104,10 @@ func (r *raftSide) dueWork() (u urgency, due bool) {
 	case r.campaign.due && r.campaign.attempts >= campaignAttempts:
 		return routine, true // also with clients: groups that cannot elect must not keep out those that can
 	case r.campaign.due && !r.campaign.isFirstChoice():
-		u = secondChoice
+		if r.Wanted() {
+			return secondForClients, true
+		}
+		return secondChoice, true
 	case r.campaign.due, r.slot.handOver != nil:
 		u = firstChoice
 	case r.idle.wakeDue:

@@ -9,8 +9,9 @@ import (
 type urgency uint8
 
 const (
-	// forClients is for any work in a group that clients use or wait for.
+	// forClients is for any work in a group that clients use or wait for. secondForClients is its secondChoice.
 	forClients urgency = iota
+	secondForClients
 	// firstChoice is for a hand-over, and for the election of the voter that should lead.
 	firstChoice
 	// secondChoice is for the election of another voter. The last one that came goes first: the node of the first
@@ -43,7 +44,7 @@ type slotClaim struct {
 func (s *slots) hasRoom(u urgency) bool {
 	half := (s.size + 1) / 2
 	switch u {
-	case forClients:
+	case forClients, secondForClients:
 		return s.held < s.size+half
 	case firstChoice:
 		return s.held < s.size
@@ -66,7 +67,7 @@ func (s *slots) take(b *mailbox, u urgency) bool {
 	case s.hasRoom(u):
 		c.held = true
 		s.held++
-	case u == secondChoice:
+	case u == secondChoice, u == secondForClients:
 		c.waits = s.waiting[u].PushFront(b)
 	default:
 		c.waits = s.waiting[u].PushBack(b)

@@ -59,6 +59,15 @@ export interface AlteredTopic {
   losses?: string[];
 }
 
+/** Backlog is the work that a node has not done yet. */
+export interface Backlog {
+  /** `waiting` is the number of elections, wake-ups and hand-overs that wait for their turn. `running` have begun. */
+  waiting: number;
+  running: number;
+  /** `late_seconds` is how late the node has recently done its work. */
+  late_seconds: number;
+}
+
 /** BackupList has the cluster's backups in the object store. */
 export interface BackupList {
   /** empty: none is set */
@@ -316,6 +325,8 @@ export interface Cluster {
   meta_index: number;
   nodes: Node[] | null;
   topics: ClusterTopic[] | null;
+  /** `omitted_partitions` is the number of partitions, if the topics are left out because of max_partitions. */
+  omitted_partitions?: number;
   /** `internal` holds __meta and the shards of __consumer_offsets and __transaction_state. */
   internal: ClusterPartition[] | null;
   /** `replication_factor` is the number of replicas that new topics get (cluster.replication_factor of the node). */
@@ -1157,6 +1168,8 @@ export interface NodeHealth {
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
   leaders: number;
   replicas: number;
+  /** `return` is absent unless the node catches up after an absence. */
+  return?: Return;
 }
 
 /** NodeHistory has the series of one node. */
@@ -1181,6 +1194,8 @@ export interface NodeOverview {
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
   leaders: number;
   replicas: number;
+  /** `return` is absent unless the node catches up after an absence. */
+  return?: Return;
   kafka: string;
   admin: string;
   rack?: string;
@@ -1618,10 +1633,18 @@ export interface Replicas {
   /** `certificate_files` are those of the node, and `refused_certificates` are the reasons why it is not connected with other nodes. */
   certificate_files?: CertificateFile[];
   refused_certificates?: RefusedCertificate[];
+  /** `topic_replicas` is the number of the node's replicas that count against its limit. */
+  topic_replicas?: number;
+  /** `max_replicas` is that limit. */
+  max_replicas?: number;
   /** `unknown_variables` has a sentence for each variable of the node that looks like a setting and is none. */
   unknown_variables?: string[];
   /** `clock_ahead_seconds` is the node's clock minus that of the other nodes. It is absent below 10 seconds. */
   clock_ahead_seconds?: number;
+  /** `return` is absent unless the node catches up after an absence. */
+  return?: Return;
+  /** `backlog` is absent if the node is on time and no work waits. */
+  backlog?: Backlog;
 }
 
 /** RequestedCheckpoints are the checkpoints that one node has written on request. */
@@ -1713,6 +1736,20 @@ export interface RetriedLetter {
   new_offset: number;
   /** `error` is the reason why the job cannot be sent. Its letter keeps waiting. */
   error?: string;
+}
+
+/** Return is the progress of a node that catches up after an absence, or after the loss of its disk. */
+export interface Return {
+  /** `replicas_done` of the node's `replicas_total` replicas are up to date. */
+  replicas_done: number;
+  replicas_total: number;
+  /** `bytes_total` is the size of the replicas that had to catch up. The node has about `bytes_done` of it. */
+  bytes_done: number;
+  bytes_total: number;
+  /** `seconds_left` is an estimate from the recent speed. It is 0 if there is none. */
+  seconds_left: number;
+  /** `stalled_seconds` is the time since the last progress. It is absent below 30 seconds. */
+  stalled_seconds?: number;
 }
 
 /** SchemaField is a field of the values of a schema. */
@@ -1827,6 +1864,17 @@ export interface SourceProducer {
 export interface State {
   replicas: Replicas;
   transfers: Transfer[] | null;
+}
+
+/** Status is what 'chronik status' shows. It stays small with thousands of partitions. */
+export interface Status {
+  /** `cluster` has no topics. */
+  cluster: Cluster;
+  health: Health;
+  /** `transfers` are the running transfers of snapshots. */
+  transfers: Transfer[] | null;
+  /** `compacting` has the leaders whose compaction runs or has failed. */
+  compacting: Replica[] | null;
 }
 
 /** StoredBackup is a backup in the object store. */

@@ -119,8 +119,14 @@ paths:
         docs/reference/metrics.md lists them.
 
         Right: Describe on the cluster.
+      parameters:
+        - name: partitions
+          in: query
+          description: With `false`, the series of single partitions are left out, except for the lag of consumers.
+          schema: {type: boolean}
       responses:
         "200": {description: The metrics in the format of Prometheus., content: {text/plain: {}}}
+        "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
@@ -139,6 +145,27 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Health'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoRight'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/status:
+    get:
+      tags: [Health]
+      operationId: getStatus
+      summary: Get the verdict with the nodes, the transfers and the compactions
+      description: 'Right: Describe on the cluster.'
+      parameters:
+        - name: all_groups
+          in: query
+          description: Name all Raft groups of each problem, and not only the first ten.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Status'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
@@ -184,12 +211,18 @@ paths:
       operationId: getCluster
       summary: Get the metadata and the current leaders
       description: 'Right: Describe on the cluster.'
+      parameters:
+        - name: max_partitions
+          in: query
+          description: Leave out the topics if they have more partitions than this.
+          schema: {type: integer, minimum: 0, maximum: 2147483647, default: 2147483647}
       responses:
         "200":
           description: Success.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Cluster'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoRight'}
         default: {$ref: '#/components/responses/Failure'}
@@ -2955,6 +2988,19 @@ components:
           description: '`losses` has sentences about the records that the change removes. Only a dry run looks for them.'
           type: array
           items: {type: string}
+    Backlog:
+      description: Backlog is the work that a node has not done yet.
+      type: object
+      required: [waiting, running, late_seconds]
+      properties:
+        waiting:
+          description: '`waiting` is the number of elections, wake-ups and hand-overs that wait for their turn. `running` have begun.'
+          type: integer
+          format: int64
+        running: {type: integer, format: int64}
+        late_seconds:
+          description: '`late_seconds` is how late the node has recently done its work.'
+          type: number
     BackupList:
       description: BackupList has the cluster's backups in the object store.
       type: object
@@ -3335,6 +3381,10 @@ components:
         meta_index: {type: integer, format: uint64}
         nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/Node'}}
         topics: {type: [array, "null"], items: {$ref: '#/components/schemas/ClusterTopic'}}
+        omitted_partitions:
+          description: '`omitted_partitions` is the number of partitions, if the topics are left out because of max_partitions.'
+          type: integer
+          format: int64
         internal:
           description: '`internal` holds __meta and the shards of __consumer_offsets and __transaction_state.'
           type: [array, "null"]
@@ -4543,6 +4593,9 @@ components:
           type: integer
           format: int64
         replicas: {type: integer, format: int64}
+        return:
+          description: '`return` is absent unless the node catches up after an absence.'
+          $ref: '#/components/schemas/Return'
     NodeHistory:
       description: NodeHistory has the series of one node.
       type: object
@@ -4575,6 +4628,9 @@ components:
           type: integer
           format: int64
         replicas: {type: integer, format: int64}
+        return:
+          description: '`return` is absent unless the node catches up after an absence.'
+          $ref: '#/components/schemas/Return'
         kafka: {type: string}
         admin: {type: string}
         rack: {type: string}
@@ -5215,6 +5271,14 @@ components:
           type: array
           items: {$ref: '#/components/schemas/CertificateFile'}
         refused_certificates: {type: array, items: {$ref: '#/components/schemas/RefusedCertificate'}}
+        topic_replicas:
+          description: '`topic_replicas` is the number of the node''s replicas that count against its limit.'
+          type: integer
+          format: int64
+        max_replicas:
+          description: '`max_replicas` is that limit.'
+          type: integer
+          format: int64
         unknown_variables:
           description: '`unknown_variables` has a sentence for each variable of the node that looks like a setting and is none.'
           type: array
@@ -5223,6 +5287,12 @@ components:
           description: '`clock_ahead_seconds` is the node''s clock minus that of the other nodes. It is absent below 10 seconds.'
           type: integer
           format: int64
+        return:
+          description: '`return` is absent unless the node catches up after an absence.'
+          $ref: '#/components/schemas/Return'
+        backlog:
+          description: '`backlog` is absent if the node is on time and no work waits.'
+          $ref: '#/components/schemas/Backlog'
     RequestedCheckpoints:
       description: RequestedCheckpoints are the checkpoints that one node has written on request.
       type: object
@@ -5348,6 +5418,27 @@ components:
         error:
           description: '`error` is the reason why the job cannot be sent. Its letter keeps waiting.'
           type: string
+    Return:
+      description: Return is the progress of a node that catches up after an absence, or after the loss of its disk.
+      type: object
+      required: [replicas_done, replicas_total, bytes_done, bytes_total, seconds_left]
+      properties:
+        replicas_done:
+          description: '`replicas_done` of the node''s `replicas_total` replicas are up to date.'
+          type: integer
+          format: int64
+        replicas_total: {type: integer, format: int64}
+        bytes_done:
+          description: '`bytes_total` is the size of the replicas that had to catch up. The node has about `bytes_done` of it.'
+          type: integer
+          format: int64
+        bytes_total: {type: integer, format: int64}
+        seconds_left:
+          description: '`seconds_left` is an estimate from the recent speed. It is 0 if there is none.'
+          type: number
+        stalled_seconds:
+          description: '`stalled_seconds` is the time since the last progress. It is absent below 30 seconds.'
+          type: number
     SchemaField:
       description: SchemaField is a field of the values of a schema.
       type: object
@@ -5502,6 +5593,23 @@ components:
       properties:
         replicas: {$ref: '#/components/schemas/Replicas'}
         transfers: {type: [array, "null"], items: {$ref: '#/components/schemas/Transfer'}}
+    Status:
+      description: Status is what 'chronik status' shows. It stays small with thousands of partitions.
+      type: object
+      required: [cluster, health, transfers, compacting]
+      properties:
+        cluster:
+          description: '`cluster` has no topics.'
+          $ref: '#/components/schemas/Cluster'
+        health: {$ref: '#/components/schemas/Health'}
+        transfers:
+          description: '`transfers` are the running transfers of snapshots.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/Transfer'}
+        compacting:
+          description: '`compacting` has the leaders whose compaction runs or has failed.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/Replica'}
     StoredBackup:
       description: StoredBackup is a backup in the object store.
       type: object

@@ -2,6 +2,8 @@
 - node.id
 - node.data_dir
 - node.rack
+- node.memory
+- node.max_replicas
 - node.scrub_interval
 - node.container
 - kafka.listen

@@ -99,6 +99,8 @@ schemaRegistry:
 # Objects for the Prometheus Operator.
 monitoring:
   serviceMonitor: false
+  # false leaves out the series of single partitions. The alerts work without them.
+  partitions: true
   # Makes a PrometheusRule from alerts.yaml, limited to this release. This needs serviceMonitor.
   alerts: false
   # The labels by which your Prometheus selects both.

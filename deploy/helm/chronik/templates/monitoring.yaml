@@ -12,6 +12,9 @@ spec:
   jobLabel: app.kubernetes.io/name
   endpoints:
     - port: admin
+      {{- if eq (toString .Values.monitoring.partitions) "false" }}
+      params: {partitions: ["false"]}
+      {{- end }}
       {{- with include "chronik.tlsSecret" . }}
       scheme: https
       tlsConfig:

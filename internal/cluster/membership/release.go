@@ -66,7 +66,22 @@ func (m *Member) ReleaseAll() {
 
 // Release lets this node's replica of the group take part in it, if the gate allows that.
 func (m *Member) Release(group ident.RaftGroupID) {
-	if r := m.opt.Host.Replica(group); r != nil && m.gate.allows(r.Status().Members) {
+	switch r := m.opt.Host.Replica(group); {
+	case r == nil:
+	case m.gate.allows(r.Status().Members):
+		m.opt.Host.Start(group)
+	default:
+		r.Replay() // its log may have newer voters than its checkpoint, whose nodes may be gone for good
+	}
+}
+
+// MembersChanged releases a replica that has applied a change of membership, if the gate allows that now.
+func (m *Member) MembersChanged(group ident.RaftGroupID, members []raftgroup.Member) {
+	r := m.opt.Host.Replica(group)
+	if r == nil || r.Status().State != raftgroup.StateHeld {
+		return
+	}
+	if m.opt.DataDir.State() == identity.Member && m.gate.allows(members) {
 		m.opt.Host.Start(group)
 	}
 }

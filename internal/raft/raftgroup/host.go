@@ -53,11 +53,7 @@ func (h *Host) byID(id ident.ReplicaID) *Replica {
 func (h *Host) ByID(id ident.ReplicaID) *Replica { return h.byID(id) }
 
 // ReplicaCount returns the number of replicas here. Unlike Replicas, it is cheap while replicas come and go.
-func (h *Host) ReplicaCount() int {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return len(h.byReplica)
-}
+func (h *Host) ReplicaCount() int { return int(h.replicas.Load()) }
 
 // listing is all replicas at one moment.
 type listing struct {

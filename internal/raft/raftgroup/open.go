@@ -449,6 +449,9 @@ func (h *Host) Start(group ident.RaftGroupID) {
 	}
 }
 
+// Replay has a replica that waits for Start apply the committed membership changes in its log.
+func (r *Replica) Replay() { r.notify(func(*inbox) {}) }
+
 // removing is the number of replicas that are removed at a time: their records share one sync of the raftlog.
 const removing = 64
 

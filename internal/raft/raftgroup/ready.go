@@ -216,6 +216,9 @@ func (r *raftCore) setMembers(m *membership) {
 	for _, mb := range m.members {
 		delete(r.learned, mb.Replica)
 	}
+	if !r.released.Load() {
+		r.publishStatus() // a peer may connect right after the event, and its Hello is judged by the status
+	}
 	r.h.opt.Events.MembersChanged(r.spec.Group, m.members)
 }
 

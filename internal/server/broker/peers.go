@@ -139,7 +139,8 @@ func (s *session) ReplacementNeeded(group ident.RaftGroupID, replica ident.Repli
 }
 
 // MembersChanged implements raftgroup.Events.
-func (s *session) MembersChanged(group ident.RaftGroupID, _ []raftgroup.Member) {
+func (s *session) MembersChanged(group ident.RaftGroupID, members []raftgroup.Member) {
+	s.member.MembersChanged(group, members)
 	s.controller.GroupChanged(group)
 }
 

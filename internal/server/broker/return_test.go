@@ -55,3 +55,36 @@ func TestManyReplicasReturnTogether(t *testing.T) {
 		}
 	})
 }
+
+// Rule 18: a replica waits for the nodes of its present voters. Those of its last checkpoint may be gone for good.
+func TestReplicaIsReleasedByItsNewestVoters(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		s := c.session(1)
+		submit := func(cmd metadata.Command) {
+			if _, err := s.controller.Submit(t.Context(), cmd); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(10 * time.Second)
+		}
+		submit(&metadata.CreateTopics{Topics: []metadata.NewTopic{
+			{Name: "t", ID: metadata.NewTopicID(), Partitions: 1, ReplicationFactor: 3},
+		}})
+		p := s.meta.Image().TopicPartition("t", 0)
+		submit(&metadata.AssignReplicas{RaftGroups: []metadata.NewAssignment{
+			{RaftGroup: p.RaftGroup, Generation: p.Generation, Nodes: []ident.NodeID{1}},
+		}})
+		if st := s.host.Replica(p.RaftGroup).Status(); len(st.Members) != 1 || st.CheckpointIndex != 0 {
+			t.Fatalf("want a sole voter without a checkpoint: %+v", st)
+		}
+		c.Crash(1)
+		c.Crash(2)
+		c.Crash(3)
+		c.Start(1)
+		time.Sleep(10 * time.Second)
+		if r := c.session(1).host.Replica(p.RaftGroup); !r.IsLeader() {
+			t.Errorf("the sole voter does not lead: it is %v", r.Status().State)
+		}
+	})
+}

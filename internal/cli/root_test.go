@@ -288,6 +288,17 @@ func TestChooseStored(t *testing.T) {
 	}
 }
 
+func TestConfigCheckWarnsOfTooLittleMemory(t *testing.T) {
+	_, _, errs := chronik(t, "config", "check", "--set", "node.memory=512MiB", "--set", "node.max_replicas=100000")
+	if !strings.Contains(errs, "room for at most 8192 idle replicas") {
+		t.Errorf("too many replicas: %s", errs)
+	}
+	_, _, errs = chronik(t, "config", "check", "--set", "node.memory=512000GiB")
+	if _, err := os.Stat("/proc/meminfo"); err == nil && !strings.Contains(errs, "this process can use only") {
+		t.Errorf("more memory than the machine has: %s", errs)
+	}
+}
+
 // TestConfigCheckWarns: the default admin address is no use for a cluster of several machines.
 func TestConfigCheckWarns(t *testing.T) {
 	code, out, errs := chronik(t, "config", "check", "--peers", "1@far-1:9192,2@far-2:9192")

@@ -1,6 +1,10 @@
 package config
 
-import "fmt"
+import (
+	"fmt"
+
+	"chronik/internal/base/hint"
+)
 
 const (
 	// replicaBytes is the live heap that is planned for a replica. It includes the peak while a node returns.
@@ -15,6 +19,19 @@ func (c *Config) MaxReplicas() int {
 		return c.Node.MaxReplicas
 	}
 	return int(min(c.Budget().Replicas/replicaBytes, testedReplicas))
+}
+
+// warnReplicas finds a limit at which even idle replicas would not fit into their share of the memory.
+func (c *Config) warnReplicas() *hint.Error {
+	fit := 2 * c.Budget().Replicas / replicaBytes
+	if c.Node.Memory == 0 || int64(c.Node.MaxReplicas) <= fit {
+		return nil
+	}
+	return &hint.Error{
+		Msg: fmt.Sprintf("%s is %d, but %s of memory have room for at most %d idle replicas",
+			c.at("node.max_replicas"), c.Node.MaxReplicas, c.Node.Memory, fit),
+		Hint: "give the node more memory, or lower node.max_replicas",
+	}
 }
 
 func maxReplicasSetting() setting {

@@ -12,7 +12,7 @@ import (
 // Each has advice.
 func (c *Config) Warnings() []*hint.Error {
 	all := slices.Clone(c.ignored)
-	for _, check := range []func() *hint.Error{c.warnAdmin, c.warnRaft, c.warnGuessed} {
+	for _, check := range []func() *hint.Error{c.warnAdmin, c.warnRaft, c.warnGuessed, c.warnReplicas} {
 		if w := check(); w != nil {
 			all = append(all, w)
 		}

@@ -65,7 +65,7 @@ func TestAuditAndDebugLinesPass(t *testing.T) {
 
 func TestMemoryIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := New(slog.NewTextHandler(io.Discard, nil))
+		h := New(slog.NewTextHandler(io.Discard, nil)) //nolint:sloglint // slog.DiscardHandler would get no lines
 		defer h.Close()
 		for i := range 3 * maxKinds {
 			slog.New(h).Info(string(rune('A' + i)))

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
 	"chronik/internal/security/clientconfig"
@@ -177,6 +178,10 @@ func AwaitTopic(ctx context.Context, cl *kgo.Client, topic string, create bool) 
 		}
 		if last = TopicError(resp); last == nil {
 			return len(resp.Topics[0].Partitions), nil
+		}
+		if errors.Is(last, kerr.PolicyViolation) { // the response has no text
+			return 0, hint.With(fmt.Errorf("topic %s was not created: %w", topic, last),
+				"a node may be at its limit of replicas; 'chronik topic create' gives the reason")
 		}
 		// the topic may be new, and this broker learns of it in a moment
 		fresh := errors.Is(last, kerr.UnknownTopicOrPartition) && time.Since(began) < time.Second

@@ -74,7 +74,7 @@ func newConfigCheck() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all := cfg.Warnings()
+			all := warningsHere(cfg)
 			if doubt != "" {
 				all = append(all, &hint.Error{
 					Msg: "tls.cert: " + doubt, Hint: "'chronik cert show FILE' shows who signed a certificate",

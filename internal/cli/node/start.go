@@ -56,12 +56,24 @@ func Start(version string) *cobra.Command {
 	return c
 }
 
+// warningsHere returns the warnings about a configuration on this machine.
+func warningsHere(cfg *config.Config) []*hint.Error {
+	all := cfg.Warnings()
+	if have := int64(memoryLimit(os.ReadFile)); have > 0 && int64(cfg.Node.Memory) > have+have/10 {
+		all = append(all, &hint.Error{
+			Msg:  fmt.Sprintf("node.memory is %s, but this process can use only %d MiB", cfg.Node.Memory, have>>20),
+			Hint: "give the node more memory, or lower node.memory",
+		})
+	}
+	return all
+}
+
 // runNode runs the node until ctx ends. It returns an error if the node had to stop.
 func runNode(ctx context.Context, cfg *config.Config, log *slog.Logger, version string, out io.Writer) error {
 	free := cfg.HasFreePort()
 	cfg.FoundMemory(usableMemory(int64(memoryLimit(os.ReadFile)), userLimit))
 	tuneCollector(int64(cfg.Node.Memory))
-	for _, w := range cfg.Warnings() {
+	for _, w := range warningsHere(cfg) {
 		log.Warn(w.Msg, "hint", w.Hint)
 	}
 	b, err := devnode.Start(ctx, broker.Options{

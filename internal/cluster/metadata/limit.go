@@ -102,7 +102,7 @@ func (t *tally) check(s seating) *Error {
 			continue
 		}
 		if has := t.present()[node] + t.added[node]; has+more > limit {
-			return ErrReplicaLimit.with("node %d would have %d replicas instead of %d, and its limit is %d; with "+
+			return ErrReplicaLimit.with("node %d would have %d replicas (it has %d), and its limit is %d; with "+
 				"more, it may not recover from a failure: delete topics, add nodes or memory, or set node.max_replicas",
 				node, has+more, has, limit)
 		}

@@ -38,7 +38,7 @@ func TestLimitRefusesEachWayToMoreReplicas(t *testing.T) {
 		ctx := t.Context()
 		refused := func(way string, err error, text string, wanted int) {
 			t.Helper()
-			numbers := fmt.Sprintf("node 2 would have %d replicas instead of 10, and its limit is 10", wanted)
+			numbers := fmt.Sprintf("node 2 would have %d replicas (it has 10), and its limit is 10", wanted)
 			if !errors.Is(err, kerr.PolicyViolation) || !strings.Contains(text, numbers) {
 				t.Errorf("%s: %v: %s", way, err, text)
 			}
@@ -81,6 +81,9 @@ func TestLimitRefusesEachWayToMoreReplicas(t *testing.T) {
 		}
 		if n := c.logged("topic not created on demand"); n != 1 {
 			t.Errorf("the refusal on demand is logged %d times", n)
+		}
+		if h := c.session(1).observe.Health(ctx); !strings.Contains(fmt.Sprint(h.Problems), "partitions are refused") {
+			t.Errorf("health does not name the full node: %+v", h.Problems)
 		}
 		testkit.Must(adm.DeleteTopic(ctx, "a"))
 		testkit.Must(adm.CreateTopic(ctx, 10, 3, nil, "b"))

@@ -196,6 +196,10 @@ func (s *session) start(ctx context.Context) error {
 	s.setPhase("serving")
 	s.log.Info("serving Kafka clients", "addr", s.cfg.Kafka.Listen, "advertised", s.cfg.AdvertisedAddr(), "version",
 		s.b.opt.Version, "took", time.Since(began))
+	if has, limit := s.meta.Image().LimitedReplicas()[s.node], s.cfg.MaxReplicas(); has > limit {
+		s.log.Warn("this node has more replicas than its limit", "replicas", has, "limit", limit,
+			"memory", s.cfg.Budget().Total)
+	}
 	return nil
 }
 

@@ -36,7 +36,7 @@ const (
 	FutureRecord       = "future_record"       // partitions whose retention waits for a record with a future time
 	SingleReplica      = "single_replica"      // partitions with one replica, in a cluster of several nodes
 	FewReplicas        = "few_replicas"        // partitions that should have more replicas
-	TooManyReplicas    = "too_many_replicas"   // nodes above their limit of replicas
+	TooManyReplicas    = "too_many_replicas"   // nodes near or above their limit of replicas
 	Draining           = "draining"            // nodes that are being emptied
 	Moving             = "moving"              // partitions whose replicas move
 	Stalled            = "stalled"             // partitions whose replicas should move and cannot

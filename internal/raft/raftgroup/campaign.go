@@ -147,7 +147,11 @@ func (r *campaign) plan() {
 	deposed := r.deposed
 	r.deposed = false
 	if r.lead != raft.None && !r.leaderIsSilent() {
-		*r = campaign{raftDriver: r.raftDriver, led: true, term: r.hs.Term}
+		r.cancel()
+		r.attempts = 0
+		r.failed = 0
+		r.led = true
+		r.term = r.hs.Term
 		return
 	}
 	switch {

@@ -110,7 +110,7 @@ func TestConcurrentRequestsFillTheLimitExactly(t *testing.T) {
 func TestNodeAboveItsLimitReturns(t *testing.T) {
 	withSmallNode(t, func(t *testing.T, c *trio, adm *kadm.Client) {
 		testkit.Must(adm.CreateTopic(t.Context(), 10, 3, nil, "a"))
-		c.Crash(2)
+		c.Stop(2)
 		c.config(2).Node.MaxReplicas = 3
 		c.Node(2).Disk = vfs.NewCrashableMem()
 		c.Start(2)

@@ -750,6 +750,7 @@ func TestReplicaWithNewerEntryIsKept(t *testing.T) {
 				}
 			}, func(c *cluster) {
 				c.create(copies)
+				c.waitIdle() // a follower that is still probed may never get the entry
 				l := c.leader()
 				isErr(t, l.propose("new=1", ProposeOptions{}).err, ErrQuarantined)
 				time.Sleep(2 * requestInterval)

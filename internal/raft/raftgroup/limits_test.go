@@ -519,6 +519,7 @@ func TestLostOfferIsMadeAgain(t *testing.T) {
 		id, dirID := f.id, f.dirID
 		disk := f.kill(0)
 		c.fill("k", 10, 100)
+		c.trimmedLeader(30)
 		c.hold = true
 		back := c.boot(id, dirID, disk)
 		var lost atomic.Bool
@@ -547,6 +548,7 @@ func TestLogEndsAtTheInstalledSnapshot(t *testing.T) {
 		done := make(chan ident.Index, 1)
 		l.replica().TakeCheckpoint(func(i ident.Index, _ error) { done <- i })
 		<-done
+		c.trimmedLeader(30)
 		back := c.boot(id, dirID, disk)
 		c.converge(60)
 		time.Sleep(5 * time.Second)

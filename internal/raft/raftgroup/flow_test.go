@@ -180,6 +180,9 @@ func TestSlowFollowerGetsEachEntryOnce(t *testing.T) {
 func TestHangingDiskIsSentLittle(t *testing.T) {
 	inFlowCluster(t, func(c *flowCluster) {
 		c.disks[3].shut.Store(true)
+		// The last message may exceed the room. So the room is used up while each message has only one entry.
+		c.fill(flowGroups, 1)
+		time.Sleep(time.Second)
 		c.fill(flowGroups, 20)
 		time.Sleep(5 * time.Second)
 		if got := c.arrived.Load(); got > flowShare {

@@ -40,6 +40,7 @@ var notWalked = map[string]string{
 	"storage/partition/load.go Load":               "it makes the same directory as the pass of compaction",
 	"objstore/backup/drills.go":                    "TestFailedDrillIsRepaired cuts the power after it",
 	"raft/snapshot/prepared.go":                    "raft/snapshot: TestFetchFile",
+	"raft/snapshot/batch_stage.go":                 "raft/raftgroup: TestRule13CrashAtEveryBatchPoint",
 	"raft/snapshot/stage.go write":                 "raft/snapshot: TestFetchCrashInLargeFile",
 }
 

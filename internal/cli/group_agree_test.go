@@ -12,7 +12,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/cli/connect"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 func (o *operator) metrics() string {

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 func (o *operator) client(opts ...kgo.Opt) *kgo.Client {

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // withDeadLetters returns an operator whose share group jobs reads orders, and has a dead-letter topic.

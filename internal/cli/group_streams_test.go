@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // thread is a member of the Streams group app. Its first subtopology merges orders and stock, and has a store. The

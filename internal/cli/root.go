@@ -33,7 +33,7 @@ import (
 	"chronik/internal/cli/txn"
 	"chronik/internal/cli/ui"
 	"chronik/internal/cli/user"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // Run executes one command line and returns its exit code: 0, 1, 2 for wrong usage, or that of a ui.ExitError.

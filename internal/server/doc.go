@@ -3,7 +3,6 @@
 //	wire, kafka        the connections of Kafka clients; Kafka's API, with one file for each request
 //	auth, traffic      which clients and nodes may connect; how much they send and receive
 //	admin, console     the admin API over HTTP; the files of the web console
-//	operate            the actions of an operator, for the commands and the web console
 //	observe, health    the state and the metrics of a node; the verdict on the cluster
 //	drill              restores a backup into a node of its own, and compares that with the running cluster
 //	broker             assembles a node, starts it and stops it

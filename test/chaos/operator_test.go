@@ -23,8 +23,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/server/operate"
 	"chronik/test/harness"
 	"chronik/test/operator"
 )

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/client/operate"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/console"
-	"chronik/internal/server/operate"
 	"chronik/test/harness"
 )
 

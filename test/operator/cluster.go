@@ -5,8 +5,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/server/operate"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/server/operate"
 )
 
 // procedure is one of the manual.

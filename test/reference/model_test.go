@@ -12,10 +12,10 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 )
 
 // shape is the JSON that encoding/json writes for a Go type.

@@ -29,7 +29,7 @@ type source struct {
 
 // folders have the handlers, and the types of their answers.
 var folders = []string{
-	"base/api", "security/audit", "schema", "schema/schemaclient", "server/operate", "server/admin",
+	"base/api", "security/audit", "schema", "schema/schemaclient", "client/operate", "server/admin",
 }
 
 func readSource(t *testing.T) *source {

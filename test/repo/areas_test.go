@@ -25,7 +25,8 @@ func TestMain(m *testing.M) {
 
 // areas are the folders of internal, from the lowest to the highest. docs/architecture.md has a drawing.
 var areas = []string{
-	"base", "security", "raft", "cluster", "storage", "coordinator", "schema", "objstore", "mirror", "server", "cli",
+	"base", "security", "raft", "cluster", "storage", "coordinator", "schema", "objstore", "mirror", "client",
+	"server", "cli",
 }
 
 // soleImporters names the only folder that may import a module.

@@ -11,8 +11,8 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 )
 
 const long = "An access control list (ACL) allows or denies one operation on topics, groups, transactional ids or " +

@@ -15,9 +15,9 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
-	"chronik/internal/server/operate"
 )
 
 const aclExplainLong = "Show whether a user has access, and which ACL decides. The flags are those of `chronik acl " +

@@ -10,7 +10,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 const aclModeLong = "Show or set the ACL mode of the whole cluster:\n\n" +

@@ -16,9 +16,9 @@ import (
 	"chronik/internal/cli/connect"
 	schemacli "chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 )
 
 const applyLong = "Give the cluster the topics, settings, schemas, ACLs and quotas of a YAML file. docs/apply.md " +

@@ -22,8 +22,8 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/quota"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 )
 
 const exportLong = "Print the topics, settings, schemas, ACLs and quotas of the cluster as a file for `chronik " +

@@ -11,9 +11,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/registry"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 func (e *exporter) schemas(ctx context.Context) error {

@@ -12,9 +12,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema/registry"
-	"chronik/internal/server/operate"
 )
 
 // maxFile only ends the reading of a wrong file.

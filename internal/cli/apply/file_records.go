@@ -15,7 +15,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // sample is a sample record. Its partition is -1 if its key chooses it.

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 // The kinds of things that --prune removes.

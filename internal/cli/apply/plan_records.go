@@ -14,10 +14,10 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/schema/registry"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 // limits are what the records of a topic must fit. 0 partitions mean the cluster's default.

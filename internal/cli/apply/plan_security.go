@@ -15,8 +15,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/quota"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 )
 
 func (p *plan) planQuotas(ctx context.Context) error {

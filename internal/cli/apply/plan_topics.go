@@ -16,8 +16,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
-	"chronik/internal/server/operate"
 )
 
 // parallel is the number of requests about single topics or subjects that are sent at the same time.

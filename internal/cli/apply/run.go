@@ -11,8 +11,8 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 // The states of a change.

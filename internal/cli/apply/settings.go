@@ -13,9 +13,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chronik/internal/base/config"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/topicconfig"
-	"chronik/internal/server/operate"
 )
 
 // settingKind has the settings of topics, of groups or of the cluster.

@@ -18,9 +18,9 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/server/operate"
 )
 
 const forgetLong = "Remove backups from the object store for good. " + ui.ConsentLong + "\n\n" +

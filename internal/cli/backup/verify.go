@@ -13,9 +13,9 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/server/operate"
 )
 
 const verifyLong = "Read all bytes of the newest backup and of the newest complete point in time. Check them by " +

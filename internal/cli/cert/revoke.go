@@ -17,8 +17,8 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/certs"
-	"chronik/internal/server/operate"
 )
 
 const certRevokeLong = "Revoke certificates, for example after a key was stolen.\n\n" +

@@ -14,8 +14,8 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/certs"
-	"chronik/internal/server/operate"
 )
 
 // shownCert is a row of 'chronik cert show'.

@@ -22,9 +22,9 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/health"
-	"chronik/internal/server/operate"
 )
 
 // AskTimeout limits a request for the state of one node.

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // RecordsOf returns the amount in some topics for a question: "12 records", or "all records" if it cannot count them.

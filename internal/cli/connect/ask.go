@@ -15,8 +15,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/operate"
 	"chronik/internal/server/health"
-	"chronik/internal/server/operate"
 )
 
 // AskOneNode sends a request to the first node that can be reached. Older nodes lack the feature.

@@ -20,8 +20,8 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/clientconfig"
-	"chronik/internal/server/operate"
 )
 
 // AdminTimeout limits administrative requests, because a cluster without a majority never answers them.

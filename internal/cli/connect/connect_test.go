@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/hint"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // deniedHint is the advice on missing rights. Kafka's errors do not name the operation.

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/hint"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // GrantHint returns the command that gives the user of this command a right. access is the flags of 'chronik acl add'

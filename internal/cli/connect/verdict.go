@@ -10,8 +10,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/task"
+	"chronik/internal/client/operate"
 	"chronik/internal/server/health"
-	"chronik/internal/server/operate"
 )
 
 // outlinePath asks for the metadata, but for the topics only if the cluster is small. Nodes up to release 0.6.1 always

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // turnOnACLs logs in with the client file of ctx and sets the ACL mode. The first user exists only a moment after the

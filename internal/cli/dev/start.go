@@ -16,8 +16,8 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/clientconfig"
-	"chronik/internal/server/operate"
 )
 
 // running is a cluster of this process that is ready.

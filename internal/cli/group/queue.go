@@ -8,7 +8,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // shownLocks is the number of locks that are shown without -o wide.

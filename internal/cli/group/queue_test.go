@@ -7,7 +7,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 func TestQueueTellsWhatIsUnknownOrCut(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // resetFlags are the flags of 'chronik group reset'.

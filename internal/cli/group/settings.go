@@ -13,7 +13,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 const groupSettingsText = "Settings that begin with `consumer.` hold for groups of the kind consumer, those with " +

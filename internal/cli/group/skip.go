@@ -13,7 +13,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 const skipLong = `Move a consumer group past the record that waits in a partition. 'chronik group describe' names that

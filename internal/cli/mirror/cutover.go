@@ -19,8 +19,8 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/server/admin"
-	"chronik/internal/server/operate"
 )
 
 const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n" +

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 const revertLong = "Give promoted topics back to the source, without a loss.\n\n" +

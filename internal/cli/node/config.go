@@ -15,9 +15,9 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/server/auth"
-	"chronik/internal/server/operate"
 )
 
 // Config returns the command 'chronik config'.

@@ -13,8 +13,8 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/quota"
-	"chronik/internal/server/operate"
 )
 
 const long = "A quota limits the bytes that a user or a client id may send and receive a second, the time for " +

@@ -18,7 +18,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/group"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 type consumeFlags struct {

@@ -12,8 +12,8 @@ import (
 
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 // maxDecodeWarnings limits the warnings of one command: binary data without a schema can look like many different ids.

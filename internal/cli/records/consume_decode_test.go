@@ -13,9 +13,9 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/cli/connect"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/clientconfig"
-	"chronik/internal/server/operate"
 )
 
 // startRegistry starts a schema registry with subjects for the keys and the values of the topic o.

@@ -14,8 +14,8 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 // selection has the flags of consume that select records, as the search of the web console does.

@@ -9,7 +9,7 @@ import (
 
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // pageRecords is the highest number of records that --newest-first asks for at once.

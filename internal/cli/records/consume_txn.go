@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/task"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // outcomeTimeout is how long consume asks for the outcome of a transaction. It is enough for a change of the leader.

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // recordFormatter appends a record as 'chronik consume' prints it.

@@ -21,7 +21,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 type produceFlags struct {

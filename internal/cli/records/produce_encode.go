@@ -13,8 +13,8 @@ import (
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 // encodeFlags are the flags of produce that choose schemas.

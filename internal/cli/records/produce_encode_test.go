@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 // TestEncodedObjects checks which JSON of an object is encoded, and with which schema.

@@ -11,7 +11,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // fieldFlags are the flags of produce for the fields of records besides the key and the value.

@@ -17,7 +17,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // chunk is a group of lines that were read together. With --input json it has one object. The last chunk of an input

@@ -8,7 +8,7 @@ import (
 	"io"
 
 	"chronik/internal/base/hint"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // jsonBytes is the most that a byte of a record takes in JSON: a control character becomes \u0001.

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/textfile"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // everyByte has all values of a byte.

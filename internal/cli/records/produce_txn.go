@@ -18,7 +18,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // txnFlags are the flags of produce for transactions. Without an id, its methods do nothing.

@@ -13,8 +13,8 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 // waiting reports why a command that runs long makes no progress, and that it goes on.

@@ -17,8 +17,8 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/server/admin"
-	"chronik/internal/server/operate"
 )
 
 // Created is a row of 'chronik snapshot create'.

@@ -15,9 +15,9 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/server/operate"
 )
 
 // objectStoreOf returns the content of the object store, from the first node that answers.

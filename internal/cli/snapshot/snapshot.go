@@ -18,10 +18,10 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/server/operate"
 )
 
 // Command returns 'chronik snapshot' with the commands below it.

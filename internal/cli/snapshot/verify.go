@@ -13,8 +13,8 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/server/operate"
 	"chronik/internal/storage/segment"
 )
 

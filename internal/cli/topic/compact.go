@@ -17,7 +17,7 @@ import (
 	"chronik/internal/cli/cluster"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 const topicCompactLong = "Compact the partitions of a topic now, also if few of their records are new. The topic " +

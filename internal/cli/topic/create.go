@@ -9,7 +9,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 func newCreate(b *connect.Bootstrap) *cobra.Command {

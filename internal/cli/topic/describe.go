@@ -12,7 +12,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 type partitionRow struct {

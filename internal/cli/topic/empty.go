@@ -7,7 +7,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 const emptyLong = "Remove all records of a topic. It keeps its partitions, its settings and its schemas.\n\n" +

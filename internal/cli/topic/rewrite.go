@@ -24,10 +24,10 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/server/operate"
 	"chronik/internal/storage/record"
 )
 

@@ -12,8 +12,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
-	"chronik/internal/server/operate"
 )
 
 // askStorage returns where the records of a topic are, or nil if the cluster has no object store. The answer needs an

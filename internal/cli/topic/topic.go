@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/cli/connect"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // Command returns 'chronik topic' with the commands below it.

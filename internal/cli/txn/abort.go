@@ -9,8 +9,8 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/server/health"
-	"chronik/internal/server/operate"
 )
 
 func newAbort(b *connect.Bootstrap) *cobra.Command {

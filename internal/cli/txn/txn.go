@@ -11,8 +11,8 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/server/health"
-	"chronik/internal/server/operate"
 )
 
 // Command returns 'chronik txn' with the commands below it.

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/base/config"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // durationFlag is a duration that may also have days. Its text and its type are those of pflag.

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/task"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // Listing holds the flags that select a table or JSON.

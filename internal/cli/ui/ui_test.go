@@ -12,7 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

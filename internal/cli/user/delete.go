@@ -11,7 +11,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 const userDeleteLong = "Delete a user and close its connections on all nodes. " + ui.ConsentLong + "\n\n" +

@@ -13,8 +13,8 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/mirror/kraft"
-	"chronik/internal/server/operate"
 )
 
 const userImportLong = "Import the SCRAM users of Apache Kafka, so that they log in with their old passwords.\n\n" +

@@ -18,9 +18,9 @@ import (
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/clientconfig"
 	"chronik/internal/security/sasl"
-	"chronik/internal/server/operate"
 )
 
 // password is a generated password, or one from a file or the keyboard. It is never in a flag, because every process on

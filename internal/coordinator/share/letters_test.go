@@ -18,10 +18,10 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
 	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )

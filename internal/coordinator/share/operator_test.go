@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 	"chronik/test/harness/testnode"
 )
 

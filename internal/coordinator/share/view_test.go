@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
 	"chronik/internal/coordinator/share/sharestate"
-	"chronik/internal/server/operate"
 )
 
 func (s *site) describe() (g operate.GroupDetail) {

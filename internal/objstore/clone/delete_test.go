@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/internal/server/operate"
 	"chronik/test/harness/kafkamodel"
 	"chronik/test/harness/testnode"
 )

@@ -19,10 +19,10 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 	"chronik/test/harness/testnode"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/internal/server/operate"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )

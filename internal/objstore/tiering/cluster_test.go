@@ -13,9 +13,9 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/server/health"
-	"chronik/internal/server/operate"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"net/http"
 
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 func letterQueryOf(r *http.Request) (operate.LetterQuery, error) {

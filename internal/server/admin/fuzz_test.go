@@ -19,9 +19,9 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
-	"chronik/internal/server/operate"
 )
 
 // fake is an empty node.

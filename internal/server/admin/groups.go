@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // lagHistory answers with the groups that the user may describe.

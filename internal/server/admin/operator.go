@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // Limits of requests that package operate answers.

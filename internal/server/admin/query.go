@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 )
 
 // Limits of the parameters of a search.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 )
 
 // registryPath is where the admin address answers the GET requests of the schema registry.

@@ -9,8 +9,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/textfile"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
-	"chronik/internal/server/operate"
 )
 
 // maxRecordBody limits the JSON of a record that is sent.

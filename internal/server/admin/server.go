@@ -22,10 +22,10 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/console"
-	"chronik/internal/server/operate"
 )
 
 // ErrorHeader is a header of some error responses. Its value names the error for programs.

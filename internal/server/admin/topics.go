@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
-	"chronik/internal/server/operate"
 )
 
 // This file has the routes that create, extend, empty and delete topics.

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/sasl"
-	"chronik/internal/server/operate"
 )
 
 // This file has the routes that create users, and create and remove ACLs.

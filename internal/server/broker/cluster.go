@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
@@ -20,7 +21,6 @@ import (
 	"chronik/internal/coordinator/share"
 	"chronik/internal/coordinator/txn"
 	"chronik/internal/server/kafka"
-	"chronik/internal/server/operate"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/txnmarker"
 )

@@ -17,10 +17,10 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/operate"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/raft/transport"
 	"chronik/internal/server/health"
-	"chronik/internal/server/operate"
 	"chronik/test/harness/inproc"
 )
 

@@ -6,6 +6,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/gossip"
 	"chronik/internal/cluster/membership"
@@ -27,7 +28,6 @@ import (
 	"chronik/internal/schema/registry/router"
 	"chronik/internal/server/auth"
 	"chronik/internal/server/observe"
-	"chronik/internal/server/operate"
 	"chronik/internal/server/traffic"
 	"chronik/internal/storage/cleaner"
 	"chronik/internal/storage/diskguard"

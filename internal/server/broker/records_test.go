@@ -20,11 +20,11 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema/registry"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 )
 
 // TestSearchAndSend uses the routes of the console for records. No node has an address for the schema registry.

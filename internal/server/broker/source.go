@@ -10,12 +10,12 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/operate"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/observe"
-	"chronik/internal/server/operate"
 )
 
 // view is the running session as the admin port sees it. The port outlives sessions, so each method asks the present

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 )
 
 // tasks sends the requests of a developer who frees a consumer of the topic t, which has one partition.

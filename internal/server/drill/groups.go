@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/client/operate"
 	"chronik/internal/mirror/source"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/operate"
 )
 
 // groupOffsets are the committed offsets of a consumer group, or the start offsets of a share group.

@@ -8,9 +8,9 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/operate"
 	"chronik/internal/coordinator/group/consumerlag"
 	"chronik/internal/server/health"
-	"chronik/internal/server/operate"
 )
 
 // Sizes implements admin.Source.

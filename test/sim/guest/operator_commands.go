@@ -12,11 +12,11 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/operate"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/admin"
-	"chronik/internal/server/operate"
 	"chronik/test/operator"
 )
 

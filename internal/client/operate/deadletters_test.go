@@ -19,7 +19,7 @@ import (
 
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/server/operate"
+	"chronik/internal/client/operate"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )

@@ -1,0 +1,5 @@
+// Package client uses a cluster over the Kafka protocol, as any other client does. The commands and the web console
+// share it, so they behave in the same way.
+//
+//	operate   the actions of an operator on topics, groups, transactions, users, ACLs and quotas
+package client

@@ -15,6 +15,7 @@ import (
 var noLeakTest = map[string]string{
 	"internal/objstore/bucket/buckettest": "internal/objstore/bucket",
 	"internal/mirror/source":              "internal/mirror",
+	"test/fakeleader":                     "internal/objstore/scheduler",
 	"cmd/chronik":                         "none: a program, which ends",
 	"test/sim/guest":                      "none: a program, which ends",
 	"test/sim/machine/testdata/guest":     "none: a program, which ends",

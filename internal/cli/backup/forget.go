@@ -135,7 +135,7 @@ func (f *forgetting) planCluster(ctx context.Context, args []string) (err error)
 	}
 	topics, err := topicsIn(ctx, folder, args)
 	// Without the topic, an interrupted removal may still have to be finished.
-	if err != nil && (!errors.Is(err, api.ErrNotFound) || layout.CheckWhole(ctx, folder) == nil) {
+	if err != nil && (!errors.Is(err, api.ErrNotFound) || folder.CheckWhole(ctx) == nil) {
 		return err
 	}
 	return f.add(ctx, folder.ID(), topics, false)

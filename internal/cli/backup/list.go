@@ -72,7 +72,7 @@ func listClusters(c *cobra.Command, s *snapshot.StoreFlags, l *ui.Listing) error
 		r := listedCluster{Cluster: d, This: s.Running != nil && s.Running.ClusterID == d.ID}
 		folder, err := store.Cluster(d.ID)
 		if err == nil {
-			r.Usage, err = layout.UsageOf(ctx, folder)
+			r.Usage, err = folder.Usage(ctx)
 		}
 		if err != nil {
 			return err

@@ -85,7 +85,7 @@ func (s *site) object() string {
 
 // ReadPinned implements layout.Pinned. It gives the first backup a wrong bit in its last record.
 func (s *site) ReadPinned(ctx context.Context, file string, p []byte, off int64) error {
-	_, err := testkit.Must(layout.OpenAt(ctx, s.folder, s.first, file)).ReadAt(p, off)
+	_, err := testkit.Must(s.folder.OpenAt(ctx, s.first, file)).ReadAt(p, off)
 	if file != checkpoint.FileName {
 		p[len(p)-2] ^= 1
 	}

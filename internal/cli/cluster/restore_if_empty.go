@@ -127,7 +127,7 @@ func checkNoSuccessor(ctx context.Context, o *restore.Options) error {
 		if err != nil {
 			return err
 		}
-		parents, err := layout.Parents(ctx, folder)
+		parents, err := folder.Parents(ctx)
 		if err != nil {
 			return err
 		}

@@ -99,8 +99,7 @@ func (c emptyCase) run(t *testing.T) (due bool, said string) {
 	}
 	store := layout.New(testkit.Must(bucket.Open("file://"+t.TempDir(), bucket.Options{})))
 	if c.successor {
-		testkit.NoErr(t, layout.PutParent(t.Context(), testkit.Must(store.Cluster("new")),
-			layout.Parent{Cluster: "old"}))
+		testkit.NoErr(t, testkit.Must(store.Cluster("new")).PutParent(t.Context(), layout.Parent{Cluster: "old"}))
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

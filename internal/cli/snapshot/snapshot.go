@@ -100,7 +100,7 @@ func (s *StoreFlags) OpenFolder(ctx context.Context) (*layout.Cluster, error) {
 	if err != nil {
 		return nil, cmp.Or(operate.JoinErrors(storeProblems(s.stores)), err)
 	}
-	return cl, layout.CheckWhole(ctx, cl)
+	return cl, cl.CheckWhole(ctx)
 }
 
 // Open returns the object store and the part of it that belongs to the cluster.
@@ -128,7 +128,7 @@ func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, 
 	if err != nil {
 		return nil, nil, ui.Usagef("--cluster: %w", err)
 	}
-	return a, cl, layout.CheckWhole(ctx, cl)
+	return a, cl, cl.CheckWhole(ctx)
 }
 
 // groupNamed returns the id of a group, given its id or its name.

@@ -10,21 +10,23 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/objstore/cleaner"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/scheduler"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
 )
 
-// groups is the node as the archive's Manager sees it.
+// groups is the node as the Scheduler sees it.
 type groups struct{ *Service }
 
-var _ layout.RaftGroups = groups{}
+var _ scheduler.RaftGroups = groups{}
 
-// Led implements layout.RaftGroups.
-func (a groups) Led() []layout.Led {
-	var out []layout.Led
+// Led implements scheduler.RaftGroups.
+func (a groups) Led() []scheduler.Led {
+	var out []scheduler.Led
 	for _, r := range a.opt.Host.Replicas() {
 		if !r.IsLeader() {
 			continue
@@ -36,20 +38,20 @@ func (a groups) Led() []layout.Led {
 	return out
 }
 
-// LedMetadata implements layout.RaftGroups.
-func (a groups) LedMetadata() (layout.Led, bool) {
+// LedMetadata implements scheduler.RaftGroups.
+func (a groups) LedMetadata() (scheduler.Led, bool) {
 	r := a.opt.Host.Replica(ident.MetaRaftGroup)
 	if r == nil || !r.IsLeader() {
-		return layout.Led{}, false
+		return scheduler.Led{}, false
 	}
 	l := ledOf(r)
 	return l, l.Term != 0
 }
 
 // ledOf describes a replica that leads. The term is 0 if its status shows no leader that serves.
-func ledOf(r *raftgroup.Replica) layout.Led {
+func ledOf(r *raftgroup.Replica) scheduler.Led {
 	st := r.Status()
-	l := layout.Led{
+	l := scheduler.Led{
 		RaftGroup: st.Group, Kind: st.Kind, Name: st.Name, Applied: st.AppliedIndex, Checkpoint: st.CheckpointIndex,
 	}
 	if st.Serving {
@@ -58,7 +60,7 @@ func ledOf(r *raftgroup.Replica) layout.Led {
 	return l
 }
 
-// Nodes implements layout.RaftGroups.
+// Nodes implements scheduler.RaftGroups.
 func (a groups) Nodes() map[ident.NodeID]bool {
 	nodes := map[ident.NodeID]bool{}
 	for _, n := range a.opt.Metadata.Image().Brokers() {
@@ -67,17 +69,17 @@ func (a groups) Nodes() map[ident.NodeID]bool {
 	return nodes
 }
 
-// Count implements layout.RaftGroups.
+// Count implements scheduler.RaftGroups.
 func (a groups) Count() (int, int) {
 	img := a.opt.Metadata.Image()
 	return img.RaftGroupCount(), len(img.Brokers())
 }
 
-// DiskShort implements layout.RaftGroups.
+// DiskShort implements scheduler.RaftGroups.
 func (a groups) DiskShort() bool { return a.opt.DiskShort() }
 
-// Topic implements layout.RaftGroups.
-func (a groups) Topic(l layout.Led) *layout.Topic {
+// Topic implements scheduler.RaftGroups.
+func (a groups) Topic(l scheduler.Led) *layout.Topic {
 	t, _ := a.opt.Metadata.Image().TopicOf(l.RaftGroup)
 	if t == nil {
 		return nil
@@ -86,16 +88,16 @@ func (a groups) Topic(l layout.Led) *layout.Topic {
 }
 
 // leader returns the replica if it serves in the term of l.
-func (a groups) leader(l layout.Led) (*raftgroup.Replica, error) {
+func (a groups) leader(l scheduler.Led) (*raftgroup.Replica, error) {
 	r := a.opt.Host.Replica(l.RaftGroup)
 	if r == nil || !r.IsLeader() || r.Status().Term != l.Term {
-		return nil, fmt.Errorf("%s: %w", l.Name, layout.ErrNotLed)
+		return nil, fmt.Errorf("%s: %w", l.Name, scheduler.ErrNotLed)
 	}
 	return r, nil
 }
 
-// Confirm implements layout.RaftGroups.
-func (a groups) Confirm(ctx context.Context, l layout.Led) error {
+// Confirm implements scheduler.RaftGroups.
+func (a groups) Confirm(ctx context.Context, l scheduler.Led) error {
 	if r := a.opt.Host.Replica(l.RaftGroup); r != nil && r.LeadsIdleGroup(l.Term) {
 		return nil
 	}
@@ -104,7 +106,7 @@ func (a groups) Confirm(ctx context.Context, l layout.Led) error {
 }
 
 // askMajority returns the replica after a majority has confirmed that it leads in the term of l.
-func (a groups) askMajority(ctx context.Context, l layout.Led) (*raftgroup.Replica, error) {
+func (a groups) askMajority(ctx context.Context, l scheduler.Led) (*raftgroup.Replica, error) {
 	r, err := a.leader(l)
 	if err != nil {
 		return nil, err
@@ -117,7 +119,7 @@ func (a groups) askMajority(ctx context.Context, l layout.Led) (*raftgroup.Repli
 		return nil, context.Cause(ctx)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w: %w", l.Name, layout.ErrNotLed, err)
+		return nil, fmt.Errorf("%s: %w: %w", l.Name, scheduler.ErrNotLed, err)
 	}
 	return a.leader(l) // a follower gets an answer, too
 }
@@ -125,25 +127,25 @@ func (a groups) askMajority(ctx context.Context, l layout.Led) (*raftgroup.Repli
 // applyWithin is the time for which a cleaning pass waits until the leader's entries are applied.
 const applyWithin = 10 * time.Second
 
-// RemoteState implements layout.RaftGroups.
-func (a groups) RemoteState(ctx context.Context, l layout.Led) (layout.RemoteState, error) {
+// RemoteState implements scheduler.RaftGroups.
+func (a groups) RemoteState(ctx context.Context, l scheduler.Led) (cleaner.RemoteState, error) {
 	r, err := a.askMajority(ctx, l)
 	if err != nil || l.Kind != ident.KindPartition {
-		return layout.RemoteState{}, err
+		return cleaner.RemoteState{}, err
 	}
 	// Followers with full disks confirm the leader but store no entries, so an old entry may still name a folder.
 	last, began := r.Status().LastIndex, time.Now()
 	for r.Status().AppliedIndex < last {
 		if time.Since(began) > applyWithin || !task.Sleep(ctx, 10*time.Millisecond) {
-			return layout.RemoteState{}, fmt.Errorf("%s: entry %d is not applied", l.Name, last)
+			return cleaner.RemoteState{}, fmt.Errorf("%s: entry %d is not applied", l.Name, last)
 		}
 	}
 	p := a.opt.Partitions.OfReplica(l.RaftGroup, r.ID())
 	if p == nil {
-		return layout.RemoteState{}, fmt.Errorf("%s: %w", l.Name, layout.ErrNotLed)
+		return cleaner.RemoteState{}, fmt.Errorf("%s: %w", l.Name, scheduler.ErrNotLed)
 	}
 	segments := p.Segments()
-	st := layout.RemoteState{Folders: foldersOf(segments), Index: r.Status().LastIndex}
+	st := cleaner.RemoteState{Folders: foldersOf(segments), Index: r.Status().LastIndex}
 	if len(segments) > 0 {
 		st.FirstOffset = segments[0].BaseOffset
 	}
@@ -151,7 +153,7 @@ func (a groups) RemoteState(ctx context.Context, l layout.Led) (layout.RemoteSta
 	return st, err
 }
 
-// RemoteFolders implements layout.RaftGroups.
+// RemoteFolders implements scheduler.RaftGroups.
 func (groups) RemoteFolders(blob []byte) ([]string, error) {
 	st, err := partition.ReadState(blob)
 	return foldersOf(st.Segments), err
@@ -166,23 +168,23 @@ func foldersOf(segments []segment.Info) (folders []string) {
 	return folders
 }
 
-// Capture implements layout.RaftGroups.
-func (a groups) Capture(l layout.Led, done func(layout.Capture, error)) {
+// Capture implements scheduler.RaftGroups.
+func (a groups) Capture(l scheduler.Led, done func(scheduler.Capture, error)) {
 	r := a.opt.Host.Replica(l.RaftGroup)
 	if r == nil {
-		done(nil, fmt.Errorf("%s: %w", l.Name, layout.ErrNotLed))
+		done(nil, fmt.Errorf("%s: %w", l.Name, scheduler.ErrNotLed))
 		return
 	}
 	r.Capture(func(c *raftgroup.Captured, err error) {
 		if err != nil {
-			done(nil, fmt.Errorf("%s: %w: %w", l.Name, layout.ErrNotLed, err))
+			done(nil, fmt.Errorf("%s: %w: %w", l.Name, scheduler.ErrNotLed, err))
 			return
 		}
 		done(&capture{Captured: c, b: a.Service, r: r}, nil)
 	})
 }
 
-// capture implements layout.Capture.
+// capture implements scheduler.Capture.
 type capture struct {
 	*raftgroup.Captured
 	b *Service
@@ -195,7 +197,7 @@ type capture struct {
 	name     string
 }
 
-// Open implements layout.Capture.
+// Open implements scheduler.Capture.
 func (c *capture) Open(at time.Time) (layout.Info, []checkpoint.DataFile, error) {
 	spec := c.r.Spec()
 	info := layout.Info{
@@ -207,7 +209,7 @@ func (c *capture) Open(at time.Time) (layout.Info, []checkpoint.DataFile, error)
 	if spec.Kind == ident.KindPartition {
 		p := c.b.opt.Metadata.Image().Partition(spec.Group)
 		if p == nil { // its topic was deleted, and a backup without the topic's id would hide the older ones
-			return info, nil, fmt.Errorf("%s: %w", spec.Name, layout.ErrNotLed)
+			return info, nil, fmt.Errorf("%s: %w", spec.Name, scheduler.ErrNotLed)
 		}
 		info.TopicID, copyTo = p.TopicID.String(), &blob
 	}

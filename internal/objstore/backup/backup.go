@@ -2,7 +2,7 @@
 // from there. Package layout has the format and the method of the copies.
 //
 //	backup.go       starts the uploads, and finds bytes for transfers
-//	archive.go      gives package layout the groups of this node
+//	archive.go      gives package scheduler the groups of this node
 //	objectstore.go  the content of the object store, and whether it is the right one
 //	checkpoints.go  checkpoints on request, also on all nodes
 //	now.go          uploads of certain groups on request, on their leaders
@@ -31,6 +31,7 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/scheduler"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -60,7 +61,7 @@ type Service struct {
 	// restsUntil is the time (Unix nanoseconds) until which no transfer uses the store, because it failed.
 	restsUntil atomic.Int64
 	// manager copies backups to the store. It is nil before Open, and without a store.
-	manager atomic.Pointer[layout.Manager]
+	manager atomic.Pointer[scheduler.Scheduler]
 	// watched and lateNotes belong to deletions of topics.
 	watched   watched
 	lateNotes lateNotes
@@ -102,7 +103,7 @@ func (b *Service) Open() error {
 		return err
 	}
 	b.loadResults()
-	b.manager.Store(layout.NewManager(layout.ManagerOptions{
+	b.manager.Store(scheduler.New(scheduler.Options{
 		Cluster:       cl,
 		Node:          b.opt.Node,
 		RaftGroups:    groups{b},

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/scheduler"
 	"chronik/internal/raft/raftgroup"
 )
 
@@ -148,7 +149,7 @@ func (b *Service) takeCheckpoint(ctx context.Context, r *raftgroup.Replica, uplo
 		return
 	}
 	ref, err := b.upload(ctx, ledOf(r))
-	if errors.Is(err, layout.ErrNotLed) { // the next leader may have answered its own request as a follower
+	if errors.Is(err, scheduler.ErrNotLed) { // the next leader may have answered its own request as a follower
 		var refs map[ident.RaftGroupID]layout.Ref
 		group := ident.RaftGroupID(row.RaftGroupID)
 		refs, err = b.UploadNow(ctx, []ident.RaftGroupID{group})

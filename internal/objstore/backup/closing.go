@@ -15,6 +15,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/scheduler"
 	"chronik/internal/storage/partition"
 )
 
@@ -173,10 +174,10 @@ func (c *closing) reopen() {
 }
 
 // uploadClosed closes a partition that this node leads, gives its open transactions a moment to end, and uploads it.
-func (b *Service) uploadClosed(ctx context.Context, l layout.Led, closed ident.Index) (layout.Ref, error) {
+func (b *Service) uploadClosed(ctx context.Context, l scheduler.Led, closed ident.Index) (layout.Ref, error) {
 	p := b.opt.Partitions.Get(l.RaftGroup)
 	if p == nil {
-		return layout.Ref{}, layout.ErrNotLed
+		return layout.Ref{}, scheduler.ErrNotLed
 	}
 	if partition.Closed(p) < closed && !p.Awaiting() {
 		limited, cancel := context.WithTimeout(ctx, lastStepWithin)

@@ -42,7 +42,7 @@ func (b *Service) Copies(ctx context.Context, g ident.RaftGroupID) ([]repair.Rea
 			case failed != nil:
 				return 0, failed
 			}
-			return layout.ReadUnchecked(ctx, cl, m, name, p, off)
+			return cl.ReadUnchecked(ctx, m, name, p, off)
 		}
 	}
 	return copies, nil

@@ -92,7 +92,7 @@ func (b *Service) Forget(ctx context.Context, topic string, dryRun bool) (api.Fo
 	case err != nil:
 		return t.Forgotten, err
 	case dryRun:
-		t.StoredBytes, err = layout.BytesOf(ctx, m.Cluster(), t.groups)
+		t.StoredBytes, err = m.Cluster().BytesOf(ctx, t.groups)
 		return t.Forgotten, err
 	case !t.Deleted:
 		t.FreedBytes, err = b.ForgetPast(ctx, t.groups)

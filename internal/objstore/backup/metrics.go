@@ -8,7 +8,7 @@ import (
 	"chronik/internal/base/metric"
 )
 
-// Collect writes the counters of the archive's Manager, if there is an object store.
+// Collect writes the counters of the Scheduler, if there is an object store.
 func (b *Service) Collect(ch chan<- prometheus.Metric) {
 	m := b.manager.Load()
 	if m == nil {

@@ -12,12 +12,13 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/scheduler"
 )
 
 // methodUpload asks a node to upload those of some groups that it leads. Nodes up to release 0.5 do not know it.
 var methodUpload = peers.Method[uploadRequest, uploadAnswer]{Name: "backup.upload", Timeout: checkpointTimeout}
 
-// errNoStore is the answer of a leader without a Manager.
+// errNoStore is the answer of a leader without a Scheduler.
 var errNoStore = errors.New("it has no object store, or has not opened it yet")
 
 type uploadRequest struct {
@@ -113,7 +114,7 @@ func (b *Service) onLeaders(ctx context.Context, r uploadRequest) (all uploadAns
 func (b *Service) uploadLed(ctx context.Context, r uploadRequest) (a uploadAnswer, _ error) {
 	m := b.manager.Load()
 	asked := slices.Sorted(slices.Values(r.RaftGroups))
-	led := slices.DeleteFunc(groups{b}.Led(), func(l layout.Led) bool {
+	led := slices.DeleteFunc(groups{b}.Led(), func(l scheduler.Led) bool {
 		_, found := slices.BinarySearch(asked, l.RaftGroup)
 		return !found
 	})
@@ -151,7 +152,7 @@ func (b *Service) uploadLed(ctx context.Context, r uploadRequest) (a uploadAnswe
 		switch {
 		case res.err == nil:
 			a.Backups = append(a.Backups, uploadedBackup(res.ref))
-		case a.Error == "" && !errors.Is(res.err, layout.ErrNotLed):
+		case a.Error == "" && !errors.Is(res.err, scheduler.ErrNotLed):
 			a.Error = res.err.Error()
 		}
 	}
@@ -163,8 +164,8 @@ const closedAtOnce = 64
 
 // unsavedFirst moves the partitions whose records are all in the store to the end. A deletion may have too little time
 // for all partitions.
-func (b *Service) unsavedFirst(led []layout.Led) []layout.Led {
-	var unsaved, saved []layout.Led
+func (b *Service) unsavedFirst(led []scheduler.Led) []scheduler.Led {
+	var unsaved, saved []scheduler.Led
 	for _, l := range led {
 		if p := b.opt.Partitions.Get(l.RaftGroup); p != nil && p.HighWatermark() <= b.manager.Load().StoredEnd(l) {
 			saved = append(saved, l)

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/scheduler"
 )
 
 // storeFile is in the data directory. It has the directory that the node uses as object store
@@ -26,7 +27,7 @@ type usedStore struct {
 	URL     string `json:"url"`
 }
 
-// storeMemory implements layout.Memory with storeFile.
+// storeMemory implements scheduler.Memory with storeFile.
 type storeMemory struct {
 	fs            vfs.FS
 	name, cluster string
@@ -34,14 +35,14 @@ type storeMemory struct {
 
 // storeMemory returns the memory for object stores that are directories. Others need none: they are never a mount
 // point without its disk.
-func (b *Service) storeMemory(cluster string) layout.Memory {
+func (b *Service) storeMemory(cluster string) scheduler.Memory {
 	if !strings.HasPrefix(b.opt.Bucket.String(), "file:") {
 		return nil
 	}
 	return storeMemory{b.opt.FS, path.Join(b.opt.Config.Node.DataDir, storeFile), cluster}
 }
 
-// Used implements layout.Memory. A file of another cluster counts as none.
+// Used implements scheduler.Memory. A file of another cluster counts as none.
 func (m storeMemory) Used() (string, error) {
 	b, err := vfs.ReadFile(m.fs, m.name, 64<<10)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -60,7 +61,7 @@ func (m storeMemory) Used() (string, error) {
 	return u.URL, nil
 }
 
-// Use implements layout.Memory.
+// Use implements scheduler.Memory.
 func (m storeMemory) Use(url string) error {
 	if used, err := m.Used(); err == nil && used == url {
 		return nil
@@ -108,7 +109,7 @@ func (b *Service) ObjectStore() *api.ObjectStore {
 	return out
 }
 
-func progressView(p layout.Progress) *api.BackupProgress {
+func progressView(p scheduler.Progress) *api.BackupProgress {
 	out := &api.BackupProgress{CompleteUpTo: p.UpTo.UTC(), Pending: p.Unknown, Late: p.Late}
 	out.Loss, _ = bucket.Explain(p.Loss)
 	out.Cleaning, _ = bucket.Explain(p.Cleaning)

@@ -26,7 +26,7 @@ func (b *Service) noteParent(ctx context.Context) {
 	for pause := parentPause; task.Sleep(ctx, pause); pause = min(2*pause, time.Minute) {
 		// A store that refuses this also refuses the backups, and their uploads report it.
 		s := m.Stats().StoreCheck
-		if !s.At.IsZero() && s.Err == nil && layout.PutParent(ctx, m.Cluster(), p) == nil {
+		if !s.At.IsZero() && s.Err == nil && m.Cluster().PutParent(ctx, p) == nil {
 			return
 		}
 	}

@@ -14,9 +14,10 @@ import (
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/scheduler"
 )
 
-// This file keeps the reports of faults in the backup (rule D2 of package layout). A command sends its report to each
+// This file keeps the reports of faults in the backup (rule D2 of package scheduler). A command sends its report to each
 // node. The node stores it, and asks the leaders of the groups until each has settled it.
 
 // methodRepair asks a leader to repair backups. The request has the age of the report about each group, so the clocks
@@ -172,8 +173,8 @@ func (b *Service) serveRepair(_ context.Context, ages map[ident.RaftGroupID]time
 	return a, nil
 }
 
-// upload is the Manager's Upload. It first passes on this node's report, which a new leader may not have got yet.
-func (b *Service) upload(ctx context.Context, l layout.Led) (layout.Ref, error) {
+// upload is the Scheduler's Upload. It first passes on this node's report, which a new leader may not have got yet.
+func (b *Service) upload(ctx context.Context, l scheduler.Led) (layout.Ref, error) {
 	m := b.manager.Load()
 	if r, isOpen := b.results.Load().Reports[l.RaftGroup]; isOpen {
 		_, _ = m.Repair(l, r.at) // followReports gets the result

@@ -16,7 +16,7 @@ import (
 const othersWithin = 30 * time.Second
 
 // completeRequest lets the restore of the cluster take the offsets and the transactions of a backup on request. That
-// needs the changes of all topics, because any of them may have their output (rule P12 in package layout). The backup
+// needs the changes of all topics, because any of them may have their output (rule P12 in package scheduler). The backup
 // of one topic does not fail for the others.
 func (b *Service) completeRequest(ctx context.Context, topic string, row *api.Checkpoint) {
 	img := b.opt.Metadata.Image()

@@ -94,7 +94,7 @@ func (c *Cluster) read(ctx context.Context, s *layout.Store) error {
 	if err != nil {
 		return err
 	}
-	if err := layout.CheckWhole(ctx, folder); err != nil {
+	if err := folder.CheckWhole(ctx); err != nil {
 		return err
 	}
 	if c.Newest, err = newestBackup(ctx, folder); err != nil {
@@ -107,7 +107,7 @@ func (c *Cluster) read(ctx context.Context, s *layout.Store) error {
 	for t := range img.Topics() {
 		c.Topics = append(c.Topics, t.Name)
 	}
-	parents, err := layout.Parents(ctx, folder)
+	parents, err := folder.Parents(ctx)
 	if len(parents) > 0 {
 		c.Origin = parents[0]
 	} else if len(img.Tiers.Ancestors) > 0 {

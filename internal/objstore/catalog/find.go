@@ -20,7 +20,7 @@ type Found struct {
 // error, the result has the folders that could be read.
 func FindElsewhere(ctx context.Context, s *layout.Store, own *layout.Cluster, name, id string) ([]Found, error) {
 	clusters, err := s.Clusters(ctx)
-	parents, perr := layout.Parents(ctx, own)
+	parents, perr := own.Parents(ctx)
 	err = errors.Join(err, perr)
 	var all []Found
 	ids := map[string]bool{id: true}

@@ -51,9 +51,9 @@ func (r *Removal) Run(ctx context.Context) (int64, error) {
 	case err != nil:
 		return 0, err
 	case r.Whole:
-		return layout.RemoveFolder(ctx, folder)
+		return folder.RemoveFolder(ctx)
 	}
-	return layout.RemoveTopics(ctx, folder, r.Topics)
+	return folder.RemoveTopics(ctx, r.Topics)
 }
 
 func (r *Removal) check(ctx context.Context, now time.Time) (folder *layout.Cluster, u layout.Usage, err error) {
@@ -64,11 +64,11 @@ func (r *Removal) check(ctx context.Context, now time.Time) (folder *layout.Clus
 	if folder, err = r.Store.Cluster(r.Cluster); err != nil {
 		return nil, u, err
 	}
-	begun, err := layout.UnfinishedIn(ctx, folder)
+	begun, err := folder.UnfinishedRemovals(ctx)
 	if err != nil {
 		return nil, u, err
 	}
-	switch u, err = layout.UsageOf(ctx, folder); {
+	switch u, err = folder.Usage(ctx); {
 	case err != nil:
 		return nil, u, err
 	case u.Foreign && !begun.Whole:
@@ -99,20 +99,20 @@ func (r *Removal) checkOthers(ctx context.Context, folder *layout.Cluster, now t
 	if err != nil {
 		return false, err
 	}
-	ancestors, _ := layout.Parents(ctx, folder) // with fewer of them, rule F4 is only stricter
+	ancestors, _ := folder.Parents(ctx) // with fewer of them, rule F4 is only stricter
 	for _, id := range slices.DeleteFunc(ids, func(id string) bool { return id == r.Cluster }) {
 		other, err := r.Store.Cluster(id)
 		if err != nil {
 			return false, err
 		}
-		runs, err := layout.HasMarkAfter(ctx, other, now.Add(-Quiet))
+		runs, err := other.HasMarkAfter(ctx, now.Add(-Quiet))
 		if err != nil {
 			return false, err
 		}
 		if err := r.checkReader(ctx, other, runs); err != nil {
 			return false, err
 		}
-		parents, _ := layout.Parents(ctx, other)
+		parents, _ := other.Parents(ctx)
 		related = related || runs && (hasParent(parents, r.Cluster) || hasParent(ancestors, id))
 	}
 	return related, nil

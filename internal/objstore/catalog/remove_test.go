@@ -290,7 +290,7 @@ func TestAnInterruptedRemovalOfATopicLooksLikeNoBackup(t *testing.T) {
 				all.Write(store.Bytes(name))
 			}
 			folder := testkit.Must(layout.New(store).Cluster(s.old))
-			testkit.NoErr(s.t, layout.CheckWhole(s.ctx, folder))
+			testkit.NoErr(s.t, folder.CheckWhole(s.ctx))
 			topics := testkit.Must(folder.Topics(s.ctx))
 			if strings.Contains(all.String(), "secret") || !strings.Contains(all.String(), "public") ||
 				len(topics) != 1 {

@@ -72,7 +72,7 @@
 //   - K10: The index of the closing is in the metadata, in each partition, and in the command of step 3. A partition
 //     opens only after the present metadata has said so, and then that command is refused. So no time limit matters.
 //
-// No copied offset is beyond the end of its partition (rule P5 in package layout).
+// No copied offset is beyond the end of its partition (rule P5 in package scheduler).
 //
 // # Not here
 //

@@ -78,7 +78,7 @@ func lastOf(ctx context.Context, folder *layout.Cluster, stored layout.StoredTop
 // readDeletion reads the note of the deletion, and the offsets. A damaged note is like a missing one.
 func (s *source) readDeletion(ctx context.Context, end ending) (err error) {
 	if first := s.topic.Partitions[0].RaftGroup; first != noGroup {
-		if s.deletion, err = layout.ReadDeletion(ctx, s.folder, first); err != nil && !layout.IsLoss(err) {
+		if s.deletion, err = s.folder.ReadDeletion(ctx, first); err != nil && !layout.IsLoss(err) {
 			return err
 		}
 	}

@@ -148,7 +148,7 @@ func (p *plan) find(ctx context.Context, req api.CloneRequest) (err error) {
 		return api.Errorf(api.ErrInput, "%v", err)
 	}
 	if folder.ID() != p.opt.Metadata.Image().ClusterID {
-		if err := layout.CheckWhole(ctx, folder); err != nil {
+		if err := folder.CheckWhole(ctx); err != nil {
 			return err
 		}
 	}

@@ -143,7 +143,7 @@ func atRestorePoint(ctx context.Context, folder *layout.Cluster, name string, at
 			layout.RestorePointText(e.Cover.At)), "--at last takes the newest backups of a deleted topic")
 	case uncovered || errors.Is(err, layout.ErrNoRestorePoints):
 		return nil, hint.With(api.Errorf(api.ErrRefused, "%v", err),
-			cmp.Or(layout.EarlierFolder(ctx, folder, at),
+			cmp.Or(folder.EarlierFolder(ctx, at),
 				"'chronik backup list' shows the points in time; --at last takes the newest backups of the topic"))
 	}
 	return s, err

@@ -3,6 +3,7 @@ package layout
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -31,22 +32,26 @@ func (o *WriteOptions) complete() {
 	}
 }
 
-// longestUpload limits an upload if the grace time is long. It must be far below spareTime (rule W8).
+// longestUpload limits an upload if the grace time is long. It must be far below SpareTime (rule W8).
 const longestUpload = 3 * time.Hour
 
-// uploadLimit returns the time that an upload may take.
-func (o *WriteOptions) uploadLimit() time.Duration { return min(o.Grace/2, longestUpload) }
+// UploadLimit returns the time that an upload may take.
+func (o WriteOptions) UploadLimit() time.Duration {
+	o.complete()
+	return min(o.Grace/2, longestUpload)
+}
 
 // Claim is the knowledge of a leader about its group's folder. With it, an upload needs no listing.
 type Claim struct {
-	c     *Cluster
-	group ident.RaftGroupID
-	term  ident.Term
-	node  ident.NodeID
-	opt   WriteOptions
-	// uncleaned is the time from the last cleaning pass to the claim.
-	uncleaned time.Duration
-	// steadyAfter: each backup of this term with a higher index names only new objects, and those of the one before.
+	// The exported fields never change.
+	Cluster   *Cluster
+	RaftGroup ident.RaftGroupID
+	Term      ident.Term
+	Options   WriteOptions
+	// SinceCleaning is the time from the last cleaning pass to the claim.
+	SinceCleaning time.Duration
+
+	node        ident.NodeID
 	steadyAfter atomic.Uint64
 	// filled is the time at which an upload has last stored a full object.
 	filled atomic.Pointer[time.Time]
@@ -72,10 +77,10 @@ func (c *Cluster) Claim(
 	ctx context.Context, g ident.RaftGroupID, term ident.Term, node ident.NodeID, opt WriteOptions,
 ) (*Claim, error) {
 	opt.complete()
-	cl := &Claim{c: c, group: g, term: term, node: node, opt: opt, compared: map[string]int{}}
+	cl := &Claim{Cluster: c, RaftGroup: g, Term: term, Options: opt, node: node, compared: map[string]int{}}
 	terms, there, err := cl.survey(ctx)
 	if err == nil {
-		cl.uncleaned = terms.now.Sub(terms.oldest)
+		cl.SinceCleaning = terms.now.Sub(terms.oldest)
 		err = cl.adoptDraft(ctx, terms, there)
 	}
 	if err != nil {
@@ -84,8 +89,8 @@ func (c *Cluster) Claim(
 	return cl, nil
 }
 
-// refresh lists the backups again, so that the next upload replaces lost objects.
-func (cl *Claim) refresh(ctx context.Context) error {
+// Refresh lists the backups again, so that the next upload replaces lost objects.
+func (cl *Claim) Refresh(ctx context.Context) error {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	_, _, err := cl.survey(ctx)
@@ -97,21 +102,23 @@ func (cl *Claim) survey(ctx context.Context) (terms claims, there map[Sum]int64,
 	if err := cl.write(ctx); err != nil {
 		return terms, nil, err
 	}
-	err = cl.c.claims(ctx, cl.group, func(o bucket.Object, term ident.Term) error { return terms.add(cl, o, term) })
+	err = cl.Cluster.claims(ctx, cl.RaftGroup, func(o bucket.Object, term ident.Term) error {
+		return terms.add(cl, o, term)
+	})
 	if err == nil {
 		err = terms.check(cl)
 	}
 	if err != nil {
 		return terms, nil, err
 	}
-	refs, err := cl.c.Backups(ctx, cl.group)
+	refs, err := cl.Cluster.Backups(ctx, cl.RaftGroup)
 	if err != nil {
 		return terms, nil, err
 	}
-	if there, err = cl.c.objects(ctx, cl.group); err != nil {
+	if there, err = cl.Cluster.objects(ctx, cl.RaftGroup); err != nil {
 		return terms, nil, err
 	}
-	if cl.draft != nil && len(lostObjects(cl.draft, there)) > 0 {
+	if cl.draft != nil && len(LostObjects(cl.draft, there)) > 0 {
 		cl.draft = nil
 	}
 	return terms, there, cl.findBase(ctx, refs, there)
@@ -129,14 +136,14 @@ func (cl *Claim) findBase(ctx context.Context, refs []Ref, there map[Sum]int64) 
 		if base != nil && (len(lost) == 0 || r.Index != ref.Index) {
 			break
 		}
-		m, err := cl.c.Manifest(ctx, r)
-		if isDamage(err) {
+		m, err := cl.Cluster.Manifest(ctx, r)
+		if IsDamage(err) {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		base, ref, lost = m, r, lostObjects(m, there)
+		base, ref, lost = m, r, LostObjects(m, there)
 	}
 	if ref.Object != cl.baseRef.Object {
 		cl.unsteady(max(ref.Index, cl.baseRef.Index))
@@ -147,8 +154,8 @@ func (cl *Claim) findBase(ctx context.Context, refs []Ref, there map[Sum]int64) 
 	return nil
 }
 
-// lostObjects returns the objects of m that are not in the listing, or have another listedSize there.
-func lostObjects(m *Manifest, there map[Sum]int64) map[Sum]bool {
+// LostObjects returns the objects of m that are not in the listing, or have another listedSize there.
+func LostObjects(m *Manifest, there map[Sum]int64) map[Sum]bool {
 	lost := map[Sum]bool{}
 	for _, o := range m.Objects {
 		if there[o.Sum] != int64(o.Size) {
@@ -158,39 +165,83 @@ func lostObjects(m *Manifest, there map[Sum]int64) map[Sum]bool {
 	return lost
 }
 
+// Avoid makes the next upload send the bytes of these objects again.
+func (cl *Claim) Avoid(objects map[Sum]bool) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if cl.draft != nil && slices.ContainsFunc(cl.draft.Objects, func(o Object) bool { return objects[o.Sum] }) {
+		cl.draft = nil
+	}
+	if cl.base == nil {
+		return
+	}
+	for _, o := range cl.base.Objects {
+		if objects[o.Sum] {
+			cl.lost[o.Sum] = true
+		}
+	}
+}
+
+// ForgetBase makes the next upload send all bytes. If an earlier call has done so and no upload has succeeded since,
+// the next one continues the draft. No state below the index floor is uploaded any more.
+func (cl *Claim) ForgetBase(floor ident.Index) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if cl.base != nil || cl.floor == 0 {
+		cl.base, cl.draft = nil, nil
+	}
+	cl.floor = floor
+	cl.unsteady(cl.floor)
+}
+
+// FilledWithin reports whether an upload has stored a full object within this time, and had more.
+func (cl *Claim) FilledWithin(d time.Duration) bool {
+	at := cl.filled.Load()
+	return at != nil && time.Since(*at) <= d
+}
+
+// SteadyAfter returns the index after which each backup of this term names only new objects, and those of the one
+// before.
+func (cl *Claim) SteadyAfter() ident.Index { return ident.Index(cl.steadyAfter.Load()) }
+
 // unsteady records that a backup up to this index may name old objects that the one before it does not name.
 func (cl *Claim) unsteady(index ident.Index) {
 	cl.steadyAfter.Store(max(cl.steadyAfter.Load(), uint64(index)))
 }
 
-// newestOwn is the newest complete backup that a leader has uploaded.
-type newestOwn struct {
+// OwnBackup is the newest complete backup that a leader has uploaded.
+type OwnBackup struct {
 	Ref
-	// at is its time. empty: it is of a partition that never had a record.
-	at    time.Time
-	empty bool
-	// manifest is never changed.
-	manifest *Manifest
+	// At is its time. Empty: it is of a partition that never had a record.
+	At    time.Time
+	Empty bool
+	// Manifest is never changed.
+	Manifest *Manifest
 }
 
-// newest returns the base if it is complete and of this term, otherwise the zero value.
-func (cl *Claim) newest() newestOwn {
+// Shows reports whether the backup has the state at an index, and is not later than at.
+func (n OwnBackup) Shows(index ident.Index, at time.Time) bool {
+	return n.Index != 0 && n.Index == index && !n.At.After(at)
+}
+
+// Newest returns the base if it is complete and of this term, otherwise the zero value.
+func (cl *Claim) Newest() OwnBackup {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
-	if cl.base == nil || len(cl.lost) > 0 || cl.base.LeaderTerm != cl.term {
-		return newestOwn{}
+	if cl.base == nil || len(cl.lost) > 0 || cl.base.LeaderTerm != cl.Term {
+		return OwnBackup{}
 	}
-	return newestOwn{cl.baseRef, cl.base.CreatedAt, cl.base.NextOffset == 0, cl.base}
+	return OwnBackup{cl.baseRef, cl.base.CreatedAt, cl.base.NextOffset == 0, cl.base}
 }
 
 // write stores the claim. Its date in the next listing is the present time of the store (rule W1).
 func (cl *Claim) write(ctx context.Context) error {
-	return cl.c.b.Put(ctx, cl.name(termsDir, cl.term), []byte("node "+cl.node.String()+"\n"))
+	return cl.Cluster.b.Put(ctx, cl.name(TermsDir, cl.Term), []byte("node "+cl.node.String()+"\n"))
 }
 
 // name returns the name of the claim or the draft of a term.
 func (cl *Claim) name(dir string, term ident.Term) string {
-	return fmt.Sprintf("%s%s%016x", cl.c.groupDir(cl.group), dir, uint64(term))
+	return fmt.Sprintf("%s%s%016x", cl.Cluster.GroupDir(cl.RaftGroup), dir, uint64(term))
 }
 
 // claims sums up the claims in a listing that follows a leader's write of its own.
@@ -206,9 +257,9 @@ type claims struct {
 // add returns ErrDeposed for a claim of a higher term.
 func (c *claims) add(cl *Claim, o bucket.Object, term ident.Term) error {
 	switch {
-	case term > cl.term:
-		return fmt.Errorf("object store %s: %s: %w (this one's is %d)", cl.c.b, o.Name, ErrDeposed, cl.term)
-	case term < cl.term:
+	case term > cl.Term:
+		return fmt.Errorf("object store %s: %s: %w (this one's is %d)", cl.Cluster.b, o.Name, ErrDeposed, cl.Term)
+	case term < cl.Term:
 		c.lower, c.previous = append(c.lower, o.Name), max(c.previous, term)
 	default:
 		c.now = o.Modified
@@ -222,7 +273,7 @@ func (c *claims) add(cl *Claim, o bucket.Object, term ident.Term) error {
 // check returns an error if the listing lacks the own claim.
 func (c *claims) check(cl *Claim) error {
 	if c.now.IsZero() {
-		return fmt.Errorf("object store %s: %s was written, but is not listed", cl.c.b, cl.name(termsDir, cl.term))
+		return fmt.Errorf("object store %s: %s was written, but is not listed", cl.Cluster.b, cl.name(TermsDir, cl.Term))
 	}
 	return nil
 }
@@ -231,7 +282,7 @@ func (c *claims) check(cl *Claim) error {
 func (c *Cluster) claims(
 	ctx context.Context, g ident.RaftGroupID, fn func(o bucket.Object, term ident.Term) error,
 ) error {
-	return c.b.List(ctx, c.groupDir(g)+termsDir, func(o bucket.Object) error {
+	return c.b.List(ctx, c.GroupDir(g)+TermsDir, func(o bucket.Object) error {
 		if term, ok := parseTerm(o); ok {
 			return fn(o, term)
 		}

@@ -118,7 +118,7 @@ func (c *Cluster) RemoveRaftGroup(ctx context.Context, g ident.RaftGroupID) (fre
 	if err != nil && !errors.Is(err, ErrNoBackup) {
 		return 0, err
 	}
-	for _, dir := range []string{c.groupDir(g) + manifestsDir, c.groupDir(g)} {
+	for _, dir := range []string{c.GroupDir(g) + ManifestsDir, c.GroupDir(g)} {
 		n, err := c.removeAll(ctx, dir, "")
 		freed += n
 		if err != nil {

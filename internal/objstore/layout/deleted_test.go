@@ -29,8 +29,8 @@ func newDeletions(t *testing.T, groups ...ident.RaftGroupID) *deletions {
 	d.c = &Cluster{b: d.mem, id: "c"}
 	for _, g := range groups {
 		for _, c := range []*Cluster{d.c, {b: d.mem, id: "other"}} {
-			for _, name := range []string{objectsDir + "a", manifestsDir + "b", segmentsDir + "0-1.1/0"} {
-				if err := d.mem.Put(t.Context(), c.groupDir(g)+name, []byte("x")); err != nil {
+			for _, name := range []string{ObjectsDir + "a", ManifestsDir + "b", SegmentsDir + "0-1.1/0"} {
+				if err := d.mem.Put(t.Context(), c.GroupDir(g)+name, []byte("x")); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"slices"
 	"time"
 
 	"chronik/internal/base/codec"
@@ -30,21 +29,18 @@ const (
 	maxDeletionBytes = 64 << 20
 )
 
-// NoteDeletion stores the note about a topic whose first partition is the group g.
-func (m *Manager) NoteDeletion(ctx context.Context, g ident.RaftGroupID, d Deletion) error {
-	if err := m.marks.usable(ctx); err != nil {
-		return err
-	}
+// PutDeletion stores the note about a topic whose first partition is the group g.
+func (c *Cluster) PutDeletion(ctx context.Context, g ident.RaftGroupID, d Deletion) error {
 	b, err := json.Marshal(d)
 	if err != nil {
 		return err
 	}
-	return m.opt.Cluster.b.Put(ctx, m.opt.Cluster.groupDir(g)+deletionName, b)
+	return c.b.Put(ctx, c.GroupDir(g)+deletionName, b)
 }
 
 // ReadDeletion returns the note about a topic whose first partition is the group g, or the zero value if there is none.
-func ReadDeletion(ctx context.Context, c *Cluster, g ident.RaftGroupID) (Deletion, error) {
-	name := c.groupDir(g) + deletionName
+func (c *Cluster) ReadDeletion(ctx context.Context, g ident.RaftGroupID) (Deletion, error) {
+	name := c.GroupDir(g) + deletionName
 	for size := 64 << 10; size <= maxDeletionBytes; size *= 4 {
 		b := make([]byte, size)
 		n, err := c.b.ReadAt(ctx, name, b, 0)
@@ -76,45 +72,4 @@ func (d *Deletion) End(partition int) int64 {
 		return UnknownEnd
 	}
 	return max(d.Ends[partition], UnknownEnd)
-}
-
-// UploadLast is Upload for a partition that is about to be deleted. It has no time to read a backup back.
-func (m *Manager) UploadLast(ctx context.Context, l Led) (Ref, error) {
-	return m.request(ctx, l, m.run)
-}
-
-// StoredEnd returns the offset after the records that this leader has uploaded. It is 0 before its first upload.
-func (m *Manager) StoredEnd(l Led) int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if newest := m.groupLocked(l).newest.manifest; newest != nil {
-		return newest.NextOffset
-	}
-	return 0
-}
-
-// IsSending reports whether an upload of one of the groups has stored a full object within this time, and had more.
-func (m *Manager) IsSending(groups []ident.RaftGroupID, within time.Duration) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.ContainsFunc(groups, func(id ident.RaftGroupID) bool {
-		g := m.groups[id]
-		if g == nil || g.claim == nil || g.failure.err != nil {
-			return false
-		}
-		at := g.claim.filled.Load()
-		return at != nil && time.Since(*at) <= within
-	})
-}
-
-// UploadChanged is UploadLast, but it sends no request if this leader has uploaded the present state already.
-func (m *Manager) UploadChanged(ctx context.Context, l Led) (Ref, error) {
-	m.mu.Lock()
-	g := m.groupLocked(l)
-	ref, stored := g.newest.Ref, g.led.Term == l.Term && !g.missed && g.newest.shows(l.Applied, m.opt.Wall())
-	m.mu.Unlock()
-	if stored {
-		return ref, m.describe(ctx, g)
-	}
-	return m.UploadLast(ctx, l)
 }

@@ -16,7 +16,7 @@ const (
 	draftsDir = "drafts/"
 	// draftEvery is the time after which a running upload stores its draft.
 	draftEvery = time.Minute
-	// draftLife is the time for which a draft is used. It stays for spareTime, which is far longer (rule W8).
+	// draftLife is the time for which a draft is used. It stays for SpareTime, which is far longer (rule W8).
 	draftLife = 6 * time.Hour
 )
 
@@ -40,7 +40,7 @@ func (u *upload) saveDraft(ctx context.Context) error {
 
 func (cl *Claim) storeDraft(ctx context.Context, m *Manifest) error {
 	began := time.Now()
-	if err := cl.c.b.Put(ctx, cl.name(draftsDir, cl.term), m.Append(nil)); err != nil {
+	if err := cl.Cluster.b.Put(ctx, cl.name(draftsDir, cl.Term), m.Append(nil)); err != nil {
 		return err
 	}
 	cl.draft, cl.draftAt = m, began
@@ -54,7 +54,7 @@ func (cl *Claim) adoptDraft(ctx context.Context, terms claims, there map[Sum]int
 		return nil
 	}
 	var found bucket.Object
-	err := cl.c.b.List(ctx, cl.c.groupDir(cl.group)+draftsDir, func(o bucket.Object) error {
+	err := cl.Cluster.b.List(ctx, cl.Cluster.GroupDir(cl.RaftGroup)+draftsDir, func(o bucket.Object) error {
 		if o.Name == cl.name(draftsDir, terms.previous) && terms.now.Sub(o.Modified) < draftLife {
 			found = o
 		}
@@ -63,15 +63,15 @@ func (cl *Claim) adoptDraft(ctx context.Context, terms claims, there map[Sum]int
 	if err != nil || found.Name == "" {
 		return err
 	}
-	m, err := cl.c.readDraft(ctx, found)
-	if m == nil || m.Index <= cl.baseRef.Index || len(lostObjects(m, there)) > 0 {
+	m, err := cl.Cluster.ReadDraft(ctx, found)
+	if m == nil || m.Index <= cl.baseRef.Index || len(LostObjects(m, there)) > 0 {
 		return err
 	}
 	return cl.storeDraft(ctx, m)
 }
 
-// readDraft returns nil for a draft that is damaged or gone.
-func (c *Cluster) readDraft(ctx context.Context, o bucket.Object) (*Manifest, error) {
+// ReadDraft returns nil for a draft that is damaged or gone.
+func (c *Cluster) ReadDraft(ctx context.Context, o bucket.Object) (*Manifest, error) {
 	b, err := c.readListed(ctx, o)
 	if err != nil {
 		return nil, err

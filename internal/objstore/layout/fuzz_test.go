@@ -1,7 +1,6 @@
 package layout
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -41,20 +40,24 @@ func FuzzNames(f *testing.F) {
 		for _, g := range testkit.Must(c.RaftGroups(t.Context())) {
 			testkit.Must(c.Backups(t.Context(), g))
 		}
+		for node := range testkit.Must(c.MarkDates(t.Context())) {
+			if node <= 0 {
+				t.Fatalf("%q is the mark of node %d", name, node)
+			}
+		}
 		checkClaims(t, c, name)
 	})
 }
 
 func checkClaims(t *testing.T, c *Cluster, name string) {
 	t.Helper()
-	cl := &Claim{c: c, group: 7, term: 1 << 40}
-	p := &pass{cl: cl, listing: listing{there: map[Sum]int64{}, folders: map[string][]bucket.Object{}}}
-	err := c.b.List(context.Background(), c.groupDir(7), p.add)
-	lower := p.terms.lower
+	cl := &Claim{Cluster: c, RaftGroup: 7, Term: 1 << 40}
+	l, err := cl.List(t.Context())
+	lower := l.OldClaims
 	if err != nil && !errors.Is(err, ErrDeposed) {
 		t.Fatal(err)
 	}
-	dir := c.groupDir(ident.RaftGroupID(7)) + termsDir
+	dir := c.GroupDir(ident.RaftGroupID(7)) + TermsDir
 	if (err != nil || len(lower) > 0) && !strings.HasPrefix(c.id+"/"+name, dir) {
 		t.Fatalf("%q counts as a claim: %v %v", name, lower, err)
 	}

@@ -35,6 +35,8 @@ type node struct {
 	files map[string][]byte
 	names []string
 	index ident.Index
+	// read counts the bytes that uploads have read.
+	read int64
 }
 
 func newNode(t testing.TB) *node {
@@ -80,6 +82,7 @@ func (n *node) checkpointBytes() int64 {
 
 // ReadPinned implements Pinned.
 func (n *node) ReadPinned(_ context.Context, file string, b []byte, off int64) error {
+	n.read += int64(len(b))
 	f := testkit.Must(n.fs.Open(path.Join(n.dir, file)))
 	return errors.Join(vfs.ReadFullAt(f, b, off), f.Close())
 }

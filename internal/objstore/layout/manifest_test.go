@@ -202,9 +202,9 @@ func TestNamesFit(t *testing.T) {
 	c := &Cluster{id: identity.NewClusterID()}
 	const most = 1<<64 - 1
 	for _, name := range []string{
-		c.objectName(most, Sum{}),
-		c.groupDir(most) + manifestsDir + refName(most, most, make([]byte, refHashBytes)),
-		(&Claim{c: c, group: most}).name(draftsDir, most),
+		c.ObjectName(most, Sum{}),
+		c.GroupDir(most) + ManifestsDir + refName(most, most, make([]byte, refHashBytes)),
+		(&Claim{Cluster: c, RaftGroup: most}).name(draftsDir, most),
 	} {
 		if key := strings.Repeat("p", bucket.MaxPrefixBytes) + "/" + name; len(key) > 1024 {
 			t.Errorf("a key of %d bytes: %s", len(key), name)

@@ -7,197 +7,55 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/objstore/bucket"
 )
 
-var (
-	// ErrNotShared reports that the running nodes do not use the same object store.
-	ErrNotShared = errors.New("the nodes do not share this object store")
-	// ErrEmptied reports a directory that has nothing of the cluster, although this node has written to it before.
-	ErrEmptied = errors.New("the directory is empty, but this node has written to it before")
-)
+// This file has the marks, by which the nodes find out whether they share the store. Package scheduler has the reasons.
 
-// Memory keeps the URL of the object store that the node uses, across restarts.
-type Memory interface {
-	// Used returns the URL, "" if there is none.
-	Used() (string, error)
-	Use(url string) error
+// ErrNotShared reports that the running nodes do not use the same object store.
+var ErrNotShared = errors.New("the nodes do not share this object store")
+
+func (c *Cluster) marksDir() string { return c.id + "/" + nodesDir }
+
+// WriteMark stores the mark of a node.
+func (c *Cluster) WriteMark(ctx context.Context, node ident.NodeID) error {
+	return c.b.Put(ctx, c.marksDir()+node.String(), []byte("node "+node.String()+"\n"))
 }
 
-// StoreCheck is the result of a check of the marks.
-type StoreCheck struct {
-	// Err is the reason why the node uploads nothing, nil if it uploads.
-	Err error
-	// Absent has the running nodes that do not use this object store.
-	Absent []ident.NodeID
-	// At is the time of the check, zero before the first one.
-	At time.Time
-	// Settling: the node has just started, and the marks of the others may come soon.
-	Settling bool
+// MarkDates returns the date of each node's mark.
+func (c *Cluster) MarkDates(ctx context.Context) (map[ident.NodeID]time.Time, error) {
+	dates := map[ident.NodeID]time.Time{}
+	err := c.b.List(ctx, c.marksDir(), func(o bucket.Object) error {
+		if n, ok := parseNode(strings.TrimPrefix(o.Name, c.marksDir())); ok {
+			dates[n] = o.Modified
+		}
+		return nil
+	})
+	return dates, err
 }
 
-// Refused reports whether the node may not use the store, although the store answers.
-func (s StoreCheck) Refused() bool {
-	return errors.Is(s.Err, ErrNotShared) || errors.Is(s.Err, ErrEmptied)
-}
-
-// marks checks that the nodes use the same object store. Each node writes a mark there and looks for the marks
-// of the others. doc.go has the reasons.
-type marks struct {
-	c    *Cluster
-	node ident.NodeID
-	// nodes returns the registered nodes. The value is true if the node runs.
-	nodes func() map[ident.NodeID]bool
-	// began is the start of the node. It takes marksSettle to connect with the other nodes, which count as running
-	// until then.
-	began  time.Time
-	memory Memory // nil if the store cannot be a directory whose disk is not mounted
-	turn   chan struct{}
-	// emptied counts how often the node's mark has disappeared. Then the store may have lost everything else, too.
-	emptied  atomic.Int64
-	wasThere atomic.Bool
-	dates    markDates
-
-	mu         sync.Mutex
-	last       StoreCheck
-	remembered bool // memory has the URL of this store
-}
-
-func newMarks(opt ManagerOptions, began time.Time) *marks {
-	return &marks{
-		c:      opt.Cluster,
-		node:   opt.Node,
-		nodes:  opt.RaftGroups.Nodes,
-		began:  began,
-		memory: opt.Memory,
-		turn:   make(chan struct{}, 1),
-	}
-}
-
-// Uploads rely on the last check for some time: less if it refused the store.
-const (
-	marksValid   = 5 * time.Second
-	refusalValid = time.Second / 10
-)
-
-// state returns the result of the last check.
-func (k *marks) state() StoreCheck {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	st := k.last
-	st.Settling = time.Since(k.began) < marksSettle
-	return st
-}
-
-// usable returns nil if the node may write to the store. It checks the marks if the last check is too old. Other
-// callers wait for the result.
-func (k *marks) usable(ctx context.Context) error {
-	select {
-	case k.turn <- struct{}{}:
-		defer func() { <-k.turn }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	last := k.state()
-	age := time.Since(last.At)
-	found := last.Err == nil && len(last.Absent) == 0
-	if found && age < marksValid || last.Refused() && age < refusalValid {
-		return last.Err
-	}
-	return k.check(ctx).Err
-}
-
-// check writes this node's mark if it is missing, and looks for the marks of the others.
-func (k *marks) check(ctx context.Context) StoreCheck {
-	absent, err := k.look(ctx)
-	now := StoreCheck{Err: err, Absent: absent, At: time.Now()}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if !errors.Is(ctx.Err(), context.Canceled) { // a caller that has left shows nothing about the store
-		k.last = now
-	}
-	return now
-}
-
-func (k *marks) look(ctx context.Context) (absent []ident.NodeID, err error) {
-	dates, err := k.list(ctx)
-	if err != nil {
-		return nil, err
-	}
+// CheckShared returns the running nodes that do not use the store, and ErrNotShared if they are too many. nodes has the
+// registered nodes, with true for those that run. The node self has a mark, and so have those in dates.
+func (c *Cluster) CheckShared(
+	ctx context.Context, self ident.NodeID, nodes map[ident.NodeID]bool, dates map[ident.NodeID]time.Time,
+) ([]ident.NodeID, error) {
 	marked := markedIn(dates)
-	if !marked[k.node] {
-		if err := k.mark(ctx, len(marked) == 0); err != nil {
-			return nil, err
-		}
-		marked[k.node] = true
-		if k.wasThere.Load() {
-			k.emptied.Add(1)
-		}
-	}
-	k.wasThere.Store(true)
-	nodes := k.nodes()
-	nodes[k.node] = true
-	if time.Since(k.began) < marksSettle {
-		for n := range nodes {
-			nodes[n] = true
-		}
-	}
+	marked[self] = true
 	absent, shared := compareMarks(nodes, marked)
 	if !shared {
 		// Nodes of releases without marks have written claims.
-		if err := k.c.addClaimants(ctx, marked); err != nil {
+		if err := c.addClaimants(ctx, marked); err != nil {
 			return nil, err
 		}
 		absent, shared = compareMarks(nodes, marked)
 	}
 	if !shared {
-		return absent, fmt.Errorf("%w: %s has nothing of %s", ErrNotShared, k.c.b, nodeList(absent))
+		return absent, fmt.Errorf("%w: %s has nothing of %s", ErrNotShared, c.b, nodeList(absent))
 	}
-	return absent, k.remember()
-}
-
-// mark writes the mark of this node. It makes the directory of a store only if the node has never used one: later,
-// a wrong path or a disk that is not mounted must not get a new directory.
-func (k *marks) mark(ctx context.Context, empty bool) error {
-	used := ""
-	if k.memory != nil {
-		var err error
-		if used, err = k.memory.Used(); err != nil {
-			return err
-		}
-	}
-	if used == k.c.b.String() && empty {
-		return fmt.Errorf("%s: %w: is its disk mounted?", k.c.b, ErrEmptied)
-	}
-	if used == "" {
-		if err := k.c.b.Create(ctx); err != nil {
-			return err
-		}
-	}
-	return k.write(ctx)
-}
-
-func (k *marks) name() string { return k.c.marksDir() + k.node.String() }
-
-func (k *marks) write(ctx context.Context) error {
-	return k.c.b.Put(ctx, k.name(), []byte("node "+k.node.String()+"\n"))
-}
-
-// remember keeps the URL of the store in the node's memory.
-func (k *marks) remember() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.memory == nil || k.remembered {
-		return nil
-	}
-	err := k.memory.Use(k.c.b.String())
-	k.remembered = err == nil
-	return err
+	return absent, nil
 }
 
 // compareMarks returns the running nodes without a mark. The store is shared if more nodes have a mark than lack one.
@@ -226,8 +84,6 @@ func nodeList(ids []ident.NodeID) string {
 	}
 	return "nodes " + strings.Join(names, ", ")
 }
-
-func (c *Cluster) marksDir() string { return c.id + "/" + nodesDir }
 
 // markedIn returns the nodes that have a mark in a listing.
 func markedIn(dates map[ident.NodeID]time.Time) map[ident.NodeID]bool {

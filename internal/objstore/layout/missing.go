@@ -68,7 +68,7 @@ func (c *Cluster) UnreadableSegments(
 		return nil, nil, nil
 	}
 	sizes := map[string]int64{}
-	err = c.b.List(ctx, c.groupDir(g)+segmentsDir, func(o bucket.Object) error {
+	err = c.b.List(ctx, c.GroupDir(g)+SegmentsDir, func(o bucket.Object) error {
 		sizes[o.Name] = listedSize(o)
 		return nil
 	})

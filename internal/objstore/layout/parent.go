@@ -27,7 +27,7 @@ const (
 )
 
 // PutParent writes the parent to the cluster's folder. All nodes write the same bytes.
-func PutParent(ctx context.Context, c *Cluster, p Parent) error {
+func (c *Cluster) PutParent(ctx context.Context, p Parent) error {
 	b, err := json.Marshal(p)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func decodeParent(b []byte) (p Parent, err error) {
 
 // Parents returns the parent of the cluster, then the parent of that one, and so on. After an error it returns those
 // that it has found.
-func Parents(ctx context.Context, c *Cluster) (all []Parent, _ error) {
+func (c *Cluster) Parents(ctx context.Context) (all []Parent, _ error) {
 	b := make([]byte, maxParentBytes)
 	for id := c.id; len(all) < maxParents; {
 		name := id + "/" + parentObject
@@ -69,8 +69,8 @@ func Parents(ctx context.Context, c *Cluster) (all []Parent, _ error) {
 
 // EarlierFolder returns the advice for a restore of a time before the cluster was restored or recovered. The restore
 // points of that time are in the folder of a parent. It returns "" for a later time, or if no parent is known.
-func EarlierFolder(ctx context.Context, c *Cluster, t time.Time) (advice string) {
-	parents, _ := Parents(ctx, c) // the caller has a more important error
+func (c *Cluster) EarlierFolder(ctx context.Context, t time.Time) (advice string) {
+	parents, _ := c.Parents(ctx) // the caller has a more important error
 	for _, p := range parents {
 		if !t.Before(p.At) {
 			break

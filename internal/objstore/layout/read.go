@@ -18,7 +18,7 @@ const readers = 4
 // readExtents fills buf from extents of m's objects.
 func (c *Cluster) readExtents(ctx context.Context, m *Manifest, extents []Extent, buf []byte) error {
 	for _, e := range extents {
-		name := c.objectName(m.RaftGroup, m.Objects[e.Object].Sum)
+		name := c.ObjectName(m.RaftGroup, m.Objects[e.Object].Sum)
 		n, err := c.b.ReadAt(ctx, name, buf[:e.Len], int64(e.Off))
 		switch {
 		case isUnreadable(err):
@@ -50,7 +50,7 @@ func (c *Cluster) readChunk(ctx context.Context, m *Manifest, f *File, i int, bu
 			return buf, nil
 		}
 	}
-	if c.unchecked && f.Name != checkpoint.FileName && (err == nil || isDamage(err)) {
+	if c.unchecked && f.Name != checkpoint.FileName && (err == nil || IsDamage(err)) {
 		return c.readRemains(ctx, m, extents, buf)
 	}
 	if err == nil {
@@ -64,7 +64,7 @@ func (c *Cluster) readChunk(ctx context.Context, m *Manifest, f *File, i int, bu
 func (c *Cluster) blame(ctx context.Context, m *Manifest, extents []Extent) error {
 	for _, e := range extents {
 		o := m.Objects[e.Object]
-		name := c.objectName(m.RaftGroup, o.Sum)
+		name := c.ObjectName(m.RaftGroup, o.Sum)
 		buf := make([]byte, o.Size)
 		n, err := c.b.ReadAt(ctx, name, buf, 0)
 		if err != nil {
@@ -76,7 +76,7 @@ func (c *Cluster) blame(ctx context.Context, m *Manifest, extents []Extent) erro
 		}
 	}
 	e := extents[0]
-	return c.corrupt(c.objectName(m.RaftGroup, m.Objects[e.Object].Sum),
+	return c.corrupt(c.ObjectName(m.RaftGroup, m.Objects[e.Object].Sum),
 		"bytes %d to %d were wrong when read before, or the manifest's hash of them is", e.Off, e.Off+e.Len)
 }
 
@@ -89,7 +89,7 @@ func (c *Cluster) Source(ctx context.Context, g ident.RaftGroupID) (snapshot.Chu
 	s := &source{c: c}
 	for _, r := range refs {
 		m, err := c.Manifest(ctx, r)
-		if isDamage(err) {
+		if IsDamage(err) {
 			continue
 		}
 		if err != nil {
@@ -136,7 +136,7 @@ func (s *source) ReadChunk(ctx context.Context, f *snapshot.ManifestFile, i int,
 			return b, nil
 		}
 		errs = append(errs, err)
-		if !isDamage(err) {
+		if !IsDamage(err) {
 			break
 		}
 	}

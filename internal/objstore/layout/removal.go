@@ -22,7 +22,7 @@ const (
 	wholeFolder = "cluster"
 )
 
-func removingName(c *Cluster, name string) string { return c.id + "/" + removingDir + name }
+func (c *Cluster) removingName(name string) string { return c.id + "/" + removingDir + name }
 
 // Unfinished describes the removals in a folder that have begun and not ended.
 type Unfinished struct {
@@ -31,10 +31,10 @@ type Unfinished struct {
 	Topics []string
 }
 
-// UnfinishedIn returns the unfinished removals in a folder.
-func UnfinishedIn(ctx context.Context, c *Cluster) (u Unfinished, _ error) {
-	err := c.b.List(ctx, removingName(c, ""), func(o bucket.Object) error {
-		if name := strings.TrimPrefix(o.Name, removingName(c, "")); name == wholeFolder {
+// UnfinishedRemovals returns the unfinished removals in a folder.
+func (c *Cluster) UnfinishedRemovals(ctx context.Context) (u Unfinished, _ error) {
+	err := c.b.List(ctx, c.removingName(""), func(o bucket.Object) error {
+		if name := strings.TrimPrefix(o.Name, c.removingName("")); name == wholeFolder {
 			u.Whole = true
 		} else {
 			u.Topics = append(u.Topics, name)
@@ -45,8 +45,8 @@ func UnfinishedIn(ctx context.Context, c *Cluster) (u Unfinished, _ error) {
 }
 
 // CheckWhole returns an error if a removal in the folder is unfinished. Nothing may be restored from it then (rule F5).
-func CheckWhole(ctx context.Context, c *Cluster) error {
-	u, err := UnfinishedIn(ctx, c)
+func (c *Cluster) CheckWhole(ctx context.Context) error {
+	u, err := c.UnfinishedRemovals(ctx)
 	if err != nil || !u.Whole && len(u.Topics) == 0 {
 		return err
 	}
@@ -67,11 +67,11 @@ type Usage struct {
 	Foreign bool `json:"-"`
 }
 
-// UsageOf lists all objects of a folder.
-func UsageOf(ctx context.Context, c *Cluster) (u Usage, _ error) {
+// Usage lists all objects of a folder.
+func (c *Cluster) Usage(ctx context.Context) (u Usage, _ error) {
 	others, own := false, false
 	err := c.b.List(ctx, c.id+"/", func(o bucket.Object) error {
-		if strings.HasPrefix(o.Name, removingName(c, "")) {
+		if strings.HasPrefix(o.Name, c.removingName("")) {
 			return nil
 		}
 		_, isMark := parseNode(strings.TrimPrefix(o.Name, c.marksDir()))
@@ -88,9 +88,9 @@ func UsageOf(ctx context.Context, c *Cluster) (u Usage, _ error) {
 }
 
 // BytesOf returns the size of the folders of some Raft groups.
-func BytesOf(ctx context.Context, c *Cluster, groups []ident.RaftGroupID) (bytes int64, _ error) {
+func (c *Cluster) BytesOf(ctx context.Context, groups []ident.RaftGroupID) (bytes int64, _ error) {
 	for _, g := range groups {
-		err := c.b.List(ctx, c.groupDir(g), func(o bucket.Object) error {
+		err := c.b.List(ctx, c.GroupDir(g), func(o bucket.Object) error {
 			bytes += o.Size
 			return nil
 		})
@@ -102,8 +102,8 @@ func BytesOf(ctx context.Context, c *Cluster, groups []ident.RaftGroupID) (bytes
 }
 
 // HasMarkAfter reports whether a node of the cluster has written its mark after a time.
-func HasMarkAfter(ctx context.Context, c *Cluster, t time.Time) (bool, error) {
-	dates, err := c.markDates(ctx)
+func (c *Cluster) HasMarkAfter(ctx context.Context, t time.Time) (bool, error) {
+	dates, err := c.MarkDates(ctx)
 	for _, date := range dates {
 		if date.After(t) {
 			return true, err
@@ -130,26 +130,26 @@ func (a *Store) Now(ctx context.Context) (now time.Time, _ error) {
 
 // RemoveFolder removes all objects of a cluster, and returns the number of their bytes. The backups of the metadata go
 // first, so that older releases, which do not know the note, restore no cluster from the rest.
-func RemoveFolder(ctx context.Context, c *Cluster) (freed int64, _ error) {
-	if err := c.b.Put(ctx, removingName(c, wholeFolder), nil); err != nil {
+func (c *Cluster) RemoveFolder(ctx context.Context) (freed int64, _ error) {
+	if err := c.b.Put(ctx, c.removingName(wholeFolder), nil); err != nil {
 		return 0, err
 	}
 	groups, err := c.RaftGroups(ctx)
 	if err != nil {
 		return 0, err
 	}
-	dirs := []string{c.groupDir(ident.MetaRaftGroup) + manifestsDir}
+	dirs := []string{c.GroupDir(ident.MetaRaftGroup) + ManifestsDir}
 	for _, g := range groups { // one by one, so that no listing is large
-		dirs = append(dirs, c.groupDir(g))
+		dirs = append(dirs, c.GroupDir(g))
 	}
 	for _, dir := range append(dirs, c.id+"/") {
-		n, err := c.removeAll(ctx, dir, removingName(c, wholeFolder))
+		n, err := c.removeAll(ctx, dir, c.removingName(wholeFolder))
 		freed += n
 		if err != nil {
 			return freed, err
 		}
 	}
-	if err := c.b.Delete(ctx, removingName(c, wholeFolder)); err != nil {
+	if err := c.b.Delete(ctx, c.removingName(wholeFolder)); err != nil {
 		return freed, err
 	}
 	return freed, bucket.Prune(ctx, c.b, c.id+"/")
@@ -157,13 +157,13 @@ func RemoveFolder(ctx context.Context, c *Cluster) (freed int64, _ error) {
 
 // RemoveTopics removes the topics with these ids from a folder, and those of unfinished removals. It returns the number
 // of removed bytes.
-func RemoveTopics(ctx context.Context, c *Cluster, ids []string) (freed int64, _ error) {
+func (c *Cluster) RemoveTopics(ctx context.Context, ids []string) (freed int64, _ error) {
 	for _, id := range ids {
-		if err := c.b.Put(ctx, removingName(c, id), nil); err != nil {
+		if err := c.b.Put(ctx, c.removingName(id), nil); err != nil {
 			return 0, err
 		}
 	}
-	u, err := UnfinishedIn(ctx, c)
+	u, err := c.UnfinishedRemovals(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -172,24 +172,24 @@ func RemoveTopics(ctx context.Context, c *Cluster, ids []string) (freed int64, _
 		return 0, err
 	}
 	for _, t := range slices.DeleteFunc(topics, func(t StoredTopic) bool { return !slices.Contains(u.Topics, t.ID) }) {
-		n, err := removeTopic(ctx, c, t)
+		n, err := c.removeTopic(ctx, t)
 		freed += n
 		if err != nil {
 			return freed, err
 		}
 	}
-	_, err = c.removeAll(ctx, removingName(c, ""), removingName(c, wholeFolder))
+	_, err = c.removeAll(ctx, c.removingName(""), c.removingName(wholeFolder))
 	return freed, err
 }
 
 // removeTopic removes the manifests of each partition last, because only they tell the next attempt whose it is.
-func removeTopic(ctx context.Context, c *Cluster, t StoredTopic) (freed int64, _ error) {
+func (c *Cluster) removeTopic(ctx context.Context, t StoredTopic) (freed int64, _ error) {
 	if err := c.b.Delete(ctx, c.topicObject(t.ID)); err != nil {
 		return 0, err
 	}
 	for _, p := range t.Parts {
-		dir := c.groupDir(p.RaftGroup)
-		for _, except := range []string{dir + manifestsDir, ""} {
+		dir := c.GroupDir(p.RaftGroup)
+		for _, except := range []string{dir + ManifestsDir, ""} {
 			n, err := c.removeAll(ctx, dir, except)
 			freed += n
 			if err != nil {

@@ -9,16 +9,29 @@ import (
 	"chronik/internal/objstore/bucket"
 )
 
+const (
+	// SpareTime is how much longer everything stays than a restore offers it (rule W3).
+	SpareTime = 24 * time.Hour
+	// MaxLate is the time after its restore point within which a capture must be taken to belong to it.
+	MaxLate = 5 * time.Second
+)
+
+// NextMultiple returns the first time after t that is a multiple of step, counted from 1970.
+func NextMultiple(t time.Time, step time.Duration) time.Time {
+	ms := step.Milliseconds()
+	return time.UnixMilli((t.UnixMilli()/ms + 1) * ms).UTC()
+}
+
 // IsRetained reports whether the restore point t is one of those that stay at the time now (rule P2): each one of the
 // last hour, then each quarter of an hour, and after a day each full hour, up to keep. A restore point after now is
 // offered.
 func IsRetained(t, now time.Time, keep time.Duration) bool {
 	age := now.Sub(t)
-	return age <= keep && t.UnixMilli()%gridStep(age).Milliseconds() == 0
+	return age <= keep && t.UnixMilli()%GridStep(age).Milliseconds() == 0
 }
 
-// gridStep returns the least distance of the offered restore points of that age.
-func gridStep(age time.Duration) time.Duration {
+// GridStep returns the least distance of the offered restore points of that age.
+func GridStep(age time.Duration) time.Duration {
 	switch {
 	case age <= time.Hour:
 		return time.Millisecond
@@ -47,12 +60,12 @@ type RestorePoints []RestorePoint
 // RestorePoints returns the offered restore points, also those in which groups are missing. It needs one listing. Ages
 // count from the newest note, by the dates of the store (rule W1), so a cluster that has ended still offers its past.
 func (c *Cluster) RestorePoints(ctx context.Context) (RestorePoints, error) {
-	all, keep, err := c.listRestorePoints(ctx)
+	all, keep, err := c.ListRestorePoints(ctx)
 	return slices.DeleteFunc(all, func(m RestorePoint) bool { return !IsRetained(m.At, m.At.Add(m.age), keep) }), err
 }
 
-// listRestorePoints returns all restore points that have a note, and the value of object_store.keep in the newest note.
-func (c *Cluster) listRestorePoints(ctx context.Context) (all RestorePoints, keep time.Duration, err error) {
+// ListRestorePoints returns all restore points that have a note, and the value of object_store.keep in the newest note.
+func (c *Cluster) ListRestorePoints(ctx context.Context) (all RestorePoints, keep time.Duration, err error) {
 	notes := map[int64][]listedNote{}
 	var newest listedNote
 	err = c.b.List(ctx, c.restorePointsDir(), func(o bucket.Object) error {
@@ -88,7 +101,7 @@ func restorePointOf(notes []listedNote, now time.Time) RestorePoint {
 	for _, groups := range byNode {
 		m.Missing = max(m.Missing-groups, 0)
 	}
-	m.Step = max(m.Step, gridStep(m.age))
+	m.Step = max(m.Step, GridStep(m.age))
 	return m
 }
 
@@ -128,7 +141,7 @@ const noteSlack = 10 * time.Minute
 // RemoveOldRestorePoints removes the notes of restore points that are no longer offered. One node of the cluster calls
 // it, about once an hour.
 func (c *Cluster) RemoveOldRestorePoints(ctx context.Context, keep time.Duration) error {
-	all, _, err := c.listRestorePoints(ctx)
+	all, _, err := c.ListRestorePoints(ctx)
 	if err != nil {
 		return err
 	}

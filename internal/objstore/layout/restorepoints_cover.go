@@ -57,7 +57,7 @@ func (cv *Cover) Backup(ctx context.Context, g ident.RaftGroupID) (*Manifest, er
 		if r.Index != index {
 			continue
 		}
-		if m, err := cv.c.Manifest(ctx, r); !isDamage(err) {
+		if m, err := cv.c.Manifest(ctx, r); !IsDamage(err) {
 			return m, err
 		}
 	}
@@ -83,7 +83,7 @@ func (c *Cluster) newestUntil(ctx context.Context, g ident.RaftGroupID, refs []R
 		mid := len(refs) / 2
 		m, err := c.Manifest(ctx, refs[mid])
 		switch {
-		case isDamage(err):
+		case IsDamage(err):
 			refs = slices.Delete(refs, mid, mid+1)
 		case err != nil:
 			return nil, err

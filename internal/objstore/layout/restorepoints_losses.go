@@ -95,12 +95,12 @@ func (c *Cluster) lossesOf(ctx context.Context, g ident.RaftGroupID, covers []*C
 			continue
 		case read != refs[at].Object:
 			read = refs[at].Object
-			if m, err = c.Manifest(ctx, refs[at]); err != nil && !isDamage(err) {
+			if m, err = c.Manifest(ctx, refs[at]); err != nil && !IsDamage(err) {
 				return nil, err
 			}
 		}
 		fits := m != nil && (m.Index == index || !m.CreatedAt.After(cv.At)) // as in Cover.Backup
-		if !fits || closely && len(lostObjects(m, there)) > 0 {
+		if !fits || closely && len(LostObjects(m, there)) > 0 {
 			lost = append(lost, i)
 		}
 	}
@@ -122,7 +122,7 @@ func positionOf(refs []Ref, index ident.Index) int {
 // unmarkedObjects is objects without those that have a damage mark. An object that was put back is newer than its mark.
 func (c *Cluster) unmarkedObjects(ctx context.Context, g ident.RaftGroupID) (map[Sum]int64, error) {
 	marked := map[string]time.Time{}
-	err := c.b.List(ctx, c.groupDir(g)+damagedDir, func(o bucket.Object) error {
+	err := c.b.List(ctx, c.GroupDir(g)+damagedDir, func(o bucket.Object) error {
 		marked[path.Base(o.Name)] = o.Modified
 		return nil
 	})
@@ -130,9 +130,9 @@ func (c *Cluster) unmarkedObjects(ctx context.Context, g ident.RaftGroupID) (map
 		return nil, err
 	}
 	there := map[Sum]int64{}
-	err = c.b.List(ctx, c.groupDir(g)+objectsDir, func(o bucket.Object) error {
+	err = c.b.List(ctx, c.GroupDir(g)+ObjectsDir, func(o bucket.Object) error {
 		name := path.Base(o.Name)
-		if sum, ok := parseSum(name); ok && o.Modified.After(marked[name]) {
+		if sum, ok := ParseSum(name); ok && o.Modified.After(marked[name]) {
 			there[sum] = listedSize(o)
 		}
 		return nil
@@ -148,30 +148,13 @@ type objectError struct {
 
 func (e *objectError) Unwrap() error { return e.error }
 
-// markDamaged writes a damage mark for each object that one of the errors blames.
-func (m *Manager) markDamaged(ctx context.Context, g ident.RaftGroupID, damage []error) error {
-	if err := m.marks.usable(ctx); err != nil {
-		return err
-	}
-	c := m.opt.Cluster
+// MarkDamaged writes a damage mark for each object that one of the errors blames.
+func (c *Cluster) MarkDamaged(ctx context.Context, g ident.RaftGroupID, damage []error) error {
 	for _, err := range damage {
 		if e, ok := errors.AsType[*objectError](err); ok {
-			if err := c.b.Put(ctx, c.groupDir(g)+damagedDir+e.sum.String(), []byte(e.Error()+"\n")); err != nil {
+			if err := c.b.Put(ctx, c.GroupDir(g)+damagedDir+e.sum.String(), []byte(e.Error()+"\n")); err != nil {
 				return err
 			}
-		}
-	}
-	return nil
-}
-
-// removeDamageMarks removes the marks of objects that are gone.
-func (p *pass) removeDamageMarks(ctx context.Context) error {
-	for _, name := range p.damageMarks {
-		if sum, _ := parseSum(path.Base(name)); p.there[sum] != 0 {
-			continue
-		}
-		if err := p.remove(ctx, name); err != nil {
-			return err
 		}
 	}
 	return nil

@@ -65,7 +65,7 @@ func (c *Cluster) RecentRestorePoints(ctx context.Context, complete int) ([]Rece
 	slices.Reverse(points)
 	var all []Recent
 	for _, n := range requested {
-		if len(points) > 0 && points[0].At.Sub(n.At) > spareTime { // cleaning may have removed its backups
+		if len(points) > 0 && points[0].At.Sub(n.At) > SpareTime { // cleaning may have removed its backups
 			continue
 		}
 		cv, err := c.ReadRestorePoint(ctx, RestorePoint{At: n.At, notes: []listedNote{n}})

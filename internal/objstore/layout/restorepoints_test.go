@@ -82,7 +82,7 @@ func (p *past) backup(index ident.Index, at time.Duration) string {
 		Files: []File{{ManifestFile: snapshot.ManifestFile{Name: checkpoint.FileName}}},
 	}
 	b := m.Append(nil)
-	name := p.c.groupDir(1) + manifestsDir + refName(index, 2, b[len(b)-32:])
+	name := p.c.GroupDir(1) + ManifestsDir + refName(index, 2, b[len(b)-32:])
 	testkit.NoErr(p.t, p.b.Put(p.t.Context(), name, b))
 	return name
 }

@@ -27,13 +27,16 @@ var (
 	ErrExists = errors.New("directory exists")
 )
 
+// Parts of the names in the object store.
 const (
 	nodesDir     = "nodes/"
-	topicsDir    = "topics/"
+	TopicsDir    = "topics/"
 	groupsDir    = "groups/"
-	manifestsDir = "manifests/"
-	objectsDir   = "objects/"
-	termsDir     = "terms/"
+	ManifestsDir = "manifests/"
+	ObjectsDir   = "objects/"
+	SegmentsDir  = "segments/"
+	GarbageDir   = "waste/"
+	TermsDir     = "terms/"
 	refHashBytes = 8
 )
 
@@ -77,12 +80,17 @@ type Cluster struct {
 // ID is the cluster's id.
 func (c *Cluster) ID() string { return c.id }
 
-func (c *Cluster) groupDir(g ident.RaftGroupID) string {
+// Bucket returns the object store.
+func (c *Cluster) Bucket() bucket.Bucket { return c.b }
+
+// GroupDir returns the name of a group's folder.
+func (c *Cluster) GroupDir(g ident.RaftGroupID) string {
 	return c.id + "/" + groupsDir + strconv.FormatUint(uint64(g), 10) + "/"
 }
 
-func (c *Cluster) objectName(g ident.RaftGroupID, s Sum) string {
-	return c.groupDir(g) + objectsDir + s.String()
+// ObjectName returns the name of an object of a group's backups.
+func (c *Cluster) ObjectName(g ident.RaftGroupID, s Sum) string {
+	return c.GroupDir(g) + ObjectsDir + s.String()
 }
 
 // RaftGroups lists the groups that have any object in the archive, by id.
@@ -122,7 +130,7 @@ func newer(a, b Ref) int {
 // Backups lists the backups of a group, newest first. It leaves out objects with other names.
 func (c *Cluster) Backups(ctx context.Context, g ident.RaftGroupID) ([]Ref, error) {
 	var refs []Ref
-	err := c.b.List(ctx, c.groupDir(g)+manifestsDir, func(o bucket.Object) error {
+	err := c.b.List(ctx, c.GroupDir(g)+ManifestsDir, func(o bucket.Object) error {
 		if r, ok := parseRef(o); ok {
 			r.RaftGroup = g
 			refs = append(refs, r)
@@ -142,10 +150,10 @@ func parseRef(o bucket.Object) (Ref, bool) {
 	if len(parts) != 3 || len(parts[0]) != 16 || len(parts[1]) != 16 || len(parts[2]) != 2*refHashBytes {
 		return Ref{}, false
 	}
-	index, err1 := strconv.ParseUint(parts[0], 16, 64)
-	term, err2 := strconv.ParseUint(parts[1], 16, 64)
-	_, err3 := hex.DecodeString(parts[2])
-	ok := err1 == nil && err2 == nil && err3 == nil
+	index, indexErr := strconv.ParseUint(parts[0], 16, 64)
+	term, termErr := strconv.ParseUint(parts[1], 16, 64)
+	_, hashErr := hex.DecodeString(parts[2])
+	ok := indexErr == nil && termErr == nil && hashErr == nil
 	return Ref{
 		Index: ident.Index(index), LeaderTerm: ident.Term(term), Object: o.Name, ManifestBytes: o.Size,
 		Modified: o.Modified,
@@ -231,7 +239,7 @@ func (c *Cluster) TryNewest(
 			}
 			tried[r.Object] = true
 			err := use(r)
-			if err == nil || !isDamage(err) {
+			if err == nil || !IsDamage(err) {
 				return err
 			}
 			again = again || errors.Is(err, ErrIncomplete)
@@ -244,8 +252,8 @@ func (c *Cluster) TryNewest(
 		len(tried))
 }
 
-// isDamage reports whether err means a damaged backup, and not a store that does not answer.
-func isDamage(err error) bool {
+// IsDamage reports whether err means a damaged backup, and not a store that does not answer.
+func IsDamage(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrIncomplete)
 }
 
@@ -264,10 +272,10 @@ func listedSize(o bucket.Object) int64 {
 
 // objects lists a group's objects, each with its listedSize.
 func (c *Cluster) objects(ctx context.Context, g ident.RaftGroupID) (map[Sum]int64, error) {
-	dir := c.groupDir(g) + objectsDir
+	dir := c.GroupDir(g) + ObjectsDir
 	sums := map[Sum]int64{}
 	err := c.b.List(ctx, dir, func(o bucket.Object) error {
-		if s, ok := parseSum(strings.TrimPrefix(o.Name, dir)); ok {
+		if s, ok := ParseSum(strings.TrimPrefix(o.Name, dir)); ok {
 			sums[s] = listedSize(o)
 		}
 		return nil
@@ -275,8 +283,8 @@ func (c *Cluster) objects(ctx context.Context, g ident.RaftGroupID) (map[Sum]int
 	return sums, err
 }
 
-// parseSum is the inverse of Sum.String.
-func parseSum(name string) (Sum, bool) {
+// ParseSum is the inverse of Sum.String.
+func ParseSum(name string) (Sum, bool) {
 	b, err := hex.DecodeString(name)
 	if err != nil || len(b) != len(Sum{}) || name != strings.ToLower(name) {
 		return Sum{}, false
@@ -291,17 +299,17 @@ func (c *Cluster) Check(ctx context.Context, m *Manifest) error {
 	if err != nil {
 		return err
 	}
-	return checkListed(c, m, there)
+	return c.checkListed(m, there)
 }
 
 // checkListed is Check with a listing. It reports an archive class only if thawing would make the backup complete.
-func checkListed(c *Cluster, m *Manifest, there map[Sum]int64) (archived error) {
+func (c *Cluster) checkListed(m *Manifest, there map[Sum]int64) (archived error) {
 	for _, o := range m.Objects {
 		size := there[o.Sum]
 		if size == int64(o.Size) || size < 0 && archived != nil {
 			continue
 		}
-		err := fmt.Errorf("object store %s: %s of %d bytes: %w", c.b, c.objectName(m.RaftGroup, o.Sum), o.Size,
+		err := fmt.Errorf("object store %s: %s of %d bytes: %w", c.b, c.ObjectName(m.RaftGroup, o.Sum), o.Size,
 			ErrIncomplete)
 		if size >= 0 {
 			return err

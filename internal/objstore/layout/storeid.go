@@ -21,7 +21,7 @@ const (
 )
 
 // StoreID returns the id in the cluster's folder, or "" if the folder has none.
-func StoreID(ctx context.Context, c *Cluster) (string, error) {
+func (c *Cluster) StoreID(ctx context.Context) (string, error) {
 	var b [maxStoreID]byte
 	n, err := c.b.ReadAt(ctx, c.id+"/"+StoreObject, b[:], 0)
 	if errors.Is(err, bucket.ErrNotFound) {
@@ -31,23 +31,23 @@ func StoreID(ctx context.Context, c *Cluster) (string, error) {
 }
 
 // PutStoreID writes an id to the cluster's folder, unless the folder has one. It returns the id that is there now.
-func PutStoreID(ctx context.Context, c *Cluster, id string) (string, error) {
+func (c *Cluster) PutStoreID(ctx context.Context, id string) (string, error) {
 	err := c.b.PutIfAbsent(ctx, c.id+"/"+StoreObject, []byte(id+"\n"))
 	if errors.Is(err, bucket.ErrExists) {
-		return StoreID(ctx, c)
+		return c.StoreID(ctx)
 	}
 	return id, err
 }
 
 // NewStoreID is PutStoreID with a random id, but only in a store that the nodes share. Otherwise a single node with a
 // wrong URL could make its own store that of the cluster. nodes has the registered nodes, with true for those that run.
-func NewStoreID(ctx context.Context, c *Cluster, nodes map[ident.NodeID]bool) (string, error) {
-	dates, err := c.markDates(ctx)
+func (c *Cluster) NewStoreID(ctx context.Context, nodes map[ident.NodeID]bool) (string, error) {
+	dates, err := c.MarkDates(ctx)
 	if err != nil {
 		return "", err
 	}
 	if absent, shared := compareMarks(nodes, markedIn(dates)); !shared {
 		return "", fmt.Errorf("%w: %s has nothing of %s", ErrNotShared, c.b, nodeList(absent))
 	}
-	return PutStoreID(ctx, c, rand.Text())
+	return c.PutStoreID(ctx, rand.Text())
 }

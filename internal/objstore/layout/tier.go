@@ -17,7 +17,6 @@ import (
 // This file has the objects of remote segments. The state of a partition lists the ones that exist.
 
 const (
-	segmentsDir = "segments/"
 	indexObject = "index"
 	// indexStep is how much of an index one request reads. That of a segment of 1 GiB has 400 KB.
 	indexStep = 512 << 10
@@ -25,7 +24,7 @@ const (
 
 // folderDir returns the directory with the objects of a remote segment.
 func (c *Cluster) folderDir(g ident.RaftGroupID, i segment.Info) string {
-	return c.groupDir(g) + segmentsDir + i.FolderName() + "/"
+	return c.GroupDir(g) + SegmentsDir + i.FolderName() + "/"
 }
 
 func (c *Cluster) partName(g ident.RaftGroupID, i segment.Info, part int) string {

@@ -7,11 +7,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
+	"strings"
+	"time"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
-	"chronik/internal/objstore/bucket"
 )
 
 // Topic describes a topic whose partitions have backups, so that it can be made again after it was deleted.
@@ -26,43 +27,25 @@ type Topic struct {
 // maxTopicBytes limits the description of a topic.
 const maxTopicBytes = 1 << 20
 
-func (c *Cluster) topicObject(id string) string { return c.id + "/" + topicsDir + id }
+func (c *Cluster) topicObject(id string) string { return c.id + "/" + TopicsDir + id }
 
-// describe stores the description of the topic, unless the store has it and nothing has changed. The leaders of
-// all partitions store the same description.
-func (m *Manager) describe(ctx context.Context, g *managed) error {
-	t := m.opt.RaftGroups.Topic(g.led)
-	if t == nil {
-		return nil
-	}
-	m.mu.Lock()
-	described := g.described
-	m.mu.Unlock()
+// PutDescription stores the description of a topic. The leaders of all partitions call it. Some stores take only one
+// write of a name in a second, so a leader writes only if no other has done it.
+func (c *Cluster) PutDescription(ctx context.Context, t *Topic) error {
 	b, err := json.Marshal(t)
-	if err != nil || bytes.Equal(b, described) {
+	if err != nil {
 		return err
 	}
-	if err := putUnlessEqual(ctx, m.opt.Cluster.b, m.opt.Cluster.topicObject(t.ID), b); err != nil {
-		return err
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	g.described = b
-	return nil
-}
-
-// putUnlessEqual stores an object that several leaders write with the same bytes. Some stores take only one write of a
-// name in a second, so a leader writes only if no other has done it.
-func putUnlessEqual(ctx context.Context, store bucket.Bucket, name string, b []byte) error {
+	name := c.topicObject(t.ID)
 	isThere := func() bool {
 		got := make([]byte, len(b)+1)
-		n, err := store.ReadAt(ctx, name, got, 0)
+		n, err := c.b.ReadAt(ctx, name, got, 0)
 		return err == nil && bytes.Equal(got[:n], b)
 	}
 	if isThere() {
 		return nil
 	}
-	if err := store.Put(ctx, name, b); err != nil && !isThere() {
+	if err := c.b.Put(ctx, name, b); err != nil && !isThere() {
 		return err
 	}
 	return nil
@@ -135,40 +118,84 @@ func (c *Cluster) readDescription(ctx context.Context, t *StoredTopic) error {
 	return nil
 }
 
-// fileReader reads a file of a backup from its begin to its end.
-type fileReader struct {
-	ctx  context.Context
-	c    *Cluster
-	m    *Manifest
-	f    *File
-	next int    // chunk
-	buf  []byte // of a chunk
-	rest []byte
+// Description returns the description of the topic with this id; nil if the store has none.
+func (c *Cluster) Description(ctx context.Context, id string) (*Topic, error) {
+	t := StoredTopic{Topic: Topic{ID: id}}
+	if err := c.readDescription(ctx, &t); err != nil || !t.Described {
+		return nil, err
+	}
+	return &t.Topic, nil
 }
 
-// Read implements io.Reader.
-func (r *fileReader) Read(p []byte) (int, error) {
-	if len(r.rest) == 0 {
-		if r.next == r.f.Chunks() {
-			return 0, io.EOF
+// Newest returns the date of the topic's newest backup.
+func (t *StoredTopic) Newest() (newest time.Time) {
+	for _, p := range t.Parts {
+		if p.CreatedAt.After(newest) {
+			newest = p.CreatedAt
 		}
-		b, err := r.c.readChunk(r.ctx, r.m, r.f, r.next, r.buf)
-		if err != nil {
-			return 0, err
-		}
-		r.buf, r.rest = b, b
-		r.next++
 	}
-	n := copy(p, r.rest)
-	r.rest = r.rest[n:]
-	return n, nil
+	return newest
 }
 
-// Open returns the bytes of a file of a backup. Each chunk is checked by its hash.
-func (c *Cluster) Open(ctx context.Context, m *Manifest, name string) (io.Reader, error) {
-	f := m.file(name)
-	if f == nil {
-		return nil, fmt.Errorf("the backup of %s at index %d has no file %s", m.Name, m.Index, name)
+// Records returns the number of offsets in the topic's newest backups.
+func (t *StoredTopic) Records() (n int64) {
+	for _, p := range t.Parts {
+		n += max(0, p.NextOffset-max(0, p.LogStartOffset))
 	}
-	return &fileReader{ctx: ctx, c: c, m: m, f: f}, nil
+	return n
+}
+
+// generations splits a topic whose id was used more than once, oldest first. A mirror gives each copy the id of its
+// source, also one that replaces an earlier copy. The groups of a topic have rising ids.
+func (t StoredTopic) generations() (all []StoredTopic) {
+	parts := slices.SortedFunc(slices.Values(t.Parts), func(a, b Info) int {
+		return cmp.Compare(a.RaftGroup, b.RaftGroup)
+	})
+	t.Parts = nil
+	for _, p := range parts {
+		if n := len(t.Parts); n > 0 && p.Partition <= t.Parts[n-1].Partition {
+			all, t.Parts = append(all, t), nil
+		}
+		t.Parts = append(t.Parts, p)
+	}
+	return append(all, t)
+}
+
+// ChooseTopic returns the topic with this name or id. If several topics had the name, it returns the only deleted one,
+// or the only deleted one with records.
+func ChooseTopic(topics []StoredTopic, name string, live func(id string) bool) (StoredTopic, error) {
+	var found, deleted []StoredTopic
+	for _, t := range topics {
+		if t.Name != name && t.ID != name {
+			continue
+		}
+		all := t.generations()
+		if live(t.ID) {
+			found, all = append(found, all[len(all)-1]), all[:len(all)-1]
+		}
+		if len(all) > 0 {
+			deleted = append(deleted, all[len(all)-1])
+		}
+	}
+	filled := slices.DeleteFunc(slices.Clone(deleted), func(t StoredTopic) bool { return t.Records() == 0 })
+	if len(filled) > 0 {
+		found = filled
+	} else if len(deleted) > 0 {
+		found = deleted
+	}
+	switch len(found) {
+	case 0:
+		return StoredTopic{}, hint.With(fmt.Errorf("the object store has no topic %s", name),
+			"'chronik backup list' shows those that it has; --cluster chooses the backups of an earlier cluster")
+	case 1:
+		return found[0], nil
+	}
+	var ids []string
+	for _, t := range found {
+		ids = append(ids, fmt.Sprintf("%s (until %s, partitions: %d, records: %d)", t.ID,
+			t.Newest().UTC().Format(time.RFC3339), t.Partitions, t.Records()))
+	}
+	return StoredTopic{}, hint.With(fmt.Errorf("the object store has %d deleted topics %s: %s", len(found), name,
+		strings.Join(ids, ", ")), "--at chooses the topic that had this name at a time; or give the id in place of "+
+		"the name: chronik backup restore -- ID")
 }

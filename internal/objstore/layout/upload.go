@@ -28,10 +28,14 @@ const (
 )
 
 var (
-	// errSlow ends an upload that takes too long.
-	errSlow = errors.New("upload took longer than half the grace time")
-	// errLocal marks the errors of this node and its replica. The store may be well.
-	errLocal = errors.New("read the state")
+	// ErrReleased reports that a capture has ended (rule P8).
+	ErrReleased = errors.New("the capture has ended")
+	// ErrReplicaDamaged ends an upload that has met a damaged batch on the disk (rule D1).
+	ErrReplicaDamaged = errors.New("the leader's replica is damaged, and damaged records are not uploaded")
+	// ErrSlow ends an upload that takes too long.
+	ErrSlow = errors.New("upload took longer than half the grace time")
+	// ErrLocal marks the errors of this node and its replica. The store may be well.
+	ErrLocal = errors.New("read the state")
 )
 
 // Pinned is a state whose files stay during the upload.
@@ -74,16 +78,16 @@ type placed struct{ file, extent int }
 func (cl *Claim) Upload(ctx context.Context, info Info, files []checkpoint.DataFile, src Pinned) (Uploaded, error) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
-	ctx, cancel := context.WithTimeoutCause(ctx, cl.opt.uploadLimit(), errSlow)
+	ctx, cancel := context.WithTimeoutCause(ctx, cl.Options.UploadLimit(), ErrSlow)
 	defer cancel()
-	info.Cluster, info.RaftGroup, info.LeaderTerm = cl.c.id, cl.group, cl.term
+	info.Cluster, info.RaftGroup, info.LeaderTerm = cl.Cluster.id, cl.RaftGroup, cl.Term
 	if info.Index < cl.floor {
 		return Uploaded{}, ErrReleased
 	}
 	if time.Since(cl.draftAt) > draftLife {
 		cl.draft = nil
 	}
-	if cl.draft != nil || cl.baseRef.LeaderTerm != cl.term || info.Index <= cl.baseRef.Index {
+	if cl.draft != nil || cl.baseRef.LeaderTerm != cl.Term || info.Index <= cl.baseRef.Index {
 		cl.unsteady(max(info.Index, cl.baseRef.Index))
 	}
 	u := &upload{
@@ -92,8 +96,8 @@ func (cl *Claim) Upload(ctx context.Context, info Info, files []checkpoint.DataF
 	}
 	if err := u.run(ctx, files); err != nil {
 		cl.unsteady(info.Index) // the manifest may exist in spite of the error
-		if errors.Is(context.Cause(ctx), errSlow) && !errors.Is(err, errSlow) {
-			err = errors.Join(errSlow, err)
+		if errors.Is(context.Cause(ctx), ErrSlow) && !errors.Is(err, ErrSlow) {
+			err = errors.Join(ErrSlow, err)
 		}
 		return u.out, fmt.Errorf("upload %s at index %d: %w", info.Name, info.Index, err)
 	}
@@ -204,7 +208,7 @@ func (u *upload) forgetOthers(ctx context.Context, local *snapshot.ManifestFile,
 func (u *upload) read(ctx context.Context, name string, off int64, n int) ([]byte, error) {
 	u.chunk = slices.Grow(u.chunk[:0], n)[:n]
 	if err := u.src.ReadPinned(ctx, name, u.chunk, off); err != nil {
-		return nil, fmt.Errorf("%w: %w", errLocal, err)
+		return nil, fmt.Errorf("%w: %w", ErrLocal, err)
 	}
 	return u.chunk, nil
 }
@@ -225,12 +229,12 @@ func (u *upload) readChunk(
 	if differs || p.n < n && len(p.extents) >= maxPieces {
 		p = piece{}
 	}
-	if len(u.pack)+n-p.n > u.cl.opt.ObjectBytes {
+	if len(u.pack)+n-p.n > u.cl.Options.ObjectBytes {
 		if err := u.flush(ctx); err != nil {
 			return false, err
 		}
 		u.cl.filled.Store(new(time.Now()))
-		if time.Since(u.saved) >= min(draftEvery, u.cl.opt.uploadLimit()/4) {
+		if time.Since(u.saved) >= min(draftEvery, u.cl.Options.UploadLimit()/4) {
 			if err := u.saveDraft(ctx); err != nil {
 				return false, err
 			}
@@ -255,7 +259,7 @@ func (u *upload) addChunk(file int, p piece, rest, hash []byte) {
 		u.hole = append(u.hole, placed{file, before})
 	}
 	if len(u.pack)+len(rest) > cap(u.pack) { // append would copy a large object too often
-		u.pack = slices.Grow(u.pack, min(3*len(u.pack), u.cl.opt.ObjectBytes-len(u.pack))+saltBytes)
+		u.pack = slices.Grow(u.pack, min(3*len(u.pack), u.cl.Options.ObjectBytes-len(u.pack))+saltBytes)
 	}
 	u.pack = append(u.pack, rest...)
 }
@@ -270,7 +274,7 @@ func (u *upload) flush(ctx context.Context) error {
 	b := append(u.pack, salt[:]...)
 	o := Object{Sum: sha256.Sum256(b), Size: uint32(len(b))}
 	invariant.Point("archive.upload.object")
-	if err := u.cl.c.b.Put(ctx, u.cl.c.objectName(u.cl.group, o.Sum), b); err != nil {
+	if err := u.cl.Cluster.b.Put(ctx, u.cl.Cluster.ObjectName(u.cl.RaftGroup, o.Sum), b); err != nil {
 		return err
 	}
 	u.out.BytesSent += int64(len(u.pack))
@@ -295,13 +299,13 @@ func (u *upload) writeManifest(ctx context.Context) error {
 	u.out.Ref = Ref{
 		RaftGroup: m.RaftGroup, Index: m.Index, LeaderTerm: m.LeaderTerm, ManifestBytes: int64(len(b)),
 		Modified: time.Now(),
-		Object:   u.cl.c.groupDir(m.RaftGroup) + manifestsDir + refName(m.Index, m.LeaderTerm, sum),
+		Object:   u.cl.Cluster.GroupDir(m.RaftGroup) + ManifestsDir + refName(m.Index, m.LeaderTerm, sum),
 	}
-	err := u.cl.c.b.PutIfAbsent(ctx, u.out.Ref.Object, b)
+	err := u.cl.Cluster.b.PutIfAbsent(ctx, u.out.Ref.Object, b)
 	if errors.Is(err, bucket.ErrExists) {
 		// Its name has its hash, so the same manifest exists already. It is replaced only if it is damaged.
-		if _, err = u.cl.c.Manifest(ctx, u.out.Ref); isDamage(err) {
-			err = u.cl.c.b.Put(ctx, u.out.Ref.Object, b)
+		if _, err = u.cl.Cluster.Manifest(ctx, u.out.Ref); IsDamage(err) {
+			err = u.cl.Cluster.b.Put(ctx, u.out.Ref.Object, b)
 		}
 	}
 	if err == nil {

@@ -230,7 +230,7 @@ func TestUploadHasATimeLimit(t *testing.T) {
 			return nil
 		})
 		_, err := r.upload(t.Context(), r.cl)
-		testkit.WantErr(t, err, errSlow)
+		testkit.WantErr(t, err, ErrSlow)
 	})
 }
 
@@ -323,4 +323,25 @@ func TestDownloadStops(t *testing.T) {
 	if names := testkit.Must(vfs.List(fs, "/d")); len(names) != 0 {
 		t.Fatalf("left: %v", names)
 	}
+}
+
+// A new leader reads little at first. Over time it replaces bytes that a damaged replica has uploaded.
+func TestNewLeaderComparesGradually(t *testing.T) {
+	const chunks = compareChunks + 4
+	r := newRig(t)
+	data := testkit.Noise(1, chunks*mib)
+	data[(chunks-2)*mib] ^= 1
+	r.append("0.log", data)
+	r.put(10)
+	r.files["0.log"][(chunks-2)*mib] ^= 1
+	r.append("0.log", nil)
+	r.cl = testkit.Must(r.c.Claim(t.Context(), testGroup, 6, 1, WriteOptions{}))
+	r.read = 0
+	if up := r.put(20); r.read > (compareChunks+1)*mib+r.checkpointBytes() || up.BytesSent > 1000 {
+		t.Fatalf("%d bytes read, %+v", r.read, up)
+	}
+	r.append("0.log", testkit.Noise(2, 10))
+	r.put(30)
+	_, fs, _ := r.fetch()
+	r.check(fs, "/d/g1")
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
@@ -21,8 +22,8 @@ type Findings struct {
 	Damage []error
 	// Remote has the remote segments of the backup, which were not read. It is empty if the checkpoint is damaged.
 	Remote []segment.Info
-	// unproven has the objects with bytes that have not passed the checks.
-	unproven map[Sum]bool
+	// Unverified has the objects with bytes that have not passed the checks.
+	Unverified map[Sum]bool
 }
 
 // add records that a file has passed the checks only up to the byte at from.
@@ -32,7 +33,7 @@ func (f *Findings) add(m *Manifest, file *File, from int64, err error) {
 	for _, e := range file.Extents {
 		end += int64(e.Len)
 		if end > from {
-			f.unproven[m.Objects[e.Object].Sum] = true
+			f.Unverified[m.Objects[e.Object].Sum] = true
 		}
 	}
 }
@@ -49,7 +50,7 @@ func NewVerifier(c *Cluster) *Verifier { return &Verifier{c: c, sound: map[Sum]b
 
 // Verify reads a backup. It returns an error if the store does not answer, or if a newer release has written the state.
 func (v *Verifier) Verify(ctx context.Context, m *Manifest) (Findings, error) {
-	found := Findings{unproven: map[Sum]bool{}}
+	found := Findings{Unverified: map[Sum]bool{}}
 	var batches *partition.SoundFiles
 	blob, err := v.c.State(ctx, m)
 	if err == nil && m.Kind == ident.KindPartition {
@@ -153,4 +154,48 @@ func (c *Cluster) readAhead(ctx context.Context, m *Manifest, f *File) *aheadRea
 		return bufs[i-first], r.failed
 	}}
 	return r
+}
+
+// Audit lists the objects of the group and returns their number. The error wraps ErrIncomplete if the store lacks a
+// part of the backup.
+func (c *Cluster) Audit(ctx context.Context, n OwnBackup) (objects int, _ error) {
+	there, err := c.objects(ctx, n.RaftGroup)
+	if err == nil {
+		err = c.checkListed(n.Manifest, there)
+	}
+	if err == nil {
+		_, err = c.b.ReadAt(ctx, n.Object, make([]byte, 1), 0)
+	}
+	if isUnreadable(err) && !IsDamage(err) {
+		err = fmt.Errorf("%w: %w", ErrIncomplete, err)
+	}
+	return len(there), err
+}
+
+// VerifyRemote reads the remote segments of a backup whose folders are not in passed, and adds them.
+func (c *Cluster) VerifyRemote(ctx context.Context, ref Ref, passed map[string]bool) error {
+	m, err := c.Manifest(ctx, ref)
+	if err != nil {
+		return err
+	}
+	blob, err := c.State(ctx, m)
+	if err != nil {
+		return err
+	}
+	_, remote, err := filesOf(blob)
+	if err != nil {
+		return err
+	}
+	for _, i := range slices.DeleteFunc(remote, func(i segment.Info) bool { return passed[i.FolderName()] }) {
+		err := c.VerifySegment(ctx, m.RaftGroup, i)
+		if IsDamage(err) {
+			return fmt.Errorf("the remote offsets %d to %d cannot be read, and no node has them; put their objects "+
+				"back", i.BaseOffset, i.NextOffset-1)
+		}
+		if err != nil {
+			return err
+		}
+		passed[i.FolderName()] = true
+	}
+	return nil
 }

@@ -22,7 +22,7 @@ func (r *restorer) choose(ctx context.Context) (err error) {
 	if r.from, err = catalog.Choose(ctx, r.o.Archive, r.o.From); err != nil {
 		return err
 	}
-	return layout.CheckWhole(ctx, r.from)
+	return r.from.CheckWhole(ctx)
 }
 
 // list finds the newest backup of each group whose manifest can be read and whose objects are there.

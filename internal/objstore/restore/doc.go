@@ -23,7 +23,7 @@
 // # A restore makes its groups agree
 //
 // Snapshots of different groups are never of exactly the same time. So a restore changes the states before it saves
-// them (joint.go). Package layout has the rules.
+// them (joint.go). Package scheduler has the rules.
 //
 //  1. The coordinators of transactions give the commits that they remember.
 //  2. Each partition ends its open transactions with these outcomes, and aborts the others. Then it forgets its

@@ -79,7 +79,7 @@ func (s *backupFS) lend(
 	*s = backupFS{FS: vfs.NewCrashableMem(), files: map[string]backupFile{}}
 	for i := range m.Files[1:] {
 		f := &m.Files[i+1]
-		bytes, err := layout.OpenAt(ctx, from, m, f.Name)
+		bytes, err := from.OpenAt(ctx, m, f.Name)
 		if err != nil {
 			return err
 		}

@@ -127,7 +127,7 @@ func (t *trial) try(ctx context.Context, ref layout.Ref) (l *loaded, err error) 
 		l, err = t.open(t.from, m)
 		if isDamage(err) && m.Kind == ident.KindPartition && t.spoiled == nil && !t.exact() {
 			t.skipped(ref, err)
-			l, err = t.open(layout.Unchecked(t.from), m)
+			l, err = t.open(t.from.Unchecked(), m)
 		}
 	}
 	switch {
@@ -154,7 +154,7 @@ func (t *trial) openSpoiled() (*loaded, error) {
 			t.notes[m.RaftGroup][i] = fmt.Sprintf("the backup at index %d is used in part: %s", m.Index, cause)
 		}
 	}
-	return t.open(layout.Unchecked(t.from), m)
+	return t.open(t.from.Unchecked(), m)
 }
 
 // bisect finds the last backup from before a batch was damaged. Hundreds of backups may share that batch.

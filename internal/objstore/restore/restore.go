@@ -374,7 +374,7 @@ func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadat
 				f.TopicID = metadata.TopicID{} // WithFound then reports it as missing
 			}
 			if _, asked := r.described[f.TopicID]; !asked && g >= img.NextRaftGroup && !f.TopicID.IsZero() {
-				d, err := layout.Description(ctx, r.from, m.TopicID)
+				d, err := r.from.Description(ctx, m.TopicID)
 				if err != nil && !isDamage(err) {
 					return nil, err
 				}

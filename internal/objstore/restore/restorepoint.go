@@ -82,10 +82,10 @@ func (r *restorer) chooseRestorePoint(ctx context.Context, newest *metadata.Imag
 	uncovered, _ := errors.AsType[*layout.UncoveredError](err)
 	switch {
 	case errors.Is(err, layout.ErrNoRestorePoints):
-		return hint.With(err, cmp.Or(layout.EarlierFolder(ctx, r.from, r.o.At),
+		return hint.With(err, cmp.Or(r.from.EarlierFolder(ctx, r.o.At),
 			"without --at, the command restores the last state"))
 	case uncovered != nil && uncovered.Cover == nil:
-		return hint.With(err, cmp.Or(layout.EarlierFolder(ctx, r.from, r.o.At),
+		return hint.With(err, cmp.Or(r.from.EarlierFolder(ctx, r.o.At),
 			"'chronik backup list --cluster "+r.from.ID()+"' shows all points in time"))
 	case uncovered != nil && !r.o.AllowOlder:
 		return hint.With(err, olderHint)

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/scheduler"
 	"chronik/internal/storage/segment"
 )
 
@@ -37,7 +38,7 @@ func (a audited) failed() bool { return len(a.missing)+len(a.archived) > 0 }
 // run audits until ctx ends. Each turn takes the sound partition that has waited longest. Failed partitions follow in
 // the same order, as long as they are found mended. So their reports end soon after the objects are back.
 func (a *audits) run(ctx context.Context) {
-	for objects := 0; task.Sleep(ctx, layout.AuditPause(objects)); {
+	for objects := 0; task.Sleep(ctx, scheduler.AuditPause(objects)); {
 		remote := a.remote()
 		sound, failed := a.inOrder(remote)
 		objects = 0

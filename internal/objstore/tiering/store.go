@@ -113,7 +113,7 @@ func (s *store) giveID(ctx context.Context) error {
 	for _, b := range img.Brokers() {
 		nodes[b.Node] = s.opt.Alive(b.Node)
 	}
-	id, err := layout.NewStoreID(ctx, c, nodes)
+	id, err := c.NewStoreID(ctx, nodes)
 	if err != nil {
 		return fmt.Errorf("the object store has no id yet: %w", err)
 	}
@@ -147,7 +147,7 @@ func (s *store) compare(ctx context.Context, img *metadata.Image) error {
 	if want == "" {
 		return ErrUnchecked
 	}
-	id, err := layout.StoreID(ctx, c)
+	id, err := c.StoreID(ctx)
 	if err == nil && id == "" {
 		id, err = s.inherit(ctx, c, img.Tiers)
 	}
@@ -170,12 +170,12 @@ func (s *store) inherit(ctx context.Context, own *layout.Cluster, tiers metadata
 		if err != nil {
 			return "", err
 		}
-		id, err := layout.StoreID(ctx, c)
+		id, err := c.StoreID(ctx)
 		if err != nil {
 			return "", err
 		}
 		if id == tiers.StoreID {
-			return layout.PutStoreID(ctx, own, id)
+			return own.PutStoreID(ctx, id)
 		}
 	}
 	return "", nil

@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/scheduler"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
 )
@@ -264,7 +265,7 @@ func TestAudits(t *testing.T) {
 			{func() { store.Lose(folder + "0"); store.Lose("c/store") }, ""},
 		} {
 			tc.change()
-			time.Sleep(layout.AuditPause(0))
+			time.Sleep(scheduler.AuditPause(0))
 			if got := n.Unreadable(7, 8); got.State != tc.want || n.Unreadable(7, 9).State != "" {
 				t.Errorf("step %d: %v", step, got)
 			}

@@ -96,7 +96,7 @@ func (u *storeUsers) String() string {
 	return nodesText(u.nodes) + " to " + strings.Join(u.urls, " or ")
 }
 
-// differentStores reports nodes that write to a store and to its copy (rule H5 of package layout). URLs prove
+// differentStores reports nodes that write to a store and to its copy (rule H5 of package scheduler). URLs prove
 // nothing: one store may have several, and one path may name a different directory on each machine.
 func (v *View) differentStores(answers []Answer) (found []caused) {
 	v.eachStore(answers, func(writer int32, store *api.ObjectStore) {

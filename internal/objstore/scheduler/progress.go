@@ -1,4 +1,4 @@
-package layout
+package scheduler
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/task"
+	"chronik/internal/objstore/layout"
 )
 
 // This file follows the result of the uploads: how far the backup reaches, and whether it is at risk (rules H1 to H4).
@@ -53,7 +54,9 @@ func (f *failure) note(began time.Time, err error) {
 		*f = failure{}
 		return
 	}
-	f.first, f.last, f.err = cmp.Or(f.first, began), time.Now(), err
+	f.first = cmp.Or(f.first, began)
+	f.last = time.Now()
+	f.err = err
 }
 
 // lasting returns the last error, if the attempts have failed for long.
@@ -64,8 +67,8 @@ func (f *failure) lasting() error {
 	return f.err
 }
 
-// standing is the progress of one group. Manager.mu guards it.
-type standing struct {
+// groupProgress is the progress of one group. Scheduler.mu guards it.
+type groupProgress struct {
 	// upTo is the date up to which the store has the group's state, zero if that is unknown.
 	upTo time.Time
 	// inherited: upTo has been looked up for a new leader.
@@ -77,14 +80,14 @@ type standing struct {
 	lost error
 }
 
-// owe records that the present state must get into the store.
-func (s *standing) owe() {
+// markDue records that the present state must get into the store.
+func (s *groupProgress) markDue() {
 	s.lastDue = time.Now()
 	s.due = cmp.Or(s.due, s.lastDue)
 }
 
 // settle records that the store has the state of the date at, which was captured at began or later.
-func (s *standing) settle(at, began time.Time) {
+func (s *groupProgress) settle(at, began time.Time) {
 	s.due = time.Time{}
 	if began.Before(s.lastDue) {
 		s.due = s.lastDue
@@ -93,25 +96,25 @@ func (s *standing) settle(at, began time.Time) {
 }
 
 // reach moves upTo forward to at, unless objects are lost.
-func (s *standing) reach(at time.Time) {
+func (s *groupProgress) reach(at time.Time) {
 	if s.lost == nil && at.After(s.upTo) {
 		s.upTo = at
 	}
 }
 
 // progressLocked sums up the groups.
-func (m *Manager) progressLocked(groups []*managed, interval time.Duration) (p Progress) {
+func (s *Scheduler) progressLocked(groups []*group, interval time.Duration) (p Progress) {
 	for _, g := range groups {
 		if g.upTo.IsZero() {
 			p.Unknown++
 		} else if p.UpTo.IsZero() || g.upTo.Before(p.UpTo) {
 			p.UpTo = g.upTo
 		}
-		fails := cmp.Or(g.failure.lasting(), m.failure.lasting()) != nil || m.failsSinceStart(g, interval)
-		broken := g.lost != nil || errors.Is(g.failure.err, ErrReplicaDamaged)
+		fails := cmp.Or(g.failure.lasting(), s.failure.lasting()) != nil || s.failsSinceStart(g, interval)
+		broken := g.lost != nil || errors.Is(g.failure.err, layout.ErrReplicaDamaged)
 		if broken || !g.due.IsZero() && (fails || time.Since(g.due) >= max(interval, leastDelay)) {
 			p.Late = append(p.Late, g.led.Name)
-			p.Err = cmp.Or(p.Err, g.failure.err, m.failure.err, g.lost)
+			p.Err = cmp.Or(p.Err, g.failure.err, s.failure.err, g.lost)
 		}
 		if g.cleanPause.fails > 1 {
 			p.Cleaning = cmp.Or(p.Cleaning, g.cleanErr)
@@ -119,30 +122,30 @@ func (m *Manager) progressLocked(groups []*managed, interval time.Duration) (p P
 	}
 	slices.Sort(p.Late)
 	if len(groups) > 0 {
-		p.Err = cmp.Or(p.Err, m.noteFailure.lasting(), m.auditFailure.lasting(), m.markFailure.lasting())
+		p.Err = cmp.Or(p.Err, s.noteFailure.lasting(), s.auditFailure.lasting(), s.markFailure.lasting())
 	}
 	if p.Unknown > 0 {
 		p.UpTo = time.Time{}
 	}
-	if time.Since(m.lossAt) < lossShown {
-		p.Loss = m.loss
+	if time.Since(s.lossAt) < lossShown {
+		p.Loss = s.loss
 	}
 	return p
 }
 
 // failsSinceStart reports whether all uploads of this node have failed, and the inherited date of a group is too old.
-// Then the failure is older than the node's start (rule H2). Manager.mu is held.
-func (m *Manager) failsSinceStart(g *managed, interval time.Duration) bool {
-	isOld := !g.upTo.IsZero() && m.opt.Wall().Sub(g.upTo) > interval+leastDelay
-	return isOld && m.failure.err != nil && m.stats.ok.Load() == 0
+// Then the failure is older than the node's start (rule H2). Scheduler.mu is held.
+func (s *Scheduler) failsSinceStart(g *group, interval time.Duration) bool {
+	isOld := !g.upTo.IsZero() && s.opt.Wall().Sub(g.upTo) > interval+leastDelay
+	return isOld && s.failure.err != nil && s.stats.ok.Load() == 0
 }
 
 // WriteFailure returns the error of a write to the store, if no upload or note has succeeded since.
-func (m *Manager) WriteFailure() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, f := range []failure{m.failure, m.noteFailure, m.markFailure} {
-		if f.err != nil && f.last.Unix() > m.stats.ok.Load() {
+func (s *Scheduler) WriteFailure() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range []failure{s.failure, s.noteFailure, s.markFailure} {
+		if f.err != nil && f.last.Unix() > s.stats.ok.Load() {
 			return f.err
 		}
 	}
@@ -150,35 +153,36 @@ func (m *Manager) WriteFailure() error {
 }
 
 // inherit gives the groups of a new leader the newest restore point that lacks no group, until ctx ends (rule H4).
-func (m *Manager) inherit(ctx context.Context) {
+func (s *Scheduler) inherit(ctx context.Context) {
 	for range task.Every(ctx, inheritEvery) {
-		var heirs []*managed
-		m.mu.Lock()
-		for _, g := range m.groups {
+		var heirs []*group
+		s.mu.Lock()
+		for _, g := range s.groups {
 			if g.upTo.IsZero() && !g.inherited {
-				g.inherited, heirs = true, append(heirs, g)
+				g.inherited = true
+				heirs = append(heirs, g)
 			}
 		}
-		m.mu.Unlock()
+		s.mu.Unlock()
 		if len(heirs) == 0 {
 			continue
 		}
-		at := m.newestWholeRestorePoint(ctx)
-		m.mu.Lock()
+		at := s.newestWholeRestorePoint(ctx)
+		s.mu.Lock()
 		for _, g := range heirs {
 			if g.upTo.IsZero() && g.lost == nil {
 				g.upTo = at
 			}
 		}
-		m.mu.Unlock()
+		s.mu.Unlock()
 	}
 }
 
 // newestWholeRestorePoint returns zero if there is none, or if the store fails. The first upload then sets the date.
-func (m *Manager) newestWholeRestorePoint(ctx context.Context) time.Time {
+func (s *Scheduler) newestWholeRestorePoint(ctx context.Context) time.Time {
 	ctx, cancel := context.WithTimeout(ctx, failingFor)
 	defer cancel()
-	all, _, _ := m.opt.Cluster.listRestorePoints(ctx)
+	all, _, _ := s.opt.Cluster.ListRestorePoints(ctx)
 	for _, point := range slices.Backward(all) {
 		if point.Missing == 0 {
 			return point.At

@@ -1,14 +1,12 @@
-package layout
+package scheduler
 
 import (
 	"context"
 	"maps"
-	"strings"
 	"sync"
 	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/objstore/bucket"
 )
 
 // This file keeps the dates of the marks. A copy of the store has all marks too, but other dates (rule H5).
@@ -43,7 +41,7 @@ type markDates struct {
 // list returns the date of each mark.
 func (k *marks) list(ctx context.Context) (map[ident.NodeID]time.Time, error) {
 	began := time.Now()
-	seen, err := k.c.markDates(ctx)
+	seen, err := k.c.MarkDates(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -78,15 +76,4 @@ func (d *markDates) report(node ident.NodeID) MarkDates {
 		return MarkDates{}
 	}
 	return MarkDates{Seen: maps.Clone(d.seen), Own: d.own(node)}
-}
-
-func (c *Cluster) markDates(ctx context.Context) (map[ident.NodeID]time.Time, error) {
-	dates := map[ident.NodeID]time.Time{}
-	err := c.b.List(ctx, c.marksDir(), func(o bucket.Object) error {
-		if n, ok := parseNode(strings.TrimPrefix(o.Name, c.marksDir())); ok {
-			dates[n] = o.Modified
-		}
-		return nil
-	})
-	return dates, err
 }

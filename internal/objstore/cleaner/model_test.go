@@ -1,4 +1,4 @@
-package layout
+package cleaner_test
 
 import (
 	"context"
@@ -15,6 +15,10 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/cleaner"
+	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/scheduler"
+	"chronik/test/fakeleader"
 )
 
 var (
@@ -39,8 +43,8 @@ func TestNightlyModel(t *testing.T) {
 func runModels(t *testing.T, from uint64, n int) {
 	t.Helper()
 	for seed := from; seed < from+uint64(n) && !t.Failed(); seed++ {
-		inSite(t, func(_ *testing.T, s *site) {
-			m := &model{site: s, seed: seed, needs: map[string]backupNeeds{}, remoteAt: map[ident.Index][]string{}}
+		fakeleader.Run(t, func(_ *testing.T, s *fakeleader.Site) {
+			m := &model{Site: s, seed: seed, needs: map[string]backupNeeds{}, remoteAt: map[ident.Index][]string{}}
 			m.run()
 		})
 	}
@@ -50,7 +54,7 @@ func runModels(t *testing.T, from uint64, n int) {
 const modelKeep = time.Hour
 
 type model struct {
-	*site
+	*fakeleader.Site
 	seed   uint64
 	actors sync.WaitGroup
 
@@ -68,7 +72,7 @@ type backupNeeds struct {
 }
 
 func (m *model) fail(format string, args ...any) {
-	m.t.Errorf("seed %d, %s: %s", m.seed, time.Now().UTC().Format(time.Stamp), fmt.Sprintf(format, args...))
+	m.T.Errorf("seed %d, %s: %s", m.seed, time.Now().UTC().Format(time.Stamp), fmt.Sprintf(format, args...))
 }
 
 // between returns a random duration.
@@ -80,35 +84,36 @@ func (m *model) run() {
 	rnd := rand.New(rand.NewPCG(m.seed, 0))
 	longest := []time.Duration{5 * time.Hour, 100 * time.Hour}[m.seed%2]
 	for end := time.Now().Add(4 * day); time.Now().Before(end); {
-		term := m.state(testGroup).Term + 1
-		m.lead(testGroup, ident.KindPartition, term)
-		l := m.state(testGroup).Led
+		term := m.State(testGroup).Term + 1
+		m.Lead(testGroup, ident.KindPartition, term)
+		l := m.State(testGroup).Led
 		m.actors.Go(func() { m.leader(l) })
 		time.Sleep(min(between(rnd, time.Minute, longest), time.Until(end)))
 	}
-	m.lead(testGroup, ident.KindPartition, m.state(testGroup).Term+1)
+	m.Lead(testGroup, ident.KindPartition, m.State(testGroup).Term+1)
 	m.actors.Wait()
 	time.Sleep(time.Hour)
-	m.elect()
-	m.put()
+	m.Elect()
+	m.Put()
 	for range 12 {
 		time.Sleep(cleanEvery)
-		m.clean(modelKeep, 1)
+		m.Clean(modelKeep, 1)
 	}
-	m.wantStored(testGroup)
-	want := 2 + len(testkit.Must(m.c.Newest(m.t.Context(), testGroup, nil)).Objects) + 2*len(m.state(testGroup).remote)
-	if left := m.names(""); len(left) != want {
+	m.WantStored(testGroup)
+	want := 2 + len(testkit.Must(m.Cluster.Newest(m.T.Context(), testGroup, nil)).Objects) + 2*len(m.State(testGroup).Remote)
+	if left := m.Names(""); len(left) != want {
 		m.fail("%d objects are left of a quiet partition, want %d: %v", len(left), want, left)
 	}
 }
 
 // leader works until its term has ended.
-func (m *model) leader(l Led) {
+func (m *model) leader(l scheduler.Led) {
 	ctx, term := context.Background(), l.Term
-	c := &Cluster{id: testCluster, b: &unreliable{Bucket: m.b, m: m, rnd: rand.New(rand.NewPCG(m.seed, uint64(term)))}}
-	var cl *Claim
+	store := &unreliable{Bucket: m.Bucket, m: m, rnd: rand.New(rand.NewPCG(m.seed, uint64(term)))}
+	c := testkit.Must(layout.New(store).Cluster(fakeleader.ClusterID))
+	var cl *layout.Claim
 	for cl == nil && m.Confirm(ctx, l) == nil {
-		cl, _ = c.Claim(ctx, testGroup, term, 1, WriteOptions{ObjectBytes: 1}) // each chunk gets an object
+		cl, _ = c.Claim(ctx, testGroup, term, 1, layout.WriteOptions{ObjectBytes: 1}) // each chunk gets an object
 	}
 	repeat := func(stream uint64, most time.Duration, step func(*rand.Rand)) {
 		rnd := rand.New(rand.NewPCG(m.seed, uint64(term)+stream<<32))
@@ -121,50 +126,51 @@ func (m *model) leader(l Led) {
 	repeat(1, 90*time.Minute, func(rnd *rand.Rand) { m.upload(rnd, cl) })
 	repeat(2, 5*time.Hour, func(rnd *rand.Rand) { m.offload(rnd, l) })
 	repeat(3, 5*time.Hour, func(*rand.Rand) {
-		_, _ = cl.clean(ctx, cleanOptions{keep: modelKeep, count: 1, led: l, groups: m.fakeNode})
+		leader := scheduler.Leader{RaftGroups: m.Node, Group: l}
+		_, _ = cleaner.Clean(ctx, cl, cleaner.Options{Keep: modelKeep, Count: 1, Leader: leader})
 	})
 }
 
 // upload changes the partition and uploads it. The capture may end before the upload does.
-func (m *model) upload(rnd *rand.Rand, cl *Claim) {
-	m.apply(testGroup, func(s *fakeState) {
+func (m *model) upload(rnd *rand.Rand, cl *layout.Claim) {
+	m.Apply(testGroup, func(s *fakeleader.State) {
 		switch rnd.IntN(8) {
 		case 0:
-			s.files = s.files[min(len(s.files)-1, 2):]
+			s.Files = s.Files[min(len(s.Files)-1, 2):]
 		case 1:
-			s.remote = s.remote[min(len(s.remote), 2):]
+			s.Remote = s.Remote[min(len(s.Remote), 2):]
 		case 2, 3:
-			s.files = append(s.files, fakeFile{name: fmt.Sprintf("%d.log", s.Applied)})
+			s.Files = append(s.Files, fakeleader.File{Name: fmt.Sprintf("%d.log", s.Applied)})
 		}
 	})
-	m.write(testGroup, 20)
-	c := m.capture(testGroup)
+	m.Write(testGroup, 20)
+	c := m.CaptureNow(testGroup)
 	m.guard.Lock()
-	m.remoteAt[c.Applied] = c.remote
+	m.remoteAt[c.Applied] = c.Remote
 	m.guard.Unlock()
 	if rnd.IntN(20) == 0 {
-		_ = cl.refresh(context.Background())
+		_ = cl.Refresh(context.Background())
 	}
 	defer time.AfterFunc(between(rnd, 0, time.Hour), c.Release).Stop()
-	_, _ = c.upload(context.Background(), cl, time.Now())
+	_, _ = c.Upload(context.Background(), cl, time.Now())
 }
 
 // offload writes a folder, and names it within the hour of rule S21 if its leader still leads.
-func (m *model) offload(rnd *rand.Rand, l Led) {
+func (m *model) offload(rnd *rand.Rand, l scheduler.Led) {
 	folder := fmt.Sprintf("%d-%d.1", time.Now().UnixNano(), l.Term)
-	m.putFolder(folder)
+	m.PutFolder(folder)
 	time.Sleep(between(rnd, 0, time.Hour))
-	m.apply(testGroup, func(s *fakeState) {
+	m.Apply(testGroup, func(s *fakeleader.State) {
 		if s.Term == l.Term {
-			s.remote = append(s.remote, folder)
+			s.Remote = append(s.Remote, folder)
 		}
 	})
 }
 
 func (m *model) folderObjects(folders []string) (objects []string) {
 	for _, f := range folders {
-		dir := m.c.groupDir(testGroup) + segmentsDir + f + "/"
-		objects = append(objects, dir+"0", dir+indexObject)
+		dir := m.Cluster.GroupDir(testGroup) + layout.SegmentsDir + f + "/"
+		objects = append(objects, dir+"0", dir+"index")
 	}
 	return objects
 }
@@ -173,14 +179,14 @@ func (m *model) folderObjects(folders []string) (objects []string) {
 func (m *model) written(name string, b []byte) {
 	m.guard.Lock()
 	defer m.guard.Unlock()
-	man := testkit.Must(DecodeManifest(b))
+	man := testkit.Must(layout.DecodeManifest(b))
 	n := backupNeeds{index: man.Index, written: time.Now(), objects: m.folderObjects(m.remoteAt[man.Index])}
 	for _, o := range man.Objects {
-		n.objects = append(n.objects, m.c.objectName(testGroup, o.Sum))
+		n.objects = append(n.objects, m.Cluster.ObjectName(testGroup, o.Sum))
 	}
 	m.needs[name] = n
 	for _, o := range n.objects {
-		if m.b.Bytes(o) == nil {
+		if m.Bucket.Bytes(o) == nil {
 			m.fail("the new snapshot %d lacks %s", n.index, o)
 		}
 	}
@@ -192,7 +198,7 @@ func (m *model) deleted(name string) {
 	defer m.guard.Unlock()
 	gone, isManifest := m.needs[name]
 	delete(m.needs, name)
-	if slices.Contains(m.folderObjects(m.state(testGroup).remote), name) {
+	if slices.Contains(m.folderObjects(m.State(testGroup).Remote), name) {
 		m.fail("the state has lost %s", name)
 	}
 	replaced := false
@@ -200,7 +206,7 @@ func (m *model) deleted(name string) {
 		if slices.Contains(n.objects, name) {
 			m.fail("snapshot %d has lost %s", n.index, name)
 		}
-		replaced = replaced || n.index > gone.index && time.Since(n.written) > spareTime
+		replaced = replaced || n.index > gone.index && time.Since(n.written) > layout.SpareTime
 	}
 	if isManifest && !replaced {
 		m.fail("snapshot %d has gone within a day of the next one", gone.index)

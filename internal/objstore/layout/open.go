@@ -10,7 +10,7 @@ import (
 )
 
 // OpenAt is Cluster.Open for reads at any position. It keeps the last chunk that it has read.
-func OpenAt(ctx context.Context, c *Cluster, m *Manifest, name string) (io.ReaderAt, error) {
+func (c *Cluster) OpenAt(ctx context.Context, m *Manifest, name string) (io.ReaderAt, error) {
 	f := m.file(name)
 	if f == nil {
 		return nil, fmt.Errorf("the backup of %s at index %d has no file %s", m.Name, m.Index, name)
@@ -45,4 +45,42 @@ func (f *fileAt) ReadAt(p []byte, off int64) (n int, err error) {
 		n += copy(p[n:], f.bytes[at%snapshot.ChunkBytes:])
 	}
 	return n, nil
+}
+
+// fileReader reads a file of a backup from its begin to its end.
+type fileReader struct {
+	ctx  context.Context
+	c    *Cluster
+	m    *Manifest
+	f    *File
+	next int    // chunk
+	buf  []byte // of a chunk
+	rest []byte
+}
+
+// Read implements io.Reader.
+func (r *fileReader) Read(p []byte) (int, error) {
+	if len(r.rest) == 0 {
+		if r.next == r.f.Chunks() {
+			return 0, io.EOF
+		}
+		b, err := r.c.readChunk(r.ctx, r.m, r.f, r.next, r.buf)
+		if err != nil {
+			return 0, err
+		}
+		r.buf, r.rest = b, b
+		r.next++
+	}
+	n := copy(p, r.rest)
+	r.rest = r.rest[n:]
+	return n, nil
+}
+
+// Open returns the bytes of a file of a backup. Each chunk is checked by its hash.
+func (c *Cluster) Open(ctx context.Context, m *Manifest, name string) (io.Reader, error) {
+	f := m.file(name)
+	if f == nil {
+		return nil, fmt.Errorf("the backup of %s at index %d has no file %s", m.Name, m.Index, name)
+	}
+	return &fileReader{ctx: ctx, c: c, m: m, f: f}, nil
 }

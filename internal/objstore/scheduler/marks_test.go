@@ -1,10 +1,9 @@
-package layout
+package scheduler
 
 import (
 	"errors"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/layout"
 )
 
 // kept is a Memory.
@@ -23,8 +23,8 @@ func (k *kept) Use(url string) error  { k.url = url; return nil }
 
 // marksOf returns the marks of a node in a cluster of nodes that all run, but for those below 0.
 func marksOf(b bucket.Bucket, node ident.NodeID, memory Memory, nodes ...ident.NodeID) *marks {
-	return newMarks(ManagerOptions{
-		Cluster:    testkit.Must(New(b).Cluster(testCluster)),
+	return newMarks(Options{
+		Cluster:    testkit.Must(layout.New(b).Cluster("cluster")),
 		Node:       node,
 		Memory:     memory,
 		RaftGroups: fixedNodes{nodes: nodes},
@@ -76,8 +76,8 @@ func TestMarks(t *testing.T) {
 // TestClaimsAreMarks: in a rolling upgrade the older nodes have no marks, but they have claimed groups.
 func TestClaimsAreMarks(t *testing.T) {
 	b := buckettest.NewMem()
-	cl := testkit.Must(New(b).Cluster(testCluster))
-	testkit.Must(cl.Claim(t.Context(), 7, 5, 2, WriteOptions{}))
+	cl := testkit.Must(layout.New(b).Cluster("cluster"))
+	testkit.Must(cl.Claim(t.Context(), 7, 5, 2, layout.WriteOptions{}))
 	if st := marksOf(b, 1, nil, 1, 2, 3).check(t.Context()); st.Err != nil ||
 		!slices.Equal(st.Absent, []ident.NodeID{3}) {
 		t.Fatalf("%+v", st)
@@ -113,29 +113,4 @@ func TestUnmountedDirectory(t *testing.T) {
 	if st := marksOf(open("/mnt/b"), 1, &memory, 1).check(t.Context()); st.Err != nil || memory.url != "file:///mnt/b" {
 		t.Fatalf("another store: %+v, %q", st, memory.url)
 	}
-}
-
-// TestRefusedStoreGetsNothing: a node that is alone in its store uploads nothing and logs one line. It uploads as soon
-// as the others are there.
-func TestRefusedStoreGetsNothing(t *testing.T) {
-	inSite(t, func(t *testing.T, s *site) {
-		s.nodes = []ident.NodeID{1, 2, 3}
-		s.apply(testGroup, func(st *fakeState) { st.Checkpoint = st.Applied })
-		m := s.manage(ManagerOptions{})
-		s.pass(10*time.Minute + 20*time.Second)
-		_, err := m.Upload(t.Context(), s.state(testGroup).Led)
-		testkit.WantErr(t, err, ErrNotShared)
-		if names := s.b.Names(""); len(names) != 1 {
-			t.Fatalf("it has written more than its mark: %v", names)
-		}
-		if st := m.Stats(); !st.StoreCheck.Refused() || st.Behind != 1 || st.Failures != 0 {
-			t.Fatalf("%+v", st)
-		}
-		if log := s.log.String(); strings.Count(log, "\n") != 1 || !strings.Contains(log, "nodes 2, 3") {
-			t.Fatalf("%s", log)
-		}
-		marksOf(s.b, 2, nil, 1, 2, 3).check(t.Context())
-		s.pass(10 * time.Second)
-		s.wantStored(testGroup)
-	})
 }

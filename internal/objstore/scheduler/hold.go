@@ -1,10 +1,12 @@
-package layout
+package scheduler
 
 import (
 	"context"
 	"fmt"
 	"sync"
 	"time"
+
+	"chronik/internal/objstore/layout"
 )
 
 // holds has the captures that have not ended. It has a lock of its own, because apply workers take it.
@@ -33,20 +35,22 @@ type hold struct {
 }
 
 // capture asks for the state of a group. The caller must end the hold.
-func (m *Manager) capture(l Led, requested bool) *hold {
+func (s *Scheduler) capture(l Led, requested bool) *hold {
 	h := &hold{began: time.Now(), requested: requested, ready: make(chan struct{})}
-	m.holds.mu.Lock()
-	m.holds.all[h] = true
-	m.holds.mu.Unlock()
-	m.opt.RaftGroups.Capture(l, func(c Capture, err error) {
-		at := m.opt.Wall()
-		m.holds.mu.Lock()
-		wanted := m.holds.all[h]
+	s.holds.mu.Lock()
+	s.holds.all[h] = true
+	s.holds.mu.Unlock()
+	s.opt.RaftGroups.Capture(l, func(c Capture, err error) {
+		at := s.opt.Wall()
+		s.holds.mu.Lock()
+		wanted := s.holds.all[h]
 		if wanted {
-			h.capture, h.err, h.at = c, err, at
+			h.capture = c
+			h.err = err
+			h.at = at
 			close(h.ready)
 		}
-		m.holds.mu.Unlock()
+		s.holds.mu.Unlock()
 		if !wanted && err == nil {
 			c.Release()
 		}
@@ -62,37 +66,37 @@ func (h *hold) wait(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	if h.err != nil {
-		return fmt.Errorf("%w: %w", errLocal, h.err)
+		return fmt.Errorf("%w: %w", layout.ErrLocal, h.err)
 	}
 	return nil
 }
 
 // end ends a hold. It has no effect on one that has ended.
-func (m *Manager) end(h *hold) {
-	m.holds.mu.Lock()
-	if m.holds.all[h] && h.capture == nil && h.err == nil {
-		h.err = ErrReleased
+func (s *Scheduler) end(h *hold) {
+	s.holds.mu.Lock()
+	if s.holds.all[h] && h.capture == nil && h.err == nil {
+		h.err = layout.ErrReleased
 		close(h.ready)
 	}
-	delete(m.holds.all, h)
+	delete(s.holds.all, h)
 	c := h.capture
-	m.holds.mu.Unlock()
+	s.holds.mu.Unlock()
 	if c != nil {
 		c.Release()
 	}
 }
 
 // release ends the holds for which ends returns true (rule P8).
-func (m *Manager) release(ends func(*hold) bool) {
+func (s *Scheduler) release(ends func(*hold) bool) {
 	var all []*hold
-	m.holds.mu.Lock()
-	for h := range m.holds.all {
+	s.holds.mu.Lock()
+	for h := range s.holds.all {
 		if ends(h) {
 			all = append(all, h)
 		}
 	}
-	m.holds.mu.Unlock()
+	s.holds.mu.Unlock()
 	for _, h := range all {
-		m.end(h)
+		s.end(h)
 	}
 }

@@ -1,8 +1,10 @@
-package layout
+package cleaner
 
 import (
 	"context"
 	"time"
+
+	"chronik/internal/objstore/layout"
 )
 
 // This file decides which backups stay.
@@ -12,15 +14,15 @@ const clockSlack = time.Minute
 
 // thin sorts the backups into those that stay and those that go. It reads the newest ones and the old ones.
 func (p *pass) thin(ctx context.Context) error {
-	whole, last := 0, Ref{}
+	whole, last := 0, layout.Ref{}
 	times := map[string]time.Time{} // of the manifests that were read; zero for damaged ones
 	next := -1                      // the oldest backup with a higher index
-	for i, r := range p.refs {
-		if i > 0 && p.refs[i-1].Index > r.Index {
+	for i, r := range p.Backups {
+		if i > 0 && p.Backups[i-1].Index > r.Index {
 			next = i - 1
 		}
-		isNewest := whole < p.count
-		if !isNewest && p.age(p.refs[i-1].Modified) <= spareTime+time.Hour {
+		isNewest := whole < p.Count
+		if !isNewest && p.age(p.Backups[i-1].Modified) <= layout.SpareTime+time.Hour {
 			p.unread = append(p.unread, r)
 			continue
 		}
@@ -31,9 +33,9 @@ func (p *pass) thin(ctx context.Context) error {
 		stays := isNewest
 		if m == nil {
 			// A damaged manifest goes in the end, because it keeps all garbage lists from being worked off.
-			stays = whole == 0 || p.age(last.Modified) <= p.keep+spareTime
+			stays = whole == 0 || p.age(last.Modified) <= p.Keep+layout.SpareTime
 		} else if !isNewest {
-			if stays, err = p.isShown(ctx, r, next, times); err != nil {
+			if stays, err = p.isRetained(ctx, r, next, times); err != nil {
 				return err
 			}
 		}
@@ -50,22 +52,23 @@ func (p *pass) thin(ctx context.Context) error {
 		if isNewest {
 			p.current.addObjects(m)
 		}
-		if len(lostObjects(m, p.there)) == 0 {
+		if len(layout.LostObjects(m, p.Objects)) == 0 {
 			if r.Index != last.Index { // otherwise it is the same state again
 				whole++
 			}
-			last, p.out.newest = r, max(p.out.newest, r.Index)
+			last = r
+			p.out.Newest = max(p.out.Newest, r.Index)
 		}
 	}
-	p.out.listed = true
+	p.out.Listed = true
 	return nil
 }
 
 // read returns a manifest, nil if it is damaged. It records the time of the backup.
-func (p *pass) read(ctx context.Context, r Ref, times map[string]time.Time) (*Manifest, error) {
-	m, err := p.cl.c.Manifest(ctx, r)
+func (p *pass) read(ctx context.Context, r layout.Ref, times map[string]time.Time) (*layout.Manifest, error) {
+	m, err := p.cl.Cluster.Manifest(ctx, r)
 	switch {
-	case isDamage(err):
+	case layout.IsDamage(err):
 		times[r.Object] = time.Time{}
 		return nil, nil
 	case err == nil:
@@ -74,14 +77,14 @@ func (p *pass) read(ctx context.Context, r Ref, times map[string]time.Time) (*Ma
 	return m, err
 }
 
-// isShown reports whether a backup is the state of a restore point that was offered a day ago (rules P2 and W3). It is
-// the state of all restore points up to the backup at position next, so its age is that of the next one (rule P6).
-func (p *pass) isShown(ctx context.Context, r Ref, next int, times map[string]time.Time) (bool, error) {
+// isRetained reports whether a backup is the state of a restore point that was offered a day ago (rules P2 and W3).
+// It is the state of all restore points up to the backup at position next, so it has the age of that one (rule P6).
+func (p *pass) isRetained(ctx context.Context, r layout.Ref, next int, times map[string]time.Time) (bool, error) {
 	if next < 0 {
 		return true, nil
 	}
-	successor := p.refs[next]
-	age := p.age(successor.Modified) - spareTime
+	successor := p.Backups[next]
+	age := p.age(successor.Modified) - layout.SpareTime
 	if _, ok := times[successor.Object]; !ok {
 		if _, err := p.read(ctx, successor, times); err != nil {
 			return false, err
@@ -89,18 +92,12 @@ func (p *pass) isShown(ctx context.Context, r Ref, next int, times map[string]ti
 	}
 	from, until := times[r.Object], times[successor.Object]
 	if until.IsZero() {
-		return age <= p.keep, nil
+		return age <= p.Keep, nil
 	}
 	if successor.LeaderTerm != r.LeaderTerm {
 		until = until.Add(clockSlack)
 	}
 	// If any restore point of the range is offered at this age, then its first one on the grid is.
-	first := nextMultiple(from.Add(-time.Millisecond), gridStep(age))
-	return (first.Before(until) || first.Equal(from)) && IsRetained(first, first.Add(age), p.keep), nil
-}
-
-// nextMultiple returns the first time after t that is a multiple of step, counted from 1970.
-func nextMultiple(t time.Time, step time.Duration) time.Time {
-	ms := step.Milliseconds()
-	return time.UnixMilli((t.UnixMilli()/ms + 1) * ms).UTC()
+	first := layout.NextMultiple(from.Add(-time.Millisecond), layout.GridStep(age))
+	return (first.Before(until) || first.Equal(from)) && layout.IsRetained(first, first.Add(age), p.Keep), nil
 }

@@ -1,4 +1,4 @@
-package layout
+package scheduler
 
 import (
 	"context"
@@ -8,19 +8,17 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/objstore/layout"
 )
 
 // A round is this node's work for one restore point: the captures, their uploads, and the note.
-
-// MaxLate is the time after its restore point within which a capture must be taken to belong to it.
-const MaxLate = 5 * time.Second
 
 // round is the state of a round.
 type round struct {
 	jobs sync.WaitGroup
 
 	mu   sync.Mutex
-	note Note
+	note layout.Note
 	// spread is the time from the restore point to its last capture.
 	spread time.Duration
 }
@@ -39,15 +37,15 @@ func (r *round) accepts(at time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.spread = max(r.spread, late)
-	return late < min(MaxLate, r.note.Every)
+	return late < min(layout.MaxLate, r.note.Every)
 }
 
 // interval returns the distance of the restore points. It depends only on the metadata, so all nodes agree (rule P9).
-func (m *Manager) interval() time.Duration {
-	groups, nodes := m.opt.RaftGroups.Count()
+func (s *Scheduler) interval() time.Duration {
+	groups, nodes := s.opt.RaftGroups.Count()
 	switch each := groups / max(nodes, 1); {
-	case m.opt.Interval > 0:
-		return m.opt.Interval
+	case s.opt.Interval > 0:
+		return s.opt.Interval
 	case each > 4500:
 		return time.Hour
 	case each > 1500:
@@ -59,11 +57,11 @@ func (m *Manager) interval() time.Duration {
 }
 
 // keepRestorePoints begins a round at each multiple of the interval (rule P1), until ctx ends.
-func (m *Manager) keepRestorePoints(ctx context.Context, notes *sync.WaitGroup) {
+func (s *Scheduler) keepRestorePoints(ctx context.Context, notes *sync.WaitGroup) {
 	var last time.Time
 	for {
-		every, now := m.interval(), m.opt.Wall()
-		next := nextMultiple(now, every)
+		every, now := s.interval(), s.opt.Wall()
+		next := layout.NextMultiple(now, every)
 		// It looks again and again, because the clock may step and the interval may change.
 		wait := next.Sub(now)
 		isNear := wait <= 2*lookEvery
@@ -73,10 +71,10 @@ func (m *Manager) keepRestorePoints(ctx context.Context, notes *sync.WaitGroup) 
 		if !task.Sleep(ctx, wait) {
 			return
 		}
-		if isNear && !next.Equal(last) && !m.marks.state().Refused() {
+		if isNear && !next.Equal(last) && !s.marks.state().Refused() {
 			last = next
-			r, unchanged := m.beginRound(next, every)
-			notes.Go(func() { m.endRound(ctx, r, unchanged) })
+			r, unchanged := s.beginRound(next, every)
+			notes.Go(func() { s.endRound(ctx, r, unchanged) })
 		}
 	}
 }
@@ -85,91 +83,86 @@ func (m *Manager) keepRestorePoints(ctx context.Context, notes *sync.WaitGroup) 
 type unchanged struct {
 	led   Led
 	index ident.Index
-	g     *managed
+	g     *group
 }
 
 // beginRound captures the groups that have changed, and queues their uploads in place of those that still wait.
-func (m *Manager) beginRound(at time.Time, every time.Duration) (*round, []unchanged) {
-	total, _ := m.opt.RaftGroups.Count()
-	r := &round{note: Note{
-		At: at, Node: m.opt.Node, Every: every, Keep: m.opt.Keep, Total: total,
+func (s *Scheduler) beginRound(at time.Time, every time.Duration) (*round, []unchanged) {
+	total, _ := s.opt.RaftGroups.Count()
+	r := &round{note: layout.Note{
+		At: at, Node: s.opt.Node, Every: every, Keep: s.opt.Keep, Total: total,
 		RaftGroups: map[ident.RaftGroupID]ident.Index{},
 	}}
 	began := time.Now()
-	jobs, same := m.changedGroups(r)
+	jobs, same := s.changedGroups(r)
 	r.jobs.Add(len(jobs))
 	for _, offsets := range []bool{true, false} { // the offsets first (rule P12)
 		for _, j := range jobs {
 			if (j.g.led.Kind == ident.KindOffsets) == offsets {
-				j.hold = m.capture(j.g.led, false)
+				j.hold = s.capture(j.g.led, false)
 			}
 		}
 	}
-	replaced := m.replaceQueue(jobs)
-	m.changed.Notify()
-	m.endJobs(replaced)
-	m.release(func(h *hold) bool { return !h.requested && h.began.Before(began) })
+	replaced := s.replaceQueue(jobs)
+	s.changed.Notify()
+	s.endJobs(replaced)
+	s.release(func(h *hold) bool { return !h.requested && h.began.Before(began) })
 	return r, same
 }
 
 // changedGroups returns a job for each group whose state is not in the store, and the other groups.
-func (m *Manager) changedGroups(r *round) (jobs []*job, same []unchanged) {
-	led := m.opt.RaftGroups.Led()
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (s *Scheduler) changedGroups(r *round) (jobs []*job, same []unchanged) {
+	led := s.opt.RaftGroups.Led()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, l := range led {
-		g := m.groupLocked(l)
-		if !g.missed && g.newest.shows(l.Applied, r.note.At) {
+		g := s.groupLocked(l)
+		if !g.missed && g.newest.Shows(l.Applied, r.note.At) {
 			same = append(same, unchanged{l, l.Applied, g})
 			g.due = time.Time{}
 			continue
 		}
 		g.jobs++
-		g.owe()
+		g.markDue()
 		jobs = append(jobs, &job{g: g, round: r})
 	}
 	return jobs, same
 }
 
-// shows reports whether the backup has the state at an index, and is not later than at.
-func (n newestOwn) shows(index ident.Index, at time.Time) bool {
-	return n.Index != 0 && n.Index == index && !n.at.After(at)
-}
-
 // replaceQueue returns the jobs that waited. The groups that have waited longest come first, so each gets its turn if
 // the uploads take longer than the interval. Each round tries the store, however often it has failed.
-func (m *Manager) replaceQueue(jobs []*job) []*job {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (s *Scheduler) replaceQueue(jobs []*job) []*job {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	slices.SortStableFunc(jobs, func(a, b *job) int { return a.g.tried.Compare(b.g.tried) })
-	old := m.queue
-	m.queue, m.pause.until = jobs, time.Time{}
+	old := s.queue
+	s.queue, s.pause.until = jobs, time.Time{}
 	return old
 }
 
 // endRound writes the note when the uploads have ended. It names only groups whose leadership was confirmed after the
 // restore point (rule P11).
-func (m *Manager) endRound(ctx context.Context, r *round, same []unchanged) {
+func (s *Scheduler) endRound(ctx context.Context, r *round, same []unchanged) {
 	for _, u := range same {
-		if m.opt.RaftGroups.Confirm(ctx, u.led) == nil {
+		if s.opt.RaftGroups.Confirm(ctx, u.led) == nil {
 			r.cover(u.led.RaftGroup, u.index)
 		}
 	}
-	m.advance(r, same)
+	s.advance(r, same)
 	r.jobs.Wait()
 	r.mu.Lock()
 	note, spread := r.note, r.spread
 	r.mu.Unlock()
-	m.stats.spread.Store(int64(spread))
+	s.stats.spread.Store(int64(spread))
 	if len(note.RaftGroups) > 0 {
-		m.writeNote(ctx, note)
+		s.writeNote(ctx, note)
 	}
 }
 
 // advance moves the date of the unchanged groups that the round covers to its restore point.
-func (m *Manager) advance(r *round, same []unchanged) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (s *Scheduler) advance(r *round, same []unchanged) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, u := range same {
@@ -181,12 +174,12 @@ func (m *Manager) advance(r *round, same []unchanged) {
 
 // writeNote tries to store a note until the next restore point, and at least for a minute. So notes do not pile up
 // while the store fails.
-func (m *Manager) writeNote(life context.Context, note Note) {
+func (s *Scheduler) writeNote(life context.Context, note layout.Note) {
 	ctx, cancel := context.WithTimeout(life, max(note.Every, time.Minute))
 	defer cancel()
 	var p pause
-	for !m.marks.state().Refused() {
-		err := m.tryNote(ctx, note)
+	for !s.marks.state().Refused() {
+		err := s.tryNote(ctx, note)
 		if err == nil {
 			return
 		}
@@ -194,28 +187,28 @@ func (m *Manager) writeNote(life context.Context, note Note) {
 			continue
 		}
 		if life.Err() == nil {
-			m.stats.failures.Add(1)
-			m.opt.Logger.Warn("a restore point is missing in the object store", "moment",
-				RestorePointText(note.At), "err", err)
+			s.stats.failures.Add(1)
+			s.opt.Logger.Warn("a restore point is missing in the object store", "moment",
+				layout.RestorePointText(note.At), "err", err)
 		}
 		return
 	}
 }
 
-func (m *Manager) tryNote(ctx context.Context, note Note) error {
+func (s *Scheduler) tryNote(ctx context.Context, note layout.Note) error {
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, failingFor)
 	defer cancel()
-	err := m.opt.Cluster.NoteRestorePoint(limited, note)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err == nil || began.After(m.noted) { // otherwise a later attempt has succeeded meanwhile
-		m.noteFailure.note(began, err)
+	err := s.opt.Cluster.NoteRestorePoint(limited, note)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil || began.After(s.noted) { // otherwise a later attempt has succeeded meanwhile
+		s.noteFailure.note(began, err)
 	}
 	if err == nil {
-		m.noted = time.Now()
-		m.stats.restorePoint.Store(max(m.stats.restorePoint.Load(), note.At.Unix()))
-		m.stats.ok.Store(time.Now().Unix())
+		s.noted = time.Now()
+		s.stats.restorePoint.Store(max(s.stats.restorePoint.Load(), note.At.Unix()))
+		s.stats.ok.Store(time.Now().Unix())
 	}
 	return err
 }

@@ -1,13 +1,13 @@
-package layout
+package scheduler
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/layout"
 )
 
 // An audit finds out whether the newest backup of a group can still be read (rule H3). It lists the group's objects,
@@ -32,86 +32,73 @@ func AuditPause(objects int) time.Duration {
 
 // auditGroups audits one group after the other until ctx ends. A loss seldom hits only one group, so all others follow
 // at once.
-func (m *Manager) auditGroups(ctx context.Context) {
+func (s *Scheduler) auditGroups(ctx context.Context) {
 	for pause := auditEvery; task.Sleep(ctx, pause); {
 		began := time.Now()
-		objects, err := m.auditNext(ctx, began.Add(-auditRest))
+		objects, err := s.auditNext(ctx, began.Add(-auditRest))
 		pause = AuditPause(objects)
-		if !isDamage(err) {
+		if !layout.IsDamage(err) {
 			continue
 		}
-		for isDamage(err) || err == nil && objects > 0 {
-			objects, err = m.auditNext(ctx, began)
+		for layout.IsDamage(err) || err == nil && objects > 0 {
+			objects, err = s.auditNext(ctx, began)
 		}
 	}
 }
 
 // auditNext audits the group that has waited longest, if it was last audited before a time. It returns the number of
 // listed objects, which is 0 if there was no such group.
-func (m *Manager) auditNext(ctx context.Context, before time.Time) (objects int, _ error) {
-	g, newest := m.takeUnaudited(before)
+func (s *Scheduler) auditNext(ctx context.Context, before time.Time) (objects int, _ error) {
+	g, newest := s.takeUnaudited(before)
 	if g == nil {
 		return 0, nil
 	}
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, longestAuditPause)
 	defer cancel()
-	objects, err := audit(ctx, m.opt.Cluster, newest)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !isDamage(err) {
-		m.auditFailure.note(began, err)
+	objects, err := s.opt.Cluster.Audit(ctx, newest)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !layout.IsDamage(err) {
+		s.auditFailure.note(began, err)
 		return objects, err
 	}
-	m.auditFailure = failure{}
+	s.auditFailure = failure{}
 	if g.newest.Object != newest.Object || len(g.turn) > 0 { // Forget may have removed it
 		return objects, nil
 	}
-	m.opt.Logger.Warn("a part of the newest snapshot cannot be read, and is uploaded again", "group", g.led.Name,
+	s.opt.Logger.Warn("a part of the newest snapshot cannot be read, and is uploaded again", "group", g.led.Name,
 		"err", err)
-	m.loseLocked(g, err)
+	s.recordLossLocked(g, err)
 	return objects, err
 }
 
-func (m *Manager) takeUnaudited(before time.Time) (first *managed, _ newestOwn) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, g := range m.groups {
-		if g.newest.manifest != nil && g.lost == nil && g.audited.Before(before) {
+func (s *Scheduler) takeUnaudited(before time.Time) (first *group, _ layout.OwnBackup) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, g := range s.groups {
+		if g.newest.Manifest != nil && g.lost == nil && g.audited.Before(before) {
 			first, before = g, g.audited
 		}
 	}
-	if first == nil || m.marks.state().Refused() {
-		return nil, newestOwn{}
+	if first == nil || s.marks.state().Refused() {
+		return nil, layout.OwnBackup{}
 	}
 	first.audited = time.Now()
 	return first, first.newest
 }
 
-// audit returns an error that wraps ErrIncomplete if the store lacks a part of the backup.
-func audit(ctx context.Context, c *Cluster, n newestOwn) (objects int, _ error) {
-	there, err := c.objects(ctx, n.RaftGroup)
-	if err == nil {
-		err = checkListed(c, n.manifest, there)
-	}
-	if err == nil {
-		_, err = c.b.ReadAt(ctx, n.Object, make([]byte, 1), 0)
-	}
-	if isUnreadable(err) && !isDamage(err) {
-		err = fmt.Errorf("%w: %w", ErrIncomplete, err)
-	}
-	return len(there), err
-}
-
-// loseLocked makes the leader list its backups again, and upload the bytes that the store lacks. err may be nil.
-func (m *Manager) loseLocked(g *managed, err error) {
-	g.doubts++
+// recordLossLocked makes the leader list its backups again, and upload the bytes that the store lacks. err may be nil.
+func (s *Scheduler) recordLossLocked(g *group, err error) {
+	g.lossSigns++
 	g.missed, g.described = true, nil
-	g.upTo, g.inherited, g.lost = time.Time{}, true, ErrLost
+	g.upTo = time.Time{}
+	g.inherited = true
+	g.lost = ErrLost
 	if errors.Is(err, bucket.ErrArchived) {
 		g.lost = bucket.ErrArchived
-	} else if err != nil && !errors.Is(err, ErrIncomplete) {
+	} else if err != nil && !errors.Is(err, layout.ErrIncomplete) {
 		g.lost = ErrDamaged
 	}
-	m.loss, m.lossAt = g.lost, time.Now()
+	s.loss, s.lossAt = g.lost, time.Now()
 }

@@ -1,4 +1,4 @@
-package layout
+package scheduler
 
 import (
 	"context"
@@ -30,7 +30,7 @@ func (c *storeClock) measure(ctx context.Context, k *marks) error {
 	if passed < clockEvery && !stepped {
 		return nil
 	}
-	if err := k.write(ctx); err != nil {
+	if err := k.c.WriteMark(ctx, k.node); err != nil {
 		return err
 	}
 	c.written = began

@@ -1,11 +1,14 @@
-package layout
+package scheduler
 
 import (
 	"sync/atomic"
 	"time"
+
+	"chronik/internal/objstore/cleaner"
+	"chronik/internal/objstore/layout"
 )
 
-// Stats are the counters of a Manager since its start.
+// Stats are the counters of a Scheduler since its start.
 type Stats struct {
 	Uploads, Failures                   int64
 	BytesSent, BytesReused, ObjectsSent int64
@@ -35,51 +38,50 @@ type stats struct {
 	segmentsRemoved, missed, spread, restorePoint          atomic.Int64
 }
 
-func (s *stats) sent(u Uploaded) {
+func (s *stats) sent(u layout.Uploaded) {
 	s.bytesSent.Add(u.BytesSent)
 	s.bytesReused.Add(u.BytesReused)
 	s.objectsSent.Add(int64(u.ObjectsSent))
 }
 
-func (s *stats) cleaned(c cleaned) {
-	s.backupsRemoved.Add(int64(c.backups))
-	s.objectsRemoved.Add(int64(c.objects))
-	s.segmentsRemoved.Add(int64(c.segments))
-	s.bytesFreed.Add(c.bytes)
+func (s *stats) cleaned(c cleaner.Result) {
+	s.backupsRemoved.Add(int64(c.Backups))
+	s.objectsRemoved.Add(int64(c.Objects))
+	s.segmentsRemoved.Add(int64(c.Segments))
+	s.bytesFreed.Add(c.Bytes)
 }
 
 // Stats returns a copy.
-func (m *Manager) Stats() Stats {
-	s := &m.stats
+func (s *Scheduler) Stats() Stats {
 	out := Stats{
-		Uploads:          s.uploads.Load(),
-		Failures:         s.failures.Load(),
-		BytesSent:        s.bytesSent.Load(),
-		BytesReused:      s.bytesReused.Load(),
-		ObjectsSent:      s.objectsSent.Load(),
-		BackupsRemoved:   s.backupsRemoved.Load(),
-		ObjectsRemoved:   s.objectsRemoved.Load(),
-		BytesFreed:       s.bytesFreed.Load(),
-		SegmentsRemoved:  s.segmentsRemoved.Load(),
-		Missed:           s.missed.Load(),
-		Interval:         m.interval(),
-		Spread:           time.Duration(s.spread.Load()),
-		LastRestorePoint: s.restorePoint.Load(),
-		ClockAhead:       m.clock.ahead(m.opt.Wall()),
-		LastSuccess:      s.ok.Load(),
-		StoreCheck:       m.marks.state(),
-		Marks:            m.marks.dates.report(m.opt.Node),
+		Uploads:          s.stats.uploads.Load(),
+		Failures:         s.stats.failures.Load(),
+		BytesSent:        s.stats.bytesSent.Load(),
+		BytesReused:      s.stats.bytesReused.Load(),
+		ObjectsSent:      s.stats.objectsSent.Load(),
+		BackupsRemoved:   s.stats.backupsRemoved.Load(),
+		ObjectsRemoved:   s.stats.objectsRemoved.Load(),
+		BytesFreed:       s.stats.bytesFreed.Load(),
+		SegmentsRemoved:  s.stats.segmentsRemoved.Load(),
+		Missed:           s.stats.missed.Load(),
+		Interval:         s.interval(),
+		Spread:           time.Duration(s.stats.spread.Load()),
+		LastRestorePoint: s.stats.restorePoint.Load(),
+		ClockAhead:       s.clock.ahead(s.opt.Wall()),
+		LastSuccess:      s.stats.ok.Load(),
+		StoreCheck:       s.marks.state(),
+		Marks:            s.marks.dates.report(s.opt.Node),
 	}
-	led := m.opt.RaftGroups.Led()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	groups := make([]*managed, len(led))
+	led := s.opt.RaftGroups.Led()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	groups := make([]*group, len(led))
 	for i, l := range led {
-		groups[i] = m.groupLocked(l)
+		groups[i] = s.groupLocked(l)
 		if groups[i].missed || l.Checkpoint > groups[i].newest.Index {
 			out.Behind++
 		}
 	}
-	out.Progress = m.progressLocked(groups, out.Interval)
+	out.Progress = s.progressLocked(groups, out.Interval)
 	return out
 }

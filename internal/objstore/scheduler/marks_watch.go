@@ -1,7 +1,8 @@
-package layout
+package scheduler
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"chronik/internal/base/task"
@@ -19,24 +20,26 @@ const (
 
 // watchMarks checks the marks until ctx ends. It logs a refused store, and nodes that do not use the store, when
 // this lasts for marksSettle.
-func (m *Manager) watchMarks(ctx context.Context) {
-	logged, last, since := "", "", time.Now()
+func (s *Scheduler) watchMarks(ctx context.Context) {
+	logged := ""
+	last := ""
+	since := time.Now()
 	for {
 		cctx, cancel := context.WithTimeout(ctx, marksTimeout)
-		st := m.marks.check(cctx)
+		st := s.marks.check(cctx)
 		if st.Err == nil {
 			began := time.Now()
-			err := m.clock.measure(cctx, m.marks) // with distant restore points, it is the only write
-			m.mu.Lock()
-			m.markFailure.note(began, err)
-			m.mu.Unlock()
+			err := s.clock.measure(cctx, s.marks) // with distant restore points, it is the only write
+			s.mu.Lock()
+			s.markFailure.note(began, err)
+			s.mu.Unlock()
 		}
 		cancel()
 		if now := st.problem(); now != last {
 			last, since = now, time.Now()
 		}
 		if last != logged && (last == "" || time.Since(since) >= marksSettle) {
-			m.logSharing(st)
+			s.logSharing(st)
 			logged = last
 		}
 		pause := marksEvery
@@ -58,34 +61,34 @@ func (s StoreCheck) problem() string {
 	case s.Refused():
 		return s.Err.Error()
 	case s.Err == nil && len(s.Absent) > 0:
-		return nodeList(s.Absent)
+		return fmt.Sprint(s.Absent)
 	}
 	return ""
 }
 
-func (m *Manager) logSharing(st StoreCheck) {
-	url := m.opt.Cluster.b.String()
+func (s *Scheduler) logSharing(st StoreCheck) {
+	url := s.opt.Cluster.Bucket().String()
 	switch {
 	case st.Refused():
-		m.opt.Logger.Error("uploading no snapshots: the object store is not the one of the cluster", "url", url, "err",
+		s.opt.Logger.Error("uploading no snapshots: the object store is not the one of the cluster", "url", url, "err",
 			st.Err)
 	case len(st.Absent) > 0:
-		m.opt.Logger.Warn("some nodes do not use the object store: snapshots of the groups that they lead are missing",
+		s.opt.Logger.Warn("some nodes do not use the object store: snapshots of the groups that they lead are missing",
 			"url", url, "nodes", st.Absent)
 	default:
-		m.opt.Logger.Info("all running nodes use the object store", "url", url)
+		s.opt.Logger.Info("all running nodes use the object store", "url", url)
 	}
 }
 
 // CheckStore checks whether the node may write to the object store. Stats has the result.
-func (m *Manager) CheckStore(ctx context.Context) { _ = m.awaitMarks(ctx) }
+func (s *Scheduler) CheckStore(ctx context.Context) { _ = s.awaitMarks(ctx) }
 
 // awaitMarks returns nil if the node may write to the store. After its start the others have some time to write
 // their marks.
-func (m *Manager) awaitMarks(ctx context.Context) error {
+func (s *Scheduler) awaitMarks(ctx context.Context) error {
 	for {
-		err := m.marks.usable(ctx)
-		if st := m.marks.state(); err == nil || len(st.Absent) == 0 || !st.Settling {
+		err := s.marks.checkWritable(ctx)
+		if st := s.marks.state(); err == nil || len(st.Absent) == 0 || !st.Settling {
 			return err
 		}
 		if !task.Sleep(ctx, lookEvery/5) {

@@ -1,4 +1,4 @@
-package layout
+package scheduler
 
 import (
 	"cmp"
@@ -11,6 +11,8 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/objstore/cleaner"
+	"chronik/internal/objstore/layout"
 	"chronik/internal/raft/checkpoint"
 )
 
@@ -26,22 +28,19 @@ type Led struct {
 	Applied, Checkpoint ident.Index
 }
 
-// ErrReleased reports that a capture has ended (rule P8).
-var ErrReleased = errors.New("the capture has ended")
-
 // Capture is the state of a group at one entry.
 type Capture interface {
-	Pinned
+	layout.Pinned
 	// Index returns the index of the entry.
 	Index() ident.Index
 	// Open encodes the checkpoint with the time at. It returns the description of the backup and its files.
-	Open(at time.Time) (Info, []checkpoint.DataFile, error)
+	Open(at time.Time) (layout.Info, []checkpoint.DataFile, error)
 	// Release ends the capture. Any goroutine may call it, also twice. Afterwards Open and the reads of data files
 	// return ErrReleased.
 	Release()
 }
 
-// RaftGroups is the Manager's view of its node.
+// RaftGroups is the Scheduler's view of its node.
 type RaftGroups interface {
 	// Led lists the groups that this node leads now.
 	Led() []Led
@@ -51,24 +50,24 @@ type RaftGroups interface {
 	Nodes() map[ident.NodeID]bool
 	// Count returns the number of groups in the metadata, and the number of nodes there.
 	Count() (groups, nodes int)
-	// Topic describes the topic of a partition. It returns nil for other groups.
-	Topic(l Led) *Topic
+	// Topic describes the topic of a partition. It returns nil for other groups. The result never changes.
+	Topic(l Led) *layout.Topic
 	// Capture calls done soon with the applied state. Neither of the two blocks.
 	Capture(l Led, done func(Capture, error))
 	// Confirm returns nil if no other node has begun to lead the group before the call. It wakes no idle group.
 	Confirm(ctx context.Context, l Led) error
 	// RemoteState returns the remote segments after a majority has confirmed the leader, and all its entries are
 	// applied.
-	RemoteState(ctx context.Context, l Led) (RemoteState, error)
+	RemoteState(ctx context.Context, l Led) (cleaner.RemoteState, error)
 	// RemoteFolders returns the folders of the remote segments in the blob of a partition.
 	RemoteFolders(blob []byte) ([]string, error)
 	// DiskShort reports whether the node should free disk space.
 	DiskShort() bool
 }
 
-// ManagerOptions configure a Manager. Zero fields take the default in brackets.
-type ManagerOptions struct {
-	Cluster    *Cluster
+// Options configure a Scheduler. Zero fields take the default in brackets.
+type Options struct {
+	Cluster    *layout.Cluster
 	Node       ident.NodeID
 	RaftGroups RaftGroups
 	// Keep is how far back a restore reaches [1 day]. Count backups of a group stay at any age [3].
@@ -80,14 +79,14 @@ type ManagerOptions struct {
 	MaxConcurrent int
 	// Memory is needed for a store whose disk may not be mounted [none].
 	Memory Memory
-	Write  WriteOptions
+	Write  layout.WriteOptions
 	// Wall returns the date, which may step [time.Now].
 	Wall   func() time.Time
 	Logger *slog.Logger
 }
 
 const (
-	// lookEvery is the interval at which the Manager looks for groups that cannot wait for the next restore point.
+	// lookEvery is the interval at which the Scheduler looks for groups that cannot wait for the next restore point.
 	lookEvery = time.Second
 	// lookEach is the least time between two looks at all groups, for each of them. The metadata does not wait for it.
 	lookEach = time.Millisecond
@@ -102,10 +101,10 @@ const (
 // ErrNotLed reports that this node does not lead the group.
 var ErrNotLed = errors.New("this node does not lead the group")
 
-// Manager uploads the state of the groups that this node leads, and cleans their folders. Its failures never harm the
+// Scheduler uploads the state of the groups that this node leads, and cleans their folders. Its failures never harm the
 // node: each is a line in the log and a metric. It holds no lock of the node while it waits.
-type Manager struct {
-	opt   ManagerOptions
+type Scheduler struct {
+	opt   Options
 	stats stats
 	marks *marks
 	clock storeClock
@@ -117,14 +116,14 @@ type Manager struct {
 	reports chan struct{}
 
 	mu     sync.Mutex
-	groups map[ident.RaftGroupID]*managed
+	groups map[ident.RaftGroupID]*group
 	// queue has the jobs that wait, in their order.
 	queue []*job
 	// uncleaned has the groups whose cleaning passes are due, the oldest first.
-	uncleaned []*managed
+	uncleaned []*group
 	// pause follows failures of the store. No group is tried during it.
 	pause pause
-	// emptied is the last value of marks.emptied that the Manager has seen.
+	// emptied is the last value of marks.emptied that the Scheduler has seen.
 	emptied int64
 	// These are the failures of the store in uploads, notes, audits and writes of the mark.
 	failure, noteFailure, auditFailure, markFailure failure
@@ -135,22 +134,22 @@ type Manager struct {
 	lossAt time.Time
 }
 
-// managed is a group that this node leads in one term.
-type managed struct {
+// group is a group that this node leads in one term.
+type group struct {
 	led  Led           // its indexes are not current
 	turn chan struct{} // has a token during an upload
 	// readTurn has a token while its backup is read back.
 	readTurn chan struct{}
 
-	// Guarded by Manager.mu.
-	claim  *Claim
-	newest newestOwn
+	// Guarded by Scheduler.mu.
+	claim  *layout.Claim
+	newest layout.OwnBackup
 	// described is the description of the topic in the store.
-	described []byte
+	described *layout.Topic
 	// jobs is the number of its jobs that wait or run.
 	jobs int
-	// doubts counts the signs that the store has lost objects, and checked those that a listing has followed.
-	doubts, checked int
+	// lossSigns counts the signs that the store has lost objects, and checkedSigns those that a listing has followed.
+	lossSigns, checkedSigns int
 	// missed: a state that was due is not in the store.
 	missed bool
 	// tried is the time of the last upload, or of the begin of the leadership.
@@ -163,11 +162,11 @@ type managed struct {
 	// audited is the time of the last audit, or of the claim.
 	audited time.Time
 	repair  repair
-	standing
+	groupProgress
 }
 
-// NewManager returns a Manager. Call Run.
-func NewManager(opt ManagerOptions) *Manager {
+// New returns a Scheduler. Call Run.
+func New(opt Options) *Scheduler {
 	if opt.Keep <= 0 {
 		opt.Keep = 24 * time.Hour
 	}
@@ -181,88 +180,87 @@ func NewManager(opt ManagerOptions) *Manager {
 		opt.Wall = time.Now
 	}
 	opt.Logger = cmp.Or(opt.Logger, slog.New(slog.DiscardHandler))
-	opt.Write.complete()
-	return &Manager{
+	return &Scheduler{
 		opt: opt, marks: newMarks(opt, time.Now()), requests: make(chan struct{}, opt.MaxConcurrent),
-		groups: map[ident.RaftGroupID]*managed{}, holds: holds{all: map[*hold]bool{}},
+		groups: map[ident.RaftGroupID]*group{}, holds: holds{all: map[*hold]bool{}},
 		reports: make(chan struct{}, 1),
 	}
 }
 
-// Cluster returns the archive to which the Manager writes.
-func (m *Manager) Cluster() *Cluster { return m.opt.Cluster }
+// Cluster returns the archive to which the Scheduler writes.
+func (s *Scheduler) Cluster() *layout.Cluster { return s.opt.Cluster }
 
 // Run works until ctx ends. It returns after all its uploads and cleaning passes have ended.
-func (m *Manager) Run(ctx context.Context) {
+func (s *Scheduler) Run(ctx context.Context) {
 	var notes sync.WaitGroup
 	all := []func(context.Context){
-		m.watchMarks, m.watchGroups, m.removeOldRestorePoints, m.auditGroups, m.inherit, m.repairGroups,
-		func(ctx context.Context) { m.keepRestorePoints(ctx, &notes) },
+		s.watchMarks, s.watchGroups, s.removeOldRestorePoints, s.auditGroups, s.inherit, s.repairGroups,
+		func(ctx context.Context) { s.keepRestorePoints(ctx, &notes) },
 		// The metadata has a worker of its own, so it never waits for large partitions.
-		func(ctx context.Context) { m.work(ctx, true) },
+		func(ctx context.Context) { s.work(ctx, true) },
 	}
-	for range m.opt.MaxConcurrent {
-		all = append(all, m.cleanGroups, func(ctx context.Context) { m.work(ctx, false) })
+	for range s.opt.MaxConcurrent {
+		all = append(all, s.cleanGroups, func(ctx context.Context) { s.work(ctx, false) })
 	}
 	task.Run(ctx, all...)
-	m.endJobs(m.replaceQueue(nil))
+	s.endJobs(s.replaceQueue(nil))
 	notes.Wait()
 }
 
 // watchGroups queues the uploads that cannot wait for the next restore point, and ends captures early (rule P8).
-func (m *Manager) watchGroups(ctx context.Context) {
+func (s *Scheduler) watchGroups(ctx context.Context) {
 	var nextLook time.Time
 	for range task.Every(ctx, lookEvery) {
-		m.mu.Lock()
-		storeFails := time.Until(m.pause.until) > shortHold
-		m.mu.Unlock()
-		if short := m.opt.RaftGroups.DiskShort(); short || storeFails {
-			m.release(func(h *hold) bool { return (short || !h.requested) && time.Since(h.began) >= shortHold })
+		s.mu.Lock()
+		storeFails := time.Until(s.pause.until) > shortHold
+		s.mu.Unlock()
+		if short := s.opt.RaftGroups.DiskShort(); short || storeFails {
+			s.release(func(h *hold) bool { return (short || !h.requested) && time.Since(h.began) >= shortHold })
 		}
-		if m.marks.state().Refused() {
+		if s.marks.state().Refused() {
 			continue
 		}
 		if !time.Now().Before(nextLook) {
-			led := m.opt.RaftGroups.Led()
-			m.queueUrgent(led)
+			led := s.opt.RaftGroups.Led()
+			s.queueUrgent(led)
 			nextLook = time.Now().Add(time.Duration(len(led)) * lookEach)
-		} else if l, leads := m.opt.RaftGroups.LedMetadata(); leads {
-			m.mu.Lock()
-			m.queueIfUrgent(m.groupLocked(l), l)
-			m.mu.Unlock()
+		} else if l, leads := s.opt.RaftGroups.LedMetadata(); leads {
+			s.mu.Lock()
+			s.queueIfUrgent(s.groupLocked(l), l)
+			s.mu.Unlock()
 		}
-		m.changed.Notify()
+		s.changed.Notify()
 	}
 }
 
-func (m *Manager) queueUrgent(led []Led) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	emptied := m.marks.emptied.Load()
+func (s *Scheduler) queueUrgent(led []Led) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	emptied := s.marks.emptied.Load()
 	seen := make(map[ident.RaftGroupID]bool, len(led))
 	for _, l := range led {
 		seen[l.RaftGroup] = true
-		g := m.groupLocked(l)
-		if emptied != m.emptied && g.claim != nil {
-			m.loseLocked(g, nil)
+		g := s.groupLocked(l)
+		if emptied != s.emptied && g.claim != nil {
+			s.recordLossLocked(g, nil)
 		}
-		m.queueIfUrgent(g, l)
+		s.queueIfUrgent(g, l)
 	}
-	m.emptied = emptied
-	maps.DeleteFunc(m.groups, func(id ident.RaftGroupID, _ *managed) bool { return !seen[id] })
+	s.emptied = emptied
+	maps.DeleteFunc(s.groups, func(id ident.RaftGroupID, _ *group) bool { return !seen[id] })
 }
 
-// queueIfUrgent needs Manager.mu.
-func (m *Manager) queueIfUrgent(g *managed, l Led) {
+// queueIfUrgent needs Scheduler.mu.
+func (s *Scheduler) queueIfUrgent(g *group, l Led) {
 	if g.jobs == 0 && !g.pause.lasts() && g.isUrgent(l) {
 		g.jobs++
-		g.owe()
-		m.queue = append(m.queue, &job{g: g})
+		g.markDue()
+		s.queue = append(s.queue, &job{g: g})
 	}
 }
 
-// isUrgent reports whether the group needs an upload before the next restore point. Manager.mu is held.
-func (g *managed) isUrgent(l Led) bool {
+// isUrgent reports whether the group needs an upload before the next restore point. Scheduler.mu is held.
+func (g *group) isUrgent(l Led) bool {
 	since := time.Since(g.tried)
 	switch {
 	case g.missed:
@@ -271,18 +269,18 @@ func (g *managed) isUrgent(l Led) bool {
 		return false
 	case l.Kind == ident.KindMetadata:
 		return g.newest.Index == 0 || since >= promptEvery-lookEvery/2
-	case g.newest.Index == 0 || g.newest.empty:
+	case g.newest.Index == 0 || g.newest.Empty:
 		return l.Checkpoint > g.newest.Index || since >= firstWithin
 	}
 	return false
 }
 
 // groupLocked returns the state of a group in the term of l.
-func (m *Manager) groupLocked(l Led) *managed {
-	g := m.groups[l.RaftGroup]
+func (s *Scheduler) groupLocked(l Led) *group {
+	g := s.groups[l.RaftGroup]
 	if g == nil || g.led.Term < l.Term {
-		g = &managed{led: l, turn: make(chan struct{}, 1), readTurn: make(chan struct{}, 1), tried: time.Now()}
-		m.groups[l.RaftGroup] = g
+		g = &group{led: l, turn: make(chan struct{}, 1), readTurn: make(chan struct{}, 1), tried: time.Now()}
+		s.groups[l.RaftGroup] = g
 	}
 	return g
 }

@@ -1,6 +1,6 @@
 //go:build race
 
-package layout
+package cleaner_test
 
 // The race detector makes each run ten times slower.
 func init() { *modelSeeds = 4 }

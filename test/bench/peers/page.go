@@ -73,10 +73,10 @@ func renew(page, part, text string) error {
 
 // summary compares Chronik with one other peer: Kafka, or else the first further build.
 type summary struct {
-	other    string
-	lines    []line
-	sessions []*session
-	skipped  []string
+	other      string
+	lines      []line
+	conditions string
+	skipped    []string
 }
 
 // line is one metric of a workload that both have.
@@ -107,7 +107,7 @@ func summarize(r *results) (s summary) {
 			shown.Rows = append(shown.Rows, found)
 		}
 	}
-	s.sessions = shown.sessions()
+	s.conditions = shown.conditions()
 	return s
 }
 
@@ -128,9 +128,7 @@ func (s summary) table() string {
 			unit, number(l.median(s.other)), unit, median(l.ratios), slices.Min(l.ratios), slices.Max(l.ratios),
 			s.ahead(l))
 	}
-	for _, session := range s.sessions {
-		fmt.Fprintf(&w, "\n%s\n", session)
-	}
+	w.WriteString("\n" + s.conditions)
 	writeSkipped(&w, s.skipped)
 	return w.String()
 }
@@ -152,35 +150,70 @@ func (s summary) ahead(l line) string {
 	return "neither"
 }
 
-// overTime is the table of the part retention.
-func overTime(r *results) string {
-	peers := append([]string{"chronik"}, r.columns()...)
-	metrics := []string{writeRate, producersP99, nodeMemory, nodeSegments}
-	var w strings.Builder
-	w.WriteString("| until minute |")
-	for _, name := range []string{"produced", "p99", "RSS", "segments"} {
-		for _, p := range peers {
-			fmt.Fprintf(&w, " %s, %s |", name, heading(p))
+// conditions returns the text below a table of the page: a sentence for each build, machine and method. It names other
+// work on the machine only if that may have spoiled the figures.
+func (r *results) conditions() string {
+	var sentences []string
+	var otherWork float64
+	for _, row := range r.Rows {
+		s := row.Session
+		if s.Others != nil {
+			otherWork = max(otherWork, *s.Others)
 		}
-	}
-	fmt.Fprintf(&w, "\n|---:|%s\n", strings.Repeat("---:|", len(metrics)*len(peers)))
-	for _, interval := range r.Rows {
-		if interval.Metric != metrics[0] {
+		subject, _, _ := strings.Cut(s.Peers["chronik"], ",") // the settings come after it
+		if subject == "" && r.hasChronikLike(s) {
 			continue
 		}
-		fmt.Fprintf(&w, "| %s |", interval.Workload)
-		for _, metric := range metrics {
-			found := find([]*results{r}, r.Part, interval.Workload, metric)
-			for _, p := range peers {
-				if found != nil && len(found.Values[p]) > 0 {
-					fmt.Fprintf(&w, " %s %s", number(found.median(p)), found.Unit)
-				}
-				w.WriteString(" |")
-			}
+		hardware := strings.SplitAfter(s.Machine, " GiB")[0] // the software comes after it
+		sentence := fmt.Sprintf("%s ran on %s: %s.\n", cmp.Or(subject, "The other server"), hardware, s.Method)
+		if !slices.Contains(sentences, sentence) {
+			sentences = append(sentences, sentence)
 		}
-		w.WriteString("\n")
 	}
-	fmt.Fprintf(&w, "\n%s\n", r.Rows[0].Session)
+	if otherWork > quietPercent {
+		sentences = append(sentences, fmt.Sprintf("Other work took up to %.0f %% of the machine.\n", otherWork))
+	}
+	return strings.Join(sentences, "")
+}
+
+// hasChronikLike reports whether Chronik was measured on the machine of a session, and with its method.
+func (r *results) hasChronikLike(s *session) bool {
+	return slices.ContainsFunc(r.Rows, func(w *row) bool {
+		return w.Session.Peers["chronik"] != "" && w.Session.Machine == s.Machine && w.Session.Method == s.Method
+	})
+}
+
+// overTime is the table of the part retention. It compares the beginning of a run with its end.
+func overTime(r *results) string {
+	var w strings.Builder
+	w.WriteString("| | first third | last third | lowest | highest |\n|---|---:|---:|---:|---:|\n")
+	for _, metric := range []string{writeRate, producersP99, nodeMemory, nodeSegments} {
+		for _, peer := range append([]string{"chronik"}, r.columns()...) {
+			values, unit := r.series(metric, peer)
+			if len(values) == 0 {
+				continue
+			}
+			third := max(1, len(values)/3)
+			early, late := median(values[:third]), median(values[len(values)-third:])
+			fmt.Fprintf(&w, "| %s: %s |", heading(peer), metric)
+			for _, v := range []float64{early, late, slices.Min(values), slices.Max(values)} {
+				fmt.Fprintf(&w, " %s %s |", number(v), unit)
+			}
+			w.WriteString("\n")
+		}
+	}
+	w.WriteString("\n" + r.conditions())
 	writeSkipped(&w, r.Skipped)
 	return w.String()
+}
+
+// series returns a peer's values of one metric, in the order of the rows.
+func (r *results) series(metric, peer string) (values []float64, unit string) {
+	for _, row := range r.Rows {
+		if row.Metric == metric && len(row.Values[peer]) > 0 {
+			values = append(values, row.median(peer))
+			unit = row.Unit
+		}
+	}
+	return values, unit
 }

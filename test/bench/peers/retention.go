@@ -34,7 +34,7 @@ func longRuns(ctx context.Context, b *bench) error {
 		return err
 	}
 	b.round, b.results.Rows = 0, nil // a run of another length has other rows
-	b.results.now.Method = fmt.Sprintf("one run of %v at %g MB/s, with a consumer", b.longRun, longRate/1e6)
+	b.results.now.Method = fmt.Sprintf("%.3g minutes at %g MB/s, with a consumer", b.longRun.Minutes(), longRate/1e6)
 	for _, s := range all {
 		failed := s.open(ctx, b.dir)
 		if failed == nil {

@@ -102,8 +102,7 @@ func (c *contest) warmUp(ctx context.Context, s *standing) (string, error) {
 		}
 		switch {
 		case mean > 0 && mean <= noGain:
-			return fmt.Sprintf("%s was warm after %v: the last %v changed its speed by %+.0f %%", name, took, c.window,
-				100*(mean-1)), nil
+			return fmt.Sprintf("%s was warm after %.0f minutes", name, took.Minutes()), nil
 		case took < c.longest:
 		case mean > 0:
 			return fmt.Sprintf("%s is NOT WARM after %v: the last %v still changed its speed by %+.0f %%", name, took,

@@ -134,7 +134,7 @@ tests:
           - exp_labels: {severity: warning, job: x, instance: "a:1"}
             exp_annotations:
               summary: "60 logins failed at a:1 in 10 minutes"
-              action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/security.md#users-and-rights"
+              action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/security.md#users-and-permissions"
 
   - name: a group that stands still, one that catches up, and one that is busy
     interval: 1m

@@ -66,7 +66,7 @@ func TestManual(t *testing.T) {
 	if out := m.run(m.next("Connect a program")); !strings.Contains(out, "reports") {
 		t.Errorf("the refusal is not listed:\n%s", out)
 	}
-	m.run(m.next("Users and rights")) // test/console tries these rights
+	m.run(m.next("Users and permissions")) // test/console tries them
 	m.run(m.next("The admin address"))
 	for section, left := range m.blocks {
 		if len(left) > 0 && section != running {

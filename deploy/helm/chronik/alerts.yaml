@@ -161,7 +161,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} logins failed at {{ $labels.instance }} in 10 minutes"
-          action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/security.md#users-and-rights"
+          action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/security.md#users-and-permissions"
 
       # The lag did not fall below 10,000 records in 15 minutes, and it does not shrink. Choose a limit that suits your topics.
       - alert: ChronikConsumersLag
@@ -248,7 +248,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} misses old records in the object store"
-          action: "'chronik status' names them, see docs/backups.md#if-the-store-fails"
+          action: "'chronik status' names them, see docs/tiers.md#if-the-store-fails"
 
       - alert: ChronikDeadLettersBlocked
         expr: chronik_share_blocked_dead_letters > 0

@@ -99,7 +99,7 @@ func localMinute(t time.Time) string { return t.Local().Format("2006-01-02 15:04
 // wayBackAdvice has the commands that go on after a way back has stopped, by the reason.
 var wayBackAdvice = map[string]string{
 	"late records": "stop that producer; then 'mirror resume' leaves these records only in the source, and goes on" +
-		"; if the clients have gone back to the source, follow \"If Chronik returns\" in docs/migrating.md",
+		"; if the clients have gone back to the source, follow \"If Chronik returns\" in docs/rollback.md",
 	"refused": "it goes on when the source takes the writes",
 }
 

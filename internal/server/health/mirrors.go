@@ -54,7 +54,7 @@ var mirrorAdvice = map[string]string{
 		"This warning ends ten minutes after the last one",
 	api.MirrorWayBack: "a revert may fail until this is solved; 'chronik mirror status' shows the commands " +
 		"that go on, and 'chronik mirror promote --keep-source 0' gives the way back up. If the clients have " +
-		"gone back to the source, follow \"If Chronik returns\" in docs/migrating.md",
+		"gone back to the source, follow \"If Chronik returns\" in docs/rollback.md",
 	api.MirrorSource: "docs/migrating.md lists the rights in the source; 'chronik mirror alter' leaves topics " +
 		"and groups out",
 }

@@ -20,14 +20,12 @@ import (
 	"chronik/test/harness/apache"
 )
 
-const secondSite = "A second site"
-
-// TestManual runs the takeover of docs/migrating.md word for word, against Kafka with logins and ACLs.
+// TestManual runs docs/migrating.md and docs/rollback.md word for word, against Kafka with logins and ACLs.
 func TestManual(t *testing.T) {
 	needKafka(t)
 	t.Parallel()
 	tools := apache.ToolsClassPath(t)
-	m := newManual(t, func(section string) bool { return section != secondSite })
+	m := newManual(t, "migrating.md", "rollback.md", "mirrors.md")
 	k := startKafka(t, apache.Options{Nodes: 1, Users: map[string]string{"mirror": "secret", "billing": "old"}})
 	fillSource(k)
 	clients := t.TempDir()
@@ -46,7 +44,7 @@ func TestManual(t *testing.T) {
 	if plan := m.next("2. Read the plan", "would copy 2 topics"); strings.Contains(plan, "warning") {
 		t.Error("the rights of the manual are not enough")
 	}
-	m.next("3. Create users and rights")
+	m.next("3. Create users and permissions")
 	m.run("chronik quota list", "billing")
 	m.next("4. Copy and compare", "created mirror old")
 	old.await(api.MirrorStateMirroring)
@@ -65,14 +63,14 @@ func TestManual(t *testing.T) {
 	m.next("6. Move the producers")
 	m.next("6. Move the producers", "promoted 1 topic: orders")
 	m.run("chronik consume orders --group billing --exit-at-end --client billing.properties", "forwarded\npromoted\n")
-	m.next("Go back to Kafka", "way back until", "reverted 1 topic: orders")
+	m.next("Roll back a topic", "way back until", "reverted 1 topic: orders")
 	there := k.read(kgo.ReadUncommitted(), "orders")[part{"orders", 0}]
 	offsets, err := k.committed("billing")
 	if len(there) != 7 || string(there[6].Value) != "promoted" || offsets[part{"orders", 0}] != 7 {
 		t.Errorf("the source has %d records and the offsets %v, %v", len(there), offsets, err)
 	}
 	m.run("! echo refused | chronik produce orders --client billing.properties", "a reverted one")
-	m.next("Go back to Kafka", "copying again 1 topic")
+	m.next("Roll back a topic", "copying again 1 topic")
 	m.next("7. Clean up", "2 promoted", "deleted mirror old")
 }
 
@@ -132,16 +130,16 @@ func TestManualOfSecondSite(t *testing.T) {
 		t.Skip("runs with the rest of the manual: make compat WHAT=migrating")
 	}
 	t.Parallel()
-	m := newManual(t, func(section string) bool { return section == secondSite })
+	m := newManual(t, "failover.md")
 	east, west := startChronik(t, harness.Options{Nodes: 1}), startChronik(t, harness.Options{Nodes: 1})
 	m.replace = strings.NewReplacer("east1:9092", east.bootstrap(), "west1:9092", west.bootstrap())
 	east.create("orders", 1)
 	testkit.NoErr(t, east.write("orders", "east-", 2))
-	m.next(secondSite)
+	m.next("Set up the second site")
 	(&mirror{west, "east"}).await(api.MirrorStateMirroring)
 	m.run("chronik consume orders --from-beginning --max 2 --bootstrap west1:9092")
 	east.Kill(1)
-	m.next(secondSite, "failed over 1 topic")
+	m.next("When the first site is lost", "failed over 1 topic")
 	testkit.NoErr(t, west.write("orders", "west-", 1))
 	east.revive(1)
 	testkit.NoErr(t, east.write("orders", "late-", 1))
@@ -154,14 +152,14 @@ func TestManualOfSecondSite(t *testing.T) {
 		return nil
 	})
 	m.run(command, "late-0\n")
-	m.next(secondSite)
-	m.next(secondSite, "promoted 1 topic")
+	m.next("Fail back to the first site")
+	m.next("Fail back to the first site", "promoted 1 topic")
 	m.run("echo back | chronik produce orders --bootstrap east1:9092")
 	m.run("chronik consume orders --from-beginning --exit-at-end --bootstrap east1:9092",
 		"east-0\neast-1\nwest-0\nback\n")
 }
 
-// manual runs the commands of docs/migrating.md in one directory.
+// manual runs the commands of the manual in one directory.
 type manual struct {
 	t       *testing.T
 	dir     string
@@ -172,16 +170,16 @@ type manual struct {
 
 var commandBlock = regexp.MustCompile("(?ms)^```sh\n(.*?)^```$")
 
-// newManual reads some sections of the page. The test fails unless it runs all of their blocks.
-func newManual(t *testing.T, wanted func(section string) bool) *manual {
+// newManual reads some pages of docs. The test fails unless it runs all of their blocks.
+func newManual(t *testing.T, pages ...string) *manual {
 	t.Helper()
 	m := &manual{t: t, dir: t.TempDir(), blocks: map[string][]string{}}
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "migrating.md"))
-	testkit.NoErr(t, err)
-	for text := range strings.SplitSeq(string(page), "\n## ") {
-		section, _, _ := strings.Cut(text, "\n")
-		for _, block := range commandBlock.FindAllStringSubmatch(text, -1) {
-			if wanted(section) {
+	for _, name := range pages {
+		page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", name))
+		testkit.NoErr(t, err)
+		for text := range strings.SplitSeq(string(page), "\n## ") {
+			section, _, _ := strings.Cut(text, "\n")
+			for _, block := range commandBlock.FindAllStringSubmatch(text, -1) {
 				m.blocks[section] = append(m.blocks[section], block[1])
 			}
 		}
@@ -213,7 +211,7 @@ func (m *manual) next(section string, want ...string) string {
 	m.t.Helper()
 	left := m.blocks[section]
 	if len(left) == 0 {
-		m.t.Fatalf("docs/migrating.md has no further commands in a section %q", section)
+		m.t.Fatalf("the manual has no further commands in a section %q", section)
 	}
 	m.blocks[section] = left[1:]
 	return m.run(left[0], want...)

@@ -110,7 +110,7 @@ func TestLateRecords(t *testing.T) {
 		}
 		return nil
 	})
-	shell := newManual(t, func(string) bool { return false })
+	shell := newManual(t)
 	shell.replace = strings.NewReplacer()
 	shell.run("chronik mirror delete east --bootstrap "+west.bootstrap(), "only the source has the late records")
 	shell.write("west.properties", "security.protocol=SSL\n")

@@ -26,11 +26,11 @@ import (
 	"chronik/test/harness"
 )
 
-// manualCommands returns the commands of the pages about backups and emergencies. Those for transactions run in the
-// test of docs/operating.md, and those for drills in drill_test.go.
+// manualCommands returns the commands of the pages about the object store and emergencies. Those for transactions run
+// in the test of docs/operating.md, and those for drills in drill_test.go.
 func manualCommands(t *testing.T) (lines []string) {
 	t.Helper()
-	for _, name := range []string{"backups.md", "emergencies.md"} {
+	for _, name := range []string{"backups.md", "stores.md", "restoring.md", "tiers.md", "emergencies.md"} {
 		page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", name))
 		if err != nil {
 			t.Fatal(err)

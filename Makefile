@@ -184,6 +184,9 @@ chart.write = export CHRONIK_TEST_UPDATE=1 && $(chart.check)
 chart: ## check the Helm chart with micromamba's Helm (WHAT=write: make deploy/kubernetes.yaml from it)
 	$(call variant,check)
 
+image: ## vet and test the builder of the container image, which is a module of its own
+	cd deploy/image && go vet . && go test .
+
 pictures: ## make the pictures of the web console in docs/images anew (chromium)
 	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -timeout 20m -run '^TestPictures$$' ./test/console
 
@@ -227,7 +230,7 @@ nightly: ## the tests named TestNightly..., limits of time, the race detector, f
 	$(MAKE) compat WHAT=s3
 	$(MAKE) compat WHAT=azure
 
-full: lint test systems console chart race long examples ## everything; takes hours
+full: lint test systems console chart image race long examples ## everything; takes hours
 	for what in clients connect groups queues streams schemas kafka mirror kubernetes; do $(MAKE) compat WHAT=$$what || exit; done
 	$(MAKE) crash sim
 	for what in kill storm rounds txn operator; do $(MAKE) chaos WHAT=$$what || exit; done
@@ -240,4 +243,4 @@ help: ## print the targets
 	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' Makefile
 
 .PHONY: build test lint fmt race long docs systems sim crash chaos stress fuzz fuzz-corpus mutation compat examples \
-	console chart pictures bench release nightly full help
+	console chart image pictures bench release nightly full help

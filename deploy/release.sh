@@ -74,7 +74,7 @@ linux_packages() {
   for format in deb rpm; do
     ARCH=$arch VERSION=$version FILES=$files EXTRA=$extra go run "$nfpm" package --config deploy/package/nfpm.yaml --packager "$format" --target "$dist" >&2
   done
-  go run ./deploy/image -binary "$files/chronik" -arch "$arch" -version "$version" -out "$dist/chronik-$version-image-$arch.tar"
+  go run -C deploy/image . -binary "$files/chronik" -arch "$arch" -version "$version" -out "$dist/chronik-$version-image-$arch.tar"
 }
 
 # A packaged Helm chart is an archive of its directory.

@@ -3,9 +3,7 @@ package main
 import (
 	"archive/tar"
 	"bytes"
-	"compress/gzip"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"io"
 	"os"
@@ -13,7 +11,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/validate"
 )
 
 type entry struct {
@@ -40,14 +44,14 @@ func read(t *testing.T, archive io.Reader) map[string]entry {
 	}
 }
 
-func decode(t *testing.T, text []byte, v any) {
-	t.Helper()
-	if err := json.Unmarshal(text, v); err != nil {
-		t.Fatalf("%v in %s", err, text)
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
 	}
+	return v
 }
 
-// TestImage follows the references from the index of an image to the program in its layer, and checks each digest.
+// TestImage has the library read and validate the image, as an OCI layout and as a file of 'docker save'.
 func TestImage(t *testing.T) {
 	created := time.Unix(1_700_000_000, 0).UTC()
 	image, err := build([]byte("program"), "arm64", "1.2.3", created)
@@ -57,43 +61,33 @@ func TestImage(t *testing.T) {
 	if again, err := build([]byte("program"), "arm64", "1.2.3", created); err != nil || !bytes.Equal(image, again) {
 		t.Errorf("two builds differ, %v", err)
 	}
-	files := read(t, bytes.NewReader(image))
-	blob := func(d descriptor) []byte {
-		t.Helper()
-		content := files["blobs/sha256/"+strings.TrimPrefix(d.Digest, "sha256:")].content
-		if len(content) != d.Size || digest(content) != d.Digest {
-			t.Fatalf("%+v has %d bytes with %s", d, len(content), digest(content))
-		}
-		return content
+	dir, files := t.TempDir(), fstest.MapFS{}
+	for path, f := range read(t, bytes.NewReader(image)) {
+		files[path] = &fstest.MapFile{Data: f.content}
 	}
-	var index, manifest struct {
-		Manifests, Layers []descriptor
-		Config            descriptor
+	if err := os.CopyFS(dir, files); err != nil {
+		t.Fatal(err)
 	}
-	decode(t, files["index.json"].content, &index)
-	if p := index.Manifests[0].Platform; p.Architecture != "arm64" || p.OS != "linux" {
-		t.Errorf("platform %+v", p)
+	index := must(layout.ImageIndexFromPath(dir))
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(image)), nil }
+	saved := must(tarball.Image(open, new(must(name.NewTag("chronik:1.2.3")))))
+	if err := errors.Join(validate.Index(index), validate.Image(saved)); err != nil {
+		t.Fatal(err)
 	}
-	decode(t, blob(index.Manifests[0]), &manifest)
-	var config struct {
-		Config settings
-		Rootfs struct {
-			DiffIDs []string `json:"diff_ids"`
-		}
+	if p := must(index.IndexManifest()).Manifests[0].Platform; p.String() != "linux/arm64" {
+		t.Errorf("platform %s", p)
 	}
-	decode(t, blob(manifest.Config), &config)
+	config := must(saved.ConfigFile())
 	if s := config.Config; s.User != "65532:65532" ||
 		!slices.Equal(append(s.Entrypoint, s.Cmd...), []string{"/chronik", "start"}) || len(s.Env) == 0 {
 		t.Errorf("settings %+v", s)
 	}
-	const check = `"Healthcheck":{"Test":["CMD","/chronik","ready"],"Interval":5000000000,`
-	if text := blob(manifest.Config); !bytes.Contains(text, []byte(check)) {
+	const check = `"Healthcheck":{"Test":["CMD","/chronik","ready"],"Interval":5000000000,"Timeout":5000000000,` +
+		`"StartPeriod":120000000000,"Retries":3,"StartInterval":500000000}`
+	if text := must(saved.RawConfigFile()); !bytes.Contains(text, []byte(check)) {
 		t.Errorf("no health check in Docker's form: %s", text)
 	}
-	layer := unpacked(t, blob(manifest.Layers[0]))
-	if config.Rootfs.DiffIDs[0] != digest(layer) {
-		t.Errorf("diff_ids %v, the layer has %s", config.Rootfs.DiffIDs, digest(layer))
-	}
+	layer := must(io.ReadAll(must(must(saved.Layers())[0].Uncompressed())))
 	checkLayer(t, read(t, bytes.NewReader(layer)))
 	checkEnd(t, "image", image)
 	checkEnd(t, "layer", layer)
@@ -117,19 +111,6 @@ func checkEnd(t *testing.T, name string, archive []byte) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("tar cannot read the %s: %v: %s", name, err, out)
 	}
-}
-
-func unpacked(t *testing.T, packed []byte) []byte {
-	t.Helper()
-	gz, err := gzip.NewReader(bytes.NewReader(packed))
-	if err != nil {
-		t.Fatal(err)
-	}
-	content, err := io.ReadAll(gz)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return content
 }
 
 func checkLayer(t *testing.T, files map[string]entry) {

@@ -1,70 +1,62 @@
 // Command image writes a container image with only the static binary, without a container engine:
 //
-//	go run ./deploy/image -binary chronik -arch amd64 -version 0.5.0 -out image.tar
+//	go run -C deploy/image . -binary "$PWD/chronik" -arch amd64 -version 0.7.0 -out "$PWD/image.tar"
 //
 // The result is an OCI image layout in a tar file. It also has the index file of 'docker save', so that older versions
 // of Docker load it, too. The same binary and time give the same bytes.
+//
+// The formats and the layer come from go-containerregistry, which also validates the result in the tests. Its writers
+// cannot put both indexes into one file. The command is a module of its own, so that Chronik does not depend on that
+// library. 'make image' runs its tests.
 package main
 
 import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strconv"
 	"time"
 
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/partial"
+	"github.com/google/go-containerregistry/pkg/v1/static"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
 // user is the id of the user and group without rights that run the program.
 const user = 65532
 
-// descriptor refers to a blob.
-type descriptor struct {
-	MediaType   string            `json:"mediaType"`
-	Digest      string            `json:"digest"`
-	Size        int               `json:"size"`
-	Platform    *platform         `json:"platform,omitempty"`
-	Annotations map[string]string `json:"annotations,omitempty"`
+// configFile and settings extend the types of the library, whose health check lacks StartInterval.
+type configFile struct {
+	v1.ConfigFile
+	Config settings `json:"config"`
 }
 
-type platform struct {
-	Architecture string `json:"architecture"`
-	OS           string `json:"os"`
-}
-
-// settings are the defaults of a container of the image.
 type settings struct {
-	User         string              `json:"User"`
-	ExposedPorts map[string]struct{} `json:"ExposedPorts"`
-	Env          []string            `json:"Env"`
-	Entrypoint   []string            `json:"Entrypoint"`
-	Cmd          []string            `json:"Cmd"`
-	Volumes      map[string]struct{} `json:"Volumes"`
-	Labels       map[string]string   `json:"Labels"`
-	StopSignal   string              `json:"StopSignal"`
-	Healthcheck  healthcheck         `json:"Healthcheck"`
+	v1.Config
+	Healthcheck healthcheck
 }
 
 // healthcheck is Docker's addition to the format of OCI. Failures within StartPeriod do not count. From Docker 25 on,
 // the check runs every StartInterval until it has passed once.
 type healthcheck struct {
-	Test                                          []string
-	Interval, Timeout, StartPeriod, StartInterval time.Duration
-	Retries                                       int
+	v1.HealthConfig
+	StartInterval time.Duration
 }
 
+// settingsOf returns the defaults of a container of the image.
 func settingsOf(version string) settings {
-	return settings{
+	config := v1.Config{
 		User:         fmt.Sprintf("%d:%d", user, user),
 		ExposedPorts: map[string]struct{}{"8081/tcp": {}, "9092/tcp": {}, "9192/tcp": {}, "9292/tcp": {}},
 		Env: []string{
@@ -79,12 +71,12 @@ func settingsOf(version string) settings {
 			"org.opencontainers.image.licenses": "Apache-2.0",
 		},
 		StopSignal: "SIGTERM",
-		Healthcheck: healthcheck{
-			Test:     []string{"CMD", "/chronik", "ready"},
-			Interval: 5 * time.Second, Timeout: 5 * time.Second, Retries: 3,
-			StartPeriod: 2 * time.Minute, StartInterval: 500 * time.Millisecond,
-		},
 	}
+	check := v1.HealthConfig{
+		Test:     []string{"CMD", "/chronik", "ready"},
+		Interval: 5 * time.Second, Timeout: 5 * time.Second, StartPeriod: 2 * time.Minute, Retries: 3,
+	}
+	return settings{config, healthcheck{HealthConfig: check, StartInterval: 500 * time.Millisecond}}
 }
 
 func main() {
@@ -126,38 +118,40 @@ func build(program []byte, arch, version string, created time.Time) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	packed, err := pack(layer)
+	diffID, err := layer.DiffID()
 	if err != nil {
 		return nil, err
 	}
 	a := &archive{created: created}
-	config := a.blob("application/vnd.oci.image.config.v1+json", encode(map[string]any{
-		"created": created, "architecture": arch, "os": "linux", "config": settingsOf(version),
-		"rootfs": map[string]any{"type": "layers", "diff_ids": []string{digest(layer)}},
-	}))
-	data := a.blob("application/vnd.oci.image.layer.v1.tar+gzip", packed)
-	const manifestType = "application/vnd.oci.image.manifest.v1+json"
-	manifest := a.blob(manifestType, encode(map[string]any{
-		"schemaVersion": 2, "mediaType": manifestType, "config": config, "layers": []descriptor{data},
-	}))
-	manifest.Platform = &platform{arch, "linux"}
+	config := a.blob(static.NewLayer(encode(configFile{
+		ConfigFile: v1.ConfigFile{
+			Created: v1.Time{Time: created}, Architecture: arch, OS: "linux",
+			RootFS: v1.RootFS{Type: "layers", DiffIDs: []v1.Hash{diffID}},
+		},
+		Config: settingsOf(version),
+	}), types.OCIConfigJSON))
+	data := a.blob(layer)
+	manifest := a.blob(static.NewLayer(encode(v1.Manifest{
+		SchemaVersion: 2, MediaType: types.OCIManifestSchema1, Config: config, Layers: []v1.Descriptor{data},
+	}), types.OCIManifestSchema1))
+	manifest.Platform = &v1.Platform{Architecture: arch, OS: "linux"}
 	name := "chronik:" + version
 	manifest.Annotations = map[string]string{
 		"io.containerd.image.name": "docker.io/library/" + name, "org.opencontainers.image.ref.name": version,
 	}
 	a.file("oci-layout", encode(map[string]string{"imageLayoutVersion": "1.0.0"}))
-	a.file("index.json", encode(map[string]any{
-		"schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": []descriptor{manifest},
+	a.file("index.json", encode(v1.IndexManifest{
+		SchemaVersion: 2, MediaType: types.OCIImageIndex, Manifests: []v1.Descriptor{manifest},
 	}))
-	a.file("manifest.json", encode([]map[string]any{
-		{"Config": blobName(config.Digest), "RepoTags": []string{name}, "Layers": []string{blobName(data.Digest)}},
+	a.file("manifest.json", encode(tarball.Manifest{
+		{Config: blobName(config), RepoTags: []string{name}, Layers: []string{blobName(data)}},
 	}))
 	return a.close()
 }
 
 // layerOf returns the file system of the image: the program, its data directory, /tmp for drills, and the certificates
 // of the public CAs, which an object store at an https address needs.
-func layerOf(program []byte, created time.Time) ([]byte, error) {
+func layerOf(program []byte, created time.Time) (v1.Layer, error) {
 	a := &archive{created: created}
 	a.add(tar.Header{Name: "data/", Typeflag: tar.TypeDir, Mode: 0o700, Uid: user, Gid: user}, nil)
 	a.add(tar.Header{Name: "tmp/", Typeflag: tar.TypeDir, Mode: 0o1777}, nil)
@@ -166,7 +160,13 @@ func layerOf(program []byte, created time.Time) ([]byte, error) {
 	}
 	a.file("etc/ssl/certs/ca-certificates.crt", publicCAs())
 	a.add(tar.Header{Name: "chronik", Typeflag: tar.TypeReg, Mode: 0o755}, program)
-	return a.close()
+	files, err := a.close()
+	if err != nil {
+		return nil, err
+	}
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil }
+	return tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer),
+		tarball.WithCompressionLevel(gzip.BestCompression), tarball.WithCompressedCaching)
 }
 
 // publicCAs returns the CAs that Mozilla trusts without a condition. A PEM file cannot express conditions.
@@ -206,25 +206,26 @@ func (a *archive) file(name string, content []byte) {
 	a.add(tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: 0o644}, content)
 }
 
-// blob adds content under the name that an image layout requires.
-func (a *archive) blob(mediaType string, content []byte) descriptor {
-	d := descriptor{MediaType: mediaType, Digest: digest(content), Size: len(content)}
-	a.file(blobName(d.Digest), content)
-	return d
+// blob adds a blob under the name that an image layout requires.
+func (a *archive) blob(blob v1.Layer) v1.Descriptor {
+	d, describeErr := partial.Descriptor(blob)
+	r, openErr := blob.Compressed()
+	if a.err = errors.Join(a.err, describeErr, openErr); a.err != nil {
+		return v1.Descriptor{}
+	}
+	content, err := io.ReadAll(r)
+	a.err = errors.Join(err, r.Close())
+	a.file(blobName(*d), content)
+	return *d
 }
+
+func blobName(d v1.Descriptor) string { return "blobs/sha256/" + d.Digest.Hex }
 
 // close writes the end of the archive and returns the whole archive.
 func (a *archive) close() ([]byte, error) {
 	err := errors.Join(a.err, a.tw.Close())
 	return a.buf.Bytes(), err
 }
-
-func digest(content []byte) string {
-	sum := sha256.Sum256(content)
-	return "sha256:" + hex.EncodeToString(sum[:])
-}
-
-func blobName(digest string) string { return "blobs/sha256/" + digest[len("sha256:"):] }
 
 // encode returns v as JSON. Every v in this program has a JSON form.
 func encode(v any) []byte {
@@ -233,17 +234,4 @@ func encode(v any) []byte {
 		panic(err)
 	}
 	return text
-}
-
-func pack(content []byte) ([]byte, error) {
-	var buf bytes.Buffer
-	gz, err := gzip.NewWriterLevel(&buf, gzip.BestCompression)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := gz.Write(content); err != nil {
-		return nil, err
-	}
-	err = gz.Close()
-	return buf.Bytes(), err
 }

@@ -301,14 +301,18 @@ func TestAzureWrongSettings(t *testing.T) {
 // identities gives tokens, which are named after the way in which they were asked for.
 func identities(w http.ResponseWriter, r *http.Request) {
 	form := r.FormValue
-	ofApp := r.URL.Path == "/tenant/oauth2/v2.0/token" && form("scope") == "https://storage.azure.com/.default"
+	ofApp := r.URL.Path == "/tenant/oauth2/v2.0/token" &&
+		slices.Contains(strings.Fields(form("scope")), "https://storage.azure.com/.default")
 	switch {
+	case r.URL.Path == "/tenant/v2.0/.well-known/openid-configuration":
+		_, _ = fmt.Fprintf(w, `{"issuer":"%[1]s/v2.0","token_endpoint":"%[1]s/oauth2/v2.0/token",`+
+			`"authorization_endpoint":"%[1]s/oauth2/v2.0/authorize"}`, "https://127.0.0.1:2/tenant")
 	case ofApp && form("client_id") == "app":
 		_, _ = fmt.Fprintf(w, `{"access_token":"%s%s","expires_in":3600}`, form("client_assertion"),
 			form("client_secret"))
 	case r.Header.Get("X-Identity-Header") == "header" && form("api-version") == "2019-08-01":
 		_, _ = fmt.Fprintf(w, `{"access_token":"service","expires_on":"%d"}`, time.Now().Unix()+3600)
-	case r.Header.Get("Metadata") == "true" && form("resource") == "https://storage.azure.com/":
+	case r.Header.Get("Metadata") == "true" && form("resource") == "https://storage.azure.com":
 		_, _ = fmt.Fprintf(w, `{"access_token":"machine %s","expires_in":"3600"}`, form("client_id"))
 	default:
 		w.WriteHeader(http.StatusUnauthorized)

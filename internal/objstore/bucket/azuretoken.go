@@ -1,6 +1,7 @@
 package bucket
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -13,24 +14,30 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
+	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
 )
 
 const (
-	storageResource = "https://storage.azure.com/"
+	storageScope = "https://storage.azure.com/.default"
 	// renewAgain is the time after which a failed renewal of a valid token is repeated.
 	renewAgain = 30 * time.Second
 	// tokenTimeout limits a request for a token.
 	tokenTimeout = 10 * time.Second
-	// managedSource is the variable that names a managed identity.
-	managedSource = "IDENTITY_ENDPOINT"
+	// These variables name a workload identity, a service principal and a managed identity.
+	workloadSource = "AZURE_FEDERATED_TOKEN_FILE"
+	secretSource   = "AZURE_CLIENT_SECRET"
+	managedSource  = "IDENTITY_ENDPOINT"
 )
 
-// azureTokens has the token of an identity in Microsoft Entra ID, and renews it after half of its life.
+// azureTokens has the token of an identity in Microsoft Entra ID, and renews it after half of its life. With
+// azidentity alone, calls would wait for each renewal, and fail with it although the old token is still valid.
 type azureTokens struct {
 	// source is the variable that names the identity.
 	source    string
 	transport http.RoundTripper
-	request   func(context.Context) (*http.Request, error)
 
 	mu    sync.Mutex
 	token azureToken
@@ -69,8 +76,8 @@ func (e *tokenError) explain() (reason, advice string) {
 
 // newAzureTokens returns nil if the environment names no identity.
 func newAzureTokens(opt Options) (*azureTokens, error) {
-	t := &azureTokens{transport: newTransport(opt), request: applicationRequest}
-	for _, t.source = range []string{"AZURE_FEDERATED_TOKEN_FILE", "AZURE_CLIENT_SECRET"} {
+	t := &azureTokens{transport: newTransport(opt)}
+	for _, t.source = range []string{workloadSource, secretSource} {
 		if os.Getenv(t.source) == "" {
 			continue
 		}
@@ -79,58 +86,12 @@ func newAzureTokens(opt Options) (*azureTokens, error) {
 		}
 		return t, nil
 	}
-	t.source, t.request = managedSource, managedRequest
+	t.source = managedSource
 	if os.Getenv(t.source) == "" {
 		return nil, nil
 	}
 	t.transport = &stallTransport{next: cmp.Or(opt.transport, directClient(0).Transport), stall: opt.Stall}
 	return t, nil
-}
-
-// applicationRequest asks for the token of a workload identity or a service principal. It reads the file each time,
-// because Kubernetes replaces it.
-func applicationRequest(ctx context.Context) (*http.Request, error) {
-	form := url.Values{
-		"grant_type": {"client_credentials"}, "client_id": {os.Getenv("AZURE_CLIENT_ID")},
-		"scope": {storageResource + ".default"},
-	}
-	if file := os.Getenv("AZURE_FEDERATED_TOKEN_FILE"); file != "" {
-		assertion, err := os.ReadFile(file)
-		if err != nil {
-			return nil, err
-		}
-		form.Set("client_assertion", strings.TrimSpace(string(assertion)))
-		form.Set("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer")
-	} else {
-		form.Set("client_secret", os.Getenv("AZURE_CLIENT_SECRET"))
-	}
-	authority := strings.TrimSuffix(cmp.Or(os.Getenv("AZURE_AUTHORITY_HOST"), "https://login.microsoftonline.com"), "/")
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost,
-		authority+"/"+os.Getenv("AZURE_TENANT_ID")+"/oauth2/v2.0/token", strings.NewReader(form.Encode()))
-	if err == nil {
-		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	}
-	return req, err
-}
-
-// managedRequest asks for the token of a managed identity: as a virtual machine does, or with IDENTITY_HEADER as App
-// Service and Container Apps do.
-func managedRequest(ctx context.Context) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, os.Getenv(managedSource), nil)
-	if err != nil {
-		return nil, err
-	}
-	query := url.Values{"resource": {storageResource}, "api-version": {"2018-02-01"}}
-	req.Header.Set("Metadata", "true")
-	if secret := os.Getenv("IDENTITY_HEADER"); secret != "" {
-		query.Set("api-version", "2019-08-01")
-		req.Header.Set("X-Identity-Header", secret)
-	}
-	if id := os.Getenv("AZURE_CLIENT_ID"); id != "" {
-		query.Set("client_id", id)
-	}
-	req.URL.RawQuery = query.Encode()
-	return req, nil
 }
 
 // get returns a valid token. The old one serves until it is renewed or expires, so only a call without one waits.
@@ -170,45 +131,98 @@ func (t *azureTokens) renew(ctx context.Context, r *renewal) {
 	t.token = r.token
 }
 
-// isTemporary reports whether an answer without a token may pass. The endpoint of a managed identity answers 404 or 410
-// while it is updated.
-func (t *azureTokens) isTemporary(status int) bool {
-	updating := t.source == managedSource && (status == http.StatusNotFound || status == http.StatusGone)
-	return updating || isTemporaryStatus(status)
-}
-
+// fetch asks for a token with a new credential, because an old one would answer from its cache.
 func (t *azureTokens) fetch(ctx context.Context) (azureToken, error) {
-	req, err := t.request(ctx)
+	client := &tokenClient{source: t.source, transport: t.transport}
+	credential, err := client.credential()
 	if err != nil {
 		return azureToken{}, &tokenError{source: t.source, text: err.Error()}
 	}
+	token, err := credential.GetToken(ctx, policy.TokenRequestOptions{Scopes: []string{storageScope}})
+	if err != nil {
+		// The text of err is left out, because it may quote an answer with a token.
+		invalid := &tokenError{source: t.source, text: "the answer has no valid token", temporary: ctx.Err() != nil}
+		return azureToken{}, cmp.Or(client.failure, invalid)
+	}
 	now := time.Now()
-	resp, err := t.transport.RoundTrip(req)
-	if err != nil {
-		return azureToken{}, &tokenError{source: t.source, text: req.URL.Host + ": " + err.Error(), temporary: true}
-	}
-	defer func() { _ = resp.Body.Close() }() // only read
-	var answer struct {
-		Token     string      `json:"access_token"`
-		ExpiresIn json.Number `json:"expires_in"`
-		ExpiresOn json.Number `json:"expires_on"`
-		Problem   string      `json:"error_description"`
-	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, maxAnswerBytes)).Decode(&answer)
-	if err != nil || answer.Token == "" {
-		problem, _, _ := strings.Cut(answer.Problem, "Trace ID:") // the rest differs for each request
-		return azureToken{}, &tokenError{
-			source: t.source, temporary: t.isTemporary(resp.StatusCode) || isDisconnect(err) || ctx.Err() != nil,
-			text: fmt.Sprintf("status %d: %s", resp.StatusCode, cmp.Or(shorten(problem), "the answer has no token")),
+	life := token.ExpiresOn.Sub(now)
+	return azureToken{value: token.Token, renew: now.Add(life / 2), expires: now.Add(life)}, nil
+}
+
+// tokenClient sends the requests of azidentity for one token.
+type tokenClient struct {
+	source    string
+	transport http.RoundTripper
+	// endpoint is that of a managed identity. It replaces the fixed address that azidentity has for virtual machines.
+	endpoint *url.URL
+	// failure is the error of the last request. Those of azidentity do not say whether they are temporary.
+	failure *tokenError
+}
+
+func (c *tokenClient) credential() (azcore.TokenCredential, error) {
+	tenant, id := os.Getenv("AZURE_TENANT_ID"), os.Getenv("AZURE_CLIENT_ID")
+	opt := azcore.ClientOptions{Transport: c, Retry: policy.RetryOptions{MaxRetries: -1}} // the retrier repeats
+	// Instance discovery would ask Azure's public cloud about the authority that the operator has named.
+	switch c.source {
+	case workloadSource:
+		file, err := os.ReadFile(os.Getenv(workloadSource))
+		if err != nil {
+			return nil, err
 		}
+		assertion := func(context.Context) (string, error) { return strings.TrimSpace(string(file)), nil }
+		return azidentity.NewClientAssertionCredential(tenant, id, assertion,
+			&azidentity.ClientAssertionCredentialOptions{ClientOptions: opt, DisableInstanceDiscovery: true})
+	case secretSource:
+		return azidentity.NewClientSecretCredential(tenant, id, os.Getenv(secretSource),
+			&azidentity.ClientSecretCredentialOptions{ClientOptions: opt, DisableInstanceDiscovery: true})
 	}
-	seconds, err := answer.ExpiresIn.Int64()
-	if on, missing := answer.ExpiresOn.Int64(); missing == nil {
-		seconds, err = on-now.Unix(), nil
+	endpoint, err := url.Parse(os.Getenv(managedSource))
+	if err != nil {
+		return nil, err
+	}
+	c.endpoint = endpoint
+	managed := &azidentity.ManagedIdentityCredentialOptions{ClientOptions: opt}
+	if id != "" {
+		managed.ID = azidentity.ClientID(id)
+	}
+	return azidentity.NewManagedIdentityCredential(managed)
+}
+
+// Do implements policy.Transporter.
+func (c *tokenClient) Do(req *http.Request) (*http.Response, error) {
+	if c.endpoint != nil {
+		req.URL = c.endpoint.ResolveReference(&url.URL{RawQuery: req.URL.RawQuery})
+		req.Host = req.URL.Host
+	}
+	var body []byte
+	resp, err := c.transport.RoundTrip(req)
+	if err == nil {
+		body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
+		_ = resp.Body.Close() // only read
 	}
 	if err != nil {
-		return azureToken{}, &tokenError{source: t.source, text: "the answer does not say when the token expires"}
+		c.failure = &tokenError{source: c.source, text: req.URL.Host + ": " + err.Error(), temporary: true}
+		return nil, err
 	}
-	life := time.Duration(seconds) * time.Second
-	return azureToken{value: answer.Token, renew: now.Add(life / 2), expires: now.Add(life)}, nil
+	c.failure = c.refusal(resp.StatusCode, body)
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	return resp, nil
+}
+
+// refusal returns the error in an answer, or nil.
+func (c *tokenClient) refusal(status int, body []byte) *tokenError {
+	if status == http.StatusOK {
+		return nil
+	}
+	var answer struct {
+		Problem string `json:"error_description"`
+	}
+	_ = json.Unmarshal(body, &answer)                         // the status is enough
+	problem, _, _ := strings.Cut(answer.Problem, "Trace ID:") // the rest differs for each request
+	// The endpoint of a managed identity answers 404 or 410 while it is updated.
+	updating := c.source == managedSource && (status == http.StatusNotFound || status == http.StatusGone)
+	return &tokenError{
+		source: c.source, temporary: updating || isTemporaryStatus(status),
+		text: fmt.Sprintf("status %d: %s", status, cmp.Or(shorten(problem), "the answer has no token")),
+	}
 }

@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-var ofClouds = regexp.MustCompile(`^(AWS_|AZURE_|IDENTITY_|HOME$)`)
+var ofClouds = regexp.MustCompile(`^(AWS_|AZURE_|IDENTITY_|IMDS_|MSAL_|MSI_|HOME$)`)
 
 // dialed has the addresses to which the tests of this package have connected.
 var dialed sync.Map

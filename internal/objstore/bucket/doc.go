@@ -47,23 +47,20 @@
 // it uses minio-go, as this package does. No other package may import minio-go. S3 servers without
 // If-None-Match on PUT and directories without hard links are not supported.
 //
-// # Why not Microsoft's SDK
+// # Microsoft's SDK
 //
-// This package needs five of Azure's requests, and sends them with net/http. The table has what the SDK adds to a
-// stripped program that uses minio-go already (Go 1.26, linux/amd64):
+// Tokens come from azidentity, because no emulator could check requests of our own. The environment chooses one of its
+// credentials. Its default chain is not used: it probes the metadata address, and runs other programs.
 //
-//	module                         binary   cold build               packages   modules
-//	azblob 1.8.4 (2026-12-01)      4.1 MB   40 s of processor time   90         9
-//	azidentity 1.15.0 (2026-10-14) 0.9 MB   3 s more                 36         6
-//
-// Both are well maintained. But azblob always links Apache Arrow, for a format of listings that Chronik does not need,
-// and each build and each user would pay for that. Tries, stalls and errors would still need code here. Azurite,
-// Microsoft's emulator, checks the requests and their signatures: 'make compat WHAT=azure'.
+// This package sends the five requests for blobs with net/http. azblob 1.8.4 always links Apache Arrow, which adds
+// 4.1 MB to the program and 40 s of processor time to a cold build. Tries, stalls and errors would still need code
+// here. Azurite, Microsoft's emulator, checks the requests and their signatures: 'make compat WHAT=azure'.
 //
 // # Credentials
 //
 // credentials.go finds them for S3, and azurelogin.go for Azure. No request goes to a cloud's metadata address unless
-// the environment names that address, or the path of an ECS task there. No error contains a secret.
+// the environment names that address, or the path of an ECS task there, or tells azidentity to detect its region.
+// No error contains a secret.
 //
 // # Non-goals
 //

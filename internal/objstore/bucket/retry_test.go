@@ -2,6 +2,7 @@ package bucket_test
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"net/http"
@@ -142,6 +143,9 @@ func TestAzureTokenIsAskedForAgain(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			setEnv(t, env)
+			if env == managed { // azidentity has one cache of these tokens for the whole process
+				t.Setenv("AZURE_CLIENT_ID", rand.Text())
+			}
 			synctest.Test(t, func(t *testing.T) {
 				until := time.Now().Add(30 * time.Second)
 				b := withTokens(t, func(w http.ResponseWriter, r *http.Request) {
@@ -161,12 +165,27 @@ func TestAzureTokenIsAskedForAgain(t *testing.T) {
 	}
 }
 
+func TestAzureErrorQuotesNoToken(t *testing.T) {
+	setEnv(t, application+"AZURE_CLIENT_SECRET=secret")
+	b := withTokens(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodPost {
+			identities(w, r)
+			return
+		}
+		_, _ = fmt.Fprint(w, `{"access_token":"hunter2","expires_in":"soon"}`)
+	})
+	err := b.Put(t.Context(), "a", nil)
+	if err == nil || bucket.IsTemporary(err) || strings.Contains(err.Error(), "hunter2") {
+		t.Error(err)
+	}
+}
+
 func TestAzureRenewalDelaysNobody(t *testing.T) {
 	setEnv(t, application+"AZURE_CLIENT_SECRET=secret")
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32
 		b := withTokens(t, func(w http.ResponseWriter, r *http.Request) {
-			if asked.Add(1) > 1 {
+			if r.Method == http.MethodPost && asked.Add(1) > 1 {
 				<-r.Context().Done()
 				return
 			}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 )
 
 // Consent is the question before a step that cannot be undone. Only a person at a terminal is asked.
@@ -44,6 +45,8 @@ func (q *Consent) Get(c *cobra.Command, question string) error {
 	}
 	return nil
 }
+
+func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
 // isScreen reports whether w is a terminal of any kind.
 func isScreen(w io.Writer) bool {

@@ -9,16 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isTerminal reports whether f is a terminal. /dev/null is a device, too.
-func isTerminal(f *os.File) bool {
-	st, err := f.Stat()
-	null, err2 := os.Stat(os.DevNull)
-	return errors.Join(err, err2) == nil && st.Mode()&os.ModeCharDevice != 0 && !os.SameFile(st, null)
-}
-
 func takesControls(f *os.File) bool { return isTerminal(f) }
 
-// HideInput keeps a terminal from showing what is typed, until restore is called.
+// HideInput keeps a terminal from showing what is typed, until restore is called. term.ReadPassword would hide it
+// only after the prompt is printed, so a quick answer would appear on the screen.
 func HideInput(in *os.File) (restore func(), err error) {
 	fd := int(in.Fd())
 	before, err := unix.IoctlGetTermios(fd, termiosGet)

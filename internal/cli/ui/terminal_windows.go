@@ -12,11 +12,6 @@ func consoleMode(f *os.File) (mode uint32, err error) {
 	return mode, err
 }
 
-func isTerminal(f *os.File) bool {
-	_, err := consoleMode(f)
-	return err == nil
-}
-
 func takesControls(f *os.File) bool {
 	mode, err := consoleMode(f)
 	return err == nil && mode&windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING != 0

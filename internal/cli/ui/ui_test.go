@@ -113,7 +113,12 @@ func TestConfirm(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = null.Close() }()
-	if IsTerminalInput(null) || IsTerminalInput(r) || IsTerminalInput(strings.NewReader("")) {
+	zero, err := os.Open("/dev/zero")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = zero.Close() }()
+	if IsTerminalInput(null) || IsTerminalInput(zero) || IsTerminalInput(r) || IsTerminalInput(strings.NewReader("")) {
 		t.Error("a script is asked")
 	}
 }

@@ -49,7 +49,7 @@ python_section() {
   pip install -q "${tools[@]}"
   PYTHONDONTWRITEBYTECODE=1 pytest -p no:cacheprovider "$root/python/tests"
   mypy --strict test_failover.py test_options.py script.py # these see the types of the installed wheel
-  mypy --strict --python-version 3.10 "$root/python/chronik" "$root"/examples/python/*.py
+  mypy --strict --python-version 3.10 "$root"/python/{chronik,backend} "$root"/examples/python/*.py
 }
 
 declare -A jobs

@@ -3,6 +3,7 @@
 //
 //	api, ident          the JSON types of the admin API; the ids of nodes, topics and replicas
 //	config              the settings of a node
+//	param, rawjson      positions, times and settings as users write them; the JSON in their records
 //	vfs, textfile       files, with a twin in memory that loses unsynced data; text files as editors save them
 //	codec, crc          the reader of binary formats; their checksum
 //	hint, invariant     errors with advice; checks that always run, and the points at which tests cut the power

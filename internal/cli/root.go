@@ -33,7 +33,7 @@ import (
 	"chronik/internal/cli/txn"
 	"chronik/internal/cli/ui"
 	"chronik/internal/cli/user"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 )
 
 // Run executes one command line and returns its exit code: 0, 1, 2 for wrong usage, or that of a ui.ExitError.
@@ -74,7 +74,7 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 	if advice == "" && wrong {
 		advice = fmt.Sprintf("see '%s --help'", c.CommandPath())
 	}
-	fmt.Fprintf(errw, "chronik: error: %s\n", operate.Text(err))
+	fmt.Fprintf(errw, "chronik: error: %s\n", kafkaerr.Text(err))
 	if advice != "" {
 		fmt.Fprintf(errw, "chronik: hint: %s\n", advice)
 	}

@@ -1,5 +1,8 @@
 // Package client uses a cluster over the Kafka protocol, as any other client does. The commands and the web console
 // share it, so they behave in the same way.
 //
-//	operate   the actions of an operator on topics, groups, transactions, users, ACLs and quotas
+//	operate    the actions of an operator on topics, groups, transactions, users, ACLs and quotas
+//	records    reads, prints and sends the records of a topic
+//	search     conditions for the content of a record, and columns from it
+//	kafkaerr   Kafka's errors in words for users
 package client

@@ -12,7 +12,7 @@ import (
 func TestConsoleTypes(t *testing.T) {
 	m := newModel(t)
 	readRoutes(t, m)
-	m.named("operate.WhereError")
+	m.named("search.WhereError")
 	var b strings.Builder
 	b.WriteString("// The answers of the admin API. test/reference generates this file from the Go types: " +
 		"change those, and run make docs.\n\n")

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/security/acl"
@@ -58,7 +59,7 @@ var renamed = map[string]string{
 	"schema.Field": "SchemaField",
 	"api.Topic":    "ClusterTopic", "api.Partition": "ClusterPartition", "api.Assignment": "ReplicaAssignment",
 	"api.Transaction": "HangingTransaction", "api.OpenTransaction": "OldestTransaction",
-	"operate.Record": "StoredRecord", "operate.givenRecord": "NewRecord", "operate.givenHeader": "NewHeader",
+	"records.Record": "StoredRecord", "records.givenRecord": "NewRecord", "records.givenHeader": "NewHeader",
 }
 
 // enum is a set of values, and the fields that have one of them.
@@ -85,8 +86,8 @@ var enums = map[string]enum{
 	},
 	"TransactionState": {valuesIn(operate.TransactionStates), []string{"operate.Transaction.State"}},
 	"Outcome": {
-		texts(operate.OutcomeAborted, operate.OutcomeOpen, operate.OutcomeUnknown),
-		[]string{"operate.Record.Transaction", "operate.givenRecord.Transaction"},
+		texts(records.OutcomeAborted, records.OutcomeOpen, records.OutcomeUnknown),
+		[]string{"records.Record.Transaction", "records.givenRecord.Transaction"},
 	},
 	"ConfigSource": {valuesIn(operate.ConfigSources), []string{"operate.Config.Source"}},
 	"Permission":   {[]string{acl.Allow.String(), acl.Deny.String()}, []string{"api.ACL.Permission"}},
@@ -125,7 +126,7 @@ func valuesIn[K comparable](m map[K]string) []string {
 var marshalers = map[string]shape{
 	"time.Time":       {kind: "string", format: "date-time"},
 	"json.RawMessage": {},
-	"operate.Offsets": {kind: "string"},
+	"param.Offsets":   {kind: "string"},
 	"api.Series":      {kind: "array", element: &shape{kind: "number", nullable: true}},
 }
 

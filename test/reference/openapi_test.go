@@ -168,7 +168,7 @@ func (w *words) operation(m *model, tag string, d *description, r *route) mappin
 	return op
 }
 
-// named adds a type such as operate.Record to the model.
+// named adds a type such as records.Record to the model.
 func (m *model) named(goName string) *shape {
 	pkg, name, _ := strings.Cut(goName, ".")
 	return m.shapeOf(m.src.packages[pkg].Scope().Lookup(name).Type())

@@ -29,7 +29,8 @@ type source struct {
 
 // folders have the handlers, and the types of their answers.
 var folders = []string{
-	"base/api", "security/audit", "schema", "schema/schemaclient", "client/operate", "server/admin",
+	"base/api", "security/audit", "schema", "schema/schemaclient", "client/operate", "client/records",
+	"client/search", "server/admin",
 }
 
 func readSource(t *testing.T) *source {

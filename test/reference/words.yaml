@@ -302,7 +302,7 @@ sections:
           export: >-
             `csv` or `jsonl`. The answer has the whole records in `text`, as `chronik consume --decode` prints them with
             `--csv` or `--json`. Only the answer without `next` has the first line of CSV.
-        refusal: operate.WhereError
+        refusal: search.WhereError
       - route: POST /v1/topics/{topic}/records
         summary: Send a record
         description: >-
@@ -310,7 +310,7 @@ sections:
           sends nothing, and the error names the field. The form differs from that of `GET`: here `key` and `value` are
           text, and there they are base64, which belongs in `key_base64` and `value_base64`.
         right: Write on the topic. A schema of another topic needs Describe on that one.
-        body: operate.givenRecord
+        body: records.givenRecord
         parameters:
           partition: The partition for the record. Without it, the key chooses the partition.
           encode: >-

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -195,7 +196,7 @@ func deniedOn(ctx context.Context, cl *api.Cluster) ([]deniedRow, error) {
 			cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Address, b.Address), b.Last.Compare(a.Last))
 	})
 	if len(failed) > 0 {
-		return all, fmt.Errorf("the list is incomplete: %w", operate.JoinErrors(failed))
+		return all, fmt.Errorf("the list is incomplete: %w", kafkaerr.Join(failed))
 	}
 	return all, nil
 }

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 )
 
 // sample is a sample record. Its partition is -1 if its key chooses it.
@@ -132,7 +132,7 @@ func recordIn(text []byte, name string) (*kgo.Record, error) {
 	var record *kgo.Record
 	err := json.Unmarshal(text, &object)
 	if err != nil {
-		err = operate.PlainJSONError(err)
+		err = records.PlainJSONError(err)
 	} else {
 		record, err = recordOf(object)
 	}
@@ -154,13 +154,13 @@ func recordOf(object map[string]json.RawMessage) (*kgo.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	given, err := operate.ParseRecord(text, time.UTC)
+	given, err := records.ParseRecord(text, time.UTC)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(given.Warnings) > 0:
 		return nil, errors.New(ui.SomeOf(given.Warnings))
-	case given.Transaction != operate.OutcomeCommitted:
+	case given.Transaction != records.OutcomeCommitted:
 		return nil, errors.New("the record belongs to " + given.Transaction.Describe())
 	case object["offset"] != nil: // a copy of a stored record; with its old time, the retention might delete it at once
 		given.Partition, given.Timestamp = -1, time.Time{}

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/schema/registry"
 	"chronik/internal/schema/schemaclient"
@@ -138,7 +139,7 @@ func (t *topic) encoded(ctx context.Context, s sample, encoder *schemaclient.Enc
 	record := *s.Record
 	record.Topic = t.Name
 	for _, part := range t.encode {
-		if !operate.LacksSchema(s.Record, part) {
+		if !records.LacksSchema(s.Record, part) {
 			continue
 		}
 		b := map[string]*[]byte{"key": &record.Key, "value": &record.Value}[part]

@@ -11,7 +11,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/schema/schemaclient"
 )
 
@@ -70,7 +70,7 @@ func (s step) carryOut(ctx context.Context) (first error) {
 	for _, c := range s.changes {
 		c.State = stateDone
 		if err := cmp.Or(failed, refused[c.Name]); err != nil {
-			c.State, c.Error = ui.Either(isRefusal(err), stateFailed, stateUnknown), operate.Text(err)
+			c.State, c.Error = ui.Either(isRefusal(err), stateFailed, stateUnknown), kafkaerr.Text(err)
 			first = cmp.Or(first, err)
 		}
 	}

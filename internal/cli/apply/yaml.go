@@ -19,7 +19,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 )
 
 // mistakes collects what is wrong with a file.
@@ -40,7 +40,7 @@ func (m *mistakes) add(line int, format string, args ...any) {
 // check adds err with its advice, unless it is nil. It reports whether err is nil.
 func (m *mistakes) check(line int, err error) bool {
 	if err != nil {
-		m.add(line, "%s", strings.TrimSuffix(operate.Text(err)+"; "+hint.Of(err), "; "))
+		m.add(line, "%s", strings.TrimSuffix(kafkaerr.Text(err)+"; "+hint.Of(err), "; "))
 	}
 	return err == nil
 }

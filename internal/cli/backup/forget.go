@@ -18,7 +18,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
 )
@@ -75,7 +75,7 @@ func newForget() *cobra.Command {
 				}
 				f.run(c.Context())
 			}
-			return cmp.Or(out.Print(c.OutOrStdout(), f, "%s", f.text()), operate.JoinErrors(f.failed))
+			return cmp.Or(out.Print(c.OutOrStdout(), f, "%s", f.text()), kafkaerr.Join(f.failed))
 		},
 	}
 	f.flags.Register(c)
@@ -110,7 +110,7 @@ func (f *forgetting) plan(ctx context.Context, args []string) error {
 		f.planElsewhere(ctx, args[0], cmp.Or(own.TopicID, args[0]))
 	}
 	if len(f.Others) == 0 && err != nil {
-		return operate.JoinErrors(append([]error{err}, f.failed...))
+		return kafkaerr.Join(append([]error{err}, f.failed...))
 	}
 	for _, id := range own.OtherClusters {
 		if !slices.ContainsFunc(f.Others, func(r *removal) bool { return r.Cluster == id }) {

@@ -13,7 +13,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 )
@@ -92,7 +92,7 @@ func verify(c *cobra.Command, s *snapshot.StoreFlags, l *ui.Listing, args []stri
 	if stale != "" {
 		ui.Warn(c.ErrOrStderr(), stale)
 	}
-	if err := operate.JoinErrors(append(failed, gaps...)); err != nil {
+	if err := kafkaerr.Join(append(failed, gaps...)); err != nil {
 		advice := snapshot.ReportFaults(ctx, c.ErrOrStderr(), s, read, missing, err)
 		return hint.With(err, withForgetAdvice(advice, rows, len(failed)+len(gaps)))
 	}

@@ -14,6 +14,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/certs"
 )
@@ -74,7 +75,7 @@ func presentedCerts(c *cobra.Command, b *connect.Bootstrap) ([]shownCert, error)
 		return err
 	})
 	if err == nil && len(rows) == 0 && len(errs) > 0 {
-		return nil, operate.JoinErrors(errs)
+		return nil, kafkaerr.Join(errs)
 	}
 	for _, e := range errs {
 		fmt.Fprintf(c.ErrOrStderr(), "chronik: %v\n", e)

@@ -21,7 +21,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/storage/segment"
 )
 
@@ -137,7 +137,7 @@ func (v *verification) verdict() error {
 	var found []error
 	var advice []string
 	if len(v.differ) > 0 {
-		found = append(found, fmt.Errorf("replicas differ: %w", operate.JoinErrors(v.differ)))
+		found = append(found, fmt.Errorf("replicas differ: %w", kafkaerr.Join(v.differ)))
 		advice = append(advice, "keep the data directories: this must not happen")
 	}
 	if len(v.damaged) > 0 {
@@ -152,7 +152,7 @@ func (v *verification) verdict() error {
 	if len(found) == 0 {
 		return nil
 	}
-	return hint.With(operate.JoinErrors(found), advice[0])
+	return hint.With(kafkaerr.Join(found), advice[0])
 }
 
 // damage returns the error of the only damaged replica, or one that names all topics with damage.
@@ -167,7 +167,7 @@ func (v *verification) damage() error {
 // firstErrors joins the first errors, and counts the others.
 func firstErrors(all []error) error {
 	const shown = 5
-	text := operate.JoinErrors(all[:min(len(all), shown)])
+	text := kafkaerr.Join(all[:min(len(all), shown)])
 	if more := len(all) - shown; more > 0 {
 		text = fmt.Errorf("%w; and %d more", text, more)
 	}

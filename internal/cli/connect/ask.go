@@ -15,7 +15,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/server/health"
 )
 
@@ -93,7 +93,7 @@ func AskAny(ctx context.Context, cl *api.Cluster, method, path string, into any)
 	case got != nil:
 		return json.Unmarshal(got.body, into)
 	}
-	err := operate.JoinErrors(errs)
+	err := kafkaerr.Join(errs)
 	if advice := hint.Of(err); advice != "" {
 		return err
 	}

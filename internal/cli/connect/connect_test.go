@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -108,7 +108,7 @@ func TestDialWrongCA(t *testing.T) {
 func TestShardErrors(t *testing.T) {
 	err := fmt.Errorf("group g: %w",
 		&kadm.ShardErrors{Name: "DescribeGroups", Errs: []kadm.ShardError{{Err: kerr.CoordinatorNotAvailable}}})
-	if got := operate.Text(err); got != "group g: COORDINATOR_NOT_AVAILABLE: The coordinator is not available." {
+	if got := kafkaerr.Text(err); got != "group g: COORDINATOR_NOT_AVAILABLE: The coordinator is not available." {
 		t.Error(got)
 	}
 	if got := HintOf(err); !strings.Contains(got, "chronik status") {

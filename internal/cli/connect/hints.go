@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/hint"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 )
 
 // deniedHint is the advice on missing rights. Kafka's errors do not name the operation.
@@ -65,7 +65,7 @@ func HintOf(err error) string {
 			return h.hint
 		}
 	}
-	if operate.TooOld(err) {
+	if kafkaerr.TooOld(err) {
 		return UpgradeHint
 	}
 	return ""
@@ -95,7 +95,7 @@ var retriedPartition = regexp.MustCompile(`retrying@[^(]*\(([A-Z_]+): `)
 func (r *RetryReason) Log(_ kgo.LogLevel, _ string, pairs ...any) {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if err, ok := pairs[i+1].(error); ok && pairs[i] == "err" {
-			r.reason.Store(new(operate.Text(err)))
+			r.reason.Store(new(kafkaerr.Text(err)))
 		}
 		if to, ok := pairs[i+1].(string); ok && pairs[i] == "to" {
 			if m := retriedPartition.FindStringSubmatch(to); m != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/hint"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 )
 
 // GrantHint returns the command that gives the user of this command a right. access is the flags of 'chronik acl add'
@@ -81,5 +81,5 @@ func noAdmin(ctx context.Context, errs []error, advice string) error {
 			return hint.With(fmt.Errorf("%s: %w", cause, err), advice)
 		}
 	}
-	return hint.With(fmt.Errorf("no node's admin address answers: %w", operate.JoinErrors(errs)), advice)
+	return hint.With(fmt.Errorf("no node's admin address answers: %w", kafkaerr.Join(errs)), advice)
 }

@@ -10,7 +10,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/task"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/server/health"
 )
 
@@ -64,7 +64,7 @@ func Verdict(ctx context.Context, cl *api.Cluster, allGroups bool) (*health.View
 		}
 	}
 	if best == nil {
-		return nil, cmp.Or(ctx.Err(), operate.JoinErrors(errs))
+		return nil, cmp.Or(ctx.Err(), kafkaerr.Join(errs))
 	}
 	findRunning(ctx, cl, best)
 	return best, nil

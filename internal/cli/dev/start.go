@@ -16,7 +16,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/clientconfig"
 )
 
@@ -135,7 +135,7 @@ func (f *devFlags) setUp(ctx context.Context, cl *running, out, errw io.Writer) 
 		case err != nil && cl.fixture != nil:
 			return err
 		case err != nil: // the password may have changed since the first start
-			fmt.Fprintf(out, "The ACLs may be off: %s\n", operate.Text(err))
+			fmt.Fprintf(out, "The ACLs may be off: %s\n", kafkaerr.Text(err))
 		}
 	}
 	for _, file := range f.files {

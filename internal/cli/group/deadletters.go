@@ -15,6 +15,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 )
 
 const topicUsage = "the dead-letter topic, if it is not the group's present one"
@@ -66,7 +67,7 @@ func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error 
 	for i := range found.Letters {
 		one := &found.Letters[i]
 		reason := ui.Either(one.Rejected, "rejected", "out of tries")
-		if one.Transaction != operate.OutcomeCommitted {
+		if one.Transaction != records.OutcomeCommitted {
 			reason += fmt.Sprintf(" (transaction %s)", one.Transaction)
 		}
 		rows = append(rows, []string{

@@ -67,7 +67,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 						_, err := cl.DeleteGroup(ctx, name, true)
 						would = append(would, operate.Deleted{Name: name, Err: err})
 					}
-					return ui.PrintDeleted(c.OutOrStdout(), &r, "group", would, true)
+					return connect.PrintDeleted(c.OutOrStdout(), &r, "group", would, true)
 				})
 			}
 			if err := q.Get(c, "delete "+strings.Join(args, ", ")+" with all offsets"); err != nil {
@@ -87,7 +87,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 						ui.Warn(c.ErrOrStderr(), "group "+d.Name+": "+streamsStateStays)
 					}
 				}
-				return ui.PrintDeleted(c.OutOrStdout(), &r, "group", done, false)
+				return connect.PrintDeleted(c.OutOrStdout(), &r, "group", done, false)
 			})
 		},
 	}

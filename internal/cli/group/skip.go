@@ -14,6 +14,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 )
 
 const skipLong = `Move a consumer group past the record that waits in a partition. 'chronik group describe' names that
@@ -91,7 +92,7 @@ func (f *skipFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 	if err := f.consent.Get(c, fmt.Sprintf("skip offset %d of %s-%d", f.Offset, f.Topic, f.Partition)); err != nil {
 		return err
 	}
-	var copied *operate.Sent
+	var copied *records.Sent
 	for end := time.Now().Add(f.wait); ; {
 		done, err := try(f.Skip)
 		if done != nil && done.Copy != nil {

@@ -19,7 +19,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/server/admin"
 )
 
@@ -214,7 +214,7 @@ func promotionError(mirror string, topics []api.MirrorTopic) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	return hint.With(operate.JoinErrors(errs), "'chronik mirror status "+mirror+"' shows more; "+
+	return hint.With(kafkaerr.Join(errs), "'chronik mirror status "+mirror+"' shows more; "+
 		"the same command goes on; --abort-open ends a transaction that hangs in the source")
 }
 

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 )
 
 const revertLong = "Give promoted topics back to the source, without a loss.\n\n" +
@@ -91,7 +91,7 @@ func revertedText(mirror string, topics []api.MirrorTopic) (text string, _ error
 	if len(errs) == 0 {
 		return text, nil
 	}
-	return text, hint.With(operate.JoinErrors(errs), "'chronik mirror status "+mirror+"' shows more")
+	return text, hint.With(kafkaerr.Join(errs), "'chronik mirror status "+mirror+"' shows more")
 }
 
 func localMinute(t time.Time) string { return t.Local().Format("2006-01-02 15:04") }

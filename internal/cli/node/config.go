@@ -15,7 +15,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/server/auth"
 )
@@ -139,7 +139,7 @@ func tryConfig(ctx context.Context, cfg *config.Config, lookup func(context.Cont
 	if len(errs) == 0 {
 		return nil
 	}
-	return hint.With(operate.JoinErrors(errs), "run this on the node's host, as its user, while the node is stopped")
+	return hint.With(kafkaerr.Join(errs), "run this on the node's host, as its user, while the node is stopped")
 }
 
 // tryDirectory writes a file to the directory, or to the nearest one above it that exists.

@@ -12,7 +12,7 @@ import (
 
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/schema/schemaclient"
 )
 
@@ -58,7 +58,7 @@ func (f *consumeFlags) decoding(ctx context.Context, format recordFormatter, fin
 
 // AppendRecord implements recordFormatter.
 func (d *decodingFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
-	var parts operate.DecodedParts
+	var parts records.DecodedParts
 	if d.keys {
 		parts.KeyDecoded, parts.KeySchemaID = d.asJSON(rec, "key", rec.Key)
 	}
@@ -66,7 +66,7 @@ func (d *decodingFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
 		parts.ValueDecoded, parts.ValueSchemaID = d.asJSON(rec, "value", rec.Value)
 	}
 	if _, ok := d.format.(jsonFormatter); ok {
-		return operate.AppendJSON(b, rec, parts)
+		return records.AppendJSON(b, rec, parts)
 	}
 	shown := *rec
 	if parts.KeyDecoded != nil {

@@ -13,7 +13,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/cli/connect"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/clientconfig"
 )
@@ -91,7 +91,7 @@ func TestConsumeDecodes(t *testing.T) {
 	if !strings.HasSuffix(out, `,"value_schema_id":7,"value_decoded":42}`+"\n") {
 		t.Error(out)
 	}
-	if rec, err := operate.ParseRecord([]byte(out), nil); err != nil || !bytes.Equal(rec.Value, []byte(known)) {
+	if rec, err := records.ParseRecord([]byte(out), nil); err != nil || !bytes.Equal(rec.Value, []byte(known)) {
 		t.Errorf("produce reads %+v, %v", rec, err)
 	}
 }

@@ -13,22 +13,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/param"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
+	"chronik/internal/client/search"
 	"chronik/internal/schema/schemaclient"
 )
 
 // selection has the flags of consume that select records, as the search of the web console does.
 type selection struct {
-	conditions operate.Conditions
+	conditions search.Conditions
 	keyText    string
 	fromText   string
 	beforeText string
 
-	from    operate.Position
-	before  *operate.Position
-	filter  *operate.Filter
-	decoder *operate.Decoder
+	from    param.Position
+	before  *param.Position
+	filter  *search.Filter
+	decoder *search.Decoder
 	// repeated has the flags of which only the last value counts.
 	repeated []string
 
@@ -87,11 +89,11 @@ func (s *selection) check(c *cobra.Command) (err error) {
 	for _, name := range s.repeated {
 		s.warnings.once("--" + name + " has several values, and only the last one counts")
 	}
-	if s.filter, err = operate.ParseConditions(s.conditions); err != nil {
+	if s.filter, err = search.ParseConditions(s.conditions); err != nil {
 		return ui.Usagef("%w", err)
 	}
 	if given("before") {
-		before, err := operate.ParsePosition(s.beforeText, time.Now())
+		before, err := param.ParsePosition(s.beforeText, time.Now())
 		if err != nil {
 			return ui.Usagef("--before %w", err)
 		}
@@ -105,7 +107,7 @@ func (s *selection) check(c *cobra.Command) (err error) {
 			return ui.Usagef("--from and --%s exclude each other", other)
 		}
 	}
-	if s.from, err = operate.ParsePosition(s.fromText, time.Now()); err != nil {
+	if s.from, err = param.ParsePosition(s.fromText, time.Now()); err != nil {
 		return ui.Usagef("--from %w", err)
 	}
 	return nil
@@ -138,7 +140,7 @@ func (s *selection) start(ctx context.Context, adm *kadm.Client, topic string, a
 
 // useRegistry makes the conditions apply to the JSON of keys and values that have a schema.
 func (s *selection) useRegistry(finder schemaclient.Finder, topic string) {
-	s.decoder = operate.NewDecoder(finder, topic)
+	s.decoder = search.NewDecoder(finder, topic)
 }
 
 // wants reports whether a record is printed. The error is that of the context.
@@ -146,8 +148,7 @@ func (s *selection) wants(ctx context.Context, rec *kgo.Record) (bool, error) {
 	if s.filter == nil {
 		return true, nil
 	}
-	plain := operate.Plain(rec)
-	plain.Offset = rec.Offset
+	plain := records.Plain(rec)
 	wanted, err := s.filter.Matches(ctx, rec.Partition, &plain, s.decoder)
 	if doubt := s.decoder.Doubt(); doubt != nil && !s.doubted && err == nil {
 		s.doubted = true
@@ -168,7 +169,7 @@ func (s *selection) explain(atEnd bool) {
 	}
 	for _, d := range s.filter.Doubts() {
 		text := d.String()
-		if d.Cause == operate.CauseNoDecoder {
+		if d.Cause == search.CauseNoDecoder {
 			text += " --decode searches their JSON."
 		}
 		if atEnd || !s.explained[d.Cause] {

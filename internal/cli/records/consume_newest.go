@@ -9,7 +9,7 @@ import (
 
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 )
 
 // pageRecords is the highest number of records that --newest-first asks for at once.
@@ -25,8 +25,8 @@ func (f *consumeFlags) printNewest(ctx context.Context, topic string, format rec
 		return err
 	}
 	defer cl.Close()
-	cluster := operate.New(cl, nil)
-	q := &operate.Search{
+	cluster := records.New(cl, nil)
+	q := &records.Query{
 		Topic: topic, Partition: f.partition, From: f.only.from, Newest: true, Before: f.only.before,
 		Filter: f.only.filter, Decoder: f.only.decoder, Whole: true, Limit: pageRecords,
 	}
@@ -43,7 +43,7 @@ func (f *consumeFlags) printNewest(ctx context.Context, topic string, format rec
 			if f.admits(r.Transaction) {
 				b, printed = format.AppendRecord(b, r.Whole), printed+1
 				if f.json {
-					b = operate.MarkOutcome(b, r.Transaction)
+					b = records.MarkOutcome(b, r.Transaction)
 				}
 			}
 		}
@@ -59,12 +59,12 @@ func (f *consumeFlags) printNewest(ctx context.Context, topic string, format rec
 }
 
 // nextPage returns the next records. Without one partition the order would be wrong, so it waits for a new leader.
-func (f *consumeFlags) nextPage(ctx context.Context, c *operate.Cluster, q *operate.Search) (*operate.Records, error) {
-	var page *operate.Records
+func (f *consumeFlags) nextPage(ctx context.Context, c *records.Client, q *records.Query) (*records.Records, error) {
+	var page *records.Records
 	for began := time.Now(); ; {
 		limited, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 		var err error
-		page, err = c.Records(limited, q)
+		page, err = c.Search(limited, q)
 		cancel()
 		if err != nil || ctx.Err() != nil {
 			return nil, errors.Join(ctx.Err(), err)
@@ -91,11 +91,11 @@ func (f *consumeFlags) nextPage(ctx context.Context, c *operate.Cluster, q *oper
 }
 
 // admits reports whether a record with this outcome is printed. It warns unless the user can know the outcome.
-func (f *consumeFlags) admits(outcome operate.Outcome) bool {
+func (f *consumeFlags) admits(outcome records.Outcome) bool {
 	switch {
-	case outcome == operate.OutcomeCommitted:
+	case outcome == records.OutcomeCommitted:
 	case f.isolation == "read_committed":
-		if outcome != operate.OutcomeAborted {
+		if outcome != records.OutcomeAborted {
 			f.only.warnings.once("records of " + outcome.Describe() + " were left out")
 		}
 		return false

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/task"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 )
 
 // outcomeTimeout is how long consume asks for the outcome of a transaction. It is enough for a change of the leader.
@@ -53,12 +53,12 @@ func (f *consumeFlags) ends(ctx context.Context, adm *kadm.Client, topic string)
 // none.
 type uncommitted struct {
 	// outcomes is nil if the output has no place for the outcome. Then there are only warnings.
-	outcomes *operate.Outcomes
+	outcomes *records.Outcomes
 	warnings *warnings
 	// txns has the transactions of the records of the last poll.
-	txns map[*kgo.Record]*operate.Txn
+	txns map[*kgo.Record]*records.Txn
 	// printed has the transactions with printed records whose markers have not arrived, by partition and producer.
-	printed map[[2]int64]*operate.Txn
+	printed map[[2]int64]*records.Txn
 }
 
 // openUncommitted returns nil if the command prints only committed records, or if the user has asked for the others
@@ -68,7 +68,7 @@ func (f *consumeFlags) openUncommitted(ctx context.Context, topic string, chosen
 	if f.isolation == "read_committed" || chosen && !f.json {
 		return nil, func() {}, nil
 	}
-	u = &uncommitted{warnings: w, txns: map[*kgo.Record]*operate.Txn{}, printed: map[[2]int64]*operate.Txn{}}
+	u = &uncommitted{warnings: w, txns: map[*kgo.Record]*records.Txn{}, printed: map[[2]int64]*records.Txn{}}
 	if !f.json {
 		return u, func() {}, nil
 	}
@@ -76,7 +76,7 @@ func (f *consumeFlags) openUncommitted(ctx context.Context, topic string, chosen
 	if err != nil {
 		return nil, nil, err
 	}
-	u.outcomes = operate.New(cl, nil).Outcomes(topic)
+	u.outcomes = records.New(cl, nil).Outcomes(topic)
 	return u, cl.Close, nil
 }
 
@@ -90,7 +90,7 @@ func (u *uncommitted) polled(fetches kgo.Fetches) {
 	}
 	clear(u.txns)
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		open := operate.Txns{}
+		open := records.Txns{}
 		for _, rec := range p.Records {
 			switch {
 			case !rec.Attrs.IsTransactional():
@@ -110,12 +110,12 @@ func (u *uncommitted) ended(marker *kgo.Record) {
 	}
 	producer := [2]int64{int64(marker.Partition), marker.ProducerID}
 	if u.printed[producer] != nil && !isCommit(marker) {
-		warnOfOutcome(u.warnings, operate.OutcomeAborted)
+		warnOfOutcome(u.warnings, records.OutcomeAborted)
 	}
 	delete(u.printed, producer)
 }
 
-func warnOfOutcome(w *warnings, outcome operate.Outcome) {
+func warnOfOutcome(w *warnings, outcome records.Outcome) {
 	w.once("records of " + outcome.Describe() + " were printed: --isolation read_committed prints only " +
 		"committed ones, and --json marks the others")
 }
@@ -131,13 +131,13 @@ func (r *reading) warnOfUnended(ctx context.Context) {
 	defer cancel()
 	cl, err := r.b.Client(ctx)
 	if err != nil {
-		warnOfOutcome(u.warnings, operate.OutcomeUnknown)
+		warnOfOutcome(u.warnings, records.OutcomeUnknown)
 		return
 	}
 	defer cl.Close()
-	outcomes := operate.New(cl, nil).Outcomes(r.topic)
+	outcomes := records.New(cl, nil).Outcomes(r.topic)
 	for _, t := range u.printed {
-		if outcome := outcomeOf(ctx, outcomes, t); outcome != operate.OutcomeCommitted {
+		if outcome := outcomeOf(ctx, outcomes, t); outcome != records.OutcomeCommitted {
 			warnOfOutcome(u.warnings, outcome)
 		}
 	}
@@ -150,15 +150,15 @@ func (u *uncommitted) mark(ctx context.Context, line []byte, rec *kgo.Record) ([
 	}
 	if u.outcomes == nil {
 		if producer := [2]int64{int64(rec.Partition), rec.ProducerID}; u.printed[producer] == nil {
-			u.printed[producer] = operate.Txns{}.Of(rec.Partition, rec.ProducerID, rec.Offset)
+			u.printed[producer] = records.Txns{}.Of(rec.Partition, rec.ProducerID, rec.Offset)
 		}
 		return line, nil
 	}
 	outcome := outcomeOf(ctx, u.outcomes, u.txns[rec])
-	return operate.MarkOutcome(line, outcome), ctx.Err()
+	return records.MarkOutcome(line, outcome), ctx.Err()
 }
 
-func outcomeOf(ctx context.Context, outcomes *operate.Outcomes, t *operate.Txn) operate.Outcome {
+func outcomeOf(ctx context.Context, outcomes *records.Outcomes, t *records.Txn) records.Outcome {
 	if t.Settled() {
 		return t.Outcome
 	}

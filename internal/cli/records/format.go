@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
+	"chronik/internal/client/search"
 )
 
 // recordFormatter appends a record as 'chronik consume' prints it.
@@ -19,7 +20,7 @@ func (f *consumeFlags) formatter() (recordFormatter, error) {
 		return jsonFormatter{}, nil
 	}
 	if f.csv {
-		table, err := operate.NewTable(f.columns)
+		table, err := search.NewTable(f.columns)
 		if err != nil {
 			return nil, ui.Usagef("%w", err)
 		}
@@ -37,20 +38,20 @@ type jsonFormatter struct{}
 
 // AppendRecord implements recordFormatter.
 func (jsonFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
-	return operate.AppendJSON(b, rec, operate.DecodedParts{})
+	return records.AppendJSON(b, rec, records.DecodedParts{})
 }
 
 // csvFormatter writes one line of CSV for each record.
 type csvFormatter struct {
 	ctx   context.Context
-	table *operate.Table
+	table *search.Table
 	// decoder is nil without a registry.
-	decoder *operate.Decoder
+	decoder *search.Decoder
 }
 
 // AppendRecord implements recordFormatter.
 func (f *csvFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
-	return f.table.AppendRow(f.ctx, b, rec, f.decoder)
+	return f.table.AppendRow(f.ctx, b, rec.Partition, new(records.Plain(rec)), f.decoder)
 }
 
 // explain names the cells that are empty or not decoded.

@@ -21,7 +21,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 )
 
 type produceFlags struct {
@@ -204,7 +204,7 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	} else if c.Flags().Changed("registry") || f.fields.encodes() {
 		return missing
 	}
-	schemas := operate.NewSchemaCheck(topic, registry, missing)
+	schemas := records.NewSchemaCheck(topic, registry, missing)
 	schemas.Encoding = f.fields.encoding
 	warnings := newWarnings(c.ErrOrStderr())
 	if err := f.checkFirst(c, in, f.reader(topic, &uncheckedTopic, schemas, warnings)); err != nil || f.dryRun {
@@ -248,7 +248,7 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 }
 
 // reader returns the state for one pass over the input. Without a client, it only checks the records.
-func (f *produceFlags) reader(topic string, to *receiver, schemas *operate.SchemaCheck, w *warnings) *producing {
+func (f *produceFlags) reader(topic string, to *receiver, schemas *records.SchemaCheck, w *warnings) *producing {
 	return &producing{
 		topic:      topic,
 		sep:        separator(f.keySeparator),
@@ -299,7 +299,7 @@ type producing struct {
 	retention  time.Duration // of the topic, 0 if it is unlimited or unknown
 	appendTime bool          // whether the topic replaces the times of records
 	retries    *connect.RetryReason
-	schemas    *operate.SchemaCheck
+	schemas    *records.SchemaCheck
 	warnings   *warnings
 
 	aborted    int64 // objects of aborted transactions, which are left out

@@ -13,7 +13,7 @@ import (
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/schema/schemaclient"
 )
 
@@ -24,7 +24,7 @@ type encodeFlags struct {
 	versions [2]string
 }
 
-// encodedParts has the order of operate.Encoding.
+// encodedParts has the order of records.Encoding.
 var encodedParts = [2]string{"key", "value"}
 
 func (f *encodeFlags) register(c *cobra.Command) {
@@ -44,9 +44,9 @@ func (f *encodeFlags) register(c *cobra.Command) {
 }
 
 // encoding checks the flags. hasKeys says that the input can have keys.
-func (f *encodeFlags) encoding(c *cobra.Command, hasKeys bool) (operate.Encoding, error) {
-	e, err := operate.EncodingOf(f.parts)
-	if err != nil || c.Flags().Changed("encode") && e == (operate.Encoding{}) {
+func (f *encodeFlags) encoding(c *cobra.Command, hasKeys bool) (records.Encoding, error) {
+	e, err := records.EncodingOf(f.parts)
+	if err != nil || c.Flags().Changed("encode") && e == (records.Encoding{}) {
 		return e, ui.Usagef("--encode %q: want value, key or key,value", f.parts)
 	}
 	for i, part := range encodedParts {

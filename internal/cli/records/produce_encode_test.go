@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/hint"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/schema/schemaclient"
 )
 
@@ -17,8 +17,8 @@ func TestEncodedObjects(t *testing.T) {
 	defer registry.Close()
 	outcome := func(object string, choice schemaclient.Choice) string {
 		var warnings strings.Builder
-		schemas := operate.NewSchemaCheck("o", registry, nil)
-		schemas.Encoding = operate.Encoding{nil, &choice}
+		schemas := records.NewSchemaCheck("o", registry, nil)
+		schemas.Encoding = records.Encoding{nil, &choice}
 		p := &producing{
 			topic: "o", schemas: schemas, warnings: newWarnings(&warnings),
 			fields: &fieldFlags{input: inputJSON, partition: -1, encoding: schemas.Encoding},
@@ -86,8 +86,8 @@ func TestEncodeNamesTheEncoding(t *testing.T) {
 		"\"Z\xfcrich\"": "--encoding windows-1252", "{\x00}\x00": "--encoding utf-16le", "\x00{\x00}": "utf-16be",
 	} {
 		for _, separator := range []string{"", ";"} {
-			schemas := operate.NewSchemaCheck("o", registry, nil)
-			schemas.Encoding = operate.Encoding{nil, {}}
+			schemas := records.NewSchemaCheck("o", registry, nil)
+			schemas.Encoding = records.Encoding{nil, {}}
 			f := produceFlags{keySeparator: separator, fields: fieldFlags{partition: -1, encoding: schemas.Encoding}}
 			p := f.reader("o", &uncheckedTopic, schemas, newWarnings(io.Discard))
 			if err := p.produceLines(t.Context(), nil, strings.NewReader(in)); !strings.Contains(hint.Of(err), want) {

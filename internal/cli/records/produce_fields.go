@@ -10,8 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/param"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 )
 
 // fieldFlags are the flags of produce for the fields of records besides the key and the value.
@@ -27,7 +28,7 @@ type fieldFlags struct {
 	hasNull bool // whether nullMarker is given; it may be empty
 	fixed   kgo.Record
 	// encoding has the result of encodeFlags.
-	encoding operate.Encoding
+	encoding records.Encoding
 }
 
 const (
@@ -55,7 +56,7 @@ func (f *fieldFlags) register(c *cobra.Command) {
 func (f *fieldFlags) isJSON() bool { return f != nil && f.input == inputJSON }
 
 // encodes reports whether a part of the records is JSON for a schema. The flags may be nil.
-func (f *fieldFlags) encodes() bool { return f != nil && f.encoding != operate.Encoding{} }
+func (f *fieldFlags) encodes() bool { return f != nil && f.encoding != records.Encoding{} }
 
 // haveTimes reports whether records can have another time than that of their sending.
 func (f *fieldFlags) haveTimes() bool { return f.isJSON() || !f.fixed.Timestamp.IsZero() }
@@ -102,7 +103,7 @@ func parseTimestamp(text string) (time.Time, error) {
 	if text == "now" {
 		return time.Now(), nil
 	}
-	if t, ok := operate.ParseTime(text, time.Local); ok {
+	if t, ok := param.ParseTime(text, time.Local); ok {
 		return t, nil
 	}
 	return time.Time{},

@@ -17,7 +17,8 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
+	"chronik/internal/client/search"
 )
 
 // chunk is a group of lines that were read together. With --input json it has one object. The last chunk of an input
@@ -161,7 +162,7 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 	if p.cl == nil {
 		return nil
 	}
-	meant := !rec.Timestamp.IsZero() && !operate.LooksLikeSeconds(rec.Timestamp.UnixMilli())
+	meant := !rec.Timestamp.IsZero() && !search.LooksLikeSeconds(rec.Timestamp.UnixMilli())
 	if p.retention > 0 && meant && time.Since(rec.Timestamp) > p.retention {
 		p.old++
 	}
@@ -271,7 +272,7 @@ func (p *producing) checked(ctx context.Context, n int64, line []byte) (*kgo.Rec
 	if p.appendTime && !given.Timestamp.IsZero() {
 		given.Warnings = append(given.Warnings,
 			"the time has no effect, because the topic has message.timestamp.type=LogAppendTime")
-	} else if operate.LooksLikeSeconds(given.Timestamp.UnixMilli()) {
+	} else if search.LooksLikeSeconds(given.Timestamp.UnixMilli()) {
 		given.Warnings = append(given.Warnings, "the time is in the year 1970, so the topic may delete the record "+
 			"soon: a number counts milliseconds, not seconds")
 	}
@@ -284,24 +285,24 @@ func (p *producing) checked(ctx context.Context, n int64, line []byte) (*kgo.Rec
 }
 
 // given returns the record that the n-th line describes. It has no Record if the line is left out.
-func (p *producing) given(n int64, line []byte) (operate.Given, error) {
+func (p *producing) given(n int64, line []byte) (records.Given, error) {
 	if !p.fields.isJSON() {
 		if p.fields.encodes() && len(bytes.TrimSpace(line)) == 0 && p.fields.orNull(line) != nil {
-			return operate.Given{}, nil
+			return records.Given{}, nil
 		}
 		rec, err := p.record(n, line)
-		return operate.Given{Record: rec}, err
+		return records.Given{Record: rec}, err
 	}
 	given, err := p.fields.encoding.ParseRecord(line, time.Local)
 	switch {
 	case err != nil:
-		return operate.Given{}, err
-	case given.Transaction == operate.OutcomeCommitted || p.fields.uncommitted:
-	case given.Transaction == operate.OutcomeAborted:
+		return records.Given{}, err
+	case given.Transaction == records.OutcomeCommitted || p.fields.uncommitted:
+	case given.Transaction == records.OutcomeAborted:
 		p.aborted++
-		return operate.Given{}, nil
+		return records.Given{}, nil
 	default: // it may still be committed, so it cannot be left out
-		return operate.Given{}, hint.With(fmt.Errorf("the record belongs to %s", given.Transaction.Describe()),
+		return records.Given{}, hint.With(fmt.Errorf("the record belongs to %s", given.Transaction.Describe()),
 			"'chronik consume --isolation read_committed' prints only committed records; --uncommitted sends all")
 	}
 	given.Warnings = append(given.Warnings, given.Misplaced(p.topic, p.fields.partition, p.fields.keepPartitions)...)

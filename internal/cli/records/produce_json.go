@@ -8,7 +8,7 @@ import (
 	"io"
 
 	"chronik/internal/base/hint"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 )
 
 // jsonBytes is the most that a byte of a record takes in JSON: a control character becomes \u0001.
@@ -89,11 +89,11 @@ func (p *producing) objectError(r *objectReader, rest []byte, err error) error {
 		advice = "with --encode, each value is JSON, so a text needs quotes"
 	}
 	if bytes.IndexByte(rest, 0) >= 0 {
-		advice = operate.EncodingHint(rest)
+		advice = records.EncodingHint(rest)
 	}
 	if errors.Is(err, errTooLong) {
 		err = fmt.Errorf("the object is longer than a record that topic %s takes", p.topic)
 		advice = fmt.Sprintf("'chronik topic alter %s --config max.message.bytes=N' allows more", p.topic)
 	}
-	return hint.With(fmt.Errorf("line %d: %w", r.lineAt(at), operate.PlainJSONError(err)), advice)
+	return hint.With(fmt.Errorf("line %d: %w", r.lineAt(at), records.PlainJSONError(err)), advice)
 }

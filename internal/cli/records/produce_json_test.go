@@ -15,7 +15,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/textfile"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 )
 
 // everyByte has all values of a byte.
@@ -158,11 +158,11 @@ func FuzzParseRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, object []byte) {
 		defer testkit.Bound(t, len(object))()
 		_, _ = parseTimestamp(string(object)) // --timestamp must not panic either
-		rec, err := operate.ParseRecord(object, time.UTC)
+		rec, err := records.ParseRecord(object, time.UTC)
 		if err != nil {
 			return
 		}
-		again, err := operate.ParseRecord(jsonFormatter{}.AppendRecord(nil, rec.Record), nil)
+		again, err := records.ParseRecord(jsonFormatter{}.AppendRecord(nil, rec.Record), nil)
 		if err != nil || !bytes.Equal(again.Key, rec.Key) || !bytes.Equal(again.Value, rec.Value) ||
 			len(again.Headers) != len(rec.Headers) {
 			t.Fatalf("%q: %+v, %+v, %v", object, rec, again, err)
@@ -208,12 +208,12 @@ func TestNoFieldIsDropped(t *testing.T) {
 		`{"value":"a","timestamp":1,"timestamp_ms":2}`:              "timestamp has no effect",
 		`{"value":"a","headers":[{"key":"b","key_base64":"/w=="}]}`: "the key of a header has no effect",
 	} {
-		got := outcomeOfObject(t, object, operate.NewSchemaCheck("o", registry, nil), false)
+		got := outcomeOfObject(t, object, records.NewSchemaCheck("o", registry, nil), false)
 		if !strings.Contains(got, want) || want == "sent" && got != want {
 			t.Errorf("%s: %s, want %s", object, got, want)
 		}
 	}
-	without := operate.NewSchemaCheck("o", nil, errors.New("no registry"))
+	without := records.NewSchemaCheck("o", nil, errors.New("no registry"))
 	got := outcomeOfObject(t, `{"value":`+stored+`,"value_decoded":43,"transaction":"aborted"}`, without, true)
 	if !strings.HasPrefix(got, "sent") || !strings.Contains(got, "cannot be compared: no registry") {
 		t.Errorf("with --uncommitted, and without a registry: %s", got)
@@ -221,7 +221,7 @@ func TestNoFieldIsDropped(t *testing.T) {
 }
 
 // outcomeOfObject returns the result of produce for an object, with its warnings.
-func outcomeOfObject(t *testing.T, object string, schemas *operate.SchemaCheck, uncommitted bool) string {
+func outcomeOfObject(t *testing.T, object string, schemas *records.SchemaCheck, uncommitted bool) string {
 	t.Helper()
 	var errs strings.Builder
 	p := &producing{

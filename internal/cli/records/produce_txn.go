@@ -18,7 +18,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 )
 
 // txnFlags are the flags of produce for transactions. Without an id, its methods do nothing.
@@ -74,7 +74,7 @@ func (t *txnFlags) check(ctx context.Context, cl *kgo.Client) error {
 		if len(resp.Coordinators) == 1 {
 			code, message = resp.Coordinators[0].ErrorCode, resp.Coordinators[0].ErrorMessage
 		}
-		switch last = operate.ResponseError("transaction "+t.id, code, message); {
+		switch last = kafkaerr.FromCode("transaction "+t.id, code, message); {
 		case last == nil:
 			return nil
 		case errors.Is(last, kerr.InvalidRequest), errors.Is(last, kerr.UnsupportedVersion):

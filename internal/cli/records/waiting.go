@@ -13,7 +13,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/schema/schemaclient"
 )
 
@@ -26,7 +26,7 @@ type waiting struct {
 // stopped reports an obstacle, unless the command waits already.
 func (w *waiting) stopped(err error) {
 	if w.last.IsZero() {
-		fmt.Fprintf(w.w, "chronik: waiting: %s\n", operate.Text(err))
+		fmt.Fprintf(w.w, "chronik: waiting: %s\n", kafkaerr.Text(err))
 	}
 	w.last = time.Now()
 }
@@ -123,7 +123,7 @@ func (r *reading) pollStored(ctx context.Context) kgo.Fetches {
 			if errors.Is(p.Err, kerr.KafkaStorageError) && !r.unreadable[p.Partition] {
 				r.unreadable[p.Partition] = true
 				fmt.Fprintf(r.waiting.w, "chronik: waiting: %s-%d: %v\n", p.Topic, p.Partition,
-					operate.ExplainFetch(p.Err))
+					kafkaerr.ExplainFetch(p.Err))
 			}
 			if errors.Is(p.Err, kerr.CorruptMessage) && !r.unreadable[p.Partition] {
 				r.unreadable[p.Partition] = true

@@ -17,7 +17,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/server/admin"
 )
 
@@ -121,7 +121,7 @@ func Create(ctx context.Context, b *connect.Bootstrap, q url.Values) ([]Created,
 	}
 	if len(failed) > 0 {
 		refusal, ok := errors.AsType[*connect.StatusError](failed[0])
-		return rows, hint.With(operate.JoinErrors(failed), ui.Either(ok && refusal.Name == admin.NoObjectStore,
+		return rows, hint.With(kafkaerr.Join(failed), ui.Either(ok && refusal.Name == admin.NoObjectStore,
 			"set object_store.url on all nodes, and restart them",
 			"see the node's log; 'chronik status' shows the nodes"))
 	}

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/layout"
 )
@@ -33,7 +33,7 @@ func objectStoreOf(ctx context.Context, nodes []nodeStore) (*api.BackupList, err
 		}
 		errs = append(errs, fmt.Errorf("node %d: %w", n.node.ID, err))
 	}
-	return nil, operate.JoinErrors(errs)
+	return nil, kafkaerr.Join(errs)
 }
 
 // listedSnapshot is a row of 'chronik snapshot list'.

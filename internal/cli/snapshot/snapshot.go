@@ -18,7 +18,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
@@ -98,7 +98,7 @@ func (s *StoreFlags) OpenFolder(ctx context.Context) (*layout.Cluster, error) {
 	}
 	cl, err := catalog.Choose(ctx, a, s.chosen())
 	if err != nil {
-		return nil, cmp.Or(operate.JoinErrors(storeProblems(s.stores)), err)
+		return nil, cmp.Or(kafkaerr.Join(storeProblems(s.stores)), err)
 	}
 	return cl, cl.CheckWhole(ctx)
 }

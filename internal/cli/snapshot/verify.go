@@ -13,7 +13,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/storage/segment"
 )
@@ -69,7 +69,7 @@ func newVerify() *cobra.Command {
 			}
 			var errs []error
 			if len(bad) > 0 {
-				errs = append(errs, fmt.Errorf("damaged backups: %w", operate.JoinErrors(bad)))
+				errs = append(errs, fmt.Errorf("damaged backups: %w", kafkaerr.Join(bad)))
 			}
 			var missing []uint64
 			if s.Running != nil && len(args) == 0 {
@@ -77,7 +77,7 @@ func newVerify() *cobra.Command {
 				missing, gaps = Incomplete(c.Context(), &s, rows)
 				errs = append(errs, gaps...)
 			}
-			if err := operate.JoinErrors(errs); err != nil {
+			if err := kafkaerr.Join(errs); err != nil {
 				return hint.With(err, ReportFaults(c.Context(), c.ErrOrStderr(), &s, rows, missing, err))
 			}
 			return nil
@@ -113,7 +113,7 @@ func verifyBackups(
 	rows, err := Verify(ctx, cl, ids, Choice{Index: index, All: all})
 	if err == nil && len(rows) == 0 { // an empty object store is an error
 		nothing := fmt.Errorf("nothing to verify: %s has no backup of cluster %s", a, cl.ID())
-		return nil, hint.With(operate.JoinErrors(append([]error{nothing}, storeProblems(s.stores)...)),
+		return nil, hint.With(kafkaerr.Join(append([]error{nothing}, storeProblems(s.stores)...)),
 			"are the URL, with its prefix, and --cluster right?")
 	}
 	return rows, err

@@ -17,6 +17,7 @@ import (
 	"chronik/internal/cli/cluster"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
 )
 
@@ -117,7 +118,7 @@ func compactTopic(
 		failed = append(failed, fmt.Errorf("no leader answers for %s", ui.Counted(missing, "partition")))
 	}
 	if len(failed) > 0 {
-		return all, hint.With(operate.JoinErrors(failed),
+		return all, hint.With(kafkaerr.Join(failed),
 			"the nodes repeat failed passes; 'chronik topic describe "+topic+"' shows the progress")
 	}
 	return all, nil

@@ -51,7 +51,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 					for _, name := range names {
 						would = append(would, operate.Deleted{Name: name, Err: cl.CheckDelete(ctx, name)})
 					}
-					return ui.PrintDeleted(c.OutOrStdout(), &out, "topic", would, true)
+					return connect.PrintDeleted(c.OutOrStdout(), &out, "topic", would, true)
 				})
 			}
 			if err := consent.Get(c, "delete them with all records"); err != nil {
@@ -67,7 +67,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 						ui.Warn(c.ErrOrStderr(), "topic "+d.Name+": "+d.Warning)
 					}
 				}
-				return ui.PrintDeleted(c.OutOrStdout(), &out, "topic", done, false)
+				return connect.PrintDeleted(c.OutOrStdout(), &out, "topic", done, false)
 			})
 		},
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/base/config"
-	"chronik/internal/client/operate"
+	"chronik/internal/base/param"
 )
 
 // durationFlag is a duration that may also have days. Its text and its type are those of pflag.
@@ -44,11 +44,11 @@ func FlagValue(c *cobra.Command, name string) string {
 }
 
 // ParsePosition reads the value of --to. Times without a zone are local ones.
-func ParsePosition(text string, now time.Time) (operate.Position, error) {
+func ParsePosition(text string, now time.Time) (param.Position, error) {
 	if t, ok := parseLocal(text, now.Location()); ok {
-		return operate.Position{Time: t}, nil
+		return param.Position{Time: t}, nil
 	}
-	p, err := operate.ParsePosition(text, now)
+	p, err := param.ParsePosition(text, now)
 	if err != nil {
 		return p, Usagef("--to %w", err)
 	}
@@ -116,7 +116,7 @@ func RestorePointOfAt(text string, now time.Time) (time.Time, error) {
 
 // ParseConfigs parses key=value pairs. A time in milliseconds may also be a duration such as 7d.
 func ParseConfigs(pairs []string) (map[string]*string, error) {
-	configs, err := operate.ParseConfigs(pairs)
+	configs, err := param.ParseConfigs(pairs)
 	if err != nil {
 		return nil, Usagef("%w", err)
 	}

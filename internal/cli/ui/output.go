@@ -3,7 +3,6 @@
 package ui
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -18,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/task"
-	"chronik/internal/client/operate"
 )
 
 // Listing holds the flags that select a table or JSON.
@@ -202,24 +200,4 @@ func Repeat(every time.Duration, f func()) (stop func()) {
 		}
 	})
 	return func() { cancel(); wg.Wait() }
-}
-
-// PrintDeleted prints the names of the deleted topics or groups, and returns the errors of the others.
-func PrintDeleted(w io.Writer, out *Result, kind string, done []operate.Deleted, dryRun bool) error {
-	list, text := []map[string]string{}, ""
-	var errs []error
-	for _, d := range done {
-		row := map[string]string{kind: d.Name}
-		if d.Err != nil {
-			row["error"] = operate.Text(d.Err)
-			errs = append(errs, d.Err)
-		} else {
-			text += Either(dryRun, "would delete ", "deleted ") + d.Name + "\n"
-		}
-		if d.Warning != "" {
-			row["warning"] = d.Warning
-		}
-		list = append(list, row)
-	}
-	return cmp.Or(out.Print(w, list, "%s", text), operate.JoinErrors(errs))
 }

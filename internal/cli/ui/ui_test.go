@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"chronik/internal/base/param"
 	"chronik/internal/base/testkit"
-	"chronik/internal/client/operate"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -44,7 +44,7 @@ func FuzzArguments(f *testing.F) {
 func TestPosition(t *testing.T) {
 	zone := time.FixedZone("", 3600)
 	now := time.Date(2026, 12, 24, 18, 0, 0, 0, zone)
-	for text, want := range map[string]operate.Position{
+	for text, want := range map[string]param.Position{
 		"earliest":             {Name: "earliest"},
 		"0":                    {},
 		"1500":                 {Offset: 1500},

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/acl"
 )
 
@@ -37,7 +38,7 @@ func (c *Cluster) ACLs(ctx context.Context, filters ...acl.Filter) ([]acl.ACL, e
 	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
 	resp, err := req.RequestWith(ctx, c.client)
 	if err == nil {
-		err = ResponseError("list ACLs", resp.ErrorCode, resp.ErrorMessage)
+		err = kafkaerr.FromCode("list ACLs", resp.ErrorCode, resp.ErrorMessage)
 	}
 	if err != nil {
 		return nil, err
@@ -83,7 +84,7 @@ func (c *Cluster) CreateACLs(ctx context.Context, acls []acl.ACL) error {
 	}
 	var errs []error
 	for i, r := range resp.Results {
-		if err := ResponseError(acls[i].String(), r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := kafkaerr.FromCode(acls[i].String(), r.ErrorCode, r.ErrorMessage); err != nil {
 			errs = append(errs, err)
 		}
 	}
@@ -97,7 +98,7 @@ func joinSame(errs []error) error {
 			return err
 		}
 	}
-	return JoinErrors(errs)
+	return kafkaerr.Join(errs)
 }
 
 // DeleteACLs deletes the ACLs that any of the filters selects, and returns them.
@@ -121,7 +122,7 @@ func (c *Cluster) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]acl.A
 	var gone []acl.ACL
 	var errs []error
 	for _, r := range resp.Results {
-		if err := ResponseError("remove ACLs", r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := kafkaerr.FromCode("remove ACLs", r.ErrorCode, r.ErrorMessage); err != nil {
 			errs = append(errs, err)
 		}
 		for _, m := range r.MatchingACLs {
@@ -142,5 +143,5 @@ func (c *Cluster) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]acl.A
 // ListACLs returns the ACLs of any cluster in words. The error has a text for users.
 func ListACLs(ctx context.Context, client *kgo.Client) ([]api.ACL, error) {
 	acls, err := New(client, nil).ACLs(ctx)
-	return InWords(acls), forUsers(err)
+	return InWords(acls), kafkaerr.ForUsers(err)
 }

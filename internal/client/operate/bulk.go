@@ -17,6 +17,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/acl"
 )
 
@@ -64,7 +65,7 @@ func catchUp(ctx context.Context, node *kgo.Broker) error {
 	if first.ErrorCode == kerr.SecurityDisabled.Code || first.ErrorCode == kerr.ClusterAuthorizationFailed.Code {
 		return nil
 	}
-	return ResponseError("read the metadata", first.ErrorCode, first.ErrorMessage)
+	return kafkaerr.FromCode("read the metadata", first.ErrorCode, first.ErrorMessage)
 }
 
 // Refusals are the errors of single topics or groups, by name. Another error means that the request has no answer.
@@ -125,7 +126,7 @@ func settingsError(typ kmsg.ConfigResourceType, name string, needs acl.Operation
 	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.ClusterAuthorizationFailed.Code:
 		message = new(fmt.Sprintf("this needs the operation %v", needs))
 	}
-	return ResponseError("settings of "+owner, code, message)
+	return kafkaerr.FromCode("settings of "+owner, code, message)
 }
 
 // Alteration changes settings of a topic, a group or the whole cluster. A nil value removes its setting.
@@ -238,7 +239,7 @@ func (c Bulk) CountNodes(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return len(resp.Brokers), ResponseError("list the nodes", resp.ErrorCode, resp.ErrorMessage)
+	return len(resp.Brokers), kafkaerr.FromCode("list the nodes", resp.ErrorCode, resp.ErrorMessage)
 }
 
 // CheckACLChanges returns an error if the user may not change ACLs. Their requests have no dry run, but that for the
@@ -246,7 +247,7 @@ func (c Bulk) CountNodes(ctx context.Context) (int, error) {
 func (c Bulk) CheckACLChanges(ctx context.Context) error {
 	answers, err := c.adm.ValidateAlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: ACLMode, Value: new("audit")}})
 	if err = cmp.Or(err, alterError("change ACLs", answers)); errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return brokerError("change ACLs", err, "this needs the operation Alter on the cluster")
+		return kafkaerr.Wrap("change ACLs", err, "this needs the operation Alter on the cluster")
 	}
 	return err
 }

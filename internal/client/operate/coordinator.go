@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/task"
+	"chronik/internal/client/records"
 )
 
 // The client library asks any one node for the coordinator of a group, and gives up if that node is away. It also keeps
@@ -86,7 +87,7 @@ func greet(ctx context.Context, c *Cluster, group string) bool {
 
 // awayErrors are those of a connection that has ended, and of a leadership that changes.
 var awayErrors = []error{
-	io.EOF, errNoLeader, errNoRecords,
+	io.EOF, records.ErrNoLeader, records.ErrNoRecords,
 	kerr.CoordinatorNotAvailable, kerr.NotCoordinator, kerr.CoordinatorLoadInProgress,
 	kerr.NotLeaderForPartition, kerr.LeaderNotAvailable, kerr.OffsetNotAvailable, kerr.RequestTimedOut,
 }

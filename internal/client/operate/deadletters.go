@@ -17,6 +17,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/param"
+	"chronik/internal/client/records"
 	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/storage/record"
 )
@@ -76,7 +78,7 @@ type DeadLetter struct {
 	Outcome string `json:"outcome,omitempty"`
 	// Transaction is aborted, open or unknown if the job's transaction is not committed. A list has it only if the user
 	// may read the queue, and as far as the jobs can be read in 3 seconds.
-	Transaction Outcome `json:"transaction,omitempty"`
+	Transaction records.Outcome `json:"transaction,omitempty"`
 	// Key and Value have the first bytes of the letter's copy of the job. They are null without a copy.
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
@@ -89,13 +91,13 @@ type DeadLetter struct {
 func (one *DeadLetter) queue() topicPartition { return topicPartition{one.Topic, one.Partition} }
 
 // readJob returns the letter's job, and sets Transaction. It returns nil if the queue does not have the job any more.
-func (one *DeadLetter) readJob(ctx context.Context, queue *recordReader) (*record.Record, error) {
-	if one.topicID != "" && one.topicID != hex.EncodeToString(queue.topic.ID[:]) {
+func (one *DeadLetter) readJob(ctx context.Context, queue *records.Reader) (*record.Record, error) {
+	if id := queue.Detail().ID; one.topicID != "" && one.topicID != hex.EncodeToString(id[:]) {
 		return nil, nil
 	}
-	r, err := queue.at(ctx, one.Offset)
+	r, err := queue.At(ctx, one.Offset)
 	if r != nil {
-		one.Transaction, err = queue.outcomeAt(ctx, one.Offset)
+		one.Transaction, err = queue.OutcomeAt(ctx, one.Offset)
 	}
 	return r, err
 }
@@ -162,11 +164,11 @@ func (c Letters) markUncommitted(ctx context.Context, l *letterScan) {
 		if _, reads := l.queues[p]; !reads {
 			continue
 		}
-		t, err := c.find(kadm.WithAuthorizedOps(ctx), p.topic)
+		t, err := c.Records.Topic(kadm.WithAuthorizedOps(ctx), p.topic)
 		if err != nil || !slices.Contains(t.AuthorizedOperations, kadm.OpRead) {
 			continue // a fetch would fill the log of refusals
 		}
-		queue, err := newRecordReader(ctx, c.Cluster, p.topic, p.number)
+		queue, err := c.Records.Reader(ctx, p.topic, p.number)
 		for i := 0; i < len(letters) && err == nil; i++ {
 			_, err = letters[i].readJob(ctx, queue)
 		}
@@ -195,8 +197,8 @@ func (c Letters) readLetters(ctx context.Context, q LetterQuery) (*letterScan, e
 		return nil, err
 	}
 	l.Unwritten, l.Warnings = l.queues.unwritten()
-	page := &Search{
-		Topic: topic, Partition: -1, Next: Offsets{}, Limit: lettersPage, MaxBytes: max(previewBytes, len(q.Group)+1),
+	page := &records.Query{
+		Topic: topic, Partition: -1, Next: param.Offsets{}, Limit: lettersPage, MaxBytes: max(previewBytes, len(q.Group)+1),
 	}
 	for partition, done := range l.done {
 		if !q.Handled {
@@ -205,14 +207,14 @@ func (c Letters) readLetters(ctx context.Context, q LetterQuery) (*letterScan, e
 	}
 	jobs, limit, late := map[job]int{}, cmp.Or(q.Limit, MaxLetters), afterAThird(ctx)
 	for l.More = true; l.More && len(l.Letters) < limit && !late(); {
-		found, err := c.Records(ctx, page)
+		found, err := c.Records.Search(ctx, page)
 		if err != nil {
 			err = fmt.Errorf("dead letters of %s: %w", q.Group, err)
 			return nil, hint.With(err, cmp.Or(strings.Join(l.Warnings, " "), hint.Of(err)))
 		}
 		if len(found.Errors) > 0 {
 			e := found.Errors[0]
-			return nil, api.Errorf(errNoRecords, "%s: %s", partitionName(topic, e.Partition), e.Error)
+			return nil, api.Errorf(records.ErrNoRecords, "%s: %s", records.PartitionName(topic, e.Partition), e.Error)
 		}
 		l.addPage(page.Next, found, jobs, q.Handled)
 		page.Next, l.More = found.Next, !found.End
@@ -220,7 +222,7 @@ func (c Letters) readLetters(ctx context.Context, q LetterQuery) (*letterScan, e
 	if len(l.Letters) > limit {
 		l.Letters, l.More = l.Letters[:limit], true
 	}
-	t, err := c.find(ctx, topic)
+	t, err := c.Records.Topic(ctx, topic)
 	l.topicID = hex.EncodeToString(t.ID[:])
 	return l, err
 }
@@ -264,8 +266,8 @@ type job struct {
 
 // addPage adds the group's letters among the records that follow the offsets from. jobs has the index of each job's
 // letter. Handled letters are left out unless they are wanted.
-func (l *letterScan) addPage(from Offsets, page *Records, jobs map[job]int, handled bool) {
-	passed := Offsets{}
+func (l *letterScan) addPage(from param.Offsets, page *records.Records, jobs map[job]int, handled bool) {
+	passed := param.Offsets{}
 	pass := func(partition int32, end int64) {
 		n := l.done[partition]
 		n.handled.add(max(from[partition], passed[partition]), end)
@@ -305,7 +307,7 @@ func (l *letterScan) warnOfUnfinished() {
 }
 
 // letterOf returns the letter in a record, if it is one of this group.
-func letterOf(r *Record, group string) (DeadLetter, bool) {
+func letterOf(r *records.Record, group string) (DeadLetter, bool) {
 	h := map[string]string{}
 	for _, one := range r.Headers {
 		h[one.Key] = string(one.Value)

@@ -16,6 +16,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/kafkaerr"
+	"chronik/internal/client/records"
 	"chronik/internal/coordinator/group/letternotes"
 	"chronik/internal/storage/record"
 )
@@ -103,7 +105,7 @@ func (s *resending) openTicket(ctx context.Context, queue topicPartition) error 
 	}
 	resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, s.c.client)
 	if err == nil {
-		err = ResponseError("get a producer id", resp.ErrorCode, nil)
+		err = kafkaerr.FromCode("get a producer id", resp.ErrorCode, nil)
 	}
 	if err != nil {
 		return err
@@ -125,10 +127,10 @@ func boundsOf(ctx context.Context, c *Cluster, p topicPartition) (start, end int
 		}
 		resp, err := req.RequestWith(ctx, c.client)
 		if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return 0, 0, cmp.Or(err, errNoLeader)
+			return 0, 0, cmp.Or(err, records.ErrNoLeader)
 		}
 		answer := resp.Topics[0].Partitions[0]
-		if err := ResponseError(partitionName(p.topic, p.number), answer.ErrorCode, nil); err != nil {
+		if err := kafkaerr.FromCode(records.PartitionName(p.topic, p.number), answer.ErrorCode, nil); err != nil {
 			return 0, 0, err
 		}
 		bounds[i] = answer.Offset
@@ -188,13 +190,13 @@ func (s *resending) stillWaiting(n *storedNotes, jobs []unsentJob) (waiting []un
 // useTicket offers a batch to the partition, and notes the one that it has taken. That may be another command's.
 func (s *resending) useTicket(ctx context.Context, t ticket, jobs []unsentJob, codec record.Codec) error {
 	return whileAway(ctx, s.c, func() error {
-		topic, err := s.c.find(ctx, t.queue.topic)
+		topic, err := s.c.Records.Topic(ctx, t.queue.topic)
 		if err != nil {
 			return err
 		}
 		b := batchOfJobs(jobs, codec)
 		b.SetProducer(t.producer, 0, 0)
-		sent, err := s.c.write(ctx, topic, Sending{Topic: t.queue.topic, Partition: t.queue.number}, b)
+		sent, err := s.c.Records.SendBatch(ctx, topic, records.Sending{Topic: t.queue.topic, Partition: t.queue.number}, b)
 		if err == nil {
 			t.from = sent.Offset
 		} else if !errors.Is(err, kerr.OutOfOrderSequenceNumber) {
@@ -229,7 +231,9 @@ func (s *resending) settle(ctx context.Context, t ticket, used bool) error {
 	next := ticket{t.queue, t.producer, min(max(t.from, start), end)}
 	var batch sentBatch
 	for batch.topicID == "" && next.from < end {
-		if batch, next.from, err = s.readOn(ctx, next); err != nil {
+		batch = sentBatch{}
+		next.from, err = s.c.Records.FindBatch(ctx, t.queue.topic, t.queue.number, next.from, t.producer, batch.add)
+		if err != nil {
 			return err
 		}
 		if !used && s.late() {
@@ -260,40 +264,8 @@ func (s *resending) settle(ctx context.Context, t ticket, used bool) error {
 
 func errUnknownJobs(sent string, queue topicPartition) error {
 	return hint.With(api.Errorf(api.ErrConflict, "some jobs %s by a retry that did not finish, and the records that "+
-		"would name them have been removed from %s", sent, partitionName(queue.topic, queue.number)),
+		"would name them have been removed from %s", sent, records.PartitionName(queue.topic, queue.number)),
 		"dismiss the letters whose jobs have run, and repeat the command for the others")
-}
-
-// readOn reads one response from the offset of a ticket. It returns the ticket's batch if that is among them, and the
-// offset after the last batch that it has looked at.
-func (s *resending) readOn(ctx context.Context, t ticket) (batch sentBatch, next int64, _ error) {
-	topic, err := s.c.find(ctx, t.queue.topic)
-	if err != nil || topic.Partitions[t.queue.number].Leader < 0 {
-		return batch, 0, cmp.Or(err, errNoLeader)
-	}
-	req := newFetch(topic, &part{id: t.queue.number, next: t.from})
-	req.MaxWaitMillis = 1000 // the records may be in the object store
-	resp, err := s.c.fetch(ctx, topic.Partitions[t.queue.number].Leader, req)
-	if err != nil || len(resp) != 1 {
-		return batch, 0, cmp.Or(err, errNoRecords)
-	}
-	next = t.from
-	for b := resp[0].RecordBatches; len(b) > 0; {
-		h, err := record.Header(b)
-		if err != nil || h.Size() > len(b) {
-			break // the last batch may be cut
-		}
-		b = b[h.Size():]
-		next = max(next, h.NextOffset())
-		if h.ProducerID() == t.producer {
-			err := h.ForEach(batch.add)
-			return batch, next, err
-		}
-	}
-	if next == t.from {
-		return batch, 0, cmp.Or(kerr.ErrorForCode(resp[0].ErrorCode), errNoRecords)
-	}
-	return batch, next, nil
 }
 
 // sentBatch has the letters whose jobs are in a batch. The zero value is no batch.

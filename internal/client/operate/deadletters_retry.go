@@ -15,6 +15,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/records"
 	"chronik/internal/storage/record"
 )
 
@@ -283,7 +284,7 @@ func (s *resending) sendAll(ctx context.Context, chosen []DeadLetter) error {
 // obstacle returns the reason why no job can be sent to a partition, or "".
 func (s *resending) obstacle(ctx context.Context, p topicPartition) (string, error) {
 	rights := fmt.Sprintf("a retry needs the operations Read and Write on the topic %q", p.topic)
-	t, err := s.c.find(kadm.WithAuthorizedOps(ctx), p.topic)
+	t, err := s.c.Records.Topic(kadm.WithAuthorizedOps(ctx), p.topic)
 	may := func(op kadm.ACLOperation) bool { return slices.Contains(t.AuthorizedOperations, op) }
 	switch _, reads := s.of.queues[p]; {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
@@ -313,12 +314,12 @@ func (s *resending) sendPartition(ctx context.Context, all []*DeadLetter) error 
 	if err := s.settleEarlier(ctx, p); err != nil {
 		return err
 	}
-	queue, err := newRecordReader(ctx, s.c, p.topic, p.number)
+	queue, err := s.c.Records.Reader(ctx, p.topic, p.number)
 	if err != nil {
 		return err
 	}
-	s.queue = queue.topic
-	var copies *recordReader
+	s.queue = queue.Detail()
+	var copies *records.Reader
 	for _, one := range all {
 		if s.left[one.at[0]] == nil {
 			continue
@@ -332,7 +333,7 @@ func (s *resending) sendPartition(ctx context.Context, all []*DeadLetter) error 
 			return errors.Join(err, s.flush(ctx))
 		case r == nil:
 			s.finish(*one, -1, "the queue does not have the job any more, and the letter has no copy")
-		case one.Transaction != OutcomeCommitted && !s.uncommitted:
+		case one.Transaction != records.OutcomeCommitted && !s.uncommitted:
 			s.finish(*one, -1, "the job belongs to "+one.Transaction.Describe()+", and would count as committed; "+
 				"'chronik group retry --uncommitted' sends it anyway")
 		default:
@@ -349,13 +350,13 @@ func (s *resending) sendPartition(ctx context.Context, all []*DeadLetter) error 
 }
 
 // copyIn returns the key and the value of a letter. It keeps the reader of its partition for the next letter.
-func (s *resending) copyIn(ctx context.Context, reader **recordReader, at letterPlace) (_ *record.Record, err error) {
+func (s *resending) copyIn(ctx context.Context, reader **records.Reader, at letterPlace) (_ *record.Record, err error) {
 	if *reader == nil || (*reader).Partition != at.partition {
-		if *reader, err = newRecordReader(ctx, s.c, s.of.Topic, at.partition); err != nil {
+		if *reader, err = s.c.Records.Reader(ctx, s.of.Topic, at.partition); err != nil {
 			return nil, err
 		}
 	}
-	r, err := (*reader).at(ctx, at.offset)
+	r, err := (*reader).At(ctx, at.offset)
 	if r == nil {
 		return nil, err
 	}
@@ -416,8 +417,8 @@ func (s *resending) sendBatch(ctx context.Context, jobs []unsentJob, codec recor
 		defer cancel()
 		return s.sendOnce(writing, jobs, codec)
 	}
-	to := Sending{Topic: s.queue.Topic, Partition: jobs[0].letter.Partition, DryRun: true}
-	if _, err := s.c.write(ctx, s.queue, to, batchOfJobs(jobs, codec)); err != nil {
+	to := records.Sending{Topic: s.queue.Topic, Partition: jobs[0].letter.Partition, DryRun: true}
+	if _, err := s.c.Records.SendBatch(ctx, s.queue, to, batchOfJobs(jobs, codec)); err != nil {
 		return err
 	}
 	for i := range jobs {

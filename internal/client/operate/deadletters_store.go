@@ -15,6 +15,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
+	"chronik/internal/client/kafkaerr"
+	"chronik/internal/client/records"
 	"chronik/internal/coordinator/group/letternotes"
 )
 
@@ -79,7 +81,7 @@ func (n *storedNotes) mark(topic string, known topicNotes, letters []letterPlace
 	for partition, note := range all {
 		if note.room() < 0 {
 			return hint.With(api.Errorf(api.ErrConflict, "too many single letters wait between the handled ones in %s",
-				partitionName(topic, partition)), "first retry or dismiss the oldest letters")
+				records.PartitionName(topic, partition)), "first retry or dismiss the oldest letters")
 		}
 		offset, metadata := note.asCommit()
 		n.changed[topicPartition{topic, partition}] = place{offset: offset, metadata: metadata}
@@ -102,7 +104,7 @@ func (n *storedNotes) store(ctx context.Context, c *Cluster, l *letterScan) erro
 	req.Group = n.group
 	for _, p := range slices.SortedFunc(maps.Keys(n.changed), topicPartition.compare) {
 		if len(req.Topics) == 0 || req.Topics[len(req.Topics)-1].Topic != p.topic {
-			t, err := c.find(ctx, p.topic)
+			t, err := c.Records.Topic(ctx, p.topic)
 			if err != nil {
 				return err
 			}
@@ -130,7 +132,7 @@ func (n *storedNotes) store(ctx context.Context, c *Cluster, l *letterScan) erro
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				if err == nil || errors.Is(err, kerr.InvalidUpdateVersion) { // a refused partition causes this one
-					err = cmp.Or(ResponseError("group "+n.group, p.ErrorCode, nil), err)
+					err = cmp.Or(kafkaerr.FromCode("group "+n.group, p.ErrorCode, nil), err)
 				}
 			}
 		}

@@ -20,6 +20,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )
@@ -121,7 +122,7 @@ func (q *queue) retry(before func(kmsg.Key) error, ids ...string) error {
 func (q *queue) expectEachOnce() {
 	t, c := q.r.T, q.command(nil)
 	t.Helper()
-	all := testkit.Must(c.Records(t.Context(), &operate.Search{Topic: "jobs", Partition: -1, Limit: 1e5, MaxBytes: 9}))
+	all := testkit.Must(c.Records.Search(t.Context(), &records.Query{Topic: "jobs", Partition: -1, Limit: 1e5, MaxBytes: 9}))
 	times := map[string]int{}
 	for i := range all.Records {
 		times[string(all.Records[i].Value)]++

@@ -15,6 +15,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/kafkaerr"
+	"chronik/internal/client/records"
 	"chronik/internal/coordinator/group/letternotes"
 	"chronik/internal/security/acl"
 )
@@ -61,7 +63,7 @@ func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*
 		err = kerr.GroupAuthorizationFailed
 	}
 	if errors.Is(err, kerr.GroupAuthorizationFailed) {
-		return nil, brokerError("delete group "+group, err, "this needs the operation Delete on the group")
+		return nil, kafkaerr.Wrap("delete group "+group, err, "this needs the operation Delete on the group")
 	}
 	g, kind, err := c.describe(ctx, group)
 	if err != nil {
@@ -202,12 +204,12 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measure
 		}
 	}
 	if len(wrong) > 0 {
-		return nil, hint.With(fmt.Errorf("nothing was deleted: %w", JoinErrors(wrong)),
+		return nil, hint.With(fmt.Errorf("nothing was deleted: %w", kafkaerr.Join(wrong)),
 			"'chronik topic list' shows the topics")
 	}
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	sizes, _ := c.sizesOf(ctx, names...) // without those of silent leaders
+	sizes, _ := c.Records.Sizes(ctx, names...) // without those of silent leaders
 	bytes := replicaBytes(ctx, c)
 	var local kadm.ListedOffsets
 	if c.sizes == nil {
@@ -216,13 +218,13 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measure
 	var list []Measured
 	for _, name := range names {
 		row := rowOf(details[name])
-		row.Totals = sizes.totals(details[name])
+		row.Totals = totalsOf(sizes, details[name])
 		if row.Silent > 0 {
 			row.Records = -1
 		}
 		row.SizeBytes = -1
 		for p := range details[name].Partitions {
-			if n, ok := bytes[partitionName(name, p)]; ok {
+			if n, ok := bytes[records.PartitionName(name, p)]; ok {
 				row.SizeBytes = max(row.SizeBytes, 0) + n
 			}
 		}
@@ -235,9 +237,9 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measure
 }
 
 // hasRemote reports whether a partition of a topic has records before its first one on the disks.
-func hasRemote(sizes Sizes, local map[int32]kadm.ListedOffset) bool {
+func hasRemote(sizes records.Sizes, local map[int32]kadm.ListedOffset) bool {
 	for _, o := range local {
-		if size, ok := sizes.of(o.Topic, o.Partition); ok && o.Err == nil && o.Offset > size.Start {
+		if size, ok := sizes.Of(o.Topic, o.Partition); ok && o.Err == nil && o.Offset > size.Start {
 			return true
 		}
 	}

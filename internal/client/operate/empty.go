@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/records"
 	"chronik/internal/security/acl"
 )
 
@@ -36,7 +37,7 @@ type EmptiedPartition struct {
 
 // EmptyTopic removes the records that a topic has now. Its settings and offsets stay.
 func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*Emptied, error) {
-	t, err := c.find(ctx, topic)
+	t, err := c.Records.Topic(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
@@ -50,13 +51,13 @@ func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*E
 	if err := checkRemoval(ctx, c, "empty", topic, false); err != nil {
 		return nil, err
 	}
-	sizes, _ := c.sizesOf(ctx, topic) // without those of silent leaders
+	sizes, _ := c.Records.Sizes(ctx, topic) // without those of silent leaders
 	out := &Emptied{Topic: topic, DryRun: dryRun}
 	var trial, ends kadm.Offsets
 	for _, p := range t.Partitions.Sorted() {
-		size, ok := sizes.of(topic, p.Partition)
+		size, ok := sizes.Of(topic, p.Partition)
 		if !ok {
-			return nil, fmt.Errorf("nothing was removed: %s: %w", partitionName(topic, p.Partition), errNoLeader)
+			return nil, fmt.Errorf("nothing was removed: %s: %w", records.PartitionName(topic, p.Partition), records.ErrNoLeader)
 		}
 		out.Partitions = append(out.Partitions, EmptiedPartition{p.Partition, size.Start, size.End})
 		out.Records += size.End - size.Start
@@ -84,7 +85,7 @@ func deleteRecords(ctx context.Context, c *Cluster, before kadm.Offsets) (failed
 	done, err := c.adm.DeleteRecords(ctx, before)
 	before.Each(func(o kadm.Offset) {
 		if answer, ok := done.Lookup(o.Topic, o.Partition); !ok || answer.Err != nil {
-			failed, err = append(failed, o.Partition), cmp.Or(err, answer.Err, errNoLeader)
+			failed, err = append(failed, o.Partition), cmp.Or(err, answer.Err, records.ErrNoLeader)
 		}
 	})
 	slices.Sort(failed)

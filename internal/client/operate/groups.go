@@ -15,6 +15,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/kafkaerr"
+	"chronik/internal/client/records"
 	"chronik/internal/coordinator/group/consumerlag"
 )
 
@@ -42,7 +44,7 @@ type Group struct {
 // Groups lists the groups that the user may describe, with their lag if that is wanted.
 func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
 	all, err := listGroups(ctx, c)
-	missing, err := missingParts(err, true)
+	missing, err := kafkaerr.MissingParts(err, true)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +60,7 @@ func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
 
 // GroupsOf lists the groups that read a topic or have offsets on it, with their lag in that topic.
 func (c *Cluster) GroupsOf(ctx context.Context, topic string) ([]Group, error) {
-	if _, err := c.find(ctx, topic); err != nil {
+	if _, err := c.Records.Topic(ctx, topic); err != nil {
 		return nil, err
 	}
 	list, missing := c.Groups(ctx, false)
@@ -143,7 +145,7 @@ func partitionsOf(ctx context.Context, c *Cluster, groups []Group, topic string)
 	for i := range groups {
 		byKind[groups[i].Kind] = append(byKind[groups[i].Kind], groups[i].Group)
 	}
-	sizes, _ := c.sizesOf(ctx, topics.Names()...) // without those of silent leaders
+	sizes, _ := c.Records.Sizes(ctx, topics.Names()...) // without those of silent leaders
 	rows := map[string][]Committed{}
 	for _, kind := range kinds {
 		names := byKind[kind.name]
@@ -257,7 +259,7 @@ type Committed struct {
 	// and at most 10 minutes.
 	Stuck bool `json:"stuck,omitempty"`
 	// Waiting is known for up to 32 partitions with lag, first for those that stand still.
-	Waiting *WaitingRecord `json:"waiting,omitempty"`
+	Waiting *records.WaitingRecord `json:"waiting,omitempty"`
 	// WaitingUnknown is the reason why the waiting record was not found.
 	WaitingUnknown string `json:"waiting_unknown,omitempty"`
 
@@ -279,12 +281,12 @@ func (c *Cluster) Group(ctx context.Context, group string) (*GroupDetail, error)
 		return nil, err
 	}
 	var topics kadm.TopicDetails
-	var sizes Sizes
+	var sizes records.Sizes
 	if names := g.topics(at); len(names) > 0 {
 		topics, err = c.adm.ListTopics(ctx, names...)
 	}
 	if err == nil && len(topics) > 0 {
-		sizes, err = c.sizesOf(ctx, topics.Names()...)
+		sizes, err = c.Records.Sizes(ctx, topics.Names()...)
 	}
 	g.addPartitions(at, topics, sizes)
 	if kind == shareKind {
@@ -308,7 +310,7 @@ func (g *GroupDetail) topics(at shareState) []string {
 }
 
 // addPartitions adds the partitions of the group's topics, and the sum of their lag.
-func (g *GroupDetail) addPartitions(at shareState, topics kadm.TopicDetails, sizes Sizes) {
+func (g *GroupDetail) addPartitions(at shareState, topics kadm.TopicDetails, sizes records.Sizes) {
 	owners := map[topicPartition][]*Member{}
 	for p := range at {
 		owners[p] = nil
@@ -340,15 +342,15 @@ func (g *GroupDetail) addPartitions(at shareState, topics kadm.TopicDetails, siz
 }
 
 // partition returns the offsets and the lag of a partition.
-func (g *GroupDetail) partition(p topicPartition, at shareState, sizes Sizes) Committed {
+func (g *GroupDetail) partition(p topicPartition, at shareState, sizes records.Sizes) Committed {
 	place := at.in(p)
 	row := Committed{Topic: p.topic, Partition: p.number, Committed: place.offset, End: -1, Lag: place.lag}
-	size, ok := sizes.of(p.topic, p.number)
+	size, ok := sizes.Of(p.topic, p.number)
 	if ok {
 		row.End = size.End
 	}
 	if ok && g.Kind != KindShare && place.err == nil {
-		row.Lag = size.Lag(place.offset)
+		row.Lag = consumerlag.Records(size.Start, size.End, place.offset)
 		var still api.Standstill
 		if place.detail != nil && codec.UnmarshalJSON(place.detail, &still) == nil {
 			row.StillSeconds, row.overdue = still.Seconds, still.Overdue
@@ -356,9 +358,6 @@ func (g *GroupDetail) partition(p topicPartition, at shareState, sizes Sizes) Co
 	}
 	return row
 }
-
-// Lag returns the number of records from a committed offset on.
-func (s Size) Lag(committed int64) int64 { return consumerlag.Records(s.Start, s.End, committed) }
 
 // GroupKind returns the kind of a group that exists.
 func (c *Cluster) GroupKind(ctx context.Context, group string) (string, error) {

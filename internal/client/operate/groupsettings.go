@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/cluster/groupconfig"
 )
 
@@ -29,7 +30,7 @@ func (c *Cluster) GroupSettings(ctx context.Context, group string) ([]Config, er
 	}
 	list := []Config{}
 	for _, r := range resp.Resources {
-		if err := ResponseError("settings of group "+group, r.ErrorCode, r.ErrorMessage); err != nil {
+		if err := kafkaerr.FromCode("settings of group "+group, r.ErrorCode, r.ErrorMessage); err != nil {
 			return nil, needsRight(err, "reading settings needs the operation DescribeConfigs", group)
 		}
 		for _, one := range r.Configs {
@@ -105,7 +106,7 @@ func (c *Cluster) AlterGroup(
 		return nil, err
 	}
 	for _, r := range resp.Resources {
-		switch err := ResponseError("alter group "+group, r.ErrorCode, r.ErrorMessage); {
+		switch err := kafkaerr.FromCode("alter group "+group, r.ErrorCode, r.ErrorMessage); {
 		case errors.Is(err, kerr.InvalidConfig):
 			return nil, hint.With(err, advice)
 		case err != nil:

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/client/kafkaerr"
 )
 
 // kind has the requests for one kind of groups.
@@ -64,15 +66,12 @@ func (c *Cluster) describe(ctx context.Context, group string) (*GroupDetail, *ki
 		switch a := askAbout(ctx, c, group, k.describe); {
 		case a.err == nil:
 			return a.value, k, nil
-		case !errors.Is(a.err, kerr.GroupIDNotFound) && !TooOld(a.err):
+		case !errors.Is(a.err, kerr.GroupIDNotFound) && !kafkaerr.TooOld(a.err):
 			return nil, nil, groupError(group, a.err)
 		}
 	}
 	return nil, nil, groupError(group, kerr.GroupIDNotFound)
 }
-
-// TooOld reports whether the broker does not know a request. The client does not export this error.
-func TooOld(err error) bool { return strings.Contains(err.Error(), "broker is too old") }
 
 // askCoordinators sends a request to the coordinators of its groups, and calls use for each response. It returns the
 // first error of those that do not answer.

@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/client/records"
 	"chronik/internal/cluster/topicconfig"
 )
 
@@ -143,7 +144,7 @@ func CountLosses(ctx context.Context, c *Cluster, changes map[string]SettingsCha
 	defer cancel()
 	names := slices.Sorted(maps.Keys(changes))
 	details, _ := c.adm.ListTopicsWithInternal(ctx, names...) // all that is missing becomes Uncounted
-	sizes, _ := c.sizesOf(ctx, names...)
+	sizes, _ := c.Records.Sizes(ctx, names...)
 	n := lossCounter{sizes: sizes, firstKept: firstKept(ctx, c, changes)}
 	bySize := slices.DeleteFunc(names, func(name string) bool { return !changes[name].lowersSize() })
 	if c.sizes == nil && len(bySize) > 0 {
@@ -179,22 +180,22 @@ func firstKept(ctx context.Context, c *Cluster, changes map[string]SettingsChang
 
 // lossCounter has the answers of the nodes. The local values are needed only if sizes has no bytes.
 type lossCounter struct {
-	sizes                 Sizes
+	sizes                 records.Sizes
 	firstKept, localStart kadm.ListedOffsets
 	localBytes            map[string]int64
 }
 
 func (n *lossCounter) count(topic string, partition int32, s SettingsChange) Loss {
-	size, ok := n.sizes.of(topic, partition)
-	records := size.End - size.Start
-	if !ok || records == 0 {
+	size, ok := n.sizes.Of(topic, partition)
+	total := size.End - size.Start
+	if !ok || total == 0 {
 		return Loss{Uncounted: !ok}
 	}
-	unknown := Loss{Removed: records, Records: records, AtMost: true}
+	unknown := Loss{Removed: total, Records: total, AtMost: true}
 	if len(s.lossesByCompaction()) > 0 {
 		return unknown
 	}
-	kept := records
+	kept := total
 	if s.lowersAge() {
 		first, ok := n.firstKept.Lookup(topic, partition)
 		if !ok || first.Err != nil || first.Offset < 0 {
@@ -205,7 +206,7 @@ func (n *lossCounter) count(topic string, partition int32, s SettingsChange) Los
 	if s.lowersSize() {
 		bytes, from := size.Bytes+size.RemoteBytes, size.Start
 		if local, ok := n.localStart.Lookup(topic, partition); ok && local.Err == nil {
-			bytes = n.localBytes[partitionName(topic, partition)]
+			bytes = n.localBytes[records.PartitionName(topic, partition)]
 			from = local.Offset
 		}
 		if bytes <= 0 || from >= size.End {
@@ -214,7 +215,7 @@ func (n *lossCounter) count(topic string, partition int32, s SettingsChange) Los
 		fit := float64(s.After.RetentionBytes) / float64(bytes) * float64(size.End-from)
 		kept = int64(math.Min(float64(kept), fit))
 	}
-	return Loss{Removed: records - kept, Records: records}
+	return Loss{Removed: total - kept, Records: total}
 }
 
 // replicaBytes returns the size of the largest replica of each partition, without those of silent nodes.
@@ -223,7 +224,7 @@ func replicaBytes(ctx context.Context, c *Cluster) map[string]int64 {
 	bytes := map[string]int64{}
 	dirs.Each(func(d kadm.DescribedLogDir) {
 		d.Topics.Each(func(p kadm.DescribedLogDirPartition) {
-			name := partitionName(p.Topic, p.Partition)
+			name := records.PartitionName(p.Topic, p.Partition)
 			bytes[name] = max(bytes[name], p.Size)
 		})
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/quota"
 )
 
@@ -69,7 +70,7 @@ func (c *Cluster) AlterQuota(ctx context.Context, q *api.Quota, remove []string,
 		return err
 	}
 	for _, e := range resp.Entries {
-		if err := ResponseError("quota", e.ErrorCode, e.ErrorMessage); err != nil {
+		if err := kafkaerr.FromCode("quota", e.ErrorCode, e.ErrorMessage); err != nil {
 			return err
 		}
 	}
@@ -79,7 +80,7 @@ func (c *Cluster) AlterQuota(ctx context.Context, q *api.Quota, remove []string,
 // ListQuotas returns the quotas of any cluster. The error has a text for users.
 func ListQuotas(ctx context.Context, client *kgo.Client) ([]api.Quota, error) {
 	quotas, err := New(client, nil).Quotas(ctx)
-	return quotas, forUsers(err)
+	return quotas, kafkaerr.ForUsers(err)
 }
 
 // quotaNames returns the fields that name the clients, by their types in Kafka.

@@ -14,6 +14,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/param"
 )
 
 // Reset sets the committed offsets of a consumer group on a topic, or the start offsets of a share group.
@@ -21,7 +22,7 @@ type Reset struct {
 	Group, Topic string
 	// AllTopics replaces Topic by all topics on which the group has offsets.
 	AllTopics bool
-	To        Position
+	To        param.Position
 	// Shift moves each committed offset by this number of records instead.
 	Shift      *int64
 	Partitions []int32 // empty: all
@@ -163,7 +164,7 @@ func planReset(ctx context.Context, c *Cluster, r *Reset, kind *kind) ([]ResetOf
 // resetLimits has the first readable offset of partitions, the first one at the target time, and the end.
 type resetLimits struct{ starts, since, ends kadm.ListedOffsets }
 
-func limitsOf(ctx context.Context, c *Cluster, to Position, topics []string) (*resetLimits, error) {
+func limitsOf(ctx context.Context, c *Cluster, to param.Position, topics []string) (*resetLimits, error) {
 	starts, err1 := c.adm.ListStartOffsets(ctx, topics...)
 	ends, err2 := c.adm.ListEndOffsets(ctx, topics...)
 	err := cmp.Or(err1, err2, starts.Error(), ends.Error())
@@ -217,7 +218,7 @@ func (r *Reset) move(row *ResetOffset, start, since int64) error {
 		return nil
 	}
 	var ok bool
-	if row.After, ok = r.To.in(start, since, row.End); !ok {
+	if row.After, ok = r.To.In(start, since, row.End); !ok {
 		return hint.With(api.Errorf(api.ErrInput, "offset %d is beyond the end of %s-%d, which is %d", r.To.Offset,
 			row.Topic,
 			row.Partition, row.End), "--partition selects partitions")

@@ -3,6 +3,8 @@ package operate
 import (
 	"testing"
 	"time"
+
+	"chronik/internal/base/param"
 )
 
 // TestMove checks that a new offset is always between the first readable record and the end.
@@ -12,13 +14,13 @@ func TestMove(t *testing.T) {
 		want  int64
 		wrong bool
 	}{
-		{Reset{To: Position{Name: "earliest"}}, 10, false},
-		{Reset{To: Position{Name: "latest"}}, 50, false},
-		{Reset{To: Position{Offset: 20}}, 20, false},
-		{Reset{To: Position{Offset: 50}}, 50, false},
-		{Reset{To: Position{Offset: 3}}, 10, false}, // deleted
-		{Reset{To: Position{Offset: 51}}, 0, true},
-		{Reset{To: Position{Time: time.Now()}}, 40, false},
+		{Reset{To: param.Position{Name: "earliest"}}, 10, false},
+		{Reset{To: param.Position{Name: "latest"}}, 50, false},
+		{Reset{To: param.Position{Offset: 20}}, 20, false},
+		{Reset{To: param.Position{Offset: 50}}, 50, false},
+		{Reset{To: param.Position{Offset: 3}}, 10, false}, // deleted
+		{Reset{To: param.Position{Offset: 51}}, 0, true},
+		{Reset{To: param.Position{Time: time.Now()}}, 40, false},
 		{Reset{Shift: new(int64(-5))}, 25, false},
 		{Reset{Shift: new(int64(-1 << 63))}, 10, false},
 		{Reset{Shift: new(int64(1<<63 - 1))}, 50, false},

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
@@ -21,6 +22,10 @@ const (
 	Superusers = "super.users" // principals, separated by semicolons
 )
 
+// LoginSetting is the name under which a node shows its first listener that takes logins, as PROTOCOLS://HOST:PORT.
+// The value is empty if there is none.
+const LoginSetting = "kafka.login_listener"
+
 // Settings returns the settings of a node, or without one those of the whole cluster, as far as the user may see them.
 func (c *Cluster) Settings(ctx context.Context, node ...int32) (map[string]string, error) {
 	described, err := c.adm.DescribeBrokerConfigs(ctx, node...)
@@ -30,7 +35,7 @@ func (c *Cluster) Settings(ctx context.Context, node ...int32) (map[string]strin
 	found := map[string]string{}
 	for _, r := range described {
 		if r.Err != nil {
-			return nil, brokerError("the cluster's settings", r.Err, r.ErrMessage)
+			return nil, kafkaerr.Wrap("the cluster's settings", r.Err, r.ErrMessage)
 		}
 		for _, one := range r.Configs {
 			if one.Value != nil {
@@ -51,7 +56,7 @@ func (c *Cluster) AlterSetting(ctx context.Context, op kadm.IncrementalOp, name,
 func alterError(subject string, answers kadm.AlterConfigsResponses) error {
 	for _, r := range answers {
 		if r.Err != nil {
-			return brokerError(subject, r.Err, r.ErrMessage)
+			return kafkaerr.Wrap(subject, r.Err, r.ErrMessage)
 		}
 	}
 	return nil
@@ -67,7 +72,7 @@ func (c *Cluster) AlterTopic(
 		err = kerr.UnknownTopicOrPartition
 	}
 	if err == nil && described[0].Err != nil {
-		err = brokerError(subject, described[0].Err, described[0].ErrMessage)
+		err = kafkaerr.Wrap(subject, described[0].Err, described[0].ErrMessage)
 	}
 	if err == nil {
 		alter := c.adm.AlterTopicConfigs

@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/records"
 )
 
 // Skip moves a consumer group past its waiting record in a partition.
@@ -38,8 +39,8 @@ type Skipped struct {
 	// Members must stop before the record can be skipped. Only a dry run succeeds with members.
 	Members []Member `json:"members"`
 	// Copy is the place of the copy, if one is wanted.
-	Copy   *Sent `json:"copy,omitempty"`
-	DryRun bool  `json:"dry_run"`
+	Copy   *records.Sent `json:"copy,omitempty"`
+	DryRun bool          `json:"dry_run"`
 }
 
 // Skip carries out s. If the copy is written and the skip fails, it returns both the copy and an error.
@@ -88,7 +89,7 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
 	}
 	if err != nil && out.Copy != nil {
 		return out, fmt.Errorf("the copy is at offset %d of %s, so do not copy again; but the skip has failed: %w",
-			out.Copy.Offset, partitionName(out.Copy.Topic, out.Copy.Partition), err)
+			out.Copy.Offset, records.PartitionName(out.Copy.Topic, out.Copy.Partition), err)
 	}
 	if err != nil {
 		return nil, err
@@ -103,7 +104,7 @@ func (s *Skip) committed(ctx context.Context, c *Cluster) (int64, error) {
 	err = cmp.Or(err, at.err, all.refuseNotes(s.Group))
 	if err == nil && at.offset < 0 && s.Offset < 0 {
 		err = hint.With(api.Errorf(api.ErrConflict, "group %s has no committed offset in %s", s.Group,
-			partitionName(s.Topic, s.Partition)), "if it is stuck at the first record, name that one with --offset")
+			records.PartitionName(s.Topic, s.Partition)), "if it is stuck at the first record, name that one with --offset")
 	}
 	return at.offset, err
 }
@@ -111,16 +112,16 @@ func (s *Skip) committed(ctx context.Context, c *Cluster) (int64, error) {
 func (s *Skip) movedOn(committed, offset int64) error {
 	if committed < 0 {
 		return hint.With(api.Errorf(api.ErrConflict, "group %s has no committed offset in %s, so it can only skip the "+
-			"first record", s.Group, partitionName(s.Topic, s.Partition)), "'chronik group reset' sets any offset")
+			"first record", s.Group, records.PartitionName(s.Topic, s.Partition)), "'chronik group reset' sets any offset")
 	}
 	return api.Errorf(api.ErrConflict, "group %s does not stand at offset %d of %s: it has committed %d", s.Group,
-		offset, partitionName(s.Topic, s.Partition), committed)
+		offset, records.PartitionName(s.Topic, s.Partition), committed)
 }
 
 // choose returns the offset of the record. It is the waiting one, or an aborted one before it.
 func (s *Skip) choose(ctx context.Context, c *Cluster, committed int64) (int64, error) {
-	name := partitionName(s.Topic, s.Partition)
-	t, err := c.find(ctx, s.Topic)
+	name := records.PartitionName(s.Topic, s.Partition)
+	t, err := c.Records.Topic(ctx, s.Topic)
 	if err != nil {
 		return 0, err
 	}
@@ -128,12 +129,12 @@ func (s *Skip) choose(ctx context.Context, c *Cluster, committed int64) (int64, 
 		return 0, api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", s.Topic, s.Partition,
 			len(t.Partitions))
 	}
-	sizes, _ := c.sizesOf(ctx, s.Topic) // without those of silent leaders
-	size, ok := sizes.of(s.Topic, s.Partition)
+	sizes, _ := c.Records.Sizes(ctx, s.Topic) // without those of silent leaders
+	size, ok := sizes.Of(s.Topic, s.Partition)
 	if !ok {
-		return 0, fmt.Errorf("%s: %w", name, errNoLeader)
+		return 0, fmt.Errorf("%s: %w", name, records.ErrNoLeader)
 	}
-	w, err := waitingAt(ctx, c, t, s.Partition, max(committed, size.Start))
+	w, err := c.Records.WaitingAt(ctx, t, s.Partition, max(committed, size.Start))
 	switch {
 	case err != nil:
 		return 0, fmt.Errorf("%s: %w", name, err)
@@ -151,7 +152,7 @@ func (s *Skip) choose(ctx context.Context, c *Cluster, committed int64) (int64, 
 }
 
 // copy writes the key, the value and the headers of a record to CopyTo. It returns nil if no copy is wanted.
-func (s *Skip) copy(ctx context.Context, c *Cluster, offset int64) (*Sent, error) {
+func (s *Skip) copy(ctx context.Context, c *Cluster, offset int64) (*records.Sent, error) {
 	if s.CopyTo == "" {
 		return nil, nil
 	}
@@ -162,19 +163,13 @@ func (s *Skip) copy(ctx context.Context, c *Cluster, offset int64) (*Sent, error
 		return nil, fmt.Errorf("topic %s: %w", s.CopyTo, err)
 	}
 	if !slices.Contains(targets[s.CopyTo].AuthorizedOperations, kadm.OpWrite) { // a dry run sends no request
-		return nil, sendError(s.CopyTo, kerr.TopicAuthorizationFailed)
+		return nil, records.SendError(s.CopyTo, kerr.TopicAuthorizationFailed)
 	}
-	reader, err := newRecordReader(ctx, c, s.Topic, s.Partition)
-	if err != nil {
-		return nil, err
-	}
-	r, err := reader.at(ctx, offset)
+	r, outcome, err := c.Records.Get(ctx, s.Topic, s.Partition, offset)
 	if err != nil || r == nil {
 		return nil, cmp.Or(err, api.Errorf(api.ErrConflict, "it has been removed"))
 	}
-	found := reader.parts[0].found[:1]
-	reader.mark(ctx, found)
-	if outcome := found[0].Transaction; outcome != OutcomeCommitted {
+	if outcome != records.OutcomeCommitted {
 		return nil, api.Errorf(api.ErrConflict, "it belongs to %s, and the copy would count as committed",
 			outcome.Describe())
 	}
@@ -182,5 +177,5 @@ func (s *Skip) copy(ctx context.Context, c *Cluster, offset int64) (*Sent, error
 	for _, h := range r.Headers {
 		rec.Headers = append(rec.Headers, kgo.RecordHeader(h))
 	}
-	return c.Send(ctx, Sending{Topic: s.CopyTo, Partition: -1, DryRun: s.DryRun}, rec)
+	return c.Records.Send(ctx, records.Sending{Topic: s.CopyTo, Partition: -1, DryRun: s.DryRun}, rec)
 }

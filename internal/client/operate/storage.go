@@ -11,7 +11,7 @@ const StoreSetting = "remote.log.storage.system.enable"
 
 // CheckTopic returns an error unless the topic exists and the user may describe it.
 func (c *Cluster) CheckTopic(ctx context.Context, topic string) error {
-	_, err := c.find(ctx, topic)
+	_, err := c.Records.Topic(ctx, topic)
 	return err
 }
 

@@ -7,15 +7,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/api"
-	"chronik/internal/base/config"
+	"chronik/internal/client/kafkaerr"
+	"chronik/internal/client/records"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
@@ -48,7 +47,7 @@ func (c *Cluster) Topics(ctx context.Context) ([]Topic, error) {
 	if err != nil {
 		return nil, err
 	}
-	var sizes Sizes
+	var sizes records.Sizes
 	if c.sizes != nil {
 		sizes = c.sizes(ctx)
 	}
@@ -56,7 +55,7 @@ func (c *Cluster) Topics(ctx context.Context) ([]Topic, error) {
 	for _, t := range all.Sorted() {
 		row := rowOf(t)
 		if c.sizes != nil {
-			row.Totals = sizes.totals(t)
+			row.Totals = totalsOf(sizes, t)
 		}
 		list = append(list, row)
 	}
@@ -80,10 +79,10 @@ func rowOf(t kadm.TopicDetail) Topic {
 	return row
 }
 
-func (s Sizes) totals(t kadm.TopicDetail) *Totals {
+func totalsOf(s records.Sizes, t kadm.TopicDetail) *Totals {
 	sum := &Totals{}
 	for p := range t.Partitions {
-		if size, ok := s.of(t.Topic, p); ok {
+		if size, ok := s.Of(t.Topic, p); ok {
 			sum.Records += size.End - size.Start
 			sum.Written += size.End
 			sum.SizeBytes += size.Bytes
@@ -144,33 +143,20 @@ var ConfigSources = map[kmsg.ConfigSource]string{
 	kmsg.ConfigSourceDefaultConfig:              "default",
 }
 
-// find returns a topic that the user may describe.
-func (c *Cluster) find(ctx context.Context, topic string) (kadm.TopicDetail, error) {
-	all, err := c.adm.ListTopics(ctx, topic)
-	if err != nil {
-		return kadm.TopicDetail{}, err
-	}
-	t := all[topic]
-	if t.Err != nil {
-		return t, fmt.Errorf("topic %s: %w", topic, t.Err)
-	}
-	return t, nil
-}
-
 // Topic describes a topic.
 func (c *Cluster) Topic(ctx context.Context, topic string) (*TopicDetail, error) {
-	t, err := c.find(ctx, topic)
+	t, err := c.Records.Topic(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
 	out := &TopicDetail{
 		Topic: t.Topic, ID: t.ID.String(), Internal: t.IsInternal, Partitions: []Partition{}, Configs: []Config{},
 	}
-	sizes, missing := c.sizesOf(ctx, topic)
+	sizes, missing := c.Records.Sizes(ctx, topic)
 	for _, p := range t.Partitions.Sorted() {
-		s, ok := sizes.of(topic, p.Partition)
+		s, ok := sizes.Of(topic, p.Partition)
 		if !ok {
-			s = Size{-1, -1, -1, -1, 0}
+			s = records.Size{Start: -1, End: -1, Stable: -1, Bytes: -1}
 		}
 		row := Partition{
 			Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR,
@@ -279,21 +265,5 @@ func topicError(action, topic string, needs acl.Operation, err error, message st
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		message = fmt.Sprintf("this needs the operation %v on the topic", needs)
 	}
-	return brokerError(action+" topic "+topic, err, message)
-}
-
-// ParseConfigs reads settings of the form key=value. A time in milliseconds may also be a duration such as 7d.
-func ParseConfigs(pairs []string) (map[string]*string, error) {
-	configs := make(map[string]*string, len(pairs))
-	for _, p := range pairs {
-		k, v, ok := strings.Cut(p, "=")
-		if !ok || k == "" {
-			return nil, api.Errorf(api.ErrInput, "config %q: want key=value", p)
-		}
-		if d, err := config.ParseDuration(v); err == nil && strings.HasSuffix(k, ".ms") {
-			v = strconv.FormatInt(d.Milliseconds(), 10)
-		}
-		configs[k] = &v
-	}
-	return configs, nil
+	return kafkaerr.Wrap(action+" topic "+topic, err, message)
 }

@@ -9,6 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/client/kafkaerr"
+	"chronik/internal/client/records"
 )
 
 // States of a transactional id whose transaction has not ended in all partitions.
@@ -67,7 +70,7 @@ func transactionOf(t *kadm.DescribedTransaction) Transaction {
 	}
 	for _, topic := range t.Topics.IntoList() {
 		for _, p := range topic.Partitions {
-			out.Partitions = append(out.Partitions, partitionName(topic.Topic, p))
+			out.Partitions = append(out.Partitions, records.PartitionName(topic.Topic, p))
 		}
 	}
 	switch out.State {
@@ -108,7 +111,7 @@ func (c *Cluster) Transactions(ctx context.Context, all bool) ([]Transaction, er
 		return list, missing // a description of no id would be one of all
 	}
 	described, err := c.adm.DescribeTransactions(ctx, ids...)
-	silent, err := missingParts(err, true)
+	silent, err := kafkaerr.MissingParts(err, true)
 	if err != nil {
 		return nil, fmt.Errorf("transactions: %w", err)
 	}
@@ -124,7 +127,7 @@ func (c *Cluster) transactionalIDs(ctx context.Context, states []string) (ids []
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	listed, err := c.adm.ListTransactions(ctx, nil, states)
-	missing, err = missingParts(err, true)
+	missing, err = kafkaerr.MissingParts(err, true)
 	if err != nil {
 		return nil, nil, fmt.Errorf("transactions: %w", err)
 	}
@@ -166,21 +169,21 @@ type Participant struct {
 // also commits offsets of consumer groups: only the nodes know of which.
 func (c *Cluster) Participants(ctx context.Context, t *Transaction) (parts []Participant, commitsOffsets bool) {
 	parts = []Participant{}
-	records := kadm.TopicsSet{}
+	written := kadm.TopicsSet{}
 	t.topics.Each(func(topic string, p int32) {
 		if topic != offsetsTopic {
-			records.Add(topic, p)
+			written.Add(topic, p)
 		}
 	})
 	commitsOffsets = len(t.topics[offsetsTopic]) > 0
-	if len(records) == 0 {
+	if len(written) == 0 {
 		return parts, commitsOffsets
 	}
 	// The request fails if one of the partitions has no leader, but it returns the others.
-	producers, _ := c.adm.DescribeProducers(ctx, records)
-	for _, topic := range records.IntoList() {
+	producers, _ := c.adm.DescribeProducers(ctx, written)
+	for _, topic := range written.IntoList() {
 		for _, p := range topic.Partitions {
-			part := Participant{Partition: partitionName(topic.Topic, p), FirstOffset: -1}
+			part := Participant{Partition: records.PartitionName(topic.Topic, p), FirstOffset: -1}
 			if known, ok := producers[topic.Topic].Partitions[p].ActiveProducers[t.ProducerID]; ok {
 				part.FirstOffset = known.CurrentTxnStartOffset
 			}

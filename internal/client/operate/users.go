@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/sasl"
 )
@@ -141,7 +142,7 @@ func (c *Cluster) SetPassword(ctx context.Context, name, password string, iterat
 	}
 	answers, err := c.adm.AlterUserSCRAMs(ctx, nil, change)
 	if r := answers[name]; err == nil && r.Err != nil {
-		return brokerError("user "+name, r.Err, r.ErrMessage)
+		return kafkaerr.Wrap("user "+name, r.Err, r.ErrMessage)
 	}
 	return err
 }
@@ -167,7 +168,7 @@ func (c *Cluster) DeletePasswords(ctx context.Context, name string) (note string
 	}
 	r := answers[name]
 	if r.Err != nil {
-		return "", brokerError("user "+name, r.Err, r.ErrMessage)
+		return "", kafkaerr.Wrap("user "+name, r.Err, r.ErrMessage)
 	}
 	return r.ErrMessage, nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
-	"chronik/internal/client/operate"
+	"chronik/internal/base/param"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
@@ -61,7 +61,7 @@ var tiered = []string{"remote.storage.enable=true", "local.retention.bytes=1", "
 
 func (s *shop) create(topic string, partitions int32, settings ...string) {
 	s.t.Helper()
-	configs, err := operate.ParseConfigs(settings)
+	configs, err := param.ParseConfigs(settings)
 	must(s.t, err)
 	_, err = s.admin.CreateTopic(context.Background(), partitions, -1, configs, topic)
 	must(s.t, err)

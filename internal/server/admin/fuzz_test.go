@@ -19,7 +19,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 )
@@ -71,7 +71,7 @@ func (silentRegistry) Serve(w http.ResponseWriter, _ *http.Request, _ *acl.Clien
 	w.WriteHeader(http.StatusServiceUnavailable)
 }
 
-func (f *fake) Sizes(context.Context) operate.Sizes { return nil }
+func (f *fake) Sizes(context.Context) records.Sizes { return nil }
 
 func (f *fake) TopicStorage(context.Context, string) (api.TopicStorage, error) {
 	return api.TopicStorage{}, nil

@@ -10,7 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/search"
 )
 
 // Limits of requests that package operate answers.
@@ -38,12 +40,12 @@ func (s *Server) operate(answer func(*operate.Cluster, *http.Request) (any, erro
 		}
 		defer client.Close()
 		got, err := answer(operate.New(client, s.opt.Source.Sizes), r.WithContext(ctx))
-		if unclear, ok := errors.AsType[*operate.WhereError](err); ok {
+		if unclear, ok := errors.AsType[*search.WhereError](err); ok {
 			writeWhereError(w, unclear)
 			return
 		}
 		if err != nil {
-			http.Error(w, operate.Text(err), operateStatus(err)) // the hints are for the command line
+			http.Error(w, kafkaerr.Text(err), operateStatus(err)) // the hints are for the command line
 			return
 		}
 		writeJSON(w, got)
@@ -150,7 +152,7 @@ func listed[T any](name string, list []T, err error) (any, error) {
 	}
 	out := map[string]any{name: list}
 	if err != nil {
-		out["error"] = operate.Text(err)
+		out["error"] = kafkaerr.Text(err)
 	}
 	return out, nil
 }

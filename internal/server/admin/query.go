@@ -12,7 +12,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"chronik/internal/base/param"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
+	"chronik/internal/client/search"
 )
 
 // Limits of the parameters of a search.
@@ -24,9 +27,9 @@ const (
 )
 
 // searchOf reads the parameters of GET /v1/topics/T/records.
-func searchOf(r *http.Request, now time.Time) (*operate.Search, error) {
+func searchOf(r *http.Request, now time.Time) (*records.Query, error) {
 	v := r.URL.Query()
-	s := &operate.Search{Topic: r.PathValue("topic"), From: operate.Position{Name: "latest"}}
+	s := &records.Query{Topic: r.PathValue("topic"), From: param.Position{Name: "latest"}}
 	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
 	limit, err2 := intParam(r, "limit", 50, 1, maxRecords)
 	highest := int64(maxCutBytes)
@@ -52,13 +55,13 @@ func searchOf(r *http.Request, now time.Time) (*operate.Search, error) {
 		err = setOrder(s, v, now)
 	}
 	if err == nil && v.Get("next") != "" {
-		s.Next, err = operate.ParseOffsets(v.Get("next"))
+		s.Next, err = param.ParseOffsets(v.Get("next"))
 	}
 	return s, err
 }
 
 // setOrder reads the parameters that give the direction of a search.
-func setOrder(s *operate.Search, v url.Values, now time.Time) error {
+func setOrder(s *records.Query, v url.Values, now time.Time) error {
 	order := v.Get("order")
 	s.Newest = order == "newest"
 	switch {
@@ -83,20 +86,20 @@ func setOrder(s *operate.Search, v url.Values, now time.Time) error {
 }
 
 // exportOf reads the form in which a search returns its records. table is nil if it needs no cells.
-func exportOf(v url.Values) (export bool, table *operate.Table, err error) {
+func exportOf(v url.Values) (export bool, table *search.Table, err error) {
 	format, columns := v.Get("export"), v["column"]
 	switch {
 	case format != "" && format != "csv" && format != "jsonl":
 		err = wrong("export=%q: want csv or jsonl", format)
 	case format == "csv" || format == "" && len(columns) > 0:
-		table, err = operate.NewTable(columns)
+		table, err = search.NewTable(columns)
 	}
 	return format != "", table, err
 }
 
 // filterOf reads the conditions of a search. It returns nil if there is none.
-func filterOf(v url.Values) (*operate.Filter, error) {
-	c := operate.Conditions{
+func filterOf(v url.Values) (*search.Filter, error) {
+	c := search.Conditions{
 		Contains: v.Get("contains"), Regex: v.Get("regex"), Fields: v["field"], Headers: v["header"],
 		Where: v.Get("where"),
 	}
@@ -112,11 +115,11 @@ func filterOf(v url.Values) (*operate.Filter, error) {
 		}
 		c.Key, c.ExactKey = key, true
 	}
-	return operate.ParseConditions(c)
+	return search.ParseConditions(c)
 }
 
-func positionOf(text string, now time.Time) (operate.Position, error) {
-	p, err := operate.ParsePosition(text, now)
+func positionOf(text string, now time.Time) (param.Position, error) {
+	p, err := param.ParsePosition(text, now)
 	if err != nil {
 		err = fmt.Errorf("position %w", err)
 	}
@@ -165,7 +168,7 @@ func changesOf(r *http.Request) ([]kadm.AlterConfig, error) {
 	var changes []kadm.AlterConfig
 	v := r.URL.Query()
 	for _, text := range v["config"] {
-		one, err := operate.ParseConfigs([]string{text})
+		one, err := param.ParseConfigs([]string{text})
 		if err != nil {
 			return nil, wrong("config=%q: want a setting and its value, such as retention.ms=604800000", text)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/client/operate"
+	"chronik/internal/client/search"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
 )
@@ -25,23 +26,23 @@ func (s *Server) recordRoutes() []route {
 }
 
 func (s *Server) records(c *operate.Cluster, r *http.Request) (any, error) {
-	search, err1 := searchOf(r, time.Now())
+	query, err1 := searchOf(r, time.Now())
 	decode, err2 := boolParam(r, "decode")
 	export, table, err3 := exportOf(r.URL.Query())
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return nil, err
 	}
-	search.Pace, search.Whole, search.Table = s.pace, export, table
-	if decode || export || table != nil || search.Filter != nil {
+	query.Pace, query.Whole, query.Table = s.pace, export, table
+	if decode || export || table != nil || query.Filter != nil {
 		// The node asks with its own rights, because the right to read a record is enough to decode it.
-		search.Decoder = operate.NewDecoder(s.registryOf(&acl.Client{Local: true}), search.Topic)
+		query.Decoder = search.NewDecoder(s.registryOf(&acl.Client{Local: true}), query.Topic)
 	}
-	found, err := c.Records(r.Context(), search)
+	found, err := c.Records.Search(r.Context(), query)
 	if err != nil {
 		return nil, err
 	}
 	if export {
-		found.Export(r.Context(), search, table)
+		found.Export(r.Context(), query, table)
 	}
 	found.Warnings = append(found.Warnings, unusedParams(r, searchParams, "field", "header", "column")...)
 	return found, nil
@@ -71,7 +72,7 @@ func (s *Server) readRegistry(w http.ResponseWriter, r *http.Request) {
 }
 
 // writeWhereError answers with JSON, so that a program can mark the position.
-func writeWhereError(w http.ResponseWriter, unclear *operate.WhereError) {
+func writeWhereError(w http.ResponseWriter, unclear *search.WhereError) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Content-Type-Options", "nosniff") // the message repeats a user's text
 	w.WriteHeader(http.StatusBadRequest)

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/textfile"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/schema/schemaclient"
 )
 
@@ -44,25 +45,25 @@ func withRecordBody(h http.HandlerFunc) http.HandlerFunc {
 }
 
 // sendingOf reads the parameters of a request that writes a record.
-func sendingOf(r *http.Request) (operate.Sending, error) {
+func sendingOf(r *http.Request) (records.Sending, error) {
 	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
 	dry, err2 := boolParam(r, "dry_run")
 	uncommitted, err3 := boolParam(r, "uncommitted")
-	to := operate.Sending{
+	to := records.Sending{
 		Topic: r.PathValue("topic"), Partition: int32(partition), DryRun: dry, Uncommitted: uncommitted,
 	}
 	return to, errors.Join(err1, err2, err3)
 }
 
-func (s *Server) schemaCheck(r *http.Request, topic string) *operate.SchemaCheck {
-	check := operate.NewSchemaCheck(topic, s.registryOf(userOf(r.Context())), nil)
+func (s *Server) schemaCheck(r *http.Request, topic string) *records.SchemaCheck {
+	check := records.NewSchemaCheck(topic, s.registryOf(userOf(r.Context())), nil)
 	check.InBody = true
 	return check
 }
 
 func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
 	to, err1 := sendingOf(r)
-	encoding, err2 := operate.EncodingOf(r.URL.Query().Get("encode"))
+	encoding, err2 := records.EncodingOf(r.URL.Query().Get("encode"))
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
 	}
@@ -77,7 +78,7 @@ func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, wrong(`want a record such as {"key":"a","value":"b"}: %v`, err)
 	}
-	if given.Transaction != operate.OutcomeCommitted && !to.Uncommitted {
+	if given.Transaction != records.OutcomeCommitted && !to.Uncommitted {
 		return nil, api.Errorf(api.ErrConflict, "the record belongs to %s: uncommitted=true sends it anyway",
 			given.Transaction.Describe())
 	}
@@ -86,7 +87,7 @@ func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
 	if err := check.Check(r.Context(), given); err != nil {
 		return nil, err
 	}
-	sent, err := c.Send(r.Context(), to, given.Record)
+	sent, err := c.Records.Send(r.Context(), to, given.Record)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +107,7 @@ func (s *Server) sendAgain(c *operate.Cluster, r *http.Request) (any, error) {
 	}
 	to.CopyTo = r.URL.Query().Get("to")
 	to.Schemas = s.schemaCheck(r, to.CopyTo)
-	return c.SendAgain(r.Context(), to, offset)
+	return c.Records.SendAgain(r.Context(), to, offset)
 }
 
 func (s *Server) topicSchemas(_ *operate.Cluster, r *http.Request) (any, error) {
@@ -117,7 +118,7 @@ func (s *Server) topicSchemas(_ *operate.Cluster, r *http.Request) (any, error) 
 	}
 	key := schemaclient.Choice{ID: int32(keyID), Message: r.URL.Query().Get("key_message")}
 	value := schemaclient.Choice{ID: int32(valueID), Message: r.URL.Query().Get("value_message")}
-	return operate.SchemasOf(r.Context(), s.registryOf(userOf(r.Context())), r.PathValue("topic"), key, value), nil
+	return records.SchemasOf(r.Context(), s.registryOf(userOf(r.Context())), r.PathValue("topic"), key, value), nil
 }
 
 func (s *Server) schemaFields(_ *operate.Cluster, r *http.Request) (any, error) {

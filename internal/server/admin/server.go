@@ -22,7 +22,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/console"
@@ -75,7 +75,7 @@ type Source interface {
 	// Registry returns the schema registry for changes. It fails without registry.listen.
 	Registry() (Registry, error)
 	// Sizes asks all nodes for the sizes of the partitions that they lead.
-	Sizes(ctx context.Context) operate.Sizes
+	Sizes(ctx context.Context) records.Sizes
 	// TopicStorage asks all nodes where the records of a topic are.
 	TopicStorage(ctx context.Context, topic string) (api.TopicStorage, error)
 	// PendingGroups returns the consumer groups that this node coordinates and for which a producer's open transaction
@@ -144,7 +144,7 @@ type Server struct {
 	// operating has a token for each request that package operate answers.
 	operating chan struct{}
 	// pace is that of all searches.
-	pace     *operate.Pace
+	pace     *records.Pace
 	caughtUp caughtUp
 }
 
@@ -244,7 +244,7 @@ func (s *Server) allRoutes() []route {
 func NewServer(opt Options) *Server {
 	s := newGuarded(opt, maxConnections)
 	s.operating = make(chan struct{}, maxOperating)
-	s.pace = operate.NewPace()
+	s.pace = records.NewPace()
 	mux := http.NewServeMux()
 	for _, r := range s.allRoutes() {
 		pattern, _, _ := strings.Cut(r.pattern, "?")

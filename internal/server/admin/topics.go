@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/param"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
 )
@@ -18,7 +19,7 @@ func createTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	partitions, err1 := intParam(r, "partitions", -1, 1, maxInt32)
 	replicas, err2 := intParam(r, "replication_factor", -1, 1, maxReplicas)
 	dry, err3 := boolParam(r, "dry_run")
-	configs, err4 := operate.ParseConfigs(r.URL.Query()["config"])
+	configs, err4 := param.ParseConfigs(r.URL.Query()["config"])
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return nil, err
 	}

@@ -16,7 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/param"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/test/harness/inproc"
@@ -112,12 +114,12 @@ func (c *trio) browseTopics(records int64) {
 	}
 }
 
-func (c *trio) browseRecords(records int) {
-	var got operate.Records
+func (c *trio) browseRecords(count int) {
+	var got records.Records
 	seen := map[string]bool{}
 	next := ""
 	for page := 0; !got.End; page++ { // over all nodes
-		got = operate.Records{}
+		got = records.Records{}
 		c.must(page%3+1, "GET", "/v1/topics/t/records?from=earliest&limit=7&max_bytes=10&next="+next, (*raw)(&got))
 		if len(got.Errors) > 0 {
 			c.t.Errorf("page %d lacks partitions: %+v", page, got.Errors)
@@ -137,8 +139,8 @@ func (c *trio) browseRecords(records int) {
 			c.t.Fatalf("%d records on page %d", len(got.Records), page)
 		}
 	}
-	if len(seen) != records {
-		c.t.Errorf("%d of %d records on all pages", len(seen), records)
+	if len(seen) != count {
+		c.t.Errorf("%d of %d records on all pages", len(seen), count)
 	}
 
 	c.must(2, "GET", "/v1/topics/t/records?limit=3", (*raw)(&got))
@@ -150,7 +152,7 @@ func (c *trio) browseRecords(records int) {
 		c.t.Errorf("the latest records are %v, with errors %+v", keys, got.Errors)
 	}
 	c.must(3, "GET", "/v1/topics/t/records?key=k7", (*raw)(&got))
-	if len(got.Records) != 1 || !got.End || got.Scanned != int64(records) {
+	if len(got.Records) != 1 || !got.End || got.Scanned != int64(count) {
 		c.t.Fatalf("%+v", got)
 	}
 	if one := got.Records[0]; one.Value != nil || string(one.Headers[0].Value) != "\x00\xff" {
@@ -174,17 +176,17 @@ func (c *trio) browseRecords(records int) {
 	}
 }
 
-// raw decodes operate.Records, whose next offsets are text.
-type raw operate.Records
+// raw decodes records.Records, whose next offsets are text.
+type raw records.Records
 
 func (r *raw) UnmarshalJSON(b []byte) error {
-	type plain operate.Records
+	type plain records.Records
 	in := struct {
 		*plain
 		Next string `json:"next"`
 		Ends string `json:"ends"`
 	}{plain: (*plain)(r)}
-	*r = raw{Next: operate.Offsets{}}
+	*r = raw{Next: param.Offsets{}}
 	if err := json.Unmarshal(b, &in); err != nil {
 		return err
 	}
@@ -283,7 +285,7 @@ func (c *trio) browseWithoutRights() {
 		as := operate.New(cl, c.broker(node).Source().Sizes)
 		users, err1 := as.Users(c.t.Context())
 		acls, err2 := as.ACLs(c.t.Context())
-		found, err3 := as.Records(c.t.Context(), &operate.Search{Topic: "t", Partition: -1, Limit: 500})
+		found, err3 := as.Records.Search(c.t.Context(), &records.Query{Topic: "t", Partition: -1, Limit: 500})
 		cl.Close()
 		if err := errors.Join(err1, err2, err3); err != nil {
 			c.t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 )
 
 // TestLateRecords: records with an old time do not hide the newest ones of their partition, or a warning says so.
@@ -23,18 +23,18 @@ func TestLateRecords(t *testing.T) {
 		cl := c.client(1, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("t"))
 		begin := time.Now().Add(-time.Hour)
 		// One record from the future must not bring its whole partition to the front.
-		records := []*kgo.Record{{Partition: 1, Value: []byte("r"), Timestamp: time.Now().Add(30 * time.Minute)}}
+		batch := []*kgo.Record{{Partition: 1, Value: []byte("r"), Timestamp: time.Now().Add(30 * time.Minute)}}
 		for i := range 200 {
 			at := begin.Add(time.Duration(i) * time.Second)
 			r := &kgo.Record{Partition: int32(i % 2), Value: fmt.Append(nil, "r", i), Timestamp: at}
-			records = append(records, r)
+			batch = append(batch, r)
 		}
 		sendLate := func(n int) {
 			for range n {
-				records = append(records, &kgo.Record{Value: []byte("late"), Timestamp: begin.Add(-time.Hour)})
+				batch = append(batch, &kgo.Record{Value: []byte("late"), Timestamp: begin.Add(-time.Hour)})
 			}
-			testkit.NoErr(t, cl.ProduceSync(t.Context(), records...).FirstErr())
-			records = nil
+			testkit.NoErr(t, cl.ProduceSync(t.Context(), batch...).FirstErr())
+			batch = nil
 		}
 		sendLate(3)
 		for query, want := range map[string]string{
@@ -59,7 +59,7 @@ func TestLateRecords(t *testing.T) {
 			"limit=7":                "Partition 0 has newer records",
 			"partition=0&before=59m": "offset 100 of partition 0",
 		} {
-			var page operate.Records
+			var page records.Records
 			c.must(2, "GET", "/v1/topics/t/records?order=newest&"+query, (*raw)(&page))
 			if !strings.Contains(fmt.Sprint(page.Warnings), want) || page.Partial != (query == "limit=7") {
 				t.Errorf("%s: partial %v, warnings %q", query, page.Partial, page.Warnings)
@@ -97,7 +97,7 @@ func TestScatteredLateRecords(t *testing.T) {
 		}
 		slices.Reverse(want)
 		for _, limit := range []string{"7", "50"} {
-			got := timesOf(operate.Records{Records: c.search("order=newest&limit=" + limit)})
+			got := timesOf(records.Records{Records: c.search("order=newest&limit=" + limit)})
 			got = slices.DeleteFunc(got, func(ms int64) bool { return ms == late.UnixMilli() })
 			if !slices.Equal(got, want) {
 				t.Errorf("pages of %s have %d of %d records, or another order", limit, len(got), len(want))

@@ -21,6 +21,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema/registry"
 	"chronik/internal/schema/schemaclient"
@@ -67,7 +68,7 @@ func TestSearchAndSend(t *testing.T) {
 }
 
 // page returns one answer of a search, and the parameter for the next one.
-func (c *trio) page(query string) (got operate.Records, next string) {
+func (c *trio) page(query string) (got records.Records, next string) {
 	c.t.Helper()
 	c.must(2, "GET", "/v1/topics/t/records?"+query, (*raw)(&got))
 	if len(got.Errors)+len(got.Warnings) > 0 || got.End != (got.Left == 0) {
@@ -76,14 +77,14 @@ func (c *trio) page(query string) (got operate.Records, next string) {
 	return got, nextOf(&got)
 }
 
-func nextOf(page *operate.Records) string {
+func nextOf(page *records.Records) string {
 	return "&next=" + strings.Trim(string(testkit.Must(page.Next.MarshalJSON())), `"`)
 }
 
 // search returns the records of all pages.
-func (c *trio) search(query string) (all []operate.Record) {
+func (c *trio) search(query string) (all []records.Record) {
 	c.t.Helper()
-	for got, next := (operate.Records{}), ""; !got.End; {
+	for got, next := (records.Records{}), ""; !got.End; {
 		got, next = c.page(query + next)
 		all = append(all, got.Records...)
 	}
@@ -95,12 +96,12 @@ func (c *trio) searchBackwards() {
 	for _, query := range []string{"", "&where=value>=12+and+key!=k20", "&from=3", "&partition=1&from=2"} {
 		want := c.search("order=oldest" + query)
 		got := c.search("order=newest&limit=4" + query)
-		later := func(a, b operate.Record) int {
+		later := func(a, b records.Record) int {
 			return cmp.Or(cmp.Compare(b.TimestampMS, a.TimestampMS), cmp.Compare(b.Partition, a.Partition),
 				cmp.Compare(b.Offset, a.Offset))
 		}
 		slices.SortFunc(want, later)
-		if len(want) < 5 || !slices.EqualFunc(got, want, func(a, b operate.Record) bool { return later(a, b) == 0 }) {
+		if len(want) < 5 || !slices.EqualFunc(got, want, func(a, b records.Record) bool { return later(a, b) == 0 }) {
 			c.t.Errorf("%s: %+v, want %+v", query, got, want)
 		}
 	}
@@ -151,7 +152,7 @@ func (c *trio) largeRecords(partitions int32) (newestFirst []int64) {
 
 const wholeNewest = "order=newest&max_bytes=1000000"
 
-func timesOf(pages ...operate.Records) (times []int64) {
+func timesOf(pages ...records.Records) (times []int64) {
 	for _, page := range pages {
 		for _, r := range page.Records {
 			times = append(times, r.TimestampMS)
@@ -180,7 +181,7 @@ func TestNewestIsPartial(t *testing.T) {
 		if cut, _ := c.page("order=newest&max_bytes=10"); cut.Partial || !slices.Equal(timesOf(cut), want) {
 			t.Errorf("records that are cut: partial %v, times %v", cut.Partial, timesOf(cut))
 		}
-		var first operate.Records
+		var first records.Records
 		c.must(2, "GET", "/v1/topics/t/records?"+wholeNewest, (*raw)(&first))
 		if !first.Partial || first.End || !strings.Contains(fmt.Sprint(first.Warnings), "Newer records of other") {
 			t.Errorf("the first page: partial %v, end %v, warnings %q", first.Partial, first.End, first.Warnings)
@@ -195,29 +196,29 @@ func TestNewestIsPartial(t *testing.T) {
 	})
 }
 
-func (c *trio) sendRecords(records []*kgo.Record) {
+func (c *trio) sendRecords(stored []*kgo.Record) {
 	cl := testkit.Must(c.broker(3).Source().Kafka(&acl.Client{}))
 	defer cl.Close()
 	as := operate.New(cl, nil)
-	for _, r := range records {
-		sent, err := as.Send(c.t.Context(), operate.Sending{Topic: "t", Partition: -1, DryRun: true}, r)
+	for _, r := range stored {
+		sent, err := as.Records.Send(c.t.Context(), records.Sending{Topic: "t", Partition: -1, DryRun: true}, r)
 		if err != nil || sent.Partition != r.Partition {
 			c.t.Errorf("a client has sent the key %s to partition %d: %+v, %v", r.Key, r.Partition, sent, err)
 		}
 	}
 	large := &kgo.Record{Value: make([]byte, 2<<20)}
-	if _, err := as.Send(c.t.Context(), operate.Sending{Topic: "t"}, large); !errors.Is(err, api.ErrInput) {
+	if _, err := as.Records.Send(c.t.Context(), records.Sending{Topic: "t"}, large); !errors.Is(err, api.ErrInput) {
 		c.t.Errorf("a record above max.message.bytes: %v", err)
 	}
 	far := &kgo.Record{Key: []byte("far"), Timestamp: time.UnixMilli(1e15)} // microseconds in place of milliseconds
-	if _, err := as.Send(c.t.Context(), operate.Sending{Topic: "t"}, far); err != nil {
+	if _, err := as.Records.Send(c.t.Context(), records.Sending{Topic: "t"}, far); err != nil {
 		c.t.Fatal(err)
 	}
 	if got := c.search("key=far"); len(got) != 1 || got[0].TimestampMS != 1e15 {
 		c.t.Errorf("a record of the year 33658: %+v", got)
 	}
-	var sent operate.Sent
-	old := records[7]
+	var sent records.Sent
+	old := stored[7]
 	again := fmt.Sprintf("/v1/topics/t/records/again?partition=%d&offset=%d", old.Partition, old.Offset)
 	c.must(3, "POST", again+"&dry_run=true", &sent)
 	c.must(3, "POST", again, &sent)
@@ -288,7 +289,7 @@ func (c *trio) recordsWithReadOnly() {
 	if code, body := c.ask(2, "GET", "/v1/registry/schemas/ids/1", &text); code != http.StatusNotFound {
 		c.t.Errorf("the schema of another topic: %d %s", code, body)
 	}
-	var schemas operate.TopicSchemas
+	var schemas records.TopicSchemas
 	c.must(2, "GET", "/v1/topics/t/schemas?value_schema_id=1", &schemas)
 	if schemas.Value != nil || len(schemas.Warnings) != 1 {
 		c.t.Errorf("the fields of the schema of another topic: %+v", schemas)
@@ -610,7 +611,7 @@ func viewSending(v viewer) {
 
 // sendExample sends the example of the topic's schema, and copies its record to another topic.
 func sendExample(v viewer, id []byte) {
-	var schemas operate.TopicSchemas
+	var schemas records.TopicSchemas
 	v.must(1, "GET", "/v1/topics/sending/schemas", &schemas)
 	var shape schemaclient.SchemaShape
 	v.must(1, "GET", "/v1/subjects/sending-value/versions/1/fields", &shape)
@@ -621,12 +622,12 @@ func sendExample(v viewer, id []byte) {
 	if code, text := v.post("/records?encode=value", `{"value_decoded":`+shape.Example+`}`); code != http.StatusOK {
 		v.t.Fatalf("the example: %d %s", code, text)
 	}
-	var sent operate.Sent
+	var sent records.Sent
 	v.must(1, "POST", "/v1/topics/sending/records/again?partition=0&offset=0&to=searches", &sent)
 	if len(sent.Warnings) != 1 || !strings.Contains(sent.Warnings[0], "the subject searches-value lacks") {
 		v.t.Errorf("a copy to a topic with another schema: %+v", sent)
 	}
-	var plain operate.Sent
+	var plain records.Sent
 	v.must(1, "POST", "/v1/topics/sending/records/again?partition=0&offset=0&to=markers", &plain)
 	if plain.Warnings != nil {
 		v.t.Errorf("a copy to a topic without a subject: %+v", plain)

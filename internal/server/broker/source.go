@@ -10,7 +10,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -47,7 +47,7 @@ func (v view) StateOf(ctx context.Context, node int32) (api.State, error) {
 
 func (v view) Health(ctx context.Context) api.Health     { return v.now().Health(ctx) }
 func (v view) Overview(ctx context.Context) api.Overview { return v.now().Overview(ctx) }
-func (v view) Sizes(ctx context.Context) operate.Sizes   { return v.now().Sizes(ctx) }
+func (v view) Sizes(ctx context.Context) records.Sizes   { return v.now().Sizes(ctx) }
 func (v view) Moves(ctx context.Context) api.Moves       { return v.now().Moves(ctx) }
 func (v view) PendingGroups(producer int64) []string     { return v.now().PendingGroups(producer) }
 

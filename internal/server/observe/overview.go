@@ -8,16 +8,16 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/coordinator/group/consumerlag"
 	"chronik/internal/server/health"
 )
 
 // Sizes implements admin.Source.
-func (v *View) Sizes(ctx context.Context) operate.Sizes {
-	sizes := operate.Sizes{}
+func (v *View) Sizes(ctx context.Context) records.Sizes {
+	sizes := records.Sizes{}
 	for group, l := range v.askLeaders(ctx, v.opt.Nodes()) {
-		sizes[group] = operate.Size{
+		sizes[group] = records.Size{
 			Start: l.Start, End: l.End, Stable: l.Stable, Bytes: l.SizeBytes, RemoteBytes: l.RemoteBytes,
 		}
 	}

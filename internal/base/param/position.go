@@ -1,0 +1,112 @@
+package param
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+)
+
+// Position is a place in the partitions of a topic.
+type Position struct {
+	// Name is earliest, latest or empty.
+	Name string
+	// Time: the first record since then. The zero value: the position is an offset.
+	Time   time.Time
+	Offset int64
+}
+
+// In returns the position's offset in a partition, at least the first readable one, which is start. end is the end of
+// the partition, and since the first offset at p.Time. It returns false if the position is beyond the end.
+func (p Position) In(start, since, end int64) (offset int64, ok bool) {
+	switch {
+	case p.Name == "earliest":
+		return start, true
+	case p.Name == "latest":
+		return end, true
+	case !p.Time.IsZero():
+		return max(since, start), true
+	}
+	return max(p.Offset, start), p.Offset <= end
+}
+
+// ParsePosition reads a position: earliest, latest, an offset, a time such as 2026-12-24T18:00:00Z, or a duration
+// before now such as 30m, 2h or 7d.
+func ParsePosition(text string, now time.Time) (Position, error) {
+	if text == "earliest" || text == "latest" {
+		return Position{Name: text}, nil
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
+		return Position{Offset: n}, nil
+	}
+	if d, err := config.ParseDuration(strings.TrimPrefix(text, "now-")); err == nil && d >= 0 {
+		return Position{Time: now.Add(-d)}, nil
+	}
+	if t, err := time.Parse(time.RFC3339, text); err == nil {
+		return Position{Time: t}, nil
+	}
+	return Position{}, api.Errorf(api.ErrInput, "%q: want earliest or latest, an offset, a time such as "+
+		"2026-12-24T18:00:00Z, or a duration such as 2h", text)
+}
+
+// ParseTime reads the time of a record: the milliseconds since 1970, or a date and a time as ISO 8601, databases and
+// programming languages write them. A time without a zone has the zone local. If that is nil, it is not valid.
+func ParseTime(text string, local *time.Location) (time.Time, bool) {
+	if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return time.UnixMilli(ms), ms >= 0
+	}
+	if t, err := time.Parse(time.RFC3339, text); err == nil {
+		return t, true
+	}
+	text = strings.ToUpper(strings.TrimSpace(text))
+	if n := len(time.DateOnly); len(text) > n && text[n] == 'T' {
+		text = text[:n] + " " + text[n+1:]
+	}
+	for _, clock := range []string{" 15:04:05", " 15:04", ""} {
+		for _, zone := range []string{"Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " UTC", " -0700 UTC"} {
+			if t, err := time.Parse(time.DateOnly+clock+zone, text); err == nil && clock != "" {
+				return t, true
+			}
+		}
+		if local == nil {
+			continue
+		}
+		if t, err := time.ParseInLocation(time.DateOnly+clock, text, local); err == nil {
+			return t, true
+		}
+	}
+	return time.Time{}, false
+}
+
+// Offsets has an offset for each partition. As text it is "0:1500,1:900".
+type Offsets map[int32]int64
+
+// MarshalJSON implements json.Marshaler.
+func (o Offsets) MarshalJSON() ([]byte, error) {
+	var parts []string
+	for _, p := range slices.Sorted(maps.Keys(o)) {
+		parts = append(parts, fmt.Sprintf("%d:%d", p, o[p]))
+	}
+	return json.Marshal(strings.Join(parts, ","))
+}
+
+// ParseOffsets reads the text of offsets.
+func ParseOffsets(text string) (Offsets, error) {
+	out := Offsets{}
+	for one := range strings.SplitSeq(text, ",") {
+		partition, offset, _ := strings.Cut(one, ":")
+		p, err1 := strconv.ParseUint(partition, 10, 31)
+		at, err2 := strconv.ParseUint(offset, 10, 63)
+		if err1 != nil || err2 != nil {
+			return nil, api.Errorf(api.ErrInput, "next=%q: want the value of an earlier answer", text)
+		}
+		out[int32(p)] = int64(at)
+	}
+	return out, nil
+}

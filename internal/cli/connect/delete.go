@@ -1,0 +1,57 @@
+package connect
+
+import (
+	"cmp"
+	"context"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/ui"
+	"chronik/internal/client/kafkaerr"
+	"chronik/internal/client/operate"
+)
+
+// RecordsOf returns the amount in some topics for a question: "12 records", or "all records" if it cannot count them.
+func (b *Bootstrap) RecordsOf(c *cobra.Command, topics ...string) string {
+	const unknown = "all records"
+	if len(topics) == 0 {
+		return unknown
+	}
+	var measured []operate.Measured
+	err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+		measured, err = cl.MeasureTopics(ctx, topics...)
+		return err
+	})
+	if err != nil {
+		return unknown
+	}
+	var sum int64
+	for _, m := range measured {
+		if m.Row.Records < 0 {
+			return unknown
+		}
+		sum += m.Row.Records
+	}
+	return ui.Counted(sum, "record")
+}
+
+// PrintDeleted prints the names of the deleted topics or groups, and returns the errors of the others.
+func PrintDeleted(w io.Writer, out *ui.Result, kind string, done []operate.Deleted, dryRun bool) error {
+	list, text := []map[string]string{}, ""
+	var errs []error
+	for _, d := range done {
+		row := map[string]string{kind: d.Name}
+		if d.Err != nil {
+			row["error"] = kafkaerr.Text(d.Err)
+			errs = append(errs, d.Err)
+		} else {
+			text += ui.Either(dryRun, "would delete ", "deleted ") + d.Name + "\n"
+		}
+		if d.Warning != "" {
+			row["warning"] = d.Warning
+		}
+		list = append(list, row)
+	}
+	return cmp.Or(out.Print(w, list, "%s", text), kafkaerr.Join(errs))
+}

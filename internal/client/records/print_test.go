@@ -1,0 +1,34 @@
+package records
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/client/search"
+)
+
+// TestExport: a formula gets its mark in each part of a record, and an aborted record does not pass as committed.
+func TestExport(t *testing.T) {
+	export := func(table *search.Table) *Records {
+		whole := &kgo.Record{
+			Key: []byte("=k"), Value: []byte("=v"), Headers: []kgo.RecordHeader{{Key: "h", Value: []byte("=h")}},
+		}
+		out := &Records{Records: []Record{{Whole: whole, Transaction: OutcomeAborted}, {Whole: whole}}}
+		out.Export(t.Context(), &Query{}, table)
+		return out
+	}
+	got := export(testkit.Must(search.NewTable([]string{"key", "value", "header.h"})))
+	if want := "\ufeffkey,value,header.h\r\n" + strings.Repeat("'=k,'=v,'=h\r\n", 2); got.Text != want {
+		t.Errorf("the CSV is %q, want %q", got.Text, want)
+	}
+	if len(got.Warnings) != 1 || !strings.Contains(got.Warnings[0], "aborted") {
+		t.Errorf("the CSV has the warnings %q", got.Warnings)
+	}
+	first, second, _ := strings.Cut(export(nil).Text, "\n")
+	if !strings.HasSuffix(first, `,"transaction":"aborted"}`) || strings.Contains(second, "transaction") {
+		t.Errorf("the lines of JSON are\n%s\n%s", first, second)
+	}
+}

@@ -1,0 +1,128 @@
+package records
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/storage/record"
+)
+
+// readAhead is the number of records that a Reader keeps from one response.
+const readAhead = 1000
+
+// Reader reads whole records of one partition by their offsets. Rising offsets need the fewest requests.
+type Reader struct {
+	*scan
+	// ahead has the records from the offset from to the partition's next one.
+	ahead map[int64]*record.Record
+	from  int64
+	start int64 // the first offset of the partition
+}
+
+// Reader returns a Reader for a partition.
+func (c *Client) Reader(ctx context.Context, topic string, partition int32) (*Reader, error) {
+	s, err := c.newScan(ctx, &Query{Topic: topic, Partition: partition})
+	if err != nil {
+		return nil, err
+	}
+	first := s.parts[0].next
+	r := &Reader{scan: s, ahead: map[int64]*record.Record{}, from: first, start: first}
+	s.onFound = func(found record.Record) {
+		whole := &record.Record{Key: bytes.Clone(found.Key), Value: bytes.Clone(found.Value)}
+		s.kept += len(found.Key) + len(found.Value)
+		for _, h := range found.Headers {
+			h.Key, h.Value = strings.Clone(h.Key), bytes.Clone(h.Value)
+			whole.Headers = append(whole.Headers, h)
+			s.kept += len(h.Key) + len(h.Value)
+		}
+		r.ahead[found.Offset] = whole
+	}
+	return r, nil
+}
+
+// At returns the key, the value and the headers of the record at an offset; nil if there is none.
+func (r *Reader) At(ctx context.Context, offset int64) (*record.Record, error) {
+	p := r.parts[0]
+	if offset >= r.start && (offset < r.from || offset >= p.next) {
+		clear(r.ahead)
+		r.from, p.next = offset, offset
+		r.kept, p.found = 0, nil
+	}
+	for p.next <= offset && p.unfinished() {
+		r.read(ctx, r.parts, readAhead)
+		p.err = cmp.Or(p.err, ctx.Err())
+	}
+	if p.err != nil {
+		return nil, fmt.Errorf("%s: %w", PartitionName(r.Topic, p.id), p.err)
+	}
+	return r.ahead[offset], nil
+}
+
+// OutcomeAt returns the outcome of the transaction of the record that At has just returned.
+func (r *Reader) OutcomeAt(ctx context.Context, offset int64) (Outcome, error) {
+	found := r.parts[0].found
+	i, ok := slices.BinarySearchFunc(found, offset, func(r Record, at int64) int { return cmp.Compare(r.Offset, at) })
+	if !ok || found[i].txn == nil {
+		return OutcomeCommitted, nil
+	}
+	return (&Outcomes{c: r.c, name: r.Topic, topic: r.topic}).Of(ctx, found[i].txn)
+}
+
+// Detail returns the reader's topic.
+func (r *Reader) Detail() kadm.TopicDetail { return r.topic }
+
+// Get returns the record at an offset with the outcome of its transaction; nil if there is none.
+func (c *Client) Get(ctx context.Context, topic string, partition int32, offset int64,
+) (*record.Record, Outcome, error) {
+	reader, err := c.Reader(ctx, topic, partition)
+	if err != nil {
+		return nil, OutcomeUnknown, err
+	}
+	r, err := reader.At(ctx, offset)
+	if r == nil {
+		return nil, OutcomeUnknown, err
+	}
+	found := reader.parts[0].found[:1]
+	reader.mark(ctx, found)
+	return r, found[0].Transaction, nil
+}
+
+// FindBatch reads one response from an offset of a topic. If it has a batch of the producer, use gets the records of
+// the first one. next is the offset after the last batch that FindBatch has looked at.
+func (c *Client) FindBatch(
+	ctx context.Context, name string, partition int32, from, producer int64, use func(record.Record) error,
+) (next int64, _ error) {
+	topic, err := c.Topic(ctx, name)
+	if err != nil || topic.Partitions[partition].Leader < 0 {
+		return 0, cmp.Or(err, ErrNoLeader)
+	}
+	req := newFetch(topic, &part{id: partition, next: from})
+	req.MaxWaitMillis = 1000 // the records may be in the object store
+	resp, err := c.fetch(ctx, topic.Partitions[partition].Leader, req)
+	if err != nil || len(resp) != 1 {
+		return 0, cmp.Or(err, ErrNoRecords)
+	}
+	next = from
+	for b := resp[0].RecordBatches; len(b) > 0; {
+		h, err := record.Header(b)
+		if err != nil || h.Size() > len(b) {
+			break // the last batch may be cut
+		}
+		b = b[h.Size():]
+		next = max(next, h.NextOffset())
+		if h.ProducerID() == producer {
+			return next, h.ForEach(use)
+		}
+	}
+	if next == from {
+		return 0, cmp.Or(kerr.ErrorForCode(resp[0].ErrorCode), ErrNoRecords)
+	}
+	return next, nil
+}

@@ -1,0 +1,120 @@
+// Package records reads and writes the records of a topic for people. The commands and the web console share it.
+//
+//	Client.Search             pages of records, forwards or backwards, within limits of time and memory
+//	Client.Reader             whole records by their offsets
+//	Client.Outcomes           whether the transaction of a record is committed
+//	Client.Send               writes one record, and never twice
+//	AppendJSON, ParseRecord   a record as text, and the reverse
+//	SchemaCheck               encodes a record with the schemas of its topic
+package records
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/client/kafkaerr"
+)
+
+// requestTimeout limits the wait for the leaders of a topic.
+const requestTimeout = 10 * time.Second
+
+// Client reads and writes records with the permissions of one user.
+type Client struct {
+	client *kgo.Client
+	adm    *kadm.Client
+	sizes  func(context.Context) Sizes
+}
+
+// New returns a Client. sizes asks the nodes for the sizes of partitions. Without it, the client asks for offsets,
+// which wakes the idle Raft groups of the topics.
+func New(client *kgo.Client, sizes func(context.Context) Sizes) *Client {
+	return &Client{client: client, adm: kadm.NewClient(client), sizes: sizes}
+}
+
+// Errors that pass by themselves.
+var (
+	ErrNoLeader  = errors.New("the partition has no leader that answers")
+	ErrNoRecords = errors.New("the records have not arrived in time")
+)
+
+// Topic returns a topic that the user may describe.
+func (c *Client) Topic(ctx context.Context, topic string) (kadm.TopicDetail, error) {
+	all, err := c.adm.ListTopics(ctx, topic)
+	if err != nil {
+		return kadm.TopicDetail{}, err
+	}
+	t := all[topic]
+	if t.Err != nil {
+		return t, fmt.Errorf("topic %s: %w", topic, t.Err)
+	}
+	return t, nil
+}
+
+// Size describes the records of a partition, as its leader reports them.
+type Size struct {
+	Start, End  int64 // the first offset, and the one after the last record
+	Stable      int64 // the last stable offset
+	Bytes       int64 // on the disk
+	RemoteBytes int64 // only in the object store
+}
+
+// Sizes has the partitions whose leader answers, by the names of their Raft groups, such as "orders-0".
+type Sizes map[string]Size
+
+// Of returns the size of a partition.
+func (s Sizes) Of(topic string, partition int32) (Size, bool) {
+	size, ok := s[PartitionName(topic, partition)]
+	return size, ok
+}
+
+// PartitionName returns a name such as "orders-0".
+func PartitionName(topic string, partition int32) string {
+	return fmt.Sprintf("%s-%d", topic, partition)
+}
+
+// Sizes returns the sizes of the topics. Without a function for them, the bytes are unknown, and an error that comes
+// with the sizes names the leaders that do not answer.
+func (c *Client) Sizes(ctx context.Context, topics ...string) (Sizes, error) {
+	if c.sizes != nil {
+		return c.sizes(ctx), nil
+	}
+	if len(topics) == 0 {
+		return Sizes{}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	asks := []func(context.Context, ...string) (kadm.ListedOffsets, error){
+		c.adm.ListStartOffsets, c.adm.ListEndOffsets, c.adm.ListCommittedOffsets,
+	}
+	lists := make([]kadm.ListedOffsets, len(asks))
+	errs := make([]error, len(asks))
+	var wg sync.WaitGroup
+	for i, ask := range asks {
+		wg.Go(func() { lists[i], errs[i] = ask(ctx, topics...) })
+	}
+	wg.Wait()
+	var missing error
+	for _, err := range errs {
+		silent, err := kafkaerr.MissingParts(err, false)
+		if err != nil {
+			return nil, err
+		}
+		missing = cmp.Or(missing, silent)
+	}
+	sizes := Sizes{}
+	lists[0].Each(func(start kadm.ListedOffset) {
+		end, ok1 := lists[1].Lookup(start.Topic, start.Partition)
+		stable, ok2 := lists[2].Lookup(start.Topic, start.Partition)
+		if ok1 && ok2 && cmp.Or(start.Err, end.Err, stable.Err) == nil {
+			sizes[PartitionName(start.Topic, start.Partition)] = Size{start.Offset, end.Offset, stable.Offset, -1, 0}
+		}
+	})
+	return sizes, missing
+}

@@ -1,0 +1,182 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/client/kafkaerr"
+	"chronik/internal/client/search"
+	"chronik/internal/storage/record"
+)
+
+// maxSendBytes limits the batch of a record that is sent. With its request, it fits into the 16 MiB that a node takes
+// from its admin address.
+const maxSendBytes = 16_000_000
+
+// Sending names the place for a record.
+type Sending struct {
+	Topic string
+	// Partition is -1 for the partition that Kafka's clients choose for the key, or for any one without a key.
+	Partition int32
+	DryRun    bool
+	// Uncommitted allows a copy of a record whose transaction is not committed. The copy has no transaction.
+	Uncommitted bool
+	// CopyTo is the topic for the copy of a stored record, if that is another one. The key chooses its partition.
+	CopyTo string
+	// Schemas is the check for the topic CopyTo, or nil. It adds warnings.
+	Schemas *SchemaCheck
+}
+
+// Sent is the place of a new record. After a dry run, the offset is -1.
+type Sent struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	DryRun    bool   `json:"dry_run"`
+	// KeySchemaID and ValueSchemaID are the ids of the schemas with which JSON was encoded.
+	KeySchemaID   int32 `json:"key_schema_id,omitempty"`
+	ValueSchemaID int32 `json:"value_schema_id,omitempty"`
+	// Warnings name the parts of the input that have no effect, and reasons why consumers may fail to read the record.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// Send writes one record. Without a time of its own it gets the present one.
+func (c *Client) Send(ctx context.Context, to Sending, rec *kgo.Record) (*Sent, error) {
+	r := Plain(rec)
+	if rec.Timestamp.IsZero() {
+		r.Timestamp = time.Now().UnixMilli()
+	}
+	return c.send(ctx, to, r)
+}
+
+func (c *Client) send(ctx context.Context, to Sending, r record.Record) (*Sent, error) {
+	t, err := c.Topic(kadm.WithAuthorizedOps(ctx), to.Topic)
+	if err != nil {
+		return nil, err
+	}
+	switch n := len(t.Partitions); {
+	case to.DryRun && !slices.Contains(t.AuthorizedOperations, kadm.OpWrite): // a dry run sends no request
+		return nil, SendError(to.Topic, kerr.TopicAuthorizationFailed)
+	case int(to.Partition) >= n || n == 0:
+		return nil, api.Errorf(api.ErrInput, "topic %s has no partition %d: it has %d", to.Topic, to.Partition, n)
+	case to.Partition >= 0:
+	case r.Key == nil:
+		to.Partition = int32(rand.IntN(n))
+	default:
+		to.Partition = int32(kgo.StickyKeyPartitioner(nil).ForTopic(to.Topic).Partition(&kgo.Record{Key: r.Key}, n))
+	}
+	return c.SendBatch(ctx, t, to, batchOf(r))
+}
+
+// Plain returns a record of the client library as one of a batch. Both share their bytes.
+func Plain(rec *kgo.Record) record.Record {
+	r := record.Record{Offset: rec.Offset, Timestamp: rec.Timestamp.UnixMilli(), Key: rec.Key, Value: rec.Value}
+	for _, h := range rec.Headers {
+		r.Headers = append(r.Headers, record.HeaderField(h))
+	}
+	return r
+}
+
+func batchOf(r record.Record) *record.Builder {
+	var b record.Builder
+	b.Append(r)
+	return &b
+}
+
+// SendAgain writes a copy of the record at an offset to the end of its partition, or to the topic CopyTo. The copy has
+// the same key, value and headers, and the present time.
+func (c *Client) SendAgain(ctx context.Context, to Sending, offset int64) (*Sent, error) {
+	r, outcome, err := c.Get(ctx, to.Topic, to.Partition, offset)
+	if err != nil {
+		return nil, err
+	}
+	if r == nil {
+		return nil, api.Errorf(api.ErrConflict, "%s has no record at offset %d", PartitionName(to.Topic, to.Partition),
+			offset)
+	}
+	if outcome != OutcomeCommitted && !to.Uncommitted {
+		return nil, api.Errorf(api.ErrConflict,
+			"the record at offset %d of %s belongs to %s. Consumers with read_committed "+
+				"would get the copy like a committed record. uncommitted=true sends it anyway",
+			offset, PartitionName(to.Topic, to.Partition), outcome.Describe())
+	}
+	r.Timestamp = time.Now().UnixMilli()
+	if to.CopyTo != "" && to.CopyTo != to.Topic {
+		return c.sendCopy(ctx, to, *r)
+	}
+	return c.send(ctx, to, *r)
+}
+
+// sendCopy writes a stored record to the topic CopyTo.
+func (c *Client) sendCopy(ctx context.Context, to Sending, r record.Record) (*Sent, error) {
+	sent, err := c.send(ctx, Sending{Topic: to.CopyTo, Partition: -1, DryRun: to.DryRun}, r)
+	if err == nil && to.Schemas != nil {
+		var g Given
+		to.Schemas.checkID(ctx, &g, search.PartKey, r.Key)
+		to.Schemas.checkID(ctx, &g, search.PartValue, r.Value)
+		sent.Warnings = g.Warnings
+	}
+	return sent, err
+}
+
+// SendBatch sends one request and never repeats it, so that the record cannot arrive twice.
+func (c *Client) SendBatch(ctx context.Context, t kadm.TopicDetail, to Sending, b *record.Builder) (*Sent, error) {
+	batch, err := b.Build()
+	if err != nil || len(batch) > maxSendBytes {
+		return nil, api.Errorf(api.ErrInput, "the record is larger than %d MB: 'chronik produce' can send it",
+			maxSendBytes/1_000_000)
+	}
+	name, leader := PartitionName(to.Topic, to.Partition), t.Partitions[to.Partition].Leader
+	if leader < 0 {
+		return nil, fmt.Errorf("%s: %w", name, ErrNoLeader)
+	}
+	sent := &Sent{Topic: to.Topic, Partition: to.Partition, Offset: -1, DryRun: to.DryRun}
+	if to.DryRun {
+		return sent, nil
+	}
+	req := kmsg.NewPtrProduceRequest()
+	req.Acks, req.TimeoutMillis = -1, int32(requestTimeout.Milliseconds())
+	req.Topics = []kmsg.ProduceRequestTopic{{
+		Topic: to.Topic, TopicID: t.ID,
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.Partition, Records: batch}},
+	}}
+	resp, err := req.RequestWith(ctx, c.client.Broker(int(leader)))
+	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
+		err = errors.New("the answer is not about this partition")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: the record may have been written or not: %w", name, err)
+	}
+	answer := resp.Topics[0].Partitions[0]
+	sent.Offset = answer.BaseOffset
+	return sent, SendError(name, kafkaerr.FromCode(name, answer.ErrorCode, answer.ErrorMessage))
+}
+
+// SendError explains the error of a produce request.
+func SendError(name string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return api.Errorf(err, "%s: sending needs the operation Write on the topic", name)
+	case errors.Is(err, kerr.MessageTooLarge):
+		return api.Errorf(api.ErrInput, "%s: the record is larger than the topic's max.message.bytes", name)
+	case errors.Is(err, kerr.InvalidRecord), errors.Is(err, kerr.InvalidTimestamp):
+		return api.Errorf(api.ErrInput, "%v", err)
+	case errors.Is(err, kerr.PolicyViolation), errors.Is(err, kerr.InvalidTopicException):
+		return api.Errorf(api.ErrConflict, "%v", err)
+	case kerr.IsRetriable(err):
+		return fmt.Errorf("the record may have been written or not: %w", err)
+	}
+	return err
+}

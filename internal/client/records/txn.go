@@ -1,0 +1,241 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/storage/record"
+)
+
+// Outcome is the state of the transaction of a record. A consumer with read_committed gets only committed records.
+type Outcome string
+
+// The outcomes. A record without a transaction counts as committed.
+const (
+	OutcomeCommitted Outcome = ""
+	OutcomeAborted   Outcome = "aborted"
+	OutcomeOpen      Outcome = "open"
+	// OutcomeUnknown: the leader has not answered, or the end of the transaction is too far behind the record.
+	OutcomeUnknown Outcome = "unknown"
+)
+
+// Describe returns the words for a transaction with this outcome.
+func (o Outcome) Describe() string {
+	if o == OutcomeUnknown {
+		return "a transaction whose outcome is not known"
+	}
+	return "an " + string(o) + " transaction"
+}
+
+// maxMarkerFetches limits the search for the marker of one transaction.
+const maxMarkerFetches = 16
+
+// Txn is a transaction in one partition. Its outcome is unknown until its marker is read or the leader is asked.
+type Txn struct {
+	Outcome   Outcome
+	partition int32
+	producer  int64
+	offset    int64 // of one of its records
+	asked     bool
+}
+
+// Settled reports whether no further question about the transaction is needed.
+func (t *Txn) Settled() bool { return t.Outcome != OutcomeUnknown || t.asked }
+
+// GiveUp leaves the outcome unknown for the other records of the transaction, too.
+func (t *Txn) GiveUp() { t.asked = true }
+
+// Txns assigns the records of one partition to their transactions. It needs the records and markers without a gap, as
+// one response has them. It has the transactions that have not ended, by their producers.
+type Txns map[int64]*Txn
+
+// Of returns the transaction of a producer's record.
+func (all Txns) Of(partition int32, producer, offset int64) *Txn {
+	if all[producer] == nil {
+		all[producer] = &Txn{Outcome: OutcomeUnknown, partition: partition, producer: producer, offset: offset}
+	}
+	return all[producer]
+}
+
+// End ends the transaction of a producer.
+func (all Txns) End(producer int64, commit bool) {
+	t := all[producer]
+	if t == nil {
+		return
+	}
+	delete(all, producer)
+	t.Outcome = OutcomeAborted
+	if commit {
+		t.Outcome = OutcomeCommitted
+	}
+}
+
+// endAt ends a transaction if the batch is its marker.
+func (all Txns) endAt(h record.Batch) {
+	if !h.IsControl() || all[h.ProducerID()] == nil {
+		return
+	}
+	if m, ok := h.ForeignMarker(); ok {
+		all.End(m.ProducerID, m.Commit)
+	}
+}
+
+// endIn ends the transactions whose markers are in the batches. It returns the offset after them; 0 without a batch.
+func (all Txns) endIn(b []byte) (next int64) {
+	for len(b) > 0 && len(all) > 0 {
+		h, err := record.Header(b)
+		if err != nil || h.Size() > len(b) {
+			break // the last batch may be cut
+		}
+		all.endAt(h)
+		b, next = b[h.Size():], h.NextOffset()
+	}
+	return next
+}
+
+// Outcomes asks the leaders of a topic for the outcomes of transactions. Only one goroutine may use it.
+type Outcomes struct {
+	c    *Client
+	name string
+	// topic has no partitions if the leaders must be looked up.
+	topic kadm.TopicDetail
+}
+
+// Outcomes returns the Outcomes of a topic. They need only the right to read it.
+func (c *Client) Outcomes(topic string) *Outcomes { return &Outcomes{c: c, name: topic} }
+
+// Of returns the outcome of a transaction. After an error it is unknown, and the next call asks again.
+func (o *Outcomes) Of(ctx context.Context, t *Txn) (Outcome, error) {
+	if t.Settled() {
+		return t.Outcome, nil
+	}
+	if err := o.ask(ctx, t); err != nil {
+		o.topic.Partitions = nil
+		return OutcomeUnknown, err
+	}
+	t.asked = true
+	return t.Outcome, nil
+}
+
+func (o *Outcomes) ask(ctx context.Context, t *Txn) error {
+	if _, known := o.topic.Partitions[t.partition]; !known {
+		topic, err := o.c.Topic(ctx, o.name)
+		if err != nil {
+			return err
+		}
+		o.topic = topic
+	}
+	stable, err := o.fetch(ctx, t.partition, t.offset, true)
+	if err != nil {
+		return err
+	}
+	if t.offset < stable.LastStableOffset {
+		return t.takeStable(stable)
+	}
+	// The leader lists no aborted transactions behind the first open one.
+	if o.isOpen(ctx, t) {
+		t.Outcome = OutcomeOpen
+		return nil
+	}
+	return o.findMarker(ctx, t)
+}
+
+// takeStable takes the outcome from a response to a consumer with read_committed.
+func (t *Txn) takeStable(resp *kmsg.FetchResponseTopicPartition) error {
+	h, err := record.Header(resp.RecordBatches)
+	if err != nil {
+		return ErrNoRecords
+	}
+	isIt := func(a kmsg.FetchResponseTopicPartitionAbortedTransaction) bool {
+		return a.ProducerID == t.producer && a.FirstOffset <= t.offset
+	}
+	switch {
+	case slices.ContainsFunc(resp.AbortedTransactions, isIt):
+		t.Outcome = OutcomeAborted
+	case h.BaseOffset() <= t.offset && !h.IsTransactional(): // compaction has rewritten the batch
+		if has(h, t.offset) {
+			t.Outcome = OutcomeCommitted
+		}
+	case h.BaseOffset() <= t.offset:
+		t.Outcome = OutcomeCommitted
+	}
+	return nil
+}
+
+// has reports whether a batch has a record at the offset.
+func has(h record.Batch, offset int64) bool {
+	return errors.Is(h.ForEachPlain(func(r record.Record) error {
+		if r.Offset == offset {
+			return errEnough
+		}
+		return nil
+	}), errEnough)
+}
+
+// isOpen reports whether the leader knows the transaction as open. After an error, findMarker decides.
+func (o *Outcomes) isOpen(ctx context.Context, t *Txn) bool {
+	var one kadm.TopicsSet
+	one.Add(o.name, t.partition)
+	all, _ := o.c.adm.DescribeProducers(ctx, one)
+	p, ok := all[o.name].Partitions[t.partition].ActiveProducers[t.producer]
+	return ok && p.CurrentTxnStartOffset >= 0 && p.CurrentTxnStartOffset <= t.offset
+}
+
+// findMarker reads on from the record to the marker of its transaction.
+func (o *Outcomes) findMarker(ctx context.Context, t *Txn) error {
+	open, next := Txns{t.producer: t}, t.offset
+	for range maxMarkerFetches {
+		resp, err := o.fetch(ctx, t.partition, next, false)
+		if err != nil {
+			return err
+		}
+		next = max(next, open.endIn(resp.RecordBatches))
+		if len(open) == 0 {
+			break
+		}
+		if next >= resp.HighWatermark {
+			t.Outcome = OutcomeOpen
+			break
+		}
+	}
+	return nil
+}
+
+// fetch reads the batches at an offset. With committed, it reads only one, and waits only if that one is stable.
+func (o *Outcomes) fetch(ctx context.Context, partition int32, offset int64, committed bool,
+) (*kmsg.FetchResponseTopicPartition, error) {
+	req := newFetch(o.topic, &part{id: partition, next: offset})
+	if committed {
+		req.IsolationLevel, req.MinBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = 1, 0, 1
+	}
+	for {
+		resp, err := o.c.fetch(ctx, o.topic.Partitions[partition].Leader, req)
+		if err != nil {
+			return nil, err
+		}
+		if len(resp) != 1 {
+			return nil, ErrNoRecords
+		}
+		if len(resp[0].RecordBatches) > 0 || offset >= resp[0].LastStableOffset || req.MinBytes > 0 {
+			return &resp[0], kerr.ErrorForCode(resp[0].ErrorCode)
+		}
+		req.MinBytes, req.MaxWaitMillis = 1, 1000 // the batch is on its way from the object store
+	}
+}
+
+// mark adds the outcomes of their transactions to the records of the answer.
+func (s *scan) mark(ctx context.Context, records []Record) {
+	ctx, cancel := context.WithTimeout(ctx, outcomeTime)
+	defer cancel()
+	outcomes := &Outcomes{c: s.c, name: s.Topic, topic: s.topic}
+	for i := range records {
+		if t := records[i].txn; t != nil {
+			records[i].Transaction, _ = outcomes.Of(ctx, t) // after an error, the record is marked as unknown
+		}
+	}
+}

@@ -1,0 +1,137 @@
+package search
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"unicode/utf8"
+
+	"chronik/internal/schema"
+	"chronik/internal/schema/schemaclient"
+)
+
+// Decoded is a key or value that begins with the id of a schema.
+type Decoded struct {
+	SchemaID int32 `json:"schema_id"`
+	// JSON is cut like the bytes. JSONBytes is its full length.
+	JSON      string `json:"json,omitempty"`
+	JSONBytes int    `json:"json_bytes,omitempty"`
+	// Error is the reason why there is no JSON.
+	Error string `json:"error,omitempty"`
+}
+
+// The parts of a record that can have a schema.
+const (
+	PartKey = iota
+	PartValue
+)
+
+// IDHeaders are the headers in which newer serializers can put the id of a schema, instead of before the data.
+var IDHeaders = [2]string{PartKey: "__key_schema_id", PartValue: "__value_schema_id"}
+
+// Decoder decodes the keys and values of a topic. A nil Decoder decodes nothing. Only one goroutine may use it.
+type Decoder struct {
+	decoder  *schemaclient.Decoder
+	subjects [2]string
+	// texts and fields are the last results of textOf without and with fields, whose memory the next ones get.
+	texts, fields [2][]byte
+	// used: at least one key or value was decoded.
+	used bool
+	// busy: textOf has used a schema since the last call of worked.
+	busy bool
+	// doubt is the first reason why a filter got the bytes of a key or value that may have a schema.
+	doubt error
+}
+
+// NewDecoder returns a decoder that gets its schemas from finder.
+func NewDecoder(finder schemaclient.Finder, topic string) *Decoder {
+	return &Decoder{decoder: schemaclient.NewDecoder(finder), subjects: [2]string{topic + "-key", topic + "-value"}}
+}
+
+// Doubt returns the first reason why a filter has compared bytes in place of JSON.
+func (d *Decoder) Doubt() error {
+	if d == nil {
+		return nil
+	}
+	return d.doubt
+}
+
+func (d *Decoder) knows(b []byte) bool {
+	_, _, ok := schema.Split(b)
+	return ok && d != nil
+}
+
+// worked reports whether a filter has decoded something since the last call.
+func (d *Decoder) worked() bool {
+	if d == nil || !d.busy {
+		return false
+	}
+	d.busy = false
+	return true
+}
+
+// longBytes is the size of an integer of Kafka's serializers. Most of them begin like a value with a schema.
+const longBytes = 8
+
+// textOf returns a key or value as JSON with its schema, or else its bytes. The JSON is valid until the next call for
+// the same part. Unless fields is nil, it may lack the other fields.
+func (d *Decoder) textOf(ctx context.Context, part int, b []byte, fields *schema.Fields,
+) ([]byte, *schemaclient.Loaded, obstacle) {
+	id, _, ok := schema.Split(b)
+	switch {
+	case !ok || id < 0:
+		return b, nil, noObstacle
+	case d == nil && id == 0 && len(b) == longBytes: // a small integer
+		return b, nil, noObstacle
+	case d == nil:
+		return b, nil, noDecoder
+	}
+	d.busy = true
+	buffer := &d.texts[part]
+	if fields != nil {
+		buffer = &d.fields[part]
+	}
+	text, loaded, err := d.decoder.DecodeInto(ctx, *buffer, d.subjects[part], b, fields)
+	if err == nil {
+		d.used, *buffer = true, text
+		return text, loaded, noObstacle
+	}
+	if len(b) == longBytes && schemaclient.HasCode(err, schemaclient.CodeNoSchema) || ctx.Err() != nil {
+		return b, nil, noObstacle
+	}
+	d.doubt = cmp.Or(d.doubt, err)
+	return b, nil, undecodable
+}
+
+// Preview returns a key or value with at most so many bytes of JSON; nil if it has no id of a schema.
+func (d *Decoder) Preview(ctx context.Context, part int, b []byte, most int) *Decoded {
+	if !d.knows(b) {
+		return nil
+	}
+	text, id, err := d.decoder.Decode(ctx, d.subjects[part], b)
+	if errors.Is(err, schemaclient.ErrNoID) {
+		return nil
+	}
+	if err != nil {
+		return &Decoded{SchemaID: id, Error: err.Error()}
+	}
+	d.used = true
+	n := min(len(text), most)
+	for n > 0 && n < len(text) && !utf8.RuneStart(text[n]) {
+		n--
+	}
+	return &Decoded{SchemaID: id, JSON: string(text[:n]), JSONBytes: len(text)}
+}
+
+// JSON returns a key or value as JSON with the id of its schema, or nil.
+func (d *Decoder) JSON(ctx context.Context, part int, b []byte) ([]byte, *int32) {
+	text, loaded, _ := d.textOf(ctx, part, b, nil)
+	if loaded == nil {
+		return nil, nil
+	}
+	id, _, _ := schema.Split(b)
+	return text, &id
+}
+
+// Used reports whether at least one key or value was decoded.
+func (d *Decoder) Used() bool { return d != nil && d.used }

@@ -1,0 +1,217 @@
+package search
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/rawjson"
+	"chronik/internal/storage/record"
+)
+
+// obstacle is a reason why a filter cannot check a record in full.
+type obstacle int
+
+const (
+	noObstacle obstacle = iota
+	undecodable
+	noDecoder
+	idInHeader
+	noFields
+	noKeyFields
+	obstacles // their number
+)
+
+// CauseNoDecoder is the cause of a doubt that a Decoder removes.
+const CauseNoDecoder = "Records that seem to have a schema, and were searched as bytes"
+
+var causes = [obstacles]string{
+	undecodable: "Records that cannot be decoded",
+	noDecoder:   CauseNoDecoder,
+	idInHeader:  "Records that cannot be decoded, because the id of their schema is in a header",
+	noFields:    "Records without fields, because their value is no JSON object",
+	noKeyFields: "Records whose key has no fields, because it is no JSON object",
+}
+
+// withoutFields returns the obstacle of a key or value that cannot have a field. A tombstone is no surprise.
+func withoutFields(part int, text []byte) obstacle {
+	if c := rawjson.FirstByte(text); text == nil || c == '{' || c == '[' {
+		return noObstacle
+	}
+	return [2]obstacle{PartKey: noKeyFields, PartValue: noFields}[part]
+}
+
+// behindHeader returns idInHeader for a key or value that only the schema in a header can decode. That of JSON Schema
+// is plain JSON.
+func behindHeader(r *record.Record, part int, b []byte) obstacle {
+	named := slices.ContainsFunc(r.Headers, func(h record.HeaderField) bool { return h.Key == IDHeaders[part] })
+	if !named || len(b) == 0 || rawjson.LooksLikeJSON(b) && json.Valid(b) {
+		return noObstacle
+	}
+	return idInHeader
+}
+
+// Doubt counts the records that a filter could not check in full for one cause, and names the first one.
+type Doubt struct {
+	Cause     string `json:"cause"`
+	Records   int64  `json:"records"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+}
+
+// String returns the doubt as a warning.
+func (d Doubt) String() string {
+	return fmt.Sprintf("%s: %d. The first is at offset %d of partition %d.", d.Cause, d.Records, d.Offset, d.Partition)
+}
+
+// count adds a record to the doubts. The next page of a search may check it again, which does not count.
+func (f *Filter) count(c *candidate) {
+	span, ok := f.doubted[c.partition]
+	if !ok {
+		span = [2]int64{math.MaxInt64, -1}
+	}
+	if c.Offset >= span[0] && c.Offset <= span[1] {
+		return
+	}
+	f.doubted[c.partition] = [2]int64{min(span[0], c.Offset), max(span[1], c.Offset)}
+	d := &f.doubts[c.problem]
+	if d.Records == 0 {
+		d.Partition, d.Offset = c.partition, c.Offset
+	}
+	d.Records++
+}
+
+// Doubts returns the doubts about the records so far.
+func (f *Filter) Doubts() []Doubt {
+	var out []Doubt
+	for i, d := range f.doubts {
+		if d.Records > 0 {
+			d.Cause = causes[i]
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
+// probed is the number of records in which a filter looks for fields that have the names of a record's own parts.
+const probed = 10
+
+// lookForNames notes the fields and headers that a record has, whether or not the terms have come to them.
+func (f *Filter) lookForNames(c *candidate) {
+	f.checked++
+	if f.checked > probed {
+		f.reserved = nil
+	}
+	if len(f.unseen)+len(f.reserved) == 0 {
+		return
+	}
+	// A key or value that the conditions have not needed causes no warning, even if it cannot be decoded here.
+	problem, doubt := c.problem, c.decoder.Doubt()
+	defer func() {
+		c.problem = problem
+		if c.decoder != nil {
+			c.decoder.doubt = doubt
+		}
+	}()
+	f.unseen = slices.DeleteFunc(f.unseen, func(s *subject) bool { return s.in(c) })
+	f.reserved = slices.DeleteFunc(f.reserved, func(s *subject) bool {
+		value, hidden := c.contentOf(PartValue, true), newField(reading{name: s.fullPath})
+		if !hidden.in(value.text, value.schema.Aliases()) {
+			return false
+		}
+		f.warnings = append(f.warnings, fmt.Sprintf("In a condition, %s means %s. For the field of that name in the "+
+			"value, write value.%[1]s.", s.text, meanings[s.kind]))
+		return true
+	})
+}
+
+// Warnings returns sentences about conditions that may not mean what their author has meant.
+func (f *Filter) Warnings() []string {
+	all := slices.Clone(f.warnings)
+	for _, k := range f.kinds {
+		if k.warning != "" {
+			all = append(all, k.warning)
+		}
+	}
+	return all
+}
+
+// ownNames has advice for the names that parts of a record have in the output of 'chronik consume --json'.
+var ownNames = map[string]string{
+	"timestamp": "the time of the record, write time", "headers": "a header, write header.NAME",
+}
+
+// Unseen returns a sentence for each field and header of Where that no record so far has. With "or" and "not", the
+// filter may have found records anyway.
+func (f *Filter) Unseen() []string {
+	var out []string
+	for _, s := range f.unseen {
+		text := fmt.Sprintf("No record has the field %q.", s.text)
+		if s.kind == ofHeader {
+			text = fmt.Sprintf("No record has the header %q.", s.path)
+		}
+		if name, _, _ := strings.Cut(s.text, "."); ownNames[name] != "" {
+			text += " For " + ownNames[name] + "."
+		}
+		if !slices.Contains(out, text) {
+			out = append(out, text)
+		}
+	}
+	return out
+}
+
+// Absent returns a sentence for each key, header, field, value and text that no record so far has. The first sentence
+// is the reason why the filter has found nothing. Advice may follow a sentence.
+func (f *Filter) Absent() []string { return append(f.Unseen(), f.terms.absent("No record")...) }
+
+func (all allOf) absent(who string) []string {
+	var out []string
+	for _, t := range all {
+		out, who = append(out, t.absent(who)...), "No record that meets the other conditions"
+	}
+	return out
+}
+
+func (n *noted) absent(who string) []string {
+	switch {
+	case n.met:
+		return nil
+	case n.about != nil:
+		return []string{who + " " + n.lack + withExample(n.about.example)}
+	}
+	return []string{who + " " + n.lack}
+}
+
+// withExample returns the sentence that shows a value. The web console looks for its words.
+func withExample(value string) string {
+	if value == "" {
+		return ""
+	}
+	return " One record has " + value + "."
+}
+
+// caseAdvice returns the advice for a text or expression in which the case of letters counts.
+func caseAdvice(text, remedy string) string {
+	if strings.ToLower(text) == strings.ToUpper(text) || strings.Contains(text, "(?i") {
+		return ""
+	}
+	return " The case of letters counts: " + remedy + " ignores it."
+}
+
+func (c *fieldCondition) absent(who string) []string  { return c.lacks(who, "field") }
+func (c *headerCondition) absent(who string) []string { return c.lacks(who, "header") }
+
+func (c *condition) lacks(who, kind string) []string {
+	var out []string
+	likely := c.readings[len(c.readings)-1]
+	if !c.named {
+		out = append(out, fmt.Sprintf("%s has the %s %q.", who, kind, likely.name))
+	}
+	if !c.met && likely.value != nil {
+		text := fmt.Sprintf("%s has exactly the value %q in the %s %q.", who, likely.value, kind, likely.name)
+		out = append(out, text+withExample(c.example))
+	}
+	return out
+}

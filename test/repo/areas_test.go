@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 
 // areas are the folders of internal, from the lowest to the highest. docs/architecture.md has a drawing.
 var areas = []string{
-	"base", "security", "raft", "cluster", "storage", "coordinator", "schema", "objstore", "mirror", "client",
+	"base", "security", "raft", "cluster", "storage", "coordinator", "schema", "client", "objstore", "mirror",
 	"server", "cli",
 }
 

@@ -101,9 +101,9 @@ func ParseOffsets(text string) (Offsets, error) {
 	out := Offsets{}
 	for one := range strings.SplitSeq(text, ",") {
 		partition, offset, _ := strings.Cut(one, ":")
-		p, err1 := strconv.ParseUint(partition, 10, 31)
-		at, err2 := strconv.ParseUint(offset, 10, 63)
-		if err1 != nil || err2 != nil {
+		p, partitionErr := strconv.ParseUint(partition, 10, 31)
+		at, offsetErr := strconv.ParseUint(offset, 10, 63)
+		if partitionErr != nil || offsetErr != nil {
 			return nil, api.Errorf(api.ErrInput, "next=%q: want the value of an earlier answer", text)
 		}
 		out[int32(p)] = int64(at)

@@ -57,9 +57,9 @@ func Equal(a, b []byte) bool {
 	if bytes.Equal(a, b) {
 		return true
 	}
-	x, ok1 := jsonValue(a)
-	y, ok2 := jsonValue(b)
-	return ok1 && ok2 && sameValue(x, y)
+	x, validA := jsonValue(a)
+	y, validB := jsonValue(b)
+	return validA && validB && sameValue(x, y)
 }
 
 func sameValue(a, b any) bool {
@@ -83,9 +83,9 @@ func EqualNumbers(a, b string) bool {
 	if !strings.ContainsAny(a, ".eE") && !strings.ContainsAny(b, ".eE") {
 		return a == b
 	}
-	x, err1 := strconv.ParseFloat(a, 64)
-	y, err2 := strconv.ParseFloat(b, 64)
-	return a == b || err1 == nil && err2 == nil && x == y
+	x, errA := strconv.ParseFloat(a, 64)
+	y, errB := strconv.ParseFloat(b, 64)
+	return a == b || errA == nil && errB == nil && x == y
 }
 
 // Scanner reads JSON piece by piece. It is many times faster than package json, because it validates nothing.

@@ -39,7 +39,7 @@ func printACLs(c *cobra.Command, r *ui.Result, what string, acls []acl.ACL) erro
 	for i := range acls {
 		text.WriteString(what + ": " + acls[i].String() + "\n")
 	}
-	return r.Print(c.OutOrStdout(), operate.InWords(acls), "%s", text.String())
+	return r.Print(c.OutOrStdout(), operate.ACLRows(acls), "%s", text.String())
 }
 
 const aclAddLong = "Create ACLs that allow the named access, or deny it with `--deny`.\n\n" +
@@ -119,7 +119,7 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				list, rows := operate.InWords(acls), [][]string{}
+				list, rows := operate.ACLRows(acls), [][]string{}
 				for _, r := range list {
 					rows = append(rows,
 						[]string{r.Principal, r.Permission, r.Operation, r.Resource, r.Name, r.Pattern, r.Host})

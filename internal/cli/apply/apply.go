@@ -44,7 +44,7 @@ func (f *clusterFlags) register(c *cobra.Command) {
 
 func (f *clusterFlags) with(c *cobra.Command, do func(*target) error) error {
 	f.registry.Bootstrap = f.bootstrap.Addrs
-	return withTarget(c.Context(), &f.bootstrap, func(cluster operate.Bulk) (*schemaclient.Client, error) {
+	return withTarget(c.Context(), &f.bootstrap, func(cluster *operate.Cluster) (*schemaclient.Client, error) {
 		registry, err := f.registry.Open(c)
 		if err != nil || c.Flag("registry").Changed {
 			return registry, err
@@ -58,7 +58,7 @@ func (f *clusterFlags) with(c *cobra.Command, do func(*target) error) error {
 }
 
 // checkPair returns an error if a registry that no flag names may belong to another cluster.
-func (f *clusterFlags) checkPair(c *cobra.Command, cluster operate.Bulk, registry *schemaclient.Client) error {
+func (f *clusterFlags) checkPair(c *cobra.Command, cluster *operate.Cluster, registry *schemaclient.Client) error {
 	nodes, err1 := cluster.Nodes(c.Context())
 	id, err2 := registry.ClusterID(c.Context())
 	if err := cmp.Or(err1, err2); err != nil || id == nodes.Cluster || id == "" && !c.Flag("bootstrap").Changed {
@@ -71,7 +71,7 @@ func (f *clusterFlags) checkPair(c *cobra.Command, cluster operate.Bulk, registr
 
 // withTarget calls do with a cluster. Its registry is opened only if do needs it.
 func withTarget(
-	ctx context.Context, b *connect.Bootstrap, open func(operate.Bulk) (*schemaclient.Client, error),
+	ctx context.Context, b *connect.Bootstrap, open func(*operate.Cluster) (*schemaclient.Client, error),
 	do func(*target) error,
 ) error {
 	client, err := b.Client(ctx)
@@ -80,7 +80,7 @@ func withTarget(
 	}
 	defer client.Close()
 	var registry *schemaclient.Client
-	to := &target{cluster: operate.Bulk{Cluster: operate.New(client, nil)}, user: userOf(ctx)}
+	to := &target{cluster: operate.New(client, nil), user: userOf(ctx)}
 	if err := to.cluster.CatchUp(ctx); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (f *applyFlags) run(c *cobra.Command, file *File, to *target) error {
 // commas, and registry may be empty. The client file is that of ctx. Notes and a summary go to log.
 func (f *File) Load(ctx context.Context, bootstrap, registry string, log io.Writer) error {
 	b := &connect.Bootstrap{Addrs: bootstrap}
-	open := func(operate.Bulk) (*schemaclient.Client, error) {
+	open := func(*operate.Cluster) (*schemaclient.Client, error) {
 		if registry == "" {
 			return nil, errors.New(f.path + " needs a schema registry, and the cluster has none")
 		}

@@ -225,7 +225,7 @@ func TestNightlyAMinorityPassesNoCheck(t *testing.T) {
 		s.want(out, "may have no majority", "not nothing to change")
 	}
 	// The majority can also be lost while a command runs.
-	_, _, err := presentACLs(t.Context(), operate.Bulk{Cluster: operate.New(s.Client(), nil)})
+	_, _, err := presentACLs(t.Context(), operate.New(s.Client(), nil))
 	s.want(fmt.Sprint(err), "list users", "not SECURITY_DISABLED")
 }
 
@@ -309,7 +309,7 @@ func TestAFailureNamesWhatWasDone(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, 1, nil)
 	const text = "topics: {a: {}, b: {}}\nquotas: [{user: u, produce: 1MB}]"
-	to := &target{cluster: operate.Bulk{Cluster: operate.New(s.Client(), nil)}}
+	to := &target{cluster: operate.New(s.Client(), nil)}
 	p := testkit.Must(newPlan(t.Context(), testkit.Must(parseText(text)), to))
 	s.apply("topics: {b: {}}", "")
 	var out strings.Builder

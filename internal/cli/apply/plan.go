@@ -121,7 +121,7 @@ func (b *batch[T]) steps(run func(context.Context, []T, bool) (operate.Refusals,
 
 // target is a cluster, and what may be done to it.
 type target struct {
-	cluster operate.Bulk
+	cluster *operate.Cluster
 	// openRegistry returns the same client at each call.
 	openRegistry func() (*schemaclient.Client, error)
 	// producer is set only for a cluster of 'chronik dev', which gets the sample records.

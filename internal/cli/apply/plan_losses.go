@@ -19,7 +19,7 @@ func (t *topicPlan) addAmounts(ctx context.Context, ofCluster []*change) {
 		rest.Uncounted = !t.compareUnnamed(ctx)
 	}
 	maps.DeleteFunc(t.settings, func(_ string, s operate.SettingsChange) bool { return len(s.Losses()) == 0 })
-	counted := operate.CountLosses(ctx, t.cluster.Cluster, t.settings)
+	counted := t.cluster.CountLosses(ctx, t.settings)
 	for _, c := range slices.Concat(t.early.changes, t.late.changes) {
 		if loss, ok := counted[c.Name]; ok {
 			c.Warnings = append(c.Warnings, loss.Text())

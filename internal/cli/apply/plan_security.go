@@ -85,7 +85,7 @@ func limitTexts(limits map[string]float64) map[string]string {
 
 // presentACLs returns the ACLs of a cluster. open is true for a cluster without users whose ACL mode is off: no client
 // can read or change its ACLs, and they have no effect.
-func presentACLs(ctx context.Context, cluster operate.Bulk) (all []acl.ACL, open bool, err error) {
+func presentACLs(ctx context.Context, cluster *operate.Cluster) (all []acl.ACL, open bool, err error) {
 	all, err = cluster.ACLs(ctx)
 	if errors.Is(err, kerr.SecurityDisabled) {
 		if users, err := cluster.Users(ctx); len(users) == 0 && !isRefusal(err) {

@@ -87,7 +87,7 @@ func (p *plan) compareSettings(
 }
 
 // nodeSettings returns the settings of a node, with those of the whole cluster.
-func nodeSettings(ctx context.Context, cluster operate.Bulk) (*operate.Layers, error) {
+func nodeSettings(ctx context.Context, cluster *operate.Cluster) (*operate.SettingLayers, error) {
 	nodes, err := cluster.Nodes(ctx)
 	if err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (t *topicPlan) create(line int, want operate.NewTopic) {
 	t.created.add(c, want, max(want.Partitions, 1))
 }
 
-func (t *topicPlan) compareTopic(line int, want operate.NewTopic, now *operate.Layers) {
+func (t *topicPlan) compareTopic(line int, want operate.NewTopic, now *operate.SettingLayers) {
 	have, defaults := t.present[want.Name], now.Cluster
 	if t.defaults != nil {
 		defaults = t.defaults
@@ -264,9 +264,9 @@ func (p *plan) planDeletions(ctx context.Context) error {
 	if len(names) == 0 {
 		return nil
 	}
-	measured, err := p.cluster.MeasureTopics(ctx, names...)
-	var b batch[operate.Measured]
-	for _, m := range measured {
+	toDelete, err := p.cluster.TopicsToDelete(ctx, names...)
+	var b batch[operate.TopicToDelete]
+	for _, m := range toDelete {
 		lost := ui.Either(m.Row.Records < 0, "its records", ui.Counted(m.Row.Records, "record")) + " will be deleted"
 		b.add(&change{Action: actionDelete, Kind: "topic", Name: m.Row.Topic, Warnings: []string{lost}}, m,
 			m.Row.Partitions)
@@ -275,7 +275,7 @@ func (p *plan) planDeletions(ctx context.Context) error {
 	return err
 }
 
-func (p *plan) deleteTopics(ctx context.Context, topics []operate.Measured, dryRun bool) (operate.Refusals, error) {
+func (p *plan) deleteTopics(ctx context.Context, topics []operate.TopicToDelete, dryRun bool) (operate.Refusals, error) {
 	var results []operate.Deleted
 	var err error
 	if dryRun {

@@ -18,16 +18,16 @@ func (b *Bootstrap) RecordsOf(c *cobra.Command, topics ...string) string {
 	if len(topics) == 0 {
 		return unknown
 	}
-	var measured []operate.Measured
+	var toDelete []operate.TopicToDelete
 	err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
-		measured, err = cl.MeasureTopics(ctx, topics...)
+		toDelete, err = cl.TopicsToDelete(ctx, topics...)
 		return err
 	})
 	if err != nil {
 		return unknown
 	}
 	var sum int64
-	for _, m := range measured {
+	for _, m := range toDelete {
 		if m.Row.Records < 0 {
 			return unknown
 		}

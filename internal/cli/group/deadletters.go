@@ -37,7 +37,7 @@ A member has rejected them, or they have used up their tries. The group needs a 
 		RunE: func(c *cobra.Command, args []string) error {
 			q.Group = args[0]
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				found, err := operate.Letters{Cluster: cl}.List(ctx, q)
+				found, err := cl.DeadLetters(ctx, q)
 				switch {
 				case err != nil:
 					return err
@@ -157,7 +157,7 @@ func (f *retryFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 		return err
 	}
 	defer cl.Close()
-	done, err := operate.Letters{Cluster: operate.New(cl, nil)}.Retry(c.Context(), &f.Retry)
+	done, err := operate.New(cl, nil).Retry(c.Context(), &f.Retry)
 	if err != nil && (done == nil || len(done.Letters) == 0) {
 		return err
 	}

@@ -166,9 +166,9 @@ type span struct{ from, to int64 }
 func (f *consumeFlags) spans(ctx context.Context, adm *kadm.Client, topic string) (map[int32]span, error) {
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 	defer cancel()
-	starts, err1 := adm.ListStartOffsets(ctx, topic)
-	ends, err2 := f.ends(ctx, adm, topic)
-	if err := cmp.Or(err1, err2, starts.Error(), ends.Error()); err != nil {
+	starts, startErr := adm.ListStartOffsets(ctx, topic)
+	ends, endErr := f.ends(ctx, adm, topic)
+	if err := cmp.Or(startErr, endErr, starts.Error(), ends.Error()); err != nil {
 		return nil, fmt.Errorf("topic %s: %w", topic, err)
 	}
 	committed, err := f.committed(ctx, adm)
@@ -515,8 +515,8 @@ func (r *reading) dropUnavailable(ctx context.Context) error {
 	}
 	for p, s := range r.left {
 		start, ok := starts.Lookup(r.topic, p)
-		cm, ok2 := committed.Lookup(r.topic, p)
-		if ok && start.Offset >= s.to || ok2 && cm.At >= s.to {
+		cm, hasCommit := committed.Lookup(r.topic, p)
+		if ok && start.Offset >= s.to || hasCommit && cm.At >= s.to {
 			delete(r.left, p)
 		}
 	}

@@ -150,7 +150,7 @@ func (s *selection) wants(ctx context.Context, rec *kgo.Record) (bool, error) {
 	}
 	plain := records.Plain(rec)
 	wanted, err := s.filter.Matches(ctx, rec.Partition, &plain, s.decoder)
-	if doubt := s.decoder.Doubt(); doubt != nil && !s.doubted && err == nil {
+	if doubt := s.decoder.Err(); doubt != nil && !s.doubted && err == nil {
 		s.doubted = true
 		s.warnings.once("keys or values that cannot be decoded are searched as bytes: " + doubt.Error())
 	}

@@ -41,7 +41,8 @@ func (f *consumeFlags) printNewest(ctx context.Context, topic string, format rec
 		var b []byte
 		for _, r := range page.Records {
 			if f.admits(r.Transaction) {
-				b, printed = format.AppendRecord(b, r.Whole), printed+1
+				b = format.AppendRecord(b, r.Whole)
+				printed++
 				if f.json {
 					b = records.MarkOutcome(b, r.Transaction)
 				}

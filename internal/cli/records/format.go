@@ -56,7 +56,7 @@ func (f *csvFormatter) AppendRecord(b []byte, rec *kgo.Record) []byte {
 
 // explain names the cells that are empty or not decoded.
 func (f *csvFormatter) explain(w *warnings) {
-	if err := f.decoder.Doubt(); err != nil {
+	if err := f.decoder.Err(); err != nil {
 		w.once("keys or values that cannot be decoded are printed as bytes: " + err.Error())
 	}
 	for _, text := range f.table.Empty() {

@@ -117,9 +117,9 @@ func regularFile(in io.Reader) (file *os.File, position int64) {
 	if !ok {
 		return nil, 0
 	}
-	info, err1 := file.Stat()
-	position, err2 := file.Seek(0, io.SeekCurrent)
-	if err1 != nil || err2 != nil || !info.Mode().IsRegular() {
+	info, statErr := file.Stat()
+	position, seekErr := file.Seek(0, io.SeekCurrent)
+	if statErr != nil || seekErr != nil || !info.Mode().IsRegular() {
 		return nil, 0
 	}
 	return file, position

@@ -285,24 +285,24 @@ func (p *producing) checked(ctx context.Context, n int64, line []byte) (*kgo.Rec
 }
 
 // given returns the record that the n-th line describes. It has no Record if the line is left out.
-func (p *producing) given(n int64, line []byte) (records.Given, error) {
+func (p *producing) given(n int64, line []byte) (records.Input, error) {
 	if !p.fields.isJSON() {
 		if p.fields.encodes() && len(bytes.TrimSpace(line)) == 0 && p.fields.orNull(line) != nil {
-			return records.Given{}, nil
+			return records.Input{}, nil
 		}
 		rec, err := p.record(n, line)
-		return records.Given{Record: rec}, err
+		return records.Input{Record: rec}, err
 	}
 	given, err := p.fields.encoding.ParseRecord(line, time.Local)
 	switch {
 	case err != nil:
-		return records.Given{}, err
+		return records.Input{}, err
 	case given.Transaction == records.OutcomeCommitted || p.fields.uncommitted:
 	case given.Transaction == records.OutcomeAborted:
 		p.aborted++
-		return records.Given{}, nil
+		return records.Input{}, nil
 	default: // it may still be committed, so it cannot be left out
-		return records.Given{}, hint.With(fmt.Errorf("the record belongs to %s", given.Transaction.Describe()),
+		return records.Input{}, hint.With(fmt.Errorf("the record belongs to %s", given.Transaction.Describe()),
 			"'chronik consume --isolation read_committed' prints only committed records; --uncommitted sends all")
 	}
 	given.Warnings = append(given.Warnings, given.Misplaced(p.topic, p.fields.partition, p.fields.keepPartitions)...)

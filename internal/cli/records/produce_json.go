@@ -61,7 +61,8 @@ func (p *producing) readObjects(in io.Reader, chunks chan<- chunk, done <-chan s
 		err := dec.Decode(&object)
 		ch := chunk{err: err}
 		if err == nil {
-			ch.first, ch.lines = r.lineAt(dec.InputOffset()-int64(len(object))), [][]byte{object}
+			ch.first = r.lineAt(dec.InputOffset() - int64(len(object)))
+			ch.lines = [][]byte{object}
 			r.begin = dec.InputOffset()
 		} else if !errors.Is(err, io.EOF) {
 			rest, _ := io.ReadAll(dec.Buffered()) // it reads from memory

@@ -65,7 +65,9 @@ func (t *txnFlags) check(ctx context.Context, cl *kgo.Client) error {
 	defer cancel()
 	for last := error(nil); ; {
 		req := kmsg.NewPtrFindCoordinatorRequest()
-		req.CoordinatorType, req.CoordinatorKey, req.CoordinatorKeys = 1, t.id, []string{t.id}
+		req.CoordinatorType = 1
+		req.CoordinatorKey = t.id
+		req.CoordinatorKeys = []string{t.id}
 		resp, err := req.RequestWith(ctx, cl)
 		if err != nil {
 			return cmp.Or(last, err)

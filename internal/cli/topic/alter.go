@@ -122,13 +122,13 @@ func (f *topicChange) preview(
 			if would.Configs, err = cl.AlterTopic(ctx, topic, changes, true); err != nil {
 				return err
 			}
-			if would.Losses, err = operate.TopicLosses(ctx, cl, topic, would.Configs); err != nil {
+			if would.Losses, err = cl.TopicLosses(ctx, topic, would.Configs); err != nil {
 				return err
 			}
 			ui.Warn(c.ErrOrStderr(), would.Losses...)
 		}
 		if f.partitions > 0 {
-			ui.Warn(c.ErrOrStderr(), operate.StreamsWarnings(ctx, cl, false, topic)...)
+			ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, false, topic)...)
 		}
 		if f.partitions > 0 && f.wait.Dry {
 			return cl.CheckPartitions(ctx, topic, f.partitions)

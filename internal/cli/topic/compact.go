@@ -66,7 +66,7 @@ func superseded(c *cobra.Command, b *connect.Bootstrap, topic string) string {
 
 func previewCompaction(c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, topic string) error {
 	err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-		return operate.CheckCompacted(ctx, cl, topic)
+		return cl.CheckCompacted(ctx, topic)
 	})
 	if err != nil {
 		return err

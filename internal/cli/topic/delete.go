@@ -29,9 +29,9 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 		Use: "delete TOPIC...", Short: "delete topics and their records", Long: deleteLong, Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			names := slices.Compact(slices.Sorted(slices.Values(args)))
-			var topics []operate.Measured
+			var topics []operate.TopicToDelete
 			err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
-				topics, err = cl.MeasureTopics(ctx, names...)
+				topics, err = cl.TopicsToDelete(ctx, names...)
 				if err != nil {
 					return err
 				}
@@ -39,7 +39,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 					return err
 				}
 				addRemoteBytes(ctx, b, topics)
-				ui.Warn(c.ErrOrStderr(), operate.StreamsWarnings(ctx, cl, true, names...)...)
+				ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, true, names...)...)
 				return listDoomed(c.ErrOrStderr(), topics)
 			})
 			if err != nil {
@@ -78,11 +78,11 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 }
 
 // addRemoteBytes asks for the unknown sizes of remote records. They stay unknown if no admin address answers.
-func addRemoteBytes(ctx context.Context, b *connect.Bootstrap, topics []operate.Measured) {
+func addRemoteBytes(ctx context.Context, b *connect.Bootstrap, topics []operate.TopicToDelete) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	for _, measured := range topics {
-		t := measured.Row
+	for _, toDelete := range topics {
+		t := toDelete.Row
 		if t.RemoteBytes >= 0 {
 			continue
 		}
@@ -93,10 +93,10 @@ func addRemoteBytes(ctx context.Context, b *connect.Bootstrap, topics []operate.
 }
 
 // listDoomed prints the sizes of topics that will be deleted, with their remote records.
-func listDoomed(w io.Writer, topics []operate.Measured) error {
+func listDoomed(w io.Writer, topics []operate.TopicToDelete) error {
 	var rows [][]string
-	for _, measured := range topics {
-		t := measured.Row
+	for _, toDelete := range topics {
+		t := toDelete.Row
 		rows = append(rows, []string{
 			t.Topic, fmt.Sprint(t.Partitions), ui.Either(t.Records < 0, "unknown", fmt.Sprint(t.Records)),
 			ui.Either(min(t.SizeBytes, t.RemoteBytes) < 0, "unknown", fmt.Sprint(t.SizeBytes+t.RemoteBytes)),

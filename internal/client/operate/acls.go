@@ -14,8 +14,8 @@ import (
 	"chronik/internal/security/acl"
 )
 
-// InWords returns the ACLs in words.
-func InWords(acls []acl.ACL) []api.ACL {
+// ACLRows returns the ACLs in words.
+func ACLRows(acls []acl.ACL) []api.ACL {
 	rows := []api.ACL{}
 	for _, a := range acls {
 		rows = append(rows, api.ACL{
@@ -143,5 +143,5 @@ func (c *Cluster) DeleteACLs(ctx context.Context, filters []acl.Filter) ([]acl.A
 // ListACLs returns the ACLs of any cluster in words. The error has a text for users.
 func ListACLs(ctx context.Context, client *kgo.Client) ([]api.ACL, error) {
 	acls, err := New(client, nil).ACLs(ctx)
-	return InWords(acls), kafkaerr.ForUsers(err)
+	return ACLRows(acls), kafkaerr.ForUsers(err)
 }

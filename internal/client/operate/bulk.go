@@ -21,13 +21,11 @@ import (
 	"chronik/internal/security/acl"
 )
 
-// Bulk adds the requests that read, check and change a whole cluster, each for many topics or groups. With dryRun, the
-// cluster only checks a change.
-type Bulk struct{ *Cluster }
+// The requests of this file are for many topics or groups at once. With dryRun, the cluster only checks a change.
 
 // CatchUp returns once each node that can be reached knows all changes of the metadata so far. Otherwise a node answers
 // from its own copy, which may be old, and any node may get the next request.
-func (c Bulk) CatchUp(ctx context.Context) error {
+func (c *Cluster) CatchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if _, err := c.Nodes(ctx); err != nil {
@@ -71,8 +69,8 @@ func catchUp(ctx context.Context, node *kgo.Broker) error {
 // Refusals are the errors of single topics or groups, by name. Another error means that the request has no answer.
 type Refusals map[string]error
 
-// Layers are the values of the settings of a topic, a group, a node or the whole cluster, as they were set.
-type Layers struct {
+// SettingLayers are the values of the settings of a topic, a group, a node or the whole cluster, as they were set.
+type SettingLayers struct {
 	// Own has the values of a topic or a group. Cluster and Node have those that hold without them, by their names for
 	// brokers.
 	Own, Cluster, Node map[string]string
@@ -80,17 +78,17 @@ type Layers struct {
 }
 
 // SettingLayers returns the settings of resources by their names. The whole cluster is the broker without a name.
-func (c Bulk) SettingLayers(
+func (c *Cluster) SettingLayers(
 	ctx context.Context, typ kmsg.ConfigResourceType, names ...string,
-) (map[string]*Layers, error) {
-	all := map[string]*Layers{}
+) (map[string]*SettingLayers, error) {
+	all := map[string]*SettingLayers{}
 	for some := range slices.Chunk(names, 500) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.IncludeSynonyms = true // the value itself is the one in effect, which may be lower than the one that is set
 		for _, name := range some {
 			req.Resources = append(req.Resources,
 				kmsg.DescribeConfigsRequestResource{ResourceType: typ, ResourceName: name})
-			all[name] = &Layers{Err: errors.New("the answer lacks the settings")}
+			all[name] = &SettingLayers{Err: errors.New("the answer lacks the settings")}
 		}
 		resp, err := req.RequestWith(ctx, c.client)
 		if err != nil {
@@ -103,8 +101,8 @@ func (c Bulk) SettingLayers(
 	return all, nil
 }
 
-func layersOf(r *kmsg.DescribeConfigsResponseResource) *Layers {
-	l := &Layers{Own: map[string]string{}, Cluster: map[string]string{}, Node: map[string]string{}}
+func layersOf(r *kmsg.DescribeConfigsResponseResource) *SettingLayers {
+	l := &SettingLayers{Own: map[string]string{}, Cluster: map[string]string{}, Node: map[string]string{}}
 	l.Err = settingsError(r.ResourceType, r.ResourceName, acl.DescribeConfigs, r.ErrorCode, r.ErrorMessage)
 	layers := map[string]map[string]string{"topic": l.Own, "group": l.Own, "cluster": l.Cluster, "node": l.Node}
 	for _, one := range r.Configs {
@@ -136,7 +134,7 @@ type Alteration struct {
 }
 
 // AlterSettings changes the settings of resources of one type.
-func (c Bulk) AlterSettings(
+func (c *Cluster) AlterSettings(
 	ctx context.Context, typ kmsg.ConfigResourceType, all []Alteration, dryRun bool,
 ) (Refusals, error) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -172,7 +170,7 @@ type NewTopic struct {
 }
 
 // CreateTopics creates topics.
-func (c Bulk) CreateTopics(ctx context.Context, topics []NewTopic, dryRun bool) (Refusals, error) {
+func (c *Cluster) CreateTopics(ctx context.Context, topics []NewTopic, dryRun bool) (Refusals, error) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.ValidateOnly, req.TimeoutMillis = dryRun, int32(2*listTimeout.Milliseconds())
 	for _, t := range topics {
@@ -198,7 +196,7 @@ func (c Bulk) CreateTopics(ctx context.Context, topics []NewTopic, dryRun bool) 
 }
 
 // AddPartitions increases the partitions of topics to their numbers.
-func (c Bulk) AddPartitions(ctx context.Context, topics []NewTopic, dryRun bool) (Refusals, error) {
+func (c *Cluster) AddPartitions(ctx context.Context, topics []NewTopic, dryRun bool) (Refusals, error) {
 	req := kmsg.NewPtrCreatePartitionsRequest()
 	req.ValidateOnly, req.TimeoutMillis = dryRun, int32(2*listTimeout.Milliseconds())
 	for _, t := range topics {
@@ -217,7 +215,7 @@ func (c Bulk) AddPartitions(ctx context.Context, topics []NewTopic, dryRun bool)
 }
 
 // ConfiguredGroups returns the groups that have settings of their own, as far as the user may see them.
-func (c Bulk) ConfiguredGroups(ctx context.Context) (names []string, err error) {
+func (c *Cluster) ConfiguredGroups(ctx context.Context) (names []string, err error) {
 	req := kmsg.NewPtrListConfigResourcesRequest()
 	req.ResourceTypes = []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}
 	resp, err := req.RequestWith(ctx, c.client)
@@ -232,7 +230,7 @@ func (c Bulk) ConfiguredGroups(ctx context.Context) (names []string, err error) 
 }
 
 // CountNodes returns the number of nodes, with those that are down.
-func (c Bulk) CountNodes(ctx context.Context) (int, error) {
+func (c *Cluster) CountNodes(ctx context.Context) (int, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
 	resp, err := req.RequestWith(ctx, c.client)
@@ -244,7 +242,7 @@ func (c Bulk) CountNodes(ctx context.Context) (int, error) {
 
 // CheckACLChanges returns an error if the user may not change ACLs. Their requests have no dry run, but that for the
 // ACL mode has one, and it needs the same right.
-func (c Bulk) CheckACLChanges(ctx context.Context) error {
+func (c *Cluster) CheckACLChanges(ctx context.Context) error {
 	answers, err := c.adm.ValidateAlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: ACLMode, Value: new("audit")}})
 	if err = cmp.Or(err, alterError("change ACLs", answers)); errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return kafkaerr.Wrap("change ACLs", err, "this needs the operation Alter on the cluster")
@@ -253,7 +251,7 @@ func (c Bulk) CheckACLChanges(ctx context.Context) error {
 }
 
 // MayDescribe reports whether the user may describe topics with all of these names, which need not exist.
-func (c Bulk) MayDescribe(ctx context.Context, names ...string) (bool, error) {
+func (c *Cluster) MayDescribe(ctx context.Context, names ...string) (bool, error) {
 	all, err := c.adm.ListTopicsWithInternal(ctx, names...)
 	for _, t := range all {
 		err = cmp.Or(err, hidden(t.Err))
@@ -273,7 +271,7 @@ func hidden(err error) error {
 }
 
 // WasWritten reports whether a topic has records, or has ever had any.
-func (c Bulk) WasWritten(ctx context.Context, topic string) (written bool, err error) {
+func (c *Cluster) WasWritten(ctx context.Context, topic string) (written bool, err error) {
 	ends, err := c.adm.ListEndOffsets(ctx, topic)
 	ends.Each(func(end kadm.ListedOffset) { written = written || end.Offset > 0 })
 	return written, cmp.Or(err, ends.Error())

@@ -23,18 +23,18 @@ import (
 const (
 	// failoverTime is how long a request about a group is repeated.
 	failoverTime  = 10 * time.Second
-	greetTimeout  = 2 * time.Second
+	pingTimeout   = 2 * time.Second
 	forgetTimeout = 500 * time.Millisecond
 	repeatPause   = 100 * time.Millisecond
 )
 
 // atCoordinator calls ask when the coordinator of a group answers, and again if it has met a node that is away. ask
 // must be safe to repeat.
-func atCoordinator(ctx context.Context, c *Cluster, group string, ask func() error) error {
-	patience, cancel := context.WithTimeout(ctx, failoverTime)
+func (c *Cluster) atCoordinator(ctx context.Context, group string, ask func() error) error {
+	limited, cancel := context.WithTimeout(ctx, failoverTime)
 	defer cancel()
-	for again := true; again; again = task.Sleep(patience, repeatPause) {
-		if _, ok := c.reached.Load(group); !ok && !greet(patience, c, group) {
+	for again := true; again; again = task.Sleep(limited, repeatPause) {
+		if _, ok := c.reached.Load(group); !ok && !c.pingCoordinator(limited, group) {
 			continue
 		}
 		c.reached.Store(group, true)
@@ -42,19 +42,19 @@ func atCoordinator(ctx context.Context, c *Cluster, group string, ask func() err
 			return err
 		}
 		c.reached.Delete(group)
-		forgetAway(patience, c)
+		c.forgetAway(limited)
 	}
 	return ask()
 }
 
-// whileAway calls ask again as long as it meets a node that is away, for failoverTime after its first failure. ask must
+// repeatWhileAway calls ask again as long as it meets a node that is away, for failoverTime after its first failure. ask must
 // be safe to repeat.
-func whileAway(ctx context.Context, c *Cluster, ask func() error) error {
+func (c *Cluster) repeatWhileAway(ctx context.Context, ask func() error) error {
 	err := ask()
-	patience, cancel := context.WithTimeout(ctx, failoverTime)
+	limited, cancel := context.WithTimeout(ctx, failoverTime)
 	defer cancel()
-	for isAway(err) && task.Sleep(patience, repeatPause) {
-		forgetAway(patience, c)
+	for isAway(err) && task.Sleep(limited, repeatPause) {
+		c.forgetAway(limited)
 		err = ask()
 	}
 	return err
@@ -62,7 +62,7 @@ func whileAway(ctx context.Context, c *Cluster, ask func() error) error {
 
 // forgetAway makes the library forget the coordinators on all nodes that are away, because it does not tell which one
 // it has kept. It forgets a node after a failed dial, and when the metadata lacks it. The answers do not matter.
-func forgetAway(ctx context.Context, c *Cluster) {
+func (c *Cluster) forgetAway(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, forgetTimeout)
 	defer cancel()
 	c.client.ForceMetadataRefresh()
@@ -72,13 +72,13 @@ func forgetAway(ctx context.Context, c *Cluster) {
 	})
 }
 
-// greet returns false if the coordinator of a group is away. It leaves all other errors to the request that follows.
-func greet(ctx context.Context, c *Cluster, group string) bool {
+// pingCoordinator returns false if the coordinator of a group is away. It leaves all other errors to the request that follows.
+func (c *Cluster) pingCoordinator(ctx context.Context, group string) bool {
 	found := c.adm.FindGroupCoordinators(ctx, group)[group]
 	if found.Err != nil {
 		return !isAway(found.Err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	// After a failed dial, RetriableRequest makes the library forget that this node coordinates any group.
 	_, err := c.client.Broker(int(found.NodeID)).RetriableRequest(ctx, kmsg.NewPtrApiVersionsRequest())
@@ -106,7 +106,7 @@ func isAway(err error) bool {
 func askAbout[T any](
 	ctx context.Context, c *Cluster, group string, ask func(*Cluster, context.Context, []string) answers[T],
 ) (a answer[T]) {
-	a.err = atCoordinator(ctx, c, group, func() error {
+	a.err = c.atCoordinator(ctx, group, func() error {
 		a = ask(c, ctx, []string{group})[group]
 		return a.err
 	})

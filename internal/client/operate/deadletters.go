@@ -137,15 +137,12 @@ type letterScan struct {
 	done  topicNotes
 	notes *storedNotes
 	// queues has the partitions that the group reads, as far as the user may describe them.
-	queues  shareState
+	queues  groupOffsets
 	topicID string
 }
 
-// Letters has the actions on dead letters.
-type Letters struct{ *Cluster }
-
-// List lists dead letters.
-func (c Letters) List(ctx context.Context, q LetterQuery) (*DeadLetters, error) {
+// DeadLetters lists dead letters.
+func (c *Cluster) DeadLetters(ctx context.Context, q LetterQuery) (*DeadLetters, error) {
 	l, err := c.readLetters(ctx, q)
 	if err != nil {
 		return nil, err
@@ -156,7 +153,7 @@ func (c Letters) List(ctx context.Context, q LetterQuery) (*DeadLetters, error) 
 }
 
 // markUncommitted sets Transaction in the letters whose jobs can be read soon. A retry looks at each job itself.
-func (c Letters) markUncommitted(ctx context.Context, l *letterScan) {
+func (c *Cluster) markUncommitted(ctx context.Context, l *letterScan) {
 	ctx, cancel := context.WithTimeout(ctx, markTime)
 	defer cancel()
 	for _, letters := range byQueue(l.Letters) {
@@ -181,19 +178,19 @@ func ErrNoDeadLetterTopic(group string) error {
 		"'chronik group dead-letters --help' shows how to give it one")
 }
 
-func (c Letters) readLetters(ctx context.Context, q LetterQuery) (*letterScan, error) {
+func (c *Cluster) readLetters(ctx context.Context, q LetterQuery) (*letterScan, error) {
 	topic, err := c.letterTopic(ctx, q)
 	l := &letterScan{DeadLetters: DeadLetters{Group: q.Group, Topic: topic, Letters: []DeadLetter{}}}
 	if err != nil || topic == "" {
 		return l, err
 	}
-	if l.notes, err = readNotes(ctx, c.Cluster, q.Group); err != nil {
+	if l.notes, err = c.readNotes(ctx, q.Group); err != nil {
 		return nil, err
 	}
 	if l.done, err = l.notes.about(topic); err != nil {
 		return nil, err
 	}
-	if l.queues, err = shareKind.shareStateOf(c.Cluster, ctx, q.Group); err != nil {
+	if l.queues, err = c.offsetsOf(ctx, shareKind, q.Group); err != nil {
 		return nil, err
 	}
 	l.Unwritten, l.Warnings = l.queues.unwritten()
@@ -236,7 +233,7 @@ func afterAThird(ctx context.Context) func() bool {
 }
 
 // letterTopic returns the dead-letter topic of a query; "" if the group has none.
-func (c Letters) letterTopic(ctx context.Context, q LetterQuery) (string, error) {
+func (c *Cluster) letterTopic(ctx context.Context, q LetterQuery) (string, error) {
 	kind, err := c.GroupKind(ctx, q.Group)
 	switch {
 	case errors.Is(err, kerr.GroupIDNotFound):
@@ -289,7 +286,8 @@ func (l *letterScan) addPage(from param.Offsets, page *records.Records, jobs map
 			l.Letters[first].at = append(l.Letters[first].at, one.at...)
 			continue
 		}
-		jobs[of], l.Letters = len(l.Letters), append(l.Letters, one)
+		jobs[of] = len(l.Letters)
+		l.Letters = append(l.Letters, one)
 	}
 	for partition, next := range page.Next {
 		pass(partition, next)
@@ -312,8 +310,8 @@ func letterOf(r *records.Record, group string) (DeadLetter, bool) {
 	for _, one := range r.Headers {
 		h[one.Key] = string(one.Value)
 	}
-	partition, err1 := strconv.ParseUint(h[deadletter.HeaderPartition], 10, 31)
-	offset, err2 := strconv.ParseUint(h[deadletter.HeaderOffset], 10, 62)
+	partition, partitionErr := strconv.ParseUint(h[deadletter.HeaderPartition], 10, 31)
+	offset, offsetErr := strconv.ParseUint(h[deadletter.HeaderOffset], 10, 62)
 	tries, _ := strconv.Atoi(h[deadletter.HeaderDeliveryCount]) // it is only shown
 	at := letterPlace{r.Partition, r.Offset}
 	return DeadLetter{
@@ -321,5 +319,5 @@ func letterOf(r *records.Record, group string) (DeadLetter, bool) {
 		Topic: h[deadletter.HeaderTopic], Partition: int32(partition), Offset: int64(offset),
 		Tries: tries, Rejected: strings.Contains(h[deadletter.HeaderMessage], "rejected"),
 		topicID: h[deadletter.HeaderTopicID], at: []letterPlace{at},
-	}, h[deadletter.HeaderGroup] == group && err1 == nil && err2 == nil
+	}, h[deadletter.HeaderGroup] == group && partitionErr == nil && offsetErr == nil
 }

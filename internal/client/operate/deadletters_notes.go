@@ -59,7 +59,8 @@ func (n letterNote) asCommit() (offset int64, metadata string) {
 			return offset, metadata
 		}
 		half := (len(n.dismissed) + 1) / 2
-		n.since, n.dismissed = max(n.since, n.dismissed[half-1].end), n.dismissed[half:]
+		n.since = max(n.since, n.dismissed[half-1].end)
+		n.dismissed = n.dismissed[half:]
 	}
 }
 
@@ -70,11 +71,11 @@ func letterNoteOf(offset int64, metadata string) (n letterNote, ok bool) {
 	if len(parts) != 4 || !ok {
 		return n, ok && len(parts) == 1
 	}
-	since, err1 := strconv.ParseUint(parts[1], 10, 62)
-	first, err2 := strconv.ParseUint(parts[2], 10, 62)
+	since, sinceErr := strconv.ParseUint(parts[1], 10, 62)
+	first, firstErr := strconv.ParseUint(parts[2], 10, 62)
 	n.since = int64(since)
 	n.dismissed, ok = offsetSetOf(int64(first), parts[3])
-	return n, ok && err1 == nil && err2 == nil
+	return n, ok && sinceErr == nil && firstErr == nil
 }
 
 // topicNotes has the notes about the partitions of a dead-letter topic.

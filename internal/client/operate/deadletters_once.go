@@ -51,12 +51,12 @@ func (n *storedNotes) ticket(queue topicPartition) (ticket, error) {
 
 // replaceTicket stores a ticket, unless the present one has another producer than before. It notes the letters of the
 // batch in the same commit.
-func (s *resending) replaceTicket(ctx context.Context, before int64, t ticket, batch sentBatch) error {
+func (s *retryRun) replaceTicket(ctx context.Context, before int64, t ticket, batch sentBatch) error {
 	topic, err := s.topicOf(ctx, batch)
 	if err != nil {
 		return err
 	}
-	return changeNotes(ctx, s.c, s.of, func(n *storedNotes) error {
+	return s.c.changeNotes(ctx, s.of, func(n *storedNotes) error {
 		if present, err := n.ticket(t.queue); err != nil || present.producer != before {
 			return err
 		}
@@ -76,7 +76,7 @@ func (s *resending) replaceTicket(ctx context.Context, before int64, t ticket, b
 }
 
 // topicOf returns the dead-letter topic of a batch; "" without a batch, or if the topic is deleted.
-func (s *resending) topicOf(ctx context.Context, batch sentBatch) (string, error) {
+func (s *retryRun) topicOf(ctx context.Context, batch sentBatch) (string, error) {
 	switch batch.topicID {
 	case "":
 		return "", nil
@@ -98,8 +98,8 @@ func (s *resending) topicOf(ctx context.Context, batch sentBatch) (string, error
 }
 
 // openTicket makes sure that a partition has had an open ticket.
-func (s *resending) openTicket(ctx context.Context, queue topicPartition) error {
-	_, end, err := boundsOf(ctx, s.c, queue)
+func (s *retryRun) openTicket(ctx context.Context, queue topicPartition) error {
+	_, end, err := s.c.boundsOf(ctx, queue)
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (s *resending) openTicket(ctx context.Context, queue topicPartition) error 
 }
 
 // boundsOf returns the first offset of a partition, and one after all batches that were acknowledged before the call.
-func boundsOf(ctx context.Context, c *Cluster, p topicPartition) (start, end int64, _ error) {
+func (c *Cluster) boundsOf(ctx context.Context, p topicPartition) (start, end int64, _ error) {
 	const earliest, latest = -2, -1
 	var bounds [2]int64
 	for i, timestamp := range []int64{earliest, latest} {
@@ -139,10 +139,10 @@ func boundsOf(ctx context.Context, c *Cluster, p topicPartition) (start, end int
 }
 
 // sendOnce sends those of the jobs that no other command sends, and notes their letters.
-func (s *resending) sendOnce(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
+func (s *retryRun) sendOnce(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
 	queue := jobs[0].letter.queue()
 	for range maxConflicts {
-		n, err := readNotes(ctx, s.c, s.of.Group)
+		n, err := s.c.readNotes(ctx, s.of.Group)
 		if err != nil {
 			return err
 		}
@@ -167,7 +167,7 @@ func (s *resending) sendOnce(ctx context.Context, jobs []unsentJob, codec record
 }
 
 // stillWaiting returns the jobs that nobody has handled since the command began, if the notes have room for them.
-func (s *resending) stillWaiting(n *storedNotes, jobs []unsentJob) (waiting []unsentJob, _ error) {
+func (s *retryRun) stillWaiting(n *storedNotes, jobs []unsentJob) (waiting []unsentJob, _ error) {
 	notes, err := n.about(s.of.Topic)
 	if err != nil {
 		return nil, err
@@ -188,15 +188,15 @@ func (s *resending) stillWaiting(n *storedNotes, jobs []unsentJob) (waiting []un
 }
 
 // useTicket offers a batch to the partition, and notes the one that it has taken. That may be another command's.
-func (s *resending) useTicket(ctx context.Context, t ticket, jobs []unsentJob, codec record.Codec) error {
-	return whileAway(ctx, s.c, func() error {
+func (s *retryRun) useTicket(ctx context.Context, t ticket, jobs []unsentJob, codec record.Codec) error {
+	return s.c.repeatWhileAway(ctx, func() error {
 		topic, err := s.c.Records.Topic(ctx, t.queue.topic)
 		if err != nil {
 			return err
 		}
 		b := batchOfJobs(jobs, codec)
 		b.SetProducer(t.producer, 0, 0)
-		sent, err := s.c.Records.SendBatch(ctx, topic, records.Sending{Topic: t.queue.topic, Partition: t.queue.number}, b)
+		sent, err := s.c.Records.SendBatch(ctx, topic, records.Destination{Topic: t.queue.topic, Partition: t.queue.number}, b)
 		if err == nil {
 			t.from = sent.Offset
 		} else if !errors.Is(err, kerr.OutOfOrderSequenceNumber) {
@@ -208,8 +208,8 @@ func (s *resending) useTicket(ctx context.Context, t ticket, jobs []unsentJob, c
 
 // settleEarlier finishes the work of a command that has left an open ticket. A partition forgets a producer after a
 // day, so such a ticket must not be used unseen.
-func (s *resending) settleEarlier(ctx context.Context, queue topicPartition) error {
-	n, err := readNotes(ctx, s.c, s.of.Group)
+func (s *retryRun) settleEarlier(ctx context.Context, queue topicPartition) error {
+	n, err := s.c.readNotes(ctx, s.of.Group)
 	if err != nil {
 		return err
 	}
@@ -222,8 +222,8 @@ func (s *resending) settleEarlier(ctx context.Context, queue topicPartition) err
 
 // settle looks for the batch of a ticket, notes its letters, and closes the ticket. Without a batch, it stores how far
 // it has looked. used: the partition has taken a batch.
-func (s *resending) settle(ctx context.Context, t ticket, used bool) error {
-	start, end, err := boundsOf(ctx, s.c, t.queue)
+func (s *retryRun) settle(ctx context.Context, t ticket, used bool) error {
+	start, end, err := s.c.boundsOf(ctx, t.queue)
 	if err != nil {
 		return err
 	}

@@ -72,7 +72,7 @@ type RetriedLetter struct {
 
 // Retry carries out r. It can be repeated after any failure, and may run beside another one. A result that comes with
 // an error has the jobs that are known to be sent.
-func (c Letters) Retry(ctx context.Context, r *Retry) (*Retried, error) {
+func (c *Cluster) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 	for _, id := range r.IDs {
 		if !letterID.MatchString(id) {
 			return nil, hint.With(api.Errorf(api.ErrInput, "%q is not the id of a dead letter, such as 0:17", id),
@@ -80,7 +80,7 @@ func (c Letters) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 		}
 	}
 	var l *letterScan
-	err := whileAway(ctx, c.Cluster, func() (err error) {
+	err := c.repeatWhileAway(ctx, func() (err error) {
 		l, err = c.readLetters(ctx, r.LetterQuery)
 		return err
 	})
@@ -100,7 +100,7 @@ func (c Letters) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 	if r.DryRun || r.Dismiss {
 		l.warnOfUnfinished()
 	}
-	s := &resending{c: c.Cluster, of: l, dryRun: r.DryRun, uncommitted: r.Uncommitted, late: afterAThird(ctx)}
+	s := &retryRun{c: c, of: l, dryRun: r.DryRun, uncommitted: r.Uncommitted, late: afterAThird(ctx)}
 	s.out = Retried{Group: r.Group, DryRun: r.DryRun, Letters: []RetriedLetter{}, Warnings: l.Warnings}
 	s.out.More = l.More && len(r.IDs) == 0
 	if r.Dismiss || len(chosen) == 0 {
@@ -162,7 +162,7 @@ type notWaiting struct {
 func (e *notWaiting) Unwrap() error { return e.error }
 
 // whyNotWaiting looks for the id among the handled letters.
-func (c Letters) whyNotWaiting(ctx context.Context, q LetterQuery, missing *notWaiting) error {
+func (c *Cluster) whyNotWaiting(ctx context.Context, q LetterQuery, missing *notWaiting) error {
 	q.Handled = true
 	if l, err := c.readLetters(ctx, q); err == nil {
 		if found, _ := l.choose([]string{missing.id}); len(found) > 0 && found[0].Handled {
@@ -174,19 +174,19 @@ func (c Letters) whyNotWaiting(ctx context.Context, q LetterQuery, missing *notW
 }
 
 // checkNotes makes sure, before any job is sent, that the letters can be noted afterwards.
-func (c Letters) checkNotes(ctx context.Context, l *letterScan, chosen []DeadLetter) error {
+func (c *Cluster) checkNotes(ctx context.Context, l *letterScan, chosen []DeadLetter) error {
 	if err := l.notes.checkRoom(l, placesOf(chosen)); err != nil {
 		return err
 	}
 	trial := kadm.Offsets{} // as in Reset, it changes nothing
 	trial.Add(kadm.Offset{Topic: l.Topic, Partition: -1, LeaderEpoch: -1})
 	notes := l.notes.group
-	err := (&Reset{Group: notes}).send(ctx, c.Cluster, classicKind, trial)
+	err := c.setOffsets(ctx, notes, classicKind, trial)
 	return needsRight(err, "to note handled dead letters needs the operation Read", notes)
 }
 
-// resending is the state of a Retry while it sends.
-type resending struct {
+// retryRun is the state of a Retry while it sends.
+type retryRun struct {
 	c           *Cluster
 	of          *letterScan
 	dryRun      bool
@@ -206,7 +206,7 @@ type unsentJob struct {
 	record record.Record
 }
 
-func (s *resending) finish(one DeadLetter, offset int64, problem string) {
+func (s *retryRun) finish(one DeadLetter, offset int64, problem string) {
 	if problem == "" && !s.dryRun {
 		one.Handled, one.Outcome = true, outcomeRetried
 		if offset < 0 {
@@ -217,16 +217,16 @@ func (s *resending) finish(one DeadLetter, offset int64, problem string) {
 	delete(s.left, one.at[0])
 }
 
-func (s *resending) warn(text string) {
+func (s *retryRun) warn(text string) {
 	if !slices.Contains(s.out.Warnings, text) {
 		s.out.Warnings = append(s.out.Warnings, text)
 	}
 }
 
 // dismiss notes letters as dismissed. Without letters, it moves existing notes past the records of other groups.
-func (s *resending) dismiss(ctx context.Context, chosen []DeadLetter) error {
+func (s *retryRun) dismiss(ctx context.Context, chosen []DeadLetter) error {
 	if !s.dryRun && len(chosen)+len(s.of.notes.stored) > 0 {
-		err := changeNotes(ctx, s.c, s.of, func(n *storedNotes) error {
+		err := s.c.changeNotes(ctx, s.of, func(n *storedNotes) error {
 			now, err := n.about(s.of.Topic)
 			if err != nil {
 				return err
@@ -249,7 +249,7 @@ var errRetryTime = errors.New("the time is over")
 
 // sendAll sends the jobs partition by partition. The letters of several partitions may alternate, and the notes have no
 // room for thousands of gaps. So it works in rounds, the oldest letters first.
-func (s *resending) sendAll(ctx context.Context, chosen []DeadLetter) error {
+func (s *retryRun) sendAll(ctx context.Context, chosen []DeadLetter) error {
 	s.left = map[letterPlace]*DeadLetter{}
 	for i := range chosen {
 		s.left[chosen[i].at[0]] = &chosen[i]
@@ -262,7 +262,7 @@ func (s *resending) sendAll(ctx context.Context, chosen []DeadLetter) error {
 		}
 		before := len(s.out.Letters)
 		for _, letters := range byQueue(chosen[:n]) {
-			err := whileAway(ctx, s.c, func() error { return s.sendPartition(ctx, letters) })
+			err := s.c.repeatWhileAway(ctx, func() error { return s.sendPartition(ctx, letters) })
 			if errors.Is(err, errRetryTime) {
 				s.out.More = true
 				return nil
@@ -282,7 +282,7 @@ func (s *resending) sendAll(ctx context.Context, chosen []DeadLetter) error {
 }
 
 // obstacle returns the reason why no job can be sent to a partition, or "".
-func (s *resending) obstacle(ctx context.Context, p topicPartition) (string, error) {
+func (s *retryRun) obstacle(ctx context.Context, p topicPartition) (string, error) {
 	rights := fmt.Sprintf("a retry needs the operations Read and Write on the topic %q", p.topic)
 	t, err := s.c.Records.Topic(kadm.WithAuthorizedOps(ctx), p.topic)
 	may := func(op kadm.ACLOperation) bool { return slices.Contains(t.AuthorizedOperations, op) }
@@ -299,7 +299,7 @@ func (s *resending) obstacle(ctx context.Context, p topicPartition) (string, err
 
 // sendPartition sends the jobs of one partition. It takes each from the queue, where it has its headers, or else from
 // the letter's copy. It can be repeated.
-func (s *resending) sendPartition(ctx context.Context, all []*DeadLetter) error {
+func (s *retryRun) sendPartition(ctx context.Context, all []*DeadLetter) error {
 	p := all[0].queue()
 	problem, err := s.obstacle(ctx, p)
 	if err != nil {
@@ -350,7 +350,7 @@ func (s *resending) sendPartition(ctx context.Context, all []*DeadLetter) error 
 }
 
 // copyIn returns the key and the value of a letter. It keeps the reader of its partition for the next letter.
-func (s *resending) copyIn(ctx context.Context, reader **records.Reader, at letterPlace) (_ *record.Record, err error) {
+func (s *retryRun) copyIn(ctx context.Context, reader **records.Reader, at letterPlace) (_ *record.Record, err error) {
 	if *reader == nil || (*reader).Partition != at.partition {
 		if *reader, err = s.c.Records.Reader(ctx, s.of.Topic, at.partition); err != nil {
 			return nil, err
@@ -365,7 +365,7 @@ func (s *resending) copyIn(ctx context.Context, reader **records.Reader, at lett
 	return &record.Record{Key: r.Key, Value: r.Value}, nil
 }
 
-func (s *resending) add(one DeadLetter, r record.Record) {
+func (s *retryRun) add(one DeadLetter, r record.Record) {
 	r.Timestamp = time.Now().UnixMilli()
 	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h record.HeaderField) bool {
 		return h.Key == headerRetryGroup || h.Key == headerRetryOffset || h.Key == headerRetryLetter
@@ -380,7 +380,7 @@ func (s *resending) add(one DeadLetter, r record.Record) {
 	}
 }
 
-func (s *resending) flush(ctx context.Context) error {
+func (s *retryRun) flush(ctx context.Context) error {
 	jobs := s.unsent
 	s.unsent, s.size = nil, 0
 	if len(jobs) == 0 {
@@ -390,7 +390,7 @@ func (s *resending) flush(ctx context.Context) error {
 }
 
 // send writes jobs in batches that the topic takes. A job may have fitted only because its producer compressed it.
-func (s *resending) send(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
+func (s *retryRun) send(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
 	err := s.sendBatch(ctx, jobs, codec)
 	switch refused, half := errors.Is(err, api.ErrInput), len(jobs)/2; {
 	case refused && half > 0:
@@ -407,7 +407,7 @@ func (s *resending) send(ctx context.Context, jobs []unsentJob, codec record.Cod
 	return err
 }
 
-func (s *resending) sendBatch(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
+func (s *retryRun) sendBatch(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -417,7 +417,7 @@ func (s *resending) sendBatch(ctx context.Context, jobs []unsentJob, codec recor
 		defer cancel()
 		return s.sendOnce(writing, jobs, codec)
 	}
-	to := records.Sending{Topic: s.queue.Topic, Partition: jobs[0].letter.Partition, DryRun: true}
+	to := records.Destination{Topic: s.queue.Topic, Partition: jobs[0].letter.Partition, DryRun: true}
 	if _, err := s.c.Records.SendBatch(ctx, s.queue, to, batchOfJobs(jobs, codec)); err != nil {
 		return err
 	}

@@ -30,21 +30,21 @@ var errConflicts = api.Errorf(api.ErrConflict, "other commands keep changing the
 // storedNotes has the offsets of the group GROUP.retried at one moment, and the changes that a command has made since.
 type storedNotes struct {
 	group   string
-	stored  shareState
-	changed shareState
+	stored  groupOffsets
+	changed groupOffsets
 }
 
 // readNotes returns the notes of a share group.
-func readNotes(ctx context.Context, c *Cluster, queue string) (*storedNotes, error) {
+func (c *Cluster) readNotes(ctx context.Context, queue string) (*storedNotes, error) {
 	group := queue + letternotes.Suffix
-	a := askAbout(ctx, c, group, commitsAndTickets)
+	a := askAbout(ctx, c, group, (*Cluster).commitsAndTickets)
 	for _, at := range a.value {
 		a.err = cmp.Or(a.err, at.err)
 	}
 	if a.err != nil && !errors.Is(a.err, kerr.GroupIDNotFound) {
 		return nil, needsRight(groupError(group, a.err), "dead letters need the operation Describe", group)
 	}
-	return &storedNotes{group, a.value, shareState{}}, nil
+	return &storedNotes{group, a.value, groupOffsets{}}, nil
 }
 
 func (n *storedNotes) errForeign() error {
@@ -91,12 +91,12 @@ func (n *storedNotes) mark(topic string, known topicNotes, letters []letterPlace
 
 // checkRoom returns an error if the letters could not be noted.
 func (n *storedNotes) checkRoom(l *letterScan, letters []letterPlace) error {
-	trial := storedNotes{n.group, n.stored, shareState{}}
+	trial := storedNotes{n.group, n.stored, groupOffsets{}}
 	return trial.mark(l.Topic, l.done, letters, false)
 }
 
-// store commits the changes. It returns kerr.InvalidUpdateVersion if their offsets are not the stored ones any more.
-func (n *storedNotes) store(ctx context.Context, c *Cluster, l *letterScan) error {
+// storeNotes commits the changes. It returns kerr.InvalidUpdateVersion if their offsets are not the stored ones any more.
+func (c *Cluster) storeNotes(ctx context.Context, n *storedNotes, l *letterScan) error {
 	if len(n.changed) == 0 {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (n *storedNotes) store(ctx context.Context, c *Cluster, l *letterScan) erro
 		before := n.stored.in(topicPartition{topic, partition})
 		return before.offset, before.metadata
 	})
-	return atCoordinator(ctx, c, n.group, func() error {
+	return c.atCoordinator(ctx, n.group, func() error {
 		resp, err := req.RequestWith(ctx, c.client)
 		if err != nil {
 			return err
@@ -142,16 +142,16 @@ func (n *storedNotes) store(ctx context.Context, c *Cluster, l *letterScan) erro
 
 // changeNotes stores a change of the present notes of a share group. change may be called again, also with notes that
 // have the change already.
-func changeNotes(ctx context.Context, c *Cluster, l *letterScan, change func(*storedNotes) error) error {
+func (c *Cluster) changeNotes(ctx context.Context, l *letterScan, change func(*storedNotes) error) error {
 	for range maxConflicts {
-		n, err := readNotes(ctx, c, l.Group)
+		n, err := c.readNotes(ctx, l.Group)
 		if err != nil {
 			return err
 		}
 		if err := change(n); err != nil {
 			return err
 		}
-		if err := n.store(ctx, c, l); !errors.Is(err, kerr.InvalidUpdateVersion) {
+		if err := c.storeNotes(ctx, n, l); !errors.Is(err, kerr.InvalidUpdateVersion) {
 			return err
 		}
 		if !task.Sleep(ctx, repeatPause) {
@@ -162,7 +162,7 @@ func changeNotes(ctx context.Context, c *Cluster, l *letterScan, change func(*st
 }
 
 // refuseNotes returns an error if a group has notes.
-func (at shareState) refuseNotes(group string) error {
+func (at groupOffsets) refuseNotes(group string) error {
 	for _, one := range at {
 		if one.note {
 			return errNotes(group)

@@ -76,7 +76,7 @@ func (w watched) Write(b []byte) (int, error) {
 }
 
 // command returns the client of a new command. before may be nil.
-func (q *queue) command(before func(kmsg.Key) error) operate.Letters {
+func (q *queue) command(before func(kmsg.Key) error) *operate.Cluster {
 	host := q.r.Net.Host(fmt.Sprint("command-", q.commands.Add(1)))
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
 		conn, err := host.Dial(ctx, addr)
@@ -86,7 +86,7 @@ func (q *queue) command(before func(kmsg.Key) error) operate.Letters {
 		return watched{conn, before}, nil
 	}
 	client := q.Client(kgo.Dialer(dial), kgo.ClientID("chronik-cli"), kgo.MetadataMinAge(100*time.Millisecond))
-	return operate.Letters{Cluster: operate.New(client, nil)}
+	return operate.New(client, nil)
 }
 
 // fail writes jobs to both partitions in turn, and a letter for each.
@@ -132,7 +132,7 @@ func (q *queue) expectEachOnce() {
 			t.Fatalf("job %d was sent back %d times", job, n)
 		}
 	}
-	if left := testkit.Must(c.List(t.Context(), workers)).Letters; len(left) > 0 {
+	if left := testkit.Must(c.DeadLetters(t.Context(), workers)).Letters; len(left) > 0 {
 		t.Fatalf("%d letters wait", len(left))
 	}
 }
@@ -312,7 +312,7 @@ func TestNotesSurviveAdministration(t *testing.T) {
 				q.administerNotes()
 				time.Sleep(10 * time.Minute)
 				q.createGroup()
-				if left := testkit.Must(c.List(ctx, workers)).Letters; len(left) != 2 || left[1].ID != "0:2" {
+				if left := testkit.Must(c.DeadLetters(ctx, workers)).Letters; len(left) != 2 || left[1].ID != "0:2" {
 					t.Errorf("%d letters wait", len(left))
 				}
 				testkit.Must(q.adm.DeleteTopic(ctx, "dlq.jobs"))

@@ -33,14 +33,14 @@ type Deleted struct {
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted, error) {
 	var list []Deleted
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		err := atCoordinator(ctx, c, name, func() error {
+		err := c.atCoordinator(ctx, name, func() error {
 			_, err := c.adm.DeleteGroup(ctx, name)
 			return err
 		})
 		if errors.Is(err, kerr.PolicyViolation) && strings.HasSuffix(name, letternotes.Suffix) {
 			err = errNotes(name)
 		} else if err != nil {
-			err = explainKept(ctx, c, "delete", name, fmt.Errorf("delete group %s: %w", name, err))
+			err = c.explainKept(ctx, "delete", name, fmt.Errorf("delete group %s: %w", name, err))
 		}
 		list = append(list, Deleted{Name: name, Err: err})
 	}
@@ -72,7 +72,7 @@ func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*
 	if len(g.Members) > 0 {
 		return nil, hasMembers("delete group "+group, g)
 	}
-	at, err := kind.shareStateOf(c, ctx, group)
+	at, err := c.offsetsOf(ctx, kind, group)
 	err = cmp.Or(err, at.refuseNotes(group))
 	if err == nil && !dryRun {
 		var done []Deleted
@@ -84,9 +84,9 @@ func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*
 	return &DeletedGroup{group, at.topics(), dryRun}, err
 }
 
-// DeleteTopics deletes the topics of MeasureTopics with their records, and no topic that has got one of their names
+// DeleteTopics deletes the topics of TopicsToDelete with their records, and no topic that has got one of their names
 // since. The cluster first uploads their last state to its object store.
-func (c *Cluster) DeleteTopics(ctx context.Context, topics ...Measured) ([]Deleted, error) {
+func (c *Cluster) DeleteTopics(ctx context.Context, topics ...TopicToDelete) ([]Deleted, error) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	if end, ok := ctx.Deadline(); ok {
 		req.TimeoutMillis = int32(min(time.Until(end), time.Minute).Milliseconds() * 9 / 10)
@@ -96,7 +96,8 @@ func (c *Cluster) DeleteTopics(ctx context.Context, topics ...Measured) ([]Delet
 		if t.id == (kadm.TopicID{}) {
 			asked.Topic = &t.Row.Topic
 		}
-		req.Topics, req.TopicNames = append(req.Topics, asked), append(req.TopicNames, t.Row.Topic)
+		req.Topics = append(req.Topics, asked)
+		req.TopicNames = append(req.TopicNames, t.Row.Topic)
 	}
 	resp, err := req.RequestWith(ctx, c.client)
 	if err != nil {
@@ -105,7 +106,7 @@ func (c *Cluster) DeleteTopics(ctx context.Context, topics ...Measured) ([]Delet
 	var list []Deleted
 	for _, answer := range resp.Topics {
 		d, message := Deleted{Name: valueOf(answer.Topic)}, valueOf(answer.ErrorMessage)
-		at := slices.IndexFunc(topics, func(t Measured) bool { return t.id == answer.TopicID })
+		at := slices.IndexFunc(topics, func(t TopicToDelete) bool { return t.id == answer.TopicID })
 		if d.Name == "" && at >= 0 {
 			d.Name = topics[at].Row.Topic
 		}
@@ -123,8 +124,8 @@ func (c *Cluster) DeleteTopics(ctx context.Context, topics ...Measured) ([]Delet
 	return list, nil
 }
 
-// Measured is a topic that may be deleted.
-type Measured struct {
+// TopicToDelete is a topic that may be deleted.
+type TopicToDelete struct {
 	Row Topic
 	id  kadm.TopicID
 }
@@ -134,7 +135,7 @@ const mirrorSetting = "mirror.source"
 
 // CheckDelete returns the error that DeleteTopics would have for a topic that exists. Kafka's request has no dry run.
 func (c *Cluster) CheckDelete(ctx context.Context, topic string) error {
-	if err := checkRemoval(ctx, c, "delete", topic, true); err != nil {
+	if err := c.checkRemoval(ctx, "delete", topic, true); err != nil {
 		return err
 	}
 	return c.CheckProtected(ctx, topic)
@@ -156,12 +157,12 @@ func (c *Cluster) CheckProtected(ctx context.Context, topics ...string) error {
 
 // checkRemoval returns an error if the user may not remove the records of a topic, or if it is a mirror. With
 // byCluster, the rights on the cluster are enough.
-func checkRemoval(ctx context.Context, c *Cluster, action, topic string, byCluster bool) error {
+func (c *Cluster) checkRemoval(ctx context.Context, action, topic string, byCluster bool) error {
 	all, err := c.adm.ListTopics(kadm.WithAuthorizedOps(ctx), topic)
 	if err != nil {
 		return err
 	}
-	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDelete) && (!byCluster || !mayAlterCluster(ctx, c)) {
+	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDelete) && (!byCluster || !c.mayAlterCluster(ctx)) {
 		return topicError(action, topic, acl.Delete, kerr.TopicAuthorizationFailed, "")
 	}
 	if !slices.Contains(all[topic].AuthorizedOperations, kadm.OpDescribeConfigs) {
@@ -175,7 +176,7 @@ func checkRemoval(ctx context.Context, c *Cluster, action, topic string, byClust
 }
 
 // mayAlterCluster is true for a user with all operations on the cluster, which cover the deletion of any topic.
-func mayAlterCluster(ctx context.Context, c *Cluster) bool {
+func (c *Cluster) mayAlterCluster(ctx context.Context) bool {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeClusterAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, c.client)
@@ -185,9 +186,9 @@ func mayAlterCluster(ctx context.Context, c *Cluster) bool {
 // measureTimeout limits the wait for sizes. A topic without a leader can be deleted, too.
 const measureTimeout = 5 * time.Second
 
-// MeasureTopics returns topics that may be deleted, with their sizes: -1 is an unknown one. Without a function for the
+// TopicsToDelete returns topics that may be deleted, with their sizes: -1 is an unknown one. Without a function for the
 // sizes, that is the size of all remote records. It returns an error if a topic does not exist or is internal.
-func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measured, error) {
+func (c *Cluster) TopicsToDelete(ctx context.Context, names ...string) ([]TopicToDelete, error) {
 	details, err := c.adm.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
 		return nil, err
@@ -210,12 +211,12 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measure
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	sizes, _ := c.Records.Sizes(ctx, names...) // without those of silent leaders
-	bytes := replicaBytes(ctx, c)
+	bytes := c.replicaBytes(ctx)
 	var local kadm.ListedOffsets
 	if c.sizes == nil {
 		local, _ = c.adm.ListLocalLogStartOffsets(ctx, names...) // without those of silent leaders
 	}
-	var list []Measured
+	var list []TopicToDelete
 	for _, name := range names {
 		row := rowOf(details[name])
 		row.Totals = totalsOf(sizes, details[name])
@@ -231,7 +232,7 @@ func (c *Cluster) MeasureTopics(ctx context.Context, names ...string) ([]Measure
 		if c.sizes == nil && hasRemote(sizes, local[name]) {
 			row.RemoteBytes = -1
 		}
-		list = append(list, Measured{row, details[name].ID})
+		list = append(list, TopicToDelete{row, details[name].ID})
 	}
 	return list, nil
 }

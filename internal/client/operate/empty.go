@@ -48,7 +48,7 @@ func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*E
 		return nil, hint.With(api.Errorf(api.ErrConflict, "topic %s has the schemas of the registry, and records "+
 			"cannot be decoded without them", topic), "'chronik schema delete' deletes a subject")
 	}
-	if err := checkRemoval(ctx, c, "empty", topic, false); err != nil {
+	if err := c.checkRemoval(ctx, "empty", topic, false); err != nil {
 		return nil, err
 	}
 	sizes, _ := c.Records.Sizes(ctx, topic) // without those of silent leaders
@@ -65,7 +65,7 @@ func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*E
 		ends.AddOffset(topic, p.Partition, size.End, -1)
 	}
 	// No record lies before the offset 0, so the first request only checks the topic and its leaders.
-	_, err = deleteRecords(ctx, c, trial)
+	_, err = c.deleteRecords(ctx, trial)
 	if errors.Is(err, kerr.PolicyViolation) {
 		return nil, hint.With(api.Errorf(err, "topic %s is only compacted, so it keeps the last record of each key. "+
 			"To empty it, set its cleanup.policy to compact,delete first", topic),
@@ -74,18 +74,19 @@ func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*E
 	if err != nil || dryRun {
 		return out, topicError("empty", topic, acl.Delete, err, "")
 	}
-	if failed, err := deleteRecords(ctx, c, ends); err != nil {
+	if failed, err := c.deleteRecords(ctx, ends); err != nil {
 		return nil, fmt.Errorf("empty topic %s: the partitions %v may still have their records: %w", topic, failed, err)
 	}
 	return out, nil
 }
 
 // deleteRecords removes the records of one topic before the offsets. It returns the partitions for which that fails.
-func deleteRecords(ctx context.Context, c *Cluster, before kadm.Offsets) (failed []int32, err error) {
+func (c *Cluster) deleteRecords(ctx context.Context, before kadm.Offsets) (failed []int32, err error) {
 	done, err := c.adm.DeleteRecords(ctx, before)
 	before.Each(func(o kadm.Offset) {
 		if answer, ok := done.Lookup(o.Topic, o.Partition); !ok || answer.Err != nil {
-			failed, err = append(failed, o.Partition), cmp.Or(err, answer.Err, records.ErrNoLeader)
+			failed = append(failed, o.Partition)
+			err = cmp.Or(err, answer.Err, records.ErrNoLeader)
 		}
 	})
 	slices.Sort(failed)

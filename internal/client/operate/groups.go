@@ -43,7 +43,7 @@ type Group struct {
 
 // Groups lists the groups that the user may describe, with their lag if that is wanted.
 func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
-	all, err := listGroups(ctx, c)
+	all, err := c.listGroups(ctx)
 	missing, err := kafkaerr.MissingParts(err, true)
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (c *Cluster) Groups(ctx context.Context, withLag bool) ([]Group, error) {
 		list = append(list, all[name])
 	}
 	if withLag && len(list) > 0 {
-		_, _ = addLag(ctx, c, list, "") // the lag of these groups is shown as unknown
+		_, _ = c.addLag(ctx, list, "") // the lag of these groups is shown as unknown
 	}
 	return list, missing
 }
@@ -67,7 +67,7 @@ func (c *Cluster) GroupsOf(ctx context.Context, topic string) ([]Group, error) {
 	if len(list) == 0 {
 		return list, missing
 	}
-	rows, err := addLag(ctx, c, list, topic)
+	rows, err := c.addLag(ctx, list, topic)
 	if err != nil {
 		missing = cmp.Or(missing, fmt.Errorf("the list is not complete: %w", err))
 	}
@@ -75,7 +75,7 @@ func (c *Cluster) GroupsOf(ctx context.Context, topic string) ([]Group, error) {
 }
 
 // listGroups asks all nodes. It has the errors of kadm, whose list lacks the kinds.
-func listGroups(ctx context.Context, c *Cluster) (map[string]Group, error) {
+func (c *Cluster) listGroups(ctx context.Context) (map[string]Group, error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	all, failed := map[string]Group{}, &kadm.ShardErrors{Name: kmsg.ListGroups.Name(), AllFailed: true}
@@ -105,8 +105,8 @@ func listGroups(ctx context.Context, c *Cluster) (map[string]Group, error) {
 
 // addLag adds the lag and the stuck partitions of groups, in one topic or with "" in all. It returns the partitions of
 // each group. After an error, some groups lack them.
-func addLag(ctx context.Context, c *Cluster, groups []Group, topic string) (map[string][]Committed, error) {
-	rows, err := partitionsOf(ctx, c, groups, topic)
+func (c *Cluster) addLag(ctx context.Context, groups []Group, topic string) (map[string][]Committed, error) {
+	rows, err := c.partitionsOf(ctx, groups, topic)
 	var overdue []*Committed
 	for _, g := range groups {
 		for i := range rows[g.Group] {
@@ -117,12 +117,13 @@ func addLag(ctx context.Context, c *Cluster, groups []Group, topic string) (map[
 	}
 	// A small lag may consist only of markers and aborted records.
 	slices.SortStableFunc(overdue, func(a, b *Committed) int { return cmp.Compare(a.Lag, b.Lag) })
-	findWaiting(ctx, c, overdue)
+	c.findWaiting(ctx, overdue)
 	for i := range groups {
 		its, answered := rows[groups[i].Group]
 		sum, known := int64(0), answered && len(its) == 0
 		for _, p := range its {
-			sum, known = sum+max(p.Lag, 0), known || p.Lag >= 0
+			sum += max(p.Lag, 0)
+			known = known || p.Lag >= 0
 		}
 		if known {
 			groups[i].Lag, groups[i].Stuck = &sum, stuckOf(its)
@@ -132,7 +133,7 @@ func addLag(ctx context.Context, c *Cluster, groups []Group, topic string) (map[
 }
 
 // partitionsOf returns the partitions of the groups whose coordinator answers, and the error of another group.
-func partitionsOf(ctx context.Context, c *Cluster, groups []Group, topic string) (map[string][]Committed, error) {
+func (c *Cluster) partitionsOf(ctx context.Context, groups []Group, topic string) (map[string][]Committed, error) {
 	var only []string
 	if topic != "" {
 		only = append(only, topic)
@@ -152,9 +153,9 @@ func partitionsOf(ctx context.Context, c *Cluster, groups []Group, topic string)
 		if len(names) == 0 {
 			continue
 		}
-		described, shareState := kind.describe(c, ctx, names), kind.shareState(c, ctx, names)
+		described, groupOffsets := kind.describe(c, ctx, names), kind.offsets(c, ctx, names)
 		for _, name := range names {
-			g, at := described[name], shareState[name]
+			g, at := described[name], groupOffsets[name]
 			switch err := cmp.Or(g.err, at.err); {
 			case err == nil:
 				g.value.addPartitions(at.value, topics, sizes)
@@ -269,14 +270,14 @@ type Committed struct {
 // Group describes a group of any kind.
 func (c *Cluster) Group(ctx context.Context, group string) (*GroupDetail, error) {
 	g, kind, err := c.describe(ctx, group)
-	if errors.Is(err, kerr.GroupIDNotFound) && hasSettings(ctx, c, group) {
+	if errors.Is(err, kerr.GroupIDNotFound) && c.hasSettings(ctx, group) {
 		return nil, hint.With(api.Errorf(err, "group %s has only settings so far (%s)", group,
 			kerr.GroupIDNotFound.Message), "it exists once its first member has joined")
 	}
 	if err != nil {
 		return nil, err
 	}
-	at, err := kind.shareStateOf(c, ctx, group)
+	at, err := c.offsetsOf(ctx, kind, group)
 	if err != nil {
 		return nil, err
 	}
@@ -296,7 +297,7 @@ func (c *Cluster) Group(ctx context.Context, group string) (*GroupDetail, error)
 }
 
 // topics returns the topics that the group reads or has read, sorted.
-func (g *GroupDetail) topics(at shareState) []string {
+func (g *GroupDetail) topics(at groupOffsets) []string {
 	names := map[string]bool{}
 	for p := range at {
 		names[p.topic] = true
@@ -310,7 +311,7 @@ func (g *GroupDetail) topics(at shareState) []string {
 }
 
 // addPartitions adds the partitions of the group's topics, and the sum of their lag.
-func (g *GroupDetail) addPartitions(at shareState, topics kadm.TopicDetails, sizes records.Sizes) {
+func (g *GroupDetail) addPartitions(at groupOffsets, topics kadm.TopicDetails, sizes records.Sizes) {
 	owners := map[topicPartition][]*Member{}
 	for p := range at {
 		owners[p] = nil
@@ -342,7 +343,7 @@ func (g *GroupDetail) addPartitions(at shareState, topics kadm.TopicDetails, siz
 }
 
 // partition returns the offsets and the lag of a partition.
-func (g *GroupDetail) partition(p topicPartition, at shareState, sizes records.Sizes) Committed {
+func (g *GroupDetail) partition(p topicPartition, at groupOffsets, sizes records.Sizes) Committed {
 	place := at.in(p)
 	row := Committed{Topic: p.topic, Partition: p.number, Committed: place.offset, End: -1, Lag: place.lag}
 	size, ok := sizes.Of(p.topic, p.number)

@@ -58,7 +58,7 @@ func (p place) queue() *api.PartitionQueue {
 }
 
 // unwritten counts the dead letters that are not in their topic yet, and explains why.
-func (at shareState) unwritten() (letters int64, reasons []string) {
+func (at groupOffsets) unwritten() (letters int64, reasons []string) {
 	for _, p := range at {
 		if q := p.queue(); q != nil && q.UnwrittenDeadLetters > 0 {
 			letters += q.UnwrittenDeadLetters
@@ -75,7 +75,7 @@ func (at shareState) unwritten() (letters int64, reasons []string) {
 }
 
 // explainKept names the cause and the remedy if a group is not reset or deleted because it is not empty.
-func explainKept(ctx context.Context, c *Cluster, action, group string, err error) error {
+func (c *Cluster) explainKept(ctx context.Context, action, group string, err error) error {
 	if !errors.Is(err, kerr.NonEmptyGroup) {
 		return err
 	}
@@ -93,7 +93,7 @@ func explainKept(ctx context.Context, c *Cluster, action, group string, err erro
 }
 
 // addQueues adds the jobs of each partition, their sum, and the locks.
-func (g *GroupDetail) addQueues(at shareState) {
+func (g *GroupDetail) addQueues(at groupOffsets) {
 	_, g.Problems = at.unwritten()
 	members := map[string]*Member{}
 	for i := range g.Members {

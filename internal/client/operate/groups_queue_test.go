@@ -12,7 +12,7 @@ import (
 )
 
 func withQueues(places ...place) *GroupDetail {
-	g, at := &GroupDetail{Kind: KindShare}, shareState{}
+	g, at := &GroupDetail{Kind: KindShare}, groupOffsets{}
 	for i, p := range places {
 		at[topicPartition{"work", int32(i)}] = p
 	}

@@ -24,7 +24,7 @@ type Tasks struct {
 }
 
 // describeStreams finds the coordinators itself, because the client cannot route this request.
-func describeStreams(c *Cluster, ctx context.Context, groups []string) answers[*GroupDetail] {
+func (c *Cluster) describeStreams(ctx context.Context, groups []string) answers[*GroupDetail] {
 	all, at := answers[*GroupDetail]{}, map[int32][]string{}
 	for _, found := range c.adm.FindGroupCoordinators(ctx, groups...).Sorted() {
 		if found.Err != nil {
@@ -34,13 +34,13 @@ func describeStreams(c *Cluster, ctx context.Context, groups []string) answers[*
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(at)) {
-		all.complete(at[node], describeStreamsAt(ctx, c, node, at[node], all))
+		all.complete(at[node], c.describeStreamsAt(ctx, node, at[node], all))
 	}
 	return all.complete(groups, nil)
 }
 
 // describeStreamsAt adds the groups of one coordinator to all.
-func describeStreamsAt(ctx context.Context, c *Cluster, node int32, groups []string, all answers[*GroupDetail]) error {
+func (c *Cluster) describeStreamsAt(ctx context.Context, node int32, groups []string, all answers[*GroupDetail]) error {
 	answer, err := c.client.Broker(int(node)).RetriableRequest(ctx, &kmsg.StreamsGroupDescribeRequest{Groups: groups})
 	if err != nil {
 		return err
@@ -131,16 +131,16 @@ func tasksOf(from []kmsg.TaskIDs) Assignment {
 
 // StreamsWarnings names the Streams groups that are harmed if the topics are deleted, or else get more partitions. It
 // knows only the groups that the user may describe, and whose coordinator answers soon.
-func StreamsWarnings(ctx context.Context, c *Cluster, deleted bool, topics ...string) (warnings []string) {
+func (c *Cluster) StreamsWarnings(ctx context.Context, deleted bool, topics ...string) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	groups, _ := listGroups(ctx, c) // without those of silent nodes
+	groups, _ := c.listGroups(ctx) // without those of silent nodes
 	maps.DeleteFunc(groups, func(_ string, g Group) bool { return g.Kind != KindStreams })
 	if len(groups) == 0 {
 		return nil
 	}
 	names := slices.Sorted(maps.Keys(groups))
-	described := describeStreams(c, ctx, names)
+	described := c.describeStreams(ctx, names)
 	for _, name := range names {
 		g := described[name].value
 		for _, topic := range topics {

@@ -45,7 +45,7 @@ func (c *Cluster) GroupSettings(ctx context.Context, group string) ([]Config, er
 }
 
 // hasSettings reports whether a group is known to have a setting of its own.
-func hasSettings(ctx context.Context, c *Cluster, group string) bool {
+func (c *Cluster) hasSettings(ctx context.Context, group string) bool {
 	all, _ := c.GroupSettings(ctx, group) // the user may lack the right
 	return slices.ContainsFunc(all, func(s Config) bool {
 		return s.Source == ConfigSources[kmsg.ConfigSourceGroupConfig]
@@ -69,7 +69,7 @@ func (c *Cluster) AlterGroup(
 	if err != nil {
 		return nil, needsRight(err, "changing settings needs the operation AlterConfigs", group)
 	}
-	layers, err := Bulk{c}.SettingLayers(ctx, kmsg.ConfigResourceTypeGroupConfig, group)
+	layers, err := c.SettingLayers(ctx, kmsg.ConfigResourceTypeGroupConfig, group)
 	if err != nil {
 		return nil, err
 	}
@@ -97,10 +97,12 @@ func (c *Cluster) AlterGroup(
 			row.After, _ = s.Normalize(*change.Value) // the cluster decides about errors
 		}
 		row.After = cmp.Or(row.After, valueOf(change.Value))
-		r.Configs, out = append(r.Configs, one), append(out, row)
+		r.Configs = append(r.Configs, one)
+		out = append(out, row)
 	}
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Resources, req.ValidateOnly = append(req.Resources, r), dryRun
+	req.Resources = append(req.Resources, r)
+	req.ValidateOnly = dryRun
 	resp, err := req.RequestWith(ctx, c.client)
 	if err != nil {
 		return nil, err

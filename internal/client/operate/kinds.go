@@ -18,8 +18,8 @@ import (
 type kind struct {
 	name string
 	// describe returns groups without their partitions. A group of another kind has the error GroupIDNotFound.
-	describe   func(*Cluster, context.Context, []string) answers[*GroupDetail]
-	shareState func(*Cluster, context.Context, []string) answers[shareState]
+	describe func(*Cluster, context.Context, []string) answers[*GroupDetail]
+	offsets  func(*Cluster, context.Context, []string) answers[groupOffsets]
 	// reset sets the offsets of a group without members.
 	reset func(*Cluster, context.Context, string, kadm.Offsets) (kadm.OffsetResponses, error)
 }
@@ -27,8 +27,8 @@ type kind struct {
 var (
 	classicKind  = &kind{KindClassic, (*Cluster).describeClassic, (*Cluster).commits, (*Cluster).commit}
 	consumerKind = &kind{KindConsumer, (*Cluster).describeConsumers, (*Cluster).commits, (*Cluster).commit}
-	shareKind    = &kind{KindShare, (*Cluster).describeSharers, (*Cluster).startOffsets, (*Cluster).setStartOffsets}
-	streamsKind  = &kind{KindStreams, describeStreams, (*Cluster).commits, (*Cluster).commit}
+	shareKind    = &kind{KindShare, (*Cluster).describeShareGroups, (*Cluster).startOffsets, (*Cluster).setStartOffsets}
+	streamsKind  = &kind{KindStreams, (*Cluster).describeStreams, (*Cluster).commits, (*Cluster).commit}
 	kinds        = []*kind{classicKind, consumerKind, shareKind, streamsKind}
 )
 
@@ -166,7 +166,7 @@ func assignmentOf(from kmsg.Assignment) Assignment {
 	return a
 }
 
-func (c *Cluster) describeSharers(ctx context.Context, groups []string) answers[*GroupDetail] {
+func (c *Cluster) describeShareGroups(ctx context.Context, groups []string) answers[*GroupDetail] {
 	all, req := answers[*GroupDetail]{}, &kmsg.ShareGroupDescribeRequest{GroupIDs: groups}
 	err := askCoordinators(ctx, c, req, func(node int32, resp *kmsg.ShareGroupDescribeResponse) {
 		for _, g := range resp.Groups {

@@ -111,7 +111,7 @@ func (l *Loss) Text() string {
 }
 
 // TopicLosses returns sentences about the records that changes of AlterTopic would remove; none if all stay.
-func TopicLosses(ctx context.Context, c *Cluster, topic string, changes []api.ConfigChange) ([]string, error) {
+func (c *Cluster) TopicLosses(ctx context.Context, topic string, changes []api.ConfigChange) ([]string, error) {
 	configs, err := c.topicConfigs(ctx, topic)
 	if err != nil {
 		return nil, err
@@ -130,13 +130,13 @@ func TopicLosses(ctx context.Context, c *Cluster, topic string, changes []api.Co
 	if len(lost) == 0 {
 		return nil, nil
 	}
-	loss := CountLosses(ctx, c, map[string]SettingsChange{topic: s})[topic]
+	loss := c.CountLosses(ctx, map[string]SettingsChange{topic: s})[topic]
 	return append(lost, loss.Text()), nil
 }
 
 // CountLosses counts the records that changes remove from topics. A node that does not answer causes no error, because
 // a lower retention may be the remedy for its full disk.
-func CountLosses(ctx context.Context, c *Cluster, changes map[string]SettingsChange) map[string]Loss {
+func (c *Cluster) CountLosses(ctx context.Context, changes map[string]SettingsChange) map[string]Loss {
 	if len(changes) == 0 {
 		return nil
 	}
@@ -145,11 +145,11 @@ func CountLosses(ctx context.Context, c *Cluster, changes map[string]SettingsCha
 	names := slices.Sorted(maps.Keys(changes))
 	details, _ := c.adm.ListTopicsWithInternal(ctx, names...) // all that is missing becomes Uncounted
 	sizes, _ := c.Records.Sizes(ctx, names...)
-	n := lossCounter{sizes: sizes, firstKept: firstKept(ctx, c, changes)}
+	n := lossCounter{sizes: sizes, firstKept: c.firstKept(ctx, changes)}
 	bySize := slices.DeleteFunc(names, func(name string) bool { return !changes[name].lowersSize() })
 	if c.sizes == nil && len(bySize) > 0 {
 		n.localStart, _ = c.adm.ListLocalLogStartOffsets(ctx, bySize...)
-		n.localBytes = replicaBytes(ctx, c)
+		n.localBytes = c.replicaBytes(ctx)
 	}
 	all := map[string]Loss{}
 	for topic, change := range changes {
@@ -163,7 +163,7 @@ func CountLosses(ctx context.Context, c *Cluster, changes map[string]SettingsCha
 }
 
 // firstKept returns the first offsets within a lowered retention.ms, without those of silent leaders.
-func firstKept(ctx context.Context, c *Cluster, changes map[string]SettingsChange) kadm.ListedOffsets {
+func (c *Cluster) firstKept(ctx context.Context, changes map[string]SettingsChange) kadm.ListedOffsets {
 	byAge := map[int64][]string{}
 	for topic, s := range changes {
 		if s.lowersAge() {
@@ -219,7 +219,7 @@ func (n *lossCounter) count(topic string, partition int32, s SettingsChange) Los
 }
 
 // replicaBytes returns the size of the largest replica of each partition, without those of silent nodes.
-func replicaBytes(ctx context.Context, c *Cluster) map[string]int64 {
+func (c *Cluster) replicaBytes(ctx context.Context) map[string]int64 {
 	dirs, _ := c.adm.DescribeAllLogDirs(ctx, nil)
 	bytes := map[string]int64{}
 	dirs.Each(func(d kadm.DescribedLogDir) {
@@ -232,7 +232,7 @@ func replicaBytes(ctx context.Context, c *Cluster) map[string]int64 {
 }
 
 // CheckCompacted returns an error unless a topic is compacted.
-func CheckCompacted(ctx context.Context, c *Cluster, topic string) error {
+func (c *Cluster) CheckCompacted(ctx context.Context, topic string) error {
 	configs, err := c.topicConfigs(ctx, topic)
 	if err != nil {
 		return fmt.Errorf("settings of topic %s: %w", topic, err)

@@ -23,10 +23,10 @@ func (a topicPartition) compare(b topicPartition) int {
 	return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.number, b.number))
 }
 
-// shareState has the committed offsets of a consumer group, or the start offsets of a share group.
-type shareState map[topicPartition]place
+// groupOffsets has the committed offsets of a consumer group, or the start offsets of a share group.
+type groupOffsets map[topicPartition]place
 
-// place is the share-partition state of a group in a partition. -1 is an unknown number.
+// place is where a group stands in a partition. -1 is an unknown number.
 type place struct {
 	offset int64
 	// lag is known for share groups only. Finished records after the start offset do not count.
@@ -41,7 +41,7 @@ type place struct {
 	note bool
 }
 
-func (at shareState) in(p topicPartition) place {
+func (at groupOffsets) in(p topicPartition) place {
 	if found, ok := at[p]; ok {
 		return found
 	}
@@ -49,7 +49,7 @@ func (at shareState) in(p topicPartition) place {
 }
 
 // topics returns the topics with an offset, sorted.
-func (at shareState) topics() []string {
+func (at groupOffsets) topics() []string {
 	names := map[string]bool{}
 	for p, place := range at {
 		if place.offset >= 0 || place.err != nil {
@@ -59,9 +59,9 @@ func (at shareState) topics() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// shareStateOf returns the share-partition state of one group.
-func (k *kind) shareStateOf(c *Cluster, ctx context.Context, group string) (shareState, error) {
-	a := askAbout(ctx, c, group, k.shareState)
+// offsetsOf returns the offsets of one group.
+func (c *Cluster) offsetsOf(ctx context.Context, k *kind, group string) (groupOffsets, error) {
+	a := askAbout(ctx, c, group, k.offsets)
 	if a.err != nil {
 		return nil, groupError(group, a.err)
 	}
@@ -69,8 +69,8 @@ func (k *kind) shareStateOf(c *Cluster, ctx context.Context, group string) (shar
 }
 
 // commits returns the committed offsets of consumer groups.
-func (c *Cluster) commits(ctx context.Context, groups []string) answers[shareState] {
-	all := commitsAndTickets(c, ctx, groups)
+func (c *Cluster) commits(ctx context.Context, groups []string) answers[groupOffsets] {
+	all := c.commitsAndTickets(ctx, groups)
 	for group, a := range all {
 		maps.DeleteFunc(a.value, func(_ topicPartition, at place) bool {
 			return letternotes.IsTicket(group, at.metadata)
@@ -80,8 +80,8 @@ func (c *Cluster) commits(ctx context.Context, groups []string) answers[shareSta
 }
 
 // commitsAndTickets does not use kadm, which drops the tagged fields.
-func commitsAndTickets(c *Cluster, ctx context.Context, groups []string) answers[shareState] {
-	all, req := answers[shareState]{}, kmsg.NewPtrOffsetFetchRequest()
+func (c *Cluster) commitsAndTickets(ctx context.Context, groups []string) answers[groupOffsets] {
+	all, req := answers[groupOffsets]{}, kmsg.NewPtrOffsetFetchRequest()
 	for _, group := range groups {
 		asked := kmsg.NewOffsetFetchRequestGroup() // all its topics
 		asked.Group = group
@@ -89,7 +89,7 @@ func commitsAndTickets(c *Cluster, ctx context.Context, groups []string) answers
 	}
 	err := askCoordinators(ctx, c, req, func(_ int32, resp *kmsg.OffsetFetchResponse) {
 		for _, g := range resp.Groups {
-			at := shareState{}
+			at := groupOffsets{}
 			for _, t := range g.Topics {
 				for _, p := range t.Partitions {
 					note := letternotes.Tagged(&p.UnknownTags)
@@ -109,14 +109,14 @@ func (c *Cluster) commit(ctx context.Context, group string, offsets kadm.Offsets
 	return c.adm.CommitOffsets(ctx, group, offsets)
 }
 
-func (c *Cluster) startOffsets(ctx context.Context, groups []string) answers[shareState] {
-	all, req := answers[shareState]{}, kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+func (c *Cluster) startOffsets(ctx context.Context, groups []string) answers[groupOffsets] {
+	all, req := answers[groupOffsets]{}, kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for _, group := range groups {
 		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: group}) // all its topics
 	}
 	err := askCoordinators(ctx, c, req, func(_ int32, resp *kmsg.DescribeShareGroupOffsetsResponse) {
 		for _, g := range resp.Groups {
-			at := shareState{}
+			at := groupOffsets{}
 			for _, t := range g.Topics {
 				for _, p := range t.Partitions {
 					at[topicPartition{t.Topic, p.Partition}] = place{

@@ -64,7 +64,8 @@ func (c *Cluster) AlterQuota(ctx context.Context, q *api.Quota, remove []string,
 		entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: limit, Remove: true})
 	}
 	req := kmsg.NewPtrAlterClientQuotasRequest()
-	req.Entries, req.ValidateOnly = append(req.Entries, entry), dryRun
+	req.Entries = append(req.Entries, entry)
+	req.ValidateOnly = dryRun
 	resp, err := req.RequestWith(ctx, c.client)
 	if err != nil {
 		return err

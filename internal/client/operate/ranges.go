@@ -32,7 +32,8 @@ func (s *offsetSet) add(first, end int64) {
 	from := s.reaching(first)
 	to := from
 	for ; to < len(*s) && (*s)[to].first <= end; to++ {
-		first, end = min(first, (*s)[to].first), max(end, (*s)[to].end)
+		first = min(first, (*s)[to].first)
+		end = max(end, (*s)[to].end)
 	}
 	*s = slices.Replace(*s, from, to, offsetRange{first, end})
 }
@@ -75,9 +76,9 @@ func offsetSetOf(offset int64, metadata string) (s offsetSet, ok bool) {
 	s.add(0, end)
 	for one := range strings.FieldsFuncSeq(metadata, func(r rune) bool { return r == ',' }) {
 		a, b, _ := strings.Cut(one, "+")
-		distance, err1 := strconv.ParseUint(a, 10, 48)
-		length, err2 := strconv.ParseUint(b, 10, 48)
-		if err1 != nil || err2 != nil {
+		distance, distanceErr := strconv.ParseUint(a, 10, 48)
+		length, lengthErr := strconv.ParseUint(b, 10, 48)
+		if distanceErr != nil || lengthErr != nil {
 			return nil, false
 		}
 		first := end + int64(distance)

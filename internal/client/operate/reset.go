@@ -52,11 +52,11 @@ type ResetOffset struct {
 
 // Reset carries out r. The group must have no members.
 func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
-	done, err := r.run(ctx, c)
-	return done, explainKept(ctx, c, "reset", r.Group, err)
+	done, err := c.reset(ctx, r)
+	return done, c.explainKept(ctx, "reset", r.Group, err)
 }
 
-func (r *Reset) run(ctx context.Context, c *Cluster) (*ResetResult, error) {
+func (c *Cluster) reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 	g, kind, err := c.describe(ctx, r.Group)
 	switch unknown := errors.Is(err, kerr.GroupIDNotFound); {
 	case unknown && !r.Create:
@@ -73,7 +73,7 @@ func (r *Reset) run(ctx context.Context, c *Cluster) (*ResetResult, error) {
 	case len(g.Members) > 0:
 		return nil, hasMembers("reset group "+r.Group, g)
 	}
-	list, err := planReset(ctx, c, r, kind)
+	list, err := c.planReset(ctx, r, kind)
 	if err != nil {
 		return nil, err
 	}
@@ -84,9 +84,9 @@ func (r *Reset) run(ctx context.Context, c *Cluster) (*ResetResult, error) {
 		trial.Add(kadm.Offset{Topic: p.Topic, Partition: -1, LeaderEpoch: -1})
 		offsets.Add(kadm.Offset{Topic: p.Topic, Partition: p.Partition, At: p.After, LeaderEpoch: -1})
 	}
-	err = r.send(ctx, c, kind, trial)
+	err = c.setOffsets(ctx, r.Group, kind, trial)
 	if err == nil && !r.DryRun {
-		err = r.send(ctx, c, kind, offsets)
+		err = c.setOffsets(ctx, r.Group, kind, offsets)
 	}
 	if err != nil {
 		return nil, err
@@ -94,11 +94,11 @@ func (r *Reset) run(ctx context.Context, c *Cluster) (*ResetResult, error) {
 	return &ResetResult{Group: r.Group, Kind: kind.name, DryRun: r.DryRun, Partitions: list}, nil
 }
 
-// send sends offsets to the coordinator, and returns its first refusal.
-func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.Offsets) error {
+// setOffsets sends offsets to the coordinator, and returns its first refusal.
+func (c *Cluster) setOffsets(ctx context.Context, group string, kind *kind, offsets kadm.Offsets) error {
 	var done kadm.OffsetResponses
-	err := atCoordinator(ctx, c, r.Group, func() (err error) {
-		done, err = kind.reset(c, ctx, r.Group, offsets)
+	err := c.atCoordinator(ctx, group, func() (err error) {
+		done, err = kind.reset(c, ctx, group, offsets)
 		if err == nil && isAway(done.Error()) {
 			return done.Error()
 		}
@@ -115,20 +115,20 @@ func (r *Reset) send(ctx context.Context, c *Cluster, kind *kind, offsets kadm.O
 	case err == nil:
 		return nil
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
-		return api.Errorf(err, "changing offsets needs the operation Read on the group %q (%s)", r.Group,
+		return api.Errorf(err, "changing offsets needs the operation Read on the group %q (%s)", group,
 			kerr.GroupAuthorizationFailed.Message)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return api.Errorf(err, "changing offsets needs the operation Read on the topic %q (%s)", topic,
 			kerr.TopicAuthorizationFailed.Message)
 	case errors.Is(err, kerr.UnknownMemberID): // a commit without a member needs an empty group
-		return fmt.Errorf("reset group %s: a member has joined: %w", r.Group, kerr.NonEmptyGroup)
+		return fmt.Errorf("reset group %s: a member has joined: %w", group, kerr.NonEmptyGroup)
 	}
-	return fmt.Errorf("reset group %s: %w", r.Group, err)
+	return fmt.Errorf("reset group %s: %w", group, err)
 }
 
 // planReset returns the new offset of each partition.
-func planReset(ctx context.Context, c *Cluster, r *Reset, kind *kind) ([]ResetOffset, error) {
-	committed, err := kind.shareStateOf(c, ctx, r.Group)
+func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetOffset, error) {
+	committed, err := c.offsetsOf(ctx, kind, r.Group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func planReset(ctx context.Context, c *Cluster, r *Reset, kind *kind) ([]ResetOf
 	if len(topics) == 0 {
 		return nil, api.Errorf(api.ErrConflict, "group %s has no offsets on any topic", r.Group)
 	}
-	limits, err := limitsOf(ctx, c, r.To, topics)
+	limits, err := c.limitsOf(ctx, r.To, topics)
 	if err != nil {
 		return nil, err
 	}
@@ -164,10 +164,10 @@ func planReset(ctx context.Context, c *Cluster, r *Reset, kind *kind) ([]ResetOf
 // resetLimits has the first readable offset of partitions, the first one at the target time, and the end.
 type resetLimits struct{ starts, since, ends kadm.ListedOffsets }
 
-func limitsOf(ctx context.Context, c *Cluster, to param.Position, topics []string) (*resetLimits, error) {
-	starts, err1 := c.adm.ListStartOffsets(ctx, topics...)
-	ends, err2 := c.adm.ListEndOffsets(ctx, topics...)
-	err := cmp.Or(err1, err2, starts.Error(), ends.Error())
+func (c *Cluster) limitsOf(ctx context.Context, to param.Position, topics []string) (*resetLimits, error) {
+	starts, startErr := c.adm.ListStartOffsets(ctx, topics...)
+	ends, endErr := c.adm.ListEndOffsets(ctx, topics...)
+	err := cmp.Or(startErr, endErr, starts.Error(), ends.Error())
 	since := kadm.ListedOffsets{}
 	if err == nil && !to.Time.IsZero() {
 		since, err = c.adm.ListOffsetsAfterMilli(ctx, to.Time.UnixMilli(), topics...)
@@ -180,7 +180,7 @@ func limitsOf(ctx context.Context, c *Cluster, to param.Position, topics []strin
 }
 
 // plan returns the new offsets of a topic.
-func (r *Reset) plan(topic string, limits *resetLimits, committed shareState) ([]ResetOffset, error) {
+func (r *Reset) plan(topic string, limits *resetLimits, committed groupOffsets) ([]ResetOffset, error) {
 	ends := limits.ends[topic]
 	for _, p := range r.Partitions {
 		if _, ok := ends[p]; !ok {

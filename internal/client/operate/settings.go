@@ -93,14 +93,14 @@ func (c *Cluster) AlterTopic(
 		out = append(out, changeOf(described[0].Configs, &change))
 	}
 	if !dryRun {
-		readLocalRetention(ctx, c, topic, out)
+		c.readLocalRetention(ctx, topic, out)
 	}
 	return out, nil
 }
 
 // readLocalRetention corrects the new values of the local retention of a topic that is not tiered. A cluster does not
 // store them before its first tiered topic.
-func readLocalRetention(ctx context.Context, c *Cluster, topic string, changes []api.ConfigChange) {
+func (c *Cluster) readLocalRetention(ctx context.Context, topic string, changes []api.ConfigChange) {
 	named := func(name string) int {
 		return slices.IndexFunc(changes, func(change api.ConfigChange) bool { return change.Name == name })
 	}

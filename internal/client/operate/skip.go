@@ -57,16 +57,16 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
 	commit := func(partition int32) error {
 		var offsets kadm.Offsets
 		offsets.AddOffset(s.Topic, partition, out.After, -1)
-		return (&Reset{Group: s.Group}).send(ctx, c, kind, offsets)
+		return c.setOffsets(ctx, s.Group, kind, offsets)
 	}
 	// The partition -1 changes nothing, but the coordinator checks the rights and the members.
 	if err := commit(-1); err != nil && !errors.Is(err, kerr.NonEmptyGroup) {
 		return nil, err
 	}
-	if out.Before, err = s.committed(ctx, c); err != nil {
+	if out.Before, err = c.committedOffset(ctx, s); err != nil {
 		return nil, err
 	}
-	if out.Offset, err = s.choose(ctx, c, out.Before); err != nil {
+	if out.Offset, err = c.offsetToSkip(ctx, s, out.Before); err != nil {
 		return nil, err
 	}
 	out.After = out.Offset + 1
@@ -74,13 +74,13 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
 		return nil, hint.With(hasMembers("skip a record of group "+s.Group, g),
 			"stop the consumers; with --wait, the command skips the record as soon as they are gone")
 	}
-	if out.Copy, err = s.copy(ctx, c, out.Offset); err != nil {
+	if out.Copy, err = c.copySkipped(ctx, s, out.Offset); err != nil {
 		return nil, fmt.Errorf("the record was not skipped, because it cannot be copied: %w", err)
 	}
 	if s.DryRun {
 		return out, nil
 	}
-	now, err := s.committed(ctx, c) // a consumer may have come and gone during the copy
+	now, err := c.committedOffset(ctx, s) // a consumer may have come and gone during the copy
 	if err == nil && now != out.Before {
 		err = s.movedOn(now, out.Offset)
 	}
@@ -97,9 +97,9 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
 	return out, nil
 }
 
-// committed returns the committed offset. Without one, the user must name the record, and the result is -1.
-func (s *Skip) committed(ctx context.Context, c *Cluster) (int64, error) {
-	all, err := classicKind.shareStateOf(c, ctx, s.Group)
+// committedOffset returns the committed offset. Without one, the user must name the record, and the result is -1.
+func (c *Cluster) committedOffset(ctx context.Context, s *Skip) (int64, error) {
+	all, err := c.offsetsOf(ctx, classicKind, s.Group)
 	at := all.in(topicPartition{s.Topic, s.Partition})
 	err = cmp.Or(err, at.err, all.refuseNotes(s.Group))
 	if err == nil && at.offset < 0 && s.Offset < 0 {
@@ -118,8 +118,8 @@ func (s *Skip) movedOn(committed, offset int64) error {
 		offset, records.PartitionName(s.Topic, s.Partition), committed)
 }
 
-// choose returns the offset of the record. It is the waiting one, or an aborted one before it.
-func (s *Skip) choose(ctx context.Context, c *Cluster, committed int64) (int64, error) {
+// offsetToSkip returns the offset of the record. It is the waiting one, or an aborted one before it.
+func (c *Cluster) offsetToSkip(ctx context.Context, s *Skip, committed int64) (int64, error) {
 	name := records.PartitionName(s.Topic, s.Partition)
 	t, err := c.Records.Topic(ctx, s.Topic)
 	if err != nil {
@@ -151,8 +151,8 @@ func (s *Skip) choose(ctx context.Context, c *Cluster, committed int64) (int64, 
 	return w.Offset, nil
 }
 
-// copy writes the key, the value and the headers of a record to CopyTo. It returns nil if no copy is wanted.
-func (s *Skip) copy(ctx context.Context, c *Cluster, offset int64) (*records.Sent, error) {
+// copySkipped writes the key, the value and the headers of a record to CopyTo. It returns nil if no copy is wanted.
+func (c *Cluster) copySkipped(ctx context.Context, s *Skip, offset int64) (*records.Sent, error) {
 	if s.CopyTo == "" {
 		return nil, nil
 	}
@@ -177,5 +177,5 @@ func (s *Skip) copy(ctx context.Context, c *Cluster, offset int64) (*records.Sen
 	for _, h := range r.Headers {
 		rec.Headers = append(rec.Headers, kgo.RecordHeader(h))
 	}
-	return c.Records.Send(ctx, records.Sending{Topic: s.CopyTo, Partition: -1, DryRun: s.DryRun}, rec)
+	return c.Records.Send(ctx, records.Destination{Topic: s.CopyTo, Partition: -1, DryRun: s.DryRun}, rec)
 }

@@ -145,7 +145,7 @@ func (c *Cluster) Transaction(ctx context.Context, id string) (*Transaction, err
 		return nil, cmp.Or(missing, fmt.Errorf("transactional id %s: %w", id, kerr.TransactionalIDNotFound))
 	}
 	var found kadm.DescribedTransaction
-	err = whileAway(ctx, c, func() error {
+	err = c.repeatWhileAway(ctx, func() error {
 		described, err := c.adm.DescribeTransactions(ctx, id)
 		found = described[id]
 		return cmp.Or(err, found.Err)

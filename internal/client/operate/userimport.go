@@ -116,7 +116,8 @@ func (c *Cluster) importUsers(
 		case errors.Is(err, kerr.UnsupportedSaslMechanism):
 			return hint.With(errors.New("the broker cannot import users"), "finish the upgrade of all nodes")
 		case err != nil && at >= 0:
-			rows[at].Result, rows[at].Error = UserFailed, *cmp.Or(r.ErrorMessage, new(err.Error()))
+			rows[at].Result = UserFailed
+			rows[at].Error = *cmp.Or(r.ErrorMessage, new(err.Error()))
 		}
 	}
 	return nil

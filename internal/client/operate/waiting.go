@@ -28,11 +28,11 @@ func (c *Cluster) AddWaiting(ctx context.Context, g *GroupDetail) {
 		}
 	}
 	slices.SortStableFunc(rows, func(a, b *Committed) int { return cmp.Compare(b.StillSeconds, a.StillSeconds) })
-	findWaiting(ctx, c, rows)
+	c.findWaiting(ctx, rows)
 }
 
 // findWaiting looks for the waiting records of the first rows, and judges all rows.
-func findWaiting(ctx context.Context, c *Cluster, rows []*Committed) {
+func (c *Cluster) findWaiting(ctx context.Context, rows []*Committed) {
 	if len(rows) == 0 {
 		return
 	}

@@ -51,7 +51,7 @@ func (e Encoding) IDs(r *kgo.Record) (key, value int32) {
 func choosesSchema(c schemaclient.Choice) bool { return c.Subject != "" || c.Version != 0 || c.ID != 0 }
 
 // choice returns the schema for a part of a record. b has the bytes of the original, or is nil.
-func (c *SchemaCheck) choice(part int, given givenDecoded, b []byte) schemaclient.Choice {
+func (c *SchemaCheck) choice(part int, given inputSchema, b []byte) schemaclient.Choice {
 	choice := *c.Encoding[part]
 	message := cmp.Or(choice.Message, given.choice.Message)
 	switch {
@@ -63,7 +63,8 @@ func (c *SchemaCheck) choice(part int, given givenDecoded, b []byte) schemaclien
 	default:
 		choice.ID, _, _ = schema.Split(b)
 	}
-	choice.Subject, choice.Message = cmp.Or(choice.Subject, c.topic+"-"+partNames[part]), message
+	choice.Subject = cmp.Or(choice.Subject, c.topic+"-"+partNames[part])
+	choice.Message = message
 	return choice
 }
 
@@ -73,7 +74,7 @@ func (c *SchemaCheck) CheckChoices(ctx context.Context) error {
 		if choice == nil {
 			continue
 		}
-		if err := c.encoder.Check(ctx, c.choice(part, givenDecoded{}, nil)); err != nil {
+		if err := c.encoder.Check(ctx, c.choice(part, inputSchema{}, nil)); err != nil {
 			return explainChoice(err, part)
 		}
 	}
@@ -89,7 +90,7 @@ func explainChoice(err error, part int) error {
 }
 
 // encode replaces the bytes of a key or value by those for its JSON. Null stays null.
-func (c *SchemaCheck) encode(ctx context.Context, g *Given, part int, b *[]byte) error {
+func (c *SchemaCheck) encode(ctx context.Context, g *Input, part int, b *[]byte) error {
 	name, given := partNames[part], g.decoded[part]
 	edit := schemaclient.Edit{Name: name, JSON: given.text, Original: *b}
 	id, _, hasID := schema.Split(*b)
@@ -121,7 +122,8 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Given, part int, b *[]byte)
 	if err != nil && !g.isObject && EncodingHint(edit.JSON) != "" {
 		return hint.With(err, EncodingHint(edit.JSON))
 	}
-	*b, g.Warnings = encoded, append(g.Warnings, warnings...)
+	*b = encoded
+	g.Warnings = append(g.Warnings, warnings...)
 	if keepsID {
 		c.checkID(ctx, g, part, encoded)
 	}

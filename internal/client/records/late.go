@@ -36,7 +36,7 @@ const (
 )
 
 // rerank sets the ranks of the records that a partition has found.
-func (p *part) rerank() {
+func (p *cursor) rerank() {
 	highest, future := int64(math.MinInt64), time.Now().Add(clockLead).UnixMilli()
 	for i := len(p.found) - 1; i >= 0; i-- {
 		r := &p.found[i]
@@ -60,14 +60,14 @@ func (s *scan) withHidden(ctx context.Context, page []Record) []Record {
 		p.found = append(taken[p.id], p.found...)
 		p.rerank()
 	}
-	hides := func(p *part) bool {
+	hides := func(p *cursor) bool {
 		first, ok := newer[p.id]
 		return ok && p.unfinished() && first.Offset < p.end
 	}
-	suspects := slices.DeleteFunc(slices.Clone(s.parts), func(p *part) bool { return !hides(p) })
+	suspects := slices.DeleteFunc(slices.Clone(s.parts), func(p *cursor) bool { return !hides(p) })
 	most := min(s.Limit+lookBack, maxLookBack/max(1, len(suspects)))
 	for s.mayRead(ctx) {
-		var behind []*part
+		var behind []*cursor
 		for _, p := range suspects {
 			if hides(p) && len(p.found) < most {
 				p.tail.most = len(p.found) + int(min(int64(most-len(p.found)), p.end-newer[p.id].Offset))
@@ -79,7 +79,7 @@ func (s *scan) withHidden(ctx context.Context, page []Record) []Record {
 		}
 		s.readOlder(ctx, behind)
 	}
-	suspects = slices.DeleteFunc(suspects, func(p *part) bool {
+	suspects = slices.DeleteFunc(suspects, func(p *cursor) bool {
 		first := newer[p.id]
 		counts := first.Offset >= p.tail.first && first.Timestamp <= time.Now().Add(clockLead).UnixMilli()
 		fillsPage := len(p.found) > s.Limit && p.found[s.Limit].rank > oldest
@@ -95,8 +95,8 @@ func (s *scan) withHidden(ctx context.Context, page []Record) []Record {
 
 // isMarker reports whether an offset is known to have the end of a transaction. A marker has the time of its writing,
 // which says nothing about the times of the records.
-func (s *scan) isMarker(ctx context.Context, p *part, offset int64) bool {
-	req := newFetch(s.topic, &part{id: p.id, next: offset})
+func (s *scan) isMarker(ctx context.Context, p *cursor, offset int64) bool {
+	req := newFetch(s.topic, &cursor{id: p.id, next: offset})
 	req.MaxBytes = 1 // The first batch comes whole.
 	resp, err := s.c.fetch(ctx, p.leader, req)
 	if err != nil || len(resp) == 0 {
@@ -150,7 +150,7 @@ func (s *scan) warnOfLate(ctx context.Context) {
 		until: time.Now().Add(lateProbeTime),
 	}
 	for _, p := range s.parts {
-		probe.parts = append(probe.parts, &part{id: p.id, leader: p.leader, next: p.end, end: s.out.Ends[p.id]})
+		probe.parts = append(probe.parts, &cursor{id: p.id, leader: p.leader, next: p.end, end: s.out.Ends[p.id]})
 	}
 	for probe.first() == nil && len(probe.empty()) > 0 && probe.mayRead(ctx) &&
 		probe.out.ScannedBytes < lateProbeBytes {

@@ -15,7 +15,7 @@ import (
 // tail reads a partition backwards. A fetch only reads forwards, so it asks for a window of offsets that ends where the
 // last one began. A window is used only if the response has all of it.
 //
-//	first          part.next     part.end           last
+//	first          cursor.next   cursor.end         last
 //	  │   not read     │  window    │      read       │
 type tail struct {
 	first, last int64
@@ -38,14 +38,14 @@ func (s *scan) beginAtEnds(ctx context.Context) error {
 	if s.Before != nil {
 		before = *s.Before
 	}
-	lows, err1 := s.since(ctx, s.From)
-	highs, err2 := s.since(ctx, before)
-	if err := cmp.Or(err1, err2); err != nil {
+	lows, lowErr := s.since(ctx, s.From)
+	highs, highErr := s.since(ctx, before)
+	if err := cmp.Or(lowErr, highErr); err != nil {
 		return err
 	}
 	s.out.Ends = param.Offsets{}
 	if s.Next == nil {
-		s.out.Warnings = s.doubtsAboutStart()
+		s.out.Warnings = s.warningsAboutStart()
 	}
 	reached, swapped, fills := false, false, false
 	for _, p := range s.parts {
@@ -59,7 +59,9 @@ func (s *scan) beginAtEnds(ctx context.Context) error {
 		start, end := p.next, p.end
 		p.next, _ = s.From.In(start, low.Offset, end)
 		at, inside := before.In(start, high.Offset, end)
-		reached, swapped, fills = reached || inside, swapped || at < p.next, fills || p.next < at
+		reached = reached || inside
+		swapped = swapped || at < p.next
+		fills = fills || p.next < at
 		if p.err == nil {
 			p.end = min(p.end, at)
 		}
@@ -97,7 +99,7 @@ func (s *scan) newest(ctx context.Context) []Record {
 }
 
 // readOlder reads the next window of each of the partitions.
-func (s *scan) readOlder(ctx context.Context, parts []*part) {
+func (s *scan) readOlder(ctx context.Context, parts []*cursor) {
 	for _, p := range parts {
 		p.next = max(p.tail.first, p.end-p.tail.step)
 	}
@@ -128,7 +130,8 @@ func (s *scan) merge(ctx context.Context) []Record {
 		if latest == nil {
 			break
 		}
-		records, latest.found = append(records, latest.found[0]), latest.found[1:]
+		records = append(records, latest.found[0])
+		latest.found = latest.found[1:]
 	}
 	return records
 }
@@ -142,7 +145,8 @@ func (s *scan) latest(ctx context.Context) (records []Record, older int64) {
 			older += int64(len(p.found)) + max(0, p.end-t.first)
 		}
 		p.found, p.tail = nil, nil
-		p.next, p.end = max(t.first, t.last), t.last
+		p.next = max(t.first, t.last)
+		p.end = t.last
 		if p.err != nil && s.Live {
 			p.next = t.first // the next request tries again
 		}
@@ -151,7 +155,7 @@ func (s *scan) latest(ctx context.Context) (records []Record, older int64) {
 }
 
 // latestFound returns the partition with the latest of the records that were found; nil if there is none.
-func (s *scan) latestFound() (latest *part) {
+func (s *scan) latestFound() (latest *cursor) {
 	for _, p := range s.parts {
 		if len(p.found) > 0 && (latest == nil || p.found[0].rank >= latest.found[0].rank) {
 			latest = p
@@ -162,19 +166,19 @@ func (s *scan) latestFound() (latest *part) {
 
 // mayBeNewer returns the partitions whose next wanted record is unknown, and may come before that of latest. Those that
 // have read the least come first.
-func (s *scan) mayBeNewer(latest *part) []*part {
+func (s *scan) mayBeNewer(latest *cursor) []*cursor {
 	lacking := s.empty()
 	if latest != nil {
 		at := latest.found[0].rank
-		lacking = slices.DeleteFunc(lacking, func(p *part) bool {
+		lacking = slices.DeleteFunc(lacking, func(p *cursor) bool {
 			return cmp.Or(cmp.Compare(p.tail.reached, at), cmp.Compare(p.id, latest.id)) < 0
 		})
 	}
-	slices.SortStableFunc(lacking, func(a, b *part) int { return cmp.Compare(b.tail.reached, a.tail.reached) })
+	slices.SortStableFunc(lacking, func(a, b *cursor) int { return cmp.Compare(b.tail.reached, a.tail.reached) })
 	return lacking
 }
 
-// window is a response for the offsets from part.next to part.end.
+// window is a response for the offsets from cursor.next to cursor.end.
 type window struct {
 	// batches are those with records before the end. txns has the transaction of each, or nil.
 	batches []record.Batch
@@ -185,7 +189,7 @@ type window struct {
 	bytes, largest int
 }
 
-func windowOf(p *part, b []byte) (window, error) {
+func windowOf(p *cursor, b []byte) (window, error) {
 	w, open := window{from: p.next, to: p.next}, Txns{}
 	for len(b) >= record.HeaderSize {
 		h, err := record.Header(b)
@@ -197,7 +201,9 @@ func windowOf(p *part, b []byte) (window, error) {
 		if h.BaseOffset() >= p.end {
 			continue
 		}
-		w.from, w.bytes, w.largest = min(w.from, h.BaseOffset()), w.bytes+h.Size(), max(w.largest, h.Size())
+		w.from = min(w.from, h.BaseOffset())
+		w.bytes += h.Size()
+		w.largest = max(w.largest, h.Size())
 		if h.IsControl() || h.NumRecords() == 0 {
 			continue
 		}
@@ -205,7 +211,8 @@ func windowOf(p *part, b []byte) (window, error) {
 		if h.IsTransactional() {
 			txn = open.Of(p.id, h.ProducerID(), max(h.BaseOffset(), p.tail.first))
 		}
-		w.batches, w.txns = append(w.batches, h), append(w.txns, txn)
+		w.batches = append(w.batches, h)
+		w.txns = append(w.txns, txn)
 	}
 	return w, nil
 }
@@ -214,10 +221,11 @@ func windowOf(p *part, b []byte) (window, error) {
 // such a gap, and halve it if they have already met the records before it.
 func (t *tail) resize(w *window, end int64) {
 	size := float64(min(w.to, end) - w.from)
-	fitting := size * 0.9 * float64(fetchPartMost-w.largest) / float64(max(1, w.bytes))
+	fitting := size * 0.9 * float64(fetchPartitionBytes-w.largest) / float64(max(1, w.bytes))
 	switch {
 	case w.to < end:
-		t.dense, size = w.to, min(fitting, float64(end-w.to))
+		t.dense = w.to
+		size = min(fitting, float64(end-w.to))
 	case len(w.batches) > 0:
 		size = fitting
 	case t.dense < w.from:
@@ -229,7 +237,7 @@ func (t *tail) resize(w *window, end int64) {
 }
 
 // keepOlder adds the wanted records of a window to the partition, the newest first.
-func (s *scan) keepOlder(ctx context.Context, p *part, b []byte) error {
+func (s *scan) keepOlder(ctx context.Context, p *cursor, b []byte) error {
 	w, err := windowOf(p, b)
 	if err != nil || w.to == p.next {
 		return err
@@ -256,7 +264,8 @@ func (s *scan) keepOlder(ctx context.Context, p *part, b []byte) error {
 			if err != nil {
 				return errEnough // the context has ended, and the next search begins with this record
 			}
-			p.end, t.reached = r.Offset, min(r.Timestamp, notReached-1)
+			p.end = r.Offset
+			t.reached = min(r.Timestamp, notReached-1)
 			if wanted {
 				found := s.copyOf(ctx, p.id, &s.current)
 				found.txn = w.txns[i]

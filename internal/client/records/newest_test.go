@@ -44,8 +44,8 @@ func (l *storedLog) fetch(from int64) (out []byte) {
 		if b.NextOffset() <= from {
 			continue
 		}
-		if len(out) > 0 && len(out)+b.Size() > fetchPartMost {
-			return append(out, b.Bytes()[:fetchPartMost-min(fetchPartMost, len(out))]...)
+		if len(out) > 0 && len(out)+b.Size() > fetchPartitionBytes {
+			return append(out, b.Bytes()[:fetchPartitionBytes-min(fetchPartitionBytes, len(out))]...)
 		}
 		out = append(out, b.Bytes()...)
 	}
@@ -65,7 +65,7 @@ func TestTail(t *testing.T) {
 			l.add(shape[0], shape[1], shape[2])
 		}
 		first, end := l.offsets[random.IntN(len(l.offsets))/4], l.end-random.Int64N(2)
-		p := &part{end: end, tail: &tail{first: first, step: 3, dense: math.MaxInt64, most: 1e6}}
+		p := &cursor{end: end, tail: &tail{first: first, step: 3, dense: math.MaxInt64, most: 1e6}}
 		s, reads := &scan{Query: &Query{Limit: 1e6}}, 0
 		for ; p.unfinished() && reads < 1000; reads++ {
 			p.next = max(first, p.end-p.tail.step)
@@ -78,14 +78,14 @@ func TestTail(t *testing.T) {
 			got = append(got, r.Offset)
 		}
 		want := slices.DeleteFunc(l.offsets, func(offset int64) bool { return offset < first || offset >= end })
-		if !slices.Equal(got, want) || reads > 2*l.bytes/fetchPartMost+60*gaps {
+		if !slices.Equal(got, want) || reads > 2*l.bytes/fetchPartitionBytes+60*gaps {
 			t.Fatalf("%d of %d records after %d reads of %d bytes", len(got), len(want), reads, l.bytes)
 		}
 	}
 }
 
 func TestRefusedSearchNamesTheRight(t *testing.T) {
-	err := allRefused([]*part{{err: kerr.TopicAuthorizationFailed}})
+	err := allRefused([]*cursor{{err: kerr.TopicAuthorizationFailed}})
 	if !errors.Is(err, kerr.TopicAuthorizationFailed) || !strings.Contains(err.Error(), "operation Read") {
 		t.Error(err)
 	}

@@ -71,8 +71,8 @@ type givenHeader struct {
 	ValueBase64 []byte          `json:"value_base64"`
 }
 
-// Given is a record of the input, with the fields of its object that are not sent.
-type Given struct {
+// Input is a record of the input, with the fields of its object that are not sent.
+type Input struct {
 	*kgo.Record
 	// Transaction is the outcome of the transaction in which the original was written.
 	Transaction Outcome
@@ -85,10 +85,10 @@ type Given struct {
 	topic        string
 	hasPartition bool
 	// decoded has the fields of the key and the value that a schema has added. SchemaCheck compares them.
-	decoded [2]givenDecoded
+	decoded [2]inputSchema
 }
 
-type givenDecoded struct {
+type inputSchema struct {
 	id   *int32
 	json json.RawMessage
 	// choice has the subject, the version and the message.
@@ -101,26 +101,26 @@ const formHint = "'chronik consume --json' prints the right form"
 
 // ParseRecord reads an object as 'chronik consume --json' prints it. An unknown field is an error, because a
 // misspelled one would be lost. local is the zone of a time that names none; nil refuses such a time.
-func ParseRecord(object []byte, local *time.Location) (*Given, error) {
+func ParseRecord(object []byte, local *time.Location) (*Input, error) {
 	return Encoding{}.ParseRecord(object, local)
 }
 
 // ParseRecord also reads the JSON of the parts that are to be encoded. SchemaCheck encodes them.
-func (e Encoding) ParseRecord(object []byte, local *time.Location) (*Given, error) {
+func (e Encoding) ParseRecord(object []byte, local *time.Location) (*Input, error) {
 	given, err := parseObject(object)
 	if err != nil {
 		return nil, err
 	}
-	g := &Given{
+	g := &Input{
 		Record: &kgo.Record{}, Transaction: given.Transaction, stored: given.Offset != nil,
 		topic: rawjson.Unquote(string(given.Topic)), hasPartition: given.Partition != nil,
 		isObject: true,
 	}
-	g.decoded[search.PartKey] = givenDecoded{
+	g.decoded[search.PartKey] = inputSchema{
 		id: given.KeySchemaID, json: given.KeyDecoded,
 		choice: schemaclient.Choice{Subject: given.KeySubject, Version: given.KeyVersion, Message: given.KeyMessage},
 	}
-	g.decoded[search.PartValue] = givenDecoded{
+	g.decoded[search.PartValue] = inputSchema{
 		id: given.ValueSchemaID, json: given.ValueDecoded,
 		choice: schemaclient.Choice{
 			Subject: given.ValueSubject, Version: given.ValueVersion, Message: given.ValueMessage,
@@ -129,10 +129,10 @@ func (e Encoding) ParseRecord(object []byte, local *time.Location) (*Given, erro
 	if g.hasPartition {
 		g.Partition = *given.Partition
 	}
-	var err1, err2 error
-	g.Key, err1 = g.decoded[search.PartKey].take("key", given.Key, given.KeyBase64, e[search.PartKey] != nil)
-	g.Value, err2 = g.decoded[search.PartValue].take("value", given.Value, given.ValueBase64, e[search.PartValue] != nil)
-	err = cmp.Or(err1, err2, g.check(given), g.takeTime(given, local), g.takeHeaders(given.Headers))
+	var keyErr, valueErr error
+	g.Key, keyErr = g.decoded[search.PartKey].take("key", given.Key, given.KeyBase64, e[search.PartKey] != nil)
+	g.Value, valueErr = g.decoded[search.PartValue].take("value", given.Value, given.ValueBase64, e[search.PartValue] != nil)
+	err = cmp.Or(keyErr, valueErr, g.check(given), g.takeTime(given, local), g.takeHeaders(given.Headers))
 	if err != nil {
 		return nil, err
 	}
@@ -206,12 +206,12 @@ func PlainJSONError(err error) error {
 	return api.Errorf(err, "%s", strings.TrimPrefix(err.Error(), "json: "))
 }
 
-func (g *Given) warn(format string, args ...any) {
+func (g *Input) warn(format string, args ...any) {
 	g.Warnings = append(g.Warnings, fmt.Sprintf(format, args...))
 }
 
 // check refuses fields that are missing or contradict each other.
-func (g *Given) check(given *givenRecord) error {
+func (g *Input) check(given *givenRecord) error {
 	hasJSON := g.decoded[search.PartValue].hasJSON()
 	switch {
 	case given.Value == nil && given.ValueBase64 == nil && !hasJSON:
@@ -229,15 +229,15 @@ func (g *Given) check(given *givenRecord) error {
 	return nil
 }
 
-func (d *givenDecoded) hasJSON() bool { return d.json != nil && string(d.json) != "null" }
+func (d *inputSchema) hasJSON() bool { return d.json != nil && string(d.json) != "null" }
 
 // take returns the bytes of a key or value, and refuses the fields about its schema that would have no effect.
-func (d *givenDecoded) take(name string, text json.RawMessage, inBase64 []byte, encode bool) (b []byte, err error) {
+func (d *inputSchema) take(name string, text json.RawMessage, inBase64 []byte, encode bool) (b []byte, err error) {
 	if encode && inBase64 != nil && d.json == nil {
-		d.text, err = givenBytes(name, text, nil)
+		d.text, err = fieldBytes(name, text, nil)
 		return inBase64, err
 	}
-	switch b, err = givenBytes(name, text, inBase64); {
+	switch b, err = fieldBytes(name, text, inBase64); {
 	case err != nil:
 		return nil, err
 	case encode && (d.choice.Version < 0 || d.id != nil && *d.id < 1):
@@ -252,7 +252,7 @@ func (d *givenDecoded) take(name string, text json.RawMessage, inBase64 []byte, 
 	return b, nil
 }
 
-func (g *Given) takeTime(given *givenRecord, local *time.Location) error {
+func (g *Input) takeTime(given *givenRecord, local *time.Location) error {
 	if given.Timestamp != nil && string(given.Timestamp) != "null" {
 		var ok bool
 		if g.Timestamp, ok = param.ParseTime(rawjson.Unquote(string(given.Timestamp)), local); !ok {
@@ -270,7 +270,7 @@ func (g *Given) takeTime(given *givenRecord, local *time.Location) error {
 	return nil
 }
 
-func (g *Given) takeHeaders(headers []givenHeader) error {
+func (g *Input) takeHeaders(headers []givenHeader) error {
 	for _, h := range headers {
 		if h.KeyBase64 != nil {
 			// The text has other characters in place of the bytes that are not UTF-8.
@@ -280,12 +280,12 @@ func (g *Given) takeHeaders(headers []givenHeader) error {
 			}
 			h.Key = nil
 		}
-		name, err1 := givenBytes("the key of a header", h.Key, h.KeyBase64)
-		value, err2 := givenBytes("the value of a header", h.Value, h.ValueBase64)
+		name, keyErr := fieldBytes("the key of a header", h.Key, h.KeyBase64)
+		value, valueErr := fieldBytes("the value of a header", h.Value, h.ValueBase64)
 		if name == nil {
-			err1 = cmp.Or(err1, errors.New("a header has no key"))
+			keyErr = cmp.Or(keyErr, errors.New("a header has no key"))
 		}
-		if err := cmp.Or(err1, err2); err != nil {
+		if err := cmp.Or(keyErr, valueErr); err != nil {
 			return err
 		}
 		g.Headers = append(g.Headers, kgo.RecordHeader{Key: string(name), Value: value})
@@ -311,7 +311,7 @@ func repeatedName(object []byte) string {
 
 // Misplaced returns a warning for each field that names another place than that of the record. partition is -1 if the
 // key chooses it. In an object with an offset, these fields describe the original, and are no wish.
-func (g *Given) Misplaced(topic string, partition int32, keepPartition bool) (warnings []string) {
+func (g *Input) Misplaced(topic string, partition int32, keepPartition bool) (warnings []string) {
 	switch {
 	case keepPartition && !g.hasPartition:
 		warnings = append(warnings, "the field partition is missing, so the record goes to partition 0")
@@ -325,8 +325,8 @@ func (g *Given) Misplaced(topic string, partition int32, keepPartition bool) (wa
 	return warnings
 }
 
-// givenBytes returns the bytes of a field, which has a text, null, or no text but base64.
-func givenBytes(name string, text json.RawMessage, inBase64 []byte) ([]byte, error) {
+// fieldBytes returns the bytes of a field, which has a text, null, or no text but base64.
+func fieldBytes(name string, text json.RawMessage, inBase64 []byte) ([]byte, error) {
 	if text == nil || string(text) == "null" {
 		return inBase64, nil
 	}

@@ -106,7 +106,7 @@ func (out *Records) Export(ctx context.Context, q *Query, table *search.Table) {
 	if table != nil {
 		out.Warnings = append(out.Warnings, table.Empty()...)
 	}
-	if err := q.Decoder.Doubt(); err != nil {
+	if err := q.Decoder.Err(); err != nil {
 		out.Warnings = append(out.Warnings, "Keys or values that cannot be decoded are saved as bytes: "+err.Error())
 	}
 	out.Text, out.Exported, out.Records = string(b), len(out.Records), []Record{}

@@ -21,12 +21,12 @@ import (
 
 // read asks the leaders once for the next records of the partitions. At most most records of each are kept. The next
 // leader is asked while the records of the last one are compared.
-func (s *scan) read(ctx context.Context, parts []*part, most int) {
-	byLeader := map[int32][]*part{}
+func (s *scan) read(ctx context.Context, parts []*cursor, most int) {
+	byLeader := map[int32][]*cursor{}
 	for _, p := range parts {
 		byLeader[p.leader] = append(byLeader[p.leader], p)
 	}
-	var last *fetching
+	var last *pendingFetch
 	for _, of := range byLeader {
 		if last != nil {
 			<-last.done
@@ -41,22 +41,22 @@ func (s *scan) read(ctx context.Context, parts []*part, most int) {
 	s.compare(ctx, last, most)
 }
 
-// fetching is a request for partitions of one leader. resp and err are set when done is closed.
-type fetching struct {
-	parts []*part
+// pendingFetch is a request for partitions of one leader. resp and err are set when done is closed.
+type pendingFetch struct {
+	parts []*cursor
 	done  chan struct{}
 	resp  []kmsg.FetchResponseTopicPartition
 	err   error
 }
 
-func (s *scan) beginFetch(ctx context.Context, parts []*part) *fetching {
+func (s *scan) beginFetch(ctx context.Context, parts []*cursor) *pendingFetch {
 	req, leader := newFetch(s.topic, parts...), parts[0].leader
 	if s.selects() && s.Newest {
-		req.MaxBytes = fetchPartMost // a window must come whole
+		req.MaxBytes = fetchPartitionBytes // a window must come whole
 	} else if s.selects() {
 		req.MaxBytes = stepBytes
 	}
-	f := &fetching{parts: parts, done: make(chan struct{})}
+	f := &pendingFetch{parts: parts, done: make(chan struct{})}
 	go func() {
 		defer close(f.done)
 		f.resp, f.err = s.c.fetch(ctx, leader, req)
@@ -65,7 +65,7 @@ func (s *scan) beginFetch(ctx context.Context, parts []*part) *fetching {
 }
 
 // compare waits for the response, and keeps its wanted records. f may be nil.
-func (s *scan) compare(ctx context.Context, f *fetching, most int) {
+func (s *scan) compare(ctx context.Context, f *pendingFetch, most int) {
 	if f == nil {
 		return
 	}
@@ -87,9 +87,9 @@ func (s *scan) compare(ctx context.Context, f *fetching, most int) {
 }
 
 // keepAll adds the wanted records of a response to their partitions.
-func (s *scan) keepAll(ctx context.Context, parts []*part, resp []kmsg.FetchResponseTopicPartition, most int) {
+func (s *scan) keepAll(ctx context.Context, parts []*cursor, resp []kmsg.FetchResponseTopicPartition, most int) {
 	for i := range resp {
-		at := slices.IndexFunc(parts, func(p *part) bool { return p.id == resp[i].Partition })
+		at := slices.IndexFunc(parts, func(p *cursor) bool { return p.id == resp[i].Partition })
 		if at < 0 {
 			continue
 		}
@@ -104,7 +104,7 @@ func (s *scan) keepAll(ctx context.Context, parts []*part, resp []kmsg.FetchResp
 }
 
 // newFetch returns a request for the next records of the partitions.
-func newFetch(topic kadm.TopicDetail, parts ...*part) *kmsg.FetchRequest {
+func newFetch(topic kadm.TopicDetail, parts ...*cursor) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxBytes, req.SessionEpoch = fetchBytes, -1 // without a fetch session
 	req.MinBytes, req.MaxWaitMillis = 1, 100        // a new leader may not know the end yet
@@ -112,7 +112,7 @@ func newFetch(topic kadm.TopicDetail, parts ...*part) *kmsg.FetchRequest {
 	t.Topic, t.TopicID = topic.Topic, topic.ID
 	for _, p := range parts {
 		one := kmsg.NewFetchRequestTopicPartition()
-		one.Partition, one.FetchOffset, one.PartitionMaxBytes = p.id, p.next, fetchPartMost
+		one.Partition, one.FetchOffset, one.PartitionMaxBytes = p.id, p.next, fetchPartitionBytes
 		t.Partitions = append(t.Partitions, one)
 	}
 	// Those that got no records because of MaxBytes come first the next time.
@@ -137,7 +137,7 @@ func (c *Client) fetch(ctx context.Context, leader int32, req *kmsg.FetchRequest
 var errEnough = errors.New("enough records")
 
 // keep adds the wanted records of b to the partition, at most most of them.
-func (s *scan) keep(ctx context.Context, p *part, b []byte, most int) error {
+func (s *scan) keep(ctx context.Context, p *cursor, b []byte, most int) error {
 	txns := Txns{}
 	for len(b) > 0 {
 		h, err := record.Header(b)
@@ -190,7 +190,7 @@ func (s *scan) keep(ctx context.Context, p *part, b []byte, most int) error {
 }
 
 // wants reports whether a record is wanted, and counts it. The error is that of the context.
-func (s *scan) wants(ctx context.Context, p *part, r *record.Record) (wanted bool, err error) {
+func (s *scan) wants(ctx context.Context, p *cursor, r *record.Record) (wanted bool, err error) {
 	wanted = true
 	if s.Filter != nil {
 		wanted, err = s.Filter.Matches(ctx, p.id, r, s.Decoder)
@@ -225,7 +225,7 @@ func (s *scan) copyOf(ctx context.Context, partition int32, r *record.Record) Re
 		}
 		return d
 	}
-	part := func(b []byte) []byte {
+	cut := func(b []byte) []byte {
 		if b == nil {
 			return nil
 		}
@@ -238,9 +238,9 @@ func (s *scan) copyOf(ctx context.Context, partition int32, r *record.Record) Re
 		Offset:      r.Offset,
 		Time:        time.UnixMilli(r.Timestamp).UTC(),
 		TimestampMS: r.Timestamp,
-		Key:         part(r.Key),
+		Key:         cut(r.Key),
 		KeyBytes:    len(r.Key),
-		Value:       part(r.Value),
+		Value:       cut(r.Value),
 		ValueBytes:  len(r.Value),
 		Headers:     []Header{},
 		HeaderCount: len(r.Headers),
@@ -252,12 +252,12 @@ func (s *scan) copyOf(ctx context.Context, partition int32, r *record.Record) Re
 		out.Time = time.Time{}
 	}
 	for _, h := range r.Headers[:min(len(r.Headers), maxHeaders)] {
-		name := part([]byte(h.Key))
-		out.Headers = append(out.Headers, Header{Key: string(name), Value: part(h.Value), ValueBytes: len(h.Value)})
+		name := cut([]byte(h.Key))
+		out.Headers = append(out.Headers, Header{Key: string(name), Value: cut(h.Value), ValueBytes: len(h.Value)})
 	}
 	if s.Table != nil {
 		for _, cell := range s.Table.Row(ctx, partition, r, s.Decoder) {
-			out.Cells = append(out.Cells, strings.ToValidUTF8(string(part([]byte(cell))), ""))
+			out.Cells = append(out.Cells, strings.ToValidUTF8(string(cut([]byte(cell))), ""))
 		}
 	}
 	return out

@@ -103,7 +103,7 @@ func (c *Client) FindBatch(
 	if err != nil || topic.Partitions[partition].Leader < 0 {
 		return 0, cmp.Or(err, ErrNoLeader)
 	}
-	req := newFetch(topic, &part{id: partition, next: from})
+	req := newFetch(topic, &cursor{id: partition, next: from})
 	req.MaxWaitMillis = 1000 // the records may be in the object store
 	resp, err := c.fetch(ctx, topic.Partitions[partition].Leader, req)
 	if err != nil || len(resp) != 1 {

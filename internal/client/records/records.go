@@ -90,18 +90,15 @@ func (c *Client) Sizes(ctx context.Context, topics ...string) (Sizes, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	asks := []func(context.Context, ...string) (kadm.ListedOffsets, error){
-		c.adm.ListStartOffsets, c.adm.ListEndOffsets, c.adm.ListCommittedOffsets,
-	}
-	lists := make([]kadm.ListedOffsets, len(asks))
-	errs := make([]error, len(asks))
+	var starts, ends, stables kadm.ListedOffsets
+	var startErr, endErr, stableErr error
 	var wg sync.WaitGroup
-	for i, ask := range asks {
-		wg.Go(func() { lists[i], errs[i] = ask(ctx, topics...) })
-	}
+	wg.Go(func() { starts, startErr = c.adm.ListStartOffsets(ctx, topics...) })
+	wg.Go(func() { ends, endErr = c.adm.ListEndOffsets(ctx, topics...) })
+	wg.Go(func() { stables, stableErr = c.adm.ListCommittedOffsets(ctx, topics...) })
 	wg.Wait()
 	var missing error
-	for _, err := range errs {
+	for _, err := range []error{startErr, endErr, stableErr} {
 		silent, err := kafkaerr.MissingParts(err, false)
 		if err != nil {
 			return nil, err
@@ -109,10 +106,10 @@ func (c *Client) Sizes(ctx context.Context, topics ...string) (Sizes, error) {
 		missing = cmp.Or(missing, silent)
 	}
 	sizes := Sizes{}
-	lists[0].Each(func(start kadm.ListedOffset) {
-		end, ok1 := lists[1].Lookup(start.Topic, start.Partition)
-		stable, ok2 := lists[2].Lookup(start.Topic, start.Partition)
-		if ok1 && ok2 && cmp.Or(start.Err, end.Err, stable.Err) == nil {
+	starts.Each(func(start kadm.ListedOffset) {
+		end, hasEnd := ends.Lookup(start.Topic, start.Partition)
+		stable, hasStable := stables.Lookup(start.Topic, start.Partition)
+		if hasEnd && hasStable && cmp.Or(start.Err, end.Err, stable.Err) == nil {
 			sizes[PartitionName(start.Topic, start.Partition)] = Size{start.Offset, end.Offset, stable.Offset, -1, 0}
 		}
 	})

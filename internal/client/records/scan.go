@@ -21,10 +21,10 @@ import (
 
 // Limits of one search. A search that reaches one of them returns its records so far, and the place where it stopped.
 const (
-	searchTime    = 2 * time.Second
-	maxKept       = 16 << 20 // bytes of keys, values and headers in memory
-	fetchBytes    = 4 << 20  // of a node in one response. A single larger batch comes whole.
-	fetchPartMost = 1 << 20
+	searchTime          = 2 * time.Second
+	maxKept             = 16 << 20 // bytes of keys, values and headers in memory
+	fetchBytes          = 4 << 20  // of a node in one response. A single larger batch comes whole.
+	fetchPartitionBytes = 1 << 20
 	// A search by content reads in smaller steps, which delay other requests less, and reports its progress sooner.
 	stepBytes  = 256 << 10
 	filterTime = time.Second
@@ -144,8 +144,8 @@ type Header struct {
 
 const maxHeaders = 100
 
-// part is the state of a partition during a search.
-type part struct {
+// cursor is the state of a partition during a search.
+type cursor struct {
 	id, leader int32
 	next, end  int64
 	found      []Record // in the order in which they were read
@@ -154,7 +154,7 @@ type part struct {
 	tail *tail
 }
 
-func (p *part) unfinished() bool {
+func (p *cursor) unfinished() bool {
 	if p.tail != nil {
 		return p.err == nil && p.tail.first < p.end
 	}
@@ -162,7 +162,7 @@ func (p *part) unfinished() bool {
 }
 
 // rest returns the offset for the next search, and the number of offsets that it has to read.
-func (p *part) rest() (next, left int64) {
+func (p *cursor) rest() (next, left int64) {
 	switch {
 	case p.tail != nil && len(p.found) > 0:
 		return p.found[0].Offset + 1, p.found[0].Offset + 1 - p.tail.first
@@ -179,14 +179,14 @@ type scan struct {
 	*Query
 	c     *Client
 	topic kadm.TopicDetail
-	parts []*part
+	parts []*cursor
 	kept  int // bytes
 	// until is the time after which no further record is compared.
 	until time.Time
 	// late is set when that time is over.
 	late bool
 	// hiding is a partition whose newer records lie before too many late ones. It is usually nil.
-	hiding *part
+	hiding *cursor
 	// onFound gets each wanted record before it is cut. It may be nil.
 	onFound func(record.Record)
 	out     Records
@@ -259,7 +259,7 @@ func (s *scan) mayRead(ctx context.Context) bool {
 }
 
 // readInTime reads once, and notes whether the time of the search is over.
-func (s *scan) readInTime(ctx context.Context, parts []*part, most int) {
+func (s *scan) readInTime(ctx context.Context, parts []*cursor, most int) {
 	s.read(ctx, parts, most)
 	s.late = time.Now().After(s.until)
 }
@@ -267,7 +267,7 @@ func (s *scan) readInTime(ctx context.Context, parts []*part, most int) {
 // finish adds the place where the search has stopped.
 func (s *scan) finish(out *Records) {
 	out.End, out.Schemas = true, s.Decoder.Used()
-	if err := s.Decoder.Doubt(); err != nil {
+	if err := s.Decoder.Err(); err != nil {
 		out.Warnings = append(out.Warnings,
 			"Keys or values that cannot be decoded were searched as bytes: "+err.Error())
 	}
@@ -305,7 +305,7 @@ func (s *scan) finish(out *Records) {
 }
 
 // allRefused returns the error if the user may read no partition.
-func allRefused(parts []*part) error {
+func allRefused(parts []*cursor) error {
 	for _, p := range parts {
 		if !errors.Is(p.err, kerr.TopicAuthorizationFailed) {
 			return nil
@@ -321,7 +321,7 @@ func (s *scan) begin(ctx context.Context) error {
 		if s.Partition >= 0 && p.Partition != s.Partition {
 			continue
 		}
-		one := &part{id: p.Partition, leader: p.Leader}
+		one := &cursor{id: p.Partition, leader: p.Leader}
 		if size, ok := sizes.Of(s.Topic, p.Partition); ok && p.Leader >= 0 {
 			one.next, one.end = size.Start, size.End
 		} else {
@@ -354,14 +354,15 @@ func (s *scan) begin(ctx context.Context) error {
 		case s.From.Name == "latest": // newest finds the beginning
 		case !s.From.Time.IsZero():
 			found, _ := since.Lookup(s.Topic, p.id)
-			p.next, p.err = found.Offset, cmp.Or(p.err, found.Err)
+			p.next = found.Offset
+			p.err = cmp.Or(p.err, found.Err)
 		default:
 			p.next = s.From.Offset
 		}
 		p.next = max(p.next, start)
 	}
 	if s.Next == nil {
-		s.out.Warnings = s.doubtsAboutStart()
+		s.out.Warnings = s.warningsAboutStart()
 	}
 	return nil
 }
@@ -378,9 +379,9 @@ func (s *scan) since(ctx context.Context, at param.Position) (kadm.ListedOffsets
 	return found, nil
 }
 
-// doubtsAboutStart returns a warning if the search does not begin as its position suggests.
-func (s *scan) doubtsAboutStart() []string {
-	mayReach := func(p *part) bool { return p.err != nil || s.From.Offset <= p.end }
+// warningsAboutStart returns a warning if the search does not begin as its position suggests.
+func (s *scan) warningsAboutStart() []string {
+	mayReach := func(p *cursor) bool { return p.err != nil || s.From.Offset <= p.end }
 	switch {
 	case s.From.Name == "latest" && s.selects() && !s.Live:
 		return []string{"A search with a condition cannot begin at the latest records. This one begins at the " +
@@ -397,7 +398,7 @@ func (s *scan) doubtsAboutStart() []string {
 const unknownEnd = math.MaxInt64
 
 // liveStart returns the offset at which a live search reads a partition. at is that of Next, so 0 for a new partition.
-func (s *scan) liveStart(p *part, at int64) int64 {
+func (s *scan) liveStart(p *cursor, at int64) int64 {
 	if s.Next == nil {
 		at = unknownEnd
 	}
@@ -408,8 +409,8 @@ func (s *scan) liveStart(p *part, at int64) int64 {
 }
 
 // empty returns the partitions whose next record is unknown.
-func (s *scan) empty() []*part {
-	var out []*part
+func (s *scan) empty() []*cursor {
+	var out []*cursor
 	for _, p := range s.parts {
 		if len(p.found) == 0 && p.unfinished() {
 			out = append(out, p)
@@ -419,8 +420,8 @@ func (s *scan) empty() []*part {
 }
 
 // first returns the partition with the earliest of the records that were found; nil if there is none.
-func (s *scan) first() *part {
-	var first *part
+func (s *scan) first() *cursor {
+	var first *cursor
 	for _, p := range s.parts {
 		if len(p.found) > 0 && (first == nil || p.found[0].TimestampMS < first.found[0].TimestampMS) {
 			first = p

@@ -77,7 +77,7 @@ func NewSchemaCheck(topic string, registry *schemaclient.Client, missing error) 
 
 // Check encodes a record, and adds the warnings about it. It returns an error if JSON does not fit its schema, and if
 // the record would be sent without a change of a field that describes its bytes.
-func (c *SchemaCheck) Check(ctx context.Context, g *Given) error {
+func (c *SchemaCheck) Check(ctx context.Context, g *Input) error {
 	for part, to := range [2]*[]byte{search.PartKey: &g.Key, search.PartValue: &g.Value} {
 		b := *to
 		if c.Encoding[part] != nil {
@@ -100,7 +100,7 @@ func (c *SchemaCheck) Check(ctx context.Context, g *Given) error {
 }
 
 // compare compares the bytes of a key or value with the fields that describe them.
-func (c *SchemaCheck) compare(ctx context.Context, g *Given, part int, b []byte) error {
+func (c *SchemaCheck) compare(ctx context.Context, g *Input, part int, b []byte) error {
 	name, given := partNames[part], g.decoded[part]
 	id, _, ok := schema.Split(b)
 	switch {
@@ -179,7 +179,7 @@ func LacksSchema(r *kgo.Record, name string) bool {
 }
 
 // lookUp adds a warning to a record whose key or value names no schema, if its topic has a subject for that part.
-func (c *SchemaCheck) lookUp(ctx context.Context, g *Given, part int, b []byte) {
+func (c *SchemaCheck) lookUp(ctx context.Context, g *Input, part int, b []byte) {
 	name := partNames[part]
 	if namesSchema(g.Record, part, b) {
 		return
@@ -200,7 +200,7 @@ func (c *SchemaCheck) lookUp(ctx context.Context, g *Given, part int, b []byte) 
 
 // checkID adds a warning to a record whose key or value has the id of a schema, if the topic has a subject for that
 // part, and the subject lacks the schema.
-func (c *SchemaCheck) checkID(ctx context.Context, g *Given, part int, b []byte) {
+func (c *SchemaCheck) checkID(ctx context.Context, g *Input, part int, b []byte) {
 	id, _, hasID := schema.Split(b)
 	if !hasID || c.registry == nil || c.noSubject[part] {
 		return

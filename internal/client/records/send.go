@@ -23,8 +23,8 @@ import (
 // from its admin address.
 const maxSendBytes = 16_000_000
 
-// Sending names the place for a record.
-type Sending struct {
+// Destination names the place for a record.
+type Destination struct {
 	Topic string
 	// Partition is -1 for the partition that Kafka's clients choose for the key, or for any one without a key.
 	Partition int32
@@ -51,7 +51,7 @@ type Sent struct {
 }
 
 // Send writes one record. Without a time of its own it gets the present one.
-func (c *Client) Send(ctx context.Context, to Sending, rec *kgo.Record) (*Sent, error) {
+func (c *Client) Send(ctx context.Context, to Destination, rec *kgo.Record) (*Sent, error) {
 	r := Plain(rec)
 	if rec.Timestamp.IsZero() {
 		r.Timestamp = time.Now().UnixMilli()
@@ -59,7 +59,7 @@ func (c *Client) Send(ctx context.Context, to Sending, rec *kgo.Record) (*Sent, 
 	return c.send(ctx, to, r)
 }
 
-func (c *Client) send(ctx context.Context, to Sending, r record.Record) (*Sent, error) {
+func (c *Client) send(ctx context.Context, to Destination, r record.Record) (*Sent, error) {
 	t, err := c.Topic(kadm.WithAuthorizedOps(ctx), to.Topic)
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func batchOf(r record.Record) *record.Builder {
 
 // SendAgain writes a copy of the record at an offset to the end of its partition, or to the topic CopyTo. The copy has
 // the same key, value and headers, and the present time.
-func (c *Client) SendAgain(ctx context.Context, to Sending, offset int64) (*Sent, error) {
+func (c *Client) SendAgain(ctx context.Context, to Destination, offset int64) (*Sent, error) {
 	r, outcome, err := c.Get(ctx, to.Topic, to.Partition, offset)
 	if err != nil {
 		return nil, err
@@ -118,10 +118,10 @@ func (c *Client) SendAgain(ctx context.Context, to Sending, offset int64) (*Sent
 }
 
 // sendCopy writes a stored record to the topic CopyTo.
-func (c *Client) sendCopy(ctx context.Context, to Sending, r record.Record) (*Sent, error) {
-	sent, err := c.send(ctx, Sending{Topic: to.CopyTo, Partition: -1, DryRun: to.DryRun}, r)
+func (c *Client) sendCopy(ctx context.Context, to Destination, r record.Record) (*Sent, error) {
+	sent, err := c.send(ctx, Destination{Topic: to.CopyTo, Partition: -1, DryRun: to.DryRun}, r)
 	if err == nil && to.Schemas != nil {
-		var g Given
+		var g Input
 		to.Schemas.checkID(ctx, &g, search.PartKey, r.Key)
 		to.Schemas.checkID(ctx, &g, search.PartValue, r.Value)
 		sent.Warnings = g.Warnings
@@ -130,7 +130,7 @@ func (c *Client) sendCopy(ctx context.Context, to Sending, r record.Record) (*Se
 }
 
 // SendBatch sends one request and never repeats it, so that the record cannot arrive twice.
-func (c *Client) SendBatch(ctx context.Context, t kadm.TopicDetail, to Sending, b *record.Builder) (*Sent, error) {
+func (c *Client) SendBatch(ctx context.Context, t kadm.TopicDetail, to Destination, b *record.Builder) (*Sent, error) {
 	batch, err := b.Build()
 	if err != nil || len(batch) > maxSendBytes {
 		return nil, api.Errorf(api.ErrInput, "the record is larger than %d MB: 'chronik produce' can send it",

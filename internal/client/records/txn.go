@@ -209,9 +209,11 @@ func (o *Outcomes) findMarker(ctx context.Context, t *Txn) error {
 // fetch reads the batches at an offset. With committed, it reads only one, and waits only if that one is stable.
 func (o *Outcomes) fetch(ctx context.Context, partition int32, offset int64, committed bool,
 ) (*kmsg.FetchResponseTopicPartition, error) {
-	req := newFetch(o.topic, &part{id: partition, next: offset})
+	req := newFetch(o.topic, &cursor{id: partition, next: offset})
 	if committed {
-		req.IsolationLevel, req.MinBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = 1, 0, 1
+		req.IsolationLevel = 1
+		req.MinBytes = 0
+		req.Topics[0].Partitions[0].PartitionMaxBytes = 1
 	}
 	for {
 		resp, err := o.c.fetch(ctx, o.topic.Partitions[partition].Leader, req)

@@ -40,7 +40,7 @@ var errManyAborted = errors.New("too many aborted records come first")
 func (c *Client) WaitingAt(
 	ctx context.Context, t kadm.TopicDetail, partition int32, from int64,
 ) (*WaitingRecord, error) {
-	p := &part{id: partition, next: from}
+	p := &cursor{id: partition, next: from}
 	leader, known := t.Partitions[partition]
 	if !known || leader.Leader < 0 {
 		return nil, ErrNoLeader
@@ -78,7 +78,7 @@ func (c *Client) WaitingAt(
 }
 
 // find takes the first record of a response that is not aborted. Without one, it moves p behind the response.
-func (w *WaitingRecord) find(p *part, resp *kmsg.FetchResponseTopicPartition) error {
+func (w *WaitingRecord) find(p *cursor, resp *kmsg.FetchResponseTopicPartition) error {
 	aborted := resp.AbortedTransactions
 	for b := resp.RecordBatches; len(b) > 0 && w.Offset < 0; {
 		h, err := record.Header(b)

@@ -159,8 +159,8 @@ func BenchmarkAvroSearch(b *testing.B) {
 				f := testkit.Must(ParseConditions(Conditions{Where: where}))
 				b.SetBytes(int64(len(r.Value)))
 				for b.Loop() {
-					if testkit.Must(f.Matches(b.Context(), 0, r, d)) || d.Doubt() != nil {
-						b.Fatal(d.Doubt())
+					if testkit.Must(f.Matches(b.Context(), 0, r, d)) || d.Err() != nil {
+						b.Fatal(d.Err())
 					}
 				}
 			})

@@ -76,7 +76,7 @@ func (s *subject) has(c *candidate, want *field) bool {
 		return false
 	case s.kind <= ofValue:
 		got := c.contentOf(int(s.kind), false)
-		c.doubt(got.problem)
+		c.noteProblem(got.problem)
 		if got.schema != nil && string(got.text) == "null" {
 			return want.isWhole(nil)
 		}
@@ -240,7 +240,9 @@ func parseDecimal(text []byte) (d decimal, ok bool) {
 	ok = len(d.whole)+len(d.fraction) > 0
 	if ok && take('e', 'E') {
 		exponent, err := strconv.ParseInt(string(text), 10, 30)
-		d.magnitude, ok, text = int(exponent), err == nil, nil
+		d.magnitude = int(exponent)
+		ok = err == nil
+		text = nil
 	}
 	d.whole = bytes.TrimLeft(d.whole, "0")
 	d.magnitude += len(d.whole)

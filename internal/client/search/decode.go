@@ -39,8 +39,8 @@ type Decoder struct {
 	used bool
 	// busy: textOf has used a schema since the last call of worked.
 	busy bool
-	// doubt is the first reason why a filter got the bytes of a key or value that may have a schema.
-	doubt error
+	// err is the first reason why a filter got the bytes of a key or value that may have a schema.
+	err error
 }
 
 // NewDecoder returns a decoder that gets its schemas from finder.
@@ -48,12 +48,12 @@ func NewDecoder(finder schemaclient.Finder, topic string) *Decoder {
 	return &Decoder{decoder: schemaclient.NewDecoder(finder), subjects: [2]string{topic + "-key", topic + "-value"}}
 }
 
-// Doubt returns the first reason why a filter has compared bytes in place of JSON.
-func (d *Decoder) Doubt() error {
+// Err returns the first reason why a filter has compared bytes in place of JSON.
+func (d *Decoder) Err() error {
 	if d == nil {
 		return nil
 	}
-	return d.doubt
+	return d.err
 }
 
 func (d *Decoder) knows(b []byte) bool {
@@ -99,7 +99,7 @@ func (d *Decoder) textOf(ctx context.Context, part int, b []byte, fields *schema
 	if len(b) == longBytes && schemaclient.HasCode(err, schemaclient.CodeNoSchema) || ctx.Err() != nil {
 		return b, nil, noObstacle
 	}
-	d.doubt = cmp.Or(d.doubt, err)
+	d.err = cmp.Or(d.err, err)
 	return b, nil, undecodable
 }
 

@@ -108,11 +108,11 @@ func (f *Filter) lookForNames(c *candidate) {
 		return
 	}
 	// A key or value that the conditions have not needed causes no warning, even if it cannot be decoded here.
-	problem, doubt := c.problem, c.decoder.Doubt()
+	problem, err := c.problem, c.decoder.Err()
 	defer func() {
 		c.problem = problem
 		if c.decoder != nil {
-			c.decoder.doubt = doubt
+			c.decoder.err = err
 		}
 	}()
 	f.unseen = slices.DeleteFunc(f.unseen, func(s *subject) bool { return s.in(c) })
@@ -169,12 +169,13 @@ func (f *Filter) Absent() []string { return append(f.Unseen(), f.terms.absent("N
 func (all allOf) absent(who string) []string {
 	var out []string
 	for _, t := range all {
-		out, who = append(out, t.absent(who)...), "No record that meets the other conditions"
+		out = append(out, t.absent(who)...)
+		who = "No record that meets the other conditions"
 	}
 	return out
 }
 
-func (n *noted) absent(who string) []string {
+func (n *simpleTerm) absent(who string) []string {
 	switch {
 	case n.met:
 		return nil

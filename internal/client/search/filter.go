@@ -81,8 +81,8 @@ func (all allOf) holds(c *candidate) bool {
 	return true
 }
 
-// noted is a term with a sentence for the case that no record meets it.
-type noted struct {
+// simpleTerm is a term with a sentence for the case that no record meets it.
+type simpleTerm struct {
 	test func(c *candidate) bool
 	// lack follows the subject of the sentence.
 	lack string
@@ -91,7 +91,7 @@ type noted struct {
 	about *subject
 }
 
-func (n *noted) holds(c *candidate) bool {
+func (n *simpleTerm) holds(c *candidate) bool {
 	found := n.test(c)
 	n.met = n.met || found
 	return found
@@ -136,19 +136,20 @@ func (c *candidate) contentOf(part int, onlyFields bool) *content {
 	}
 	if !got.known {
 		got.text, got.schema, got.problem = c.decoder.textOf(c.ctx, part, c.bytesOf(part), paths)
-		got.problem, got.known = cmp.Or(behindHeader(c.Record, part, c.bytesOf(part)), got.problem), true
+		got.problem = cmp.Or(behindHeader(c.Record, part, c.bytesOf(part)), got.problem)
+		got.known = true
 	}
 	return got
 }
 
-// doubt notes a reason why the record is not checked in full.
-func (c *candidate) doubt(problem obstacle) { c.problem = cmp.Or(c.problem, problem) }
+// noteProblem notes a reason why the record is not checked in full.
+func (c *candidate) noteProblem(problem obstacle) { c.problem = cmp.Or(c.problem, problem) }
 
 // texts appends the value, the key and the values of the headers.
 func (c *candidate) texts(all [][]byte) [][]byte {
 	for _, part := range []int{PartValue, PartKey} {
 		got := c.contentOf(part, false)
-		c.doubt(got.problem)
+		c.noteProblem(got.problem)
 		all = append(all, got.text)
 	}
 	for _, h := range c.Headers {
@@ -163,7 +164,7 @@ func (c *candidate) hasField(part int, in func(text []byte, aliases map[string][
 	if in(got.text, got.schema.Aliases()) {
 		return true
 	}
-	c.doubt(cmp.Or(got.problem, withoutFields(part, got.text)))
+	c.noteProblem(cmp.Or(got.problem, withoutFields(part, got.text)))
 	return false
 }
 
@@ -201,7 +202,7 @@ func ParseConditions(c Conditions) (*Filter, error) {
 	// The terms that need the least work come first.
 	if c.Key != nil {
 		k := newKey(c.Key, c.ExactKey)
-		f.terms = append(f.terms, &noted{test: k.in, lack: fmt.Sprintf("has the key %q.", k.content)})
+		f.terms = append(f.terms, &simpleTerm{test: k.in, lack: fmt.Sprintf("has the key %q.", k.content)})
 	}
 	for _, text := range slices.DeleteFunc(slices.Clone(c.Headers), isEmpty) {
 		readings, err := parseCondition(text, "header", "trace=abc", strings.TrimSpace)
@@ -231,7 +232,7 @@ func ParseConditions(c Conditions) (*Filter, error) {
 		if err != nil {
 			return nil, err
 		}
-		f.terms = append(f.terms, &noted{
+		f.terms = append(f.terms, &simpleTerm{
 			test: func(c *candidate) bool { return f.match(e, c.texts(make([][]byte, 0, 8))...) },
 			lack: "matches the regular expression." + caseAdvice(c.Regex, "(?i) at the beginning"),
 		})
@@ -243,14 +244,14 @@ func ParseConditions(c Conditions) (*Filter, error) {
 // OlderThan returns the filter for the records before a time.
 func OlderThan(t time.Time) *Filter {
 	limit := t.UnixMilli()
-	return &Filter{terms: allOf{&noted{test: func(c *candidate) bool { return c.Timestamp < limit }}}}
+	return &Filter{terms: allOf{&simpleTerm{test: func(c *candidate) bool { return c.Timestamp < limit }}}}
 }
 
 // textTerm returns the term for a text in the key, the value or the value of a header. anyCase tells the user how to
 // ignore the case of its letters.
 func textTerm(text, anyCase string) term {
 	p := newPhrase(text)
-	return &noted{
+	return &simpleTerm{
 		test: func(c *candidate) bool { return slices.ContainsFunc(c.texts(make([][]byte, 0, 8)), p.in) },
 		lack: fmt.Sprintf("has the text %q.", text) + caseAdvice(text, anyCase),
 	}
@@ -272,7 +273,8 @@ func parseField(text string) (c fieldCondition, err error) {
 	}
 	c.readings, err = parseCondition(text, "field", example, plainPath)
 	for _, r := range c.readings {
-		c.whole, c.names = append(c.whole, newField(r)), append(c.names, newField(reading{name: r.name}))
+		c.whole = append(c.whole, newField(r))
+		c.names = append(c.names, newField(reading{name: r.name}))
 	}
 	return c, err
 }
@@ -306,7 +308,8 @@ func (c *fieldCondition) in(text []byte, aliases map[string][]string) bool {
 	}
 	for i := 0; i < len(c.names) && !c.met && c.example == ""; i++ {
 		values := c.names[i].valuesIn(text, aliases)
-		c.named, c.example = c.named || len(values) > 0, exampleOf(values)
+		c.named = c.named || len(values) > 0
+		c.example = exampleOf(values)
 	}
 	return false
 }

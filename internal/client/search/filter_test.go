@@ -132,11 +132,11 @@ func TestDecoder(t *testing.T) {
 		t.Errorf("without an id: %+v", got)
 	}
 	const integer, outage = "\x00\x00\x00\x00\x00\x00\x00\x07", "\x00\x00\x00\x00\x02a"
-	if got, _, _ := d.textOf(t.Context(), PartKey, []byte(integer), nil); string(got) != integer || d.Doubt() != nil {
-		t.Errorf("an integer: %q, %v", got, d.Doubt())
+	if got, _, _ := d.textOf(t.Context(), PartKey, []byte(integer), nil); string(got) != integer || d.Err() != nil {
+		t.Errorf("an integer: %q, %v", got, d.Err())
 	}
-	if got, _, _ := d.textOf(t.Context(), PartKey, []byte(outage), nil); string(got) != outage || d.Doubt() == nil {
-		t.Errorf("without a registry: %q, %v", got, d.Doubt())
+	if got, _, _ := d.textOf(t.Context(), PartKey, []byte(outage), nil); string(got) != outage || d.Err() == nil {
+		t.Errorf("without a registry: %q, %v", got, d.Err())
 	}
 }
 

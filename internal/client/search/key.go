@@ -41,7 +41,7 @@ func newKey(text []byte, exact bool) *key {
 func (k *key) in(c *candidate) bool {
 	found, problem := k.is(c)
 	if !found {
-		c.doubt(cmp.Or(behindHeader(c.Record, PartKey, c.Key), problem))
+		c.noteProblem(cmp.Or(behindHeader(c.Record, PartKey, c.Key), problem))
 	}
 	return found
 }

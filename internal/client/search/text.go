@@ -47,7 +47,8 @@ func appendPlain(out, text []byte, inString bool, colon string) []byte {
 		case c == '\\':
 			out, n = appendUnescaped(out, text)
 		case c == '"':
-			out, inString = append(out, c), !inString
+			out = append(out, c)
+			inString = !inString
 		case inString || c > ' ' && c != ':':
 			out = append(out, c)
 		case c == ':':

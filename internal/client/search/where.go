@@ -170,8 +170,8 @@ func (p *parser) keyword(word string, signs ...string) bool {
 }
 
 // noted returns the term for the text that was read since from.
-func (p *parser) noted(from int, test func(*candidate) bool) *noted {
-	return &noted{test: test, lack: "meets the condition " + strings.TrimSpace(p.text[from:p.at]) + "."}
+func (p *parser) noted(from int, test func(*candidate) bool) *simpleTerm {
+	return &simpleTerm{test: test, lack: "meets the condition " + strings.TrimSpace(p.text[from:p.at]) + "."}
 }
 
 func (p *parser) or(depth int) term {

@@ -34,7 +34,7 @@ func TestCommandsGoOnAfterANodeHasDied(t *testing.T) {
 			if i%2 == 1 { // as the console does
 				cl = testkit.Must(testnode.Broker(s.Cluster, alive).Source().Kafka(&acl.Client{User: "anna"}))
 			}
-			letters := operate.Letters{Cluster: operate.New(cl, nil)}
+			letters := operate.New(cl, nil)
 			again := operate.LetterQuery{Group: "jobs", Handled: true}
 			done, err := letters.Retry(ctx, &operate.Retry{LetterQuery: again, IDs: []string{"0:0"}})
 			if err != nil || done.Letters[0].NewOffset != int64(i+1) {
@@ -68,10 +68,10 @@ func TestInterruptedRetryNotesWhatItHasSent(t *testing.T) {
 		s.expectStart(3, 0)
 		ctx, interrupt := context.WithCancel(s.t.Context())
 		defer interrupt()
-		letters := operate.Letters{Cluster: operate.New(s.Client(kgo.WithHooks(onProduce(func() {
+		letters := operate.New(s.Client(kgo.WithHooks(onProduce(func() {
 			interrupt()
 			time.Sleep(time.Millisecond) // the interruption comes before the answer
-		}))), nil)}
+		}))), nil)
 		all := &operate.Retry{LetterQuery: operate.LetterQuery{Group: "jobs"}}
 		_, err := letters.Retry(ctx, all)
 		if fmt.Sprint(err) != "stopped after 2 of 3 letters: interrupted" {

@@ -199,7 +199,7 @@ func TestDeletionSparesANewTopic(t *testing.T) {
 	run(t, 1, func(s *shop) {
 		s.create("orders", 1)
 		cluster, ctx := operate.New(s.client, nil), context.Background()
-		shown, err := cluster.MeasureTopics(ctx, "orders")
+		shown, err := cluster.TopicsToDelete(ctx, "orders")
 		must(s.t, err)
 		s.delete("orders")
 		s.create("orders", 1)

@@ -258,7 +258,7 @@ func TestRights(t *testing.T) {
 		defer asAnna.Close()
 		reader := operate.New(asAnna, nil)
 		refusal := reader.CheckDelete(ctx, "orders")
-		done := testkit.Must(reader.DeleteTopics(ctx, testkit.Must(reader.MeasureTopics(ctx, "orders"))...))
+		done := testkit.Must(reader.DeleteTopics(ctx, testkit.Must(reader.TopicsToDelete(ctx, "orders"))...))
 		if refusal == nil || fmt.Sprint(done[0].Err) != refusal.Error() {
 			t.Errorf("the dry run of a deletion: %v; the real one: %v", refusal, done)
 		}

@@ -23,7 +23,7 @@ func deadLetters(c *operate.Cluster, r *http.Request) (any, error) {
 		return nil, err
 	}
 	q.Limit = int(limit)
-	return operate.Letters{Cluster: c}.List(r.Context(), q)
+	return c.DeadLetters(r.Context(), q)
 }
 
 func retryLetters(c *operate.Cluster, r *http.Request) (any, error) {
@@ -40,5 +40,5 @@ func retryLetters(c *operate.Cluster, r *http.Request) (any, error) {
 		return nil, wrong("either id or all is needed")
 	}
 	retry := &operate.Retry{LetterQuery: q, IDs: ids, Dismiss: dismiss, DryRun: dry, Uncommitted: uncommitted}
-	return operate.Letters{Cluster: c}.Retry(r.Context(), retry)
+	return c.Retry(r.Context(), retry)
 }

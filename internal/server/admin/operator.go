@@ -126,7 +126,7 @@ func (s *Server) operatorRoutes() []route {
 			if err != nil {
 				return nil, err
 			}
-			return listed("acls", operate.InWords(list), nil)
+			return listed("acls", operate.ACLRows(list), nil)
 		})},
 		{"POST /v1/users?user&superuser&dry_run", anyUser, s.operate(createUser)},
 		{"POST /v1/acls?user&right[]&deny&host&prefix&dry_run", anyUser, s.operate(createACLs)},
@@ -178,7 +178,7 @@ func alterTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	}
 	answer := api.AlteredTopic{Topic: topic, Altered: api.Altered{Configs: done, DryRun: dry}}
 	if dry {
-		answer.Losses, err = operate.TopicLosses(r.Context(), c, topic, done)
+		answer.Losses, err = c.TopicLosses(r.Context(), topic, done)
 	}
 	return answer, err
 }

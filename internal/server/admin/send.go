@@ -44,12 +44,12 @@ func withRecordBody(h http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// sendingOf reads the parameters of a request that writes a record.
-func sendingOf(r *http.Request) (records.Sending, error) {
+// destinationOf reads the parameters of a request that writes a record.
+func destinationOf(r *http.Request) (records.Destination, error) {
 	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
 	dry, err2 := boolParam(r, "dry_run")
 	uncommitted, err3 := boolParam(r, "uncommitted")
-	to := records.Sending{
+	to := records.Destination{
 		Topic: r.PathValue("topic"), Partition: int32(partition), DryRun: dry, Uncommitted: uncommitted,
 	}
 	return to, errors.Join(err1, err2, err3)
@@ -62,7 +62,7 @@ func (s *Server) schemaCheck(r *http.Request, topic string) *records.SchemaCheck
 }
 
 func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
-	to, err1 := sendingOf(r)
+	to, err1 := destinationOf(r)
 	encoding, err2 := records.EncodingOf(r.URL.Query().Get("encode"))
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (s *Server) send(c *operate.Cluster, r *http.Request) (any, error) {
 }
 
 func (s *Server) sendAgain(c *operate.Cluster, r *http.Request) (any, error) {
-	to, err1 := sendingOf(r)
+	to, err1 := destinationOf(r)
 	offset, err2 := intParam(r, "offset", -1, 0, maxInt64)
 	if err := errors.Join(err1, err2); err != nil {
 		return nil, err

@@ -73,13 +73,13 @@ func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	topics, err := c.MeasureTopics(r.Context(), r.PathValue("topic"))
+	topics, err := c.TopicsToDelete(r.Context(), r.PathValue("topic"))
 	if err != nil {
 		return nil, err
 	}
 	answer := DeletedTopic{Topic: topics[0].Row, DryRun: dry}
 	if dry {
-		answer.Streams = operate.StreamsWarnings(r.Context(), c, true, r.PathValue("topic"))
+		answer.Streams = c.StreamsWarnings(r.Context(), true, r.PathValue("topic"))
 		return answer, c.CheckDelete(r.Context(), r.PathValue("topic"))
 	}
 	done, err := c.DeleteTopics(r.Context(), topics...)

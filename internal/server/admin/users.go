@@ -41,7 +41,7 @@ func createACLs(c *operate.Cluster, r *http.Request) (any, error) {
 	if err == nil && !dry {
 		err = c.CreateACLs(r.Context(), acls)
 	}
-	return api.ChangedACLs{ACLs: operate.InWords(acls), DryRun: dry}, err
+	return api.ChangedACLs{ACLs: operate.ACLRows(acls), DryRun: dry}, err
 }
 
 // removeACLs selects the same ACLs as 'chronik acl remove': without deny=true, also those that deny.
@@ -69,7 +69,7 @@ func removeACLs(c *operate.Cluster, r *http.Request) (any, error) {
 	if err == nil && len(acls) == 0 {
 		err = api.Errorf(api.ErrNotFound, "no ACL matches")
 	}
-	return api.ChangedACLs{ACLs: operate.InWords(acls), DryRun: dry}, err
+	return api.ChangedACLs{ACLs: operate.ACLRows(acls), DryRun: dry}, err
 }
 
 // aclsOf reads the parameters of POST /v1/acls and /v1/acls/remove.

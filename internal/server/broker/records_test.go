@@ -201,17 +201,17 @@ func (c *trio) sendRecords(stored []*kgo.Record) {
 	defer cl.Close()
 	as := operate.New(cl, nil)
 	for _, r := range stored {
-		sent, err := as.Records.Send(c.t.Context(), records.Sending{Topic: "t", Partition: -1, DryRun: true}, r)
+		sent, err := as.Records.Send(c.t.Context(), records.Destination{Topic: "t", Partition: -1, DryRun: true}, r)
 		if err != nil || sent.Partition != r.Partition {
 			c.t.Errorf("a client has sent the key %s to partition %d: %+v, %v", r.Key, r.Partition, sent, err)
 		}
 	}
 	large := &kgo.Record{Value: make([]byte, 2<<20)}
-	if _, err := as.Records.Send(c.t.Context(), records.Sending{Topic: "t"}, large); !errors.Is(err, api.ErrInput) {
+	if _, err := as.Records.Send(c.t.Context(), records.Destination{Topic: "t"}, large); !errors.Is(err, api.ErrInput) {
 		c.t.Errorf("a record above max.message.bytes: %v", err)
 	}
 	far := &kgo.Record{Key: []byte("far"), Timestamp: time.UnixMilli(1e15)} // microseconds in place of milliseconds
-	if _, err := as.Records.Send(c.t.Context(), records.Sending{Topic: "t"}, far); err != nil {
+	if _, err := as.Records.Send(c.t.Context(), records.Destination{Topic: "t"}, far); err != nil {
 		c.t.Fatal(err)
 	}
 	if got := c.search("key=far"); len(got) != 1 || got[0].TimestampMS != 1e15 {

@@ -165,7 +165,7 @@ func (s *site) handleLetters(ctx context.Context, group string, r *operate.Retry
 	cl := s.client()
 	defer cl.Close()
 	r.Group = group
-	done, err := operate.Letters{Cluster: operate.New(cl, nil)}.Retry(ctx, r)
+	done, err := operate.New(cl, nil).Retry(ctx, r)
 	if done == nil {
 		return nil, err
 	}

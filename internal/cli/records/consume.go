@@ -19,6 +19,8 @@ import (
 	"chronik/internal/cli/group"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
+	"chronik/internal/client/search"
 )
 
 type consumeFlags struct {
@@ -238,7 +240,7 @@ func (f *consumeFlags) options(topic string, all, left map[int32]span) []kgo.Opt
 }
 
 func (f *consumeFlags) run(c *cobra.Command, topic string) error {
-	formatter, err := f.formatter()
+	printer, err := f.newPrinter(c.ErrOrStderr())
 	if err != nil {
 		return err
 	}
@@ -257,32 +259,30 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	}
 	if registry != nil {
 		defer registry.Close()
-		f.only.useRegistry(registry, topic)
+		f.only.decoder = search.NewDecoder(registry, topic)
+		printer.Decoder = f.only.decoder
 	}
-	if csv, ok := formatter.(*csvFormatter); ok {
-		csv.ctx, csv.decoder = ctx, f.only.decoder
-		defer csv.explain(f.only.warnings)
-		if _, err := c.OutOrStdout().Write(csv.table.AppendHeader(nil)); err != nil {
+	if f.csv {
+		defer explainCSV(printer, f.only.warnings)
+		if _, err := c.OutOrStdout().Write(printer.Table.AppendHeader(nil)); err != nil {
 			return err
 		}
-	} else if registry != nil {
-		formatter = f.decoding(ctx, formatter, registry, c.ErrOrStderr())
 	}
 	defer f.only.explain(true)
 	switch {
 	case f.newestFirst:
-		if err := f.printNewest(ctx, topic, formatter, c.OutOrStdout()); !errors.Is(err, context.Canceled) {
+		if err := f.printNewest(ctx, topic, printer, c.OutOrStdout()); !errors.Is(err, context.Canceled) {
 			return err
 		}
 	case !f.exitAtEnd || len(plan.left) > 0:
-		return f.printOldest(ctx, c, topic, plan, formatter)
+		return f.printOldest(ctx, c, topic, plan, printer)
 	}
 	return nil
 }
 
 // printOldest prints the records in the order in which a consumer gets them.
 func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topic string, plan *plan,
-	formatter recordFormatter,
+	printer *records.Printer,
 ) error {
 	cl, err := f.b.Client(c.Context(), plan.opts...)
 	if err != nil {
@@ -296,7 +296,7 @@ func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topic 
 	defer closeMarks()
 	r := &reading{
 		consumeFlags: f, topic: topic, cl: cl, adm: kadm.NewClient(cl), left: plan.left,
-		format: formatter, out: bufio.NewWriterSize(c.OutOrStdout(), 1<<16), waiting: waiting{w: c.ErrOrStderr()},
+		printer: printer, out: bufio.NewWriterSize(c.OutOrStdout(), 1<<16), waiting: waiting{w: c.ErrOrStderr()},
 		unreadable: map[int32]bool{}, uncommitted: marks,
 	}
 	err = r.loop(ctx)
@@ -389,14 +389,14 @@ func (f *consumeFlags) checkGroupStart(ctx context.Context, adm *kadm.Client, to
 // reading is the state of a running consume command.
 type reading struct {
 	*consumeFlags
-	topic  string
-	cl     *kgo.Client
-	adm    *kadm.Client
-	left   map[int32]span
-	format recordFormatter
-	out    *bufio.Writer
-	shown  []*kgo.Record // printed to out, which may not be flushed yet, and markers and unwanted records
-	count  int64
+	topic   string
+	cl      *kgo.Client
+	adm     *kadm.Client
+	left    map[int32]span
+	printer *records.Printer
+	out     *bufio.Writer
+	shown   []*kgo.Record // printed to out, which may not be flushed yet, and markers and unwanted records
+	count   int64
 
 	uncommitted *uncommitted
 	waiting     waiting
@@ -554,12 +554,13 @@ func (r *reading) print(ctx context.Context, fetches kgo.Fetches) (enough bool, 
 			r.shown = append(r.shown, rec)
 			continue
 		}
-		buf = r.format.AppendRecord(buf[:0], rec)
+		outcome, err := r.uncommitted.outcomeOf(ctx, rec)
+		if err != nil {
+			return false, err
+		}
+		buf = r.printer.Append(ctx, buf[:0], rec, outcome)
 		if r.only.decoder != nil && ctx.Err() != nil {
 			return false, ctx.Err() // Ctrl-C may have ended the request for the record's schema
-		}
-		if buf, err = r.uncommitted.mark(ctx, buf, rec); err != nil {
-			return false, err
 		}
 		if _, err := r.out.Write(buf); err != nil {
 			return false, err

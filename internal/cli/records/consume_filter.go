@@ -17,7 +17,6 @@ import (
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/records"
 	"chronik/internal/client/search"
-	"chronik/internal/schema/schemaclient"
 )
 
 // selection has the flags of consume that select records, as the search of the web console does.
@@ -37,7 +36,7 @@ type selection struct {
 	warnings *warnings
 	// checked counts the records that the filter has seen, and found those that it has accepted.
 	checked, found int64
-	doubted        bool // the decoder's doubt is reported
+	warnedOfBytes  bool // the decoder's error is reported
 	// explained has the causes of the filter's doubts that are reported.
 	explained map[string]bool
 }
@@ -124,23 +123,16 @@ func (s *selection) start(ctx context.Context, adm *kadm.Client, topic string, a
 	}
 	reached := false
 	for p, one := range all {
-		reached = reached || s.from.Offset <= one.to
 		at, _ := since.Lookup(topic, p)
-		if s.from.Name == "latest" {
-			at.Offset = one.to
-		}
-		all[p] = span{min(max(one.from, at.Offset, s.from.Offset), one.to), one.to}
+		from, inside := s.from.In(one.from, at.Offset, one.to)
+		reached = reached || inside
+		all[p] = span{min(from, one.to), one.to}
 	}
 	if !reached && s.from.Offset > 0 {
 		s.warnings.once(fmt.Sprintf("--from %d is an offset beyond the end of each partition: the command starts at "+
 			"the ends", s.from.Offset))
 	}
 	return nil
-}
-
-// useRegistry makes the conditions apply to the JSON of keys and values that have a schema.
-func (s *selection) useRegistry(finder schemaclient.Finder, topic string) {
-	s.decoder = search.NewDecoder(finder, topic)
 }
 
 // wants reports whether a record is printed. The error is that of the context.
@@ -150,9 +142,9 @@ func (s *selection) wants(ctx context.Context, rec *kgo.Record) (bool, error) {
 	}
 	plain := records.Plain(rec)
 	wanted, err := s.filter.Matches(ctx, rec.Partition, &plain, s.decoder)
-	if doubt := s.decoder.Err(); doubt != nil && !s.doubted && err == nil {
-		s.doubted = true
-		s.warnings.once("keys or values that cannot be decoded are searched as bytes: " + doubt.Error())
+	if cause := s.decoder.Err(); cause != nil && !s.warnedOfBytes && err == nil {
+		s.warnedOfBytes = true
+		s.warnings.once("keys or values that cannot be decoded are searched as bytes: " + cause.Error())
 	}
 	s.checked++
 	if wanted {

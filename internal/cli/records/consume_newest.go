@@ -19,7 +19,7 @@ const pageRecords = 500
 const leaderPause = 200 * time.Millisecond
 
 // printNewest prints the records from the end to the beginning, with the search of the web console.
-func (f *consumeFlags) printNewest(ctx context.Context, topic string, format recordFormatter, out io.Writer) error {
+func (f *consumeFlags) printNewest(ctx context.Context, topic string, printer *records.Printer, out io.Writer) error {
 	cl, err := f.b.Client(ctx)
 	if err != nil {
 		return err
@@ -41,11 +41,8 @@ func (f *consumeFlags) printNewest(ctx context.Context, topic string, format rec
 		var b []byte
 		for _, r := range page.Records {
 			if f.admits(r.Transaction) {
-				b = format.AppendRecord(b, r.Whole)
+				b = printer.Append(ctx, b, r.Whole, r.Transaction)
 				printed++
-				if f.json {
-					b = records.MarkOutcome(b, r.Transaction)
-				}
 			}
 		}
 		if ctx.Err() != nil {

@@ -3,23 +3,24 @@ package records
 import (
 	"bufio"
 	"bytes"
+	"io"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/client/records"
 )
 
 // TestConsumeAMarkerAtTheEnd: the marker of a transaction is not printed, but with --exit-at-end it can be the last
 // offset.
 func TestConsumeAMarkerAtTheEnd(t *testing.T) {
-	format, err := kgo.NewRecordFormatter("%v\n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	printer := testkit.Must((&consumeFlags{format: "%v"}).newPrinter(io.Discard))
 	var out strings.Builder
 	r := &reading{
-		consumeFlags: &consumeFlags{}, format: format, out: bufio.NewWriter(&out), left: map[int32]span{0: {0, 3}},
+		consumeFlags: &consumeFlags{}, printer: printer, out: bufio.NewWriter(&out), left: map[int32]span{0: {0, 3}},
 	}
 	marker := &kgo.Record{
 		Offset: 2,
@@ -47,7 +48,8 @@ func TestJSONRecord(t *testing.T) {
 		rec.Partition = 1
 		rec.Offset = 2
 		rec.Timestamp = at
-		if got := string(jsonFormatter{}.AppendRecord([]byte("before "), rec)); got != "before "+want+"\n" {
+		line := new(records.Printer).Append(t.Context(), []byte("before "), rec, records.OutcomeCommitted)
+		if got := string(line); got != "before "+want+"\n" {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
@@ -55,10 +57,7 @@ func TestJSONRecord(t *testing.T) {
 
 // TestExitAtEndStops checks that no records after the end or beyond --max are printed.
 func TestExitAtEndStops(t *testing.T) {
-	formatter, err := kgo.NewRecordFormatter("%v\n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	printer := testkit.Must((&consumeFlags{format: "%v"}).newPrinter(io.Discard))
 	fetch := kgo.Fetches{{Topics: []kgo.FetchTopic{{
 		Topic: "t",
 		Partitions: []kgo.FetchPartition{{Partition: 0, Records: []*kgo.Record{
@@ -79,7 +78,7 @@ func TestExitAtEndStops(t *testing.T) {
 	} {
 		var b bytes.Buffer
 		r := &reading{
-			consumeFlags: &consumeFlags{max: c.max}, left: c.left, format: formatter, out: bufio.NewWriter(&b),
+			consumeFlags: &consumeFlags{max: c.max}, left: c.left, printer: printer, out: bufio.NewWriter(&b),
 		}
 		if _, err := r.print(t.Context(), fetch); err != nil || r.flush() != nil || b.String() != c.want ||
 			len(r.left) != c.open {

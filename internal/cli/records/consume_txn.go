@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/base/task"
 	"chronik/internal/client/records"
 )
 
@@ -137,41 +136,22 @@ func (r *reading) warnOfUnended(ctx context.Context) {
 	defer cl.Close()
 	outcomes := records.New(cl, nil).Outcomes(r.topic)
 	for _, t := range u.printed {
-		if outcome := outcomeOf(ctx, outcomes, t); outcome != records.OutcomeCommitted {
+		if outcome := outcomes.Await(ctx, t, outcomeTimeout); outcome != records.OutcomeCommitted {
 			warnOfOutcome(u.warnings, outcome)
 		}
 	}
 }
 
-// mark returns the printed form of a record. If that is JSON and the record is not committed, it gets one more field.
-func (u *uncommitted) mark(ctx context.Context, line []byte, rec *kgo.Record) ([]byte, error) {
+// outcomeOf returns the outcome with which a record is printed. The error is that of the context.
+func (u *uncommitted) outcomeOf(ctx context.Context, rec *kgo.Record) (records.Outcome, error) {
 	if u == nil || !rec.Attrs.IsTransactional() {
-		return line, nil
+		return records.OutcomeCommitted, nil
 	}
 	if u.outcomes == nil {
 		if producer := [2]int64{int64(rec.Partition), rec.ProducerID}; u.printed[producer] == nil {
 			u.printed[producer] = records.Txns{}.Of(rec.Partition, rec.ProducerID, rec.Offset)
 		}
-		return line, nil
+		return records.OutcomeCommitted, nil
 	}
-	outcome := outcomeOf(ctx, u.outcomes, u.txns[rec])
-	return records.MarkOutcome(line, outcome), ctx.Err()
-}
-
-func outcomeOf(ctx context.Context, outcomes *records.Outcomes, t *records.Txn) records.Outcome {
-	if t.Settled() {
-		return t.Outcome
-	}
-	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
-	defer cancel()
-	for {
-		outcome, err := outcomes.Of(ctx, t)
-		if err == nil {
-			return outcome
-		}
-		if !task.Sleep(ctx, retryPause) {
-			t.GiveUp()
-			return outcome
-		}
-	}
+	return u.outcomes.Await(ctx, u.txns[rec], outcomeTimeout), ctx.Err()
 }

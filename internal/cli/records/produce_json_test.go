@@ -78,7 +78,7 @@ func TestRecordsThroughJSON(t *testing.T) {
 			Value: []byte("v"), Timestamp: at, Headers: []kgo.RecordHeader{{Key: "b\xffc", Value: []byte("1")}},
 		},
 	} {
-		line := jsonFormatter{}.AppendRecord(nil, want)
+		line := lineOf(t, want)
 		got, _, err := objects(string(line), 1000)
 		if err != nil || len(got) != 1 {
 			t.Errorf("%s: %s: %v", name, line, err)
@@ -162,7 +162,7 @@ func FuzzParseRecord(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := records.ParseRecord(jsonFormatter{}.AppendRecord(nil, rec.Record), nil)
+		again, err := records.ParseRecord(lineOf(t, rec.Record), nil)
 		if err != nil || !bytes.Equal(again.Key, rec.Key) || !bytes.Equal(again.Value, rec.Value) ||
 			len(again.Headers) != len(rec.Headers) {
 			t.Fatalf("%q: %+v, %+v, %v", object, rec, again, err)
@@ -242,4 +242,9 @@ func TestHintOfARefusedForward(t *testing.T) {
 	if got := hint.Of(explainRefusal(kerr.PolicyViolation)); !strings.Contains(got, "may write to the source") {
 		t.Error(got)
 	}
+}
+
+// lineOf returns a record as 'chronik consume --json' prints it.
+func lineOf(t *testing.T, rec *kgo.Record) []byte {
+	return new(records.Printer).Append(t.Context(), nil, rec, records.OutcomeCommitted)
 }

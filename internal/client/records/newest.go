@@ -191,12 +191,9 @@ type window struct {
 
 func windowOf(p *cursor, b []byte) (window, error) {
 	w, open := window{from: p.next, to: p.next}, Txns{}
-	for len(b) >= record.HeaderSize {
-		h, err := record.Header(b)
-		if err != nil || h.Size() > len(b) {
-			return w, err // the last batch may be cut
-		}
-		b, w.to = b[h.Size():], h.NextOffset()
+	in := &batches{rest: b}
+	for h := range in.all {
+		w.to = h.NextOffset()
 		open.endAt(h)
 		if h.BaseOffset() >= p.end {
 			continue
@@ -214,7 +211,7 @@ func windowOf(p *cursor, b []byte) (window, error) {
 		w.batches = append(w.batches, h)
 		w.txns = append(w.txns, txn)
 	}
-	return w, nil
+	return w, in.err
 }
 
 // resize chooses the size of the next window. Compaction can leave many offsets without records. The windows grow over

@@ -90,3 +90,16 @@ func TestRefusedSearchNamesTheRight(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestCutResponse: Kafka ends a response at its limit of bytes, which may be within the header of a batch.
+func TestCutResponse(t *testing.T) {
+	var l storedLog
+	l.add(2, 1, 10)
+	whole := l.fetch(0)
+	for n := len(whole) / 2; n < len(whole); n++ {
+		p, s := &cursor{end: l.end}, &scan{Query: &Query{}}
+		if err := s.keep(t.Context(), p, whole[:n], 10); err != nil || len(p.found) != 1 || p.next != 1 {
+			t.Fatalf("%d bytes: %d records, next offset %d, %v", n, len(p.found), p.next, err)
+		}
+	}
+}

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -13,6 +13,72 @@ import (
 
 	"chronik/internal/client/search"
 )
+
+// Printer turns records into lines, for 'chronik consume' and for the exports of the web console. The zero value
+// prints JSON. Only one goroutine may use it.
+type Printer struct {
+	// Table selects CSV. It may be nil.
+	Table *search.Table
+	// Decoder may be nil.
+	Decoder *search.Decoder
+	// OnError is called for a "key" or "value" that cannot be decoded, and is printed as it is. Without it, and for
+	// CSV, Decoder.Err has the first cause.
+	OnError func(rec *kgo.Record, part string, schemaID int32, err error)
+
+	layout *kgo.RecordFormatter
+	// omitted has the parts that the layout does not print.
+	omitted [2]bool
+}
+
+// SetLayout selects lines in a layout of franz-go, such as "%k %v".
+func (p *Printer) SetLayout(layout string) (err error) {
+	lower := strings.ToLower(layout) // %K and %V are the lengths
+	p.omitted[search.PartKey] = !strings.Contains(lower, "%k")
+	p.omitted[search.PartValue] = !strings.Contains(lower, "%v")
+	p.layout, err = kgo.NewRecordFormatter(layout + "\n")
+	return err
+}
+
+// Append appends the line of a record. Only JSON shows the outcome of its transaction.
+func (p *Printer) Append(ctx context.Context, b []byte, rec *kgo.Record, outcome Outcome) []byte {
+	switch {
+	case p.Table != nil:
+		return p.Table.AppendRow(ctx, b, rec.Partition, new(Plain(rec)), p.Decoder)
+	case p.layout != nil && p.Decoder == nil:
+		return p.layout.AppendRecord(b, rec)
+	}
+	var parts decodedParts
+	parts.KeyDecoded, parts.KeySchemaID = p.decode(ctx, rec, search.PartKey, rec.Key)
+	parts.ValueDecoded, parts.ValueSchemaID = p.decode(ctx, rec, search.PartValue, rec.Value)
+	if p.layout == nil {
+		return appendJSON(b, rec, parts, outcome)
+	}
+	decoded := *rec
+	if parts.KeyDecoded != nil {
+		decoded.Key = parts.KeyDecoded
+	}
+	if parts.ValueDecoded != nil {
+		decoded.Value = parts.ValueDecoded
+	}
+	return p.layout.AppendRecord(b, &decoded)
+}
+
+// decode returns the key or the value of a record as JSON with the id of its schema, or nil.
+func (p *Printer) decode(ctx context.Context, rec *kgo.Record, part int, b []byte) ([]byte, *int32) {
+	if p.Decoder == nil || p.omitted[part] || len(b) == 0 {
+		return nil, nil
+	}
+	text, id, err := p.Decoder.Decode(ctx, part, b)
+	switch {
+	case err == nil:
+		return text, &id
+	case p.OnError == nil:
+		p.Decoder.NoteError(ctx, b, err)
+	case ctx.Err() == nil:
+		p.OnError(rec, partNames[part], id, err)
+	}
+	return nil, nil
+}
 
 // recordRow is a record in JSON. A text is null if the record has none, or if its bytes are not UTF-8.
 // ParseRecord reads it.
@@ -30,11 +96,12 @@ type recordRow struct {
 	// Tombstone is true if the record has no value, also none in base64.
 	Tombstone bool        `json:"tombstone,omitempty"`
 	Headers   []headerRow `json:"headers,omitempty"`
-	DecodedParts
+	decodedParts
+	Transaction Outcome `json:"transaction,omitempty"`
 }
 
-// DecodedParts are the fields that a schema registry adds. The others stay, so that the record can be produced again.
-type DecodedParts struct {
+// decodedParts are the fields that a schema registry adds. The others stay, so that the record can be produced again.
+type decodedParts struct {
 	KeySchemaID   *int32          `json:"key_schema_id,omitempty"`
 	KeyDecoded    json.RawMessage `json:"key_decoded,omitempty"`
 	ValueSchemaID *int32          `json:"value_schema_id,omitempty"`
@@ -49,10 +116,11 @@ type headerRow struct {
 	ValueBase64 []byte  `json:"value_base64,omitempty"`
 }
 
-// AppendJSON appends a record as one line of JSON.
-func AppendJSON(b []byte, rec *kgo.Record, parts DecodedParts) []byte {
+// appendJSON appends a record as one line of JSON.
+func appendJSON(b []byte, rec *kgo.Record, parts decodedParts, outcome Outcome) []byte {
 	row := recordRow{Topic: rec.Topic, Partition: rec.Partition, Offset: rec.Offset, Tombstone: rec.Value == nil}
-	row.DecodedParts = parts
+	row.decodedParts = parts
+	row.Transaction = outcome
 	if t := rec.Timestamp.UTC(); t.Year() >= 0 && t.Year() <= 9999 {
 		row.Timestamp = &t
 	} else {
@@ -72,7 +140,7 @@ func AppendJSON(b []byte, rec *kgo.Record, parts DecodedParts) []byte {
 	enc := json.NewEncoder(out)
 	enc.SetEscapeHTML(false)
 	if enc.Encode(row) != nil { // only a decoded part can fail, for example if it is nested too deeply
-		row.DecodedParts = DecodedParts{}
+		row.decodedParts = decodedParts{}
 		_ = enc.Encode(row)
 	}
 	return out.Bytes()
@@ -92,14 +160,11 @@ func (out *Records) Export(ctx context.Context, q *Query, table *search.Table) {
 	if table != nil && q.Next == nil {
 		b = table.AppendHeader(b)
 	}
+	printer := Printer{Table: table, Decoder: q.Decoder}
 	for _, r := range out.Records {
-		if table == nil {
-			b = MarkOutcome(AppendJSON(b, r.Whole, decodeParts(ctx, q.Decoder, r.Whole)), r.Transaction)
-			continue
-		}
-		b = table.AppendRow(ctx, b, r.Partition, new(Plain(r.Whole)), q.Decoder)
+		b = printer.Append(ctx, b, r.Whole, r.Transaction)
 		warning := "The CSV has records of " + r.Transaction.Describe() + ". Only JSON marks them."
-		if r.Transaction != OutcomeCommitted && !slices.Contains(out.Warnings, warning) {
+		if table != nil && r.Transaction != OutcomeCommitted && !slices.Contains(out.Warnings, warning) {
 			out.Warnings = append(out.Warnings, warning)
 		}
 	}
@@ -110,19 +175,4 @@ func (out *Records) Export(ctx context.Context, q *Query, table *search.Table) {
 		out.Warnings = append(out.Warnings, "Keys or values that cannot be decoded are saved as bytes: "+err.Error())
 	}
 	out.Text, out.Exported, out.Records = string(b), len(out.Records), []Record{}
-}
-
-// MarkOutcome adds the field transaction to the last line of JSON, unless its record is committed.
-func MarkOutcome(lines []byte, outcome Outcome) []byte {
-	if outcome == OutcomeCommitted {
-		return lines
-	}
-	return fmt.Appendf(bytes.TrimSuffix(lines, []byte("}\n")), ",\"transaction\":%q}\n", outcome)
-}
-
-// decodeParts returns the JSON of a record's key and value. It is valid until the decoder's next use.
-func decodeParts(ctx context.Context, d *search.Decoder, rec *kgo.Record) (out DecodedParts) {
-	out.KeyDecoded, out.KeySchemaID = d.JSON(ctx, search.PartKey, rec.Key)
-	out.ValueDecoded, out.ValueSchemaID = d.JSON(ctx, search.PartValue, rec.Value)
-	return out
 }

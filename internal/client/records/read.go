@@ -136,21 +136,41 @@ func (c *Client) fetch(ctx context.Context, leader int32, req *kmsg.FetchRequest
 // errEnough ends the walk over a batch.
 var errEnough = errors.New("enough records")
 
+// batches walks over the batches of a partition in a response. It leaves out a last one that the broker has cut.
+type batches struct {
+	rest []byte
+	// err is set after a damaged batch.
+	err error
+}
+
+// all yields the batches that it has not yielded before.
+func (b *batches) all(yield func(record.Batch) bool) {
+	for len(b.rest) > 0 {
+		h, err := record.Header(b.rest)
+		if !errors.Is(err, record.ErrShort) {
+			b.err = err
+		}
+		if err != nil || h.Size() > len(b.rest) {
+			return
+		}
+		b.rest = b.rest[h.Size():]
+		if !yield(h) {
+			return
+		}
+	}
+}
+
 // keep adds the wanted records of b to the partition, at most most of them.
 func (s *scan) keep(ctx context.Context, p *cursor, b []byte, most int) error {
 	txns := Txns{}
-	for len(b) > 0 {
-		h, err := record.Header(b)
-		if err != nil || h.Size() > len(b) {
-			return err // the last batch may be cut
-		}
-		b = b[h.Size():]
+	in := &batches{rest: b}
+	for h := range in.all {
 		if h.IsControl() {
 			txns.endAt(h)
 			p.next = max(p.next, h.NextOffset())
 			continue
 		}
-		err = h.ForEach(func(r record.Record) error {
+		err := h.ForEach(func(r record.Record) error {
 			if r.Offset < p.next {
 				return nil
 			}
@@ -178,7 +198,7 @@ func (s *scan) keep(ctx context.Context, p *cursor, b []byte, most int) error {
 			return nil
 		})
 		if errors.Is(err, errEnough) {
-			txns.endIn(b)
+			txns.endIn(in)
 			return nil
 		}
 		if err != nil {
@@ -186,7 +206,7 @@ func (s *scan) keep(ctx context.Context, p *cursor, b []byte, most int) error {
 		}
 		p.next = max(p.next, h.NextOffset()) // compaction may have removed the last records
 	}
-	return nil
+	return in.err
 }
 
 // wants reports whether a record is wanted, and counts it. The error is that of the context.
@@ -212,9 +232,6 @@ func (s *scan) wants(ctx context.Context, p *cursor, r *record.Record) (wanted b
 
 // copyOf copies a record, of which each part is cut at MaxBytes.
 func (s *scan) copyOf(ctx context.Context, partition int32, r *record.Record) Record {
-	if s.onFound != nil {
-		s.onFound(*r)
-	}
 	if s.Whole {
 		return Record{Partition: partition, Offset: r.Offset, TimestampMS: r.Timestamp, Whole: s.wholeOf(partition, r)}
 	}

@@ -1,12 +1,10 @@
 package records
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,38 +18,25 @@ const readAhead = 1000
 // Reader reads whole records of one partition by their offsets. Rising offsets need the fewest requests.
 type Reader struct {
 	*scan
-	// ahead has the records from the offset from to the partition's next one.
-	ahead map[int64]*record.Record
+	// from is the offset at which the records begin that the partition has found.
 	from  int64
 	start int64 // the first offset of the partition
 }
 
 // Reader returns a Reader for a partition.
 func (c *Client) Reader(ctx context.Context, topic string, partition int32) (*Reader, error) {
-	s, err := c.newScan(ctx, &Query{Topic: topic, Partition: partition})
+	s, err := c.newScan(ctx, &Query{Topic: topic, Partition: partition, Whole: true})
 	if err != nil {
 		return nil, err
 	}
 	first := s.parts[0].next
-	r := &Reader{scan: s, ahead: map[int64]*record.Record{}, from: first, start: first}
-	s.onFound = func(found record.Record) {
-		whole := &record.Record{Key: bytes.Clone(found.Key), Value: bytes.Clone(found.Value)}
-		s.kept += len(found.Key) + len(found.Value)
-		for _, h := range found.Headers {
-			h.Key, h.Value = strings.Clone(h.Key), bytes.Clone(h.Value)
-			whole.Headers = append(whole.Headers, h)
-			s.kept += len(h.Key) + len(h.Value)
-		}
-		r.ahead[found.Offset] = whole
-	}
-	return r, nil
+	return &Reader{scan: s, from: first, start: first}, nil
 }
 
-// At returns the key, the value and the headers of the record at an offset; nil if there is none.
+// At returns the record at an offset; nil if there is none.
 func (r *Reader) At(ctx context.Context, offset int64) (*record.Record, error) {
 	p := r.parts[0]
 	if offset >= r.start && (offset < r.from || offset >= p.next) {
-		clear(r.ahead)
 		r.from, p.next = offset, offset
 		r.kept, p.found = 0, nil
 	}
@@ -62,17 +47,29 @@ func (r *Reader) At(ctx context.Context, offset int64) (*record.Record, error) {
 	if p.err != nil {
 		return nil, fmt.Errorf("%s: %w", PartitionName(r.Topic, p.id), p.err)
 	}
-	return r.ahead[offset], nil
+	if found := r.foundAt(offset); found.Whole != nil {
+		return new(Plain(found.Whole)), nil
+	}
+	return nil, nil
+}
+
+// foundAt returns the zero value if no record at the offset was read.
+func (r *Reader) foundAt(offset int64) Record {
+	found := r.parts[0].found
+	i, ok := slices.BinarySearchFunc(found, offset, func(r Record, at int64) int { return cmp.Compare(r.Offset, at) })
+	if !ok {
+		return Record{}
+	}
+	return found[i]
 }
 
 // OutcomeAt returns the outcome of the transaction of the record that At has just returned.
 func (r *Reader) OutcomeAt(ctx context.Context, offset int64) (Outcome, error) {
-	found := r.parts[0].found
-	i, ok := slices.BinarySearchFunc(found, offset, func(r Record, at int64) int { return cmp.Compare(r.Offset, at) })
-	if !ok || found[i].txn == nil {
+	txn := r.foundAt(offset).txn
+	if txn == nil {
 		return OutcomeCommitted, nil
 	}
-	return (&Outcomes{c: r.c, name: r.Topic, topic: r.topic}).Of(ctx, found[i].txn)
+	return (&Outcomes{c: r.c, name: r.Topic, topic: r.topic}).Of(ctx, txn)
 }
 
 // Detail returns the reader's topic.
@@ -110,12 +107,8 @@ func (c *Client) FindBatch(
 		return 0, cmp.Or(err, ErrNoRecords)
 	}
 	next = from
-	for b := resp[0].RecordBatches; len(b) > 0; {
-		h, err := record.Header(b)
-		if err != nil || h.Size() > len(b) {
-			break // the last batch may be cut
-		}
-		b = b[h.Size():]
+	in := &batches{rest: resp[0].RecordBatches}
+	for h := range in.all {
 		next = max(next, h.NextOffset())
 		if h.ProducerID() == producer {
 			return next, h.ForEach(use)

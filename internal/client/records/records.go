@@ -4,7 +4,7 @@
 //	Client.Reader             whole records by their offsets
 //	Client.Outcomes           whether the transaction of a record is committed
 //	Client.Send               writes one record, and never twice
-//	AppendJSON, ParseRecord   a record as text, and the reverse
+//	Printer, ParseRecord      a record as text, and the reverse
 //	SchemaCheck               encodes a record with the schemas of its topic
 package records
 

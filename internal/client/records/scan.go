@@ -187,9 +187,7 @@ type scan struct {
 	late bool
 	// hiding is a partition whose newer records lie before too many late ones. It is usually nil.
 	hiding *cursor
-	// onFound gets each wanted record before it is cut. It may be nil.
-	onFound func(record.Record)
-	out     Records
+	out    Records
 	// current is the record that is compared. A local variable would be allocated for each record.
 	current record.Record
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/task"
 	"chronik/internal/storage/record"
 )
 
@@ -44,11 +46,8 @@ type Txn struct {
 	asked     bool
 }
 
-// Settled reports whether no further question about the transaction is needed.
-func (t *Txn) Settled() bool { return t.Outcome != OutcomeUnknown || t.asked }
-
-// GiveUp leaves the outcome unknown for the other records of the transaction, too.
-func (t *Txn) GiveUp() { t.asked = true }
+// settled reports whether no further question about the transaction is needed.
+func (t *Txn) settled() bool { return t.Outcome != OutcomeUnknown || t.asked }
 
 // Txns assigns the records of one partition to their transactions. It needs the records and markers without a gap, as
 // one response has them. It has the transactions that have not ended, by their producers.
@@ -86,14 +85,13 @@ func (all Txns) endAt(h record.Batch) {
 }
 
 // endIn ends the transactions whose markers are in the batches. It returns the offset after them; 0 without a batch.
-func (all Txns) endIn(b []byte) (next int64) {
-	for len(b) > 0 && len(all) > 0 {
-		h, err := record.Header(b)
-		if err != nil || h.Size() > len(b) {
-			break // the last batch may be cut
-		}
+func (all Txns) endIn(b *batches) (next int64) {
+	for h := range b.all {
 		all.endAt(h)
-		b, next = b[h.Size():], h.NextOffset()
+		next = h.NextOffset()
+		if len(all) == 0 {
+			break
+		}
 	}
 	return next
 }
@@ -111,7 +109,7 @@ func (c *Client) Outcomes(topic string) *Outcomes { return &Outcomes{c: c, name:
 
 // Of returns the outcome of a transaction. After an error it is unknown, and the next call asks again.
 func (o *Outcomes) Of(ctx context.Context, t *Txn) (Outcome, error) {
-	if t.Settled() {
+	if t.settled() {
 		return t.Outcome, nil
 	}
 	if err := o.ask(ctx, t); err != nil {
@@ -120,6 +118,22 @@ func (o *Outcomes) Of(ctx context.Context, t *Txn) (Outcome, error) {
 	}
 	t.asked = true
 	return t.Outcome, nil
+}
+
+// Await is Of, but it asks again after an error. After the timeout, the outcome stays unknown for all records of the
+// transaction.
+func (o *Outcomes) Await(ctx context.Context, t *Txn, timeout time.Duration) Outcome {
+	if t.settled() {
+		return t.Outcome
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for {
+		if outcome, err := o.Of(ctx, t); err == nil || !task.Sleep(ctx, 100*time.Millisecond) {
+			t.asked = true
+			return outcome
+		}
+	}
 }
 
 func (o *Outcomes) ask(ctx context.Context, t *Txn) error {
@@ -194,7 +208,7 @@ func (o *Outcomes) findMarker(ctx context.Context, t *Txn) error {
 		if err != nil {
 			return err
 		}
-		next = max(next, open.endIn(resp.RecordBatches))
+		next = max(next, open.endIn(&batches{rest: resp.RecordBatches}))
 		if len(open) == 0 {
 			break
 		}

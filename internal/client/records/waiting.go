@@ -80,12 +80,9 @@ func (c *Client) WaitingAt(
 // find takes the first record of a response that is not aborted. Without one, it moves p behind the response.
 func (w *WaitingRecord) find(p *cursor, resp *kmsg.FetchResponseTopicPartition) error {
 	aborted := resp.AbortedTransactions
-	for b := resp.RecordBatches; len(b) > 0 && w.Offset < 0; {
-		h, err := record.Header(b)
-		if err != nil || h.Size() > len(b) {
-			return nil // the last batch may be cut
-		}
-		b = b[h.Size():]
+	in := &batches{rest: resp.RecordBatches}
+	for h := range in.all {
+		var err error
 		isIts := func(a kmsg.FetchResponseTopicPartitionAbortedTransaction) bool {
 			return a.ProducerID == h.ProducerID() && a.FirstOffset < h.NextOffset()
 		}
@@ -106,7 +103,10 @@ func (w *WaitingRecord) find(p *cursor, resp *kmsg.FetchResponseTopicPartition) 
 				return errEnough
 			})
 		}
-		if err != nil && !errors.Is(err, errEnough) {
+		if errors.Is(err, errEnough) {
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 		p.next = max(p.next, h.NextOffset())

@@ -56,11 +56,6 @@ func (d *Decoder) Err() error {
 	return d.err
 }
 
-func (d *Decoder) knows(b []byte) bool {
-	_, _, ok := schema.Split(b)
-	return ok && d != nil
-}
-
 // worked reports whether a filter has decoded something since the last call.
 func (d *Decoder) worked() bool {
 	if d == nil || !d.busy {
@@ -96,41 +91,48 @@ func (d *Decoder) textOf(ctx context.Context, part int, b []byte, fields *schema
 		d.used, *buffer = true, text
 		return text, loaded, noObstacle
 	}
-	if len(b) == longBytes && schemaclient.HasCode(err, schemaclient.CodeNoSchema) || ctx.Err() != nil {
-		return b, nil, noObstacle
+	if d.NoteError(ctx, b, err) {
+		return b, nil, undecodable
+	}
+	return b, nil, noObstacle
+}
+
+// NoteError keeps an error of Decode for Err. It returns false for an error that does not count, because the bytes
+// probably have no schema, or because the context has ended.
+func (d *Decoder) NoteError(ctx context.Context, b []byte, err error) bool {
+	isInteger := len(b) == longBytes && schemaclient.HasCode(err, schemaclient.CodeNoSchema)
+	if isInteger || errors.Is(err, schemaclient.ErrNoID) || ctx.Err() != nil {
+		return false
 	}
 	d.err = cmp.Or(d.err, err)
-	return b, nil, undecodable
+	return true
+}
+
+// Decode returns a key or value as JSON. It also returns the id of the schema, unless the error is
+// schemaclient.ErrNoID.
+func (d *Decoder) Decode(ctx context.Context, part int, b []byte) (text []byte, id int32, err error) {
+	if d == nil {
+		return nil, 0, schemaclient.ErrNoID
+	}
+	text, id, err = d.decoder.Decode(ctx, d.subjects[part], b)
+	d.used = d.used || err == nil
+	return text, id, err
 }
 
 // Preview returns a key or value with at most so many bytes of JSON; nil if it has no id of a schema.
 func (d *Decoder) Preview(ctx context.Context, part int, b []byte, most int) *Decoded {
-	if !d.knows(b) {
-		return nil
-	}
-	text, id, err := d.decoder.Decode(ctx, d.subjects[part], b)
+	text, id, err := d.Decode(ctx, part, b)
 	if errors.Is(err, schemaclient.ErrNoID) {
 		return nil
 	}
 	if err != nil {
 		return &Decoded{SchemaID: id, Error: err.Error()}
 	}
-	d.used = true
 	n := min(len(text), most)
 	for n > 0 && n < len(text) && !utf8.RuneStart(text[n]) {
 		n--
 	}
 	return &Decoded{SchemaID: id, JSON: string(text[:n]), JSONBytes: len(text)}
-}
-
-// JSON returns a key or value as JSON with the id of its schema, or nil.
-func (d *Decoder) JSON(ctx context.Context, part int, b []byte) ([]byte, *int32) {
-	text, loaded, _ := d.textOf(ctx, part, b, nil)
-	if loaded == nil {
-		return nil, nil
-	}
-	id, _, _ := schema.Split(b)
-	return text, &id
 }
 
 // Used reports whether at least one key or value was decoded.

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/cli/connect"
 	"chronik/internal/client/records"
+	"chronik/internal/client/search"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/clientconfig"
 )
@@ -62,10 +63,12 @@ func printDecoded(t *testing.T, f consumeFlags, urls string, pairs ...string) (o
 	cl := registryAt(urls)
 	defer cl.Close()
 	var warnings strings.Builder
-	format := f.decoding(t.Context(), testkit.Must(f.formatter()), cl, &warnings)
+	printer := testkit.Must(f.newPrinter(&warnings))
+	printer.Decoder = search.NewDecoder(cl, "o")
 	var b []byte
 	for i := 0; i < len(pairs); i += 2 {
-		b = format.AppendRecord(b, &kgo.Record{Topic: "o", Key: []byte(pairs[i]), Value: []byte(pairs[i+1])})
+		rec := &kgo.Record{Topic: "o", Key: []byte(pairs[i]), Value: []byte(pairs[i+1])}
+		b = printer.Append(t.Context(), b, rec, records.OutcomeCommitted)
 	}
 	return string(b), warnings.String()
 }

@@ -1,0 +1,77 @@
+package records
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/cli/schema"
+	"chronik/internal/cli/ui"
+	"chronik/internal/client/records"
+	"chronik/internal/client/search"
+	"chronik/internal/schema/schemaclient"
+)
+
+// maxDecodeWarnings limits the warnings of one command: binary data without a schema can look like many different ids.
+const maxDecodeWarnings = 10
+
+// openRegistry returns a client of the registry that decodes the records, or nil if the user has not asked for that.
+// A registry in the client file is not enough: scripts that use such a file expect the bytes.
+func (f *consumeFlags) openRegistry(c *cobra.Command) (*schemaclient.Client, error) {
+	if !f.decode && !c.Flags().Changed("registry") {
+		return nil, nil
+	}
+	return (&schema.RegistryFlags{URLs: f.registry, Bootstrap: f.b.Addrs}).Open(c)
+}
+
+// newPrinter returns the printer for the format that the flags choose. errs gets its warnings.
+func (f *consumeFlags) newPrinter(errs io.Writer) (_ *records.Printer, err error) {
+	p := &records.Printer{OnError: warnOfUndecoded(errs)}
+	switch {
+	case f.csv:
+		if p.Table, err = search.NewTable(f.columns); err != nil {
+			return nil, ui.Usagef("%w", err)
+		}
+	case !f.json:
+		if err := p.SetLayout(f.format); err != nil {
+			return nil, ui.Usagef("--format: %w", err)
+		}
+	}
+	return p, nil
+}
+
+// warnOfUndecoded returns a function for Printer.OnError that prints one warning for each cause.
+func warnOfUndecoded(errs io.Writer) func(*kgo.Record, string, int32, error) {
+	type cause struct {
+		part     string
+		schemaID int32
+	}
+	warned := map[cause]bool{}
+	return func(rec *kgo.Record, part string, schemaID int32, err error) {
+		if errors.Is(err, schemaclient.ErrNoID) && part == "key" { // most keys are plain texts or numbers
+			return
+		}
+		c := cause{part, schemaID}
+		if _, down := errors.AsType[*schemaclient.UnavailableError](err); down {
+			c = cause{}
+		}
+		if !warned[c] && len(warned) < maxDecodeWarnings {
+			warned[c] = true
+			ui.Warn(errs, fmt.Sprintf("the %s of %s-%d at offset %d and all like it are printed as they are: %s",
+				part, rec.Topic, rec.Partition, rec.Offset, schemaclient.Printable(err.Error())))
+		}
+	}
+}
+
+// explainCSV names the cells that are empty or not decoded.
+func explainCSV(p *records.Printer, w *warnings) {
+	if err := p.Decoder.Err(); err != nil {
+		w.once("keys or values that cannot be decoded are printed as bytes: " + err.Error())
+	}
+	for _, text := range p.Table.Empty() {
+		w.once(text + ui.Either(p.Decoder == nil, " A value with a schema needs --decode.", ""))
+	}
+}

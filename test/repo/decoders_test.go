@@ -24,6 +24,7 @@ var notFuzzed = map[string]string{
 	"ident.UnmarshalText":         "encoding/json calls it; FuzzParseDirectoryID covers the function that it calls",
 	"metadata.UnmarshalText":      "encoding/json calls it in FuzzDecodeCommand",
 	"quota.ParseLimit":            "FuzzFile of package apply reaches it",
+	"records.parseTimestamp":      "param.ParseTime does the work, and has a target",
 }
 
 // isDecoder is what the functions that decoderName matches use besides real names.

@@ -58,6 +58,9 @@ func FuzzPosition(f *testing.F) {
 		if err == nil && (p.Offset < 0 || p.Name != "" && p.Name != text) {
 			t.Fatalf("%q became %+v", text, p)
 		}
+		if at, ok := ParseTime(text, time.UTC); ok && p.Offset > 0 && at.UnixMilli() != p.Offset {
+			t.Fatalf("%q became %v", text, at)
+		}
 		offsets, err := ParseOffsets(text)
 		for partition, at := range offsets {
 			if err != nil || partition < 0 || at < 0 {

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/hint"
-	"chronik/internal/base/testkit"
 	"chronik/internal/base/textfile"
 	"chronik/internal/client/records"
 )
@@ -148,26 +147,6 @@ func TestObjectErrors(t *testing.T) {
 	if _, _, err := objects("text", 1000); !strings.Contains(hint.Of(err), "--input json") {
 		t.Errorf("hint %q", hint.Of(err))
 	}
-}
-
-// FuzzParseRecord reads objects with any content.
-func FuzzParseRecord(f *testing.F) {
-	testkit.AddCorpus(f)
-	f.Add([]byte(`{"topic":"t","partition":0,"offset":1,"timestamp":"2026-12-24T18:00:00Z","key":null,"value":"a","headers":[{"key":"a","value":null}]}`))
-	f.Add([]byte(`{"value":null,"value_base64":"/w==","timestamp_ms":1}`))
-	f.Fuzz(func(t *testing.T, object []byte) {
-		defer testkit.Bound(t, len(object))()
-		_, _ = parseTimestamp(string(object)) // --timestamp must not panic either
-		rec, err := records.ParseRecord(object, time.UTC)
-		if err != nil {
-			return
-		}
-		again, err := records.ParseRecord(lineOf(t, rec.Record), nil)
-		if err != nil || !bytes.Equal(again.Key, rec.Key) || !bytes.Equal(again.Value, rec.Value) ||
-			len(again.Headers) != len(rec.Headers) {
-			t.Fatalf("%q: %+v, %+v, %v", object, rec, again, err)
-		}
-	})
 }
 
 // TestNoFieldIsDropped: each field of an object has its effect, or gets an error or a warning.

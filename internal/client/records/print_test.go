@@ -1,8 +1,10 @@
 package records
 
 import (
+	"bytes"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -31,4 +33,23 @@ func TestExport(t *testing.T) {
 	if !strings.HasSuffix(first, `,"transaction":"aborted"}`) || strings.Contains(second, "transaction") {
 		t.Errorf("the lines of JSON are\n%s\n%s", first, second)
 	}
+}
+
+// FuzzParseRecord reads objects with any content.
+func FuzzParseRecord(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Add([]byte(`{"topic":"t","partition":0,"offset":1,"timestamp":"2026-12-24T18:00:00Z","key":null,"value":"a","headers":[{"key":"a","value":null}]}`))
+	f.Add([]byte(`{"value":null,"value_base64":"/w==","timestamp_ms":1}`))
+	f.Fuzz(func(t *testing.T, object []byte) {
+		defer testkit.Bound(t, len(object))()
+		rec, err := ParseRecord(object, time.UTC)
+		if err != nil {
+			return
+		}
+		again, err := ParseRecord(new(Printer).Append(t.Context(), nil, rec.Record, OutcomeCommitted), nil)
+		if err != nil || !bytes.Equal(again.Key, rec.Key) || !bytes.Equal(again.Value, rec.Value) ||
+			len(again.Headers) != len(rec.Headers) {
+			t.Fatalf("%q: %+v, %+v, %v", object, rec, again, err)
+		}
+	})
 }

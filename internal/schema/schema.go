@@ -1,8 +1,8 @@
 package schema
 
 import (
+	"encoding/base64"
 	"encoding/binary"
-	"fmt"
 	"strings"
 )
 
@@ -19,11 +19,8 @@ const (
 // Formats lists all formats.
 var Formats = []Format{JSON, Protobuf, Avro}
 
-// Limits of a schema and of a comparison (rule G14).
-const (
-	MaxDepth = 1000
-	maxPairs = 100_000
-)
+// MaxDepth limits the levels of a schema and of a value (rule G14).
+const MaxDepth = 1000
 
 // Source is the text of a schema with the schemas that it imports. Imports have no cycles. A Source that is imported
 // several times is parsed once.
@@ -80,19 +77,6 @@ type Proto interface {
 	Message(name string, payload []byte) (string, error)
 }
 
-// Parse parses a schema. It reads only src, never a file or a connection (rule G13).
-func Parse(src *Source) (Schema, error) {
-	switch src.Format {
-	case Avro:
-		return parseAvro(src)
-	case JSON:
-		return parseJSON(src)
-	case Protobuf:
-		return parseProto(src)
-	}
-	return nil, fmt.Errorf("unknown schema type %q: want AVRO, JSON or PROTOBUF", src.Format)
-}
-
 // Split returns the id of the schema with which a key or value was written, and the bytes behind it. ok is false if the
 // value does not begin like those of the serializers: with a zero and four bytes of the id.
 func Split(value []byte) (id int32, payload []byte, ok bool) {
@@ -139,4 +123,55 @@ func Qualify(context, subject string) string {
 		return subject
 	}
 	return ":" + context + ":" + subject
+}
+
+// MaxFields limits a list of fields. A small schema can have any number of them, because it can use a type many times.
+const MaxFields = 2000
+
+// Field is a field of the values of a schema.
+type Field struct {
+	// Path has the names of the decoded JSON. items[].sku is in the elements of an array, and prices.*.amount in the
+	// values of a map.
+	Path string `json:"path"`
+	// Type is a description for people.
+	Type string `json:"type"`
+	// Required means that JSON with the object around the field needs the field, too.
+	Required bool `json:"required"`
+	// Default is JSON.
+	Default string `json:"default,omitempty"`
+	Doc     string `json:"doc,omitempty"`
+	// Symbols are the first values of an enum.
+	Symbols []string `json:"symbols,omitempty"`
+}
+
+// EncodeOptions has the choices that the JSON of a value does not make.
+type EncodeOptions struct {
+	// Message is a name of a Protobuf message. Without it, that of Original counts, or else the first one.
+	Message string
+	// Original is the payload whose JSON was edited, or nil. It decides between the branches of Avro's unions.
+	Original []byte
+	// OriginalSchema is the Avro schema of Original, if that is another one.
+	OriginalSchema Schema
+}
+
+// SyntaxError means that the input of Encode is not JSON.
+type SyntaxError struct{ Err error }
+
+func (e SyntaxError) Error() string { return e.Err.Error() }
+
+// Aliased is a schema whose fields have other names in JSON than in its text: that of Protobuf.
+type Aliased interface {
+	// Aliases returns the names in the text of the schema, by the names that Decode writes for them.
+	Aliases() map[string][]string
+}
+
+// DecodeSerialized decodes the form of Proto.Serialized. No valid .proto file can be taken for it, because each
+// has a semicolon, a brace or a comment.
+func DecodeSerialized(text string) (binary []byte, ok bool) {
+	text = strings.Trim(text, "\ufeff \t\r\n=")
+	if strings.HasPrefix(text, "/") {
+		return nil, false
+	}
+	binary, err := base64.RawStdEncoding.DecodeString(text)
+	return binary, err == nil && len(binary) > 0
 }

@@ -16,11 +16,15 @@ func TestQualify(t *testing.T) {
 	}
 }
 
-// FuzzSubject: a full name can be split and put together again.
+// FuzzSubject: a full name can be split and put together again, and so can a value.
 func FuzzSubject(f *testing.F) {
 	testkit.AddCorpus(f)
+	f.Add("\x00\x01\x02\x03\x04payload")
 	f.Fuzz(func(t *testing.T, subject string) {
 		defer testkit.Bound(t, len(subject))()
+		if id, payload, ok := Split([]byte(subject)); ok && string(Join(id, payload)) != subject {
+			t.Errorf("the value %q becomes %q", subject, Join(id, payload))
+		}
 		full := Qualify(DefaultContext, subject)
 		context, name := SplitSubject(full)
 		if again := Qualify(context, "") + name; again != full {

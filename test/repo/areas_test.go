@@ -35,7 +35,7 @@ var soleImporters = map[string]string{
 	"github.com/Azure/":    "internal/objstore/bucket/",
 	"github.com/minio/":    "internal/objstore/bucket/",
 	"github.com/go-jose/":  "internal/security/sasl/",
-	"github.com/bufbuild/": "internal/schema/",
+	"github.com/bufbuild/": "internal/schema/protobuf/",
 
 	"software.sslmate.com/":        "internal/security/clientconfig/",
 	"github.com/pavlo-v-chernykh/": "internal/security/clientconfig/",

@@ -23,6 +23,7 @@ var notFuzzed = map[string]string{
 	"bench.splitPage":             "reads docs/benchmarks.md, which belongs to the caller",
 	"ident.UnmarshalText":         "encoding/json calls it; FuzzParseDirectoryID covers the function that it calls",
 	"metadata.UnmarshalText":      "encoding/json calls it in FuzzDecodeCommand",
+	"schema.DecodeSerialized":     "FuzzParseProto of package protobuf reaches it",
 	"quota.ParseLimit":            "FuzzFile of package apply reaches it",
 	"records.parseTimestamp":      "param.ParseTime does the work, and has a target",
 }

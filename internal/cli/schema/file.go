@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/ui"
 	"chronik/internal/schema"
+	"chronik/internal/schema/jsonschema"
 	"chronik/internal/schema/schemaclient"
 )
 
@@ -113,11 +114,11 @@ func warnOfWrongFile(errs io.Writer, name, text string) {
 
 // acceptsAll reports whether a text is a JSON Schema without imports for which every document is valid.
 func acceptsAll(text string) bool {
-	parsed, err := schema.Parse(&schema.Source{Format: schema.JSON, Text: text})
+	parsed, err := jsonschema.Parse(&schema.Source{Format: schema.JSON, Text: text})
 	if err != nil {
 		return false
 	}
-	anything, err := schema.Parse(&schema.Source{Format: schema.JSON, Text: "{}"})
+	anything, err := jsonschema.Parse(&schema.Source{Format: schema.JSON, Text: "{}"})
 	return err == nil && len(parsed.Reads(anything, false)) == 0
 }
 

@@ -116,7 +116,7 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Input, part int, b *[]byte)
 	choice := c.choice(part, given, edit.Original)
 	keepsID := choice.ID != 0 && c.Encoding[part].ID == 0
 	encoded, warnings, err := c.encoder.Encode(ctx, choice, edit)
-	if misfit, is := errors.AsType[schemaclient.MisfitError](err); is {
+	if misfit, is := errors.AsType[schemaclient.MismatchError](err); is {
 		return c.explainMisfit(misfit, part, keepsID && (hasID || g.stored), rawjson.FirstByte(edit.JSON) == '[')
 	}
 	if err != nil && !g.isObject && EncodingHint(edit.JSON) != "" {
@@ -131,7 +131,7 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Input, part int, b *[]byte)
 }
 
 // explainMisfit names the way to another schema or message, if the user has not chosen the one that does not fit.
-func (c *SchemaCheck) explainMisfit(err schemaclient.MisfitError, part int, keepsSchema, isArray bool) error {
+func (c *SchemaCheck) explainMisfit(err schemaclient.MismatchError, part int, keepsSchema, isArray bool) error {
 	subject := c.topic + "-" + partNames[part]
 	newest := c.option(part, "version", "latest")
 	if c.InBody {

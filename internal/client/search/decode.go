@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"chronik/internal/schema"
+	"chronik/internal/schema/avro"
 	"chronik/internal/schema/schemaclient"
 )
 
@@ -70,7 +71,7 @@ const longBytes = 8
 
 // textOf returns a key or value as JSON with its schema, or else its bytes. The JSON is valid until the next call for
 // the same part. Unless fields is nil, it may lack the other fields.
-func (d *Decoder) textOf(ctx context.Context, part int, b []byte, fields *schema.Fields,
+func (d *Decoder) textOf(ctx context.Context, part int, b []byte, fields *avro.Fields,
 ) ([]byte, *schemaclient.Loaded, obstacle) {
 	id, _, ok := schema.Split(b)
 	switch {

@@ -12,7 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/rawjson"
-	"chronik/internal/schema"
+	"chronik/internal/schema/avro"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/storage/record"
 )
@@ -48,7 +48,7 @@ type Filter struct {
 
 	terms allOf
 	// paths are those of the fields that the terms read in the key and in the value.
-	paths    [2]schema.Fields
+	paths    [2]avro.Fields
 	hasRegex bool
 	current  candidate
 
@@ -105,7 +105,7 @@ type candidate struct {
 	decoder   *Decoder
 	// whole has the key and the value as text. fields has the same, but perhaps only with the fields of the paths.
 	whole, fields [2]content
-	paths         *[2]schema.Fields
+	paths         *[2]avro.Fields
 	// problem is the first reason why the record was not checked in full.
 	problem  obstacle
 	matching matching
@@ -130,7 +130,7 @@ func (c *candidate) bytesOf(part int) []byte {
 
 // contentOf returns a key or value. With onlyFields, it may lack the fields that no term names.
 func (c *candidate) contentOf(part int, onlyFields bool) *content {
-	got, paths := &c.whole[part], (*schema.Fields)(nil)
+	got, paths := &c.whole[part], (*avro.Fields)(nil)
 	if onlyFields && !got.known {
 		got, paths = &c.fields[part], &c.paths[part]
 	}

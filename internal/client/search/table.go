@@ -14,7 +14,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/rawjson"
-	"chronik/internal/schema"
+	"chronik/internal/schema/avro"
 	"chronik/internal/storage/record"
 )
 
@@ -24,7 +24,7 @@ const maxColumns = 50
 // goroutine may use it.
 type Table struct {
 	columns []*subject
-	fields  [2]schema.Fields
+	fields  [2]avro.Fields
 	// filled has the columns for which a record had a value. It is nil before the first record.
 	filled []bool
 }

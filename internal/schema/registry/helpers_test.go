@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/schema/formats"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
@@ -210,7 +211,9 @@ type scene struct {
 
 func newScene(t *testing.T) *scene {
 	s := &scene{t: t, log: &memLog{epoch: 1, open: -1}, cluster: &testCluster{}}
-	s.r = New(s.log, "ours", Options{Cluster: s.cluster, Wall: time.Now, Log: slog.New(slog.DiscardHandler)})
+	s.r = New(s.log, "ours", Options{
+		Cluster: s.cluster, Wall: time.Now, Log: slog.New(slog.DiscardHandler), Parse: formats.Parse,
+	})
 	return s
 }
 

@@ -9,13 +9,14 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
+	"chronik/internal/schema/formats"
 )
 
 const protobuf = `"schemaType":"PROTOBUF"`
 
 // serialized returns a Protobuf schema as the serializer for Python sends it.
 func serialized(text string) string {
-	parsed := testkit.Must(schema.Parse(&schema.Source{Format: schema.Protobuf, Text: text}))
+	parsed := testkit.Must(formats.Parse(&schema.Source{Format: schema.Protobuf, Text: text}))
 	return parsed.(interface{ Serialized() string }).Serialized()
 }
 

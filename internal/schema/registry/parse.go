@@ -75,7 +75,7 @@ func (c *call) parse(subject string, d *definition) (parsed schema.Schema, size 
 		return nil, 0, err
 	}
 	var invalid error
-	err = c.working.do(c.ctx, func() { parsed, invalid = schema.Parse(src) })
+	err = c.working.do(c.ctx, func() { parsed, invalid = c.opt.Parse(src) })
 	if invalid != nil {
 		err = invalidSchema.Errorf("Invalid schema of the type %s: %v", src.Format, invalid)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/schema"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/partition"
 )
@@ -59,6 +60,8 @@ type Options struct {
 	Cluster Cluster
 	Wall    func() time.Time
 	Log     *slog.Logger
+	// Parse is formats.Parse. It is an option so that packages which only read the topic link no parser.
+	Parse func(*schema.Source) (schema.Schema, error)
 }
 
 // Registry answers requests while its replica of the topic leads.

@@ -230,9 +230,9 @@ func (r *Registry) serve(ctx context.Context, req *Request) (_ any, err error) {
 
 // page returns the part of a list that the parameters offset and limit select. It is never nil.
 func page[T any](c *call, all []T) ([]T, error) {
-	from, err1 := strconv.Atoi(cmp.Or(c.query.Get("offset"), "0"))
-	limit, err2 := strconv.Atoi(cmp.Or(c.query.Get("limit"), "-1"))
-	if err1 != nil || err2 != nil || from < 0 {
+	from, offsetErr := strconv.Atoi(cmp.Or(c.query.Get("offset"), "0"))
+	limit, limitErr := strconv.Atoi(cmp.Or(c.query.Get("limit"), "-1"))
+	if offsetErr != nil || limitErr != nil || from < 0 {
 		return nil, BadRequest.Errorf("offset and limit must be numbers, and offset must not be negative")
 	}
 	all = all[min(from, len(all)):]

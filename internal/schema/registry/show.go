@@ -75,9 +75,10 @@ func (r *registered) qualifyReferences() {
 // needs none, and old Java clients fail on any field but the id.
 func (c *call) registration(v *version, sent *draft) (any, error) {
 	format := c.choice("format")
+	_, serialized := schema.DecodeSerialized(sent.Schema)
 	switch asked := !slices.Contains(noValue, format); {
 	case asked:
-	case v.contract && schema.IsSerialized(sent.Schema): // Python keeps the answer, and can parse only this form
+	case v.contract && serialized: // Python keeps the answer, and can parse only this form
 		format = formatSerialized
 	case v.contract:
 	case c.tolerant:

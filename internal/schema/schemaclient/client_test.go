@@ -176,7 +176,7 @@ func FuzzAnswer(f *testing.F) {
 		}
 		s := &Schema{}
 		if decodeAnswer("server", 200, []byte(text), s) == nil {
-			s.Type = "" // package schema has targets for the parsers
+			s.Type = "" // the formats have targets for the parsers
 			finder := &memory{byID: map[int32]*Schema{1: s}}
 			_, _, _ = NewDecoder(finder).Decode(t.Context(), "", framed(1, "\x02a"))
 		}

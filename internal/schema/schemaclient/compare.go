@@ -81,9 +81,12 @@ func differentPart(ctx context.Context, a, b *Contents, x, y *Schema) string {
 	case x.Text == y.Text:
 		return ""
 	}
-	first, err1 := Load(ctx, a, x)
-	second, err2 := Load(ctx, b, y)
-	if err1 != nil || err2 != nil || !sameText(first, second) {
+	first, err := Load(ctx, a, x)
+	if err != nil {
+		return "another text"
+	}
+	second, err := Load(ctx, b, y)
+	if err != nil || !sameText(first, second) {
 		return "another text"
 	}
 	return ""

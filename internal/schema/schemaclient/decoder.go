@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"chronik/internal/schema"
+	"chronik/internal/schema/avro"
+	"chronik/internal/schema/formats"
 )
 
 const (
@@ -57,7 +59,7 @@ func Warnings(ctx context.Context, finder VersionFinder, s *Schema) []string {
 	if err != nil {
 		return nil
 	}
-	warnings := schema.Warnings(parsed)
+	warnings := avro.Warnings(parsed)
 	for i, text := range warnings {
 		warnings[i] = Printable(text)
 	}
@@ -70,7 +72,7 @@ func (l *loader) load(ctx context.Context, s *Schema) (schema.Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	return schema.Parse(src)
+	return formats.Parse(src)
 }
 
 func (l *loader) source(ctx context.Context, s *Schema) (*schema.Source, error) {
@@ -161,12 +163,12 @@ func (d *Decoder) Decode(ctx context.Context, subject string, value []byte) (tex
 
 // buffered is a schema that can decode into the memory of a buffer.
 type buffered interface {
-	DecodeFields(buffer, payload []byte, fields *schema.Fields) ([]byte, error)
+	DecodeFields(buffer, payload []byte, fields *avro.Fields) ([]byte, error)
 }
 
 // DecodeInto is Decode, but the text may have the memory of buffer, if that is not nil. It returns the schema in
 // place of its id. Unless fields is nil, the text may lack the other fields.
-func (d *Decoder) DecodeInto(ctx context.Context, buffer []byte, subject string, value []byte, fields *schema.Fields,
+func (d *Decoder) DecodeInto(ctx context.Context, buffer []byte, subject string, value []byte, fields *avro.Fields,
 ) (text []byte, _ *Loaded, err error) {
 	id, payload, ok := schema.Split(value)
 	if !ok || id < 0 {

@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/schema"
+	"chronik/internal/schema/jsontree"
 )
 
 // Choice names the schema for a key or value: by its ID, or else by Subject and Version.
@@ -211,15 +212,15 @@ type Edit struct {
 	MayBeRounded bool
 }
 
-// MisfitError means that JSON does not fit its schema.
-type MisfitError struct {
+// MismatchError means that JSON does not fit its schema.
+type MismatchError struct {
 	error
 	// DefaultMessage is the Protobuf message, if nothing has chosen it and the schema has others.
 	DefaultMessage string
 }
 
 // Unwrap returns the cause.
-func (e MisfitError) Unwrap() error { return e.error }
+func (e MismatchError) Unwrap() error { return e.error }
 
 // Encode returns a key or value with the id of its schema. JSON that was not changed gives the bytes of its original.
 func (e *Encoder) Encode(ctx context.Context, c Choice, edit Edit) (value []byte, warnings []string, err error) {
@@ -240,7 +241,7 @@ func (e *Encoder) Encode(ctx context.Context, c Choice, edit Edit) (value []byte
 		return nil, nil, err
 	}
 	if old.json != nil && old.ID == s.ID && old.message == opt.Message {
-		if bytes.Equal(old.json, edit.JSON) || schema.SameJSON(old.json, edit.JSON) {
+		if bytes.Equal(old.json, edit.JSON) || jsontree.Equal(old.json, edit.JSON) {
 			return edit.Original, nil, nil
 		}
 		opt.Original = old.payload
@@ -256,13 +257,13 @@ func (e *Encoder) Encode(ctx context.Context, c Choice, edit Edit) (value []byte
 			strings.TrimPrefix(err.Error(), "invalid JSON in "))
 	}
 	if err != nil {
-		misfit := MisfitError{
+		mismatch := MismatchError{
 			error: api.Errorf(api.ErrInput, "the %s does not fit %s: %s", edit.Name, s.name, Printable(err.Error())),
 		}
 		if p, ok := s.parsed.(schema.Proto); ok && isDefault && len(p.Messages()) > 1 {
-			misfit.DefaultMessage = opt.Message
+			mismatch.DefaultMessage = opt.Message
 		}
-		return nil, nil, misfit
+		return nil, nil, mismatch
 	}
 	if len(s.rules) > 0 {
 		warnings = append(warnings, fmt.Sprintf("Chronik does not execute the rules of %s: %s", s.name,
@@ -283,7 +284,7 @@ func (s *chosen) refusal(edit Edit, before []byte) error {
 	if !edit.MayBeRounded || before == nil {
 		return nil
 	}
-	if path, found := schema.RoundedField(before, edit.JSON); found {
+	if path, found := jsontree.RoundedField(before, edit.JSON); found {
 		return api.Errorf(api.ErrInput, "%s has lost digits of the original's number, as after jq: restore them, or "+
 			"remove the bytes of the original", Printable(strings.TrimSuffix(edit.Name+"_decoded."+path, ".")))
 	}

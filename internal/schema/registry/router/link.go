@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
+	"chronik/internal/schema/formats"
 	"chronik/internal/schema/registry"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -65,7 +66,9 @@ func New(opt Options) *Link {
 
 // RegistryOptions returns the options for the registry of a replica.
 func (l *Link) RegistryOptions() registry.Options {
-	return registry.Options{Cluster: cluster{l.opt.Rights, l.opt.Audit, &l.opt}, Wall: l.opt.Wall, Log: l.opt.Log}
+	return registry.Options{
+		Cluster: cluster{l.opt.Rights, l.opt.Audit, &l.opt}, Wall: l.opt.Wall, Log: l.opt.Log, Parse: formats.Parse,
+	}
 }
 
 // Collect sends the metrics of the registry.

@@ -19,7 +19,11 @@ import (
 
 func (s *parsedSchema) Example(string) ([]byte, error) {
 	x := exampleMaker{validator: validator{parsedSchema: s, work: walk.StepsBase}, open: map[*node]int{}}
-	v := x.value([]*node{s.root}, 0)
+	root := s.checked
+	if s.dynamic {
+		root = s.root // Here the dynamic references have fixed targets.
+	}
+	v := x.value([]*node{root}, 0)
 	if v == nil {
 		return nil, errors.New("no example was found that fits the schema")
 	}

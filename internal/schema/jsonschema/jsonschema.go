@@ -9,7 +9,7 @@
 //     it finds no proof. objects.go and branches.go have the proofs for properties and for anyOf and oneOf.
 //   - trials.go has the proofs that try several ways, and lenient.go the exceptions of the policy LENIENT.
 //   - same.go finds the parts that have not changed. They need no proof.
-//   - validate.go checks a document, and example.go makes one.
+//   - validate.go checks a document, and example.go makes one. meta.go has the meta-schemas.
 //
 // The canonical text only loses its spaces and needless escapes.
 package jsonschema
@@ -30,8 +30,13 @@ type parsedSchema struct {
 	root    *node
 	texts   []*jsontree.Value // those of the imports, and then its own
 	dynamic bool              // the target of a reference depends on the way to it
-	// checked is the root for the check of documents. If the schema is dynamic, it has nodes of its own, in which the
-	// dynamic references stay rules. It is nil if a target of such a reference is not valid.
+	// usesDialect means that $schema names an import with vocabularies. The comparison ignores that, so that stored
+	// schemas keep their verdicts.
+	usesDialect bool
+	// extendsDraft means that a subschema has the dynamic anchor of the drafts' meta-schemas.
+	extendsDraft bool
+	// checked is the root for the check of documents. If the schema is dynamic or uses a dialect, it has nodes of its
+	// own, in which the dynamic references stay rules. It is nil if a target of such a reference is not valid.
 	checked *node
 	// patterns has a compiledPattern for each pattern that a document has needed.
 	patterns sync.Map
@@ -76,16 +81,36 @@ var typeNames = map[string]typeSet{
 	"string": typeString, "array": typeArray, "object": typeObject,
 }
 
-func (t typeSet) String() string {
-	const fraction = "number with a fraction"
-	var names []string
-	for i, name := range []string{"null", "boolean", "integer", fraction, "string", "array", "object"} {
-		if t&(1<<i) != 0 {
-			names = append(names, name)
-		}
-	}
-	return strings.Replace(strings.Join(names, ", "), "integer, "+fraction, "number", 1)
+// typeWords has the words for types in messages. A set stands before its parts.
+var typeWords = []struct {
+	types         typeSet
+	article, name string
+}{
+	{typeNull, "", "null"},
+	{typeBoolean, "a ", "boolean"},
+	{typeNumber, "a ", "number"},
+	{typeInteger, "an ", "integer"},
+	{typeFraction, "a ", "number with a fraction"},
+	{typeString, "a ", "string"},
+	{typeArray, "an ", "array"},
+	{typeObject, "an ", "object"},
 }
+
+func (t typeSet) names(withArticles bool) (names []string) {
+	for _, word := range typeWords {
+		if t&word.types != word.types {
+			continue
+		}
+		t &^= word.types
+		if withArticles {
+			word.name = word.article + word.name
+		}
+		names = append(names, word.name)
+	}
+	return names
+}
+
+func (t typeSet) String() string { return strings.Join(t.names(false), ", ") }
 
 // node is a schema or subschema. A document is valid if it has one of the types and follows all rules.
 type node struct {

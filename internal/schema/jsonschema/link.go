@@ -34,12 +34,14 @@ var drafts = map[string]int{
 
 // resource is a text or a subschema with an $id. The references in it are relative to its address.
 type resource struct {
+	dialect
 	root    *node
 	address *url.URL
-	draft   int
 	anchors map[string]*node
 	// dynamic has the subschemas with a dynamic anchor. The name of $recursiveAnchor is empty.
 	dynamic map[string]*node
+	// unlinked has the same subschemas until link reaches the resource. Only then can they become targets.
+	unlinked []*node
 	// known has the imports and the subschemas with an $id of the whole text, by their addresses.
 	known map[string]*node
 }
@@ -53,9 +55,11 @@ type parser struct {
 	dynamics map[string]int                                 // how many subschemas have each dynamic anchor
 	dynamic  bool
 	budget   int
-	// keepsDynamic leaves the dynamic references to the check of a document. anchored has their possible targets.
-	keepsDynamic bool
-	anchored     []*node
+	// dialects has those that the imports declare, by their names and addresses. usesDialect means that one is named.
+	dialects    map[string]dialect
+	usesDialect bool
+	// forValidation applies these dialects, and leaves the dynamic references to the check of a document.
+	forValidation bool
 }
 
 // Parse parses a schema with its imports.
@@ -66,17 +70,20 @@ func Parse(src *schema.Source) (schema.Schema, error) {
 	}
 	if !s.dynamic {
 		s.checked = s.root
-	} else if exact, err := parseAndLink(src, true); err == nil {
-		s.checked = exact.root
+	}
+	if s.dynamic || s.usesDialect {
+		if exact, err := parseAndLink(src, true); err == nil {
+			s.checked = exact.root
+		}
 	}
 	return s, nil
 }
 
-func parseAndLink(src *schema.Source, keepsDynamic bool) (*parsedSchema, error) {
+func parseAndLink(src *schema.Source, forValidation bool) (*parsedSchema, error) {
 	p := parser{
 		nodes: map[*jsontree.Value]*node{}, roots: map[*schema.Source]*node{}, anywhere: map[string]*node{},
 		members: map[*jsontree.Value]map[string]*jsontree.Value{}, dynamics: map[string]int{}, budget: budgetBase,
-		keepsDynamic: keepsDynamic,
+		dialects: map[string]dialect{}, forValidation: forValidation,
 	}
 	s := &parsedSchema{}
 	err := walk.EachSource(src, func(name string, part *schema.Source) (err error) {
@@ -92,6 +99,8 @@ func parseAndLink(src *schema.Source, keepsDynamic bool) (*parsedSchema, error) 
 		return nil, err
 	}
 	s.dynamic = p.dynamic
+	s.usesDialect = p.usesDialect
+	s.extendsDraft = p.dynamics["meta"] > 0 || p.dynamics[""] > 0
 	return s, nil
 }
 
@@ -102,12 +111,18 @@ func (p *parser) text(name string, src *schema.Source) (*node, error) {
 		return nil, err
 	}
 	p.budget += budgetPerByte * len(src.Text)
-	outer := &resource{address: resolveAddress(defaultBase, name), draft: 7, known: map[string]*node{}}
+	outer := &resource{
+		address: resolveAddress(defaultBase, name), dialect: dialect{draft: 7}, known: map[string]*node{},
+	}
 	root, err := p.node(tree, outer, &jsontree.Path{Name: name + "#"})
 	if err != nil {
 		return nil, err
 	}
 	p.roots[src] = root
+	if d, ok := root.declaredDialect(); ok {
+		p.dialects[name] = d
+		p.dialects[root.scope.address.String()] = d
+	}
 	for _, imp := range src.Imports {
 		for _, base := range []*url.URL{defaultBase, root.scope.address} {
 			if _, err := p.publish(outer, base, imp.Name, p.roots[imp.Source]); err != nil {
@@ -151,15 +166,30 @@ func (p *parser) publish(scope *resource, base *url.URL, name string, n *node) (
 	return address, p.spend(len(base.Path) + len(key))
 }
 
+// dialectOf returns the dialect that a node names in $schema, or else that of the scope around it.
+func (p *parser) dialectOf(n *node, scope *resource) dialect {
+	declared, _ := n.value.StringAt("$schema")
+	if draft := draftOf(declared); draft != 0 {
+		return dialect{draft: draft}
+	}
+	if d, ok := p.dialects[strings.TrimSuffix(declared, "#")]; ok && declared != "" {
+		p.usesDialect = true
+		if p.forValidation {
+			return d
+		}
+	}
+	return scope.dialect
+}
+
 // enter returns the scope of a node, and notes its $id and its anchors.
 func (p *parser) enter(n *node, scope *resource) (*resource, error) {
-	declared, _ := n.value.StringAt("$schema")
-	draft, key := cmp.Or(draftOf(declared), scope.draft), "$id"
-	if draft == 4 {
+	d := p.dialectOf(n, scope)
+	key := "$id"
+	if d.draft == 4 {
 		key = "id"
 	}
 	id, _ := n.value.StringAt(key)
-	if draft <= 7 && scope.root != nil && n.value.Get("$ref") != nil {
+	if d.draft <= 7 && scope.root != nil && n.value.Get("$ref") != nil {
 		id = ""
 	}
 	id, anchor, _ := strings.Cut(id, "#")
@@ -168,7 +198,7 @@ func (p *parser) enter(n *node, scope *resource) (*resource, error) {
 		if err != nil {
 			return nil, err
 		}
-		scope = &resource{root: n, address: address, draft: draft, known: scope.known}
+		scope = &resource{root: n, address: address, dialect: d, known: scope.known}
 	}
 	plain, _ := n.value.StringAt("$anchor")
 	dynamic, isDynamic := n.value.StringAt("$dynamicAnchor")
@@ -183,12 +213,12 @@ func (p *parser) enter(n *node, scope *resource) (*resource, error) {
 	if recursive := n.value.Get("$recursiveAnchor"); isDynamic || recursive != nil && recursive.Text == "true" {
 		p.dynamics[dynamic]++
 		p.dynamic = p.dynamic || p.dynamics[dynamic] > 1 // With one anchor, a dynamic reference is a plain one.
-		if p.keepsDynamic && (isDynamic || n == scope.root) {
+		if p.forValidation && (isDynamic || n == scope.root) {
 			if scope.dynamic == nil {
 				scope.dynamic = map[string]*node{}
 			}
 			scope.dynamic[dynamic] = n
-			p.anchored = append(p.anchored, n)
+			scope.unlinked = append(scope.unlinked, n)
 		}
 	}
 	return scope, nil
@@ -202,8 +232,10 @@ func (p *parser) link(root *node) error {
 		if err := p.replaceReferences(used[i]); err != nil {
 			return err
 		}
-		used = append(used, p.anchored...)
-		p.anchored = nil
+		if scope := used[i].scope; scope != nil {
+			used = append(used, scope.unlinked...)
+			scope.unlinked = nil
+		}
 		for _, rule := range used[i].rules {
 			for _, sub := range rule.subs {
 				if !seen[sub] {
@@ -218,7 +250,7 @@ func (p *parser) link(root *node) error {
 			return err
 		}
 	}
-	if p.keepsDynamic {
+	if p.forValidation {
 		for _, n := range used {
 			n.target = nil // The check must pass each scope on its way.
 		}

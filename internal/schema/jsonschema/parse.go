@@ -38,59 +38,60 @@ type keyword struct {
 	shape shape
 	since int     // the first draft with it
 	types typeSet // the documents that it applies to
+	group vocabulary
 }
 
 var keywords = map[string]keyword{
-	"definitions": {shapeByName, 4, 0},
-	"$defs":       {shapeByName, 4, 0},
+	"definitions": {shapeByName, 4, 0, core},
+	"$defs":       {shapeByName, 4, 0, core},
 
-	"allOf":  {shapeSchemas, 4, allTypes},
-	"anyOf":  {shapeSchemas, 4, allTypes},
-	"oneOf":  {shapeSchemas, 4, allTypes},
-	"not":    {shapeSchema, 4, allTypes},
-	"if":     {shapeSchema, 7, allTypes},
-	"then":   {shapeSchema, 7, allTypes},
-	"else":   {shapeSchema, 7, allTypes},
-	"enum":   {shapeValues, 4, allTypes},
-	"const":  {shapeValue, 6, allTypes},
-	"format": {shapeString, 4, typeString},
+	"allOf":  {shapeSchemas, 4, allTypes, applicator},
+	"anyOf":  {shapeSchemas, 4, allTypes, applicator},
+	"oneOf":  {shapeSchemas, 4, allTypes, applicator},
+	"not":    {shapeSchema, 4, allTypes, applicator},
+	"if":     {shapeSchema, 7, allTypes, applicator},
+	"then":   {shapeSchema, 7, allTypes, applicator},
+	"else":   {shapeSchema, 7, allTypes, applicator},
+	"enum":   {shapeValues, 4, allTypes, validation},
+	"const":  {shapeValue, 6, allTypes, validation},
+	"format": {shapeString, 4, typeString, validation},
 
-	"$ref":          {shapeString, 4, allTypes},
-	"$recursiveRef": {shapeString, 2019, allTypes},
-	"$dynamicRef":   {shapeString, 2020, allTypes},
+	"$ref":          {shapeString, 4, allTypes, core},
+	"$recursiveRef": {shapeString, 2019, allTypes, core},
+	"$dynamicRef":   {shapeString, 2020, allTypes, core},
 
-	"minimum":          {shapeNumber, 4, typeNumber},
-	"maximum":          {shapeNumber, 4, typeNumber},
-	"exclusiveMinimum": {shapeNumber, 4, typeNumber},
-	"exclusiveMaximum": {shapeNumber, 4, typeNumber},
-	"multipleOf":       {shapePositive, 4, typeNumber},
+	"minimum":          {shapeNumber, 4, typeNumber, validation},
+	"maximum":          {shapeNumber, 4, typeNumber, validation},
+	"exclusiveMinimum": {shapeNumber, 4, typeNumber, validation},
+	"exclusiveMaximum": {shapeNumber, 4, typeNumber, validation},
+	"multipleOf":       {shapePositive, 4, typeNumber, validation},
 
-	"minLength": {shapeCount, 4, typeString},
-	"maxLength": {shapeCount, 4, typeString},
-	"pattern":   {shapeString, 4, typeString},
+	"minLength": {shapeCount, 4, typeString, validation},
+	"maxLength": {shapeCount, 4, typeString, validation},
+	"pattern":   {shapeString, 4, typeString, validation},
 
-	"items":            {shapeSchema, 4, typeArray},
-	"prefixItems":      {shapeSchemas, 2020, typeArray},
-	"additionalItems":  {shapeSchema, 4, typeArray},
-	"unevaluatedItems": {shapeSchema, 2019, typeArray},
-	"minItems":         {shapeCount, 4, typeArray},
-	"maxItems":         {shapeCount, 4, typeArray},
-	"uniqueItems":      {shapeBool, 4, typeArray},
-	"contains":         {shapeSchema, 6, typeArray},
-	"minContains":      {shapeCount, 2019, typeArray},
-	"maxContains":      {shapeCount, 2019, typeArray},
+	"items":            {shapeSchema, 4, typeArray, applicator},
+	"prefixItems":      {shapeSchemas, 2020, typeArray, applicator},
+	"additionalItems":  {shapeSchema, 4, typeArray, applicator},
+	"unevaluatedItems": {shapeSchema, 2019, typeArray, unevaluated},
+	"minItems":         {shapeCount, 4, typeArray, validation},
+	"maxItems":         {shapeCount, 4, typeArray, validation},
+	"uniqueItems":      {shapeBool, 4, typeArray, validation},
+	"contains":         {shapeSchema, 6, typeArray, applicator},
+	"minContains":      {shapeCount, 2019, typeArray, validation},
+	"maxContains":      {shapeCount, 2019, typeArray, validation},
 
-	"properties":            {shapeByName, 4, typeObject},
-	"patternProperties":     {shapeByName, 4, typeObject},
-	"additionalProperties":  {shapeSchema, 4, typeObject},
-	"unevaluatedProperties": {shapeSchema, 2019, typeObject},
-	"propertyNames":         {shapeSchema, 6, typeObject},
-	"required":              {shapeNames, 4, typeObject},
-	"minProperties":         {shapeCount, 4, typeObject},
-	"maxProperties":         {shapeCount, 4, typeObject},
-	"dependencies":          {shapeDependent, 4, typeObject},
-	"dependentRequired":     {shapeDependent, 2019, typeObject},
-	"dependentSchemas":      {shapeByName, 2019, typeObject},
+	"properties":            {shapeByName, 4, typeObject, applicator},
+	"patternProperties":     {shapeByName, 4, typeObject, applicator},
+	"additionalProperties":  {shapeSchema, 4, typeObject, applicator},
+	"unevaluatedProperties": {shapeSchema, 2019, typeObject, unevaluated},
+	"propertyNames":         {shapeSchema, 6, typeObject, applicator},
+	"required":              {shapeNames, 4, typeObject, validation},
+	"minProperties":         {shapeCount, 4, typeObject, validation},
+	"maxProperties":         {shapeCount, 4, typeObject, validation},
+	"dependencies":          {shapeDependent, 4, typeObject, applicator},
+	"dependentRequired":     {shapeDependent, 2019, typeObject, validation},
+	"dependentSchemas":      {shapeByName, 2019, typeObject, applicator},
 }
 
 // inPlaceRules has the rules whose subschemas apply to the same document as their node.
@@ -128,12 +129,12 @@ func (p *parser) node(v *jsontree.Value, scope *resource, at *jsontree.Path) (n 
 }
 
 func (p *parser) keyword(n *node, v *jsontree.Value) error {
-	if v.Key == "type" {
+	if v.Key == "type" && !n.scope.ignored[validation] {
 		return n.setTypes(v)
 	}
 	keyword, known := keywords[v.Key]
 	draft := n.scope.draft
-	if !known || draft < keyword.since {
+	if !known || draft < keyword.since || n.scope.ignored[keyword.group] {
 		return nil
 	}
 	rule, at := rule{name: v.Key}, n.at.To("/", v.Key)

@@ -102,15 +102,8 @@ func (c *validator) check(n *node, v *jsontree.Value, at *jsontree.Path) (seen [
 	}
 	c.depth++
 	unnamed := len(c.unnamed)
-	visit := visit{n, v, at, make([]bool, len(v.Items))}
-	for _, last := range []bool{false, true} {
-		for i := range n.rules {
-			r := &n.rules[i]
-			if err == nil && keywords[r.name].types&kind != 0 && strings.HasPrefix(r.name, "uneval") == last {
-				err = c.rule(r, visit)
-			}
-		}
-	}
+	x := visit{n, v, at, make([]bool, len(v.Items))}
+	err = c.rules(x, kind)
 	c.depth--
 	if c.work < 0 { // A rule such as "not" may have taken this error for an answer.
 		err = walk.ErrTooMuchWork
@@ -118,7 +111,28 @@ func (c *validator) check(n *node, v *jsontree.Value, at *jsontree.Path) (seen [
 	if err != nil {
 		c.unnamed = c.unnamed[:unnamed]
 	}
-	return visit.seen, err
+	return x.seen, err
+}
+
+// rules checks a value with the rules for its type.
+func (c *validator) rules(x visit, kind typeSet) error {
+	var last *rule // It needs to know which items the others have evaluated. Each type has at most one such rule.
+	for i := range x.n.rules {
+		r := &x.n.rules[i]
+		switch k := keywords[r.name]; {
+		case k.types&kind == 0:
+		case k.group == unevaluated:
+			last = r
+		default:
+			if err := c.rule(r, x); err != nil {
+				return err
+			}
+		}
+	}
+	if last == nil {
+		return nil
+	}
+	return c.rule(last, x)
 }
 
 func typeOf(v *jsontree.Value) typeSet {
@@ -140,19 +154,10 @@ func (n *node) wanted() string {
 	if n.types == allTypes {
 		return "a value"
 	}
-	var names []string
-	for name := range strings.SplitSeq(n.types.String(), ", ") {
-		switch {
-		case name == "":
-			return "no value here"
-		case strings.Contains("aio", name[:1]):
-			name = "an " + name
-		case name != "null":
-			name = "a " + name
-		}
-		names = append(names, name)
+	if n.types == 0 {
+		return "no value here"
 	}
-	return walk.OrList(names)
+	return walk.OrList(n.types.names(true))
 }
 
 func (c *validator) rule(r *rule, x visit) error {
@@ -165,8 +170,7 @@ func (c *validator) rule(r *rule, x visit) error {
 	case r.name[0] == '$' && len(r.subs) > 0:
 		return c.inPlace(c.dynamicTarget(r), x)
 	case r.name[0] == '$':
-		c.noteUnchecked("a reference to a draft of JSON Schema was not checked")
-		return nil
+		return c.metaSchema(r.text, x)
 	case types == typeNumber:
 		return c.number(r, x)
 	case types == typeString:
@@ -177,6 +181,16 @@ func (c *validator) rule(r *rule, x visit) error {
 		return c.object(r, x)
 	}
 	return c.combination(r, x)
+}
+
+// metaSchema checks that a value is itself a schema of the draft with this address.
+func (c *validator) metaSchema(address string, x visit) error {
+	c.work -= walk.Budget(len(address) / walk.BytesPerStep)
+	if _, fragment, _ := strings.Cut(address, "#"); fragment != "" || c.extendsDraft {
+		c.noteUnchecked("a reference to a draft of JSON Schema was not checked")
+		return nil
+	}
+	return c.inPlace(metaSchemas()[draftOf(address)], x)
 }
 
 // dynamicTarget returns the outermost subschema with the anchor of a dynamic reference.

@@ -96,6 +96,34 @@ func TestBadAnswers(t *testing.T) {
 	}
 }
 
+// TestFailuresWithoutAnAnswer checks that the texts name the server and the cause, and not the request.
+func TestFailuresWithoutAnAnswer(t *testing.T) {
+	dead := "http://" + testkit.Addr(t)
+	large, _ := answering(t, 404, strings.Repeat(" ", maxAnswerBytes+1))
+	short := serve(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Length", "9") })
+	noToken := testkit.Must(ParseURLs(dead))
+	noToken[0].Authorize = func(*http.Request) error { return fmt.Errorf("no token: %w", io.EOF) }
+	for want, c := range map[string]*Client{
+		dead + ": dial tcp":                          clientOf(t, dead),
+		large + ": the answer is larger than 32 MiB": clientOf(t, large),
+		short + ": unexpected EOF":                   clientOf(t, short),
+		"no token: EOF":                              New(noToken),
+	} {
+		_, err := c.ByID(t.Context(), 1, "")
+		if !strings.HasPrefix(fmt.Sprint(err), "the schema registry is not available: "+want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+}
+
+// TestEmptySubject checks that the path does not become that of the subject "versions".
+func TestEmptySubject(t *testing.T) {
+	c := scripted(t, map[string]string{`POST /base/subjects/versions {"schema":"x"}`: `200 {"id":1}`})
+	if id, err := c.Register(t.Context(), Schema{Text: "x"}, false); StatusOf(err) != http.StatusNotFound {
+		t.Errorf("%d, %v", id, err)
+	}
+}
+
 // scripted returns a client of a server that answers by "METHOD URI BODY". An answer is "STATUS BODY".
 func scripted(t *testing.T, answers map[string]string) *Client {
 	t.Helper()

@@ -1,13 +1,11 @@
 package schemaclient
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -17,12 +15,12 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/twmb/franz-go/pkg/sr"
+
 	"chronik/internal/base/codec"
 )
 
 const (
-	contentType = "application/vnd.schemaregistry.v1+json"
-
 	// requestTimeout is the time that one server has for a request.
 	requestTimeout = 15 * time.Second
 	dialTimeout    = 3 * time.Second
@@ -92,10 +90,10 @@ func New(servers []Server) *Client {
 	for _, s := range servers {
 		c.http = append(c.http, &http.Client{
 			Timeout: requestTimeout,
-			Transport: &http.Transport{
+			Transport: limitedTransport{&http.Transport{
 				Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext,
 				TLSClientConfig: s.TLS.Clone(), MaxIdleConnsPerHost: parallel, IdleConnTimeout: 30 * time.Second,
-			},
+			}},
 			// A redirection could lead the login to another server, or to one without TLS.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		})
@@ -134,17 +132,11 @@ func (s Server) base() string { return strings.TrimRight(s.URL.String(), "/") }
 
 // do sends a request, and reads the answer into answer unless that is nil. The next server gets the request if one
 // does not answer or fails. A deletion is repeated only if it was not sent: it would fail after its own success.
-func (c *Client) do(ctx context.Context, method, path string, body, answer any) (err error) {
-	var data []byte
-	if body != nil {
-		if data, err = json.Marshal(body); err != nil {
-			return err
-		}
-	}
+func (c *Client) do(ctx context.Context, method, path string, body, answer any) error {
 	failed, first := &UnavailableError{}, int(c.current.Load())
 	for n := range c.servers {
 		i := (first + n) % len(c.servers)
-		status, text, err := c.send(ctx, i, method, path, data)
+		status, text, err := c.send(ctx, i, method, path, body)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -162,37 +154,65 @@ func (c *Client) do(ctx context.Context, method, path string, body, answer any) 
 	return failed
 }
 
-// send sends a request to server i.
-func (c *Client) send(ctx context.Context, i int, method, path string, body []byte) (int, []byte, error) {
+// send sends a request to server i, and returns the status and the body of its answer.
+func (c *Client) send(ctx context.Context, i int, method, path string, body any) (status int, text []byte, err error) {
 	s := c.servers[i]
-	r, err := http.NewRequestWithContext(ctx, method, s.base()+path, bytes.NewReader(body))
+	var prepareErr error
+	client, err := sr.NewClient(sr.URLs(s.base()), sr.HTTPClient(c.http[i]), sr.UserAgent("chronik"),
+		sr.PreReq(func(r *http.Request) error {
+			prepareErr = s.prepare(r, path)
+			return prepareErr
+		}))
 	if err != nil {
 		return 0, nil, err
 	}
-	r.Header.Set("Accept", contentType+", application/json")
-	r.Header.Set("User-Agent", "chronik")
-	r.Header.Set("Confluent-Accept-Unknown-Properties", "true") // the answers then have guids
-	if body != nil {
-		r.Header.Set("Content-Type", contentType)
+	if err = client.Do(ctx, method, path, body, &text); err == nil {
+		return http.StatusOK, text, nil
 	}
-	if s.Authorize != nil {
-		if err := s.Authorize(r); err != nil {
-			return 0, nil, err
-		}
+	if prepareErr != nil {
+		return 0, nil, prepareErr
 	}
-	resp, err := c.http[i].Do(r)
-	if err != nil {
-		return 0, nil, fmt.Errorf("%s: %w", s.base(), errors.Unwrap(err)) // without the path of the request
+	if refusal, ok := errors.AsType[*sr.ResponseError](err); ok {
+		return refusal.StatusCode, refusal.Raw, nil
 	}
-	defer func() { _ = resp.Body.Close() }()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes+1))
-	switch {
-	case err != nil:
-		return 0, nil, fmt.Errorf("%s: %w", s.base(), err)
-	case len(text) > maxAnswerBytes:
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return 0, nil, fmt.Errorf("%s: the answer is larger than %d MiB", s.base(), maxAnswerBytes>>20)
 	}
-	return resp.StatusCode, text, nil
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		err = request
+	}
+	return 0, nil, fmt.Errorf("%s: %w", s.base(), cmp.Or(errors.Unwrap(err), err)) // without the path of the request
+}
+
+// prepare completes a request of package sr. It sets the URL again, because sr escapes a query and drops an empty
+// subject from the path.
+func (s Server) prepare(r *http.Request, path string) (err error) {
+	if r.URL, err = url.Parse(s.base() + path); err != nil {
+		return err
+	}
+	r.Header.Set("Accept", r.Header.Get("Accept")+", application/json")
+	r.Header.Set("Confluent-Accept-Unknown-Properties", "true") // the answers then have guids
+	if s.Authorize == nil {
+		return nil
+	}
+	return s.Authorize(r)
+}
+
+// limitedTransport limits the size of answers, which package sr reads whole.
+type limitedTransport struct{ next http.RoundTripper }
+
+func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.next.RoundTrip(r)
+	if err == nil {
+		resp.Body = http.MaxBytesReader(nil, resp.Body, maxAnswerBytes)
+	}
+	return resp, err
+}
+
+func (t limitedTransport) CloseIdleConnections() {
+	if next, ok := t.next.(*http.Transport); ok {
+		next.CloseIdleConnections()
+	}
 }
 
 // decodeAnswer reads the body of a success into answer, and returns any other answer as an Error.

@@ -15,7 +15,7 @@ type Getter func(ctx context.Context, path, query string) (status int, body []by
 func Within(get Getter) *Client {
 	return &Client{
 		servers: []Server{{URL: &url.URL{Scheme: "http", Host: "registry"}}},
-		http:    []*http.Client{{Transport: get}},
+		http:    []*http.Client{{Transport: limitedTransport{get}}},
 	}
 }
 

@@ -35,10 +35,12 @@ type Clients struct {
 	opt      Options
 	closing  sync.WaitGroup
 	sessions sessions
+
+	firstUserTried chan struct{}
 }
 
 // NewClients returns Clients that watch nothing before Run.
-func NewClients(opt Options) *Clients { return &Clients{opt: opt} }
+func NewClients(opt Options) *Clients { return &Clients{opt: opt, firstUserTried: make(chan struct{})} }
 
 // Run creates the first superuser and closes connections until ctx ends.
 func (c *Clients) Run(ctx context.Context) {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"chronik/internal/base/task"
@@ -24,6 +25,8 @@ const maxFirstUser = 64 << 10
 // awaitFirstUser creates the superuser of auth.first_user. While there is a superuser, the setting has no effect:
 // after a restore, the first password of long ago must not work again (A24).
 func (c *Clients) awaitFirstUser(ctx context.Context) {
+	tried := sync.OnceFunc(func() { close(c.firstUserTried) })
+	defer tried()
 	path := c.opt.Config.Auth.FirstUser
 	if path == "" {
 		return
@@ -34,6 +37,7 @@ func (c *Clients) awaitFirstUser(ctx context.Context) {
 		switch {
 		case errors.Is(err, metadata.ErrSuperuserExists):
 			c.opt.Log.Info("auth.first_user has no effect, because there is a superuser")
+			c.awaitSuperuser(ctx)
 			return
 		case err == nil:
 			c.opt.Log.Info("created the first superuser", "user", name)
@@ -44,15 +48,40 @@ func (c *Clients) awaitFirstUser(ctx context.Context) {
 			last = err.Error()
 			c.opt.Log.Error("the first superuser is not created yet", "setting", "auth.first_user", "err", err)
 		}
+		tried()
 	}
+}
+
+// FirstUserTried is closed when Run has made its first attempt to create the superuser of auth.first_user. A script
+// logs in as soon as the node is ready, so the node waits for this. A wrong file does not keep it from starting.
+func (c *Clients) FirstUserTried() <-chan struct{} { return c.firstUserTried }
+
+// awaitSuperuser waits a while until this node knows the superuser that another node has just created.
+func (c *Clients) awaitSuperuser(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, firstUserRetry)
+	defer cancel()
+	for changed := c.opt.Metadata.Changed(); !c.hasSuperuser(); changed = c.opt.Metadata.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (c *Clients) hasSuperuser() bool {
+	for _, u := range c.opt.Metadata.Image().Security().Users {
+		if u.Superuser {
+			return true
+		}
+	}
+	return false
 }
 
 // CreateFirstUser creates the superuser that a file names, if there is none.
 func (c *Clients) CreateFirstUser(ctx context.Context, path string) (name string, err error) {
-	for _, u := range c.opt.Metadata.Image().Security().Users {
-		if u.Superuser {
-			return "", metadata.ErrSuperuserExists
-		}
+	if c.hasSuperuser() {
+		return "", metadata.ErrSuperuserExists
 	}
 	name, password, err := readFirstUser(path)
 	if err != nil {

@@ -189,6 +189,7 @@ func (s *session) start(ctx context.Context) error {
 	s.tasks.Go(func() { s.clones.Run(ctx) })
 	s.startProducers()
 	s.tasks.Go(func() { s.clients.Run(ctx) })
+	<-s.clients.FirstUserTried()
 	s.serveKafka()
 	s.serveLocal()
 	s.tasks.Go(func() { _ = s.inside.server.Serve(s.inside) }) // until stop

@@ -83,6 +83,7 @@ func (r *shared) verifySnapshot(ctx context.Context, staged *snapshot.Staged) (*
 	if err := r.verifyStaged(ctx, staged.Dir, blob, ck); err != nil {
 		return nil, err
 	}
+	staged.Uncache(r.h.opt.FS)
 	mem, err := checkpointMembership(ck)
 	if err != nil {
 		return nil, err

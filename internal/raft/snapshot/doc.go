@@ -63,7 +63,7 @@
 // # Sources of the bytes
 //
 // Only the source of the offer defines the snapshot. It lists names and sizes at once and sends hashes as it computes
-// them, so the receiver fetches the first file while the source hashes the next. The bytes themselves come from these
+// them, so the receiver fetches the first chunks while the source hashes the next. The bytes themselves come from these
 // sources, in this order:
 //
 //  1. ChunkSources that the caller names, which is the object store.
@@ -73,6 +73,9 @@
 //
 // Followers come before the leader, because it has other work. State inside of a checkpoint (of coordinators and of the
 // metadata) comes from the leader or the object store, because each follower writes its own checkpoint.
+//
+// When a whole node returns, its peers are leaders of other transfers. Such a peer comes after the leader, so that each
+// byte is read from one disk only.
 //
 // The first two are optional. One that fails, hangs or has no slot is left alone for 5 s, and twice as long each time
 // after. One that sent wrong bytes is not asked again. Each is logged in one line.

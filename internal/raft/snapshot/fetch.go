@@ -55,6 +55,7 @@ type fetch struct {
 	sources     []sourceState // parallel to offer.Sources
 	others      []*other      // first opt.More, then the offer's peers
 	jobs        chan job      // from the planner to the workers
+	listing     listing
 	hashing     sync.WaitGroup
 	unnamed     atomic.Int64 // bytes of complete files whose names may not be durable
 	// Only the planner uses these.
@@ -348,7 +349,7 @@ func (t *fetch) fetchChunk(
 	f *ManifestFile, i int, buf []byte, reply *replyBuf, prefix int,
 ) (chunk []byte, reused int, err error) {
 	if prefix == 0 {
-		if chunk = t.fromOthers(f, i, buf, reply[:]); chunk != nil {
+		if chunk = t.fromOthers(f, i, buf, reply[:], (*other).preferred); chunk != nil {
 			return chunk, 0, nil
 		}
 	} else if t.restFromPeers(f, i, buf, reply[:], prefix) {
@@ -356,8 +357,11 @@ func (t *fetch) fetchChunk(
 		return buf[:n], prefix, nil
 	}
 	chunk, reused, err = t.fromOffer(f, i, buf, reply, prefix)
-	if err != nil && prefix > 0 && t.ctx.Err() == nil {
-		if chunk = t.fromOthers(f, i, buf, reply[:]); chunk != nil {
+	if err != nil && t.ctx.Err() == nil {
+		if chunk = t.fromOthers(f, i, buf, reply[:], (*other).available); chunk != nil {
+			for _, o := range t.others { // the next chunks must not wait for the offer's sources again
+				o.spared.Store(false)
+			}
 			return chunk, 0, nil
 		}
 	}

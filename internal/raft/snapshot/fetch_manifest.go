@@ -1,29 +1,46 @@
 package snapshot
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
+	"chronik/internal/base/task"
 	"chronik/internal/raft/checkpoint"
 )
 
-// listing is a manifest whose hashes arrive file by file. The source still hashes later files while the
-// receiver fetches earlier ones.
+// listing is a manifest whose hashes arrive in order. The source still hashes later chunks while the receiver fetches
+// earlier ones.
 type listing struct {
 	man Manifest
 	// source is the source of the offer that listed the files. The hashes may come from another one if it
 	// lists the same files.
 	source int
-	// known has a channel for each file. It is closed when the file's hashes are complete.
-	known []chan struct{}
+	// known has the number of hashes that have arrived, for each file whose hashes were not listed with it.
+	known map[*ManifestFile]*atomic.Int64
+	// arrived wakes the planner when one of these has grown.
+	arrived chan struct{}
+}
+
+// awaitHash returns when the hash of a chunk has arrived. Only the planner calls it.
+func (t *fetch) awaitHash(f *ManifestFile, chunk int) error {
+	for known := t.listing.known[f]; known != nil && known.Load() <= int64(chunk); {
+		select {
+		case <-t.listing.arrived:
+		case <-t.ctx.Done():
+			return context.Cause(t.ctx)
+		}
+	}
+	return nil
 }
 
 // fetchListing fetches names and sizes, and starts to fetch the hashes. A source of an older release knows
 // only whole manifests, so it fetches that.
 func (t *fetch) fetchListing() (*listing, error) {
-	l := &listing{}
+	l := &t.listing
 	err := t.retry(func(source int) (err error) {
 		l.source = source
 		if l.man.Files, err = t.askFiles(source); err != nil && t.ctx.Err() == nil && !errors.Is(err, ErrPinGone) {
@@ -37,9 +54,13 @@ func (t *fetch) fetchListing() (*listing, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.known = make([]chan struct{}, len(l.man.Files))
-	for i := range l.known {
-		l.known[i] = make(chan struct{})
+	l.known = make(map[*ManifestFile]*atomic.Int64)
+	l.arrived = make(chan struct{}, 1)
+	for i := range l.man.Files {
+		if f := &l.man.Files[i]; len(f.Hashes) == 0 {
+			f.Hashes = make([]byte, f.Chunks()*sha256.Size) // askFiles has checked the sum
+			l.known[f] = new(atomic.Int64)
+		}
 	}
 	t.hashing.Go(func() {
 		for i := range l.man.Files {
@@ -47,7 +68,6 @@ func (t *fetch) fetchListing() (*listing, error) {
 				t.cancel(err)
 				return
 			}
-			close(l.known[i])
 		}
 	})
 	return l, nil
@@ -85,8 +105,8 @@ func (t *fetch) askFiles(source int) ([]ManifestFile, error) {
 
 // fetchHashes fetches the missing hashes of a file.
 func (t *fetch) fetchHashes(l *listing, f *ManifestFile) error {
-	for len(f.Hashes) < f.Chunks()*sha256.Size {
-		known := len(f.Hashes) / sha256.Size
+	for count := l.known[f]; count != nil && count.Load() < int64(f.Chunks()); {
+		known := int(count.Load())
 		err := t.retry(func(source int) error {
 			if err := t.sameListing(l, source); err != nil {
 				return err
@@ -101,7 +121,9 @@ func (t *fetch) fetchHashes(l *listing, f *ManifestFile) error {
 					t.sources[source].name, checkpoint.ErrCorrupt, len(b))
 			}
 			t.addReceived(len(b), t.sources[source].name)
-			f.Hashes = append(f.Hashes, b...)
+			copy(f.Hashes[known*sha256.Size:], b)
+			count.Add(int64(len(b) / sha256.Size))
+			task.Nudge(l.arrived)
 			return nil
 		})
 		if err != nil {

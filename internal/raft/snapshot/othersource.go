@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/raft/checkpoint"
@@ -31,6 +32,9 @@ var errBusySource = errors.New("source is busy")
 // source.
 type other struct {
 	ChunkSource
+	// spared: it comes only after the offer's sources.
+	spared atomic.Bool
+
 	mu      sync.Mutex
 	strikes int // failures in a row
 	rest    time.Duration
@@ -44,6 +48,9 @@ func (o *other) available() bool {
 	defer o.mu.Unlock()
 	return !o.wrong && (o.until.IsZero() || !time.Now().Before(o.until))
 }
+
+// preferred reports whether o may be used before the offer's sources.
+func (o *other) preferred() bool { return !o.spared.Load() && o.available() }
 
 // succeeded records that o sent the chunk, or correctly reported that it does not have it.
 func (o *other) succeeded() {
@@ -78,17 +85,25 @@ func (o *other) failed(err error) (first bool) {
 	return first
 }
 
+// sparePeer puts a peer last if it sends a large snapshot of its own to this node. It then has as much work as the
+// leader. The leader reads each byte for its hashes anyway, so it can send them without a second read from a disk.
+func (t *fetch) sparePeer(its Offer) {
+	if i := slices.Index(t.offer.Peers, its.Sources[0].Node); i >= 0 && its.Bytes >= largeBytes {
+		t.others[len(t.opt.More)+i].spared.Store(true)
+	}
+}
+
 // fromOthers fetches a chunk from the ChunkSources: first those of the caller, then the followers. Each chunk
 // starts with another follower, so that they share the work. nil means that no source has the chunk now. The
-// result is verified and may be buf or part of reply.
-func (t *fetch) fromOthers(f *ManifestFile, i int, buf, reply []byte) []byte {
+// result is verified and may be buf or part of reply. Only the sources for which ask is true are tried.
+func (t *fetch) fromOthers(f *ManifestFile, i int, buf, reply []byte, ask func(*other) bool) []byte {
 	named := len(t.opt.More)
 	for k, o := range t.others {
 		peers := len(t.others) - named
 		if k >= named {
 			o = t.others[named+(k-named+i)%peers]
 		}
-		if !o.available() {
+		if !ask(o) {
 			continue
 		}
 		b, err := t.askOther(o, f, i, buf, reply)

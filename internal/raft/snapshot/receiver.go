@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -33,6 +34,9 @@ func callInto(ctx context.Context, src Source, node ident.NodeID, method string,
 	}
 	return src.Call(ctx, node, method, req)
 }
+
+// largeBytes is the size from which a snapshot keeps its leader busy, and matters to the page cache.
+const largeBytes = 64 << 20
 
 // replyBuf holds a reply to MethodChunk: the transport's byte, the status and the chunk.
 type replyBuf [2 + ChunkBytes + 1]byte
@@ -88,6 +92,20 @@ type Staged struct {
 	// From lists the sources of BytesReceived.
 	From []SourceBytes
 	Took time.Duration
+}
+
+// Uncache takes a large snapshot out of the page cache, after its last check. Otherwise the next snapshots would
+// displace the pages that consumers read.
+func (s *Staged) Uncache(fs vfs.FS) {
+	if s.BytesReceived < largeBytes {
+		return
+	}
+	for _, file := range s.Checkpoint.Files {
+		if f, err := fs.Open(path.Join(s.Dir, file.Name)); err == nil {
+			vfs.Uncache(f, 0, file.Size)
+			_ = f.Close() // only opened
+		}
+	}
 }
 
 // Receiver fetches offered snapshots. Safe for concurrent use.
@@ -209,6 +227,10 @@ func (r *Receiver) begin(ctx context.Context, offer Offer, opt FetchOptions, src
 	if r.live[opt.Base] != nil {
 		t.cancel(nil)
 		return nil, fmt.Errorf("%s: %w", opt.Base, ErrBusy)
+	}
+	for _, running := range r.live {
+		t.sparePeer(running.offer)
+		running.sparePeer(offer)
 	}
 	r.live[opt.Base] = t
 	r.attempts[offer.Group]++

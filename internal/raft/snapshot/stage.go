@@ -174,11 +174,6 @@ func (t *fetch) plan(l *listing) (*checkpoint.Checkpoint, error) {
 	buf := make([]byte, largestChunk(man))
 	var ck *checkpoint.Checkpoint
 	for i := range man.Files {
-		select {
-		case <-l.known[i]:
-		case <-t.ctx.Done():
-			return nil, context.Cause(t.ctx)
-		}
 		sf, err := t.stageFile(&man.Files[i], buf)
 		if err != nil {
 			return nil, err
@@ -387,6 +382,9 @@ func (t *fetch) hashChunks(f vfs.File, size int64, mf *ManifestFile, skip, match
 		if skip[i] {
 			continue
 		}
+		if err := t.awaitHash(mf, i); err != nil {
+			return err
+		}
 		if err := t.localProgress(); err != nil {
 			return err
 		}
@@ -456,6 +454,9 @@ func (t *fetch) buildPart(p *filePlan, buf []byte) (*stagedFile, error) {
 	for i, ok := range p.have {
 		if ok {
 			continue
+		}
+		if err := t.awaitHash(p.mf, i); err != nil {
+			return nil, err
 		}
 		sf.holds.Add(1)
 		select {

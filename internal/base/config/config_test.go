@@ -285,6 +285,7 @@ func TestAdvertisedForms(t *testing.T) {
 func TestSizes(t *testing.T) {
 	for text, want := range map[string]Size{
 		"0": 0, "1": 1, "1B": 1, "1024": 1024, "1KiB": 1024, "1kib": 1024, "64MiB": 64 << 20, "64 MiB": 64 << 20,
+		"512Mi": 512 << 20, "2Gi": 2 << 30,
 		"1_000": 1000,
 		"2GiB":  2 << 30, "3TiB": 3 << 40, "5KB": 5000, "5mb": 5_000_000, "1GB": 1e9, "1TB": 1e12,
 	} {

@@ -396,6 +396,11 @@ var sizeUnits = []struct {
 	{"MB", 1e6},
 	{"KB", 1e3},
 	{"B", 1},
+	// Kubernetes writes the binary units like this.
+	{"Ti", 1 << 40},
+	{"Gi", 1 << 30},
+	{"Mi", 1 << 20},
+	{"Ki", 1 << 10},
 }
 
 // ParseSize reads a size: a whole number and a unit (B, KiB, MiB, GiB, TiB, or

@@ -175,6 +175,10 @@ func TestChartExamples(t *testing.T) {
 	if args := restoring.Spec.Template.Spec.InitContainers[0].Args; !slices.Contains(args, "--newest") {
 		t.Errorf("the arguments of the restore are %s", args)
 	}
+	monitor := k.render("--set=monitoring.serviceMonitor=true,monitoring.partitions=false")["ServiceMonitor chronik"]
+	if got := fmt.Sprint(monitor.Spec.Endpoints[0].Params); got != "map[partitions:[false]]" {
+		t.Errorf("without the metrics of partitions, Prometheus asks with %s", got)
+	}
 	if c.ImagePullPolicy != "Never" {
 		t.Errorf("by default the pods pull %s, which is not our image", c.Image)
 	}

@@ -41,6 +41,7 @@ type object struct {
 		Usages     []string
 		Endpoints  []struct {
 			Scheme    string
+			Params    map[string][]string
 			TLSConfig struct {
 				ServerName string `yaml:"serverName"`
 			} `yaml:"tlsConfig"`

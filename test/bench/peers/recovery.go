@@ -84,8 +84,7 @@ func recovery(ctx context.Context, b *bench) (err error) {
 	if min(o.limit, o.idle, o.starve) <= 0 || o.bytes <= 0 || o.records < 0 {
 		return errors.New("-copy-bytes, -idle, -limit and -starve must be above 0, and -records at least 0")
 	}
-	b.results.now.Method = fmt.Sprintf("%s, -idle %v, -starve %v, -look=%v", inRounds(b.rounds), o.idle, o.starve,
-		o.look)
+	b.results.now.Method = inRounds(b.rounds)
 	chosen := slices.DeleteFunc(slices.Clone(stages), func(s stage) bool { return !o.wants(s) && !s.always })
 	for b.round = range b.rounds {
 		for _, size := range o.sizes {

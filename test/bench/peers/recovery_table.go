@@ -34,6 +34,9 @@ func (t *trial) say(what, text string) {
 
 func (t *trial) note(q quantity, v float64) {
 	t.noted = append(t.noted, q)
+	if !isChronik(t.peer) && slices.Contains([]quantity{p99Before, p99During, p99Ratio, idleShare}, q) {
+		return // without a warm-up, a JVM looks worse than it is
+	}
 	t.bench.results.add(t.column(), q.title, q.unit, t.peer.name(), t.bench.round+1, v)
 	t.say(q.title, number(v)+" "+q.unit)
 }
@@ -80,9 +83,7 @@ func recoveryTables(r *results) string {
 			addOnce(fmt.Sprintf("Failed with %s: %s.\n", row.Workload, row.Failure))
 		}
 	}
-	for _, row := range r.Rows {
-		addOnce(row.Session.String() + "\n")
-	}
+	blocks = append(blocks, r.conditions())
 	var w strings.Builder
 	writeSkipped(&w, r.Skipped)
 	return strings.Join(blocks, "\n") + w.String()

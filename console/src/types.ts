@@ -1010,7 +1010,7 @@ export interface MirrorPartition {
   open_transaction?: boolean;
   switched?: boolean;
   problem?: string;
-  /** `late_from` is the source's offset from which on it has late records. Those of a way back may lie between them. */
+  /** `late_from` is the source's offset from which on it has late records. Those of a rollback may lie between them. */
   late_from?: number;
   /** `way_back` is set while new records go to the source, and after a revert. */
   way_back?: WayBackPartition;
@@ -1031,7 +1031,7 @@ export interface MirrorPlan {
   groups?: PlannedGroup[];
   settings?: ChangedSetting[];
   warnings?: string[];
-  /** `grants` are commands for the source. They give the mirror's user the rights that it lacks. */
+  /** `grants` are commands for the source. They give the mirror's user the permissions that it lacks. */
   grants?: string[];
   /** `acls` and `quotas` are those of the source. Only a dry run has them. */
   acls?: ACL[];
@@ -2185,11 +2185,11 @@ export interface WayBack {
   /** `reason` says in a word or two why a partition has stopped. `problem` is the text for that, or for why it waits. */
   reason?: string;
   problem?: string;
-  /** `failure` is why the last revert has given up, or why the way back has ended early. */
+  /** `failure` is why the last revert has given up, or why the rollback has ended early. */
   failure?: string;
 }
 
-/** WayBackPartition is the way back of a partition as its leader sees it. */
+/** WayBackPartition is the rollback of a partition as its leader sees it. */
 export interface WayBackPartition {
   /** `end` is that of the log here. The source has the committed records below `copied_to`, up to its offset `source_end`. */
   end: number;

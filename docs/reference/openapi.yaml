@@ -2161,7 +2161,7 @@ paths:
       operationId: postMirrorsMirrorPromoteKeepSource
       summary: Take topics over, and copy their new records back to the source
       description: |-
-        It is a promotion with a way back. For a promoted topic, it begins the way back or sets its end.
+        It is a promotion with a rollback. For a promoted topic, it begins the rollback or sets its end.
 
         Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
@@ -2172,7 +2172,7 @@ paths:
           schema: {type: string}
         - name: keep_seconds
           in: query
-          description: The duration of the way back. 0 ends it now.
+          description: The duration of the rollback. 0 ends it now.
           required: true
           schema: {type: integer, minimum: 0, maximum: 31536000}
         - name: abort_open
@@ -2213,7 +2213,7 @@ paths:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorPromoteKeepSourceDryRun
-      summary: Check a promotion with a way back
+      summary: Check a promotion with a rollback
       description: 'Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.'
       parameters:
         - name: mirror
@@ -2223,7 +2223,7 @@ paths:
           schema: {type: string}
         - name: keep_seconds
           in: query
-          description: The duration of the way back. 0 ends it now.
+          description: The duration of the rollback. 0 ends it now.
           required: true
           schema: {type: integer, minimum: 0, maximum: 31536000}
         - name: abort_open
@@ -4325,7 +4325,7 @@ components:
         switched: {type: boolean}
         problem: {type: string}
         late_from:
-          description: '`late_from` is the source''s offset from which on it has late records. Those of a way back may lie between them.'
+          description: '`late_from` is the source''s offset from which on it has late records. Those of a rollback may lie between them.'
           type: integer
           format: int64
         way_back:
@@ -4353,7 +4353,7 @@ components:
         settings: {type: array, items: {$ref: '#/components/schemas/ChangedSetting'}}
         warnings: {type: array, items: {type: string}}
         grants:
-          description: '`grants` are commands for the source. They give the mirror''s user the rights that it lacks.'
+          description: '`grants` are commands for the source. They give the mirror''s user the permissions that it lacks.'
           type: array
           items: {type: string}
         acls:
@@ -6039,10 +6039,10 @@ components:
           type: string
         problem: {type: string}
         failure:
-          description: '`failure` is why the last revert has given up, or why the way back has ended early.'
+          description: '`failure` is why the last revert has given up, or why the rollback has ended early.'
           type: string
     WayBackPartition:
-      description: WayBackPartition is the way back of a partition as its leader sees it.
+      description: WayBackPartition is the rollback of a partition as its leader sees it.
       type: object
       required: [end, copied_to, source_end, lag_seconds, late_records]
       properties:

@@ -5,29 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/hint"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/cluster/peers"
+	"chronik/internal/mirror/diagnosis"
+	"chronik/internal/mirror/link"
+	"chronik/internal/mirror/rollback"
+	"chronik/internal/mirror/survey"
+	"chronik/internal/mirror/verify"
 	"chronik/internal/security/acl"
 )
 
 // operator answers the requests of operators. It implements admin.Mirrors.
 type operator struct {
-	opt  *Options
-	link func(name string) *link
-}
-
-var errStarting = errors.New("the mirror is starting")
-
-func notFound(err error, advice string) error {
-	return api.Mark(hint.With(err, advice), api.ErrNotFound)
-}
-
-func conflict(advice, format string, args ...any) error {
-	return api.Mark(hint.With(fmt.Errorf(format, args...), advice), api.ErrRefused)
+	*diagnosis.Inspector
+	opt  *link.Options
+	link func(name string) *link.Link
 }
 
 // Allows returns an error unless the client may change mirrors (rule M18). Without logins at the admin address, all may
@@ -52,65 +45,40 @@ type action struct {
 	edit     func(*metadata.Topic, *metadata.Mirroring)
 }
 
-// choose returns the topics of an action. If it does not suit a named one, the error is for all.
-func (o *operator) choose(ctx context.Context, name string, req api.MirrorAction, a action) ([]string, error) {
-	if err := o.opt.ReadMetadata(ctx); err != nil {
-		return nil, forOperator(err)
-	}
-	_, topics, err := o.find(name, req.Topics)
-	if err != nil {
-		return nil, err
-	}
-	names := []string{}
-	for _, t := range topics {
-		switch {
-		case a.possible(t.Mirroring):
-			names = append(names, t.Name)
-		case !req.All:
-			return nil, conflict("'chronik mirror status "+name+" "+t.Name+"' shows its state",
-				"cannot %s topic %s: it is %s", a.verb, t.Name, stateOf(t.Mirroring, true))
-		}
-	}
-	return names, nil
-}
-
 func (o *operator) act(ctx context.Context, name string, req api.MirrorAction, a action) (api.MirrorChanged, error) {
-	names, err := o.choose(ctx, name, req, a)
+	names, err := o.Choose(ctx, name, req, a.verb, a.possible)
 	if err != nil || req.DryRun {
 		return api.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
 	}
-	changed, err := o.opt.change(ctx, name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+	changed, err := o.opt.Change(ctx, name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		a.edit(t, &c.Mirroring)
 		return a.possible(t.Mirroring)
 	})
 	if len(changed) > 0 {
-		o.opt.Log.Info("mirror changed", "mirror", name, "action", a.verb, "topics", list(changed))
+		o.opt.Log.Info("mirror changed", "mirror", name, "action", a.verb, "topics", link.List(changed))
 	}
-	return api.MirrorChanged{Topics: orEmpty(changed)}, forOperator(err)
+	return api.MirrorChanged{Topics: link.OrEmpty(changed)}, diagnosis.ForOperator(err)
 }
-
-// beforeCutover reports whether no partition of the topic can have taken writes of clients.
-func beforeCutover(c *metadata.Mirroring) bool { return c.Live() && c.State != metadata.CuttingOver }
 
 // Pause stops the mirroring of topics until Resume.
 func (o *operator) Pause(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
-	return o.act(ctx, name, req, action{"pause", beforeCutover, func(_ *metadata.Topic, c *metadata.Mirroring) {
+	return o.act(ctx, name, req, action{"pause", link.BeforeCutover, func(_ *metadata.Topic, c *metadata.Mirroring) {
 		c.State, c.Promotion = metadata.Paused, metadata.Promotion{}
 	}})
 }
 
 // Resume lets paused and stopped topics go on, and cancels promotions that have not cut over a partition yet. It does
-// the same for ways back and reverts.
+// the same for rollbacks and reverts.
 func (o *operator) Resume(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	var warnings []string
-	leaders := o.gather(ctx, name, false)
+	leaders := o.opt.Gather(ctx, name, false)
 	possible := func(c *metadata.Mirroring) bool { return c.Live() || c.CopiesBack() }
 	done, err := o.act(ctx, name, req, action{"resume", possible, func(t *metadata.Topic, c *metadata.Mirroring) {
 		if !c.Live() {
-			warnings = append(warnings, resumeWayBack(t.Name, !req.All, c, leaders.partitions(t))...)
+			warnings = append(warnings, rollback.Resume(t.Name, !req.All, c, leaders.Partitions(t))...)
 			return
 		}
-		if c.Stopped.Reason == tooOld && !req.All { // the operator has accepted the risk for this topic
+		if c.Stopped.Reason == link.StopTooOld && !req.All { // the operator has accepted the risk for this topic
 			c.CaughtUpAt = o.opt.Wall().UnixMilli()
 			warnings = []string{"keys that the source has deleted may stay here; 'chronik mirror verify' finds them"}
 		}
@@ -126,18 +94,18 @@ func (o *operator) Resume(ctx context.Context, name string, req api.MirrorAction
 // Promote begins the cutover of topics. The manager does the rest.
 func (o *operator) Promote(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	possible := func(c *metadata.Mirroring) bool {
-		return isFetching(c) || c.State == metadata.Promoted && !c.Reverting() && c.Step() != metadata.Reverted
+		return link.IsFetching(c) || c.State == metadata.Promoted && !c.Reverting() && c.Step() != metadata.Reverted
 	}
-	names, err := o.choose(ctx, name, req, action{verb: "promote", possible: possible})
+	names, err := o.Choose(ctx, name, req, "promote", possible)
 	if err != nil {
 		return api.MirrorChanged{}, err
 	}
-	warnings, err := o.checkPromotion(ctx, name, names, req)
+	warnings, err := o.CheckPromotion(ctx, name, names, req)
 	if err != nil {
 		return api.MirrorChanged{}, err
 	}
 	if req.DryRun {
-		warnings = append(warnings, o.warnOfObstacles(ctx, name, names, req.AbortOpen)...)
+		warnings = append(warnings, o.WarnOfObstacles(ctx, name, names, req.AbortOpen)...)
 	}
 	done, err := o.act(ctx, name, req, action{"promote", possible, func(_ *metadata.Topic, c *metadata.Mirroring) {
 		if c.State == metadata.Following {
@@ -153,7 +121,7 @@ func (o *operator) Promote(ctx context.Context, name string, req api.MirrorActio
 		case c.State == metadata.Promoting:
 			c.Promotion.KeepMs = req.KeepSource.Milliseconds()
 		case c.CopiesBack() || c.Step() == "" && *req.KeepSource > 0:
-			keep(c, o.opt.Wall().Add(*req.KeepSource))
+			rollback.KeepUntil(c, o.opt.Wall().Add(*req.KeepSource))
 		}
 	}})
 	done.Warnings = warnings
@@ -163,7 +131,7 @@ func (o *operator) Promote(ctx context.Context, name string, req api.MirrorActio
 			t := img.Topic(name)
 			return t != nil && t.Mirroring != nil && t.Mirroring.State == metadata.Promoted
 		}
-		done.AlreadyPromoted = only(done.Topics, promoted)
+		done.AlreadyPromoted = link.Filter(done.Topics, promoted)
 		done.Topics = slices.DeleteFunc(done.Topics, promoted)
 	}
 	return done, err
@@ -172,118 +140,115 @@ func (o *operator) Promote(ctx context.Context, name string, req api.MirrorActio
 // Failover makes topics ordinary ones at once, with the records that they have.
 func (o *operator) Failover(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
 	possible := func(c *metadata.Mirroring) bool { return c.State != metadata.Promoted }
-	names, err := o.choose(ctx, name, req, action{verb: "fail over", possible: possible})
+	names, err := o.Choose(ctx, name, req, "fail over", possible)
 	if err != nil {
 		return api.MirrorChanged{}, err
 	}
-	warnings := o.warnOfFailover(ctx, name, names)
+	warnings := o.WarnOfFailover(ctx, name, names)
 	done, err := o.act(ctx, name, req, action{"fail over", possible, func(_ *metadata.Topic, c *metadata.Mirroring) {
 		c.Back = metadata.WayBack{}
 		c.State, c.Promotion, c.Stopped = metadata.FailedOver, metadata.Promotion{}, metadata.Stop{}
 	}})
 	if err == nil {
-		done.Warnings = append(warnings, o.oldProducers(ctx)...)
+		done.Warnings = append(warnings, o.OldProducers(ctx)...)
 	}
 	return done, err
 }
 
 // mayRecopy reports whether the source owns a topic.
-func mayRecopy(c *metadata.Mirroring) bool { return beforeCutover(c) || c.Step() == metadata.Reverted }
+func mayRecopy(c *metadata.Mirroring) bool {
+	return link.BeforeCutover(c) || c.Step() == metadata.Reverted
+}
 
 // Recopy deletes the copies of topics and begins new ones. With All, these are the stopped topics.
 func (o *operator) Recopy(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
-	names, err := o.choose(ctx, name, req, action{verb: "recopy", possible: func(c *metadata.Mirroring) bool {
+	names, err := o.Choose(ctx, name, req, "recopy", func(c *metadata.Mirroring) bool {
 		return mayRecopy(c) && (!req.All || c.Stopped.Reason != "")
-	}})
+	})
 	if err != nil || len(names) == 0 {
 		return api.MirrorChanged{Topics: names, DryRun: req.DryRun}, err
 	}
 	img, l := o.opt.Metadata.Image(), o.link(name)
 	if l == nil {
-		return api.MirrorChanged{}, forOperator(errStarting)
+		return api.MirrorChanged{}, diagnosis.ForOperator(link.ErrStarting)
 	}
-	s := &survey{opt: o.opt, src: l.src, mirror: l.settings(), img: img, replaces: func(t *metadata.Topic) bool {
+	s := &survey.Survey{Opt: o.opt, Src: l.Src, Mirror: l.Settings(), Img: img, Replaces: func(t *metadata.Topic) bool {
 		return mayRecopy(t.Mirroring) && t.Mirroring.Mirror == name
 	}}
-	layout, err := l.src.Layout(ctx, names)
+	layout, err := l.Src.Layout(ctx, names)
 	if err == nil {
-		err = s.look(ctx, layout)
+		err = s.Look(ctx, layout)
 	}
 	var created, warnings []string
 	switch {
-	case err != nil || !req.All && len(s.skipped) > 0:
+	case err != nil || !req.All && len(s.Skipped) > 0:
 	case req.DryRun:
-		warnings = o.warnOfReplacing(ctx, s)
-		created = only(names, func(name string) bool { return !s.isSkipped(name) })
+		warnings = o.WarnOfReplacing(ctx, s)
+		created = link.Filter(names, func(name string) bool { return !s.IsSkipped(name) })
 	default:
-		warnings = o.warnOfReplacing(ctx, s)
-		created, err = s.submit(ctx)
+		warnings = o.WarnOfReplacing(ctx, s)
+		created, err = s.Submit(ctx)
 	}
-	done := api.MirrorChanged{Topics: orEmpty(created), Warnings: warnings, DryRun: req.DryRun}
-	for _, skipped := range s.skipped {
+	done := api.MirrorChanged{Topics: link.OrEmpty(created), Warnings: warnings, DryRun: req.DryRun}
+	for _, skipped := range s.Skipped {
 		if !req.All {
-			return done, conflict("'chronik mirror failover' keeps the records that are here",
+			return done, diagnosis.Conflict("'chronik mirror failover' keeps the records that are here",
 				"cannot recopy topic %s: %s", skipped.Topic, skipped.Reason)
 		}
 		done.Warnings = append(done.Warnings, fmt.Sprintf("%s stays as it is: %s", skipped.Topic, skipped.Reason))
 	}
-	return done, forOperator(err)
+	return done, diagnosis.ForOperator(err)
 }
 
 // Delete deletes a mirror. The result has the topics that have not cut over before: they do so now, as in a failover.
 func (o *operator) Delete(ctx context.Context, name string, dry bool) (api.MirrorChanged, error) {
-	live, err := o.choose(ctx, name, api.MirrorAction{All: true}, action{possible: (*metadata.Mirroring).Live})
+	live, err := o.Choose(ctx, name, api.MirrorAction{All: true}, "delete", (*metadata.Mirroring).Live)
 	if err != nil {
 		return api.MirrorChanged{}, err
 	}
-	done := api.MirrorChanged{Topics: live, Warnings: o.warnOfDeletion(ctx, name, live), DryRun: dry}
+	done := api.MirrorChanged{Topics: live, Warnings: o.WarnOfDeletion(ctx, name, live), DryRun: dry}
 	if dry && len(live) > 0 {
 		done.Warnings = slices.Insert(done.Warnings, 0, "these topics are not promoted, and would take writes of "+
-			"their own: "+list(live)+". A new mirror can only replace them")
+			"their own: "+link.List(live)+". A new mirror can only replace them")
 	}
 	if dry {
 		return done, nil
 	}
 	if _, err := o.opt.Submit(ctx, &metadata.DeleteMirror{Name: name}); err != nil {
-		return api.MirrorChanged{}, forOperator(err)
+		return api.MirrorChanged{}, diagnosis.ForOperator(err)
 	}
 	o.opt.Log.Info("mirror deleted", "mirror", name)
 	return done, nil
 }
 
-// methodOldProducers asks a node for the topics to which producers with the ids of a release before 0.6 write.
-var methodOldProducers = peers.Method[struct{}, []string]{Name: "mirror.old_producers", Timeout: reportTimeout}
-
-// activeWithin is the time within which a producer that still runs has probably written.
-const activeWithin = time.Hour
-
-func (o *operator) serveOldProducers(context.Context, struct{}) (topics []string, _ error) {
-	img := o.opt.Metadata.Image()
-	for _, p := range o.opt.Partitions.Led() {
-		mp := img.Partition(p.RaftGroup)
-		if mp == nil || mp.FirstTerm != 0 {
-			continue
-		}
-		for _, producer := range p.Producers() {
-			if producer.ID < img.NextProducerID && producer.Idle < activeWithin {
-				topics = append(topics, mp.Topic)
-				break
-			}
-		}
+// Revert gives topics back to the source. The manager does the steps.
+func (o *operator) Revert(ctx context.Context, name string, req api.MirrorAction) (api.MirrorChanged, error) {
+	a := action{verb: "revert", possible: func(c *metadata.Mirroring) bool {
+		return c.State == metadata.Promoted && (c.Step() != metadata.Ended || !req.All)
+	}}
+	names, err := o.Choose(ctx, name, req, a.verb, a.possible)
+	if err != nil {
+		return api.MirrorChanged{}, err
 	}
-	return topics, nil
+	warnings, err := o.CheckRollback(ctx, name, names, true)
+	if err != nil {
+		return api.MirrorChanged{}, err
+	}
+	now := o.opt.Wall()
+	a.edit = func(_ *metadata.Topic, c *metadata.Mirroring) { rollback.BeginRevert(c, now, req.Timeout) }
+	done, err := o.act(ctx, name, req, a)
+	done.Warnings = warnings
+	return done, err
 }
 
-// oldProducers returns a warning if producers may have the same ids as those of a source (rule M13).
-func (o *operator) oldProducers(ctx context.Context) []string {
-	var topics []string
-	for _, r := range methodOldProducers.AskAll(ctx, o.opt.Self, struct{}{}) {
-		topics = append(topics, r.Answer...) // a node that does not answer leads nothing
+// Verify compares the partitions of a topic that this node leads with those of the source.
+func (o *operator) Verify(ctx context.Context, name, topic string) ([]api.Verified, error) {
+	if topic == "" {
+		return nil, api.Errorf(api.ErrInput, "the parameter topic is missing")
 	}
-	if len(topics) == 0 {
-		return nil
+	m, topics, err := o.Find(name, []string{topic})
+	if err != nil {
+		return nil, err
 	}
-	slices.Sort(topics)
-	return []string{"producers of these topics have ids from before release 0.6, which the source may have given " +
-		"out, too: " + list(slices.Compact(topics)) + ". Restart them before they write to a topic of the mirror"}
+	return verify.Topic(ctx, o.opt, m, topics[0])
 }

@@ -61,7 +61,7 @@ func TestReturnedOffsetsWaitForTheirOutput(t *testing.T) {
 				x.commitHere(2)
 				time.Sleep(12 * time.Second)
 				x.expectOffsetThere(1)
-				x.shows("wait for the way back of bills-0", statusPath)
+				x.shows("wait for the rollback copy of bills-0", statusPath)
 				x.old.Forbid(false, writeBills)
 				time.Sleep(12 * time.Second)
 				x.expectOffsetThere(2)
@@ -81,17 +81,17 @@ func TestRevertWaitsForTheOutputOfItsGroups(t *testing.T) {
 		x.commitHere(2)
 		x.do("revert", "topic=orders", "timeout_seconds=20")
 		if got := x.awaitStep("copying"); !strings.Contains(got.WayBack.Failure, "bills-0") {
-			x.t.Fatalf("the way back is %+v", got.WayBack)
+			x.t.Fatalf("the rollback is %+v", got.WayBack)
 		}
 		x.expectWarning("bills: the source lacks", keepSource, "topic=bills", "keep_seconds=0")
 		time.Sleep(10 * time.Second)
-		x.expectWarning("have no way back: bills", "revert", "topic=orders")
+		x.expectWarning("have no rollback copy: bills", "revert", "topic=orders")
 		x.await("orders", api.MirrorStateReverted)
 		x.expectOffsetThere(2)
 	})
 }
 
-// The way back never has all records, because a transaction is always open.
+// The rollback never has all records, because a transaction is always open.
 func TestOffsetsReturnWhileTheOutputStaysBehind(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.promoteAndKeep()
@@ -192,7 +192,7 @@ func TestClusterThatReturnsSetsNoGroupBack(t *testing.T) {
 				time.Sleep(time.Minute)
 				x.expectOffsetThere(4)
 				x.shows(text, statusPath)
-				x.shows("the way back of orders", healthPath)
+				x.shows("the rollback copy of orders", healthPath)
 				x.do("resume", "topic=orders")
 				x.revert()
 				x.expectOffsetThere(4)
@@ -246,7 +246,7 @@ func TestRefusedOffsetsHaveAMetric(t *testing.T) {
 	})
 }
 
-func TestEndOfAWayBackNamesWhatTheSourceLacks(t *testing.T) {
+func TestEndOfARollbackNamesWhatTheSourceLacks(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.do(keepSource, "topic=orders", "keep_seconds=60")
 		x.await("orders", api.MirrorStatePromoted)

@@ -78,7 +78,7 @@ func TestCheckNamesThoseWhoStillUseTheSource(t *testing.T) {
 	})
 }
 
-func TestCheckNamesMissingRightsAndAnswers(t *testing.T) {
+func TestCheckNamesMissingPermissionsAndAnswers(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		x.consume("a", "b")
 		x.commitHere(1)

@@ -136,7 +136,7 @@ func TestCreateListsTopicsThatItCannotCopy(t *testing.T) {
 	})
 }
 
-func TestCreatePrintsMissingRights(t *testing.T) {
+func TestCreatePrintsMissingPermissions(t *testing.T) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		s, old := newSite(r, 1, nil), r.Kafka("old", kafkamodel.Options{})
 		old.CreateTopic("salaries", 1)
@@ -189,7 +189,7 @@ func TestSecuredSourceNeedsACLsHere(t *testing.T) {
 }
 
 // Rule M19.
-func TestRightsOfTheSourceAreOnlyShown(t *testing.T) {
+func TestPermissionsOfTheSourceAreOnlyShown(t *testing.T) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, s := r.T, newSite(r, 1, nil)
 		old := r.Kafka("old", kafkamodel.Options{
@@ -240,7 +240,7 @@ func TestAlterKeepsTheSourceAndTheTopics(t *testing.T) {
 	})
 }
 
-func TestPlanNamesGroupsAndLaterRights(t *testing.T) {
+func TestPlanNamesGroupsAndLaterPermissions(t *testing.T) {
 	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
 		t, s, old := r.T, newSite(r, 1, nil), r.Kafka("old", kafkamodel.Options{})
 		old.CreateTopic("orders", 1).Partition(0).Append("a", "b", "c")
@@ -297,7 +297,7 @@ func TestGroupThatAddsAMirrorLaterIsNamed(t *testing.T) {
 	})
 }
 
-func TestForwardingNeedsTheRightToWrite(t *testing.T) {
+func TestForwardingNeedsThePermissionToWrite(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		write := kafkamodel.OnTopic(kmsg.ACLOperationWrite, "orders")
 		x.old.Forbid(true, write)
@@ -312,6 +312,9 @@ func TestForwardingNeedsTheRightToWrite(t *testing.T) {
 		x.old.Forbid(true, write)
 		x.expectError(x.send(sent{value: "c"}), kerr.PolicyViolation)
 		x.shows("forwarded writes to orders fail", statusPath, healthPath)
+		got := x.check()
+		expectStep(x.t, got, api.StepForward, api.CheckNotReady, "forwarded writes to orders fail")
+		expectStep(x.t, got, api.StepCopy, api.CheckReady)
 		x.old.Forbid(false, write)
 		x.expectStored(x.send(sent{value: "c"}), 2)
 		x.awaitHealth()

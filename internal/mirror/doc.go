@@ -5,64 +5,21 @@
 // The metadata has the wanted state of each topic (metadata.Mirroring). The log of each partition has the real one: how
 // far the copy reaches, and whether it has ended. Nothing else is stored, so every node goes on after any crash.
 //
-// # Where to look
+// # Packages
 //
-//	mirrors    the work of a node: one link for each mirror, and the end of mirrors without a source
-//	link       a node's part of one mirror: the partitions that it leads, and their leaders in the source
-//	fetcher    one connection to a broker of the source, with its fetch session
-//	partition  one fetched partition: it checks each answer and proposes it
-//	ahead      answers for consumers that are ahead of the copy
-//	writes     writes of clients: refused, held until the cutover, or forwarded (forward)
-//	groups     consumer groups: offsets follow, members that join here wait (arrival), and offsets go back (writeback)
-//	barrier    offsets wait until the other side has the records that were written before them
-//	manager    the work of the node that leads the metadata: new topics (survey), settings, and the cutover (promote)
-//	closing    the settings with which the source refuses producers after the cutover
-//	wayback    the copy of new records (wayback_write) and offsets (wayback_groups) to the source; revert has its end
-//	identity   whether a name in the source still stands for the topic that was copied
-//	problems   the faults that stop no copy, for status and health
-//	create, actions, status, verify   the requests of operators; plan, warnings and readers name their effects first
-//	check      whether topics are ready for each step of a takeover
+// This package puts the parts of each mirror together, and carries out the requests of operators. Its tests start whole
+// clusters, and cover all parts. A package imports only those below it in this list:
 //
-// Package source has the connections.
-//
-// # Ownership
-//
-// One lock of a link guards its fetched partitions and fetchers. No request and no proposal is made under it. A fetcher
-// is one goroutine. A fetched partition belongs to one fetcher at a time. Its turn changes when an answer on its way
-// has become useless.
-//
-// # The cutover
-//
-//  1. Promoting is committed. Writes wait from now on, unless they are forwarded.
-//  2. The manager sees all partitions caught up, without open transactions and without direct writes for 10 s. It takes
-//     the source's settings and commits CuttingOver. If that does not happen in time, it commits Following again.
-//  3. Each leader waits for its forwarded writes, asks for the source's end, copies up to it, and ends its mirror with
-//     an entry that names the end of the log. The waiting writes are appended.
-//  4. The manager commits Promoted, with the offset at which each partition has cut over.
-//
-// A failover commits FailedOver, and each leader ends its mirror wherever the log ends.
-//
-// # The way back
-//
-// The metadata has its step (metadata.WayBack), and each partition's state has its anchors (ADR 45). A leader writes a
-// batch to the source, gets the answer, and commits an anchor within a second. A revert has these steps:
-//
-//  1. CatchingUp is committed. Each leader checks the source's log and is near the end, and the source takes the
-//     offsets of all consumer groups. Clients notice nothing.
-//  2. Draining is committed. Each partition is closed by an entry, waits for its open transactions, and commits an
-//     anchor at its end.
-//  3. MovingGroups is committed. Commits are refused. Each coordinator waits for pending offsets, and commits all
-//     offsets in the source.
-//  4. Reverted is committed. Before that, a timeout, a stop or the operator may commit Copying, which opens everything.
-//
-// These invariants hold at all times. wayback_model_test.go searches all histories of a model for them.
-//
-//   - The way back's records in the source are the first committed records after the cutover, in order and each once.
-//   - Each anchor is right, and no offset that it commits in the source is ahead of the group's offset here.
-//   - With Reverted, the source has each acknowledged record and each acknowledged offset.
-//
-// The first one needs a source that remembers the producer. If it forgets it while a former leader's batch is still on
-// its way, it stores that batch twice. Rule M30 then stops the way back.
+//	diagnosis  judges a mirror: plans, checks, warnings and the status
+//	verify     compares the records of both sides
+//	cutover    promotes topics, closes them in the source, and watches for late records
+//	copier     fetches the source's records, and holds or forwards the writes of clients
+//	rollback   copies new records and offsets to the source, and reverts topics
+//	groups     lets the offsets of consumer groups follow, and moves the groups
+//	survey     takes new topics, partitions and settings from the source
+//	link       has what all parts share: the node, the source, the reports of nodes, and findings
+//	source     has the connections
+//	kraft      reads the credentials of users in Kafka's metadata
 //
 // # Rules
 //
@@ -118,7 +75,7 @@
 //   - M35: Offsets are read first, then the ends of all partitions that are copied in the same direction. The other
 //     side gets the offsets when it has these records and the results of their transactions. Otherwise a program would
 //     skip input whose output is lost. Groups that move, and partial copies, are exceptions that a failover names.
-//   - M36: The way back reads the source's offset before it commits. It lowers only one that this coordinator has
+//   - M36: The rollback reads the source's offset before it commits. It lowers only one that this coordinator has
 //     written, and commits none while the source has late records. Otherwise a cluster that returns after a loss would
 //     set the groups there back.
 package mirror

@@ -412,7 +412,7 @@ func TestSourceWithFixedCompressionIsClosedBySize(t *testing.T) {
 	})
 }
 
-func TestPromoteChecksTheRightToCloseFirst(t *testing.T) {
+func TestPromoteChecksThePermissionToCloseFirst(t *testing.T) {
 	takeoverOptions{}.run(t, func(x *takeover) {
 		alter := kafkamodel.OnTopic(kmsg.ACLOperationAlterConfigs, "orders")
 		x.old.Forbid(true, alter)
@@ -528,7 +528,7 @@ func TestFailoverOfAHalfCutOverTopic(t *testing.T) {
 	takeoverOptions{partitions: 2}.run(t, func(x *takeover) {
 		x.holdCutover(1)
 		x.expectStored(x.send(sent{value: "c"}), 2)
-		x.do("resume", "topic=orders") // there is no way back
+		x.do("resume", "topic=orders") // there is no rollback
 		x.switchOffSource()
 		held := x.sendTo(x.Addr(1), "orders", 1, sent{value: "d"})
 		time.Sleep(time.Second)

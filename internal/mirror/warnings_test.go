@@ -75,7 +75,7 @@ func TestFailoverAndDeletionWarnWithoutADryRun(t *testing.T) {
 	})
 }
 
-// beginBlind lets "billing" begin here, while the mirror's user may not describe it. It returns that right.
+// beginBlind lets "billing" begin here, while the mirror's user may not describe it. It returns that permission.
 func (x *takeover) beginBlind() kafkamodel.Right {
 	x.t.Helper()
 	describe := kafkamodel.OnGroup(kmsg.ACLOperationDescribe, "billing")
@@ -115,7 +115,7 @@ func TestHealthNamesTheWorstGroupFirst(t *testing.T) {
 		must(x.t, x.Get(1, healthPath, &got))
 		for _, text := range []string{
 			`mirror old: the consumer group \"billing\": it began here`, "by itself at 01:0",
-			`other groups with problems: \"audit\"`, "give the mirror's user the right", "move a group",
+			`other groups with problems: \"audit\"`, "give the mirror's user the permission", "move a group",
 		} {
 			mentions(x.t, got, text)
 		}

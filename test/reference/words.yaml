@@ -636,15 +636,15 @@ sections:
         parameters: *promote
       - route: POST /v1/mirrors/{mirror}/promote/keep-source
         summary: Take topics over, and copy their new records back to the source
-        description: It is a promotion with a way back. For a promoted topic, it begins the way back or sets its end.
+        description: It is a promotion with a rollback. For a promoted topic, it begins the rollback or sets its end.
         required: [keep_seconds]
         parameters:
           <<: &keep
             <<: *promote
-            keep_seconds: The duration of the way back. 0 ends it now.
+            keep_seconds: The duration of the rollback. 0 ends it now.
           dry_run: &newDryRun Check the request, but change nothing.
       - route: POST /v1/mirrors/{mirror}/promote/keep-source/dry-run
-        summary: Check a promotion with a way back
+        summary: Check a promotion with a rollback
         required: [keep_seconds]
         ignored: [dry_run]
         parameters: *keep

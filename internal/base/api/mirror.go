@@ -53,7 +53,7 @@ type MirrorPlan struct {
 	Groups   []PlannedGroup   `json:"groups,omitempty"`
 	Settings []ChangedSetting `json:"settings,omitempty"`
 	Warnings []string         `json:"warnings,omitempty"`
-	// Grants are commands for the source. They give the mirror's user the rights that it lacks.
+	// Grants are commands for the source. They give the mirror's user the permissions that it lacks.
 	Grants []string `json:"grants,omitempty"`
 	// ACLs and Quotas are those of the source. Only a dry run has them.
 	ACLs   []ACL   `json:"acls,omitempty"`
@@ -190,13 +190,13 @@ type MirrorPartition struct {
 	OpenTransaction bool    `json:"open_transaction,omitempty"`
 	CutOver         bool    `json:"switched,omitempty"`
 	Problem         string  `json:"problem,omitempty"`
-	// LateFrom is the source's offset from which on it has late records. Those of a way back may lie between them.
+	// LateFrom is the source's offset from which on it has late records. Those of a rollback may lie between them.
 	LateFrom int64 `json:"late_from,omitempty"`
 	// WayBack is set while new records go to the source, and after a revert.
 	WayBack *WayBackPartition `json:"way_back,omitempty"`
 }
 
-// WayBackEnded is the Step of a way back that copies nothing any more, although the topic has stayed here.
+// WayBackEnded is the Step of a rollback that copies nothing any more, although the topic has stayed here.
 const WayBackEnded = "ended"
 
 // WayBack describes the copy of a promoted topic's new records to the source.
@@ -214,11 +214,11 @@ type WayBack struct {
 	// Reason says in a word or two why a partition has stopped. Problem is the text for that, or for why it waits.
 	Reason  string `json:"reason,omitempty"`
 	Problem string `json:"problem,omitempty"`
-	// Failure is why the last revert has given up, or why the way back has ended early.
+	// Failure is why the last revert has given up, or why the rollback has ended early.
 	Failure string `json:"failure,omitempty"`
 }
 
-// WayBackPartition is the way back of a partition as its leader sees it.
+// WayBackPartition is the rollback of a partition as its leader sees it.
 type WayBackPartition struct {
 	// End is that of the log here. The source has the committed records below CopiedTo, up to its offset SourceEnd.
 	End         int64   `json:"end"`
@@ -255,7 +255,7 @@ type MirrorAction struct {
 	DryRun bool
 	// Timeout limits a promotion or a revert.
 	Timeout time.Duration
-	// These are for a promotion. KeepSource is the duration of the way back; nil: no change.
+	// These are for a promotion. KeepSource is the duration of the rollback; nil: no change.
 	AbortOpen, CloseSource bool
 	KeepSource             *time.Duration
 }
@@ -273,7 +273,7 @@ type MirrorChanged struct {
 const (
 	MirrorForwards = "mirror_forwards" // forwarded writes that fail in the source
 	MirrorGroups   = "mirror_groups"   // consumer groups that may skip records, or get none
-	MirrorSource   = "mirror_source"   // rights and settings in the source
+	MirrorSource   = "mirror_source"   // permissions and settings in the source
 	MirrorLate     = "mirror_late"     // records that the source has got after the cutover
 	MirrorWayBack  = "mirror_way_back" // records or offsets that do not arrive in the source
 )

@@ -22,7 +22,7 @@ import (
 
 const checkLong = "Say for each topic and each step of a takeover whether it is ready, and if not, why and what " +
 	"to do. Without topics, it checks all. It changes nothing.\n\n" +
-	"It checks the rights on both sides, the sizes and the disk space. It looks where consumer groups read, and " +
+	"It checks the permissions on both sides, the sizes and the disk space. It looks where consumer groups read, and " +
 	"which producers still write to the source. It names the settings that change. What it cannot check is " +
 	"`unknown`.\n\n" +
 	"The exit code is 1 unless the steps of `--step` are ready."

@@ -108,7 +108,7 @@ func planError(plan *api.MirrorPlan) error {
 	err := errors.New("nothing was changed: " + strings.Join(plan.Errors, "; "))
 	switch {
 	case len(plan.Grants) > 0:
-		return hint.With(err, "the kafka-acls commands above give the rights"+
+		return hint.With(err, "the kafka-acls commands above give the permissions"+
 			ui.Either(plan.Software != "", "; --exclude leaves topics out", ""))
 	case slices.ContainsFunc(plan.Nodes, func(a api.MirrorAttempt) bool { return a.Unusable }):
 		return hint.With(err, "a tool such as MirrorMaker 2 can copy the records, with new offsets")
@@ -160,7 +160,7 @@ func planText(plan *api.MirrorPlan, dry bool) string {
 		printPlannedGroups(&w, plan.Groups)
 	}
 	w.WriteString(grantsText(plan.Grants))
-	printRights(&w, plan)
+	printPermissions(&w, plan)
 	what := fmt.Sprintf("%s with %s from %s", ui.Counted(len(plan.Topics), "topic"),
 		ui.Counted(partitions, "partition"),
 		plan.Software)
@@ -187,7 +187,7 @@ func grantsText(grants []string) string {
 	if len(grants) == 0 {
 		return ""
 	}
-	return "\n# The mirror's user lacks these rights in the source. For a login, add --command-config.\n" +
+	return "\n# The mirror's user lacks these permissions in the source. For a login, add --command-config.\n" +
 		strings.Join(grants, "\n") + "\n"
 }
 
@@ -197,8 +197,8 @@ func printSkipped(w io.Writer, skipped []api.SkippedTopic) {
 	}
 }
 
-// printRights prints the ACLs and quotas of a source as commands.
-func printRights(w io.Writer, plan *api.MirrorPlan) {
+// printPermissions prints the ACLs and quotas of a source as commands.
+func printPermissions(w io.Writer, plan *api.MirrorPlan) {
 	if len(plan.ACLs) > 0 {
 		users := map[string]bool{}
 		for _, a := range plan.ACLs {

@@ -72,7 +72,9 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 			}
 			question := cutoverQuestion("promote", ui.Either(closeSource, ", and close the source", ""))
 			if keep > 0 {
-				question = func(topics []string) string { return "promote " + ui.SomeOf(topics) + ", with a way back" }
+				question = func(topics []string) string {
+					return "promote " + ui.SomeOf(topics) + ", with a rollback copy"
+				}
 			}
 			if err := m.confirm(c, &consent, action, q, question); err != nil {
 				return err
@@ -188,7 +190,7 @@ func promotedText(topics []api.MirrorTopic) string {
 		}
 		if b := topics[i].WayBack; b != nil && b.Step != api.WayBackEnded {
 			back = ui.Either(time.Until(b.Until) > 0,
-				"\n'chronik mirror revert' can go back until "+localMinute(b.Until), "\nthe way back ends now")
+				"\n'chronik mirror revert' can go back until "+localMinute(b.Until), "\nthe rollback copy ends now")
 		}
 	}
 	return ui.Either(len(names) > 0, "promoted "+ui.Counted(len(names), "topic")+": "+ui.SomeOf(names)+back, "")

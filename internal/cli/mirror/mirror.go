@@ -151,17 +151,17 @@ func newResume(b *connect.Bootstrap) *cobra.Command {
 		"Go on copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is "+
 			"too old goes on if it is named: then keys that the source has deleted may stay here.\n\n"+
 			"The command also cancels a promotion or a revert that still waits. If late records have stopped a "+
-			"way back, it goes on if the topic is named. Then only the source has these records. "+
-			"The exit code is 1 if a way back stays stopped.",
+			"rollback copy, it goes on if the topic is named. Then only the source has these records. "+
+			"The exit code is 1 if a rollback copy stays stopped.",
 		func(c *cobra.Command, m *Mirror, q url.Values) error {
 			var changed api.MirrorChanged
 			if err := m.post(c.Context(), "resume", q, &changed); err != nil {
 				return err
 			}
 			m.warn(c.ErrOrStderr(), changed.Warnings)
-			stopped, err := m.stoppedWaysBack(c.Context(), changed)
+			stopped, err := m.stoppedRollbacks(c.Context(), changed)
 			if len(stopped) > 0 {
-				err = hint.With(fmt.Errorf("the way back stays stopped for %s", ui.SomeOf(stopped)),
+				err = hint.With(fmt.Errorf("the rollback copy stays stopped for %s", ui.SomeOf(stopped)),
 					"'chronik mirror status "+m.name+"' shows how to go on; only the name of a topic accepts its "+
 						"late records")
 			}
@@ -172,11 +172,11 @@ func newResume(b *connect.Bootstrap) *cobra.Command {
 		})
 }
 
-// resumeWait is the time within which a way back that has stopped tries the source again.
+// resumeWait is the time within which a rollback that has stopped tries the source again.
 const resumeWait = 7 * time.Second
 
-// stoppedWaysBack returns the topics whose way back does not go on after a resume.
-func (m *Mirror) stoppedWaysBack(ctx context.Context, resumed api.MirrorChanged) ([]string, error) {
+// stoppedRollbacks returns the topics whose rollback does not go on after a resume.
+func (m *Mirror) stoppedRollbacks(ctx context.Context, resumed api.MirrorChanged) ([]string, error) {
 	if len(resumed.Warnings) == 0 { // the node warns of each one
 		return nil, nil
 	}
@@ -262,7 +262,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 
 const forwardLong = "Let producers write to this cluster before their topic is promoted.\n\n" +
 	"The leader sends each batch to the source, and answers when it is mirrored. So producers can move one by one. " +
-	"Transactions are not forwarded. The mirror's user needs the right to write in the source: " +
+	"Transactions are not forwarded. The mirror's user needs the permission to write in the source: " +
 	"if it may write to no topic there, forwarding stays off."
 
 func newForward(b *connect.Bootstrap) *cobra.Command {

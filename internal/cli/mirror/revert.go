@@ -96,15 +96,15 @@ func revertedText(mirror string, topics []api.MirrorTopic) (text string, _ error
 
 func localMinute(t time.Time) string { return t.Local().Format("2006-01-02 15:04") }
 
-// wayBackAdvice has the commands that go on after a way back has stopped, by the reason.
-var wayBackAdvice = map[string]string{
+// rollbackAdvice has the commands that go on after a rollback has stopped, by the reason.
+var rollbackAdvice = map[string]string{
 	"late records": "stop that producer; then 'mirror resume' leaves these records only in the source, and goes on" +
 		"; if the clients have gone back to the source, follow \"If Chronik returns\" in docs/rollback.md",
 	"refused": "it goes on when the source takes the writes",
 }
 
-// wayBackNotes describes the way back of a topic.
-func wayBackNotes(t *api.MirrorTopic) (notes []string) {
+// rollbackNotes describes the rollback of a topic.
+func rollbackNotes(t *api.MirrorTopic) (notes []string) {
 	b := t.WayBack
 	if b == nil {
 		return nil
@@ -112,14 +112,14 @@ func wayBackNotes(t *api.MirrorTopic) (notes []string) {
 	until := localMinute(b.Until)
 	switch {
 	case b.Step == api.WayBackEnded:
-		return []string{"no way back: " + cmp.Or(b.Failure, "it has ended on "+until)}
+		return []string{"no rollback: " + cmp.Or(b.Failure, "it has ended on "+until)}
 	case t.State == api.MirrorStateReverted:
 		notes = append(notes, "the source owns it, and 'mirror recopy' begins another takeover")
 	case b.Reason != "":
-		advice := cmp.Or(wayBackAdvice[b.Reason], "'mirror promote --keep-source 0' gives it up")
-		notes = append(notes, "the way back has stopped: "+b.Problem, advice)
+		advice := cmp.Or(rollbackAdvice[b.Reason], "'mirror promote --keep-source 0' gives it up")
+		notes = append(notes, "the rollback copy has stopped: "+b.Problem, advice)
 	default:
-		notes = append(notes, fmt.Sprintf("way back until %s, %.1f s behind", until, b.LagSeconds))
+		notes = append(notes, fmt.Sprintf("rollback until %s, %.1f s behind", until, b.LagSeconds))
 		if b.Problem != "" {
 			notes = append(notes, b.Problem)
 		}
@@ -133,8 +133,8 @@ func wayBackNotes(t *api.MirrorTopic) (notes []string) {
 	return notes
 }
 
-// printWayBack prints how far the way back of each partition is.
-func printWayBack(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
+// printRollback prints how far the rollback of each partition is.
+func printRollback(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 	var rows [][]string
 	var late []string
 	for i := range t.Details {
@@ -149,6 +149,6 @@ func printWayBack(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 		}
 	}
 	err := ui.Table(w, []string{"PARTITION", "CUTOVER", "END", "COPIED BACK TO", "SOURCE OFFSET", "LATE", "NOTE"}, rows)
-	printLateCommands(w, m, "the late records, perhaps with some of the way back,", late)
+	printLateCommands(w, m, "the late records, perhaps with some of the rollback copy,", late)
 	return err
 }

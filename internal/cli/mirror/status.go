@@ -140,7 +140,7 @@ func stateLines(m *api.Mirror, topics []api.MirrorTopic) (lines []string) {
 // stopAdvice has the commands that go on after a stop, by its reason.
 var stopAdvice = map[string]string{
 	"deleted": "'mirror failover' keeps it as a topic of this cluster",
-	"refused": "give the rights in the source; then 'mirror resume' goes on",
+	"refused": "give the permissions in the source; then 'mirror resume' goes on",
 	"damaged": "'mirror resume' goes on when the source has repaired or removed the batch",
 }
 
@@ -151,7 +151,7 @@ func topicNote(m *api.Mirror, t *api.MirrorTopic) string {
 		notes = append(notes, fmt.Sprintf("%.0f %%", t.Percent)+
 			ui.Either(t.SecondsLeft >= 1, ", "+ui.ShortTime(t.SecondsLeft)+" left", ""))
 	}
-	notes = append(notes, wayBackNotes(t)...)
+	notes = append(notes, rollbackNotes(t)...)
 	if t.Problem != "" {
 		notes = append(notes, ui.Either(t.Reason != "", t.Reason+": ", "")+t.Problem)
 	}
@@ -238,7 +238,7 @@ func printMirrorTopic(w io.Writer, m *api.Mirror, t *api.MirrorTopic) error {
 	fmt.Fprintf(w, "%s  %s%s\n\n", t.Topic, t.State, ui.Either(note != "", "  "+note, ""))
 	table := printCopy
 	if t.WayBack != nil && t.WayBack.Step != api.WayBackEnded {
-		table = printWayBack
+		table = printRollback
 	}
 	err := table(w, m, t)
 	groups := slices.DeleteFunc(m.Groups, func(g api.MirrorGroup) bool { return !slices.Contains(g.Topics, t.Topic) })

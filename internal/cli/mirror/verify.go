@@ -95,9 +95,11 @@ func printCompared(w io.Writer, l *ui.Listing, all []verifiedPartition) error {
 		records += p.Records
 		result := "equal"
 		if p.Difference != "" {
-			result, different = p.Difference, different+1
+			result = p.Difference
+			different++
 		} else if p.Error != "" {
-			result, failed = "not compared: "+p.Error, failed+1
+			result = "not compared: " + p.Error
+			failed++
 		}
 		if l.Wide() || result != "equal" {
 			rows = append(rows, []string{

@@ -72,7 +72,7 @@ func (c *Client) id() string { return "chronik-mirror-" + c.opt.Name }
 // Close ends the requests of c.Kafka. The owner of a Conn closes it.
 func (c *Client) Close() { c.Kafka.Close() }
 
-// Dial returns a connection to a broker, after the login.
+// Dial returns a connection to a broker, after the login. Errors of the connection name the address.
 func (c *Client) Dial(ctx context.Context, addr string) (*Conn, error) {
 	login, err := c.opt.Login()
 	if err != nil {
@@ -85,8 +85,11 @@ func (c *Client) Dial(ctx context.Context, addr string) (*Conn, error) {
 		target = net.JoinHostPort(cmp.Or(c.opt.Resolve[strings.ToLower(host)], host), port)
 	}
 	raw, err := c.opt.Dial(ctx, target)
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Addr != nil && op.Addr.String() == addr {
+		return nil, err // it names the address already
+	}
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
 	conn := &Conn{Conn: raw, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.id()))}
 	err = conn.handshake(ctx, addr, login)
@@ -224,8 +227,8 @@ type Topic struct {
 	// Replicas is the highest number of replicas of a partition. Lagging is true if some are not in sync.
 	Replicas int
 	Lagging  bool
-	// Rights are known only after LayoutWithRights.
-	Rights Rights
+	// Permissions are known only after LayoutWithPermissions.
+	Permissions Permissions
 }
 
 // Leader is the leader of a partition. Addr is empty if it has none. Epoch is -1 if it is unknown.
@@ -239,14 +242,14 @@ func (c *Client) Layout(ctx context.Context, topics []string) (Layout, error) {
 	return c.layout(ctx, topics, false)
 }
 
-// LayoutWithRights is Layout with the user's rights on each topic.
-func (c *Client) LayoutWithRights(ctx context.Context, topics []string) (Layout, error) {
+// LayoutWithPermissions is Layout with the user's permissions on each topic.
+func (c *Client) LayoutWithPermissions(ctx context.Context, topics []string) (Layout, error) {
 	return c.layout(ctx, topics, true)
 }
 
-func (c *Client) layout(ctx context.Context, topics []string, rights bool) (Layout, error) {
+func (c *Client) layout(ctx context.Context, topics []string, permissions bool) (Layout, error) {
 	req := kmsg.NewPtrMetadataRequest()
-	req.IncludeTopicAuthorizedOperations = rights
+	req.IncludeTopicAuthorizedOperations = permissions
 	if topics != nil {
 		req.Topics = make([]kmsg.MetadataRequestTopic, len(topics))
 	}
@@ -274,7 +277,7 @@ func (c *Client) layout(ctx context.Context, topics []string, rights bool) (Layo
 
 func (l *Layout) topic(from *kmsg.MetadataResponseTopic) *Topic {
 	t := &Topic{Name: *from.Topic, ID: from.TopicID, Err: kerr.ErrorForCode(from.ErrorCode)}
-	t.Leaders, t.Rights = make([]Leader, len(from.Partitions)), Rights(from.AuthorizedOperations)
+	t.Leaders, t.Permissions = make([]Leader, len(from.Partitions)), Permissions(from.AuthorizedOperations)
 	for i := range t.Leaders {
 		t.Leaders[i].Epoch = -1
 	}

@@ -42,9 +42,9 @@ type Group struct {
 	Err     error
 	Members int
 	// Topics are those that its members read. If the source does not name them, they are those of its offsets.
-	Topics  []string
-	Offsets map[Key]Committed
-	Rights  Rights
+	Topics      []string
+	Offsets     map[Key]Committed
+	Permissions Permissions
 }
 
 // OffsetTopics returns the topics of which the consumer group has offsets.
@@ -112,7 +112,8 @@ func (c *Client) countClassic(ctx context.Context, ids []string, all map[string]
 		case d.ErrorCode == kerr.GroupIDNotFound.Code || d.ErrorCode == 0 && d.State == "Dead":
 			unknown = append(unknown, d.Group)
 		default:
-			g.Err, g.Members, g.Rights = kerr.ErrorForCode(d.ErrorCode), len(d.Members), Rights(d.AuthorizedOperations)
+			g.Err = kerr.ErrorForCode(d.ErrorCode)
+			g.Members, g.Permissions = len(d.Members), Permissions(d.AuthorizedOperations)
 			for _, m := range d.Members {
 				var subscription kmsg.ConsumerMemberMetadata
 				if d.ProtocolType == "consumer" && subscription.ReadFrom(m.ProtocolMetadata) == nil {
@@ -144,7 +145,7 @@ func (c *Client) countNew(ctx context.Context, ids []string, all map[string]*Gro
 				unknown = append(unknown, d.Group)
 			default:
 				g.Err, g.Members = kerr.ErrorForCode(d.ErrorCode), len(d.Members)
-				g.Rights = Rights(d.AuthorizedOperations)
+				g.Permissions = Permissions(d.AuthorizedOperations)
 				for _, m := range d.Members {
 					g.Topics = append(g.Topics, m.SubscribedTopics...)
 					for _, t := range m.Assignment.TopicPartitions { // of a pattern
@@ -180,7 +181,8 @@ func (c *Client) countStreams(ctx context.Context, coordinator int32, ids []stri
 		if g == nil || isAbsent(d.ErrorCode) {
 			continue
 		}
-		g.Err, g.Members, g.Rights = kerr.ErrorForCode(d.ErrorCode), len(d.Members), Rights(d.AuthorizedOperations)
+		g.Err = kerr.ErrorForCode(d.ErrorCode)
+		g.Members, g.Permissions = len(d.Members), Permissions(d.AuthorizedOperations)
 		if g.Members == 0 || d.Topology == nil {
 			continue
 		}

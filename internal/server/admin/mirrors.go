@@ -103,7 +103,7 @@ func (s *Server) mirrorRoutes() []route {
 // would ignore the parameter dry_run and carry the action out.
 const DryRunPath = "/dry-run"
 
-// KeepSource is the action that promotes topics with a way back. A node of release 0.6.0 refuses it, while it would
+// KeepSource is the action that promotes topics with a rollback. A node of release 0.6.0 refuses it, while it would
 // ignore a parameter of "promote".
 const KeepSource = "promote/keep-source"
 

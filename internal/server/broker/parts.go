@@ -19,6 +19,7 @@ import (
 	"chronik/internal/coordinator/share/shareview"
 	"chronik/internal/coordinator/txn/txnrpc"
 	"chronik/internal/mirror"
+	"chronik/internal/mirror/link"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/tiering"
 	"chronik/internal/raft/checkpoint"
@@ -145,7 +146,7 @@ func (s *session) selfWithClusterDate() peers.Self {
 func (s *session) makeMirrors() {
 	self := s.selfWithClusterDate()
 	self.Cluster = savingCluster{cluster{s}}
-	s.mirrors = mirror.New(mirror.Options{
+	s.mirrors = mirror.New(link.Options{
 		Self: self, Clients: s.cfg.Mirror.Clients, Dial: s.b.opt.Net.Dial, Host: s.host,
 		Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
 		OffsetsRetention: s.cfg.Group.OffsetsRetention, DiskFull: s.disk.Full,

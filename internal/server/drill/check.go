@@ -16,8 +16,8 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/mirror"
 	"chronik/internal/mirror/source"
+	"chronik/internal/mirror/verify"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 )
@@ -201,7 +201,7 @@ func (c *check) readTopics(ctx context.Context, backups map[ident.RaftGroupID]*r
 	for _, t := range c.node.Source().Cluster().Topics {
 		for _, p := range t.Partitions {
 			g := backups[ident.RaftGroupID(p.RaftGroupID)]
-			r := &mirror.Restored{
+			r := &verify.Restored{
 				Partition: c.node.Partition(g.ID()), Key: source.Key{Topic: t.Topic, Partition: p.Partition},
 				Progress: func(n int) { c.read.Add(int64(n)) },
 			}

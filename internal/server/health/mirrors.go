@@ -44,18 +44,18 @@ func (v *View) mirrorProblems() (all []api.Problem) {
 }
 
 var mirrorAdvice = map[string]string{
-	api.MirrorForwards: "check the source, and the right Write of the mirror's user there",
+	api.MirrorForwards: "check the source, and the permission Write of the mirror's user there",
 	api.MirrorGroups: "stop a group that began without its offsets, and set them with 'chronik group reset'; " +
-		"move a group that still reads in the source to this cluster; give the mirror's user the right Describe " +
+		"move a group that still reads in the source to this cluster; give the mirror's user the permission Describe " +
 		"for a group whose offsets do not follow; resume a topic, or end a transaction, for which offsets wait. " +
 		"'chronik mirror status' shows all groups, and " +
 		"'chronik mirror alter --groups' leaves groups out",
 	api.MirrorLate: "move the producers that still write there; 'chronik mirror status' counts these records. " +
 		"This warning ends ten minutes after the last one",
 	api.MirrorWayBack: "a revert may fail until this is solved; 'chronik mirror status' shows the commands " +
-		"that go on, and 'chronik mirror promote --keep-source 0' gives the way back up. If the clients have " +
+		"that go on, and 'chronik mirror promote --keep-source 0' gives the rollback copy up. If the clients have " +
 		"gone back to the source, follow \"If Chronik returns\" in docs/rollback.md",
-	api.MirrorSource: "docs/migrating.md lists the rights in the source; 'chronik mirror alter' leaves topics " +
+	api.MirrorSource: "docs/migrating.md lists the permissions in the source; 'chronik mirror alter' leaves topics " +
 		"and groups out",
 }
 

@@ -58,12 +58,13 @@ func TestManual(t *testing.T) {
 		"has written to the source")
 	const right = " --user billing --operation Write --topic orders"
 	m.run("chronik acl remove" + right)
-	m.run("! chronik mirror check old orders", "User:billing has other rights to Write here", "chronik acl add"+right)
+	m.run("! chronik mirror check old orders", "User:billing has other permissions to Write here",
+		"chronik acl add"+right)
 	m.run("chronik acl add" + right)
 	m.next("6. Move the producers")
 	m.next("6. Move the producers", "promoted 1 topic: orders")
 	m.run("chronik consume orders --group billing --exit-at-end --client billing.properties", "forwarded\npromoted\n")
-	m.next("Roll back a topic", "way back until", "reverted 1 topic: orders")
+	m.next("Roll back a topic", "rollback until", "reverted 1 topic: orders")
 	there := k.read(kgo.ReadUncommitted(), "orders")[part{"orders", 0}]
 	offsets, err := k.committed("billing")
 	if len(there) != 7 || string(there[6].Value) != "promoted" || offsets[part{"orders", 0}] != 7 {

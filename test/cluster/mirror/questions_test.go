@@ -197,7 +197,7 @@ func (r *relay) mend() {
 	r.open, r.end = context.WithCancel(context.Background())
 }
 
-func TestResumeFailsIfAWayBackStaysStopped(t *testing.T) {
+func TestResumeFailsIfARollbackStaysStopped(t *testing.T) {
 	t.Parallel()
 	east := startChronik(t, harness.Options{Nodes: 1})
 	east.create("pay", 1)
@@ -205,7 +205,7 @@ func TestResumeFailsIfAWayBackStaysStopped(t *testing.T) {
 	west.run("create", "--from", east.bootstrap())
 	west.run("promote", "pay", "--keep-source", "1h")
 	testkit.NoErr(t, errors.Join(east.write("pay", "late-", 1), west.write("pay", "own-", 1)))
-	eventually(t, "the way back has stopped", func() error {
+	eventually(t, "the rollback copy has stopped", func() error {
 		return onlyIf(west.topics()[0].WayBack.Reason == "", "it has not")
 	})
 	if out, err := west.try("resume", "--all"); err == nil || !strings.Contains(out, "resumed 0 topics") {

@@ -37,7 +37,7 @@ func TestNightlyRevertToChronik(t *testing.T) {
 	newScene(t, old.site).goBack(func() { old.Kill(2) }, func() { old.revive(2) })
 }
 
-// goBack promotes with a way back, and reverts. The judge looks for each acknowledged record in the source.
+// goBack promotes with a rollback, and reverts. The judge looks for each acknowledged record in the source.
 func (s *scene) goBack(killBroker, startBroker func()) {
 	t := s.t
 	s.scouts.move(s.site)
@@ -198,7 +198,7 @@ func TestNightlySpeedOfTheWayBack(t *testing.T) {
 			}
 		}
 		produce, back := float64(end-before)/seconds, float64(end-from)/time.Since(began).Seconds()
-		t.Logf("round %d: produce %.0f records/s, way back %.0f records/s: %.2f times", round, produce, back,
+		t.Logf("round %d: produce %.0f records/s, rollback %.0f records/s: %.2f times", round, produce, back,
 			back/produce)
 	}
 }

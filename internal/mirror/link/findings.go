@@ -1,0 +1,90 @@
+package link
+
+import (
+	"time"
+)
+
+// Finding is a fact about a mirror with its judgment. Plans, checks, warnings, the status and the cluster's health all
+// show findings, so that each fact is judged in one place.
+type Finding struct {
+	Text string
+	// Topics are those that it concerns. Without any, it concerns all.
+	Topics []string
+	// Step is the step of a takeover that it hinders, unless the question has named that. Result is what a check says.
+	Step, Result string
+	// Advice says what to do, and Commands do it.
+	Advice   string
+	Commands []string
+	// Refusal is the answer to a request that needs the step. If it is nil, the request only gets a warning.
+	Refusal error
+	// Alarm is true if the cluster is not healthy. The other fields are those of its api.MirrorProblem.
+	Alarm       bool
+	Kind, Group string
+	Urgency     int
+}
+
+// String returns the text with the topics.
+func (f Finding) String() string {
+	if len(f.Topics) == 0 {
+		return f.Text
+	}
+	return f.Text + ": " + List(f.Topics)
+}
+
+// Findings is a list of findings.
+type Findings []Finding
+
+// Texts returns each finding as a sentence.
+func (all Findings) Texts() (texts []string) {
+	for _, f := range all {
+		texts = append(texts, f.String())
+	}
+	return texts
+}
+
+// Warnings returns the warnings for a request, or the first reason to refuse it.
+func (all Findings) Warnings() ([]string, error) {
+	for _, f := range all {
+		if f.Refusal != nil {
+			return nil, f.Refusal
+		}
+	}
+	return all.Texts(), nil
+}
+
+// Failure is an error that repeats, and the time of the first one.
+type Failure struct {
+	Err   error
+	Since time.Time
+}
+
+// Lasts reports whether the error has repeated for this long.
+func (f *Failure) Lasts(d time.Duration) bool { return f.Err != nil && time.Since(f.Since) >= d }
+
+// Age returns how long the error has repeated; 0 without one.
+func (f *Failure) Age() time.Duration {
+	if f.Err == nil {
+		return 0
+	}
+	return time.Since(f.Since)
+}
+
+// Set records the result of an attempt.
+func (f *Failure) Set(err error) {
+	if f.Err == nil {
+		f.Since = time.Now()
+	}
+	f.Err = err
+}
+
+// Note records the result of an attempt. It logs the first error of a row, and its end.
+func (l *Link) Note(f *Failure, text string, err error) {
+	switch {
+	case l.Ctx.Err() != nil:
+	case err != nil && f.Err == nil:
+		l.Log.Warn("mirror waits", "reason", text, "err", err)
+	case err == nil && f.Err != nil:
+		l.Log.Info("mirror goes on", "after", text, "waited", time.Since(f.Since).Round(time.Millisecond))
+	}
+	f.Set(err)
+}

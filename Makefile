@@ -39,7 +39,7 @@ fmt: ## format all files with gofumpt
 	go run $(GOFUMPT) -w .
 
 # These packages start no goroutines of their own, or run offline: the race detector has nothing to find there.
-SEQUENTIAL := schema|nextgen|sharestate|assign|groupconfig|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
+SEQUENTIAL := schema|avro|jsonschema|protobuf|formats|jsontree|nextgen|sharestate|assign|groupconfig|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
 # Under the race detector the tests wait for the processor, so more of them at the same time would only cause timeouts.
 race: ## the packages with goroutines under the race detector
 	go test -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) \

@@ -116,8 +116,8 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Input, part int, b *[]byte)
 	choice := c.choice(part, given, edit.Original)
 	keepsID := choice.ID != 0 && c.Encoding[part].ID == 0
 	encoded, warnings, err := c.encoder.Encode(ctx, choice, edit)
-	if misfit, is := errors.AsType[schemaclient.MismatchError](err); is {
-		return c.explainMisfit(misfit, part, keepsID && (hasID || g.stored), rawjson.FirstByte(edit.JSON) == '[')
+	if mismatch, is := errors.AsType[schemaclient.MismatchError](err); is {
+		return c.explainMismatch(mismatch, part, keepsID && (hasID || g.stored), rawjson.FirstByte(edit.JSON) == '[')
 	}
 	if err != nil && !g.isObject && EncodingHint(edit.JSON) != "" {
 		return hint.With(err, EncodingHint(edit.JSON))
@@ -130,15 +130,15 @@ func (c *SchemaCheck) encode(ctx context.Context, g *Input, part int, b *[]byte)
 	return explainChoice(err, part)
 }
 
-// explainMisfit names the way to another schema or message, if the user has not chosen the one that does not fit.
-func (c *SchemaCheck) explainMisfit(err schemaclient.MismatchError, part int, keepsSchema, isArray bool) error {
+// explainMismatch names the way to another schema or message, if the user has not chosen the one that does not fit.
+func (c *SchemaCheck) explainMismatch(err schemaclient.MismatchError, part int, keepsSchema, isArray bool) error {
 	subject := c.topic + "-" + partNames[part]
 	newest := c.option(part, "version", "latest")
 	if c.InBody {
 		newest = c.option(part, "subject", subject)
 	}
 	switch {
-	case !c.InBody && isArray && strings.HasSuffix(err.Error(), "found an array"):
+	case !c.InBody && isArray && err.FoundArray:
 		return hint.With(err, "an array counts as one record; jq -c '.[]' prints its elements")
 	case err.DefaultMessage != "":
 		return fmt.Errorf("%w. It is read as the first message, %s, and %s chooses another one", err,

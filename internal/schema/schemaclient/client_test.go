@@ -124,6 +124,17 @@ func TestEmptySubject(t *testing.T) {
 	}
 }
 
+func TestMismatchKnowsAnArray(t *testing.T) {
+	u, _ := answering(t, 200, `{"id":1,"schema":"\"int\""}`)
+	e := NewEncoder(clientOf(t, u))
+	for text, want := range map[string]bool{`[1]`: true, `{}`: false} {
+		_, _, err := e.Encode(t.Context(), Choice{ID: 1}, Edit{JSON: []byte(text)})
+		if mismatch, ok := errors.AsType[MismatchError](err); !ok || mismatch.FoundArray != want {
+			t.Errorf("%s: %v, FoundArray is %v", text, err, mismatch.FoundArray)
+		}
+	}
+}
+
 // scripted returns a client of a server that answers by "METHOD URI BODY". An answer is "STATUS BODY".
 func scripted(t *testing.T, answers map[string]string) *Client {
 	t.Helper()

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/schema"
 	"chronik/internal/schema/jsontree"
+	"chronik/internal/schema/walk"
 )
 
 // Choice names the schema for a key or value: by its ID, or else by Subject and Version.
@@ -217,6 +218,8 @@ type MismatchError struct {
 	error
 	// DefaultMessage is the Protobuf message, if nothing has chosen it and the schema has others.
 	DefaultMessage string
+	// FoundArray means that the JSON has an array where the schema wants something else.
+	FoundArray bool
 }
 
 // Unwrap returns the cause.
@@ -262,6 +265,9 @@ func (e *Encoder) Encode(ctx context.Context, c Choice, edit Edit) (value []byte
 		}
 		if p, ok := s.parsed.(schema.Proto); ok && isDefault && len(p.Messages()) > 1 {
 			mismatch.DefaultMessage = opt.Message
+		}
+		if cause, ok := errors.AsType[*walk.Mismatch](err); ok {
+			mismatch.FoundArray = cause.Found.Is(jsontree.Array)
 		}
 		return nil, nil, mismatch
 	}

@@ -51,6 +51,8 @@ func (w *Budget) Spend(v *jsontree.Value, more int) error {
 type Mismatch struct {
 	at   *jsontree.Path
 	text func() string
+	// Found is the value in place of which the schema wants another one. It is nil for other faults.
+	Found *jsontree.Value
 }
 
 func (m *Mismatch) Error() string { return WithPath(m.at, m.text()) }
@@ -65,12 +67,12 @@ func WithPath(at *jsontree.Path, text string) string {
 
 // Mismatchf returns a Mismatch. It formats the arguments only when its text is needed.
 func Mismatchf(at *jsontree.Path, format string, args ...any) error {
-	return &Mismatch{at, func() string { return fmt.Sprintf(format, args...) }}
+	return &Mismatch{at: at, text: func() string { return fmt.Sprintf(format, args...) }}
 }
 
 // Unexpected returns the error for a value in place of which another thing is wanted.
 func Unexpected(at *jsontree.Path, want any, found *jsontree.Value) error {
-	return Mismatchf(at, "want %s, found %s", want, found)
+	return &Mismatch{at, func() string { return fmt.Sprintf("want %s, found %s", want, found) }, found}
 }
 
 // DepthOf returns the number of steps to the place of a Mismatch.

@@ -1,6 +1,7 @@
 // Package objstore has all that uses an object store: backups, tiered storage, clones and restores.
 //
-//	bucket    S3, Azure Blob Storage or a directory, as an object store
+//	bucket    the interface of an object store
+//	stores    S3, Azure Blob Storage or a directory, as an object store
 //	layout    the objects in the store: their names and formats
 //	cleaner   removes old backups, and the objects that only they need
 //	scheduler decides when a node uploads, audits, repairs and cleans

@@ -33,8 +33,8 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cli/bench"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/record"
 	"chronik/test/harness"
 )
@@ -92,7 +92,7 @@ func (w distant) Write(p []byte) (int, error) {
 
 func TestTierRemoteRead(t *testing.T) {
 	bytes := tierBytes(t)
-	objects := testkit.Must(bucket.Open("file://"+t.TempDir(), bucket.Options{}))
+	objects := testkit.Must(stores.Open("file://"+t.TempDir(), stores.Options{}))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		buckettest.S3{Objects: objects}.ServeHTTP(distant{w}, r)
 	}))

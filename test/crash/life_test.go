@@ -15,8 +15,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 )
 
 // life is the scenario of a single node, from its first start on.
@@ -86,7 +86,7 @@ func bucketHolds(s shot) error {
 		return nil
 	}
 	ctx := context.Background()
-	b, err := bucket.Open(bucketURL, bucket.Options{FS: s.left[0]})
+	b, err := stores.Open(bucketURL, stores.Options{FS: s.left[0]})
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ var notWalked = map[string]string{
 
 // redundant are functions whose syncs the walk through a node's life does not need, with the reason.
 var redundant = map[string]string{
-	"objstore/bucket/dir.go Delete": "an object that reappears has no effect alone, and is collected again: cleaner: " +
+	"objstore/stores/dir.go Delete": "an object that reappears has no effect alone, and is collected again: cleaner: " +
 		"TestIncompleteBackupsDoNotCount",
 	"raft/raftgroup/start.go complete": "the store becomes a member after it, which syncs the same directory",
 	"raft/raftgroup/open.go Remove": "the log no longer names the replica, and the next start removes a " +

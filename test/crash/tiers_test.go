@@ -17,8 +17,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/segment"
 	"chronik/test/harness/testnode"
 )
@@ -98,7 +98,7 @@ func tiersStory(t *testing.T, tune func(*disk)) *walk {
 
 // tiersHold checks that each record is in a file or in a remote segment that the disk names (rule S20).
 func tiersHold(s shot) error {
-	store, err := bucket.Open(bucketURL, bucket.Options{FS: s.left[0]})
+	store, err := stores.Open(bucketURL, stores.Options{FS: s.left[0]})
 	if err != nil {
 		return err
 	}

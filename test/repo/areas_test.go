@@ -32,8 +32,8 @@ var areas = []string{
 // soleImporters names the only folder that may import a module.
 var soleImporters = map[string]string{
 	"go.etcd.io/raft/":     "internal/raft/raftgroup/",
-	"github.com/Azure/":    "internal/objstore/bucket/",
-	"github.com/minio/":    "internal/objstore/bucket/",
+	"github.com/Azure/":    "internal/objstore/stores/",
+	"github.com/minio/":    "internal/objstore/stores/",
 	"github.com/go-jose/":  "internal/security/sasl/",
 	"github.com/bufbuild/": "internal/schema/protobuf/",
 

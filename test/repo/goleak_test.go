@@ -13,7 +13,7 @@ import (
 
 // noLeakTest are packages with goroutines but without tests of their own, and the package whose tests run them.
 var noLeakTest = map[string]string{
-	"internal/objstore/bucket/buckettest": "internal/objstore/bucket",
+	"internal/objstore/bucket/buckettest": "internal/objstore/stores",
 	"internal/mirror/source":              "internal/mirror",
 	"internal/mirror/copier":              "internal/mirror",
 	"internal/mirror/link":                "internal/mirror",

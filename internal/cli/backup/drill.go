@@ -20,7 +20,7 @@ import (
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
 	"chronik/internal/mirror/source"
-	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/security/clientconfig"
 	"chronik/internal/server/drill"
 )
@@ -160,7 +160,7 @@ func (d *drillCommand) open(ctx context.Context, c *cobra.Command) (err error) {
 		}
 	}
 	d.opt.Cluster = backup.ID()
-	d.opt.Store, err = bucket.Open(s.From, bucket.Options{})
+	d.opt.Store, err = stores.Open(s.From, stores.Options{})
 	if err != nil || s.Running == nil || s.Running.ClusterID != backup.ID() {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/cli"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/raft/checkpoint"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
@@ -31,7 +32,7 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	url := "file://" + t.TempDir()
-	s := &site{Env: inproc.Real(t, testnode.Start), store: testkit.Must(bucket.Open(url, bucket.Options{}))}
+	s := &site{Env: inproc.Real(t, testnode.Start), store: testkit.Must(stores.Open(url, stores.Options{}))}
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	s.c = s.ClusterWithStore("a", 1, s.store,
 		map[string]string{"object_store.url": url, "object_store.upload_interval": "365d"})

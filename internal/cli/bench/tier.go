@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/config"
-	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/stores"
 )
 
 type tierFlags struct {
@@ -94,7 +94,7 @@ func (f *tierFlags) check() error {
 	if f.store == "" {
 		return nil
 	}
-	_, err = bucket.Open(f.store, bucket.Options{})
+	_, err = stores.Open(f.store, stores.Options{})
 	return err
 }
 

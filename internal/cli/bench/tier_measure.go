@@ -19,6 +19,7 @@ import (
 	"chronik/internal/cli/bench/pagecache"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/segment"
 )
 
@@ -36,7 +37,7 @@ func (f *tierFlags) measure(ctx context.Context, progress io.Writer) (r TierResu
 		return r, err
 	}
 	defer func() { err = errors.Join(err, b.Stop()) }()
-	store, err := bucket.Open(f.store, bucket.Options{})
+	store, err := stores.Open(f.store, stores.Options{})
 	if err != nil {
 		return r, err
 	}

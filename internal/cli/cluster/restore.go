@@ -10,9 +10,9 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
+	"chronik/internal/objstore/stores"
 )
 
 // RestoreLong is the help for the restore of a whole cluster.
@@ -42,7 +42,7 @@ func Restore() *cobra.Command {
 		},
 	}
 	r.Register(c)
-	c.Flags().String("from", "", "the object store: "+bucket.URLForms)
+	c.Flags().String("from", "", "the object store: "+stores.URLForms)
 	c.Flags().String("cluster", "", "the lost cluster's id, if the object store holds more than one")
 	c.Flags().String("at", "", "the time whose state comes back: '2026-12-22 14:29' (local), "+
 		"2026-12-22T13:29:00Z, 14:29 (the last one), or a duration before now such as 2h")
@@ -106,7 +106,7 @@ func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err
 	if err != nil {
 		return err
 	}
-	b, err := bucket.Open(from, bucket.Options{})
+	b, err := stores.Open(from, stores.Options{})
 	if err != nil {
 		return ui.Usagef("%w", err)
 	}
@@ -121,7 +121,7 @@ func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err
 			"and programs may skip or repeat records")
 	}
 	rep, err := restore.Restore(c.Context(), o)
-	if err != nil && bucket.IsTemporary(err) && !o.DryRun && hint.Of(err) == "" {
+	if err != nil && stores.IsTemporary(err) && !o.DryRun && hint.Of(err) == "" {
 		err = hint.With(err, "when the store answers, run the same command again: it keeps what it has downloaded")
 	}
 	if err != nil && rep == nil {

@@ -18,9 +18,9 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/server/admin"
 )
 
@@ -97,7 +97,7 @@ func (c emptyCase) run(t *testing.T) (due bool, said string) {
 	cfg.Cluster.Peers = []config.Peer{
 		{ID: 1, Addr: "127.0.0.1:1"}, {ID: 2, Addr: "127.0.0.1:2"}, {ID: 3, Addr: "localhost:3"},
 	}
-	store := layout.New(testkit.Must(bucket.Open("file://"+t.TempDir(), bucket.Options{})))
+	store := layout.New(testkit.Must(stores.Open("file://"+t.TempDir(), stores.Options{})))
 	if c.successor {
 		testkit.NoErr(t, testkit.Must(store.Cluster("new")).PutParent(t.Context(), layout.Parent{Cluster: "old"}))
 	}

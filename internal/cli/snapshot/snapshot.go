@@ -19,9 +19,9 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/kafkaerr"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 )
 
 // Command returns 'chronik snapshot' with the commands below it.
@@ -54,7 +54,7 @@ func (s *StoreFlags) Register(c *cobra.Command) {
 // RegisterStore is Register for commands that have the flags of a connection already.
 func (s *StoreFlags) RegisterStore(c *cobra.Command) {
 	c.Flags().StringVar(&s.From, "from", "",
-		"object store: "+bucket.URLForms+"; default: that of the running cluster")
+		"object store: "+stores.URLForms+"; default: that of the running cluster")
 	c.Flags().StringVar(&s.ClusterID, "cluster", "",
 		"cluster id, if the object store has backups of several clusters")
 }
@@ -75,7 +75,7 @@ func (s *StoreFlags) OpenStore(ctx context.Context) (*layout.Store, error) {
 				"use --from, or set object_store.url on the nodes")
 		}
 	}
-	b, err := bucket.Open(s.From, bucket.Options{})
+	b, err := stores.Open(s.From, stores.Options{})
 	if err != nil {
 		return nil, ui.Usagef("--from: %w", err)
 	}

@@ -32,6 +32,7 @@ import (
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -81,7 +82,7 @@ func OpenBucket(url string, fs vfs.FS) (bucket.Bucket, error) {
 	if url == "" {
 		return nil, nil
 	}
-	st, err := bucket.Open(url, bucket.Options{FS: fs})
+	st, err := stores.Open(url, stores.Options{FS: fs})
 	if err != nil {
 		return nil, &hint.Error{
 			Msg: "cannot use object_store.url",

@@ -14,9 +14,9 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 )
 
 const (
@@ -41,7 +41,7 @@ func (b *Service) removeDeleted(ctx context.Context) {
 		}
 		last = time.Now()
 		removed, err := m.Cluster().RemoveDeleted(ctx, known(b.opt.Metadata.Image()), b.opt.Config.ObjectStore.Keep)
-		reason, _ := bucket.Explain(err)
+		reason, _ := stores.Explain(err)
 		b.unremoved.Store(&reason)
 		if len(removed) > 0 {
 			b.opt.Log.Info("removed deleted topics from the object store", "groups", removed)

@@ -12,9 +12,9 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
+	"chronik/internal/objstore/stores"
 )
 
 // storeFile is in the data directory. It has the directory that the node uses as object store
@@ -101,7 +101,7 @@ func (b *Service) ObjectStore() *api.ObjectStore {
 	if st.StoreCheck.Refused() {
 		out.Problem = st.StoreCheck.Err.Error()
 	} else {
-		out.Problem, out.Advice = bucket.Explain(st.StoreCheck.Err)
+		out.Problem, out.Advice = stores.Explain(st.StoreCheck.Err)
 	}
 	for _, n := range st.StoreCheck.Absent {
 		out.Absent = append(out.Absent, int32(n))
@@ -111,9 +111,9 @@ func (b *Service) ObjectStore() *api.ObjectStore {
 
 func progressView(p scheduler.Progress) *api.BackupProgress {
 	out := &api.BackupProgress{CompleteUpTo: p.UpTo.UTC(), Pending: p.Unknown, Late: p.Late}
-	out.Loss, _ = bucket.Explain(p.Loss)
-	out.Cleaning, _ = bucket.Explain(p.Cleaning)
-	out.Problem, out.Advice = bucket.Explain(p.Err)
+	out.Loss, _ = stores.Explain(p.Loss)
+	out.Cleaning, _ = stores.Explain(p.Cleaning)
+	out.Problem, out.Advice = stores.Explain(p.Err)
 	switch {
 	case !p.AtRisk():
 	case p.Err == nil:

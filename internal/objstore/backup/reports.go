@@ -12,9 +12,9 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
+	"chronik/internal/objstore/stores"
 )
 
 // This file keeps the reports of faults in the backup (rule D2 of package scheduler). A command sends its report to each
@@ -166,7 +166,7 @@ func (b *Service) serveRepair(_ context.Context, ages map[ident.RaftGroupID]time
 		if settled {
 			a.Settled = append(a.Settled, l.RaftGroup)
 		} else if err != nil {
-			reason, _ := bucket.Explain(err)
+			reason, _ := stores.Explain(err)
 			a.Obstacle = l.Name + ": " + reason
 		}
 	}

@@ -1,17 +1,16 @@
+// Package bucket has the interface of an object store, and a counter of its requests. Package stores has the real
+// stores, so that other packages need not link their libraries. Package buckettest has one in memory, and an S3 server.
+//
+// The name of an object has elements separated by slashes. An object has at most MaxObjectBytes and is
+// written as a whole or not at all.
 package bucket
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
-	"path"
 	"strings"
 	"time"
-
-	"chronik/internal/base/vfs"
 )
 
 const (
@@ -36,6 +35,20 @@ var (
 	// ErrTooLarge reports an object above MaxObjectBytes.
 	ErrTooLarge = errors.New("object too large")
 )
+
+// Error is the error of a call to a store.
+type Error struct {
+	Store, Op, Name string
+	Err             error
+}
+
+// Error implements error.
+func (e *Error) Error() string {
+	return fmt.Sprintf("object store %s: %s %s: %v", e.Store, e.Op, e.Name, e.Err)
+}
+
+// Unwrap returns the cause.
+func (e *Error) Unwrap() error { return e.Err }
 
 // Object is an entry of a listing.
 type Object struct {
@@ -74,80 +87,6 @@ type Bucket interface {
 	String() string
 }
 
-// Options are the options of Open. Zero fields take the default in brackets.
-type Options struct {
-	// FS holds the directories of file URLs [the operating system's].
-	FS vfs.FS
-	// Stall is the time without a byte after which a call ends [30 s].
-	Stall time.Duration
-
-	// transport replaces the network in tests.
-	transport http.RoundTripper
-}
-
-const defaultStall = 30 * time.Second
-
-// Open returns the bucket of a URL. It does not connect to it.
-func Open(rawURL string, opt Options) (Bucket, error) {
-	opt.FS = cmp.Or(opt.FS, vfs.Default)
-	if opt.Stall <= 0 {
-		opt.Stall = defaultStall
-	}
-	u, err := url.Parse(rawURL)
-	if err != nil {
-		return nil, errors.New("object store: its URL is none") // err quotes the URL, which may have a secret
-	}
-	switch {
-	case u.User != nil:
-		return nil, fmt.Errorf("object store %s: credentials belong into the environment (AWS_ACCESS_KEY_ID, "+
-			"AWS_SECRET_ACCESS_KEY, AZURE_STORAGE_KEY)", shown(u))
-	case u.Scheme == "file" && u.Host == "" && strings.HasPrefix(u.Path, "/"):
-		if u.RawQuery != "" {
-			return nil, fmt.Errorf("object store %s: a directory takes no parameters", shown(u))
-		}
-		return newDir(opt, u.Path), nil
-	case u.Scheme == "s3" && u.Host != "":
-		return openS3(u, opt)
-	case u.Scheme == "azure":
-		b, err := openAzure(u, opt)
-		if err != nil {
-			return nil, fmt.Errorf("object store %s: %w", shown(u), err)
-		}
-		return b, nil
-	}
-	return nil, fmt.Errorf("object store %q: want %s", shown(u), URLForms)
-}
-
-// URLForms names the kinds of stores, for errors and help texts.
-const URLForms = "file:///directory, s3://bucket/prefix or azure://account/container/prefix"
-
-// prefixOf returns the beginning of all names of a store. It is empty, or ends in a slash.
-func prefixOf(urlPath string) (string, error) {
-	prefix := strings.Trim(path.Clean("/"+urlPath), "/")
-	if prefix == "" {
-		return "", nil
-	}
-	if len(prefix) > MaxPrefixBytes {
-		return "", fmt.Errorf("a prefix of %d bytes: there is room for %d", len(prefix), MaxPrefixBytes)
-	}
-	if err := CheckName(prefix); err != nil {
-		return "", fmt.Errorf("prefix: %w", err)
-	}
-	return prefix + "/", nil
-}
-
-// shown returns the URL for error messages. It leaves out the parts that may have credentials: user, password
-// and parameters.
-func shown(u *url.URL) string {
-	s := *u
-	s.User = nil
-	s.Opaque = ""
-	s.RawQuery = ""
-	s.Fragment = ""
-	s.RawFragment = ""
-	return s.String()
-}
-
 // CheckName returns an error for names that could leave the prefix, or that some stores do not accept.
 func CheckName(name string) error {
 	if len(name) == 0 || len(name) > maxNameBytes {
@@ -178,18 +117,25 @@ func CheckDir(dir string) error {
 	return CheckName(name)
 }
 
-// opError adds the operation, the store and the object to an error.
-func opError(op string, b fmt.Stringer, name string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return &Error{Store: b.String(), Op: op, Name: name, Err: err}
-}
-
 // CheckPut checks the name and size of an object.
 func CheckPut(name string, data []byte) error {
 	if len(data) > MaxObjectBytes {
 		return fmt.Errorf("%w: %d bytes", ErrTooLarge, len(data))
 	}
 	return CheckName(name)
+}
+
+// ThawAdvice is the remedy for objects in an archive class.
+const ThawAdvice = "remove the bucket's lifecycle rule that archives objects, and bring them back to a class that " +
+	"can be read at once"
+
+// Prune removes dir and the directories below it, as far as they are empty. Nobody may write below dir meanwhile. It
+// has no effect on a store without directories.
+func Prune(ctx context.Context, b Bucket, dir string) error {
+	if d, ok := b.(interface {
+		Prune(context.Context, string) error
+	}); ok {
+		return d.Prune(ctx, dir)
+	}
+	return nil
 }

@@ -13,8 +13,8 @@ import (
 	"chronik/internal/base/metric"
 )
 
-// pageObjects is the number of names in a page of a listing. Each page is a request.
-const pageObjects = 1000
+// PageObjects is the number of names in a page of a listing. Each page is a request.
+const PageObjects = 1000
 
 // Counter is a Bucket that counts its calls. A call counts as one request, also if the bucket below repeats it, or
 // reads and writes the bytes of a copy. Total, RaftGroup and Collect also work on nil, which stands for no store.
@@ -120,7 +120,7 @@ func (c *Counter) Dirs(ctx context.Context, dir string) ([]string, error) {
 }
 
 func (c *Counter) listed(dir string, names int) {
-	c.count(dir, api.Counts{List: int64(max(1, (names+pageObjects-1)/pageObjects))})
+	c.count(dir, api.Counts{List: int64(max(1, (names+PageObjects-1)/PageObjects))})
 }
 
 // Delete implements Bucket.

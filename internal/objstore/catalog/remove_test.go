@@ -22,6 +22,7 @@ import (
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
+	"chronik/internal/objstore/stores"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )
@@ -303,7 +304,7 @@ func TestAnInterruptedRemovalOfATopicLooksLikeNoBackup(t *testing.T) {
 // In a directory, nothing at all is left, because an empty folder would count as a cluster.
 func TestARemovalLeavesNoDirectory(t *testing.T) {
 	dir := t.TempDir()
-	b := testkit.Must(bucket.Open("file://"+dir, bucket.Options{}))
+	b := testkit.Must(stores.Open("file://"+dir, stores.Options{}))
 	for _, name := range []string{"old/nodes/1", "old/groups/7/objects/x"} {
 		testkit.NoErr(t, b.Put(t.Context(), name, nil))
 		testkit.NoErr(t, os.Chtimes(dir+"/"+name, time.Time{}, time.Now().Add(-time.Hour)))

@@ -12,8 +12,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
 )
@@ -247,7 +247,7 @@ func (j *job) progress() (p api.CloneProgress) {
 		p.LeftBytes = j.p.Stats().RemoteBytes
 	}
 	if j.failures >= quietFailures && !j.done() {
-		p.Problem, _ = bucket.Explain(j.failure)
+		p.Problem, _ = stores.Explain(j.failure)
 		p.Lost = layout.IsLoss(j.failure)
 	}
 	for _, it := range slices.Backward(j.left) {

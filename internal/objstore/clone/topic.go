@@ -17,6 +17,7 @@ import (
 	"chronik/internal/coordinator/group"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 )
 
 // This file makes the new topic of a plan.
@@ -105,7 +106,7 @@ func (p *plan) tryCreate(ctx context.Context) (err error) {
 func refusal(err error) error {
 	advice := hint.Of(err)
 	if _, ofStore := errors.AsType[*bucket.Error](err); ofStore && advice == "" {
-		_, advice = bucket.Explain(err)
+		_, advice = stores.Explain(err)
 	}
 	return hint.With(api.Errorf(api.ErrRefused, "%s", messageOf(err)), advice)
 }

@@ -20,14 +20,15 @@ func (e StoreError) Unwrap() error { return e.error }
 
 // Patient returns a Store that repeats reads after temporary errors. It does so only after the first answer, so that a
 // wrong address is reported soon. waiting gets each such error, from any goroutine. It may be nil.
-func (a *Store) Patient(waiting func(error)) *Store {
-	return New(&patient{Bucket: a.b, waiting: waiting})
+func (a *Store) Patient(isTemporary func(error) bool, waiting func(error)) *Store {
+	return New(&patient{Bucket: a.b, isTemporary: isTemporary, waiting: waiting})
 }
 
 type patient struct {
 	bucket.Bucket
-	waiting  func(error)
-	answered atomic.Bool
+	isTemporary func(error) bool
+	waiting     func(error)
+	answered    atomic.Bool
 }
 
 func (p *patient) repeat(ctx context.Context, call func() error) error {
@@ -38,7 +39,7 @@ func (p *patient) repeat(ctx context.Context, call func() error) error {
 			p.answered.Store(true)
 			return nil
 		}
-		if ctx.Err() != nil || !p.answered.Load() || !bucket.IsTemporary(err) || time.Since(began) >= Patience {
+		if ctx.Err() != nil || !p.answered.Load() || !p.isTemporary(err) || time.Since(began) >= Patience {
 			return StoreError{err}
 		}
 		if p.waiting != nil {

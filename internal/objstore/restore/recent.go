@@ -13,8 +13,8 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/txnmarker"
 )
@@ -35,7 +35,7 @@ func (r *restorer) readRecent(ctx context.Context) (err error) {
 		return nil
 	}
 	r.recent, err = r.from.RecentRestorePoints(ctx, pointsTried)
-	if err == nil || ctx.Err() != nil || bucket.IsTemporary(err) {
+	if err == nil || ctx.Err() != nil || stores.IsTemporary(err) {
 		return err
 	}
 	// The backups need no notes.

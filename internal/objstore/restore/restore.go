@@ -19,6 +19,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftgroup/salvage"
 )
@@ -56,7 +57,7 @@ type Options struct {
 // Restore makes a new cluster of the backups in an object store.
 func Restore(ctx context.Context, o Options) (rep *Report, err error) {
 	o.FS = cmp.Or(o.FS, vfs.Default)
-	o.Archive = o.Archive.Patient(o.Waiting)
+	o.Archive = o.Archive.Patient(stores.IsTemporary, o.Waiting)
 	r := &restorer{o: o, builder: builder{d: &dir{fs: o.FS, path: o.Dir}, node: o.Node}, joint: newJoint()}
 	if o.Node <= 0 {
 		return nil, &hint.Error{Msg: "whose data directory is it to be?", Hint: "--node-id says it"}

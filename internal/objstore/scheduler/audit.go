@@ -17,7 +17,6 @@ const (
 	// auditEvery is the pause after an audit, for each page of its listing. It is at most longestAuditPause.
 	auditEvery        = 15 * time.Second
 	longestAuditPause = 10 * time.Minute
-	pageObjects       = 1000
 	// auditRest is the least time between two audits of a group.
 	auditRest = 2 * auditEvery
 )
@@ -27,7 +26,7 @@ var ErrLost = errors.New("objects of the newest backups are missing in the objec
 
 // AuditPause returns the time from a listing of so many objects to the next audit. So audits send few requests.
 func AuditPause(objects int) time.Duration {
-	return min(auditEvery*time.Duration(1+objects/pageObjects), longestAuditPause)
+	return min(auditEvery*time.Duration(1+objects/bucket.PageObjects), longestAuditPause)
 }
 
 // auditGroups audits one group after the other until ctx ends. A loss seldom hits only one group, so all others follow

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 )
 
 // kept is a Memory.
@@ -88,7 +89,7 @@ func TestClaimsAreMarks(t *testing.T) {
 func TestUnmountedDirectory(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	open := func(dir string) bucket.Bucket {
-		return testkit.Must(bucket.Open("file://"+dir, bucket.Options{FS: fs}))
+		return testkit.Must(stores.Open("file://"+dir, stores.Options{FS: fs}))
 	}
 	var memory kept
 	if st := marksOf(open("/mnt/a"), 1, &memory, 1).check(t.Context()); st.Err != nil || memory.url != "file:///mnt/a" {

@@ -14,8 +14,8 @@ import (
 	"chronik/internal/base/metric"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/stores"
 )
 
 // methodRemoteTopics asks a node for the topics of which it leads a partition with remote segments.
@@ -76,7 +76,7 @@ func (t *Tiers) Report() *api.Tiers {
 	if err == nil || errors.Is(err, ErrUnchecked) {
 		return r
 	}
-	r.Problem, r.Advice = bucket.Explain(err)
+	r.Problem, r.Advice = stores.Explain(err)
 	r.Advice = cmp.Or(r.Advice, "set the same object_store.url on every node, and check that all of them reach it")
 	if errors.Is(err, ErrOtherStore) {
 		r.Advice = fmt.Sprintf("correct object_store.url, or mount its disk. To move a store, copy all its objects. "+

@@ -13,7 +13,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
 )
@@ -261,7 +261,7 @@ func (u *uploads) waiting(g ident.RaftGroupID) *api.Waiting {
 		return nil
 	}
 	w := &api.Waiting{Bytes: l.bytes(), Seconds: time.Since(l.since[l.segments[0].BaseOffset]).Seconds()}
-	w.Problem, _ = bucket.Explain(cmp.Or(u.unusable, l.problem))
+	w.Problem, _ = stores.Explain(cmp.Or(u.unusable, l.problem))
 	return w
 }
 

@@ -20,6 +20,7 @@ import (
 	"chronik/internal/mirror/verify"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
+	"chronik/internal/objstore/stores"
 )
 
 // check judges the restored cluster, and writes the report.
@@ -78,7 +79,7 @@ const lastPoints = 10
 
 // readRestorePoints does step 2. The restore of a point in time checks that one itself.
 func (c *check) readRestorePoints(ctx context.Context) error {
-	from, err := layout.New(c.overlay).Patient(nil).Cluster(c.opt.Cluster)
+	from, err := layout.New(c.overlay).Patient(stores.IsTemporary, nil).Cluster(c.opt.Cluster)
 	if err != nil || !c.opt.At.IsZero() {
 		return err
 	}

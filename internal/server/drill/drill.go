@@ -18,9 +18,9 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/mirror/source"
-	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/server/broker"
 )
 
@@ -108,7 +108,7 @@ func (d *Drill) restore(ctx context.Context) (_ *restore.Report, err error) {
 		return nil, err
 	}
 	local := url.URL{Scheme: "file", Path: d.Dir}
-	if d.overlay.Bucket, err = bucket.Open(local.String(), bucket.Options{}); err != nil {
+	if d.overlay.Bucket, err = stores.Open(local.String(), stores.Options{}); err != nil {
 		return nil, err
 	}
 	return restore.Restore(ctx, restore.Options{

@@ -25,6 +25,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cli"
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/server/drill"
 	"chronik/internal/storage/partition"
 	"chronik/test/harness/inproc"
@@ -88,7 +89,7 @@ func newSite(t *testing.T, settings map[string]string) *site {
 	s := &site{store: t.TempDir(), dir: t.TempDir()}
 	s.Env = inproc.Real(t, testnode.Start)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
-	b, err := bucket.Open(s.url(), bucket.Options{})
+	b, err := stores.Open(s.url(), stores.Options{})
 	s.must(err)
 	all := map[string]string{"object_store.url": s.url(), "object_store.upload_interval": "365d", "txn.partitions": "1"}
 	maps.Copy(all, settings)

@@ -12,7 +12,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
 )
@@ -42,7 +42,7 @@ func (v *View) tierOf(g ident.RaftGroupID, of partition.Stats) api.ReplicaTier {
 	}
 	bad, stalled := v.opt.Remote.Trouble(g, of.LogStartOffset)
 	bad = cmp.Or(bad, v.opt.Tiers.Unreadable(g, of.LogStartOffset))
-	t.Stalled, t.Advice = bucket.Explain(stalled)
+	t.Stalled, t.Advice = stores.Explain(stalled)
 	if bad.State != "" {
 		t.Lost, t.Advice = bad.String(), bad.Advice()
 	}

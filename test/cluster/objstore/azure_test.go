@@ -23,6 +23,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/stores"
 	"chronik/test/harness"
 )
 
@@ -98,11 +99,11 @@ func TestAzureContract(t *testing.T) {
 	checkContract(t, a.url("key/a+b=c"))
 	t.Setenv("AZURE_STORAGE_KEY", "")
 	t.Setenv("AZURE_STORAGE_SAS_TOKEN", "?"+accountSAS("rwdl", time.Hour))
-	buckettest.Run(t, testkit.Must(bucket.Open(a.url("sas"), bucket.Options{})))
+	buckettest.Run(t, testkit.Must(stores.Open(a.url("sas"), stores.Options{})))
 	t.Setenv("AZURE_STORAGE_CONNECTION_STRING",
 		fmt.Sprintf("AccountName=%s;AccountKey=%s;BlobEndpoint=%s;", azureAccount, azureKey, a.endpoint()))
 	withoutEndpoint, _, _ := strings.Cut(a.url("string"), "?")
-	buckettest.Run(t, testkit.Must(bucket.Open(withoutEndpoint, bucket.Options{})))
+	buckettest.Run(t, testkit.Must(stores.Open(withoutEndpoint, stores.Options{})))
 }
 
 // TestAzureRefusals checks that a refusal has the server's reason and no secret, and is not taken for a missing object.
@@ -118,11 +119,11 @@ func TestAzureRefusals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("AZURE_STORAGE_KEY", c.key)
 			t.Setenv("AZURE_STORAGE_SAS_TOKEN", c.sas)
-			b, ctx := testkit.Must(bucket.Open(c.url, bucket.Options{})), t.Context()
+			b, ctx := testkit.Must(stores.Open(c.url, stores.Options{})), t.Context()
 			_, read := b.ReadAt(ctx, "x", make([]byte, 1), 0)
 			_, list := b.Dirs(ctx, "")
 			for _, err := range []error{read, list, b.Put(ctx, "x", nil), b.Copy(ctx, "x", "y"), b.Delete(ctx, "x")} {
-				reason, _ := bucket.Explain(err)
+				reason, _ := stores.Explain(err)
 				if !strings.Contains(reason, c.want) || errors.Is(err, bucket.ErrNotFound) ||
 					strings.Contains(err.Error(), "sig=") {
 					t.Errorf("%s: %v", reason, err)
@@ -134,7 +135,7 @@ func TestAzureRefusals(t *testing.T) {
 
 func TestAzureArchiveTier(t *testing.T) {
 	a := startAzurite(t)
-	b, ctx := testkit.Must(bucket.Open(a.url("p"), bucket.Options{})), t.Context()
+	b, ctx := testkit.Must(stores.Open(a.url("p"), stores.Options{})), t.Context()
 	testkit.NoErr(t, errors.Join(b.Put(ctx, "cold", []byte("x")), b.Put(ctx, "hot", []byte("x"))))
 	a.put("/p/cold?comp=tier&", http.Header{"X-Ms-Access-Tier": {"Archive"}})
 	testkit.NoErr(t, b.List(ctx, "", func(o bucket.Object) error {
@@ -162,7 +163,7 @@ func TestAzureSourceOfACopy(t *testing.T) {
 		forward.ServeHTTP(w, r)
 	}))
 	defer proxy.Close()
-	b := testkit.Must(bucket.Open(azurite{t, proxy.Listener.Addr().String()}.url("p"), bucket.Options{}))
+	b := testkit.Must(stores.Open(azurite{t, proxy.Listener.Addr().String()}.url("p"), stores.Options{}))
 	testkit.NoErr(t, b.Put(t.Context(), "a+b", []byte("bytes")))
 	testkit.NoErr(t, b.Copy(t.Context(), "a+b", "copy"))
 	if got := <-read; got != "bytes" {

@@ -22,6 +22,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/segment"
 	"chronik/test/harness"
 )
@@ -98,7 +99,7 @@ func TestS3Contract(t *testing.T) {
 }
 
 func checkContract(t *testing.T, url string) {
-	b, err := bucket.Open(url, bucket.Options{})
+	b, err := stores.Open(url, stores.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +131,7 @@ func TestS3Refusals(t *testing.T) {
 			t.Setenv("HOME", t.TempDir()) // it has no credentials
 			t.Setenv("AWS_ACCESS_KEY_ID", c.key)
 			t.Setenv("AWS_SECRET_ACCESS_KEY", c.secret)
-			b, err := bucket.Open(c.url, bucket.Options{})
+			b, err := stores.Open(c.url, stores.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -296,7 +297,7 @@ func TestS3TiersAndThePast(t *testing.T) {
 // an earlier restore point, and forgets a deleted topic.
 func tiersAndThePast(t *testing.T, url string) {
 	t.Setenv("TZ", "UTC")
-	s := &onServer{t: t, url: url, store: testkit.Must(bucket.Open(url, bucket.Options{}))}
+	s := &onServer{t: t, url: url, store: testkit.Must(stores.Open(url, stores.Options{}))}
 	s.Cluster = harness.Start(t, harness.Options{
 		Set: []string{"object_store.url=" + s.url, fmt.Sprint("object_store.upload_interval=", minute)},
 	})
@@ -371,7 +372,7 @@ func (s *onServer) restore(at string) {
 // TestS3Copies reports how many objects the server copies in a second.
 func TestS3Copies(t *testing.T) {
 	format, _ := s3Server(t)
-	b := testkit.Must(bucket.Open(fmt.Sprintf(format, "copies"), bucket.Options{}))
+	b := testkit.Must(stores.Open(fmt.Sprintf(format, "copies"), stores.Options{}))
 	const workers = 4
 	for size, each := range map[int]int{4 << 10: 100, segment.PartBytes: 8} {
 		data := testkit.Noise(1, size)

@@ -17,7 +17,7 @@ import (
 	"chronik/internal/objstore/bucket"
 )
 
-// S3 is a server that answers the requests of package bucket from another Bucket, for example from a Mem with its
+// S3 is a server that answers the requests of package stores from another Bucket, for example from a Mem with its
 // faults. It takes every name of a bucket for the same one, and checks no signatures.
 type S3 struct {
 	Objects bucket.Bucket

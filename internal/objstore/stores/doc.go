@@ -1,14 +1,10 @@
-// Package bucket stores objects in a directory, in an S3 bucket, or in a container of Azure Blob Storage. Package
-// buckettest has one in memory for tests, and an S3 server.
+// Package stores opens a bucket.Bucket by its URL: a directory, an S3 bucket, or a container of Azure Blob Storage.
 //
 //	file:///dir                                     a directory; only Create makes it
 //	s3://bucket/prefix?endpoint=http://h:p&region=r an S3 bucket; without endpoint, Amazon's
 //	azure://account/container/prefix?endpoint=URL   a container; without endpoint, in Azure's public cloud
 //
 // With &style=host, S3 requests have the bucket in front of the endpoint's name, and with &style=path in their path.
-//
-// The name of an object has elements separated by slashes. An object has at most MaxObjectBytes and is
-// written as a whole or not at all.
 //
 // # Durable and atomic
 //
@@ -17,10 +13,9 @@
 // that leaves a file in .tmp, which is removed after a day. S3 and Azure: one PUT, with If-None-Match: * for
 // PutIfAbsent.
 //
-// # Copies and costs
+// # Copies
 //
 // A server copies an object itself. A directory makes a hard link. If these fail, Copy reads and writes the bytes.
-// Counted counts the requests to a bucket.
 //
 // # Every call ends
 //
@@ -65,4 +60,4 @@
 // # Non-goals
 //
 // Callers decide about names, permissions and the meaning of objects. There is no cache.
-package bucket
+package stores

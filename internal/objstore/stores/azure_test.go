@@ -1,4 +1,4 @@
-package bucket_test
+package stores_test
 
 import (
 	"context"
@@ -20,6 +20,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/stores"
 )
 
 const azureURL = "azure://account/box/p?endpoint=https://127.0.0.1:1"
@@ -109,7 +110,7 @@ func (s blobs) list(w http.ResponseWriter, r *http.Request) {
 }
 
 func onAzure(t *testing.T, h http.HandlerFunc) bucket.Bucket {
-	return open(t, azureURL, bucket.ServedBy(h))
+	return open(t, azureURL, stores.ServedBy(h))
 }
 
 // everyCall makes one call of each kind, and passes its error on.
@@ -166,7 +167,7 @@ func TestAzureTries(t *testing.T) {
 				fail = c.passes
 			})
 			fail = 100
-			reason, _ := bucket.Explain(b.Put(t.Context(), "a", nil))
+			reason, _ := stores.Explain(b.Put(t.Context(), "a", nil))
 			if reason != "the object store "+c.reason || c.status < 500 && 100-fail != c.passes+1 {
 				t.Errorf("%s, after %d requests", reason, 100-fail)
 			}
@@ -210,7 +211,7 @@ func TestAzureStalls(t *testing.T) {
 	t.Setenv("AZURE_STORAGE_SAS_TOKEN", "sv=1&sig=hunter2")
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		everyCall(t.Context(), open(t, azureURL, bucket.Silent()), func(err error) {
+		everyCall(t.Context(), open(t, azureURL, stores.Silent()), func(err error) {
 			if !errors.Is(err, bucket.ErrStalled) || time.Since(began) != 30*time.Second ||
 				strings.Contains(err.Error(), "hunter2") {
 				t.Errorf("%v after %v", err, time.Since(began))
@@ -290,7 +291,7 @@ func TestAzureWrongSettings(t *testing.T) {
 	} {
 		t.Run(c[2], func(t *testing.T) {
 			setEnv(t, c[1])
-			_, err := bucket.Open(c[0], bucket.Options{})
+			_, err := stores.Open(c[0], stores.Options{})
 			if err == nil || !strings.Contains(err.Error(), c[2]) || strings.Contains(err.Error(), "hunter2") {
 				t.Errorf("%s with %s: %v", c[0], c[1], err)
 			}
@@ -343,7 +344,7 @@ func TestAzureCredentials(t *testing.T) {
 		t.Run("", func(t *testing.T) {
 			setEnv(t, c[0])
 			var got string
-			b := open(t, "azure://account/box", bucket.ServedBy(http.HandlerFunc(
+			b := open(t, "azure://account/box", stores.ServedBy(http.HandlerFunc(
 				func(w http.ResponseWriter, r *http.Request) {
 					if r.URL.Host == "127.0.0.1:2" {
 						identities(w, r)
@@ -399,7 +400,7 @@ func TestAzureTokenIsRenewed(t *testing.T) {
 			}
 			time.Sleep(25 * time.Minute)
 		}
-		reason, _ := bucket.Explain(b.Put(t.Context(), "a", nil))
+		reason, _ := stores.Explain(b.Put(t.Context(), "a", nil))
 		if !strings.HasSuffix(reason,
 			"access: no token for AZURE_FEDERATED_TOKEN_FILE: status 401: AADSTS1: unknown.") {
 			t.Error(reason)

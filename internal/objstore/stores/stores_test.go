@@ -1,4 +1,4 @@
-package bucket_test
+package stores_test
 
 import (
 	"bytes"
@@ -20,11 +20,11 @@ import (
 
 	"go.uber.org/goleak"
 
-	"chronik/internal/base/api"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/stores"
 )
 
 // TestMain removes everything from the environment in which a bucket looks for credentials, and lets no test connect to
@@ -52,9 +52,9 @@ var ofClouds = regexp.MustCompile(`^(AWS_|AZURE_|IDENTITY_|IMDS_|MSAL_|MSI_|HOME
 // dialed has the addresses to which the tests of this package have connected.
 var dialed sync.Map
 
-func open(t *testing.T, url string, opt bucket.Options) bucket.Bucket {
+func open(t *testing.T, url string, opt stores.Options) bucket.Bucket {
 	t.Helper()
-	b, err := bucket.Open(url, opt)
+	b, err := stores.Open(url, opt)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,19 +64,19 @@ func open(t *testing.T, url string, opt bucket.Options) bucket.Bucket {
 func TestContract(t *testing.T) {
 	t.Run("memory", func(t *testing.T) { buckettest.Run(t, buckettest.NewMem()) })
 	t.Run("memory disk", func(t *testing.T) {
-		buckettest.Run(t, open(t, "file:///deep/store", bucket.Options{FS: vfs.NewCrashableMem()}))
+		buckettest.Run(t, open(t, "file:///deep/store", stores.Options{FS: vfs.NewCrashableMem()}))
 	})
 	for name, copies := range map[string]bool{"S3": true, "S3 without copies": false} {
 		t.Run(name, func(t *testing.T) {
 			srv := httptest.NewServer(buckettest.S3{Objects: buckettest.NewMem(), NoCopies: !copies})
 			defer srv.Close()
-			buckettest.Run(t, open(t, "s3://bkt/p?endpoint="+srv.URL, bucket.Options{}))
+			buckettest.Run(t, open(t, "s3://bkt/p?endpoint="+srv.URL, stores.Options{}))
 		})
 	}
 	t.Run("counted", func(t *testing.T) { buckettest.Run(t, bucket.Counted(buckettest.NewMem())) })
 	t.Run("disk", func(t *testing.T) {
 		dir := t.TempDir()
-		buckettest.Run(t, open(t, "file://"+dir+"/store", bucket.Options{}))
+		buckettest.Run(t, open(t, "file://"+dir+"/store", stores.Options{}))
 		if left, err := os.ReadDir(dir + "/store/.tmp"); err != nil || len(left) != 0 {
 			t.Fatalf("left in .tmp: %v, %v", left, err)
 		}
@@ -87,7 +87,7 @@ func TestContract(t *testing.T) {
 // mounted.
 func TestOnlyCreateMakesTheDirectory(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	b := open(t, "file:///mnt/s", bucket.Options{FS: fs})
+	b := open(t, "file:///mnt/s", stores.Options{FS: fs})
 	for _, put := range []func(context.Context, string, []byte) error{b.Put, b.PutIfAbsent} {
 		if err := put(t.Context(), "x", nil); !errors.Is(err, os.ErrNotExist) || errors.Is(err, bucket.ErrNotFound) {
 			t.Fatal(err)
@@ -105,7 +105,7 @@ func TestOnlyCreateMakesTheDirectory(t *testing.T) {
 func TestPutSurvivesPowerLoss(t *testing.T) {
 	for _, absent := range []bool{false, true} {
 		fs := vfs.NewCrashableMem()
-		b := open(t, "file:///s", bucket.Options{FS: fs})
+		b := open(t, "file:///s", stores.Options{FS: fs})
 		if err := b.Create(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -115,7 +115,7 @@ func TestPutSurvivesPowerLoss(t *testing.T) {
 		}
 		look := func(after vfs.FS) string {
 			p := make([]byte, 10)
-			n, err := open(t, "file:///s", bucket.Options{FS: after}).ReadAt(t.Context(), "d/x", p, 0)
+			n, err := open(t, "file:///s", stores.Options{FS: after}).ReadAt(t.Context(), "d/x", p, 0)
 			if err != nil && !errors.Is(err, bucket.ErrNotFound) {
 				t.Fatal(err)
 			}
@@ -158,7 +158,7 @@ func (h hung) Open(name string) (vfs.File, error) {
 func TestHungDirectory(t *testing.T) {
 	h := hung{vfs.NewCrashableMem(), make(chan struct{})}
 	defer close(h.release)
-	b := open(t, "file:///s", bucket.Options{FS: h, Stall: 20 * time.Millisecond})
+	b := open(t, "file:///s", stores.Options{FS: h, Stall: 20 * time.Millisecond})
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(time.Millisecond, cancel)
 	if _, err := b.ReadAt(ctx, "x", make([]byte, 1), 0); !errors.Is(err, context.Canceled) {
@@ -199,7 +199,7 @@ func TestGivenUpIsNotWritten(t *testing.T) {
 	if err := vfs.MkdirAllSync(s.FS, "/s"); err != nil {
 		t.Fatal(err)
 	}
-	b := open(t, "file:///s", bucket.Options{FS: s, Stall: 20 * time.Millisecond})
+	b := open(t, "file:///s", stores.Options{FS: s, Stall: 20 * time.Millisecond})
 	if err := b.PutIfAbsent(t.Context(), "d/late", []byte("x")); !errors.Is(err, bucket.ErrStalled) {
 		t.Fatal(err)
 	}
@@ -234,7 +234,7 @@ func TestURLs(t *testing.T) {
 		"s3://bkt/a//../.x":                        "prefix",
 		"s3://key:secret@bkt":                      "environment",
 	} {
-		_, err := bucket.Open(url, bucket.Options{})
+		_, err := stores.Open(url, stores.Options{})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", url, err)
 		}
@@ -246,11 +246,11 @@ func TestURLs(t *testing.T) {
 		"file:///d?token=hunter2",
 		"s3:key:hunter2@bkt",
 	} {
-		if _, err := bucket.Open(url, bucket.Options{}); err == nil || strings.Contains(err.Error(), "hunter2") {
+		if _, err := stores.Open(url, stores.Options{}); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: the error tells the secret: %v", url, err)
 		}
 	}
-	b := open(t, "s3://bkt/some/prefix/?endpoint=http://127.0.0.1:1&region=eu-1", bucket.Options{})
+	b := open(t, "s3://bkt/some/prefix/?endpoint=http://127.0.0.1:1&region=eu-1", stores.Options{})
 	if !strings.Contains(b.String(), "s3://bkt/some/prefix") {
 		t.Fatal(b)
 	}
@@ -299,8 +299,8 @@ func TestS3Answers(t *testing.T) {
 	defer srv.Close()
 	defer close(hang)
 	defer http.DefaultTransport.(*http.Transport).CloseIdleConnections()
-	b := open(t, "s3://bkt/p?endpoint="+srv.URL, bucket.Options{})
-	hasty := open(t, "s3://bkt/p?endpoint="+srv.URL, bucket.Options{Stall: 50 * time.Millisecond})
+	b := open(t, "s3://bkt/p?endpoint="+srv.URL, stores.Options{})
+	hasty := open(t, "s3://bkt/p?endpoint="+srv.URL, stores.Options{Stall: 50 * time.Millisecond})
 	_, err := b.ReadAt(t.Context(), "denied", make([]byte, 1), 0)
 	if err == nil || !strings.Contains(err.Error(), "denied") || !strings.Contains(err.Error(), "AccessDenied") {
 		t.Fatal(err)
@@ -342,51 +342,10 @@ func TestS3Answers(t *testing.T) {
 	}
 	addr := l.Addr().String()
 	_ = l.Close()
-	down := open(t, "s3://bkt?endpoint=http://"+addr, bucket.Options{})
+	down := open(t, "s3://bkt?endpoint=http://"+addr, stores.Options{})
 	if _, err := down.ReadAt(t.Context(), "x", make([]byte, 1), 0); err == nil ||
 		!strings.Contains(err.Error(), "refused") {
 		t.Fatal(err)
-	}
-}
-
-func TestCounted(t *testing.T) {
-	ctx, mem := t.Context(), buckettest.NewMem()
-	for i := range 1001 {
-		if err := mem.Put(ctx, fmt.Sprintf("c/groups/9/%d", i), nil); err != nil {
-			t.Fatal(err)
-		}
-	}
-	b := bucket.Counted(mem)
-	err := errors.Join(b.Put(ctx, "c/groups/7/a", []byte("12345")), b.PutIfAbsent(ctx, "c/nodes/7", []byte("1")),
-		b.Copy(ctx, "c/groups/7/a", "c/groups/9/a"), b.Delete(ctx, "c/groups/9/a"),
-		b.List(ctx, "c/groups/9/", func(bucket.Object) error { return nil }))
-	_, readErr := b.ReadAt(ctx, "c/groups/7/a", make([]byte, 10), 2)
-	_, dirsErr := b.Dirs(ctx, "c/groups/")
-	if err := errors.Join(err, readErr, dirsErr); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.PutIfAbsent(ctx, "c/groups/7/a", []byte("x")); !errors.Is(err, bucket.ErrExists) {
-		t.Fatal(err)
-	}
-	for _, c := range [][2]api.Counts{
-		{b.RaftGroup(7), {Get: 1, Put: 2, ReadBytes: 3, WrittenBytes: 5}},
-		{b.RaftGroup(9), {Copy: 1, List: 2, Delete: 1}},
-		{b.Total(), {Get: 1, Put: 3, Copy: 1, List: 3, Delete: 1, ReadBytes: 3, WrittenBytes: 6}},
-		{(*bucket.Counter)(nil).RaftGroup(7), {}},
-	} {
-		if c[0] != c[1] {
-			t.Errorf("%+v, want %+v", c[0], c[1])
-		}
-	}
-}
-
-// TestPrices has the figures of the manual for 1 TiB.
-func TestPrices(t *testing.T) {
-	got := fmt.Sprintf("%.2f %.2f %.2f %.1f", api.Counts{Put: 1 << 16}.Dollars(),
-		api.Counts{Get: 1 << 18}.Dollars(),
-		api.Counts{Copy: 1 << 15, List: 1 << 15, Delete: 1 << 20}.Dollars(), api.MonthlyDollars(1<<40))
-	if got != "0.33 0.10 0.33 23.6" {
-		t.Fatal(got)
 	}
 }
 
@@ -398,7 +357,7 @@ func serve(t *testing.T, mem *buckettest.Mem, from []byte, h http.Handler) bucke
 	}
 	srv := httptest.NewServer(h)
 	t.Cleanup(srv.Close)
-	return open(t, "s3://bkt?endpoint="+srv.URL, bucket.Options{})
+	return open(t, "s3://bkt?endpoint="+srv.URL, stores.Options{})
 }
 
 func TestTheServerCopies(t *testing.T) {
@@ -450,7 +409,7 @@ func TestCopiesOnServersThatCannotCopy(t *testing.T) {
 // TestDirectoryCopiesByALink: the copy needs no space, and outlives a change of its source.
 func TestDirectoryCopiesByALink(t *testing.T) {
 	dir, ctx := t.TempDir(), t.Context()
-	b := open(t, "file://"+dir, bucket.Options{})
+	b := open(t, "file://"+dir, stores.Options{})
 	if err := errors.Join(b.Put(ctx, "from", []byte("old")), b.Copy(ctx, "from", "a/to")); err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package bucket
+package stores
 
 import (
 	"bytes"
@@ -17,6 +17,7 @@ import (
 	"chronik/internal/base/bytepool"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
+	"chronik/internal/objstore/bucket"
 )
 
 const (
@@ -44,7 +45,7 @@ func newDir(opt Options, root string) *directory {
 	return &directory{fs: opt.FS, root: path.Clean(root), stall: opt.Stall, slots: make(chan struct{}, maxLeft)}
 }
 
-// String implements Bucket.
+// String implements bucket.Bucket.
 func (d *directory) String() string { return "file://" + d.root }
 
 func (d *directory) path(name string) string { return path.Join(d.root, name) }
@@ -58,7 +59,7 @@ func (d *directory) do(ctx context.Context, f func(ctx context.Context, moved fu
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(d.stall, func() { cancel(ErrStalled) })
+	timer := time.AfterFunc(d.stall, func() { cancel(bucket.ErrStalled) })
 	defer timer.Stop()
 	select {
 	case d.slots <- struct{}{}:
@@ -93,12 +94,12 @@ func (d *directory) do(ctx context.Context, f func(ctx context.Context, moved fu
 // notFound wraps ErrNotFound if err is os.ErrNotExist.
 func notFound(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("%w: %w", ErrNotFound, err)
+		return fmt.Errorf("%w: %w", bucket.ErrNotFound, err)
 	}
 	return err
 }
 
-// Create implements Bucket.
+// Create implements bucket.Bucket.
 func (d *directory) Create(ctx context.Context) error {
 	return opError("create", d, "the directory",
 		d.do(ctx, func(context.Context, func()) error { return d.makeDir(d.root) }))
@@ -112,7 +113,7 @@ func (d *directory) open(name string) (vfs.File, int64, error) {
 	}
 	st, err := f.Stat()
 	if err == nil && st.IsDir() {
-		err = fmt.Errorf("%w: it is a directory", ErrNotFound)
+		err = fmt.Errorf("%w: it is a directory", bucket.ErrNotFound)
 	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
@@ -120,9 +121,9 @@ func (d *directory) open(name string) (vfs.File, int64, error) {
 	return f, st.Size(), nil
 }
 
-// ReadAt implements Bucket.
+// ReadAt implements bucket.Bucket.
 func (d *directory) ReadAt(ctx context.Context, name string, p []byte, off int64) (int, error) {
-	if err := CheckName(name); err != nil {
+	if err := bucket.CheckName(name); err != nil {
 		return 0, opError("read", d, name, err)
 	}
 	to := &lentBuffer{p: p}
@@ -167,25 +168,25 @@ func (b *lentBuffer) takeBack() int {
 	return b.n
 }
 
-// Put implements Bucket.
+// Put implements bucket.Bucket.
 func (d *directory) Put(ctx context.Context, name string, data []byte) error {
 	return opError("write", d, name, d.putBytes(ctx, name, data, d.fs.Rename))
 }
 
-// PutIfAbsent implements Bucket.
+// PutIfAbsent implements bucket.Bucket.
 func (d *directory) PutIfAbsent(ctx context.Context, name string, data []byte) error {
 	return opError("write", d, name, d.putBytes(ctx, name, data, func(tmp, name string) error {
 		err := d.fs.Link(tmp, name)
 		if errors.Is(err, os.ErrExist) {
-			err = fmt.Errorf("%w: %w", ErrExists, err)
+			err = fmt.Errorf("%w: %w", bucket.ErrExists, err)
 		}
 		return errors.Join(err, d.fs.Remove(tmp))
 	}))
 }
 
-// Copy implements Bucket. No file of an object is ever changed, so a hard link is as good as a copy.
+// Copy implements bucket.Bucket. No file of an object is ever changed, so a hard link is as good as a copy.
 func (d *directory) Copy(ctx context.Context, from, to string) error {
-	if err := errors.Join(CheckName(from), CheckName(to)); err != nil {
+	if err := errors.Join(bucket.CheckName(from), bucket.CheckName(to)); err != nil {
 		return opError("copy", d, from, err)
 	}
 	err := d.do(ctx, func(context.Context, func()) error { return d.link(from, to) })
@@ -223,7 +224,7 @@ func (d *directory) link(from, to string) error {
 type publisher func(tmp, name string) error
 
 func (d *directory) putBytes(ctx context.Context, name string, data []byte, publish publisher) error {
-	if err := CheckPut(name, data); err != nil {
+	if err := bucket.CheckPut(name, data); err != nil {
 		return err
 	}
 	source := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }
@@ -322,9 +323,9 @@ func (d *directory) removeRemains() {
 	}
 }
 
-// List implements Bucket.
-func (d *directory) List(ctx context.Context, dir string, fn func(Object) error) error {
-	if err := CheckDir(dir); err != nil {
+// List implements bucket.Bucket.
+func (d *directory) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
+	if err := bucket.CheckDir(dir); err != nil {
 		return opError("list", d, dir, err)
 	}
 	// One directory after the other: fn runs on this goroutine, and memory is for one directory.
@@ -348,9 +349,9 @@ func (d *directory) List(ctx context.Context, dir string, fn func(Object) error)
 	return nil
 }
 
-// Dirs implements Bucket.
+// Dirs implements bucket.Bucket.
 func (d *directory) Dirs(ctx context.Context, dir string) ([]string, error) {
-	if err := CheckDir(dir); err != nil {
+	if err := bucket.CheckDir(dir); err != nil {
 		return nil, opError("list", d, dir, err)
 	}
 	_, dirs, err := d.read(ctx, strings.TrimSuffix(dir, "/"))
@@ -358,9 +359,9 @@ func (d *directory) Dirs(ctx context.Context, dir string) ([]string, error) {
 }
 
 // read lists one directory. It returns nothing for a directory that does not exist.
-func (d *directory) read(ctx context.Context, dir string) (objects []Object, dirs []string, err error) {
+func (d *directory) read(ctx context.Context, dir string) (objects []bucket.Object, dirs []string, err error) {
 	type listing struct {
-		objects []Object
+		objects []bucket.Object
 		dirs    []string
 	}
 	var got listing
@@ -376,7 +377,7 @@ func (d *directory) read(ctx context.Context, dir string) (objects []Object, dir
 		for _, name := range names {
 			moved()
 			full := path.Join(dir, name)
-			if CheckName(full) != nil {
+			if bucket.CheckName(full) != nil {
 				continue // .tmp, and foreign files
 			}
 			st, err := d.fs.Stat(d.path(full))
@@ -387,7 +388,7 @@ func (d *directory) read(ctx context.Context, dir string) (objects []Object, dir
 			case st.IsDir():
 				l.dirs = append(l.dirs, name)
 			default:
-				l.objects = append(l.objects, Object{Name: full, Size: st.Size(), Modified: st.ModTime()})
+				l.objects = append(l.objects, bucket.Object{Name: full, Size: st.Size(), Modified: st.ModTime()})
 			}
 		}
 		got = l
@@ -399,9 +400,9 @@ func (d *directory) read(ctx context.Context, dir string) (objects []Object, dir
 	return got.objects, got.dirs, nil
 }
 
-// Delete implements Bucket.
+// Delete implements bucket.Bucket.
 func (d *directory) Delete(ctx context.Context, name string) error {
-	if err := CheckName(name); err != nil {
+	if err := bucket.CheckName(name); err != nil {
 		return opError("delete", d, name, err)
 	}
 	return opError("delete", d, name, d.do(ctx, func(context.Context, func()) error {

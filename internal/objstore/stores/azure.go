@@ -1,4 +1,4 @@
-package bucket
+package stores
 
 import (
 	"bytes"
@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"chronik/internal/base/task"
+	"chronik/internal/objstore/bucket"
 )
 
 const (
@@ -37,8 +38,8 @@ var (
 	azureContainer = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{1,61}[a-z0-9]$`)
 	// azureErrors has the meanings of Azure's codes. A status alone proves nothing: a proxy may have sent it.
 	azureErrors = map[string]error{
-		"BlobNotFound": ErrNotFound, "BlobAlreadyExists": ErrExists, "ConditionNotMet": ErrExists,
-		"BlobArchived": ErrArchived, "BlobBeingRehydrated": ErrArchived,
+		"BlobNotFound": bucket.ErrNotFound, "BlobAlreadyExists": bucket.ErrExists, "ConditionNotMet": bucket.ErrExists,
+		"BlobArchived": bucket.ErrArchived, "BlobBeingRehydrated": bucket.ErrArchived,
 	}
 )
 
@@ -85,10 +86,10 @@ func openAzure(u *url.URL, opt Options) (*azureBucket, error) {
 	return a, nil
 }
 
-// String implements Bucket.
+// String implements bucket.Bucket.
 func (a *azureBucket) String() string { return a.url }
 
-// Create implements Bucket.
+// Create implements bucket.Bucket.
 func (a *azureBucket) Create(context.Context) error { return nil }
 
 // azureRequest is a request for an object, or for the container if it has no name.
@@ -116,7 +117,7 @@ func (a *azureBucket) do(ctx context.Context, r azureRequest) error {
 	err := a.repeat(ctx, func() error {
 		for try := 1; ; try++ {
 			err := a.send(ctx, r)
-			if try == tries || !isDisconnect(err) || errors.Is(err, ErrStalled) {
+			if try == tries || !isDisconnect(err) || errors.Is(err, bucket.ErrStalled) {
 				return err
 			}
 			if !task.Sleep(ctx, time.Duration(try)*azurePause) {
@@ -182,9 +183,9 @@ func (a *azureBucket) refusalIn(resp *http.Response) refusal {
 	return r
 }
 
-// ReadAt implements Bucket.
+// ReadAt implements bucket.Bucket.
 func (a *azureBucket) ReadAt(ctx context.Context, name string, p []byte, off int64) (n int, _ error) {
-	if err := CheckName(name); err != nil || len(p) == 0 {
+	if err := bucket.CheckName(name); err != nil || len(p) == 0 {
 		return 0, opError("read", a, name, err)
 	}
 	err := a.do(ctx, azureRequest{
@@ -208,18 +209,18 @@ func (a *azureBucket) ReadAt(ctx context.Context, name string, p []byte, off int
 	return n, opError("read", a, name, err)
 }
 
-// Put implements Bucket.
+// Put implements bucket.Bucket.
 func (a *azureBucket) Put(ctx context.Context, name string, data []byte) error {
 	return a.put(ctx, name, data, map[string]string{})
 }
 
-// PutIfAbsent implements Bucket.
+// PutIfAbsent implements bucket.Bucket.
 func (a *azureBucket) PutIfAbsent(ctx context.Context, name string, data []byte) error {
 	return a.put(ctx, name, data, map[string]string{"If-None-Match": "*"})
 }
 
 func (a *azureBucket) put(ctx context.Context, name string, data []byte, header map[string]string) error {
-	if err := CheckPut(name, data); err != nil {
+	if err := bucket.CheckPut(name, data); err != nil {
 		return opError("write", a, name, err)
 	}
 	header["X-Ms-Blob-Type"], header["Content-Md5"] = "BlockBlob", contentMD5(data)
@@ -232,12 +233,13 @@ func contentMD5(data []byte) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// Copy implements Bucket. It sends "Put Blob From URL", because "Copy Blob" shows an empty object until it has ended.
+// Copy implements bucket.Bucket.
+// It sends "Put Blob From URL", because "Copy Blob" shows an empty object until it has ended.
 //
 // The server reads the source like another client, so an account's firewall may refuse it. And it reports all failures
 // of that read with one code. Therefore Copy reads and writes the bytes after a refusal, which also finds its cause.
 func (a *azureBucket) Copy(ctx context.Context, from, to string) error {
-	if err := errors.Join(CheckName(from), CheckName(to)); err != nil {
+	if err := errors.Join(bucket.CheckName(from), bucket.CheckName(to)); err != nil {
 		return opError("copy", a, from, err)
 	}
 	if a.cannotCopy.Load() {
@@ -263,16 +265,16 @@ func (a *azureBucket) Copy(ctx context.Context, from, to string) error {
 	return failed
 }
 
-// Delete implements Bucket.
+// Delete implements bucket.Bucket.
 func (a *azureBucket) Delete(ctx context.Context, name string) error {
-	if err := CheckName(name); err != nil {
+	if err := bucket.CheckName(name); err != nil {
 		return opError("delete", a, name, err)
 	}
 	err := a.do(ctx, azureRequest{
 		method: http.MethodDelete, name: name,
 		header: map[string]string{"X-Ms-Delete-Snapshots": "include"}, // otherwise a snapshot forbids it
 	})
-	if errors.Is(err, ErrNotFound) {
+	if errors.Is(err, bucket.ErrNotFound) {
 		return nil
 	}
 	return opError("delete", a, name, err)
@@ -293,19 +295,19 @@ type azurePage struct {
 	NextMarker string
 }
 
-// List implements Bucket.
-func (a *azureBucket) List(ctx context.Context, dir string, fn func(Object) error) error {
+// List implements bucket.Bucket.
+func (a *azureBucket) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
 	return a.pages(ctx, dir, url.Values{}, func(page *azurePage) error {
 		for _, b := range page.Blobs {
 			name := strings.TrimPrefix(b.Name, a.prefix)
-			if CheckName(name) != nil || b.Type == "directory" {
+			if bucket.CheckName(name) != nil || b.Type == "directory" {
 				continue // no object of this package
 			}
 			modified, err := http.ParseTime(b.Modified)
 			if err != nil {
 				return opError("list", a, name, err)
 			}
-			err = fn(Object{Name: name, Size: b.Size, Modified: modified, Archived: b.Tier == "Archive"})
+			err = fn(bucket.Object{Name: name, Size: b.Size, Modified: modified, Archived: b.Tier == "Archive"})
 			if err != nil {
 				return err
 			}
@@ -314,12 +316,12 @@ func (a *azureBucket) List(ctx context.Context, dir string, fn func(Object) erro
 	})
 }
 
-// Dirs implements Bucket.
+// Dirs implements bucket.Bucket.
 func (a *azureBucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 	dirs := map[string]bool{}
 	err := a.pages(ctx, dir, url.Values{"delimiter": {"/"}}, func(page *azurePage) error {
 		for _, name := range page.Dirs {
-			if sub := strings.TrimSuffix(strings.TrimPrefix(name, a.prefix+dir), "/"); CheckName(sub) == nil {
+			if sub := strings.TrimSuffix(strings.TrimPrefix(name, a.prefix+dir), "/"); bucket.CheckName(sub) == nil {
 				dirs[sub] = true
 			}
 		}
@@ -333,10 +335,10 @@ func (a *azureBucket) Dirs(ctx context.Context, dir string) ([]string, error) {
 
 // pages calls fn for each page of a listing. A page may be empty although others follow.
 func (a *azureBucket) pages(ctx context.Context, dir string, query url.Values, fn func(*azurePage) error) error {
-	if err := CheckDir(dir); err != nil {
+	if err := bucket.CheckDir(dir); err != nil {
 		return opError("list", a, dir, err)
 	}
-	maps.Copy(query, url.Values{"restype": {"container"}, "comp": {"list"}, "maxresults": {strconv.Itoa(pageObjects)}})
+	maps.Copy(query, url.Values{"restype": {"container"}, "comp": {"list"}, "maxresults": {strconv.Itoa(bucket.PageObjects)}})
 	if a.prefix+dir != "" {
 		query.Set("prefix", a.prefix+dir)
 	}

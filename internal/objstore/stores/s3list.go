@@ -1,4 +1,4 @@
-package bucket
+package stores
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/minio/minio-go/v7"
+
+	"chronik/internal/objstore/bucket"
 )
 
 // archiveClasses are the storage classes whose objects must be thawed before they can be read.
@@ -15,24 +17,24 @@ var archiveClasses = []string{"GLACIER", "DEEP_ARCHIVE"}
 // errAskForThawed interrupts a listing at its first object in an archive class.
 var errAskForThawed = errors.New("the listing must show thawed objects")
 
-// List implements Bucket.
-func (s *s3Bucket) List(ctx context.Context, dir string, fn func(Object) error) error {
+// List implements bucket.Bucket.
+func (s *s3Bucket) List(ctx context.Context, dir string, fn func(bucket.Object) error) error {
 	return s.list(ctx, dir, true, func(name string, o minio.ObjectInfo) error {
-		if CheckName(name) != nil {
+		if bucket.CheckName(name) != nil {
 			return nil // a foreign object
 		}
 		thawed := o.Restore != nil && !o.Restore.OngoingRestore
-		return fn(Object{
+		return fn(bucket.Object{
 			Name: name, Size: o.Size, Modified: o.LastModified,
 			Archived: slices.Contains(archiveClasses, o.StorageClass) && !thawed,
 		})
 	})
 }
 
-// Dirs implements Bucket.
+// Dirs implements bucket.Bucket.
 func (s *s3Bucket) Dirs(ctx context.Context, dir string) (dirs []string, _ error) {
 	err := s.list(ctx, dir, false, func(name string, _ minio.ObjectInfo) error {
-		if sub, ok := strings.CutSuffix(strings.TrimPrefix(name, dir), "/"); ok && CheckName(sub) == nil {
+		if sub, ok := strings.CutSuffix(strings.TrimPrefix(name, dir), "/"); ok && bucket.CheckName(sub) == nil {
 			dirs = append(dirs, sub)
 		}
 		return nil
@@ -52,7 +54,7 @@ func (s *s3Bucket) Dirs(ctx context.Context, dir string) (dirs []string, _ error
 func (s *s3Bucket) list(
 	ctx context.Context, dir string, recursive bool, fn func(name string, o minio.ObjectInfo) error,
 ) error {
-	if err := CheckDir(dir); err != nil {
+	if err := bucket.CheckDir(dir); err != nil {
 		return opError("list", s, dir, err)
 	}
 	ctx, cancel := call(ctx)

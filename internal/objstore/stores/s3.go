@@ -1,4 +1,4 @@
-package bucket
+package stores
 
 import (
 	"bytes"
@@ -17,6 +17,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"chronik/internal/objstore/bucket"
 )
 
 const (
@@ -45,7 +47,7 @@ type s3Bucket struct {
 
 // openS3 reads s3://bucket/prefix?endpoint=URL&region=R&style=S. Without credentials (see keys), requests are
 // anonymous.
-func openS3(u *url.URL, opt Options) (Bucket, error) {
+func openS3(u *url.URL, opt Options) (bucket.Bucket, error) {
 	endpoint, region, style := defaultEndpoint, os.Getenv("AWS_REGION"), ""
 	for key, vs := range u.Query() {
 		if len(vs) != 1 || vs[0] == "" {
@@ -119,7 +121,7 @@ func isEndpoint(u *url.URL) bool {
 	return isHTTP && u.Host != "" && bare
 }
 
-// String implements Bucket.
+// String implements bucket.Bucket.
 func (s *s3Bucket) String() string { return s.url }
 
 // wrap wraps ErrNotFound or ErrExists if the error of the server means that. ctx is that of the call.
@@ -127,7 +129,7 @@ func (s *s3Bucket) wrap(ctx context.Context, op, name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if cause := context.Cause(ctx); errors.Is(cause, ErrStalled) {
+	if cause := context.Cause(ctx); errors.Is(cause, bucket.ErrStalled) {
 		return opError(op, s, name, cause)
 	}
 	switch r := minio.ToErrorResponse(err); {
@@ -135,11 +137,11 @@ func (s *s3Bucket) wrap(ctx context.Context, op, name string, err error) error {
 		// minio guesses this code; a snapshot would count as damaged
 		err = errors.New("404 from something that does not speak S3: it is not known whether the object is there")
 	case r.Code == minio.NoSuchKey:
-		err = fmt.Errorf("%w: %w", ErrNotFound, err)
+		err = fmt.Errorf("%w: %w", bucket.ErrNotFound, err)
 	case r.Code == objectState || r.Code == notInActiveTier:
-		err = fmt.Errorf("%w: %s", ErrArchived, r.Code)
+		err = fmt.Errorf("%w: %s", bucket.ErrArchived, r.Code)
 	case r.Code == minio.PreconditionFailed || r.StatusCode == http.StatusPreconditionFailed:
-		err = fmt.Errorf("%w: %w", ErrExists, err)
+		err = fmt.Errorf("%w: %w", bucket.ErrExists, err)
 	case r.Code != "":
 		err = fmt.Errorf("%s: %s%w", r.Code, s.advice(r), err)
 	}
@@ -159,12 +161,12 @@ func (s *s3Bucket) advice(r minio.ErrorResponse) string {
 	return ""
 }
 
-// Create implements Bucket.
+// Create implements bucket.Bucket.
 func (s *s3Bucket) Create(context.Context) error { return nil }
 
-// ReadAt implements Bucket.
+// ReadAt implements bucket.Bucket.
 func (s *s3Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64) (int, error) {
-	if err := CheckName(name); err != nil {
+	if err := bucket.CheckName(name); err != nil {
 		return 0, opError("read", s, name, err)
 	}
 	if len(p) == 0 {
@@ -216,12 +218,12 @@ func (o object) read(p []byte, off int64) (int, error) {
 	return n, fmt.Errorf("at byte %d: %w", off+int64(n), err)
 }
 
-// Put implements Bucket.
+// Put implements bucket.Bucket.
 func (s *s3Bucket) Put(ctx context.Context, name string, data []byte) error {
 	return s.put(ctx, name, data, minio.PutObjectOptions{})
 }
 
-// PutIfAbsent implements Bucket.
+// PutIfAbsent implements bucket.Bucket.
 func (s *s3Bucket) PutIfAbsent(ctx context.Context, name string, data []byte) error {
 	var opt minio.PutObjectOptions
 	opt.SetMatchETagExcept("*")
@@ -229,7 +231,7 @@ func (s *s3Bucket) PutIfAbsent(ctx context.Context, name string, data []byte) er
 }
 
 func (s *s3Bucket) put(ctx context.Context, name string, data []byte, opt minio.PutObjectOptions) error {
-	if err := CheckPut(name, data); err != nil {
+	if err := bucket.CheckPut(name, data); err != nil {
 		return opError("write", s, name, err)
 	}
 	opt.DisableMultipart = true // one PUT: whole, conditional, and in the caller's memory
@@ -243,9 +245,9 @@ func (s *s3Bucket) put(ctx context.Context, name string, data []byte, opt minio.
 	}))
 }
 
-// Delete implements Bucket.
+// Delete implements bucket.Bucket.
 func (s *s3Bucket) Delete(ctx context.Context, name string) error {
-	if err := CheckName(name); err != nil {
+	if err := bucket.CheckName(name); err != nil {
 		return opError("delete", s, name, err)
 	}
 	ctx, cancel := call(ctx)

@@ -1,4 +1,4 @@
-package bucket_test
+package stores_test
 
 import (
 	"errors"
@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/stores"
 )
 
 // writerDir is the variable with the store of TestHelperWriter.
@@ -22,7 +23,7 @@ func TestHelperWriter(t *testing.T) {
 		t.Skip("TestDifferentUsers runs it")
 	}
 	syscall.Umask(0o077)
-	b := open(t, "file://"+dir, bucket.Options{})
+	b := open(t, "file://"+dir, stores.Options{})
 	name := "c/nodes/" + os.Getenv("CHRONIK_TEST_WRITER_NAME")
 	if err := errors.Join(b.Create(t.Context()), b.Put(t.Context(), name, []byte("x")),
 		b.Put(t.Context(), "c/common", []byte(name))); err != nil {

@@ -1,4 +1,4 @@
-package bucket_test
+package stores_test
 
 import (
 	"crypto/md5"
@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"chronik/internal/objstore/bucket"
+	"chronik/internal/objstore/stores"
 )
 
 // cloud is an S3 server on the loopback address that also gives credentials in the ways of a cloud.
@@ -137,7 +138,7 @@ func TestObjectLock(t *testing.T) {
 	c := newCloud(t)
 	t.Setenv("AWS_ACCESS_KEY_ID", "key")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
-	b := open(t, "s3://bkt?endpoint="+c.URL, bucket.Options{})
+	b := open(t, "s3://bkt?endpoint="+c.URL, stores.Options{})
 	if err := b.Put(t.Context(), "one", []byte("first")); err != nil {
 		t.Error(err)
 	}
@@ -161,7 +162,7 @@ func TestCredentials(t *testing.T) {
 	}
 	instance := map[string]string{"AWS_EC2_METADATA_SERVICE_ENDPOINT": c.URL}
 	task := map[string]string{"AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/credentials/task"}
-	bucket.SetTaskHost(t, c.URL)
+	stores.SetTaskHost(t, c.URL)
 	for _, test := range []struct {
 		want string
 		set  []map[string]string
@@ -181,7 +182,7 @@ func TestCredentials(t *testing.T) {
 					t.Setenv(name, value)
 				}
 			}
-			b := open(t, "s3://bkt?endpoint="+c.URL, bucket.Options{})
+			b := open(t, "s3://bkt?endpoint="+c.URL, stores.Options{})
 			for range 3 {
 				if err := b.Put(t.Context(), "x", []byte("x")); err != nil {
 					t.Fatal(err)
@@ -210,14 +211,14 @@ func TestNewCredentials(t *testing.T) {
 	}
 	t.Run("file", func(t *testing.T) {
 		t.Setenv("AWS_SHARED_CREDENTIALS_FILE", name)
-		b := open(t, "s3://bkt?endpoint="+c.URL, bucket.Options{})
+		b := open(t, "s3://bkt?endpoint="+c.URL, stores.Options{})
 		put(t, b, "file")
 		write(t, name, strings.ReplaceAll(profiles, "= file", "= new"))
 		put(t, b, "new")
 	})
 	t.Run("role", func(t *testing.T) {
 		t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", c.URL)
-		b := open(t, "s3://bkt?endpoint="+c.URL, bucket.Options{})
+		b := open(t, "s3://bkt?endpoint="+c.URL, stores.Options{})
 		put(t, b, "instance")
 		_, once := c.last()
 		put(t, b, "instance")
@@ -225,7 +226,7 @@ func TestNewCredentials(t *testing.T) {
 			t.Errorf("%d requests for credentials that are valid for an hour", asked)
 		}
 		c.expires = -time.Second
-		b = open(t, "s3://bkt?endpoint="+c.URL, bucket.Options{})
+		b = open(t, "s3://bkt?endpoint="+c.URL, stores.Options{})
 		put(t, b, "instance")
 		_, before := c.last()
 		put(t, b, "instance")
@@ -241,7 +242,7 @@ func TestNoCredentials(t *testing.T) {
 	c := newCloud(t)
 	refused := func(want string) {
 		t.Helper()
-		err := open(t, "s3://bkt?endpoint="+c.URL, bucket.Options{Stall: time.Second / 4}).Put(t.Context(), "x",
+		err := open(t, "s3://bkt?endpoint="+c.URL, stores.Options{Stall: time.Second / 4}).Put(t.Context(), "x",
 			[]byte("x"))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
@@ -285,7 +286,7 @@ func TestOtherRegion(t *testing.T) {
 	}))
 	defer srv.Close()
 	defer http.DefaultTransport.(*http.Transport).CloseIdleConnections()
-	_, err := open(t, "s3://bkt?endpoint="+srv.URL, bucket.Options{}).ReadAt(t.Context(), "x", make([]byte, 1), 0)
+	_, err := open(t, "s3://bkt?endpoint="+srv.URL, stores.Options{}).ReadAt(t.Context(), "x", make([]byte, 1), 0)
 	if err == nil || !strings.Contains(err.Error(),
 		"in region eu-central-1, not in us-east-1, so add region=eu-central-1") {
 		t.Error(err)

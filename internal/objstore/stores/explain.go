@@ -1,4 +1,4 @@
-package bucket
+package stores
 
 import (
 	"cmp"
@@ -13,21 +13,9 @@ import (
 	"syscall"
 
 	"github.com/minio/minio-go/v7"
+
+	"chronik/internal/objstore/bucket"
 )
-
-// Error is the error of a call to a store.
-type Error struct {
-	Store, Op, Name string
-	Err             error
-}
-
-// Error implements error.
-func (e *Error) Error() string {
-	return fmt.Sprintf("object store %s: %s %s: %v", e.Store, e.Op, e.Name, e.Err)
-}
-
-// Unwrap returns the cause.
-func (e *Error) Unwrap() error { return e.Err }
 
 // refusal is an answer of a server that reports an error.
 type refusal struct {
@@ -58,7 +46,7 @@ var fullCodes = []string{"XMinioStorageFull", "XMinioAdminBucketQuotaExceeded", 
 // Explain returns the cause of a failed call in short words, and the remedy. Neither names an object, so all calls that
 // fail for one cause get the same texts. An error that is not of a store keeps its text, and has no remedy.
 func Explain(err error) (reason, advice string) {
-	e, ofStore := errors.AsType[*Error](err)
+	e, ofStore := errors.AsType[*bucket.Error](err)
 	token, noToken := errors.AsType[*tokenError](err)
 	_, interrupted := errors.AsType[*interruptedError](err)
 	switch {
@@ -66,10 +54,10 @@ func Explain(err error) (reason, advice string) {
 		return "", ""
 	case noToken:
 		return token.explain()
-	case errors.Is(err, ErrStalled), errors.Is(err, context.DeadlineExceeded) && !interrupted:
+	case errors.Is(err, bucket.ErrStalled), errors.Is(err, context.DeadlineExceeded) && !interrupted:
 		return "the object store does not answer", "check the object store, and the network on the way to it"
-	case errors.Is(err, ErrArchived):
-		return "objects are in an archive class of the object store", ThawAdvice
+	case errors.Is(err, bucket.ErrArchived):
+		return "objects are in an archive class of the object store", bucket.ThawAdvice
 	case !ofStore:
 		return shorten(err.Error()), ""
 	}
@@ -105,10 +93,6 @@ func Explain(err error) (reason, advice string) {
 
 const azureRights = "the nodes need a valid account key, a SAS that may read, write, delete and list, or the role " +
 	"Storage Blob Data Contributor; the account's firewall must let them in"
-
-// ThawAdvice is the remedy for objects in an archive class.
-const ThawAdvice = "remove the bucket's lifecycle rule that archives objects, and bring them back to a class that " +
-	"can be read at once"
 
 func isFull(err error, r refusal) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||

@@ -1,4 +1,4 @@
-package bucket
+package stores
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chronik/internal/base/task"
+	"chronik/internal/objstore/bucket"
 )
 
 // A server fails or asks for fewer requests while it scales, and some take only one write of a name in a second. All
@@ -46,7 +47,7 @@ func IsTemporary(err error) bool {
 	}
 	r := refusalOf(err)
 	switch {
-	case errors.Is(err, ErrStalled), isDisconnect(err), isBusy(err), slices.Contains(temporaryCodes, r.code):
+	case errors.Is(err, bucket.ErrStalled), isDisconnect(err), isBusy(err), slices.Contains(temporaryCodes, r.code):
 		return true
 	case slices.Contains(noCopyCodes, r.code), isFull(err, r):
 		return false
@@ -102,7 +103,7 @@ func (r *retrier) repeat(ctx context.Context, try func() error) error {
 // waitsAfter takes the result of a try, and reports whether another one follows.
 func (r *retrier) waitsAfter(err error, waited time.Duration) bool {
 	switch {
-	case errors.Is(err, ErrStalled): // it has waited long enough
+	case errors.Is(err, bucket.ErrStalled): // it has waited long enough
 		return false
 	case isDisconnect(err):
 		if waited >= retryFor {

@@ -1,4 +1,4 @@
-package bucket
+package stores
 
 import (
 	"context"
@@ -7,15 +7,18 @@ import (
 	"slices"
 
 	"github.com/minio/minio-go/v7"
+
+	"chronik/internal/objstore/bucket"
 )
 
 // copyStep is the length of a read of copyBytes. One request is enough for an object of 16 MiB, the usual size.
 const copyStep = 16<<20 + 1
 
-// Copy implements Bucket. The server answers 200 before it begins, and puts a later error into the body. So only a body
+// Copy implements bucket.Bucket.
+// The server answers 200 before it begins, and puts a later error into the body. So only a body
 // with the ETag of the copy means success.
 func (s *s3Bucket) Copy(ctx context.Context, from, to string) error {
-	if err := errors.Join(CheckName(from), CheckName(to)); err != nil {
+	if err := errors.Join(bucket.CheckName(from), bucket.CheckName(to)); err != nil {
 		return opError("copy", s, from, err)
 	}
 	if s.cannotCopy.Load() {
@@ -42,9 +45,9 @@ func (s *s3Bucket) Copy(ctx context.Context, from, to string) error {
 }
 
 // copyBytes reads an object and writes it under another name.
-func copyBytes(ctx context.Context, b Bucket, from, to string) error {
+func copyBytes(ctx context.Context, b bucket.Bucket, from, to string) error {
 	var data []byte
-	for len(data) <= MaxObjectBytes { // Put refuses more
+	for len(data) <= bucket.MaxObjectBytes { // Put refuses more
 		at := len(data)
 		data = slices.Grow(data, copyStep)
 		n, err := b.ReadAt(ctx, from, data[at:at+copyStep], int64(at))

@@ -1,4 +1,4 @@
-package bucket
+package stores
 
 import (
 	"cmp"
@@ -8,6 +8,8 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"chronik/internal/objstore/bucket"
 )
 
 // This file has the connections to the servers of S3 and Azure.
@@ -68,7 +70,7 @@ func (w *watched) end() {
 
 // explain returns ErrStalled if the timer ended the request. net/http only reports the end of the context.
 func (w *watched) explain(err error) error {
-	if cause := context.Cause(w.ctx); err != nil && errors.Is(cause, ErrStalled) {
+	if cause := context.Cause(w.ctx); err != nil && errors.Is(cause, bucket.ErrStalled) {
 		return cause
 	}
 	return err
@@ -79,7 +81,7 @@ func (t *stallTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	w := &watched{stall: t.stall}
 	w.ctx, w.cancel = context.WithCancelCause(req.Context())
 	w.timer = time.AfterFunc(t.stall, func() {
-		err := fmt.Errorf("%w for %v", ErrStalled, t.stall)
+		err := fmt.Errorf("%w for %v", bucket.ErrStalled, t.stall)
 		if pool, ok := t.next.(*http.Transport); ok {
 			pool.CloseIdleConnections() // they may be dead too, and each would stall another call
 		}

@@ -1,4 +1,4 @@
-package bucket
+package stores
 
 import (
 	"context"
@@ -7,19 +7,14 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// Prune removes dir and the directories below it, as far as they are empty. Nobody may write below dir meanwhile. It
-// has no effect on a store without directories.
-func Prune(ctx context.Context, b Bucket, dir string) error {
-	d, ok := b.(*directory)
-	if !ok {
-		return nil
-	}
+// Prune does the work of bucket.Prune.
+func (d *directory) Prune(ctx context.Context, dir string) error {
 	below, err := d.Dirs(ctx, dir)
 	if err != nil {
 		return err
 	}
 	for _, name := range below {
-		if err := Prune(ctx, d, dir+name+"/"); err != nil {
+		if err := d.Prune(ctx, dir+name+"/"); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package bucket_test
+package stores_test
 
 import (
 	"errors"
@@ -17,10 +17,11 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/stores"
 )
 
 func servedBy(t *testing.T, h http.HandlerFunc) bucket.Bucket {
-	return open(t, "s3://bkt?endpoint=http://127.0.0.1:1", bucket.ServedBy(h))
+	return open(t, "s3://bkt?endpoint=http://127.0.0.1:1", stores.ServedBy(h))
 }
 
 func refuse(w http.ResponseWriter, status int, code string) {
@@ -55,7 +56,7 @@ func TestBusyServer(t *testing.T) {
 			}
 		}
 		until = time.Now().Add(time.Minute)
-		if reason, _ := bucket.Explain(b.Put(ctx, "a", nil)); reason != "the object store is overloaded: SlowDown: no" {
+		if reason, _ := stores.Explain(b.Put(ctx, "a", nil)); reason != "the object store is overloaded: SlowDown: no" {
 			t.Error(reason)
 		}
 	})
@@ -131,7 +132,7 @@ func TestExplain(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	}))
 	defer closes.Close()
-	closed := open(t, "s3://bkt?endpoint="+closes.URL, bucket.Options{}).Delete(t.Context(), "name")
+	closed := open(t, "s3://bkt?endpoint="+closes.URL, stores.Options{}).Delete(t.Context(), "name")
 	for want, err := range map[string]error{
 		"cannot be reached: it closes the connection; check":       closed,
 		"refuses access: InvalidAccessKeyId: no; the nodes need a": answer(403, "InvalidAccessKeyId"),
@@ -143,12 +144,12 @@ func TestExplain(t *testing.T) {
 		"cannot be reached: connection refused; check that": failed(
 			&url.Error{Op: "Put", URL: "name", Err: syscall.ECONNREFUSED}),
 	} {
-		reason, advice := bucket.Explain(fmt.Errorf("upload: %w", err))
+		reason, advice := stores.Explain(fmt.Errorf("upload: %w", err))
 		if got := reason + "; " + advice; !strings.HasPrefix(got, "the object store "+want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	if reason, advice := bucket.Explain(errors.New("bad\ndisk")); reason != "bad disk" || advice != "" {
+	if reason, advice := stores.Explain(errors.New("bad\ndisk")); reason != "bad disk" || advice != "" {
 		t.Error(reason, advice)
 	}
 }

@@ -1,4 +1,4 @@
-package bucket_test
+package stores_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/internal/objstore/stores"
 )
 
 // eachServer runs a test in virtual time with a server of S3, and with one of Azure. The server answers with fail until
@@ -27,7 +28,7 @@ func eachServer(t *testing.T, fail http.HandlerFunc, test func(t *testing.T, b b
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var until time.Time
-			test(t, open(t, url, bucket.ServedBy(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			test(t, open(t, url, stores.ServedBy(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if time.Now().Before(until) {
 					fail(w, r)
 					return
@@ -38,7 +39,7 @@ func eachServer(t *testing.T, fail http.HandlerFunc, test func(t *testing.T, b b
 	}
 }
 
-func noAnswer(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(bucket.StatusNoAnswer) }
+func noAnswer(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(stores.StatusNoAnswer) }
 
 func TestTemporaryErrors(t *testing.T) {
 	for name, fail := range map[string]http.HandlerFunc{
@@ -56,7 +57,7 @@ func TestTemporaryErrors(t *testing.T) {
 				next(b.Put(t.Context(), "first", nil))
 				everyCall(t.Context(), b, next)
 				*until = time.Now().Add(time.Minute)
-				if err := b.Put(t.Context(), "a", nil); !bucket.IsTemporary(err) {
+				if err := b.Put(t.Context(), "a", nil); !stores.IsTemporary(err) {
 					t.Errorf("a server that goes on failing: %v", err)
 				}
 			})
@@ -95,7 +96,7 @@ func TestUnreachableServer(t *testing.T) {
 		defer cancel()
 		err := b.Put(ctx, "a", nil)
 		testkit.WantErr(t, err, context.DeadlineExceeded)
-		if reason, _ := bucket.Explain(err); reason != "the object store cannot be reached: connection refused" {
+		if reason, _ := stores.Explain(err); reason != "the object store cannot be reached: connection refused" {
 			t.Error(reason)
 		}
 	})
@@ -120,7 +121,7 @@ func TestDeadConnectionIsNotUsedAgain(t *testing.T) {
 	defer srv.Close()
 	before := http.DefaultTransport
 	http.DefaultTransport = srv.Client().Transport // it trusts the server
-	b := open(t, "s3://bkt?endpoint="+srv.URL, bucket.Options{})
+	b := open(t, "s3://bkt?endpoint="+srv.URL, stores.Options{})
 	http.DefaultTransport = before
 	testkit.WantErr(t, b.Delete(first, "a"), context.Canceled)
 	testkit.NoErr(t, b.Delete(t.Context(), "a"))
@@ -139,7 +140,7 @@ func withTokens(t *testing.T, h http.HandlerFunc) bucket.Bucket {
 func TestAzureTokenIsAskedForAgain(t *testing.T) {
 	const managed, principal = "IDENTITY_ENDPOINT=http://127.0.0.1:2", application + "AZURE_CLIENT_SECRET=secret"
 	for status, env := range map[int]string{
-		429: principal, 503: principal, bucket.StatusNoAnswer: principal, 404: managed, 410: managed,
+		429: principal, 503: principal, stores.StatusNoAnswer: principal, 404: managed, 410: managed,
 	} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			setEnv(t, env)
@@ -155,7 +156,7 @@ func TestAzureTokenIsAskedForAgain(t *testing.T) {
 					}
 					identities(w, r)
 				})
-				reason, _ := bucket.Explain(b.Put(t.Context(), "a", nil))
+				reason, _ := stores.Explain(b.Put(t.Context(), "a", nil))
 				if !strings.HasPrefix(reason, "the identity service of the object store fails: no token for") {
 					t.Error(reason)
 				}
@@ -175,7 +176,7 @@ func TestAzureErrorQuotesNoToken(t *testing.T) {
 		_, _ = fmt.Fprint(w, `{"access_token":"hunter2","expires_in":"soon"}`)
 	})
 	err := b.Put(t.Context(), "a", nil)
-	if err == nil || bucket.IsTemporary(err) || strings.Contains(err.Error(), "hunter2") {
+	if err == nil || stores.IsTemporary(err) || strings.Contains(err.Error(), "hunter2") {
 		t.Error(err)
 	}
 }

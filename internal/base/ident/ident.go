@@ -76,7 +76,7 @@ func ParseDirectoryID(s string) (DirectoryID, error) {
 // String returns 32 hexadecimal digits.
 func (s DirectoryID) String() string { return hex.EncodeToString(s[:]) }
 
-// IsZero reports whether s is no data directory.
+// IsZero reports whether s names no data directory.
 func (s DirectoryID) IsZero() bool { return s == DirectoryID{} }
 
 // MarshalText implements encoding.TextMarshaler.

@@ -64,7 +64,7 @@ func NewGenesis(s Situation, voters int) *Genesis {
 // boot returns the boot of the proposer's data directory in which g was made.
 func (g *Genesis) boot() uint64 { return g.Round >> roundBits }
 
-// Names reports whether data directory is a founder.
+// Names reports whether dirID is that of a founder.
 func (g *Genesis) Names(dirID ident.DirectoryID) bool {
 	return slices.ContainsFunc(g.Members, func(m GenesisMember) bool { return m.DirectoryID == dirID })
 }
@@ -78,7 +78,7 @@ func (g *Genesis) Equal(o *Genesis) bool {
 		slices.Equal(g.Members, o.Members)
 }
 
-// check returns an error if g is impossible for the founder node with data directory. For node 0, it accepts any
+// check returns an error if g is impossible for the founder node with the id dirID. For node 0, it accepts any
 // founder.
 func (g *Genesis) check(node ident.NodeID, dirID ident.DirectoryID) error {
 	id, err := base64.RawURLEncoding.DecodeString(g.ClusterID)

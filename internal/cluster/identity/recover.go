@@ -12,11 +12,11 @@ import (
 	"chronik/internal/base/vfs"
 )
 
-// A data directory gets another data directory offline, in these steps. Package restore does the steps between Announce
+// A data directory gets another identity offline, in these steps. Package restore does the steps between Announce
 // and Adopt:
 //
 //	Hold            takes the LOCK, so that no node runs in the directory
-//	Announce        writes store.id.recovered: all files of the new data directory are durable beside the old ones
+//	Announce        writes store.id.recovered: all files of the new identity are durable beside the old ones
 //	                … the other files are exchanged …
 //	Adopt           writes the content of store.id.recovered to store.id, then removes store.id.recovered
 //
@@ -32,7 +32,7 @@ var ErrRecovering = errors.New("a recovery of the data directory was interrupted
 const (
 	// RecoveredSuffix marks a file that will replace the file with the name before the suffix.
 	RecoveredSuffix = ".recovered"
-	// BeforeSuffix marks a file that a recovery has replaced. The old data directory's id follows.
+	// BeforeSuffix marks a file that a recovery has replaced. The old directory id follows.
 	BeforeSuffix = ".before-recovery-"
 	// downloadsName is the directory that a restore fills. Without a store.id, it marks an unfinished restore.
 	downloadsName = "replicas" + RecoveredSuffix
@@ -90,7 +90,7 @@ func (h *LockedDataDir) BeginRestore() error {
 	return vfs.SyncDir(h.fs, h.dir) // an attempt that was killed may have made the name
 }
 
-// Announce makes it durable that the directory will become a data directory of a new cluster, whose only member it is
+// Announce makes it durable that the directory will belong to a new cluster, whose only member it is
 // at first.
 func (h *LockedDataDir) Announce(node ident.NodeID, dirID ident.DirectoryID, cluster string) error {
 	c := content{Node: node, DirectoryID: dirID, State: Member, Cluster: cluster}
@@ -147,7 +147,7 @@ func (h *LockedDataDir) keep(name, second string) error {
 	return vfs.WriteFileSync(h.fs, second, b)
 }
 
-// recovering reports whether dir has an announced data directory that is not adopted yet.
+// recovering reports whether dir has an announced identity that is not adopted yet.
 func recovering(fsys vfs.FS, dir string) error {
 	_, err := fsys.Stat(path.Join(dir, fileName+RecoveredSuffix))
 	switch {

@@ -26,7 +26,7 @@ var methodCheckpoint = peers.Method[checkpointRequest, checkpointAnswer]{
 var errOldCheckpoints = errors.New("it runs an older version, which writes checkpoints only when asked at its own " +
 	"admin address: finish the upgrade")
 
-// checkpointTimeout is the time that another node has. It is the default of 'chronik checkpoint create', too.
+// checkpointTimeout is the time that another node has. It is the default of 'chronik snapshot create', too.
 const checkpointTimeout = 10 * time.Minute
 
 type checkpointRequest struct {

@@ -176,7 +176,7 @@ func blobOf(ctx context.Context, r *raftgroup.Replica) ([]byte, error) {
 	}
 }
 
-// allEnds does step 4. A follower may have taken over at the last restore point, so the highest end counts.
+// allEnds does step 4. A follower may have taken over at the last moment, so the highest end counts.
 func (b *Service) allEnds(ctx context.Context, topics []*metadata.Topic) map[ident.RaftGroupID]partitionEnd {
 	all := map[ident.RaftGroupID]partitionEnd{}
 	ctx, cancel := partOf(ctx, 4, lastStepWithin)

@@ -24,7 +24,7 @@
 //	groups/<group id>/damaged/<SHA-256>                      the damage mark of an object (restorepoints_losses.go)
 //	groups/<group id>/waste/<hash>                           a waste list
 //
-// A manifest lists the files of the backup as the manifest of package backup does, with a SHA-256 for every 1 MiB
+// A manifest lists the files of the backup as the manifest of package snapshot does, with a SHA-256 for every 1 MiB
 // chunk. For each file it also has the extents of objects that make it up, in order.
 //
 // # Uploads

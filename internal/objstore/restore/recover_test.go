@@ -287,7 +287,7 @@ func segments(t *testing.T, disk vfs.FS, part string) int {
 }
 
 // TestLongRecoverCrash cuts the power on both sides of every durable step, and keeps some, all or none of the
-// unsynced bytes. The directory is then the old data directory, untouched; or the new data directory; or
+// unsynced bytes. The directory then has its old content, untouched; or the new content; or
 // it cannot be opened until the same command has finished it.
 func TestLongRecoverCrash(t *testing.T) {
 	testkit.Long(t)
@@ -396,7 +396,7 @@ func crashed(t *testing.T, disk *vfs.MemFS, old identity.Identity, records int64
 	return kind
 }
 
-// finishing reports whether a data directory is announced.
+// finishing reports whether a new identity is announced.
 func finishing(t *testing.T, disk vfs.FS) bool {
 	t.Helper()
 	h := must(identity.Hold(disk, testDir))

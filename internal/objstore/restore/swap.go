@@ -19,7 +19,7 @@ import (
 // parts are the directories below a data directory that change places.
 var parts = []string{"raftlog", "replicas"}
 
-// dir is a data directory that is being given a new data directory.
+// dir is a data directory that is being given a new identity and new content.
 type dir struct {
 	fs   vfs.FS
 	path string
@@ -83,7 +83,7 @@ func (d *dir) seed(dirID ident.DirectoryID, kept []salvage.Kept) error {
 	return errors.Join(salvage.Seed(log, kept), log.Close())
 }
 
-// announce makes the new data directory the one that counts: from here on it is finished, never undone.
+// announce makes the new identity the one that counts: from here on it is finished, never undone.
 func (d *dir) announce(node ident.NodeID, dirID ident.DirectoryID, cluster string) error {
 	invariant.Point("recovery.announce") // the parts' names are durable since they were made
 	if err := d.hold.Announce(node, dirID, cluster); err != nil {
@@ -93,7 +93,7 @@ func (d *dir) announce(node ident.NodeID, dirID ident.DirectoryID, cluster strin
 	return nil
 }
 
-// finish puts the announced data directory in place. It may be repeated after a crash in it.
+// finish puts the files of the announced identity in place. It may be repeated after a crash in it.
 // It returns the names under which the old files remain.
 //
 // The old parts get their other names first, durably. From then on files with a

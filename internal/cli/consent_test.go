@@ -18,7 +18,7 @@ func (o *operator) answering(answer, line string, wantCode int, text string) {
 	keyboard, input := harness.Terminal(o.t)
 	testkit.Must(keyboard.WriteString(answer + "\n"))
 	var out strings.Builder
-	code := Run(o.t.Context(), strings.Fields(line), input, &out, &out)
+	code := Run(o.t.Context(), o.args(line), input, &out, &out)
 	if code != wantCode || !strings.Contains(out.String(), text) {
 		o.t.Errorf("chronik %s, answer %s: exit code %d, want %d and %q:\n%s", line, answer, code, wantCode, text, &out)
 	}

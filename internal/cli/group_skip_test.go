@@ -35,7 +35,7 @@ func TestSkipAndEmpty(t *testing.T) {
 	}
 	o.refuses(skip+" --copy-to faild --dry-run", "there is no topic faild")
 	var out strings.Builder
-	args := strings.Fields(skip + " --copy-to failed --wait 1m")
+	args := o.args(skip + " --copy-to failed --wait 1m")
 	code := Run(t.Context(), args, strings.NewReader(""), &out, onWrite(func() { go member.Close() }))
 	if code != 0 || !strings.Contains(out.String(), "offset 0 of failed-0\nskipped offset 0 of orders-0") {
 		t.Errorf("after the member has stopped: exit code %d: %s", code, &out)

@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,12 +17,13 @@ type operator struct {
 	kafka, admin string
 }
 
-// newOperator starts a node with the topic orders, which has two partitions and five records in the first.
+// newOperator starts a node with the topic orders, which has two partitions and five records in the first. The test
+// runs in parallel with others from then on.
 func newOperator(t *testing.T) *operator {
 	t.Helper()
+	t.Parallel()
 	o := &operator{t: t}
 	o.kafka, o.admin = startNode(t)
-	t.Setenv("CHRONIK_BOOTSTRAP", o.kafka)
 	o.shows("health --wait 30s")
 	o.shows("topic create orders --partitions 2")
 	if text, code := o.run("produce orders --quiet --partition 0", "a\nb\nc\nd\ne\n"); code != 0 {
@@ -30,10 +32,22 @@ func newOperator(t *testing.T) *operator {
 	return o
 }
 
+// args splits a command line. It adds the node's address if the command takes one and the line names no cluster.
+func (o *operator) args(line string) []string {
+	args := strings.Fields(line)
+	if o.kafka == "" || slices.Contains(args, "--local") || slices.Contains(args, "--bootstrap") {
+		return args
+	}
+	if c, _, err := newRoot().Find(args); err == nil && c.Flag("bootstrap") != nil {
+		return append(args, "--bootstrap", o.kafka)
+	}
+	return args
+}
+
 // run returns both outputs of a command, with single blanks between the words of a line, and its exit code.
 func (o *operator) run(line, input string) (string, int) {
 	var out, errs, text strings.Builder
-	code := Run(o.t.Context(), strings.Fields(line), strings.NewReader(input), &out, &errs)
+	code := Run(o.t.Context(), o.args(line), strings.NewReader(input), &out, &errs)
 	for line := range strings.Lines(out.String() + errs.String()) {
 		text.WriteString(strings.Join(strings.Fields(line), " ") + "\n")
 	}

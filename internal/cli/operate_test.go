@@ -2,7 +2,6 @@ package cli
 
 import (
 	"encoding/json"
-	"net/http"
 	"reflect"
 	"strings"
 	"testing"
@@ -19,7 +18,7 @@ import (
 // startNode runs a node in this process until the test ends, and returns its Kafka and its admin address.
 func startNode(t *testing.T) (kafka, adminAddr string) {
 	t.Helper()
-	return startNodeWith(t, map[string]string{})
+	return startNodeWith(t, map[string]string{"log.cleaner.backoff.ms": "1000"})
 }
 
 func startNodeWith(t *testing.T, settings map[string]string) (kafka, adminAddr string) {
@@ -28,7 +27,6 @@ func startNodeWith(t *testing.T, settings map[string]string) (kafka, adminAddr s
 	c := inproc.Real(t, testnode.Start).NewCluster("node", 1, settings)
 	c.Node(1).FS = vfs.Default // only a real disk has the socket for --local
 	c.Start(1)
-	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	return c.Addr(1), c.AdminAddr(1)
 }
 

@@ -70,3 +70,25 @@ func TestConsumeAroundTransactions(t *testing.T) {
 		}
 	}
 }
+
+// TestConsumeEndsAtAnAbortedRecord: the client gets nothing for the last offset before the open transaction.
+func TestConsumeEndsAtAnAbortedRecord(t *testing.T) {
+	o := newOperator(t)
+	begin := func(id string) *kgo.Client {
+		cl := testkit.Must(kgo.NewClient(kgo.SeedBrokers(o.kafka), kgo.TransactionalID(id),
+			kgo.RecordPartitioner(kgo.ManualPartitioner())))
+		t.Cleanup(cl.Close)
+		testkit.NoErr(t, cl.BeginTransaction())
+		testkit.NoErr(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(id)}).FirstErr())
+		return cl
+	}
+	aborted, open := begin("aborted"), begin("open")
+	testkit.NoErr(t, aborted.EndTransaction(t.Context(), kgo.TryAbort))
+	const consume = "consume orders --isolation read_committed --exit-at-end"
+	o.awaitText("consume orders --from-beginning --exit-at-end --json", `"transaction":"aborted"`)
+	o.shows(consume+" --from-beginning", "a\nb\nc\nd\ne\nchronik: warning")
+	o.refuses(consume+" --partition 0 --offset 5 --exact-offset", "no committed record at offset 5")
+	if err := open.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Errorf("consume has waited until the open transaction timed out: %v", err)
+	}
+}

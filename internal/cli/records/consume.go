@@ -45,6 +45,8 @@ type consumeFlags struct {
 	kind string // of the group; empty if it is not known
 	// awaitsOffset: the next record must be the one at --offset.
 	awaitsOffset bool
+	// blocked has the partitions in which --exit-at-end stops before an open transaction.
+	blocked []int32
 }
 
 // Consume returns the command 'chronik consume'.
@@ -454,6 +456,9 @@ func (r *reading) loop(ctx context.Context) error {
 		if err := cmp.Or(err, r.flush()); err != nil || enough {
 			return err
 		}
+		if err := r.dropAborted(ctx, fetches); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -518,6 +523,8 @@ func (r *reading) dropUnavailable(ctx context.Context) error {
 		cm, hasCommit := committed.Lookup(r.topic, p)
 		if ok && start.Offset >= s.to || hasCommit && cm.At >= s.to {
 			delete(r.left, p)
+		} else {
+			r.left[p] = span{max(s.from, start.Offset, cm.At), s.to}
 		}
 	}
 	return nil

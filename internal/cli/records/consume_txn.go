@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/cli/connect"
 	"chronik/internal/client/records"
 )
 
@@ -33,6 +34,7 @@ func (f *consumeFlags) ends(ctx context.Context, adm *kadm.Client, topic string)
 	var hidden []string
 	for p, end := range ends[topic] {
 		if n := end.Offset - stable[topic][p].Offset; n > 0 && (f.partition < 0 || f.partition == p) {
+			f.blocked = append(f.blocked, p)
 			hidden = append(hidden, fmt.Sprintf("%d of %s-%d", n, topic, p))
 		}
 	}
@@ -46,6 +48,37 @@ func (f *consumeFlags) ends(ctx context.Context, adm *kadm.Client, topic string)
 			"), so committed records may be missing: 'chronik txn list' shows the transactions")
 	}
 	return stable, nil
+}
+
+// dropAborted removes from left the ranges that have only aborted records before an open transaction. The client hides
+// these, and their marker does not arrive until that transaction ends. It asks the leaders after an empty poll.
+func (r *reading) dropAborted(ctx context.Context, printed kgo.Fetches) error {
+	printed.EachPartition(func(p kgo.FetchTopicPartition) {
+		if s, ok := r.left[p.Partition]; ok && len(p.Records) > 0 {
+			r.left[p.Partition] = span{p.Records[len(p.Records)-1].Offset + 1, s.to}
+		}
+	})
+	if len(r.blocked) == 0 || printed.NumRecords() > 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, connect.AskTimeout)
+	defer cancel()
+	// After an error, the next empty poll asks again.
+	client := records.New(r.cl, nil)
+	topic, _ := client.Topic(ctx, r.topic)
+	for _, p := range r.blocked {
+		s, ok := r.left[p]
+		if !ok {
+			continue
+		}
+		if next, err := client.WaitingAt(ctx, topic, p, s.from); err == nil && next.Offset >= s.to {
+			delete(r.left, p)
+			if err := r.checkFirst(r.topic, &kgo.Record{Offset: next.Offset}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // uncommitted finds the records of aborted and of open transactions among those that consume prints. A nil one finds

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
@@ -62,7 +63,7 @@ func (h HandOvers) Due(g ident.RaftGroupID, term ident.Term) bool {
 func (h HandOvers) Note(g ident.RaftGroupID, term ident.Term, to ident.ReplicaID) {
 	pause := firstPause
 	if last := h[g]; last.term == term {
-		pause = min(2*last.pause, longestPause)
+		pause = backoff.Next(last.pause, firstPause, longestPause)
 	}
 	h[g] = attempt{term, to, time.Now(), pause}
 }

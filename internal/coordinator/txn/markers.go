@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
 	"chronik/internal/storage/txnmarker"
 )
@@ -118,7 +119,7 @@ func (c *Coordinator) applied(n txnmarker.Number) {
 }
 
 func (c *Coordinator) repeatLater(g ident.RaftGroupID, o *outbox, err error) {
-	pause := min(max(2*o.pause, minMarkPause), maxMarkPause)
+	pause := backoff.Next(o.pause, minMarkPause, maxMarkPause)
 	if pause == maxMarkPause && o.pause < pause {
 		c.log.Warn("a participant does not end its transactions yet", "participant", uint64(g), "markers",
 			len(o.waiting), "err", err)

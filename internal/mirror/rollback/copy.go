@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
@@ -137,7 +138,7 @@ func (c *Copy) run(ctx context.Context, term int32) {
 	defer c.p.Unwatch(watcher)
 	key := source.Key{Topic: c.mp.Topic, Partition: c.mp.Partition}
 	w := &writer{pool: c.pool, p: c.p, key: key, term: term, copyState: copyState{reachedAt: time.Now()}}
-	for backoff := link.LayoutSoon; ctx.Err() == nil; {
+	for failures := 0; ctx.Err() == nil; {
 		c.pool.link.Mu.Lock()
 		t := c.topic
 		c.pool.link.Mu.Unlock()
@@ -150,10 +151,10 @@ func (c *Copy) run(ctx context.Context, term int32) {
 		wake := news
 		if err != nil {
 			wake = nil // new records must not shorten the pause
-			pause = backoff
-			backoff = min(2*backoff, maxBackoff)
+			failures++
+			pause = backoff.After(failures, link.LayoutSoon, maxBackoff)
 		} else {
-			backoff = link.LayoutSoon
+			failures = 0
 		}
 		if pause == 0 {
 			continue

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
 	"chronik/internal/base/task"
@@ -89,7 +90,7 @@ func (c *copier) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-later:
-			pause = min(2*pause, longestPause)
+			pause = backoff.Next(pause, shortestPause, longestPause)
 			continue
 		case <-image:
 		case <-leaders:

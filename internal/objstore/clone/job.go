@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/backoff"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/stores"
@@ -197,7 +198,7 @@ func (j *job) note(err error) time.Duration {
 			j.opt.Log.Warn("the copy of a partition fails and is repeated", "partition", j.mp.Name(), "err", err)
 		}
 	}
-	return min(longestRetry, shortestRetry<<min(j.failures, 10))
+	return backoff.After(j.failures+1, shortestRetry, longestRetry)
 }
 
 // forgetRemoved drops the segments that retention or DeleteRecords have removed.

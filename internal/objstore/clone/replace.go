@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/backoff"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
@@ -92,7 +93,7 @@ func (p *plan) awaitClosed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
 	reason := "its last records are not in the object store"
-	for pause := askAgain; task.Sleep(ctx, pause); pause = min(2*pause, time.Second) {
+	for pause := askAgain; task.Sleep(ctx, pause); pause = backoff.Next(pause, askAgain, time.Second) {
 		if err := p.planAside(ctx); err != nil && ctx.Err() == nil {
 			return err
 		} else if err != nil {

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chronik/internal/base/backoff"
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/bucket"
 )
@@ -33,7 +34,7 @@ type patient struct {
 
 func (p *patient) repeat(ctx context.Context, call func() error) error {
 	began := time.Now()
-	for pause := time.Second; ; pause = min(2*pause, 15*time.Second) {
+	for pause := time.Second; ; pause = backoff.Next(pause, time.Second, 15*time.Second) {
 		err := call()
 		if err == nil {
 			p.answered.Store(true)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
 	"chronik/internal/objstore/layout"
 )
@@ -252,8 +253,8 @@ func (p *pause) lasts() bool { return time.Now().Before(p.until) }
 
 // extend begins the pause after another failure, and returns its length.
 func (p *pause) extend() time.Duration {
-	d := min(backoffFirst<<min(p.fails, 20), backoffMax)
 	p.fails++
+	d := backoff.After(p.fails, backoffFirst, backoffMax)
 	p.until = time.Now().Add(d)
 	return d
 }

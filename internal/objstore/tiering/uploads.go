@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/stores"
@@ -237,7 +238,8 @@ func (u *uploads) ended(l *line, up *upload) (failed bool) {
 	}
 	u.counts.failures++
 	if l.pause == 0 || time.Since(l.failedAt) >= l.pause { // else it has failed together with another upload
-		l.pause, l.failedAt = min(max(2*l.pause, firstPause), longestPause), time.Now()
+		l.pause = backoff.Next(l.pause, firstPause, longestPause)
+		l.failedAt = time.Now()
 	}
 	if l.problem == nil {
 		u.log.Warn("segment is not remote yet", "group", l.name, "offset", up.segment.BaseOffset, "err", up.err)

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"chronik/internal/base/backoff"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
@@ -93,7 +94,7 @@ func (r *offers) begin(m *pb.Message) {
 		enqueue()
 		return
 	}
-	r.h.timers.after(min(offerBackoff<<min(of.attempts-2, 10), offerBackoffMax), enqueue)
+	r.h.timers.after(backoff.After(of.attempts-1, offerBackoff, offerBackoffMax), enqueue)
 }
 
 // inAttempt takes the next step of an attempt on the raft worker, unless the attempt is void by then.

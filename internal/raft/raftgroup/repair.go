@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"chronik/internal/base/backoff"
 	"chronik/internal/raft/checkpoint"
 )
 
@@ -113,7 +114,7 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 		r.forgetDamage()
 		return
 	}
-	rp.pause = min(max(2*rp.pause, firstRepairPause), longestRepairPause)
+	rp.pause = backoff.Next(rp.pause, firstRepairPause, longestRepairPause)
 	rp.next = time.Now().Add(rp.pause)
 	nextSearch := rp.next.Add(searchPauses * time.Since(began))
 	rp.failed = needsReplacement(err)

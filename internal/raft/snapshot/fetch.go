@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chronik/internal/base/backoff"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 )
@@ -336,7 +337,7 @@ func (t *fetch) retry(try func(source int) error) error {
 		if failures > limit {
 			return err
 		}
-		if err := t.pause(leastPause << min(failures, 4)); err != nil {
+		if err := t.pause(backoff.After(failures, 2*leastPause, 16*leastPause)); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"chronik/internal/base/backoff"
 )
 
 const (
@@ -35,7 +37,7 @@ func (l *link) wake() {
 }
 
 func (l *link) run() {
-	backoff := minBackoff
+	delay := minBackoff
 	for attempt := 0; ; attempt++ {
 		older := l.p.t.opt.older && l.class == Control
 		if l.class != Control {
@@ -52,26 +54,26 @@ func (l *link) run() {
 			return
 		}
 		if accepted {
-			backoff = minBackoff
+			delay = minBackoff
 			attempt-- // the address was right
 		} else {
 			l.report(err)
 		}
-		if !l.pause(&backoff) {
+		if !l.pause(&delay) {
 			return
 		}
 	}
 }
 
 // pause waits before the next attempt. It returns false when the peer is stopped.
-func (l *link) pause(backoff *time.Duration) bool {
-	pause := time.NewTimer(*backoff/2 + rand.N(*backoff/2))
+func (l *link) pause(delay *time.Duration) bool {
+	pause := time.NewTimer(*delay/2 + rand.N(*delay/2))
 	defer pause.Stop()
 	select {
 	case <-pause.C:
-		*backoff = min(2**backoff, maxBackoff)
+		*delay = backoff.Next(*delay, minBackoff, maxBackoff)
 	case <-l.retry:
-		*backoff = minBackoff
+		*delay = minBackoff
 	case <-l.p.ctx.Done():
 		return false
 	}

@@ -3,6 +3,8 @@ package sasl
 import (
 	"sync"
 	"time"
+
+	"chronik/internal/base/backoff"
 )
 
 // Delays of failed logins.
@@ -47,14 +49,7 @@ func (g *Guesses) Failed(addr, user string, now time.Time) time.Duration {
 		g.makeRoom(now)
 	}
 	g.pairs[key] = guess{old.failures + 1, now}
-	delay := firstDelay
-	for range old.failures {
-		delay *= 2
-		if delay >= maxDelay {
-			return maxDelay
-		}
-	}
-	return delay
+	return backoff.After(old.failures+1, firstDelay, maxDelay)
 }
 
 // Succeeded forgets the failed logins of a pair.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chronik/internal/base/backoff"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
 )
@@ -145,7 +146,7 @@ func (c *Cleaner) finish(p *cleaning, res partition.CompactResult, err error) {
 
 // record sets when the next pass may begin. It reports whether this one failed. A change of the leader or of the
 // segments is no failure, and neither is the end of the replica.
-func (p *cleaning) record(err error, now time.Time, backoff time.Duration) (failed bool) {
+func (p *cleaning) record(err error, now time.Time, pause time.Duration) (failed bool) {
 	switch {
 	case err == nil:
 		p.failures, p.err, p.retry = 0, nil, time.Time{}
@@ -153,12 +154,12 @@ func (p *cleaning) record(err error, now time.Time, backoff time.Duration) (fail
 	case errors.Is(err, context.Canceled) || errors.Is(err, partition.ErrNotLeader) ||
 		errors.Is(err, partition.ErrSegmentsChanged) ||
 		errors.Is(err, segment.ErrClosed):
-		p.retry = now.Add(backoff)
+		p.retry = now.Add(pause)
 		return false
 	}
 	p.failures++
 	p.err = err
-	p.retry = now.Add(min(backoff<<min(p.failures-1, 20), max(longestRetry, backoff)))
+	p.retry = now.Add(backoff.After(p.failures, pause, max(longestRetry, pause)))
 	return true
 }
 

@@ -339,6 +339,8 @@ export interface Cluster {
   rescue?: RestoreInfo;
   /** `restored_topics` are the topics that are held after their own restore, until they are released. */
   restored_topics?: string[];
+  /** `starting` is the step of the start that the answering node waits for. It is empty when clients are served. */
+  starting?: string;
 }
 
 /** ClusterPartition is a Raft group with its replicas, as the metadata has it. */
@@ -657,6 +659,22 @@ export interface ExtendedTopic {
 export interface FailedNode {
   node: number;
   error: string;
+}
+
+/** FailingJob is a background job that keeps failing on one node. */
+export interface FailingJob {
+  name: string;
+  /** `kind` is the kind of its health problem. */
+  kind: string;
+  /** `minor` is set if the cluster stays healthy. */
+  minor?: boolean;
+  /** `text` says what is wrong meanwhile. */
+  text: string;
+  /** `cause` is the error of the last attempt. */
+  cause: string;
+  advice?: string;
+  /** `seconds` is the time since the first of these failures. */
+  seconds: number;
 }
 
 /** Finding is the reason for a result. With the result "ready", it is only a fact that an operator should know. */
@@ -1645,6 +1663,8 @@ export interface Replicas {
   return?: Return;
   /** `backlog` is absent if the node is on time and no work waits. */
   backlog?: Backlog;
+  /** `failing_jobs` are the background jobs of the node that keep failing. */
+  failing_jobs?: FailingJob[];
 }
 
 /** RequestedCheckpoints are the checkpoints that one node has written on request. */

@@ -287,3 +287,18 @@ tests:
             exp_annotations:
               summary: "a:1 has replicas to catch up, and makes no progress"
               action: "'chronik status' and the node's log show the reason, see docs/emergencies.md#watch-a-return"
+
+  - interval: 1m
+    input_series:
+      - series: 'chronik_broker_job_failing_seconds{job="x", instance="a:1", name="scrub"}'
+        values: 0+60x12
+      - series: 'chronik_broker_job_failing_seconds{job="x", instance="b:1", name="scrub"}'
+        values: 0x6 0+60x5
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: ChronikBackgroundJobFails
+        exp_alerts:
+          - exp_labels: {severity: warning, job: x, instance: "a:1", name: scrub}
+            exp_annotations:
+              summary: "The background job scrub keeps failing on a:1"
+              action: "'chronik health' shows the cause, see docs/emergencies.md#a-background-job-fails"

@@ -3407,6 +3407,9 @@ components:
           description: '`restored_topics` are the topics that are held after their own restore, until they are released.'
           type: array
           items: {type: string}
+        starting:
+          description: '`starting` is the step of the start that the answering node waits for. It is empty when clients are served.'
+          type: string
     ClusterPartition:
       description: ClusterPartition is a Raft group with its replicas, as the metadata has it.
       type: object
@@ -3841,6 +3844,29 @@ components:
       properties:
         node: {type: integer, format: int32}
         error: {type: string}
+    FailingJob:
+      description: FailingJob is a background job that keeps failing on one node.
+      type: object
+      required: [name, kind, text, cause, seconds]
+      properties:
+        name: {type: string}
+        kind:
+          description: '`kind` is the kind of its health problem.'
+          type: string
+        minor:
+          description: '`minor` is set if the cluster stays healthy.'
+          type: boolean
+        text:
+          description: '`text` says what is wrong meanwhile.'
+          type: string
+        cause:
+          description: '`cause` is the error of the last attempt.'
+          type: string
+        advice: {type: string}
+        seconds:
+          description: '`seconds` is the time since the first of these failures.'
+          type: integer
+          format: int64
     Finding:
       description: Finding is the reason for a result. With the result "ready", it is only a fact that an operator should know.
       type: object
@@ -5293,6 +5319,10 @@ components:
         backlog:
           description: '`backlog` is absent if the node is on time and no work waits.'
           $ref: '#/components/schemas/Backlog'
+        failing_jobs:
+          description: '`failing_jobs` are the background jobs of the node that keep failing.'
+          type: array
+          items: {$ref: '#/components/schemas/FailingJob'}
     RequestedCheckpoints:
       description: RequestedCheckpoints are the checkpoints that one node has written on request.
       type: object

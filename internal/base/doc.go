@@ -8,7 +8,7 @@
 //	codec, crc          the reader of binary formats; their checksum
 //	hint, invariant     errors with advice; checks that always run, and the points at which tests cut the power
 //	task, bytepool      tools for goroutines; reused buffers
-//	backoff             pauses that grow with each failure
+//	jobs, backoff       the runner of background jobs; pauses that grow with each failure
 //	ordered             a sorted map with cheap copies
 //	metric, logsum      metrics; sums of repeated log lines
 //	testkit             helpers for tests

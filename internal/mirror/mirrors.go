@@ -3,12 +3,14 @@ package mirror
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
@@ -80,27 +82,26 @@ const idlePassEvery = 30 * time.Second
 // Run works until ctx ends.
 func (m *Mirrors) Run(ctx context.Context) {
 	defer m.tasks.Wait()
-	for {
-		image, led := m.opt.Metadata.Changed(), m.opt.Leaders.Changed()
-		wait := idlePassEvery
-		if busy := m.pass(ctx, m.opt.Metadata.Image()); busy {
-			wait = link.PassEvery
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
-		case <-image:
-			m.opt.Settle(ctx)
-		case <-led:
-			m.opt.Settle(ctx)
-		}
-	}
+	var pause time.Duration
+	m.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "start-mirrors", Failure: "mirror not started", Severity: jobs.Severe,
+		Pause:  func() time.Duration { return pause },
+		Wake:   []jobs.Event{m.opt.Metadata.Changed, m.opt.Leaders.Changed},
+		Settle: m.opt.Settle,
+		Do: func(ctx context.Context) error {
+			img := m.opt.Metadata.Image()
+			err := m.keepLinks(ctx, img)
+			pause = idlePassEvery
+			if busy := m.pass(ctx, img); busy {
+				pause = link.PassEvery
+			}
+			return err
+		},
+	})
 }
 
 // pass gives each copier the partitions that this node leads. It reports whether there is any work.
 func (m *Mirrors) pass(ctx context.Context, img *metadata.Image) (busy bool) {
-	m.keepLinks(ctx, img)
 	led := map[string][]link.LedPartition{}
 	isCopy := func(t *metadata.Topic) bool { return t.Mirroring != nil || t.Partitions[0].FirstTerm != 0 }
 	for _, p := range m.opt.Partitions.LedOf(img, isCopy) {
@@ -134,7 +135,7 @@ func (m *Mirrors) pass(ctx context.Context, img *metadata.Image) (busy bool) {
 }
 
 // keepLinks starts and stops links, so that each mirror has one with its present addresses.
-func (m *Mirrors) keepLinks(ctx context.Context, img *metadata.Image) {
+func (m *Mirrors) keepLinks(ctx context.Context, img *metadata.Image) (failed error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, one := range m.running {
@@ -149,12 +150,13 @@ func (m *Mirrors) keepLinks(ctx context.Context, img *metadata.Image) {
 		}
 		one, err := m.newParts(ctx, mirror)
 		if err != nil {
-			m.opt.Log.Error("mirror not started", "mirror", mirror.Name, "err", err)
+			failed = errors.Join(failed, fmt.Errorf("mirror %s: %w", mirror.Name, err))
 			continue
 		}
 		m.running[mirror.Name] = one
 		m.tasks.Go(one.run)
 	}
+	return failed
 }
 
 func sameSource(a, b *metadata.Mirror) bool {

@@ -98,6 +98,13 @@ groups:
           summary: "{{ $labels.instance }} cannot compact {{ $value }} partitions: they grow"
           action: "'chronik status' shows the reason"
 
+      - alert: ChronikBackgroundJobFails
+        expr: chronik_broker_job_failing_seconds > 600
+        labels: {severity: warning}
+        annotations:
+          summary: "The background job {{ $labels.name }} keeps failing on {{ $labels.instance }}"
+          action: "'chronik health' shows the cause, see docs/emergencies.md#a-background-job-fails"
+
       - alert: ChronikUnderReplicated
         expr: sum by (job, namespace) (chronik_raftgroup_under_replicated) > 0
         for: 10m

@@ -27,6 +27,8 @@ type Cluster struct {
 	RestoreInfo *RestoreInfo `json:"rescue,omitempty"`
 	// RestoredTopics are the topics that are held after their own restore, until they are released.
 	RestoredTopics []string `json:"restored_topics,omitempty"`
+	// Starting is the step of the start that the answering node waits for. It is empty when clients are served.
+	Starting string `json:"starting,omitempty"`
 }
 
 // Node is a registered node. Alive is the view of the node that answers. A node that has not joined has no addresses.

@@ -30,7 +30,7 @@ type status struct {
 
 // storeProblems are the kinds of problems that concern the backup.
 var storeProblems = []string{
-	health.ObjectStore, health.Backup, health.BackupRepaired, health.BackupUncleaned, health.RemoteLost,
+	health.ObjectStore, health.Backup, health.BackupRepaired, api.BackupUncleaned, health.RemoteLost,
 }
 
 func newStatus() *cobra.Command {

@@ -95,6 +95,7 @@ type fakeNode struct {
 	id        int32
 	role      string
 	snapshots int
+	starting  string
 }
 
 func (f *fakeNode) Node() int32 { return f.id }
@@ -110,7 +111,7 @@ func (f *fakeNode) Replicas() api.Replicas {
 	}
 }
 
-func (f *fakeNode) Cluster() api.Cluster { return api.Cluster{Node: f.id} }
+func (f *fakeNode) Cluster() api.Cluster { return api.Cluster{Node: f.id, Starting: f.starting} }
 
 func (f *fakeNode) ClusterUpTo(int) api.Cluster { return f.Cluster() }
 
@@ -227,5 +228,12 @@ func TestVerdictOfTheMajority(t *testing.T) {
 	const want = "node 1 runs, but its state is unknown: node 2 does not reach it"
 	if v.Healthy || len(v.Problems) != 1 || v.Problems[0].Text != want {
 		t.Errorf("%+v", v.Health)
+	}
+	cl.Nodes[0].Admin = (&fakeNode{id: 1, starting: "registering"}).serve(t)
+	if v, err = connect.Verdict(t.Context(), cl, false); err != nil {
+		t.Fatal(err)
+	}
+	if v.Nodes[0].State != api.NodeStarting || v.Problems[0].Text != "node 1 does not serve clients yet: registering" {
+		t.Errorf("a node that starts: %+v", v.Health)
 	}
 }

@@ -67,6 +67,7 @@ func Verdict(ctx context.Context, cl *api.Cluster, allGroups bool) (*health.View
 		return nil, cmp.Or(ctx.Err(), kafkaerr.Join(errs))
 	}
 	findRunning(ctx, cl, best)
+	findStarting(ctx, cl, best)
 	return best, nil
 }
 
@@ -81,6 +82,24 @@ func findRunning(ctx context.Context, cl *api.Cluster, v *health.View) {
 	for i, id := range v.Missing {
 		if runs[i] {
 			v.Runs(id)
+		}
+	}
+}
+
+// findStarting corrects the verdict about nodes whose state is unknown because they have just started.
+func findStarting(ctx context.Context, cl *api.Cluster, v *health.View) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	steps := task.Map(v.Nodes, func(h api.NodeHealth) string {
+		var own api.Cluster
+		if n := cl.NodeByID(h.Node); n != nil && h.State == api.NodeUnknown {
+			_ = GetJSON(ctx, *n, "/v1/cluster?max_partitions=0", &own) // without an answer, it stays unknown
+		}
+		return own.Starting
+	})
+	for i, step := range steps {
+		if step != "" {
+			v.Starts(v.Nodes[i].Node, step)
 		}
 	}
 }

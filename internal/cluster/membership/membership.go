@@ -23,6 +23,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/identity"
@@ -39,6 +40,7 @@ type Options struct {
 	Node       ident.NodeID
 	Config     *config.Config
 	Log        *slog.Logger
+	Jobs       *jobs.Runner
 	DataDir    *identity.DataDir
 	Memory     *Memory
 	Metadata   *metadata.Cache

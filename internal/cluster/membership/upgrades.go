@@ -1,13 +1,15 @@
 package membership
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/base/task"
+	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/metadata"
 )
@@ -78,30 +80,30 @@ func (m *Member) Older(entries int) []ident.NodeID {
 }
 
 // PublishListeners puts the addresses of this node's further listeners, in order of their names, into the metadata.
-// While nodes of older releases are in the cluster, it returns at once and a task does it after the last upgrade.
+// While nodes of older releases are in the cluster, it returns at once and a job does it after the last upgrade.
 func (m *Member) PublishListeners(ctx context.Context, listeners []metadata.Listener) {
-	if m.tryListeners(ctx, listeners) {
+	if errors.Is(m.tryListeners(ctx, listeners), jobs.ErrDone) {
 		return
 	}
 	m.opt.Log.Info("the addresses of further listeners are published later", "older_nodes",
 		m.Older(metadata.SecurityEntries))
 	m.tasks.Go(func() {
-		for task.Sleep(ctx, time.Second) && !m.tryListeners(ctx, listeners) {
-		}
+		m.opt.Jobs.Run(ctx, jobs.Job{
+			Name: "publish-listeners", Delay: time.Second, Every: time.Second, Needs: jobs.Majority,
+			Failure: "the addresses of further listeners are not published yet",
+			Do:      func(ctx context.Context) error { return m.tryListeners(ctx, listeners) },
+		})
 	})
 }
 
-// tryListeners reports whether the metadata has the addresses now.
-func (m *Member) tryListeners(ctx context.Context, listeners []metadata.Listener) bool {
+// tryListeners returns jobs.ErrDone if the metadata has the addresses now.
+func (m *Member) tryListeners(ctx context.Context, listeners []metadata.Listener) error {
 	if b := m.opt.Metadata.Image().Broker(m.opt.Node); b != nil && slices.Equal(b.Listeners, listeners) {
-		return true
+		return jobs.ErrDone
 	}
 	if len(m.Older(metadata.SecurityEntries)) > 0 {
-		return false
+		return nil
 	}
 	_, err := m.opt.Controller.Submit(ctx, &metadata.SetListeners{Node: m.opt.Node, Listeners: listeners})
-	if err != nil && ctx.Err() == nil {
-		m.opt.Log.Warn("the addresses of further listeners are not published yet", "err", err)
-	}
-	return err == nil
+	return cmp.Or(err, jobs.ErrDone)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
@@ -20,6 +21,8 @@ type Self struct {
 	Cluster
 	Node ident.NodeID
 	Log  *slog.Logger
+	// Jobs runs the background work that can fail.
+	Jobs *jobs.Runner
 	// Wall returns the date.
 	Wall func() time.Time
 	// Reached returns a date that a majority of the nodes has reached. Data expires by this one (rule E1).
@@ -64,6 +67,9 @@ func (s *Self) Nodes() (nodes []ident.NodeID) {
 	}
 	return nodes
 }
+
+// LeadsMetadata reports whether this node is the last known leader of the metadata.
+func (s *Self) LeadsMetadata() bool { return s.Leaders.Get(ident.MetaRaftGroup).Node == s.Node }
 
 // Others returns the nodes of the cluster without this one.
 func (s *Self) Others() []ident.NodeID {

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 )
@@ -29,9 +28,7 @@ type Manager struct {
 }
 
 // Leads reports whether this node is the manager.
-func (mg *Manager) Leads() bool {
-	return mg.Link.Opt.Leaders.Get(ident.MetaRaftGroup).Node == mg.Link.Opt.Node
-}
+func (mg *Manager) Leads() bool { return mg.Link.Opt.LeadsMetadata() }
 
 // Poll calls step while this node is the manager: often if step reports work, and after changes of the metadata.
 func (mg *Manager) Poll(ctx context.Context, step func() (busy bool)) {

@@ -70,8 +70,8 @@ type Service struct {
 	results atomic.Pointer[results]
 	noting  sync.Mutex
 	noted   task.Signal
-	// obstacle is the reason why a repair fails, and unremoved the one why deleted topics stay in the store.
-	obstacle, unremoved atomic.Pointer[string]
+	// obstacle is the reason why a repair fails.
+	obstacle atomic.Pointer[string]
 }
 
 // New returns a Service that copies nothing before Open and Run.
@@ -115,6 +115,7 @@ func (b *Service) Open() error {
 		MaxConcurrent: b.opt.Config.Snapshot.MaxConcurrent,
 		Write:         layout.WriteOptions{Grace: b.opt.Config.ObjectStore.Grace},
 		Memory:        b.storeMemory(cl.ID()),
+		Jobs:          b.opt.Jobs,
 		Logger:        b.opt.Log,
 	}))
 	b.opt.Log.Info("keeping snapshots in the object store", "url", b.opt.Bucket.String(), "count",

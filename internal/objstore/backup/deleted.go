@@ -12,44 +12,37 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
-	"chronik/internal/base/task"
+	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
-	"chronik/internal/objstore/stores"
 )
 
+// The times before the first search for the folders of deleted groups, and between two searches.
 const (
-	// searchEvery is the time between two searches for the folders of deleted groups. A new leader of the metadata
-	// begins with one, at most searchLook after its election.
+	searchDelay = 10 * time.Second
 	searchEvery = time.Hour
-	searchLook  = 10 * time.Second
 )
 
 // removeDeleted removes the folders of deleted groups from the object store, while this node leads the metadata.
 func (b *Service) removeDeleted(ctx context.Context) {
 	m := b.manager.Load()
-	var last time.Time
-	for range task.Every(ctx, searchLook) {
-		r := b.opt.Host.Replica(ident.MetaRaftGroup)
-		if r == nil || !r.IsLeader() {
-			b.unremoved.Store(nil)
-			continue
-		}
-		if time.Since(last) < searchEvery || m.Stats().StoreCheck.Err != nil {
-			continue
-		}
-		last = time.Now()
-		removed, err := m.Cluster().RemoveDeleted(ctx, known(b.opt.Metadata.Image()), b.opt.Config.ObjectStore.Keep)
-		reason, _ := stores.Explain(err)
-		b.unremoved.Store(&reason)
-		if len(removed) > 0 {
-			b.opt.Log.Info("removed deleted topics from the object store", "groups", removed)
-		}
-		if err != nil && ctx.Err() == nil {
-			b.opt.Log.Warn("deleted topics not removed from the object store yet", "err", err)
-		}
-	}
+	b.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "remove-deleted-topics", Delay: searchDelay, Every: searchEvery, MaxRetry: 5 * time.Minute,
+		While: func() bool {
+			r := b.opt.Host.Replica(ident.MetaRaftGroup)
+			return r != nil && r.IsLeader() && m.Stats().StoreCheck.Err == nil
+		},
+		Failure: "deleted topics not removed from the object store yet",
+		Needs:   jobs.ObjectStore, Severity: jobs.Minor, Kind: api.BackupUncleaned,
+		Do: func(ctx context.Context) error {
+			removed, err := m.Cluster().RemoveDeleted(ctx, known(b.opt.Metadata.Image()), b.opt.Config.ObjectStore.Keep)
+			if len(removed) > 0 {
+				b.opt.Log.Info("removed deleted topics from the object store", "groups", removed)
+			}
+			return err
+		},
+	})
 }
 
 // known describes the groups of an Image. It may be an old one, because a deleted group never comes back.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/layout"
@@ -35,8 +36,6 @@ const (
 	// A note is tried again each noteEvery. At most maxLateNotes wait.
 	noteEvery    = 10 * time.Second
 	maxLateNotes = 10_000
-	// noteLogEvery is the least time between two lines in the log about such tries.
-	noteLogEvery = 5 * time.Minute
 	// deletedAtOnce is the number of topics for which step 5 runs at the same time.
 	deletedAtOnce = 16
 )
@@ -233,26 +232,30 @@ func (n *lateNotes) add(g ident.RaftGroupID, d layout.Deletion) bool {
 
 // storeLateNotes repeats step 5 until the store takes the notes.
 func (b *Service) storeLateNotes(ctx context.Context) {
+	b.opt.Jobs.Run(ctx, jobs.Job{
+		Name:    "note-deleted-topics",
+		Do:      b.tryLateNotes,
+		Every:   noteEvery,
+		Failure: "the object store still lacks notes about deleted topics",
+		Needs:   jobs.ObjectStore,
+	})
+}
+
+func (b *Service) tryLateNotes(ctx context.Context) error {
 	n := &b.lateNotes
-	var logged time.Time
-	for range task.Every(ctx, noteEvery) {
-		n.mu.Lock()
-		all := maps.Clone(n.all)
-		n.mu.Unlock()
-		for g, d := range all {
-			limited, cancel := context.WithTimeout(ctx, time.Minute)
-			err := b.manager.Load().NoteDeletion(limited, g, d)
-			cancel()
-			if err != nil && ctx.Err() == nil && time.Since(logged) >= noteLogEvery {
-				logged = time.Now()
-				b.opt.Log.Warn("the object store still lacks notes about deleted topics", "notes", len(all), "err", err)
-			}
-			if err != nil {
-				break
-			}
-			n.mu.Lock()
-			delete(n.all, g)
-			n.mu.Unlock()
+	n.mu.Lock()
+	all := maps.Clone(n.all)
+	n.mu.Unlock()
+	for g, d := range all {
+		limited, cancel := context.WithTimeout(ctx, time.Minute)
+		err := b.manager.Load().NoteDeletion(limited, g, d)
+		cancel()
+		if err != nil {
+			return err
 		}
+		n.mu.Lock()
+		delete(n.all, g)
+		n.mu.Unlock()
 	}
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -144,4 +146,36 @@ func TestDeletionWaitsForALargeUpload(t *testing.T) {
 			r.T.Errorf("the backup has %d records", m.NextOffset)
 		}
 	})
+}
+
+// The store takes backups, but refuses the objects of one job. Later it fails as a whole, and then it is repaired.
+func TestFailuresAfterADeletionAreInHealth(t *testing.T) {
+	for job, refused := range map[string]string{"note-deleted-topics": "/deletion", "remove-deleted-topics": "/deleted/"} {
+		inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+			s := newSite(r, 1, 1, nil, nil)
+			refuse := func(part string) {
+				s.store.Fault(func(_ buckettest.Op, name string) error {
+					if strings.Contains(name, part) {
+						return syscall.EACCES
+					}
+					return nil
+				})
+			}
+			refuse(refused)
+			s.produce(10)
+			testkit.NoErr(r.T, s.deleteAt(1))
+			s.awaitBackup(api.BackupComplete, "the job "+job+" has been failing on node 1")
+			refuse("")
+			s.awaitBackup(api.BackupAtRisk, "")
+			if s.isBackup(api.BackupAtRisk, job) == nil {
+				r.T.Errorf("%s is reported beside the store", job)
+			}
+			s.store.Fault(nil)
+			time.Sleep(5 * time.Minute)
+			s.awaitBackup(api.BackupComplete, "")
+			if s.isBackup(api.BackupComplete, job) == nil {
+				r.T.Errorf("%s is still reported", job)
+			}
+		})
+	}
 }

@@ -88,9 +88,6 @@ func (b *Service) ObjectStore() *api.ObjectStore {
 	out.Behind, out.ClockAheadSeconds = st.Behind, int64(st.ClockAhead/time.Second)
 	out.Backup = progressView(st.Progress)
 	b.showReports(out.Backup)
-	if reason := b.unremoved.Load(); reason != nil && out.Backup.Cleaning == "" {
-		out.Backup.Cleaning = *reason
-	}
 	out.Backup.OwnMark, out.Backup.Marks = st.Marks.Own.UTC(), map[int32]time.Time{}
 	for n, date := range st.Marks.Seen {
 		out.Backup.Marks[int32(n)] = date.UTC()
@@ -107,6 +104,16 @@ func (b *Service) ObjectStore() *api.ObjectStore {
 		out.Absent = append(out.Absent, int32(n))
 	}
 	return out
+}
+
+// Fails reports whether ObjectStore shows a store that cannot be used, or uploads that fail.
+func (b *Service) Fails() bool {
+	m := b.manager.Load()
+	if m == nil {
+		return false
+	}
+	st := m.Stats()
+	return st.StoreCheck.Err != nil || st.Progress.AtRisk()
 }
 
 func progressView(p scheduler.Progress) *api.BackupProgress {

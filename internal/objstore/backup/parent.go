@@ -1,10 +1,11 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"time"
 
-	"chronik/internal/base/task"
+	"chronik/internal/base/jobs"
 	"chronik/internal/objstore/layout"
 )
 
@@ -23,11 +24,14 @@ func (b *Service) noteParent(ctx context.Context) {
 	if r.BackupAt != 0 {
 		p.BackupAt = time.UnixMilli(r.BackupAt).UTC()
 	}
-	for pause := parentPause; task.Sleep(ctx, pause); pause = min(2*pause, time.Minute) {
-		// A store that refuses this also refuses the backups, and their uploads report it.
-		s := m.Stats().StoreCheck
-		if !s.At.IsZero() && s.Err == nil && m.Cluster().PutParent(ctx, p) == nil {
-			return
-		}
-	}
+	b.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "note-parent-cluster", Delay: parentPause, Every: parentPause, MaxRetry: time.Minute,
+		Failure: "the object store does not know yet from which cluster this one was restored",
+		Needs:   jobs.ObjectStore, Severity: jobs.Minor,
+		While: func() bool {
+			check := m.Stats().StoreCheck
+			return !check.At.IsZero() && check.Err == nil
+		},
+		Do: func(ctx context.Context) error { return cmp.Or(m.Cluster().PutParent(ctx, p), jobs.ErrDone) },
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
@@ -80,19 +81,28 @@ func (c *Clones) awaitBegun(ctx context.Context, t *metadata.Topic) {
 
 // finish does step 6 until ctx ends, while this node leads the metadata.
 func (c *Clones) finish(ctx context.Context) {
-	for task.Sleep(ctx, finishEvery) {
-		img, err := c.opt.Metadata.WaitUntil(ctx, func(img *metadata.Image) bool {
-			return len(img.Tiers.Ancestors) > 0 || len(unfinished(img)) > 0
-		})
-		if err == nil && c.opt.Leaders.Get(ident.MetaRaftGroup).Node == c.opt.Node {
-			c.clearDone(ctx, img)
-		}
+	copying := func() bool {
+		img := c.opt.Metadata.Image()
+		return len(img.Tiers.Ancestors) > 0 || len(unfinished(img)) > 0
 	}
+	c.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "finish-copies", Delay: finishEvery, Do: c.clearDone, Needs: jobs.Majority,
+		Failure: "copied topics are not marked as complete yet",
+		While:   func() bool { return c.opt.LeadsMetadata() && copying() },
+		Wake:    []jobs.Event{c.opt.Metadata.Changed},
+		Settle:  func(ctx context.Context) { task.Sleep(ctx, finishEvery) },
+		Pause: func() time.Duration {
+			if copying() {
+				return finishEvery
+			}
+			return 0
+		},
+	})
 }
 
-// clearDone clears the origins of topics that have all their segments, and the ancestors if all topics have. After an
-// error, the next call tries again.
-func (c *Clones) clearDone(ctx context.Context, img *metadata.Image) {
+// clearDone clears the origins of topics that have all their segments, and the ancestors if all topics have.
+func (c *Clones) clearDone(ctx context.Context) (failed error) {
+	img := c.opt.Metadata.Image()
 	_, done := c.gather(ctx)
 	all := true
 	for _, t := range unfinished(img) {
@@ -101,16 +111,20 @@ func (c *Clones) clearDone(ctx context.Context, img *metadata.Image) {
 		if !whole || t.Origin == nil {
 			continue
 		}
-		if _, err := c.opt.Submit(ctx, &metadata.ClearOrigin{Topic: t.ID}); err == nil {
+		if _, err := c.opt.Submit(ctx, &metadata.ClearOrigin{Topic: t.ID}); err != nil {
+			failed = err
+		} else {
 			c.opt.Log.Info("copied all segments of a topic", "topic", t.Name)
 		}
 	}
 	// The folder of this cluster gets the id of the store from that of an ancestor.
 	if !all || len(img.Tiers.Ancestors) == 0 || c.opt.Tiers.Usable() != nil {
-		return
+		return failed
 	}
-	if _, err := c.opt.Submit(ctx, &metadata.ClearAncestors{}); err == nil {
-		c.opt.Log.Info("copied all remote segments: this cluster no longer needs the folders of its ancestors",
-			"ancestors", img.Tiers.Ancestors)
+	if _, err := c.opt.Submit(ctx, &metadata.ClearAncestors{}); err != nil {
+		return err
 	}
+	c.opt.Log.Info("copied all remote segments: this cluster no longer needs the folders of its ancestors",
+		"ancestors", img.Tiers.Ancestors)
+	return failed
 }

@@ -2,6 +2,7 @@ package clone
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/backoff"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
@@ -74,7 +76,7 @@ func (p *plan) replace(ctx context.Context) (*metadata.Topic, error) {
 	if closed == nil || closed.Closed == 0 {
 		return nil, api.Errorf(api.ErrRefused, "topic %s has changed meanwhile", p.replaced.Name)
 	}
-	defer o.reopen(o.Life, closed)
+	defer func() { _ = o.reopen(o.Life, closed) }() // reopenAbandoned repeats it
 	p.wanted.Replaces = closed.Closed
 	if err := p.awaitClosed(ctx); err != nil {
 		return nil, hint.With(err, "the topic takes records again; run the command again, and if that fails too, "+
@@ -111,25 +113,35 @@ func (p *plan) awaitClosed(ctx context.Context) error {
 }
 
 // reopen opens a closed topic, unless it was replaced or opened meanwhile.
-func (o *Options) reopen(ctx context.Context, t *metadata.Topic) {
+func (o *Options) reopen(ctx context.Context, t *metadata.Topic) error {
 	if now := o.Metadata.Image().TopicByID(t.ID); now == nil || now.Closed != t.Closed {
-		return
+		return nil
 	}
-	_, err := o.Submit(ctx, &metadata.ReopenTopic{Topic: t.ID, Closed: t.Closed})
-	o.Log.Warn("a closed topic was not replaced or deleted, and is opened again", "topic", t.Name, "err", err)
+	if _, err := o.Submit(ctx, &metadata.ReopenTopic{Topic: t.ID, Closed: t.Closed}); err != nil {
+		return fmt.Errorf("topic %s: %w", t.Name, err)
+	}
+	o.Log.Warn("a closed topic was not replaced or deleted, and is opened again", "topic", t.Name)
+	return nil
 }
 
 // reopenAbandoned opens the topics that have been closed for too long, until ctx ends.
 func (c *Clones) reopenAbandoned(ctx context.Context) {
-	for {
-		img, err := c.opt.Metadata.WaitUntil(ctx, func(img *metadata.Image) bool { return len(closedIn(img)) > 0 })
-		if err != nil || !task.Sleep(ctx, closedAtMost) {
-			return
-		}
-		for _, t := range closedIn(img) {
-			c.opt.reopen(ctx, t)
-		}
-	}
+	c.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "reopen-topics", Retry: askAgain, Needs: jobs.Majority,
+		Failure: "a topic stays closed after an unfinished deletion or restore",
+		While:   func() bool { return len(closedIn(c.opt.Metadata.Image())) > 0 },
+		Wake:    []jobs.Event{c.opt.Metadata.Changed},
+		Do: func(ctx context.Context) (failed error) {
+			closed := closedIn(c.opt.Metadata.Image())
+			if !task.Sleep(ctx, closedAtMost) {
+				return nil
+			}
+			for _, t := range closed {
+				failed = errors.Join(failed, c.opt.reopen(ctx, t))
+			}
+			return failed
+		},
+	})
 }
 
 func closedIn(img *metadata.Image) (closed []*metadata.Topic) {

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/cleaner"
 )
@@ -124,21 +126,23 @@ func (s *Scheduler) cleanGroup(ctx context.Context, g *group) {
 
 // removeOldRestorePoints removes the notes of old restore points while this node leads the metadata, until ctx ends.
 func (s *Scheduler) removeOldRestorePoints(ctx context.Context) {
-	next := time.Now().Add(restorePointsEvery / 4) // a node that restarts often must get to it, too
-	for range task.Every(ctx, time.Minute) {
-		if time.Now().Before(next) || s.marks.state().Refused() {
-			continue
-		}
-		if _, leads := s.opt.RaftGroups.LedMetadata(); !leads {
-			continue
-		}
-		next = time.Now().Add(restorePointsEvery)
-		limited, cancel := context.WithTimeout(ctx, restorePointsEvery)
-		err := s.opt.Cluster.RemoveOldRestorePoints(limited, s.opt.Keep)
-		cancel()
-		if err != nil && ctx.Err() == nil {
-			s.stats.failures.Add(1)
-			s.opt.Logger.Warn("could not remove old restore points from the object store", "err", err)
-		}
-	}
+	s.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "remove-restore-points", Every: restorePointsEvery, MaxRetry: backoffMax,
+		Delay: restorePointsEvery / 4, // a node that restarts often must get to it, too
+		While: func() bool {
+			_, leads := s.opt.RaftGroups.LedMetadata()
+			return leads && !s.marks.state().Refused()
+		},
+		Failure: "could not remove old restore points from the object store",
+		Needs:   jobs.ObjectStore, Severity: jobs.Minor, Kind: api.BackupUncleaned,
+		Do: func(ctx context.Context) error {
+			limited, cancel := context.WithTimeout(ctx, restorePointsEvery)
+			defer cancel()
+			err := s.opt.Cluster.RemoveOldRestorePoints(limited, s.opt.Keep)
+			if err != nil && ctx.Err() == nil {
+				s.stats.failures.Add(1)
+			}
+			return err
+		},
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/cleaner"
 	"chronik/internal/objstore/layout"
@@ -83,6 +84,8 @@ type Options struct {
 	// Wall returns the date, which may step [time.Now].
 	Wall   func() time.Time
 	Logger *slog.Logger
+	// Jobs is the runner of the node [one that only logs].
+	Jobs *jobs.Runner
 }
 
 const (
@@ -180,6 +183,7 @@ func New(opt Options) *Scheduler {
 		opt.Wall = time.Now
 	}
 	opt.Logger = cmp.Or(opt.Logger, slog.New(slog.DiscardHandler))
+	opt.Jobs = cmp.Or(opt.Jobs, jobs.NewRunner(opt.Logger, nil))
 	return &Scheduler{
 		opt: opt, marks: newMarks(opt, time.Now()), requests: make(chan struct{}, opt.MaxConcurrent),
 		groups: map[ident.RaftGroupID]*group{}, holds: holds{all: map[*hold]bool{}},

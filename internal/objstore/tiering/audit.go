@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -8,7 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/base/task"
+	"chronik/internal/base/jobs"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/scheduler"
 	"chronik/internal/storage/segment"
@@ -35,24 +36,38 @@ type audited struct {
 
 func (a audited) failed() bool { return len(a.missing)+len(a.archived) > 0 }
 
-// run audits until ctx ends. Each turn takes the sound partition that has waited longest. Failed partitions follow in
-// the same order, as long as they are found mended. So their reports end soon after the objects are back.
+// run audits until ctx ends.
 func (a *audits) run(ctx context.Context) {
-	for objects := 0; task.Sleep(ctx, scheduler.AuditPause(objects)); {
-		remote := a.remote()
-		sound, failed := a.inOrder(remote)
-		objects = 0
-		for _, groups := range [][]ident.RaftGroupID{sound[:min(len(sound), 1)], failed} {
-			for _, g := range groups {
-				for _, i := range remote[g] {
-					objects += i.Parts() + 1
-				}
-				if !a.audit(ctx, g, remote[g]) {
-					break
-				}
+	objects := 0
+	a.store.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "audit-remote-segments", Delay: scheduler.AuditPause(0),
+		Pause:   func() time.Duration { return scheduler.AuditPause(objects) },
+		Failure: "remote segments are not checked",
+		Needs:   jobs.ObjectStore, Severity: jobs.Minor,
+		Do: func(ctx context.Context) (err error) {
+			objects, err = a.auditNext(ctx)
+			return err
+		},
+	})
+}
+
+// auditNext takes the sound partition that has waited longest. Failed partitions follow in the same order, as long as
+// they are found mended. So their reports end soon after the objects are back.
+func (a *audits) auditNext(ctx context.Context) (objects int, first error) {
+	remote := a.remote()
+	sound, failed := a.inOrder(remote)
+	for _, groups := range [][]ident.RaftGroupID{sound[:min(len(sound), 1)], failed} {
+		for _, g := range groups {
+			for _, i := range remote[g] {
+				objects += i.Parts() + 1
+			}
+			if whole, err := a.audit(ctx, g, remote[g]); !whole {
+				first = cmp.Or(first, err)
+				break
 			}
 		}
 	}
+	return objects, first
 }
 
 // inOrder returns the partitions by the time of their last audit. It forgets the results of all others.
@@ -76,17 +91,17 @@ func (a *audits) inOrder(remote map[ident.RaftGroupID][]segment.Info) (sound, fa
 
 // audit lists the folder of a partition, and reports whether it has all these segments. A store that fails changes no
 // result. Neither does another store, which lacks the segments without having lost them (rule S30).
-func (a *audits) audit(ctx context.Context, g ident.RaftGroupID, remote []segment.Info) (sound bool) {
+func (a *audits) audit(ctx context.Context, g ident.RaftGroupID, remote []segment.Info) (sound bool, _ error) {
 	c, err := a.store.folder(a.store.opt.Metadata.Image().ClusterID)
 	if err != nil || a.store.usable() != nil {
-		return false
+		return false, nil // Tiers.Report has the reason
 	}
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	got := audited{at: time.Now()}
 	got.missing, got.archived, err = c.UnreadableSegments(ctx, g, remote)
 	if err != nil || got.failed() && errors.Is(a.store.check(ctx), ErrOtherStore) {
-		return false
+		return false, err
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -95,7 +110,7 @@ func (a *audits) audit(ctx context.Context, g ident.RaftGroupID, remote []segmen
 			"missing", len(got.missing), "archived", len(got.archived))
 	}
 	a.found[g] = got
-	return !got.failed()
+	return !got.failed(), nil
 }
 
 // unreadable returns the first segment of a group that has failed its audit, and has offsets from start on.

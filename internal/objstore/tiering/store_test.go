@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -65,8 +66,9 @@ func (c *cluster) Submit(_ context.Context, cmd metadata.Command) (any, error) {
 
 // node returns a node of the cluster that uses the store.
 func (c *cluster) node(store *buckettest.Mem) *Tiers {
+	log := slog.New(slog.DiscardHandler)
 	return New(Options{
-		Self: peers.Self{Cluster: c, Log: slog.New(slog.DiscardHandler), Metadata: c.meta}, Bucket: store,
+		Self: peers.Self{Cluster: c, Log: log, Jobs: jobs.NewRunner(log, nil), Metadata: c.meta}, Bucket: store,
 	})
 }
 

@@ -1,12 +1,12 @@
 package sasl
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"os"
 	"strings"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 )
 
@@ -35,14 +36,13 @@ const maxKeys = 1 << 20
 type Keys struct {
 	from  string // a file or an https URL
 	http  *http.Client
-	log   *slog.Logger
 	set   atomic.Pointer[[]jose.JSONWebKey]
 	asked chan struct{}
 }
 
-// NewKeys returns the keys of a JWKS file or an https URL. They are empty until Run has read them.
-func NewKeys(from string, log *slog.Logger) *Keys {
-	k := &Keys{from: from, log: log, asked: make(chan struct{}, 1)}
+// NewKeys returns the keys of a JWKS file or an https URL. They are empty until their Job has read them.
+func NewKeys(from string) *Keys {
+	k := &Keys{from: from, asked: make(chan struct{}, 1)}
 	k.http = &http.Client{Timeout: fetchTimeout, CheckRedirect: func(req *http.Request, via []*http.Request) error {
 		if req.URL.Scheme != "https" || len(via) > 5 {
 			return errors.New("a redirection to another protocol, or too many of them")
@@ -53,46 +53,28 @@ func NewKeys(from string, log *slog.Logger) *Keys {
 	return k
 }
 
-// Run reads the keys again and again until ctx ends. After an error it keeps the old ones.
-func (k *Keys) Run(ctx context.Context) {
-	interval, last := fileInterval, ""
+// Job returns the job that reads the keys. After an error it keeps the old ones.
+func (k *Keys) Job() jobs.Job {
+	interval := fileInterval
 	if strings.Contains(k.from, "://") {
 		interval = urlInterval
 	}
-	for {
-		pause := interval
-		if err := k.read(ctx); err == nil {
-			last = ""
-		} else {
-			pause = leastInterval
-			if ctx.Err() == nil && err.Error() != last {
-				last = err.Error()
-				k.log.Error("keys of oauth.keys not read, the old ones stay in use", "keys", len(*k.set.Load()), "err",
-					err)
-			}
-		}
-		if !k.sleep(ctx, pause) {
-			return
-		}
+	var last time.Time
+	return jobs.Job{
+		Name: "read-oauth-keys", Every: interval, Retry: leastInterval, Severity: jobs.Severe,
+		Failure: "keys of oauth.keys not read, the old ones stay in use",
+		Advice:  "check the file or URL in oauth.keys; until then, tokens with a new key of the issuer are refused",
+		Wake:    []jobs.Event{func() <-chan struct{} { return k.asked }},
+		Settle:  func(ctx context.Context) { task.Sleep(ctx, leastInterval-time.Since(last)) },
+		Do: func(ctx context.Context) error {
+			err := k.read(ctx)
+			last = time.Now()
+			return err
+		},
 	}
 }
 
-// sleep waits for a time, or until refresh is called, but at least for leastInterval.
-func (k *Keys) sleep(ctx context.Context, pause time.Duration) bool {
-	all := time.After(pause)
-	if !task.Sleep(ctx, leastInterval) {
-		return false
-	}
-	select {
-	case <-all:
-	case <-k.asked:
-	case <-ctx.Done():
-		return false
-	}
-	return true
-}
-
-// refresh makes Run read the keys soon. The issuer may have a new one.
+// refresh makes the Job read the keys soon. The issuer may have a new one.
 func (k *Keys) refresh() { task.Nudge(k.asked) }
 
 // find returns the keys with this id, or all if the token names none.
@@ -138,7 +120,7 @@ func (k *Keys) open(ctx context.Context) (io.ReadCloser, error) {
 	}
 	resp, err := k.http.Do(req)
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(errors.Unwrap(err), err) // without the URL, whose query may have a secret
 	}
 	if resp.StatusCode != http.StatusOK {
 		_ = resp.Body.Close()

@@ -19,6 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/testkit"
 )
 
@@ -67,7 +68,7 @@ func tokensOf(tb testing.TB, i *issuer) *Tokens {
 	if err := os.WriteFile(path, i.jwks(tb), 0o600); err != nil {
 		tb.Fatal(err)
 	}
-	keys := NewKeys(path, slog.New(slog.DiscardHandler))
+	keys := NewKeys(path)
 	if err := keys.read(context.Background()); err != nil {
 		tb.Fatal(err)
 	}
@@ -133,7 +134,7 @@ func TestKeysFromURL(t *testing.T) {
 		_, _ = w.Write(i.jwks(t))
 	}))
 	defer srv.Close()
-	keys := NewKeys(srv.URL, slog.New(slog.DiscardHandler))
+	keys := NewKeys(srv.URL)
 	if err := keys.read(t.Context()); err == nil {
 		t.Error("a server with an unknown CA was accepted")
 	}
@@ -141,7 +142,7 @@ func TestKeysFromURL(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
-		keys.Run(ctx)
+		jobs.NewRunner(slog.New(slog.DiscardHandler), nil).Run(ctx, keys.Job())
 		close(done)
 	}()
 	for deadline := time.Now().Add(30 * time.Second); len(keys.find("1")) == 0; time.Sleep(time.Millisecond) {

@@ -47,7 +47,7 @@ func (c *Clients) Run(ctx context.Context) {
 	defer c.opt.Metadata.Watch(c.closeDeleted)()
 	tasks := []func(context.Context){c.watchRevoked, c.awaitFirstUser}
 	if t := c.opt.Logins.tokens; t != nil {
-		tasks = append(tasks, t.Keys.Run)
+		tasks = append(tasks, func(ctx context.Context) { c.opt.Jobs.Run(ctx, t.Keys.Job()) })
 	}
 	task.Run(ctx, tasks...)
 }

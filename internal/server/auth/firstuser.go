@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/base/task"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/textfile"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/sasl"
@@ -31,25 +31,24 @@ func (c *Clients) awaitFirstUser(ctx context.Context) {
 	if path == "" {
 		return
 	}
-	last := ""
-	for ok := true; ok; ok = task.Sleep(ctx, firstUserRetry) {
-		name, err := c.CreateFirstUser(ctx, path)
-		switch {
-		case errors.Is(err, metadata.ErrSuperuserExists):
-			c.opt.Log.Info("auth.first_user has no effect, because there is a superuser")
-			c.awaitSuperuser(ctx)
-			return
-		case err == nil:
-			c.opt.Log.Info("created the first superuser", "user", name)
-			return
-		case ctx.Err() != nil:
-			return
-		case err.Error() != last: // each cause once
-			last = err.Error()
-			c.opt.Log.Error("the first superuser is not created yet", "setting", "auth.first_user", "err", err)
-		}
-		tried()
-	}
+	c.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "create-first-user", Retry: firstUserRetry, Needs: jobs.Majority, Severity: jobs.Severe,
+		Failure: "the first superuser is not created yet",
+		Advice:  "correct the file in auth.first_user; the node reads it again",
+		Do: func(ctx context.Context) error {
+			defer tried()
+			switch name, err := c.CreateFirstUser(ctx, path); {
+			case errors.Is(err, metadata.ErrSuperuserExists):
+				c.opt.Log.Info("auth.first_user has no effect, because there is a superuser")
+				c.awaitSuperuser(ctx)
+			case err != nil:
+				return fmt.Errorf("auth.first_user: %w", err)
+			default:
+				c.opt.Log.Info("created the first superuser", "user", name)
+			}
+			return jobs.ErrDone
+		},
+	})
 }
 
 // FirstUserTried is closed when Run has made its first attempt to create the superuser of auth.first_user. A script

@@ -69,7 +69,7 @@ func NewLogins(
 			logger.Warn("oauth.audience is empty: tokens for other services of the issuer are accepted, too")
 		}
 		l.tokens = &sasl.Tokens{
-			Issuer: o.Issuer, Audience: o.Audience, Principal: o.Principal, Keys: sasl.NewKeys(o.Keys, logger),
+			Issuer: o.Issuer, Audience: o.Audience, Principal: o.Principal, Keys: sasl.NewKeys(o.Keys),
 		}
 	}
 	return l

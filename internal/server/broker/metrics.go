@@ -48,6 +48,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		return // it is starting
 	}
 	c.b.certs.Collect(ch)
+	s.self.Jobs.Collect(ch)
 	s.observe.Collect(ch)
 	s.controller.Collect(ch)
 	s.member.Collect(ch)

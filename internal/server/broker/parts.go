@@ -68,6 +68,7 @@ func (s *session) makeTransport() (err error) {
 		Cluster: cluster{s}, Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Life: s.life, Metadata: s.meta,
 		Leaders: s.leaders, Sender: s.tr, Methods: peers.NewMethods(), TopicSettings: topicSettings(s.cfg),
 		Replication: int16(s.cfg.Cluster.ReplicationFactor), Reached: s.clock.Reached, ReplicaLimit: s.replicaLimit,
+		Jobs: s.newJobRunner(),
 	}
 	return err
 }
@@ -203,7 +204,7 @@ func (s *session) makeRooms() {
 	s.member = membership.New(membership.Options{
 		Node: s.node, Config: s.cfg, Log: s.log, DataDir: s.dataDir, Memory: s.memory, Metadata: s.meta, Host: s.host,
 		Transport: s.tr, Controller: s.controller, Current: s.metaCurrent, Phase: s.setPhase, End: s.endWith,
-		Life: s.life,
+		Life: s.life, Jobs: s.self.Jobs,
 	})
 	s.gossip = gossip.New(gossip.Options{
 		Node: s.node, Leaders: s.leaders, Lagging: s.lagging, Raftlog: s.rlog, Transport: s.tr,

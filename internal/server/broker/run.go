@@ -87,7 +87,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	if s.memory, err = membership.OpenMemory(s.rlog); err != nil {
 		return nil, err
 	}
-	s.disk.Look()
+	_ = s.disk.Look() // its job repeats this, and reports an error
 	s.makeKafka()
 	if err := s.openGroups(); err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func (s *session) makeKafka() {
 func (s *session) run(parent context.Context) error {
 	ctx, cancel := context.WithCancel(parent)
 	context.AfterFunc(s.life, cancel)
-	s.tasks.Go(func() { s.disk.Watch(ctx) })
+	s.tasks.Go(func() { s.self.Jobs.Run(ctx, s.disk.Job()) })
 	s.tasks.Go(func() { s.space.Run(ctx) })
 	s.tasks.Go(func() { s.shareFiles(ctx) })
 	s.tasks.Go(func() { s.history.Run(ctx) })

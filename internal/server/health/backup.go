@@ -215,7 +215,7 @@ func (v *View) backupNotes(answers []Answer) (all []caused) {
 	}
 	if cleaning != "" {
 		all = append(all, caused{reason: cleaning, Problem: api.Problem{
-			Kind: BackupUncleaned, Level: api.LevelNote, Text: "old backups are not removed from the object store",
+			Kind: api.BackupUncleaned, Level: api.LevelNote, Text: "old backups are not removed from the object store",
 			Advice: "the nodes need the right DeleteObject; their logs have the whole answer of the object store",
 		}})
 	}

@@ -31,7 +31,6 @@ const (
 	ObjectStore        = "object_store"        // nodes that do not upload to the object store of the others
 	Backup             = "backup"              // uploads that fail or fall behind, backups that cannot be read
 	BackupRepaired     = "backup_repaired"     // objects of backups that had to be uploaded again
-	BackupUncleaned    = "backup_uncleaned"    // old backups that are not removed
 	RemoteStalled      = "cold_stalled"        // partitions whose readers wait for an object store that fails
 	FutureRecord       = "future_record"       // partitions whose retention waits for a record with a future time
 	SingleReplica      = "single_replica"      // partitions with one replica, in a cluster of several nodes
@@ -84,6 +83,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(otherMirrorProblems(answers)...)
 	add(groupProblems(answers)...)
 	add(v.storeProblems(answers)...)
+	add(jobProblems(h.Problems, answers)...)
 	add(v.retentionNotes()...)
 	add(wrongClocks(answers)...)
 	add(v.clockProblems(answers)...)
@@ -266,8 +266,7 @@ func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 				p.Advice = "its admin.advertised, or admin.listen, must be reachable from here"
 			}
 		case api.NodeStarting:
-			p.Kind, p.Text = NodeStarting, fmt.Sprintf("node %d does not serve clients yet: %s", n.Node, n.Reason)
-			p.Advice = "if this takes longer than a minute, see its log"
+			p = startProblem(n.Node, n.Reason)
 		}
 		if p.Kind != "" {
 			out = append(out, p)
@@ -291,6 +290,29 @@ func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 		out = append(out, p)
 	}
 	return out
+}
+
+func startProblem(node int32, step string) api.Problem {
+	return api.Problem{
+		Kind: NodeStarting, Level: api.LevelWarning, Nodes: []int32{node},
+		Text:   fmt.Sprintf("node %d does not serve clients yet: %s", node, step),
+		Advice: "if this takes longer than a minute, see its log",
+	}
+}
+
+// Starts corrects the verdict about a node of unknown state that is at this step of its start.
+func (v *View) Starts(node int32, step string) {
+	for i := range v.Nodes {
+		if n := &v.Nodes[i]; n.Node == node && n.State == api.NodeUnknown {
+			n.State = api.NodeStarting
+			n.Reason = step
+		}
+	}
+	for i, p := range v.Problems {
+		if p.Kind == NodeUnknown && slices.Contains(p.Nodes, node) {
+			v.Problems[i] = startProblem(node, step)
+		}
+	}
 }
 
 // Runs corrects the verdict about a node that runs, although the node that has judged does not reach it.

@@ -85,6 +85,7 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 	c := api.Cluster{
 		Node:     int32(v.opt.Node),
 		Version:  v.opt.Version,
+		Starting: v.opt.Starting(),
 		Nodes:    []api.Node{},
 		Topics:   []api.Topic{},
 		Internal: []api.Partition{},
@@ -193,6 +194,7 @@ func (v *View) replicasHead() api.Replicas {
 		ClockAheadSeconds:   int64(v.opt.ClockAhead().Seconds()),
 		Return:              v.returning.Load(),
 		Backlog:             backlog,
+		FailingJobs:         v.opt.Jobs.Failing(),
 	}
 }
 

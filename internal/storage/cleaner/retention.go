@@ -2,10 +2,12 @@ package cleaner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
@@ -30,34 +32,40 @@ const (
 // followSettings applies changed topic settings to the partitions that this node leads. A second pass follows soon
 // after each event or proposal.
 func (u *Upkeep) followSettings(ctx context.Context) {
-	for hadEvent := true; ; {
-		image, leaders := u.opt.Metadata.Changed(), u.opt.Leaders.Changed()
-		pause := retentionEvery
-		if proposed := u.proposeSettings(ctx, u.opt.Metadata.Image()); proposed || hadEvent {
-			pause = settingsAgain
-		}
-		hadEvent = true
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
+	hadEvent := true
+	var pause time.Duration
+	u.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "apply-topic-settings", Needs: jobs.Majority,
+		Failure: "settings not applied yet",
+		Pause:   func() time.Duration { return pause },
+		Wake:    []jobs.Event{u.opt.Metadata.Changed, u.opt.Leaders.Changed},
+		Settle: func(ctx context.Context) {
+			hadEvent = true
+			u.opt.Settle(ctx)
+		},
+		Do: func(ctx context.Context) error {
+			proposed, err := u.proposeSettings(ctx, u.opt.Metadata.Image())
+			pause = retentionEvery
+			if proposed || hadEvent {
+				pause = settingsAgain
+			}
 			hadEvent = false
-		case <-image:
-			u.opt.Settle(ctx)
-		case <-leaders:
-			u.opt.Settle(ctx)
-		}
-	}
+			return err
+		},
+	})
 }
 
 // removeOld removes old records and the directories of retired replicas until ctx ends.
 func (u *Upkeep) removeOld(ctx context.Context) {
-	for range task.Every(ctx, retentionEvery) {
-		u.ApplyRetention(ctx)
-		if err := u.RemoveRetired(u.opt.Metadata.Image()); err != nil {
-			u.opt.Log.Warn("old replica directories not removed yet", "err", err)
-		}
-	}
+	u.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "remove-old-data", Delay: retentionEvery, Every: retentionEvery, Severity: jobs.Minor,
+		Failure: "old replica directories not removed yet",
+		Advice:  "the node must be allowed to delete all files in its data directory",
+		Do: func(ctx context.Context) error {
+			u.ApplyRetention(ctx)
+			return u.RemoveRetired(u.opt.Metadata.Image())
+		},
+	})
 }
 
 // ApplyRetention has the partitions that this node leads remove old records.
@@ -122,10 +130,15 @@ func causeOfRemoval(segments []segment.Info, start int64, r partition.Retention,
 
 // proposeSettings proposes changed settings to a partition's group. Apply uses these settings, so they must come as
 // an entry, never from the configuration (correctness rule 1). It wakes one group at a time.
-func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) (proposed bool) {
+func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) (proposed bool, failed error) {
+	note := func(topic string, err error) {
+		if err != nil && failed == nil && !errors.Is(err, partition.ErrNotLeader) {
+			failed = fmt.Errorf("topic %s: %w", topic, err)
+		}
+	}
 	u.opt.led(img, func(p replicas.LedPartition, topic string, set topicconfig.Values) {
 		if closed := img.Topic(topic).Closed; closed != partition.Closed(p.Partition) {
-			u.followClosed(ctx, p, closed)
+			note(topic, u.followClosed(ctx, p, closed))
 			proposed = true
 		}
 		want := p.Config()
@@ -139,16 +152,16 @@ func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) (prop
 		proposed = true
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
-		if err := p.SetConfig(ctx, want); err != nil && ctx.Err() == nil {
-			u.opt.Log.Warn("settings not applied yet", "topic", topic, "group", uint64(p.RaftGroup), "err", err)
+		if err := p.SetConfig(ctx, want); ctx.Err() == nil { // else the partition is slow, or lacks its majority
+			note(topic, err)
 		}
 	})
-	return proposed
+	return proposed, failed
 }
 
 // followClosed closes a partition whose topic is closed, and opens it when the present metadata says that the topic is
 // open (rule K10).
-func (u *Upkeep) followClosed(ctx context.Context, p replicas.LedPartition, closed ident.Index) {
+func (u *Upkeep) followClosed(ctx context.Context, p replicas.LedPartition, closed ident.Index) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	var err error
@@ -160,9 +173,10 @@ func (u *Upkeep) followClosed(ctx context.Context, p replicas.LedPartition, clos
 			err = partition.SetClosed(ctx, p.Partition, was, false)
 		}
 	}
-	if err != nil && u.opt.Life.Err() == nil {
-		u.opt.Log.Warn("a partition is not closed or opened yet", "group", uint64(p.RaftGroup), "err", err)
+	if err != nil {
+		return fmt.Errorf("a partition is not closed or opened yet: %w", err)
 	}
+	return nil
 }
 
 // smallestSegment and shortestSegment bound the limits that follow from the retention, so that there are not too many

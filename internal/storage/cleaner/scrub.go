@@ -1,13 +1,15 @@
 package cleaner
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/bits"
 	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/base/task"
+	"chronik/internal/base/jobs"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/replicas"
@@ -33,18 +35,32 @@ func (u *Upkeep) scrub(ctx context.Context) {
 		u.opt.Damage.read.Add(float64(n))
 		return yield.Wait(ctx, n)
 	}
-	for last := u.opt.Wall(); task.Sleep(ctx, max(min(scrubLook, every), time.Second)); {
-		now := u.opt.Wall()
-		for _, p := range u.opt.Partitions.List() {
-			if scrubTurn(p.Replica, every, last) != scrubTurn(p.Replica, every, now) {
-				u.scrubReplica(ctx, p, limit)
+	look := max(min(scrubLook, every), time.Second)
+	last := u.opt.Wall()
+	var failed map[ident.ReplicaID]bool // these do not wait for their next turn
+	u.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "scrub", Delay: look, Every: look, MaxRetry: 10 * look, Severity: jobs.Minor,
+		Failure: "failed to check the records of a replica",
+		Do: func(ctx context.Context) (first error) {
+			now := u.opt.Wall()
+			again := failed
+			failed = map[ident.ReplicaID]bool{}
+			for _, p := range u.opt.Partitions.List() {
+				if !again[p.Replica] && scrubTurn(p.Replica, every, last) == scrubTurn(p.Replica, every, now) {
+					continue
+				}
+				if err := u.scrubReplica(ctx, p, limit); err != nil {
+					failed[p.Replica] = true
+					first = cmp.Or(first, err)
+				}
 			}
-		}
-		last = now
-	}
+			last = now
+			return first
+		},
+	})
 }
 
-func (u *Upkeep) scrubReplica(ctx context.Context, p replicas.Entry[*partition.Partition], limit segment.Limit) {
+func (u *Upkeep) scrubReplica(ctx context.Context, p replicas.Entry[*partition.Partition], limit segment.Limit) error {
 	log, began := u.opt.Log.With("replica", uint64(p.Replica)), time.Now()
 	u.opt.Damage.scrubs(p.Replica)
 	err := p.Serves.Scrub(ctx, limit)
@@ -55,8 +71,9 @@ func (u *Upkeep) scrubReplica(ctx context.Context, p replicas.Entry[*partition.P
 	case ctx.Err() != nil || errors.Is(err, segment.ErrClosed): // the node ends, or the replica was removed
 	case errors.Is(err, raftgroup.ErrCorrupt) || errors.Is(err, segment.ErrUnreadable): // the engine has logged it
 	default:
-		log.Warn("failed to check the records of a replica", "err", err)
+		return fmt.Errorf("replica %d: %w", p.Replica, err)
 	}
+	return nil
 }
 
 // scrubTurn numbers the times at which a replica is read. Multiples of the golden ratio, without the whole part, spread

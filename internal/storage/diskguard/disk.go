@@ -16,8 +16,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/metric"
-	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
@@ -78,13 +78,12 @@ func (v *volume) read(fs vfs.FS) error {
 	return err
 }
 
-// ballast is a file that keeps disk space free until it is needed. disk.mu guards has and failed.
+// ballast is a file that keeps disk space free until it is needed. disk.mu guards has.
 type ballast struct {
-	on     *volume
-	name   string
-	bytes  uint64
-	has    bool
-	failed bool // the last try to make it has failed, and was logged
+	on    *volume
+	name  string
+	bytes uint64
+	has   bool
 }
 
 const (
@@ -238,32 +237,34 @@ func (d *Disk) isNearlyFull(v *volume) bool {
 	return v.free.Load() < max(2*d.reserve, v.total.Load()/nearlyFull)
 }
 
-// Watch looks at the disk until ctx ends.
-func (d *Disk) Watch(ctx context.Context) {
-	d.Look()
-	for range task.Every(ctx, diskInterval) {
-		d.Look()
+// Job returns the job that looks at the disk.
+func (d *Disk) Job() jobs.Job {
+	return jobs.Job{
+		Name: "watch-disk", Every: diskInterval, Severity: jobs.Minor,
+		Failure: "the node is not prepared for a full disk",
+		Advice:  "check the file systems of node.data_dir and raftlog.dir",
+		Do:      func(context.Context) error { return d.Look() },
 	}
 }
 
 // Look reads the free space and makes missing ballasts, if there is room.
-func (d *Disk) Look() {
+func (d *Disk) Look() (failed error) {
 	if err := d.update(); err != nil {
-		d.log.Warn("disk usage unknown", "err", err)
-		return
+		return fmt.Errorf("disk usage unknown: %w", err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, b := range d.ballasts() {
 		if !b.has && b.on.free.Load() >= d.reserve+2*b.bytes {
-			d.make(b)
+			failed = errors.Join(failed, d.make(b))
 		}
 	}
+	return failed
 }
 
 // make allocates a ballast's blocks; existing ones stay. The file's size would not show missing blocks, so an
 // incomplete file is removed. The caller holds d.mu.
-func (d *Disk) make(b *ballast) {
+func (d *Disk) make(b *ballast) error {
 	name := path.Join(b.on.dir, b.name)
 	f, err := d.fs.OpenReadWrite(name)
 	if err == nil {
@@ -272,11 +273,11 @@ func (d *Disk) make(b *ballast) {
 			err = errors.Join(err, d.fs.Remove(name))
 		}
 	}
-	if err != nil && !b.failed {
-		d.log.Warn("ballast not made", "err", err)
+	if err != nil {
+		return fmt.Errorf("ballast not made: %w", err)
 	}
-	b.failed = err != nil
-	b.has = err == nil
+	b.has = true
+	return nil
 }
 
 // allocate takes room for the first n bytes of a file. If the file system cannot reserve room, it writes zeros.

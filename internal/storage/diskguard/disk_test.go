@@ -55,7 +55,7 @@ func TestDisk(t *testing.T) {
 	} {
 		fs.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: c.free, UsedBytes: 1<<40 - c.free})
 		inFlight = used(c.flight)
-		d.Look()
+		testkit.NoErr(t, d.Look())
 		if c.gave && !d.MoveBallast("/data/log") {
 			t.Errorf("%s: no ballast", c.name)
 		}
@@ -82,7 +82,7 @@ func TestBallastOutlivesARestart(t *testing.T) {
 	if d.hasBallast() {
 		t.Error("a ballast before it was made")
 	}
-	d.Look()
+	testkit.NoErr(t, d.Look())
 	again := New(vfs.Default, dir, dir, &inFlight, 1<<20, slog.New(slog.DiscardHandler))
 	if !d.hasBallast() || !again.hasBallast() || !again.MoveBallast(filepath.Join(dir, "log")) {
 		t.Errorf("made: %v, known after a restart: %v", d.hasBallast(), again.hasBallast())
@@ -111,7 +111,7 @@ func TestBallastWithoutRoomIsNone(t *testing.T) {
 		return New(wrapped, "/data", "/data", &inFlight, 1<<20, slog.New(slog.DiscardHandler))
 	}
 	d := open()
-	d.Look()
+	testkit.WantErr(t, d.Look(), syscall.ENOSPC)
 	if _, err := mem.Stat("/data/" + ballastName); d.hasBallast() || !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("has it: %v, its file: %v", d.hasBallast(), err)
 	}
@@ -127,7 +127,7 @@ func TestBallastWithoutRoomIsNone(t *testing.T) {
 		t.Error("an empty file is taken for the ballast")
 	}
 	full = false
-	d.Look()
+	testkit.NoErr(t, d.Look())
 	if !d.hasBallast() {
 		t.Error("not made once there was room")
 	}
@@ -153,7 +153,7 @@ func TestDiskOfTheRaftlog(t *testing.T) {
 		{900, 900, false, ""},
 	} {
 		disks.free["/data"], disks.free["/log"] = c.data*file, c.log*file
-		d.Look()
+		testkit.NoErr(t, d.Look())
 		r := d.Report()
 		problem, _, _ := strings.Cut(r.Problem, ";")
 		if problem != c.problem || r.FreeBytes != int64(c.data*file) {
@@ -187,7 +187,7 @@ type used int64
 
 func (u *used) Used() int64 { return int64(*u) }
 
-// TestBallastWithoutFallocate: on such a file system, the bytes of the ballast are written. A failure is logged once.
+// TestBallastWithoutFallocate: on such a file system, the bytes of the ballast are written.
 func TestBallastWithoutFallocate(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	testkit.NoErr(t, mem.MkdirAll("/data", 0o755))
@@ -199,15 +199,10 @@ func TestBallastWithoutFallocate(t *testing.T) {
 		}
 		return nil
 	})
-	var log strings.Builder
-	d := New(disk, "/data", "/data", new(used), 1<<20, slog.New(slog.NewTextHandler(&log, nil)))
-	d.Look()
-	d.Look()
-	if n := strings.Count(log.String(), "ballast not made"); n != len(d.ballasts()) {
-		t.Errorf("%d warnings, want one for each ballast", n)
-	}
+	d := New(disk, "/data", "/data", new(used), 1<<20, slog.New(slog.DiscardHandler))
+	testkit.WantErr(t, d.Look(), syscall.EIO)
 	failure = syscall.EOPNOTSUPP
-	d.Look()
+	testkit.NoErr(t, d.Look())
 	if st, err := mem.Stat("/data/" + ballastName); err != nil || st.Size() != int64(d.ballast.bytes) {
 		t.Errorf("the ballast is not written: %v", err)
 	}

@@ -43,24 +43,24 @@ type Problem struct {
 
 // FailingJob is a background job that keeps failing on one node.
 type FailingJob struct {
-Name string `json:"name"`
-// Kind is the kind of its health problem.
-Kind string `json:"kind"`
-// Minor is set if the cluster stays healthy.
-Minor bool `json:"minor,omitempty"`
-// Text says what is wrong meanwhile.
-Text string `json:"text"`
-// Cause is the error of the last attempt.
-Cause string `json:"cause"`
-Advice string `json:"advice,omitempty"`
-// Seconds is the time since the first of these failures.
-Seconds int64 `json:"seconds"`
+	Name string `json:"name"`
+	// Kind is the kind of its health problem.
+	Kind string `json:"kind"`
+	// Minor is set if the cluster stays healthy.
+	Minor bool `json:"minor,omitempty"`
+	// Text says what is wrong meanwhile.
+	Text string `json:"text"`
+	// Cause is the error of the last attempt.
+	Cause  string `json:"cause"`
+	Advice string `json:"advice,omitempty"`
+	// Seconds is the time since the first of these failures.
+	Seconds int64 `json:"seconds"`
 }
 
 // Kinds of a FailingJob.
 const (
-JobFails = "job_fails" // a job without a kind of its own
-BackupUncleaned = "backup_uncleaned" // old backups are not removed
+	JobFails        = "job_fails"        // a job without a kind of its own
+	BackupUncleaned = "backup_uncleaned" // old backups are not removed
 )
 
 // GroupProblem is a problem that one node has found in a group. Its text does not name the group.

@@ -42,8 +42,8 @@ type Replicas struct {
 	Return *Return `json:"return,omitempty"`
 	// Backlog is absent if the node is on time and no work waits.
 	Backlog Backlog `json:"backlog,omitzero"`
-// FailingJobs are the background jobs of the node that keep failing.
-FailingJobs []FailingJob `json:"failing_jobs,omitempty"`
+	// FailingJobs are the background jobs of the node that keep failing.
+	FailingJobs []FailingJob `json:"failing_jobs,omitempty"`
 }
 
 // Replica is a replica on the answering node. Its counters begin with the process.

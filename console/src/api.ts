@@ -1,4 +1,5 @@
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
+import type { Queries } from "./types";
 
 /** An answer other than success. Status 0 means that the node does not answer. */
 export class ApiError extends Error {
@@ -44,10 +45,15 @@ const none: never[] = [];
 /** The items of a list in an answer. Go writes an empty list as null or as [], and leaves some out. */
 export const items = <T>(list: T[] | null | undefined): T[] => list ?? none;
 
-/** Builds a path with a query. Undefined and empty values are left out. A list repeats its name. */
-export function withQuery(path: string, values: Record<string, string | number | boolean | string[] | undefined>): string {
+type Query = Record<string, string | number | boolean | string[] | undefined>;
+
+/**
+ * Builds a path with a query. Undefined and empty values are left out. A list repeats its name.
+ * With the name of an operation of the admin API, the compiler checks the parameters.
+ */
+export function withQuery<Op extends keyof Queries | undefined = undefined>(path: string, values: Op extends keyof Queries ? Queries[Op] : Query): string {
   const query = new URLSearchParams();
-  for (const [name, value] of Object.entries(values)) {
+  for (const [name, value] of Object.entries(values as Query)) {
     if (Array.isArray(value)) for (const one of value) query.append(name, one);
     else if (value !== undefined && value !== "") query.set(name, String(value));
   }

@@ -7,7 +7,7 @@ const points = 360;
 /** The values of the last hour. After the first answer the page asks only for new values. */
 export const useHistory = (): Loaded<History> =>
   useLoaded<History>(path, 10, {
-    path: (old) => withQuery(path, { since: items(old.times).at(-1) }),
+    path: (old) => withQuery<"GetHistory">(path, { since: items(old.times).at(-1) }),
     merge,
   });
 

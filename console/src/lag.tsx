@@ -7,7 +7,7 @@ import { Spark, type Values } from "./spark";
 import type { LagHistory } from "./types";
 
 /** The lag of one group in the last hour, or that of all groups in the last five minutes. */
-export const useLagHistory = (group?: string): Loaded<LagHistory> => useLoaded(withQuery("/v1/groups/history", { group }), 10);
+export const useLagHistory = (group?: string): Loaded<LagHistory> => useLoaded(withQuery<"GetLagHistory">("/v1/groups/history", { group }), 10);
 
 /** A group can have the name of a property that each object has, such as "constructor". */
 export const valuesOf = (history: LagHistory | undefined, group: string): Values =>

@@ -1,4 +1,4 @@
-// The answers of the admin API. test/reference generates this file from the Go types: change those, and run make docs.
+// The types of the admin API. test/reference generates this file from the Go types: change those, and run make docs.
 
 export type ACLMode = "off" | "audit" | "on" | "unknown";
 export type AdminSecurity = "open" | "users";
@@ -770,9 +770,9 @@ export interface GroupLag {
 
 /** GroupList has the groups that the user may see. */
 export interface GroupList {
-  groups: Group[];
   /** `error` is the reason why parts of the list are missing. */
   error?: string;
+  groups: Group[];
 }
 
 /** GroupLock has jobs that a member has in a partition. */
@@ -1427,9 +1427,9 @@ export interface Quota {
 
 /** QuotaList has the quotas that the user may see. */
 export interface QuotaList {
-  quotas: Quota[];
   /** `error` is the reason why parts of the list are missing. */
   error?: string;
+  quotas: Quota[];
 }
 
 /** Rebalance has the moves that spread replicas and leaderships evenly. The work is complete when no move is under way or planned. */
@@ -2002,9 +2002,9 @@ export interface TopicDetail {
 
 /** TopicList has the topics that the user may see. */
 export interface TopicList {
-  topics: Topic[];
   /** `error` is the reason why parts of the list are missing. */
   error?: string;
+  topics: Topic[];
 }
 
 /** TopicMirroring names the mirror that has created a topic. */
@@ -2094,9 +2094,9 @@ export interface Transaction {
 
 /** TransactionList has the transactions that the user may see. */
 export interface TransactionList {
-  transactions: Transaction[];
   /** `error` is the reason why parts of the list are missing. */
   error?: string;
+  transactions: Transaction[];
 }
 
 /** Transfer is a transfer of a snapshot. */
@@ -2148,9 +2148,9 @@ export interface User {
 
 /** UserList has the users that the user may see. */
 export interface UserList {
-  users: User[];
   /** `error` is the reason why parts of the list are missing. */
   error?: string;
+  users: User[];
 }
 
 /** Verification has the comparisons of those partitions of a mirrored topic that one node leads. */
@@ -2231,4 +2231,128 @@ export interface WhereError {
   length: number;
   /** `example` is a right search of the same kind. */
   example: string;
+}
+
+/** Queries has the parameters of each operation. A number may be the text of an input. */
+export interface Queries {
+  /** GET /v1/snapshots */
+  ListCheckpoints: { archived?: string };
+  /** POST /v1/snapshots */
+  TakeCheckpoints: { nodes?: string; partition?: number | string; topic?: string; upload?: boolean };
+  /** POST /v1/snapshots/forget */
+  ForgetTopic: { topic?: string; dry_run?: boolean };
+  /** POST /v1/backup/drills */
+  ReportDrill: { problem?: string; restore_ms?: number | string };
+  /** POST /v1/backup/damage */
+  ReportDamage: { problem?: string; group_id?: string | string[] };
+  /** POST /v1/topics/{topic}/clone */
+  CloneTopic: { as?: string; dry_run?: boolean; wait?: boolean };
+  /** POST /v1/topics/{topic}/restore */
+  RestoreTopic: { at?: string; as?: string; cluster?: string; dry_run?: boolean; wait?: boolean };
+  /** POST /v1/backup/topics/{topic}/restore */
+  RestoreTopicExactly: { as?: string; at?: string; cluster?: string; dry_run?: boolean; wait?: boolean };
+  /** GET /v1/cluster */
+  GetCluster: { max_partitions?: number | string };
+  /** GET /v1/state */
+  GetState: { node?: number | string };
+  /** GET /v1/digest */
+  GetDigest: { topic?: string; from?: number | string; partition?: number | string; to?: number | string };
+  /** POST /v1/cluster/rebalance */
+  Rebalance: { dry_run?: boolean };
+  /** POST /v1/cluster/nodes/{node}/drain */
+  DrainNode: { cancel?: boolean; dry_run?: boolean };
+  /** POST /v1/cluster/release */
+  ReleaseTopics: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
+  /** GET /v1/groups */
+  ListGroups: { lag?: boolean; topic?: string };
+  /** GET /v1/groups/describe */
+  GetGroup: { group?: string; partition?: number | string; topic?: string };
+  /** GET /v1/groups/history */
+  GetLagHistory: { group?: string };
+  /** GET /v1/groups/settings */
+  GetGroupSettings: { group?: string };
+  /** POST /v1/groups/settings */
+  AlterGroup: { group?: string; config?: string | string[]; delete_config?: string | string[]; dry_run?: boolean };
+  /** GET /v1/groups/dead-letters */
+  ListDeadLetters: { group?: string; handled?: boolean; limit?: number | string; topic?: string };
+  /** POST /v1/groups/retry */
+  RetryDeadLetters: { group?: string; all?: boolean; dismiss?: boolean; dry_run?: boolean; handled?: boolean; id?: string | string[]; topic?: string; uncommitted?: boolean };
+  /** POST /v1/groups/reset */
+  ResetOffsets: { group?: string; topic?: string; dry_run?: boolean; partitions?: string; shift_by?: number | string; to?: string };
+  /** POST /v1/groups/reset-all */
+  ResetAllOffsets: { group?: string; dry_run?: boolean; shift_by?: number | string; to?: string };
+  /** POST /v1/groups/skip */
+  SkipRecord: { group?: string; topic?: string; partition?: number | string; offset?: number | string; copy_to?: string; dry_run?: boolean };
+  /** POST /v1/groups/delete */
+  DeleteGroup: { group?: string; dry_run?: boolean };
+  /** GET /readyz */
+  CheckReady: { replicas?: string | string[] };
+  /** GET /metrics */
+  GetMetrics: { partitions?: boolean };
+  /** GET /v1/status */
+  GetStatus: { all_groups?: boolean };
+  /** GET /v1/history */
+  GetHistory: { since?: number | string };
+  /** GET /v1/mirrors/{mirror} */
+  GetMirror: { details?: boolean; topic?: string | string[] };
+  /** POST /v1/mirrors/{mirror} */
+  CreateMirror: { from?: string | string[]; dry_run?: boolean; exclude?: string | string[]; forward?: boolean; group_wait_seconds?: number | string; groups?: string | string[]; max_rate?: number | string; open?: boolean; replace?: boolean; resolve?: string | string[]; topics?: string | string[] };
+  /** POST /v1/mirrors/{mirror}/check */
+  CheckMirror: { abort_open?: boolean; step?: string | string[]; topic?: string | string[] };
+  /** POST /v1/mirrors/{mirror}/alter */
+  AlterMirror: { exclude?: string | string[]; forward?: boolean; from?: string | string[]; group_wait_seconds?: number | string; groups?: string | string[]; max_rate?: number | string; resolve?: string | string[]; topics?: string | string[] };
+  /** POST /v1/mirrors/{mirror}/pause */
+  PauseMirror: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
+  /** POST /v1/mirrors/{mirror}/resume */
+  ResumeMirror: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
+  /** POST /v1/mirrors/{mirror}/promote */
+  PromoteMirror: { abort_open?: boolean; all?: boolean; close_source?: boolean; dry_run?: boolean; timeout_seconds?: number | string; topic?: string | string[] };
+  /** POST /v1/mirrors/{mirror}/promote/keep-source */
+  PromoteKeepingSource: { keep_seconds?: number | string; abort_open?: boolean; all?: boolean; close_source?: boolean; dry_run?: boolean; timeout_seconds?: number | string; topic?: string | string[] };
+  /** POST /v1/mirrors/{mirror}/revert */
+  RevertMirror: { all?: boolean; dry_run?: boolean; timeout_seconds?: number | string; topic?: string | string[] };
+  /** POST /v1/mirrors/{mirror}/failover */
+  FailOverMirror: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
+  /** POST /v1/mirrors/{mirror}/recopy */
+  RecopyMirror: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
+  /** POST /v1/mirrors/{mirror}/verify */
+  VerifyMirror: { topic?: string };
+  /** POST /v1/mirrors/{mirror}/delete */
+  DeleteMirror: { dry_run?: boolean };
+  /** GET /v1/topics/{topic}/records */
+  SearchRecords: { before?: string; column?: string | string[]; contains?: string; decode?: boolean; export?: string; field?: string | string[]; from?: string; header?: string | string[]; key?: string; key_base64?: string; limit?: number | string; live?: boolean; max_bytes?: number | string; next?: string; order?: string; partition?: number | string; regex?: string; where?: string };
+  /** POST /v1/topics/{topic}/records */
+  SendRecord: { dry_run?: boolean; encode?: string; partition?: number | string; uncommitted?: boolean };
+  /** POST /v1/topics/{topic}/records/again */
+  SendRecordAgain: { partition?: number | string; offset?: number | string; dry_run?: boolean; to?: string; uncommitted?: boolean };
+  /** GET /v1/topics/{topic}/schemas */
+  GetTopicSchemas: { key_message?: string; key_schema_id?: number | string; value_message?: string; value_schema_id?: number | string };
+  /** GET /v1/subjects/{subject}/versions/{version}/fields */
+  GetSchemaFields: { message?: string };
+  /** POST /v1/users */
+  CreateUser: { user?: string; dry_run?: boolean; superuser?: boolean };
+  /** POST /v1/acls */
+  CreateACLs: { user?: string; right?: string | string[]; deny?: boolean; dry_run?: boolean; host?: string; prefix?: boolean };
+  /** POST /v1/acls/remove */
+  RemoveACLs: { user?: string; right?: string | string[]; deny?: boolean; dry_run?: boolean; host?: string; prefix?: boolean };
+  /** POST /v1/topics */
+  CreateTopic: { topic?: string; config?: string | string[]; dry_run?: boolean; partitions?: number | string; replication_factor?: number | string };
+  /** POST /v1/topics/{topic}/settings */
+  AlterTopic: { config?: string | string[]; delete_config?: string | string[]; dry_run?: boolean };
+  /** POST /v1/topics/{topic}/partitions */
+  AddPartitions: { partitions?: number | string; dry_run?: boolean };
+  /** POST /v1/topics/{topic}/replication */
+  SetReplication: { factor?: number | string; dry_run?: boolean };
+  /** POST /v1/topics/{topic}/compact */
+  CompactTopic: { partition?: number | string; wait?: boolean };
+  /** POST /v1/topics/{topic}/empty */
+  EmptyTopic: { dry_run?: boolean };
+  /** POST /v1/topics/{topic}/delete */
+  DeleteTopic: { dry_run?: boolean };
+  /** GET /v1/transactions */
+  ListTransactions: { all?: boolean };
+  /** POST /v1/transactions/abort */
+  AbortTransaction: { transactional_id?: string; since?: string };
+  /** GET /v1/pending-groups */
+  ListPendingGroups: { producer_id?: number | string };
 }

@@ -19,30 +19,36 @@ info:
 
     An empty list in an answer can be `null`. Later releases may add fields, so ignore those that you do not know.
 
-    ## Logins and rights
+    ## Logins and permissions
 
-    With `admin.security = "open"`, which is the default, no route asks for a login. The routes that need the rights
+    With `admin.security = "open"`, which is the default, no route asks for a login. The routes that need the permissions
     of a Kafka client then have those of a Kafka client without a login. If Kafka clients must log in, these routes
     answer 403.
 
     With `admin.security = "users"`, a request needs TLS and a login: a password, a token, a client certificate or a
-    session. TLS uses the same port. Each route names the right that the user needs. docs/security.md explains users
+    session. TLS uses the same port. Each route names the permission that the user needs. docs/security.md explains users
     and ACLs.
 
     ## Errors
 
-    An error is plain text. If there is advice, it follows on a line that begins with `hint: `.
+    An error is plain text. If there is advice, it follows on a line that begins with `hint: `. The header
+    `Chronik-Error-Code` names the error for programs. Nodes up to release 0.6.1 do not send it, and the schema
+    registry has its own codes. Later releases may add codes, so use the status if you do not know one.
 
-    | status | meaning |
-    |---|---|
-    | 400 | A parameter or the body is wrong. |
-    | 401 | The login is missing or wrong. |
-    | 403 | The user lacks the right, or the request lacks TLS, or it comes from a web page of another origin. |
-    | 404 | The thing that the request names does not exist. |
-    | 409 | The cluster cannot do this in its present state. |
-    | 421 | The request names another node or another cluster. |
-    | 500 | The node has failed in another way. |
-    | 503 | The node or the cluster cannot answer now. Try again later. |
+    | status | code | meaning |
+    |---|---|---|
+    | 400 | `invalid-request` | A parameter or the body is wrong. |
+    | 401 | `login-required` | The login is missing or wrong. |
+    | 403 | `forbidden` | The user lacks the permission, or the request lacks TLS, or a page of another origin sent it. |
+    | 404 | `not-found` | The thing that the request names does not exist. |
+    | 404 | `no-object-store` | The request needs an object store, and the node has none. |
+    | 404 | `unknown-route` | The node has no such path. Its release may be too old. |
+    | 405 | `unknown-route` | The node has this path only with another method. |
+    | 409 | `conflict` | The cluster cannot do this in its present state. |
+    | 421 | `wrong-node` | The request names another node or another cluster. |
+    | 500 | `internal` | The node has failed in another way. |
+    | 500 | `damaged-replica` | The files of the replica on this node are damaged or cannot be read. |
+    | 503 | `unavailable` | The node or the cluster cannot answer now. Try again later. |
 
     ## Which node answers
 
@@ -84,8 +90,8 @@ paths:
     get:
       tags: [Health]
       operationId: getHealthz
-      summary: Check that the process runs
-      description: 'Right: none. The route also works without TLS.'
+      summary: Checks that the process runs
+      description: 'Permission: none. The route also works without TLS.'
       security: []
       responses:
         "200": {description: The process runs., content: {text/plain: {example: ok}}}
@@ -94,11 +100,11 @@ paths:
     get:
       tags: [Health]
       operationId: getReadyz
-      summary: Check that the node serves clients
+      summary: Checks that the node serves clients
       description: |-
         Only a client with Describe on the cluster gets the warnings and the reason.
 
-        Right: none. The route also works without TLS.
+        Permission: none. The route also works without TLS.
       security: []
       parameters:
         - name: replicas
@@ -114,31 +120,31 @@ paths:
     get:
       tags: [Health]
       operationId: getMetrics
-      summary: Get the metrics of the node
+      summary: Gets the metrics of the node
       description: |-
         docs/reference/metrics.md lists them.
 
-        Right: Describe on the cluster.
+        Permission: Describe on the cluster.
       parameters:
         - name: partitions
           in: query
           description: With `false`, the series of single partitions are left out, except for the lag of consumers.
-          schema: {type: boolean}
+          schema: {type: boolean, default: true}
       responses:
         "200": {description: The metrics in the format of Prometheus., content: {text/plain: {}}}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/health:
     get:
       tags: [Health]
       operationId: getHealth
-      summary: Find out whether the cluster is healthy
+      summary: Finds out whether the cluster is healthy
       description: |-
         The node asks all other nodes. The status is 200 even if the cluster is not healthy.
 
-        Right: Describe on the cluster.
+        Permission: Describe on the cluster.
       responses:
         "200":
           description: Success.
@@ -146,14 +152,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Health'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/status:
     get:
       tags: [Health]
       operationId: getStatus
-      summary: Get the verdict with the nodes, the transfers and the compactions
-      description: 'Right: Describe on the cluster.'
+      summary: Gets the verdict with the nodes, the transfers and the compactions
+      description: 'Permission: Describe on the cluster.'
       parameters:
         - name: all_groups
           in: query
@@ -167,14 +173,14 @@ paths:
               schema: {$ref: '#/components/schemas/Status'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/overview:
     get:
       tags: [Health]
       operationId: getOverview
-      summary: Get a short state of the whole cluster
-      description: 'Right: Describe on the cluster.'
+      summary: Gets a short state of the whole cluster
+      description: 'Permission: Describe on the cluster.'
       responses:
         "200":
           description: Success.
@@ -182,14 +188,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Overview'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/history:
     get:
       tags: [Health]
       operationId: getHistory
-      summary: Get the throughput, latency and disk use of the last hour
-      description: 'Right: Describe on the cluster.'
+      summary: Gets the throughput, latency and disk use of the last hour
+      description: 'Permission: Describe on the cluster.'
       parameters:
         - name: since
           in: query
@@ -203,14 +209,14 @@ paths:
               schema: {$ref: '#/components/schemas/History'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster:
     get:
       tags: [Cluster]
       operationId: getCluster
-      summary: Get the metadata and the current leaders
-      description: 'Right: Describe on the cluster.'
+      summary: Gets the metadata and the current leaders
+      description: 'Permission: Describe on the cluster.'
       parameters:
         - name: max_partitions
           in: query
@@ -224,14 +230,14 @@ paths:
               schema: {$ref: '#/components/schemas/Cluster'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/replicas:
     get:
       tags: [Cluster]
       operationId: getReplicas
-      summary: List the replicas of this node
-      description: 'Right: Describe on the cluster.'
+      summary: Lists the replicas of this node
+      description: 'Permission: Describe on the cluster.'
       responses:
         "200":
           description: Success.
@@ -239,14 +245,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Replicas'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/transfers:
     get:
       tags: [Cluster]
       operationId: getTransfers
-      summary: List the snapshots that this node sends or receives
-      description: 'Right: Describe on the cluster.'
+      summary: Lists the snapshots that this node sends or receives
+      description: 'Permission: Describe on the cluster.'
       responses:
         "200":
           description: Success.
@@ -254,14 +260,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/TransferList'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/state:
     get:
       tags: [Cluster]
       operationId: getState
-      summary: Get the replicas and the transfers of any node
-      description: 'Right: Describe on the cluster.'
+      summary: Gets the replicas and the transfers of any node
+      description: 'Permission: Describe on the cluster.'
       parameters:
         - name: node
           in: query
@@ -275,17 +281,17 @@ paths:
               schema: {$ref: '#/components/schemas/State'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/digest:
     get:
       tags: [Cluster]
       operationId: getDigest
-      summary: Compute a hash of the records of a replica on this node
+      summary: Computes a hash of the records of a replica on this node
       description: |-
         Replicas with the same records have the same hash.
 
-        Right: Describe on the cluster, and Read on the topic.
+        Permission: Describe on the cluster, and Read on the topic.
       parameters:
         - name: topic
           in: query
@@ -312,14 +318,14 @@ paths:
               schema: {$ref: '#/components/schemas/Digest'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/moves:
     get:
       tags: [Cluster]
       operationId: getClusterMoves
-      summary: List the moves of replicas that have not ended
-      description: 'Right: Describe on the cluster.'
+      summary: Lists the moves of replicas that have not ended
+      description: 'Permission: Describe on the cluster.'
       responses:
         "200":
           description: Success.
@@ -327,14 +333,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Moves'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/rebalance:
     post:
       tags: [Cluster]
       operationId: postClusterRebalance
-      summary: Spread replicas and leaderships evenly
-      description: 'Right: Alter on the cluster.'
+      summary: Spreads replicas and leaderships evenly
+      description: 'Permission: Alter on the cluster.'
       parameters:
         - name: dry_run
           in: query
@@ -348,17 +354,17 @@ paths:
               schema: {$ref: '#/components/schemas/Rebalance'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/nodes/{node}/drain:
     post:
       tags: [Cluster]
       operationId: postClusterNodesNodeDrain
-      summary: Give the replicas of a node to other nodes
+      summary: Gives the replicas of a node to other nodes
       description: |-
         The answer is the plan. `GET /v1/cluster/moves` shows its progress.
 
-        Right: Alter on the cluster.
+        Permission: Alter on the cluster.
       parameters:
         - name: node
           in: path
@@ -381,14 +387,14 @@ paths:
               schema: {$ref: '#/components/schemas/Plan'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/nodes/{node}/remove:
     post:
       tags: [Cluster]
       operationId: postClusterNodesNodeRemove
-      summary: Remove a drained node from the cluster
-      description: 'Right: Alter on the cluster.'
+      summary: Removes a drained node from the cluster
+      description: 'Permission: Alter on the cluster.'
       parameters:
         - name: node
           in: path
@@ -402,17 +408,17 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/RemovedNode'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/release:
     post:
       tags: [Cluster]
       operationId: postClusterRelease
-      summary: Let retention go on after a restore or recovery
+      summary: Lets retention go on after a restore or recovery
       description: |-
         The request needs either `topic` or `all`.
 
-        Right: Alter on the cluster.
+        Permission: Alter on the cluster.
       parameters:
         - name: all
           in: query
@@ -434,14 +440,14 @@ paths:
               schema: {$ref: '#/components/schemas/Release'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics:
     get:
       tags: [Topics]
       operationId: getTopics
-      summary: List the topics with their sizes
-      description: 'Right: The list has the topics on which the user has Describe.'
+      summary: Lists the topics with their sizes
+      description: 'Permission: The list has the topics on which the user has Describe.'
       responses:
         "200":
           description: Success.
@@ -449,13 +455,13 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/TopicList'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
     post:
       tags: [Topics]
       operationId: postTopics
-      summary: Create a topic
-      description: 'Right: Create on the topic or on the cluster.'
+      summary: Creates a topic
+      description: 'Permission: Create on the topic or on the cluster.'
       parameters:
         - name: topic
           in: query
@@ -486,14 +492,14 @@ paths:
               schema: {$ref: '#/components/schemas/CreatedTopic'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}:
     get:
       tags: [Topics]
       operationId: getTopicsTopic
-      summary: Get the partitions and the settings of a topic
-      description: 'Right: Describe on the topic. The settings need DescribeConfigs.'
+      summary: Gets the partitions and the settings of a topic
+      description: 'Permission: Describe on the topic. The settings need DescribeConfigs.'
       parameters:
         - name: topic
           in: path
@@ -507,14 +513,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/TopicDetail'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/storage:
     get:
       tags: [Topics]
       operationId: getTopicsTopicStorage
-      summary: Find out where the records of a topic are, and what they cost
-      description: 'Right: Describe on the topic.'
+      summary: Finds out where the records of a topic are, and what they cost
+      description: 'Permission: Describe on the topic.'
       parameters:
         - name: topic
           in: path
@@ -528,17 +534,17 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/TopicStorage'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/settings:
     post:
       tags: [Topics]
       operationId: postTopicsTopicSettings
-      summary: Change the settings of a topic
+      summary: Changes the settings of a topic
       description: |-
         The request needs `config` or `delete_config`.
 
-        Right: AlterConfigs on the topic.
+        Permission: AlterConfigs on the topic.
       parameters:
         - name: topic
           in: path
@@ -565,14 +571,14 @@ paths:
               schema: {$ref: '#/components/schemas/AlteredTopic'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/partitions:
     post:
       tags: [Topics]
       operationId: postTopicsTopicPartitions
-      summary: Add partitions to a topic
-      description: 'Right: Alter on the topic.'
+      summary: Adds partitions to a topic
+      description: 'Permission: Alter on the topic.'
       parameters:
         - name: topic
           in: path
@@ -596,17 +602,17 @@ paths:
               schema: {$ref: '#/components/schemas/ExtendedTopic'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/replication:
     post:
       tags: [Topics]
       operationId: postTopicsTopicReplication
-      summary: Change the number of replicas of a topic
+      summary: Changes the number of replicas of a topic
       description: |-
         The answer is the plan. `GET /v1/cluster/moves` shows its progress.
 
-        Right: Alter on the cluster.
+        Permission: Alter on the cluster.
       parameters:
         - name: topic
           in: path
@@ -630,14 +636,14 @@ paths:
               schema: {$ref: '#/components/schemas/Plan'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/compact:
     post:
       tags: [Topics]
       operationId: postTopicsTopicCompact
-      summary: Compact the partitions of a topic that this node leads
-      description: 'Right: Alter on the cluster.'
+      summary: Compacts the partitions of a topic that this node leads
+      description: 'Permission: Alter on the cluster.'
       parameters:
         - name: topic
           in: path
@@ -660,14 +666,14 @@ paths:
               schema: {$ref: '#/components/schemas/Compactions'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topic-settings:
     get:
       tags: [Topics]
       operationId: getTopicSettings
-      summary: Explain the settings that a topic can have
-      description: 'Right: any login.'
+      summary: Explains the settings that a topic can have
+      description: 'Permission: any login.'
       responses:
         "200":
           description: Success.
@@ -675,17 +681,17 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/TopicSettings'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/empty:
     post:
       tags: [Topics]
       operationId: postTopicsTopicEmpty
-      summary: Remove all records of a topic
+      summary: Removes all records of a topic
       description: |-
         The topic keeps its settings, and its offsets go on. A topic that is only compacted is refused.
 
-        Right: Delete on the topic.
+        Permission: Delete on the topic.
       parameters:
         - name: topic
           in: path
@@ -704,14 +710,14 @@ paths:
               schema: {$ref: '#/components/schemas/Emptied'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/delete:
     post:
       tags: [Topics]
       operationId: postTopicsTopicDelete
-      summary: Delete a topic with its records
-      description: 'Right: Delete on the topic or on the cluster.'
+      summary: Deletes a topic with its records
+      description: 'Permission: Delete on the topic or on the cluster.'
       parameters:
         - name: topic
           in: path
@@ -730,17 +736,17 @@ paths:
               schema: {$ref: '#/components/schemas/DeletedTopic'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/records:
     get:
       tags: [Records]
       operationId: getTopicsTopicRecords
-      summary: Read or search the records of a topic
+      summary: Reads or searches the records of a topic
       description: |-
         A record must meet all conditions: `where`, `key`, `contains`, `regex`, `field` and `header`. One request reads a limited amount. To go on, repeat it with `next` until the answer has `end`.
 
-        Right: Read on the topic.
+        Permission: Read on the topic.
       parameters:
         - name: topic
           in: path
@@ -832,16 +838,16 @@ paths:
               schema: {$ref: '#/components/schemas/WhereError'}
             text/plain: {}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
     post:
       tags: [Records]
       operationId: postTopicsTopicRecords
-      summary: Send a record
+      summary: Sends a record
       description: |-
         The body has at most 4 MiB. An unknown field or parameter is an error. JSON that does not fit its schema sends nothing, and the error names the field. The form differs from that of `GET`: here `key` and `value` are text, and there they are base64, which belongs in `key_base64` and `value_base64`.
 
-        Right: Write on the topic. A schema of another topic needs Describe on that one.
+        Permission: Write on the topic. A schema of another topic needs Describe on that one.
       parameters:
         - name: topic
           in: path
@@ -877,14 +883,14 @@ paths:
               schema: {$ref: '#/components/schemas/Sent'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/records/again:
     post:
       tags: [Records]
       operationId: postTopicsTopicRecordsAgain
-      summary: Send a stored record once more
-      description: 'Right: Read on the topic, and Write on the topic that gets the copy.'
+      summary: Sends a stored record once more
+      description: 'Permission: Read on the topic, and Write on the topic that gets the copy.'
       parameters:
         - name: topic
           in: path
@@ -921,17 +927,17 @@ paths:
               schema: {$ref: '#/components/schemas/Sent'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/schemas:
     get:
       tags: [Records]
       operationId: getTopicsTopicSchemas
-      summary: Show the schemas of a topic's keys and values, with their fields and examples
+      summary: Shows the schemas of a topic's keys and values, with their fields and examples
       description: |-
         They are the newest versions of the subjects `TOPIC-key` and `TOPIC-value`.
 
-        Right: Describe on the topic.
+        Permission: Describe on the topic.
       parameters:
         - name: topic
           in: path
@@ -962,14 +968,14 @@ paths:
               schema: {$ref: '#/components/schemas/TopicSchemas'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/subjects/{subject}/versions/{version}/fields:
     get:
       tags: [Records]
       operationId: getSubjectsSubjectVersionsVersionFields
-      summary: Show the fields of a schema, and an example
-      description: 'Right: Describe on the topic of the subject.'
+      summary: Shows the fields of a schema, and an example
+      description: 'Permission: Describe on the topic of the subject.'
       parameters:
         - name: subject
           in: path
@@ -993,17 +999,17 @@ paths:
               schema: {$ref: '#/components/schemas/SchemaShape'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/registry/{path}:
     get:
       tags: [Records]
       operationId: getRegistryPath
-      summary: Read from the schema registry
+      summary: Reads from the schema registry
       description: |-
         The node answers any GET request of Confluent's API here, also without `registry.listen`. An example is `/v1/registry/subjects`. docs/schemas.md describes that API.
 
-        Right: The same as at the address of the registry.
+        Permission: The same as at the address of the registry.
       parameters:
         - name: path
           in: path
@@ -1015,16 +1021,16 @@ paths:
         4XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
         5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
     post:
       tags: [Records]
       operationId: postRegistryPath
-      summary: Register or check a schema
+      summary: Registers or checks a schema
       description: |-
         A node with `registry.listen` answers any POST request of Confluent's API here. An example is `/v1/registry/subjects/orders-value/versions`.
 
-        Right: The same as at the address of the registry.
+        Permission: The same as at the address of the registry.
       parameters:
         - name: path
           in: path
@@ -1038,14 +1044,14 @@ paths:
           content: {application/vnd.schemaregistry.v1+json: {}, text/plain: {}}
         5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups:
     get:
       tags: [Groups]
       operationId: getGroups
-      summary: List the groups
-      description: 'Right: The list has the groups on which the user has Describe. With Describe on the cluster it has all.'
+      summary: Lists the groups
+      description: 'Permission: The list has the groups on which the user has Describe. With Describe on the cluster it has all.'
       parameters:
         - name: lag
           in: query
@@ -1063,14 +1069,14 @@ paths:
               schema: {$ref: '#/components/schemas/GroupList'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/describe:
     get:
       tags: [Groups]
       operationId: getGroupsDescribe
-      summary: Get the members and the lag of a group
-      description: 'Right: Describe on the group and on its topics. The waiting records need Read on the topics.'
+      summary: Gets the members and the lag of a group
+      description: 'Permission: Describe on the group and on its topics. The waiting records need Read on the topics.'
       parameters:
         - name: group
           in: query
@@ -1093,14 +1099,14 @@ paths:
               schema: {$ref: '#/components/schemas/GroupDetail'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/history:
     get:
       tags: [Groups]
       operationId: getGroupsHistory
-      summary: Get the recent lag of one group or of all groups
-      description: 'Right: Describe on the group.'
+      summary: Gets the recent lag of one group or of all groups
+      description: 'Permission: Describe on the group.'
       parameters:
         - name: group
           in: query
@@ -1114,14 +1120,14 @@ paths:
               schema: {$ref: '#/components/schemas/LagHistory'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/settings:
     get:
       tags: [Groups]
       operationId: getGroupsSettings
-      summary: Get the settings of a group
-      description: 'Right: DescribeConfigs on the group.'
+      summary: Gets the settings of a group
+      description: 'Permission: DescribeConfigs on the group.'
       parameters:
         - name: group
           in: query
@@ -1136,16 +1142,16 @@ paths:
               schema: {$ref: '#/components/schemas/ConfigList'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
     post:
       tags: [Groups]
       operationId: postGroupsSettings
-      summary: Change the settings of a group
+      summary: Changes the settings of a group
       description: |-
         The request needs `config` or `delete_config`.
 
-        Right: AlterConfigs on the group.
+        Permission: AlterConfigs on the group.
       parameters:
         - name: group
           in: query
@@ -1172,14 +1178,14 @@ paths:
               schema: {$ref: '#/components/schemas/AlteredGroup'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/dead-letters:
     get:
       tags: [Groups]
       operationId: getGroupsDeadLetters
-      summary: List the dead letters of a share group, the oldest first
-      description: 'Right: Describe and DescribeConfigs on the group, Describe on the group `GROUP.retried`, and Read on the dead-letter topic.'
+      summary: Lists the dead letters of a share group, the oldest first
+      description: 'Permission: Describe and DescribeConfigs on the group, Describe on the group `GROUP.retried`, and Read on the dead-letter topic.'
       parameters:
         - name: group
           in: query
@@ -1206,17 +1212,17 @@ paths:
               schema: {$ref: '#/components/schemas/DeadLetters'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/retry:
     post:
       tags: [Groups]
       operationId: postGroupsRetry
-      summary: Send the jobs of dead letters back to their queue, or dismiss the letters
+      summary: Sends the jobs of dead letters back to their queue, or dismisses the letters
       description: |-
         The request needs `id` or `all`. Each group that reads the queue's topic gets the jobs again.
 
-        Right: Those for the list, Read on the group `GROUP.retried`, and Read and Write on the queue's topic.
+        Permission: Those for the list, Read on the group `GROUP.retried`, and Read and Write on the queue's topic.
       parameters:
         - name: group
           in: query
@@ -1259,17 +1265,17 @@ paths:
               schema: {$ref: '#/components/schemas/Retried'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/reset:
     post:
       tags: [Groups]
       operationId: postGroupsReset
-      summary: Set the offsets of a group in one topic
+      summary: Sets the offsets of a group in one topic
       description: |-
         The group must have no members. In a share group, this sets the start offsets.
 
-        Right: Read on the group and on the topic.
+        Permission: Read on the group and on the topic.
       parameters:
         - name: group
           in: query
@@ -1292,7 +1298,7 @@ paths:
         - name: shift_by
           in: query
           description: In place of `to`, move each committed offset by this number. A negative one goes back.
-          schema: {type: integer, minimum: -9223372036854775807, default: 0}
+          schema: {type: integer, minimum: -9223372036854775807}
         - name: to
           in: query
           description: The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`.
@@ -1305,17 +1311,17 @@ paths:
               schema: {$ref: '#/components/schemas/ResetResult'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/reset-all:
     post:
       tags: [Groups]
       operationId: postGroupsResetAll
-      summary: Set the offsets of a group in all topics in which it has some
+      summary: Sets the offsets of a group in all topics in which it has some
       description: |-
         The group must have no members. In a share group, this sets the start offsets.
 
-        Right: Read on the group and on its topics.
+        Permission: Read on the group and on its topics.
       parameters:
         - name: group
           in: query
@@ -1329,7 +1335,7 @@ paths:
         - name: shift_by
           in: query
           description: In place of `to`, move each committed offset by this number. A negative one goes back.
-          schema: {type: integer, minimum: -9223372036854775807, default: 0}
+          schema: {type: integer, minimum: -9223372036854775807}
         - name: to
           in: query
           description: The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before now such as `2h`.
@@ -1342,17 +1348,17 @@ paths:
               schema: {$ref: '#/components/schemas/ResetResult'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/skip:
     post:
       tags: [Groups]
       operationId: postGroupsSkip
-      summary: Move a consumer group past its waiting record
+      summary: Moves a consumer group past its waiting record
       description: |-
         The group must still stand at the record, and must have no members. A dry run also succeeds with members, and lists them.
 
-        Right: Read on the group and on the topic, and Write on the topic of the copy.
+        Permission: Read on the group and on the topic, and Write on the topic of the copy.
       parameters:
         - name: group
           in: query
@@ -1390,17 +1396,17 @@ paths:
               schema: {$ref: '#/components/schemas/Skipped'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/groups/delete:
     post:
       tags: [Groups]
       operationId: postGroupsDelete
-      summary: Delete a group with its offsets
+      summary: Deletes a group with its offsets
       description: |-
         The group must have no members. Its settings stay.
 
-        Right: Delete on the group.
+        Permission: Delete on the group.
       parameters:
         - name: group
           in: query
@@ -1419,14 +1425,14 @@ paths:
               schema: {$ref: '#/components/schemas/DeletedGroup'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/transactions:
     get:
       tags: [Transactions]
       operationId: getTransactions
-      summary: List the transactions that have not ended
-      description: 'Right: The list has the transactional ids on which the user has Describe.'
+      summary: Lists the transactions that have not ended
+      description: 'Permission: The list has the transactional ids on which the user has Describe.'
       parameters:
         - name: all
           in: query
@@ -1440,17 +1446,17 @@ paths:
               schema: {$ref: '#/components/schemas/TransactionList'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/transactions/abort:
     post:
       tags: [Transactions]
       operationId: postTransactionsAbort
-      summary: Abort an open transaction
+      summary: Aborts an open transaction
       description: |-
         The status is 404 if no transaction is open.
 
-        Right: Write on the transactional id.
+        Permission: Write on the transactional id.
       parameters:
         - name: transactional_id
           in: query
@@ -1469,17 +1475,17 @@ paths:
               schema: {$ref: '#/components/schemas/Aborted'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/pending-groups:
     get:
       tags: [Transactions]
       operationId: getPendingGroups
-      summary: List the consumer groups that have offsets in an open transaction
+      summary: Lists the consumer groups that have offsets in an open transaction
       description: |-
         The answer has only the groups that this node coordinates.
 
-        Right: Describe on the cluster.
+        Permission: Describe on the cluster.
       parameters:
         - name: producer_id
           in: query
@@ -1494,14 +1500,14 @@ paths:
               schema: {$ref: '#/components/schemas/PendingGroups'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/snapshots:
     get:
       tags: [Backups]
       operationId: getSnapshots
-      summary: List the checkpoints of this node and the backups of the cluster
-      description: 'Right: Describe on the cluster.'
+      summary: Lists the checkpoints of this node and the backups of the cluster
+      description: 'Permission: Describe on the cluster.'
       parameters:
         - name: archived
           in: query
@@ -1515,16 +1521,16 @@ paths:
               schema: {$ref: '#/components/schemas/CheckpointList'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
     post:
       tags: [Backups]
       operationId: postSnapshots
-      summary: Write checkpoints now
+      summary: Writes checkpoints now
       description: |-
         The answer comes when they are durable. It is a TakenCheckpoints with `nodes=all`.
 
-        Right: Alter on the cluster.
+        Permission: Alter on the cluster.
       parameters:
         - name: nodes
           in: query
@@ -1550,14 +1556,14 @@ paths:
               schema: {anyOf: [{$ref: '#/components/schemas/TakenCheckpoints'}, {$ref: '#/components/schemas/RequestedCheckpoints'}]}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/snapshots/moments:
     get:
       tags: [Backups]
       operationId: getSnapshotsMoments
-      summary: List the restore points
-      description: 'Right: Describe on the cluster.'
+      summary: Lists the restore points
+      description: 'Permission: Describe on the cluster.'
       responses:
         "200":
           description: Success.
@@ -1565,14 +1571,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/RestorePoints'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/snapshots/forget:
     post:
       tags: [Backups]
       operationId: postSnapshotsForget
-      summary: Remove the past of a topic from the object store
-      description: 'Right: Alter on the cluster.'
+      summary: Removes the past of a topic from the object store
+      description: 'Permission: Alter on the cluster.'
       parameters:
         - name: topic
           in: query
@@ -1591,17 +1597,17 @@ paths:
               schema: {$ref: '#/components/schemas/Forgotten'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/backup/drills:
     post:
       tags: [Backups]
       operationId: postBackupDrills
-      summary: Keep the result of a drill on this node
+      summary: Keeps the result of a drill on this node
       description: |-
         The command `chronik backup drill` sends it to each node. It needs one of the two parameters.
 
-        Right: Alter on the cluster.
+        Permission: Alter on the cluster.
       parameters:
         - name: problem
           in: query
@@ -1619,17 +1625,17 @@ paths:
               schema: {$ref: '#/components/schemas/Drills'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/backup/damage:
     post:
       tags: [Backups]
       operationId: postBackupDamage
-      summary: Report a fault in the backup to this node
+      summary: Reports a fault in the backup to this node
       description: |-
         The command `chronik backup verify` sends it to each node. The backup is then at risk, until the leaders have read it back and have uploaded the damaged bytes again.
 
-        Right: Alter on the cluster.
+        Permission: Alter on the cluster.
       parameters:
         - name: problem
           in: query
@@ -1648,17 +1654,17 @@ paths:
               schema: {$ref: '#/components/schemas/DamageReport'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/clone:
     post:
       tags: [Backups]
       operationId: postTopicsTopicClone
-      summary: Make a new topic with the records and the offsets of this one
+      summary: Makes a new topic with the records and the offsets of this one
       description: |-
         It needs an object store. For a compacted topic, use the command `chronik topic clone`.
 
-        Right: Read on the topic, and Create on the new one. The offsets of a group need Read on that group.
+        Permission: Read on the topic, and Create on the new one. The offsets of a group need Read on that group.
       parameters:
         - name: topic
           in: path
@@ -1686,17 +1692,17 @@ paths:
               schema: {$ref: '#/components/schemas/Cloned'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/topics/{topic}/restore:
     post:
       tags: [Backups]
       operationId: postTopicsTopicRestore
-      summary: Make a topic from a restore point
+      summary: Makes a topic from a restore point
       description: |-
         The path may also have the id of the topic. For a compacted topic, use the command `chronik topic restore`.
 
-        Right: The same as for a clone. A deleted topic, or one of another cluster, needs Alter on the cluster.
+        Permission: The same as for a clone. A deleted topic, or one of another cluster, needs Alter on the cluster.
       parameters:
         - name: topic
           in: path
@@ -1732,17 +1738,17 @@ paths:
               schema: {$ref: '#/components/schemas/Cloned'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/backup/topics/{topic}/restore:
     post:
       tags: [Backups]
       operationId: postBackupTopicsTopicRestore
-      summary: Restore a topic as it was
+      summary: Restores a topic as it was
       description: |-
         The topic keeps its offsets, groups, settings and replication factor, and is held until it is released. The path may also have its id. A topic of this name that a client has created on demand is replaced, and another topic gets its records.
 
-        Right: The same as for the route above. To replace a topic, the user also needs Read and Delete on it.
+        Permission: The same as for `POST /v1/topics/{topic}/restore`. To replace a topic, the user also needs Read and Delete on it.
       parameters:
         - name: topic
           in: path
@@ -1777,14 +1783,14 @@ paths:
               schema: {$ref: '#/components/schemas/Cloned'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors:
     get:
       tags: [Mirrors]
       operationId: getMirrors
-      summary: List the mirrors with their topics and consumer groups
-      description: 'Right: Describe on the cluster.'
+      summary: Lists the mirrors with their topics and consumer groups
+      description: 'Permission: Describe on the cluster.'
       responses:
         "200":
           description: Success.
@@ -1792,14 +1798,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/MirrorList'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}:
     get:
       tags: [Mirrors]
       operationId: getMirrorsMirror
-      summary: Get the state of a mirror
-      description: 'Right: Describe on the cluster.'
+      summary: Gets the state of a mirror
+      description: 'Permission: Describe on the cluster.'
       parameters:
         - name: mirror
           in: path
@@ -1822,16 +1828,16 @@ paths:
               schema: {$ref: '#/components/schemas/Mirror'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirror
-      summary: Create a mirror
+      summary: Creates a mirror
       description: |-
         The mirror exists only if the answer has `done`. Otherwise `errors` has the reasons.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -1891,17 +1897,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorPlan'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/check:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorCheck
-      summary: Check whether topics are ready for the steps of a takeover
+      summary: Checks whether topics are ready for the steps of a takeover
       description: |-
         It changes nothing. It asks the source as the mirror's user, so only superusers may send it.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -1928,17 +1934,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorCheck'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/alter:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorAlter
-      summary: Change the settings of a mirror
+      summary: Changes the settings of a mirror
       description: |-
         A setting that the request does not name stays as it is. An empty value empties a list. This route has no dry run.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -1985,17 +1991,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorPlan'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/pause:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorPause
-      summary: Stop copying topics for a while
+      summary: Stops copying topics for a while
       description: |-
         The request needs either `topic` or `all`.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2022,17 +2028,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/resume:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorResume
-      summary: Go on with paused or stopped topics, or cancel a promotion or a revert
+      summary: Goes on with paused or stopped topics, or cancels a promotion or a revert
       description: |-
         The request needs either `topic` or `all`.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2059,17 +2065,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/promote:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorPromote
-      summary: Take topics over from the source without a loss
+      summary: Takes topics over from the source without a loss
       description: |-
         The request needs either `topic` or `all`. It begins the cutover, and the state of the mirror shows the progress. The source gets no new records afterwards.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2108,17 +2114,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/promote/dry-run:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorPromoteDryRun
-      summary: Check a promotion
+      summary: Takes topics over from the source without a loss (dry run)
       description: |-
         It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2153,17 +2159,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/promote/keep-source:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorPromoteKeepSource
-      summary: Take topics over, and copy their new records back to the source
+      summary: Takes topics over, and copies their new records back to the source
       description: |-
-        It is a promotion with a rollback. For a promoted topic, it begins the rollback or sets its end.
+        It is a promotion with a rollback copy. For a promoted topic, it begins the rollback copy or sets its end.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2172,7 +2178,7 @@ paths:
           schema: {type: string}
         - name: keep_seconds
           in: query
-          description: The duration of the rollback. 0 ends it now.
+          description: The duration of the rollback copy. 0 ends it now.
           required: true
           schema: {type: integer, minimum: 0, maximum: 31536000}
         - name: abort_open
@@ -2207,14 +2213,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/promote/keep-source/dry-run:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorPromoteKeepSourceDryRun
-      summary: Check a promotion with a rollback
-      description: 'Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.'
+      summary: Takes topics over, and copies their new records back to the source (dry run)
+      description: |-
+        It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
+
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2223,7 +2232,7 @@ paths:
           schema: {type: string}
         - name: keep_seconds
           in: query
-          description: The duration of the rollback. 0 ends it now.
+          description: The duration of the rollback copy. 0 ends it now.
           required: true
           schema: {type: integer, minimum: 0, maximum: 31536000}
         - name: abort_open
@@ -2254,17 +2263,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/revert:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorRevert
-      summary: Give promoted topics back to the source without a loss
+      summary: Gives promoted topics back to the source without a loss
       description: |-
         The request needs either `topic` or `all`. It begins the revert, and the state of the mirror shows the progress.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2295,14 +2304,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/revert/dry-run:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorRevertDryRun
-      summary: Check a revert
-      description: 'Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.'
+      summary: Gives promoted topics back to the source without a loss (dry run)
+      description: |-
+        It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
+
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2329,17 +2341,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/failover:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorFailover
-      summary: Take topics over from a source that is lost
+      summary: Takes topics over from a source that is lost
       description: |-
         The request needs either `topic` or `all`. The topics keep only the records that they have now.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2366,17 +2378,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/failover/dry-run:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorFailoverDryRun
-      summary: Check a failover
+      summary: Takes topics over from a source that is lost (dry run)
       description: |-
         It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2399,17 +2411,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/recopy:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorRecopy
-      summary: Delete mirrored topics, and copy them again
+      summary: Deletes mirrored topics, and copies them again
       description: |-
         The request needs either `topic` or `all`. `all` chooses the stopped topics.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2436,17 +2448,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/recopy/dry-run:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorRecopyDryRun
-      summary: Check a recopy
+      summary: Deletes mirrored topics, and copies them again (dry run)
       description: |-
         It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2469,14 +2481,14 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/verify:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorVerify
-      summary: Compare the partitions that this node leads with the source
-      description: 'Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.'
+      summary: Compares the partitions that this node leads with the source
+      description: 'Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.'
       parameters:
         - name: mirror
           in: path
@@ -2496,17 +2508,17 @@ paths:
               schema: {$ref: '#/components/schemas/Verification'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/delete:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorDelete
-      summary: Delete a mirror
+      summary: Deletes a mirror
       description: |-
         Its topics stay.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2525,17 +2537,17 @@ paths:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/mirrors/{mirror}/delete/dry-run:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorDeleteDryRun
-      summary: Check the deletion of a mirror
+      summary: Deletes a mirror (dry run)
       description: |-
         It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
 
-        Right: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2548,15 +2560,16 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/MirrorChanged'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/login:
     get:
       tags: [Security]
       operationId: getLogin
-      summary: Find out as which user the request is logged in
-      description: 'Right: any login.'
+      summary: Finds out as which user the request is logged in
+      description: 'Permission: any login.'
       responses:
         "200":
           description: Success.
@@ -2564,16 +2577,16 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Login'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
     post:
       tags: [Security]
       operationId: postLogin
-      summary: Exchange a password or a token for a session
+      summary: Exchanges a password or a token for a session
       description: |-
         The answer sets the cookie of the session. The status is 409 if the admin address has no logins.
 
-        Right: any password or token. The request needs TLS.
+        Permission: any password or token. The request needs TLS.
       security: [{password: []}, {token: []}]
       responses:
         "200":
@@ -2587,8 +2600,8 @@ paths:
     post:
       tags: [Security]
       operationId: postLogout
-      summary: End the session
-      description: 'Right: none. The route also works without TLS.'
+      summary: Ends the session
+      description: 'Permission: none. The route also works without TLS.'
       security: []
       responses:
         "200":
@@ -2601,8 +2614,8 @@ paths:
     get:
       tags: [Security]
       operationId: getSecurity
-      summary: Find out how this node is protected
-      description: 'Right: Describe on the cluster.'
+      summary: Finds out how this node is protected
+      description: 'Permission: Describe on the cluster.'
       responses:
         "200":
           description: Success.
@@ -2610,14 +2623,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Security'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/denied:
     get:
       tags: [Security]
       operationId: getDenied
-      summary: List the last requests to this node that the ACLs refuse
-      description: 'Right: Describe on the cluster.'
+      summary: Lists the last requests to this node that the ACLs refuse
+      description: 'Permission: Describe on the cluster.'
       responses:
         "200":
           description: Success.
@@ -2625,14 +2638,14 @@ paths:
             application/json:
               schema: {type: [array, "null"], items: {$ref: '#/components/schemas/Refusal'}}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/users:
     get:
       tags: [Security]
       operationId: getUsers
-      summary: List the users
-      description: 'Right: Describe and DescribeConfigs on the cluster. While the ACL mode is `off`, a superuser.'
+      summary: Lists the users
+      description: 'Permission: Describe and DescribeConfigs on the cluster. While the ACL mode is `off`, a superuser.'
       responses:
         "200":
           description: Success.
@@ -2640,16 +2653,16 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/UserList'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
     post:
       tags: [Security]
       operationId: postUsers
-      summary: Create a user with a generated password
+      summary: Creates a user with a generated password
       description: |-
         The request needs TLS, because the answer has the password.
 
-        Right: Alter and DescribeConfigs on the cluster. Only a superuser can create a superuser.
+        Permission: Alter and DescribeConfigs on the cluster. Only a superuser can create a superuser.
       parameters:
         - name: user
           in: query
@@ -2672,14 +2685,14 @@ paths:
               schema: {$ref: '#/components/schemas/CreatedUser'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/users/{user}/disconnect:
     post:
       tags: [Security]
       operationId: postUsersUserDisconnect
-      summary: Close the connections of a user on all nodes
-      description: 'Right: Alter on the cluster.'
+      summary: Closes the connections of a user on all nodes
+      description: 'Permission: Alter on the cluster.'
       parameters:
         - name: user
           in: path
@@ -2693,14 +2706,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/Disconnected'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/acls:
     get:
       tags: [Security]
       operationId: getAcls
-      summary: List the ACLs
-      description: 'Right: Describe on the cluster. While the ACL mode is `off`, a superuser.'
+      summary: Lists the ACLs
+      description: 'Permission: Describe on the cluster. While the ACL mode is `off`, a superuser.'
       responses:
         "200":
           description: Success.
@@ -2708,13 +2721,13 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/ACLList'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
     post:
       tags: [Security]
       operationId: postAcls
-      summary: Create an ACL for each given right
-      description: 'Right: Alter on the cluster.'
+      summary: Creates an ACL for each given permission
+      description: 'Permission: Alter on the cluster.'
       parameters:
         - name: user
           in: query
@@ -2728,7 +2741,7 @@ paths:
           schema: {type: array, items: {type: string}}
         - name: deny
           in: query
-          description: The ACLs deny the rights.
+          description: The ACLs deny the permissions.
           schema: {type: boolean}
         - name: dry_run
           in: query
@@ -2750,17 +2763,17 @@ paths:
               schema: {$ref: '#/components/schemas/ChangedACLs'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/acls/remove:
     post:
       tags: [Security]
       operationId: postAclsRemove
-      summary: Remove ACLs
+      summary: Removes ACLs
       description: |-
         The status is 404 if no ACL matches.
 
-        Right: Alter on the cluster.
+        Permission: Alter on the cluster.
       parameters:
         - name: user
           in: query
@@ -2796,14 +2809,14 @@ paths:
               schema: {$ref: '#/components/schemas/ChangedACLs'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /v1/quotas:
     get:
       tags: [Security]
       operationId: getQuotas
-      summary: List the quotas
-      description: 'Right: DescribeConfigs on the cluster.'
+      summary: Lists the quotas
+      description: 'Permission: DescribeConfigs on the cluster.'
       responses:
         "200":
           description: Success.
@@ -2811,14 +2824,14 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/QuotaList'}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /:
     get:
       tags: [Console and profiles]
       operationId: get
-      summary: Go to the web console
-      description: 'Right: none. The route also works without TLS.'
+      summary: Goes to the web console
+      description: 'Permission: none. The route also works without TLS.'
       security: []
       responses:
         "302": {description: The console is at `/console/`.}
@@ -2827,11 +2840,11 @@ paths:
     get:
       tags: [Console and profiles]
       operationId: getConsolePath
-      summary: Get a file of the web console
+      summary: Gets a file of the web console
       description: |-
         The files have no data of the cluster.
 
-        Right: none. The route also works without TLS.
+        Permission: none. The route also works without TLS.
       security: []
       parameters:
         - name: path
@@ -2846,11 +2859,11 @@ paths:
     get:
       tags: [Console and profiles]
       operationId: getDebugPprofPath
-      summary: Get a profile of the Go runtime
+      summary: Gets a profile of the Go runtime
       description: |-
         An example is `/debug/pprof/heap`. Go's package net/http/pprof describes the paths and the parameters.
 
-        Right: a superuser.
+        Permission: a superuser.
       parameters:
         - name: path
           in: path
@@ -2860,35 +2873,35 @@ paths:
       responses:
         "200": {description: "The profile, for `go tool pprof`."}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /debug/pprof/profile:
     get:
       tags: [Console and profiles]
       operationId: getDebugPprofProfile
-      summary: Record a profile of the processor
+      summary: Records a profile of the processor
       description: |-
         It takes 30 seconds. `?seconds=N` sets another time.
 
-        Right: a superuser.
+        Permission: a superuser.
       responses:
         "200": {description: "The profile, for `go tool pprof`."}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
   /debug/pprof/trace:
     get:
       tags: [Console and profiles]
       operationId: getDebugPprofTrace
-      summary: Record a trace of the Go runtime
+      summary: Records a trace of the Go runtime
       description: |-
         It takes one second. `?seconds=N` sets another time.
 
-        Right: a superuser.
+        Permission: a superuser.
       responses:
         "200": {description: "The trace, for `go tool trace`."}
         "401": {$ref: '#/components/responses/NoLogin'}
-        "403": {$ref: '#/components/responses/NoRight'}
+        "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
 components:
   securitySchemes:
@@ -2909,19 +2922,27 @@ components:
       in: cookie
       name: __Host-chronik9292
       description: The cookie of `POST /v1/login`. Its name ends with the port. Only the node that has set it accepts it.
+  headers:
+    ErrorCode:
+      description: The code of the error. The introduction lists the codes.
+      schema: {type: string}
   responses:
     WrongParameter:
       description: A parameter is missing or wrong.
+      headers: {Chronik-Error-Code: {$ref: "#/components/headers/ErrorCode"}}
       content: {text/plain: {schema: {type: string}}}
     NoLogin:
       description: The login is missing or wrong.
+      headers: {Chronik-Error-Code: {$ref: "#/components/headers/ErrorCode"}}
       content: {text/plain: {schema: {type: string}}}
-    NoRight:
-      description: The user lacks the right, or the request lacks TLS.
+    NoPermission:
+      description: The user lacks the permission, or the request lacks TLS.
+      headers: {Chronik-Error-Code: {$ref: "#/components/headers/ErrorCode"}}
       content: {text/plain: {schema: {type: string}}}
     Failure:
       description: Another error. The introduction lists the statuses.
       headers:
+        Chronik-Error-Code: {$ref: "#/components/headers/ErrorCode"}
         Chronik-Error:
           description: It is there if the request needs an object store, and the node has none.
           schema: {type: string, enum: [no-object-store]}
@@ -4004,10 +4025,10 @@ components:
       type: object
       required: [groups]
       properties:
-        groups: {type: array, items: {$ref: '#/components/schemas/Group'}}
         error:
           description: '`error` is the reason why parts of the list are missing.'
           type: string
+        groups: {type: array, items: {$ref: '#/components/schemas/Group'}}
     GroupLock:
       description: GroupLock has jobs that a member has in a partition.
       type: object
@@ -4968,10 +4989,10 @@ components:
       type: object
       required: [quotas]
       properties:
-        quotas: {type: array, items: {$ref: '#/components/schemas/Quota'}}
         error:
           description: '`error` is the reason why parts of the list are missing.'
           type: string
+        quotas: {type: array, items: {$ref: '#/components/schemas/Quota'}}
     Rebalance:
       description: Rebalance has the moves that spread replicas and leaderships evenly. The work is complete when no move is under way or planned.
       type: object
@@ -5784,10 +5805,10 @@ components:
       type: object
       required: [topics]
       properties:
-        topics: {type: array, items: {$ref: '#/components/schemas/Topic'}}
         error:
           description: '`error` is the reason why parts of the list are missing.'
           type: string
+        topics: {type: array, items: {$ref: '#/components/schemas/Topic'}}
     TopicMirroring:
       description: TopicMirroring names the mirror that has created a topic.
       type: object
@@ -5912,10 +5933,10 @@ components:
       type: object
       required: [transactions]
       properties:
-        transactions: {type: array, items: {$ref: '#/components/schemas/Transaction'}}
         error:
           description: '`error` is the reason why parts of the list are missing.'
           type: string
+        transactions: {type: array, items: {$ref: '#/components/schemas/Transaction'}}
     TransactionState:
       type: string
       enum: [aborted, aborting, committed, committing, idle, open]
@@ -5985,10 +6006,10 @@ components:
       type: object
       required: [users]
       properties:
-        users: {type: array, items: {$ref: '#/components/schemas/User'}}
         error:
           description: '`error` is the reason why parts of the list are missing.'
           type: string
+        users: {type: array, items: {$ref: '#/components/schemas/User'}}
     Verification:
       description: Verification has the comparisons of those partitions of a mirrored topic that one node leads.
       type: object

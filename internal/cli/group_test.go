@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
-	"chronik/internal/cli/connect"
 )
 
 // operator runs commands on a node.
@@ -82,8 +81,18 @@ func (o *operator) refuses(line string, texts ...string) {
 
 func (o *operator) get(path string, into any) {
 	o.t.Helper()
-	if err := connect.GetJSON(o.t.Context(), api.Node{Admin: o.admin}, path, into); err != nil {
-		o.t.Fatal(err)
+	getJSON(o.t, o.admin, path, into)
+}
+
+func getJSON(t *testing.T, addr, path string, into any) {
+	t.Helper()
+	resp, err := http.Get("http://" + addr + path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if err := json.NewDecoder(resp.Body).Decode(into); err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s, %v", path, resp.Status, err)
 	}
 }
 

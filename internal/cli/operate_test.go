@@ -8,9 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
-	"chronik/internal/cli/connect"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )
@@ -71,9 +69,7 @@ func TestSameAnswers(t *testing.T) {
 		if err := json.Unmarshal([]byte(do("", c.line+" --json")), &shown); err != nil {
 			t.Fatal(err)
 		}
-		if err := connect.GetJSON(t.Context(), api.Node{Admin: addr}, "/v1/"+c.path, &sent); err != nil {
-			t.Fatal(err)
-		}
+		getJSON(t, addr, "/v1/"+c.path, &sent)
 		if all, ok := shown.(map[string]any); ok {
 			shown = all[c.list]
 		}

@@ -1,6 +1,7 @@
-// Package client uses a cluster over the Kafka protocol, as any other client does. The commands and the web console
-// share it, so they behave in the same way.
+// Package client uses a cluster over the Kafka protocol and the admin API, as any other client does. The commands and
+// the web console share it, so they behave in the same way.
 //
+//	adminapi   the operations of the admin API, and their client
 //	operate    the actions of an operator on topics, groups, transactions, users, ACLs and quotas
 //	records    reads, prints and sends the records of a topic
 //	search     conditions for the content of a record, and columns from it

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
-	"chronik/internal/server/admin"
 	"chronik/internal/server/console"
 	"chronik/test/harness"
 )
@@ -94,7 +94,8 @@ func serveMany(t *testing.T, n int) string {
 	mux := http.NewServeMux()
 	mux.Handle(console.Path, console.Handler())
 	for path, value := range map[string]any{
-		"login": admin.Login{}, "overview": map[string]any{"healthy": true}, "topics": map[string]any{"topics": topics},
+		"login": adminapi.Login{}, "overview": map[string]any{"healthy": true},
+		"topics": map[string]any{"topics": topics},
 		"groups": map[string]any{"groups": groups}, "groups/history": map[string]any{"groups": lags},
 		"registry/subjects": subjects, "registry/schemas": []int{},
 	} {

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
-	"chronik/internal/server/admin"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/server/console"
 	"chronik/test/harness"
 )
@@ -182,7 +182,7 @@ func serveMirror(t *testing.T, m api.Mirror) string {
 			Findings: []api.Finding{{Result: api.CheckUnknown, Text: "hidden is " + markup, Advice: "give the right"}},
 		}}})
 	})
-	answer("/v1/login", admin.Login{})
+	answer("/v1/login", adminapi.Login{})
 	answer("/v1/overview", map[string]any{"healthy": true, "nodes": []int{}})
 	answer("/v1/mirrors", map[string]any{"mirrors": []api.Mirror{m}})
 	m.Topics = m.Topics[len(m.Topics)-1:]

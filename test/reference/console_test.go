@@ -1,6 +1,7 @@
 package reference
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,13 +9,13 @@ import (
 	"testing"
 )
 
-// TestConsoleTypes writes the answers of all routes as types of TypeScript.
+// TestConsoleTypes writes the answers and the queries of all routes as types of TypeScript.
 func TestConsoleTypes(t *testing.T) {
 	m := newModel(t)
-	readRoutes(t, m)
+	operations := readOperations(t, m)
 	m.named("search.WhereError")
 	var b strings.Builder
-	b.WriteString("// The answers of the admin API. test/reference generates this file from the Go types: " +
+	b.WriteString("// The types of the admin API. test/reference generates this file from the Go types: " +
 		"change those, and run make docs.\n\n")
 	for _, name := range slices.Sorted(maps.Keys(enums)) {
 		fmt.Fprintf(&b, "export type %s = \"%s\";\n", name, strings.Join(enums[name].values, `" | "`))
@@ -32,6 +33,19 @@ func TestConsoleTypes(t *testing.T) {
 		}
 		b.WriteString("}\n")
 	}
+	b.WriteString("\n/** Queries has the parameters of each operation. A number may be the text of an input. */\n")
+	b.WriteString("export interface Queries {\n")
+	kinds := map[string]string{"array": "string | string[]", "integer": "number | string"}
+	for _, op := range operations {
+		var fields []string
+		for _, p := range queryOf(op) {
+			fields = append(fields, p.Name+"?: "+cmp.Or(kinds[kindOf(p)], kindOf(p)))
+		}
+		if len(fields) > 0 {
+			fmt.Fprintf(&b, "  /** %s %s */\n  %s: { %s };\n", op.Method, op.Path, op.Name, strings.Join(fields, "; "))
+		}
+	}
+	b.WriteString("}\n")
 	upToDate(t, "console/src/types.ts", b.String())
 }
 

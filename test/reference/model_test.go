@@ -216,6 +216,9 @@ func (m *model) fieldsOf(goName string, st *types.Struct) []field {
 			_, isStruct := v.Type().Underlying().(*types.Struct)
 			f.optional = options == "omitzero" || options == "omitempty" && !isStruct
 			f.shape.nullable = f.shape.nullable && !f.optional // nil is left out
+			if isPartialList(st) {
+				f.shape.nullable = false
+			}
 			f.comment = inJSONTerms(m.src.comments[goName+"."+v.Name()], st)
 			for enumName, e := range enums {
 				if slices.Contains(e.fields, goName+"."+v.Name()) {
@@ -226,6 +229,11 @@ func (m *model) fieldsOf(goName string, st *types.Struct) []field {
 		}
 	}
 	return fields
+}
+
+func isPartialList(st *types.Struct) bool {
+	isPartial := func(v *types.Var) bool { return nameOf(v.Type()) == "adminapi.Partial" }
+	return slices.ContainsFunc(slices.Collect(st.Fields()), isPartial)
 }
 
 func embedded(v *types.Var) *types.Struct {
@@ -250,17 +258,14 @@ func inJSONTerms(comment string, st *types.Struct) string {
 	return strings.ReplaceAll(comment, " nil", " absent")
 }
 
-// list returns the answer of admin's function listed, and adds it to the model.
-func (m *model) list(fieldName string, elementType types.Type) *shape {
-	element := m.shapeOf(elementType)
-	name := element.name + "List"
-	if m.reserve(name, "listed "+fieldName) {
-		things := strings.Replace(fieldName, "acls", "ACLs", 1)
-		m.objects[name].comment = name + " has the " + things + " that the user may see."
-		m.objects[name].fields = []field{
-			{name: fieldName, shape: &shape{kind: "array", element: element}},
-			{"error", "`error` is the reason why parts of the list are missing.", &shape{kind: "string"}, true},
-		}
+// nameOf returns a name such as api.Disk for a declared type or a pointer to it, and "" for other types.
+func nameOf(typ types.Type) string {
+	if pointer, isPointer := typ.(*types.Pointer); isPointer {
+		typ = pointer.Elem()
 	}
-	return &shape{name: name}
+	declared, isDeclared := typ.(interface{ Obj() *types.TypeName })
+	if !isDeclared || declared.Obj().Pkg() == nil {
+		return ""
+	}
+	return declared.Obj().Pkg().Name() + "." + declared.Obj().Name()
 }

@@ -2,40 +2,34 @@ package reference
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"chronik/internal/client/adminapi"
 )
 
 // words is the file words.yaml: the parts of the reference that the code cannot tell.
 type words struct {
 	// Start and Components are copied into the OpenAPI file.
 	Start, Components yaml.Node
-	// Rights has a sentence for each constant of the type need in package admin.
-	Rights map[string]string
-	// Parameters has the meaning of the parameters in paths, and of those that a route names without a text.
+	Permissions       map[adminapi.Permission]string
+	// Parameters has the meaning of the parameters whose fields have no comment.
 	Parameters map[string]string
-	Sections   []struct {
-		Name, Description string
-		Routes            []description
-	}
+	Sections   []struct{ Name, File, Description string }
+	Extras     map[string]extra // by the name of the operation
 }
 
-// description has the words for one route.
-type description struct {
-	Route, Summary, Description string
-	// Right is that of a route whose handler checks it, because it sends Kafka requests or makes the login.
-	Right      string
-	Parameters map[string]string
-	Required   []string
-	// Ignored are parameters that shared code reads, and that have no effect in this route.
-	Ignored []string
+// extra is what the declaration of an operation cannot tell.
+type extra struct {
 	// Body is the Go type of the request's body.
 	Body string
 	// Refusal is the Go type of an answer with the status 400 that is JSON.
@@ -44,31 +38,27 @@ type description struct {
 	Responses, Security yaml.Node
 }
 
-// TestOpenAPI also proves that words.yaml describes exactly the routes of package admin, and of each route exactly the
-// parameters that its handler reads.
 func TestOpenAPI(t *testing.T) {
 	w, m := readWords(t), newModel(t)
-	routes := map[string]*route{}
-	for _, r := range readRoutes(t, m) {
-		routes[r.pattern] = r
+	byFile := map[string][]*operation{}
+	for _, op := range readOperations(t, m) {
+		file := filepath.Base(op.file)
+		byFile[file] = append(byFile[file], op)
 	}
 	var tags []mapping
 	var paths mapping
 	for _, section := range w.Sections {
 		tags = append(tags, mapping{{"name", section.Name}, {"description", section.Description}})
-		for _, d := range section.Routes {
-			r := routes[d.Route]
-			if r == nil {
-				t.Fatalf("words.yaml describes %s twice, or it is no route", d.Route)
+		for _, op := range byFile[section.File] {
+			for _, pattern := range op.Patterns() {
+				method, path := splitPattern(pattern)
+				paths.addBelow(path, method, w.route(m, section.Name, pattern, *op))
 			}
-			delete(routes, d.Route)
-			d.check(t, r)
-			method, path := splitPattern(d.Route)
-			paths.addBelow(path, method, w.operation(m, section.Name, &d, r))
 		}
+		delete(byFile, section.File)
 	}
-	for pattern := range routes {
-		t.Errorf("words.yaml does not describe %s", pattern)
+	for file := range byFile {
+		t.Errorf("words.yaml has no section for %s", file)
 	}
 	components := append(mappingOf(&w.Components), pair{"schemas", m.schemas()})
 	file := append(mappingOf(&w.Start), pair{"tags", tags}, pair{"paths", paths}, pair{"components", components})
@@ -88,39 +78,17 @@ func readWords(t *testing.T) *words {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := yaml.NewDecoder(strings.NewReader(string(text)))
+	var codes strings.Builder
+	for _, row := range adminapi.Codes {
+		fmt.Fprintf(&codes, "      | %d | `%s` | %s |\n", row.Status, row.Code, row.Meaning)
+	}
+	in := yaml.NewDecoder(strings.NewReader(strings.Replace(string(text), "      CODES\n", codes.String(), 1)))
 	in.KnownFields(true)
 	var w words
 	if err := in.Decode(&w); err != nil {
 		t.Fatal(err)
 	}
 	return &w
-}
-
-// check compares a description with the code of its route.
-func (d *description) check(t *testing.T, r *route) {
-	t.Helper()
-	described := slices.Sorted(slices.Values(slices.AppendSeq(slices.Clone(d.Ignored), maps.Keys(d.Parameters))))
-	if read := slices.Sorted(maps.Keys(r.parameters)); !slices.Equal(described, read) {
-		t.Fatalf("%s reads the parameters %v, and words.yaml has %v", d.Route, read, described)
-	}
-	for _, name := range d.Required {
-		if _, known := d.Parameters[name]; !known {
-			t.Errorf("%s requires the unknown parameter %s", d.Route, name)
-		}
-	}
-	if r.readsBody != (d.Body != "") {
-		t.Errorf("%s reads a body: %v, and words.yaml has the body %q", d.Route, r.readsBody, d.Body)
-	}
-	if len(r.answers) == 0 && d.Responses.IsZero() {
-		t.Errorf("%s writes no JSON, so words.yaml must have its responses", d.Route)
-	}
-	if d.Summary == "" {
-		t.Errorf("%s has no summary", d.Route)
-	}
-	if d.Right != "" && r.need != "anyUser" && d.Security.IsZero() {
-		t.Errorf("%s: words.yaml must not replace the right %s", d.Route, r.need)
-	}
 }
 
 // splitPattern returns the method and the path of a pattern of net/http in the form of OpenAPI.
@@ -137,34 +105,43 @@ var (
 	pathWord      = regexp.MustCompile(`\W+(v1/)?(\w?)`)
 )
 
-func (w *words) operation(m *model, tag string, d *description, r *route) mapping {
-	method, path := splitPattern(d.Route)
+// route describes one route of an operation.
+func (w *words) route(m *model, tag, pattern string, r operation) mapping {
+	d := w.Extras[r.Name]
+	method, path := splitPattern(pattern)
+	if path == r.DryRunPath {
+		r.summary += " (dry run)"
+		r.description = "It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`."
+	}
 	id := method + pathWord.ReplaceAllStringFunc(path, func(s string) string {
 		return strings.ToUpper(pathWord.FindStringSubmatch(s)[2])
 	})
-	right := cmp.Or(d.Right, w.Rights[r.need])
-	if right == "" {
-		m.t.Errorf("%s: words.yaml has no sentence for the right %s", d.Route, r.need)
+	permission := cmp.Or(r.permission, w.Permissions[r.Needs])
+	if checksItself := r.Needs == adminapi.NeedsACLs || !d.Security.IsZero(); checksItself != (r.permission != "") {
+		m.t.Errorf("%s: the comment must have \"Permission: \" exactly if the handler checks that", r.Name)
+	}
+	if r.HasBody() != (d.Body != "") || len(r.answers) == 0 && d.Responses.IsZero() {
+		m.t.Errorf("%s: words.yaml must have its body, and its responses if they are no JSON", r.Name)
 	}
 	op := mapping{
 		{"tags", flow(tag)},
 		{"operationId", id},
-		{"summary", d.Summary},
-		{"description", strings.TrimSpace(d.Description + "\n\nRight: " + right)},
+		{"summary", r.summary},
+		{"description", strings.TrimSpace(strings.TrimSpace(r.description) + "\n\nPermission: " + permission)},
 	}
 	switch {
 	case !d.Security.IsZero():
 		op.add("security", &d.Security)
-	case r.need == "anybody":
+	case r.Needs == adminapi.NeedsNone:
 		op.add("security", flow[string]())
 	}
-	if list := w.parameters(m.t, path, d, r); len(list) > 0 {
+	if list := w.parameters(m, path, &r); len(list) > 0 {
 		op.add("parameters", list)
 	}
 	if d.Body != "" {
 		op.add("requestBody", mapping{{"required", true}, {"content", jsonContent(schemaOf(m.body(d.Body)))}})
 	}
-	op.add("responses", responses(m, d, r))
+	op.add("responses", responses(m, &d, &r))
 	return op
 }
 
@@ -187,12 +164,11 @@ func (m *model) body(goName string) *shape {
 }
 
 // parameters lists those of the path, then the required ones of the query, then the others.
-func (w *words) parameters(t *testing.T, path string, d *description, r *route) []mapping {
-	t.Helper()
+func (w *words) parameters(m *model, path string, r *operation) []mapping {
 	var list []mapping
 	add := func(name, in, text string, required bool, schema mapping) {
 		if text == "" {
-			t.Errorf("%s: the parameter %s has no text", d.Route, name)
+			m.t.Errorf("%s: the parameter %s has no comment", r.Name, name)
 		}
 		p := mapping{{"name", name}, {"in", in}, {"description", text}}
 		if required {
@@ -203,35 +179,50 @@ func (w *words) parameters(t *testing.T, path string, d *description, r *route) 
 	for _, match := range pathParameter.FindAllStringSubmatch(path, -1) {
 		add(match[1], "path", w.Parameters[match[0]], true, mapping{{"type", "string"}})
 	}
-	optional := slices.DeleteFunc(slices.Sorted(maps.Keys(d.Parameters)), func(name string) bool {
-		return slices.Contains(d.Required, name)
-	})
-	for _, name := range slices.Concat(d.Required, optional) {
-		required := slices.Contains(d.Required, name)
-		text := cmp.Or(d.Parameters[name], w.Parameters[name])
-		add(name, "query", text, required, r.parameters[name].schema(required))
+	for _, p := range queryOf(r) {
+		if p.Name != adminapi.DryRunParam || path != r.DryRunPath {
+			add(p.Name, "query", cmp.Or(m.commentOf(r, p), w.Parameters[p.Name]), p.Required, parameterSchema(p))
+		}
 	}
 	return list
 }
 
-func (p *parameter) schema(required bool) mapping {
-	s := mapping{{"type", p.kind}}
-	if p.repeated {
-		return mapping{{"type", "array"}, {"items", s}}
+// queryOf returns the required parameters of the query, and then the others in the order of their names.
+func queryOf(op *operation) []adminapi.Param {
+	var required, optional []adminapi.Param
+	for _, p := range op.Params {
+		if p.Required {
+			required = append(required, p)
+		} else if !p.InPath {
+			optional = append(optional, p)
+		}
 	}
-	if p.lowest != nil {
-		s.add("minimum", *p.lowest)
-	}
-	if p.highest != nil && *p.highest != math.MaxInt64 {
-		s.add("maximum", *p.highest)
-	}
-	if !required && p.fallback != nil && p.lowest != nil && *p.fallback >= *p.lowest { // a lower one means "not set"
-		s.add("default", *p.fallback)
+	slices.SortFunc(optional, func(a, b adminapi.Param) int { return strings.Compare(a.Name, b.Name) })
+	return append(required, optional...)
+}
+
+func parameterSchema(p adminapi.Param) mapping {
+	s := mapping{{"type", kindOf(p)}}
+	switch kindOf(p) {
+	case "array":
+		s.add("items", mapping{{"type", "string"}})
+	case "boolean":
+		if p.Default == "true" {
+			s.add("default", true)
+		}
+	case "integer":
+		s.add("minimum", p.Min)
+		if p.Max != math.MaxInt64 {
+			s.add("maximum", p.Max)
+		}
+		if n, err := p.ParseNumber(p.Default); err == nil { // one outside of the range means "not set"
+			s.add("default", n)
+		}
 	}
 	return s
 }
 
-func responses(m *model, d *description, r *route) mapping {
+func responses(m *model, d *extra, r *operation) mapping {
 	var all mapping
 	if len(r.answers) > 0 {
 		var schemas []mapping
@@ -251,12 +242,12 @@ func responses(m *model, d *description, r *route) mapping {
 	if d.Refusal != "" {
 		content := append(jsonContent(schemaOf(m.named(d.Refusal))), pair{"text/plain", mapping{}})
 		all.add("400", mapping{{"description", "A parameter is wrong."}, {"content", content}})
-	} else if len(d.Parameters) > 0 {
+	} else if len(queryOf(r)) > 0 {
 		refer("400", "WrongParameter")
 	}
-	if r.need != "anybody" {
+	if r.Needs != adminapi.NeedsNone {
 		refer("401", "NoLogin")
-		refer("403", "NoRight")
+		refer("403", "NoPermission")
 	}
 	refer("default", "Failure")
 	return all

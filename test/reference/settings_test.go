@@ -93,7 +93,7 @@ func TestTopicSettings(t *testing.T) {
 		case longest:
 			def = "max"
 		}
-		if !hasEffect(s.Doc) {
+		if s.Ignored {
 			does := map[bool]string{false: "stores and ignores it", true: "ignores it"}
 			unused.add(code(s.Name), def, values, does[s.Unstored])
 			continue
@@ -182,7 +182,7 @@ func TestGroupSettings(t *testing.T) {
 	for _, s := range groupconfig.Table {
 		cells := []string{code(s.Name), code(s.Default), groupValuesOf(t, &s)}
 		switch {
-		case !hasEffect(s.Doc):
+		case s.Ignored:
 			unused.add(cells...)
 		case strings.HasPrefix(s.Name, "streams."):
 			streams.add(append(cells, meaningOf(s.Doc))...)
@@ -223,9 +223,6 @@ func code(text string) string {
 	}
 	return "`" + text + "`"
 }
-
-// hasEffect reads the documentation of a setting. TestDocTellsTheEffect in both packages proves that it is right.
-func hasEffect(doc string) bool { return !strings.Contains(doc, "no effect") }
 
 const longest = "9223372036854775807"
 

@@ -3,7 +3,6 @@ package reference
 import (
 	"fmt"
 	"go/ast"
-	"go/constant"
 	"go/importer"
 	"go/parser"
 	"go/token"
@@ -17,20 +16,19 @@ import (
 	"testing"
 )
 
-// source is the code of the admin API. Reflection has neither its comments nor the bodies of its handlers, so the
-// packages are read and type-checked.
+// source is the code of the admin API. Reflection lacks its comments, so the packages are read and type-checked.
 type source struct {
-	info     types.Info
+	fset     *token.FileSet
 	packages map[string]*types.Package // by name
 	files    map[string][]*ast.File    // by the name of their package
 	// comments has those of types and fields, by names such as api.Disk and api.Disk.State.
 	comments map[string]string
 }
 
-// folders have the handlers, and the types of their answers.
+// folders have the operations, and the types of their answers.
 var folders = []string{
 	"base/api", "security/audit", "schema", "schema/schemaclient", "client/operate", "client/records",
-	"client/search", "server/admin",
+	"client/search", "client/adminapi",
 }
 
 func readSource(t *testing.T) *source {
@@ -45,7 +43,7 @@ func readSource(t *testing.T) *source {
 var sourceOnce = sync.OnceValues(func() (*source, error) {
 	// The imported packages come from the build cache.
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}",
-		"chronik/internal/server/admin")
+		"chronik/internal/client/adminapi")
 	list.Stderr = os.Stderr
 	out, err := list.Output()
 	if err != nil {
@@ -61,17 +59,14 @@ var sourceOnce = sync.OnceValues(func() (*source, error) {
 	checker := types.Config{Importer: importer.ForCompiler(fset, "gc", open)}
 	src := &source{
 		packages: map[string]*types.Package{}, files: map[string][]*ast.File{}, comments: map[string]string{},
-		info: types.Info{
-			Types: map[ast.Expr]types.TypeAndValue{}, Instances: map[*ast.Ident]types.Instance{},
-			Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{},
-		},
+		fset: fset,
 	}
 	for _, folder := range folders {
 		name := filepath.Base(folder)
 		if err := src.parse(fset, folder); err != nil {
 			return nil, err
 		}
-		src.packages[name], err = checker.Check("chronik/internal/"+folder, fset, src.files[name], &src.info)
+		src.packages[name], err = checker.Check("chronik/internal/"+folder, fset, src.files[name], nil)
 		if err != nil {
 			return nil, err
 		}
@@ -122,22 +117,3 @@ func (s *source) keepComments(pkg string, decl *ast.GenDecl) {
 }
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
-
-// text returns the value of an expression if it is a constant string.
-func (s *source) text(e ast.Expr) (string, bool) {
-	v := s.info.Types[e].Value
-	if v == nil || v.Kind() != constant.String {
-		return "", false
-	}
-	return constant.StringVal(v), true
-}
-
-// number returns the value of an expression if it is a constant integer, and else nil.
-func (s *source) number(e ast.Expr) *int64 {
-	v := s.info.Types[e].Value
-	if v == nil {
-		return nil
-	}
-	n, _ := constant.Int64Val(v)
-	return &n
-}

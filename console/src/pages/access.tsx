@@ -38,7 +38,7 @@ export function CreateUser(props: { onDone: () => void }) {
           disabled={!user}
           title={`Create the user ${visible(user)}?`}
           text={superuser ? "A superuser may do everything: no ACL is checked." : "The user has only the rights that ACLs give it."}
-          path={withQuery("/v1/users", { user, superuser: superuser || undefined })}
+          path={withQuery<"CreateUser">("/v1/users", { user, superuser: superuser || undefined })}
           command={command(["user", "create"], [user], superuser ? ["--superuser"] : [])}
           preview={() => <p>The node generates the password. It is shown only once.</p>}
           result={({ password }) => (
@@ -143,7 +143,7 @@ export function CreateAcls(props: { users: string[]; onDone: () => void }) {
           disabled={!access.user || (named && !name.trim())}
           title={`${access.deny ? "Deny" : "Allow"} this access for ${visible(access.user)}?`}
           text="The ACLs hold at once, also for open connections. An ACL that denies is stronger than all that allow."
-          path={withQuery("/v1/acls", queryOf(access))}
+          path={withQuery<"CreateACLs">("/v1/acls", queryOf(access))}
           command={access.grants.map((g) => command(["acl", "add"], [], flagsOf(access, g))).join("\n")}
           preview={preview}
           done="The ACLs are added."
@@ -167,7 +167,7 @@ export function removal(a: ACL, command: ReturnType<typeof useCommand>): ActionP
     label: "Remove",
     title: `Remove this ACL of ${visible(user)}?`,
     text: "The change holds at once, also for open connections.",
-    path: withQuery("/v1/acls/remove", queryOf(access)),
+    path: withQuery<"RemoveACLs">("/v1/acls/remove", queryOf(access)),
     command: command(["acl", "remove"], [], flagsOf(access, grant)),
     preview,
     done: ({ acls }) => `Removed ${counted(items(acls).length, "ACL")}.`,

@@ -20,7 +20,7 @@ const beginning = (base64: string | null) => (base64 === null ? "–" : line(dec
 /** The dead letters of a share group, with the actions on those that the user chooses. */
 export function DeadLetterList(props: { group: string; onDone: () => void }) {
   const { group } = props;
-  const { data, error, reload } = useLoaded<DeadLetters>(withQuery("/v1/groups/dead-letters", { group }), 15);
+  const { data, error, reload } = useLoaded<DeadLetters>(withQuery<"ListDeadLetters">("/v1/groups/dead-letters", { group }), 15);
   const [marked, setMarked] = useState<string[]>([]);
   const command = useCommand();
   if (!data?.topic) return <Section title="Dead letters">{data ? <NoTopic group={group} /> : <Pending error={error} />}</Section>;
@@ -48,7 +48,7 @@ export function DeadLetterList(props: { group: string; onDone: () => void }) {
       disabled={(ids ?? letters).length === 0}
       title={`${verb === "retry" ? "Send back" : "Dismiss"} ${ids ? counted(ids.length, "dead letter") : "all dead letters"}?`}
       text={verb === "retry" ? "Each job becomes a new record in its partition. Each group that reads the topic gets it again." : "The letters leave this list, and their jobs are not sent."}
-      path={withQuery("/v1/groups/retry", { group, id: ids, all: ids ? undefined : true, dismiss: verb === "dismiss" || undefined })}
+      path={withQuery<"RetryDeadLetters">("/v1/groups/retry", { group, id: ids, all: ids ? undefined : true, dismiss: verb === "dismiss" || undefined })}
       command={command(["group", verb], [group, ...(ids ?? [])], ids ? [] : ["--all"])}
       preview={(plan) => <Outcome of={plan} />}
       result={(done) => <Outcome of={done} />}

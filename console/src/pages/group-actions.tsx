@@ -50,7 +50,7 @@ export function ResetDialog(props: { group: GroupDetail; close: () => void; onDo
       disabled={members.length > 0 || (!all && !topic) || !target || target === "-"}
       title={`Reset ${visible(group)} on ${all ? "all its topics" : visible(topic) || "a topic"}?`}
       text={resetTexts[kind] ?? "The consumers of the group will continue at the new offsets."}
-      path={all ? withQuery("/v1/groups/reset-all", query) : withQuery("/v1/groups/reset", { ...query, topic, partitions })}
+      path={all ? withQuery<"ResetAllOffsets">("/v1/groups/reset-all", query) : withQuery<"ResetOffsets">("/v1/groups/reset", { ...query, topic, partitions })}
       command={command(["group", "reset"], [group], [...where, shifts ? "--shift-by" : "--to", target])}
       preview={(plan) => <Table label="New offsets" columns={resetColumns} rows={plan.partitions} rowKey={(p) => `${p.topic}/${p.partition}`} empty="Nothing changes." />}
       done="The offsets are reset."
@@ -88,7 +88,7 @@ export function DeleteGroupDialog(props: { group: GroupDetail; close: () => void
       disabled={members.length > 0}
       title={`Delete the group ${visible(group)}?`}
       text={`The records stay in their topics. A consumer that joins later begins where ${kind === "share" ? "share.auto.offset.reset" : "its auto.offset.reset"} says.`}
-      path={withQuery("/v1/groups/delete", { group })}
+      path={withQuery<"DeleteGroup">("/v1/groups/delete", { group })}
       command={command(["group", "delete"], [group])}
       preview={(plan) => <p>{items(plan.topics).length > 0 ? `The group loses its offsets on ${items(plan.topics).join(", ")}.` : "The group has no offsets."}</p>}
       confirm={visible(group).trim()}

@@ -87,7 +87,7 @@ export function GroupAtRecord(props: Place) {
 
 function Standing(props: Place & { group: string }) {
   const { group, topic, partition, offset } = props;
-  const { data, error, reload } = useLoaded<GroupDetail>(withQuery("/v1/groups/describe", { group, topic, partition }), 5);
+  const { data, error, reload } = useLoaded<GroupDetail>(withQuery<"GetGroup">("/v1/groups/describe", { group, topic, partition }), 5);
   const p = items(data?.partitions)[0];
   if (!data) return <Failure error={error} />;
   const w = p?.waiting;
@@ -135,7 +135,7 @@ function SkipDialog(props: Place & { group: string; copy: boolean; close: () => 
         label={copies ? "Copy and skip" : "Skip"}
         title={`Skip offset ${count(offset)} for ${visible(group)}?`}
         text="The group will not get this record. It stays in the topic, and other groups still get it."
-        path={withQuery("/v1/groups/skip", { group, topic, partition, offset, copy_to: target })}
+        path={withQuery<"SkipRecord">("/v1/groups/skip", { group, topic, partition, offset, copy_to: target })}
         command={command(["group", "skip"], [group], flags)}
         disabled={copies && (!target || missing || (!topics && !list.error))}
         preview={(plan) => <SkipPlan plan={plan} />}

@@ -116,7 +116,7 @@ const kindTexts: Record<GroupKind, string> = {
 };
 
 export function GroupPage(props: { group: string }) {
-  const { data, error, reload } = useLoaded<GroupDetail>(withQuery("/v1/groups/describe", { group: props.group }), 5);
+  const { data, error, reload } = useLoaded<GroupDetail>(withQuery<"GetGroup">("/v1/groups/describe", { group: props.group }), 5);
   const [deleted, setDeleted] = useState(false);
   const actions = data && (
     <>

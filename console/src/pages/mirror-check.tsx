@@ -63,7 +63,7 @@ export function Checklist(props: { mirror: string; topic?: string; states?: stri
   useEffect(() => {
     const end = new AbortController();
     setAnswer({});
-    ask<MirrorCheck>(withQuery(`${mirrorPath(mirror)}/check`, { topic }), "POST", end.signal).then(
+    ask<MirrorCheck>(withQuery<"CheckMirror">(`${mirrorPath(mirror)}/check`, { topic }), "POST", end.signal).then(
       (check) => setAnswer({ check, at: new Date() }),
       (error: ApiError) => end.signal.aborted || setAnswer({ error }),
     );

@@ -9,7 +9,7 @@ import { Checklist } from "./mirror-check";
 import { behind, Groups, mirrorPath, Notes, Problems, State, Ways } from "./mirror-parts";
 
 export function MirrorTopicPage(props: { mirror: string; topic: string }) {
-  const { data, error, reload } = useLoaded<Mirror>(withQuery(mirrorPath(props.mirror), { topic: props.topic, details: true }), 5);
+  const { data, error, reload } = useLoaded<Mirror>(withQuery<"GetMirror">(mirrorPath(props.mirror), { topic: props.topic, details: true }), 5);
   const [wish, choose] = useState<Wish>();
   const topic = items(data?.topics)[0];
   return (

@@ -49,7 +49,7 @@ export function RecordDialog(props: RecordProps) {
   const { topic, place, list } = props;
   const [view, setView] = useState(props.view);
   const [, partition = -1, offset = -1] = /^(\d{1,9}):(\d{1,15})$/.exec(place)?.map(Number) ?? [];
-  const path = withQuery(recordsPath(topic), { partition, from: offset, limit: 1, max_bytes: wholeBytes, decode: true });
+  const path = withQuery<"SearchRecords">(recordsPath(topic), { partition, from: String(offset), limit: 1, max_bytes: wholeBytes, decode: true });
   const { data, error } = useAnswer<Records>(offset < 0 ? undefined : path);
   const [first] = items(data?.records);
   const whole = first?.offset === offset ? first : undefined;
@@ -142,7 +142,7 @@ function Sending({ topic, record, onSent, onChange }: RecordProps & { record: St
         label="Send again"
         title={`Send the record at offset ${count(offset)} again?`}
         text={`Partition ${partition} of ${topic} gets a new record with the same key, value and headers, and the present time. Consumers will process it.`}
-        path={withQuery(`${recordsPath(topic)}/again`, { partition, offset, uncommitted: outcome && true })}
+        path={withQuery<"SendRecordAgain">(`${recordsPath(topic)}/again`, { partition, offset, uncommitted: outcome && true })}
         risk={outcome && copyRisk(outcome)}
         command={`${command(["consume"], [topic], printFlags(record))} | ${command(["produce"], [topic], send)}`}
         done={sentText}

@@ -82,8 +82,8 @@ export function fill(part: Part, shape?: SchemaShape): Filled {
 /** Fills the key or the value. Its schema is that of the chosen subject, of the original, or of the topic. */
 export function useFilled(topic: string, name: "key" | "value", part: Part): Filled {
   const { subject, message, original } = part;
-  const ofSubject = useAnswer<SchemaShape>(subject && withQuery(`/v1/subjects/${encodeURIComponent(subject)}/versions/latest/fields`, { message }));
-  const ofTopic = useAnswer<TopicSchemas>(subject ? undefined : withQuery(schemasPath(topic), { [`${name}_schema_id`]: original?.schemaID, [`${name}_message`]: message }));
+  const ofSubject = useAnswer<SchemaShape>(subject && withQuery<"GetSchemaFields">(`/v1/subjects/${encodeURIComponent(subject)}/versions/latest/fields`, { message }));
+  const ofTopic = useAnswer<TopicSchemas>(subject ? undefined : withQuery<"GetTopicSchemas">(schemasPath(topic), { [`${name}_schema_id`]: original?.schemaID, [`${name}_message`]: message }));
   const { data, error } = subject ? ofSubject : ofTopic;
   const shape = ofSubject.data ?? ofTopic.data?.[name] ?? undefined;
   const warnings = [...items(shape?.warnings), ...items(shape ? [] : ofTopic.data?.warnings), ...(error ? [`The schema is not known: ${error.message}`] : [])];

@@ -25,7 +25,7 @@ function common(w: Wanted): Record<string, string> {
   return { partition: w.partition, ...range, where: w.where, ...Object.fromEntries(oldConditions.map((name) => [name, w[name]])) };
 }
 
-export const queryOf = (w: Wanted) => ({ ...common(w), ...(w.live ? { live: w.live } : { order: orderOf(w) }), decode: true });
+export const queryOf = (w: Wanted) => ({ ...common(w), ...(w.live ? { live: true } : { order: orderOf(w) }), decode: true });
 
 /** The flags with which 'chronik consume' finds the same records. */
 export function flagsOf(w: Wanted): string[] {
@@ -142,7 +142,7 @@ export function useRecords(topic: string, wanted: Wanted) {
       let page: Records | undefined;
       try {
         const limit = wanted.live ? pageSize : enough - sum.total;
-        const path = withQuery(recordsPath(topic), { ...queryOf(wanted), column: columnsOf(wanted), next: sum.last?.next, max_bytes: 1000, limit });
+        const path = withQuery<"SearchRecords">(recordsPath(topic), { ...queryOf(wanted), column: columnsOf(wanted), next: sum.last?.next, max_bytes: 1000, limit });
         page = await ask<Records>(path, "GET", end.signal);
         if (end.signal.aborted) return;
         sum = add(sum, page, wanted);

@@ -38,7 +38,7 @@ export function SaveDialog(props: { topic: string; wanted: Wanted; schemas: bool
       while (!sum.last?.end && records < Number(most) && characters < maxCharacters) {
         setOutcome(`Reading… ${counted(records, "record")} so far.`);
         const query = { ...queryOf(wanted), export: type, column, next: sum.last?.next, limit: Math.min(perRequest, Number(most) - records) };
-        const page = await ask<Records>(withQuery(recordsPath(props.topic), query), "GET", signal);
+        const page = await ask<Records>(withQuery<"SearchRecords">(recordsPath(props.topic), query), "GET", signal);
         const [unread] = items(page.errors);
         if (unread) throw new Error(`Partition ${unread.partition} cannot be read now: ${unread.error}`);
         texts.push(page.text ?? "");

@@ -52,7 +52,7 @@ export function SendDialog(props: { draft: Draft; onSent: () => void; close: () 
     running.current = true;
     setAttempt({ running: true });
     try {
-      const post = (dry_run?: true) => ask<Sent>(withQuery(recordsPath(topic), { partition, encode, dry_run }), "POST", undefined, object);
+      const post = (dry_run?: true) => ask<Sent>(withQuery<"SendRecord">(recordsPath(topic), { partition, encode, dry_run }), "POST", undefined, object);
       const warnings = attempt.warnings ? undefined : (await post(true)).warnings;
       setAttempt(warnings ? { warnings } : { sent: await post() });
       if (!warnings) props.onSent();

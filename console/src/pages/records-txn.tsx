@@ -47,8 +47,8 @@ export function useOutcomes(topic: string, records: StoredRecord[]): StoredRecor
         if (!first) return;
         asked.add(placeOf(first));
         const last = open.findLast((r) => r.partition === first.partition && r.offset < first.offset + 500) ?? first;
-        const query = { partition: first.partition, from: first.offset, limit: last.offset - first.offset + 1, max_bytes: 0 };
-        const answer = await ask<Records>(withQuery(recordsPath(topic), query), "GET", end.signal);
+        const query = { partition: first.partition, from: String(first.offset), limit: last.offset - first.offset + 1, max_bytes: 0 };
+        const answer = await ask<Records>(withQuery<"SearchRecords">(recordsPath(topic), query), "GET", end.signal);
         for (const r of items(answer.records)) asked.add(placeOf(r));
         const news = items(answer.records).filter((r) => r.transaction !== "unknown").map((r) => [placeOf(r), r.transaction] as const);
         const places = new Set(latest.current.map(placeOf));

@@ -114,7 +114,7 @@ export function SettingsView(props: { topic: TopicDetail; onDone: () => void }) 
 
 /** The settings that hold for a group of this kind. */
 export function GroupSettings(props: { group: string; kind: "consumer" | "share" | "streams" }) {
-  const { data, error, reload } = useLoaded<ConfigList>(withQuery("/v1/groups/settings", { group: props.group }), 15);
+  const { data, error, reload } = useLoaded<ConfigList>(withQuery<"GetGroupSettings">("/v1/groups/settings", { group: props.group }), 15);
   if (!data) {
     return <Section title="Settings">{error?.status === 403 ? <p class="quiet">{error.message}</p> : <Pending error={error} />}</Section>;
   }
@@ -153,7 +153,7 @@ function ChangeDialog(props: Props & { config: Config }) {
       disabled={!resets && value === config.value}
       title={`Change ${name} of ${visible(owner.name)}?`}
       text={resets ? `The ${owner.kind} then has no value of its own. It follows the default, also when that changes.` : ofTopic ? "The new value holds at once, for all partitions of the topic." : "The new value holds for all members of the group."}
-      path={ofTopic ? withQuery(`/v1/topics/${encodeURIComponent(owner.name)}/settings`, query) : withQuery("/v1/groups/settings", { group: owner.name, ...query })}
+      path={ofTopic ? withQuery<"AlterTopic">(`/v1/topics/${encodeURIComponent(owner.name)}/settings`, query) : withQuery<"AlterGroup">("/v1/groups/settings", { group: owner.name, ...query })}
       command={command([owner.kind, "alter"], [owner.name], resets ? ["--delete-config", name] : ["--config", `${name}=${value}`])}
       risk={name === "retention.ms" && !resets ? forgottenUnit(value.trim()) : undefined}
       preview={(plan) => (

@@ -68,7 +68,7 @@ export function TakeSnapshots(props: TakeProps) {
       label={props.label}
       title={`Write ${partition === undefined ? "checkpoints" : "a checkpoint"} of ${what} on all nodes?`}
       text="Each node writes the present state of its replicas to its own disk."
-      path={withQuery("/v1/snapshots", { nodes: "all", topic, partition })}
+      path={withQuery<"TakeCheckpoints">("/v1/snapshots", { nodes: "all", topic, partition })}
       command={command(["snapshot", "create"], topic === undefined ? [] : [topic], partition === undefined ? [] : ["--partition", `${partition}`])}
       done={outcome}
       onDone={props.onDone}

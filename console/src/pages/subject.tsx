@@ -127,7 +127,7 @@ function Versions(props: { subject: string; version: string; base?: string }) {
 
 function FieldList({ subject, version, base }: { subject: string; version: string; base?: string }) {
   const [message, setMessage] = useState("");
-  const useShape = (v: string) => useLoaded<SchemaShape>(withQuery(`/v1${versionPath(subject, v)}/fields`, { message }), 0);
+  const useShape = (v: string) => useLoaded<SchemaShape>(withQuery<"GetSchemaFields">(`/v1${versionPath(subject, v)}/fields`, { message }), 0);
   const { data, error } = useShape(version);
   const before = useShape(base ?? version).data;
   const messages = data?.messages ?? [];

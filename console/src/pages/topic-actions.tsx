@@ -36,7 +36,7 @@ export function CreateTopicDialog(props: { name?: string; close: () => void; onD
       disabled={!topic || filled.some((pair) => !pair.name || !pair.value)}
       title="Create a topic"
       text="You can add partitions later, but not remove them."
-      path={withQuery("/v1/topics", { topic, partitions, replication_factor: replicas, config })}
+      path={withQuery<"CreateTopic">("/v1/topics", { topic, partitions, replication_factor: replicas, config })}
       command={command(["topic", "create"], [topic], [...flag("--partitions", partitions), ...flag("--replication-factor", replicas), ...config.flatMap((pair) => ["--config", pair])])}
       preview={(plan) => <p>The topic gets {shape(plan)}.</p>}
       result={(t) => (
@@ -80,7 +80,7 @@ function AddDialog(props: Props & { close: () => void }) {
       disabled={!(Number(wanted) > present)}
       title={`Add partitions to ${visible(topic)}?`}
       text="This cannot be undone. Most keys then belong to another partition, so new records of a key may be read before its old ones."
-      path={withQuery(topicPath(topic, "partitions"), { partitions: wanted })}
+      path={withQuery<"AddPartitions">(topicPath(topic, "partitions"), { partitions: wanted })}
       command={command(["topic", "alter"], [topic], ["--partitions", wanted])}
       preview={(plan) => (
         <p>

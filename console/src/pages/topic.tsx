@@ -110,7 +110,7 @@ const groupColumns: Column<Group>[] = [
 ];
 
 function Groups({ topic }: { topic: string }) {
-  const { data, error } = useLoaded<GroupList>(withQuery("/v1/groups", { topic }), 15);
+  const { data, error } = useLoaded<GroupList>(withQuery<"ListGroups">("/v1/groups", { topic }), 15);
   const command = useCommand();
   if (!data) return <Pending error={error} />;
   const empty = <Empty icon="group" title="No group reads this topic" children="A group appears here when a consumer subscribes to the topic, or commits an offset on it." />;

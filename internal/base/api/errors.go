@@ -9,11 +9,11 @@ import (
 var (
 	// ErrInput: a parameter is wrong in itself, or does not fit the cluster (400).
 	ErrInput = errors.New("wrong parameter")
-	// ErrForbidden: the client lacks a right (403).
+	// ErrForbidden: the client lacks a permission (403).
 	ErrForbidden = errors.New("forbidden")
 	// ErrNotFound: the topic, partition, replica or mirror does not exist (404).
 	ErrNotFound = errors.New("not found")
-	// ErrNoObjectStore: the node has no object store (404, with the header Chronik-Error).
+	// ErrNoObjectStore: the node has no object store (404).
 	ErrNoObjectStore = errors.New("no object store")
 	// ErrRefused: the cluster cannot carry out the request in its present state (409).
 	ErrRefused = errors.New("refused")

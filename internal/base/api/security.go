@@ -104,3 +104,10 @@ type CreatedUser struct {
 	Superuser bool   `json:"superuser"`
 	DryRun    bool   `json:"dry_run"`
 }
+
+// Disconnected has the number of connections of a user that the nodes have closed.
+type Disconnected struct {
+	Closed int `json:"closed"`
+	// Silent are the nodes that did not answer.
+	Silent []int32 `json:"silent"`
+}

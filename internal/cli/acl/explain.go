@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
@@ -179,7 +180,7 @@ func sumNodes(list []deniedRow) []deniedRow {
 
 // deniedOn asks all nodes. The error names those that do not answer.
 func deniedOn(ctx context.Context, cl *api.Cluster) ([]deniedRow, error) {
-	lists, errs := connect.AskEach[[]audit.Refusal](ctx, cl, "/v1/denied")
+	lists, errs := connect.AskEach(ctx, cl, adminapi.ListDenied{})
 	all := []deniedRow{}
 	var failed []error
 	for i, list := range lists {

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
+	"math"
 	"net/url"
 	"os"
 	"os/signal"
@@ -19,6 +19,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/mirror/source"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/security/clientconfig"
@@ -88,17 +89,17 @@ func (d *drillCommand) run(c *cobra.Command) (err error) {
 	}
 	if err != nil {
 		if ownStore { // with --from, the cause may be a typing error
-			d.tellNodes(ctx, c, "problem", err.Error())
+			d.tellNodes(ctx, c, adminapi.ReportDrill{Problem: err.Error()})
 		}
 		return err
 	}
 	var verdict error
 	if len(report.Problems) == 0 {
-		d.tellNodes(ctx, c, "restore_ms", fmt.Sprintf("%.0f", report.RestoreSeconds*1000))
+		d.tellNodes(ctx, c, adminapi.ReportDrill{RestoreMs: new(int64(math.Round(report.RestoreSeconds * 1000)))})
 	} else {
 		verdict = fmt.Errorf("the drill has failed: %s%s", report.Problems[0],
 			ui.Either(len(report.Problems) > 1, fmt.Sprintf(" (and %d more)", len(report.Problems)-1), ""))
-		d.tellNodes(ctx, c, "problem", report.Problems[0])
+		d.tellNodes(ctx, c, adminapi.ReportDrill{Problem: report.Problems[0]})
 	}
 	if err := d.print(c, report, run); err != nil || !d.keep {
 		return cmp.Or(verdict, err)
@@ -150,7 +151,7 @@ func (d *drillCommand) open(ctx context.Context, c *cobra.Command) (err error) {
 	if err != nil {
 		if ownBackup && backup != nil && ctx.Err() == nil { // the cluster has a store, and its backup cannot be read
 			d.opt.Running = s.Running
-			d.tellNodes(ctx, c, "problem", err.Error())
+			d.tellNodes(ctx, c, adminapi.ReportDrill{Problem: err.Error()})
 		}
 		return err
 	}
@@ -177,18 +178,17 @@ func (d *drillCommand) open(ctx context.Context, c *cobra.Command) (err error) {
 }
 
 // tellNodes sends the result for the newest backup to each node of its cluster. It warns of those that do not take it.
-func (d *drillCommand) tellNodes(ctx context.Context, c *cobra.Command, name, value string) {
+func (d *drillCommand) tellNodes(ctx context.Context, c *cobra.Command, result adminapi.ReportDrill) {
 	cl := d.opt.Running
 	if cl == nil || !d.opt.At.IsZero() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 	defer cancel()
-	path, errs := connect.PathTo("/v1/backup/drills", name, fmt.Sprintf("%.500s", value)), make([]error, len(cl.Nodes))
-	connect.AtOnce(cl, func(i int) { errs[i] = connect.PostJSON(ctx, cl.Nodes[i], path, &struct{}{}) })
+	result.Problem = fmt.Sprintf("%.500s", result.Problem)
+	_, errs := connect.PostEach(ctx, cl, result)
 	for i, err := range errs {
-		refusal, answered := errors.AsType[*connect.StatusError](err)
-		if answered && refusal.Code == http.StatusNotFound && refusal.Name == "" {
+		if adminapi.CodeOf(err) == adminapi.UnknownRoute {
 			err = errors.New("it runs a release without drills")
 		}
 		if err != nil {

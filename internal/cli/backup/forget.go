@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -15,9 +14,9 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
-	"chronik/internal/cli/connect"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/objstore/catalog"
 	"chronik/internal/objstore/layout"
@@ -98,12 +97,12 @@ func (f *forgetting) plan(ctx context.Context, args []string) error {
 	case f.flags.From != "" || f.lastBackup:
 		return ui.Usagef("--from and --last-backup need --cluster")
 	}
-	own, err := snapshot.Forget(ctx, &f.flags.Bootstrap, url.Values{"topic": args, "dry_run": {"true"}}, f.limit)
-	refusal, _ := errors.AsType[*connect.StatusError](err)
+	own, err := snapshot.Forget(ctx, &f.flags.Bootstrap, adminapi.ForgetTopic{Topic: args[0], DryRun: true}, f.limit)
+	refusal, _ := errors.AsType[*adminapi.Error](err)
 	switch {
 	case err == nil:
 		f.Topic = &own
-	case refusal == nil || refusal.Code != http.StatusNotFound:
+	case refusal == nil || refusal.Status != http.StatusNotFound:
 		return err
 	}
 	if err != nil || len(own.OtherClusters) > 0 || own.SearchError != "" {
@@ -225,7 +224,7 @@ func (f *forgetting) run(ctx context.Context) {
 	if f.Topic == nil {
 		return
 	}
-	done, err := snapshot.Forget(ctx, &f.flags.Bootstrap, url.Values{"topic": {f.Topic.TopicID}}, f.limit)
+	done, err := snapshot.Forget(ctx, &f.flags.Bootstrap, adminapi.ForgetTopic{Topic: f.Topic.TopicID}, f.limit)
 	f.fail(err)
 	f.Topic = &done
 	if err != nil {

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"net/url"
 	"slices"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 const nowLong = "Back up the cluster or one topic now, with the offsets of the groups, and wait until the object " +
@@ -29,7 +29,11 @@ func newNow() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(c.Context(), limit)
 			defer cancel()
-			rows, err := snapshot.Create(ctx, &b, url.Values{"upload": {"true"}, "topic": args})
+			req := adminapi.TakeCheckpoints{Upload: true}
+			if len(args) > 0 {
+				req.Topic = args[0]
+			}
+			rows, err := snapshot.Create(ctx, &b, req)
 			if err != nil {
 				return err
 			}

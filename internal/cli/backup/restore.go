@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +17,7 @@ import (
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/topic"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 const restoreLong = "Bring back a topic from its backup, with its offsets, the committed offsets of its groups, its " +
@@ -60,33 +60,34 @@ func newRestore() *cobra.Command {
 	return c
 }
 
-// path checks the command line, and returns the request for it.
-func (f *restoreFlags) path(c *cobra.Command, args []string) (string, error) {
+// request checks the command line, and returns the request for it.
+func (f *restoreFlags) request(c *cobra.Command, args []string) (adminapi.Request[api.Cloned], error) {
 	switch {
 	case len(args) == 0 && f.store.From != "":
-		return "", ui.Usagef("--from is for a whole cluster, which also needs --node-id and --data-dir")
+		return nil, ui.Usagef("--from is for a whole cluster, which also needs --node-id and --data-dir")
 	case len(args) == 0:
-		return "", ui.Usagef("name a topic; 'chronik backup list' shows those in the backup")
+		return nil, ui.Usagef("name a topic; 'chronik backup list' shows those in the backup")
 	case args[0] == "" || args[0] == "." || args[0] == "..":
-		return "", ui.Usagef("%q is not the name of a topic", args[0])
+		return nil, ui.Usagef("%q is not the name of a topic", args[0])
 	case f.store.From != "":
-		return "", ui.Usagef("a topic excludes --from: the nodes restore it from their own object store, in which " +
+		return nil, ui.Usagef("a topic excludes --from: the nodes restore it from their own object store, in which " +
 			"--cluster chooses another cluster")
 	}
 	at := api.LastRestorePoint
 	if c.Flags().Changed("at") && f.at != at {
 		t, err := ui.RestorePointOfAt(f.at, time.Now())
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		at = t.UTC().Format(time.RFC3339)
 	}
-	return connect.PathTo("/v1/backup/topics/"+url.PathEscape(args[0])+"/restore",
-		"at", at, "as", f.as, "cluster", f.store.ClusterID, "dry_run", fmt.Sprint(f.dry)), nil
+	return adminapi.RestoreTopicExactly{At: at, TopicRestore: adminapi.TopicRestore{
+		Topic: args[0], As: f.as, Cluster: f.store.ClusterID, DryRun: f.dry,
+	}}, nil
 }
 
 func (f *restoreFlags) run(c *cobra.Command, args []string) error {
-	path, err := f.path(c, args)
+	req, err := f.request(c, args)
 	if err != nil {
 		return err
 	}
@@ -95,8 +96,8 @@ func (f *restoreFlags) run(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	var got api.Cloned
-	if err := connect.AskOneNode(ctx, cl, http.MethodPost, path, restoreTimeout, "'backup restore'", &got); err != nil {
+	got, err := connect.AskOneNode(ctx, cl, req, restoreTimeout, "'backup restore'")
+	if err != nil {
 		return err
 	}
 	w := c.OutOrStdout()
@@ -152,11 +153,10 @@ func awaitRecords(ctx context.Context, cl *api.Cluster, got *api.Cloned, w io.Wr
 	line := ui.NewProgressLine(w)
 	defer line.End()
 	for task.Sleep(ctx, progressEvery) {
-		var s api.TopicStorage
-		err := connect.AskAny(ctx, cl, http.MethodGet, "/v1/topics/"+url.PathEscape(got.Topic)+"/storage", &s)
-		refusal, answered := errors.AsType[*connect.StatusError](err)
+		s, err := connect.AskAny(ctx, cl, adminapi.GetTopicStorage{Topic: got.Topic})
+		refusal, answered := errors.AsType[*adminapi.Error](err)
 		switch {
-		case answered && refusal.Code < http.StatusInternalServerError:
+		case answered && refusal.Status < http.StatusInternalServerError:
 			return fmt.Errorf("the progress of the restore is unknown: %w", err)
 		case err != nil:
 			line.Show("no node answers: " + err.Error())

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -21,7 +20,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
-	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 // cluster is the temporary cluster of a benchmark.
@@ -52,21 +51,23 @@ func (b *cluster) alive() []int {
 // askTimeout limits a request to the admin address of a node.
 const askTimeout = 10 * time.Second
 
-// ask sends a request to a node's admin address, and decodes the answer.
-func (b *cluster) ask(ctx context.Context, id int, method, path string, into any) error {
+// ask sends a request to a node's admin address.
+func ask[A any](ctx context.Context, n *devcluster.Node, req adminapi.Request[A]) (A, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if err := connect.AskJSON(ctx, method, api.Node{Admin: b.node(id).Admin}, path, into); err != nil {
-		return fmt.Errorf("node %d: %s %s: %w", id, method, path, err)
+	answer, err := connect.Ask(ctx, api.Node{Admin: n.Admin}, req)
+	if err != nil {
+		op := adminapi.OperationOf(req)
+		err = fmt.Errorf("node %d: %s %s: %w", n.ID, op.Method, op.Path, err)
 	}
-	return nil
+	return answer, err
 }
 
 // replicas returns the replicas of some nodes.
 func (b *cluster) replicas(ctx context.Context, ids ...int) (all []api.Replica, err error) {
 	for _, id := range ids {
-		var got api.Replicas
-		if err := b.ask(ctx, id, http.MethodGet, "/v1/replicas", &got); err != nil {
+		got, err := ask(ctx, b.node(id), adminapi.ListReplicas{})
+		if err != nil {
 			return nil, err
 		}
 		for _, r := range got.Replicas {
@@ -108,8 +109,7 @@ func byRaftGroup(rs []api.Replica, wanted func(api.Replica) bool) map[string]api
 // snapshot has every running node take snapshots of a topic, or of all groups if topic is "".
 func (b *cluster) snapshot(ctx context.Context, topic string) error {
 	for _, id := range b.alive() {
-		path := "/v1/snapshots" + ui.Either(topic == "", "", "?topic="+topic)
-		if err := b.ask(ctx, id, http.MethodPost, path, &api.CheckpointList{}); err != nil {
+		if _, err := ask(ctx, b.node(id), adminapi.TakeCheckpoints{Topic: topic}); err != nil {
 			return err
 		}
 	}
@@ -207,8 +207,8 @@ func (b *cluster) awaitCaughtUp(ctx context.Context, id int, limit time.Duration
 // time.
 func (b *cluster) caughtUp(ctx context.Context, id int) (bool, error) {
 	asked := 1 + id%3
-	var c api.Cluster
-	if err := b.ask(ctx, asked, http.MethodGet, "/v1/cluster", &c); err != nil {
+	c, err := ask(ctx, b.node(asked), adminapi.GetCluster{})
+	if err != nil {
 		return false, err
 	}
 	rs, err := b.replicas(ctx, b.alive()...)

@@ -19,6 +19,7 @@ import (
 	"chronik/internal/cli/bench/pagecache"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/storage/record"
 )
 
@@ -171,9 +172,8 @@ func checkFile(name string, buf []byte) (size int64, err error) {
 func compactNow(ctx context.Context, leader *devcluster.Node) (*api.CompactionPass, error) {
 	// the node may not know the new policy yet
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		var all api.Compactions
-		err := connect.PostJSON(ctx, api.Node{Admin: leader.Admin}, "/v1/topics/"+compactedTopic+"/compact?wait=true",
-			&all)
+		req := adminapi.CompactTopic{Topic: compactedTopic, Wait: true}
+		all, err := connect.Ask(ctx, api.Node{Admin: leader.Admin}, req)
 		switch {
 		case err == nil && len(all.Partitions) == 1 && all.Partitions[0].Last != nil:
 			return all.Partitions[0].Last, nil

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"net/http"
 	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/task"
+	"chronik/internal/client/adminapi"
 )
 
 // yieldResult compares the latency of producers with and without snapshots.
@@ -116,8 +116,8 @@ func (f *snapshotFlags) busyRound(
 	}
 	// bytes returns how much of the idle partition has been received, and whether the transfer runs.
 	bytes := func() (done float64, running bool, err error) {
-		var ts api.State
-		if err := b.ask(ctx, id, http.MethodGet, "/v1/transfers", &ts); err != nil {
+		ts, err := ask(ctx, b.node(id), adminapi.ListTransfers{})
+		if err != nil {
 			return 0, false, err
 		}
 		for _, t := range ts.Transfers {
@@ -266,8 +266,7 @@ func (f *snapshotFlags) rejoinUnderLoad(
 // mostTransfers returns the highest number of snapshots that a node received at the same time.
 func (b *cluster) mostTransfers(ctx context.Context, id int) (most int) {
 	for ctx.Err() == nil {
-		var ts api.State
-		if b.ask(ctx, id, http.MethodGet, "/v1/transfers", &ts) == nil {
+		if ts, err := ask(ctx, b.node(id), adminapi.ListTransfers{}); err == nil {
 			n := 0
 			for _, t := range ts.Transfers {
 				if t.State != "queued" && t.Direction == "in" {

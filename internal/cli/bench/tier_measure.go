@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"path"
 	"path/filepath"
 	"slices"
@@ -15,9 +14,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/base/api"
 	"chronik/internal/cli/bench/pagecache"
 	"chronik/internal/cli/devcluster"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/stores"
 	"chronik/internal/storage/segment"
@@ -45,8 +44,8 @@ func (f *tierFlags) measure(ctx context.Context, progress io.Writer) (r TierResu
 		Brokers: strings.Split(b.Bootstrap(), ","), Name: "tiered", Partitions: f.partitions, Replicas: 1,
 		SegmentBytes: f.segmentSize, LocalBytes: f.segmentSize, RecordBytes: int64(f.recordBytes),
 	}
-	var c api.Cluster
-	if err := b.ask(ctx, 1, http.MethodGet, "/v1/cluster", &c); err != nil || c.ClusterID == "" {
+	c, err := ask(ctx, b.node(1), adminapi.GetCluster{})
+	if err != nil || c.ClusterID == "" {
 		return r, cmp.Or(err, errors.New("the cluster has no id"))
 	}
 	folder := c.ClusterID + "/"

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 const drainLong = "Move all replicas and leaderships away from a node, for example before it is replaced or " +
@@ -82,16 +82,12 @@ type drain struct {
 	missing int
 }
 
-func (d *drain) path(params ...string) string {
-	return connect.PathTo(fmt.Sprintf("/v1/cluster/nodes/%d/drain", d.node), params...)
-}
-
 // run prints the plan. Without --dry-run it also has the cluster carry it out, and waits until the node is empty.
 // outcome is the node's state after the command. A dry run names it, because a plan without moves has it, too.
 func (d *drain) run(outcome string) ([]api.Change, error) {
 	ctx, w, errw := d.c.Context(), d.c.OutOrStdout(), d.c.ErrOrStderr()
-	var plan api.Plan
-	if err := connect.AskAny(ctx, d.cl, http.MethodPost, d.path("dry_run", "true"), &plan); err != nil {
+	plan, err := connect.AskAny(ctx, d.cl, adminapi.DrainNode{Node: d.node, DryRun: true})
+	if err != nil {
 		return nil, err
 	}
 	advice := ReasonsAbove
@@ -107,7 +103,7 @@ func (d *drain) run(outcome string) ([]api.Change, error) {
 		fmt.Fprintf(errw, "dry run: without --dry-run, node %d %s\n", d.node, outcome)
 		return nil, nil
 	}
-	if err := connect.AskAny(ctx, d.cl, http.MethodPost, d.path(), &api.Plan{}); err != nil {
+	if _, err := connect.AskAny(ctx, d.cl, adminapi.DrainNode{Node: d.node}); err != nil {
 		return nil, err
 	}
 	f := NewFollower(d.cl, errw, d.f.Limit,
@@ -149,12 +145,8 @@ func (d *drain) left(all *api.Moves) (string, []api.MoveProgress, error) {
 }
 
 func (d *drain) cancel() error {
-	params := []string{"cancel", "true"}
-	if d.f.Dry {
-		params = append(params, "dry_run", "true")
-	}
-	var plan api.Plan
-	if err := connect.AskAny(d.c.Context(), d.cl, http.MethodPost, d.path(params...), &plan); err != nil {
+	plan, err := connect.AskAny(d.c.Context(), d.cl, adminapi.DrainNode{Node: d.node, Cancel: true, DryRun: d.f.Dry})
+	if err != nil {
 		return err
 	}
 	w := d.c.OutOrStdout()
@@ -204,8 +196,7 @@ func newRemoveNode() *cobra.Command {
 				return err
 			}
 			runs := answers(c.Context(), cl, node)
-			if err := connect.AskAny(c.Context(), askLast(cl, node), http.MethodPost,
-				fmt.Sprintf("/v1/cluster/nodes/%d/remove", node), &struct{}{}); err != nil {
+			if _, err := connect.AskAny(c.Context(), askLast(cl, node), adminapi.RemoveNode{Node: node}); err != nil {
 				return err
 			}
 			ended := !runs || awaitEnd(c.Context(), cl, node)
@@ -250,7 +241,11 @@ func askLast(cl *api.Cluster, node int32) *api.Cluster {
 // answers reports whether the node's process answers at its admin address.
 func answers(ctx context.Context, cl *api.Cluster, node int32) bool {
 	n := cl.NodeByID(node)
-	return n != nil && connect.GetJSON(ctx, *n, "/v1/cluster", &api.Cluster{}) == nil
+	if n == nil {
+		return false
+	}
+	_, err := connect.Ask(ctx, *n, adminapi.GetCluster{})
+	return err == nil
 }
 
 // endTimeout is the time that a removed node has to end.

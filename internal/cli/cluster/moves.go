@@ -3,10 +3,8 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +14,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/server/health"
 )
 
@@ -66,15 +65,14 @@ func (f *follower) Wait(ctx context.Context) error {
 	var failing time.Time // the time of the first error after the last answer
 	for {
 		asked := time.Now()
-		var got api.Moves
-		err := connect.AskAny(ctx, f.cl, http.MethodGet, "/v1/cluster/moves", &got)
-		text, se := "", (*connect.StatusError)(nil)
+		got, err := connect.AskAny(ctx, f.cl, adminapi.ListMoves{})
+		text := ""
 		switch {
 		case ctx.Err() != nil:
 			f.line.End()
 			fmt.Fprintln(f.errw, "chronik: "+f.goesOn)
 			return ctx.Err()
-		case errors.As(err, &se) && se.Code == http.StatusNotFound:
+		case adminapi.CodeOf(err) == adminapi.UnknownRoute:
 			return nil // nodes of an older release do not report the progress
 		case err != nil && failing.IsZero():
 			failing = time.Now()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 // drainedNode answers requests for moves. Each answer to Moves is the next element of moves.
@@ -71,13 +71,12 @@ func TestAskAny(t *testing.T) {
 	}
 	good := &drainedNode{fakeNode: fakeNode{id: 2}}
 	cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: serveNode(t, broken)}, {ID: 2, Admin: serveNode(t, good)}}}
-	var plan api.Plan
-	if err := connect.AskAny(t.Context(), cl, http.MethodPost, "/v1/cluster/nodes/3/drain", &plan); err != nil ||
+	if plan, err := connect.AskAny(t.Context(), cl, adminapi.DrainNode{Node: 3}); err != nil ||
 		len(plan.Changes) != 1 || broken.asked != 1 {
 		t.Errorf("%v, %+v, node 1 was asked %d times", err, plan, broken.asked)
 	}
 	broken.drain = hint.With(fmt.Errorf("node 3 is the only node: %w", api.ErrRefused), "add a node")
-	err := connect.AskAny(t.Context(), cl, http.MethodPost, "/v1/cluster/nodes/3/drain", &plan)
+	_, err := connect.AskAny(t.Context(), cl, adminapi.DrainNode{Node: 3})
 	if err == nil || err.Error() != "node 3 is the only node: refused" || connect.HintOf(err) != "add a node" ||
 		good.asked != 1 {
 		t.Errorf("%v, hint %q, node 2 was asked %d times", err, connect.HintOf(err), good.asked)

@@ -20,6 +20,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/health"
 )
@@ -30,7 +31,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func releasedNode(t *testing.T, cl *api.Cluster, changes *atomic.Int32) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set(admin.NodeHeader, strconv.Itoa(int(cl.Node)))
+		w.Header().Set(adminapi.NodeHeader, strconv.Itoa(int(cl.Node)))
 		var v any = api.Replicas{Node: cl.Node}
 		switch {
 		case r.Method != http.MethodGet:
@@ -74,8 +75,7 @@ func TestNodeOfAnotherCluster(t *testing.T) {
 			t.Errorf("%s: verify: %v", want, err)
 		}
 		for _, n := range cl.Nodes {
-			if err := connect.PostJSON(t.Context(), n, "/v1/snapshots",
-				&api.CheckpointList{}); (err == nil) != (n.ID == 1) {
+			if _, err := connect.Ask(t.Context(), n, adminapi.TakeCheckpoints{}); (err == nil) != (n.ID == 1) {
 				t.Errorf("%s: a change on node %d: %v", want, n.ID, err)
 			}
 		}
@@ -190,7 +190,7 @@ func TestSharedAdminAddress(t *testing.T) {
 		if _, err := DigestOf(t.Context(), cl, "t", 0, 1, -1, -1); err != nil {
 			t.Errorf("%s: verify of the node that answers: %v", name, err)
 		}
-		if err := connect.PostJSON(t.Context(), cl.Nodes[1], "/v1/snapshots", &api.CheckpointList{}); err == nil ||
+		if _, err := connect.Ask(t.Context(), cl.Nodes[1], adminapi.TakeCheckpoints{}); err == nil ||
 			f.snapshots > 0 {
 			t.Errorf("%s: a snapshot was taken on the wrong node: %v, %d", name, err, f.snapshots)
 		}

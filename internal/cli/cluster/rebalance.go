@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +14,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 const rebalanceLong = "Move replicas and leaderships so that all nodes have equally many, for example after a node " +
@@ -127,9 +126,7 @@ func nodeText(node int32) string { return ui.Either(node == 0, "-", fmt.Sprint(n
 
 // askRebalance has the first node that answers plan the moves. Without dry, the cluster also carries them out.
 func askRebalance(ctx context.Context, cl *api.Cluster, dry bool) (*api.Rebalance, error) {
-	var got api.Rebalance
-	err := connect.AskAny(ctx, cl, http.MethodPost,
-		connect.PathTo("/v1/cluster/rebalance", "dry_run", strconv.FormatBool(dry)), &got)
+	got, err := connect.AskAny(ctx, cl, adminapi.Rebalance{DryRun: dry})
 	return &got, err
 }
 

@@ -3,14 +3,13 @@ package cluster
 import (
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 const releaseLong = "Let retention go on after the restore of a cluster, or after `chronik cluster recover`.\n\n" +
@@ -31,10 +30,9 @@ func newRelease() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			send := func(dry bool) (r api.Release, _ error) {
-				q := url.Values{"topic": topics, "all": {fmt.Sprint(len(topics) == 0)}, "dry_run": {fmt.Sprint(dry)}}
-				err := connect.AskAny(c.Context(), cl, http.MethodPost, "/v1/cluster/release?"+q.Encode(), &r)
-				return r, err
+			send := func(dry bool) (api.Release, error) {
+				req := adminapi.ReleaseTopics{Topics: topics, All: len(topics) == 0, DryRun: dry}
+				return connect.AskAny(c.Context(), cl, req)
 			}
 			if !dry && consent.Needed(c) {
 				plan, err := send(true)

@@ -15,10 +15,10 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
-	"chronik/internal/server/admin"
 )
 
 // isDue decides for --if-empty. The restore takes the place of the founding, and has the same rule: only the lowest
@@ -113,10 +113,10 @@ func clusterOfPeer(ctx context.Context, p config.Peer, port string) (string, err
 		return "", err
 	}
 	_ = answer.Body.Close() // the headers have all
-	if answer.Header.Get(admin.NodeHeader) != fmt.Sprint(p.ID) || answer.Header.Values(admin.ClusterHeader) == nil {
+	if answer.Header.Get(adminapi.NodeHeader) != fmt.Sprint(p.ID) || answer.Header.Values(adminapi.ClusterHeader) == nil {
 		return "", fmt.Errorf("%s is not this node with release 0.6.1 or later", req.Host)
 	}
-	return answer.Header.Get(admin.ClusterHeader), nil
+	return answer.Header.Get(adminapi.ClusterHeader), nil
 }
 
 // checkNoSuccessor refuses a backup that was restored before. If that cluster is lost too, its backup is the newer one.

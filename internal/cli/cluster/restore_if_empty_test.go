@@ -17,11 +17,11 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/objstore/stores"
-	"chronik/internal/server/admin"
 )
 
 // emptyCase is a start of a node with --if-empty.
@@ -86,9 +86,9 @@ func (c emptyCase) run(t *testing.T) (due bool, said string) {
 		if strings.HasPrefix(r.Host, "localhost") {
 			id, cluster = "3", c.peers[1]
 		}
-		w.Header().Set(admin.NodeHeader, id)
+		w.Header().Set(adminapi.NodeHeader, id)
 		if cluster != "silent" {
-			w.Header().Set(admin.ClusterHeader, cluster)
+			w.Header().Set(adminapi.ClusterHeader, cluster)
 		}
 	}))
 	defer peers.Close()

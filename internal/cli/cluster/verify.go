@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,8 +19,8 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
-	"chronik/internal/storage/segment"
 )
 
 // Verify returns the command 'chronik verify'.
@@ -228,7 +226,7 @@ func (v *verification) compare(ctx context.Context, rows []VerifyRow, replicas i
 
 // askNodes notes the nodes that do not answer and have replicas of the topics, and the replicas with remote records.
 func (v *verification) askNodes(ctx context.Context, topics []*api.Topic) {
-	answers, errs := connect.AskEach[api.Replicas](ctx, v.cl, "/v1/replicas")
+	answers, errs := connect.AskEach(ctx, v.cl, adminapi.ListReplicas{})
 	v.tiered = map[replicaOf]tierSizes{}
 	for i, n := range v.cl.Nodes {
 		if errs[i] == nil {
@@ -366,30 +364,23 @@ func RowOf(partition, node int32, d *api.Digest) VerifyRow {
 // errDamaged continues a sentence about a node.
 var errDamaged = errors.New("has damaged records")
 
-// isDamage reports whether the error of a node is about the files of its replica. Only the text says so.
-func isDamage(err error) bool {
-	has := func(cause error) bool { return strings.Contains(err.Error(), cause.Error()) }
-	return (has(segment.ErrCorrupt) || has(segment.ErrUnreadable)) && !has(segment.ErrStore)
-}
-
 // DigestOf asks a node for the digest of its replica. If from is negative, the digest covers all records.
 func DigestOf(
 	ctx context.Context, cl *api.Cluster, topic string, partition, node int32, from, to int64,
 ) (api.Digest, error) {
-	q := url.Values{"topic": {topic}, "partition": {fmt.Sprint(partition)}}
+	req := adminapi.GetDigest{Topic: topic, Partition: partition}
 	if from >= 0 {
-		q.Set("from", fmt.Sprint(from))
-		q.Set("to", fmt.Sprint(to))
+		req.From, req.To = &from, &to
 	}
-	var d api.Digest
 	n := cl.NodeByID(node)
 	if n == nil {
-		return d, fmt.Errorf("%s-%d: replica on unknown node %d", topic, partition, node)
+		return api.Digest{}, fmt.Errorf("%s-%d: replica on unknown node %d", topic, partition, node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // the node reads the whole partition
 	defer cancel()
-	if err := connect.AskJSON(ctx, http.MethodGet, *n, "/v1/digest?"+q.Encode(), &d); err != nil {
-		if isDamage(err) {
+	d, err := connect.Ask(ctx, *n, req)
+	if err != nil {
+		if adminapi.CodeOf(err) == adminapi.DamagedReplica {
 			return d, fmt.Errorf("%s-%d: node %d %w: %w", topic, partition, node, errDamaged, err)
 		}
 		return d, fmt.Errorf("%s-%d: node %d: %w", topic, partition, node, err)

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/api"
-	"chronik/internal/server/admin"
+	"chronik/internal/client/adminapi"
 )
 
 // fakeReplica answers requests for digests. Each letter is a record.
@@ -21,7 +21,7 @@ type fakeReplica struct {
 }
 
 func (f fakeReplica) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set(admin.NodeHeader, r.Header.Get(admin.NodeHeader))
+	w.Header().Set(adminapi.NodeHeader, r.Header.Get(adminapi.NodeHeader))
 	d := api.Digest{From: f.start, To: int64(len(f.records))}
 	if to, err := strconv.ParseInt(r.FormValue("to"), 10, 64); err == nil && to >= 0 {
 		d.To = min(d.To, to)

@@ -3,16 +3,10 @@ package connect
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
-	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -22,9 +16,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
-	"chronik/internal/server/admin"
-	"chronik/internal/server/health"
 )
 
 // AskTimeout limits a request for the state of one node.
@@ -109,16 +102,16 @@ func clusterOf(ctx context.Context, kafka *operate.Cluster, br kadm.BrokerDetail
 	if err != nil {
 		return nil, err
 	}
-	cl := &api.Cluster{}
 	addr = api.Reachable(addr, net.JoinHostPort(br.Host, "0"))
-	if err := GetJSON(ctx, api.Node{Admin: addr}, outlinePath, cl); err != nil {
+	cl, err := Get(ctx, api.Node{Admin: addr}, getOutline)
+	if err != nil {
 		return nil, err
 	}
 	if cl.ClusterID != id {
 		return nil, fmt.Errorf("at its admin address %s answers node %d of another cluster (%s)", addr, cl.Node,
 			ui.OrDash(cl.ClusterID))
 	}
-	return cl, nil
+	return &cl, nil
 }
 
 // ClusterAt asks the admin addresses at the same time, and uses the newest metadata. It adds nodes that have no
@@ -130,7 +123,7 @@ func ClusterAt(ctx context.Context, addrs []string) (*api.Cluster, error) {
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
-			failed[i] = GetJSON(ctx, api.Node{Admin: strings.TrimSpace(addr)}, outlinePath, &answers[i])
+			answers[i], failed[i] = Get(ctx, api.Node{Admin: strings.TrimSpace(addr)}, getOutline)
 		})
 	}
 	wg.Wait()
@@ -172,7 +165,7 @@ func ClusterAt(ctx context.Context, addrs []string) (*api.Cluster, error) {
 func oneCluster(addrs []string, answers []api.Cluster) error {
 	first := slices.IndexFunc(answers, func(cl api.Cluster) bool { return cl.ClusterID != "" })
 	for i := range answers {
-		if first >= 0 && admin.OtherCluster(answers[first].ClusterID, answers[i].ClusterID) {
+		if first >= 0 && adminapi.OtherCluster(answers[first].ClusterID, answers[i].ClusterID) {
 			err := fmt.Errorf("the addresses are of different clusters: %s is of cluster %s, %s of cluster %s",
 				addrs[first], answers[first].ClusterID, addrs[i], answers[i].ClusterID)
 			return hint.With(err, "--admin needs the nodes of one cluster; a restore or a recovery makes a new cluster")
@@ -194,84 +187,4 @@ func adminAddr(ctx context.Context, kafka *operate.Cluster, node int32) (string,
 		}
 	}
 	return "", fmt.Errorf("broker %d has no setting admin.listen", node)
-}
-
-// StatusError is an HTTP answer other than 200.
-type StatusError struct {
-	Code   int
-	Name   string // admin.ErrorHeader
-	text   string
-	advice string
-}
-
-func (e *StatusError) Error() string { return e.text }
-
-// Advice returns the hint of the node.
-func (e *StatusError) Advice() string { return e.advice }
-
-// GetJSON sends a GET request to the admin address of n. If n has an id and a cluster, only that node may answer.
-func GetJSON(ctx context.Context, n api.Node, path string, into any) error {
-	err := AskJSON(ctx, http.MethodGet, n, path, into)
-	if se := (*StatusError)(nil); errors.As(err, &se) {
-		return fmt.Errorf("%d %s: %w", se.Code, http.StatusText(se.Code), se)
-	}
-	return err
-}
-
-// PostJSON is like GetJSON, with a POST request.
-func PostJSON(ctx context.Context, n api.Node, path string, into any) error {
-	return AskJSON(ctx, http.MethodPost, n, path, into)
-}
-
-// AskJSON sends a request to the admin address of n, and decodes the answer. A refusal is a StatusError.
-func AskJSON(ctx context.Context, method string, n api.Node, path string, into any) error {
-	if n.Admin == "" && n.ID != 0 {
-		return &notSentError{hint.With(health.ErrNotJoined, "'chronik status' says what the cluster waits for")}
-	}
-	if method != http.MethodGet && n.Cluster != "" { // an older node of another cluster would carry it out
-		if err := askIdentity(ctx, n); err != nil {
-			return &notSentError{err}
-		}
-	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.Admin+path, nil)
-	if err != nil {
-		return err
-	}
-	if n.ID != 0 {
-		req.Header.Set(admin.NodeHeader, strconv.Itoa(int(n.ID)))
-	}
-	if n.Cluster != "" {
-		req.Header.Set(admin.ClusterHeader, n.Cluster)
-	}
-	resp, err := adminHTTP(req)
-	if err != nil {
-		return noAnswer(n.Admin, err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	if err := checkAnswer(ctx, n, method, resp.Header); err != nil {
-		return err
-	}
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 256<<20))
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode != http.StatusOK {
-		text, advice, _ := strings.Cut(strings.TrimSpace(string(body)), "\n"+admin.HintPrefix)
-		return &StatusError{resp.StatusCode, resp.Header.Get(admin.ErrorHeader), text, advice}
-	}
-	return json.Unmarshal(body, into)
-}
-
-// noAnswer returns the cause of a failed request without the URL, but with the address.
-func noAnswer(addr string, err error) error {
-	if ue := (*url.Error)(nil); errors.As(err, &ue) {
-		err = ue.Err
-	}
-	switch {
-	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%s does not answer in time: %w", addr, err)
-	case strings.Contains(err.Error(), addr):
-		return err
-	}
-	return fmt.Errorf("%s: %w", addr, err)
 }

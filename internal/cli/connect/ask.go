@@ -3,41 +3,62 @@ package connect
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
-	"net/url"
 	"slices"
 	"sync"
 	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/server/health"
 )
 
+// clientOf returns the client for the admin address of n. It uses the client file of a request's context.
+func clientOf(n api.Node) adminapi.Client { return adminapi.Client{Node: n, Do: adminHTTP} }
+
+// Ask sends a request to the admin address of n. If n has an id and a cluster, only that node may answer.
+func Ask[A any](ctx context.Context, n api.Node, req adminapi.Request[A]) (none A, _ error) {
+	if n.Admin == "" && n.ID != 0 {
+		err := api.Mark(health.ErrNotJoined, adminapi.ErrNotSent)
+		return none, hint.With(err, "'chronik status' says what the cluster waits for")
+	}
+	return adminapi.Call(ctx, clientOf(n), req)
+}
+
+// Get is Ask for a request that a node should never refuse. So the text of a refusal begins with its HTTP status.
+func Get[A any](ctx context.Context, n api.Node, req adminapi.Request[A]) (A, error) {
+	answer, err := Ask(ctx, n, req)
+	return answer, adminapi.WithStatus(err)
+}
+
+// mayRepeat reports whether a request that has failed may go to another node. A change may have had its effect.
+func mayRepeat(req adminapi.AnyRequest, err error) bool {
+	return adminapi.OperationOf(req).Repeatable || errors.Is(err, adminapi.ErrNotSent)
+}
+
 // AskOneNode sends a request to the first node that can be reached. Older nodes lack the feature.
-func AskOneNode(
-	ctx context.Context, cl *api.Cluster, method, path string, timeout time.Duration, feature string, into any,
-) (err error) {
+func AskOneNode[A any](
+	ctx context.Context, cl *api.Cluster, req adminapi.Request[A], timeout time.Duration, feature string,
+) (answer A, err error) {
 	for _, n := range readyFirst(cl) {
 		asking, cancel := context.WithTimeout(ctx, timeout)
-		err = AskJSON(asking, method, n, path, into)
+		answer, err = Ask(asking, n, req)
 		cancel()
-		refusal, answered := errors.AsType[*StatusError](err)
-		switch {
-		case answered && refusal.text == "404 page not found":
-			return hint.With(&MissingFeature{n.ID, feature}, UpgradeHint)
-		case answered && refusal.Code == http.StatusServiceUnavailable && method == http.MethodGet:
-		case err == nil || answered || method != http.MethodGet && !neverSent(err):
+		code := adminapi.CodeOf(err)
+		if code == adminapi.UnknownRoute {
+			return answer, hint.With(&MissingFeature{n.ID, feature}, UpgradeHint)
+		}
+		away := err != nil && (code == "" || code == adminapi.Unavailable)
+		if !away || !mayRepeat(req, err) {
 			cl.Node = n.ID
-			return err // a change that may have had its effect is not repeated
+			break
 		}
 	}
-	return err
+	return answer, err
 }
 
 // MissingFeature is the error of a node whose release lacks a route.
@@ -48,56 +69,41 @@ type MissingFeature struct {
 
 func (e *MissingFeature) Error() string { return fmt.Sprintf("node %d has no %s", e.node, e.feature) }
 
-// neverSent reports whether a request has failed before it was sent.
-func neverSent(err error) bool {
-	if _, ok := errors.AsType[*notSentError](err); ok {
-		return true
-	}
-	failure, ok := errors.AsType[*net.OpError](err)
-	return ok && failure.Op == "dial"
-}
-
 // AskAny sends a request to one node after the other until one carries it out or refuses it. A silent node delays a
-// GET request only for a moment. A change goes to the next node after an error or a timeout, so it may be carried out
-// twice. It must therefore name a state to reach, as a drain does. All other changes need AskOneNode.
-func AskAny(ctx context.Context, cl *api.Cluster, method, path string, into any) error {
-	type answer struct {
-		body    json.RawMessage
-		refusal error
+// GET request only for a moment. A change that a node may have got goes to the next one only if it is repeatable.
+func AskAny[A any](ctx context.Context, cl *api.Cluster, req adminapi.Request[A]) (none A, _ error) {
+	type result struct {
+		answer A
+		err    error
 	}
-	nodes, pause := readyFirst(cl), headStart
-	if method != http.MethodGet {
+	nodes := readyFirst(cl)
+	pause := headStart
+	if adminapi.OperationOf(req).Method != http.MethodGet {
 		pause = 2 * AdminTimeout
 	}
-	got, errs := firstAnswer(ctx, len(nodes), pause, func(ctx context.Context, i int) (*answer, error) {
+	got, errs := firstAnswer(ctx, len(nodes), pause, func(ctx context.Context, i int) (*result, error) {
 		ctx, cancel := context.WithTimeout(ctx, AdminTimeout)
 		defer cancel()
-		a, se := &answer{}, (*StatusError)(nil)
-		err := AskJSON(ctx, method, nodes[i], path, &a.body)
-		switch {
-		case err == nil:
-			return a, nil
-		case errors.As(err, &se) && (se.Code == http.StatusConflict || se.Code == http.StatusBadRequest):
-			a.refusal = err
-			return a, nil
-		case errors.As(err, &se) && se.Code == http.StatusNotFound:
+		answer, err := Ask(ctx, nodes[i], req)
+		switch code := adminapi.CodeOf(err); {
+		case code == adminapi.UnknownRoute:
 			err = hint.With(fmt.Errorf("it is of an older release (%w)", err), "finish the upgrade of all nodes")
+		case err == nil, code == adminapi.Conflict, code == adminapi.InvalidRequest, !mayRepeat(req, err):
+			return &result{answer, err}, nil
 		}
 		return nil, fmt.Errorf("node %d: %w", nodes[i].ID, err)
 	}, nil)
 	switch {
 	case ctx.Err() != nil:
-		return ctx.Err()
-	case got != nil && got.refusal != nil:
-		return got.refusal
+		return none, ctx.Err()
 	case got != nil:
-		return json.Unmarshal(got.body, into)
+		return got.answer, got.err
 	}
 	err := kafkaerr.Join(errs)
-	if advice := hint.Of(err); advice != "" {
-		return err
+	if hint.Of(err) != "" || adminapi.CodeOf(err) == adminapi.NotFound {
+		return none, err
 	}
-	return hint.With(err, "does a majority of the nodes run? 'chronik status' shows them")
+	return none, hint.With(err, "does a majority of the nodes run? 'chronik status' shows them")
 }
 
 // readyFirst returns the nodes in the order in which to ask them: first the one that has sent cl, because it has
@@ -117,15 +123,6 @@ func readyFirst(cl *api.Cluster) []api.Node {
 	return nodes
 }
 
-// PathTo returns the path of a request with its parameters.
-func PathTo(path string, params ...string) string {
-	q := url.Values{}
-	for i := 0; i < len(params); i += 2 {
-		q.Set(params[i], params[i+1])
-	}
-	return path + "?" + q.Encode()
-}
-
 // ViewOf asks every node for its state. If a node does not answer at its admin address, another node is asked for it.
 func ViewOf(ctx context.Context, cl *api.Cluster) *health.View {
 	answers := make([]health.Answer, len(cl.Nodes))
@@ -141,9 +138,8 @@ func ViewOf(ctx context.Context, cl *api.Cluster) *health.View {
 		if answers[i].State != nil || via == nil || !cl.Nodes[i].Alive {
 			return
 		}
-		var st api.State
-		if err := GetJSON(ctx, *via, fmt.Sprintf("/v1/state?node=%d", cl.Nodes[i].ID), &st); err == nil &&
-			st.Replicas.Node == cl.Nodes[i].ID {
+		st, err := Get(ctx, *via, adminapi.GetState{Node: &cl.Nodes[i].ID})
+		if err == nil && st.Replicas.Node == cl.Nodes[i].ID {
 			answers[i].State = &st
 		}
 	})
@@ -165,9 +161,16 @@ func eachNode(ctx context.Context, cl *api.Cluster, f func(ctx context.Context, 
 }
 
 // AskEach sends a GET request to all nodes at the same time. It returns the answer or the error of each.
-func AskEach[T any](ctx context.Context, cl *api.Cluster, path string) (answers []T, errs []error) {
-	answers, errs = make([]T, len(cl.Nodes)), make([]error, len(cl.Nodes))
-	eachNode(ctx, cl, func(ctx context.Context, i int) { errs[i] = GetJSON(ctx, cl.Nodes[i], path, &answers[i]) })
+func AskEach[A any](ctx context.Context, cl *api.Cluster, req adminapi.Request[A]) ([]A, []error) {
+	answers, errs := make([]A, len(cl.Nodes)), make([]error, len(cl.Nodes))
+	eachNode(ctx, cl, func(ctx context.Context, i int) { answers[i], errs[i] = Get(ctx, cl.Nodes[i], req) })
+	return answers, errs
+}
+
+// PostEach is AskEach for a POST request. Only ctx limits its time.
+func PostEach[A any](ctx context.Context, cl *api.Cluster, req adminapi.Request[A]) ([]A, []error) {
+	answers, errs := make([]A, len(cl.Nodes)), make([]error, len(cl.Nodes))
+	AtOnce(cl, func(i int) { answers[i], errs[i] = Ask(ctx, cl.Nodes[i], req) })
 	return answers, errs
 }
 
@@ -181,10 +184,10 @@ func AtOnce(cl *api.Cluster, f func(i int)) {
 }
 
 func askNode(ctx context.Context, n api.Node) health.Answer {
-	var st api.State
-	err := cmp.Or(GetJSON(ctx, n, "/v1/replicas", &st.Replicas), GetJSON(ctx, n, "/v1/transfers", &st))
-	if err != nil {
+	replicas, replicasErr := Get(ctx, n, adminapi.ListReplicas{})
+	list, transfersErr := Get(ctx, n, adminapi.ListTransfers{})
+	if err := cmp.Or(replicasErr, transfersErr); err != nil {
 		return health.Answer{Err: err}
 	}
-	return health.Answer{State: &st}
+	return health.Answer{State: &api.State{Replicas: replicas, Transfers: list.Transfers}}
 }

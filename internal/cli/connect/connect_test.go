@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
@@ -20,6 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
+	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 )
 
@@ -159,4 +162,36 @@ func TestRetryReason(t *testing.T) {
 	if got := r.Reason(true); !strings.HasPrefix(got, "KAFKA_STORAGE_ERROR: a node's disk is full") {
 		t.Errorf("%q", got)
 	}
+}
+
+// TestAskAnyAfterAnError: only a repeatable change goes to a second node, and only a missing route means an older one.
+func TestAskAnyAfterAnError(t *testing.T) {
+	for _, c := range []struct {
+		req    adminapi.Request[api.Plan]
+		status int
+		text   string
+		asked  int
+		older  bool
+	}{
+		{adminapi.DrainNode{Node: 1}, http.StatusServiceUnavailable, "no leader", 2, false},
+		{onlyOnce{}, http.StatusServiceUnavailable, "no leader", 1, false},
+		{adminapi.DrainNode{Node: 1}, http.StatusNotFound, "there is no node 1", 2, false},
+		{onlyOnce{}, http.StatusNotFound, "404 page not found", 2, true},
+	} {
+		asked := make(chan struct{}, 2)
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			asked <- struct{}{}
+			http.Error(w, c.text, c.status)
+		}))
+		n := api.Node{Admin: s.Listener.Addr().String()}
+		_, err := AskAny(t.Context(), &api.Cluster{Nodes: []api.Node{n, n}}, c.req)
+		s.Close()
+		if err == nil || len(asked) != c.asked || strings.Contains(err.Error(), "older release") != c.older {
+			t.Errorf("%T, %s: %d nodes were asked: %v", c.req, c.text, len(asked), err)
+		}
+	}
+}
+
+type onlyOnce struct {
+	adminapi.Op[api.Plan] `route:"POST /once" needs:"alter"`
 }

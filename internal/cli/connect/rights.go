@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net/http"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 )
 
@@ -66,15 +65,14 @@ const lookRights = "--cluster --operation Describe --operation DescribeConfigs"
 func noAdmin(ctx context.Context, errs []error, advice string) error {
 	f := ClientFileOf(ctx)
 	for _, err := range errs {
-		se := (*StatusError)(nil)
-		isStatus := errors.As(err, &se)
+		code := adminapi.CodeOf(err)
 		switch {
-		case errors.Is(err, kerr.ClusterAuthorizationFailed), isStatus && se.Code == http.StatusForbidden && f != nil:
+		case errors.Is(err, kerr.ClusterAuthorizationFailed), code == adminapi.Forbidden && f != nil:
 			return hint.With(fmt.Errorf("the user lacks the right to see the state of the cluster: %w", err),
 				GrantHint(ctx, lookRights))
-		case isStatus && se.Code == http.StatusUnauthorized && f != nil:
+		case code == adminapi.LoginRequired && f != nil:
 			return hint.With(err, loginHint(f))
-		case isStatus && slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden}, se.Code):
+		case code == adminapi.LoginRequired, code == adminapi.Forbidden:
 			return hint.With(err, "--client FILE names a file with TLS and a login")
 		}
 		if cause, advice := Refusal(f, err); cause != "" {

@@ -4,19 +4,18 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
-	"strconv"
 	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/task"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/server/health"
 )
 
-// outlinePath asks for the metadata, but for the topics only if the cluster is small. Nodes up to release 0.6.1 always
+// getOutline asks for the metadata, but for the topics only if the cluster is small. Nodes up to release 0.6.1 always
 // send them.
-const outlinePath = "/v1/cluster?max_partitions=200"
+var getOutline = adminapi.GetCluster{MaxPartitions: new(int32(200))}
 
 // patience returns the time that a node has for an answer about all partitions.
 func patience(cl *api.Cluster) time.Duration {
@@ -32,8 +31,8 @@ func AddTopics(ctx context.Context, cl *api.Cluster) error {
 	if cl.OmittedPartitions == 0 {
 		return nil
 	}
-	var whole api.Cluster
-	if err := AskOneNode(ctx, cl, http.MethodGet, "/v1/cluster", patience(cl), "metadata", &whole); err != nil {
+	whole, err := AskOneNode(ctx, cl, adminapi.GetCluster{}, patience(cl), "metadata")
+	if err != nil {
 		return err
 	}
 	whole.Nodes = cl.Nodes // they have the addresses that work from here
@@ -77,7 +76,7 @@ func findRunning(ctx context.Context, cl *api.Cluster, v *health.View) {
 	defer cancel()
 	runs := task.Map(v.Missing, func(id int32) bool {
 		n := cl.NodeByID(id)
-		return n != nil && n.Admin != "" && askIdentity(ctx, *n) == nil
+		return n != nil && n.Admin != "" && clientOf(*n).CheckIdentity(ctx) == nil
 	})
 	for i, id := range v.Missing {
 		if runs[i] {
@@ -93,7 +92,8 @@ func findStarting(ctx context.Context, cl *api.Cluster, v *health.View) {
 	steps := task.Map(v.Nodes, func(h api.NodeHealth) string {
 		var own api.Cluster
 		if n := cl.NodeByID(h.Node); n != nil && h.State == api.NodeUnknown {
-			_ = GetJSON(ctx, *n, "/v1/cluster?max_partitions=0", &own) // without an answer, it stays unknown
+			// Without an answer, it stays unknown.
+			own, _ = Ask(ctx, *n, adminapi.GetCluster{MaxPartitions: new(int32(0))})
 		}
 		return own.Starting
 	})
@@ -112,8 +112,8 @@ func verdictOf(ctx context.Context, cl *api.Cluster, n api.Node, allGroups bool)
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	var st api.Status
-	if err := GetJSON(ctx, n, PathTo("/v1/status", "all_groups", strconv.FormatBool(allGroups)), &st); err != nil {
+	st, err := Get(ctx, n, adminapi.GetStatus{AllGroups: allGroups})
+	if err != nil {
 		return nil, err
 	}
 	if st.Cluster.ClusterID != cl.ClusterID || len(st.Health.Nodes) != len(st.Cluster.Nodes) {

@@ -19,6 +19,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 // Parameters of the demo.
@@ -292,8 +293,8 @@ func (d *demo) awaitCaughtUp(ctx context.Context, target int64, ret *demoReturn)
 		if !n.Alive() {
 			return false, fmt.Errorf("node 3 ended%s", d.dc.LastError(n))
 		}
-		var all api.State
-		if err := connect.GetJSON(ctx, *d.cluster.NodeByID(demoNode), "/v1/transfers", &all); err != nil {
+		all, err := connect.Get(ctx, *d.cluster.NodeByID(demoNode), adminapi.ListTransfers{})
+		if err != nil {
 			return false, nil //nolint:nilerr // the node is starting
 		}
 		for _, t := range all.Transfers {
@@ -335,8 +336,8 @@ func (d *demo) until(ctx context.Context, ok func() (bool, error)) error {
 
 // replica returns a node's replica of the partition.
 func (d *demo) replica(ctx context.Context, id int32) (api.Replica, error) {
-	var rs api.Replicas
-	if err := connect.GetJSON(ctx, *d.cluster.NodeByID(id), "/v1/replicas", &rs); err != nil {
+	rs, err := connect.Get(ctx, *d.cluster.NodeByID(id), adminapi.ListReplicas{})
+	if err != nil {
 		return api.Replica{}, fmt.Errorf("node %d: %w", id, err)
 	}
 	for _, r := range rs.Replicas {

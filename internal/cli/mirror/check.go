@@ -6,11 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,6 +14,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 const checkLong = "Say for each topic and each step of a takeover whether it is ready, and if not, why and what " +
@@ -61,10 +58,9 @@ func newCheck(b *connect.Bootstrap) *cobra.Command {
 	return c
 }
 
-func (m *Mirror) check(ctx context.Context, topics, steps []string, abort bool) (check api.MirrorCheck, err error) {
-	path := m.path("check", url.Values{"topic": topics, "step": steps, "abort_open": {strconv.FormatBool(abort)}})
-	err = connect.AskOneNode(ctx, m.cl, http.MethodPost, path, mirrorTimeout, "'mirror check'", &check)
-	return check, err
+func (m *Mirror) check(ctx context.Context, topics, steps []string, abort bool) (api.MirrorCheck, error) {
+	req := adminapi.CheckMirror{Mirror: m.name, Topics: topics, Steps: steps, AbortOpen: abort}
+	return connect.AskOneNode(ctx, m.cl, req, mirrorTimeout, "'mirror check'")
 }
 
 // checkError returns an error unless the needed steps are ready.
@@ -129,8 +125,8 @@ type promotionCheck struct {
 }
 
 // show prints the check on stderr, and returns its topics. With ifReady, it returns an error unless all are ready.
-func (p promotionCheck) show(c *cobra.Command, m *Mirror, q url.Values) ([]api.CheckedTopic, error) {
-	check, err := m.check(c.Context(), q["topic"], p.steps, p.abort)
+func (p promotionCheck) show(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) ([]api.CheckedTopic, error) {
+	check, err := m.check(c.Context(), chosen.Topics, p.steps, p.abort)
 	if err == nil {
 		printSteps(c.ErrOrStderr(), &check, false)
 	}
@@ -148,19 +144,20 @@ func (p promotionCheck) show(c *cobra.Command, m *Mirror, q url.Values) ([]api.C
 // topicsInRequest is the number of names that always fit into the header of a request.
 const topicsInRequest = 200
 
-// allow returns the requests of the promotion q. With ifReady, it checks the topics first, also if it has done so
+// allow returns the topics for each request. With ifReady, it checks the topics first, also if it has done so
 // before the question: the answer may have taken long. Then the requests name the topics, so that none is promoted that
 // the mirror gets after the check.
-func (p promotionCheck) allow(c *cobra.Command, m *Mirror, q url.Values) (requests []url.Values, _ error) {
+func (p promotionCheck) allow(
+	c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics,
+) (requests []adminapi.MirrorTopics, _ error) {
 	if !p.ifReady {
-		return []url.Values{q}, nil
+		return []adminapi.MirrorTopics{chosen}, nil
 	}
-	topics, err := p.show(c, m, q)
+	topics, err := p.show(c, m, chosen)
 	for some := range slices.Chunk(topics, topicsInRequest) {
-		named := maps.Clone(q)
-		named["all"], named["topic"] = nil, nil
+		named := adminapi.MirrorTopics{Mirror: m.name}
 		for _, t := range some {
-			named.Add("topic", t.Topic)
+			named.Topics = append(named.Topics, t.Topic)
 		}
 		requests = append(requests, named)
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -15,16 +13,38 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/admin"
+	"chronik/internal/client/adminapi"
 )
 
 // This file shows the warnings of a step that cannot be undone, and asks at a terminal before it.
 
+// change is a request that changes topics of a mirror.
+type change = adminapi.Request[api.MirrorChanged]
+
+// step is an action that cannot be undone, and has a dry run.
+type step struct {
+	name    string
+	request func(topics adminapi.MirrorTopics, dry bool) change
+}
+
+// These steps have no options.
+var (
+	recopy = step{"recopy", func(t adminapi.MirrorTopics, dry bool) change {
+		return adminapi.RecopyMirror{MirrorTopics: t, DryRun: dry}
+	}}
+	failover = step{"failover", func(t adminapi.MirrorTopics, dry bool) change {
+		return adminapi.FailOverMirror{MirrorTopics: t, DryRun: dry}
+	}}
+	deletion = step{"delete", func(t adminapi.MirrorTopics, dry bool) change {
+		return adminapi.DeleteMirror{Mirror: t.Mirror, DryRun: dry}
+	}}
+)
+
 // dryRun returns the verdict that an action would get now.
-func (m *Mirror) dryRun(ctx context.Context, action string, q url.Values) (would api.MirrorChanged, err error) {
-	path := m.path(action+admin.DryRunPath, q)
-	err = connect.AskOneNode(ctx, m.cl, http.MethodPost, path, mirrorTimeout, "dry run of 'mirror "+action+"'", &would)
-	if err == nil && action != "delete" && len(would.Topics)+len(would.AlreadyPromoted) == 0 {
+func (m *Mirror) dryRun(ctx context.Context, action step, chosen adminapi.MirrorTopics) (api.MirrorChanged, error) {
+	feature := "dry run of 'mirror " + action.name + "'"
+	would, err := connect.AskOneNode(ctx, m.cl, action.request(chosen, true), mirrorTimeout, feature)
+	if err == nil && action.name != deletion.name && len(would.Topics)+len(would.AlreadyPromoted) == 0 {
 		err = m.noTopic()
 	}
 	return would, err
@@ -44,16 +64,16 @@ func (m *Mirror) warn(w io.Writer, warnings []string) {
 
 // confirm returns an error unless an action may go on. At a terminal it asks the question for the action's topics.
 func (m *Mirror) confirm(
-	c *cobra.Command, consent *ui.Consent, action string, q url.Values, question func([]string) string,
+	c *cobra.Command, consent *ui.Consent, action step, chosen adminapi.MirrorTopics, question func([]string) string,
 ) error {
 	if !consent.Needed(c) {
 		return nil
 	}
-	would, err := m.dryRun(c.Context(), action, q)
+	would, err := m.dryRun(c.Context(), action, chosen)
 	m.warn(c.ErrOrStderr(), would.Warnings)
 	if _, older := errors.AsType[*connect.MissingFeature](err); older {
 		m.warn(c.ErrOrStderr(), []string{"the risks are not checked: " + err.Error()})
-		would.Topics, err = q["topic"], nil
+		would.Topics, err = chosen.Topics, nil
 	}
 	if err != nil {
 		return err

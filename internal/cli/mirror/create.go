@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,6 +18,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/quota"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
 )
 
@@ -39,23 +38,21 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 		Use: "create MIRROR --from HOST:PORT", Short: "begin to copy another cluster", Long: mirrorCreateLong,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			q, err := f.parameters(c)
+			from, settings, err := f.settings(c)
 			if err != nil {
 				return err
 			}
-			if !q.Has("from") {
+			if from == nil {
 				return ui.Usagef("--from is missing: want addresses of the source's brokers")
 			}
 			m, err := Open(c.Context(), b, args[0])
 			if err != nil {
 				return err
 			}
-			q.Set("open", strconv.FormatBool(open))
-			q.Set("replace", strconv.FormatBool(replace))
-			send := func(dry bool) (plan api.MirrorPlan, err error) {
-				q.Set("dry_run", strconv.FormatBool(dry))
-				err = m.post(c.Context(), "", q, &plan)
-				return plan, err
+			send := func(dry bool) (api.MirrorPlan, error) {
+				return ask(c.Context(), m, adminapi.CreateMirror{
+					Mirror: m.name, From: from, MirrorSettings: settings, Open: open, Replace: replace, DryRun: dry,
+				})
 			}
 			if replace && !dry && consent.Needed(c) {
 				if err := confirmReplaced(c, b, &consent, m, send); err != nil {
@@ -236,9 +233,9 @@ func aclCommand(row api.ACL) string {
 
 // CreateSingle creates a mirror of the topic that has the mirror's name.
 func (m *Mirror) CreateSingle(ctx context.Context, from string) error {
-	var plan api.MirrorPlan
-	q := url.Values{"from": config.List(from), "topics": {m.name}, "groups": {""}, "max_rate": {"0"}}
-	if err := m.post(ctx, "", q, &plan); err != nil || plan.Done {
+	settings := adminapi.MirrorSettings{Topics: []string{m.name}, Groups: []string{""}, MaxRate: new(int64(0))}
+	plan, err := ask(ctx, m, adminapi.CreateMirror{Mirror: m.name, From: config.List(from), MirrorSettings: settings})
+	if err != nil || plan.Done {
 		return err
 	}
 	return errors.Join(planError(&plan), errors.New(attemptsText(&plan)))
@@ -246,5 +243,6 @@ func (m *Mirror) CreateSingle(ctx context.Context, from string) error {
 
 // Delete deletes the mirror without a question.
 func (m *Mirror) Delete(ctx context.Context) error {
-	return m.post(ctx, "delete", nil, &api.MirrorChanged{})
+	_, err := ask(ctx, m, adminapi.DeleteMirror{Mirror: m.name})
+	return err
 }

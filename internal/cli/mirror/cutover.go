@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -19,8 +17,8 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
-	"chronik/internal/server/admin"
 )
 
 const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n" +
@@ -41,29 +39,28 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 	var abort, closeSource, dry, ifReady bool
 	var consent ui.Consent
 	c := a.command("promote", "take topics over from the source", promoteLong,
-		func(c *cobra.Command, m *Mirror, q url.Values) error {
-			q.Set("timeout_seconds", wholeSeconds(timeout))
-			q.Set("abort_open", strconv.FormatBool(abort))
-			q.Set("close_source", strconv.FormatBool(closeSource))
+		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
+			options := adminapi.Promotion{
+				TimeoutSeconds: new(wholeSeconds(timeout)), AbortOpen: abort, CloseSource: closeSource,
+			}
 			check := promotionCheck{steps: slices.Clone(api.UsualSteps), abort: abort, ifReady: ifReady}
 			if closeSource {
 				check.steps = append(check.steps, api.StepCloseSource)
 			}
-			action := "promote"
+			action := promotion(options)
 			if c.Flags().Changed("keep-source") {
-				action = admin.KeepSource
-				q.Set("keep_seconds", wholeSeconds(keep))
+				action = promotionKeepingSource(options, keep)
 			}
 			if keep > 0 {
 				check.steps = append(check.steps, api.StepWayBack)
 			}
 			if dry || consent.Needed(c) {
-				if _, err := check.show(c, m, q); err != nil {
+				if _, err := check.show(c, m, chosen); err != nil {
 					return err
 				}
 			}
 			if dry {
-				would, err := m.dryRun(c.Context(), action, q)
+				would, err := m.dryRun(c.Context(), action, chosen)
 				m.warn(c.ErrOrStderr(), would.Warnings)
 				if err != nil {
 					return err
@@ -76,10 +73,10 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 					return "promote " + ui.SomeOf(topics) + ", with a rollback copy"
 				}
 			}
-			if err := m.confirm(c, &consent, action, q, question); err != nil {
+			if err := m.confirm(c, &consent, action, chosen, question); err != nil {
 				return err
 			}
-			requests, err := check.allow(c, m, q)
+			requests, err := check.allow(c, m, chosen)
 			if err != nil {
 				return err
 			}
@@ -103,6 +100,20 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 	return c
 }
 
+func promotion(options adminapi.Promotion) step {
+	return step{"promote", func(t adminapi.MirrorTopics, dry bool) change {
+		return adminapi.PromoteMirror{MirrorTopics: t, Promotion: options, DryRun: dry}
+	}}
+}
+
+func promotionKeepingSource(options adminapi.Promotion, keep time.Duration) step {
+	return step{"promote/keep-source", func(t adminapi.MirrorTopics, dry bool) change {
+		return adminapi.PromoteKeepingSource{
+			MirrorTopics: t, Promotion: options, KeepSeconds: wholeSeconds(keep), DryRun: dry,
+		}
+	}}
+}
+
 func wouldPromoteText(would api.MirrorChanged, closeSource bool) string {
 	text := "would promote " + ui.Counted(len(would.Topics), "topic")
 	if len(would.Topics) > 0 {
@@ -123,12 +134,11 @@ const (
 
 // cutOverTopics begins a promotion or a failover, and returns the topics when it has ended or the time is up.
 func (m *Mirror) cutOverTopics(
-	c *cobra.Command, action string, limit time.Duration, requests ...url.Values,
+	c *cobra.Command, action step, limit time.Duration, requests ...adminapi.MirrorTopics,
 ) (topics []api.MirrorTopic, err error) {
 	var names []string
-	for _, q := range requests {
-		var changed api.MirrorChanged
-		err := m.post(c.Context(), action, q, &changed)
+	for _, chosen := range requests {
+		changed, err := ask(c.Context(), m, action.request(chosen, false))
 		if err != nil && len(names) > 0 {
 			m.warn(c.ErrOrStderr(), []string{"the cutover of these topics has begun before: " + ui.SomeOf(names)})
 		}
@@ -145,12 +155,12 @@ func (m *Mirror) cutOverTopics(
 	defer line.End()
 	for until := time.Now().Add(limit); time.Now().Before(until); {
 		var status api.Mirror
-		status, err = m.status(c.Context(), names, action == "failover")
+		status, err = m.status(c.Context(), names, action.name == failover.name)
 		text := "no node answers"
 		if err == nil {
 			topics, text = status.Topics, waitingFor(status.Topics)
 		}
-		if refusal, ok := errors.AsType[*connect.StatusError](err); text == "" || ok && refusal.Code < 500 {
+		if refusal, ok := errors.AsType[*adminapi.Error](err); text == "" || ok && refusal.Status < 500 {
 			return topics, err
 		}
 		line.Show("waiting: " + text)
@@ -229,11 +239,11 @@ func newFailover(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	var consent ui.Consent
 	c := a.command("failover", "take topics over from a source that is lost", failoverLong,
-		func(c *cobra.Command, m *Mirror, q url.Values) error {
-			if err := m.confirm(c, &consent, "failover", q, cutoverQuestion("fail over", "")); err != nil {
+		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
+			if err := m.confirm(c, &consent, failover, chosen, cutoverQuestion("fail over", "")); err != nil {
 				return err
 			}
-			topics, err := m.cutOverTopics(c, "failover", cutoverGrace, q)
+			topics, err := m.cutOverTopics(c, failover, cutoverGrace, chosen)
 			if topics == nil {
 				return err
 			}

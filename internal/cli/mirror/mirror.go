@@ -6,9 +6,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
+	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 const long = "Copy the topics of a running Kafka or Chronik cluster with the same offsets, and take them " +
@@ -58,33 +58,25 @@ func Open(ctx context.Context, b *connect.Bootstrap, name string) (*Mirror, erro
 	return &Mirror{cl: cl, name: name}, err
 }
 
-func (m *Mirror) path(action string, q url.Values) string {
-	return strings.TrimSuffix("/v1/mirrors/"+url.PathEscape(m.name)+"/"+action, "/") + "?" + q.Encode()
-}
-
 // mirrorTimeout limits a request. That of a new mirror reads from every topic of the source.
 const mirrorTimeout = 10 * time.Minute
 
 // ask sends a request to the node that has answered first, or to another one if that one is away.
-func (m *Mirror) ask(ctx context.Context, method, path string, into any) error {
+func ask[A any](ctx context.Context, m *Mirror, req adminapi.Request[A]) (A, error) {
 	timeout := mirrorTimeout
-	if method == http.MethodGet {
+	if adminapi.OperationOf(req).Method == http.MethodGet {
 		timeout = connect.ConnectTimeout
 	}
-	return connect.AskOneNode(ctx, m.cl, method, path, timeout, "mirrors", into)
-}
-
-func (m *Mirror) post(ctx context.Context, action string, q url.Values, into any) error {
-	return m.ask(ctx, http.MethodPost, m.path(action, q), into)
+	return connect.AskOneNode(ctx, m.cl, req, timeout, "mirrors")
 }
 
 // status returns the mirror with the named topics, or with all.
 func (m *Mirror) status(ctx context.Context, topics []string, details bool) (status api.Mirror, err error) {
-	q := url.Values{"details": {strconv.FormatBool(details)}}
+	req := adminapi.GetMirror{Mirror: m.name, Details: details}
 	if len(topics) == 1 {
-		q["topic"] = topics
+		req.Topics = topics
 	}
-	err = m.ask(ctx, http.MethodGet, m.path("", q), &status)
+	status, err = ask(ctx, m, req)
 	status.Topics = slices.DeleteFunc(status.Topics, func(t api.MirrorTopic) bool {
 		return len(topics) > 0 && !slices.Contains(topics, t.Topic)
 	})
@@ -98,9 +90,9 @@ type topicsAction struct {
 	out ui.Result
 }
 
-// command returns the command. run gets the topics as parameters of a request.
+// command returns the command. run gets the topics that its arguments choose.
 func (a *topicsAction) command(
-	use, short, long string, run func(*cobra.Command, *Mirror, url.Values) error,
+	use, short, long string, run func(*cobra.Command, *Mirror, adminapi.MirrorTopics) error,
 ) *cobra.Command {
 	c := &cobra.Command{
 		Use: use + " MIRROR [TOPIC...]", Short: short, Long: long, Args: cobra.MinimumNArgs(1),
@@ -112,7 +104,7 @@ func (a *topicsAction) command(
 			if err != nil {
 				return err
 			}
-			return run(c, m, url.Values{"topic": args[1:], "all": {strconv.FormatBool(a.all)}})
+			return run(c, m, adminapi.MirrorTopics{Mirror: m.name, Topics: args[1:], All: a.all})
 		},
 	}
 	c.Flags().BoolVar(&a.all, "all", false, "all topics of the mirror for which this is possible")
@@ -120,16 +112,14 @@ func (a *topicsAction) command(
 	return c
 }
 
-// simple returns the function of an action that has had its effect when the node answers.
-func (a *topicsAction) simple(action, done string) func(*cobra.Command, *Mirror, url.Values) error {
-	return func(c *cobra.Command, m *Mirror, q url.Values) error {
-		var changed api.MirrorChanged
-		if err := m.post(c.Context(), action, q, &changed); err != nil {
-			return err
-		}
-		m.warn(c.ErrOrStderr(), changed.Warnings)
-		return a.print(c, done, changed)
+// send sends a change that has had its effect when the node answers, and prints its topics.
+func (a *topicsAction) send(c *cobra.Command, m *Mirror, req change, done string) error {
+	changed, err := ask(c.Context(), m, req)
+	if err != nil {
+		return err
 	}
+	m.warn(c.ErrOrStderr(), changed.Warnings)
+	return a.print(c, done, changed)
 }
 
 func (a *topicsAction) print(c *cobra.Command, done string, changed api.MirrorChanged) error {
@@ -142,7 +132,9 @@ func newPause(b *connect.Bootstrap) *cobra.Command {
 	return a.command("pause", "stop copying topics for a while",
 		"Stop copying topics until `chronik mirror resume`. Consumers read the records that are here.\n\n"+
 			"A compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
-		a.simple("pause", "paused"))
+		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
+			return a.send(c, m, adminapi.PauseMirror{MirrorTopics: chosen}, "paused")
+		})
 }
 
 func newResume(b *connect.Bootstrap) *cobra.Command {
@@ -153,9 +145,9 @@ func newResume(b *connect.Bootstrap) *cobra.Command {
 			"The command also cancels a promotion or a revert that still waits. If late records have stopped a "+
 			"rollback copy, it goes on if the topic is named. Then only the source has these records. "+
 			"The exit code is 1 if a rollback copy stays stopped.",
-		func(c *cobra.Command, m *Mirror, q url.Values) error {
-			var changed api.MirrorChanged
-			if err := m.post(c.Context(), "resume", q, &changed); err != nil {
+		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
+			changed, err := ask(c.Context(), m, adminapi.ResumeMirror{MirrorTopics: chosen})
+			if err != nil {
 				return err
 			}
 			m.warn(c.ErrOrStderr(), changed.Warnings)
@@ -203,24 +195,24 @@ func newRecopy(b *connect.Bootstrap) *cobra.Command {
 			"A topic that was reverted becomes a mirrored one again.\n\n"+
 			"Records that only this cluster has are lost. Stop the consumers of the topics first: one that runs keeps "+
 			"its position, and may skip records. The command names their groups, and at a terminal it asks first.",
-		func(c *cobra.Command, m *Mirror, q url.Values) error {
+		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
 			question := func(topics []string) string {
 				return "delete the mirrored records of " +
 					ui.Either(len(topics) > 0, ui.SomeOf(topics), "all stopped topics") +
 					" (" + b.RecordsOf(c, topics...) + ")"
 			}
 			if dry {
-				would, err := m.dryRun(c.Context(), "recopy", q)
+				would, err := m.dryRun(c.Context(), recopy, chosen)
 				if err != nil {
 					return err
 				}
 				m.warn(c.ErrOrStderr(), would.Warnings)
 				return a.out.Print(c.OutOrStdout(), would, "would %s", question(would.Topics))
 			}
-			if err := m.confirm(c, &consent, "recopy", q, question); err != nil {
+			if err := m.confirm(c, &consent, recopy, chosen, question); err != nil {
 				return err
 			}
-			return a.simple("recopy", "copying again")(c, m, q)
+			return a.send(c, m, recopy.request(chosen, false), "copying again")
 		})
 	consent.Register(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics and the warnings")
@@ -240,11 +232,11 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 				return err
 			}
 			question := func([]string) string { return "delete mirror " + m.name }
-			if err := m.confirm(c, &consent, "delete", nil, question); err != nil {
+			if err := m.confirm(c, &consent, deletion, adminapi.MirrorTopics{Mirror: m.name}, question); err != nil {
 				return err
 			}
-			var changed api.MirrorChanged
-			if err := m.post(c.Context(), "delete", nil, &changed); err != nil {
+			changed, err := ask(c.Context(), m, adminapi.DeleteMirror{Mirror: m.name})
+			if err != nil {
 				return err
 			}
 			m.warn(c.ErrOrStderr(), changed.Warnings)
@@ -274,8 +266,9 @@ func newForward(b *connect.Bootstrap) *cobra.Command {
 			if args[1] != "on" && args[1] != "off" {
 				return ui.Usagef("%q: want on or off", args[1])
 			}
-			q := url.Values{"forward": {strconv.FormatBool(args[1] == "on")}}
-			return alterMirror(c, b, &out, args[0], q, "forwarding of mirror "+args[0]+" is "+args[1])
+			req := adminapi.AlterMirror{Mirror: args[0]}
+			req.Forward = new(args[1] == "on")
+			return alterMirror(c, b, &out, req, "forwarding of mirror "+args[0]+" is "+args[1])
 		},
 	}
 	out.Register(c)
@@ -291,14 +284,15 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 			"Every node tries new addresses first. The patterns select new topics only: a topic that is copied " +
 			"already goes on.",
 		RunE: func(c *cobra.Command, args []string) error {
-			q, err := f.parameters(c)
+			from, settings, err := f.settings(c)
 			if err != nil {
 				return err
 			}
-			if len(q) == 0 {
+			if from == nil && reflect.ValueOf(settings).IsZero() {
 				return ui.Usagef("no setting is given")
 			}
-			return alterMirror(c, b, &out, args[0], q, "changed mirror "+args[0])
+			req := adminapi.AlterMirror{Mirror: args[0], From: from, MirrorSettings: settings}
+			return alterMirror(c, b, &out, req, "changed mirror "+args[0])
 		},
 	}
 	f.register(c)
@@ -306,13 +300,13 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 	return c
 }
 
-func alterMirror(c *cobra.Command, b *connect.Bootstrap, out *ui.Result, name string, q url.Values, done string) error {
-	m, err := Open(c.Context(), b, name)
+func alterMirror(c *cobra.Command, b *connect.Bootstrap, out *ui.Result, req adminapi.AlterMirror, done string) error {
+	m, err := Open(c.Context(), b, req.Mirror)
 	if err != nil {
 		return err
 	}
-	var plan api.MirrorPlan
-	if err := m.post(c.Context(), "alter", q, &plan); err != nil {
+	plan, err := ask(c.Context(), m, req)
+	if err != nil {
 		return err
 	}
 	ui.Warn(c.ErrOrStderr(), plan.Warnings...)
@@ -330,48 +324,44 @@ type mirrorFlags struct {
 	wait time.Duration
 }
 
-// mirrorLists are the flags with lists. The parameters of a request have the same names.
-var mirrorLists = []struct{ name, usage string }{
-	{"from", "addresses of brokers of the source, host:port,host:port"},
-	{"topics", "patterns of the topics to copy, such as 'orders,logs-*'; a new mirror has '*'"},
-	{"exclude", "patterns of topics to leave out"},
-	{"groups", "patterns of the consumer groups whose offsets follow; a new mirror has '*'"},
-	{"resolve", "NAME=HOST: the nodes connect to HOST for a broker of the source with this host name"},
-}
-
 func (f *mirrorFlags) register(c *cobra.Command) {
-	for _, l := range mirrorLists {
-		c.Flags().StringArray(l.name, nil, l.usage)
-	}
+	c.Flags().StringArray("from", nil, "addresses of brokers of the source, host:port,host:port")
+	c.Flags().StringArray("topics", nil,
+		"patterns of the topics to copy, such as 'orders,logs-*'; a new mirror has '*'")
+	c.Flags().StringArray("exclude", nil, "patterns of topics to leave out")
+	c.Flags().StringArray("groups", nil, "patterns of the consumer groups whose offsets follow; a new mirror has '*'")
+	c.Flags().StringArray("resolve", nil,
+		"NAME=HOST: the nodes connect to HOST for a broker of the source with this host name")
 	c.Flags().StringVar(&f.rate, "max-rate", "100MB",
 		"bytes a second for topics that are copied for the first time, all nodes together; 0: no limit")
 	ui.DurationVar(c.Flags(), &f.wait, "group-wait", 5*time.Minute,
 		"how long consumers that join here wait while their consumer group has members in the source")
 }
 
-// parameters returns the settings that the command line has.
-func (f *mirrorFlags) parameters(c *cobra.Command) (url.Values, error) {
-	q := url.Values{}
-	for _, l := range mirrorLists {
-		values, _ := c.Flags().GetStringArray(l.name) // register has defined it
-		if c.Flags().Changed(l.name) {
-			q[l.name] = append(config.List(strings.Join(values, ",")), "")
+// settings returns the addresses of the source and the other settings, as far as the command line has them.
+func (f *mirrorFlags) settings(c *cobra.Command) (from []string, set adminapi.MirrorSettings, _ error) {
+	list := func(flag string) []string {
+		if !c.Flags().Changed(flag) {
+			return nil
 		}
+		values, _ := c.Flags().GetStringArray(flag)               // register has defined it
+		return append(config.List(strings.Join(values, ",")), "") // so the request also has an empty list
+	}
+	set = adminapi.MirrorSettings{
+		Topics: list("topics"), Exclude: list("exclude"), Groups: list("groups"), Resolve: list("resolve"),
 	}
 	if c.Flags().Changed("max-rate") {
 		rate, err := config.ParseSize(strings.TrimSuffix(strings.TrimSpace(f.rate), "/s"))
 		if err != nil {
-			return nil, ui.Usagef("--max-rate: %w", err)
+			return nil, set, ui.Usagef("--max-rate: %w", err)
 		}
-		q.Set("max_rate", fmt.Sprint(int64(rate)))
+		set.MaxRate = new(int64(rate))
 	}
 	if c.Flags().Changed("group-wait") {
-		q.Set("group_wait_seconds", wholeSeconds(f.wait))
+		set.GroupWaitSeconds = new(wholeSeconds(f.wait))
 	}
-	return q, nil
+	return list("from"), set, nil
 }
 
 // wholeSeconds rounds a duration up.
-func wholeSeconds(d time.Duration) string {
-	return fmt.Sprint(int64((d + time.Second - 1) / time.Second))
-}
+func wholeSeconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.Second) }

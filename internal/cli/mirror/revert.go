@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 )
 
@@ -33,10 +33,12 @@ func newRevert(b *connect.Bootstrap) *cobra.Command {
 	var dry bool
 	var consent ui.Consent
 	c := a.command("revert", "give promoted topics back to the source", revertLong,
-		func(c *cobra.Command, m *Mirror, q url.Values) error {
-			q.Set("timeout_seconds", wholeSeconds(timeout))
+		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
+			revert := step{"revert", func(t adminapi.MirrorTopics, dry bool) change {
+				return adminapi.RevertMirror{MirrorTopics: t, TimeoutSeconds: new(wholeSeconds(timeout)), DryRun: dry}
+			}}
 			if dry {
-				would, err := m.dryRun(c.Context(), "revert", q)
+				would, err := m.dryRun(c.Context(), revert, chosen)
 				m.warn(c.ErrOrStderr(), would.Warnings)
 				if err != nil {
 					return err
@@ -48,10 +50,10 @@ func newRevert(b *connect.Bootstrap) *cobra.Command {
 			question := func(topics []string) string {
 				return "stop all writes to " + ui.SomeOf(topics) + " here, and go back to the source"
 			}
-			if err := m.confirm(c, &consent, "revert", q, question); err != nil {
+			if err := m.confirm(c, &consent, revert, chosen, question); err != nil {
 				return err
 			}
-			topics, err := m.cutOverTopics(c, "revert", timeout+cutoverGrace, q)
+			topics, err := m.cutOverTopics(c, revert, timeout+cutoverGrace, chosen)
 			if topics == nil {
 				return err
 			}

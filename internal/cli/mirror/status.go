@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 const mirrorStatusLong = "Show how far the topics are, where the consumer groups work, and which topics cannot be " +
@@ -52,11 +52,9 @@ func newStatus(b *connect.Bootstrap) *cobra.Command {
 }
 
 func listMirrors(c *cobra.Command, m *Mirror, l *ui.Listing) error {
-	var all struct {
-		Mirrors []api.Mirror `json:"mirrors"`
-	}
 	w := c.OutOrStdout()
-	if err := m.ask(c.Context(), http.MethodGet, "/v1/mirrors", &all); err != nil {
+	all, err := ask(c.Context(), m, adminapi.ListMirrors{})
+	if err != nil {
 		return err
 	}
 	if l.AsJSON() {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -13,6 +12,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 const mirrorVerifyLong = "Read topics in both clusters and compare each record: offset, key, value, headers, " +
@@ -65,11 +65,7 @@ func (m *Mirror) verifyAll(ctx context.Context, names []string) (all []verifiedP
 
 // verify asks every node to compare the partitions that it leads.
 func (m *Mirror) verify(ctx context.Context, topic string, partitions int) []verifiedPartition {
-	answers := make([]struct{ Partitions []api.Verified }, len(m.cl.Nodes))
-	errs := make([]error, len(m.cl.Nodes))
-	connect.AtOnce(m.cl, func(i int) {
-		errs[i] = connect.PostJSON(ctx, m.cl.Nodes[i], m.path("verify", url.Values{"topic": {topic}}), &answers[i])
-	})
+	answers, errs := connect.PostEach(ctx, m.cl, adminapi.VerifyMirror{Mirror: m.name, Topic: topic})
 	all := make([]verifiedPartition, partitions)
 	for i := range all {
 		all[i] = verifiedPartition{topic, api.Verified{Partition: int32(i), Error: "no leader has compared it"}}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"regexp"
 	"slices"
@@ -21,7 +22,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/server/admin"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/server/auth"
 )
 
@@ -60,7 +61,7 @@ func Advertise() *cobra.Command {
 			if adminAddr, err = publishedAddress(adminAddr); err != nil {
 				return err
 			}
-			path := connect.PathTo("/advertise", "kafka", kafkaAddr, "admin", adminAddr)
+			path := "/advertise?" + url.Values{"kafka": {kafkaAddr}, "admin": {adminAddr}}.Encode()
 			done := "clients are sent to " + kafkaAddr
 			if adminAddr != "" {
 				done += ", and the admin address is " + adminAddr
@@ -139,11 +140,11 @@ func (n *localNode) askOnce(ctx context.Context, method, path string) (again boo
 		return false, nil
 	}
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<16)) // the status decides
-	text, advice, _ := strings.Cut(strings.TrimSpace(string(body)), "\n"+admin.HintPrefix)
-	if resp.StatusCode == http.StatusServiceUnavailable {
-		return true, errors.New("the node is not ready: " + text)
+	refusal := adminapi.ErrorOf(resp, body)
+	if refusal.Code == adminapi.Unavailable {
+		return true, errors.New("the node is not ready: " + refusal.Text)
 	}
-	return false, &hint.Error{Msg: text, Hint: advice}
+	return false, refusal
 }
 
 func (n *localNode) dial(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 // Command returns 'chronik security' with the commands below it.
@@ -81,7 +82,7 @@ type finding struct {
 
 // examine asks all nodes. It leaves out clients that were last connected before since.
 func examine(ctx context.Context, cl *api.Cluster, since time.Time) *securityReport {
-	answers, errs := connect.AskEach[api.Security](ctx, cl, "/v1/security")
+	answers, errs := connect.AskEach(ctx, cl, adminapi.GetSecurity{})
 	r := &securityReport{Unprotected: []finding{}, Ending: []finding{}, Nodes: []api.Security{}}
 	for i, n := range cl.Nodes {
 		if errs[i] != nil {

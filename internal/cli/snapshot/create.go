@@ -3,11 +3,8 @@ package snapshot
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -17,8 +14,8 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
-	"chronik/internal/server/admin"
 )
 
 // Created is a row of 'chronik snapshot create'.
@@ -39,22 +36,19 @@ func newCreate() *cobra.Command {
 			"`chronik backup now` makes a backup.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			q := url.Values{}
+			req := adminapi.TakeCheckpoints{Upload: upload}
 			if len(args) > 0 {
-				q.Set("topic", args[0])
+				req.Topic = args[0]
 			}
 			if partition >= 0 {
 				if len(args) == 0 {
 					return ui.Usagef("--partition wants a topic")
 				}
-				q.Set("partition", fmt.Sprint(partition))
-			}
-			if upload {
-				q.Set("upload", "true")
+				req.Partition = &partition
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), limit)
 			defer cancel()
-			rows, failure := Create(ctx, &b, q)
+			rows, failure := Create(ctx, &b, req)
 			if rows == nil {
 				return failure
 			}
@@ -78,25 +72,19 @@ func newCreate() *cobra.Command {
 	return c
 }
 
-// Create sends POST /v1/snapshots with a query to all nodes. If some of them fail, it returns rows and an error.
-func Create(ctx context.Context, b *connect.Bootstrap, q url.Values) ([]Created, error) {
+// Create sends the request to all nodes. If some of them fail, it returns rows and an error.
+func Create(ctx context.Context, b *connect.Bootstrap, req adminapi.TakeCheckpoints) ([]Created, error) {
 	cl, err := b.Cluster(ctx)
 	if err != nil {
 		return nil, err
 	}
-	answers, errs := make([]api.CheckpointList, len(cl.Nodes)), make([]error, len(cl.Nodes))
-	connect.AtOnce(cl, func(i int) {
-		errs[i] = connect.PostJSON(ctx, cl.Nodes[i], "/v1/snapshots?"+q.Encode(),
-			&answers[i])
-	})
+	answers, errs := connect.PostEach(ctx, cl, req)
 	rows := []Created{}
 	var failed []error
 	var stores []nodeStore
 	for i, n := range cl.Nodes {
 		stores = append(stores, nodeStore{n, answers[i].ObjectStore})
-		if refusal := (*connect.StatusError)(nil); errors.As(errs[i], &refusal) &&
-			refusal.Code == http.StatusNotFound &&
-			refusal.Name == "" && len(cl.Nodes) > 1 {
+		if adminapi.CodeOf(errs[i]) == adminapi.NotFound && len(cl.Nodes) > 1 {
 			continue // this node has no replica of it
 		}
 		if errs[i] != nil {
@@ -109,7 +97,7 @@ func Create(ctx context.Context, b *connect.Bootstrap, q url.Values) ([]Created,
 			}
 		}
 	}
-	if q.Get("upload") == "true" {
+	if req.Upload {
 		slices.SortStableFunc(stores, byRank)
 		failed = append(storeProblems(stores), failed...)
 		if left := notUploaded(rows); len(failed) == 0 && len(left) > 0 {
@@ -117,11 +105,10 @@ func Create(ctx context.Context, b *connect.Bootstrap, q url.Values) ([]Created,
 		}
 	}
 	if len(rows) == 0 && len(failed) == 0 {
-		return nil, hint.With(fmt.Errorf("no replica of %s", q.Get("topic")), "'chronik topic list' shows the topics")
+		return nil, hint.With(fmt.Errorf("no replica of %s", req.Topic), "'chronik topic list' shows the topics")
 	}
 	if len(failed) > 0 {
-		refusal, ok := errors.AsType[*connect.StatusError](failed[0])
-		return rows, hint.With(kafkaerr.Join(failed), ui.Either(ok && refusal.Name == admin.NoObjectStore,
+		return rows, hint.With(kafkaerr.Join(failed), ui.Either(adminapi.CodeOf(failed[0]) == adminapi.NoObjectStore,
 			"set object_store.url on all nodes, and restart them",
 			"see the node's log; 'chronik status' shows the nodes"))
 	}

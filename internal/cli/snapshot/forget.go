@@ -3,7 +3,6 @@ package snapshot
 import (
 	"context"
 	"fmt"
-	"net/url"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +10,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 const forgetLong = "Remove the past of a topic from the object store at once.\n\n" +
@@ -29,7 +29,7 @@ func newForget() *cobra.Command {
 		Use: "forget TOPIC", Short: "remove the past of a topic from the object store", Long: forgetLong,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			t, err := Forget(c.Context(), &b, url.Values{"topic": args, "dry_run": {"true"}}, limit)
+			t, err := Forget(c.Context(), &b, adminapi.ForgetTopic{Topic: args[0], DryRun: true}, limit)
 			if err != nil {
 				return err
 			}
@@ -39,7 +39,7 @@ func newForget() *cobra.Command {
 			if err := consent.Get(c, "remove "+PastOf(t)); err != nil {
 				return err
 			}
-			if t, err = Forget(c.Context(), &b, url.Values{"topic": {t.TopicID}}, limit); err != nil {
+			if t, err = Forget(c.Context(), &b, adminapi.ForgetTopic{Topic: t.TopicID}, limit); err != nil {
 				return err
 			}
 			return out.Print(c.OutOrStdout(), t, "removed the past of %s: %d bytes%s", t.Describe(), t.FreedBytes,
@@ -77,7 +77,7 @@ func elsewhereText(t api.Forgotten) (text string) {
 
 // Forget sends the request to a node that uses the object store.
 func Forget(
-	ctx context.Context, b *connect.Bootstrap, q url.Values, limit time.Duration,
+	ctx context.Context, b *connect.Bootstrap, req adminapi.ForgetTopic, limit time.Duration,
 ) (t api.Forgotten, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -85,6 +85,5 @@ func Forget(
 	if err != nil {
 		return t, err
 	}
-	err = connect.PostJSON(ctx, askStores(ctx, cl)[0].node, "/v1/snapshots/forget?"+q.Encode(), &t)
-	return t, err
+	return connect.Ask(ctx, askStores(ctx, cl)[0].node, req)
 }

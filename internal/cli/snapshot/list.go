@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/layout"
@@ -24,9 +24,8 @@ import (
 func objectStoreOf(ctx context.Context, nodes []nodeStore) (*api.BackupList, error) {
 	var errs []error
 	for _, n := range nodes {
-		var got api.CheckpointList
 		actx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
-		err := connect.GetJSON(actx, n.node, "/v1/snapshots", &got)
+		got, err := connect.Get(actx, n.node, adminapi.ListCheckpoints{})
 		cancel()
 		if err == nil && got.Backups != nil {
 			return got.Backups, nil
@@ -157,7 +156,7 @@ func listNodes(ctx context.Context, s *StoreFlags, warn io.Writer) ([]listedSnap
 	if err != nil {
 		return nil, err
 	}
-	answers, errs := connect.AskEach[api.CheckpointList](ctx, cl, "/v1/snapshots?archived=false")
+	answers, errs := connect.AskEach(ctx, cl, adminapi.ListCheckpoints{Archived: "false"})
 	var rows []listedSnapshot
 	for i, n := range cl.Nodes {
 		if errs[i] != nil {
@@ -248,8 +247,7 @@ func listRestorePoints(ctx context.Context, s *StoreFlags) (ms api.RestorePoints
 	}
 	ctx, cancel := context.WithTimeout(ctx, restorePointsTimeout)
 	defer cancel()
-	err = connect.AskJSON(ctx, http.MethodGet, askStores(ctx, cl)[0].node, "/v1/snapshots/moments", &ms)
-	return ms, err
+	return connect.Ask(ctx, askStores(ctx, cl)[0].node, adminapi.ListRestorePoints{})
 }
 
 // restorePointsTimeout is a little longer than a node waits for the object store.

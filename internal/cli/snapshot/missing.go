@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 // maxMissing limits the number of groups that an error names.
@@ -24,8 +25,7 @@ type nodeStore struct {
 
 // askStores asks every node for its object store. The nodes that upload come first.
 func askStores(ctx context.Context, cl *api.Cluster) []nodeStore {
-	answers, _ := connect.AskEach[api.CheckpointList](ctx, cl,
-		"/v1/snapshots?archived=false") // a silent node has no store
+	answers, _ := connect.AskEach(ctx, cl, adminapi.ListCheckpoints{Archived: "false"}) // a silent node has no store
 	nodes := make([]nodeStore, len(cl.Nodes))
 	for i, n := range cl.Nodes {
 		nodes[i] = nodeStore{n, answers[i].ObjectStore}

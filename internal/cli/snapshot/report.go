@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 )
 
 // maxReported limits the groups that a report names. With more, it is about all groups.
@@ -45,16 +45,15 @@ func TellNodes(ctx context.Context, warnings io.Writer, s *StoreFlags, groups []
 	if cl == nil || s.chosen() != cl.ClusterID {
 		return false
 	}
-	query := url.Values{"problem": {fmt.Sprintf("%.500s", cause.Error())}}
+	req := adminapi.ReportDamage{Problem: fmt.Sprintf("%.500s", cause.Error())}
 	if len(groups) <= maxReported {
 		for _, g := range groups {
-			query.Add("group_id", fmt.Sprint(g))
+			req.GroupIDs = append(req.GroupIDs, fmt.Sprint(g))
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 	defer cancel()
-	path, errs := "/v1/backup/damage?"+query.Encode(), make([]error, len(cl.Nodes))
-	connect.AtOnce(cl, func(i int) { errs[i] = connect.PostJSON(ctx, cl.Nodes[i], path, &struct{}{}) })
+	_, errs := connect.PostEach(ctx, cl, req)
 	for i, err := range errs {
 		if err != nil {
 			ui.Warn(warnings, fmt.Sprintf("node %d has not taken the report of this fault: %v", cl.Nodes[i].ID, err))

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
-	"net/url"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,6 +13,7 @@ import (
 	"chronik/internal/cli/cluster"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -182,11 +180,7 @@ func (f *topicChange) printPreview(c *cobra.Command, b *connect.Bootstrap, would
 }
 
 func (f *topicChange) setReplicas(ctx context.Context, cl *api.Cluster, topic string, dry bool) (api.Plan, error) {
-	path := connect.PathTo("/v1/topics/"+url.PathEscape(topic)+"/replication", "factor", strconv.Itoa(f.replicas),
-		"dry_run", strconv.FormatBool(dry))
-	var plan api.Plan
-	err := connect.AskAny(ctx, cl, http.MethodPost, path, &plan)
-	return plan, err
+	return connect.AskAny(ctx, cl, adminapi.SetReplication{Topic: topic, Factor: f.replicas, DryRun: dry})
 }
 
 // replicate changes the number of replicas and waits until the partitions have them. With --dry-run it prints the plan.

@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -18,6 +16,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/objstore/layout"
 )
@@ -51,7 +50,8 @@ func newClone(b *connect.Bootstrap) *cobra.Command {
 		Long: topicCloneLong, Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			f.as = args[1]
-			return f.run(c, b, args[0], "clone")
+			req := adminapi.CloneTopic{Topic: args[0], As: f.as, DryRun: f.dry, Wait: f.wait}
+			return f.run(c, b, args[0], "clone", req)
 		},
 	}
 	f.register(c)
@@ -61,8 +61,10 @@ func newClone(b *connect.Bootstrap) *cobra.Command {
 // cloneTimeout limits the request. A clone uploads the newest records of its source first, and --wait may take hours.
 const cloneTimeout = 7 * 24 * time.Hour
 
-// run asks a node for a copy of a topic. action is clone or restore, and params are further parameters of its route.
-func (f *cloneFlags) run(c *cobra.Command, b *connect.Bootstrap, topic, action string, params ...string) error {
+// run asks a node for a copy of a topic. action is clone or restore.
+func (f *cloneFlags) run(
+	c *cobra.Command, b *connect.Bootstrap, topic, action string, req adminapi.Request[api.Cloned],
+) error {
 	if topic == "" || topic == "." || topic == ".." {
 		return ui.Usagef("%q is not the name of a topic", topic)
 	}
@@ -70,11 +72,8 @@ func (f *cloneFlags) run(c *cobra.Command, b *connect.Bootstrap, topic, action s
 	if err != nil {
 		return err
 	}
-	path := connect.PathTo("/v1/topics/"+url.PathEscape(topic)+"/"+action,
-		append(params, "as", f.as, "dry_run", fmt.Sprint(f.dry), "wait", fmt.Sprint(f.wait))...)
-	var got api.Cloned
-	if err := connect.AskOneNode(c.Context(), cl, http.MethodPost, path, cloneTimeout, "clones and restores of topics",
-		&got); err != nil {
+	got, err := connect.AskOneNode(c.Context(), cl, req, cloneTimeout, "clones and restores of topics")
+	if err != nil {
 		return err
 	}
 	w, text := c.OutOrStdout(), c.OutOrStdout()

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -17,6 +15,7 @@ import (
 	"chronik/internal/cli/cluster"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
 )
@@ -86,24 +85,22 @@ func compactTopic(
 	if t == nil {
 		return nil, fmt.Errorf("compact topic %s: %w", topic, kerr.UnknownTopicOrPartition)
 	}
-	path := connect.PathTo("/v1/topics/"+url.PathEscape(topic)+"/compact", "wait", fmt.Sprint(wait))
 	if !wait {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, connect.AdminTimeout)
 		defer cancel()
 	}
-	answers, errs := make([]api.Compactions, len(cl.Nodes)), make([]error, len(cl.Nodes))
-	connect.AtOnce(cl, func(i int) { errs[i] = connect.PostJSON(ctx, cl.Nodes[i], path, &answers[i]) })
+	answers, errs := connect.PostEach(ctx, cl, adminapi.CompactTopic{Topic: topic, Wait: wait})
 	var all []api.PartitionCompaction
 	var failed []error
 	for i, n := range cl.Nodes {
 		all = append(all, answers[i].Partitions...)
-		refusal := &connect.StatusError{}
-		if errs[i] == nil || errors.As(errs[i], &refusal) && refusal.Code == http.StatusNotFound {
+		code := adminapi.CodeOf(errs[i])
+		if errs[i] == nil || code == adminapi.NotFound || code == adminapi.UnknownRoute {
 			continue // a node that does not know the topic yet leads none of its partitions
 		}
 		err := fmt.Errorf("node %d: %w", n.ID, errs[i])
-		if refusal.Code == http.StatusConflict { // because of the topic: the others refuse it, too
+		if code == adminapi.Conflict { // because of the topic: the others refuse it, too
 			return nil, hint.With(err, "'chronik topic describe "+topic+"' shows the settings of the topic")
 		}
 		failed = append(failed, err)

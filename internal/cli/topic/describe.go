@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -107,7 +108,7 @@ func addCompactions(ctx context.Context, b *connect.Bootstrap, topic string, lis
 	if err != nil {
 		return err
 	}
-	answers, errs := connect.AskEach[api.Replicas](ctx, cl, "/v1/replicas")
+	answers, errs := connect.AskEach(ctx, cl, adminapi.ListReplicas{})
 	for _, a := range answers {
 		for i := range a.Replicas {
 			r := &a.Replicas[i]

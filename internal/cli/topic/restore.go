@@ -18,6 +18,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/snapshot"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/objstore/clone"
 	"chronik/internal/objstore/layout"
 )
@@ -59,7 +60,9 @@ func newRestore(b *connect.Bootstrap) *cobra.Command {
 				return err
 			}
 			f.sourceID = f.dry && !c.Flags().Changed("at")
-			return f.run(c, b, args[0], "restore", "at", at, "cluster", f.store.ClusterID)
+			return f.run(c, b, args[0], "restore", adminapi.RestoreTopic{At: at, TopicRestore: adminapi.TopicRestore{
+				Topic: args[0], As: f.as, Cluster: f.store.ClusterID, DryRun: f.dry, Wait: f.wait,
+			}})
 		},
 	}
 	f.store.RegisterStore(c)

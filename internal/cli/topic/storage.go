@@ -5,13 +5,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 	"strings"
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
 )
@@ -46,8 +46,8 @@ func storageOf(ctx context.Context, b *connect.Bootstrap, topic string) (*api.To
 	if n == nil {
 		return nil, fmt.Errorf("node %d does not know the cluster yet", cl.Node)
 	}
-	var s api.TopicStorage
-	if err := connect.GetJSON(ctx, *n, "/v1/topics/"+url.PathEscape(topic)+"/storage", &s); err != nil {
+	s, err := connect.Get(ctx, *n, adminapi.GetTopicStorage{Topic: topic})
+	if err != nil {
 		return nil, err
 	}
 	return &s, nil

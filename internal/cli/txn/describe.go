@@ -2,15 +2,16 @@ package txn
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -46,8 +47,8 @@ func pendingGroups(ctx context.Context, b *connect.Bootstrap, producer int64) []
 	if err != nil {
 		return nil
 	}
-	path := fmt.Sprintf("/v1/pending-groups?producer_id=%d", producer)
-	answers, _ := connect.AskEach[api.PendingGroups](ctx, cl, path) // after an error it has none
+	req := adminapi.ListPendingGroups{ProducerID: json.Number(fmt.Sprint(producer))}
+	answers, _ := connect.AskEach(ctx, cl, req) // after an error it has none
 	var groups []string
 	for _, a := range answers {
 		groups = append(groups, a.Groups...)

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -57,9 +57,8 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 
 // disconnected is the answer of a node that has asked all nodes to close the connections of a user.
 type disconnected struct {
-	User   string  `json:"user"`
-	Closed int     `json:"closed"`
-	Silent []int32 `json:"silent"` // nodes that did not answer
+	User string `json:"user"`
+	api.Disconnected
 }
 
 func newDisconnect(b *connect.Bootstrap) *cobra.Command {
@@ -75,13 +74,11 @@ func newDisconnect(b *connect.Bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			got := disconnected{Silent: []int32{}}
-			if err := connect.AskAny(c.Context(), cl, http.MethodPost,
-				"/v1/users/"+url.PathEscape(args[0])+"/disconnect",
-				&got); err != nil {
+			answer, err := connect.AskAny(c.Context(), cl, adminapi.DisconnectUser{User: args[0]})
+			if err != nil {
 				return err
 			}
-			got.User = args[0]
+			got := disconnected{args[0], answer}
 			err = out.Print(c.OutOrStdout(), got, "closed %s of %s", ui.Counted(got.Closed, "connection"), got.User)
 			if len(got.Silent) > 0 {
 				err = errors.Join(err,

@@ -58,14 +58,14 @@ func TestEachSettingHasItsField(t *testing.T) {
 	}
 }
 
-// TestDocTellsTheEffect: the documentation of a setting contains "no effect" exactly if the setting changes no value.
-func TestDocTellsTheEffect(t *testing.T) {
+// TestIgnored: a setting is marked as ignored exactly if it changes no value.
+func TestIgnored(t *testing.T) {
 	for _, s := range Table {
 		changes := false
 		for _, value := range []string{"2", "100", "15000", "60000", "earliest", "read_committed", "true", "false"} {
 			changes = changes || DefaultNode.Effective(map[string]string{s.Name: value}) != Default()
 		}
-		if strings.Contains(s.Doc, "no effect") == changes {
+		if s.Ignored == changes {
 			t.Errorf("%s changes a value: %v; its documentation: %s", s.Name, changes, s.Doc)
 		}
 	}

@@ -21,9 +21,10 @@ type Setting struct {
 	Broker string
 	// Min and Max name the settings of nodes that bound the value; "" if there is none.
 	Min, Max string
-	// Doc is the documentation for clients and for the reference. It has the words "no effect" exactly if Chronik
-	// ignores the setting (TestDocTellsTheEffect).
+	// Doc is the documentation for clients and for the reference.
 	Doc string
+	// Ignored: the setting is accepted, and has no effect.
+	Ignored bool
 	// Hidden: as in Kafka, the setting is shown only in groups that set it.
 	Hidden bool
 
@@ -80,8 +81,9 @@ var Table = []Setting{
 	millis("streams.assignment.interval.ms", func(s *Settings) *time.Duration { return &s.StreamsAssignmentInterval }),
 	{
 		Name: "streams.assignor.name", Type: kmsg.ConfigTypeString, Default: "sticky", read: onlySticky,
-		Broker: "group.streams.assignors",
-		Doc:    "Accepted for clients that set it; it has no effect here: sticky is the only assignor.",
+		Broker:  "group.streams.assignors",
+		Doc:     "Accepted for clients that set it; it has no effect here: sticky is the only assignor.",
+		Ignored: true,
 	},
 	offload("streams"),
 	chosen("streams.heartbeat.interval.ms", func(s *Settings) *time.Duration { return &s.StreamsHeartbeat }),
@@ -122,8 +124,9 @@ func offload(kind string) Setting {
 	name := kind + ".assignor.offload.enable"
 	return Setting{
 		Name: name, Type: kmsg.ConfigTypeBoolean, Default: "true", Broker: "group." + name, Hidden: true,
-		read: anyBoolean,
-		Doc:  "Accepted for clients that set it; it has no effect here: assignors always run in the background.",
+		read:    anyBoolean,
+		Doc:     "Accepted for clients that set it; it has no effect here: assignors always run in the background.",
+		Ignored: true,
 	}
 }
 

@@ -25,9 +25,10 @@ type Setting struct {
 	// Broker is Kafka's name of the setting for the whole cluster, which holds where a topic sets
 	// nothing; "" if there is none.
 	Broker string
-	// Doc is the documentation for clients and for the reference. It has the words "no effect" exactly if Chronik
-	// ignores the setting (TestDocTellsTheEffect).
+	// Doc is the documentation for clients and for the reference.
 	Doc string
+	// Ignored: the setting is accepted, and has no effect.
+	Ignored bool
 	// Unstored: Apply does not know the setting, so it never enters an entry.
 	Unstored bool
 
@@ -58,11 +59,11 @@ var Table = []Setting{
 	},
 	{
 		Name: "compression.gzip.level", Type: kmsg.ConfigTypeInt, Default: "-1",
-		Broker: "compression.gzip.level", allowed: between(-1, 9), Doc: noEffect,
+		Broker: "compression.gzip.level", allowed: between(-1, 9), Doc: noEffect, Ignored: true,
 	},
 	{
 		Name: "compression.lz4.level", Type: kmsg.ConfigTypeInt, Default: "9",
-		Broker: "compression.lz4.level", allowed: between(1, 17), Doc: noEffect,
+		Broker: "compression.lz4.level", allowed: between(1, 17), Doc: noEffect, Ignored: true,
 	},
 	{
 		Name:    "compression.type",
@@ -75,7 +76,7 @@ var Table = []Setting{
 	},
 	{
 		Name: "compression.zstd.level", Type: kmsg.ConfigTypeInt, Default: "3",
-		Broker: "compression.zstd.level", allowed: between(-131072, 22), Doc: noEffect,
+		Broker: "compression.zstd.level", allowed: between(-131072, 22), Doc: noEffect, Ignored: true,
 	},
 	{
 		Name:    "delete.retention.ms",
@@ -93,15 +94,15 @@ var Table = []Setting{
 	},
 	{
 		Name: "file.delete.delay.ms", Type: kmsg.ConfigTypeLong, Default: "60000",
-		Broker: "log.segment.delete.delay.ms", allowed: between(0, maxLong), Doc: noEffect,
+		Broker: "log.segment.delete.delay.ms", allowed: between(0, maxLong), Doc: noEffect, Ignored: true,
 	},
 	{
 		Name: "flush.messages", Type: kmsg.ConfigTypeLong, Default: longest,
-		Broker: "log.flush.interval.messages", allowed: between(1, maxLong), Doc: noEffect,
+		Broker: "log.flush.interval.messages", allowed: between(1, maxLong), Doc: noEffect, Ignored: true,
 	},
 	{
 		Name: "flush.ms", Type: kmsg.ConfigTypeLong, Default: longest,
-		Broker: "log.flush.interval.ms", allowed: between(0, maxLong), Doc: noEffect,
+		Broker: "log.flush.interval.ms", allowed: between(0, maxLong), Doc: noEffect, Ignored: true,
 	},
 	{
 		Name: receiveReplicas, Type: kmsg.ConfigTypeList, allowed: listOf(throttledReplica),
@@ -110,7 +111,7 @@ var Table = []Setting{
 	},
 	{
 		Name: "index.interval.bytes", Type: kmsg.ConfigTypeInt, Default: "4096",
-		Broker: "log.index.interval.bytes", allowed: between(0, maxInt), Doc: noEffect,
+		Broker: "log.index.interval.bytes", allowed: between(0, maxInt), Doc: noEffect, Ignored: true,
 	},
 	{
 		Name: sendReplicas, Type: kmsg.ConfigTypeList, allowed: listOf(throttledReplica),
@@ -148,6 +149,7 @@ var Table = []Setting{
 		Unstored: true,
 		allowed:  between(1, maxInt-8),
 		Doc:      "Always 67108864, which is the limit of a whole batch. Other values are accepted and have no effect.",
+		Ignored:  true,
 	},
 	{
 		Name:    "max.message.bytes",
@@ -219,23 +221,23 @@ var Table = []Setting{
 	},
 	{
 		Name: "preallocate", Type: kmsg.ConfigTypeBoolean, Default: "false",
-		Broker: "log.preallocate", allowed: oneOf("true", "false"), Doc: noEffect,
+		Broker: "log.preallocate", allowed: oneOf("true", "false"), Doc: noEffect, Ignored: true,
 	},
 	{
 		Name: "remote.copy.lag.bytes", Type: kmsg.ConfigTypeLong, Default: "-1",
-		Unstored: true, allowed: between(-1, maxLong), Doc: unusedByTiers,
+		Unstored: true, allowed: between(-1, maxLong), Doc: unusedByTiers, Ignored: true,
 	},
 	{
 		Name: "remote.copy.lag.ms", Type: kmsg.ConfigTypeLong, Default: "0",
-		Unstored: true, allowed: between(-1, maxLong), Doc: unusedByTiers,
+		Unstored: true, allowed: between(-1, maxLong), Doc: unusedByTiers, Ignored: true,
 	},
 	{
 		Name: "remote.log.copy.disable", Type: kmsg.ConfigTypeBoolean, Default: "false",
-		Unstored: true, allowed: oneOf("true", "false"), Doc: unusedByTiers,
+		Unstored: true, allowed: oneOf("true", "false"), Doc: unusedByTiers, Ignored: true,
 	},
 	{
 		Name: "remote.log.delete.on.disable", Type: kmsg.ConfigTypeBoolean, Default: "false",
-		Unstored: true, allowed: oneOf("true", "false"), Doc: unusedByTiers,
+		Unstored: true, allowed: oneOf("true", "false"), Doc: unusedByTiers, Ignored: true,
 	},
 	{
 		Name:    RemoteStorage,
@@ -272,11 +274,11 @@ var Table = []Setting{
 	},
 	{
 		Name: "segment.index.bytes", Type: kmsg.ConfigTypeInt, Default: "10485760",
-		Broker: "log.index.size.max.bytes", allowed: between(4, maxInt), Doc: noEffect,
+		Broker: "log.index.size.max.bytes", allowed: between(4, maxInt), Doc: noEffect, Ignored: true,
 	},
 	{
 		Name: "segment.jitter.ms", Type: kmsg.ConfigTypeLong, Default: "0",
-		Broker: "log.roll.jitter.ms", allowed: between(0, maxLong), Doc: noEffect,
+		Broker: "log.roll.jitter.ms", allowed: between(0, maxLong), Doc: noEffect, Ignored: true,
 	},
 	{
 		Name:    "segment.ms",
@@ -294,6 +296,7 @@ var Table = []Setting{
 		allowed: oneOf("true", "false"),
 		Doc: "Accepted for clients that set it. A replica that lacks committed records is never elected, so it " +
 			"has no effect.",
+		Ignored: true,
 	},
 }
 

@@ -287,9 +287,8 @@ func TestFrozenNodeValues(t *testing.T) {
 	}
 }
 
-// TestDocTellsTheEffect: the documentation of a setting contains "no effect" exactly if the setting
-// changes no value and no throttle.
-func TestDocTellsTheEffect(t *testing.T) {
+// TestIgnored: a setting is marked as ignored exactly if it changes no value and no throttle.
+func TestIgnored(t *testing.T) {
 	for i := range Table {
 		s := &Table[i]
 		changes := Throttle(SendRate, map[string]string{SendRate: "1"}, map[string]string{s.Name: "*"}, 0, 1) > 0 ||
@@ -299,7 +298,7 @@ func TestDocTellsTheEffect(t *testing.T) {
 				changes = changes || !reflect.DeepEqual(Effective(nil, nil, map[string]string{s.Name: value}), defaults)
 			}
 		}
-		if says := !strings.Contains(s.Doc, "no effect"); says != changes {
+		if s.Ignored == changes {
 			t.Errorf("%s changes a value: %v; its documentation: %s", s.Name, changes, s.Doc)
 		}
 	}

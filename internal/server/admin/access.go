@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
 )
 
@@ -47,21 +48,7 @@ var ErrNoLogin = errors.New("this port needs a login: a client certificate, a us
 
 const needsTLS = "admin.security is users: use https://, because a login needs TLS"
 
-// need is the right that a route needs. A read-only node refuses those from alter on.
-type need int
-
-const (
-	anybody   need = iota // also without TLS
-	loggedIn              // any login, if this address has logins
-	anyUser               // the route sends Kafka requests with the rights of the user
-	describe              // Describe Cluster
-	readTopic             // Describe Cluster, and Read on the topic that the parameter topic names
-	alter                 // Alter Cluster
-	superuser
-	administrator // a superuser; without logins at this address, a client that needs none for Kafka requests either
-)
-
-// guard refuses requests without the right.
+// guard refuses requests without the permission.
 type guard struct {
 	access Access // nil: everything is allowed
 	user   func(*x509.Certificate) string
@@ -71,16 +58,17 @@ type guard struct {
 	readOnly        bool
 }
 
-// allows reports whether the sender of a request has a right, and returns the sender. Otherwise it returns the status
-// and the text of the answer.
-func (g *guard) allows(r *http.Request, n need) (c *acl.Client, code int, reason string) {
-	if g.readOnly && n >= alter {
+// allows reports whether the sender of a request has a permission, and returns the sender. Otherwise it returns the
+// status and the text of the answer.
+func (g *guard) allows(r *http.Request, n adminapi.Permission) (c *acl.Client, code int, reason string) {
+	privileged := n == adminapi.NeedsAlter || n == adminapi.NeedsSuperuser || n == adminapi.NeedsAdministrator
+	if g.readOnly && privileged {
 		return nil, http.StatusForbidden, "this cluster was restored for a drill, and is read-only"
 	}
-	if g.access == nil && (n == anyUser || n == administrator) {
+	if g.access == nil && (n == adminapi.NeedsACLs || n == adminapi.NeedsAdministrator) {
 		return g.anonymous(r)
 	}
-	if g.access == nil || n == anybody {
+	if g.access == nil || n == adminapi.NeedsNone {
 		return nil, http.StatusOK, ""
 	}
 	if r.TLS == nil {
@@ -92,7 +80,7 @@ func (g *guard) allows(r *http.Request, n need) (c *acl.Client, code int, reason
 	if err != nil {
 		return nil, http.StatusUnauthorized, err.Error()
 	}
-	if reason = g.lacks(c, r, n); reason != "" {
+	if reason = g.missingPermission(c, r, n); reason != "" {
 		return nil, http.StatusForbidden, reason
 	}
 	return c, http.StatusOK, ""
@@ -114,21 +102,21 @@ func (g *guard) anonymous(r *http.Request) (c *acl.Client, code int, reason stri
 	return c, http.StatusOK, ""
 }
 
-// lacks returns the right that the client lacks; empty if it may send the request.
-func (g *guard) lacks(c *acl.Client, r *http.Request, n need) string {
+// missingPermission returns the permission that the client lacks; empty if it may send the request.
+func (g *guard) missingPermission(c *acl.Client, r *http.Request, n adminapi.Permission) string {
 	may := func(op acl.Operation, typ acl.Resource, name string) bool { return g.access.May(c, op, typ, name) }
 	switch n {
-	case loggedIn, anyUser:
-	case describe:
+	case adminapi.NeedsLogin, adminapi.NeedsACLs:
+	case adminapi.NeedsDescribe:
 		if !may(acl.Describe, acl.Cluster, acl.ClusterName) {
 			return fmt.Sprintf("%s needs the operation Describe on the cluster", c.Principal())
 		}
-	case readTopic:
+	case adminapi.NeedsReadTopic:
 		topic := r.URL.Query().Get("topic")
 		if !may(acl.Describe, acl.Cluster, acl.ClusterName) || !may(acl.Read, acl.Topic, topic) {
 			return fmt.Sprintf("%s needs the operations Describe on the cluster and Read on the topic", c.Principal())
 		}
-	case alter:
+	case adminapi.NeedsAlter:
 		if !may(acl.Alter, acl.Cluster, acl.ClusterName) {
 			return fmt.Sprintf("%s needs the operation Alter on the cluster", c.Principal())
 		}
@@ -158,15 +146,15 @@ func (g *guard) credentials(r *http.Request) Credentials {
 	return c
 }
 
-// protect returns a handler that answers only requests with the right.
-func (g *guard) protect(n need, h http.HandlerFunc) http.HandlerFunc {
+// protect returns a handler that answers only requests with the permission.
+func (g *guard) protect(n adminapi.Permission, h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		c, code, reason := g.allows(r, n)
 		if code == http.StatusUnauthorized {
 			askForLogin(w, r)
 		}
 		if code != http.StatusOK {
-			http.Error(w, reason, code)
+			refuse(w, reason, code)
 			return
 		}
 		h(w, r.WithContext(context.WithValue(r.Context(), userKey{}, c)))
@@ -193,7 +181,7 @@ func fromBrowser(r *http.Request) bool {
 func sameOrigin(names []string, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if reason := otherOrigin(names, r); reason != "" {
-			http.Error(w, reason, http.StatusForbidden)
+			refuse(w, reason, http.StatusForbidden)
 			return
 		}
 		h.ServeHTTP(w, r)
@@ -225,15 +213,4 @@ func ownHost(names []string, host string) bool {
 	host = strings.TrimSuffix(strings.Trim(host, "[]"), ".")
 	return net.ParseIP(host) != nil || strings.EqualFold(host, "localhost") ||
 		slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, host) })
-}
-
-// Disconnected has the number of connections of a user that the nodes have closed.
-type Disconnected struct {
-	Closed int `json:"closed"`
-	// Silent are the nodes that did not answer.
-	Silent []int32 `json:"silent"`
-}
-
-func disconnect(r *http.Request, src Source) (any, error) {
-	return src.Disconnect(r.Context(), r.PathValue("user"))
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/certs/certstest"
 )
@@ -27,6 +28,17 @@ func newServer(src Source) *Server { return NewServer(optionsOf(src)) }
 
 func optionsOf(src Source) Options {
 	return Options{Source: src, Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler)}
+}
+
+// patterns returns the operation of each route.
+func patterns() map[string]*adminapi.Operation {
+	all := map[string]*adminapi.Operation{}
+	for _, op := range Operations() {
+		for _, pattern := range op.Patterns() {
+			all[pattern] = op
+		}
+	}
+	return all
 }
 
 // rights is an Access. Each user has the password "right" and the rights that the map names.
@@ -72,22 +84,25 @@ func TestRights(t *testing.T) {
 		"none": "", "describe": "describe", "reader": "describe read:orders", "alter": "alter", "root": "superuser",
 	}
 	s := NewServer(opt)
-	allowed := map[need]string{
-		anybody:       "none describe reader alter root",
-		anyUser:       "none describe reader alter root", // package clone checks the rights (rule K4)
-		describe:      "describe reader",
-		readTopic:     "reader",
-		alter:         "alter",
-		superuser:     "root",
-		administrator: "root", // rule M18
+	allowed := map[adminapi.Permission]string{
+		adminapi.NeedsNone:          "none describe reader alter root",
+		adminapi.NeedsLogin:         "none describe reader alter root",
+		adminapi.NeedsACLs:          "none describe reader alter root", // the handler checks them, as in rule K4
+		adminapi.NeedsDescribe:      "describe reader",
+		adminapi.NeedsReadTopic:     "reader",
+		adminapi.NeedsAlter:         "alter",
+		adminapi.NeedsSuperuser:     "root",
+		adminapi.NeedsAdministrator: "root", // rule M18
 	}
-	for _, route := range append(s.routes(), s.mirrorRoutes()...) {
-		method, path, _ := strings.Cut(route.pattern, " ")
+	for pattern, op := range patterns() {
+		if op.Name == "LogIn" { // it checks the credentials itself, and TestLogin has it
+			continue
+		}
+		method, path, _ := strings.Cut(pattern, " ")
 		if strings.HasPrefix(path, "/debug/pprof/") {
 			path = "/debug/pprof/" // the others take their time
 		}
 		path = strings.NewReplacer("{node}", "3", "{user}", "u", "{topic}", "orders", "{mirror}", "m").Replace(path)
-		path, _, _ = strings.Cut(path, "?")
 		if method == http.MethodGet {
 			path += "?topic=orders"
 		}
@@ -106,21 +121,21 @@ func TestRights(t *testing.T) {
 		}
 		for user := range opt.Access.(rights) {
 			code := ask(user, true)
-			if want := strings.Contains(allowed[route.needs], user); want != (code != http.StatusForbidden) {
-				t.Errorf("%s as %s: %d", route.pattern, user, code)
+			if want := strings.Contains(allowed[op.Needs], user); want != (code != http.StatusForbidden) {
+				t.Errorf("%s as %s: %d", pattern, user, code)
 			}
 		}
-		open := route.needs == anybody
+		open := op.Needs == adminapi.NeedsNone
 		if code := ask("", true); open != (code != http.StatusUnauthorized) {
-			t.Errorf("%s without a login: %d", route.pattern, code)
+			t.Errorf("%s without a login: %d", pattern, code)
 		}
 		if code := ask("root", false); open != (code != http.StatusForbidden) {
-			t.Errorf("%s without TLS: %d", route.pattern, code)
+			t.Errorf("%s without TLS: %d", pattern, code)
 		}
 		// The console's files are public. What they show needs a login.
-		if open != slices.Contains([]string{"GET /healthz", "GET /readyz", "GET /{$}", "GET /console/"},
-			route.pattern) {
-			t.Errorf("%s is open", route.pattern)
+		public := []string{"GET /healthz", "GET /readyz", "GET /{$}", "GET /console/", "POST /v1/logout"}
+		if open != slices.Contains(public, pattern) {
+			t.Errorf("%s is open", pattern)
 		}
 	}
 }

@@ -93,8 +93,8 @@ func (f *fake) PendingGroups(producer int64) []string {
 
 func (f *fake) Transfers() []api.Transfer { return nil }
 
-func (f *fake) Disconnect(context.Context, string) (Disconnected, error) {
-	return Disconnected{}, nil
+func (f *fake) Disconnect(context.Context, string) (api.Disconnected, error) {
+	return api.Disconnected{}, nil
 }
 
 func (f *fake) Denied() []audit.Refusal { return nil }

@@ -1,121 +1,164 @@
 package admin
 
 import (
-	"errors"
+	"context"
 	"maps"
-	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
-// lagHistory answers with the groups that the user may describe.
-func (s *Server) lagHistory(c *operate.Cluster, r *http.Request) (any, error) {
-	if r.URL.Query().Has("group") {
-		group := r.URL.Query().Get("group")
-		if _, err := c.GroupKind(r.Context(), group); err != nil {
-			return nil, err
-		}
-		return s.opt.Source.LagHistory(r.Context(), &group), nil
-	}
-	list, err := c.Groups(r.Context(), false)
-	if list == nil {
-		return nil, err
-	}
-	seen := map[string]bool{}
-	for _, g := range list {
-		seen[g.Group] = true
-	}
-	all := s.opt.Source.LagHistory(r.Context(), nil)
-	maps.DeleteFunc(all.Groups, func(name string, _ api.Series) bool { return !seen[name] })
-	return all, nil
+var groupRoutes = []route{
+	handle(withKafka, listGroups),
+	handle(withKafka, getGroup),
+	handle(withKafka, getLagHistory),
+	handle(withKafka, getGroupSettings),
+	handle(withKafka, alterGroup),
+	handle(withKafka, listDeadLetters),
+	handle(withKafka, retryDeadLetters),
+	handle(withKafka, resetOffsets),
+	handle(withKafka, resetAllOffsets),
+	handle(withKafka, skipRecord),
+	handle(withKafka, deleteGroup),
 }
 
-func describeGroup(c *operate.Cluster, r *http.Request) (any, error) {
-	partition, err := intParam(r, "partition", -1, 0, maxInt32)
-	if err != nil {
-		return nil, err
+func listGroups(ctx context.Context, c kafka, r adminapi.ListGroups) (adminapi.GroupList, error) {
+	var list []operate.Group
+	var err error
+	if r.Topic != "" {
+		list, err = c.GroupsOf(ctx, r.Topic)
+	} else {
+		list, err = c.Groups(ctx, r.Lag)
 	}
-	g, err := c.Group(r.Context(), r.URL.Query().Get("group"))
+	gaps, err := partial(list, err)
+	return adminapi.GroupList{Groups: list, Partial: gaps}, err
+}
+
+func getGroup(ctx context.Context, c kafka, r adminapi.GetGroup) (*operate.GroupDetail, error) {
+	g, err := c.Group(ctx, r.Group)
 	if g == nil {
 		return nil, err
 	}
-	topic := r.URL.Query().Get("topic")
 	g.Partitions = slices.DeleteFunc(g.Partitions, func(p operate.Committed) bool {
-		return topic != "" && p.Topic != topic || partition >= 0 && int64(p.Partition) != partition
+		return r.Topic != "" && p.Topic != r.Topic || r.Partition != nil && p.Partition != *r.Partition
 	})
-	c.AddWaiting(r.Context(), g)
+	c.AddWaiting(ctx, g)
 	return g, nil
 }
 
-func (s *Server) resetGroup(c *operate.Cluster, r *http.Request) (any, error) {
-	reset, err := resetOf(r, time.Now())
+// getLagHistory answers with the groups that the user may describe.
+func getLagHistory(ctx context.Context, c kafka, r adminapi.GetLagHistory) (api.LagHistory, error) {
+	if r.Group != nil {
+		if _, err := c.GroupKind(ctx, *r.Group); err != nil {
+			return api.LagHistory{}, err
+		}
+		return c.server.opt.Source.LagHistory(ctx, r.Group), nil
+	}
+	list, err := c.Groups(ctx, false)
+	if list == nil {
+		return api.LagHistory{}, err
+	}
+	visible := map[string]bool{}
+	for _, g := range list {
+		visible[g.Group] = true
+	}
+	all := c.server.opt.Source.LagHistory(ctx, nil)
+	maps.DeleteFunc(all.Groups, func(name string, _ api.Series) bool { return !visible[name] })
+	return all, nil
+}
+
+func getGroupSettings(ctx context.Context, c kafka, r adminapi.GetGroupSettings) (adminapi.ConfigList, error) {
+	list, err := c.GroupSettings(ctx, r.Group)
+	gaps, err := partial(list, err)
+	return adminapi.ConfigList{Configs: list, Partial: gaps}, err
+}
+
+func alterGroup(ctx context.Context, c kafka, r adminapi.AlterGroup) (api.AlteredGroup, error) {
+	changes, err := changesOf(r.SettingChanges)
+	if err != nil {
+		return api.AlteredGroup{}, err
+	}
+	done, err := c.AlterGroup(ctx, r.Group, changes, r.DryRun)
+	return api.AlteredGroup{Group: r.Group, Altered: api.Altered{Configs: done, DryRun: r.DryRun}}, err
+}
+
+func listDeadLetters(ctx context.Context, c kafka, r adminapi.ListDeadLetters) (*operate.DeadLetters, error) {
+	return c.DeadLetters(ctx, operate.LetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled, Limit: *r.Limit})
+}
+
+func retryDeadLetters(ctx context.Context, c kafka, r adminapi.RetryDeadLetters) (*operate.Retried, error) {
+	if r.All == (len(r.IDs) > 0) {
+		return nil, invalidf("either id or all is needed")
+	}
+	return c.Retry(ctx, &operate.Retry{
+		LetterQuery: operate.LetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled},
+		IDs:         r.IDs, Dismiss: r.Dismiss, DryRun: r.DryRun, Uncommitted: r.Uncommitted,
+	})
+}
+
+func resetOffsets(ctx context.Context, c kafka, r adminapi.ResetOffsets) (*operate.ResetResult, error) {
+	reset, err := resetOf(r.OffsetReset, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	if err := partitionsOf(r, reset); err != nil {
+	if r.Topic == "" {
+		return nil, invalidf("topic is needed")
+	}
+	reset.Topic = r.Topic
+	if reset.Partitions, err = partitionsOf(r.Partitions); err != nil {
 		return nil, err
 	}
-	done, err := c.Reset(r.Context(), reset)
-	s.auditCommit(r, err == nil && !reset.DryRun)
-	return done, err
+	return c.Reset(ctx, reset)
 }
 
-// resetAll sets the offsets of a group on all topics on which it has some.
-func (s *Server) resetAll(c *operate.Cluster, r *http.Request) (any, error) {
-	reset, err := resetOf(r, time.Now())
+func resetAllOffsets(ctx context.Context, c kafka, r adminapi.ResetAllOffsets) (*operate.ResetResult, error) {
+	reset, err := resetOf(r.OffsetReset, time.Now())
 	if err != nil {
 		return nil, err
 	}
 	reset.AllTopics = true
-	done, err := c.Reset(r.Context(), reset)
-	s.auditCommit(r, err == nil && !reset.DryRun)
-	return done, err
+	return c.Reset(ctx, reset)
 }
 
-// auditCommit records a request that has changed offsets. The coordinator cannot tell its commit from a consumer's.
-func (s *Server) auditCommit(r *http.Request, changed bool) {
-	if changed {
-		s.opt.Source.Audit(userOf(r.Context()), "POST "+r.URL.RequestURI())
+func skipRecord(ctx context.Context, c kafka, r adminapi.SkipRecord) (*operate.Skipped, error) {
+	if r.Group == nil || r.Topic == "" || r.Partition == nil || r.Offset == nil {
+		return nil, invalidf("group, topic, partition and offset are needed")
 	}
-}
-
-func (s *Server) skipRecord(c *operate.Cluster, r *http.Request) (any, error) {
-	v := r.URL.Query()
-	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
-	offset, err2 := intParam(r, "offset", -1, 0, maxInt64)
-	dry, err3 := boolParam(r, "dry_run")
-	if err := errors.Join(err1, err2, err3); err != nil {
-		return nil, err
-	}
-	if !v.Has("group") || v.Get("topic") == "" || partition < 0 || offset < 0 {
-		return nil, wrong("group, topic, partition and offset are needed")
-	}
-	done, err := c.Skip(r.Context(), &operate.Skip{
-		Group: v.Get("group"), Topic: v.Get("topic"), Partition: int32(partition), Offset: offset,
-		CopyTo: v.Get("copy_to"), DryRun: dry,
+	return c.Skip(ctx, &operate.Skip{
+		Group: *r.Group, Topic: r.Topic, Partition: *r.Partition, Offset: *r.Offset, CopyTo: r.CopyTo, DryRun: r.DryRun,
 	})
-	s.auditCommit(r, err == nil && !dry)
-	return done, err
 }
 
-func deleteGroup(c *operate.Cluster, r *http.Request) (any, error) {
-	dry, err := boolParam(r, "dry_run")
-	if err != nil {
-		return nil, err
-	}
-	if !r.URL.Query().Has("group") {
-		return nil, wrong("group is needed")
-	}
-	return c.DeleteGroup(r.Context(), r.URL.Query().Get("group"), dry)
+func deleteGroup(ctx context.Context, c kafka, r adminapi.DeleteGroup) (*operate.DeletedGroup, error) {
+	return c.DeleteGroup(ctx, *r.Group, r.DryRun)
 }
 
-func history(r *http.Request, src Source) (any, error) {
-	since, err := intParam(r, "since", 0, 0, maxInt64)
-	if err != nil {
-		return nil, err
+func resetOf(r adminapi.OffsetReset, now time.Time) (reset *operate.Reset, err error) {
+	if r.Group == nil || (r.To == "") == (r.ShiftBy == nil) {
+		return nil, invalidf("group is needed, and either to or shift_by")
 	}
-	return src.History(r.Context(), since), nil
+	reset = &operate.Reset{Group: *r.Group, Shift: r.ShiftBy, DryRun: r.DryRun}
+	if r.To != "" {
+		reset.To, err = positionOf(r.To, now)
+	}
+	return reset, err
+}
+
+func partitionsOf(text string) (partitions []int32, _ error) {
+	if text == "" {
+		return nil, nil
+	}
+	for one := range strings.SplitSeq(text, ",") {
+		n, err := strconv.ParseUint(one, 10, 31)
+		if err != nil {
+			return nil, invalidf("partitions=%q: want numbers such as 0,3", text)
+		}
+		partitions = append(partitions, int32(n))
+	}
+	return partitions, nil
 }

@@ -3,43 +3,23 @@ package admin
 import (
 	"net"
 	"net/http"
-	"time"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
 )
-
-// Login describes the user of a request.
-type Login struct {
-	// Required is false unless admin.security is users. Then the other fields are empty.
-	Required  bool   `json:"required"`
-	User      string `json:"user,omitempty"`
-	Superuser bool   `json:"superuser,omitempty"`
-	// Session is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token.
-	Session bool      `json:"session,omitempty"`
-	Until   time.Time `json:"until,omitzero"`
-}
-
-// loginRoutes are the routes of sessions. Those for anybody check the credentials themselves.
-func (s *Server) loginRoutes() []route {
-	return []route{
-		{"GET /v1/login", loggedIn, s.showLogin},
-		{"POST /v1/login", anybody, s.logIn},
-		{"POST /v1/logout", anybody, s.logOut},
-	}
-}
 
 func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
 	c := userOf(r.Context())
 	if c == nil {
-		writeJSON(w, Login{})
+		writeJSON(w, adminapi.Login{})
 		return
 	}
 	// Only sessions and tokens have an end.
 	writeJSON(w, s.loginOf(c, !c.Until.IsZero() && s.guard.credentials(r).Token == ""))
 }
 
-func (s *Server) loginOf(c *acl.Client, session bool) Login {
-	return Login{
+func (s *Server) loginOf(c *acl.Client, session bool) adminapi.Login {
+	return adminapi.Login{
 		Required: true, User: acl.UserName(c.Principal()), Superuser: s.opt.Access.Superuser(c), Session: session,
 		Until: c.Until,
 	}
@@ -49,16 +29,16 @@ func (s *Server) loginOf(c *acl.Client, session bool) Login {
 func (s *Server) logIn(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case s.opt.Access == nil:
-		http.Error(w, "this address has no logins: admin.security is not users", http.StatusConflict)
+		refuse(w, "this address has no logins: admin.security is not users", http.StatusConflict)
 		return
 	case r.TLS == nil:
-		http.Error(w, needsTLS, http.StatusForbidden)
+		refuse(w, needsTLS, http.StatusForbidden)
 		return
 	}
 	key, c, err := s.opt.Access.OpenSession(r.Context(), s.guard.credentials(r))
 	if err != nil {
 		askForLogin(w, r)
-		http.Error(w, err.Error(), http.StatusUnauthorized)
+		refuse(w, err.Error(), http.StatusUnauthorized)
 		return
 	}
 	s.opt.Access.CloseSession(sessionOf(r))
@@ -74,7 +54,7 @@ func (s *Server) logOut(w http.ResponseWriter, r *http.Request) {
 	cookie := sessionCookie(r, "")
 	cookie.MaxAge = -1
 	http.SetCookie(w, cookie)
-	writeJSON(w, Login{Required: s.opt.Access != nil})
+	writeJSON(w, adminapi.Login{Required: s.opt.Access != nil})
 }
 
 // sessionCookie returns a cookie that scripts cannot read, that pages of other sites do not send, and that ends with

@@ -11,6 +11,8 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
+
+	"chronik/internal/client/adminapi"
 )
 
 // consumerLag stays without the series of partitions. It has a bound of its own, and an alert needs it.
@@ -18,18 +20,17 @@ const consumerLag = "chronik_group_consumer_lag_records"
 
 // metrics answers in the text format of Prometheus. With ?partitions=false, it leaves out the series of partitions.
 func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
-	partitions, err := boolParam(r, "partitions")
-	if err != nil {
+	var req adminapi.GetMetrics
+	if err := adminapi.Parse(r, &req); err != nil {
 		writeError(w, err)
 		return
 	}
-	partitions = partitions || r.URL.Query().Get("partitions") == ""
 	families, err := s.opt.Metrics.Gather()
 	if err != nil {
 		writeError(w, err)
 		return
 	}
-	if !partitions {
+	if !*req.Partitions {
 		families = slices.DeleteFunc(families, isOfPartitions)
 	}
 	w.Header().Set("Content-Type", string(expfmt.NewFormat(expfmt.TypeTextPlain)))
@@ -48,7 +49,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	if partitions {
+	if *req.Partitions {
 		_ = s.opt.Source.WriteReplicaMetrics(out)
 	}
 }

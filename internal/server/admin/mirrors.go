@@ -2,14 +2,12 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"net/http"
-	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
 )
 
@@ -32,191 +30,134 @@ type Mirrors interface {
 	Verify(ctx context.Context, name, topic string) ([]api.Verified, error)
 }
 
-// withMirrors returns a handler for a route below /v1/mirrors. It records changes in the audit log.
-func (s *Server) withMirrors(answer func(*http.Request, Mirrors) (any, error)) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		m, err := s.opt.Source.Mirrors()
-		if err != nil {
-			writeError(w, err)
+// withMirrors lets a handler use the mirrors.
+func withMirrors(s *Server, w http.ResponseWriter, r *http.Request, do work[Mirrors]) {
+	m, err := s.opt.Source.Mirrors()
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+	if r.Method == http.MethodPost {
+		if err := m.Allows(userOf(r.Context())); err != nil {
+			refuse(w, err.Error(), http.StatusForbidden)
 			return
 		}
-		if r.Method == http.MethodPost {
-			if err := m.Allows(userOf(r.Context())); err != nil {
-				http.Error(w, err.Error(), http.StatusForbidden)
-				return
-			}
-		}
-		got, err := answer(r, m)
-		if err != nil {
-			writeError(w, err)
-			return
-		}
-		changed, isChange := got.(api.MirrorChanged)
-		if plan, _ := got.(api.MirrorPlan); isChange && !changed.DryRun || plan.Done {
-			s.opt.Source.Audit(userOf(r.Context()), "POST "+r.URL.RequestURI())
-		}
-		writeJSON(w, got)
 	}
+	withNode(s, w, r, func(ctx context.Context, _ Source) (any, error) { return do(ctx, m) })
 }
 
-// mirrorRoutes are the routes below /v1/mirrors.
-func (s *Server) mirrorRoutes() []route {
-	const (
-		post      = "POST /v1/mirrors/{mirror}"
-		settings  = "?from[]&topics[]&exclude[]&groups[]&resolve[]&max_rate&group_wait_seconds&forward"
-		topics    = "?topic[]&all&dry_run"
-		timed     = topics + "&timeout_seconds"
-		promotion = timed + "&abort_open&close_source"
-		keeping   = promotion + "&keep_seconds"
-	)
-	with := s.withMirrors
-	return []route{
-		{"GET /v1/mirrors", describe, with(func(r *http.Request, m Mirrors) (any, error) {
-			return api.MirrorList{Mirrors: m.List(r.Context())}, nil
-		})},
-		{"GET /v1/mirrors/{mirror}", describe, with(mirrorStatus)},
-		{post + settings + "&open&replace&dry_run", administrator, with(createMirror)},
-		{post + "/check?topic[]&step[]&abort_open", administrator, with(checkMirror)},
-		{post + "/alter" + settings, administrator, with(alterMirror)},
-		{post + "/delete?dry_run", administrator, with(deleteMirror)},
-		{post + "/pause" + topics, administrator, with(onTopics(Mirrors.Pause))},
-		{post + "/resume" + topics, administrator, with(onTopics(Mirrors.Resume))},
-		{post + "/promote" + promotion, administrator, with(onTopics(Mirrors.Promote))},
-		{post + "/failover" + topics, administrator, with(onTopics(Mirrors.Failover))},
-		{post + "/recopy" + topics, administrator, with(onTopics(Mirrors.Recopy))},
-		{post + "/revert" + timed, administrator, with(onTopics(Mirrors.Revert))},
-		{post + "/promote/keep-source" + keeping, administrator, with(onTopics(Mirrors.Promote))},
-		{post + "/revert" + DryRunPath + timed, administrator, with(onTopics(Mirrors.Revert))},
-		{post + "/promote/keep-source" + DryRunPath + keeping, administrator, with(onTopics(Mirrors.Promote))},
-		{post + "/delete" + DryRunPath + "?dry_run", administrator, with(deleteMirror)},
-		{post + "/promote" + DryRunPath + promotion, administrator, with(onTopics(Mirrors.Promote))},
-		{post + "/failover" + DryRunPath + topics, administrator, with(onTopics(Mirrors.Failover))},
-		{post + "/recopy" + DryRunPath + topics, administrator, with(onTopics(Mirrors.Recopy))},
-		{post + "/verify?topic", administrator, with(func(r *http.Request, m Mirrors) (any, error) {
-			all, err := m.Verify(r.Context(), r.PathValue("mirror"), r.URL.Query().Get("topic"))
-			return api.Verification{Partitions: all}, err
-		})},
+var mirrorRoutes = []route{
+	handle(withMirrors, listMirrors),
+	handle(withMirrors, getMirror),
+	handle(withMirrors, createMirror),
+	handle(withMirrors, checkMirror),
+	handle(withMirrors, alterMirror),
+	handle(withMirrors, pauseMirror),
+	handle(withMirrors, resumeMirror),
+	handle(withMirrors, promoteMirror),
+	handle(withMirrors, promoteKeepingSource),
+	handle(withMirrors, revertMirror),
+	handle(withMirrors, failOverMirror),
+	handle(withMirrors, recopyMirror),
+	handle(withMirrors, verifyMirror),
+	handle(withMirrors, deleteMirror),
+}
+
+func listMirrors(ctx context.Context, m Mirrors, _ adminapi.ListMirrors) (api.MirrorList, error) {
+	return api.MirrorList{Mirrors: m.List(ctx)}, nil
+}
+
+func getMirror(ctx context.Context, m Mirrors, r adminapi.GetMirror) (api.Mirror, error) {
+	return m.Status(ctx, r.Mirror, r.Topics, r.Details)
+}
+
+func createMirror(ctx context.Context, m Mirrors, r adminapi.CreateMirror) (api.MirrorPlan, error) {
+	return m.Create(ctx, r.Mirror, api.NewMirror{
+		MirrorSettings: settingsOf(r.From, r.MirrorSettings), Open: r.Open, Replace: r.Replace, DryRun: r.DryRun,
+	})
+}
+
+func checkMirror(ctx context.Context, m Mirrors, r adminapi.CheckMirror) (api.MirrorCheck, error) {
+	return m.Check(ctx, r.Mirror, api.MirrorCheckRequest{Topics: r.Topics, Steps: r.Steps, AbortOpen: r.AbortOpen})
+}
+
+func alterMirror(ctx context.Context, m Mirrors, r adminapi.AlterMirror) (api.MirrorPlan, error) {
+	return m.Alter(ctx, r.Mirror, settingsOf(r.From, r.MirrorSettings))
+}
+
+func pauseMirror(ctx context.Context, m Mirrors, r adminapi.PauseMirror) (api.MirrorChanged, error) {
+	return onTopics(ctx, m.Pause, r.MirrorTopics, api.MirrorAction{DryRun: r.DryRun})
+}
+
+func resumeMirror(ctx context.Context, m Mirrors, r adminapi.ResumeMirror) (api.MirrorChanged, error) {
+	return onTopics(ctx, m.Resume, r.MirrorTopics, api.MirrorAction{DryRun: r.DryRun})
+}
+
+func promoteMirror(ctx context.Context, m Mirrors, r adminapi.PromoteMirror) (api.MirrorChanged, error) {
+	return onTopics(ctx, m.Promote, r.MirrorTopics, promotionOf(r.Promotion, r.DryRun))
+}
+
+// promoteKeepingSource has its own route, because a node of release 0.6.0 would ignore a new parameter.
+func promoteKeepingSource(ctx context.Context, m Mirrors, r adminapi.PromoteKeepingSource) (api.MirrorChanged, error) {
+	action := promotionOf(r.Promotion, r.DryRun)
+	action.KeepSource = new(seconds(r.KeepSeconds))
+	return onTopics(ctx, m.Promote, r.MirrorTopics, action)
+}
+
+func revertMirror(ctx context.Context, m Mirrors, r adminapi.RevertMirror) (api.MirrorChanged, error) {
+	action := api.MirrorAction{Timeout: seconds(*r.TimeoutSeconds), DryRun: r.DryRun}
+	return onTopics(ctx, m.Revert, r.MirrorTopics, action)
+}
+
+func failOverMirror(ctx context.Context, m Mirrors, r adminapi.FailOverMirror) (api.MirrorChanged, error) {
+	return onTopics(ctx, m.Failover, r.MirrorTopics, api.MirrorAction{DryRun: r.DryRun})
+}
+
+func recopyMirror(ctx context.Context, m Mirrors, r adminapi.RecopyMirror) (api.MirrorChanged, error) {
+	return onTopics(ctx, m.Recopy, r.MirrorTopics, api.MirrorAction{DryRun: r.DryRun})
+}
+
+func verifyMirror(ctx context.Context, m Mirrors, r adminapi.VerifyMirror) (api.Verification, error) {
+	all, err := m.Verify(ctx, r.Mirror, r.Topic)
+	return api.Verification{Partitions: all}, err
+}
+
+func deleteMirror(ctx context.Context, m Mirrors, r adminapi.DeleteMirror) (api.MirrorChanged, error) {
+	return m.Delete(ctx, r.Mirror, r.DryRun)
+}
+
+func seconds(n int64) time.Duration { return time.Duration(n) * time.Second }
+
+func settingsOf(from []string, r adminapi.MirrorSettings) api.MirrorSettings {
+	// An empty value stands for an empty list, and nil for one that stays as it is.
+	list := func(values []string) []string {
+		return slices.DeleteFunc(values, func(v string) bool { return v == "" })
 	}
-}
-
-// DryRunPath follows the path of an action to ask for its dry run. A node of release 0.6.0 refuses this path, while it
-// would ignore the parameter dry_run and carry the action out.
-const DryRunPath = "/dry-run"
-
-// KeepSource is the action that promotes topics with a rollback. A node of release 0.6.0 refuses it, while it would
-// ignore a parameter of "promote".
-const KeepSource = "promote/keep-source"
-
-func isDryRun(r *http.Request) (bool, error) {
-	dry, err := boolParam(r, "dry_run")
-	return dry || strings.HasSuffix(r.URL.Path, DryRunPath), err
-}
-
-func deleteMirror(r *http.Request, m Mirrors) (any, error) {
-	dry, err := isDryRun(r)
-	if err != nil {
-		return nil, err
-	}
-	return m.Delete(r.Context(), r.PathValue("mirror"), dry)
-}
-
-func mirrorStatus(r *http.Request, m Mirrors) (any, error) {
-	details, err := boolParam(r, "details")
-	if err != nil {
-		return nil, err
-	}
-	return m.Status(r.Context(), r.PathValue("mirror"), r.URL.Query()["topic"], details)
-}
-
-func checkMirror(r *http.Request, m Mirrors) (any, error) {
-	abort, err := boolParam(r, "abort_open")
-	if err != nil {
-		return nil, err
-	}
-	req := api.MirrorCheckRequest{Topics: r.URL.Query()["topic"], Steps: r.URL.Query()["step"], AbortOpen: abort}
-	return m.Check(r.Context(), r.PathValue("mirror"), req)
-}
-
-func createMirror(r *http.Request, m Mirrors) (any, error) {
-	var req api.NewMirror
-	var errs [4]error
-	req.MirrorSettings, errs[0] = mirrorSettings(r)
-	req.Open, errs[1] = boolParam(r, "open")
-	req.Replace, errs[2] = boolParam(r, "replace")
-	req.DryRun, errs[3] = boolParam(r, "dry_run")
-	if err := errors.Join(errs[:]...); err != nil {
-		return nil, err
-	}
-	return m.Create(r.Context(), r.PathValue("mirror"), req)
-}
-
-func alterMirror(r *http.Request, m Mirrors) (any, error) {
-	set, err := mirrorSettings(r)
-	if err != nil {
-		return nil, err
-	}
-	return m.Alter(r.Context(), r.PathValue("mirror"), set)
-}
-
-// maxSeconds bounds the times of mirrors: a year.
-const maxSeconds = 365 * 24 * 60 * 60
-
-func mirrorSettings(r *http.Request) (api.MirrorSettings, error) {
-	q := r.URL.Query()
 	set := api.MirrorSettings{
-		From: listParam(q, "from"), Topics: listParam(q, "topics"), Exclude: listParam(q, "exclude"),
-		Groups: listParam(q, "groups"), Resolve: listParam(q, "resolve"),
+		From: list(from), Topics: list(r.Topics), Exclude: list(r.Exclude), Groups: list(r.Groups),
+		Resolve: list(r.Resolve), MaxRate: r.MaxRate, Forward: r.Forward,
 	}
-	rate, err1 := intParam(r, "max_rate", -1, 0, maxInt64)
-	wait, err2 := intParam(r, "group_wait_seconds", -1, 0, maxSeconds)
-	forward, err3 := boolParam(r, "forward")
-	if rate >= 0 {
-		set.MaxRate = &rate
+	if r.GroupWaitSeconds != nil {
+		set.GroupWait = new(seconds(*r.GroupWaitSeconds))
 	}
-	if wait >= 0 {
-		set.GroupWait = new(time.Duration(wait) * time.Second)
-	}
-	if q.Get("forward") != "" {
-		set.Forward = &forward
-	}
-	return set, errors.Join(err1, err2, err3)
+	return set
 }
 
-// listParam returns the values of a repeated parameter; nil if it is absent. An empty value stands for an empty list.
-func listParam(q url.Values, name string) []string {
-	if !q.Has(name) {
-		return nil
+func promotionOf(r adminapi.Promotion, dryRun bool) api.MirrorAction {
+	return api.MirrorAction{
+		Timeout: seconds(*r.TimeoutSeconds), AbortOpen: r.AbortOpen, CloseSource: r.CloseSource, DryRun: dryRun,
 	}
-	return slices.DeleteFunc(slices.Clone(q[name]), func(v string) bool { return v == "" })
 }
 
-// onTopics returns the handler of an action on topics of a mirror.
+// onTopics carries out an action on the chosen topics of a mirror.
 func onTopics(
-	act func(Mirrors, context.Context, string, api.MirrorAction) (api.MirrorChanged, error),
-) func(*http.Request, Mirrors) (any, error) {
-	return func(r *http.Request, m Mirrors) (any, error) {
-		a := api.MirrorAction{Topics: r.URL.Query()["topic"]}
-		var errs [6]error
-		var seconds, keep int64
-		a.All, errs[0] = boolParam(r, "all")
-		a.AbortOpen, errs[1] = boolParam(r, "abort_open")
-		a.CloseSource, errs[2] = boolParam(r, "close_source")
-		seconds, errs[3] = intParam(r, "timeout_seconds", 300, 1, maxSeconds)
-		a.DryRun, errs[4] = isDryRun(r)
-		keep, errs[5] = intParam(r, "keep_seconds", -1, 0, maxSeconds)
-		a.Timeout = time.Duration(seconds) * time.Second
-		if keep >= 0 {
-			a.KeepSource = new(time.Duration(keep) * time.Second)
-		}
-		if err := errors.Join(errs[:]...); err != nil {
-			return nil, err
-		}
-		if strings.Contains(r.Pattern, KeepSource) && keep < 0 {
-			return nil, wrong("want keep_seconds for the action " + KeepSource)
-		}
-		if a.All == (len(a.Topics) > 0) {
-			return nil, wrong("want either topic=NAME or all=true")
-		}
-		return act(m, r.Context(), r.PathValue("mirror"), a)
+	ctx context.Context, act func(context.Context, string, api.MirrorAction) (api.MirrorChanged, error),
+	chosen adminapi.MirrorTopics, action api.MirrorAction,
+) (api.MirrorChanged, error) {
+	if chosen.All == (len(chosen.Topics) > 0) {
+		return api.MirrorChanged{}, invalidf("want either topic=NAME or all=true")
 	}
+	action.Topics = chosen.Topics
+	action.All = chosen.All
+	return act(ctx, chosen.Mirror, action)
 }

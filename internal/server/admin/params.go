@@ -11,61 +11,63 @@ import (
 	"time"
 
 	"chronik/internal/base/config"
+	"chronik/internal/client/adminapi"
 )
 
-// accepted is what a request to a POST route may have.
+// accepted is what a request to a route may have.
 type accepted struct {
 	single, lists []string
 	body          bool
 }
 
-// refuseUnknown returns the handler of a route. For POST, it refuses all that the pattern does not name.
-func refuseUnknown(r route) http.HandlerFunc {
-	_, names, _ := strings.Cut(r.pattern, "?")
-	if !strings.HasPrefix(r.pattern, "POST ") || names == "*" {
-		return r.serve
-	}
-	var a accepted
-	for name := range strings.SplitSeq(names, "&") {
-		switch list, isList := strings.CutSuffix(name, "[]"); {
-		case isList:
-			a.lists = append(a.lists, list)
-		case name == "{body}":
-			a.body = true
-		case name != "":
-			a.single = append(a.single, name)
+func acceptedBy(op *adminapi.Operation) accepted {
+	a := accepted{body: op.HasBody()}
+	for _, p := range op.Params {
+		if p.IsList() {
+			a.lists = append(a.lists, p.Name)
+		} else if !p.InPath {
+			a.single = append(a.single, p.Name)
 		}
 	}
+	return a
+}
+
+// refuseUnknown returns a handler that refuses a change with anything that its operation does not declare.
+func refuseUnknown(op *adminapi.Operation, serve http.HandlerFunc) http.HandlerFunc {
+	if op.Method != http.MethodPost || strings.HasSuffix(op.Path, "/") { // another API lies below such a path
+		return serve
+	}
+	a := acceptedBy(op)
 	known := "This route has no parameters."
 	if all := slices.Concat(a.lists, a.single); len(all) > 0 {
 		known = "The parameters are " + strings.Join(all, ", ") + "."
 	}
 	return func(w http.ResponseWriter, req *http.Request) {
 		if mistake := a.mistake(w, req); mistake != "" {
-			writeError(w, wrong("Nothing was changed. %s %s", mistake, known))
+			writeError(w, invalidf("Nothing was changed. %s %s", mistake, known))
 			return
 		}
-		r.serve(w, req)
+		serve(w, req)
 	}
 }
 
 // mistake returns a sentence about a part of the request that would have no effect, or "".
 func (a *accepted) mistake(w http.ResponseWriter, r *http.Request) string {
-	hasDryRun := slices.Contains(a.single, "dry_run")
+	hasDryRun := slices.Contains(a.single, adminapi.DryRunParam)
 	for part := range strings.SplitSeq(r.URL.RawQuery, "&") {
 		name, value, hasValue := strings.Cut(part, "=")
 		name, _ = url.QueryUnescape(name) // unusedParams reports an error
 		switch {
-		case name == "dry_run" && !hasDryRun && value != "false":
+		case name == adminapi.DryRunParam && !hasDryRun && value != "false":
 			return "This route has no dry run."
-		case name == "dry_run" && value == "":
+		case name == adminapi.DryRunParam && value == "":
 			return "For a dry run, write dry_run=true."
 		case !hasValue && slices.Contains(a.single, name):
 			return "The parameter " + name + " has no value."
 		}
 	}
 	// Each route accepts dry_run=false.
-	if unused := unusedParams(r, append([]string{"dry_run"}, a.single...), a.lists...); len(unused) > 0 {
+	if unused := unusedParams(r, append([]string{adminapi.DryRunParam}, a.single...), a.lists...); len(unused) > 0 {
 		return unused[0]
 	}
 	if !a.body && hasContent(w, r) {
@@ -118,7 +120,7 @@ func unusedParams(r *http.Request, single []string, lists ...string) []string {
 }
 
 // otherNames has names from Kafka's protocol and tools, with the parameters that mean the same.
-var otherNames = map[string]string{"validate_only": "dry_run", "replicas": "replication_factor"}
+var otherNames = map[string]string{"validate_only": adminapi.DryRunParam, "replicas": "replication_factor"}
 
 func unknownParam(name string, known []string) string {
 	meant := strings.ToLower(name)

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"chronik/internal/client/adminapi"
 )
 
 func post(target, body string) *http.Request {
@@ -14,15 +16,14 @@ func post(target, body string) *http.Request {
 
 func TestAllChangesRefuseUnknownParameters(t *testing.T) {
 	s, wildcard := newServer(&fake{t}), regexp.MustCompile(`\{\w+\}`)
-	for _, r := range s.allRoutes() {
-		target, changes := strings.CutPrefix(r.pattern, "POST ")
-		path, accepts, _ := strings.Cut(target, "?")
+	for pattern, op := range patterns() {
+		path, changes := strings.CutPrefix(pattern, "POST ")
 		if !changes || path == registryPath+"/" {
 			continue
 		}
 		path = wildcard.ReplaceAllString(path, "1")
 		requests := []*http.Request{post(path+"?validate_only=true", "")}
-		if !strings.Contains(accepts, "{body}") {
+		if !op.HasBody() {
 			requests = append(requests, post(path, `{"partition":1}`))
 		}
 		for _, req := range requests {
@@ -36,8 +37,18 @@ func TestAllChangesRefuseUnknownParameters(t *testing.T) {
 }
 
 func TestMistakesInParameters(t *testing.T) {
-	const usual = "?partitions&cancel&id[]&dry_run"
-	for _, tc := range []struct{ accepts, query, body, want string }{
+	var usual struct {
+		adminapi.Op[bool] `route:"POST /a" needs:"acls"`
+
+		Partitions string   `query:"partitions"`
+		Cancel     bool     `query:"cancel"`
+		IDs        []string `query:"id"`
+		DryRun     bool     `query:"dry_run"`
+	}
+	for _, tc := range []struct {
+		request           adminapi.AnyRequest
+		query, body, want string
+	}{
 		{usual, "partitions=&id=1&id=2&dry_run=true&dry_run=true&", "{ }\n", ""},
 		{usual, "partition=1", "", "did you mean partitions?"},
 		{usual, "dryRun=true", "", "did you mean dry_run?"},
@@ -48,14 +59,14 @@ func TestMistakesInParameters(t *testing.T) {
 		{usual, "id=1;dry_run=true", "", "cannot be read"},
 		{usual, "", "dry_run=true", "not into the body"},
 		{usual, "", strings.Repeat(" ", 5000) + `{"dry_run":true}`, "not into the body"},
-		{"", "dry_run=true", "", "has no dry run"},
-		{"", "dry%5Frun=true", "", "has no dry run"},
-		{"", "dry_run=false", "", ""},
-		{"?{body}", "", `{"value":"dry_run"}`, ""},
+		{adminapi.RemoveNode{}, "dry_run=true", "", "has no dry run"},
+		{adminapi.RemoveNode{}, "dry%5Frun=true", "", "has no dry run"},
+		{adminapi.RemoveNode{}, "dry_run=false", "", ""},
+		{adminapi.SendRecord{}, "", `{"value":"dry_run"}`, ""},
 	} {
 		served, w := false, httptest.NewRecorder()
 		serve := func(http.ResponseWriter, *http.Request) { served = true }
-		refuseUnknown(route{"POST /" + tc.accepts, anyUser, serve})(w, post("/?"+tc.query, tc.body))
+		refuseUnknown(adminapi.OperationOf(tc.request), serve)(w, post("/?"+tc.query, tc.body))
 		if served != (tc.want == "") || !strings.Contains(w.Body.String(), tc.want) {
 			t.Errorf("%q: served is %v, with %q; want %q", tc.query, served, w.Body, tc.want)
 		}

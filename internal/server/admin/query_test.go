@@ -4,11 +4,13 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"testing"
 	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 )
 
 // FuzzQuery reads the parameters of requests that package operate answers.
@@ -30,18 +32,24 @@ func FuzzQuery(f *testing.F) {
 				t.Fatalf("%q: %v", query, err)
 			}
 		}
-		s, err := searchOf(r, now)
-		good(err, err == nil && s.Partition >= -1 && s.Limit >= 1 && s.Limit <= maxRecords)
-		good(err, err == nil && s.MaxBytes >= 0 && s.From.Offset >= 0)
-		good(err, err == nil && (s.MaxBytes <= maxCutBytes || s.Limit == 1))
-		reset, err := resetOf(r, now)
-		if err == nil {
-			err = partitionsOf(r, reset)
+		if search := (adminapi.SearchRecords{}); adminapi.Parse(r, &search) == nil {
+			s, err := searchOf(search, now)
+			good(err, err == nil && s.Partition >= -1 && s.Limit >= 1 && s.Limit <= 500)
+			good(err, err == nil && s.MaxBytes >= 0 && s.From.Offset >= 0)
+			good(err, err == nil && (s.MaxBytes <= maxCutBytes || s.Limit == 1))
 		}
-		good(err, err == nil && reset.Topic != "" && reset.To.Offset >= 0)
-		changes, err := changesOf(r)
-		good(err, len(changes) > 0)
-		id, _, err := abortOf(r)
-		good(err, id != "")
+		if req := (adminapi.ResetOffsets{}); adminapi.Parse(r, &req) == nil {
+			reset, err := resetOf(req.OffsetReset, now)
+			good(err, err == nil && reset.To.Offset >= 0)
+			partitions, err := partitionsOf(req.Partitions)
+			good(err, len(partitions) == 0 || slices.Min(partitions) >= 0)
+		}
+		if alter := (adminapi.AlterTopic{}); adminapi.Parse(r, &alter) == nil {
+			changes, err := changesOf(alter.SettingChanges)
+			good(err, len(changes) > 0)
+		}
+		var abort adminapi.AbortTransaction
+		err := adminapi.Parse(r, &abort)
+		good(err, abort.TransactionalID != "")
 	})
 }

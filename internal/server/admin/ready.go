@@ -10,15 +10,18 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
 )
 
 // ready answers whether the node serves clients, and with ?replicas=caught-up also whether the next node may be
 // restarted. The reason and the warnings are only for clients that may see the cluster's state.
 func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
-	_, code, _ := s.guard.allows(r, describe)
-	replicas := r.URL.Query()["replicas"]
+	_, code, _ := s.guard.allows(r, adminapi.NeedsDescribe)
+	var req adminapi.CheckReady
+	_ = adminapi.Parse(r, &req) // each list is valid
+	replicas := req.Replicas
 	if len(replicas) > 0 && !slices.Equal(replicas, []string{"caught-up"}) {
-		http.Error(w, fmt.Sprintf("replicas=%q: want caught-up", replicas[0]), http.StatusBadRequest)
+		refuse(w, fmt.Sprintf("replicas=%q: want caught-up", replicas[0]), http.StatusBadRequest)
 		return
 	}
 	err := s.opt.Source.Ready()
@@ -27,9 +30,9 @@ func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case err != nil && code == http.StatusOK:
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		refuse(w, err.Error(), http.StatusServiceUnavailable)
 	case err != nil:
-		http.Error(w, "not ready", http.StatusServiceUnavailable)
+		refuse(w, "not ready", http.StatusServiceUnavailable)
 	default:
 		fmt.Fprintln(w, "ready")
 	}

@@ -4,77 +4,143 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
-	"strings"
+	"strconv"
 	"time"
 
-	"chronik/internal/client/operate"
+	"chronik/internal/base/api"
+	"chronik/internal/base/textfile"
+	"chronik/internal/client/adminapi"
+	"chronik/internal/client/records"
 	"chronik/internal/client/search"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
 )
 
-// registryPath is where the admin address answers the GET requests of the schema registry.
-const registryPath = "/v1/registry"
-
-// recordRoutes are the routes that find and decode records. The ACLs decide about their requests.
-func (s *Server) recordRoutes() []route {
-	return []route{
-		{"GET /v1/topics/{topic}/records", anyUser, s.operate(s.records)},
-		{"GET " + registryPath + "/", anyUser, s.readRegistry},
-	}
+var recordRoutes = []route{
+	handle(withKafka, searchRecords),
+	withRecordBody(handle(withKafka, sendRecord)),
+	handle(withKafka, sendRecordAgain),
+	handle(withKafka, getTopicSchemas),
+	handle(withKafka, getSchemaFields),
+	{adminapi.ReadRegistry{}, (*Server).readRegistry},
+	{adminapi.WriteRegistry{}, (*Server).writeRegistry},
 }
 
-func (s *Server) records(c *operate.Cluster, r *http.Request) (any, error) {
-	query, err1 := searchOf(r, time.Now())
-	decode, err2 := boolParam(r, "decode")
-	export, table, err3 := exportOf(r.URL.Query())
-	if err := errors.Join(err1, err2, err3); err != nil {
+func searchRecords(ctx context.Context, c kafka, r adminapi.SearchRecords) (*records.Records, error) {
+	query, queryErr := searchOf(r, time.Now())
+	table, tableErr := tableOf(r)
+	if err := errors.Join(queryErr, tableErr); err != nil {
 		return nil, err
 	}
-	query.Pace, query.Whole, query.Table = s.pace, export, table
-	if decode || export || table != nil || query.Filter != nil {
-		// The node asks with its own rights, because the right to read a record is enough to decode it.
-		query.Decoder = search.NewDecoder(s.registryOf(&acl.Client{Local: true}), query.Topic)
+	export := r.Export != ""
+	query.Pace = c.server.pace
+	query.Whole = export
+	query.Table = table
+	if r.Decode || export || table != nil || query.Filter != nil {
+		// The node asks as itself, because the permission to read a record is enough to decode it.
+		query.Decoder = search.NewDecoder(c.server.registryOf(&acl.Client{Local: true}), query.Topic)
 	}
-	found, err := c.Records.Search(r.Context(), query)
+	found, err := c.Records.Search(ctx, query)
 	if err != nil {
 		return nil, err
 	}
 	if export {
-		found.Export(r.Context(), query, table)
+		found.Export(ctx, query, table)
 	}
-	found.Warnings = append(found.Warnings, unusedParams(r, searchParams, "field", "header", "column")...)
+	known := acceptedBy(adminapi.OperationOf(r))
+	found.Warnings = append(found.Warnings, unusedParams(c.request, known.single, known.lists...)...)
 	return found, nil
 }
 
-// searchParams are the parameters of a search that have one value.
-var searchParams = []string{
-	"partition", "from", "next", "live", "limit", "max_bytes", "decode", "key", "key_base64", "contains", "regex",
-	"where", "order", "before", "export",
+func sendRecord(ctx context.Context, c kafka, r adminapi.SendRecord) (*records.Sent, error) {
+	to := records.Destination{Topic: r.Topic, Partition: *r.Partition, DryRun: r.DryRun, Uncommitted: r.Uncommitted}
+	encoding, err := records.EncodingOf(r.Encode)
+	if err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(textfile.NewReader(r.Body, textfile.Auto))
+	if _, large := errors.AsType[*http.MaxBytesError](err); large {
+		return nil, invalidf("the record has more than %d MiB as JSON: 'chronik produce' can send it", maxRecordBody>>20)
+	}
+	if err != nil {
+		return nil, invalidf("the body cannot be read: %v", err)
+	}
+	given, err := encoding.ParseRecord(body, nil) // the node does not know the user's time zone
+	if err != nil {
+		return nil, invalidf(`want a record such as {"key":"a","value":"b"}: %v`, err)
+	}
+	if given.Transaction != records.OutcomeCommitted && !to.Uncommitted {
+		return nil, api.Errorf(api.ErrConflict, "the record belongs to %s: uncommitted=true sends it anyway",
+			given.Transaction.Describe())
+	}
+	check := c.schemaCheck(ctx, to.Topic)
+	check.Encoding = encoding
+	if err := check.Check(ctx, given); err != nil {
+		return nil, err
+	}
+	sent, err := c.Records.Send(ctx, to, given.Record)
+	if err != nil {
+		return nil, err
+	}
+	sent.KeySchemaID, sent.ValueSchemaID = encoding.IDs(given.Record)
+	sent.Warnings = append(given.Warnings, given.Misplaced(to.Topic, sent.Partition, false)...)
+	return sent, nil
 }
 
-// registryOf returns the schema registry as a user sees it.
-func (s *Server) registryOf(user *acl.Client) *schemaclient.Client {
-	return schemaclient.Within(func(ctx context.Context, path, query string) (int, []byte) {
-		return s.opt.Source.AskRegistry(ctx, user, path, query)
-	})
+func sendRecordAgain(ctx context.Context, c kafka, r adminapi.SendRecordAgain) (*records.Sent, error) {
+	if r.Partition == nil || r.Offset == nil {
+		return nil, invalidf("partition and offset are needed")
+	}
+	return c.Records.SendAgain(ctx, records.Destination{
+		Topic: r.Topic, Partition: *r.Partition, DryRun: r.DryRun, Uncommitted: r.Uncommitted,
+		CopyTo: r.To, Schemas: c.schemaCheck(ctx, r.To),
+	}, *r.Offset)
 }
 
-// readRegistry answers like the registry's own address, so that 'chronik consume --registry' works on each node.
-func (s *Server) readRegistry(w http.ResponseWriter, r *http.Request) {
-	path := strings.TrimPrefix(r.URL.EscapedPath(), registryPath)
-	status, body := s.opt.Source.AskRegistry(r.Context(), userOf(r.Context()), path, r.URL.RawQuery)
-	w.Header().Set("Content-Type", "application/vnd.schemaregistry.v1+json")
-	w.Header().Set("X-Content-Type-Options", "nosniff") // the text of a schema comes from a user
-	w.WriteHeader(status)
-	_, _ = w.Write(body) // an error means that the client is gone
+func getTopicSchemas(ctx context.Context, c kafka, r adminapi.GetTopicSchemas) (*records.TopicSchemas, error) {
+	key := schemaclient.Choice{ID: *r.KeySchemaID, Message: r.KeyMessage}
+	value := schemaclient.Choice{ID: *r.ValueSchemaID, Message: r.ValueMessage}
+	return records.SchemasOf(ctx, c.server.registryOf(userOf(ctx)), r.Topic, key, value), nil
+}
+
+func getSchemaFields(ctx context.Context, c kafka, r adminapi.GetSchemaFields) (*schemaclient.SchemaShape, error) {
+	choice := schemaclient.Choice{Subject: r.Subject, Message: r.Message}
+	if r.Version != "latest" {
+		n, err := strconv.ParseInt(r.Version, 10, 32)
+		if err != nil || n < 1 {
+			return nil, invalidf("version %q: want a number from 1, or latest", r.Version)
+		}
+		choice.Version = int32(n)
+	}
+	return schemaclient.NewEncoder(c.server.registryOf(userOf(ctx))).Describe(ctx, choice)
+}
+
+// maxRecordBody limits the JSON of a record that is sent.
+const maxRecordBody = 4 << 20
+
+// withRecordBody limits the size of a request's body and the time for it. A slow client would keep its token otherwise.
+func withRecordBody(inner route) route {
+	return route{inner.request, func(s *Server, w http.ResponseWriter, r *http.Request) {
+		// a test's recorder has no deadline
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(operateTimeout))
+		r.Body = http.MaxBytesReader(w, r.Body, maxRecordBody)
+		inner.serve(s, w, r)
+	}}
+}
+
+func (c kafka) schemaCheck(ctx context.Context, topic string) *records.SchemaCheck {
+	check := records.NewSchemaCheck(topic, c.server.registryOf(userOf(ctx)), nil)
+	check.InBody = true
+	return check
 }
 
 // writeWhereError answers with JSON, so that a program can mark the position.
 func writeWhereError(w http.ResponseWriter, unclear *search.WhereError) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Content-Type-Options", "nosniff") // the message repeats a user's text
+	w.Header().Set(adminapi.CodeHeader, string(adminapi.InvalidRequest))
 	w.WriteHeader(http.StatusBadRequest)
 	_ = json.NewEncoder(w).Encode(unclear) // an error means that the client is gone
 }

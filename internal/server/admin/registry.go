@@ -1,9 +1,12 @@
 package admin
 
 import (
+	"context"
 	"errors"
 	"net/http"
+	"strings"
 
+	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
 )
 
@@ -36,7 +39,7 @@ func NewRegistryServer(opt Options, registry func() Registry) *Server {
 	return s
 }
 
-// writeRegistry passes a POST request to the registry, which checks the rights of the user and audits a change.
+// writeRegistry passes a POST request to the registry, which checks the permissions of the user and audits a change.
 func (s *Server) writeRegistry(w http.ResponseWriter, r *http.Request) {
 	registry, err := s.opt.Source.Registry()
 	if err != nil {
@@ -64,4 +67,24 @@ func (g *guard) optionalLogin(r *http.Request) (c *acl.Client, status int, reaso
 		return nil, http.StatusUnauthorized, err.Error()
 	}
 	return g.anonymous(r)
+}
+
+// registryPath is where the admin address answers the GET requests of the schema registry.
+const registryPath = "/v1/registry"
+
+// registryOf returns the schema registry as a user sees it.
+func (s *Server) registryOf(user *acl.Client) *schemaclient.Client {
+	return schemaclient.Within(func(ctx context.Context, path, query string) (int, []byte) {
+		return s.opt.Source.AskRegistry(ctx, user, path, query)
+	})
+}
+
+// readRegistry answers like the registry's own address, so that 'chronik consume --registry' works on each node.
+func (s *Server) readRegistry(w http.ResponseWriter, r *http.Request) {
+	path := strings.TrimPrefix(r.URL.EscapedPath(), registryPath)
+	status, body := s.opt.Source.AskRegistry(r.Context(), userOf(r.Context()), path, r.URL.RawQuery)
+	w.Header().Set("Content-Type", "application/vnd.schemaregistry.v1+json")
+	w.Header().Set("X-Content-Type-Options", "nosniff") // the text of a schema comes from a user
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // an error means that the client is gone
 }

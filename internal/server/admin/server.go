@@ -10,10 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"net/netip"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,13 +22,6 @@ import (
 	"chronik/internal/client/records"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
-	"chronik/internal/server/console"
-)
-
-// ErrorHeader is a header of some error responses. Its value names the error for programs.
-const (
-	ErrorHeader   = "Chronik-Error"
-	NoObjectStore = "no-object-store"
 )
 
 // Source is the node whose state a Server shows. Package observe gathers most of it.
@@ -67,10 +57,10 @@ type Source interface {
 	Overview(ctx context.Context) api.Overview
 	// History asks all nodes for the values of the last hour, or for those after a Unix time.
 	History(ctx context.Context, since int64) api.History
-	// Kafka returns a client of the cluster that has the rights of c. Requests to all nodes go through this one.
+	// Kafka returns a client of the cluster that has the permissions of c. Requests to all nodes go through this one.
 	Kafka(c *acl.Client) (*kgo.Client, error)
-	// AskRegistry sends a GET request to the schema registry with the rights of c, also without registry.listen. The
-	// path and the query are escaped. The body is the registry's JSON, also that of an error.
+	// AskRegistry sends a GET request to the schema registry with the permissions of c, also without registry.listen.
+	// The path and the query are escaped. The body is the registry's JSON, also that of an error.
 	AskRegistry(ctx context.Context, c *acl.Client, path, query string) (status int, body []byte)
 	// Registry returns the schema registry for changes. It fails without registry.listen.
 	Registry() (Registry, error)
@@ -117,7 +107,7 @@ type Source interface {
 	// RemoveNode removes a node without replicas from the cluster.
 	RemoveNode(ctx context.Context, node int32) error
 	// Disconnect closes the connections of a user on all nodes.
-	Disconnect(ctx context.Context, user string) (Disconnected, error)
+	Disconnect(ctx context.Context, user string) (api.Disconnected, error)
 	// SetReplication gives each partition of the topic this number of replicas.
 	SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (api.Plan, error)
 	// Compact starts to compact the partitions of the topic that this node leads, or one of them (-1: all). With wait
@@ -125,7 +115,7 @@ type Source interface {
 	Compact(ctx context.Context, topic string, partition int32, wait bool) (api.Compactions, error)
 	// Mirrors returns the cluster's mirrors, or an error while the node starts.
 	Mirrors() (Mirrors, error)
-	// Clone makes a new topic from the backups of another one, with the rights of c.
+	// Clone makes a new topic from the backups of another one, with the permissions of c.
 	Clone(ctx context.Context, c *acl.Client, req api.CloneRequest) (api.Cloned, error)
 	// Audit records a request with which a client has changed something.
 	Audit(c *acl.Client, request string)
@@ -170,87 +160,12 @@ type Options struct {
 	ReadOnly bool
 }
 
-// route is one row of the table of routes.
-type route struct {
-	// pattern is that of http.ServeMux. A POST route adds all that it accepts, as in "POST /v1/a?one&list[]&{body}".
-	// With "?*" its handler checks the request.
-	pattern string
-	needs   need
-	serve   http.HandlerFunc
-}
-
-// routes are the routes about the node and the cluster.
-func (s *Server) routes() []route {
-	src := s.opt.Source
-	with := func(answer func(*http.Request, Source) (any, error)) http.HandlerFunc {
-		return func(w http.ResponseWriter, r *http.Request) {
-			got, err := answer(r, src)
-			if err != nil {
-				writeError(w, err)
-				return
-			}
-			writeJSON(w, got)
-		}
-	}
-	value := func(get func(context.Context) any) http.HandlerFunc {
-		return func(w http.ResponseWriter, r *http.Request) { writeJSON(w, get(r.Context())) }
-	}
-	return []route{
-		{"GET /{$}", anybody, http.RedirectHandler(console.Path, http.StatusFound).ServeHTTP},
-		{"GET " + console.Path, anybody, console.Handler().ServeHTTP}, // its files have no data of the cluster
-		{"GET /healthz", anybody, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }},
-		{"GET /readyz", anybody, s.ready},
-		{"GET /metrics", describe, s.metrics},
-		{"GET /v1/cluster", describe, with(cluster)},
-		{"GET /v1/replicas", describe, value(func(context.Context) any { return src.Replicas() })},
-		{"GET /v1/transfers", describe, with(transfers)},
-		{"GET /v1/state", describe, with(state)},
-		{"GET /v1/health", describe, value(func(ctx context.Context) any { return src.Health(ctx) })},
-		{"GET /v1/status", describe, with(clusterStatus)},
-		{"GET /v1/overview", describe, value(func(ctx context.Context) any { return src.Overview(ctx) })},
-		{"GET /v1/history", describe, with(history)},
-		{"GET /v1/pending-groups", describe, with(pendingGroups)},
-		{"GET /v1/digest", readTopic, with(digest)},
-		{"GET /v1/denied", describe, value(func(context.Context) any { return src.Denied() })},
-		{"GET /v1/security", describe, value(func(context.Context) any { return src.Security() })},
-		{"GET /v1/snapshots", describe, with(snapshots)},
-		{"POST /v1/snapshots?nodes&partition&topic&upload", alter, with(takeCheckpoint)},
-		{"GET /v1/snapshots/moments", describe, with(restorePoints)},
-		{"POST /v1/snapshots/forget?topic&dry_run", alter, with(forget)},
-		{"POST /v1/backup/topics/{topic}/restore?as&at&cluster&wait&dry_run", anyUser, with(restoreExactly)},
-		{"POST /v1/backup/drills?problem&restore_ms", alter, with(noteDrill)},
-		{"POST /v1/backup/damage?problem&group_id[]", alter, with(noteDamage)},
-		{"POST /v1/cluster/rebalance?dry_run", alter, with(rebalance)},
-		{"POST /v1/cluster/release?all&topic[]&dry_run", alter, with(release)},
-		{"GET /v1/cluster/moves", describe, value(func(ctx context.Context) any { return src.Moves(ctx) })},
-		{"POST /v1/cluster/nodes/{node}/drain?cancel&dry_run", alter, with(drain)},
-		{"POST /v1/cluster/nodes/{node}/remove", alter, with(removeNode)},
-		{"POST /v1/topics/{topic}/replication?factor&dry_run", alter, with(setReplication)},
-		{"POST /v1/topics/{topic}/compact?partition&wait", alter, with(compact)},
-		{"POST /v1/topics/{topic}/clone?as&wait&dry_run", anyUser, with(cloneTopic)},
-		{"POST /v1/topics/{topic}/restore?at&as&cluster&wait&dry_run", anyUser, with(restoreTopic)},
-		{"POST /v1/users/{user}/disconnect", alter, with(disconnect)},
-		{"GET /debug/pprof/", superuser, pprof.Index},
-		{"GET /debug/pprof/profile", superuser, pprof.Profile},
-		{"GET /debug/pprof/trace", superuser, pprof.Trace},
-	}
-}
-
-func (s *Server) allRoutes() []route {
-	return slices.Concat(s.routes(), s.operatorRoutes(), s.recordRoutes(), s.sendRoutes(), s.mirrorRoutes())
-}
-
 // NewServer returns a server that does nothing before Serve.
 func NewServer(opt Options) *Server {
 	s := newGuarded(opt, maxConnections)
 	s.operating = make(chan struct{}, maxOperating)
 	s.pace = records.NewPace()
-	mux := http.NewServeMux()
-	for _, r := range s.allRoutes() {
-		pattern, _, _ := strings.Cut(r.pattern, "?")
-		mux.HandleFunc(pattern, s.guard.protect(r.needs, refuseUnknown(r)))
-	}
-	s.http.Handler = withoutWriteTimeout(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, mux)))
+	s.http.Handler = withoutWriteTimeout(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, s.router())))
 	return s
 }
 
@@ -315,89 +230,4 @@ func (s *Server) Close(ctx context.Context) error {
 		return s.http.Close()
 	}
 	return nil
-}
-
-func cluster(r *http.Request, src Source) (any, error) {
-	most, err := intParam(r, "max_partitions", maxInt32, 0, maxInt32)
-	if err != nil {
-		return nil, err
-	}
-	return src.ClusterUpTo(int(most)), nil
-}
-
-func clusterStatus(r *http.Request, src Source) (any, error) {
-	all, err := boolParam(r, "all_groups")
-	if err != nil {
-		return nil, err
-	}
-	return src.Status(all), nil
-}
-
-func transfers(_ *http.Request, src Source) (any, error) {
-	return api.TransferList{Transfers: src.Transfers()}, nil
-}
-
-func state(r *http.Request, src Source) (any, error) {
-	node, err := intParam(r, "node", int64(src.Node()), 1, maxInt32)
-	if err != nil {
-		return nil, err
-	}
-	return src.StateOf(r.Context(), int32(node))
-}
-
-func pendingGroups(r *http.Request, src Source) (any, error) {
-	producer, err := intParam(r, "producer_id", -1, 0, maxInt64)
-	if err != nil || producer < 0 {
-		return nil, wrong("want the producer_id of a transaction")
-	}
-	return api.PendingGroups{Groups: append([]string{}, src.PendingGroups(producer)...)}, nil
-}
-
-func digest(r *http.Request, src Source) (any, error) {
-	p, err1 := intParam(r, "partition", 0, 0, maxInt32)
-	from, err2 := intParam(r, "from", -1, -1, maxInt64)
-	to, err3 := intParam(r, "to", -1, -1, maxInt64)
-	if err := errors.Join(err1, err2, err3); err != nil {
-		return nil, err
-	}
-	return src.Digest(r.URL.Query().Get("topic"), int32(p), from, to)
-}
-
-// snapshots lists this node's checkpoints and, unless archived=false, the backups in the object store.
-func snapshots(r *http.Request, src Source) (any, error) {
-	out := api.CheckpointList{Checkpoints: src.Checkpoints(), ObjectStore: src.ObjectStore()}
-	if r.URL.Query().Get("archived") != "false" {
-		out.Backups = new(src.Backups(r.Context()))
-	}
-	return out, nil
-}
-
-func takeCheckpoint(r *http.Request, src Source) (any, error) {
-	p, err1 := intParam(r, "partition", -1, -1, maxInt32)
-	upload, err2 := boolParam(r, "upload")
-	nodes := r.URL.Query().Get("nodes")
-	var err3 error
-	if nodes != "" && nodes != "all" {
-		err3 = wrong("nodes=%q: want all, or nothing for the answering node", nodes)
-	}
-	if err := errors.Join(err1, err2, err3); err != nil {
-		return nil, err
-	}
-	topic := r.URL.Query().Get("topic")
-	if nodes == "all" {
-		return src.TakeCheckpoints(r.Context(), topic, int32(p), upload)
-	}
-	done, err := src.TakeCheckpoint(r.Context(), topic, int32(p), upload)
-	if err != nil {
-		return nil, err
-	}
-	return api.RequestedCheckpoints{Requested: true, Checkpoints: done, ObjectStore: src.ObjectStore()}, nil
-}
-
-func rebalance(r *http.Request, src Source) (any, error) {
-	dry, err := boolParam(r, "dry_run")
-	if err != nil {
-		return nil, err
-	}
-	return src.Rebalance(r.Context(), dry)
 }

@@ -3,16 +3,20 @@ package admin
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
+	"chronik/internal/storage/segment"
 )
 
 // TestConnectionsAreBounded: a connection above the limit waits until another one ends.
@@ -145,20 +149,40 @@ func (b *bare) TakeCheckpoint(context.Context, string, int32, bool) ([]api.Check
 	return nil, api.ErrNoObjectStore
 }
 
-// TestErrorHeader: a header tells a node without an object store from one without the topic. Both answer 404.
-func TestErrorHeader(t *testing.T) {
-	for _, c := range []struct {
-		src          Source
-		method, path string
-		want         string
-	}{
-		{&bare{fake{t}}, http.MethodPost, "/v1/snapshots?upload=true", NoObjectStore},
-		{&fake{t}, http.MethodGet, "/v1/digest", ""},
+func (b *bare) Digest(topic string, _ int32, _, _ int64) (api.Digest, error) {
+	return api.Digest{}, map[string]error{
+		"": api.ErrNotFound, "corrupt": segment.ErrCorrupt, "unreadable": segment.ErrUnreadable,
+		"remote": fmt.Errorf("%w: corrupt segment", segment.ErrStore),
+	}[topic]
+}
+
+// TestErrorCodes also checks that the client finds the same code in an answer without one, as older nodes send it.
+func TestErrorCodes(t *testing.T) {
+	for request, want := range map[string]adminapi.Code{
+		"POST /v1/snapshots?upload=true":  adminapi.NoObjectStore,
+		"POST /v1/snapshots?uplode=true":  adminapi.InvalidRequest,
+		"GET /v1/digest":                  adminapi.NotFound,
+		"GET /v1/digest?topic=corrupt":    adminapi.DamagedReplica,
+		"GET /v1/digest?topic=unreadable": adminapi.DamagedReplica,
+		"GET /v1/digest?topic=remote":     adminapi.Internal,
+		"GET /v1/nothing":                 adminapi.UnknownRoute,
+		"POST /v1/digest":                 adminapi.UnknownRoute,
+		"POST /v1/login":                  adminapi.Conflict,
+		"GET /v1/topics":                  adminapi.Unavailable,
 	} {
+		method, path, _ := strings.Cut(request, " ")
 		w := httptest.NewRecorder()
-		newServer(c.src).http.Handler.ServeHTTP(w, httptest.NewRequest(c.method, c.path, nil))
-		if w.Code != http.StatusNotFound || w.Header().Get(ErrorHeader) != c.want {
-			t.Errorf("%s: %d, %q, want 404, %q", c.path, w.Code, w.Header().Get(ErrorHeader), c.want)
+		newServer(&bare{fake{t}}).http.Handler.ServeHTTP(w, httptest.NewRequest(method, path, nil))
+		resp := w.Result()
+		if got := resp.Header.Get(adminapi.CodeHeader); got != string(want) {
+			t.Errorf("%s: %q, want %s", request, got, want)
+		}
+		if got := resp.Header.Get(adminapi.OlderErrorHeader); (got != "") != (want == adminapi.NoObjectStore) {
+			t.Errorf("%s: the header for older commands has %q", request, got)
+		}
+		resp.Header.Del(adminapi.CodeHeader)
+		if got := adminapi.ErrorOf(resp, w.Body.Bytes()).Code; got != want {
+			t.Errorf("%s without the header: %s, want %s", request, got, want)
 		}
 	}
 }

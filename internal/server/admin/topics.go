@@ -1,140 +1,150 @@
 package admin
 
 import (
+	"context"
 	"errors"
-	"net/http"
-	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/param"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
 )
 
-// This file has the routes that create, extend, empty and delete topics.
+var topicRoutes = []route{
+	handle(withKafka, listTopics),
+	handle(withKafka, createTopic),
+	handle(withKafka, getTopic),
+	handle(withKafka, getTopicStorage),
+	handle(withKafka, alterTopic),
+	handle(withKafka, addPartitions),
+	handle(withNode, setReplication),
+	handle(withNode, compactTopic),
+	handle(withNode, explainTopicSettings),
+	handle(withKafka, emptyTopic),
+	handle(withKafka, deleteTopic),
+}
 
-func createTopic(c *operate.Cluster, r *http.Request) (any, error) {
-	partitions, err1 := intParam(r, "partitions", -1, 1, maxInt32)
-	replicas, err2 := intParam(r, "replication_factor", -1, 1, maxReplicas)
-	dry, err3 := boolParam(r, "dry_run")
-	configs, err4 := param.ParseConfigs(r.URL.Query()["config"])
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
-		return nil, err
-	}
-	topic := r.URL.Query().Get("topic")
-	if topic == "" {
-		return nil, wrong("topic is needed")
+func listTopics(ctx context.Context, c kafka, _ adminapi.ListTopics) (adminapi.TopicList, error) {
+	list, err := c.Topics(ctx)
+	gaps, err := partial(list, err)
+	return adminapi.TopicList{Topics: list, Partial: gaps}, err
+}
+
+func createTopic(ctx context.Context, c kafka, r adminapi.CreateTopic) (api.CreatedTopic, error) {
+	configs, err := param.ParseConfigs(r.Configs)
+	if err != nil {
+		return api.CreatedTopic{}, err
 	}
 	create := c.CreateTopic
-	if dry {
+	if r.DryRun {
 		create = c.CheckNewTopic
 	}
-	done, err := create(r.Context(), topic, int32(partitions), int16(replicas), configs)
+	done, err := create(ctx, r.Topic, *r.Partitions, *r.ReplicationFactor, configs)
 	if errors.Is(err, kerr.InvalidTopicException) { // other routes answer 404 for such a name
-		return nil, wrong("%v", err)
+		err = invalidf("%v", err)
 	}
 	return api.CreatedTopic{
-		Topic: topic, Partitions: done.NumPartitions, ReplicationFactor: done.ReplicationFactor, DryRun: dry,
+		Topic: r.Topic, Partitions: done.NumPartitions, ReplicationFactor: done.ReplicationFactor, DryRun: r.DryRun,
 	}, err
 }
 
-func addPartitions(c *operate.Cluster, r *http.Request) (any, error) {
-	partitions, err1 := intParam(r, "partitions", 0, 1, maxInt32)
-	dry, err2 := boolParam(r, "dry_run")
-	if err := errors.Join(err1, err2); err != nil {
+func getTopic(ctx context.Context, c kafka, r adminapi.GetTopic) (*operate.TopicDetail, error) {
+	topic, err := c.Topic(ctx, r.Topic)
+	if topic == nil {
 		return nil, err
 	}
-	if partitions == 0 {
-		return nil, wrong("partitions is missing: want the new number of partitions")
-	}
-	set := c.SetPartitions
-	if dry {
-		set = c.CheckPartitions
-	}
-	topic := r.PathValue("topic")
-	err := set(r.Context(), topic, int(partitions))
-	return api.ExtendedTopic{Topic: topic, Partitions: int32(partitions), DryRun: dry}, err
+	return topic, nil // its missing parts have values that say so
 }
 
-// DeletedTopic is a topic with the size that it had.
-type DeletedTopic struct {
-	operate.Topic
-	DryRun bool `json:"dry_run"`
-	// Streams has a sentence for each Streams group that uses the topic. Only a dry run looks for them.
-	Streams []string `json:"streams_warnings,omitempty"`
-	// Warning names a gap in the backup of the topic.
-	Warning string `json:"warning,omitempty"`
+func getTopicStorage(ctx context.Context, c kafka, r adminapi.GetTopicStorage) (api.TopicStorage, error) {
+	if err := c.CheckTopic(ctx, r.Topic); err != nil { // this also checks the permission
+		return api.TopicStorage{}, err
+	}
+	return c.server.opt.Source.TopicStorage(ctx, r.Topic)
 }
 
-func deleteTopic(c *operate.Cluster, r *http.Request) (any, error) {
-	dry, err := boolParam(r, "dry_run")
+func alterTopic(ctx context.Context, c kafka, r adminapi.AlterTopic) (api.AlteredTopic, error) {
+	changes, err := changesOf(r.SettingChanges)
 	if err != nil {
-		return nil, err
+		return api.AlteredTopic{}, err
 	}
-	topics, err := c.TopicsToDelete(r.Context(), r.PathValue("topic"))
-	if err != nil {
-		return nil, err
-	}
-	answer := DeletedTopic{Topic: topics[0].Row, DryRun: dry}
-	if dry {
-		answer.Streams = c.StreamsWarnings(r.Context(), true, r.PathValue("topic"))
-		return answer, c.CheckDelete(r.Context(), r.PathValue("topic"))
-	}
-	done, err := c.DeleteTopics(r.Context(), topics...)
-	for _, d := range done {
-		answer.Warning, err = d.Warning, errors.Join(err, d.Err)
+	done, err := c.AlterTopic(ctx, r.Topic, changes, r.DryRun)
+	answer := api.AlteredTopic{Topic: r.Topic, Altered: api.Altered{Configs: done, DryRun: r.DryRun}}
+	if err == nil && r.DryRun {
+		answer.Losses, err = c.TopicLosses(ctx, r.Topic, done)
 	}
 	return answer, err
 }
 
-func emptyTopic(c *operate.Cluster, r *http.Request) (any, error) {
-	dry, err := boolParam(r, "dry_run")
-	if err != nil {
-		return nil, err
+func addPartitions(ctx context.Context, c kafka, r adminapi.AddPartitions) (api.ExtendedTopic, error) {
+	set := c.SetPartitions
+	if r.DryRun {
+		set = c.CheckPartitions
 	}
-	return c.EmptyTopic(r.Context(), r.PathValue("topic"), dry)
+	err := set(ctx, r.Topic, int(r.Partitions))
+	return api.ExtendedTopic{Topic: r.Topic, Partitions: r.Partitions, DryRun: r.DryRun}, err
 }
 
-// TopicSettings has the settings that a topic can have.
-type TopicSettings struct {
-	Settings []TopicSetting `json:"settings"`
+func setReplication(ctx context.Context, src Source, r adminapi.SetReplication) (api.Plan, error) {
+	return src.SetReplication(ctx, r.Topic, r.Factor, r.DryRun)
 }
 
-// TopicSetting explains a setting of topics.
-type TopicSetting struct {
-	Name string `json:"name"`
-	Doc  string `json:"doc"`
-	// Choices are the allowed values, if there are only a few. cleanup.policy is a list of them.
-	Choices []string `json:"choices,omitempty"`
-	// NoEffect: the setting is accepted only for clients that set it.
-	NoEffect bool `json:"no_effect,omitempty"`
+func compactTopic(ctx context.Context, src Source, r adminapi.CompactTopic) (api.Compactions, error) {
+	return src.Compact(ctx, r.Topic, *r.Partition, r.Wait)
 }
 
-func topicSettings(w http.ResponseWriter, _ *http.Request) {
-	var all TopicSettings
+func explainTopicSettings(
+	_ context.Context, _ Source, _ adminapi.ExplainTopicSettings,
+) (adminapi.TopicSettings, error) {
+	var all []adminapi.TopicSetting
 	for _, s := range topicconfig.Table {
-		noEffect := strings.Contains(s.Doc, "no effect")
-		all.Settings = append(all.Settings, TopicSetting{s.Name, s.Doc, s.Choices(), noEffect})
+		all = append(all, adminapi.TopicSetting{Name: s.Name, Doc: s.Doc, Choices: s.Choices(), NoEffect: s.Ignored})
 	}
-	writeJSON(w, all)
+	return adminapi.TopicSettings{Settings: all}, nil
 }
 
-// topicStorage needs the right to describe the topic.
-func (s *Server) topicStorage(c *operate.Cluster, r *http.Request) (any, error) {
-	topic := r.PathValue("topic")
-	if err := c.CheckTopic(r.Context(), topic); err != nil {
-		return nil, err
-	}
-	return s.opt.Source.TopicStorage(r.Context(), topic)
+func emptyTopic(ctx context.Context, c kafka, r adminapi.EmptyTopic) (*operate.Emptied, error) {
+	return c.EmptyTopic(ctx, r.Topic, r.DryRun)
 }
 
-func compact(r *http.Request, src Source) (any, error) {
-	partition, err1 := intParam(r, "partition", -1, 0, maxInt32)
-	wait, err2 := boolParam(r, "wait")
-	if err := errors.Join(err1, err2); err != nil {
-		return nil, err
+func deleteTopic(ctx context.Context, c kafka, r adminapi.DeleteTopic) (adminapi.DeletedTopic, error) {
+	topics, err := c.TopicsToDelete(ctx, r.Topic)
+	if err != nil {
+		return adminapi.DeletedTopic{}, err
 	}
-	return src.Compact(r.Context(), r.PathValue("topic"), int32(partition), wait)
+	answer := adminapi.DeletedTopic{Topic: topics[0].Row, DryRun: r.DryRun}
+	if r.DryRun {
+		answer.Streams = c.StreamsWarnings(ctx, true, r.Topic)
+		return answer, c.CheckDelete(ctx, r.Topic)
+	}
+	done, err := c.DeleteTopics(ctx, topics...)
+	for _, d := range done {
+		answer.Warning = d.Warning
+		err = errors.Join(err, d.Err)
+	}
+	return answer, err
+}
+
+func changesOf(r adminapi.SettingChanges) ([]kadm.AlterConfig, error) {
+	var changes []kadm.AlterConfig
+	for _, text := range r.Set {
+		one, err := param.ParseConfigs([]string{text})
+		if err != nil {
+			return nil, invalidf("config=%q: want a setting and its value, such as retention.ms=604800000", text)
+		}
+		for name, value := range one {
+			changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: value})
+		}
+	}
+	for _, name := range r.Delete {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
+	}
+	if len(changes) == 0 {
+		return nil, invalidf("config or delete_config is needed")
+	}
+	return changes, nil
 }

@@ -1,13 +1,13 @@
 package admin
 
 import (
+	"cmp"
 	"errors"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
 )
 
 func TestACLParameters(t *testing.T) {
@@ -26,7 +26,10 @@ func TestACLParameters(t *testing.T) {
 		"user=a&right=Read:Topic:t&host=db":                "want an IP address",
 		"user=a&right=Read:Topic:t&deny=yes":               "want true or false",
 	} {
-		acls, _, err := aclsOf(httptest.NewRequest(http.MethodPost, "/v1/acls?"+query, nil))
+		var req adminapi.CreateACLs
+		parseErr := adminapi.Parse(post("/v1/acls?"+query, ""), &req)
+		acls, err := aclsOf(req.ACLs, req.Deny)
+		err = cmp.Or(parseErr, err)
 		var texts []string
 		for i := range acls {
 			texts = append(texts, acls[i].String())

@@ -9,7 +9,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/vfs"
-	"chronik/internal/server/admin"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/server/auth"
 	"chronik/internal/server/wire"
 )
@@ -65,7 +65,7 @@ func (b *Broker) serveControl() {
 func (s *session) advertise(w http.ResponseWriter, r *http.Request) {
 	kafkaAddr, adminAddr := r.FormValue("kafka"), r.FormValue("admin")
 	if err := s.cfg.CheckLateAddresses(kafkaAddr, adminAddr); err != nil {
-		http.Error(w, fmt.Sprintf("%v\n%s%s", err, admin.HintPrefix, hint.Of(err)), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf("%v\n%s%s", err, adminapi.HintPrefix, hint.Of(err)), http.StatusBadRequest)
 		return
 	}
 	err := s.observe.Ready()

@@ -154,9 +154,9 @@ func (v view) Audit(c *acl.Client, request string) { v.b.session().audit.Changed
 
 func (v view) Security() api.Security { return v.b.session().clients.Security() }
 
-func (v view) Disconnect(ctx context.Context, user string) (admin.Disconnected, error) {
+func (v view) Disconnect(ctx context.Context, user string) (api.Disconnected, error) {
 	closed, silent := v.b.session().clients.Disconnect(ctx, user)
-	return admin.Disconnected{Closed: closed, Silent: observe.NodeIDs(silent)}, nil
+	return api.Disconnected{Closed: closed, Silent: observe.NodeIDs(silent)}, nil
 }
 
 func (v view) Login(ctx context.Context, c admin.Credentials) (*acl.Client, error) {

@@ -1,0 +1,109 @@
+package adminapi
+
+import (
+	"encoding/json"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/client/operate"
+)
+
+// This file has the answers that only the handlers put together.
+
+// Partial is the part of a list that says whether it is complete. The list beside it is never nil.
+type Partial struct {
+	// Error is the reason why parts of the list are missing.
+	Error string `json:"error,omitempty"`
+}
+
+// TopicList has the topics that the user may see.
+type TopicList struct {
+	Partial
+	Topics []operate.Topic `json:"topics"`
+}
+
+// GroupList has the groups that the user may see.
+type GroupList struct {
+	Partial
+	Groups []operate.Group `json:"groups"`
+}
+
+// ConfigList has the configs that the user may see.
+type ConfigList struct {
+	Configs []operate.Config `json:"configs"`
+	Partial
+}
+
+// TransactionList has the transactions that the user may see.
+type TransactionList struct {
+	Partial
+	Transactions []operate.Transaction `json:"transactions"`
+}
+
+// UserList has the users that the user may see.
+type UserList struct {
+	Partial
+	Users []operate.User `json:"users"`
+}
+
+// ACLList has the ACLs that the user may see.
+type ACLList struct {
+	ACLs []api.ACL `json:"acls"`
+	Partial
+}
+
+// QuotaList has the quotas that the user may see.
+type QuotaList struct {
+	Partial
+	Quotas []api.Quota `json:"quotas"`
+}
+
+// DeletedTopic is a topic with the size that it had.
+type DeletedTopic struct {
+	operate.Topic
+	DryRun bool `json:"dry_run"`
+	// Streams has a sentence for each Streams group that uses the topic. Only a dry run looks for them.
+	Streams []string `json:"streams_warnings,omitempty"`
+	// Warning names a gap in the backup of the topic.
+	Warning string `json:"warning,omitempty"`
+}
+
+// TopicSettings has the settings that a topic can have.
+type TopicSettings struct {
+	Settings []TopicSetting `json:"settings"`
+}
+
+// TopicSetting explains a setting of topics.
+type TopicSetting struct {
+	Name string `json:"name"`
+	Doc  string `json:"doc"`
+	// Choices are the allowed values, if there are only a few. cleanup.policy is a list of them.
+	Choices []string `json:"choices,omitempty"`
+	// NoEffect: the setting is accepted only for clients that set it.
+	NoEffect bool `json:"no_effect,omitempty"`
+}
+
+// Login describes the user of a request.
+type Login struct {
+	// Required is false unless admin.security is users. Then the other fields are empty.
+	Required  bool   `json:"required"`
+	User      string `json:"user,omitempty"`
+	Superuser bool   `json:"superuser,omitempty"`
+	// Session is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token.
+	Session bool      `json:"session,omitempty"`
+	Until   time.Time `json:"until,omitzero"`
+}
+
+// NewCheckpoints is an api.RequestedCheckpoints of one node. Without Requested, it is an api.TakenCheckpoints of all.
+type NewCheckpoints struct {
+	api.RequestedCheckpoints
+	Failed []api.FailedNode `json:"failed_nodes"`
+}
+
+// MarshalJSON implements json.Marshaler.
+func (c NewCheckpoints) MarshalJSON() ([]byte, error) {
+	if c.Requested {
+		return json.Marshal(c.RequestedCheckpoints)
+	}
+	return json.Marshal(api.TakenCheckpoints{Checkpoints: c.Checkpoints, Failed: c.Failed})
+}

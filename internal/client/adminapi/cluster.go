@@ -1,0 +1,77 @@
+package adminapi
+
+import "chronik/internal/base/api"
+
+// GetCluster gets the metadata and the current leaders.
+type GetCluster struct {
+	Op[api.Cluster] `route:"GET /v1/cluster" needs:"describe"`
+
+	// Leave out the topics if they have more partitions than this.
+	MaxPartitions *int32 `query:"max_partitions" default:"2147483647"`
+}
+
+// ListReplicas lists the replicas of this node.
+type ListReplicas struct {
+	Op[api.Replicas] `route:"GET /v1/replicas" needs:"describe"`
+}
+
+// ListTransfers lists the snapshots that this node sends or receives.
+type ListTransfers struct {
+	Op[api.TransferList] `route:"GET /v1/transfers" needs:"describe"`
+}
+
+// GetState gets the replicas and the transfers of any node.
+type GetState struct {
+	Op[api.State] `route:"GET /v1/state" needs:"describe"`
+
+	Node *int32 `query:"node" min:"1"` // The id of the node. The default is the node that answers.
+}
+
+// GetDigest computes a hash of the records of a replica on this node. Replicas with the same records have the same
+// hash.
+type GetDigest struct {
+	Op[api.Digest] `route:"GET /v1/digest" needs:"read-topic"`
+
+	Topic     string `query:"topic" required:""`
+	Partition int32  `query:"partition" default:"0"`      // The number of the partition.
+	From      *int64 `query:"from" min:"-1" default:"-1"` // The first offset. -1 means the start of the log.
+	To        *int64 `query:"to" min:"-1" default:"-1"`   // The offset after the last one. -1 means the high watermark.
+}
+
+// ListMoves lists the moves of replicas that have not ended.
+type ListMoves struct {
+	Op[api.Moves] `route:"GET /v1/cluster/moves" needs:"describe"`
+}
+
+// Rebalance spreads replicas and leaderships evenly.
+type Rebalance struct {
+	Op[api.Rebalance] `route:"POST /v1/cluster/rebalance" needs:"alter" repeatable:"true"`
+
+	DryRun bool `query:"dry_run"`
+}
+
+// DrainNode gives the replicas of a node to other nodes. The answer is the plan. `GET /v1/cluster/moves` shows its
+// progress.
+type DrainNode struct {
+	Op[api.Plan] `route:"POST /v1/cluster/nodes/{node}/drain" needs:"alter" repeatable:"true"`
+
+	Node   int32 `path:"node" min:"1"`
+	Cancel bool  `query:"cancel"` // End the draining. The node keeps the replicas that it still has.
+	DryRun bool  `query:"dry_run"`
+}
+
+// RemoveNode removes a drained node from the cluster.
+type RemoveNode struct {
+	Op[api.RemovedNode] `route:"POST /v1/cluster/nodes/{node}/remove" needs:"alter" repeatable:"true"`
+
+	Node int32 `path:"node" min:"1"`
+}
+
+// ReleaseTopics lets retention go on after a restore or recovery. The request needs either `topic` or `all`.
+type ReleaseTopics struct {
+	Op[api.Release] `route:"POST /v1/cluster/release" needs:"alter" repeatable:"true"`
+
+	Topics []string `query:"topic"` // The name of a held topic.
+	All    bool     `query:"all"`   // Release all held topics.
+	DryRun bool     `query:"dry_run"`
+}

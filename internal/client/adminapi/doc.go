@@ -1,0 +1,26 @@
+// Package adminapi declares the operations of the admin API, and has a client for them. The node's parser, the
+// client's requests, docs/reference/openapi.yaml and the types of the console follow from the declarations (ADR 51).
+//
+// An operation is the struct of its request. Its first field is an [Op] with the type of the answer and these tags:
+//
+//	route       the method and the path, as http.ServeMux has them
+//	needs       the [Permission]
+//	audit       the node writes the request to the audit log if it has changed something
+//	repeatable  the change does no harm if it is carried out twice, so a client may send it to another node
+//
+// A change of the metadata needs no tag audit, because it has an audit line on every way into the cluster.
+//
+// The other fields are parameters, or embedded structs of parameters. They have these tags:
+//
+//	path, query  the name. An operation has a dry run if it has the parameter dry_run
+//	body         the field is the io.Reader of the body
+//	min, max     the range of a number. Without them it reaches from 0 to the end of its type
+//	default      the value that the handler gets in place of none. One below min stands for "not set"
+//	required     the refusal of a request without a value. If the tag is empty, the handler refuses it
+//	subpath      for dry_run: the dry run also has a route of its own, with this ending
+//
+// A parameter is a string, a bool, an integer, a pointer to one of these, or a list of strings. An empty value counts
+// as none, except in a list or a *string. A json.Number is a number that the handler checks itself.
+//
+// Users read the comments of the operations and of their fields. The first sentence is the summary.
+package adminapi

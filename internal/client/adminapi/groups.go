@@ -1,0 +1,147 @@
+package adminapi
+
+import (
+	"chronik/internal/base/api"
+	"chronik/internal/client/operate"
+)
+
+// ListGroups lists the groups.
+// Permission: The list has the groups on which the user has Describe. With Describe on the cluster it has all.
+type ListGroups struct {
+	Op[GroupList] `route:"GET /v1/groups" needs:"acls"`
+
+	// Add the lag of each group, and its stuck partitions.
+	Lag bool `query:"lag"`
+	// List only the groups that read this topic or have offsets on it, with their lag there.
+	Topic string `query:"topic"`
+}
+
+// GetGroup gets the members and the lag of a group.
+// Permission: Describe on the group and on its topics. The waiting records need Read on the topics.
+type GetGroup struct {
+	Op[*operate.GroupDetail] `route:"GET /v1/groups/describe" needs:"acls"`
+
+	Group     string `query:"group" required:""`
+	Topic     string `query:"topic"`     // List only the partitions of this topic.
+	Partition *int32 `query:"partition"` // List only the partitions with this number.
+}
+
+// GetLagHistory gets the recent lag of one group or of all groups.
+// Permission: Describe on the group.
+type GetLagHistory struct {
+	Op[api.LagHistory] `route:"GET /v1/groups/history" needs:"acls"`
+
+	// Return the last hour of this group. Without it, the answer has the last five minutes of all groups.
+	Group *string `query:"group"`
+}
+
+// GetGroupSettings gets the settings of a group.
+// Permission: DescribeConfigs on the group.
+type GetGroupSettings struct {
+	Op[ConfigList] `route:"GET /v1/groups/settings" needs:"acls"`
+
+	Group string `query:"group" required:""`
+}
+
+// AlterGroup changes the settings of a group. The request needs `config` or `delete_config`.
+// Permission: AlterConfigs on the group.
+type AlterGroup struct {
+	Op[api.AlteredGroup] `route:"POST /v1/groups/settings" needs:"acls"`
+
+	Group string `query:"group" required:""`
+	SettingChanges
+	DryRun bool `query:"dry_run"`
+}
+
+// ListDeadLetters lists the dead letters of a share group, the oldest first.
+// Permission: Describe and DescribeConfigs on the group, Describe on the group `GROUP.retried`, and Read on the
+// dead-letter topic.
+type ListDeadLetters struct {
+	Op[*operate.DeadLetters] `route:"GET /v1/groups/dead-letters" needs:"acls"`
+
+	Group *string `query:"group" required:"group is needed"`
+	// The dead-letter topic, if it is not the group's present one.
+	Topic string `query:"topic"`
+	// Also list the letters that were sent back or dismissed.
+	Handled bool `query:"handled"`
+	// The highest number of letters in the answer.
+	Limit *int `query:"limit" min:"1" max:"100000" default:"1000"`
+}
+
+// RetryDeadLetters sends the jobs of dead letters back to their queue, or dismisses the letters. The request needs `id`
+// or `all`. Each group that reads the queue's topic gets the jobs again.
+// Permission: Those for the list, Read on the group `GROUP.retried`, and Read and Write on the queue's topic.
+type RetryDeadLetters struct {
+	Op[*operate.Retried] `route:"POST /v1/groups/retry" needs:"acls"`
+
+	Group *string `query:"group" required:"group is needed"`
+	// The dead-letter topic, if it is not the group's present one.
+	Topic string `query:"topic"`
+	// The id of a letter, such as `0:17`.
+	IDs []string `query:"id"`
+	// Allow the ids of letters that were sent back or dismissed.
+	Handled bool `query:"handled"`
+	// Choose all letters that wait.
+	All bool `query:"all"`
+	// Send nothing, and only note the letters as handled.
+	Dismiss bool `query:"dismiss"`
+	DryRun  bool `query:"dry_run"`
+	// Also send jobs whose transaction is aborted or open. They then count as committed.
+	Uncommitted bool `query:"uncommitted"`
+}
+
+// ResetOffsets sets the offsets of a group in one topic. The group must have no members. In a share group, this sets
+// the start offsets.
+// Permission: Read on the group and on the topic.
+type ResetOffsets struct {
+	Op[*operate.ResetResult] `route:"POST /v1/groups/reset" needs:"acls" audit:"true"`
+
+	OffsetReset
+	Topic string `query:"topic" required:""`
+	// Change only these partitions, such as `0,3`. An empty value means all.
+	Partitions string `query:"partitions"`
+}
+
+// OffsetReset names a group and its new position.
+type OffsetReset struct {
+	Group  *string `query:"group" required:""`
+	DryRun bool    `query:"dry_run"`
+	// In place of `to`, move each committed offset by this number. A negative one goes back.
+	ShiftBy *int64 `query:"shift_by" min:"-9223372036854775807"`
+	To      string `query:"to"`
+}
+
+// ResetAllOffsets sets the offsets of a group in all topics in which it has some. The group must have no members. In a
+// share group, this sets the start offsets.
+// Permission: Read on the group and on its topics.
+type ResetAllOffsets struct {
+	Op[*operate.ResetResult] `route:"POST /v1/groups/reset-all" needs:"acls" audit:"true"`
+
+	OffsetReset
+}
+
+// SkipRecord moves a consumer group past its waiting record. The group must still stand at the record, and must have no
+// members. A dry run also succeeds with members, and lists them.
+// Permission: Read on the group and on the topic, and Write on the topic of the copy.
+type SkipRecord struct {
+	Op[*operate.Skipped] `route:"POST /v1/groups/skip" needs:"acls" audit:"true"`
+
+	Group *string `query:"group" required:""`
+	Topic string  `query:"topic" required:""`
+	// The partition of the record.
+	Partition *int32 `query:"partition" required:""`
+	// The offset of the record, as `waiting` in the description of the group has it.
+	Offset *int64 `query:"offset" required:""`
+	// Copy the key, the value and the headers to this topic first. If that fails, nothing is skipped.
+	CopyTo string `query:"copy_to"`
+	DryRun bool   `query:"dry_run"`
+}
+
+// DeleteGroup deletes a group with its offsets. The group must have no members. Its settings stay.
+// Permission: Delete on the group.
+type DeleteGroup struct {
+	Op[*operate.DeletedGroup] `route:"POST /v1/groups/delete" needs:"acls"`
+
+	Group  *string `query:"group" required:"group is needed"`
+	DryRun bool    `query:"dry_run"`
+}

@@ -1,0 +1,101 @@
+package adminapi
+
+import (
+	"chronik/internal/base/api"
+	"chronik/internal/security/audit"
+)
+
+// GetLogin finds out as which user the request is logged in.
+type GetLogin struct {
+	Op[Login] `route:"GET /v1/login" needs:"login"`
+}
+
+// LogIn exchanges a password or a token for a session. The answer sets the cookie of the session. The status is 409 if
+// the admin address has no logins.
+// Permission: any password or token. The request needs TLS.
+type LogIn struct {
+	Op[Login] `route:"POST /v1/login" needs:"none"`
+}
+
+// LogOut ends the session.
+type LogOut struct {
+	Op[Login] `route:"POST /v1/logout" needs:"none"`
+}
+
+// GetSecurity finds out how this node is protected.
+type GetSecurity struct {
+	Op[api.Security] `route:"GET /v1/security" needs:"describe"`
+}
+
+// ListDenied lists the last requests to this node that the ACLs refuse.
+type ListDenied struct {
+	Op[[]audit.Refusal] `route:"GET /v1/denied" needs:"describe"`
+}
+
+// ListUsers lists the users.
+// Permission: Describe and DescribeConfigs on the cluster. While the ACL mode is `off`, a superuser.
+type ListUsers struct {
+	Op[UserList] `route:"GET /v1/users" needs:"acls"`
+}
+
+// CreateUser creates a user with a generated password. The request needs TLS, because the answer has the password.
+// Permission: Alter and DescribeConfigs on the cluster. Only a superuser can create a superuser.
+type CreateUser struct {
+	Op[api.CreatedUser] `route:"POST /v1/users" needs:"acls"`
+
+	User      string `query:"user" required:""` // The name of the user.
+	Superuser bool   `query:"superuser"`        // The user may do everything.
+	DryRun    bool   `query:"dry_run"`
+}
+
+// DisconnectUser closes the connections of a user on all nodes.
+type DisconnectUser struct {
+	Op[api.Disconnected] `route:"POST /v1/users/{user}/disconnect" needs:"alter" repeatable:"true"`
+
+	User string `path:"user"`
+}
+
+// ListACLs lists the ACLs.
+// Permission: Describe on the cluster. While the ACL mode is `off`, a superuser.
+type ListACLs struct {
+	Op[ACLList] `route:"GET /v1/acls" needs:"acls"`
+}
+
+// CreateACLs creates an ACL for each given permission.
+// Permission: Alter on the cluster.
+type CreateACLs struct {
+	Op[api.ChangedACLs] `route:"POST /v1/acls" needs:"acls"`
+
+	DryRun bool `query:"dry_run"`
+	Deny   bool `query:"deny"` // The ACLs deny the permissions.
+	ACLs
+}
+
+// ACLs describes an ACL for each of some permissions.
+type ACLs struct {
+	// The name of the user.
+	User string `query:"user" required:""`
+	// An operation on a resource, such as `Read:Topic:orders`. The resource is Topic, Group, TransactionalId or
+	// Cluster.
+	Permissions []string `query:"right" required:""`
+	// The IP address of the client. The default is `*`, which means all addresses.
+	Host string `query:"host"`
+	// The ACLs hold for all names that begin with the given ones.
+	Prefix bool `query:"prefix"`
+}
+
+// RemoveACLs removes ACLs. The status is 404 if no ACL matches.
+// Permission: Alter on the cluster.
+type RemoveACLs struct {
+	Op[api.ChangedACLs] `route:"POST /v1/acls/remove" needs:"acls"`
+
+	DryRun bool `query:"dry_run"`
+	Deny   bool `query:"deny"` // Remove only the ACLs that deny. Without it, both kinds are removed.
+	ACLs
+}
+
+// ListQuotas lists the quotas.
+// Permission: DescribeConfigs on the cluster.
+type ListQuotas struct {
+	Op[QuotaList] `route:"GET /v1/quotas" needs:"acls"`
+}

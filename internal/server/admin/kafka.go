@@ -1,0 +1,99 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
+	"chronik/internal/client/kafkaerr"
+	"chronik/internal/client/operate"
+	"chronik/internal/client/search"
+)
+
+// Limits of requests that package operate answers.
+const (
+	maxOperating   = 4 // at the same time, because each may hold some MB of records
+	operateTimeout = 15 * time.Second
+)
+
+// kafka is the cluster as the sender of a request sees it over Kafka's protocol.
+type kafka struct {
+	*operate.Cluster
+	server  *Server
+	request *http.Request
+}
+
+// withKafka lets a handler send Kafka requests, which have the permissions of the user.
+func withKafka(s *Server, w http.ResponseWriter, r *http.Request, do work[kafka]) {
+	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
+	defer cancel()
+	select {
+	case s.operating <- struct{}{}:
+		defer func() { <-s.operating }()
+	case <-ctx.Done():
+		refuse(w, "too many requests at the same time", http.StatusServiceUnavailable)
+		return
+	}
+	client, err := s.opt.Source.Kafka(userOf(ctx))
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+	defer client.Close()
+	got, err := do(ctx, kafka{operate.New(client, s.opt.Source.Sizes), s, r})
+	if unclear, ok := errors.AsType[*search.WhereError](err); ok {
+		writeWhereError(w, unclear)
+		return
+	}
+	if err != nil {
+		refuse(w, kafkaerr.Text(err), operateStatus(err)) // the hints are for the command line
+		return
+	}
+	writeJSON(w, got)
+}
+
+// operateStatuses are the statuses for errors of package operate. For others, the cluster does not answer.
+var operateStatuses = []struct {
+	status int
+	errs   []error
+}{
+	{http.StatusBadRequest, []error{
+		api.ErrInput, kerr.InvalidConfig, kerr.InvalidRequest, kerr.InvalidPartitions,
+		kerr.InvalidReplicationFactor, kerr.UnacceptableCredential,
+	}},
+	{http.StatusNotFound, []error{
+		api.ErrNotFound, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.GroupIDNotFound,
+		kerr.TransactionalIDNotFound,
+	}},
+	{http.StatusConflict, []error{
+		api.ErrConflict, kerr.NonEmptyGroup, kerr.TopicAlreadyExists, kerr.PolicyViolation,
+	}},
+	{http.StatusForbidden, []error{
+		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
+		kerr.TransactionalIDAuthorizationFailed, kerr.SecurityDisabled, api.ErrForbidden,
+	}},
+}
+
+func operateStatus(err error) int {
+	for _, row := range operateStatuses {
+		for _, one := range row.errs {
+			if errors.Is(err, one) {
+				return row.status
+			}
+		}
+	}
+	return http.StatusServiceUnavailable
+}
+
+// partial moves the error that comes with a list into the answer. Without a list, the request has failed.
+func partial[T any](list []T, err error) (adminapi.Partial, error) {
+	if list == nil || err == nil {
+		return adminapi.Partial{}, err
+	}
+	return adminapi.Partial{Error: kafkaerr.Text(err)}, nil
+}

@@ -1,0 +1,164 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
+	"chronik/internal/client/operate"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
+	"chronik/internal/security/sasl"
+)
+
+var securityRoutes = []route{
+	{adminapi.GetLogin{}, (*Server).showLogin},
+	{adminapi.LogIn{}, (*Server).logIn},
+	{adminapi.LogOut{}, (*Server).logOut},
+	handle(withNode, getSecurity),
+	handle(withNode, listDenied),
+	handle(withKafka, listUsers),
+	handle(withKafka, createUser),
+	handle(withNode, disconnectUser),
+	handle(withKafka, listACLs),
+	handle(withKafka, createACLs),
+	handle(withKafka, removeACLs),
+	handle(withKafka, listQuotas),
+}
+
+func getSecurity(_ context.Context, src Source, _ adminapi.GetSecurity) (api.Security, error) {
+	return src.Security(), nil
+}
+
+func listDenied(_ context.Context, src Source, _ adminapi.ListDenied) ([]audit.Refusal, error) {
+	return src.Denied(), nil
+}
+
+func listUsers(ctx context.Context, c kafka, _ adminapi.ListUsers) (adminapi.UserList, error) {
+	list, err := c.Users(ctx)
+	gaps, err := partial(list, err)
+	return adminapi.UserList{Users: list, Partial: gaps}, err
+}
+
+// createUser generates the password, so that no request contains one.
+func createUser(ctx context.Context, c kafka, r adminapi.CreateUser) (api.CreatedUser, error) {
+	answer := api.CreatedUser{User: r.User, Superuser: r.Superuser, DryRun: r.DryRun}
+	if err := c.CheckNewUser(ctx, r.User); err != nil || r.DryRun {
+		return answer, err
+	}
+	answer.Password = rand.Text()
+	return answer, c.CreateUser(ctx, r.User, answer.Password, sasl.GeneratedIterations, r.Superuser)
+}
+
+func disconnectUser(ctx context.Context, src Source, r adminapi.DisconnectUser) (api.Disconnected, error) {
+	return src.Disconnect(ctx, r.User)
+}
+
+func listACLs(ctx context.Context, c kafka, _ adminapi.ListACLs) (adminapi.ACLList, error) {
+	list, err := c.ACLs(ctx)
+	return adminapi.ACLList{ACLs: operate.ACLRows(list)}, err
+}
+
+func listQuotas(ctx context.Context, c kafka, _ adminapi.ListQuotas) (adminapi.QuotaList, error) {
+	list, err := c.Quotas(ctx)
+	gaps, err := partial(list, err)
+	return adminapi.QuotaList{Quotas: list, Partial: gaps}, err
+}
+
+func createACLs(ctx context.Context, c kafka, r adminapi.CreateACLs) (api.ChangedACLs, error) {
+	acls, err := aclsOf(r.ACLs, r.Deny)
+	if err == nil && !r.DryRun {
+		err = c.CreateACLs(ctx, acls)
+	}
+	return api.ChangedACLs{ACLs: operate.ACLRows(acls), DryRun: r.DryRun}, err
+}
+
+// removeACLs selects the same ACLs as 'chronik acl remove': without deny=true, also those that deny.
+func removeACLs(ctx context.Context, c kafka, r adminapi.RemoveACLs) (api.ChangedACLs, error) {
+	acls, err := aclsOf(r.ACLs, r.Deny)
+	if err != nil {
+		return api.ChangedACLs{}, err
+	}
+	var filters []acl.Filter
+	for _, a := range acls {
+		f := acl.Filter{
+			Resource: a.Resource, Name: &a.Name, Pattern: a.Pattern, Principal: &a.Principal, Host: &a.Host,
+			Operation: a.Operation, Permission: a.Permission,
+		}
+		if a.Permission == acl.Allow {
+			f.Permission = acl.AnyPermission
+		}
+		filters = append(filters, f)
+	}
+	if r.DryRun {
+		acls, err = c.ACLs(ctx, filters...)
+	} else {
+		acls, err = c.DeleteACLs(ctx, filters)
+	}
+	if err == nil && len(acls) == 0 {
+		err = api.Errorf(api.ErrNotFound, "no ACL matches")
+	}
+	return api.ChangedACLs{ACLs: operate.ACLRows(acls), DryRun: r.DryRun}, err
+}
+
+func aclsOf(r adminapi.ACLs, deny bool) (acls []acl.ACL, _ error) {
+	user := acl.UserName(r.User)
+	if user == "" || len(r.Permissions) == 0 {
+		return nil, invalidf("user and right are needed")
+	}
+	base := acl.ACL{
+		Principal: acl.User(user), Host: cmp.Or(r.Host, acl.Wildcard), Pattern: acl.Literal,
+		Permission: acl.Allow,
+	}
+	if _, err := netip.ParseAddr(base.Host); err != nil && base.Host != acl.Wildcard {
+		return nil, invalidf("host=%q: want an IP address", base.Host)
+	}
+	if deny {
+		base.Permission = acl.Deny
+	}
+	if r.Prefix {
+		base.Pattern = acl.Prefixed
+	}
+	for _, text := range r.Permissions {
+		one, err := withPermission(base, text)
+		if err != nil {
+			return nil, err
+		}
+		acls = append(acls, one)
+	}
+	return acls, nil
+}
+
+var aclResources = []acl.Resource{acl.Topic, acl.Group, acl.TransactionalID, acl.Cluster}
+
+// withPermission returns the ACL with the operation and the resource of a text such as Read:Topic:orders.
+func withPermission(a acl.ACL, text string) (acl.ACL, error) {
+	operation, rest, _ := strings.Cut(text, ":")
+	resource, name, _ := strings.Cut(rest, ":")
+	at := slices.IndexFunc(aclResources, func(r acl.Resource) bool { return strings.EqualFold(r.String(), resource) })
+	if at < 0 {
+		return a, invalidf("right=%q: want OPERATION:RESOURCE:NAME with the resource Topic, Group, TransactionalId or "+
+			"Cluster", text)
+	}
+	op, err := acl.OperationNamed(operation)
+	if err != nil {
+		return a, invalidf("%v", err)
+	}
+	a.Operation, a.Resource, a.Name = op, aclResources[at], name
+	switch {
+	case op != acl.All && !slices.Contains(acl.Operations(a.Resource), op):
+		return a, invalidf("the operation %v does not exist for the resource %v", op, a.Resource)
+	case a.Resource == acl.Cluster:
+		a.Name, a.Pattern = acl.ClusterName, acl.Literal
+	case name == "":
+		return a, invalidf("right=%q: the name of the resource is empty", text)
+	case name == acl.Wildcard && a.Pattern == acl.Prefixed:
+		return a, invalidf("the name * matches every name, and cannot be a prefix")
+	}
+	return a, nil
+}

@@ -1,0 +1,43 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
+	"chronik/internal/client/operate"
+)
+
+var transactionRoutes = []route{
+	handle(withKafka, listTransactions),
+	handle(withKafka, abortTransaction),
+	handle(withNode, listPendingGroups),
+}
+
+func listTransactions(ctx context.Context, c kafka, r adminapi.ListTransactions) (adminapi.TransactionList, error) {
+	list, err := c.Transactions(ctx, r.All)
+	gaps, err := partial(list, err)
+	return adminapi.TransactionList{Transactions: list, Partial: gaps}, err
+}
+
+func abortTransaction(ctx context.Context, c kafka, r adminapi.AbortTransaction) (*operate.Aborted, error) {
+	since, err := time.Parse(time.RFC3339, r.Since)
+	if r.Since != "" && err != nil {
+		return nil, invalidf("since=%q: want the time at which the transaction began, such as 2026-12-24T18:00:00Z",
+			r.Since)
+	}
+	done, err := c.Abort(ctx, r.TransactionalID, since)
+	if err == nil && !done.Aborted {
+		return nil, api.Errorf(api.ErrNotFound, "%s has no open transaction", r.TransactionalID)
+	}
+	return done, err
+}
+
+func listPendingGroups(_ context.Context, src Source, r adminapi.ListPendingGroups) (api.PendingGroups, error) {
+	producer, err := r.ProducerID.Int64()
+	if err != nil || producer < 0 {
+		return api.PendingGroups{}, invalidf("want the producer_id of a transaction")
+	}
+	return api.PendingGroups{Groups: append([]string{}, src.PendingGroups(producer)...)}, nil
+}

@@ -140,7 +140,7 @@ export function AccountPage(props: { login: Login; onChange: (state: LoginState)
     return (
       <>
         <h1>No login</h1>
-        <p>This address has no logins. You have the rights of a Kafka client without a login.</p>
+        <p>This address has no logins. You have the permissions of a Kafka client without a login.</p>
       </>
     );
   }
@@ -150,7 +150,7 @@ export function AccountPage(props: { login: Login; onChange: (state: LoginState)
       <Failure error={error} />
       <Section title="Your login" aside={session && <button onClick={logOut}>Log out</button>}>
         <dl>
-          <dt>Rights</dt>
+          <dt>Permissions</dt>
           <dd>{superuser ? "superuser: no ACL is checked" : "those that the ACLs give this user"}</dd>
           <dt>Ends</dt>
           <dd>{session && until ? `${dateAndClock(new Date(until))}, or when this node restarts` : "when your browser no longer sends its certificate or password"}</dd>

@@ -36,7 +36,7 @@ func TestMirror(t *testing.T) {
 	// From now on it does so more often, as it does whenever its tab becomes visible.
 	p.run("setInterval(() => document.dispatchEvent(new Event('visibilitychange')), 500)")
 	p.waitFor("2 mirroring", "1 topic that cannot be copied", "taken")
-	p.waitFor("Copy the records", "the topic is not copied", "chronik mirror alter old --exclude", "Keep a way back")
+	p.waitFor("Copy the records", "the topic is not copied", "chronik mirror alter old --exclude", "Keep a rollback")
 	p.inspect("mirror")
 	state := func(topic string, want string) {
 		t.Helper()

@@ -37,7 +37,7 @@ export function CreateUser(props: { onDone: () => void }) {
           label="Create"
           disabled={!user}
           title={`Create the user ${visible(user)}?`}
-          text={superuser ? "A superuser may do everything: no ACL is checked." : "The user has only the rights that ACLs give it."}
+          text={superuser ? "A superuser may do everything: no ACL is checked." : "The user has only the permissions that ACLs give it."}
           path={withQuery<"CreateUser">("/v1/users", { user, superuser: superuser || undefined })}
           command={command(["user", "create"], [user], superuser ? ["--superuser"] : [])}
           preview={() => <p>The node generates the password. It is shown only once.</p>}

@@ -59,7 +59,7 @@ const promote: Kind = {
   text:
     "This cluster becomes the owner, and no record is lost. Writes wait here instead of being refused, so restart the producers with this cluster's address now. " +
     "The cutover of a topic happens when this cluster has all records, no transaction is open, and the source has had no write for 10 s. If that does not happen within 5 minutes, it stays a mirror. " +
-    "Later writes to the source are not copied, and consumers that still read there get nothing new. For a way back, run the command with --keep-source 7d.",
+    "Later writes to the source are not copied, and consumers that still read there get nothing new. For a rollback, run the command with --keep-source 7d.",
   // A second promotion would replace the flags of the first one, such as --close-source.
   states: ["copying", "mirroring"],
   done: (topics) => `The promotion of ${topics} has begun.`,

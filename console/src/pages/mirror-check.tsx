@@ -14,7 +14,7 @@ const titles: Record<string, string> = {
   forward: "Forward writes",
   promote: "Promote",
   "close-source": "Close the source",
-  "way-back": "Keep a way back",
+  "way-back": "Keep a rollback copy",
 };
 
 const Result = (props: { result: CheckResult }) => <Badge tone={tones[props.result]}>{props.result}</Badge>;

@@ -90,9 +90,9 @@ export function notesOf(t: MirrorTopic): string[] {
 function wayBackNotes({ way_back: back, state }: MirrorTopic): string[] {
   if (!back) return [];
   if (state === "reverted") return ["The source owns the topic again."];
-  if (back.step === "ended") return [sentence("There is no way back", back.failure ?? "its time is over")];
-  const notes = [`There is a way back until ${new Date(back.until).toLocaleString()}. The source is ${back.lag_seconds.toFixed(1)} s behind.`];
-  if (back.problem) notes.push(sentence(back.reason ? "The way back has stopped" : "The way back waits", back.problem));
+  if (back.step === "ended") return [sentence("There is no rollback copy", back.failure ?? "its time is over")];
+  const notes = [`A rollback is possible until ${new Date(back.until).toLocaleString()}. The source is ${back.lag_seconds.toFixed(1)} s behind.`];
+  if (back.problem) notes.push(sentence(back.reason ? "The rollback copy has stopped" : "The rollback copy waits", back.problem));
   if (back.failure) notes.push(sentence("The last revert gave up", back.failure));
   return notes;
 }

@@ -57,7 +57,7 @@ export function SecurityPage() {
       <Protection security={data} />
       {noLogins ? (
         <Section title="Users and ACLs">
-          <p>The cluster checks no rights. The documentation describes how to turn logins and ACLs on.</p>
+          <p>The cluster checks no permissions. The documentation describes how to turn logins and ACLs on.</p>
         </Section>
       ) : (
         <UsersAndAcls />
@@ -109,7 +109,7 @@ function UsersAndAcls() {
   };
   const userColumns: Column<User>[] = [
     { title: "User", cell: (u) => visible(u.user), order: (u) => u.user, width: "name" },
-    { title: "Role", cell: (u) => (u.superuser ? <Badge tone="warning">superuser</Badge> : "rights by ACLs"), order: (u) => (u.superuser ? 0 : 1) },
+    { title: "Role", cell: (u) => (u.superuser ? <Badge tone="warning">superuser</Badge> : "permissions by ACLs"), order: (u) => (u.superuser ? 0 : 1) },
     { title: "Login", cell: (u) => items(u.mechanisms).join(", ") || "–" },
     {
       title: "Action",

@@ -6,7 +6,6 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"log"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,13 +14,9 @@ import (
 	"testing"
 )
 
-// TestMain runs the tests at the top of the repository, so that they print paths as an editor needs them.
-func TestMain(m *testing.M) {
-	if err := os.Chdir("../.."); err != nil {
-		log.Fatal(err)
-	}
-	m.Run()
-}
+// root is the root of the repository. Each test changes into it: the cache of 'go test' does not see a change in
+// TestMain, and would miss changed files.
+const root = "../.."
 
 // areas are the folders of internal, from the lowest to the highest. docs/architecture.md has a drawing.
 var areas = []string{
@@ -44,6 +39,7 @@ var soleImporters = map[string]string{
 // TestAreas checks that each folder of internal is an area with a doc.go, and imports only areas below it. A test may
 // import higher areas, to start a whole node.
 func TestAreas(t *testing.T) {
+	t.Chdir(root)
 	entries, err := os.ReadDir("internal")
 	if err != nil {
 		t.Fatal(err)
@@ -71,6 +67,7 @@ func TestAreas(t *testing.T) {
 
 // TestProductStandsAlone checks that only tests import the packages of test/.
 func TestProductStandsAlone(t *testing.T) {
+	t.Chdir(root)
 	for _, root := range []string{"internal", "cmd"} {
 		eachImport(t, root, func(file, imported string) {
 			if strings.HasPrefix(imported, "chronik/test/") && !isTest(file) {

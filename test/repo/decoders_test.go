@@ -37,6 +37,7 @@ type pkgNames map[string]map[string]bool
 // TestEveryDecoderIsFuzzed checks that a fuzz target of the same package reaches each decoder. It follows names
 // only, so a name that stands for two things counts for both.
 func TestEveryDecoderIsFuzzed(t *testing.T) {
+	t.Chdir(root)
 	pkgs := map[string]pkgNames{}
 	for _, root := range []string{"internal", "cmd"} {
 		if err := readNames(root, pkgs); err != nil {
@@ -136,6 +137,7 @@ func (p pkgNames) add(name *ast.Ident, node ast.Node) {
 // TestEveryTargetHasACorpus checks that 'go test' runs kept inputs of each fuzz target, and that no corpus has lost
 // its target.
 func TestEveryTargetHasACorpus(t *testing.T) {
+	t.Chdir(root)
 	target := regexp.MustCompile(`(?m)^func (Fuzz\w+)\(.*\n(.*)`)
 	wanted, kept := map[string]bool{}, map[string]bool{}
 	for _, root := range []string{"internal", "cmd"} {

@@ -34,6 +34,7 @@ type pkgFiles struct {
 // TestGoroutinesAreWatched checks that each package which starts goroutines, or whose tests do, ends its
 // tests with goleak, which names the goroutines that still run.
 func TestGoroutinesAreWatched(t *testing.T) {
+	t.Chdir(root)
 	pkgs := map[string]*pkgFiles{}
 	for _, root := range []string{"cmd", "internal", "test"} {
 		err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {

@@ -18,6 +18,7 @@ var (
 
 // TestLinks checks that the files and headings to which the documentation links exist.
 func TestLinks(t *testing.T) {
+	t.Chdir(root)
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:

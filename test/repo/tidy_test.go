@@ -21,6 +21,7 @@ const (
 // TestTidy limits the length of files, functions and structs, so that a reader can keep one in
 // mind, and finds notes that must not stay in the code.
 func TestTidy(t *testing.T) {
+	t.Chdir(root)
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err

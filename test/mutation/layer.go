@@ -6,13 +6,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -80,15 +77,17 @@ func (l *goTests) run(ctx context.Context, dir string, m *mutation, again []stri
 	// Paths are trimmed, so that the next run, in another copy, can use the build cache.
 	args := []string{"test", "-tags=long", "-json", "-trimpath", "-vet=off", "-count=1"}
 	args = append(args, "-timeout", l.limitFor(m, pkgs).String())
+	var until *regexp.Regexp
 	if l.quick && m != nil {
-		args = append(args, "-failfast")
+		until = testFailed // -failfast would still wait for parallel tests and other packages, which may hang
+		args = append(args, "-p=1")
 	}
 	if pattern != "" {
 		args = append(args, "-run", pattern)
 	}
 	// The go command limits each package; this limit covers all of them.
 	wait := time.Duration(len(pkgs)+1)*l.limit + time.Minute
-	r := command(ctx, dir, wait, l.env, "go", append(args, pkgs...)...)
+	r := command{dir: dir, limit: wait, env: l.env, until: until}.run(ctx, "go", append(args, pkgs...)...)
 	if m == nil {
 		l.normal = packageTimes(r.out)
 	}
@@ -144,29 +143,8 @@ func narrow(failed []string) (pkgs []string, pattern string) {
 	return pkgs, "^(" + strings.Join(tests, "|") + ")$"
 }
 
-// ran is the end of a command.
-type ran struct {
-	out  []byte
-	err  error
-	cut  bool
-	took time.Duration
-}
-
-// command runs a program in dir, and ends its child processes with it.
-func command(ctx context.Context, dir string, limit time.Duration, env []string, name string, args ...string) ran {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	var out bytes.Buffer
-	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &out, &out
-	cmd.Env = append(os.Environ(), env...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = 10 * time.Second
-	start := time.Now()
-	err := cmd.Run()
-	return ran{out: out.Bytes(), err: err, cut: ctx.Err() != nil, took: time.Since(start)}
-}
+// testFailed is the line of 'go test -json' about a failed test or subtest.
+var testFailed = regexp.MustCompile(`"Action":"fail","Package":"[^"]*","Test":`)
 
 // testEvent is a line of 'go test -json'.
 type testEvent struct {
@@ -231,7 +209,7 @@ func judgeTests(r ran) outcome {
 		o.state = cut
 	case timedOut:
 		o.state = hung
-	case len(failed) > 0:
+	case len(o.failed) > 0:
 		o.state = red
 	case r.err != nil:
 		o.state = unbuilt // the go command itself failed: nothing was tested
@@ -251,7 +229,7 @@ type simulation struct {
 func (*simulation) name() string { return "sim" }
 
 func (l *simulation) run(ctx context.Context, dir string, _ *mutation, _ []string) outcome {
-	return judgeSeeds(command(ctx, dir, l.limit, nil, l.args[0], l.args[1:]...))
+	return judgeSeeds(command{dir: dir, limit: l.limit}.run(ctx, l.args[0], l.args[1:]...))
 }
 
 // The simulation's output for a violation, and its last line.

@@ -16,7 +16,7 @@
 //
 //	go run ./test/mutation                    all of them, all layers
 //	go run ./test/mutation -only 07,12 -layers packages,crash
-//	go run ./test/mutation -only raft,cluster -layers packages
+//	go run ./test/mutation -only raft,cluster -layers packages -jobs 4
 //
 // Results are kept in tmp/mutation.tsv as they come, so that a run can be continued layer by layer. At the end the
 // command prints them as a Markdown table.
@@ -30,8 +30,10 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -41,7 +43,7 @@ var layerNames = []string{"packages", "sim", "crash", "chaos"}
 
 type options struct {
 	only, layers []string
-	seeds        int
+	seeds, jobs  int
 	sim          string
 	results, dir string
 	limit        time.Duration
@@ -52,6 +54,7 @@ func main() {
 	only := flag.String("only", "", "numbers of mutations or names of areas, with commas; empty: all")
 	layers := flag.String("layers", strings.Join(layerNames, ","), "layers to ask, with commas")
 	flag.IntVar(&o.seeds, "seeds", 50, "seeds for the simulation")
+	flag.IntVar(&o.jobs, "jobs", 1, "mutations that are tried at a time; real processes need a quiet machine")
 	flag.StringVar(&o.sim, "sim", "go run ./test/sim -n {seeds} -minimise 0 -check 0", "the simulation's command")
 	flag.DurationVar(&o.limit, "limit", 5*time.Minute,
 		"time limit of a package's tests, twice that for crash and chaos")
@@ -93,12 +96,16 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if err := copyTree(".", dir); err != nil {
+	unchanged := filepath.Join(dir, "unchanged")
+	if err := copyTree(".", unchanged); err != nil {
 		return err
 	}
+	var keeping sync.Mutex
 	t := &tester{
-		dir: dir, commit: commit(), say: func(format string, args ...any) { fmt.Printf(format+"\n", args...) },
+		dir: unchanged, commit: commit(), say: func(format string, args ...any) { fmt.Printf(format+"\n", args...) },
 		keep: func(r result) error {
+			keeping.Lock()
+			defer keeping.Unlock()
 			if r.verdict != invalid {
 				rs = merge(rs, r)
 			}
@@ -111,13 +118,9 @@ func run(ctx context.Context, o options) (err error) {
 	if err := t.baseline(ctx); err != nil {
 		return err
 	}
-	var news []result
-	for i := range ms {
-		r, err := t.try(ctx, &ms[i])
-		if err != nil {
-			return err
-		}
-		news = append(news, r...)
+	news, err := t.tryAll(ctx, ms, max(o.jobs, 1), dir)
+	if err != nil {
+		return err
 	}
 	fmt.Println(table(all, rs))
 	return judge(ms, news, rs)

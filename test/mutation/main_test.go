@@ -429,7 +429,7 @@ func TestResultsAndTable(t *testing.T) {
 
 func TestJudgeSeeds(t *testing.T) {
 	sh := func(limit time.Duration, script string) outcome {
-		return judgeSeeds(command(t.Context(), ".", limit, nil, "sh", "-c", script))
+		return judgeSeeds(command{dir: ".", limit: limit}.run(t.Context(), "sh", "-c", script))
 	}
 	total := "echo 'sim: seeds 1 to 9: 9 seeds, 100 events, virtual time 1s'; "
 	bad := total + "echo 'sim: seed 7: VIOLATION of order: record 3'; echo 'sim: seed 5: VIOLATION of " +

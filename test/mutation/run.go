@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"chronik/internal/base/task"
 )
 
 // verdict is the result of a layer's runs for a mutation.
@@ -99,9 +102,32 @@ func (t *tester) baseline(ctx context.Context) error {
 	return nil
 }
 
+// tryAll tries so many mutations at a time, each in its own copy of the tree below parent. A hanging test then delays
+// no others.
+func (t *tester) tryAll(ctx context.Context, ms []mutation, atOnce int, parent string) ([]result, error) {
+	free := make(chan tester, atOnce)
+	for i := range atOnce {
+		one := *t
+		one.dir = filepath.Join(parent, fmt.Sprint(i))
+		if err := copyTree(t.dir, one.dir); err != nil {
+			return nil, err
+		}
+		free <- one
+	}
+	all := make([][]result, len(ms))
+	err := task.Each(len(ms), atOnce, func(i int) (err error) {
+		one := <-free
+		defer func() { free <- one }()
+		if ctx.Err() == nil {
+			all[i], err = one.try(ctx, &ms[i])
+		}
+		return err
+	})
+	return slices.Concat(all...), cmp.Or(ctx.Err(), err)
+}
+
 // try applies m, runs every layer, and reverts m.
 func (t *tester) try(ctx context.Context, m *mutation) (rs []result, err error) {
-	t.say("%s %s", m.nr, m.name)
 	undo, err := m.change(t.dir)
 	if err != nil {
 		return nil, err
@@ -114,7 +140,7 @@ func (t *tester) try(ctx context.Context, m *mutation) (rs []result, err error) 
 		r.sum = m.sum
 		r.layer = l.name()
 		r.commit = t.commit
-		t.say("   %-9s %-9s %6.1fs  %s", l.name(), r.verdict, r.seconds, r.by)
+		t.say("   %-9s %-9s %6.1fs  %s-%s  %s", l.name(), r.verdict, r.seconds, m.nr, m.name, r.by)
 		if r.note != "" {
 			t.say("%s", r.note)
 		}

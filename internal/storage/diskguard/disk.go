@@ -111,7 +111,8 @@ func New(fs vfs.FS, dir, logDir string, memory interface{ Used() int64 }, logFil
 	d.forCheckpoints = ballast{on: d.data, name: checkpointsBallastName, bytes: uint64(logFileBytes / 8)}
 	for _, b := range d.ballasts() {
 		if _, err := fs.Stat(path.Join(b.on.dir, b.name)); err == nil {
-			d.make(b) // an existing ballast needs no new room, so this works on a full disk
+			// An existing ballast needs no new room, so this works on a full disk. The job reports an error.
+			_ = d.make(b)
 		}
 	}
 	return d

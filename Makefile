@@ -184,8 +184,8 @@ chart.write = export CHRONIK_TEST_UPDATE=1 && $(chart.check)
 chart: ## check the Helm chart with micromamba's Helm (WHAT=write: make deploy/kubernetes.yaml from it)
 	$(call variant,check)
 
-image: ## vet and test the builder of the container image, which is a module of its own
-	cd deploy/image && go vet . && go test .
+image: ## lint and test the builder of the container image, which is a module of its own
+	cd deploy/image && go run $(LINT) run . && go test .
 
 pictures: ## make the pictures of the web console in docs/images anew (chromium)
 	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -timeout 20m -run '^TestPictures$$' ./test/console

@@ -30,6 +30,8 @@ type install struct {
 	started, staged time.Time
 	// level is that of its log lines.
 	level slog.Level
+	// uncache is due after the switch, which reads the newest segment again.
+	uncache func()
 }
 
 // stage builds the next generation's directory from an offered snapshot. It returns when the snapshot is
@@ -83,7 +85,6 @@ func (r *shared) verifySnapshot(ctx context.Context, staged *snapshot.Staged) (*
 	if err := r.verifyStaged(ctx, staged.Dir, blob, ck); err != nil {
 		return nil, err
 	}
-	staged.Uncache(r.h.opt.FS)
 	mem, err := checkpointMembership(ck)
 	if err != nil {
 		return nil, err
@@ -99,6 +100,7 @@ func (r *shared) verifySnapshot(ctx context.Context, staged *snapshot.Staged) (*
 		received: staged.BytesReceived,
 		from:     staged.From,
 		reused:   staged.BytesReused,
+		uncache:  func() { staged.Uncache(r.h.opt.FS) },
 	}, nil
 }
 

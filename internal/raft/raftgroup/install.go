@@ -228,6 +228,7 @@ func (r *installer) finish(o *outbox, inst *install) {
 	r.sendStatus(o, transferDone, inst.index)
 	r.releasePins()
 	r.offers.transfers.removals.run(1, func() {
+		inst.uncache()
 		r.bg.Lock()
 		defer r.bg.Unlock()
 		if r.dying.Load() || r.h.hasManyReplicas() && r.keepsFirstGeneration(inst.gen) {

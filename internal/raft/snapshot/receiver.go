@@ -94,7 +94,7 @@ type Staged struct {
 	Took time.Duration
 }
 
-// Uncache takes a large snapshot out of the page cache, after its last check. Otherwise the next snapshots would
+// Uncache takes a large snapshot out of the page cache, after its install. Otherwise the next snapshots would
 // displace the pages that consumers read.
 func (s *Staged) Uncache(fs vfs.FS) {
 	if s.BytesReceived < largeBytes {

@@ -284,6 +284,7 @@ func (c *checker) watch(row api.Replica, f api.Follower) {
 func (c *checker) image(n *node, cl api.Cluster) {
 	at := cl.MetaIndex
 	cl.Node, cl.ObjectStore = 0, nil
+	cl.Starting = ""
 	for i := range cl.Nodes {
 		cl.Nodes[i].Alive = false
 	}

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -168,10 +169,10 @@ func TestRejoinReceivesOnlyMissingBytes(t *testing.T) {
 	if limit := missing + 1<<20; after.SnapshotBytesReceived > limit {
 		t.Errorf("received %d bytes, want at most %d", after.SnapshotBytesReceived, limit)
 	}
-	// The third node has caught up with the leader and gives nearly all of them.
-	leader, _, err := c.Leader(group)
-	if err != nil {
-		t.Fatal(err)
+	// The third node has caught up with the leader and gives nearly all of them. The leader may have changed since.
+	leader := 1
+	if regexp.MustCompile(`offered snapshot.*` + group).MatchString(c.NodeLog(2)) {
+		leader = 2
 	}
 	fromLeader := receivedFrom(t, c.Node(3).Admin, leader)
 	fromOther := receivedFrom(t, c.Node(3).Admin, 3-leader)

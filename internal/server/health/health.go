@@ -182,39 +182,57 @@ func errorText(err error) string {
 }
 
 // withoutMajority reports Raft groups without a majority: first those whose disks are lost.
-func (v *View) withoutMajority() []api.Problem {
-	groups, nodes := map[bool][]string{}, map[bool][]int32{}
-	for _, f := range v.WithoutQuorum {
-		groups[f.Lost] = append(groups[f.Lost], f.RaftGroup)
-		for _, m := range f.Missing {
-			if !slices.Contains(nodes[f.Lost], m.Node) {
-				nodes[f.Lost] = append(nodes[f.Lost], m.Node)
+func (v *View) withoutMajority() (out []api.Problem) {
+	for _, lost := range []bool{true, false} {
+		p := api.Problem{Kind: NoMajority, Level: api.LevelError}
+		replaced := map[int32]bool{}
+		for _, f := range v.WithoutQuorum {
+			if f.Lost != lost {
+				continue
+			}
+			p.RaftGroups = append(p.RaftGroups, f.RaftGroup)
+			for _, m := range f.Missing {
+				replaced[m.Node] = replaced[m.Node] || lost || m.CurrentDirectoryID != ""
 			}
 		}
-	}
-	var out []api.Problem
-	for _, lost := range []bool{true, false} {
-		if len(groups[lost]) == 0 {
+		if len(p.RaftGroups) == 0 {
 			continue
 		}
-		slices.Sort(nodes[lost])
-		one, several, advice := "is away", "are away", api.AwayHint
-		if lost {
-			one, several, advice = "has another disk than before", "have other disks than before",
-				api.MissingQuorumHint(v.WithoutQuorum)
-		} else if slices.ContainsFunc(v.WithoutQuorum, func(f api.MissingQuorum) bool { return f.Voters < 3 }) {
-			advice += "; that does not bring back partitions with one or two replicas, so see docs/emergencies.md first"
+		p.Nodes = slices.Sorted(maps.Keys(replaced))
+		p.Text = fmt.Sprintf("%s stopped, because a majority of the replicas is missing: %s: %s",
+			count(len(p.RaftGroups), "partition"), missingText(p.Nodes, replaced), names(p.RaftGroups))
+		switch {
+		case lost:
+			p.Advice = api.MissingQuorumHint(v.WithoutQuorum)
+		case slices.ContainsFunc(p.Nodes, func(n int32) bool { return replaced[n] }):
+			p.Advice = "start the nodes that are away with their disks, and wipe none: a node with a new disk has no " +
+				"vote here yet; if another disk is lost for good, see docs/emergencies.md"
+		case slices.ContainsFunc(v.WithoutQuorum, func(f api.MissingQuorum) bool { return f.Voters < 3 }):
+			p.Advice = api.AwayHint + "; that does not bring back partitions with one or two replicas, so see " +
+				"docs/emergencies.md first"
+		default:
+			p.Advice = api.AwayHint
 		}
-		if len(nodes[lost]) == 1 {
-			several = one
-		}
-		out = append(out, api.Problem{
-			Kind: NoMajority, Level: api.LevelError, RaftGroups: groups[lost], Nodes: nodes[lost], Advice: advice,
-			Text: fmt.Sprintf("%s stopped, because a majority of the replicas is missing: %s %s: %s",
-				count(len(groups[lost]), "partition"), nodesText(nodes[lost]), several, names(groups[lost])),
-		})
+		out = append(out, p)
 	}
 	return out
+}
+
+// missingText says which nodes are away, and which have lost their disks.
+func missingText(nodes []int32, replaced map[int32]bool) string {
+	var parts []string
+	say := func(ofReplaced bool, one, several string) {
+		some := slices.DeleteFunc(slices.Clone(nodes), func(n int32) bool { return replaced[n] != ofReplaced })
+		switch {
+		case len(some) == 1:
+			parts = append(parts, nodesText(some)+one)
+		case len(some) > 1:
+			parts = append(parts, nodesText(some)+several)
+		}
+	}
+	say(false, " is away", " are away")
+	say(true, " has another disk than before", " have other disks than before")
+	return strings.Join(parts, ", and ")
 }
 
 // withoutLeader reports Raft groups that have a majority and no leader.

@@ -127,6 +127,18 @@ func TestVerdict(t *testing.T) {
 			}, kinds: []string{NoMajority, NodeDown, NodeDown}, text: "nodes 2, 3 are away",
 			advice: "start the nodes that are away",
 		},
+		{
+			name: "a node dies while a wiped one returns", change: func(s state) {
+				kill(s, 1)
+				partition(s).Leader = 0
+				s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
+					{RaftGroup: "t-0", Voters: 3, Missing: []api.MissingVoter{
+						{Node: 2}, {Node: 3, CurrentDirectoryID: "a"},
+					}},
+				}
+			}, kinds: []string{NoMajority, NodeDown}, text: "node 2 is away, and node 3 has another disk",
+			advice: "wipe none",
+		},
 		{name: "other disks", change: func(s state) {
 			partition(s).Leader = 0
 			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{

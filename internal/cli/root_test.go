@@ -306,3 +306,14 @@ func TestConfigCheckWarns(t *testing.T) {
 		t.Errorf("exit code %d, %s, %s", code, out, errs)
 	}
 }
+
+func TestCheckReadsTheFirstUser(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "first")
+	for text, warns := range map[string]bool{"admin:secret": false, "admin secret": true} {
+		testkit.NoErr(t, os.WriteFile(file, []byte(text), 0o600))
+		code, _, errs := chronik(t, "config", "check", "--set", "auth.first_user="+file)
+		if code != 0 || strings.Contains(errs, "name:password") != warns {
+			t.Errorf("%q: exit code %d: %s", text, code, errs)
+		}
+	}
+}

@@ -109,17 +109,17 @@ func TestBroken(t *testing.T) {
 		{toml: "[snapshot]\ninterval = '0s'\n", msg: "chronik.toml:2: snapshot.interval: 0s is outside 1s to 8760h"},
 		{
 			toml: "[snapshot]\nthreshold_bytes = '64 mega'\n",
-			msg: "chronik.toml:2: snapshot.threshold_bytes: want a size such as 64MiB, or a number of bytes, got " +
+			msg: "chronik.toml:2: snapshot.threshold_bytes: want a size such as 512MiB, or a number of bytes, got " +
 				"\"64 mega\"",
 		},
 		{
 			toml: "[snapshot]\nthreshold_bytes = '-1MiB'\n",
-			msg: "chronik.toml:2: snapshot.threshold_bytes: want a size such as 64MiB, or a number of bytes, got " +
+			msg: "chronik.toml:2: snapshot.threshold_bytes: want a size such as 512MiB, or a number of bytes, got " +
 				"\"-1MiB\"",
 		},
 		{
 			toml: "[snapshot]\nthreshold_bytes = '99999999TiB'\n",
-			msg: "chronik.toml:2: snapshot.threshold_bytes: want a size such as 64MiB, or a number of bytes, got " +
+			msg: "chronik.toml:2: snapshot.threshold_bytes: want a size such as 512MiB, or a number of bytes, got " +
 				"\"99999999TiB\"",
 		},
 		{
@@ -128,7 +128,7 @@ func TestBroken(t *testing.T) {
 		},
 		{
 			toml: "[snapshot]\nthreshold_bytes = 1.5\n",
-			msg: "chronik.toml:2: snapshot.threshold_bytes: want a size such as 64MiB, or a number of bytes, got " +
+			msg: "chronik.toml:2: snapshot.threshold_bytes: want a size such as 512MiB, or a number of bytes, got " +
 				"the float 1.5",
 		},
 		{

@@ -38,7 +38,7 @@ func (k kind) want() string {
 	case kindBool:
 		return "true or false"
 	case kindSize:
-		return "a size such as 64MiB, or a number of bytes"
+		return "a size such as 512MiB, or a number of bytes"
 	case kindDuration:
 		return "a duration such as 100ms, 10s, 1h or 7d"
 	case kindAddr:

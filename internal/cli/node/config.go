@@ -80,6 +80,12 @@ func newConfigCheck() *cobra.Command {
 					Msg: "tls.cert: " + doubt, Hint: "'chronik cert show FILE' shows who signed a certificate",
 				})
 			}
+			if err := auth.CheckFirstUser(cfg.Auth.FirstUser); err != nil {
+				all = append(all, &hint.Error{
+					Msg:  "auth.first_user: " + err.Error(),
+					Hint: "correct the file, or remove the setting if the cluster has a superuser",
+				})
+			}
 			warnings := []map[string]string{}
 			for _, w := range all {
 				fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: %s\nchronik: hint: %s\n", w.Msg, w.Hint)

@@ -108,6 +108,14 @@ func (c *Clients) CreateFirstUser(ctx context.Context, path string) (name string
 	return name, nil
 }
 
+// CheckFirstUser returns the reason why the file of auth.first_user cannot be used. The path may be empty.
+func CheckFirstUser(path string) (err error) {
+	if path != "" {
+		_, _, err = readFirstUser(path)
+	}
+	return err
+}
+
 // readFirstUser reads a file with name:password. Its errors do not contain the password.
 func readFirstUser(path string) (name, password string, err error) {
 	f, err := os.Open(path)

@@ -44,7 +44,8 @@ info:
     | 404 | `no-object-store` | The request needs an object store, and the node has none. |
     | 404 | `unknown-route` | The node has no such path. Its release may be too old. |
     | 405 | `unknown-route` | The node has this path only with another method. |
-    | 409 | `conflict` | The cluster cannot do this in its present state. |
+    | 409 | `conflict` | The cluster cannot do this in its present state, or has no node with this id. |
+    | 409 | `topic-exists` | `POST /v1/topics` names a topic that exists. |
     | 421 | `wrong-node` | The request names another node or another cluster. |
     | 500 | `internal` | The node has failed in another way. |
     | 500 | `damaged-replica` | The files of the replica on this node are damaged or cannot be read. |

@@ -32,7 +32,7 @@ type GetState struct {
 type GetDigest struct {
 	Op[api.Digest] `route:"GET /v1/digest" needs:"read-topic"`
 
-	Topic     string `query:"topic" required:""`
+	Topic     string `query:"topic" required:"topic is needed"`
 	Partition int32  `query:"partition" default:"0"`      // The number of the partition.
 	From      *int64 `query:"from" min:"-1" default:"-1"` // The first offset. -1 means the start of the log.
 	To        *int64 `query:"to" min:"-1" default:"-1"`   // The offset after the last one. -1 means the high watermark.

@@ -26,6 +26,7 @@ const (
 	NoObjectStore  Code = "no-object-store"
 	UnknownRoute   Code = "unknown-route"
 	Conflict       Code = "conflict"
+	TopicExists    Code = "topic-exists"
 	WrongNode      Code = "wrong-node"
 	Internal       Code = "internal"
 	DamagedReplica Code = "damaged-replica"
@@ -45,7 +46,8 @@ var Codes = []struct {
 	{404, NoObjectStore, "The request needs an object store, and the node has none."},
 	{404, UnknownRoute, "The node has no such path. Its release may be too old."},
 	{405, UnknownRoute, "The node has this path only with another method."},
-	{409, Conflict, "The cluster cannot do this in its present state."},
+	{409, Conflict, "The cluster cannot do this in its present state, or has no node with this id."},
+	{409, TopicExists, "`POST /v1/topics` names a topic that exists."},
 	{421, WrongNode, "The request names another node or another cluster."},
 	{500, Internal, "The node has failed in another way."},
 	{500, DamagedReplica, "The files of the replica on this node are damaged or cannot be read."},

@@ -51,7 +51,8 @@ func withKafka(s *Server, w http.ResponseWriter, r *http.Request, do work[kafka]
 		return
 	}
 	if err != nil {
-		refuse(w, kafkaerr.Text(err), operateStatus(err)) // the hints are for the command line
+		w.Header().Set(adminapi.CodeHeader, string(operateCode(err)))
+		http.Error(w, kafkaerr.Text(err), operateStatus(err)) // the hints are for the command line
 		return
 	}
 	writeJSON(w, got)
@@ -64,7 +65,7 @@ var operateStatuses = []struct {
 }{
 	{http.StatusBadRequest, []error{
 		api.ErrInput, kerr.InvalidConfig, kerr.InvalidRequest, kerr.InvalidPartitions,
-		kerr.InvalidReplicationFactor, kerr.UnacceptableCredential,
+		kerr.InvalidReplicationFactor, kerr.UnacceptableCredential, kerr.InvalidGroupID,
 	}},
 	{http.StatusNotFound, []error{
 		api.ErrNotFound, kerr.UnknownTopicOrPartition, kerr.InvalidTopicException, kerr.GroupIDNotFound,
@@ -77,6 +78,13 @@ var operateStatuses = []struct {
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 		kerr.TransactionalIDAuthorizationFailed, kerr.SecurityDisabled, api.ErrForbidden,
 	}},
+}
+
+func operateCode(err error) adminapi.Code {
+	if errors.Is(err, kerr.TopicAlreadyExists) {
+		return adminapi.TopicExists
+	}
+	return adminapi.GeneralCode(operateStatus(err))
 }
 
 func operateStatus(err error) int {

@@ -151,7 +151,7 @@ func (b *bare) TakeCheckpoint(context.Context, string, int32, bool) ([]api.Check
 
 func (b *bare) Digest(topic string, _ int32, _, _ int64) (api.Digest, error) {
 	return api.Digest{}, map[string]error{
-		"": api.ErrNotFound, "corrupt": segment.ErrCorrupt, "unreadable": segment.ErrUnreadable,
+		"none": api.ErrNotFound, "corrupt": segment.ErrCorrupt, "unreadable": segment.ErrUnreadable,
 		"remote": fmt.Errorf("%w: corrupt segment", segment.ErrStore),
 	}[topic]
 }
@@ -161,7 +161,8 @@ func TestErrorCodes(t *testing.T) {
 	for request, want := range map[string]adminapi.Code{
 		"POST /v1/snapshots?upload=true":  adminapi.NoObjectStore,
 		"POST /v1/snapshots?uplode=true":  adminapi.InvalidRequest,
-		"GET /v1/digest":                  adminapi.NotFound,
+		"GET /v1/digest":                  adminapi.InvalidRequest,
+		"GET /v1/digest?topic=none":       adminapi.NotFound,
 		"GET /v1/digest?topic=corrupt":    adminapi.DamagedReplica,
 		"GET /v1/digest?topic=unreadable": adminapi.DamagedReplica,
 		"GET /v1/digest?topic=remote":     adminapi.Internal,

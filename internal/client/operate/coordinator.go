@@ -72,7 +72,8 @@ func (c *Cluster) forgetAway(ctx context.Context) {
 	})
 }
 
-// pingCoordinator returns false if the coordinator of a group is away. It leaves all other errors to the request that follows.
+// pingCoordinator returns false if the coordinator of a group is away.
+// It leaves all other errors to the request that follows.
 func (c *Cluster) pingCoordinator(ctx context.Context, group string) bool {
 	found := c.adm.FindGroupCoordinators(ctx, group)[group]
 	if found.Err != nil {

@@ -69,7 +69,7 @@ func TestVocabularies(t *testing.T) {
 		{"2020-12", "validation", `"maxItems":0`, false},
 		{"2020-12", "applicator", `"items":[false]`, false}, // Only draft 7 can read this.
 	} {
-		// Nothing refers to the meta-schema, so its own reference need not be known.
+		// The schema has no $ref to the meta-schema, so the unknown $ref in the meta-schema is no error.
 		meta := fmt.Sprintf(`{"$schema":"%s/schema","$vocabulary":{"%[1]s/vocab/core":true,"%[1]s/vocab/%s":true},`+
 			`"$dynamicAnchor":"meta","$ref":"unknown"}`, "https://json-schema.org/draft/"+c.release, c.vocabulary)
 		s := tested.MustParse(t, `{"$schema":"urn:meta",`+c.rules+`}`, "urn:meta", meta)

@@ -11,5 +11,6 @@
 //	jobs, backoff       the runner of background jobs; pauses that grow with each failure
 //	ordered             a sorted map with cheap copies
 //	metric, logsum      metrics; sums of repeated log lines
+//	logqueue            the writer of the log, which never blocks a node
 //	testkit             helpers for tests
 package base

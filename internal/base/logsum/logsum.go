@@ -33,7 +33,7 @@ const (
 // Handler is a slog.Handler that passes lines and their sums to another one.
 type Handler struct {
 	*kinds
-	next slog.Handler
+	next, audit slog.Handler
 	// attrs are formatted only for a line that passes, because each replica has a logger.
 	attrs []slog.Attr
 }
@@ -57,10 +57,10 @@ type kind struct {
 	to      slog.Handler
 }
 
-// New returns a Handler that writes to next. Call Close at the end.
-func New(next slog.Handler) *Handler {
+// New returns a Handler that writes audit lines to audit, and all others to next. Call Close at the end.
+func New(next, audit slog.Handler) *Handler {
 	debug := next.Enabled(context.Background(), slog.LevelDebug)
-	return &Handler{kinds: &kinds{byKey: map[string]*kind{}, passAll: debug}, next: next}
+	return &Handler{kinds: &kinds{byKey: map[string]*kind{}, passAll: debug}, next: next, audit: audit}
 }
 
 // Enabled implements slog.Handler.
@@ -74,14 +74,15 @@ func (h *Handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 		attrs = slices.Concat(h.attrs, attrs)
 	}
 	if slices.ContainsFunc(attrs, func(a slog.Attr) bool { return a.Key == "audit" }) {
-		return h.next.WithAttrs(attrs)
+		return h.audit.WithAttrs(attrs)
 	}
-	return &Handler{h.kinds, h.next, attrs}
+	return &Handler{h.kinds, h.next, h.audit, attrs}
 }
 
 // WithGroup implements slog.Handler.
 func (h *Handler) WithGroup(name string) slog.Handler {
-	return &Handler{kinds: h.kinds, next: h.target().WithGroup(name)}
+	audit := h.audit.WithAttrs(slices.Clone(h.attrs))
+	return &Handler{kinds: h.kinds, next: h.target().WithGroup(name), audit: audit.WithGroup(name)}
 }
 
 // target returns the next handler with the attributes of this one.

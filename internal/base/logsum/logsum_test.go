@@ -14,7 +14,7 @@ import (
 func TestSums(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		h := New(slog.NewTextHandler(&out, nil))
+		h := New(slog.NewTextHandler(&out, nil), slog.DiscardHandler)
 		log := slog.New(h).With("node", 1)
 		storm := func(lines int) {
 			for i := range lines {
@@ -52,7 +52,11 @@ func TestSums(t *testing.T) {
 func TestAuditAndDebugLinesPass(t *testing.T) {
 	for key, level := range map[string]slog.Level{"audit": slog.LevelInfo, "other": slog.LevelDebug} {
 		var out strings.Builder
-		h := New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level}))
+		text := slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level})
+		h := New(text, slog.DiscardHandler)
+		if key == "audit" {
+			h = New(slog.DiscardHandler, text)
+		}
 		for range 2 * burst {
 			slog.New(h).With("node", 1).With(key, true).Info("changed")
 		}
@@ -65,7 +69,8 @@ func TestAuditAndDebugLinesPass(t *testing.T) {
 
 func TestMemoryIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := New(slog.NewTextHandler(io.Discard, nil)) //nolint:sloglint // slog.DiscardHandler would get no lines
+		text := slog.NewTextHandler(io.Discard, nil) //nolint:sloglint // slog.DiscardHandler would get no lines
+		h := New(text, text)
 		defer h.Close()
 		for i := range 3 * maxKinds {
 			slog.New(h).Info(string(rune('A' + i)))

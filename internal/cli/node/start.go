@@ -15,6 +15,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/logqueue"
 	"chronik/internal/base/logsum"
 	"chronik/internal/cli/devnode"
 	"chronik/internal/cli/ui"
@@ -43,12 +44,15 @@ func Start(version string) *cobra.Command {
 						"docs/kubernetes.md#zones",
 				}
 			}
-			handler, err := newLogHandler(cfg)
+			queue, err := newLogQueue(cfg)
 			if err != nil {
 				return err
 			}
-			defer handler.Close()
-			return runNode(c.Context(), cfg, slog.New(handler), version, c.OutOrStdout())
+			err = runNode(c.Context(), cfg, queue, version, c.OutOrStdout())
+			if flushed := queue.Flush(); !flushed && err != nil {
+				return &ui.ExitError{Code: 1} // the message would hang, too, and nobody would restart the node
+			}
+			return err
 		},
 	}
 	s.Register(c)
@@ -69,7 +73,10 @@ func warningsHere(cfg *config.Config) []*hint.Error {
 }
 
 // runNode runs the node until ctx ends. It returns an error if the node had to stop.
-func runNode(ctx context.Context, cfg *config.Config, log *slog.Logger, version string, out io.Writer) error {
+func runNode(ctx context.Context, cfg *config.Config, queue *logqueue.Queue, version string, out io.Writer) error {
+	handler := logsum.New(queue.Handlers())
+	defer handler.Close()
+	log := slog.New(handler)
 	free := cfg.HasFreePort()
 	cfg.FoundMemory(usableMemory(int64(memoryLimit(os.ReadFile)), userLimit))
 	tuneCollector(int64(cfg.Node.Memory))
@@ -77,7 +84,7 @@ func runNode(ctx context.Context, cfg *config.Config, log *slog.Logger, version 
 		log.Warn(w.Msg, "hint", w.Hint)
 	}
 	b, err := devnode.Start(ctx, broker.Options{
-		Config: cfg, Log: log, Version: version, Memory: int64(memoryLimit(os.ReadFile)),
+		Config: cfg, Log: log, DroppedLines: queue.Dropped, Version: version, Memory: int64(memoryLimit(os.ReadFile)),
 	})
 	if err != nil {
 		return err
@@ -106,15 +113,17 @@ func printAddresses(out io.Writer, cfg *config.Config) error {
 	return json.NewEncoder(out).Encode(line)
 }
 
-func newLogHandler(cfg *config.Config) (*logsum.Handler, error) {
+func newLogQueue(cfg *config.Config) (*logqueue.Queue, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(cfg.Log.Level)); err != nil {
 		return nil, fmt.Errorf("log.level: %w", err)
 	}
 	opts := &slog.HandlerOptions{Level: level}
-	var h slog.Handler = slog.NewTextHandler(os.Stderr, opts)
-	if cfg.Log.Format == "json" {
-		h = slog.NewJSONHandler(os.Stderr, opts)
-	}
-	return logsum.New(h.WithAttrs([]slog.Attr{slog.String("node", strconv.Itoa(int(cfg.Node.ID)))})), nil
+	node := []slog.Attr{slog.String("node", strconv.Itoa(int(cfg.Node.ID)))}
+	return logqueue.New(os.Stderr, func(w io.Writer) slog.Handler {
+		if cfg.Log.Format == "json" {
+			return slog.NewJSONHandler(w, opts).WithAttrs(node)
+		}
+		return slog.NewTextHandler(w, opts).WithAttrs(node)
+	}), nil
 }

@@ -29,6 +29,8 @@ type Options struct {
 	Config  *config.Config
 	Log     *slog.Logger
 	Version string
+	// DroppedLines returns the number of lines that Log could not write. It may be nil.
+	DroppedLines func() int
 	// Memory is the memory of the machine or the container in bytes, or 0 if it is unknown.
 	Memory int64
 	// FS has the data directory. nil means the operating system's file system.

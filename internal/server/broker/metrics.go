@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"chronik/internal/base/metric"
 	"chronik/internal/coordinator/txn"
 	"chronik/internal/server/auth"
 	"chronik/internal/server/kafka"
@@ -46,6 +47,10 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s := c.b.session()
 	if s == nil {
 		return // it is starting
+	}
+	if dropped := c.b.opt.DroppedLines; dropped != nil {
+		metric.Counter(ch, "chronik_broker_log_dropped_lines_total",
+			"Log lines that were dropped because the standard error did not take them.", dropped())
 	}
 	c.b.certs.Collect(ch)
 	s.self.Jobs.Collect(ch)

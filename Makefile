@@ -57,6 +57,9 @@ long.all = $(long.packages) && $(long.processes) && $(long.recovery)
 long: ## the tests named TestLong..., and all with real processes (WHAT=packages|processes|recovery)
 	$(call variant,all)
 
+slice: ## the slow tests that CI runs for these sources (SLICE=1 to 16, long or all)
+	go run ./test/slice
+
 docs: ## write docs/reference and the console's types anew
 	go run ./cmd/chronik reference >docs/reference/commands.md
 	CHRONIK_TEST_UPDATE=1 go test -count=1 ./test/reference
@@ -196,6 +199,7 @@ pictures: ## make the pictures of the web console in docs/images anew (chromium)
 BENCH := mkdir -p tmp && GOTMPDIR='$(or $(GOTMPDIR),$(CURDIR)/tmp)' go test -tags bench -count=1 -v -timeout 2h ./test/bench
 # The least speed of repeated reads, as a share of that of a bare sendfile. Half of their usual speed is below it.
 LEAST_READS := 0.4
+bench.build = go run ./test/buildcost
 bench.console = CHRONIK_TEST_NIGHTLY=1 go test -tags long -count=1 -v -run '^TestNightlyKeys$$' ./test/console
 bench.disk = $(BENCH) -run '^TestDisk$$'
 bench.fixture = $(BENCH) -run '^TestFixture$$'
@@ -212,7 +216,7 @@ bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-st
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
-bench: ## measure (WHAT=console|disk|fixture|guard|peers|reads|recovery|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
+bench: ## measure (WHAT=build|console|disk|fixture|guard|peers|reads|recovery|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh
@@ -233,6 +237,7 @@ nightly: ## the tests named TestNightly..., limits of time, the race detector, f
 full: lint test systems console chart image race long examples ## everything; takes hours
 	for what in clients connect groups queues streams schemas kafka mirror kubernetes; do $(MAKE) compat WHAT=$$what || exit; done
 	$(MAKE) crash sim
+	$(MAKE) sim WHAT=ci
 	for what in kill storm rounds txn operator; do $(MAKE) chaos WHAT=$$what || exit; done
 	for what in shares limits balance transfer input start; do $(MAKE) stress WHAT=$$what || exit; done
 	$(MAKE) mutation
@@ -242,5 +247,5 @@ full: lint test systems console chart image race long examples ## everything; ta
 help: ## print the targets
 	@awk -F ':.*## ' '/^##@/ {print (n++ ? "\n" : "") substr($$0, 5)} /^[a-z-]+:.*## / {printf "  make %-12s %s\n", $$1, $$2}' Makefile
 
-.PHONY: build test lint fmt race long docs systems sim crash chaos stress fuzz fuzz-corpus mutation compat examples \
+.PHONY: build test lint fmt race long slice docs systems sim crash chaos stress fuzz fuzz-corpus mutation compat examples \
 	console chart image pictures bench release nightly full help

@@ -137,15 +137,19 @@ func takeSlot(tb testing.TB) bool {
 	return false
 }
 
-func judgesTimes() bool { return os.Getenv("CHRONIK_TEST_NIGHTLY") != "" }
+// judgesTimes is true in 'make nightly'. CI runs nightly tests on a busy machine, with the value "untimed".
+func judgesTimes() bool {
+	mode := os.Getenv("CHRONIK_TEST_NIGHTLY")
+	return mode != "" && mode != "untimed"
+}
 
-// Nightly skips a test that only 'make nightly' runs. Its name must begin with TestNightly.
+// Nightly skips a test that only 'make nightly' and its slice of CI run. Its name must begin with TestNightly.
 func Nightly(tb testing.TB) {
 	tb.Helper()
 	if !strings.HasPrefix(tb.Name(), "TestNightly") {
 		tb.Fatal("'make nightly' finds only tests whose names begin with TestNightly")
 	}
-	if !judgesTimes() {
+	if os.Getenv("CHRONIK_TEST_NIGHTLY") == "" {
 		tb.Skip("takes long: make nightly")
 	}
 }

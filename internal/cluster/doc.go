@@ -7,6 +7,7 @@
 //	identity                   finds out whether a data directory is the node's own, an older copy or empty
 //	membership                 how a node joins, rejoins after it was wiped or restored, and leaves
 //	leaders, gossip            the leader of each Raft group; how the nodes tell each other
+//	demotion                   finds sick nodes, and decides which nodes should lead
 //	peers                      asks one node, a leader or all nodes
 //	clock                      the date on which a majority of the nodes agrees
 package cluster

@@ -42,6 +42,8 @@ type Node struct {
 	Alive       bool   `json:"alive"`
 	// Draining: its replicas move to other nodes, and it gets no new ones.
 	Draining bool `json:"draining,omitempty"`
+	// Sickness is nil unless its disk, its network or its process is in trouble.
+	Sickness *Sickness `json:"sickness,omitempty"`
 	// Cluster is the id of the cluster that a command expects at the node's addresses.
 	Cluster string `json:"-"`
 	// Outside is set if a command has given Admin the host of a further listener, through which it reaches the node.

@@ -101,6 +101,8 @@ type NodeHealth struct {
 	Disk    *Disk  `json:"disk,omitempty"`
 	// Draining: its replicas move to other nodes.
 	Draining bool `json:"draining,omitempty"`
+	// Sickness is nil unless its disk, its network or its process is in trouble.
+	Sickness *Sickness `json:"sickness,omitempty"`
 	// Leaders is the number of partitions that the node leads, without internal ones. Replicas is the number of
 	// all its replicas.
 	Leaders  int `json:"leaders"`

@@ -120,6 +120,7 @@ type Cluster struct {
 	ReplicationFactor int
 	MinInsyncReplicas int
 	BalanceLeaders    bool
+	DemoteSickNodes   bool
 	ReplaceAfter      time.Duration // 0: never
 }
 

@@ -162,6 +162,9 @@ var settings = slices.Concat([]setting{
 		"that they lead equal. If not, a restarted node leads again only after `chronik cluster rebalance` or "+
 		"`kafka-leader-election`."+sameOnEveryNode,
 		func(c *Config) *bool { return &c.Cluster.BalanceLeaders }),
+	boolSetting("cluster.demote_sick_nodes", "true", "Whether a node gives up its leaderships while its disk, its "+
+		"network or its process is much worse than those of the others. If not, `chronik health` only reports it.",
+		func(c *Config) *bool { return &c.Cluster.DemoteSickNodes }),
 	durationSetting("cluster.replace_after", "0s", 0, maxDuration, "The time after which the cluster gives the "+
 		"replicas of a node that is away to other nodes, for example `30m`. It is at least 10s, because a restart "+
 		"takes some seconds. `0s` means never. Nothing is replaced while half of the nodes or more are away."+

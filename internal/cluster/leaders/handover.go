@@ -28,6 +28,8 @@ func Hindrance(f raftgroup.Follower) string {
 		return fmt.Sprintf("the replica on node %d is damaged and is being repaired", f.Node)
 	case f.Full:
 		return fmt.Sprintf("the disk of node %d is full", f.Node)
+	case f.Fitness.Demoted():
+		return fmt.Sprintf("node %d is sick, or was a short time ago", f.Node)
 	case f.State != "StateReplicate" || f.Lag > metadata.CatchUpEntries:
 		return fmt.Sprintf("node %d has not caught up: it lacks %d entries", f.Node, f.Lag)
 	}

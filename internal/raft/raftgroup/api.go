@@ -241,6 +241,8 @@ type Follower struct {
 	Damaged bool
 	// Full: its node refuses records, because its disk is full.
 	Full bool
+	// Fitness is that of its node.
+	Fitness Fitness
 }
 
 // Status is a replica at one moment. Callers may keep it but not change it.
@@ -348,6 +350,8 @@ type Options struct {
 	// RefusesRecords, if set, reports whether this node refuses clients' records because its disk is full, and will do
 	// so for a while. Its leaderships then go to nodes that have room. Raft workers call it often.
 	RefusesRecords func() bool
+	// Fitness, if set, returns how well a node can lead, apart from a full disk. Raft workers call it often.
+	Fitness func(node ident.NodeID) Fitness
 	// ShortOfSpace, if set, reports whether the node should free the disk space that it does not need.
 	ShortOfSpace func() bool
 	// Succession, if set, returns the nodes of a group's voters in the order in which they shall lead it. Elections and

@@ -212,7 +212,7 @@ func (r *campaign) mayBegin() bool {
 
 // isLastChoice reports whether this replica should lead only if no other can.
 func (r *campaign) isLastChoice() bool {
-	return r.h.isFull(r.h.opt.Node) || r.damage.err != nil || r.state != StateRunning || !r.votes()
+	return r.h.ownFitness() != Fit || r.damage.err != nil || r.state != StateRunning || !r.votes()
 }
 
 // isFirstChoice reports whether no other voter is expected to stand before this one.
@@ -225,7 +225,7 @@ func (r *campaign) isFirstChoice() bool {
 
 // delay orders the voters: a sole voter and one that voted for itself
 // last go first. The others follow in the order of their succession, 100 ms apart, so
-// that two rarely stand for election at once. A voter that is damaged, or whose node refuses records, comes last.
+// that two rarely stand for election at once. A voter that is damaged, or whose node is not fit, comes last.
 func (r *campaign) delay() time.Duration {
 	voters := r.mem.conf.GetVoters()
 	if len(voters) == 1 && len(r.mem.conf.GetVotersOutgoing()) == 0 && r.attempts == 0 {
@@ -251,14 +251,12 @@ func (r *campaign) delay() time.Duration {
 	return d
 }
 
-// rank is this voter's place among those that may answer.
+// rank is this voter's place among those that may answer. Those on fitter nodes come first.
 func (r *campaign) rank() int {
-	rank := 0
+	rank, own, before := 0, r.h.ownFitness(), true
 	for _, m := range r.handover.succession() {
-		if m.Replica == r.spec.Replica {
-			break
-		}
-		if r.mayAnswer(uint64(m.Replica)) {
+		before = before && m.Replica != r.spec.Replica
+		if f := r.h.fitness(m.Node); (f < own || f == own && before) && r.mayAnswer(uint64(m.Replica)) {
 			rank++
 		}
 	}
@@ -274,7 +272,9 @@ func (r *campaign) turn() time.Duration {
 // stand stands for election, and plans another attempt in case the others were not there yet.
 func (r *campaign) stand(o *outbox) {
 	r.attempts++
-	_ = r.rn.Campaign() // refused while a membership change is not applied: the retry comes
+	if !r.mustNotLead() {
+		_ = r.rn.Campaign() // refused while a membership change is not applied: the retry comes
+	}
 	r.handleReady(o)
 	r.after(r.delay() + r.h.opt.Lateness.Recent())
 }

@@ -95,7 +95,7 @@ func (r *raftSide) leaveToSoundVoter() {
 		return
 	}
 	to := r.handover.bestSuccessor()
-	if to == 0 || r.answers.isDamaged(to) || r.h.isFull(r.nodeOf(uint64(to))) && !r.h.isFull(r.h.opt.Node) {
+	if to == 0 || r.answers.isDamaged(to) || r.h.fitness(r.nodeOf(uint64(to))) > max(r.h.ownFitness(), Maintenance) {
 		return
 	}
 	r.damage.handedOver = time.Now()

@@ -192,6 +192,7 @@ func (r *raftCore) followers() []Follower {
 		f.Waits = f.Halted && why == fileMissing
 		f.Damaged = f.Alive && r.answers.isDamaged(f.Replica)
 		f.Full = f.Alive && r.h.isFull(f.Node)
+		f.Fitness = r.h.fitness(f.Node)
 		out = append(out, f)
 	})
 	return out

@@ -25,7 +25,7 @@ type Host struct {
 	changes  atomic.Uint64
 	listed   atomic.Pointer[listing]
 	stopping bool
-	// leftAt is when leaveWhileFull last looked for leaderships. Only the ticker uses it.
+	// leftAt is when leaveWhileDemoted last looked for leaderships. Only the ticker uses it.
 	leftAt time.Time
 	// posted has the events that postEvent has not delivered yet.
 	posted sync.Map

@@ -138,13 +138,11 @@ func (t *handover) transfer(to ident.ReplicaID) {
 const successorLag = 16
 
 // bestSuccessor is the first connected voter in the succession that has nearly all entries that any of them has. A
-// voter that was asked in this term and did not take over is asked again after all others. A voter whose node refuses
-// records is asked only if all others' nodes do too. Among the rest, a damaged one is asked only if all are.
+// voter that was asked in this term and did not take over is asked again after all others. Only the voters on the
+// fittest nodes count. Among them, a damaged one is asked only if all are.
 func (t *handover) bestSuccessor() ident.ReplicaID {
 	fs := slices.DeleteFunc(t.followers(), func(f Follower) bool { return f.Learner || !f.keepsUp() })
-	if room := withRoom(fs); len(room) > 0 {
-		fs = room
-	}
+	fs = fittest(fs)
 	if sound := slices.DeleteFunc(slices.Clone(fs), func(f Follower) bool { return f.Damaged }); len(sound) > 0 {
 		fs = sound
 	}
@@ -187,25 +185,4 @@ func (t *handover) succession() []Member {
 	}
 	slices.SortStableFunc(voters, func(a, b Member) int { return cmp.Compare(place(a), place(b)) })
 	return voters
-}
-
-// withRoom returns the followers whose nodes accept records.
-func withRoom(fs []Follower) []Follower {
-	return slices.DeleteFunc(slices.Clone(fs), func(f Follower) bool { return f.Full })
-}
-
-// leavePause is the least time between two attempts to hand over a leadership because this node refuses records. During
-// an attempt, the group accepts no entries.
-const leavePause = 10 * time.Second
-
-// leaveFullNode hands the leadership to a voter whose node accepts records, if there is one.
-func (t *handover) leaveFullNode() {
-	if t.role != raft.StateLeader || t.term == t.hs.Term && time.Since(t.since) < leavePause {
-		return
-	}
-	if to := t.bestSuccessor(); to != 0 && !t.h.isFull(t.nodeOf(uint64(to))) {
-		t.log.Info("handing over leadership: the disk of this node is full", "term", uint64(t.hs.Term), "replica",
-			uint64(to))
-		t.transfer(to)
-	}
 }

@@ -121,7 +121,7 @@ func (h *Host) tickLoop() {
 			now := time.Now() // the ticker has the time at which the tick was due
 			h.opt.Lateness.Tick(h.opt.HeartbeatInterval)
 			h.sendHeartbeats(now)
-			h.leaveWhileFull(now)
+			h.leaveWhileDemoted(now)
 			h.ticking.tick(now, h.opt.TickBudget)
 			h.opt.Log.Nudge()
 			h.memory.tick()

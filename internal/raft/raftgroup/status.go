@@ -144,6 +144,7 @@ func (r *Replica) Status() Status {
 	s.SnapshotBytesReceived = r.count.received.Load()
 	s.SnapshotBytesReused = r.count.reused.Load()
 	s.EntriesReplayed = r.count.replayed.Load()
+	s.Followers = r.h.withPresentFitness(s.Followers)
 	return s
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
@@ -27,6 +28,8 @@ type Log struct {
 	pressed atomic.Bool
 	// spaceAsked: FreeSpace was called, and the sync loop has not acted on it yet.
 	spaceAsked atomic.Bool
+	// writing is when the running write of a batch began, as the time since processStart. It is 0 between writes.
+	writing atomic.Int64
 
 	recovery Recovery
 	failed   chan struct{}
@@ -369,4 +372,15 @@ func (l *Log) Close() error {
 	l.mu.Unlock()
 	<-l.stopped
 	return l.Err()
+}
+
+var processStart = time.Now()
+
+// Writing returns for how long the log has been waiting for the disk to write and sync one batch, or 0.
+func (l *Log) Writing() time.Duration {
+	began := l.writing.Load()
+	if began == 0 {
+		return 0
+	}
+	return time.Since(processStart) - time.Duration(began)
 }

@@ -282,7 +282,9 @@ func (w *writer) room() int64 {
 func (l *Log) flush() {
 	w := &l.w
 	if len(w.frames) > 0 && w.err == nil {
+		l.writing.Store(int64(time.Since(processStart)))
 		l.write()
+		l.writing.Store(0)
 	}
 	if len(w.frames) > 0 && w.err == nil {
 		w.active.end += w.batch.frames()

@@ -58,6 +58,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.controller.Collect(ch)
 	s.member.Collect(ch)
 	s.disk.Collect(ch)
+	s.judge.Collect(ch)
 	s.collectMemory(ch)
 	s.backup.Collect(ch)
 	s.requests.Collect(ch)

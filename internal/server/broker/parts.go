@@ -41,6 +41,7 @@ func (s *session) openGroups() error {
 	if err := s.makeTransport(); err != nil {
 		return err
 	}
+	s.makeJudge()
 	s.makeTransfers()
 	s.makeRemote()
 	if err := s.makeHost(); err != nil {
@@ -112,7 +113,7 @@ func (s *session) makeHost() error {
 		Repair: func(ctx context.Context, r *raftgroup.Replica, onlyKnown bool) (int, error) {
 			return s.repairs.Repair(ctx, r, onlyKnown)
 		},
-		Succession: s.succession,
+		Succession: s.succession, Fitness: s.judge.Fitness,
 		Policy: raftgroup.Policy{
 			ThresholdEntries: s.cfg.Snapshot.ThresholdEntries, ThresholdBytes: int64(s.cfg.Snapshot.ThresholdBytes),
 			Interval: s.cfg.Snapshot.Interval, KeepEntries: keep, HoldBytes: int64(s.cfg.Snapshot.HoldBytes),
@@ -257,6 +258,6 @@ func (s *session) makeRooms() {
 		GroupProblems: []func() []api.GroupProblem{
 			s.shares.Problems, s.letters.Problems, s.kafka.StreamsProblems, s.schemas.Problems,
 		},
-		UnknownVariables: s.cfg.Ignored(), ClockAhead: s.clock.Ahead,
+		UnknownVariables: s.cfg.Ignored(), ClockAhead: s.clock.Ahead, Sickness: s.judge.Sickness,
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/demotion"
 	"chronik/internal/cluster/gossip"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
@@ -37,13 +38,16 @@ func (h peerHandler) Refused(node ident.NodeID, reason transport.Refusal) {
 }
 
 // Frame implements transport.Handler.
-func (h peerHandler) Frame(from transport.PeerInfo, _ transport.Class, frame []byte) {
+func (h peerHandler) Frame(from transport.PeerInfo, class transport.Class, frame []byte) {
+	h.s.judge.Saw(from.Node, class, len(frame))
 	var err error
 	switch {
 	case raftgroup.IsFrame(frame):
 		err = h.s.host.HandleFrame(from, frame)
 	case gossip.IsFrame(frame):
 		err = h.s.gossip.Frame(from, frame)
+	case demotion.IsFrame(frame):
+		err = h.s.judge.Frame(from.Node, frame)
 	default:
 		err = h.s.txns.Frame(from.Node, frame)
 	}
@@ -67,6 +71,7 @@ func (s *session) makeMethods() {
 	s.controller.AddMethods(m.Methods)
 	s.member.AddMethods(m.Methods)
 	s.clock.AddMethods(m)
+	s.judge.AddMethods(m)
 	s.clients.AddMethods(m)
 	s.backup.AddMethods(m)
 	s.space.AddMethods(m.Methods)

@@ -133,6 +133,7 @@ func (s *session) run(parent context.Context) error {
 	s.tasks.Go(func() { s.member.Watch(ctx) })
 	s.tasks.Go(func() { s.gossip.Run(s.life) })
 	s.tasks.Go(func() { s.clock.Run(ctx, s.self) })
+	s.tasks.Go(func() { s.judge.Run(ctx) })
 	s.tasks.Go(func() { s.observe.Run(ctx) })
 	errs := make(chan error, 1)
 	s.tasks.Go(func() { errs <- s.start(ctx) })

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/clock"
 	"chronik/internal/cluster/controller"
+	"chronik/internal/cluster/demotion"
 	"chronik/internal/cluster/gossip"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/leaders"
@@ -87,6 +88,7 @@ type clientSide struct {
 // peerSide has the parts of a session that talk to other nodes.
 type peerSide struct {
 	lateness lateness.Meter
+	judge    *demotion.Judge
 	tr       *transport.Transport
 	methods  transport.Methods
 	server   *snapshot.Server

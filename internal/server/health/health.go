@@ -21,6 +21,7 @@ const (
 	NotJoined          = "not_joined"          // nodes that have not joined a restored or recovered cluster
 	NodeStarting       = "node_starting"       // a node that does not serve clients yet
 	NodeUnknown        = "node_unknown"        // a node that runs and does not report its state
+	NodeSick           = "node_sick"           // a node whose disk, network or process is in trouble
 	DiskFull           = "disk_full"           // a node that refuses records
 	DiskNearlyFull     = "disk_nearly_full"    // a node that will soon refuse records
 	Damaged            = "damaged"             // halted or quarantined replicas
@@ -72,6 +73,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(v.withoutLeader(answers)...)
 	add(v.txnProblems()...)
 	add(notJoined(h.Nodes)...)
+	add(v.sickNodes()...)
 	add(nodeProblems(h.Nodes, answers)...)
 	add(v.replicaProblems(answers)...)
 	add(returnNotes(&h, answers)...)
@@ -93,6 +95,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(versionNote(h.Nodes)...)
 	add(adminNote(v.Cluster)...)
 	add(variableNotes(answers)...)
+	v.blameSickNodes(h.Problems)
 	h.Problems = v.withHold(h.Problems)
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
 	slices.SortStableFunc(h.Problems, func(a, b api.Problem) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
@@ -156,6 +159,7 @@ func (v *View) nodes(answers []Answer) []api.NodeHealth {
 	out, awaited := []api.NodeHealth{}, v.Cluster.NotJoined()
 	for i, n := range v.Cluster.Nodes {
 		h := api.NodeHealth{Node: n.ID, State: api.NodeUp, Leaders: led[n.ID], Draining: n.Draining}
+		h.Sickness = n.Sickness
 		switch st := answers[i].State; {
 		case st != nil:
 			h.Version, h.Disk, h.Replicas = st.Replicas.Version, st.Replicas.Disk, len(answers[i].Figures.Rows)

@@ -88,6 +88,8 @@ type Options struct {
 	UnknownVariables []string
 	// ClockAhead returns the error of the node's clock.
 	ClockAhead func() time.Duration
+	// Sickness returns the trouble of a node, or nil.
+	Sickness func(ident.NodeID) *api.Sickness
 }
 
 // View is a node as operators see it.

@@ -105,6 +105,7 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 			Rack:        b.Rack,
 			Alive:       v.opt.Controller.Alive(b.Node),
 			Draining:    b.Draining,
+			Sickness:    v.opt.Sickness(b.Node),
 		})
 	}
 	if img.Meta != nil {

@@ -24,6 +24,9 @@ type Traffic struct {
 	past           past
 }
 
+// Bytes returns the size of all records that clients have sent and received.
+func (t *Traffic) Bytes() int64 { return t.bytesIn.Load() + t.bytesOut.Load() }
+
 // Measure returns a handler that counts the records that h sends and receives.
 func (t *Traffic) Measure(h *kafka.Handler) wire.Handler { return measured{h, t} }
 

@@ -286,7 +286,7 @@ func (c *checker) image(n *node, cl api.Cluster) {
 	cl.Node, cl.ObjectStore = 0, nil
 	cl.Starting = ""
 	for i := range cl.Nodes {
-		cl.Nodes[i].Alive = false
+		cl.Nodes[i].Alive, cl.Nodes[i].Sickness = false, nil
 	}
 	forget := func(ps []api.Partition) {
 		for i := range ps {

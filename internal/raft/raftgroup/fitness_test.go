@@ -7,8 +7,11 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/transport"
 )
 
 // fullNodes is a set of nodes that refuse records.
@@ -113,5 +116,84 @@ func TestSpaceIsFreedAhead(t *testing.T) {
 		}
 		nd.replica().FreeSpace(func() bool { return true })
 		c.eventually("another checkpoint", func() bool { return nd.replica().Status().CheckpointsCreated > created+1 })
+	})
+}
+
+// withFitness runs a test on a group of three whose nodes have the Fitness in a map, and disks that can hang.
+func withFitness(t *testing.T, test func(c *cluster, fitness *sync.Map, disks map[ident.NodeID]*heldSync)) {
+	t.Helper()
+	var fitness sync.Map
+	disks := map[ident.NodeID]*heldSync{}
+	inCluster(t, 3, func(c *cluster) {
+		c.logsOn(disks)
+		logs := c.tune
+		c.tune = func(o *Options) {
+			logs(o)
+			o.Fitness = func(node ident.NodeID) Fitness {
+				f, _ := fitness.LoadOrStore(node, Fit)
+				return f.(Fitness)
+			}
+		}
+	}, func(c *cluster) {
+		c.create(3)
+		c.put("a", "1")
+		c.waitIdle()
+		test(c, &fitness, disks)
+	})
+}
+
+// The followers commit the entry, which the leader cannot apply. Its client must not wait for that.
+func TestLeaderWithAHangingDiskLeaves(t *testing.T) {
+	withFitness(t, func(c *cluster, fitness *sync.Map, disks map[ident.NodeID]*heldSync) {
+		l := c.leader()
+		gate := disks[l.id].hold()
+		time.AfterFunc(time.Second, func() { fitness.Store(l.id, Stalled) })
+		got := l.propose("b=1", ProposeOptions{Deadline: time.Now().Add(2 * time.Second)})
+		led := l.replica().IsLeader()
+		close(gate)
+		isErr(t, got.err, ErrLeadershipLost)
+		if led {
+			t.Error("the stalled node still led")
+		}
+		c.converge(2)
+	})
+}
+
+// No follower can catch up for a hand-over. The stalled node has the longest log, and must not win the election.
+func TestLeaderWhoseEntriesAreLostStepsDown(t *testing.T) {
+	withFitness(t, func(c *cluster, fitness *sync.Map, _ map[ident.NodeID]*heldSync) {
+		l := c.leader()
+		for _, nd := range c.nodes {
+			nd.setFilter(func(from transport.PeerInfo, it item) bool {
+				return from.Node == l.id && it.kind == itemMessage && it.msg.GetType() == pb.MsgApp
+			})
+		}
+		time.AfterFunc(time.Second, func() { fitness.Store(l.id, Stalled) })
+		isErr(t, l.propose("b=1", ProposeOptions{Deadline: time.Now().Add(2 * time.Second)}).err, ErrLeadershipLost)
+		c.within(time.Second, "another node leads", func() bool { n := c.leads(); return n != nil && n != l })
+		c.put("c", "1")
+		c.converge(2)
+	})
+}
+
+func TestLeadershipGoesOnlyToAFitterNode(t *testing.T) {
+	withFitness(t, func(c *cluster, fitness *sync.Map, _ map[ident.NodeID]*heldSync) {
+		l := c.leader()
+		for id := range c.nodes {
+			fitness.Store(id, Stalled)
+		}
+		time.Sleep(10 * time.Second)
+		st := l.replica().Status()
+		if !st.Idle || st.Role != RoleLeader || st.Followers[0].Fitness != Stalled {
+			t.Fatalf("while all nodes are stalled: %+v", st)
+		}
+		best := c.nodes[st.Followers[1].Node]
+		fitness.Store(l.id, Slow)
+		fitness.Store(st.Followers[0].Node, Recovering)
+		fitness.Store(best.id, Maintenance)
+		c.within(time.Second, "the fittest node leads", func() bool { return c.leads() == best })
+		if term := best.replica().Status().Term; term != st.Term+1 {
+			t.Errorf("term %d after term %d", term, st.Term)
+		}
 	})
 }

@@ -1,0 +1,37 @@
+package api
+
+// Sickness is the trouble of a node that still runs.
+type Sickness struct {
+	// Cause is disk_stalled, disk_slow, network_stalled, network_slow, process_slow or clients_cut_off.
+	Cause string `json:"cause"`
+	// Text has the evidence, such as "its disk has not finished a write for 12 s".
+	Text string `json:"text"`
+	// Demoted: the node gives up its leaderships.
+	Demoted bool `json:"demoted"`
+	// KeptBecause says why it does not: like_others, busy, no_comparison, limit or setting.
+	KeptBecause string `json:"kept_because,omitempty"`
+	// RecoverySeconds is set after the trouble has ended. It is the time until the node may lead again.
+	RecoverySeconds int `json:"recovery_seconds,omitempty"`
+}
+
+// Values of Sickness.Cause.
+const (
+	DiskStalled    = "disk_stalled"
+	DiskSlow       = "disk_slow"
+	NetworkStalled = "network_stalled"
+	NetworkSlow    = "network_slow"
+	ProcessSlow    = "process_slow"
+	ClientsCutOff  = "clients_cut_off"
+)
+
+// SicknessCauses has all values of Sickness.Cause.
+var SicknessCauses = []string{DiskStalled, DiskSlow, NetworkStalled, NetworkSlow, ProcessSlow, ClientsCutOff}
+
+// Values of Sickness.KeptBecause.
+const (
+	KeptLikeOthers        = "like_others"   // no majority of the nodes is much better
+	KeptBusy              = "busy"          // it works much more than the others
+	KeptWithoutComparison = "no_comparison" // too few other nodes report
+	KeptByLimit           = "limit"         // other nodes are demoted, and half of the nodes never are
+	KeptBySetting         = "setting"       // cluster.demote_sick_nodes is off
+)

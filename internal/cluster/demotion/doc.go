@@ -1,0 +1,17 @@
+// Package demotion decides which nodes should lead. A node that is only half dead still answers heartbeats, so Raft
+// leaves it its leaderships. This package finds such a node, and package raftgroup moves the leaderships away.
+//
+//	measure ──▶ report ──▶ compare ──▶ remember ──▶ limit ──▶ Judge.Fitness
+//	measure.go  to all     diagnose.go history.go   judge.go
+//
+// Each node measures its disks, its connections and its process, and sends the results to all others. It judges only
+// itself, and its next report has the result. A node that cannot do even that is silent, and counts as dead.
+//
+//   - D1: No step needs a disk, a leader or the metadata's log. Nothing is stored, so a restart forgets all.
+//   - D2: A node is sick only if a majority of all nodes is much better. All nodes time the same small operations,
+//     which wait in none of our queues.
+//   - D3: A node that works much more than the others is busy, and not sick.
+//   - D4: Fewer than half of the nodes are demoted, the sickest first. Each node applies this limit to all reports.
+//   - D5: A node leads again after a time without trouble. That time doubles with each relapse.
+//   - D6: The judgement only chooses among the leaders that Raft allows. A wrong one cannot lose a record.
+package demotion

@@ -1,0 +1,102 @@
+package demotion
+
+import (
+	"math"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/backoff"
+	"chronik/internal/raft/raftgroup"
+)
+
+const (
+	// Trouble counts after this many reports in a row. Meanwhile the other nodes report whether they have it, too. And
+	// a process that stood still sees its writes end.
+	confirmStall, confirmSlow, confirmExcused = 2, 6, 25
+	// symptomLasts is how long a symptom counts after it was last seen.
+	symptomLasts = 3 * time.Second
+	// The time without trouble after which a node leads again (rule D5).
+	firstWait, longestWait = 30 * time.Second, 32 * time.Minute
+	// forgetAfter is how long a node must lead until new trouble is no relapse.
+	forgetAfter = time.Hour
+)
+
+// history turns the findings of single moments into a steady judgement.
+type history struct {
+	// These count the findings in a row that were sick, worse than slow, and notable.
+	sickRun, severeRun, notableRun int
+	last                           finding
+
+	// sick is the last finding that has counted, and sickAt is its time. sick is zero after the node has recovered.
+	sick   finding
+	sickAt time.Time
+	// troubleAt is when the wait last began anew.
+	troubleAt   time.Time
+	wait        time.Duration
+	recoveredAt time.Time
+}
+
+func countIf(run *int, goesOn bool) {
+	if *run++; !goesOn {
+		*run = 0
+	}
+}
+
+// add takes the present finding.
+func (h *history) add(f finding) {
+	now, wasSick := time.Now(), h.sick.cause != ""
+	// A stall that has counted goes on, whatever happens to the other nodes.
+	sameStall := f.fitness == raftgroup.Stalled && f.cause == h.sick.cause && now.Sub(h.sickAt) < symptomLasts
+	sick := f.cause != "" && f.excuse == "" || sameStall
+	h.last = f
+	countIf(&h.sickRun, sick)
+	countIf(&h.severeRun, sick && f.fitness > raftgroup.Slow)
+	countIf(&h.notableRun, f.notable)
+	if sick || f.excuse == api.KeptBusy { // a node that catches up is busy, and may still have its fault
+		h.troubleAt = now
+	}
+	switch confirmed := h.severeRun >= confirmStall || h.sickRun >= confirmSlow; {
+	case confirmed && !wasSick:
+		if now.Sub(h.recoveredAt) >= forgetAfter {
+			h.wait = 0
+		}
+		h.wait = backoff.Next(h.wait, firstWait, longestWait)
+		h.sick, h.sickAt = f, now
+	case confirmed && f.fitness >= h.claim():
+		h.sick, h.sickAt = f, now
+	case wasSick && now.Sub(h.troubleAt) >= h.wait:
+		h.sick, h.recoveredAt = finding{}, now
+	}
+}
+
+// standStill takes the place of add while a sick node hears no other. It cannot know whether its trouble has ended.
+func (h *history) standStill() {
+	if h.claim() > raftgroup.Recovering {
+		h.sickAt = time.Now()
+	}
+	h.troubleAt = time.Now()
+}
+
+func (h *history) claim() raftgroup.Fitness {
+	switch {
+	case h.sick.cause == "":
+		return raftgroup.Fit
+	case time.Since(h.sickAt) >= symptomLasts:
+		return raftgroup.Recovering
+	}
+	return h.sick.fitness
+}
+
+// sickness returns what operators are told, or nil.
+func (h *history) sickness() *api.Sickness {
+	switch claim := h.claim(); {
+	case claim == raftgroup.Recovering:
+		left := math.Ceil((h.wait - time.Since(h.troubleAt)).Seconds())
+		return &api.Sickness{Cause: h.sick.cause, Text: h.sick.text, RecoverySeconds: max(1, int(left))}
+	case claim != raftgroup.Fit:
+		return &api.Sickness{Cause: h.sick.cause, Text: h.sick.text}
+	case h.notableRun >= confirmExcused && h.last.excuse != "":
+		return &api.Sickness{Cause: h.last.cause, Text: h.last.text, KeptBecause: h.last.excuse}
+	}
+	return nil
+}

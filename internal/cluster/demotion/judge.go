@@ -1,0 +1,290 @@
+package demotion
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/metric"
+	"chronik/internal/base/task"
+	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
+)
+
+// claimLasts is how long the judgement of a node counts after its last report.
+const claimLasts = 5 * time.Second
+
+// Options of a Judge.
+type Options struct {
+	peers.Self
+	// Demote is cluster.demote_sick_nodes.
+	Demote bool
+	FS     vfs.FS
+	// LogDir is empty if the raftlog is in DataDir.
+	DataDir, LogDir string
+	// LogWriting returns the age of the raftlog's running write, or 0.
+	LogWriting func() time.Duration
+	// Work returns the node's work since its start.
+	Work func() Work
+	// Unreachable returns the evidence that clients cannot reach this node, or "". It may be nil.
+	Unreachable func() string
+}
+
+// Judge knows which nodes should lead.
+type Judge struct {
+	opt     Options
+	started int64
+	// demoted has the sick nodes after rule D4.
+	demoted   atomic.Pointer[map[ident.NodeID]raftgroup.Fitness]
+	changed   task.Signal
+	demotions atomic.Int64
+	// load belongs to the goroutine that reports.
+	load loadMeter
+
+	mu                  sync.Mutex
+	dataDisk, logDisk   disk
+	dataStall, logStall peak
+	wakeUps             window
+	history             history
+	own                 *report
+	peers               map[ident.NodeID]*peer
+}
+
+// New returns a Judge for which no node is sick before Run.
+func New(opt Options) *Judge {
+	j := &Judge{opt: opt, started: time.Now().UnixNano(), own: &report{}, peers: map[ident.NodeID]*peer{}}
+	j.demoted.Store(new(map[ident.NodeID]raftgroup.Fitness))
+	return j
+}
+
+// AddMethods adds the method that other nodes call.
+func (j *Judge) AddMethods(m peers.Methods) {
+	methodPing.Handle(m.Methods, func(context.Context, transport.PeerInfo, struct{}) (struct{}, error) {
+		return struct{}{}, nil
+	})
+}
+
+// Fitness is raftgroup.Options.Fitness. It takes no lock.
+func (j *Judge) Fitness(node ident.NodeID) raftgroup.Fitness {
+	if f, sick := (*j.demoted.Load())[node]; sick {
+		return f
+	}
+	if b := j.opt.Metadata.Image().Broker(node); b != nil && b.Draining {
+		return raftgroup.Maintenance
+	}
+	return raftgroup.Fit
+}
+
+// Changed returns a channel that is closed when a node is demoted, or when the Fitness of such a node changes.
+func (j *Judge) Changed() <-chan struct{} { return j.changed.Wait() }
+
+// Sickness returns the trouble of a node, or nil.
+func (j *Judge) Sickness(node ident.NodeID) *api.Sickness {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	r := j.reports(claimLasts)[node]
+	if r == nil || r.Sickness == nil {
+		return nil
+	}
+	s := *r.Sickness
+	s.Demoted = j.Fitness(node).Demoted()
+	switch {
+	case s.Demoted:
+	case s.RecoverySeconds > 0:
+		return nil // it leads, and has no trouble now
+	case s.KeptBecause != "":
+	case r.Claim == raftgroup.Fit:
+		s.KeptBecause = api.KeptBySetting
+	default:
+		s.KeptBecause = api.KeptByLimit
+	}
+	return &s
+}
+
+// Saw takes the size of each frame of another node.
+func (j *Judge) Saw(from ident.NodeID, class transport.Class, size int) {
+	if class != transport.Append || size < largeBytes {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if p := j.peers[from]; p != nil {
+		p.withoutLarge = 0
+	}
+}
+
+// Frame handles a frame for which IsFrame is true.
+func (j *Judge) Frame(from ident.NodeID, frame []byte) error {
+	if frame[0] != frameReport {
+		return nil
+	}
+	r, err := decodeReport(frame[1:])
+	if err != nil {
+		return err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	p := j.peers[from]
+	if p == nil || p.report.Started != r.Started {
+		p = &peer{report: &report{}}
+		j.peers[from] = p
+	}
+	before := p.report.Claim
+	p.report, p.received = r, time.Now()
+	p.withoutLarge++
+	if r.Claim != before {
+		j.limit()
+	}
+	return nil
+}
+
+// Run measures, reports and judges until ctx ends.
+func (j *Judge) Run(ctx context.Context) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { j.measureDisk(ctx, j.opt.DataDir, &j.dataDisk) })
+	if j.opt.LogDir != "" {
+		tasks.Go(func() { j.measureDisk(ctx, j.opt.LogDir, &j.logDisk) })
+	}
+	demoted := false
+	for round := 0; ; round++ {
+		due := time.Now().Add(pause())
+		if !task.Sleep(ctx, time.Until(due)) {
+			return
+		}
+		own := j.judge(time.Since(due))
+		frame := own.encode()
+		for _, node := range j.receivers() {
+			j.opt.Sender.Send(node, transport.Control, frame) // if it is lost, the next one follows
+			if round%paddingEvery == 0 {
+				j.opt.Sender.Send(node, transport.Append, padding)
+			}
+			if p := j.beginPing(node); p != nil {
+				tasks.Go(func() { j.ping(ctx, node, p) })
+			}
+		}
+		if j.Fitness(j.opt.Node).Demoted() != demoted {
+			demoted = !demoted
+			j.logChange(demoted, own)
+		}
+	}
+}
+
+// receivers returns the connected nodes that know the frames of this package.
+func (j *Judge) receivers() []ident.NodeID {
+	connected := slices.DeleteFunc(j.opt.Others(), func(n ident.NodeID) bool { return !j.opt.Sender.Connected(n) })
+	older := j.opt.Older(metadata.BulkEntries)
+	return slices.DeleteFunc(connected, func(n ident.NodeID) bool { return slices.Contains(older, n) })
+}
+
+// beginPing returns nil if the node is not to be pinged now.
+func (j *Judge) beginPing(node ident.NodeID) *peer {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	p := j.peers[node]
+	if p == nil || p.pinging || !p.isFresh() {
+		return nil
+	}
+	p.pinging = true
+	return p
+}
+
+// judge makes this node's next report. late is how late the process has woken up for it.
+func (j *Judge) judge(late time.Duration) *report {
+	nodes, load := j.opt.Nodes(), j.load.read(j.opt.Work)
+	unreachable := ""
+	if j.opt.Unreachable != nil {
+		unreachable = j.opt.Unreachable()
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	maps.DeleteFunc(j.peers, func(node ident.NodeID, _ *peer) bool { return !slices.Contains(nodes, node) })
+	j.wakeUps.add(late)
+	j.own = j.measured()
+	j.own.Load = load
+
+	c := comparison{self: j.opt.Node, reports: j.reports(freshFor), nodes: len(nodes)}
+	f := c.diagnose()
+	if unreachable != "" && (f.fitness < raftgroup.Unreachable || f.excuse != "") {
+		f = finding{cause: api.ClientsCutOff, text: unreachable, fitness: raftgroup.Unreachable}
+	}
+	if len(c.reports) == 1 && j.Fitness(j.opt.Node).Demoted() {
+		j.history.standStill()
+	} else {
+		j.history.add(f)
+	}
+	j.own.Sickness = j.history.sickness()
+	if j.opt.Demote {
+		j.own.Claim = j.history.claim()
+	}
+	j.limit()
+	return j.own
+}
+
+// reports returns the report of this node, and those of others that are younger than age. j.mu is held.
+func (j *Judge) reports(age time.Duration) map[ident.NodeID]*report {
+	all := map[ident.NodeID]*report{j.opt.Node: j.own}
+	for node, p := range j.peers {
+		if time.Since(p.received) < age {
+			all[node] = p.report
+		}
+	}
+	return all
+}
+
+// limit applies rule D4, and publishes the result. j.mu is held.
+func (j *Judge) limit() {
+	claims := j.reports(claimLasts)
+	maps.DeleteFunc(claims, func(_ ident.NodeID, r *report) bool { return !r.Claim.Demoted() })
+	sickest := slices.SortedFunc(maps.Keys(claims), func(a, b ident.NodeID) int {
+		return cmp.Or(cmp.Compare(claims[b].Claim, claims[a].Claim), cmp.Compare(a, b))
+	})
+	demoted := map[ident.NodeID]raftgroup.Fitness{}
+	for _, node := range sickest[:min(len(sickest), (len(j.opt.Nodes())-1)/2)] {
+		demoted[node] = claims[node].Claim
+	}
+	if !maps.Equal(demoted, *j.demoted.Load()) {
+		j.demoted.Store(&demoted)
+		j.changed.Notify()
+	}
+}
+
+func (j *Judge) logChange(demoted bool, own *report) {
+	if !demoted {
+		j.opt.Log.Info("this node may lead again")
+		return
+	}
+	j.demotions.Add(1)
+	j.opt.Log.Warn("this node is sick and gives up its leaderships", "cause", own.Sickness.Cause, "evidence",
+		own.Sickness.Text)
+}
+
+// Collect writes the metrics of this node.
+func (j *Judge) Collect(ch chan<- prometheus.Metric) {
+	s := cmp.Or(j.Sickness(j.opt.Node), &api.Sickness{})
+	for _, cause := range api.SicknessCauses {
+		metric.Gauge(ch, "chronik_node_sick{cause}", "1 while this node has this trouble, even if it still leads.",
+			metric.Bool(s.Cause == cause && s.RecoverySeconds == 0), cause)
+		metric.Gauge(ch, "chronik_node_demoted{cause}", "1 while this node gives up its leaderships for this cause.",
+			metric.Bool(s.Cause == cause && s.Demoted), cause)
+	}
+	metric.Counter(ch, "chronik_node_demotions_total", "Times that this node was sick and gave up its leaderships.",
+		j.demotions.Load())
+	j.mu.Lock()
+	own := j.own
+	j.mu.Unlock()
+	metric.Gauge(ch, "chronik_disk_stall_seconds", "The age of the oldest write that this node's disks have not "+
+		"finished, of the raftlog's writes and of those that measure the disks.",
+		max(own.Data.Stall.Low, own.Log.Stall.Low).Seconds())
+}

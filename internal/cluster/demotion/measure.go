@@ -1,0 +1,160 @@
+package demotion
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"path"
+	"time"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/transport"
+)
+
+const (
+	// interval is the mean time between two measurements, and between two reports.
+	interval = 200 * time.Millisecond
+	// paddingEvery is the number of reports for each large frame. Inequality: one lost frame is no stall, so
+	// 2 * paddingEvery * interval < stallFrom.
+	paddingEvery = 4
+	// freshFor is how long the figures of a report count.
+	freshFor    = 1500 * time.Millisecond
+	pingTimeout = time.Second
+	// probeName is the file that a disk is measured with. It loses this name at once, so no copy of the directory has it.
+	probeName = "probe.tmp"
+)
+
+// methodPing does nothing. Its connection is quiet, so a lost packet shows as a delay.
+const methodPing transport.Method[struct{}, struct{}] = "peers.ping"
+
+// pause returns the time until the next measurement. It varies, because limits of containers work in fixed periods.
+func pause() time.Duration { return interval*3/4 + rand.N(interval/2) }
+
+// disk has the measurements of one disk. Judge.mu guards it.
+type disk struct {
+	writes window
+	// open is when the running write began, or zero.
+	open time.Time
+}
+
+func (d *disk) age() time.Duration {
+	if d.open.IsZero() {
+		return 0
+	}
+	return time.Since(d.open)
+}
+
+// measureDisk writes and syncs one block again and again. An error counts as an answer of the disk. Full and failing
+// disks have their own handling.
+func (j *Judge) measureDisk(ctx context.Context, dir string, d *disk) {
+	var f vfs.File
+	block := make([]byte, vfs.BlockBytes)
+	for task.Sleep(ctx, pause()) {
+		j.mu.Lock()
+		d.open = time.Now()
+		j.mu.Unlock()
+		if f == nil {
+			f = createUnnamed(j.opt.FS, path.Join(dir, probeName))
+		}
+		if f != nil {
+			block[0]++ // some file systems skip a write that changes nothing
+			if _, err := f.WriteAt(block, 0); err == nil {
+				_ = f.SyncData()
+			}
+		}
+		j.mu.Lock()
+		d.writes.add(d.age())
+		d.open = time.Time{}
+		j.mu.Unlock()
+	}
+	if f != nil {
+		_ = f.Close() // nobody needs its bytes
+	}
+}
+
+// createUnnamed returns nil if the file cannot be created.
+func createUnnamed(fs vfs.FS, name string) vfs.File {
+	f, err := fs.Create(name)
+	if err != nil {
+		return nil
+	}
+	_ = fs.Remove(name) // otherwise the next start replaces it
+	return f
+}
+
+// peer has what this node knows of another one since that one's start. Judge.mu guards it.
+type peer struct {
+	report   *report
+	received time.Time
+	// withoutLarge counts its reports since its last large frame. Unlike a time, the count stands still while either
+	// process does, or while they are not connected.
+	withoutLarge int
+
+	pinging bool
+	pings   window
+	// fastest has the shortest round trips of this hour and the one before. They stand for the distance.
+	fastest   [2]time.Duration
+	hourBegan time.Time
+}
+
+func (p *peer) isFresh() bool { return time.Since(p.received) < freshFor }
+
+// addPing counts what a round trip took beyond twice the shortest one. So a distant node is not slow.
+func (p *peer) addPing(took time.Duration) {
+	switch {
+	case p.hourBegan.IsZero():
+		p.fastest, p.hourBegan = [2]time.Duration{took, took}, time.Now()
+	case time.Since(p.hourBegan) >= time.Hour:
+		p.fastest, p.hourBegan = [2]time.Duration{took, p.fastest[0]}, time.Now()
+	}
+	p.fastest[0] = min(p.fastest[0], took)
+	p.pings.add(max(0, took-2*min(p.fastest[0], p.fastest[1])))
+}
+
+func (p *peer) link() device {
+	link := device{Slow: p.pings.delay()}
+	if p.withoutLarge > paddingEvery+1 {
+		gap := time.Duration(p.withoutLarge) * interval
+		link.Stall = delay{Low: gap, High: gap}
+	}
+	return link
+}
+
+// ping measures one round trip. That to a silent node does not count, because it is dead and not slow.
+func (j *Judge) ping(ctx context.Context, node ident.NodeID, p *peer) {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	began := time.Now()
+	_, err := methodPing.Call(ctx, j.opt.Sender, node, struct{}{})
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	p.pinging = false
+	if (err == nil || errors.Is(err, context.DeadlineExceeded)) && p.isFresh() {
+		p.addPing(time.Since(began))
+	}
+}
+
+// measured returns this node's figures. j.mu is held.
+func (j *Judge) measured() *report {
+	logDisk := &j.logDisk
+	dataAge := j.dataDisk.age()
+	if j.opt.LogDir == "" {
+		logDisk = &j.dataDisk
+		dataAge = max(dataAge, j.opt.LogWriting())
+	}
+	r := &report{
+		Started: j.started,
+		Data:    device{Stall: j.dataStall.delay(dataAge), Slow: j.dataDisk.writes.delay()},
+		Log:     device{Stall: j.logStall.delay(max(logDisk.age(), j.opt.LogWriting())), Slow: logDisk.writes.delay()},
+		Process: j.wakeUps.delay(),
+		Links:   map[ident.NodeID]device{},
+	}
+	for node, p := range j.peers {
+		if link := p.link(); link != (device{}) && p.isFresh() {
+			r.Links[node] = link
+		}
+	}
+	return r
+}

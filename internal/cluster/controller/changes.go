@@ -223,9 +223,8 @@ func (cs *changes) askCreated(ctx context.Context) {
 			continue
 		}
 		cs.asking[node] = true
-		n := need{Paced: cs.pace.hasProducers(), Urgent: l.lastUrgent()}
 		cs.c.tasks.Go(func() {
-			p := cs.c.askProgress(ctx, node, n)
+			p := cs.c.askProgress(ctx, node)
 			cs.mu.Lock()
 			cs.created[node] = max(cs.created[node], p.Created)
 			cs.mu.Unlock()

@@ -1,14 +1,9 @@
 package controller
 
 import (
-	"context"
-	"slices"
-	"sync"
 	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/base/task"
-	"chronik/internal/cluster/metadata"
 )
 
 // Moves that begin together do the same work at the same time: leaders write checkpoints, and new replicas sync the
@@ -63,7 +58,7 @@ func (p *replacePace) adapt(waits time.Duration, working bool) {
 		return
 	}
 	switch {
-	case !p.hasProducers() && !working || p.usual == 0:
+	case time.Since(p.heard) >= producersGoneAfter && !working || p.usual == 0:
 		p.usual, p.rate = waits, rateLeast
 	case !working:
 		// A short disturbance, such as the death of the node that will return, must not count as usual.
@@ -79,59 +74,16 @@ func (p *replacePace) adapt(waits time.Duration, working bool) {
 	p.heard = time.Now()
 }
 
-func (p *replacePace) hasProducers() bool { return time.Since(p.heard) < producersGoneAfter }
-
 // allows reports whether a replacement may begin now.
 func (p *replacePace) allows() bool { return !time.Now().Before(p.next) }
 
 // count records that one has begun.
 func (p *replacePace) count() {
-	if !p.hasProducers() {
+	if time.Since(p.heard) >= producersGoneAfter {
 		return
 	}
 	if earliest := time.Now().Add(-3 * quickEvery); p.next.Before(earliest) {
 		p.next = earliest
 	}
 	p.next = p.next.Add(time.Duration(float64(time.Second) / p.rate))
-}
-
-// While the leaders slow down, a node creates its new replicas in small portions, and rests after each.
-const (
-	createFew  = 8
-	createRest = 10 * time.Millisecond
-	// needLasts is how long the need of a leader counts. It asks again much sooner while it waits.
-	needLasts = time.Second
-)
-
-// createPace decides whether the creation of replicas has time. Any goroutine may use it.
-type createPace struct {
-	mu     sync.Mutex
-	paced  time.Time       // when a leader has last said so
-	urgent ident.ReplicaID // the highest that a leader has named
-}
-
-func (p *createPace) hear(n need) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if n.Paced {
-		p.paced = time.Now()
-	}
-	p.urgent = max(p.urgent, n.Urgent)
-}
-
-// portion returns how many of the next replicas are created now. They are in the order of their ids. It rests first if
-// none of them is urgent.
-func (p *createPace) portion(ctx context.Context, next []metadata.Wanted, mayRest bool) int {
-	p.mu.Lock()
-	paced := time.Since(p.paced) < needLasts
-	firstUsual := slices.IndexFunc(next, func(w metadata.Wanted) bool { return w.Replica.ID > p.urgent })
-	p.mu.Unlock()
-	switch {
-	case !mayRest || !paced || firstUsual < 0:
-		return len(next)
-	case firstUsual > 0:
-		return firstUsual
-	}
-	task.Sleep(ctx, createRest)
-	return min(len(next), createFew)
 }

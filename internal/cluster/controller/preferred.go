@@ -57,7 +57,7 @@ type leaderships struct {
 // peers asks other nodes.
 type peers interface {
 	askPeers(ctx context.Context, method transport.Method[struct{}, []byte]) map[ident.NodeID]nodeSet
-	askProgress(ctx context.Context, node ident.NodeID, n need) progress
+	askProgress(ctx context.Context, node ident.NodeID) progress
 	electAt(ctx context.Context, leader ident.NodeID, groups []ident.RaftGroupID) elections
 }
 
@@ -126,7 +126,7 @@ func (l *leaderships) withoutBusy(ctx context.Context, due []handOver) []handOve
 		if _, asked := busy[h.to.Node]; !asked {
 			soon, cancel := context.WithTimeout(ctx, reachEvery)
 			defer cancel()
-			busy[h.to.Node] = l.askProgress(soon, h.to.Node, need{}).Busy
+			busy[h.to.Node] = l.askProgress(soon, h.to.Node).Busy
 		}
 		return busy[h.to.Node]
 	})

@@ -25,14 +25,6 @@ type progress struct {
 	Busy bool `json:"busy,omitempty"`
 }
 
-// need is what a leader says when it asks for the progress of a node.
-type need struct {
-	// Paced: it slows its replacements down for producers, so it needs the new replicas only little by little.
-	Paced bool `json:"paced,omitempty"`
-	// Urgent is the last new replica for which a group with clients waits, or 0.
-	Urgent ident.ReplicaID `json:"urgent,omitempty"`
-}
-
 // overloaded reports whether this node is late with its work, or has elections that wait.
 func (v *view) overloaded() bool {
 	r := v.groups.Recovery()
@@ -44,19 +36,18 @@ func (c *Controller) ownProgress() progress {
 }
 
 // serveProgress answers methodProgress.
-func (c *Controller) serveProgress(_ context.Context, _ transport.PeerInfo, n need) (progress, error) {
-	c.replicas.pace.hear(n)
+func (c *Controller) serveProgress(context.Context, transport.PeerInfo, struct{}) (progress, error) {
 	return c.ownProgress(), nil
 }
 
 // askProgress asks a node. One that does not answer counts as busy. One of an older release counts as ready for all.
-func (c *Controller) askProgress(ctx context.Context, node ident.NodeID, n need) progress {
+func (c *Controller) askProgress(ctx context.Context, node ident.NodeID) progress {
 	if node == c.node {
 		return c.ownProgress()
 	}
 	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
 	defer cancel()
-	p, err := methodProgress.Call(ctx, c.opt.Transport, node, n)
+	p, err := methodProgress.Call(ctx, c.opt.Transport, node, struct{}{})
 	switch {
 	case errors.Is(err, transport.ErrUnknownMethod):
 		return progress{Created: c.metadata.Image().NextReplica}

@@ -34,7 +34,6 @@ type replicas struct {
 	feed    *metadata.Feed
 	// created is progress.Created.
 	created atomic.Uint64
-	pace    createPace
 
 	// here has the replicas in the raftlog by their groups. comparedAt is when all of them were last compared with the
 	// Image, or zero after an error.
@@ -46,9 +45,7 @@ type replicas struct {
 func (rs *replicas) reconcileReplicas(ctx context.Context) error {
 	news := rs.feed.Take()
 	plan := rs.plan(news)
-	replacesOnly := !slices.ContainsFunc(plan.Create, func(w metadata.Wanted) bool { return w.Replica.Replaces == 0 })
-	mayRest := func() bool { return replacesOnly && rs.metadata.Image().NextReplica == news.Image.NextReplica }
-	complete, err := rs.create(ctx, plan.Create, mayRest, rs.createPortion)
+	complete, err := rs.create(ctx, plan.Create, rs.createPortion)
 	if complete {
 		rs.created.Store(uint64(news.Image.NextReplica))
 	}
@@ -93,14 +90,11 @@ func (rs *replicas) plan(news metadata.News) metadata.LocalPlan {
 
 // create creates the replicas that the Image names and that never existed, in portions. It also opens replicas that
 // exist and could not be opened. Without disk space, some may not open: the next pass tries them again, and the others
-// serve. complete means that the log has all of them. mayRest is false if the replicas of a new topic would wait.
+// serve. complete means that the log has all of them.
 func (rs *replicas) create(
-	ctx context.Context, wanted []metadata.Wanted, mayRest func() bool,
-	createPortion func([]metadata.Wanted) (bool, error),
+	ctx context.Context, wanted []metadata.Wanted, createPortion func([]metadata.Wanted) (bool, error),
 ) (complete bool, first error) {
-	for size := 0; len(wanted) > 0; wanted = wanted[size:] {
-		size = rs.pace.portion(ctx, wanted[:min(len(wanted), createAtOnce)], mayRest())
-		portion := wanted[:size]
+	for portion := range slices.Chunk(wanted, createAtOnce) {
 		if ctx.Err() != nil {
 			return false, ctx.Err()
 		}

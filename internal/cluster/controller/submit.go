@@ -27,7 +27,7 @@ const (
 	// methodLoads asks a peer for the sizes and loads of the groups that it leads.
 	methodLoads transport.Method[[]byte, []byte] = "groups.loads"
 	// methodProgress asks a peer how far it is with its own work.
-	methodProgress transport.Method[need, progress] = "peers.progress"
+	methodProgress transport.Method[struct{}, progress] = "peers.progress"
 )
 
 // The first byte of the answer to methodSubmit.

@@ -136,12 +136,3 @@ func (l *lane) awaitsCreation() (found bool) {
 	l.usual.Ascend(int64(l.created), first)
 	return found
 }
-
-// lastUrgent returns the highest replica of an urgent ticket that is not known to exist, or 0.
-func (l *lane) lastUrgent() (last ident.ReplicaID) {
-	l.urgent.Ascend(int64(l.created), func(_ int64, t *ticket) bool {
-		last = t.replica
-		return true
-	})
-	return last
-}

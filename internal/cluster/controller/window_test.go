@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -88,52 +87,12 @@ func TestNoCreationAfterAFailedOne(t *testing.T) {
 		wanted[i].Replica.ID = ident.ReplicaID(i)
 	}
 	rs, calls := &replicas{}, 0
-	complete, err := rs.create(t.Context(), wanted, mayRest, func([]metadata.Wanted) (bool, error) {
+	complete, err := rs.create(t.Context(), wanted, func([]metadata.Wanted) (bool, error) {
 		calls++
 		return calls != 2, errors.New("the disk is full") // the first portion is durable, but not opened
 	})
 	if complete || err == nil || calls != 2 || rs.created.Load() != createAtOnce {
 		t.Errorf("complete: %v, after %d portions, up to %d: %v", complete, calls, rs.created.Load(), err)
-	}
-}
-
-func mayRest() bool { return true }
-
-func TestCreationSlowsDownWithTheLeaders(t *testing.T) {
-	wanted := make([]metadata.Wanted, createAtOnce+20)
-	for i := range wanted {
-		wanted[i].Replica.ID = ident.ReplicaID(i + 1)
-	}
-	slow := need{Paced: true, Urgent: createAtOnce + 3}
-	for name, c := range map[string]struct {
-		need     need
-		age      time.Duration
-		newTopic bool
-		portions []int
-		rests    int64
-	}{
-		"no producers":    {portions: []int{createAtOnce, 20}},
-		"producers":       {need: slow, portions: []int{createAtOnce, 3, createFew, createFew, 1}, rests: 3},
-		"a new topic":     {need: slow, newTopic: true, portions: []int{createAtOnce, 20}},
-		"a silent leader": {need: slow, age: needLasts, portions: []int{createAtOnce, 20}},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			rs := &replicas{}
-			rs.pace.hear(c.need)
-			rs.pace.hear(need{}) // another leader
-			time.Sleep(c.age)
-			began := time.Now()
-			var portions []int
-			_, err := rs.create(t.Context(), wanted, func() bool { return !c.newTopic },
-				func(some []metadata.Wanted) (bool, error) {
-					portions = append(portions, len(some))
-					return true, nil
-				})
-			rests := int64(time.Since(began) / createRest)
-			if err != nil || !slices.Equal(portions, c.portions) || rests != c.rests {
-				t.Errorf("%s: portions %v with %d rests: %v", name, portions, rests, err)
-			}
-		})
 	}
 }
 

@@ -32,7 +32,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"meta.submit", string(testkit.Must(metadata.Encode(&metadata.CreateTopics{}))), "\x00"},
 			{"peers.reached", "", "\x00\x00\x00\x01"},
 			{"peers.serving", "", "\x00\x00\x00\x01"},
-			{"peers.progress", `{"paced":true,"urgent":7}`, `{"created":`},
+			{"peers.progress", "", `{"created":`},
 			{"leaders.elect", `[7]`, `{"7":{"`},
 			{"groups.loads", "\x01", ""},
 			{"meta.store_of", "\x00\x00\x00\x01", string(from.DirectoryID[:])},

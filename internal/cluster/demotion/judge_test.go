@@ -1,0 +1,165 @@
+package demotion
+
+import (
+	"testing"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup"
+)
+
+const (
+	slow  = 100 * time.Millisecond
+	hangs = time.Hour
+)
+
+func TestSickNodeIsDemotedAndRecovers(t *testing.T) {
+	for name, tc := range map[string]struct {
+		fault   fault
+		cause   string
+		seconds float64
+	}{
+		"data disk hangs":    {fault{data: hangs}, api.DiskStalled, 3},
+		"log disk hangs":     {fault{log: hangs}, api.DiskStalled, 3},
+		"one write hangs":    {fault{logHangs: true}, api.DiskStalled, 3},
+		"busy disk hangs":    {fault{data: hangs, writes: 1 << 30}, api.DiskStalled, 5},
+		"slow data disk":     {fault{data: slow}, api.DiskSlow, 8},
+		"slow log disk":      {fault{log: slow}, api.DiskSlow, 8},
+		"large packets lost": {fault{largeLostFrom: []ident.NodeID{1, 3}}, api.NetworkStalled, 3.5},
+		"packet loss":        {fault{loss: 0.5}, api.NetworkSlow, 15},
+		"clients cut off":    {fault{unreachable: true}, api.ClientsCutOff, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, 3, true, func(c *cluster) {
+				time.Sleep(3 * time.Second)
+				c.set(2, tc.fault)
+				c.await("[2 "+tc.cause+" demoted]", tc.seconds)
+				time.Sleep(2 * firstWait)
+				c.await("[2 "+tc.cause+" demoted]", 0)
+				c.set(2, fault{})
+				c.await("[2 recovers]", 13)
+				c.await("[]", 30)
+				c.expectDemotions(1)
+			})
+		})
+	}
+}
+
+// Rules D2 and D3.
+func TestNoDemotion(t *testing.T) {
+	for name, tc := range map[string]struct {
+		faults []fault
+		want   string
+	}{
+		"all disks are slow": {
+			[]fault{{data: slow}, {data: 3 * slow}, {data: slow}},
+			"[1 disk_slow like_others 2 disk_slow like_others 3 disk_slow like_others]",
+		},
+		"two disks hang": {
+			[]fault{{}, {data: hangs}, {data: hangs}}, "[2 disk_stalled like_others 3 disk_stalled like_others]",
+		},
+		"busy":            {[]fault{{}, {data: slow, writes: 1 << 30}, {}}, "[2 disk_slow busy]"},
+		"a little slower": {[]fault{{}, {data: slow / 10}, {}}, "[]"},
+		"far away":        {[]fault{{}, {distance: slow}, {}}, "[]"},
+		"one bad link":    {[]fault{{}, {largeLostFrom: []ident.NodeID{3}}, {}}, "[]"},
+		"two nodes":       {[]fault{{}, {data: slow}}, "[2 disk_slow no_comparison]"},
+		"single node":     {[]fault{{data: hangs}}, "[1 disk_stalled no_comparison]"},
+		"another is dead": {[]fault{{}, {data: slow}, {dead: true}}, "[2 disk_slow no_comparison]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, len(tc.faults), true, func(c *cluster) {
+				for i, f := range tc.faults {
+					c.set(ident.NodeID(i+1), f)
+				}
+				time.Sleep(20 * time.Second)
+				c.await(tc.want, 0)
+				for n := range c.judges {
+					c.set(n, fault{})
+				}
+				c.await("[]", 15)
+				c.expectDemotions(0)
+			})
+		})
+	}
+}
+
+func TestPausesAndAbsencesAreNoSickness(t *testing.T) {
+	inCluster(t, 3, true, func(c *cluster) {
+		for _, step := range []struct {
+			fault fault
+			lasts time.Duration
+		}{{fault{data: hangs}, 1800 * time.Millisecond}, {fault{dead: true}, 20 * time.Second}, {}} {
+			time.Sleep(15 * time.Second)
+			c.set(2, step.fault)
+			time.Sleep(step.lasts)
+			c.set(2, fault{})
+		}
+		c.expectDemotions(0)
+	})
+}
+
+func TestSettingOnlyReports(t *testing.T) {
+	inCluster(t, 3, false, func(c *cluster) {
+		c.set(2, fault{data: hangs})
+		c.await("[2 disk_stalled setting]", 3)
+		c.set(2, fault{})
+		c.await("[]", 4)
+		c.expectDemotions(0)
+	})
+}
+
+// Rule D4.
+func TestOnlyTheSickestMinorityIsDemoted(t *testing.T) {
+	inCluster(t, 5, true, func(c *cluster) {
+		c.set(2, fault{data: slow})
+		c.set(3, fault{data: slow})
+		c.await("[2 disk_slow demoted 3 disk_slow demoted]", 8)
+		c.set(5, fault{log: hangs})
+		c.await("[2 disk_slow demoted 3 disk_slow limit 5 disk_stalled demoted]", 3)
+		time.Sleep(time.Second)
+		for n, j := range c.judges {
+			if j.Fitness(2) != raftgroup.Slow || j.Fitness(3) != raftgroup.Fit || j.Fitness(5) != raftgroup.Stalled {
+				t.Errorf("node %d demotes %v", n, *j.demoted.Load())
+			}
+		}
+	})
+}
+
+// Rule D5.
+func TestEachRelapseDoublesTheWait(t *testing.T) {
+	inCluster(t, 3, true, func(c *cluster) {
+		for i, want := range []float64{30, 60, 120, 30} {
+			if i == 3 {
+				time.Sleep(forgetAfter)
+			}
+			c.set(2, fault{data: hangs})
+			c.await("[2 disk_stalled demoted]", 3)
+			c.set(2, fault{})
+			if got := c.await("[]", want+1); got < want-1 {
+				t.Errorf("time %d: it leads after %.0f s, want %.0f s", i+1, got, want)
+			}
+		}
+	})
+}
+
+// A late process makes its disk look slow, too.
+func TestLateProcess(t *testing.T) {
+	late := delay{Low: slow, High: slow}
+	for used, excuse := range map[time.Duration]string{slow: "", time.Second: api.KeptBusy} {
+		c := comparison{self: 1, nodes: 3, reports: map[ident.NodeID]*report{
+			1: {Process: late, Data: device{Slow: late}, Load: Work{Processor: used}}, 2: {}, 3: {},
+		}}
+		if f := c.diagnose(); f.text != "its process waits 100 ms for a processor" || f.excuse != excuse {
+			t.Errorf("with %v of processor time: %+v", used, f)
+		}
+	}
+}
+
+func TestMalformedReport(t *testing.T) {
+	for _, frame := range []string{"H", "H{", `H{"claim":-1}`, `H{"links":{"x":{}}}`} {
+		if err := New(Options{}).Frame(2, []byte(frame)); err == nil {
+			t.Errorf("%s is accepted", frame)
+		}
+	}
+}

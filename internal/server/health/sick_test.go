@@ -1,0 +1,34 @@
+package health
+
+import (
+	"strings"
+	"testing"
+
+	"chronik/internal/base/api"
+)
+
+func TestSickNode(t *testing.T) {
+	for _, tc := range []struct {
+		node int
+		s    api.Sickness
+		want string
+	}{
+		{2, api.Sickness{Cause: api.DiskStalled, Demoted: true}, "warning node 2: X; it leads nothing now"},
+		{1, api.Sickness{Cause: api.DiskSlow, Demoted: true}, "warning node 1: X; it still leads "},
+		{2, api.Sickness{Cause: api.DiskSlow, Demoted: true, RecoverySeconds: 20}, "note node 2 was sick"},
+		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptLikeOthers}, "note node 2: X; no leadership moves"},
+		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptBySetting}, "warning node 2: X; no leadership"},
+		{2, api.Sickness{Cause: api.DiskStalled, KeptBecause: api.KeptLikeOthers}, "error node 2: X; no leadership"},
+	} {
+		cl, answers := healthy()
+		tc.s.Text = "X"
+		cl.Nodes[tc.node-1].Sickness = &tc.s
+		h := Look(cl, answers).Health
+		if len(h.Problems) != 1 || h.Nodes[tc.node-1].Sickness == nil {
+			t.Fatalf("%+v: %+v", tc.s, h)
+		}
+		if p := h.Problems[0]; !strings.HasPrefix(p.Level+" "+p.Text, tc.want) || p.Advice == "" {
+			t.Errorf("%+v, want %s", p, tc.want)
+		}
+	}
+}

@@ -21,7 +21,9 @@ type Traffic struct {
 	// produce has the times to answer Produce requests. fetch has those of Fetch requests that return records, without
 	// the time for which they wait for new records.
 	produce, fetch latencies
-	past           past
+	// producedAt is the Unix time of the last request in produce.
+	producedAt atomic.Int64
+	past       past
 }
 
 // Bytes returns the size of all records that clients have sent and received.
@@ -47,7 +49,7 @@ func (m measured) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.
 			if !hasErrors(resp) {
 				m.t.bytesIn.Add(bytes)
 				m.t.recordsIn.Add(records)
-				m.t.produce.add(time.Since(req.Received))
+				m.t.produced(req.Received)
 			}
 			reply(resp)
 		})
@@ -65,6 +67,14 @@ func (m measured) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.
 		})
 	default:
 		m.Handler.Serve(ctx, req, reply)
+	}
+}
+
+// produced records the answer to a Produce request.
+func (t *Traffic) produced(received time.Time) {
+	t.produce.add(time.Since(received))
+	if at := received.Unix(); t.producedAt.Load() != at {
+		t.producedAt.Store(at)
 	}
 }
 
@@ -202,6 +212,9 @@ func (c *counts) percentile(before *counts, part float64) float64 {
 // fewWrites is the number of answers that are too few for a typical time.
 const fewWrites = 20
 
+// producersGoneSeconds is the time without writes after which no work yields to the producers before it.
+const producersGoneSeconds = 15
+
 // Waits returns a snapshot.Waits: it returns how long producers have waited since its last call that did not return 0.
 func (t *Traffic) Waits() func() time.Duration {
 	var mu sync.Mutex
@@ -214,7 +227,7 @@ func (t *Traffic) Waits() func() time.Duration {
 		for i := range now {
 			n += now[i] - before[i]
 		}
-		if n < fewWrites {
+		if n < fewWrites || time.Now().Unix()-t.producedAt.Load() > producersGoneSeconds {
 			return 0
 		}
 		ms := now.percentile(&before, 0.9)

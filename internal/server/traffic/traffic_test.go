@@ -110,7 +110,11 @@ func TestProducersWait(t *testing.T) {
 	if d := waits(); d != 0 {
 		t.Errorf("%v after too few answers", d)
 	}
-	tr.produce.add(time.Second)
+	tr.produced(time.Now().Add(-time.Minute))
+	if d := waits(); d != 0 {
+		t.Errorf("%v long after the last request", d)
+	}
+	tr.produced(time.Now())
 	if d := waits(); d < 8*time.Millisecond || d > 13*time.Millisecond {
 		t.Errorf("%v instead of 10 ms", d)
 	}

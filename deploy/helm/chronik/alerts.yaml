@@ -56,6 +56,22 @@ groups:
           summary: "{{ $labels.instance }} has replicas to catch up, and makes no progress"
           action: "'chronik status' and the node's log show the reason, see docs/emergencies.md#watch-a-return"
 
+      - alert: ChronikNodeDemoted
+        expr: chronik_node_demoted == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has given up its leaderships: {{ $labels.cause }}"
+          action: "Run 'chronik health', and repair the node before a second one fails, see docs/sick-nodes.md"
+
+      - alert: ChronikNodeSick
+        expr: chronik_node_sick == 1 unless chronik_node_demoted == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is in trouble and still leads: {{ $labels.cause }}"
+          action: "Run 'chronik health', which says why, see docs/sick-nodes.md#when-nothing-moves"
+
       - alert: ChronikDiskFull
         expr: chronik_broker_disk_full == 1
         for: 10s

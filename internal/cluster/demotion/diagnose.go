@@ -15,9 +15,9 @@ const (
 	stallFrom = 2 * time.Second
 	// slowFrom is the delay from which a node may be slow. One that is not sick is reported from notableFrom on.
 	slowFrom, notableFrom = 20 * time.Millisecond, 100 * time.Millisecond
-	// worseFactor is how much better a majority must be (rule D2).
+	// worseFactor is how much better a majority must be (rule U2).
 	worseFactor = 4
-	// A busy node does one and a half times the work of the others, and this much more in a second (rule D3).
+	// A busy node does one and a half times the work of the others, and this much more in a second (rule U3).
 	busyBytes     = 8 << 20
 	busyProcessor = 250 * time.Millisecond
 )
@@ -155,7 +155,7 @@ func timeText(d time.Duration) string {
 	return fmt.Sprintf("%d s", int(d.Seconds()))
 }
 
-// worksMore implements rule D3 for one kind of work.
+// worksMore implements rule U3 for one kind of work.
 func (c *comparison) worksMore(of func(Work) int64, margin int64) bool {
 	var others []int64
 	for node, r := range c.reports {

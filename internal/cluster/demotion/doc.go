@@ -7,11 +7,11 @@
 // Each node measures its disks, its connections and its process, and sends the results to all others. It judges only
 // itself, and its next report has the result. A node that cannot do even that is silent, and counts as dead.
 //
-//   - D1: No step needs a disk, a leader or the metadata's log. Nothing is stored, so a restart forgets all.
-//   - D2: A node is sick only if a majority of all nodes is much better. All nodes time the same small operations,
+//   - U1: No step needs a disk, a leader or the metadata's log. Nothing is stored, so a restart forgets all.
+//   - U2: A node is sick only if a majority of all nodes is much better. All nodes time the same small operations,
 //     which wait in none of our queues.
-//   - D3: A node that works much more than the others is busy, and not sick.
-//   - D4: Fewer than half of the nodes are demoted, the sickest first. Each node applies this limit to all reports.
-//   - D5: A node leads again after a time without trouble. That time doubles with each relapse.
-//   - D6: The judgement only chooses among the leaders that Raft allows. A wrong one cannot lose a record.
+//   - U3: A node that works much more than the others is busy, and not sick.
+//   - U4: Fewer than half of the nodes are demoted, the sickest first. Each node applies this limit to all reports.
+//   - U5: A node leads again after a time without trouble. That time doubles with each relapse.
+//   - U6: The judgement only chooses among the leaders that Raft allows. A wrong one cannot lose a record.
 package demotion

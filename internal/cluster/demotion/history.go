@@ -15,7 +15,7 @@ const (
 	confirmStall, confirmSlow, confirmExcused = 2, 6, 25
 	// symptomLasts is how long a symptom counts after it was last seen.
 	symptomLasts = 3 * time.Second
-	// The time without trouble after which a node leads again (rule D5).
+	// The time without trouble after which a node leads again (rule U5).
 	firstWait, longestWait = 30 * time.Second, 32 * time.Minute
 	// forgetAfter is how long a node must lead until new trouble is no relapse.
 	forgetAfter = time.Hour

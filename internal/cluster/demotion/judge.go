@@ -45,7 +45,7 @@ type Options struct {
 type Judge struct {
 	opt     Options
 	started int64
-	// demoted has the sick nodes after rule D4.
+	// demoted has the sick nodes after rule U4.
 	demoted   atomic.Pointer[map[ident.NodeID]raftgroup.Fitness]
 	changed   task.Signal
 	demotions atomic.Int64
@@ -243,7 +243,7 @@ func (j *Judge) reports(age time.Duration) map[ident.NodeID]*report {
 	return all
 }
 
-// limit applies rule D4, and publishes the result. j.mu is held.
+// limit applies rule U4, and publishes the result. j.mu is held.
 func (j *Judge) limit() {
 	claims := j.reports(claimLasts)
 	maps.DeleteFunc(claims, func(_ ident.NodeID, r *report) bool { return !r.Claim.Demoted() })

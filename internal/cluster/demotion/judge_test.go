@@ -35,7 +35,7 @@ func TestSickNodeIsDemotedAndRecovers(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				c.set(2, tc.fault)
 				c.await("[2 "+tc.cause+" demoted]", tc.seconds)
-				time.Sleep(2 * firstWait)
+				time.Sleep(firstWait + time.Second)
 				c.await("[2 "+tc.cause+" demoted]", 0)
 				c.set(2, fault{})
 				c.await("[2 recovers]", 13)
@@ -46,7 +46,7 @@ func TestSickNodeIsDemotedAndRecovers(t *testing.T) {
 	}
 }
 
-// Rules D2 and D3.
+// Rules U2 and U3.
 func TestNoDemotion(t *testing.T) {
 	for name, tc := range map[string]struct {
 		faults []fault
@@ -109,7 +109,7 @@ func TestSettingOnlyReports(t *testing.T) {
 	})
 }
 
-// Rule D4.
+// Rule U4.
 func TestOnlyTheSickestMinorityIsDemoted(t *testing.T) {
 	inCluster(t, 5, true, func(c *cluster) {
 		c.set(2, fault{data: slow})
@@ -126,12 +126,15 @@ func TestOnlyTheSickestMinorityIsDemoted(t *testing.T) {
 	})
 }
 
-// Rule D5.
+// Rule U5.
 func TestEachRelapseDoublesTheWait(t *testing.T) {
 	inCluster(t, 3, true, func(c *cluster) {
 		for i, want := range []float64{30, 60, 120, 30} {
 			if i == 3 {
-				time.Sleep(forgetAfter)
+				j := c.judges[2]
+				j.mu.Lock()
+				j.history.recoveredAt = time.Now().Add(-forgetAfter)
+				j.mu.Unlock()
 			}
 			c.set(2, fault{data: hangs})
 			c.await("[2 disk_stalled demoted]", 3)

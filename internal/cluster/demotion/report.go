@@ -39,7 +39,7 @@ type report struct {
 	Links map[ident.NodeID]device `json:"links,omitempty"`
 	// Load is the node's work in one second.
 	Load Work `json:"load,omitzero"`
-	// Claim is the node's judgement of itself, before rule D4.
+	// Claim is the node's judgement of itself, before rule U4.
 	Claim    raftgroup.Fitness `json:"claim,omitempty"`
 	Sickness *api.Sickness     `json:"sickness,omitempty"`
 }

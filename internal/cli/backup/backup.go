@@ -36,7 +36,8 @@ func isInternal(topic string) bool {
 }
 
 // withLocalTimes changes the times in the errors of c. The nodes write them in UTC, because they do not know the zone
-// of the operator.
+// of the operator. Their errors are released texts without fields, so the times must be found in the text. Nothing is
+// decided by them, and a time that is missed stays correct.
 func withLocalTimes(c *cobra.Command) {
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -65,7 +65,7 @@ func HintOf(err error) string {
 			return h.hint
 		}
 	}
-	if kafkaerr.TooOld(err) {
+	if errors.Is(kafkaerr.Typed(err), kafkaerr.ErrTooOld) {
 		return UpgradeHint
 	}
 	return ""

@@ -21,6 +21,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/clientconfig"
 	"chronik/internal/server/auth"
 )
@@ -130,14 +131,14 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 		eof       *kgo.ErrFirstReadEOF
 	)
 	path := pathOf(f)
-	switch {
+	switch err := kafkaerr.Typed(err); {
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Sprintf("the node refuses the login of the user %q", userOf(f)), loginHint(f)
 	case errors.Is(err, kerr.IllegalSaslState):
 		return "the node accepts no login at this address", "with TLS, " + path + " needs " + example +
 			" and the CA; without TLS and a login, it needs security.protocol=PLAINTEXT. " +
 			"If a listener of kafka.listeners takes the logins, use its port"
-	case err != nil && strings.Contains(err.Error(), "beginning of an HTTP response"):
+	case errors.Is(err, kafkaerr.ErrHTTP):
 		return "an HTTP server answers at this address", "is it the admin address? Commands need the address for " +
 			"Kafka clients, usually with port 9092"
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
@@ -155,8 +156,7 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 	case errors.As(err, &host):
 		return "the node's certificate is for other names", "connect to one of the certificate's names, or make a " +
 			"certificate that has this one"
-	case clientconfig.NotTLS(err) || strings.Contains(err.Error(), "tls: handshake failure"):
-		// the answer of a port without TLS
+	case clientconfig.NotTLS(err) || errors.Is(err, kafkaerr.ErrNoTLS):
 		return "the node does not use TLS at this address", "is the port right? Without TLS, " + path +
 			" needs security.protocol=PLAINTEXT"
 	case errors.As(err, &eof) && (f == nil || f.TLS == nil):

@@ -95,5 +95,23 @@ func ExplainFetch(err error) error {
 	return err
 }
 
-// TooOld reports whether the broker does not know a request. The client does not export this error.
-func TooOld(err error) bool { return strings.Contains(err.Error(), "broker is too old") }
+// Errors that Typed finds. Each text is a part of the original one.
+var (
+	// ErrTooOld means that the broker does not know a request.
+	ErrTooOld = errors.New("broker is too old")
+	// ErrHTTP means that an HTTP server has answered.
+	ErrHTTP = errors.New("beginning of an HTTP response")
+	// ErrNoTLS is the answer of a node's port without TLS to a handshake.
+	ErrNoTLS = errors.New("tls: handshake failure")
+)
+
+// Typed lets an error of the Kafka client match those above. franz-go and crypto/tls export no types for them, so it
+// reads the text. err may be nil.
+func Typed(err error) error {
+	for _, known := range []error{ErrTooOld, ErrHTTP, ErrNoTLS} {
+		if err != nil && strings.Contains(err.Error(), known.Error()) {
+			return api.Mark(err, known)
+		}
+	}
+	return err
+}

@@ -66,7 +66,7 @@ func (c *Cluster) describe(ctx context.Context, group string) (*GroupDetail, *ki
 		switch a := askAbout(ctx, c, group, k.describe); {
 		case a.err == nil:
 			return a.value, k, nil
-		case !errors.Is(a.err, kerr.GroupIDNotFound) && !kafkaerr.TooOld(a.err):
+		case !errors.Is(a.err, kerr.GroupIDNotFound) && !errors.Is(kafkaerr.Typed(a.err), kafkaerr.ErrTooOld):
 			return nil, nil, groupError(group, a.err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"regexp"
 	"regexp/syntax"
@@ -63,9 +64,11 @@ func (l literal) in(text []byte) bool {
 
 func newExpression(text string) (*expression, error) {
 	tree, err := syntax.Parse(text, syntax.Perl)
+	if bad, ok := errors.AsType[*syntax.Error](err); ok {
+		err = fmt.Errorf("%s: `%s`", bad.Code, bad.Expr)
+	}
 	if err != nil {
-		return nil, api.Errorf(api.ErrInput, "the regular expression is not valid: %s",
-			strings.TrimPrefix(err.Error(), "error parsing regexp: "))
+		return nil, api.Errorf(api.ErrInput, "the regular expression is not valid: %v", err)
 	}
 	e := &expression{instructions: codec.RegexpSize(tree), literal: literalOf(tree)}
 	e.words = wordsOf(e.literal)

@@ -168,7 +168,7 @@ func (r *raftSide) halt(err error) {
 		r.quarantine(err)
 		return
 	}
-	if errors.Is(err, errFileReplaced) {
+	if errors.Is(err, ErrMissedCompaction) {
 		r.log.Info("replica has missed passes of compaction and needs a snapshot", "err", err)
 	} else {
 		r.log.Error("halted replica", "err", err)

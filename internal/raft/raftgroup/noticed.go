@@ -24,15 +24,29 @@ const (
 	DamagedTransfer   DamageKind = "transfer"   // records or files, found while they were sent to another node
 )
 
-// errFileReplaced is the reason of a replica that was away for several passes of compaction. Nothing is damaged.
-var errFileReplaced = errors.New("apply waits for a file that was replaced")
+// ErrMissedCompaction is the reason of a replica that was away for several passes of compaction. Nothing is damaged.
+var ErrMissedCompaction = errors.New("apply waits for a file that was replaced")
 
-// MissedCompaction reports whether the reason of a halted replica is only that it needs a snapshot. It takes a text,
-// because the reason may come from another node.
-func MissedCompaction(reason string) bool { return strings.Contains(reason, errFileReplaced.Error()) }
+// knownReasons are the errors that ParseReason finds. Nodes of other releases know their texts, so these never change.
+var knownReasons = append([]error{ErrNoSoundCopy, ErrRepairFailed, syscall.ENOSPC}, harmless...)
+
+// ParseReason returns the known errors that the Reason of a replica names, for errors.Is. Nodes report a reason only
+// as a text.
+func ParseReason(reason string) error {
+	if reason == "" {
+		return nil
+	}
+	var found []error
+	for _, err := range knownReasons {
+		if strings.Contains(reason, err.Error()) {
+			found = append(found, err)
+		}
+	}
+	return errors.Join(found...)
+}
 
 // harmless has the errors that stop a replica although its data and its disk are sound.
-var harmless = []error{codec.ErrNewer, errFileReplaced, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
+var harmless = []error{codec.ErrNewer, ErrMissedCompaction, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
 
 // isDamage reports whether an error that stops a replica gives a reason to distrust the disk.
 func isDamage(err error) bool {

@@ -186,7 +186,7 @@ func (r *shared) needFile(f PreparedFile) {
 		r.files.reportWait(o)
 		if old := r.files.byName[f.Name]; old != nil && !old.running() {
 			if old.all && errors.Is(old.err, snapshot.ErrNoFile) {
-				r.failApply(fmt.Errorf("%w: %w", errFileReplaced, old.err))
+				r.failApply(fmt.Errorf("%w: %w", ErrMissedCompaction, old.err))
 				return
 			}
 			if old.err == nil {

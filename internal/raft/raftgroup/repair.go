@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"chronik/internal/base/backoff"
@@ -27,17 +26,10 @@ type DamageReporter interface {
 // replica has whole.
 var ErrNoSoundCopy = errors.New("found no sound copy")
 
-var (
-	errRepairFailed = errors.New("the repair has failed")
-	errFoundNothing = errors.New("damage is reported again and again, but a check of all files finds none")
-)
+// ErrRepairFailed wraps any other error of a repair in the reason of a running replica.
+var ErrRepairFailed = errors.New("the repair has failed")
 
-// LacksSoundCopy reports whether the reason of a running replica is an ErrNoSoundCopy. It takes a text, because the
-// reason may come from another node.
-func LacksSoundCopy(reason string) bool { return strings.HasPrefix(reason, ErrNoSoundCopy.Error()) }
-
-// RepairFailed reports whether the reason of a running replica is any other error of its repair.
-func RepairFailed(reason string) bool { return strings.HasPrefix(reason, errRepairFailed.Error()) }
+var errFoundNothing = errors.New("damage is reported again and again, but a check of all files finds none")
 
 const (
 	// The pause after a repair that has left damage doubles from firstRepairPause to longestRepairPause.
@@ -119,7 +111,7 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 	nextSearch := rp.next.Add(searchPauses * time.Since(began))
 	rp.failed = needsReplacement(err)
 	if !errors.Is(err, ErrNoSoundCopy) {
-		err = fmt.Errorf("%w: %w", errRepairFailed, err)
+		err = fmt.Errorf("%w: %w", ErrRepairFailed, err)
 		rp.next = nextSearch
 	} else if !began.Before(rp.nextSearch) {
 		rp.nextSearch = nextSearch

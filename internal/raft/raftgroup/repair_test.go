@@ -46,7 +46,7 @@ func TestDamagedVoterIsNoSuccessor(t *testing.T) {
 		}
 		c.fill("k", 10, 20)
 		for _, nd := range c.nodes {
-			if nd.wantsReplacement() || !LacksSoundCopy(nd.replica().Status().Reason) {
+			if nd.wantsReplacement() || !errors.Is(ParseReason(nd.replica().Status().Reason), ErrNoSoundCopy) {
 				t.Errorf("node %d gives up its copy, or has the reason %q", nd.id, nd.replica().Status().Reason)
 			}
 		}

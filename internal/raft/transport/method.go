@@ -25,7 +25,8 @@ type Method[Request, Answer any] string
 // ErrUnknownMethod matches the error of a node that does not know a method, because its release is older.
 var ErrUnknownMethod = errors.New("unknown method")
 
-// Is implements the interface of errors.Is.
+// Is gives the error its type again, for errors.Is. Only a node of an older release lacks a method, and it sends
+// nothing but this text.
 func (e *RemoteError) Is(target error) bool {
 	return target == ErrUnknownMethod && strings.HasPrefix(e.Text, ErrUnknownMethod.Error())
 }

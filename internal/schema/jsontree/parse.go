@@ -57,9 +57,14 @@ func (s *scanner) want(thing string) error {
 	if s.pos < len(s.text) {
 		found = fmt.Sprintf("%.12q", s.text[s.pos:])
 	}
-	return fmt.Errorf("invalid JSON in line %d, column %d: want %s, found %s", 1+strings.Count(before, "\n"), column,
-		thing, found)
+	line := 1 + strings.Count(before, "\n")
+	return &PlaceError{fmt.Sprintf("line %d, column %d: want %s, found %s", line, column, thing, found)}
 }
+
+// PlaceError is a mistake at a place of the text. Detail names both.
+type PlaceError struct{ Detail string }
+
+func (e *PlaceError) Error() string { return "invalid JSON in " + e.Detail }
 
 func (s *scanner) skipSpace() {
 	for s.pos < len(s.text) {

@@ -255,9 +255,12 @@ func (e *Encoder) Encode(ctx context.Context, c Choice, edit Edit) (value []byte
 		return nil, nil, err
 	}
 	payload, warnings, err := s.parsed.Encode(edit.JSON, opt)
-	if _, syntax := errors.AsType[schema.SyntaxError](err); syntax {
-		return nil, nil, api.Errorf(api.ErrInput, "the %s is not JSON: %s", edit.Name,
-			strings.TrimPrefix(err.Error(), "invalid JSON in "))
+	if syntax, ok := errors.AsType[schema.SyntaxError](err); ok {
+		cause := syntax.Error()
+		if at, ok := errors.AsType[*jsontree.PlaceError](syntax.Err); ok {
+			cause = at.Detail
+		}
+		return nil, nil, api.Errorf(api.ErrInput, "the %s is not JSON: %s", edit.Name, cause)
 	}
 	if err != nil {
 		mismatch := MismatchError{

@@ -96,6 +96,5 @@ func (f *File) Authorize(r *http.Request) error {
 // NotTLS reports whether a request over TLS has failed because the other end does not use TLS.
 func NotTLS(err error) bool {
 	header := tls.RecordHeaderError{}
-	return errors.As(err, &header) || err != nil &&
-		strings.Contains(err.Error(), "server gave HTTP response to HTTPS client")
+	return errors.As(err, &header) || errors.Is(err, http.ErrSchemeMismatch)
 }

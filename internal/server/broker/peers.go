@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"chronik/internal/base/hint"
@@ -131,7 +132,7 @@ func (s *session) LeaderChanged(
 
 // Quarantined implements raftgroup.Events.
 func (s *session) Quarantined(group ident.RaftGroupID, replica ident.ReplicaID, err error) {
-	if !raftgroup.MissedCompaction(err.Error()) {
+	if !errors.Is(err, raftgroup.ErrMissedCompaction) {
 		s.b.quarantines.Inc()
 	}
 	s.served.remove(group, replica)

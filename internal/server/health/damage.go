@@ -2,8 +2,8 @@ package health
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"strings"
 	"syscall"
 
 	"chronik/internal/base/api"
@@ -36,12 +36,12 @@ func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 		case stopped:
 			d.stopped.add(p.RaftGroup, r.Node, row.Reason)
 		case row.State != stateRunning:
-		case raftgroup.LacksSoundCopy(row.Reason):
+		case row.because(raftgroup.ErrNoSoundCopy):
 			d.noCopy.add(p.RaftGroup, r.Node, row.Reason)
 			if len(d.offsets) < len(d.noCopy.groups) {
 				d.offsets = append(d.offsets, fmt.Sprintf("%s: node %d has %s", p.RaftGroup, r.Node, row.Reason))
 			}
-		case row.Role == "leader" && raftgroup.RepairFailed(row.Reason):
+		case row.Role == "leader" && row.because(raftgroup.ErrRepairFailed):
 			d.failed.add(p.RaftGroup, r.Node, row.Reason)
 		case row.Role == "leader":
 			d.leads.add(p.RaftGroup, r.Node, row.Reason)
@@ -52,6 +52,9 @@ func (d *damageProblems) add(p *api.Partition, rows []*Row) (stopped bool) {
 	return stopped
 }
 
+// because reports whether err is the reason of the replica's condition.
+func (r *Row) because(err error) bool { return errors.Is(raftgroup.ParseReason(r.Reason), err) }
+
 // stoppedByDamage reports whether no voter of a partition can lead, or too few can vote. A halted replica still votes.
 func stoppedByDamage(p *api.Partition, rows []*Row) bool {
 	var voters, halted, quarantined int
@@ -61,7 +64,7 @@ func stoppedByDamage(p *api.Partition, rows []*Row) bool {
 		}
 		voters++
 		switch row := rows[i]; {
-		case row == nil || row.State == stateRunning || strings.Contains(row.Reason, codec.ErrNewer.Error()):
+		case row == nil || row.State == stateRunning || row.because(codec.ErrNewer):
 		case row.State == raftgroup.StateHalted.String():
 			halted++
 		case row.State == raftgroup.StateQuarantined.String():
@@ -99,17 +102,16 @@ func (d *damageProblems) problems() (out []api.Problem) {
 }
 
 // damagedAdvice returns the advice about a replica that has stopped for this reason.
-func damagedAdvice(reason string) string {
+func damagedAdvice(reason error) string {
 	const replaced = "the cluster replaces it by itself; "
-	because := func(err error) bool { return strings.Contains(reason, err.Error()) }
 	switch {
-	case because(codec.ErrNewer):
+	case errors.Is(reason, codec.ErrNewer):
 		return "its data is intact: " + codec.ErrNewer.Error()
-	case because(syscall.EMFILE):
+	case errors.Is(reason, syscall.EMFILE):
 		return replaced + "raise the node's limit of open files"
-	case because(syscall.ENOMEM):
+	case errors.Is(reason, syscall.ENOMEM):
 		return replaced + "give the node more memory"
-	case because(syscall.ENOSPC):
+	case errors.Is(reason, syscall.ENOSPC):
 		return replaced + "free space on the node's disk"
 	}
 	return replaced + "check the disk"

@@ -167,7 +167,7 @@ func (v *View) nodes(answers []Answer) []api.NodeHealth {
 				h.State, h.Reason = api.NodeStarting, st.Replicas.Starting
 			}
 		case slices.Contains(awaited, n.ID):
-			h.State, h.Reason = api.NodeUnreachable, ErrNotJoined.Error()
+			h.State, h.Reason = api.NodeUnreachable, reasonNotJoined
 		case n.Alive:
 			h.State, h.Reason = api.NodeUnknown, errorText(answers[i].Err)
 		default:

@@ -7,11 +7,14 @@ import (
 	"chronik/internal/base/api"
 )
 
-// ErrNotJoined is the reason why a node of a restored or recovered cluster has no address and no state.
-var ErrNotJoined = errors.New("it has not joined this cluster yet")
+// reasonNotJoined is the reason why a node of a restored or recovered cluster has no address and no state.
+const reasonNotJoined = "it has not joined this cluster yet"
+
+// ErrNotJoined is the error of a question to such a node.
+var ErrNotJoined = errors.New(reasonNotJoined)
 
 // Awaited reports whether a restored or recovered cluster still waits for the node to join.
-func Awaited(n api.NodeHealth) bool { return n.Reason == ErrNotJoined.Error() }
+func Awaited(n api.NodeHealth) bool { return n.Reason == reasonNotJoined }
 
 // notJoined reports the nodes that a restored or recovered cluster waits for.
 func notJoined(nodes []api.NodeHealth) []api.Problem {

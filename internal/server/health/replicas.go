@@ -79,7 +79,7 @@ func (v *View) replicaKind(r api.PartitionReplica, row *Row) string {
 		return Receiving
 	case row == nil:
 		return TooFewReplicas
-	case raftgroup.MissedCompaction(row.Reason):
+	case row.because(raftgroup.ErrMissedCompaction):
 		return Receiving // it halts to get a snapshot
 	case row.State != stateRunning:
 		return Damaged
@@ -101,7 +101,7 @@ func (v *View) replicaProblem(kind string, a *affected) api.Problem {
 	switch kind {
 	case Damaged:
 		p.Text = fmt.Sprintf("%s with a damaged replica on %s: %s: %s", partitions, on, names(a.groups), a.reason)
-		p.Advice = damagedAdvice(a.reason)
+		p.Advice = damagedAdvice(raftgroup.ParseReason(a.reason))
 	case TooFewReplicas:
 		p.Text = fmt.Sprintf("%s with too few replicas, missing on %s: %s", partitions, on, names(a.groups))
 		p.Advice = "stop no other node until they are complete"

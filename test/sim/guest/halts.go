@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 
@@ -51,7 +52,8 @@ func (n *node) lostReplica(m *mount, reason string) {
 	n.disk.mu.Lock()
 	dead, harmed := m.dead, n.disk.harmed
 	n.disk.mu.Unlock()
-	if !dead && !harmed && !raftgroup.MissedCompaction(reason) { // such a replica halts to get a snapshot
+	needsSnapshot := errors.Is(raftgroup.ParseReason(reason), raftgroup.ErrMissedCompaction)
+	if !dead && !harmed && !needsSnapshot {
 		n.w.fail("no replica halts without a cause", "node %d: %s", n.id, reason)
 	}
 }

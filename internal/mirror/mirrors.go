@@ -231,10 +231,8 @@ func (p *parts) run() {
 func (p *parts) watchSource(ctx context.Context) {
 	var topicsAt, lateAt time.Time // of the last questions
 	var seen *metadata.Mirror
-	for range task.Every(ctx, link.PassEvery) {
-		if !p.manager.Leads() {
-			continue
-		}
+	var err error // of the last commit
+	job := p.manager.Job("watch-source", func(ctx context.Context) error {
 		due := time.Since(topicsAt) >= link.TopicsEvery
 		if due {
 			topicsAt = time.Now()
@@ -245,8 +243,11 @@ func (p *parts) watchSource(ctx context.Context) {
 		}
 		if time.Since(lateAt) >= link.LateEvery {
 			lateAt = time.Now()
-			p.reverter.NoteSourceEnds(ctx)
+			err = p.reverter.NoteSourceEnds(ctx)
 			p.promoter.WatchLate(ctx)
 		}
-	}
+		return err
+	})
+	job.Delay = link.PassEvery
+	p.Opt.Jobs.Run(ctx, job)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -47,20 +46,22 @@ func (r *Runner) add(job Job) *state {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := &state{Job: job}
-	r.running[job.Name] = s
+	r.running = append(r.running, s)
 	return s
 }
 
 func (r *Runner) remove(s *state) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.running, s.Name)
+	r.running = slices.DeleteFunc(r.running, func(other *state) bool { return other == s })
 }
 
+// sorted returns one job for each name. A job may begin before its cancelled predecessor has returned.
 func (r *Runner) sorted() []*state {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.SortedFunc(maps.Values(r.running), func(a, b *state) int { return cmp.Compare(a.Name, b.Name) })
+	all := slices.SortedFunc(slices.Values(r.running), func(a, b *state) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(all, func(a, b *state) bool { return a.Name == b.Name })
 }
 
 func (s *state) forget() {

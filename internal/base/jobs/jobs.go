@@ -92,12 +92,12 @@ type Runner struct {
 	resources map[Need]Resource
 
 	mu      sync.Mutex
-	running map[string]*state
+	running []*state
 }
 
 // NewRunner returns a Runner without jobs.
 func NewRunner(log *slog.Logger, resources map[Need]Resource) *Runner {
-	return &Runner{log: log, resources: resources, running: map[string]*state{}}
+	return &Runner{log: log, resources: resources}
 }
 
 // Run repeats a job until ctx ends or the job is done.

@@ -131,3 +131,20 @@ func TestEachCauseIsLoggedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestJobOverlapsWithItsPredecessor(t *testing.T) {
+	run(t, Job{Every: time.Second}, func(t *testing.T, r *rig) {
+		sleep(1)
+		ctx, cancel := context.WithCancel(t.Context())
+		go r.Run(ctx, Job{Name: "sweep", Every: time.Second, Do: func(context.Context) error { return errBroken }})
+		sleep(40)
+		if got := r.Failing(); len(got) != 1 {
+			t.Errorf("while both run: %v", got)
+		}
+		cancel()
+		sleep(1)
+		if got := r.Failing(); len(got) != 1 {
+			t.Errorf("after the end of one: %v", got)
+		}
+	})
+}

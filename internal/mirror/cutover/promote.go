@@ -61,25 +61,26 @@ func (pr *Promoter) Run(ctx context.Context) {
 
 // watchPromotions lets topics cut over when they are ready.
 func (pr *Promoter) watchPromotions(ctx context.Context) {
-	pr.Poll(ctx, func() bool {
+	pr.Poll(ctx, "promote-topics", func() (bool, error) {
 		names := pr.Link.Topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoting })
-		if len(names) > 0 {
-			pr.decide(ctx, names)
+		if len(names) == 0 {
+			return false, nil
 		}
-		return len(names) > 0
+		return true, pr.decide(ctx, names)
 	})
 }
 
 // watchTopics records the progress of the partitions. It never asks the source, so a failover does not wait for it.
 func (pr *Promoter) watchTopics(ctx context.Context) {
 	var looked time.Time
-	pr.Poll(ctx, func() bool {
+	var err error
+	pr.Poll(ctx, "record-mirror-progress", func() (bool, error) {
 		busy := len(pr.Link.Topics(ending)) > 0
-		if busy || time.Since(looked) >= recordEvery && pr.dueToRecord() {
+		if busy || time.Since(looked) >= recordEvery && (err != nil || pr.dueToRecord()) {
 			looked = time.Now()
-			pr.record(ctx)
+			err = pr.record(ctx)
 		}
-		return busy
+		return busy, err
 	})
 }
 
@@ -104,7 +105,7 @@ func (pr *Promoter) staleCaughtUp(t *metadata.Topic) bool {
 }
 
 // decide commits CuttingOver for the topics that are ready, and Following for those whose time is over.
-func (pr *Promoter) decide(ctx context.Context, names []string) {
+func (pr *Promoter) decide(ctx context.Context, names []string) error {
 	img, now := pr.Link.Opt.Metadata.Image(), pr.Link.Opt.Wall()
 	all := pr.Link.Opt.Gather(ctx, pr.Link.Name, false)
 	ready := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
@@ -112,7 +113,7 @@ func (pr *Promoter) decide(ctx context.Context, names []string) {
 		return t == nil || t.Mirroring == nil || len(Obstacles(t.Mirroring, all.Partitions(t))) > 0
 	})
 	configs, hindrance := pr.lastLook(ctx, ready)
-	pr.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+	return pr.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		switch {
 		case t.Mirroring.State != metadata.Promoting:
 			return false
@@ -133,11 +134,11 @@ func (pr *Promoter) decide(ctx context.Context, names []string) {
 }
 
 // record commits which topics have cut over, and which are caught up.
-func (pr *Promoter) record(ctx context.Context) {
+func (pr *Promoter) record(ctx context.Context) error {
 	img, now := pr.Link.Opt.Metadata.Image(), pr.Link.Opt.Wall()
 	all := pr.Link.Opt.Gather(ctx, pr.Link.Name, false)
 	names := pr.Link.Topics(func(c *metadata.Mirroring) bool { return ending(c) || link.IsFetching(c) })
-	pr.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+	return pr.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		if ending(t.Mirroring) {
 			return complete(&c.Mirroring, all.Partitions(t))
 		}

@@ -20,7 +20,8 @@ import (
 func (pr *Promoter) watchClosing(ctx context.Context) {
 	var tried []string
 	var triedAt, repairAt time.Time
-	pr.Poll(ctx, func() bool {
+	var err error
+	pr.Poll(ctx, "close-sources", func() (bool, error) {
 		closing := pr.Link.Topics((*metadata.Mirroring).ClosesSource)
 		opening := pr.Link.Topics(func(c *metadata.Mirroring) bool {
 			return c.Back.Open && c.State == metadata.Promoted
@@ -28,26 +29,28 @@ func (pr *Promoter) watchClosing(ctx context.Context) {
 		names := slices.Concat(closing, []string{""}, opening)
 		if !slices.Equal(names, tried) || time.Since(triedAt) >= link.LateEvery {
 			tried, triedAt = names, time.Now()
-			pr.closeSources(ctx, closing)
+			err = pr.closeSources(ctx, closing)
 			pr.Reverter.OpenSources(ctx, opening)
 		}
 		if time.Now().After(repairAt) {
 			repairAt = time.Now().Add(pr.repairClosed(ctx))
 		}
-		return false
+		return false, err
 	})
 }
 
 var errLagging = errors.New("it is closed when its replicas there are in sync")
 
-// closeSources closes topics, and commits that. A topic that the source has deleted needs no closing.
-func (pr *Promoter) closeSources(ctx context.Context, names []string) {
+// closeSources closes topics, and commits that. A topic that the source has deleted needs no closing. The error is
+// that of the commit.
+func (pr *Promoter) closeSources(ctx context.Context, names []string) error {
 	errs := pr.tryClosing(ctx, names)
 	_, err := pr.Link.Opt.Change(ctx, pr.Link.Name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		c.Mirroring.Promotion.CloseSource = false
 		return t.Mirroring.ClosesSource() && (errs[t.Name] == nil || errors.Is(errs[t.Name], link.ErrDeleted))
 	})
 	pr.NoteFailures(&pr.closing, names, func(name string) error { return cmp.Or(errs[name], err) })
+	return err
 }
 
 // tryClosing closes the topics that may be closed now, and returns the errors of the others.

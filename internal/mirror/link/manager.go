@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 )
@@ -30,37 +31,44 @@ type Manager struct {
 // Leads reports whether this node is the manager.
 func (mg *Manager) Leads() bool { return mg.Link.Opt.LeadsMetadata() }
 
-// Poll calls step while this node is the manager: often if step reports work, and after changes of the metadata.
-func (mg *Manager) Poll(ctx context.Context, step func() (busy bool)) {
-	for {
-		changed := mg.Link.Opt.Metadata.Changed()
-		pause := PassEvery
-		if mg.Leads() && step() {
-			pause = busyEvery
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		case <-changed:
-			task.Sleep(ctx, busyEvery/4)
-		}
+// Job returns a background job of this mirror that runs while this node is the manager.
+func (mg *Manager) Job(name string, do func(context.Context) error) jobs.Job {
+	return jobs.Job{
+		Name: name + "/" + mg.Link.Name, Do: do, While: mg.Leads, Every: PassEvery,
+		Failure: "states of mirrored topics not committed yet", Needs: jobs.Majority,
 	}
+}
+
+// Poll runs step as a Job: often if step reports work, and after changes of the metadata. A step that is not due
+// returns its last error, because nil would end the report of a failure.
+func (mg *Manager) Poll(ctx context.Context, name string, step func() (busy bool, err error)) {
+	busy := false
+	job := mg.Job(name, func(context.Context) (err error) {
+		busy, err = step()
+		return err
+	})
+	job.Pause = func() time.Duration {
+		if busy && mg.Leads() {
+			return busyEvery
+		}
+		return PassEvery
+	}
+	job.Wake = []jobs.Event{mg.Link.Opt.Metadata.Changed}
+	job.Settle = func(ctx context.Context) { task.Sleep(ctx, busyEvery/4) }
+	mg.Link.Opt.Jobs.Run(ctx, job)
 }
 
 // Commit changes those of the named topics that still are as in img. The reports about the others are too old.
 func (mg *Manager) Commit(
 	ctx context.Context, img *metadata.Image, names []string,
 	edit func(*metadata.Topic, *metadata.MirroringChange) bool,
-) {
+) error {
 	l := mg.Link
 	_, err := l.Opt.Change(ctx, l.Name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		old := img.Topic(t.Name)
 		return old != nil && old.Revision() == t.Revision() && edit(t, c)
 	})
-	if err != nil && ctx.Err() == nil {
-		l.Log.Warn("states of mirrored topics not committed yet", "err", err)
-	}
+	return err
 }
 
 // NoteFailures records the results of an attempt for some topics, and forgets those of all other topics.

@@ -61,24 +61,27 @@ var nextStep = map[metadata.WayBackStep]metadata.WayBackStep{
 func (rv *Reverter) Run(ctx context.Context) {
 	var lookedAt time.Time
 	var known ident.Index // of the Image of the last round
-	rv.Poll(ctx, func() bool {
+	rv.Poll(ctx, "advance-rollbacks", func() (bool, error) {
 		names := rv.Link.Topics((*metadata.Mirroring).CopiesBack)
 		busy := len(rv.Link.Topics((*metadata.Mirroring).Reverting)) > 0
 		if len(names) == 0 || !busy && time.Since(lookedAt) < groups.WriteBackEvery {
-			return false
+			return false, nil
 		}
 		began, img := time.Now(), rv.Link.Opt.Metadata.Image()
 		problems := rv.returnOffsets(ctx, img, names)
 		if len(problems) == 0 { // otherwise the next poll tries again
 			lookedAt = began
 		}
-		rv.advance(ctx, known, img, names, problems)
+		err := rv.advance(ctx, known, img, names, problems)
+		if err != nil {
+			lookedAt = time.Time{} // the next poll tries again
+		}
 		known = img.Index
-		return busy
+		return busy, err
 	})
 }
 
-// Offsets lets all nodes commit offsets in the source. It returns the problems by topic.
+// returnOffsets lets all nodes commit offsets in the source. It returns the problems by topic.
 func (rv *Reverter) returnOffsets(ctx context.Context, img *metadata.Image, names []string) map[string]string {
 	problems, done := map[string]string{}, map[ident.RaftGroupID]bool{}
 	moved := map[string]string{}
@@ -111,9 +114,9 @@ func (rv *Reverter) returnOffsets(ctx context.Context, img *metadata.Image, name
 // up to the index known before this round began (rule M34).
 func (rv *Reverter) advance(
 	ctx context.Context, known ident.Index, img *metadata.Image, names []string, problems map[string]string,
-) {
+) error {
 	now, leaders := rv.Link.Opt.Wall().UnixMilli(), rv.Link.Opt.Gather(ctx, rv.Link.Name, false)
-	rv.Commit(ctx, img, names, func(t *metadata.Topic, change *metadata.MirroringChange) bool {
+	return rv.Commit(ctx, img, names, func(t *metadata.Topic, change *metadata.MirroringChange) bool {
 		c, back := &change.Mirroring, Summary(t.Mirroring, leaders.Partitions(t))
 		if !c.CopiesBack() {
 			return false
@@ -142,7 +145,7 @@ func (rv *Reverter) advance(
 }
 
 // NoteSourceEnds commits where the source's partitions end after a rollback has ended. Later records are late ones.
-func (rv *Reverter) NoteSourceEnds(ctx context.Context) {
+func (rv *Reverter) NoteSourceEnds(ctx context.Context) error {
 	l, ended := rv.Link, rv.Link.Opt.Wall().Add(-link.AskTimeout).UnixMilli() // no write is on its way any more
 	names := rv.Link.Topics(func(c *metadata.Mirroring) bool {
 		return c.Step() == metadata.Ended && len(c.Back.SourceEnds) == 0 && c.Back.Until < ended
@@ -150,7 +153,7 @@ func (rv *Reverter) NoteSourceEnds(ctx context.Context) {
 	asking, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
 	img := l.Opt.Metadata.Image()
-	rv.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+	return rv.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		c.Mirroring.Back.SourceEnds = l.EndsInSource(asking, t) // the old cluster may be switched off
 		return c.Mirroring.Back.SourceEnds != nil
 	})

@@ -33,7 +33,7 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// user is the id of the user and group without rights that run the program.
+// user is the id of the user and group without permissions that run the program.
 const user = 65532
 
 // configFile and settings extend the types of the library, whose health check lacks StartInterval.

@@ -35,7 +35,7 @@ func TestGroupHasOneLag(t *testing.T) {
 	}
 }
 
-// TestDryResetHasTheVerdictOfTheReset: it needs the same rights. Without one of them, no topic is reset.
+// TestDryResetHasTheVerdictOfTheReset: it needs the same permissions. Without one of them, no topic is reset.
 func TestDryResetHasTheVerdictOfTheReset(t *testing.T) {
 	o := newOperator(t)
 	o.shows("topic create stock")
@@ -64,7 +64,7 @@ func TestDryResetHasTheVerdictOfTheReset(t *testing.T) {
 	o.refuses("group describe new")
 }
 
-// withACLs switches the ACL mode on. The function that it returns gives the operator a right.
+// withACLs switches the ACL mode on. The function that it returns gives the operator a permission.
 func (o *operator) withACLs() (allow func(right string)) {
 	o.t.Helper()
 	dir := testkit.Must(operate.New(o.client(), nil).Settings(o.t.Context(), 1))["log.dirs"]

@@ -184,7 +184,7 @@ func TestRetryOfUnusualLetters(t *testing.T) {
 	o.refuses("group dead-letters jobs --topic dlq.gone", "no such topic")
 }
 
-// The rights that the manual names are enough.
+// The permissions that the manual names are enough.
 func TestRightsOfARetry(t *testing.T) {
 	o := withDeadLetters(t)
 	o.produce(madeLetter("jobs", "orders", 0, nil))

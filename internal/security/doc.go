@@ -3,7 +3,7 @@
 //
 //	certs          issues certificates, and reads them again while a node runs
 //	sasl           checks logins: SCRAM, PLAIN and OAUTHBEARER
-//	acl            the identity of a client, and its rights
+//	acl            the identity of a client, and its permissions
 //	quota          limits of users and client ids
 //	audit          the record of refusals and changes
 //	clientconfig   the settings with which Chronik itself connects to a cluster as a client

@@ -16,7 +16,7 @@
 //
 // Networks are disturbed in two ways, because neither does everything. Namespaces need
 // root: one direction is cut by a wrong hardware address of the receiver, so that
-// packets are lost silently. A proxy needs no rights: each ordered pair of nodes and
+// packets are lost silently. A proxy needs no permissions: each ordered pair of nodes and
 // each class of traffic has its own delay, loss, byte rate or one-way hole. Clocks are
 // changed only in the simulation, because a process cannot have its own wall clock.
 //

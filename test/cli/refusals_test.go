@@ -12,7 +12,7 @@ import (
 )
 
 // TestRefusals checks that a command which the cluster refuses names the cause and the remedy: not a node that does not
-// run, and not more rights than are missing.
+// run, and not more permissions than are missing.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Secure: true, Nodes: 1})
@@ -40,7 +40,7 @@ func TestRefusals(t *testing.T) {
 			"'chronik acl add --user bob --consume orders --group g'",
 		},
 		{
-			file, "status", "lacks the right to see the state of the cluster",
+			file, "status", "lacks the permission to see the state of the cluster",
 			"'chronik acl add --user bob --cluster --operation Describe --operation DescribeConfigs'",
 		},
 		{
@@ -61,6 +61,6 @@ func TestRefusals(t *testing.T) {
 	must(t, c, "", append(admin, "acl", "add", "--user", "bob", "--cluster", "--operation", "Describe", "--operation",
 		"DescribeConfigs")...)
 	if got := as(file, "", "status"); got.code != 0 {
-		t.Errorf("with the rights that the hint names: %s", got.errs)
+		t.Errorf("with the permissions that the hint names: %s", got.errs)
 	}
 }

@@ -190,8 +190,8 @@ func changeSettings(c *harness.Cluster, p *page) {
 	}
 }
 
-// TestRights uses the console with rights on one topic. The console begins with the topics. It names the right that
-// a change lacks.
+// TestRights uses the console with permissions on one topic. The console begins with the topics. It names the
+// permission that a change lacks.
 func TestRights(t *testing.T) {
 	t.Parallel()
 	b := start(t)

@@ -306,7 +306,7 @@ func seeActivity(c *harness.Cluster, p *page) {
 	p.await("location.hash === '#/topics/empty'")
 }
 
-// TestLogin opens the console of a cluster that wants logins. After the login, the page shows the rights.
+// TestLogin opens the console of a cluster that wants logins. After the login, the page shows the permissions.
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	b := start(t)

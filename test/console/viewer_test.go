@@ -70,7 +70,7 @@ func (m manager) onlyReads(password string) {
 	m.waitFor("no tokens are accepted")
 }
 
-// changes has parameters with which each route would change something, if the user had the right.
+// changes has parameters with which each route would change something, if the user had the permission.
 var changes = map[string]string{
 	"/v1/topics":                        "topic=new",
 	"/v1/topics/{topic}/partitions":     "partitions=9",

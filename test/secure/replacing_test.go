@@ -23,7 +23,7 @@ import (
 
 // TestReplacing replaces the CA and all certificates of a running cluster, revokes the old ones, and kills a node
 // in between. No request of a client fails. Another client gets its right and loses it again and again: it is refused
-// only without the right.
+// only without the permission.
 func TestReplacing(t *testing.T) {
 	c := harness.Start(t, harness.Options{Secure: true})
 	admin, dir := c.ClientFile(), filepath.Join(c.Dir, "secure")
@@ -141,7 +141,7 @@ type revoking struct {
 	t  *testing.T
 	c  *harness.Cluster
 	cl *kgo.Client
-	// state is even while all nodes know the right, and odd while all know that there is none; -1 in between.
+	// state is even while all nodes know the permission, and odd while all know that there is none; -1 in between.
 	state            atomic.Int64
 	allowed, refused atomic.Int64
 	changes          int64

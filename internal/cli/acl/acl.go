@@ -44,7 +44,7 @@ func printACLs(c *cobra.Command, r *ui.Result, what string, acls []acl.ACL) erro
 
 const aclAddLong = "Create ACLs that allow the named access, or deny it with `--deny`.\n\n" +
 	"`--produce` allows to write to a topic, `--consume` to read from it. `--group` and `--transactional-id` add the " +
-	"rights that consumers in a group and transactional producers need. Other rights have Kafka's names: " +
+	"permissions that consumers in a group and transactional producers need. Other permissions have Kafka's names: " +
 	"`--operation` with `--topic`, `--group`, `--transactional-id` or `--cluster`.\n\n" +
 	"The name `*` matches every name. With `--prefix`, the names are beginnings of names."
 

@@ -26,7 +26,7 @@ const aclExplainLong = "Show whether a user has access, and which ACL decides. T
 	"add`. Nodes decide in the same way.\n\n" +
 	"The exit code is 1 if any of the named access is refused."
 
-// explained is the decision about one right.
+// explained is the decision about one permission.
 type explained struct {
 	Principal string  `json:"principal"`
 	Operation string  `json:"operation"`

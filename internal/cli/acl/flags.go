@@ -39,32 +39,32 @@ func (f *accessFlags) register(c *cobra.Command) {
 	fs.StringVar(&f.host, "host", "", "only for clients at this IP address")
 }
 
-// right is an operation on a resource.
-type right struct {
+// permission is an operation on a resource.
+type permission struct {
 	op   acl.Operation
 	typ  acl.Resource
 	name string
 }
 
 // named returns the resources of --topic, --group, --transactional-id and --cluster.
-func (f *accessFlags) named() []right {
-	var all []right
+func (f *accessFlags) named() []permission {
+	var all []permission
 	for _, r := range []struct {
 		typ   acl.Resource
 		names []string
 	}{{acl.Topic, f.topics}, {acl.Group, f.groups}, {acl.TransactionalID, f.txns}} {
 		for _, name := range r.names {
-			all = append(all, right{acl.AnyOperation, r.typ, name})
+			all = append(all, permission{acl.AnyOperation, r.typ, name})
 		}
 	}
 	if f.cluster {
-		all = append(all, right{acl.AnyOperation, acl.Cluster, acl.ClusterName})
+		all = append(all, permission{acl.AnyOperation, acl.Cluster, acl.ClusterName})
 	}
 	return all
 }
 
-// rights returns the rights that the flags name. Without an operation, they have AnyOperation.
-func (f *accessFlags) rights() ([]right, error) {
+// permissions returns the permissions that the flags name. Without an operation, they have AnyOperation.
+func (f *accessFlags) permissions() ([]permission, error) {
 	short := len(f.produce)+len(f.consume) > 0
 	switch {
 	case short && (len(f.ops) > 0 || len(f.topics) > 0 || f.cluster):
@@ -77,12 +77,12 @@ func (f *accessFlags) rights() ([]right, error) {
 	case len(f.ops) > 0 && len(f.named()) == 0:
 		return nil, ui.Usagef("--operation needs --topic, --group, --transactional-id or --cluster")
 	}
-	var all []right
+	var all []permission
 	for _, t := range f.produce {
-		all = append(all, right{acl.Write, acl.Topic, t})
+		all = append(all, permission{acl.Write, acl.Topic, t})
 	}
 	for _, t := range f.consume {
-		all = append(all, right{acl.Read, acl.Topic, t})
+		all = append(all, permission{acl.Read, acl.Topic, t})
 	}
 	for _, r := range f.named() {
 		switch {
@@ -103,7 +103,7 @@ func (f *accessFlags) rights() ([]right, error) {
 				return nil, ui.Usagef("--operation %v does not exist for the resource %v: want %s", op, r.typ,
 					namesOf(exists))
 			}
-			all = append(all, right{op, r.typ, r.name})
+			all = append(all, permission{op, r.typ, r.name})
 		}
 	}
 	for _, r := range all {
@@ -173,21 +173,21 @@ func (f *accessFlags) permission() acl.Permission {
 
 // acls returns the ACLs to create.
 func (f *accessFlags) acls() ([]acl.ACL, error) {
-	rights, err := f.rights()
+	permissions, err := f.permissions()
 	principals, perr := f.principals()
 	switch err := cmp.Or(err, perr, f.checkHost()); {
 	case err != nil:
 		return nil, err
 	case len(principals) == 0:
 		return nil, ui.Usagef("no user is named: give --user")
-	case len(rights) == 0:
+	case len(permissions) == 0:
 		return nil, ui.Usagef("no access is named: give --produce, --consume, or --operation with a resource")
-	case rights[0].op == acl.AnyOperation:
+	case permissions[0].op == acl.AnyOperation:
 		return nil, ui.Usagef("no operation is named: give --operation, or use --produce or --consume")
 	}
 	var all []acl.ACL
 	for _, p := range principals {
-		for _, r := range rights {
+		for _, r := range permissions {
 			a := acl.ACL{
 				Resource:   r.typ,
 				Name:       r.name,
@@ -212,7 +212,7 @@ func (f *accessFlags) isEmpty() bool {
 
 // filters returns filters for the ACLs that match all flags.
 func (f *accessFlags) filters() ([]acl.Filter, error) {
-	rights, err := f.rights()
+	permissions, err := f.permissions()
 	principals, perr := f.principals()
 	if err := cmp.Or(err, perr, f.checkHost()); err != nil {
 		return nil, err
@@ -230,7 +230,7 @@ func (f *accessFlags) filters() ([]acl.Filter, error) {
 		base.Pattern = acl.Prefixed
 	}
 	some := []acl.Filter{}
-	for _, r := range rights {
+	for _, r := range permissions {
 		with := base
 		with.Resource, with.Name, with.Operation = r.typ, &r.name, r.op
 		if r.typ != acl.Cluster {
@@ -238,7 +238,7 @@ func (f *accessFlags) filters() ([]acl.Filter, error) {
 		}
 		some = append(some, with)
 	}
-	if len(rights) == 0 {
+	if len(permissions) == 0 {
 		some = append(some, base)
 	}
 	if len(principals) == 0 {

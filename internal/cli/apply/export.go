@@ -170,7 +170,7 @@ func (e *exporter) topics(ctx context.Context) error {
 }
 
 func (e *exporter) groups(ctx context.Context) error {
-	_, _, err := presentACLs(ctx, e.cluster) // the same right shows all groups
+	_, _, err := presentACLs(ctx, e.cluster) // the same permission shows all groups
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return errors.New("this needs the operation Describe on the cluster, because groups would be missing")
 	}

@@ -41,7 +41,7 @@ func (t *topicPlan) addAmounts(ctx context.Context, ofCluster []*change) {
 }
 
 // compareUnnamed adds the topics that the file lacks to t.settings. It reports whether it has read the settings of all.
-// A user may change the cluster's settings without the right for that.
+// A user may change the cluster's settings without the permission for that.
 func (t *topicPlan) compareUnnamed(ctx context.Context) (complete bool) {
 	rows, err := t.cluster.Topics(ctx)
 	if err != nil {

@@ -13,7 +13,7 @@ func (t *topicPlan) checkRoom(ctx context.Context) error {
 		return nil
 	}
 	now, err := nodeSettings(ctx, t.cluster)
-	if isRefusal(err) { // topics need no right on the cluster
+	if isRefusal(err) { // topics need no permission on the cluster
 		return nil
 	}
 	if err != nil {

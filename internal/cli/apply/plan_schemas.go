@@ -201,7 +201,7 @@ func (s *subjectPlan) checkVersions(ctx context.Context, own string, numbers []i
 	return history, nil
 }
 
-// checkWritable adds a mistake if the mode or the user's rights do not allow a new version.
+// checkWritable adds a mistake if the mode or the user's permissions do not allow a new version.
 func (s *subjectPlan) checkWritable(ctx context.Context) error {
 	mode, err := s.registry.InForce(ctx, schemaclient.Mode, s.name)
 	if err == nil && mode != "READWRITE" {
@@ -210,7 +210,7 @@ func (s *subjectPlan) checkWritable(ctx context.Context) error {
 	if err != nil || s.dry == nil {
 		return err
 	}
-	// Only the dry run of a schema with an id needs the right to write.
+	// Only the dry run of a schema with an id needs the permission to write.
 	_, err = s.dry.Register(ctx, schemaclient.Schema{Subject: s.name, ID: math.MaxInt32, Text: `"int"`}, false)
 	if isRefusal(err) && schemaclient.StatusOf(err) != http.StatusForbidden {
 		return nil

@@ -95,7 +95,7 @@ func presentACLs(ctx context.Context, cluster *operate.Cluster) (all []acl.ACL, 
 	return all, false, needs(err, "ACLs", acl.Describe)
 }
 
-// needs names the missing right if err is because of one on the cluster.
+// needs names the missing permission if err is because of one on the cluster.
 func needs(err error, subject string, op acl.Operation) error {
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return api.Errorf(err, "%s: this needs the operation %v on the cluster", subject, op)
@@ -112,7 +112,7 @@ func (p *plan) noteUnknownUsers(ctx context.Context) error {
 		return nil
 	}
 	users, err := p.cluster.Users(ctx)
-	if isRefusal(err) { // the changes do not need this right
+	if isRefusal(err) { // the changes do not need this permission
 		return nil
 	}
 	passwords := false
@@ -195,8 +195,8 @@ func (p *plan) deleteACLs(ctx context.Context, acls []acl.ACL, dryRun bool) (ope
 	return nil, err
 }
 
-// checkLockOut adds a mistake if the user of this command may lose the right to read or change ACLs. The user's address
-// is not known here, so each one that an ACL names counts. Without the user's name, each user counts.
+// checkLockOut adds a mistake if the user of this command may lose the permission to read or change ACLs. The user's
+// address is not known here, so each one that an ACL names counts. Without the user's name, each user counts.
 func (p *plan) checkLockOut(ctx context.Context, before, after []acl.ACL) error {
 	settings, err := p.cluster.Settings(ctx)
 	if err != nil && !isRefusal(err) { // a refusal shows that the user is no superuser

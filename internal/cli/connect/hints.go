@@ -13,9 +13,9 @@ import (
 	"chronik/internal/client/kafkaerr"
 )
 
-// deniedHint is the advice on missing rights. Kafka's errors do not name the operation.
-const deniedHint = "an administrator sees the missing right with 'chronik acl denied', and gives it with 'chronik " +
-	"acl add'"
+// deniedHint is the advice on missing permissions. Kafka's errors do not name the operation.
+const deniedHint = "an administrator sees the missing permission with 'chronik acl denied', and gives it " +
+	"with 'chronik acl add'"
 
 // hints is the advice on errors from brokers.
 var hints = []struct {

@@ -107,7 +107,7 @@ func (e *NoBrokerError) Advice() string {
 func (b *Bootstrap) noBroker(f *clientconfig.File, seeds []string, errs []error) error {
 	if b.Local != "" {
 		return hint.With(fmt.Errorf("no node answers at its socket in %s: %w", b.Local, errs[0]),
-			"--local needs the node.data_dir of a node that runs on this machine, and the rights to open it")
+			"--local needs the node.data_dir of a node that runs on this machine, and the permissions to open it")
 	}
 	cause := errs[0]
 	for i, err := range errs {

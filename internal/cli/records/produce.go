@@ -106,7 +106,7 @@ Ctrl-C or an error aborts the transaction of --transactional-id.`,
 	f.fields.register(c)
 	f.encode.register(c)
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false,
-		"check the input, its schemas and the right to write, and send nothing")
+		"check the input, its schemas and the permission to write, and send nothing")
 	c.Flags().StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
 	c.Flags().StringVar(&f.encoding, "encoding", "auto",
 		"encoding of the input: "+strings.Join(textfile.Encodings(), ", "))

@@ -39,7 +39,7 @@ func (f *produceFlags) prepare(ctx context.Context, topic string) (*receiver, er
 	}
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 	defer cancel()
-	may := connect.RightsOn(ctx, cl, topic)
+	may := connect.PermissionsOn(ctx, cl, topic)
 	if !may.Has(kmsg.ACLOperationWrite) {
 		return nil, mayNotWrite(topic)
 	}
@@ -80,7 +80,7 @@ func (f *produceFlags) checkRight(ctx context.Context, topic string) error {
 		return fmt.Errorf("topic %s: %w", topic, err)
 	}
 	if errors.Is(connect.TopicError(resp), kerr.TopicAuthorizationFailed) ||
-		!connect.RightsOn(ctx, cl, topic).Has(kmsg.ACLOperationWrite) {
+		!connect.PermissionsOn(ctx, cl, topic).Has(kmsg.ACLOperationWrite) {
 		return mayNotWrite(topic)
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 type fileCommand struct {
 	schemaFile
 	out ui.Result
-	// operation is the right on the subject's topic that the command needs.
+	// operation is the permission on the subject's topic that the command needs.
 	operation string
 }
 
@@ -80,8 +80,8 @@ func newCheck(f *RegistryFlags) *cobra.Command {
 	return fc.complete(&cobra.Command{
 		Use: "check SUBJECT FILE", Short: "check whether a subject accepts a schema; exit code 1 if it does not",
 		Long: "Check whether `chronik schema register` would succeed, and change nothing. If not, the command prints " +
-			"the reasons and has the exit code 1. It does not need or check the right to write. Another registry " +
-			"than Chronik's only compares the schema at the compatibility level." + schemaFileLong,
+			"the reasons and has the exit code 1. It does not need or check the permission to write. " +
+			"Another registry than Chronik's only compares the schema at the compatibility level." + schemaFileLong,
 	}, f, fc.runCheck)
 }
 

@@ -129,7 +129,7 @@ func withSchemes(urls string, file *clientconfig.File) string {
 }
 
 // with runs do with a client of the registry, and adds advice to its error. access is the flags of 'chronik acl
-// add' for the right that do needs.
+// add' for the permission that do needs.
 func (f *RegistryFlags) with(c *cobra.Command, access string, do func(context.Context, *schemaclient.Client) error,
 ) error {
 	cl, err := f.Open(c)
@@ -150,7 +150,7 @@ const loginRule = "a login needs an https URL and --client FILE; if the registry
 
 const listHint = "'chronik schema list --deleted' shows the subjects and versions that you may read"
 
-// withRegistryGrant adds the command that gives the missing right, if err is because of one and has no advice yet.
+// withRegistryGrant adds the command that gives the missing permission, if err is because of one and has no advice yet.
 func withRegistryGrant(ctx context.Context, cl *schemaclient.Client, err error, access string) error {
 	if schemaclient.StatusOf(err) != http.StatusForbidden || access == "" || hint.Of(err) != "" {
 		return err

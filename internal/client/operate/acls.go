@@ -91,7 +91,7 @@ func (c *Cluster) CreateACLs(ctx context.Context, acls []acl.ACL) error {
 	return joinSame(errs)
 }
 
-// joinSame returns the first error if all have the same cause, such as a missing right, otherwise all of them.
+// joinSame returns the first error if all have the same cause, such as a missing permission, otherwise all of them.
 func joinSame(errs []error) error {
 	for _, err := range errs {
 		if errors.Is(err, kerr.SecurityDisabled) || errors.Is(err, kerr.ClusterAuthorizationFailed) {

@@ -49,7 +49,7 @@ func (c *Cluster) CatchUp(ctx context.Context) error {
 // catchUpTimeout is longer than an election.
 const catchUpTimeout = 10 * time.Second
 
-// catchUp asks for the users. A node reads the newest metadata for that before it checks the client's rights, so a
+// catchUp asks for the users. A node reads the newest metadata for that before it checks the client's permissions, so a
 // refusal is a success, too.
 func catchUp(ctx context.Context, node *kgo.Broker) error {
 	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, node)
@@ -115,7 +115,7 @@ func layersOf(r *kmsg.DescribeConfigsResponseResource) *SettingLayers {
 	return l
 }
 
-// settingsError describes the error of a request about settings, which needs a right.
+// settingsError describes the error of a request about settings, which needs a permission.
 func settingsError(typ kmsg.ConfigResourceType, name string, needs acl.Operation, code int16, message *string) error {
 	owner := cmp.Or(map[kmsg.ConfigResourceType]string{
 		kmsg.ConfigResourceTypeTopic: "topic " + name, kmsg.ConfigResourceTypeGroupConfig: "group " + name,
@@ -241,7 +241,7 @@ func (c *Cluster) CountNodes(ctx context.Context) (int, error) {
 }
 
 // CheckACLChanges returns an error if the user may not change ACLs. Their requests have no dry run, but that for the
-// ACL mode has one, and it needs the same right.
+// ACL mode has one, and it needs the same permission.
 func (c *Cluster) CheckACLChanges(ctx context.Context) error {
 	answers, err := c.adm.ValidateAlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: ACLMode, Value: new("audit")}})
 	if err = cmp.Or(err, alterError("change ACLs", answers)); errors.Is(err, kerr.ClusterAuthorizationFailed) {

@@ -283,16 +283,16 @@ func (s *retryRun) sendAll(ctx context.Context, chosen []DeadLetter) error {
 
 // obstacle returns the reason why no job can be sent to a partition, or "".
 func (s *retryRun) obstacle(ctx context.Context, p topicPartition) (string, error) {
-	rights := fmt.Sprintf("a retry needs the operations Read and Write on the topic %q", p.topic)
+	needs := fmt.Sprintf("a retry needs the operations Read and Write on the topic %q", p.topic)
 	t, err := s.c.Records.Topic(kadm.WithAuthorizedOps(ctx), p.topic)
 	may := func(op kadm.ACLOperation) bool { return slices.Contains(t.AuthorizedOperations, op) }
 	switch _, reads := s.of.queues[p]; {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return rights, nil
+		return needs, nil
 	case !reads: // anybody who may write to the dead-letter topic can make up a letter that names another topic
 		return "the group does not read this partition", nil
 	case err == nil && (!may(kadm.OpRead) || !may(kadm.OpWrite)):
-		return "", api.Errorf(kerr.TopicAuthorizationFailed, "%s", rights)
+		return "", api.Errorf(kerr.TopicAuthorizationFailed, "%s", needs)
 	}
 	return "", err
 }

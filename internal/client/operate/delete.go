@@ -55,9 +55,9 @@ type DeletedGroup struct {
 	DryRun bool     `json:"dry_run"`
 }
 
-// DeleteGroup deletes one group like DeleteGroups. A dry run checks the right and the members.
+// DeleteGroup deletes one group like DeleteGroups. A dry run checks the permission and the members.
 func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*DeletedGroup, error) {
-	// DeleteGroups has no dry run. This request needs the same right, and changes nothing without topics.
+	// DeleteGroups has no dry run. This request needs the same permission, and changes nothing without topics.
 	trial, err := (&kmsg.OffsetDeleteRequest{Group: group}).RequestWith(ctx, c.client)
 	if err == nil && trial.ErrorCode == kerr.GroupAuthorizationFailed.Code {
 		err = kerr.GroupAuthorizationFailed
@@ -148,7 +148,7 @@ func (c *Cluster) CheckProtected(ctx context.Context, topics ...string) error {
 		return nil
 	}
 	// The registry refuses more partitions for the same reason, and that request has a dry run.
-	answers, _ := c.adm.ValidateCreatePartitions(ctx, 1, topic) // the user may lack the right
+	answers, _ := c.adm.ValidateCreatePartitions(ctx, 1, topic) // the user may lack the permission
 	if a := answers[topic]; errors.Is(a.Err, kerr.PolicyViolation) {
 		return topicError("delete", topic, acl.Delete, a.Err, a.ErrMessage)
 	}
@@ -156,7 +156,7 @@ func (c *Cluster) CheckProtected(ctx context.Context, topics ...string) error {
 }
 
 // checkRemoval returns an error if the user may not remove the records of a topic, or if it is a mirror. With
-// byCluster, the rights on the cluster are enough.
+// byCluster, the permissions on the cluster are enough.
 func (c *Cluster) checkRemoval(ctx context.Context, action, topic string, byCluster bool) error {
 	all, err := c.adm.ListTopics(kadm.WithAuthorizedOps(ctx), topic)
 	if err != nil {

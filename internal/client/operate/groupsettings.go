@@ -46,7 +46,7 @@ func (c *Cluster) GroupSettings(ctx context.Context, group string) ([]Config, er
 
 // hasSettings reports whether a group is known to have a setting of its own.
 func (c *Cluster) hasSettings(ctx context.Context, group string) bool {
-	all, _ := c.GroupSettings(ctx, group) // the user may lack the right
+	all, _ := c.GroupSettings(ctx, group) // the user may lack the permission
 	return slices.ContainsFunc(all, func(s Config) bool {
 		return s.Source == ConfigSources[kmsg.ConfigSourceGroupConfig]
 	})

@@ -78,7 +78,7 @@ func (c *Cluster) reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 		return nil, err
 	}
 	// No partition has the number -1, so the first request changes nothing. But the coordinator checks the group and
-	// the rights as for the second one. So a dry run gets the same verdict, and no reset changes only some topics.
+	// the permissions as for the second one. So a dry run gets the same verdict, and no reset changes only some topics.
 	trial, offsets := kadm.Offsets{}, kadm.Offsets{}
 	for _, p := range list {
 		trial.Add(kadm.Offset{Topic: p.Topic, Partition: -1, LeaderEpoch: -1})

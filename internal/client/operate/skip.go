@@ -59,7 +59,7 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
 		offsets.AddOffset(s.Topic, partition, out.After, -1)
 		return c.setOffsets(ctx, s.Group, kind, offsets)
 	}
-	// The partition -1 changes nothing, but the coordinator checks the rights and the members.
+	// The partition -1 changes nothing, but the coordinator checks the permissions and the members.
 	if err := commit(-1); err != nil && !errors.Is(err, kerr.NonEmptyGroup) {
 		return nil, err
 	}

@@ -257,7 +257,7 @@ func (c *Cluster) CheckNewTopic(
 	return r, topicError("create", topic, acl.Create, cmp.Or(err, r.Err), r.ErrMessage)
 }
 
-// topicError describes the error of an action on a topic, which needs a right. It returns nil if err is nil.
+// topicError describes the error of an action on a topic, which needs a permission. It returns nil if err is nil.
 func topicError(action, topic string, needs acl.Operation, err error, message string) error {
 	switch {
 	case err == nil:

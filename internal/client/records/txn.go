@@ -104,7 +104,7 @@ type Outcomes struct {
 	topic kadm.TopicDetail
 }
 
-// Outcomes returns the Outcomes of a topic. They need only the right to read it.
+// Outcomes returns the Outcomes of a topic. They need only the permission to read it.
 func (c *Client) Outcomes(topic string) *Outcomes { return &Outcomes{c: c, name: topic} }
 
 // Of returns the outcome of a transaction. After an error it is unknown, and the next call asks again.

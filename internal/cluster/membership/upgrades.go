@@ -29,7 +29,7 @@ import (
 //	9  tiered storage and topics from the object store, in all groups: metadata.TierEntries
 //	10 the release of topics that are held after a restore or recovery: metadata.HoldEntries
 //	11 restores that keep the settings of a topic, in all groups: metadata.RestoreEntries
-//	12 the way back of promoted topics, in all groups: metadata.WayBackEntries
+//	12 the rollback of promoted topics, in all groups: metadata.WayBackEntries
 //	13 dead letters, Streams groups and their settings, in all groups: metadata.QueueEntries
 //	14 many reports of membership and requests for replacements in one entry: metadata.BulkEntries
 const KnownEntries = 14

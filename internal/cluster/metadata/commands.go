@@ -7,8 +7,8 @@ import (
 	"chronik/internal/security/acl"
 )
 
-// commands has a row for each command, by its Kind: how it is applied, the generation of its entries, and the rights
-// that a client needs for it. The only other command is ForClient, which contains one of these.
+// commands has a row for each command, by its Kind: how it is applied, the generation of its entries, and the
+// permissions that a client needs for it. The only other command is ForClient, which contains one of these.
 var commands = table(
 	command((*work).genesis, anyRelease, onlyNodes),
 	command((*work).register, anyRelease, onlyNodes),
@@ -118,7 +118,7 @@ const (
 	TierEntries     = 9  // the entries of tiered storage and of topics from the object store, in all groups
 	HoldEntries     = 10 // the release of topics that are held after a restore or recovery
 	RestoreEntries  = 11 // the entries of restores that keep the settings of a topic, in all groups
-	WayBackEntries  = 12 // the way back of promoted topics, in all groups
+	WayBackEntries  = 12 // the rollback of promoted topics, in all groups
 	QueueEntries    = 13 // dead letters, Streams groups and their settings, in all groups
 	BulkEntries     = 14 // many reports of membership and requests for replacements in one entry
 )
@@ -180,8 +180,8 @@ type rights struct {
 	// needs returns the accesses that the client needs: one of the alternatives in each element. It is nil for a
 	// command that only nodes submit.
 	needs func(*Image, Command) [][]access
-	// given: clients could get more rights by the command. While ACLs have no effect, only superusers may submit it
-	// (rule A9).
+	// given: clients could get more permissions by the command. While ACLs have no effect, only superusers may submit
+	// it (rule A9).
 	given bool
 }
 
@@ -192,7 +192,7 @@ var (
 	configuresCluster = rights{needs: onCluster(acl.AlterConfigs)}
 )
 
-// changes returns rights that depend on the content of the command.
+// changes returns permissions that depend on the content of the command.
 func changes[P Command](needs func(P, *Image) [][]access) rights {
 	return rights{needs: func(i *Image, c Command) [][]access { return needs(c.(P), i) }}
 }

@@ -38,8 +38,8 @@ func (c *ForClient) decodeInner() error {
 	return nil
 }
 
-// ForClient returns the command to submit when a client has asked for cmd. It is cmd itself if clients need no rights
-// for it now, or if a node decides about the command, such as the creation of coordinators.
+// ForClient returns the command to submit when a client has asked for cmd. It is cmd itself if clients need no
+// permissions for it now, or if a node decides about the command, such as the creation of coordinators.
 func (i *Image) ForClient(principal string, host netip.Addr, cmd Command) (Command, error) {
 	rights := commands[cmd.Kind()].rights
 	if rights.needs == nil || i.Security().Mode != ACLOn && !rights.given {

@@ -55,8 +55,8 @@ func TestApplyDecidesAgain(t *testing.T) {
 	}
 }
 
-// TestRightsOfCommands tries each command with a user that has exactly the right that it needs, and with one without
-// it.
+// TestRightsOfCommands tries each command with a user that has exactly the permission that it needs, and with one
+// without it.
 func TestRightsOfCommands(t *testing.T) {
 	right := func(op acl.Operation, typ acl.Resource, name string) acl.ACL {
 		return acl.ACL{

@@ -115,7 +115,7 @@ type Promotion struct {
 	AbortOpen bool `json:"abort_open,omitempty"`
 	// CloseSource: the source's topic shall refuse writes after the cutover. It is cleared when it does.
 	CloseSource bool `json:"close_source,omitempty"`
-	// KeepMs is the duration of the way back that shall begin with the cutover.
+	// KeepMs is the duration of the rollback that shall begin with the cutover.
 	KeepMs int64 `json:"keep_ms,omitempty"`
 }
 
@@ -123,7 +123,7 @@ type Promotion struct {
 func (c *Mirroring) Live() bool { return c != nil && c.State != Promoted && c.State != FailedOver }
 
 // afterRescue returns the Mirroring for a restored cluster, which may be a drill beside the running one. It has no
-// promotion that still waits, and no wish to close the source. Its way back has ended, because the source may have
+// promotion that still waits, and no wish to close the source. Its rollback has ended, because the source may have
 // records that it lacks. c may be nil.
 func (c *Mirroring) afterRescue() *Mirroring {
 	if c == nil {

@@ -74,7 +74,7 @@ func (s *Security) Superuser(principal string) bool {
 	return ok && u != nil && u.Superuser
 }
 
-// User is a name for logins, and its rights as a superuser.
+// User is a name for logins, and its permissions as a superuser.
 type User struct {
 	Name string `json:"name"`
 	// Superuser: no ACL is checked for this user.

@@ -85,7 +85,7 @@ func (o *Origin) check(partitions int) *Error {
 	return nil
 }
 
-// needs returns the alternative rights to read the source. The ACLs for a name do not cover a deleted topic, or a
+// needs returns the alternative permissions to read the source. The ACLs for a name do not cover a deleted topic, or a
 // topic of another cluster (rule K4).
 func (o *Origin) needs(i *Image) []access {
 	if t := i.TopicByID(o.Topic); t != nil && o.Cluster == i.ClusterID {

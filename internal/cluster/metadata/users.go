@@ -100,7 +100,7 @@ type UserChange struct {
 	New       bool                `json:"new,omitempty"`
 	Superuser *bool               `json:"superuser,omitempty"` // nil: unchanged
 	Set       map[string]Verifier `json:"set,omitempty"`
-	// Remove are the mechanisms whose verifiers are removed. A user without verifiers and rights is deleted.
+	// Remove are the mechanisms whose verifiers are removed. A user without verifiers and permissions is deleted.
 	Remove []string `json:"remove,omitempty"`
 }
 

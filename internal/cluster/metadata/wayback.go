@@ -2,7 +2,7 @@ package metadata
 
 // WayBack describes the copy of a promoted topic's new records to its source. Package mirror has the steps.
 type WayBack struct {
-	// Step is empty if the topic has never had a way back.
+	// Step is empty if the topic has never had a rollback.
 	Step WayBackStep `json:"step"`
 	// Until is the date at which it ends, or has ended, ms.
 	Until int64 `json:"until"`
@@ -13,14 +13,14 @@ type WayBack struct {
 	// RevertUntil is the date at which a revert gives up, ms. Failure is the reason why the last one has.
 	RevertUntil int64  `json:"revert_until,omitempty"`
 	Failure     string `json:"failure,omitempty"`
-	// SourceEnds has the ends of the source's partitions after the way back has ended.
+	// SourceEnds has the ends of the source's partitions after the rollback has ended.
 	SourceEnds []int64 `json:"source_ends,omitempty"`
 }
 
-// WayBackStep is the state of a way back.
+// WayBackStep is the state of a rollback.
 type WayBackStep string
 
-// The steps of a way back. A revert goes from CatchingUp to Reverted, or returns to Copying.
+// The steps of a rollback. A revert goes from CatchingUp to Reverted, or returns to Copying.
 const (
 	Copying      WayBackStep = "copying"
 	CatchingUp   WayBackStep = "catching up"   // the copy must be near the end, and the offsets of groups must arrive
@@ -30,7 +30,7 @@ const (
 	Ended        WayBackStep = "ended"         // nothing is copied any more, and the topic stays here
 )
 
-// Step returns the step of the topic's way back. Like the following methods, it accepts nil.
+// Step returns the step of the topic's rollback. Like the following methods, it accepts nil.
 func (c *Mirroring) Step() WayBackStep {
 	if c == nil {
 		return ""
@@ -52,14 +52,14 @@ func (c *Mirroring) RefusesWrites() bool { return c.Step() == Draining || c.Refu
 // RefusesCommits reports whether consumer groups cannot commit offsets of the topic, because of a revert.
 func (c *Mirroring) RefusesCommits() bool { return c.Step() == MovingGroups || c.Step() == Reverted }
 
-// ClosesSource reports whether the source's topic shall be closed now. A way back needs it open.
+// ClosesSource reports whether the source's topic shall be closed now. A rollback needs it open.
 func (c *Mirroring) ClosesSource() bool {
 	inUse := c.CopiesBack() || c.Step() == Reverted
 	return c != nil && c.State == Promoted && c.Promotion.CloseSource && !inUse
 }
 
 // LateFrom returns, for each partition, the offset from which the source's records are late ones. It is empty if that
-// is not known, and while the way back watches for them.
+// is not known, and while the rollback watches for them.
 func (c *Mirroring) LateFrom() []int64 {
 	if c.Step() == "" {
 		return c.Ends

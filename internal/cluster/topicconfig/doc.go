@@ -24,7 +24,7 @@
 // Releases before tiered storage refuse TierSettings in entries, and their proposers never wrote any. So Apply may
 // accept them without a higher level: a command that names one waits until all nodes know it
 // (metadata.TierEntries). Until the first topic is tiered, the Kafka API leaves them out like unstored settings. So a
-// client that sends remote.storage.enable=false does not end the way back to the older release.
+// client that sends remote.storage.enable=false does not prevent a downgrade to the older release.
 //
 // # Dead letters
 //

@@ -241,7 +241,7 @@ func TestMissingTopicOfLettersIsCreated(t *testing.T) {
 	})
 }
 
-// As in Kafka, the node writes the letters, so the members need no right for the dead-letter topic.
+// As in Kafka, the node writes the letters, so the members need no permission for the dead-letter topic.
 func TestLettersNeedNoRight(t *testing.T) {
 	run(t, 1, func(s *site) {
 		s.create(nil, letterTopic, "dlq.work")

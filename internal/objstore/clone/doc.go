@@ -5,7 +5,7 @@
 // # Steps
 //
 //  1. The node that gets the request finds the backups of the source and the offsets of its groups (source.go), and
-//     checks the rights and the rules (plan.go). For a clone, it has them uploaded first. A dry run ends here.
+//     checks the permissions and the rules (plan.go). For a clone, it has them uploaded first. A dry run ends here.
 //  2. The leader of the metadata has each shard replace its offsets in the new topic, which does not exist yet.
 //  3. The same leader creates the topic, whose metadata.Origin names the backups (create.go). Until a partition has
 //     begun, it answers like one without a leader.

@@ -223,7 +223,7 @@ func TestRights(t *testing.T) {
 		s.commit("secret", "orders", 2)
 		s.restorePoint()
 		s.delete("deleted")
-		s.create("deleted", 1) // the right for the new topic is none for the old one
+		s.create("deleted", 1) // the permission for the new topic is none for the old one
 		root := testkit.Must(node.Kafka(&acl.Client{User: "root"}))
 		defer root.Close()
 		operator := operate.New(root, nil)

@@ -74,10 +74,10 @@ func Explain(err error) (reason, advice string) {
 		return "the object store refuses changes: " + answer,
 			"use a container without an immutability policy or a legal hold"
 	case strings.HasPrefix(e.Store, "azure:") && isDenied(r):
-		return "the object store refuses access: " + answer, azureRights
+		return "the object store refuses access: " + answer, azurePermissions
 	case r.status == http.StatusForbidden:
 		return "the object store refuses access: " + answer,
-			"the nodes need a valid key with the rights GetObject, PutObject, DeleteObject and ListBucket"
+			"the nodes need a valid key with the permissions GetObject, PutObject, DeleteObject and ListBucket"
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		return "the object store refuses access: " + answer, "the nodes must be allowed to read and write there"
 	case errors.Is(err, fs.ErrNotExist):
@@ -91,8 +91,8 @@ func Explain(err error) (reason, advice string) {
 	return "the object store fails: " + answer, "check the object store; the logs of the nodes have its whole answer"
 }
 
-const azureRights = "the nodes need a valid account key, a SAS that may read, write, delete and list, or the role " +
-	"Storage Blob Data Contributor; the account's firewall must let them in"
+const azurePermissions = "the nodes need a valid account key, a SAS that may read, write, delete and list, or " +
+	"the role Storage Blob Data Contributor; the account's firewall must let them in"
 
 func isFull(err error, r refusal) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) ||

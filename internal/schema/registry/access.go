@@ -4,8 +4,8 @@ import (
 	"chronik/internal/security/acl"
 )
 
-// needs returns an error unless the client has a right on the subject's topic. For a whole context it needs the right
-// on the cluster. The error is the same whether the subject exists or not.
+// needs returns an error unless the client has a permission on the subject's topic. For a whole context it needs the
+// permission on the cluster. The error is the same whether the subject exists or not.
 func (c *call) needs(op acl.Operation, subject string) error {
 	if isContext(subject) {
 		return c.needsOnCluster(op)

@@ -51,7 +51,7 @@
 //	names, record, view          subjects and contexts; keys and values; the index
 //	registry, term, write        leaderships; reading the log; the lock, the takeover and the gate
 //	routes, input                the table of requests; their parameters and bodies
-//	errors, access               the error codes; the rights
+//	errors, access               the error codes; the permissions
 //	read, register, delete       requests for schemas
 //	draft, show                  the schema in a request, and in an answer
 //	contract, guid               metadata and rules; the id in the headers of records

@@ -31,7 +31,7 @@ var draftFields = []string{
 	"schema", "schemaType", "references", "metadata", "ruleSet", "id", "version", "subject", "guid", "ts", "deleted",
 }
 
-// readDraft reads the schema in the body, and checks the right to read its references. The text is empty if
+// readDraft reads the schema in the body, and checks the permission to read its references. The text is empty if
 // the request has only a data contract.
 func (c *call) readDraft() (*draft, error) {
 	if len(c.body) == 0 {

@@ -20,8 +20,8 @@ const maxVersions = 10_000
 // errOutOfDate is the error of a registration whose subject or references have changed while it was checked (rule G2).
 var errOutOfDate = errors.New("the subject has changed")
 
-// register adds a version. Without an id, its dry run is a check: it needs only the right to read, and has the answer
-// of a check.
+// register adds a version. Without an id, its dry run is a check: it needs only the permission to read, and has the
+// answer of a check.
 func register(c *call) (any, error) {
 	if isContext(c.subject) {
 		return nil, invalidSubject.Errorf("the subject has no name")

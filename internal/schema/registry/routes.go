@@ -25,7 +25,7 @@ type Request struct {
 	User string     `json:"user,omitempty"`
 	Addr netip.Addr `json:"addr"`
 	TLS  bool       `json:"tls,omitempty"`
-	// Local is set if the node itself asks, to decode records for a client that may read them. It has all rights.
+	// Local is set if the node itself asks, to decode records for a client that may read them. It has all permissions.
 	Local bool `json:"local,omitempty"`
 	// Tolerant is set if the client accepts fields that it does not know.
 	Tolerant bool `json:"tolerant,omitempty"`

@@ -148,7 +148,7 @@ func TestDenied(t *testing.T) {
 	if got := l.Denied(acl.New([]acl.ACL{allowed}, nil)); len(got) != 1 || got[0].Name != "bills" {
 		t.Errorf("after the ACL was added: %+v", got)
 	}
-	// An idempotent producer needs the right to write to any topic.
+	// An idempotent producer needs the permission to write to any topic.
 	idempotent := reads(acl.ClusterName)
 	idempotent.Operation, idempotent.Resource = acl.IdempotentWrite, acl.Cluster
 	l.Refused(client, idempotent, acl.Decision{}, false)

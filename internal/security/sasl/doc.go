@@ -19,5 +19,5 @@
 //
 // # Not here
 //
-// Frames of the Kafka protocol (wire), users (metadata), the rights of a user (acl).
+// Frames of the Kafka protocol (wire), users (metadata), the permissions of a user (acl).
 package sasl

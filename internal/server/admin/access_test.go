@@ -41,7 +41,7 @@ func patterns() map[string]*adminapi.Operation {
 	return all
 }
 
-// rights is an Access. Each user has the password "right" and the rights that the map names.
+// rights is an Access. Each user has the password "right" and the permissions that the map names.
 type rights map[string]string
 
 func (r rights) Login(_ context.Context, c Credentials) (*acl.Client, error) {

@@ -9,7 +9,7 @@
 //	firstuser.go     the first superuser
 //	security.go      all of this as operators see it
 //
-// Packages acl and kafka decide about the rights of a user.
+// Packages acl and kafka decide about the permissions of a user.
 package auth
 
 import (

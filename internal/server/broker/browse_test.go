@@ -48,7 +48,7 @@ func (c *trio) must(node int, method, path string, into any) {
 }
 
 // TestBrowse: each node shows the records of all leaders, finds them by key and offset, and cuts long ones. It shows
-// and resets consumer groups. A user has the rights that the ACLs give.
+// and resets consumer groups. A user has the permissions that the ACLs give.
 func TestBrowse(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.Start(1, 2, 3)
@@ -297,7 +297,7 @@ func (c *trio) browseWithoutRights() {
 }
 
 // TestBrowseChanges: the admin address of each node changes the settings of topics and aborts transactions. The user
-// needs the same rights as a Kafka client.
+// needs the same permissions as a Kafka client.
 func TestBrowseChanges(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.Start(1, 2, 3)
@@ -442,7 +442,7 @@ func (c *trio) as(node int, user string) *operate.Cluster {
 	return operate.New(cl, c.broker(node).Source().Sizes)
 }
 
-// changeWithoutRights turns on the ACLs and checks that a change needs the right to make it. A guest may only see
+// changeWithoutRights turns on the ACLs and checks that a change needs the permission to make it. A guest may only see
 // topics and transactions.
 func (c *trio) changeWithoutRights() {
 	c.begin("mine")

@@ -26,9 +26,9 @@ import (
 	"chronik/internal/server/wire"
 )
 
-// This file lets the admin address ask the cluster with Kafka requests. The requests have the rights and quotas of the
-// user that sent the HTTP request. They take the same way as those of other clients: package wire limits and decodes
-// them. Their connections are in memory. Requests to other nodes travel over the connections between the nodes.
+// This file lets the admin address ask the cluster with Kafka requests. The requests have the permissions and quotas of
+// the user that sent the HTTP request. They take the same way as those of other clients: package wire limits and
+// decodes them. Their connections are in memory. Requests to other nodes travel over the connections between the nodes.
 
 // methodKafka sends a Kafka request to another node. The request is the length of the client's identity (2 bytes), the
 // identity as JSON, and the request as on a connection of a client. The answer is that of such a connection.

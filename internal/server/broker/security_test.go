@@ -383,7 +383,7 @@ func signedToken(t *testing.T, cfg *config.Config, user string) string {
 }
 
 // TestAdminPortWithUsers logs in at the admin port with a password, a token and a certificate, and is refused without
-// the right, with a wrong password and with a revoked certificate (A18, A21).
+// the permission, with a wrong password and with a revoked certificate (A18, A21).
 func TestAdminPortWithUsers(t *testing.T) {
 	t.Parallel()
 	ca := certstest.New(t)

@@ -1,6 +1,6 @@
 // Package console serves the web console. Its sources are in the folder console at the top of the repository, and dist
 // has the bundle that 'npm run build' makes there. The pages get all data from the JSON routes of the admin address,
-// with the rights of the browser's user. The files themselves contain no data and are public.
+// with the permissions of the browser's user. The files themselves contain no data and are public.
 package console
 
 import (

@@ -216,7 +216,7 @@ func (v *View) backupNotes(answers []Answer) (all []caused) {
 	if cleaning != "" {
 		all = append(all, caused{reason: cleaning, Problem: api.Problem{
 			Kind: api.BackupUncleaned, Level: api.LevelNote, Text: "old backups are not removed from the object store",
-			Advice: "the nodes need the right DeleteObject; their logs have the whole answer of the object store",
+			Advice: "the nodes need the permission DeleteObject; their logs have the whole answer of the object store",
 		}})
 	}
 	return all

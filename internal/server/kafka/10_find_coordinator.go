@@ -80,7 +80,7 @@ func findCoordinator(
 	return resp
 }
 
-// authorizeKey checks the right to find a coordinator. Unknown types of keys are refused later.
+// authorizeKey checks the permission to find a coordinator. Unknown types of keys are refused later.
 func (h *groupRequests) authorizeKey(r *wire.Request, typ int8, key string) error {
 	switch typ {
 	case coordinatorOfGroup:

@@ -50,8 +50,8 @@ func initProducerID(
 	reply(resp)
 }
 
-// mayInit checks the right to get a producer id. A client that may write to any topic may also do so as an idempotent
-// producer.
+// mayInit checks the permission to get a producer id. A client that may write to any topic may also do so as an
+// idempotent producer.
 func (h *txnRequests) mayInit(r *wire.Request, transactionalID *string) error {
 	if transactionalID != nil {
 		return h.authorize(r, acl.TransactionalID, *transactionalID)

@@ -12,7 +12,7 @@ import (
 // DescribeLogDirs: versions 0 to 5. A node has one directory. The sizes are those of this node's replicas.
 //
 //	v2  flexible
-//	v3  an error of the whole response; before, a client without rights gets an empty list, as in Kafka
+//	v3  an error of the whole response; before, a client without permissions gets an empty list, as in Kafka
 //	v4  the file system's bytes, total and free
 //	v5  whether new replicas avoid the directory: never
 

@@ -122,7 +122,7 @@ func TestFirstVersionOfTheHeartbeatGetsAMemberID(t *testing.T) {
 	}
 }
 
-// An expression matches only the topics that its user may describe, also after a change of the rights.
+// An expression matches only the topics that its user may describe, also after a change of the permissions.
 func TestExpressionHasTheRightsOfItsUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, f := newHandler(t)

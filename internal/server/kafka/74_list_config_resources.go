@@ -70,7 +70,7 @@ func (h *configRequests) resourcesOf(
 	case kmsg.ConfigResourceTypeGroupConfig:
 		for id := range img.ConfiguredGroups() {
 			if h.sees(c, acl.Describe, acl.Cluster, acl.ClusterName) || h.sees(c, acl.Describe, acl.Group, id) {
-				names = append(names, id) // the same rights as for ListGroups
+				names = append(names, id) // the same permissions as for ListGroups
 			}
 		}
 	case kmsg.ConfigResourceTypeClientMetrics:

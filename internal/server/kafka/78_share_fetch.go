@@ -223,7 +223,7 @@ func (f *sharedFetch) take(reading []*shareAnswer) (asking bool) {
 	return asking
 }
 
-// authorizeAgain checks the rights of a request that may have waited for minutes.
+// authorizeAgain checks the permissions of a request that may have waited for minutes.
 func (f *sharedFetch) authorizeAgain(reading []*shareAnswer) {
 	refused := f.h.authorize(f.r, acl.Group, f.session.group)
 	for _, a := range reading {

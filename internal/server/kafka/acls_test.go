@@ -189,7 +189,8 @@ func TestACLs(t *testing.T) {
 	}
 }
 
-// TestClientManagesACLs runs a real client over a socket. Clients without a login have the rights to administer ACLs.
+// TestClientManagesACLs runs a real client over a socket. Clients without a login have the permissions to administer
+// ACLs.
 func TestClientManagesACLs(t *testing.T) {
 	h, f := newHandler(t)
 	f.secure(metadata.ACLOn)

@@ -20,8 +20,8 @@ var byKey [kmsg.MaxKey + 1]*api
 
 // init fills the tables: a literal would refer to itself through ApiVersions.
 //
-// Each row has the handler, the newest version and the rights that a client needs. The type of the handler's request
-// gives the key and the name.
+// Each row has the handler, the newest version and the permissions that a client needs. The type of the handler's
+// request gives the key and the name.
 func init() {
 	apis = withRights([]api{
 		later(produceRecords, 13, needs{topic: acl.Write, txn: acl.Write}),
@@ -95,7 +95,7 @@ func init() {
 	}
 }
 
-// withRights returns the APIs that have an entry for the rights of clients. The others are not served.
+// withRights returns the APIs that have an entry for the permissions of clients. The others are not served.
 func withRights(all []api) []api {
 	return slices.DeleteFunc(all, func(a api) bool { return a.needs == needs{} })
 }

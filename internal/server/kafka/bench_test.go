@@ -50,8 +50,8 @@ func BenchmarkProduce(b *testing.B) {
 	}
 }
 
-// BenchmarkRight is the cost of the right to a topic, which Produce and Fetch check for each topic: without ACLs, with
-// a remembered decision, and with one among a thousand ACLs.
+// BenchmarkRight is the cost of the permission to a topic, which Produce and Fetch check for each topic: without ACLs,
+// with a remembered decision, and with one among a thousand ACLs.
 func BenchmarkRight(b *testing.B) {
 	f := newFakeCluster(b)
 	f.topic("orders", 1, nil)

@@ -15,8 +15,8 @@ import (
 )
 
 // calls has one simple request for each API, and the check of its response in every version. The test files of the APIs
-// fill it with on, and add the rights that the request needs to requirements. TestEveryVersion, TestRights and others
-// then test the API.
+// fill it with on, and add the permissions that the request needs to requirements. TestEveryVersion, TestRights and
+// others then test the API.
 var calls = map[kmsg.Key]call{}
 
 // on adds the API of a response to calls.

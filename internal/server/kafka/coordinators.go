@@ -112,7 +112,7 @@ func (cs *coordinators) coordinatorOf(shards []*metadata.Partition, key string) 
 }
 
 // txnCoordinator returns the local shard of a transactional id, or an error if it is not here. The caller has checked
-// the rights.
+// the permissions.
 func (cs *coordinators) txnCoordinator(id string) (TxnCoordinator, error) {
 	shard := shardOf(cs.cluster.Image().TxnCoordinators, id)
 	if shard == nil {

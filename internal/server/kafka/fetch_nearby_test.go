@@ -332,7 +332,7 @@ func TestRuleR5LeaderCatchesUpFirst(t *testing.T) {
 	wantCode(t, "without a majority", end().ErrorCode, kerr.NotLeaderForPartition)
 }
 
-// A follower checks rights and quotas as the leader does.
+// A follower checks permissions and quotas as the leader does.
 func TestFollowerKeepsLimits(t *testing.T) {
 	c := atFollower(t)
 	fetch := func(offset int64) *kmsg.FetchResponse {

@@ -71,7 +71,7 @@ func (h *groupRequests) sendHeartbeat(
 	})
 }
 
-// complete checks the names of a heartbeat and the right to describe its topics, and adds its sender.
+// complete checks the names of a heartbeat and the permission to describe its topics, and adds its sender.
 func (h *groupRequests) complete(r *wire.Request, b *group.NextGenHeartbeat) error {
 	if isBlank(&b.Group) || isBlank(&b.Member) {
 		return failf(kerr.InvalidRequest, "the group id or the member id is empty")

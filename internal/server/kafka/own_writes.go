@@ -14,8 +14,8 @@ import (
 	"chronik/internal/schema/registry"
 )
 
-// This file lets the nodes write dead letters by the rules that hold for producers. Rights and quotas do not count.
-// Nor do the bounds of timestamps, because a node with a wrong date would then stop its queues.
+// This file lets the nodes write dead letters by the rules that hold for producers. Permissions and quotas do not
+// count. Nor do the bounds of timestamps, because a node with a wrong date would then stop its queues.
 
 // AppendBatch writes a batch to a partition that this node leads, and waits for its commit. After an error it may still
 // be written.

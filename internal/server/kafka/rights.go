@@ -14,8 +14,8 @@ import (
 // handlers name the resources: they call authorize, or a function that finds a resource and calls authorize (topic,
 // coordinator, txnCoordinator). Calls inside the node, such as those of coordinators, are never checked.
 //
-// A client without the right gets the same answer for a resource that exists and for one that does not. Topic ids are
-// random and cannot be guessed, so an unknown id has an error of its own.
+// A client without the permission gets the same answer for a resource that exists and for one that does not. Topic ids
+// are random and cannot be guessed, so an unknown id has an error of its own.
 
 // needs has the operations that a client needs on the resources that a request names.
 type needs struct {
@@ -43,14 +43,14 @@ func (n *needs) on(typ acl.Resource) acl.Operation {
 	}
 }
 
-// access decides about the rights of clients.
+// access decides about the permissions of clients.
 type access struct {
 	cluster Metadata
 	record  *audit.Log // of refusals
 }
 
-// authorize returns nil if the request's sender has the right on a resource that the API needs. Otherwise it returns
-// Kafka's error for this type of resource.
+// authorize returns nil if the request's sender has the permission on a resource that the API needs. Otherwise it
+// returns Kafka's error for this type of resource.
 func (a *access) authorize(r *wire.Request, typ acl.Resource, name string) error {
 	if op := lookup(kmsg.Key(r.Key)).needs.on(typ); op != 0 && a.may(r.Client(), op, typ, name) {
 		return nil
@@ -94,7 +94,7 @@ func (a *access) may(c *acl.Client, op acl.Operation, typ acl.Resource, name str
 }
 
 // has reports whether the ACLs allow an operation, also in the ACL mode "audit". A refusal is not recorded, because the
-// caller then asks for another right that is enough.
+// caller then asks for another permission that is enough.
 func (a *access) has(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	s := a.cluster.Image().Security()
 	return s.Mode == metadata.ACLOff || c.Local || s.Rules.Decide(question(c, op, typ, name)).Allowed
@@ -170,8 +170,8 @@ func (a *access) mayCreate(r *wire.Request, topic string) error {
 	return kerr.TopicAuthorizationFailed
 }
 
-// authorizeConfigs checks the right to the settings of a resource. Those that belong to no topic and no consumer group
-// belong to the cluster.
+// authorizeConfigs checks the permission to the settings of a resource. Those that belong to no topic and no consumer
+// group belong to the cluster.
 func (a *access) authorizeConfigs(r *wire.Request, typ kmsg.ConfigResourceType, name string) error {
 	switch typ {
 	case kmsg.ConfigResourceTypeTopic:

@@ -18,7 +18,7 @@ import (
 	"chronik/internal/server/wire"
 )
 
-// userClient is a client without rights, apart from those that a test gives it.
+// userClient is a client without permissions, apart from those that a test gives it.
 var userClient = &acl.Client{Listener: acl.MainListener, User: "u", TLS: true}
 
 // right is an operation on all resources of a type.
@@ -43,7 +43,7 @@ func (r right) acl() acl.ACL {
 	}
 }
 
-// need is met by any one of the rights. Without them the response has the error; nil if it only leaves out the
+// need is met by any one of the permissions. Without them the response has the error; nil if it only leaves out the
 // resource.
 type need struct {
 	rights  []right
@@ -218,7 +218,7 @@ var requirements = []tested{
 	{key: kmsg.ListTransactions, needs: []need{needOf(nil, acl.Describe, acl.TransactionalID)}},
 }
 
-// askWith sends a request of a client with some rights to a prepared cluster.
+// askWith sends a request of a client with some permissions to a prepared cluster.
 func askWith(t *testing.T, c *tested, version int16, rights []right) kmsg.Response {
 	t.Helper()
 	f := newFakeCluster(t)
@@ -234,7 +234,7 @@ func askWith(t *testing.T, c *tested, version int16, rights []right) kmsg.Respon
 	return as[kmsg.Response](t, NewHandler(Options{Cluster: f}), userClient, req)
 }
 
-// allow gives userClient rights.
+// allow gives userClient permissions.
 func (f *fakeCluster) allow(rights ...right) {
 	f.t.Helper()
 	cmd := &metadata.AlterACLs{}
@@ -244,7 +244,7 @@ func (f *fakeCluster) allow(rights ...right) {
 	f.apply(cmd)
 }
 
-// refusalsOf returns the errors of a response that are about rights.
+// refusalsOf returns the errors of a response that are about permissions.
 func refusalsOf(resp kmsg.Response) []*kerr.Error {
 	var found []*kerr.Error
 	var walk func(v reflect.Value)
@@ -275,8 +275,8 @@ func refusalsOf(resp kmsg.Response) []*kerr.Error {
 	return found
 }
 
-// TestRights asks every API with exactly the rights that it needs, and without each of them (rule A11, and the table of
-// rights in api.go).
+// TestRights asks every API with exactly the permissions that it needs, and without each of them (rule A11, and the
+// table of permissions in api.go).
 func TestRights(t *testing.T) {
 	covered := map[kmsg.Key]bool{}
 	for i := range requirements {
@@ -338,7 +338,7 @@ func testRights(t *testing.T, c *tested, version int16) {
 	}
 }
 
-// TestForbiddenIsLikeMissing: a client without rights gets the same answers from a cluster with topics, groups and
+// TestForbiddenIsLikeMissing: a client without permissions gets the same answers from a cluster with topics, groups and
 // transactions as from an empty one (rule A15). Topic ids are not compared, because they cannot be guessed.
 func TestForbiddenIsLikeMissing(t *testing.T) {
 	byName := map[kmsg.Key]int16{kmsg.Produce: 12, kmsg.Fetch: 12, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 9}
@@ -372,8 +372,8 @@ func TestForbiddenIsLikeMissing(t *testing.T) {
 	}
 }
 
-// TestAPIWithoutRowIsNotServed: an API without an entry in the table of rights is missing from the served ones (rule
-// A11).
+// TestAPIWithoutRowIsNotServed: an API without an entry in the table of permissions is missing from the served ones
+// (rule A11).
 func TestAPIWithoutRowIsNotServed(t *testing.T) {
 	got := withRights([]api{
 		answer(listOffsets, 0, needs{}),
@@ -493,7 +493,7 @@ func TestFetchSessionBelongsToItsClient(t *testing.T) {
 	wantCode(t, "continue", send(owner, userClient, id, 1).ErrorCode, nil)
 }
 
-// TestRememberedRights: a connection remembers rights only until they change, and for one login.
+// TestRememberedRights: a connection remembers permissions only until they change, and for one login.
 func TestRememberedRights(t *testing.T) {
 	h, f := newHandler(t)
 	f.topic("orders", 1, nil)

@@ -182,7 +182,7 @@ func (h *shareRequests) begin(
 	return q, nil
 }
 
-// member checks the ids of a request and the right to its group.
+// member checks the ids of a request and the permission to its group.
 func (h *shareRequests) member(r *wire.Request, group, member *string) (shareMember, error) {
 	valid := func(id *string) bool { return id != nil && *id != "" && len(*id) <= sharestate.MaxName }
 	if !valid(group) {

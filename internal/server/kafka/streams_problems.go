@@ -137,8 +137,8 @@ var remedies = map[int8]string{
 	topology.MissingSourceTopics: "create these topics, or correct their names in the application, and start it again",
 	topology.IncorrectlyPartitionedTopics: "give joined topics the same number of partitions; if an internal topic " +
 		"no longer fits its source, stop the application and reset it with kafka-streams-application-reset",
-	topology.MissingInternalTopics: "give the application's user the right to create these topics, or correct their " +
-		"settings and replication factor in the application; the cluster tries again while the application runs",
+	topology.MissingInternalTopics: "give the application's user the permission to create these topics, or " +
+		"correct their settings and replication factor in the application; the cluster tries again while the application runs",
 }
 
 // find returns the problems of one group.

@@ -15,7 +15,7 @@ import (
 )
 
 // This file creates the internal topics of Streams groups. A heartbeat starts an attempt and does not wait for it. The
-// attempt is a CreateTopics request in the name of the member, so the same rights, limits and quotas apply.
+// attempt is a CreateTopics request in the name of the member, so the same permissions, limits and quotas apply.
 
 const (
 	creationTimeout = 10 * time.Second

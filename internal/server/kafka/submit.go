@@ -58,7 +58,7 @@ func (c *commands) send(ctx context.Context, by *acl.Client, cmd metadata.Comman
 }
 
 // signed returns a command with the identity of the client that has asked for it, because the metadata decides again
-// about its rights.
+// about its permissions.
 func (c *commands) signed(by *acl.Client, cmd metadata.Command) (metadata.Command, error) {
 	if by == nil || by.Local {
 		return cmd, nil

@@ -116,7 +116,7 @@ func (s *StateMachine) applyCleaned(c cleaned, o *outcome) error {
 	var fits bool
 	if c.out == nil {
 		fits = s.log.SetClean(c.inputs, c.clean)
-	} else if c.out.Info.NextOffset <= s.back.needed() { // else the pass has begun before the way back (rule M31)
+	} else if c.out.Info.NextOffset <= s.back.needed() { // else the pass has begun before the rollback (rule M31)
 		var err error
 		if fits, err = s.log.Replace(c.inputs, *c.out, s.preparedDir()); errors.Is(err, fs.ErrNotExist) {
 			return &raftgroup.MissingFile{File: preparedFile(*c.out)}

@@ -18,7 +18,7 @@
 //	 12: a sealed segment is remote
 //	 13: the state of another partition, with which this one begins
 //	 14: a remote segment has a file again
-//	 15: the next state of a way back
+//	 15: the next state of a rollback
 //	 16: the partition is closed for records, or open again
 //
 // Apply appends the batches of committed entries to the segments that consumers read. It uses only the entry and its
@@ -53,7 +53,7 @@
 // its log start and its transactions (mirror.go). The log alone decides which records of the source the partition has,
 // and whether it still is mirrored. As long as it is, clients can neither add records nor remove them.
 //
-// After the cutover, a way back may copy the new records to the source. The state says how far it has come, translates
+// After the cutover, a rollback may copy the new records to the source. The state says how far it has come, translates
 // offsets, and closes the partition for a revert (wayback.go).
 //
 // # Tiers and clones

@@ -32,7 +32,7 @@ const (
 	KindOffloaded Kind = 12 // a sealed segment is in the object store, and needs no file any more
 	KindBegun     Kind = 13 // a date, and the state of another partition, with which this one begins
 	KindLoaded    Kind = 14 // a remote segment has a file again
-	KindWayBack   Kind = 15 // the next state of the way back
+	KindWayBack   Kind = 15 // the next state of the rollback
 	KindClosed    Kind = 16 // the partition is closed for records, or open again
 )
 

@@ -335,7 +335,7 @@ func (p *Partition) ReadIndex(ctx context.Context) error {
 
 // SetLogStart moves the log start to offset on all replicas (DeleteRecords) and
 // returns when this replica has applied it. An offset at or below the current start changes
-// nothing. It waits until a way back has copied the records. Errors: those of Append; ErrOffsetOutOfRange above the
+// nothing. It waits until a rollback has copied the records. Errors: those of Append; ErrOffsetOutOfRange above the
 // high watermark.
 func (p *Partition) SetLogStart(ctx context.Context, offset int64) error {
 	if err := p.Back().await(ctx, offset); err != nil {

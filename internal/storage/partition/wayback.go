@@ -12,14 +12,14 @@ import (
 	"chronik/internal/base/task"
 )
 
-// This file has the state of a way back: how far the source of a former mirror has the records that were written here.
+// This file has the state of a rollback: how far the source of a former mirror has the records that were written here.
 // Package mirror copies them, and has the rules.
 
 // Anchor translates an offset. The source has all committed records below Offset, and has them below its own offset
 // Source. Late counts the offsets below Source that others have written there after the cutover.
 type Anchor struct{ Offset, Source, Late int64 }
 
-// Progress is the newest anchor of a way back, with the producer that writes to the source.
+// Progress is the newest anchor of a rollback, with the producer that writes to the source.
 type Progress struct {
 	Anchor
 	// Producer is -1 until the source has given an id. Sequence is that of the next record.
@@ -30,7 +30,7 @@ type Progress struct {
 
 // WayBack is the payload of a KindWayBack, in big-endian order.
 type WayBack struct {
-	// Version counts the changes. It is 0 if the partition has no way back.
+	// Version counts the changes. It is 0 if the partition has no rollback.
 	Version int64
 	// Closed: the partition refuses batches. Revision is that of the topic's metadata, which has decided this.
 	Closed   bool
@@ -52,19 +52,19 @@ var (
 	// errReverting is the error for a batch while a revert runs. It may be cancelled, so clients try again.
 	errReverting = fmt.Errorf("the topic returns to the source of its mirror: %w", ErrBusy)
 	// errWayBackChanged is the error for a change that is based on an older state.
-	errWayBackChanged = errors.New("the way back has changed meanwhile")
+	errWayBackChanged = errors.New("the rollback has changed meanwhile")
 )
 
-// Back has the methods for the way back of a partition.
+// Back has the methods for the rollback of a partition.
 type Back struct{ p *Partition }
 
-// Back returns the way back of the partition, also if none has begun.
+// Back returns the rollback of the partition, also if none has begun.
 func (p *Partition) Back() Back { return Back{p} }
 
-// State returns the state of the way back.
+// State returns the state of the rollback.
 func (b Back) State() WayBack { return b.p.sm.view.Load().back.WayBack }
 
-// Anchors returns the anchors of the way back in their order. The caller must not change them.
+// Anchors returns the anchors of the rollback in their order. The caller must not change them.
 func (b Back) Anchors() []Anchor { return b.p.sm.view.Load().back.anchors }
 
 // HasAllFrom reports whether no record from an offset on is gone, except values that a later record supersedes.
@@ -73,8 +73,8 @@ func (b Back) HasAllFrom(offset int64) bool {
 	return v.start <= offset && v.marks.swept() <= offset
 }
 
-// Change lets edit change the way back, and commits that if this replica still leads in the term. edit is called
-// again if another change came first. It ends the way back by the version 0.
+// Change lets edit change the rollback, and commits that if this replica still leads in the term. edit is called
+// again if another change came first. It ends the rollback by the version 0.
 func (b Back) Change(ctx context.Context, term int32, edit func(*WayBack) error) error {
 	for {
 		lead, next := b.p.leading(), b.State()
@@ -96,11 +96,11 @@ func appendFixed(b []byte, v any) []byte {
 	return b
 }
 
-// applyWayBack takes the next state of the way back.
+// applyWayBack takes the next state of the rollback.
 func (s *StateMachine) applyWayBack(payload []byte, o *outcome) error {
 	var next WayBack
 	if n, err := binary.Decode(payload, binary.BigEndian, &next); err != nil || n != len(payload) {
-		return fmt.Errorf("%w: way back of %d bytes", ErrCorrupt, len(payload))
+		return fmt.Errorf("%w: rollback of %d bytes", ErrCorrupt, len(payload))
 	}
 	switch {
 	case next.Version == 0:
@@ -108,7 +108,7 @@ func (s *StateMachine) applyWayBack(payload []byte, o *outcome) error {
 	case next.Version != s.back.Version+1:
 		o.err = errWayBackChanged
 	case next.Offset < s.back.Offset || next.Offset > s.log.StagedOffset():
-		o.err = fmt.Errorf("%w: the way back cannot go from %d to %d", ErrOffsetOutOfRange, s.back.Offset, next.Offset)
+		o.err = fmt.Errorf("%w: the rollback cannot go from %d to %d", ErrOffsetOutOfRange, s.back.Offset, next.Offset)
 	default:
 		s.back = wayBack{next, withAnchor(s.back.anchors, next.Anchor)}
 	}
@@ -147,7 +147,7 @@ func withAnchor(all []Anchor, a Anchor) []Anchor {
 	return slices.Delete(all, best, best+1)
 }
 
-// needed returns the offset from which the way back needs the records unchanged (rule M31).
+// needed returns the offset from which the rollback needs the records unchanged (rule M31).
 func (w *wayBack) needed() int64 {
 	if w.Version == 0 {
 		return math.MaxInt64
@@ -155,7 +155,7 @@ func (w *wayBack) needed() int64 {
 	return w.Offset
 }
 
-// await waits until the way back needs no record below an offset.
+// await waits until the rollback needs no record below an offset.
 func (b Back) await(ctx context.Context, offset int64) error {
 	p := b.p
 	var news task.Signal
@@ -185,7 +185,7 @@ func (s *state) decodeWayBack(r *blobReader) error {
 		err = fmt.Errorf("it ends with the anchor %+v", last)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: blob: byte %d: way back: %w", ErrCorrupt, at, err)
+		return fmt.Errorf("%w: blob: byte %d: rollback: %w", ErrCorrupt, at, err)
 	}
 	return nil
 }

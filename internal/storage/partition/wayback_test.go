@@ -32,7 +32,7 @@ func TestClosedPartitionRefusesBatches(t *testing.T) {
 	wantErr(t, "a batch", appendTo(t, p, batchOf(t, "b=1"), AppendOptions{}).Err, ErrBusy)
 	must(t, changeWayBack(t, p, func(w *WayBack) { *w = WayBack{} }))
 	if got := mustAppend(t, p, batchOf(t, "b=1")); got != 1 {
-		t.Fatalf("after the way back, a batch has the offset %d", got)
+		t.Fatalf("after the rollback, a batch has the offset %d", got)
 	}
 }
 
@@ -49,7 +49,7 @@ func TestChangeOfTheWayBackSeesTheOneBefore(t *testing.T) {
 		w.Offset = 1
 	}))
 	if got := p.Back().State(); !got.Closed || got.Offset != 1 {
-		t.Fatalf("the way back is %+v", got)
+		t.Fatalf("the rollback is %+v", got)
 	}
 	for _, offset := range []int64{0, 3} {
 		wantErr(t, "an impossible anchor", changeWayBack(t, p, func(w *WayBack) { w.Offset = offset }),
@@ -128,7 +128,7 @@ func TestWayBackIsInTheCheckpoint(t *testing.T) {
 		}
 	}
 	if st.forClone(9, 0).back.Version != 0 {
-		t.Fatal("a clone has the way back of its source")
+		t.Fatal("a clone has the rollback of its source")
 	}
 	_, err = p.sm.Apply([]raftgroup.Entry{{Index: 99, Term: 9, Data: encodeEntry(KindWayBack, 0, []byte{1})}})
 	wantErr(t, "a short entry", err, ErrCorrupt)

@@ -23,7 +23,7 @@ import (
 	"chronik/test/harness/apache"
 )
 
-// TestClosedKafka checks the rights of the later steps, and that a closed topic takes only Kafka's own writes.
+// TestClosedKafka checks the permissions of the later steps, and that a closed topic takes only Kafka's own writes.
 func TestClosedKafka(t *testing.T) {
 	eachVersion(t, func(t *testing.T, v apache.Version) {
 		k := startKafka(t, apache.Options{Version: v, Nodes: 1, Users: map[string]string{"mirror": "secret"}})
@@ -94,7 +94,7 @@ func (k *kafka) mirrorWithFewRights(v apache.Version) *mirror {
 		}
 	}
 	refused("AlterConfigs", "promote", "--all", "--close-source")
-	if v != apache.V2 { // it does not show a user's rights
+	if v != apache.V2 { // it does not show a user's permissions
 		refused("Write", "forward", "on")
 	}
 	return old

@@ -75,7 +75,7 @@ func TestManual(t *testing.T) {
 	m.next("7. Clean up", "2 promoted", "deleted mirror old")
 }
 
-// fillSource creates the topics, the consumer group and the rights that the manual expects.
+// fillSource creates the topics, the consumer group and the permissions that the manual expects.
 func fillSource(k *kafka) {
 	t := k.t
 	t.Helper()
@@ -113,7 +113,7 @@ func (m *manual) grantAsPrinted(old *mirror, k *kafka) {
 	old.awaitPlan(k, "would copy 1 topic")
 }
 
-// awaitPlan waits until new rights show in a plan. Kafka's brokers learn ACLs only after the answer.
+// awaitPlan waits until new permissions show in a plan. Kafka's brokers learn ACLs only after the answer.
 func (m *mirror) awaitPlan(k *kafka, want string, flags ...string) {
 	m.t.Helper()
 	eventually(m.t, "the plan has "+want, func() error {

@@ -30,7 +30,7 @@ func (m *mirror) atTerminal(answer, action string, args ...string) (string, erro
 	return string(out), err
 }
 
-// TestQuestions checks that the steps without a way back warn and ask at a terminal, and only there.
+// TestQuestions checks that the irreversible steps warn and ask at a terminal, and only there.
 func TestQuestions(t *testing.T) {
 	t.Parallel()
 	east := startChronik(t, harness.Options{Nodes: 1})

@@ -20,12 +20,12 @@ import (
 	"chronik/test/harness/apache"
 )
 
-// keptRefusals has the errors that Apache Kafka returns to a client without rights. 'make compat WHAT=kafka' compares
-// them with a running one.
+// keptRefusals has the errors that Apache Kafka returns to a client without permissions. 'make compat WHAT=kafka'
+// compares them with a running one.
 const keptRefusals = "testdata/refusals.txt"
 
-// forbidden are requests of a client without rights, with the version to send. Their topics, groups and transactional
-// ids do not exist.
+// forbidden are requests of a client without permissions, with the version to send. Their topics, groups and
+// transactional ids do not exist.
 func forbidden() []kmsg.Request {
 	var all []kmsg.Request
 	add := func(version int16, req kmsg.Request) {
@@ -323,7 +323,7 @@ var refusalDifferences = map[string]struct{ chronik, reason string }{
 	},
 }
 
-// TestRefusals compares Chronik's errors for a client without rights with those of Apache Kafka.
+// TestRefusals compares Chronik's errors for a client without permissions with those of Apache Kafka.
 func TestRefusals(t *testing.T) {
 	logins := testkit.Addr(t)
 	c := harness.Start(t, harness.Options{Nodes: 1, Set: []string{"kafka.listeners=logins=sasl_plaintext://" + logins}})

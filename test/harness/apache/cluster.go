@@ -178,7 +178,7 @@ func (c *Cluster) Bootstrap() []string {
 	return addrs
 }
 
-// Client returns a client with all rights, which is closed at the end of the test.
+// Client returns a client with all permissions, which is closed at the end of the test.
 func (c *Cluster) Client(opts ...kgo.Opt) *kgo.Client {
 	c.tb.Helper()
 	return c.client(append(c.asAdmin(c.nodes...), opts...))
@@ -199,7 +199,7 @@ func (c *Cluster) client(opts []kgo.Opt) *kgo.Client {
 	return cl
 }
 
-// asAdmin returns the options with which a client has all rights, and begins at the brokers among these nodes.
+// asAdmin returns the options with which a client has all permissions, and begins at the brokers among these nodes.
 func (c *Cluster) asAdmin(nodes ...*node) []kgo.Opt {
 	var seeds []string
 	for _, n := range nodes {

@@ -127,7 +127,7 @@ func (c *conn) coordinated(name string) (*group, int16) {
 	return c.groups[name], 0
 }
 
-// heartbeat checks the right, and knows no member.
+// heartbeat checks the permission, and knows no member.
 func (c *conn) heartbeat(req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse) {
 	resp.ErrorCode = kerr.UnknownMemberID.Code
 	if !c.allows(OnGroup(kmsg.ACLOperationRead, req.Group)) {

@@ -9,20 +9,20 @@ type Right struct {
 	Op   kmsg.ACLOperation
 }
 
-// OnTopic returns a right on a topic. The model enforces Write and AlterConfigs.
+// OnTopic returns a permission on a topic. The model enforces Write and AlterConfigs.
 func OnTopic(op kmsg.ACLOperation, name string) Right {
 	return Right{kmsg.ACLResourceTypeTopic, name, op}
 }
 
-// OnGroup returns a right on a group. The model enforces Describe and Read.
+// OnGroup returns a permission on a group. The model enforces Describe and Read.
 func OnGroup(op kmsg.ACLOperation, name string) Right {
 	return Right{kmsg.ACLResourceTypeGroup, name, op}
 }
 
-// DescribeCluster is the right to see the sizes of topics and the names of all groups.
+// DescribeCluster is the permission to see the sizes of topics and the names of all groups.
 var DescribeCluster = Right{kmsg.ACLResourceTypeCluster, "*", kmsg.ACLOperationDescribe}
 
-// Forbid takes rights from all users, or gives them back.
+// Forbid takes permissions from all users, or gives them back.
 func (c *Cluster) Forbid(on bool, rights ...Right) {
 	defer c.change()()
 	for _, r := range rights {

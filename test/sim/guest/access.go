@@ -21,10 +21,10 @@ import (
 	"chronik/internal/security/sasl"
 )
 
-// access is the load of users and ACLs. Users appear, get the right to read, lose it in one of several ways, and try to
-// read from every node all the time. Meanwhile the ACL mode changes. The other clients of the run do not log in: an ACL
-// allows them everything, so a wrong refusal also ends the run of their producers. One of accessEvery runs has this
-// load, and none of the fixed seeds of 'make sim WHAT=ci', which must stay fast.
+// access is the load of users and ACLs. Users appear, get the permission to read, lose it in one of several ways, and
+// try to read from every node all the time. Meanwhile the ACL mode changes. The other clients of the run do not log in:
+// an ACL allows them everything, so a wrong refusal also ends the run of their producers. One of accessEvery runs has
+// this load, and none of the fixed seeds of 'make sim WHAT=ci', which must stay fast.
 type access struct {
 	w            *world
 	wg           sync.WaitGroup
@@ -51,8 +51,8 @@ type user struct {
 	clients []*kgo.Client
 	// given and taken are the metadata indexes at which the user had got its right and had lost it; 0: not yet.
 	given, taken uint64
-	// sure: each request that gave the right was answered at the first attempt. Otherwise a delayed one may give it
-	// again.
+	// sure: each request that gave the permission was answered at the first attempt. Otherwise a delayed one may give
+	// it again.
 	sure bool
 }
 
@@ -267,7 +267,7 @@ func (a *access) change(ctx context.Context, rng *rand.Rand, req kmsg.Request) (
 	return 0, false
 }
 
-// end checks that every node has the same users and rights, and acts accordingly.
+// end checks that every node has the same users and permissions, and acts accordingly.
 func (a *access) end() {
 	if a.abandoned {
 		time.Sleep(10 * time.Second) // or that request could come after the following one

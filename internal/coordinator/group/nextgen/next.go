@@ -338,9 +338,9 @@ func (m *Member) take(r *Request) {
 
 // sameWishes reports whether a target assignment for one member is right for the other one.
 func (m *Member) sameWishes(o *Member) bool {
-	sameRights := m.Client.User == o.Client.User && m.Client.Host == o.Client.Host
+	samePermissions := m.Client.User == o.Client.User && m.Client.Host == o.Client.Host
 	same := m.Instance == o.Instance && m.Streams.samePlace(o.Streams)
-	return same && m.Subscription.equal(&o.Subscription) && (m.Expression == "" || sameRights)
+	return same && m.Subscription.equal(&o.Subscription) && (m.Expression == "" || samePermissions)
 }
 
 // asksForAssignment reports whether the member may not know its partitions. After a failed heartbeat, clients send

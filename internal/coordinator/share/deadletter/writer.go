@@ -37,7 +37,7 @@ type Options struct {
 
 // Topics has the methods of *kafka.Handler that a Writer uses.
 type Topics interface {
-	// AppendBatch writes to a partition that this node leads, with the checks of Produce but rights and times.
+	// AppendBatch writes to a partition that this node leads, with the checks of Produce but permissions and times.
 	AppendBatch(ctx context.Context, g ident.RaftGroupID, batch []byte) error
 	// CreateOnDemand creates a topic with the node's defaults and these settings, unless it exists.
 	CreateOnDemand(ctx context.Context, name string, settings map[string]string) error

@@ -15,8 +15,8 @@ import (
 	"chronik/internal/client/kafkaerr"
 )
 
-// GrantHint returns the command that gives the user of this command a right. access is the flags of 'chronik acl add'
-// for it.
+// GrantHint returns the command that gives the user of this command a permission. access is the flags of 'chronik acl
+// add' for it.
 func GrantHint(ctx context.Context, access string) string {
 	user, f := "ANONYMOUS", ClientFileOf(ctx)
 	switch {
@@ -28,7 +28,7 @@ func GrantHint(ctx context.Context, access string) string {
 	return fmt.Sprintf("an administrator can allow it: 'chronik acl add --user %s %s'", user, access)
 }
 
-// WithGrant adds the command that gives the missing right, if err is because of one.
+// WithGrant adds the command that gives the missing permission, if err is because of one.
 func WithGrant(ctx context.Context, err error, access string) error {
 	for _, refusal := range []error{
 		kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed,
@@ -41,11 +41,12 @@ func WithGrant(ctx context.Context, err error, access string) error {
 	return err
 }
 
-// rights are the operations that a user may carry out on a topic, one bit for each.
-type rights int32
+// permissions are the operations that a user may carry out on a topic, one bit for each.
+type permissions int32
 
-// RightsOn returns the rights of the user. After an error all rights are set: the next request has the error, too.
-func RightsOn(ctx context.Context, cl *kgo.Client, topic string) rights {
+// PermissionsOn returns the permissions of the user. After an error all permissions are set: the next request has the
+// error, too.
+func PermissionsOn(ctx context.Context, cl *kgo.Client, topic string) permissions {
 	req := MetadataRequest(topic)
 	req.IncludeTopicAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, cl)
@@ -53,13 +54,13 @@ func RightsOn(ctx context.Context, cl *kgo.Client, topic string) rights {
 	if err != nil || len(resp.Topics) != 1 || resp.Topics[0].AuthorizedOperations == math.MinInt32 {
 		return -1
 	}
-	return rights(resp.Topics[0].AuthorizedOperations)
+	return permissions(resp.Topics[0].AuthorizedOperations)
 }
 
-func (r rights) Has(op kmsg.ACLOperation) bool { return r&(1<<op) != 0 }
+func (r permissions) Has(op kmsg.ACLOperation) bool { return r&(1<<op) != 0 }
 
-// lookRights are the flags of 'chronik acl add' for the state of the cluster.
-const lookRights = "--cluster --operation Describe --operation DescribeConfigs"
+// lookPermissions are the flags of 'chronik acl add' for the state of the cluster.
+const lookPermissions = "--cluster --operation Describe --operation DescribeConfigs"
 
 // noAdmin describes why no admin address has answered. A refusal counts more than silence.
 func noAdmin(ctx context.Context, errs []error, advice string) error {
@@ -68,8 +69,8 @@ func noAdmin(ctx context.Context, errs []error, advice string) error {
 		code := adminapi.CodeOf(err)
 		switch {
 		case errors.Is(err, kerr.ClusterAuthorizationFailed), code == adminapi.Forbidden && f != nil:
-			return hint.With(fmt.Errorf("the user lacks the right to see the state of the cluster: %w", err),
-				GrantHint(ctx, lookRights))
+			return hint.With(fmt.Errorf("the user lacks the permission to see the state of the cluster: %w", err),
+				GrantHint(ctx, lookPermissions))
 		case code == adminapi.LoginRequired && f != nil:
 			return hint.With(err, loginHint(f))
 		case code == adminapi.LoginRequired, code == adminapi.Forbidden:

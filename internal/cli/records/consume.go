@@ -216,7 +216,7 @@ func (f *consumeFlags) options(topic string, all, left map[int32]span) []kgo.Opt
 	}
 	// The markers of transactions are not printed, but the last offset of a partition may be one.
 	opts := []kgo.Opt{kgo.ConsumeResetOffset(start), kgo.FetchMaxWait(500 * time.Millisecond), kgo.KeepControlRecords()}
-	opts = append(opts, kgo.KeepRetryableFetchErrors()) // for pollStored
+	opts = append(opts, kgo.KeepRetryableFetchErrors()) // for records.Stream
 	if f.isolation == "read_committed" {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
@@ -299,8 +299,9 @@ func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topic 
 	r := &reading{
 		consumeFlags: f, topic: topic, cl: cl, adm: kadm.NewClient(cl), left: plan.left,
 		printer: printer, out: bufio.NewWriterSize(c.OutOrStdout(), 1<<16), waiting: waiting{w: c.ErrOrStderr()},
-		unreadable: map[int32]bool{}, uncommitted: marks,
+		uncommitted: marks,
 	}
+	r.stream = records.Stream{Client: cl, Group: f.group, Unreadable: r.waiting.print, Rejoins: r.waiting.stopped}
 	err = r.loop(ctx)
 	if errors.Is(err, context.Canceled) {
 		err = nil // Ctrl-C is the normal end of the command
@@ -402,8 +403,7 @@ type reading struct {
 
 	uncommitted *uncommitted
 	waiting     waiting
-	// unreadable has the partitions whose storage error was reported, until their next record.
-	unreadable map[int32]bool
+	stream      records.Stream
 }
 
 // flush flushes the output. Only then may the offsets of the printed records be committed.
@@ -463,7 +463,7 @@ func (r *reading) loop(ctx context.Context) error {
 	return nil
 }
 
-// poll waits for records for a limited time. The client goes on by itself after most errors. poll returns the others.
+// poll waits for records for a limited time.
 func (r *reading) poll(ctx context.Context) (kgo.Fetches, error) {
 	limit := silence
 	if r.left != nil {
@@ -471,19 +471,9 @@ func (r *reading) poll(ctx context.Context) (kgo.Fetches, error) {
 	}
 	pctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	fetches := r.pollStored(pctx)
-	if err := ctx.Err(); err != nil {
+	fetches, err := r.stream.Poll(pctx)
+	if err := cmp.Or(ctx.Err(), err); err != nil {
 		return nil, err
-	}
-	for _, fe := range fetches.Errors() {
-		switch session := (*kgo.ErrGroupSession)(nil); {
-		case errors.As(fe.Err, &session) && !repeats(fe.Err):
-			return nil, fmt.Errorf("group %s: %w", r.group, session.Err)
-		case !repeats(fe.Err):
-			return nil, fmt.Errorf("%s-%d: %w", fe.Topic, fe.Partition, fe.Err)
-		case errors.As(fe.Err, &session):
-			r.waiting.stopped(fmt.Errorf("group %s: %w", r.group, session.Err))
-		}
 	}
 	if fetches.NumRecords() > 0 {
 		r.waiting.goesOn()

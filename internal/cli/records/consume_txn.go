@@ -1,7 +1,6 @@
 package records
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -100,7 +99,7 @@ func (f *consumeFlags) openUncommitted(ctx context.Context, topic string, chosen
 	if f.isolation == "read_committed" || chosen && !f.json {
 		return nil, func() {}, nil
 	}
-	u = &uncommitted{warnings: w, txns: map[*kgo.Record]*records.Txn{}, printed: map[[2]int64]*records.Txn{}}
+	u = &uncommitted{warnings: w, printed: map[[2]int64]*records.Txn{}}
 	if !f.json {
 		return u, func() {}, nil
 	}
@@ -112,27 +111,12 @@ func (f *consumeFlags) openUncommitted(ctx context.Context, topic string, chosen
 	return u, cl.Close, nil
 }
 
-// isCommit reports whether a marker ends its transaction with a commit. Its key has a version and the type.
-func isCommit(marker *kgo.Record) bool { return bytes.Equal(marker.Key, []byte{0, 0, 0, 1}) }
-
 // polled assigns records to their transactions. Most of these have their markers in the same response.
 func (u *uncommitted) polled(fetches kgo.Fetches) {
 	if u == nil || u.outcomes == nil {
 		return
 	}
-	clear(u.txns)
-	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		open := records.Txns{}
-		for _, rec := range p.Records {
-			switch {
-			case !rec.Attrs.IsTransactional():
-			case rec.Attrs.IsControl():
-				open.End(rec.ProducerID, isCommit(rec))
-			default:
-				u.txns[rec] = open.Of(rec.Partition, rec.ProducerID, rec.Offset)
-			}
-		}
-	})
+	u.txns = records.TxnsOf(fetches)
 }
 
 // ended warns if a marker aborts records that were printed without a mark.
@@ -141,7 +125,7 @@ func (u *uncommitted) ended(marker *kgo.Record) {
 		return
 	}
 	producer := [2]int64{int64(marker.Partition), marker.ProducerID}
-	if u.printed[producer] != nil && !isCommit(marker) {
+	if u.printed[producer] != nil && !records.IsCommit(marker) {
 		warnOfOutcome(u.warnings, records.OutcomeAborted)
 	}
 	delete(u.printed, producer)

@@ -2,6 +2,7 @@
 //
 //	Client.Search             pages of records, forwards or backwards, within limits of time and memory
 //	Client.Reader             whole records by their offsets
+//	Stream                    records as a consumer gets them, also in a group
 //	Client.Outcomes           whether the transaction of a record is committed
 //	Client.Send               writes one record, and never twice
 //	Printer, ParseRecord      a record as text, and the reverse

@@ -208,17 +208,13 @@ func (s *Server) admit(p *servedPin) error {
 // once, unless it has given up before the answer came.
 const firstRequest = 10 * time.Second
 
-// Unpin ends a pin. It has no effect on a pin that has ended.
+// Unpin ends a pin. It has no effect on a pin that has ended. Raft workers call it, so it closes the files in the
+// background: the last close of a removed file waits for the disk.
 func (s *Server) Unpin(id uint64) {
 	s.mu.Lock()
-	p := s.pins[id]
-	var files bool
-	if p != nil {
-		files = s.endLocked(p)
-	}
-	s.mu.Unlock()
-	if files {
-		s.closePinFiles(p)
+	defer s.mu.Unlock()
+	if p := s.pins[id]; p != nil && s.endLocked(p) {
+		s.wg.Go(func() { s.closePinFiles(p) })
 	}
 }
 

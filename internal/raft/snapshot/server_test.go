@@ -543,3 +543,25 @@ func TestLeft(t *testing.T) {
 		}
 	})
 }
+
+type slowClose struct{ vfs.File }
+
+func (f slowClose) Close() error {
+	time.Sleep(time.Hour)
+	return f.File.Close()
+}
+
+func TestUnpinDoesNotWaitForTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _, _ := source(t, ServerOptions{})
+		pin, began := testkit.Must(s.Pin(testGroup, testReplica, srcDir, sinkNode)), time.Now()
+		file := &s.pins[pin.ID].files[0]
+		file.f = slowClose{file.f}
+		s.Unpin(pin.ID)
+		unpinned := time.Since(began)
+		testkit.NoErr(t, s.Close())
+		if closed := time.Since(began); unpinned != 0 || closed != time.Hour {
+			t.Errorf("Unpin returned after %v, and Close after %v", unpinned, closed)
+		}
+	})
+}

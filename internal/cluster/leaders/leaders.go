@@ -59,6 +59,13 @@ func (l *Table) Get(group ident.RaftGroupID) Leader {
 	return Leader{}
 }
 
+// Leads reports whether a node is the known leader of any group. Unlike other reads, it takes the lock.
+func (l *Table) Leads(node ident.NodeID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.led[node]) > 0
+}
+
 // Changing reports whether the group's leader has resigned within the time lately and the next one is not known yet.
 func (l *Table) Changing(group ident.RaftGroupID, lately time.Duration) bool {
 	v, ok := l.groups.Load(group)

@@ -87,7 +87,7 @@ const lookEvery = time.Second
 func (m *Member) Watch(ctx context.Context) {
 	for range task.Every(ctx, lookEvery) {
 		img := m.opt.Metadata.Image()
-		m.seen.look(img.Brokers(), m.opt.Controller.Alive)
+		m.seen.look(img.Brokers(), m.works)
 		m.opt.Memory.Forget(img)
 		m.opt.Memory.saveIfDue()
 	}
@@ -110,7 +110,12 @@ func (m *Member) PeerDown(node ident.NodeID) {
 	}
 }
 
-// ReachedLately reports whether a node can be reached or could be a short time ago.
+// works reports whether a node can be reached and is not stalled.
+func (m *Member) works(node ident.NodeID) bool {
+	return m.opt.Controller.Alive(node) && m.opt.Host.Fitness(node) != raftgroup.Stalled
+}
+
+// ReachedLately reports whether a node works or did so a short time ago.
 func (m *Member) ReachedLately(node ident.NodeID) bool {
 	return !m.opt.Host.Silent(node) && m.seen.lately(node)
 }

@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 )
 
@@ -72,12 +73,19 @@ func (m Method[Request, Answer]) Ask(
 	return answer, err
 }
 
+// stalledTimeout is the time that AskEach gives a stalled node. It is enough for an answer from memory.
+const stalledTimeout = 250 * time.Millisecond
+
 // AskEach asks some nodes at the same time, and returns the replies in the order of the nodes.
 func (m Method[Request, Answer]) AskEach(
 	ctx context.Context, s Self, nodes []ident.NodeID, req Request,
 ) []Reply[Answer] {
 	return task.Map(nodes, func(node ident.NodeID) Reply[Answer] {
-		answer, err := m.Ask(ctx, s, node, req)
+		limited := m
+		if s.fitness(node) == raftgroup.Stalled {
+			limited.Timeout = min(m.Timeout, stalledTimeout)
+		}
+		answer, err := limited.Ask(ctx, s, node, req)
 		return Reply[Answer]{node, answer, err}
 	})
 }

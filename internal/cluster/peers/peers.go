@@ -13,6 +13,7 @@ import (
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 )
 
@@ -31,6 +32,8 @@ type Self struct {
 	Life     context.Context
 	Metadata *metadata.Cache
 	Leaders  *leaders.Table
+	// FitnessOf is raftgroup.Host.Fitness. nil means that all nodes are fit.
+	FitnessOf func(ident.NodeID) raftgroup.Fitness
 	// Sender reaches the other nodes. Methods answers their calls and those of this node.
 	Sender  transport.Sender
 	Methods Methods
@@ -76,10 +79,22 @@ func (s *Self) Others() []ident.NodeID {
 	return slices.DeleteFunc(s.Nodes(), func(node ident.NodeID) bool { return node == s.Node })
 }
 
-// Absent returns the nodes of an Image that do not answer. New replicas go to others.
-func (s *Self) Absent(img *metadata.Image) (nodes []ident.NodeID) {
+func (s *Self) fitness(node ident.NodeID) raftgroup.Fitness {
+	if s.FitnessOf == nil {
+		return raftgroup.Fit
+	}
+	return s.FitnessOf(node)
+}
+
+// Absent returns the nodes of an Image that do not answer.
+func (s *Self) Absent(img *metadata.Image) []ident.NodeID {
+	return slices.DeleteFunc(s.Avoided(img), s.Alive)
+}
+
+// Avoided returns the nodes of an Image that do not answer, or cannot serve clients. New replicas go to others.
+func (s *Self) Avoided(img *metadata.Image) (nodes []ident.NodeID) {
 	for _, b := range img.Brokers() {
-		if !s.Alive(b.Node) {
+		if !s.Alive(b.Node) || s.fitness(b.Node) >= raftgroup.Unreachable {
 			nodes = append(nodes, b.Node)
 		}
 	}

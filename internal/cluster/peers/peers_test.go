@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 )
 
@@ -73,6 +74,18 @@ func TestAskEach(t *testing.T) {
 			Reply[string]{2, "there a", nil}, Reply[string]{3, "", ErrNotConnected},
 			Reply[string]{4, "", ErrOldRelease}, Reply[string]{5, "", context.DeadlineExceeded})
 		if took := time.Since(began); took != methodEcho.Timeout {
+			t.Errorf("it took %v", took)
+		}
+	})
+}
+
+func TestAskEachHardlyWaitsForAStalledNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := newSelf(), time.Now()
+		s.FitnessOf = func(ident.NodeID) raftgroup.Fitness { return raftgroup.Stalled }
+		expect(t, methodEcho.AskEach(t.Context(), s, []ident.NodeID{2, 5}, "a"),
+			Reply[string]{2, "there a", nil}, Reply[string]{5, "", context.DeadlineExceeded})
+		if took := time.Since(began); took != stalledTimeout {
 			t.Errorf("it took %v", took)
 		}
 	})

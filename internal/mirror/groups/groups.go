@@ -251,7 +251,7 @@ func (g *Tracker) list(ctx context.Context, mirror *metadata.Mirror) (map[string
 		}
 	}
 	if img := opt.Metadata.Image(); len(ids) > 0 && len(img.Coordinators) == 0 {
-		create := &metadata.CreateCoordinators{ReplicationFactor: opt.Replication, Avoid: opt.Absent(img)}
+		create := &metadata.CreateCoordinators{ReplicationFactor: opt.Replication, Avoid: opt.Avoided(img)}
 		_, err = opt.Submit(ctx, create)
 	}
 	return ids, err

@@ -268,7 +268,7 @@ const partitionsAtOnce = 2000
 
 // Submit creates the planned topics and partitions. It returns the names of the new topics.
 func (s *Survey) Submit(ctx context.Context) (created []string, err error) {
-	avoid := s.Opt.Absent(s.Img)
+	avoid := s.Opt.Avoided(s.Img)
 	for rest := s.Create; len(rest) > 0; {
 		n, partitions := 0, 0
 		for ; n < min(len(rest), link.ChangesAtOnce) && partitions < partitionsAtOnce; n++ {

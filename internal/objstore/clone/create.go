@@ -99,7 +99,7 @@ func (c *creator) serveCreate(ctx context.Context, req createRequest) (createAns
 	case t != nil && (t.Closed == 0 || t.Closed != req.Topic.Replaces):
 		return createAnswer{Refused: exists(t.Name).Error()}, nil
 	case req.NeedsShards && len(img.Coordinators) == 0:
-		shards := &metadata.CreateCoordinators{ReplicationFactor: o.Replication, Avoid: o.Absent(img)}
+		shards := &metadata.CreateCoordinators{ReplicationFactor: o.Replication, Avoid: o.Avoided(img)}
 		if _, err := o.Submit(ctx, shards); err != nil {
 			return createAnswer{}, err
 		}
@@ -137,7 +137,7 @@ func (c *creator) create(ctx context.Context, term ident.Term, req createRequest
 // createCommand returns the command that creates the topic with the permissions of the client.
 func (o *Options) createCommand(img *metadata.Image, req createRequest) (metadata.Command, error) {
 	return img.ForClient(req.Principal, req.Host,
-		&metadata.CreateTopics{Topics: []metadata.NewTopic{req.Topic}, Avoid: o.Absent(img)})
+		&metadata.CreateTopics{Topics: []metadata.NewTopic{req.Topic}, Avoid: o.Avoided(img)})
 }
 
 // submit creates the topic. After an error, the outcome is unknown.

@@ -76,7 +76,7 @@ func (r *raftCore) namedIsAway() bool {
 		return true
 	}
 	return slices.ContainsFunc(r.theirReaders.named, func(node ident.NodeID) bool {
-		return !r.h.reachable(node) || r.h.contacts.isSilent(node)
+		return !r.h.reachable(node) || r.h.contacts.isSilent(node) || r.h.fitness(node) >= Unreachable
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/share"
 	"chronik/internal/coordinator/txn"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/server/kafka"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/txnmarker"
@@ -93,6 +94,26 @@ func (c cluster) Alive(node ident.NodeID) bool { return c.s.controller.Alive(nod
 
 // AliveLately implements kafka.Cluster.
 func (c cluster) AliveLately(node ident.NodeID) bool { return c.s.member.ReachedLately(node) }
+
+// Standing implements kafka.Cluster.
+func (c cluster) Standing(node ident.NodeID) kafka.Standing {
+	switch c.s.fitnessOf(node) {
+	case raftgroup.Fit:
+		return kafka.Healthy
+	case raftgroup.Unreachable:
+		return kafka.Unreachable
+	case raftgroup.Stalled:
+		return kafka.Stalled
+	default:
+		return kafka.Spared
+	}
+}
+
+// fitnessOf is Host.Fitness, also for the parts that are made before the Host.
+func (s *session) fitnessOf(node ident.NodeID) raftgroup.Fitness { return s.host.Fitness(node) }
+
+// Leads implements kafka.Cluster.
+func (c cluster) Leads(node ident.NodeID) bool { return c.s.leaders.Leads(node) }
 
 // Lags implements kafka.Cluster.
 func (c cluster) Lags(g ident.RaftGroupID, node ident.NodeID) bool { return c.s.observe.Lags(g, node) }

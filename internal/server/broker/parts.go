@@ -69,7 +69,7 @@ func (s *session) makeTransport() (err error) {
 		Cluster: cluster{s}, Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Life: s.life, Metadata: s.meta,
 		Leaders: s.leaders, Sender: s.tr, Methods: peers.NewMethods(), TopicSettings: topicSettings(s.cfg),
 		Replication: int16(s.cfg.Cluster.ReplicationFactor), Reached: s.clock.Reached, ReplicaLimit: s.replicaLimit,
-		Jobs: s.newJobRunner(),
+		Jobs: s.newJobRunner(), FitnessOf: s.fitnessOf,
 	}
 	return err
 }

@@ -107,7 +107,7 @@ func (s *session) makeKafka() {
 		SessionBytes: budget.Sessions,
 	})
 	s.wire = wire.NewServer(wire.Options{
-		Handler: s.b.traffic.Measure(s.kafka),
+		Handler: s.kafka.Guard(s.b.traffic.Measure(s.kafka)),
 		Memory:  s.quota, Responses: s.responses, Backlog: wire.NewBacklog(budget.Requests), AwaitRoom: s.awaitRoom,
 		MaxConns: s.maxConns(), Logins: s.logins, Admit: s.kafka.Admit, Logger: s.log,
 	})
@@ -191,6 +191,7 @@ func (s *session) start(ctx context.Context) error {
 	s.startProducers()
 	s.tasks.Go(func() { s.clients.Run(ctx) })
 	<-s.clients.FirstUserTried()
+	s.tasks.Go(func() { s.sendClientsAway(ctx) })
 	s.serveKafka()
 	s.serveLocal()
 	s.tasks.Go(func() { _ = s.inside.server.Serve(s.inside) }) // until stop

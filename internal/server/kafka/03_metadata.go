@@ -33,7 +33,7 @@ import (
 // The response has only brokers that answer this node, or did so a short time ago (nodes_named.go), not those that
 // are connected and silent. The ISR has only replicas that keep up (controller/insync.go). The
 // controller is this node, because every broker forwards admin requests. A node that is cut off answers, and then
-// closes the connection (nodes_cutoff.go).
+// closes the connection (nodes_cutoff.go). nodes_sick.go has the exceptions for sick nodes.
 
 // autoCreateWait limits how long a Metadata request waits for leaders of the
 // topics it created. After that, LEADER_NOT_AVAILABLE makes the client ask again.
@@ -45,7 +45,7 @@ const maxAutoCreate = 100
 func clusterMetadata(h *topicRequests, ctx context.Context, r *wire.Request, req *kmsg.MetadataRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
 	img := h.cluster.Image()
-	all := req.Topics == nil || (req.Version == 0 && len(req.Topics) == 0)
+	all := asksForAllTopics(req)
 	var refused map[string]error
 	if !all && (req.Version < 4 || req.AllowAutoTopicCreation) {
 		refused = h.autoCreate(ctx, r, img, req.Topics)
@@ -65,7 +65,7 @@ func clusterMetadata(h *topicRequests, ctx context.Context, r *wire.Request, req
 		}
 	}
 	resp.ClusterID = &img.ClusterID
-	resp.ControllerID = int32(h.cluster.Self())
+	resp.ControllerID = h.controllerFor(r.Client(), img)
 	if req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = h.ofCluster(r.Client())
 	}
@@ -83,6 +83,10 @@ func clusterMetadata(h *topicRequests, ctx context.Context, r *wire.Request, req
 		resp.Topics = append(resp.Topics, m.asked(&req.Topics[i]))
 	}
 	return resp
+}
+
+func asksForAllTopics(req *kmsg.MetadataRequest) bool {
+	return req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
 }
 
 // partitionsOf returns the partitions of the topics that exist.
@@ -188,12 +192,12 @@ func (m *metadataAnswer) partition(mp *metadata.Partition, wp *kmsg.MetadataResp
 		if !r.Voter() {
 			continue
 		}
-		live := !r.Lost && m.h.alive(r.Node)
-		if live || m.req.Version > 0 { // clients of v0 need the broker of every replica in the response
-			wp.Replicas = append(wp.Replicas, int32(r.Node))
+		if m.req.Version == 0 && (r.Lost || !m.h.offered(r.Node)) {
+			continue // clients of v0 need the broker of every replica in the response
 		}
+		wp.Replicas = append(wp.Replicas, int32(r.Node))
 		switch {
-		case !live:
+		case r.Lost || !m.h.alive(r.Node):
 			wp.OfflineReplicas = append(wp.OfflineReplicas, int32(r.Node))
 		case !m.h.cluster.Lags(mp.RaftGroup, r.Node):
 			wp.ISR = append(wp.ISR, int32(r.Node))

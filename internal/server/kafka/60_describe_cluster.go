@@ -26,7 +26,7 @@ func describeCluster(
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	img := h.cluster.Image()
 	resp.ClusterID = img.ClusterID
-	resp.ControllerID = int32(h.cluster.Self())
+	resp.ControllerID = h.controllerFor(r.Client(), img)
 	resp.EndpointType = brokerEndpoints
 	if err := checkEndpoints(req); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)

@@ -62,6 +62,10 @@ type Leaders interface {
 	// AliveLately reports whether a node could be reached a short time ago, and then closed its connections, as it does
 	// when it restarts. Clients still see such a node.
 	AliveLately(node ident.NodeID) bool
+	// Standing returns what a node can do for clients if it is alive. It is cheap.
+	Standing(node ident.NodeID) Standing
+	// Leads reports whether a node is the known leader of any Raft group.
+	Leads(node ident.NodeID) bool
 	// Lags reports whether a Raft group's voter on a node that can be reached is not in sync.
 	Lags(g ident.RaftGroupID, node ident.NodeID) bool
 	// Applies reports whether the release of a connected node knows a generation of entries.

@@ -34,19 +34,19 @@
 //
 // Code and tests of all packages name these rules "rule R3". They apply to clients that name their rack.
 //
-//   - R1: The leader names a voter in the client's rack that is connected and in sync, has an address for this client,
+//   - R1: The leader names a voter in the client's rack that is Healthy and in sync, has an address for this client,
 //     and whose release knows these rules. The offset must be in the leader's range. A leader in this rack names none.
 //   - R2: A client that comes back within a minute and with the same offset is served by the leader for 5 minutes.
 //     Otherwise a client that cannot reach the follower would get no records.
 //   - R3: A node that cannot serve the client names the leader in place of an error, unless the client's leader epoch
 //     is old. After an error, some clients stay with the follower, and others reset their position.
 //   - R4: A follower serves only while it has a leader, and unless its last ReadIndex took more than 5 s. It sends one
-//     every 3 s while clients read and its Raft group is not idle.
+//     every 3 s while clients read and its Raft group is not idle. Its node must be Healthy.
 //   - R5: A replica confirms an offset above its high watermark by ReadIndex, before it compares epochs. The leader
 //     confirms the end of its own epoch, too: a follower may have applied an entry before it.
 //   - R6: While clients read from a follower, it applies at once, and the leader sends it each commit index at once if
 //     no entry follows. Otherwise records would come up to 0.8 s late.
 //   - R7: In a fetch session, an answer that names a replica counts as a change.
 //   - R8: The leader begins a new term 2 s after it has lost a node that it has named. franz-go leaves a follower that
-//     does not serve only when the leader epoch changes, or after 30 minutes.
+//     does not serve only when the leader epoch changes, or after 30 minutes. An Unreachable or Stalled node is lost.
 package kafka

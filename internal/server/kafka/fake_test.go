@@ -26,6 +26,7 @@ type fakeCluster struct {
 	wanted sync.Map // the groups of Want
 
 	remoteTopics []string
+	standing     map[ident.NodeID]Standing
 
 	t       testing.TB
 	cache   *metadata.Cache
@@ -219,6 +220,10 @@ func (f *fakeCluster) Alive(n ident.NodeID) bool {
 }
 
 func (f *fakeCluster) AliveLately(n ident.NodeID) bool { return f.lately[n] }
+
+func (f *fakeCluster) Standing(n ident.NodeID) Standing { return f.standing[n] }
+
+func (f *fakeCluster) Leads(n ident.NodeID) bool { return f.leaders.Leads(n) }
 
 func (f *fakeCluster) Changed() (image, leaders <-chan struct{}) {
 	return f.cache.Changed(), f.leaders.Changed()

@@ -50,18 +50,23 @@ func (f *fetch) replica(fp *fetchPart, t *metadata.Topic) (err error) {
 		return err
 	}
 	p := f.h.nodes.cluster.Partition(fp.mp.RaftGroup)
-	if p == nil || !p.ServeReaders() {
+	if p == nil || !f.followerServes(p) {
 		return err
 	}
 	fp.p = p
 	return nil
 }
 
+// followerServes reports whether a follower on this node may serve the client (rule R4).
+func (f *fetch) followerServes(p Partition) bool {
+	return f.near && f.h.cluster.Standing(f.h.cluster.Self()) == Healthy && p.ServeReaders()
+}
+
 // checkRole returns an error unless the replica may still serve the client, and notes whether it follows.
 func (f *fetch) checkRole(fp *fetchPart) error {
 	leads, epoch := fp.p.Leader()
 	fp.follows = !leads
-	if fp.follows && (!f.near || !fp.p.ServeReaders()) { // rule R4
+	if fp.follows && !f.followerServes(fp.p) {
 		return kerr.NotLeaderForPartition
 	}
 	return compareEpochs(fp.ask.epoch, epoch)
@@ -130,6 +135,9 @@ func (f *fetch) nearest(mp *metadata.Partition) ident.NodeID {
 	for i := range mp.Replicas {
 		r := &mp.Replicas[i]
 		if !f.inRack(r.Node) || !r.Voter() || r.Lost || f.h.cluster.Lags(mp.RaftGroup, r.Node) {
+			continue
+		}
+		if f.h.cluster.Standing(r.Node) != Healthy {
 			continue
 		}
 		if f.canRefer(r.Node) && f.h.cluster.Applies(r.Node, metadata.GroupEntries) {

@@ -146,11 +146,11 @@ func (n *nodes) alive(node ident.NodeID) bool {
 	return node == n.cluster.Self() || n.cluster.Alive(node)
 }
 
-// dead returns the registered nodes that cannot be reached. New replicas go to other nodes.
+// dead returns the registered nodes that this node or clients cannot use. New replicas go to other nodes.
 func (n *nodes) dead(img *metadata.Image) []ident.NodeID {
 	var nodes []ident.NodeID
 	for _, b := range img.Brokers() {
-		if !n.alive(b.Node) {
+		if !n.alive(b.Node) || n.cluster.Standing(b.Node) >= Unreachable {
 			nodes = append(nodes, b.Node)
 		}
 	}

@@ -25,13 +25,16 @@ func asksListedNodes(software string) bool {
 // brokersFor returns the brokers for the response to a Metadata request.
 func (n *nodes) brokersFor(r *wire.Request, img *metadata.Image) []*metadata.Broker {
 	if memoryOf(r).asksListedNodes {
-		return namedBrokers(img, n.alive)
+		return namedBrokers(img, n.offered)
 	}
 	return namedBrokers(img, n.named)
 }
 
-// named reports whether a node can be reached or may be restarting. It leads no partitions in the second case.
-func (n *nodes) named(node ident.NodeID) bool { return n.alive(node) || n.cluster.AliveLately(node) }
+// named reports whether a node is offered, or has ended or stalled a moment ago. It leads no partitions in the second
+// case. An Unreachable node leaves the list at once, like a silent one, because requests would wait there.
+func (n *nodes) named(node ident.NodeID) bool {
+	return n.offered(node) || n.cluster.AliveLately(node) && n.cluster.Standing(node) != Unreachable
+}
 
 // namedBrokers returns the brokers for which named is true, in order of id. If these are not a majority, it returns all
 // that have joined: then this node is probably cut off, and a client that knows no other broker could only ask this one

@@ -28,6 +28,10 @@ func (v *View) Node() int32 { return int32(v.opt.Node) }
 func (v *View) Ready() error { return v.readiness.paced(v.ready) }
 
 func (v *View) ready() error {
+	// Other sick nodes stay ready. Without clients from its load balancer, an unreachable one could never recover.
+	if v.opt.Host.Fitness(v.opt.Node) == raftgroup.Stalled {
+		return errors.New("this node is stalled and sends its clients away: 'chronik health' names the cause")
+	}
 	short, _ := v.ownShortfalls(v.presence())
 	switch starting := v.opt.Starting(); {
 	case starting != "" && len(short) > 0 && v.opt.Member.OneWay() == "":

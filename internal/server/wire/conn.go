@@ -26,6 +26,7 @@ type Conn struct {
 	listener *Listener
 	nc       net.Conn // below TLS
 	remote   string
+	accepted time.Time
 	number   uint64          // by order of acceptance
 	ctx      context.Context // ends with the connection
 	cancel   context.CancelFunc

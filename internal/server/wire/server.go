@@ -237,7 +237,7 @@ func (s *Server) add(nc net.Conn, as *Listener) {
 	if wait > 0 {
 		c.Pause(wait)
 	}
-	c.number = s.accepted.Add(1)
+	c.number, c.accepted = s.accepted.Add(1), time.Now()
 	s.conns[c] = struct{}{}
 	s.wg.Add(2)
 	s.mu.Unlock()

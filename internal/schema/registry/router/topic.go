@@ -82,7 +82,7 @@ func (c cluster) create(ctx context.Context) error {
 		return registry.NotPermitted.Errorf("a mirror is about to copy the topic %s", registry.Topic)
 	}
 	cmd := &metadata.CreateTopics{Topics: []metadata.NewTopic{registry.NewTopic(c.opt.Replication)}}
-	cmd.Avoid = c.opt.Absent(c.opt.Metadata.Image())
+	cmd.Avoid = c.opt.Avoided(c.opt.Metadata.Image())
 	res, err := c.opt.Submit(ctx, cmd)
 	if err != nil {
 		return again(err)

@@ -20,8 +20,7 @@
 //	subpath      for dry_run: the dry run also has a route of its own, with this ending
 //
 // A parameter is a string, a bool, an integer, a pointer to one of these, or a list of strings. An empty value counts
-// as none, except in a list or a *string. A POST refuses an empty bool or integer. A json.Number is a number that the
-// handler checks itself.
+// as none, except in a list or a *string. A json.Number is a number that the handler checks itself.
 //
 // Users read the comments of the operations and of their fields. The first sentence is the summary.
 package adminapi

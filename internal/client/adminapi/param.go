@@ -58,11 +58,6 @@ func allocate(field reflect.Value) reflect.Value {
 // IsList reports whether a request may repeat the parameter.
 func (p Param) IsList() bool { return p.Type.Kind() == reflect.Slice }
 
-// IsText reports whether the parameter is a string, or a list of strings.
-func (p Param) IsText() bool {
-	return p.IsList() || p.Type.Kind() == reflect.String || p.Type == reflect.TypeFor[*string]()
-}
-
 func (p Param) isGiven(values []string) bool {
 	mayBeEmpty := p.IsList() || p.Type == reflect.TypeFor[*string]()
 	return len(values) > 0 && (values[0] != "" || mayBeEmpty)

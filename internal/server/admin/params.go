@@ -17,9 +17,7 @@ import (
 // accepted is what a request to a route may have.
 type accepted struct {
 	single, lists []string
-	// neverEmpty are the numbers and switches. An empty one usually comes from a variable that a script has not set.
-	neverEmpty []string
-	body       bool
+	body          bool
 }
 
 func acceptedBy(op *adminapi.Operation) accepted {
@@ -29,9 +27,6 @@ func acceptedBy(op *adminapi.Operation) accepted {
 			a.lists = append(a.lists, p.Name)
 		} else if !p.InPath {
 			a.single = append(a.single, p.Name)
-		}
-		if !p.IsText() {
-			a.neverEmpty = append(a.neverEmpty, p.Name)
 		}
 	}
 	return a
@@ -67,7 +62,7 @@ func (a *accepted) mistake(w http.ResponseWriter, r *http.Request) string {
 			return "This route has no dry run."
 		case name == adminapi.DryRunParam && value == "":
 			return "For a dry run, write dry_run=true."
-		case !hasValue && slices.Contains(a.single, name), value == "" && slices.Contains(a.neverEmpty, name):
+		case !hasValue && slices.Contains(a.single, name):
 			return "The parameter " + name + " has no value."
 		}
 	}

@@ -54,8 +54,6 @@ func TestMistakesInParameters(t *testing.T) {
 		{usual, "dryRun=true", "", "did you mean dry_run?"},
 		{usual, "validate_only=true", "", "did you mean dry_run?"},
 		{usual, "dry_run=", "", "write dry_run=true"},
-		{usual, "cancel=", "", "cancel has no value"},
-		{adminapi.CreateTopic{}, "topic=t&partitions=", "", "partitions has no value"},
 		{usual, "cancel", "", "cancel has no value"},
 		{usual, "partitions=1&partitions=2", "", "several values"},
 		{usual, "id=1;dry_run=true", "", "cannot be read"},

@@ -65,9 +65,11 @@ func (h *history) add(f finding) {
 	case confirmed && f.fitness >= h.claim():
 		h.sick, h.sickAt = f, now
 	case wasSick && now.Sub(h.troubleAt) >= h.wait:
-		h.sick, h.recoveredAt = finding{}, now
+		h.endWait()
 	}
 }
+
+func (h *history) endWait() { h.sick, h.recoveredAt = finding{}, time.Now() }
 
 // standStill takes the place of add while a sick node hears no other. It cannot know whether its trouble has ended.
 func (h *history) standStill() {

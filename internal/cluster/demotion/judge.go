@@ -224,6 +224,9 @@ func (j *Judge) judge(late time.Duration) *report {
 	} else {
 		j.history.add(f)
 	}
+	if j.history.claim() == raftgroup.Recovering && !j.Fitness(j.opt.Node).Demoted() {
+		j.history.endWait() // it leads already, so a later demotion would only move leaderships
+	}
 	j.own.Sickness = j.history.sickness()
 	if j.opt.Demote {
 		j.own.Claim = j.history.claim()

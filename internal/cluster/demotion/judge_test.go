@@ -123,6 +123,11 @@ func TestOnlyTheSickestMinorityIsDemoted(t *testing.T) {
 				t.Errorf("node %d demotes %v", n, *j.demoted.Load())
 			}
 		}
+		c.set(3, fault{})
+		c.await("[2 disk_slow demoted 5 disk_stalled demoted]", 13)
+		c.set(5, fault{})
+		time.Sleep(10 * time.Second)
+		c.await("[2 disk_slow demoted 5 recovers]", 0)
 	})
 }
 

@@ -211,12 +211,13 @@ bench.scale = $(BENCH) -run '^TestScale$$' -seconds 20
 bench.schemas = $(BENCH) -run '^TestSchemas$$'
 bench.search = $(BENCH) -run '^TestSearch$$'
 bench.secure = $(BENCH) -run '^TestSecure$$' -rounds 10
+bench.sick = $(bench.peers) -part sick
 bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-stripped ./cmd/chronik && \
 	wc -c <bin/chronik-stripped | awk '{printf "%.1f MiB\n", $$1 / 1048576}'
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
-bench: ## measure (WHAT=build|console|disk|fixture|guard|peers|reads|recovery|scale|schemas|search|secure|size|snapshot|tier|txn; ARGS=FLAGS)
+bench: ## measure (WHAT=build|console|disk|fixture|guard|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

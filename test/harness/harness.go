@@ -29,6 +29,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/security/clientconfig"
+	"chronik/test/harness/hosts"
 )
 
 // Node is a node as dev.json names it.
@@ -56,6 +57,9 @@ type Options struct {
 	Exe    string // the build to start with; if empty, a build of this source tree
 	// Namespaces gives each node a network namespace, so that Cluster.Net can cut connections. Needs root.
 	Namespaces bool
+	// Hosts is like Namespaces, and also gives each node a disk for its data and one for its raftlog. Cluster.Hosts has
+	// their faults. Not with DiskBytes.
+	Hosts bool
 	// Proxied puts a proxy between any two nodes, so that Cluster.Proxy can disturb them. Not with Namespaces.
 	Proxied bool
 	// Secure starts 'chronik dev --secure'. The methods of Cluster log in as its administrator.
@@ -73,7 +77,8 @@ type Cluster struct {
 	Exe  string
 	base int
 	cmd  *exec.Cmd
-	// Net and Proxy are set if Options asked for them.
+	// Hosts, Net and Proxy are set if Options asked for them.
+	Hosts *hosts.Hosts
 	Net   *Net
 	Proxy *Proxy
 	admin *clientconfig.File // nil without Options.Secure
@@ -179,7 +184,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 		o.Nodes = 3
 	}
 	c := &Cluster{TB: tb, Dir: tb.TempDir(), Exe: exe, base: FreeBase(tb, o.Nodes+2)} // room for two more nodes
-	if o.Namespaces || o.Proxied || o.DiskBytes > 0 || o.SetFor != nil {
+	if o.Hosts || o.Namespaces || o.Proxied || o.DiskBytes > 0 || o.SetFor != nil {
 		c.startOwn(tb, o)
 		return c
 	}

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"chronik/test/harness/hosts"
 )
 
 // This file starts clusters whose nodes differ in more than their numbers: each node in a network namespace, behind
@@ -23,7 +25,10 @@ import (
 // startOwn starts the nodes of a cluster as o describes them.
 func (c *Cluster) startOwn(tb testing.TB, o Options) {
 	tb.Helper()
-	if o.Namespaces {
+	if o.Hosts {
+		c.Hosts = newHosts(tb, c.Dir, o.Nodes)
+		c.Net = &Net{tb, c.Hosts.Net}
+	} else if o.Namespaces {
 		c.Net = newNet(tb, o.Nodes)
 	}
 	nodes := c.describe(o)
@@ -75,11 +80,14 @@ func (c *Cluster) describe(o Options) []Node {
 		if o.DiskBytes > 0 { // below the mount point, so that a wipe can remove it
 			n.Dir = filepath.Join(c.Dir, fmt.Sprintf("disk-%d", id), "node")
 		}
+		if c.Hosts != nil {
+			n.Dir = filepath.Join(c.Hosts.Disk(id, hosts.Data).Dir(), "node")
+		}
 		if c.Net != nil {
-			addr := c.Net.Addr(id)
+			addr := c.Net.net.Addr(id)
 			n.Kafka, n.Raft, n.Admin = addr+":9092", addr+":9192", addr+":9292"
 			registry = addr + ":8081"
-			n.Argv = append(n.Argv, c.Net.within(id)...)
+			n.Argv = c.Net.net.On(id)
 		}
 		n.Argv = append(n.Argv, c.Exe, "start", "--node-id", strconv.Itoa(id), "--data-dir", n.Dir, "--kafka-addr",
 			n.Kafka,
@@ -87,6 +95,9 @@ func (c *Cluster) describe(o Options) []Node {
 		if o.Exe == "" { // earlier releases refuse the setting
 			n.Registry = registry
 			n.Argv = append(n.Argv, "--set", registrySetting+registry)
+		}
+		if c.Hosts != nil {
+			n.Argv = append(n.Argv, "--set", "raftlog.dir="+c.Hosts.Disk(id, hosts.Raftlog).Dir())
 		}
 		if o.Threshold > 0 {
 			n.Argv = append(n.Argv, "--set", "snapshot.threshold_entries="+strconv.Itoa(o.Threshold))
@@ -150,6 +161,11 @@ func (f closer) Close() error { return f() }
 
 // stopOwn stops the nodes gracefully, and kills those that do not stop.
 func (c *Cluster) stopOwn() {
+	if c.Hosts != nil {
+		if err := c.Hosts.Heal(); err != nil {
+			c.TB.Error(err)
+		}
+	}
 	nodes := c.Nodes()
 	for _, n := range nodes {
 		if n.Alive() {

@@ -64,6 +64,12 @@ func removeLeftDisks(tb testing.TB) {
 	}
 }
 
+// running reports whether a process with this id exists.
+func running(pid int) bool {
+	_, err := os.Stat(fmt.Sprintf("/proc/%d", pid))
+	return err == nil
+}
+
 // fillerName is the file that fills a disk.
 const fillerName = "filler"
 

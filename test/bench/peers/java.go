@@ -16,20 +16,21 @@ import (
 	"time"
 
 	"chronik/test/bench/loadgen"
+	"chronik/test/harness"
 )
 
 //go:embed Clients.java
 var clientsSource []byte
 
-// javaProcess is a program that answers each line of its input with one line.
-type javaProcess struct {
+// lineProcess is a program that answers each line of its input with one line.
+type lineProcess struct {
 	cmd      *exec.Cmd
 	commands io.Writer
 	answers  *bufio.Scanner
 }
 
 // runJava writes a source file and runs it with the jars in libs. It returns errMissing if the machine has no JDK.
-func runJava(ctx context.Context, libs, file string, source []byte, args ...string) (*javaProcess, error) {
+func runJava(ctx context.Context, libs, file string, source []byte, args ...string) (*lineProcess, error) {
 	if _, err := exec.LookPath("javac"); err != nil {
 		return nil, fmt.Errorf("%w: Java's clients need a JDK: %w", errMissing, err)
 	}
@@ -37,7 +38,12 @@ func runJava(ctx context.Context, libs, file string, source []byte, args ...stri
 		return nil, err
 	}
 	flags := []string{"-Xms512m", "-Xmx512m", "-Dlog4j2.level=OFF", "-cp", filepath.Join(libs, "*"), file}
-	j := &javaProcess{cmd: exec.CommandContext(ctx, "java", append(flags, args...)...)}
+	return runLines(ctx, "java", append(flags, args...)...)
+}
+
+func runLines(ctx context.Context, program string, args ...string) (*lineProcess, error) {
+	j := &lineProcess{cmd: exec.CommandContext(ctx, program, args...)}
+	harness.DiesWithParent(j.cmd)
 	j.cmd.Stderr = os.Stderr
 	in, err := j.cmd.StdinPipe()
 	if err != nil {
@@ -51,7 +57,7 @@ func runJava(ctx context.Context, libs, file string, source []byte, args ...stri
 	return j, j.cmd.Start()
 }
 
-func (j *javaProcess) exchange(command string) (answer string, err error) {
+func (j *lineProcess) exchange(command string) (answer string, err error) {
 	if _, err := fmt.Fprintln(j.commands, command); err != nil {
 		return "", fmt.Errorf("Java's clients: %w", err)
 	}
@@ -61,14 +67,14 @@ func (j *javaProcess) exchange(command string) (answer string, err error) {
 	return j.answers.Text(), nil
 }
 
-func (j *javaProcess) close() {
+func (j *lineProcess) close() {
 	_ = j.cmd.Process.Kill() // it may have ended by itself
 	_ = j.cmd.Wait()
 }
 
 // javaClients is the process of Clients.java.
 type javaClients struct {
-	*javaProcess
+	*lineProcess
 	started time.Time
 	ran     time.Duration // under load, in all
 }
@@ -83,7 +89,7 @@ func startJava(ctx context.Context, cache, dir string) (*javaClients, error) {
 	if err != nil {
 		return nil, err
 	}
-	j := &javaClients{javaProcess: process}
+	j := &javaClients{lineProcess: process}
 	if _, err := j.Count(); err != nil {
 		j.close()
 		return nil, err

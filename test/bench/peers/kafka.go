@@ -110,25 +110,25 @@ func fetchJars(ctx context.Context, dir string, project []byte) error {
 	return os.Rename(part, dir)
 }
 
-func (p *apacheKafka) layout(ctx context.Context, dir string, nodes, port int) ([]*node, error) {
+func (p *apacheKafka) layout(ctx context.Context, dir string, nodes int, at site) ([]*node, error) {
 	conf := filepath.Join(dir, "log4j2.properties")
 	if err := os.WriteFile(conf, []byte(log4j), 0o644); err != nil {
 		return nil, err
 	}
 	var voters []string
 	for i := range nodes {
-		voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", i+1, port+100+i))
+		voters = append(voters, fmt.Sprintf("%d@%s", i+1, at.addr(i+1, forNodes)))
 	}
 	var ns []*node
 	for i := range nodes {
 		n := &node{
 			id:   i + 1,
-			addr: fmt.Sprintf("127.0.0.1:%d", port+i),
-			dir:  filepath.Join(dir, fmt.Sprintf("node-%d", i+1)),
+			addr: at.addr(i+1, forClients),
+			dir:  at.dataDir(dir, i+1),
 			log:  filepath.Join(dir, fmt.Sprintf("node-%d.log", i+1)),
 		}
 		props := filepath.Join(dir, fmt.Sprintf("node-%d.properties", n.id))
-		if err := os.WriteFile(props, p.properties(n, nodes, port+100+i, strings.Join(voters, ",")),
+		if err := os.WriteFile(props, p.properties(n, nodes, at.addr(n.id, forNodes), strings.Join(voters, ",")),
 			0o644); err != nil {
 			return nil, err
 		}
@@ -184,10 +184,10 @@ func (*apacheKafka) set(n *node, settings ...string) error {
 	return os.WriteFile(file, fmt.Appendln(text, strings.Join(settings, "\n")), 0o644)
 }
 
-func (p *apacheKafka) properties(n *node, nodes, controller int, voters string) []byte {
+func (p *apacheKafka) properties(n *node, nodes int, controller, voters string) []byte {
 	var w strings.Builder
 	fmt.Fprintf(&w, "process.roles=broker,controller\nnode.id=%d\ncontroller.quorum.voters=%s\n", n.id, voters)
-	fmt.Fprintf(&w, "listeners=PLAINTEXT://%s,CONTROLLER://127.0.0.1:%d\nadvertised.listeners=PLAINTEXT://%s\n", n.addr,
+	fmt.Fprintf(&w, "listeners=PLAINTEXT://%s,CONTROLLER://%s\nadvertised.listeners=PLAINTEXT://%s\n", n.addr,
 		controller, n.addr)
 	fmt.Fprintf(&w, "inter.broker.listener.name=PLAINTEXT\ncontroller.listener.names=CONTROLLER\nlog.dirs=%s\n", n.dir)
 	fmt.Fprintf(&w, "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT\n")

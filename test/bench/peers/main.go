@@ -13,6 +13,7 @@
 //	go run ./test/bench/peers -docs docs    # the table and the chart of docs/benchmarks.md
 //	go run ./test/bench/peers -peers chronik -build old=PROGRAM -only REGEXP    # beside another build
 //	go run ./test/bench/peers -part recovery [-partitions 2000 -steps kill,wipe]    # failover and return
+//	go run ./test/bench/peers -part sick [-faults frozen-data,starved]    # hosts that fail by halves
 //	go run ./test/bench/peers -part retention [-length 30m]    # p99 and memory over time
 //	go run ./test/bench/peers -part throughput,latency -peers chronik,kafka,kafka-flush,nats
 //	go run ./test/bench/peers -render    # measure nothing, print the tables
@@ -67,6 +68,7 @@ type bench struct {
 	backlog         int64         // the bytes that the readers of that part read
 	longRun         time.Duration // of the part retention
 	recovery        recoveryOptions
+	sick            sickOptions
 }
 
 // part is a group of workloads that is measured together.
@@ -101,7 +103,7 @@ func main() {
 		"workloads: Kafka is warm when so much more load brings it no gain; 0: no warm-up")
 	flag.DurationVar(&b.longest, "longest", 20*time.Minute, "workloads: the warm-up ends then, also if Kafka gains")
 	flag.Int64Var(&b.backlog, "backlog", 600_000_000, "workloads: bytes of the old records that readers read")
-	flag.DurationVar(&b.longRun, "length", 30*time.Minute, "retention: the length of each peer's run")
+	flag.DurationVar(&b.longRun, "length", 30*time.Minute, "retention, and sick with -faults none: the length of each peer's run")
 	flag.DurationVar(&b.slice, "slice", 0,
 		"the warm-up begins a new topic after so much time and deletes the old one; so the data has room in memory")
 	data := flag.String("data", ".", "a directory on the disk to measure")
@@ -114,6 +116,7 @@ func main() {
 	running := flag.String("bootstrap", "", "measure only the transactions of the running cluster at this address")
 	flag.StringVar(&b.builds[0].program, "program", "", "measure this file as chronik, and not a build of the tree")
 	b.recovery.addFlags()
+	b.sick.addFlags()
 	flag.Parse()
 	if *which == recoveryPart {
 		b.rounds = cmp.Or(b.rounds, 1)
@@ -179,7 +182,7 @@ func (b *bench) run(ctx context.Context, which, who, data, kept string) (err err
 	if err != nil {
 		return err
 	}
-	if !onlyBuilds(which, who) && which != recoveryPart {
+	if !onlyBuilds(which, who) && which != recoveryPart && which != sickPart {
 		if b.disk, err = b.bareLoop(ctx); err != nil {
 			return err
 		}

@@ -40,24 +40,24 @@ func (p *natsPeer) prepare(ctx context.Context) error {
 	return err
 }
 
-func (p *natsPeer) layout(_ context.Context, dir string, nodes, port int) ([]*node, error) {
+func (p *natsPeer) layout(_ context.Context, dir string, nodes int, at site) ([]*node, error) {
 	var routes []string
 	for i := range nodes {
-		routes = append(routes, fmt.Sprintf("nats://127.0.0.1:%d", port+100+i))
+		routes = append(routes, "nats://"+at.addr(i+1, forNodes))
 	}
 	var ns []*node
 	for i := range nodes {
 		n := &node{
 			id:   i + 1,
-			addr: fmt.Sprintf("127.0.0.1:%d", port+i),
-			dir:  filepath.Join(dir, fmt.Sprintf("node-%d", i+1)),
+			addr: at.addr(i+1, forClients),
+			dir:  at.dataDir(dir, i+1),
 			log:  filepath.Join(dir, fmt.Sprintf("node-%d.log", i+1)),
 		}
 		conf := filepath.Join(dir, fmt.Sprintf("node-%d.conf", n.id))
 		text := fmt.Sprintf("server_name: n%d\nlisten: %s\njetstream { store_dir: %q, sync_interval: always }\n", n.id,
 			n.addr, n.dir)
 		if nodes > 1 {
-			text += fmt.Sprintf("cluster { name: bench, listen: 127.0.0.1:%d, routes: [%s] }\n", port+100+i,
+			text += fmt.Sprintf("cluster { name: bench, listen: %s, routes: [%s] }\n", at.addr(n.id, forNodes),
 				strings.Join(routes, ", "))
 		}
 		if err := os.WriteFile(conf, []byte(text), 0o644); err != nil {

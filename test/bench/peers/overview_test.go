@@ -81,7 +81,7 @@ func TestFurtherBuilds(t *testing.T) {
 		t.Errorf("a round is %q", got)
 	}
 	for name, sets := range map[string]bool{"chronik": false, "old": false, "tuned": true} {
-		nodes, err := all.named(name).layout(t.Context(), t.TempDir(), 3, 1000)
+		nodes, err := all.named(name).layout(t.Context(), t.TempDir(), 3, site{port: 1000})
 		if err != nil {
 			t.Fatal(err)
 		}

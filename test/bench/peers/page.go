@@ -39,7 +39,7 @@ func publish(kept, docs string) error {
 		}
 	}
 	return errors.Join(err, publishPart(kept, docs, retentionPart, overTime),
-		publishPart(kept, docs, recoveryPart, recoveryTables))
+		publishPart(kept, docs, recoveryPart, recoveryTables), publishPart(kept, docs, sickPart, sickTables))
 }
 
 // publishPart does that for a part with a table of its own.

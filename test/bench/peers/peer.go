@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/test/harness/hosts"
 )
 
 // peer is a server that is measured.
@@ -27,7 +29,7 @@ type peer interface {
 	// prepare builds or fetches the server. errMissing: it cannot be had here.
 	prepare(ctx context.Context) error
 	// layout makes fresh data for so many nodes and returns how to start them.
-	layout(ctx context.Context, dir string, nodes, port int) ([]*node, error)
+	layout(ctx context.Context, dir string, nodes int, at site) ([]*node, error)
 	// ready waits until every node serves.
 	ready(ctx context.Context, c *cluster) error
 	// create makes a topic of so many partitions with a replica on each node.
@@ -37,7 +39,7 @@ type peer interface {
 }
 
 // errMissing means that a peer is left out, and why.
-var errMissing = errors.New("it cannot be had here")
+var errMissing = hosts.ErrMissing
 
 // startTimeout is how long a cluster or a topic may take to serve.
 const startTimeout = 3 * time.Minute
@@ -75,7 +77,7 @@ func (b *bench) fresh(ctx context.Context, p peer, nodes int, f func(c *cluster)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	c := &cluster{peer: p, dir: dir}
-	if c.nodes, err = p.layout(ctx, dir, nodes, b.port); err != nil {
+	if c.nodes, err = p.layout(ctx, dir, nodes, site{port: b.port}); err != nil {
 		return fmt.Errorf("%s: %w", p.name(), err)
 	}
 	defer c.stop()
@@ -260,26 +262,29 @@ func commit(ctx context.Context) string {
 	return at
 }
 
-func (p *chronikPeer) layout(_ context.Context, dir string, nodes, port int) ([]*node, error) {
+func (p *chronikPeer) layout(_ context.Context, dir string, nodes int, at site) ([]*node, error) {
 	var peers []string
 	for i := range nodes {
-		peers = append(peers, fmt.Sprintf("%d@127.0.0.1:%d", i+1, port+100+i))
+		peers = append(peers, fmt.Sprintf("%d@%s", i+1, at.addr(i+1, forNodes)))
 	}
 	var ns []*node
 	for i := range nodes {
 		n := &node{
 			id:    i + 1,
-			addr:  fmt.Sprintf("127.0.0.1:%d", port+i),
-			admin: fmt.Sprintf("127.0.0.1:%d", port+200+i),
-			dir:   filepath.Join(dir, fmt.Sprintf("node-%d", i+1)),
+			addr:  at.addr(i+1, forClients),
+			admin: at.addr(i+1, forAdmins),
+			dir:   at.dataDir(dir, i+1),
 			log:   filepath.Join(dir, fmt.Sprintf("node-%d.log", i+1)),
 		}
 		n.argv = []string{
 			p.exe, "start", "--node-id", fmt.Sprint(n.id), "--data-dir", n.dir, "--kafka-addr", n.addr,
-			"--raft-addr", fmt.Sprintf("127.0.0.1:%d", port+100+i), "--admin-addr", n.admin,
+			"--raft-addr", at.addr(n.id, forNodes), "--admin-addr", n.admin,
 		}
 		for _, setting := range p.settings {
 			n.argv = append(n.argv, "--set", setting)
+		}
+		if at.hosts != nil {
+			n.argv = append(n.argv, "--set", "raftlog.dir="+at.hosts.Disk(n.id, hosts.Raftlog).Dir())
 		}
 		if nodes > 1 {
 			n.argv = append(n.argv, "--peers", strings.Join(peers, ","))

@@ -107,7 +107,7 @@ func (b *bench) trials(ctx context.Context, size int, chosen []stage) (err error
 			b.skip(p, recoveryPart, "its client is another")
 		default:
 			err = errors.Join(err, b.fresh(ctx, p, replicas, func(c *cluster) error {
-				t := &trial{bench: b, cluster: c, size: size, clients: map[*node]*kgo.Client{}}
+				t := &trial{bench: b, cluster: c, size: size}
 				return t.run(ctx, chosen)
 			}))
 		}
@@ -119,7 +119,8 @@ func (b *bench) trials(ctx context.Context, size int, chosen []stage) (err error
 type trial struct {
 	*cluster
 	bench   *bench
-	size    int // partitions; 0 in the step copy
+	fault   string // its name, in the part sick
+	size    int    // partitions; 0 in the step copy
 	topics  []sizedTopic
 	clients map[*node]*kgo.Client // each knows one node as its seed
 	ledger  ledger
@@ -133,14 +134,30 @@ type sizedTopic struct {
 	partitions int
 }
 
-func (t *trial) run(ctx context.Context, chosen []stage) (failed error) {
+// connect makes new clients for the questions to single nodes.
+func (t *trial) connect() error {
+	t.disconnect()
 	for _, n := range t.nodes {
 		cl, err := client([]string{n.addr})
 		if err != nil {
 			return err
 		}
-		defer cl.Close()
 		t.clients[n] = cl
+	}
+	return nil
+}
+
+func (t *trial) disconnect() {
+	for _, cl := range t.clients {
+		cl.Close()
+	}
+	t.clients = map[*node]*kgo.Client{}
+}
+
+func (t *trial) run(ctx context.Context, chosen []stage) (failed error) {
+	defer t.disconnect()
+	if err := t.connect(); err != nil {
+		return err
 	}
 	if err := t.suitKafka(); err != nil {
 		return err

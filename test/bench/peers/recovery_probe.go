@@ -28,11 +28,16 @@ type probe struct {
 	failure error
 }
 
-// withProbe runs f beside a producer that is already connected to all leaders.
-func (t *trial) withProbe(ctx context.Context, f func(*probe) error) error {
-	cl, err := client(t.seeds(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+// impatientClient repeats a request after 3 s, so that its waits show the cluster and not its own timeouts.
+func impatientClient(seeds []string) (*kgo.Client, error) {
+	return client(seeds, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProduceRequestTimeout(2*time.Second),
 		kgo.RequestTimeoutOverhead(time.Second))
+}
+
+// withProbe runs f beside a producer that is already connected to all leaders.
+func (t *trial) withProbe(ctx context.Context, f func(*probe) error) error {
+	cl, err := impatientClient(t.seeds())
 	if err != nil {
 		return err
 	}

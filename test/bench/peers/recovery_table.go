@@ -17,6 +17,8 @@ const notRun = "not run"
 func (t *trial) workload() string {
 	o := &t.bench.recovery
 	switch {
+	case t.fault != "":
+		return t.fault
 	case t.size == 0:
 		return fmt.Sprintf("%.3g GB", float64(o.bytes)/1e9)
 	case o.records > 0:
@@ -128,5 +130,5 @@ func recoveryCell(r *row) (text string) {
 	for peer := range r.Values { // there is only one
 		text = number(r.median(peer)) + " " + r.Unit
 	}
-	return strings.TrimSpace(text)
+	return strings.TrimSpace(r.Text + " " + text)
 }

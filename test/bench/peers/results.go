@@ -39,6 +39,8 @@ type row struct {
 	Session  *session                   `json:"session"`
 	// Failure is the reason why a round of the part recovery has no value.
 	Failure string `json:"failure,omitempty"`
+	// Text is a result in words, or a sign in front of the value.
+	Text string `json:"text,omitempty"`
 }
 
 // session is when and where a row was measured.

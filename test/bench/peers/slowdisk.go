@@ -46,21 +46,17 @@ func slowDisks(ctx context.Context, b *bench) (err error) {
 
 // withSlowDisk starts a cluster whose second node has a disk of its own.
 func (b *bench) withSlowDisk(ctx context.Context, c *cluster) (err error) {
-	rules, err := ownRules()
+	d, err := rentDisk(filepath.Join(c.dir, "disk"), slowDiskBytes)
 	if err != nil {
 		return err
 	}
-	d := &rentedDisk{dir: filepath.Join(c.dir, "disk")}
 	defer func() {
 		c.stop()
-		err = errors.Join(err, returnDisks([]*rentedDisk{d}))
+		err = errors.Join(err, d.Close())
 	}()
-	if err := d.make(ctx, slowDiskBytes, rules); err != nil {
-		return err
-	}
 	sick := c.nodes[1]
 	at := slices.Index(sick.argv, sick.dir)
-	sick.dir = filepath.Join(d.dir, "data")
+	sick.dir = filepath.Join(d.Dir(), "data")
 	sick.argv[at] = sick.dir
 	for _, n := range c.nodes { // a release without this setting ignores the variable
 		n.argv = append([]string{"env", fmt.Sprint("CHRONIK_NODE_MEMORY=", slowBudget)}, n.argv...)
@@ -71,19 +67,10 @@ func (b *bench) withSlowDisk(ctx context.Context, c *cluster) (err error) {
 	if err := createTopics(ctx, c, slowPartitions, slowPart); err != nil {
 		return err
 	}
-	if err := b.loadSlowDisk(ctx, c, func(rate int) error { return d.setRate(rules, rate) }); err != nil {
+	if err := b.loadSlowDisk(ctx, c, func(rate int) error { return d.Limit(rentedLimits(rate)) }); err != nil {
 		return err
 	}
 	return b.noteBudget(c)
-}
-
-// setRate changes the bytes a second of a disk.
-func (d *rentedDisk) setRate(rules []rule, rate int) (err error) {
-	for _, r := range rules {
-		limit := strings.ReplaceAll(r.set, fmt.Sprint(diskRate), fmt.Sprint(rate))
-		err = errors.Join(err, setFile(r.file, d.device+" "+limit))
-	}
-	return err
 }
 
 func (b *bench) loadSlowDisk(ctx context.Context, c *cluster, setRate func(int) error) error {

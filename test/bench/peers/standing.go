@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/security/certs"
+	"chronik/test/harness/hosts"
 )
 
 const (
@@ -105,7 +106,7 @@ type standing struct {
 	broker broker
 	id     *identity
 	port   int
-	disks  []*rentedDisk     // one for each node, while it uses them
+	disks  []*hosts.Disk     // one for each node, while it uses them
 	topics map[string]*topic // by purpose
 	made   int               // topics so far
 }
@@ -123,7 +124,7 @@ func (s *standing) open(ctx context.Context, parent string) (err error) {
 		return err
 	}
 	s.cluster, s.topics = &cluster{peer: s.broker, dir: dir}, map[string]*topic{}
-	if s.nodes, err = s.broker.layout(ctx, dir, replicas, s.port); err != nil {
+	if s.nodes, err = s.broker.layout(ctx, dir, replicas, site{port: s.port}); err != nil {
 		return err
 	}
 	for i, n := range s.nodes {
@@ -133,7 +134,7 @@ func (s *standing) open(ctx context.Context, parent string) (err error) {
 		}
 		if s.disks != nil {
 			at := slices.Index(n.argv, n.dir)
-			n.dir = filepath.Join(s.disks[i].dir, s.broker.name())
+			n.dir = filepath.Join(s.disks[i].Dir(), s.broker.name())
 			n.argv[at] = n.dir
 		}
 	}
@@ -154,7 +155,7 @@ func (s *standing) close() error {
 
 // moveTo makes the nodes keep the records of new topics on these disks. Chronik begins anew there. Kafka would lose
 // its compiled code by that, so it keeps running, and topic links the directories of its partitions to the disks.
-func (s *standing) moveTo(ctx context.Context, disks []*rentedDisk) error {
+func (s *standing) moveTo(ctx context.Context, disks []*hosts.Disk) error {
 	s.disks = disks
 	if !isChronik(s.peer) {
 		return nil
@@ -230,7 +231,7 @@ func (s *standing) link(t *topic, partitions int) error {
 	for i, d := range s.disks {
 		for p := range partitions {
 			name := fmt.Sprintf("%s-%d", t.name, p)
-			dir := filepath.Join(d.dir, s.peer.name(), name)
+			dir := filepath.Join(d.Dir(), s.peer.name(), name)
 			if err := first(os.MkdirAll(dir, 0o755), os.Symlink(dir, filepath.Join(s.nodes[i].dir, name))); err != nil {
 				return err
 			}

@@ -91,7 +91,7 @@ func (b *bench) moveTasks(ctx context.Context, c *cluster, libs string) error {
 	return nil
 }
 
-func resizeApplication(java *javaProcess, instances int) (seconds float64, err error) {
+func resizeApplication(java *lineProcess, instances int) (seconds float64, err error) {
 	answer, err := java.exchange(strconv.Itoa(instances))
 	if err != nil {
 		return 0, err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chronik/test/bench/loadgen"
+	"chronik/test/harness/hosts"
 )
 
 const (
@@ -135,7 +136,7 @@ type contest struct {
 	clusters []*standing
 	chosen   []*workload
 	java     *javaClients
-	disks    []*rentedDisk
+	disks    []*hosts.Disk
 	failures int // of measured turns
 }
 
@@ -192,7 +193,7 @@ func (c *contest) open(ctx context.Context) (err error) {
 		case javaDefaults:
 			c.java, err = startJava(ctx, c.cache, c.dir)
 		case rentedDisks:
-			c.disks, err = rentDisks(ctx, c.dir, c.diskBytes())
+			c.disks, err = rentDisks(c.dir, c.diskBytes())
 		}
 		switch {
 		case errors.Is(err, errMissing):

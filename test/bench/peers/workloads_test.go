@@ -90,20 +90,3 @@ func TestPageAndChartShowWhoIsAhead(t *testing.T) {
 		t.Errorf("the background and the bars are %v", chart.Bars)
 	}
 }
-
-func TestLimitsGoWhereWritebackIsCharged(t *testing.T) {
-	root := t.TempDir()
-	testkit.NoErr(t, errors.Join(os.Mkdir(filepath.Join(root, "scope"), 0o755),
-		os.WriteFile(filepath.Join(root, "scope", "io.max"), nil, 0o644)))
-	for groups, want := range map[string]string{
-		"7:blkio:/\n0::/scope\n":     "blkio/blkio.throttle.read_bps_device",
-		"7:blkio:/user\n0::/scope\n": "",
-		"0::/scope\n":                "scope/io.max",
-		"0::/other\n":                "",
-	} {
-		rules, err := throttleRules(root, groups)
-		if want == "" && !errors.Is(err, errMissing) || want != "" && rules[0].file != filepath.Join(root, want) {
-			t.Errorf("%q: %v, %v", groups, rules, err)
-		}
-	}
-}

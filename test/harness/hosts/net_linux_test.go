@@ -1,16 +1,16 @@
-package harness
+package hosts
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"runtime"
-	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"chronik/internal/base/testkit"
 )
 
 // listenIn opens a UDP socket in a namespace. The socket stays there, and the thread that
@@ -24,7 +24,7 @@ func listenIn(t *testing.T, namespace, addr string) *net.UDPConn {
 	ch := make(chan result)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
-		f, err := os.Open("/var/run/netns/" + namespace)
+		f, err := os.Open(namespaces + namespace)
 		if err != nil {
 			ch <- result{nil, err}
 			return
@@ -46,7 +46,8 @@ func listenIn(t *testing.T, namespace, addr string) *net.UDPConn {
 }
 
 func TestNetCutsOneWay(t *testing.T) {
-	nt := newNet(t, 2)
+	nt, err := NewNet(2)
+	keep(t, nt, err)
 	socks := []*net.UDPConn{nil, listenIn(t, nt.namespace(1), nt.Addr(1)), listenIn(t, nt.namespace(2), nt.Addr(2))}
 	sent := byte(0)
 	// arrives reports whether datagrams reach a socket. An expected one is sent until it arrives, because a link that
@@ -81,37 +82,14 @@ func TestNetCutsOneWay(t *testing.T) {
 		}
 	}
 	look("sound", true, true)
-	nt.CutOneWay(1, 2)
+	testkit.NoErr(t, nt.CutOneWay(1, 2))
 	look("cut one way", false, true)
-	nt.Cut(1, 2)
+	testkit.NoErr(t, nt.CutOneWay(2, 1))
 	look("cut", false, false)
-	nt.Heal()
+	testkit.NoErr(t, nt.Connect())
 	look("healed", true, true)
-	nt.Unplug(2)
+	testkit.NoErr(t, nt.Unplug(2))
 	look("unplugged", false, false)
-	nt.Heal()
+	testkit.NoErr(t, nt.Connect())
 	look("plugged in", true, true)
-}
-
-// TestDeadProcessesNetIsRemoved checks that the network of a test process that died is removed, and no other.
-func TestDeadProcessesNetIsRemoved(t *testing.T) {
-	if err := NamespacesMissing(); err != nil {
-		t.Skip(err)
-	}
-	dead := netPrefix + "4999999x1" // above the highest possible process id
-	alive := fmt.Sprintf("%s%dx900", netPrefix, os.Getpid())
-	t.Cleanup(func() { removeNets(t, dead); removeNets(t, alive) })
-	for _, name := range []string{dead, alive} {
-		if _, err := ip("netns", "add", name+"-1"); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := ip("link", "add", name+"b", "type", "bridge"); err != nil {
-			t.Fatal(err)
-		}
-	}
-	removeLeftNets(t)
-	left := strings.Join(netNames(t), " ")
-	if strings.Contains(left, dead) || !strings.Contains(left, alive+"-1") || !strings.Contains(left, alive+"b") {
-		t.Errorf("left: %s", left)
-	}
 }

@@ -430,6 +430,14 @@ export interface Compactions {
   partitions: PartitionCompaction[] | null;
 }
 
+/** ComplaintReceipt is the answer to a Complaint. */
+export interface ComplaintReceipt {
+  /** `delivered` is false if the node did not take it, for example because it is down. */
+  delivered: boolean;
+  /** `reason` says why it was not delivered. */
+  reason?: string;
+}
+
 /** Config is a setting of a topic or a group with its value. */
 export interface Config {
   name: string;
@@ -1170,6 +1178,8 @@ export interface Node {
   alive: boolean;
   /** `draining`: its replicas move to other nodes, and it gets no new ones. */
   draining?: boolean;
+  /** `sickness` is absent unless its disk, its network or its process is in trouble. */
+  sickness?: Sickness;
 }
 
 /** NodeHealth is the state of one node. */
@@ -1183,6 +1193,8 @@ export interface NodeHealth {
   disk?: Disk;
   /** `draining`: its replicas move to other nodes. */
   draining?: boolean;
+  /** `sickness` is absent unless its disk, its network or its process is in trouble. */
+  sickness?: Sickness;
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
   leaders: number;
   replicas: number;
@@ -1209,6 +1221,8 @@ export interface NodeOverview {
   disk?: Disk;
   /** `draining`: its replicas move to other nodes. */
   draining?: boolean;
+  /** `sickness` is absent unless its disk, its network or its process is in trouble. */
+  sickness?: Sickness;
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
   leaders: number;
   replicas: number;
@@ -1651,6 +1665,8 @@ export interface Replicas {
   /** `certificate_files` are those of the node, and `refused_certificates` are the reasons why it is not connected with other nodes. */
   certificate_files?: CertificateFile[];
   refused_certificates?: RefusedCertificate[];
+  /** `unreached` has the addresses of the node about which probes complain. */
+  unreached?: UnreachedAddress[];
   /** `topic_replicas` is the number of the node's replicas that count against its limit. */
   topic_replicas?: number;
   /** `max_replicas` is that limit. */
@@ -1842,6 +1858,20 @@ export interface ShortProblem {
   nodes?: number[];
   groups?: string[];
   group_count: number;
+}
+
+/** Sickness is the trouble of a node that still runs. */
+export interface Sickness {
+  /** `cause` is disk_stalled, disk_slow, network_stalled, network_slow, process_slow or clients_cut_off. */
+  cause: string;
+  /** `text` has the evidence, such as "its disk has not finished a write for 12 s". */
+  text: string;
+  /** `demoted`: the node gives up its leaderships. */
+  demoted: boolean;
+  /** `kept_because` says why it does not: like_others, busy, no_comparison, limit or setting. */
+  kept_because?: string;
+  /** `recovery_seconds` is set after the trouble has ended. It is the time until the node may lead again. */
+  recovery_seconds?: number;
 }
 
 /** Skipped describes the skip of a record. */
@@ -2138,6 +2168,17 @@ export interface TransferSource {
   bytes: number;
 }
 
+/** UnreachedAddress is an address of a node about which probes complain. */
+export interface UnreachedAddress {
+  address: string;
+  /** `probes` has their IP addresses. */
+  probes: string[] | null;
+  /** `seconds` is the age of the oldest complaint. */
+  seconds: number;
+  /** `doubt` says why this is no safe evidence that clients cannot reach the node. It is empty if the evidence is safe. */
+  doubt?: string;
+}
+
 /** User is a user with a password, or a superuser. */
 export interface User {
   user: string;
@@ -2293,6 +2334,8 @@ export interface Queries {
   GetStatus: { all_groups?: boolean };
   /** GET /v1/history */
   GetHistory: { since?: number | string };
+  /** POST /v1/cluster/nodes/{node}/complaints */
+  Complain: { probe?: string; address?: string; dry_run?: boolean; failing_ms?: number | string; reached?: number | string };
   /** GET /v1/mirrors/{mirror} */
   GetMirror: { details?: boolean; topic?: string | string[] };
   /** POST /v1/mirrors/{mirror} */

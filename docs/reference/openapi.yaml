@@ -212,6 +212,53 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/nodes/{node}/complaints:
+    post:
+      tags: [Health]
+      operationId: postClusterNodesNodeComplaints
+      summary: Reports that a probe does not reach a node at an address for Kafka clients
+      description: |-
+        `chronik probe --listen` sends it each second to another node, which passes it on. It expires after 10 seconds, and moves leaderships only if a second witness agrees.
+
+        Permission: Alter on the cluster.
+      parameters:
+        - name: node
+          in: path
+          description: The id of the node.
+          required: true
+          schema: {type: string}
+        - name: probe
+          in: query
+          description: A random name of the probe's process, with at most 64 bytes.
+          required: true
+          schema: {type: string}
+        - name: address
+          in: query
+          description: The advertised address that the probe has tried.
+          required: true
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+        - name: failing_ms
+          in: query
+          description: How long the probe has reached a majority of the nodes but not this one, in milliseconds.
+          schema: {type: integer, minimum: 0, maximum: 2147483647, default: 0}
+        - name: reached
+          in: query
+          description: The number of nodes that the probe reaches.
+          schema: {type: integer, minimum: 0, maximum: 2147483647, default: 0}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ComplaintReceipt'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/cluster:
     get:
       tags: [Cluster]
@@ -3553,6 +3600,17 @@ components:
       required: [partitions]
       properties:
         partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/PartitionCompaction'}}
+    ComplaintReceipt:
+      description: ComplaintReceipt is the answer to a Complaint.
+      type: object
+      required: [delivered]
+      properties:
+        delivered:
+          description: '`delivered` is false if the node did not take it, for example because it is down.'
+          type: boolean
+        reason:
+          description: '`reason` says why it was not delivered.'
+          type: string
     Config:
       description: Config is a setting of a topic or a group with its value.
       type: object
@@ -4619,6 +4677,9 @@ components:
         draining:
           description: '`draining`: its replicas move to other nodes, and it gets no new ones.'
           type: boolean
+        sickness:
+          description: '`sickness` is absent unless its disk, its network or its process is in trouble.'
+          $ref: '#/components/schemas/Sickness'
     NodeHealth:
       description: NodeHealth is the state of one node.
       type: object
@@ -4636,6 +4697,9 @@ components:
         draining:
           description: '`draining`: its replicas move to other nodes.'
           type: boolean
+        sickness:
+          description: '`sickness` is absent unless its disk, its network or its process is in trouble.'
+          $ref: '#/components/schemas/Sickness'
         leaders:
           description: '`leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas.'
           type: integer
@@ -4671,6 +4735,9 @@ components:
         draining:
           description: '`draining`: its replicas move to other nodes.'
           type: boolean
+        sickness:
+          description: '`sickness` is absent unless its disk, its network or its process is in trouble.'
+          $ref: '#/components/schemas/Sickness'
         leaders:
           description: '`leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas.'
           type: integer
@@ -5319,6 +5386,10 @@ components:
           type: array
           items: {$ref: '#/components/schemas/CertificateFile'}
         refused_certificates: {type: array, items: {$ref: '#/components/schemas/RefusedCertificate'}}
+        unreached:
+          description: '`unreached` has the addresses of the node about which probes complain.'
+          type: array
+          items: {$ref: '#/components/schemas/UnreachedAddress'}
         topic_replicas:
           description: '`topic_replicas` is the number of the node''s replicas that count against its limit.'
           type: integer
@@ -5589,6 +5660,27 @@ components:
           items: {type: integer, format: int32}
         groups: {type: array, items: {type: string}}
         group_count: {type: integer, format: int64}
+    Sickness:
+      description: Sickness is the trouble of a node that still runs.
+      type: object
+      required: [cause, text, demoted]
+      properties:
+        cause:
+          description: '`cause` is disk_stalled, disk_slow, network_stalled, network_slow, process_slow or clients_cut_off.'
+          type: string
+        text:
+          description: '`text` has the evidence, such as "its disk has not finished a write for 12 s".'
+          type: string
+        demoted:
+          description: '`demoted`: the node gives up its leaderships.'
+          type: boolean
+        kept_because:
+          description: '`kept_because` says why it does not: like_others, busy, no_comparison, limit or setting.'
+          type: string
+        recovery_seconds:
+          description: '`recovery_seconds` is set after the trouble has ended. It is the time until the node may lead again.'
+          type: integer
+          format: int64
     Skipped:
       description: Skipped describes the skip of a record.
       type: object
@@ -5991,6 +6083,23 @@ components:
       properties:
         source: {type: string}
         bytes: {type: integer, format: uint64}
+    UnreachedAddress:
+      description: UnreachedAddress is an address of a node about which probes complain.
+      type: object
+      required: [address, probes, seconds]
+      properties:
+        address: {type: string}
+        probes:
+          description: '`probes` has their IP addresses.'
+          type: [array, "null"]
+          items: {type: string}
+        seconds:
+          description: '`seconds` is the age of the oldest complaint.'
+          type: integer
+          format: int64
+        doubt:
+          description: '`doubt` says why this is no safe evidence that clients cannot reach the node. It is empty if the evidence is safe.'
+          type: string
     User:
       description: User is a user with a password, or a superuser.
       type: object

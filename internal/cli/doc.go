@@ -6,7 +6,7 @@
 //	user, acl, quota, cert, security, bench        the commands with these names
 //	records                                        produce and consume
 //	apply                                          apply and export
-//	cluster                                        cluster, status, health, verify and restore
+//	cluster                                        cluster, status, health, probe, verify and restore
 //	node, dev                                      start, config and debug; dev and demo
 //	ui, connect, devcluster                        shared: flags, output and questions; requests; a local cluster
 //	devnode                                        the part of a local cluster's node that takes faults

@@ -39,6 +39,8 @@ chronik verify orders
 chronik status
 chronik status -o wide
 chronik health --wait 1m
+chronik probe
+chronik probe --listen :9392
 chronik group list
 chronik group describe billing
 chronik group describe billing --members

@@ -113,7 +113,7 @@ func newRoot() *cobra.Command {
 		cert.Command(), node.Ready(), node.Advertise(),
 	)
 	root.AddCommand(user.Command(), security.Command(), mirror.Command(), schema.Command(), backup.Command())
-	root.AddCommand(apply.Command(), apply.Export())
+	root.AddCommand(apply.Command(), apply.Export(), cluster.Probe())
 	addExamples(root)
 	completeAll(root)
 	wrapUsage(root)

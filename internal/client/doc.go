@@ -5,5 +5,6 @@
 //	operate    the actions of an operator on topics, groups, transactions, users, ACLs and quotas
 //	records    reads, prints and sends the records of a topic
 //	search     conditions for the content of a record, and columns from it
+//	probe      writes and reads through each node, and complains about those that it does not reach
 //	kafkaerr   Kafka's errors in words for users
 package client

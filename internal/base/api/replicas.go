@@ -30,6 +30,8 @@ type Replicas struct {
 	// other nodes.
 	CertificateFiles    []CertificateFile    `json:"certificate_files,omitempty"`
 	RefusedCertificates []RefusedCertificate `json:"refused_certificates,omitempty"`
+	// Unreached has the addresses of the node about which probes complain.
+	Unreached []UnreachedAddress `json:"unreached,omitempty"`
 	// TopicReplicas is the number of the node's replicas that count against its limit.
 	TopicReplicas int `json:"topic_replicas,omitempty"`
 	// MaxReplicas is that limit.

@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"chronik/internal/base/api"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/metadata"
@@ -180,9 +181,10 @@ func (r *fileReader) once(line int, thing string) {
 	r.seen[thing] = line
 }
 
-// isInternal reports whether the cluster itself makes and uses a topic.
+// isInternal reports whether Chronik itself makes and uses a topic.
 func isInternal(name string) bool {
-	return slices.Contains([]string{registry.Topic, metadata.OffsetsTopic, metadata.TxnTopic, metadata.MetaTopic}, name)
+	own := []string{registry.Topic, metadata.OffsetsTopic, metadata.TxnTopic, metadata.MetaTopic, api.ProbeTopic}
+	return slices.Contains(own, name)
 }
 
 func (r *fileReader) topic(p pair) {

@@ -16,7 +16,8 @@ import (
 )
 
 const healthLong = "Print whether the cluster is healthy, and what helps if it is not. The exit code is 1 if it is " +
-	"not healthy. With `--wait`, the progress goes to the standard error every 5 seconds."
+	"not healthy. With `--wait`, the progress goes to the standard error every 5 seconds.\n\n" +
+	"It also tries the Kafka address of each node from here. If it reaches only some, the cluster is not healthy."
 
 const progressEvery = 5 * time.Second
 
@@ -44,10 +45,14 @@ func Health() *cobra.Command {
 			for {
 				asked := time.Now()
 				v, err := t.look(c.Context(), ui.Either(l.AsJSON(), allGroups, verdictOnly))
+				last := time.Since(began) >= wait
+				if err == nil && (v.Healthy || last) {
+					t.tryAddresses(c.Context(), v)
+				}
 				if c.Context().Err() != nil {
 					return c.Context().Err()
 				}
-				if left := wait - time.Since(began); left > 0 && (err != nil || !v.Healthy) {
+				if left := wait - time.Since(began); !last && (err != nil || !v.Healthy) {
 					if err == nil && !l.AsJSON() && time.Since(shown) >= progressEvery {
 						printProgress(c.ErrOrStderr(), &v.Health)
 						shown = time.Now()

@@ -72,15 +72,15 @@ func (b *Bootstrap) Seeds() ([]string, error) {
 	return seeds, nil
 }
 
-// Client returns a connected client with the additional options opts. It fails after ten seconds without an answer.
-func (b *Bootstrap) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+// Options returns the first addresses of a client, and its options for TLS and the login.
+func (b *Bootstrap) Options(ctx context.Context) ([]string, []kgo.Opt, error) {
 	f := ClientFileOf(ctx)
 	if b.Addrs == "" && f != nil {
 		b.Addrs = f.Bootstrap
 	}
 	seeds, err := b.Seeds()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	base := []kgo.Opt{kgo.ClientID("chronik-cli"), kgo.MetadataMinAge(100 * time.Millisecond)}
 	switch {
@@ -91,6 +91,16 @@ func (b *Bootstrap) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, e
 		base = slices.Concat(base, f.Options(), []kgo.Opt{kgo.DialTLSConfig(nil), kgo.Dialer(dialWith(f.TLS))})
 	default:
 		base = append(base, kgo.Dialer(dialWith(nil)))
+	}
+	return seeds, base, nil
+}
+
+// Client returns a connected client with the additional options opts. It fails after ten seconds without an answer.
+func (b *Bootstrap) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+	f := ClientFileOf(ctx)
+	seeds, base, err := b.Options(ctx)
+	if err != nil {
+		return nil, err
 	}
 	if err := kgo.ValidateOpts(slices.Concat(base, opts, []kgo.Opt{kgo.SeedBrokers(seeds...)})...); err != nil {
 		return nil, ui.Usagef("--bootstrap %s: %w", b.Addrs, err)

@@ -48,3 +48,21 @@ type GetHistory struct {
 
 	Since int64 `query:"since" default:"0"` // Return only the values after this Unix time, in seconds.
 }
+
+// Complain reports that a probe does not reach a node at an address for Kafka clients. `chronik probe --listen` sends
+// it each second to another node, which passes it on. It expires after 10 seconds, and moves leaderships only if a
+// second witness agrees.
+type Complain struct {
+	Op[api.ComplaintReceipt] `route:"POST /v1/cluster/nodes/{node}/complaints" needs:"alter" repeatable:"true"`
+
+	Node int32 `path:"node" min:"1"`
+	// A random name of the probe's process, with at most 64 bytes.
+	Probe string `query:"probe" required:"probe is missing: want a random name of the probe's process"`
+	// The advertised address that the probe has tried.
+	Address string `query:"address" required:"address is missing: want the host:port that the probe has tried"`
+	// How long the probe has reached a majority of the nodes but not this one, in milliseconds.
+	FailingMs int64 `query:"failing_ms" max:"2147483647" default:"0"`
+	// The number of nodes that the probe reaches.
+	Reached int32 `query:"reached" default:"0"`
+	DryRun  bool  `query:"dry_run"`
+}

@@ -3,6 +3,7 @@ package rebalance
 import (
 	"slices"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 )
@@ -77,7 +78,7 @@ func newPlan(s State) *plan {
 			g.was = append(g.was, n)
 		}
 		g.seats = slices.Clone(g.was)
-		g.fixed = g.fixed || !s.hasMajority(p)
+		g.fixed = g.fixed || !s.hasMajority(p) || p.Topic == api.ProbeTopic // the probe places its partitions itself
 		pl.groups = append(pl.groups, g)
 	}
 	pl.searches = make([]search, len(pl.nodes)*len(pl.nodes))

@@ -126,6 +126,13 @@ func (f *fake) Forget(_ context.Context, topic string, _ bool) (api.Forgotten, e
 	return api.Forgotten{Topic: topic}, nil
 }
 
+func (f *fake) Complain(_ context.Context, node int32, c api.Complaint) (api.ComplaintReceipt, error) {
+	if node < 1 || c.Probe == "" || len(c.Probe) > maxProbeName || c.FailingMs < 0 {
+		f.t.Errorf("a complaint about node %d: %+v", node, c)
+	}
+	return api.ComplaintReceipt{}, nil
+}
+
 func (*fake) NoteDamage([]ident.RaftGroupID, string) (api.DamageReport, error) {
 	return api.DamageReport{}, nil
 }

@@ -17,6 +17,7 @@ var healthRoutes = []route{
 	handle(withNode, getStatus),
 	handle(withNode, getOverview),
 	handle(withNode, getHistory),
+	handle(withSender, complain),
 }
 
 func getHealth(ctx context.Context, src Source, _ adminapi.GetHealth) (api.Health, error) {

@@ -57,6 +57,8 @@ type Source interface {
 	Overview(ctx context.Context) api.Overview
 	// History asks all nodes for the values of the last hour, or for those after a Unix time.
 	History(ctx context.Context, since int64) api.History
+	// Complain passes the complaint of a probe on to the node that it is about.
+	Complain(ctx context.Context, node int32, c api.Complaint) (api.ComplaintReceipt, error)
 	// Kafka returns a client of the cluster that has the permissions of c. Requests to all nodes go through this one.
 	Kafka(c *acl.Client) (*kgo.Client, error)
 	// AskRegistry sends a GET request to the schema registry with the permissions of c, also without registry.listen.

@@ -3,13 +3,15 @@ package broker
 import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/demotion"
+	"chronik/internal/server/complaints"
 )
 
 // makeJudge makes the part that decides which nodes should lead.
 func (s *session) makeJudge() {
+	s.complaints = complaints.New(s.self, s.wire.Heard)
 	s.judge = demotion.New(demotion.Options{
 		Self: s.self, Demote: s.cfg.Cluster.DemoteSickNodes, FS: s.b.fs, DataDir: s.cfg.Node.DataDir,
-		LogDir: s.cfg.Raftlog.Dir, LogWriting: s.rlog.Writing, Work: s.work,
+		LogDir: s.cfg.Raftlog.Dir, LogWriting: s.rlog.Writing, Work: s.work, Unreachable: s.complaints.Unreachable,
 	})
 }
 

@@ -82,6 +82,10 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"mirror.old_producers", "", "null"},
 			{"repair.read", `{"group":77,"file":"00000000000000000000.seg","at":61}`, ""},
 			{"upkeep.surplus", "", "{}"},
+			{
+				"probe.complain", `{"probe":"p","from":"127.0.0.1","address":"a:1","failing_ms":7,"reached":2}`,
+				`error: it does not serve clients at "a:1"`,
+			},
 			{"tier.usable", "", "false"},
 			{"tier.cold_topics", "", "null"},
 			{"partition.cold_segments", `{"7":100}`, "null"},

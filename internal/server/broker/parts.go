@@ -254,7 +254,7 @@ func (s *session) makeRooms() {
 		Server: s.server, Receiver: s.receiver, Cloning: s.clones.Progress,
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
-		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote,
+		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote, Unreached: s.complaints.Addresses,
 		GroupProblems: []func() []api.GroupProblem{
 			s.shares.Problems, s.letters.Problems, s.kafka.StreamsProblems, s.schemas.Problems,
 		},

@@ -39,6 +39,7 @@ import (
 	"chronik/internal/schema/registry/router"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/auth"
+	"chronik/internal/server/complaints"
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/observe"
 	"chronik/internal/server/traffic"
@@ -79,6 +80,8 @@ type clientSide struct {
 	schemas   *router.Link
 	audit     *audit.Log
 
+	// complaints are those of probes that do not reach this node.
+	complaints *complaints.Box
 	// producerIDs is the rest of this node's block of producer ids.
 	producerIDs producerIDs
 	// producersAtStart is above the ids of all producers that existed when the node began to serve clients.

@@ -63,6 +63,10 @@ func (v view) History(ctx context.Context, since int64) api.History {
 	return v.b.session().history.Since(ctx, since)
 }
 
+func (v view) Complain(ctx context.Context, node int32, c api.Complaint) (api.ComplaintReceipt, error) {
+	return v.b.session().complaints.PassOn(ctx, ident.NodeID(node), c)
+}
+
 func (v view) ObjectStore() *api.ObjectStore { return v.b.session().backup.ObjectStore() }
 
 func (v view) Backups(ctx context.Context) api.BackupList { return v.b.session().backup.Backups(ctx) }

@@ -94,10 +94,20 @@ func judge(v *View, answers []Answer) api.Health {
 	add(groupSettingNotes(answers)...)
 	add(versionNote(h.Nodes)...)
 	add(adminNote(v.Cluster)...)
+	add(complaintProblems(answers)...)
 	add(variableNotes(answers)...)
 	v.blameSickNodes(h.Problems)
 	h.Problems = v.withHold(h.Problems)
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
+	h.Summary = fmt.Sprintf("healthy: %s, %s, all replicas are up to date", count(len(h.Nodes), "node"),
+		count(len(v.groups)-len(v.Cluster.Internal), "partition"))
+	conclude(&h)
+	h.Backup = v.backup(answers, h.Problems)
+	return h
+}
+
+// conclude puts the worst problems first, and decides whether the cluster is healthy.
+func conclude(h *api.Health) {
 	slices.SortStableFunc(h.Problems, func(a, b api.Problem) int { return cmp.Compare(rank(a.Level), rank(b.Level)) })
 	n := 0
 	for _, p := range h.Problems {
@@ -105,13 +115,9 @@ func judge(v *View, answers []Answer) api.Health {
 			n++
 		}
 	}
-	h.Healthy, h.Backup = n == 0, v.backup(answers, h.Problems)
-	h.Summary = fmt.Sprintf("healthy: %s, %s, all replicas are up to date", count(len(h.Nodes), "node"),
-		count(len(v.groups)-len(v.Cluster.Internal), "partition"))
-	if !h.Healthy {
+	if h.Healthy = n == 0; !h.Healthy {
 		h.Summary = "not healthy: " + count(n, "problem")
 	}
-	return h
 }
 
 func rank(level string) int {

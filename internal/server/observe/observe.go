@@ -84,6 +84,8 @@ type Options struct {
 	GroupProblems []func() []api.GroupProblem
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.
 	Starting func() string
+	// Unreached returns the addresses about which probes complain.
+	Unreached func() []api.UnreachedAddress
 	// UnknownVariables has the warnings about the environment of the node.
 	UnknownVariables []string
 	// ClockAhead returns the error of the node's clock.

@@ -193,6 +193,7 @@ func (v *View) replicasHead() api.Replicas {
 		Damage:              v.opt.Damage.Recent(),
 		CertificateFiles:    v.opt.Certificates.Files(),
 		RefusedCertificates: v.refusedCertificates(),
+		Unreached:           v.opt.Unreached(),
 		TopicReplicas:       img.LimitedReplicas()[v.opt.Node],
 		MaxReplicas:         v.opt.ReplicaLimit(v.opt.Node),
 		UnknownVariables:    v.opt.UnknownVariables,

@@ -24,6 +24,7 @@ import (
 type Conn struct {
 	srv      *Server
 	listener *Listener
+	hearing  *hearing
 	nc       net.Conn // below TLS
 	remote   string
 	accepted time.Time
@@ -98,6 +99,7 @@ func newConn(s *Server, nc net.Conn, l *Listener) *Conn {
 	if tcp, ok := tcpOf(nc); ok && addrOf(nc.RemoteAddr()).IsLoopback() {
 		_ = tcp.SetWriteBuffer(loopbackBuffer) // without it, the connection is only slower
 	}
+	c.hearing = s.hearingOf(l)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.readable, c.writable = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
 	return c
@@ -409,6 +411,7 @@ func (c *Conn) serveOne() error {
 		c.srv.opt.Memory.release(p.held)
 		return err
 	}
+	c.hearing.note(req)
 	if f.key == keyProduce {
 		// The frame is complete, so a slow sender does not keep others waiting.
 		if p.work = c.admitProduce(req); p.work == nil {

@@ -86,6 +86,7 @@ type Server struct {
 	stop          chan struct{} // closed with closed
 	listeners     map[net.Listener]struct{}
 	conns         map[*Conn]struct{}
+	hearings      map[string]*hearing // by the name of the listener
 	pendingLogins pendingLogins
 	// receiversChecked and sendersChecked are when connections were last checked for progress.
 	receiversChecked, sendersChecked time.Time
@@ -134,7 +135,7 @@ func NewServer(opt Options) *Server {
 	}
 	opt.Logger = cmp.Or(opt.Logger, slog.Default())
 	return &Server{
-		opt: opt, log: opt.Logger, stop: make(chan struct{}),
+		opt: opt, log: opt.Logger, stop: make(chan struct{}), hearings: map[string]*hearing{},
 		listeners: map[net.Listener]struct{}{}, conns: map[*Conn]struct{}{}, explained: map[string]time.Time{},
 	}
 }
@@ -167,6 +168,7 @@ func (s *Server) ServeAs(l net.Listener, as *Listener) error {
 		return ErrServerClosed
 	}
 	s.listeners[l] = struct{}{}
+	s.hearingOf(as) // its silence counts from now on
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()

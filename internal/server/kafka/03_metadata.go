@@ -199,6 +199,7 @@ func (m *metadataAnswer) partition(mp *metadata.Partition, wp *kmsg.MetadataResp
 		switch {
 		case r.Lost || !m.h.alive(r.Node):
 			wp.OfflineReplicas = append(wp.OfflineReplicas, int32(r.Node))
+		case r.Node != node && m.h.cluster.Standing(r.Node) == Stalled: // it could not take the next record
 		case !m.h.cluster.Lags(mp.RaftGroup, r.Node):
 			wp.ISR = append(wp.ISR, int32(r.Node))
 		}

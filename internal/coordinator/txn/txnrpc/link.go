@@ -42,6 +42,7 @@ type Link struct {
 	opt       Options
 	questions *questions
 	marks     *markSender
+	patience  markPatience
 }
 
 // New returns a Link. It answers frames at once, and asks questions of its own in Run.

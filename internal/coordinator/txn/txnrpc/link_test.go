@@ -191,7 +191,7 @@ func TestMarkersShareMessages(t *testing.T) {
 func TestMarkAnswerIsNotLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answers := make(chan []byte, 2)
-		a := newMarkAnswer(3, func(applied []byte) { answers <- applied })
+		a := newMarkAnswer(&markPatience{}, 3, func(applied []byte) { answers <- applied })
 		a.finished(0, nil)
 		a.finished(1, errNotHere)
 		time.Sleep(markWait - time.Millisecond)
@@ -202,6 +202,25 @@ func TestMarkAnswerIsNotLate(t *testing.T) {
 		a.finished(2, nil)
 		if !slices.Equal(got, []byte{1, 0, 0}) || len(answers) > 0 {
 			t.Errorf("%v, and %d more answers", got, len(answers))
+		}
+	})
+}
+
+// The repeated order of a slow participant succeeds. Long afterwards, the node answers as early as before.
+func TestMarkAnswerWaitsForSlowParticipants(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p markPatience
+		var got []byte
+		for _, pause := range []time.Duration{0, 5 * time.Second, time.Minute} {
+			time.Sleep(pause)
+			answers := make(chan []byte, 1)
+			a := newMarkAnswer(&p, 1, func(applied []byte) { answers <- applied })
+			time.Sleep(3 * markWait)
+			a.finished(0, nil)
+			got = append(got, <-answers...)
+		}
+		if !slices.Equal(got, []byte{0, 1, 0}) {
+			t.Errorf("the answers are %v", got)
 		}
 	})
 }

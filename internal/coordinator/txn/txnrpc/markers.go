@@ -18,8 +18,41 @@ const (
 	markUnanswered = 4        // further orders wait and are sent together
 )
 
-// markWait is how long a node waits for its participants before it answers which of them have applied their markers.
-const markWait = 200 * time.Millisecond
+const (
+	// markWait is how long a node waits for its participants before it answers which of them have applied their markers.
+	// So one that stands still does not hold up the others.
+	markWait = 200 * time.Millisecond
+	// markWaitMost bounds that time while participants are slow. markSlowLasts is how long a slow one counts.
+	markWaitMost  = markersWait * 9 / 10
+	markSlowLasts = 30 * time.Second
+)
+
+// markPatience makes the wait longer while participants are slow. A repeated order takes as long as the first one, so
+// with a fixed wait no transaction would ever end.
+type markPatience struct {
+	mu     sync.Mutex
+	longer time.Duration
+	until  time.Time
+}
+
+func (p *markPatience) wait() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Now().After(p.until) {
+		p.longer = 0
+	}
+	return max(markWait, p.longer)
+}
+
+// applied takes the time that a participant has needed for its markers.
+func (p *markPatience) applied(took time.Duration) {
+	if took < markWait {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.longer, p.until = max(p.longer, min(2*took, markWaitMost)), time.Now().Add(markSlowLasts)
+}
 
 var (
 	errNoLeader   = errors.New("the participant's leader is unknown")
@@ -125,6 +158,9 @@ func decodeRequests(body []byte) ([]markRequest, error) {
 
 // markAnswer collects the results of one message.
 type markAnswer struct {
+	patience *markPatience
+	began    time.Time
+
 	mu      sync.Mutex
 	applied []byte
 	open    int
@@ -132,14 +168,17 @@ type markAnswer struct {
 }
 
 // newMarkAnswer returns the answer to a number of orders. It is sent when all are finished, at the latest after
-// markWait.
-func newMarkAnswer(requests int, send func([]byte)) *markAnswer {
-	a := &markAnswer{applied: make([]byte, requests), open: requests, send: send}
-	time.AfterFunc(markWait, a.answer)
+// the wait of p.
+func newMarkAnswer(p *markPatience, requests int, send func([]byte)) *markAnswer {
+	a := &markAnswer{patience: p, began: time.Now(), applied: make([]byte, requests), open: requests, send: send}
+	time.AfterFunc(p.wait(), a.answer)
 	return a
 }
 
 func (a *markAnswer) finished(request int, err error) {
+	if err == nil {
+		a.patience.applied(time.Since(a.began))
+	}
 	a.mu.Lock()
 	if err == nil && a.send != nil {
 		a.applied[request] = 1
@@ -168,7 +207,7 @@ func (l *Link) serveMarks(body []byte, answer func([]byte)) error {
 	if err != nil || len(requests) == 0 {
 		return err
 	}
-	a := newMarkAnswer(len(requests), answer)
+	a := newMarkAnswer(&l.patience, len(requests), answer)
 	for i, o := range requests {
 		l.markHere(o.group, o.markers, func(err error) { a.finished(i, err) })
 	}

@@ -179,6 +179,12 @@ func TestChartExamples(t *testing.T) {
 	if got := fmt.Sprint(monitor.Spec.Endpoints[0].Params); got != "map[partitions:[false]]" {
 		t.Errorf("without the metrics of partitions, Prometheus asks with %s", got)
 	}
+	for value, want := range map[string]string{"null": "--wait=180s]", "600": "--wait=600s]", "0": "[]"} {
+		pod := k.render("--set=stopWaitSeconds=" + value)["StatefulSet chronik"].Spec.Template.Spec
+		if got := fmt.Sprint(pod.Containers[0].Lifecycle.PreStop.Exec.Command); !strings.HasSuffix(got, want) {
+			t.Errorf("with stopWaitSeconds=%s, the command before a stop is %s", value, got)
+		}
+	}
 	if c.ImagePullPolicy != "Never" {
 		t.Errorf("by default the pods pull %s, which is not our image", c.Image)
 	}

@@ -71,8 +71,8 @@ spec:
         prometheus.io/port: "9292"
         prometheus.io/scrape: "true"
     spec:
-      # The node hands over its leaderships first.
-      terminationGracePeriodSeconds: 60
+      # The wait of preStop, and a minute in which the node hands over its leaderships.
+      terminationGracePeriodSeconds: 240
       automountServiceAccountToken: false
       # Else Kubernetes would set variables such as CHRONIK_PORT, which are no settings.
       enableServiceLinks: false
@@ -126,6 +126,11 @@ spec:
             - {name: kafka, containerPort: 9092}
             - {name: raft, containerPort: 9192}
             - {name: admin, containerPort: 9292}
+          # This delays a stop while partitions cannot spare the node. Kubernetes also stops the pod if it fails.
+          lifecycle:
+            preStop:
+              exec:
+                command: [/chronik, cluster, may-stop, --self, --allow-fragile, --wait=180s]
           # A restart cannot help a node that waits for others, so only a process that does not answer is restarted.
           # The first answer comes after the node has read its log.
           startupProbe:
@@ -137,6 +142,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           # A restarted node is ready when its replicas have caught up. Until then the rolling restart waits.
           readinessProbe:
             httpGet: {path: "/readyz?replicas=caught-up", port: admin}

@@ -106,6 +106,9 @@ type container struct {
 	StartupProbe   probe `yaml:"startupProbe"`
 	LivenessProbe  probe `yaml:"livenessProbe"`
 	ReadinessProbe probe `yaml:"readinessProbe"`
+	Lifecycle      struct {
+		PreStop struct{ Exec struct{ Command []string } } `yaml:"preStop"`
+	}
 	// zone is the label that Kubernetes copies from the machine to the pod.
 	zone string
 }

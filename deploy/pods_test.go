@@ -87,8 +87,12 @@ func (p *pods) restartAndGrow() {
 	p.t.Helper()
 	p.startReady(1, 2, 3)
 	p.chronik("", "topic", "create", "orders", "--partitions", "3")
+	p.chronik("", p.preStop()...)
 	for id := 3; id >= 1; id-- {
 		p.stop(id)
+		if _, err := p.exec("", append(p.preStop(), "--wait=0")...); err == nil {
+			p.t.Errorf("a second pod may stop while pod %d is away", id)
+		}
 		p.chronik(fmt.Sprintf("while node %d is away\n", id), "produce", "orders")
 		p.startReady(id)
 	}
@@ -99,6 +103,11 @@ func (p *pods) restartAndGrow() {
 	if got := p.chronik("", "status"); !strings.Contains(got, "chronik-4.chronik-nodes.default.svc:9092") {
 		p.t.Errorf("node 4 did not join:\n%s", got)
 	}
+}
+
+// preStop returns the arguments of the command that Kubernetes runs before it stops a pod.
+func (p *pods) preStop() []string {
+	return slices.Clone(p.spec().Containers[0].Lifecycle.PreStop.Exec.Command[1:])
 }
 
 // wantRecords waits until the cluster is healthy, and counts the records of the topic orders.

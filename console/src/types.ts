@@ -895,6 +895,16 @@ export interface LeaderMove {
   to_node: number;
 }
 
+/** Leaderships says what a node leads. */
+export interface Leaderships {
+  node: number;
+  in_maintenance: boolean;
+  /** `leaders` is the number of partitions that it leads, with the metadata and the coordinators. */
+  leaders: number;
+  /** `blocked` has those of them that no other node can lead now. */
+  blocked: Blocked[] | null;
+}
+
 /** LeftOutGroup is a group whose offsets are not copied. */
 export interface LeftOutGroup {
   group: string;
@@ -919,6 +929,13 @@ export interface Login {
   /** `session` is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token. */
   session?: boolean;
   until?: string;
+}
+
+/** Maintenance is a time in which other nodes lead in the place of a node. Only an operator ends it. */
+export interface Maintenance {
+  since: string;
+  /** since then */
+  seconds: number;
 }
 
 /** Member is a member of a group. */
@@ -1176,6 +1193,8 @@ export interface Node {
   admin: string;
   rack?: string;
   alive: boolean;
+  /** `maintenance` is absent unless an operator keeps the leaderships away from it. */
+  maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes, and it gets no new ones. */
   draining?: boolean;
   /** `sickness` is absent unless its disk, its network or its process is in trouble. */
@@ -1191,6 +1210,8 @@ export interface NodeHealth {
   /** empty if unknown */
   version?: string;
   disk?: Disk;
+  /** `maintenance` is absent unless an operator keeps the leaderships away from it. */
+  maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes. */
   draining?: boolean;
   /** `sickness` is absent unless its disk, its network or its process is in trouble. */
@@ -1219,6 +1240,8 @@ export interface NodeOverview {
   /** empty if unknown */
   version?: string;
   disk?: Disk;
+  /** `maintenance` is absent unless an operator keeps the leaderships away from it. */
+  maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes. */
   draining?: boolean;
   /** `sickness` is absent unless its disk, its network or its process is in trouble. */
@@ -1927,6 +1950,24 @@ export interface Status {
   compacting: Replica[] | null;
 }
 
+/** StopCheck says whether some nodes may stop together. */
+export interface StopCheck {
+  nodes: number[] | null;
+  /** `safe` is true if there are no risks. */
+  safe: boolean;
+  risks: StopRisk[] | null;
+}
+
+/** StopRisk has the partitions that a stop would harm in the same way. */
+export interface StopRisk {
+  /** `kind` is no_majority, min_insync_replicas or unknown. */
+  kind: string;
+  text: string;
+  groups: string[] | null;
+  /** `fragile` is set if the partitions need all their replicas, so that it does not help to wait. */
+  fragile?: boolean;
+}
+
 /** StoredBackup is a backup in the object store. */
 export interface StoredBackup {
   /** empty if it is not in the metadata */
@@ -2302,6 +2343,10 @@ export interface Queries {
   Rebalance: { dry_run?: boolean };
   /** POST /v1/cluster/nodes/{node}/drain */
   DrainNode: { cancel?: boolean; dry_run?: boolean };
+  /** POST /v1/cluster/nodes/{node}/maintenance */
+  SetMaintenance: { cancel?: boolean; dry_run?: boolean };
+  /** GET /v1/cluster/may-stop */
+  CheckStop: { node?: string | string[]; allow_fragile?: boolean };
   /** POST /v1/cluster/release */
   ReleaseTopics: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
   /** GET /v1/groups */

@@ -437,6 +437,88 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/nodes/{node}/maintenance:
+    post:
+      tags: [Cluster]
+      operationId: postClusterNodesNodeMaintenance
+      summary: Moves all leaderships away from a node, which keeps its replicas
+      description: |-
+        The answer does not wait for that. A GET request to the same path shows the progress.
+
+        Permission: Alter on the cluster.
+      parameters:
+        - name: node
+          in: path
+          description: The id of the node.
+          required: true
+          schema: {type: string}
+        - name: cancel
+          in: query
+          description: End the maintenance.
+          schema: {type: boolean}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Leaderships'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+    get:
+      tags: [Cluster]
+      operationId: getClusterNodesNodeMaintenance
+      summary: Gets the number of a node's leaderships, and those that cannot move
+      description: 'Permission: Describe on the cluster.'
+      parameters:
+        - name: node
+          in: path
+          description: The id of the node.
+          required: true
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Leaderships'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/may-stop:
+    get:
+      tags: [Cluster]
+      operationId: getClusterMayStop
+      summary: Says whether some nodes may stop together now
+      description: |-
+        Only an answer in which `safe` is true means yes.
+
+        Permission: Describe on the cluster.
+      parameters:
+        - name: node
+          in: query
+          description: The id of a node.
+          required: true
+          schema: {type: array, items: {type: string}}
+        - name: allow_fragile
+          in: query
+          description: Accept the harm to partitions that can never spare a replica.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StopCheck'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/nodes/{node}/remove:
     post:
       tags: [Cluster]
@@ -4242,6 +4324,21 @@ components:
         group: {type: string}
         from_node: {type: integer, format: int32}
         to_node: {type: integer, format: int32}
+    Leaderships:
+      description: Leaderships says what a node leads.
+      type: object
+      required: [node, in_maintenance, leaders, blocked]
+      properties:
+        node: {type: integer, format: int32}
+        in_maintenance: {type: boolean}
+        leaders:
+          description: '`leaders` is the number of partitions that it leads, with the metadata and the coordinators.'
+          type: integer
+          format: int64
+        blocked:
+          description: '`blocked` has those of them that no other node can lead now.'
+          type: [array, "null"]
+          items: {$ref: '#/components/schemas/Blocked'}
     LeftOutGroup:
       description: LeftOutGroup is a group whose offsets are not copied.
       type: object
@@ -4277,6 +4374,16 @@ components:
           description: '`session` is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token.'
           type: boolean
         until: {type: string, format: date-time}
+    Maintenance:
+      description: Maintenance is a time in which other nodes lead in the place of a node. Only an operator ends it.
+      type: object
+      required: [since, seconds]
+      properties:
+        since: {type: string, format: date-time}
+        seconds:
+          description: since then
+          type: integer
+          format: int64
     Member:
       description: Member is a member of a group.
       type: object
@@ -4674,6 +4781,9 @@ components:
         admin: {type: string}
         rack: {type: string}
         alive: {type: boolean}
+        maintenance:
+          description: '`maintenance` is absent unless an operator keeps the leaderships away from it.'
+          $ref: '#/components/schemas/Maintenance'
         draining:
           description: '`draining`: its replicas move to other nodes, and it gets no new ones.'
           type: boolean
@@ -4694,6 +4804,9 @@ components:
           description: empty if unknown
           type: string
         disk: {$ref: '#/components/schemas/Disk'}
+        maintenance:
+          description: '`maintenance` is absent unless an operator keeps the leaderships away from it.'
+          $ref: '#/components/schemas/Maintenance'
         draining:
           description: '`draining`: its replicas move to other nodes.'
           type: boolean
@@ -4732,6 +4845,9 @@ components:
           description: empty if unknown
           type: string
         disk: {$ref: '#/components/schemas/Disk'}
+        maintenance:
+          description: '`maintenance` is absent unless an operator keeps the leaderships away from it.'
+          $ref: '#/components/schemas/Maintenance'
         draining:
           description: '`draining`: its replicas move to other nodes.'
           type: boolean
@@ -5754,6 +5870,29 @@ components:
           description: '`compacting` has the leaders whose compaction runs or has failed.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/Replica'}
+    StopCheck:
+      description: StopCheck says whether some nodes may stop together.
+      type: object
+      required: [nodes, safe, risks]
+      properties:
+        nodes: {type: [array, "null"], items: {type: integer, format: int32}}
+        safe:
+          description: '`safe` is true if there are no risks.'
+          type: boolean
+        risks: {type: [array, "null"], items: {$ref: '#/components/schemas/StopRisk'}}
+    StopRisk:
+      description: StopRisk has the partitions that a stop would harm in the same way.
+      type: object
+      required: [kind, text, groups]
+      properties:
+        kind:
+          description: '`kind` is no_majority, min_insync_replicas or unknown.'
+          type: string
+        text: {type: string}
+        groups: {type: [array, "null"], items: {type: string}}
+        fragile:
+          description: '`fragile` is set if the partitions need all their replicas, so that it does not help to wait.'
+          type: boolean
     StoredBackup:
       description: StoredBackup is a backup in the object store.
       type: object

@@ -104,6 +104,9 @@ chronik dev reset
 chronik dev kill 3
 chronik dev wipe 3
 chronik dev restart 3
+chronik cluster maintenance 2
+chronik cluster maintenance 2 --cancel
+chronik cluster may-stop 2 --wait 10m
 chronik cluster drain 4 --dry-run
 chronik cluster drain 4
 chronik cluster remove-node 4

@@ -123,6 +123,15 @@ func TestOneOfAKind(t *testing.T) {
 	o.check("version now", 2, []string{"got 1 argument\n"})
 }
 
+func TestStopOfTheOnlyNode(t *testing.T) {
+	o := newOperator(t)
+	o.refuses("cluster maintenance 1", "node 1 is the only node")
+	o.refuses("cluster may-stop 1 --wait 1h", "would have no majority: __meta", "--allow-fragile")
+	o.refuses("cluster may-stop 1,2 --wait 1h", "node 2 is not in the cluster")
+	o.shows("cluster may-stop 1 --allow-fragile", "node 1 may stop")
+	o.check("cluster may-stop", 2, []string{"name the nodes"})
+}
+
 // TestDescribeCompactedTopic checks that each row of the table about compaction begins with its partition.
 func TestDescribeCompactedTopic(t *testing.T) {
 	o := newOperator(t)

@@ -85,7 +85,10 @@ var nodeDefaults = map[string]string{
 func TestTopicSettings(t *testing.T) {
 	var used, unused, defaults, rates table
 	for _, s := range topicconfig.Table {
-		values := valuesOf(t, s.Normalize)
+		values := "racks of the nodes"
+		if s.Name != topicconfig.LeaderRacks {
+			values = valuesOf(t, s.Normalize)
+		}
 		def := code(s.Default)
 		switch s.Default {
 		case "":

@@ -32,6 +32,8 @@ oneNodePerMachine: true
 disruptionBudget: true
 # RollingUpdate restarts the pods one by one. With OnDelete, a pod gets new values only when you delete it.
 updateStrategy: RollingUpdate
+# A pod that shall stop keeps running for up to this time while partitions cannot spare it. 0 turns the check off.
+stopWaitSeconds: 180
 
 zones:
   # Spreads the nodes evenly over the zones.

@@ -40,6 +40,8 @@ type Node struct {
 	Admin       string `json:"admin"`
 	Rack        string `json:"rack,omitempty"`
 	Alive       bool   `json:"alive"`
+	// Maintenance is nil unless an operator keeps the leaderships away from it.
+	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// Draining: its replicas move to other nodes, and it gets no new ones.
 	Draining bool `json:"draining,omitempty"`
 	// Sickness is nil unless its disk, its network or its process is in trouble.

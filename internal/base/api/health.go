@@ -99,6 +99,8 @@ type NodeHealth struct {
 	Reason  string `json:"reason,omitempty"`  // why it is not up
 	Version string `json:"version,omitempty"` // empty if unknown
 	Disk    *Disk  `json:"disk,omitempty"`
+	// Maintenance is nil unless an operator keeps the leaderships away from it.
+	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// Draining: its replicas move to other nodes.
 	Draining bool `json:"draining,omitempty"`
 	// Sickness is nil unless its disk, its network or its process is in trouble.

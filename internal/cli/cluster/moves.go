@@ -184,11 +184,18 @@ func printChanges(w io.Writer, changes []api.Change) error {
 	return ui.Table(w, []string{"GROUP", "FROM", "TO", "BYTES"}, rows)
 }
 
-// blockedError prints the reasons why partitions cannot be changed, each once, and returns an error if there are any.
+// blockedError prints the reasons why partitions cannot be changed, and returns an error if there are any.
 func blockedError(errw io.Writer, blocked []api.Blocked, advice string) error {
 	if len(blocked) == 0 {
 		return nil
 	}
+	printBlocked(errw, blocked)
+	return hint.With(fmt.Errorf("nothing was changed, because %s cannot move", ui.Counted(len(blocked), "partition")),
+		advice)
+}
+
+// printBlocked prints each reason once, with its partitions.
+func printBlocked(errw io.Writer, blocked []api.Blocked) {
 	groups := map[string][]string{}
 	var reasons []string
 	for _, b := range blocked {
@@ -200,6 +207,4 @@ func blockedError(errw io.Writer, blocked []api.Blocked, advice string) error {
 	for _, reason := range reasons {
 		fmt.Fprintf(errw, "chronik: %s: %s\n", health.Ranges(groups[reason]), reason)
 	}
-	return hint.With(fmt.Errorf("nothing was changed, because %s cannot move", ui.Counted(len(blocked), "partition")),
-		advice)
 }

@@ -112,6 +112,9 @@ func printNodes(w io.Writer, l *ui.Listing, v *health.View) error {
 		if h.State == api.NodeUnreachable || h.State == api.NodeUnknown {
 			row[4], row[5] = "-", "-"
 		}
+		if h.Maintenance != nil && h.State == api.NodeUp {
+			row[1] = "maintenance"
+		}
 		if h.Draining && h.State == api.NodeUp {
 			row[1] = "draining"
 		}

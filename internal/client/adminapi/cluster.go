@@ -60,6 +60,32 @@ type DrainNode struct {
 	DryRun bool  `query:"dry_run"`
 }
 
+// SetMaintenance moves all leaderships away from a node, which keeps its replicas. The answer does not wait for that.
+// A GET request to the same path shows the progress.
+type SetMaintenance struct {
+	Op[api.Leaderships] `route:"POST /v1/cluster/nodes/{node}/maintenance" needs:"alter" audit:"true" repeatable:"true"`
+
+	Node   int32 `path:"node" min:"1"`
+	Cancel bool  `query:"cancel"` // End the maintenance.
+	DryRun bool  `query:"dry_run"`
+}
+
+// GetMaintenance gets the number of a node's leaderships, and those that cannot move.
+type GetMaintenance struct {
+	Op[api.Leaderships] `route:"GET /v1/cluster/nodes/{node}/maintenance" needs:"describe"`
+
+	Node int32 `path:"node" min:"1"`
+}
+
+// CheckStop says whether some nodes may stop together now. Only an answer in which `safe` is true means yes.
+type CheckStop struct {
+	Op[api.StopCheck] `route:"GET /v1/cluster/may-stop" needs:"describe"`
+
+	Nodes []string `query:"node" required:""` // The id of a node.
+	// Accept the harm to partitions that can never spare a replica.
+	AllowFragile bool `query:"allow_fragile"`
+}
+
 // RemoveNode removes a drained node from the cluster.
 type RemoveNode struct {
 	Op[api.RemovedNode] `route:"POST /v1/cluster/nodes/{node}/remove" needs:"alter" repeatable:"true"`

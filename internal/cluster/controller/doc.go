@@ -16,6 +16,7 @@
 //	relieve.go    moves of leaderships away from a node that has led too much load for minutes
 //	reach.go      the nodes that this node reaches; moves of leaderships to a node that reaches more of a group
 //	preferred.go  moves of leaderships to the preferred leader of each group, and away from a node that drains
+//	maintenance.go  the same for a node that keeps its replicas: the request, and the leaderships that cannot move
 //	elect.go      the same at once, on request
 //	insync.go     the voters that are not in sync, in the groups that this node leads
 //	submit.go     changes of the metadata itself: commands for the metadata leader

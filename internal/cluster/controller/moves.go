@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -342,6 +343,9 @@ func (s situation) mayLeave(node ident.NodeID, leaves bool) error {
 	if !leaves {
 		return nil
 	}
+	if err := s.Image.CheckLeaving(node); err != nil {
+		return refuse("'chronik cluster maintenance NODE --cancel' ends a maintenance", "%s", err.Message)
+	}
 	others, alive, away := 0, 0, []string(nil)
 	for _, b := range s.Image.Brokers() {
 		switch {
@@ -441,7 +445,7 @@ func keepLeader(p *metadata.Partition, step metadata.Step, st metadata.RaftGroup
 func (c *Controller) handOverLeadership(
 	r *raftgroup.Replica, p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus,
 ) bool {
-	target := transferTarget(p, step, st)
+	target := transferTarget(p, step, st, c.groups.Fitness)
 	if target == 0 || r.Group() == ident.MetaRaftGroup {
 		return false
 	}
@@ -451,13 +455,20 @@ func (c *Controller) handOverLeadership(
 	return true
 }
 
-// transferTarget returns the voter that should lead when step removes the leader, 0 if there is none. It is the first
-// in the order that the group will have, so that the leadership need not move again soon.
-func transferTarget(p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus) ident.ReplicaID {
+// transferTarget returns the voter that should lead when step removes the leader, 0 if there is none. Of the fittest,
+// it is the first in the order that the group will have, so that the leadership need not move again soon.
+func transferTarget(
+	p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus,
+	fitnessOf func(ident.NodeID) raftgroup.Fitness,
+) ident.ReplicaID {
 	if step.Kind != metadata.StepChangeVoters || !slices.Contains(step.Remove, st.Leader) {
 		return 0
 	}
-	for _, r := range successors(p) {
+	order := successors(p)
+	slices.SortStableFunc(order, func(a, b metadata.Replica) int {
+		return cmp.Compare(fitnessOf(a.Node), fitnessOf(b.Node))
+	})
+	for _, r := range order {
 		pr := st.Progress[r.ID]
 		near := pr.Active && !pr.Halted && pr.Match+metadata.CatchUpEntries >= st.Commit
 		if near && slices.Contains(st.Voters, r.ID) && !slices.Contains(step.Remove, r.ID) {

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
+	"chronik/internal/raft/raftgroup"
 )
 
 // TestTransferTarget is a group that moves from the nodes 1, 2, 3 to 4, 3, 2.
@@ -37,6 +38,11 @@ func TestTransferTarget(t *testing.T) {
 	halted := map[ident.ReplicaID]metadata.Progress{
 		1: {Match: 1010, Active: true}, 2: {Match: 900, Active: true}, 3: {Match: 1000, Active: true, Halted: true},
 	}
+	unfit := map[ident.NodeID]raftgroup.Fitness{3: raftgroup.Maintenance}
+	st.Leader = 1
+	if got := transferTarget(p, out, st, func(n ident.NodeID) raftgroup.Fitness { return unfit[n] }); got != 2 {
+		t.Errorf("replica %d takes over while node 3 is in maintenance", got)
+	}
 	for name, c := range map[string]struct {
 		leader ident.ReplicaID
 		step   metadata.Step
@@ -55,7 +61,7 @@ func TestTransferTarget(t *testing.T) {
 		},
 	} {
 		c.st.Leader = c.leader
-		if got := transferTarget(p, c.step, c.st); got != c.want {
+		if got := transferTarget(p, c.step, c.st, allFit); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// preferredEvery is the time between two looks at the leaderships of a node that drains.
+	// preferredEvery is the time between two looks at the leaderships of a node that gives up all of them.
 	preferredEvery = time.Second
 	// returnEvery is the time between two rounds in which leaderships return to their preferred leaders. Every round
 	// makes clients look for leaders, so there are few rounds: see roundSize.
@@ -62,8 +62,8 @@ type peers interface {
 }
 
 // followPreferred transfers leaderships of this node to the preferred leader of each group, the first node of
-// Partition.ReplicaNodes that is not gone. The metadata decides the order, and so how the leaderships are spread. If
-// this node drains, all leaderships go to the next voters that can lead.
+// Partition.ReplicaNodes that is not skipped. The metadata decides the order, and so how the leaderships are spread. If
+// this node drains or is in maintenance, all leaderships go to the next voters that can lead.
 //
 // Leadership does not go back and forth with watchReach: the preferred leader must reach every member that this node
 // reaches. Nor does it with a full disk: a node that refuses records gets no leadership. Nor with a
@@ -76,7 +76,11 @@ func (l *leaderships) followPreferred(ctx context.Context) {
 	var next time.Time // of the next look for the balance
 	for range task.Every(ctx, preferredEvery) {
 		img := l.metadata.Image()
-		leave := drains(img, l.node)
+		own := l.groups.Fitness(l.node)
+		if own.Demoted() {
+			continue // the Host hands over by itself
+		}
+		leave := own == raftgroup.Maintenance
 		if !leave && (time.Now().Before(next) || !l.mayBalance()) {
 			continue
 		}
@@ -99,7 +103,7 @@ func (l *leaderships) followPreferred(ctx context.Context) {
 			due = due[:min(len(due), size)]
 			next = time.Now().Add(returnEvery - preferredEvery/2)
 		}
-		l.log.Info("handing over leaderships", "groups", len(due), "draining", leave)
+		l.log.Info("handing over leaderships", "groups", len(due), "all", leave)
 		for batch := range slices.Chunk(due, handOversAtOnce) {
 			for _, h := range batch {
 				tried.Note(h.replica.Group(), h.term, h.to.Replica)
@@ -160,7 +164,7 @@ func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave 
 	var due []handOver
 	for _, r := range led {
 		st := r.Status()
-		to := nextLeader(img.Partition(r.Group()), l.node, leave, l.gone, func(id ident.ReplicaID) bool {
+		to := nextLeader(img.Partition(r.Group()), l.node, leave, l.skipped, func(id ident.ReplicaID) bool {
 			f := followerOf(st, id)
 			return f != nil && (leave || l.mayReturn(r.Group(), f.Node)) && check.unfit(st, *f) == ""
 		})
@@ -173,7 +177,7 @@ func (l *leaderships) misplaced(ctx context.Context, img *metadata.Image, leave 
 
 // hasBetterLeader reports whether another node should lead the group, if it can.
 func (l *leaderships) hasBetterLeader(p *metadata.Partition) bool {
-	return nextLeader(p, l.node, false, l.gone, func(ident.ReplicaID) bool { return true }) != 0
+	return nextLeader(p, l.node, false, l.skipped, func(ident.ReplicaID) bool { return true }) != 0
 }
 
 // mayReturn reports whether a node may get the leadership of a group back.
@@ -192,11 +196,11 @@ func preferredLeader(p *metadata.Partition) ident.NodeID {
 }
 
 // nextLeader returns the voter that should lead the group in place of the one on node, 0 if there is none. Only the
-// preferred leader is better than the present one, or the next voter if that one's node is gone, and none is while
+// preferred leader is better than the present one, or the next voter if that one's node is skipped, and none is while
 // the group moves: its preferred leader may be the one that leaves, and may just have handed over for that. With
 // leave, any voter is better, the first of successors most.
 func nextLeader(
-	p *metadata.Partition, node ident.NodeID, leave bool, gone func(ident.NodeID) bool,
+	p *metadata.Partition, node ident.NodeID, leave bool, skipped func(ident.NodeID) bool,
 	canLead func(ident.ReplicaID) bool,
 ) ident.ReplicaID {
 	if !leave && p.Move != nil && p.Move.Begun {
@@ -208,7 +212,7 @@ func nextLeader(
 	}
 	for _, r := range voters {
 		switch {
-		case !r.Voter() || r.Node != node && gone(r.Node):
+		case !r.Voter() || r.Node != node && skipped(r.Node):
 			continue
 		case r.Node != node && !r.Lost && canLead(r.ID):
 			return r.ID
@@ -241,15 +245,19 @@ func followerOf(st raftgroup.Status, id ident.ReplicaID) *raftgroup.Follower {
 
 // fitness has this node's knowledge of the others when it hands over leaderships.
 type fitness struct {
-	img  *metadata.Image
-	gone func(ident.NodeID) bool
+	img     *metadata.Image
+	skipped func(ident.NodeID) bool
+	of      func(ident.NodeID) raftgroup.Fitness
 	// mine are the nodes that this node reaches, theirs those that each node reaches that serves clients.
 	mine   nodeSet
 	theirs map[ident.NodeID]nodeSet
 }
 
 func (l *leaderships) newFitness(ctx context.Context, img *metadata.Image) fitness {
-	return fitness{img: img, gone: l.gone, mine: setOf(l.Reached()), theirs: l.askPeers(ctx, methodServing)}
+	return fitness{
+		img: img, skipped: l.skipped, of: l.groups.Fitness,
+		mine: setOf(l.Reached()), theirs: l.askPeers(ctx, methodServing),
+	}
 }
 
 // unfit returns why a follower cannot take over the leadership now, "" if it can.
@@ -257,8 +265,8 @@ func (k fitness) unfit(st raftgroup.Status, f raftgroup.Follower) string {
 	switch why := leaders.Hindrance(f); {
 	case why != "":
 		return why
-	case drains(k.img, f.Node):
-		return fmt.Sprintf("node %d is being drained", f.Node)
+	case k.of(f.Node) != raftgroup.Fit:
+		return whyUnfit(k.img, f.Node, k.of(f.Node))
 	case k.theirs[f.Node] == nil:
 		return fmt.Sprintf("node %d does not serve clients yet", f.Node)
 	}

@@ -65,12 +65,15 @@ func TestNextLeader(t *testing.T) {
 	}
 }
 
+func allFit(ident.NodeID) raftgroup.Fitness { return raftgroup.Fit }
+
 // TestUnfit: a follower gets the leadership only if it can serve at once all that the present leader serves.
 func TestUnfit(t *testing.T) {
 	st := raftgroup.Status{Members: []raftgroup.Member{{Node: 1}, {Node: 2}, {Node: 3}}}
 	good := raftgroup.Follower{Replica: 12, Node: 2, State: "StateReplicate", Alive: true}
 	known := fitness{
 		img:    &metadata.Image{},
+		of:     allFit,
 		mine:   setOf([]ident.NodeID{1, 2, 3}),
 		theirs: map[ident.NodeID]nodeSet{2: setOf([]ident.NodeID{1, 2, 3})},
 	}

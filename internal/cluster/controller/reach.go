@@ -40,6 +40,7 @@ type view struct {
 		Replica(group ident.RaftGroupID) *raftgroup.Replica
 		Silent(node ident.NodeID) bool
 		Full(node ident.NodeID) bool
+		Fitness(node ident.NodeID) raftgroup.Fitness
 		Recovery() raftgroup.Recovery
 	}
 	connections interface {
@@ -140,14 +141,16 @@ func (v *view) Alive(node ident.NodeID) bool {
 	return node == v.node || v.connections.Connected(node) && !v.groups.Silent(node)
 }
 
-// gone reports whether a node has been away for so long that others shall lead its groups in the order of their
-// replicas.
-func (v *view) gone(node ident.NodeID) bool { return v.away.since(node) >= settleAfter }
+// skipped reports whether others shall lead the groups of a node, in the order of their replicas. That is so if it is
+// not fit, or has been away for some time.
+func (v *view) skipped(node ident.NodeID) bool {
+	return v.groups.Fitness(node) != raftgroup.Fit || v.away.since(node) >= settleAfter
+}
 
-// firstOf returns the first of the nodes that is not gone.
+// firstOf returns the first of the nodes that is not skipped.
 func (v *view) firstOf(nodes []ident.NodeID) ident.NodeID {
 	for _, n := range nodes {
-		if !v.gone(n) {
+		if !v.skipped(n) {
 			return n
 		}
 	}

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
+	"chronik/internal/cluster/metadata"
 )
 
 // relieveAfter is how long a node must lead too much load before it passes on leaderships. It is longer than a burst
@@ -21,7 +23,9 @@ const relieveAfter = 5 * time.Minute
 func (m *mover) relieve(ctx context.Context, s situation) {
 	before := m.overloaded
 	m.overloaded = map[ident.NodeID]time.Time{}
-	if !s.calm() {
+	// While others lead in the place of a node, the loads are not where the plan counts them.
+	skipped := func(b *metadata.Broker) bool { return s.Alive(b.Node) && !b.Draining && m.skipped(b.Node) }
+	if !s.calm() || slices.ContainsFunc(s.Image.Brokers(), skipped) {
 		return
 	}
 	_, reliefs := s.Relieve(func(ident.NodeID) bool { return true })

@@ -137,6 +137,7 @@ func (*loadedNode) Replicas() []*raftgroup.Replica               { return nil }
 func (*loadedNode) Replica(ident.RaftGroupID) *raftgroup.Replica { return nil }
 func (*loadedNode) Recovery() raftgroup.Recovery                 { return raftgroup.Recovery{} }
 func (*loadedNode) Silent(ident.NodeID) bool                     { return false }
+func (*loadedNode) Fitness(ident.NodeID) raftgroup.Fitness       { return raftgroup.Fit }
 func (*loadedNode) Full(ident.NodeID) bool                       { return false }
 func (*loadedNode) Peers() []transport.PeerStatus                { return nil }
 func (*loadedNode) Older(int) []ident.NodeID                     { return nil }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
@@ -28,6 +29,8 @@ const (
 	methodLoads transport.Method[[]byte, []byte] = "groups.loads"
 	// methodProgress asks a peer how far it is with its own work.
 	methodProgress transport.Method[struct{}, progress] = "peers.progress"
+	// methodRemaining asks a peer what it leads, and which of that it cannot hand over.
+	methodRemaining transport.Method[struct{}, api.Leaderships] = "leaders.remaining"
 )
 
 // The first byte of the answer to methodSubmit.
@@ -55,6 +58,7 @@ func (c *Controller) AddMethods(m transport.Methods) {
 	methodElect.Handle(m, c.serveElect)
 	methodLoads.Handle(m, c.serveLoads)
 	methodProgress.Handle(m, c.serveProgress)
+	methodRemaining.Handle(m, c.serveRemaining)
 }
 
 // Submit has the metadata leader apply cmd. It returns the result once this node's Image includes the change.

@@ -201,11 +201,11 @@ func TestLateNodeIsPatient(t *testing.T) {
 		go l.watchDelay(t.Context())
 		l.PeerDown(2)
 		time.Sleep(30 * time.Second)
-		if l.gone(2) || l.gone(3) || l.mayBalance() {
+		if l.skipped(2) || l.skipped(3) || l.mayBalance() {
 			t.Errorf("node 2 is away for %v, and node 3 for %v", l.away.since(2), l.away.since(3))
 		}
 		time.Sleep(time.Minute)
-		if !l.gone(2) {
+		if !l.skipped(2) {
 			t.Error("node 2 is never gone")
 		}
 	})

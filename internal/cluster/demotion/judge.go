@@ -80,7 +80,7 @@ func (j *Judge) Fitness(node ident.NodeID) raftgroup.Fitness {
 	if f, sick := (*j.demoted.Load())[node]; sick {
 		return f
 	}
-	if b := j.opt.Metadata.Image().Broker(node); b != nil && b.Draining {
+	if b := j.opt.Metadata.Image().Broker(node); b != nil && !b.MayLead() {
 		return raftgroup.Maintenance
 	}
 	return raftgroup.Fit

@@ -102,8 +102,8 @@ func (h HandOvers) Try(r Leading, nodes []ident.NodeID) *raftgroup.Follower {
 	return &to
 }
 
-// Successors returns those of the nodes that have a replica of a Raft group and do not drain, the preferred leader
-// first.
+// Successors returns those of the nodes that have a replica of a Raft group and that the operator lets lead, the
+// preferred leader first.
 func Successors(img *metadata.Image, g ident.RaftGroupID, nodes []ident.NodeID) (wanted []ident.NodeID) {
 	p := img.Partition(g)
 	if p == nil {
@@ -111,7 +111,7 @@ func Successors(img *metadata.Image, g ident.RaftGroupID, nodes []ident.NodeID) 
 	}
 	for _, r := range p.Replicas {
 		b := img.Broker(r.Node)
-		if b != nil && !b.Draining && slices.Contains(nodes, r.Node) && !slices.Contains(wanted, r.Node) {
+		if b != nil && b.MayLead() && slices.Contains(nodes, r.Node) && !slices.Contains(wanted, r.Node) {
 			wanted = append(wanted, r.Node)
 		}
 	}

@@ -31,7 +31,8 @@ import (
 //	11 restores that keep the settings of a topic, in all groups: metadata.RestoreEntries
 //	12 the rollback of promoted topics, in all groups: metadata.WayBackEntries
 //	13 dead letters, Streams groups and their settings, in all groups: metadata.QueueEntries
-//	14 many reports of membership and requests for replacements in one entry: metadata.BulkEntries
+//	14 many reports of membership and requests for replacements in one entry: metadata.BulkEntries. The maintenance of
+//	   nodes, and the setting leader.racks: metadata.LeaderEntries
 const KnownEntries = 14
 
 // upgrades remembers the nodes of older releases.

@@ -93,6 +93,7 @@ func (w *work) register(c *RegisterBroker) (*RegisterResult, *Error) {
 	}
 	if old := w.img.Broker(c.Node); old != nil {
 		b.Draining, b.Listeners = old.Draining, old.Listeners
+		b.MaintenanceSince = old.MaintenanceSince
 	}
 	w.img.tree.brokers.Set(b.Node, b)
 	lost := 0
@@ -234,6 +235,9 @@ func (w *work) retire(c *RetireBroker) *Error {
 			return ErrBrokerInUse.with("%s is about to move to node %d", p.Name(), c.Node)
 		}
 	}
+	if err := w.img.CheckLeaving(c.Node); err != nil {
+		return err
+	}
 	if err := w.retireMeta(c.Node); err != nil {
 		return err
 	}
@@ -259,6 +263,9 @@ func (w *work) drain(c *DrainBroker) *Error {
 	old := w.img.Broker(c.Node)
 	if old == nil {
 		return ErrUnknownBroker.with("node %d", c.Node)
+	}
+	if err := w.img.CheckLeaving(c.Node); err != nil && c.Draining {
+		return err
 	}
 	b := *old
 	b.Draining = c.Draining

@@ -32,7 +32,9 @@ import (
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 10
+	imageVersion = 11
+	// lettersVersion is the version of an Image with dead-letter topics, but without a maintenance and leader.racks.
+	lettersVersion = 10
 	// restoreVersion is the version of an Image with the restore of a single topic, but without dead-letter topics.
 	restoreVersion = 9
 	// holdVersion is the version of an Image with holds, but without the restore of a single topic.
@@ -146,9 +148,12 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
+	if i.hasMaintenance() || i.usesLeaderRacks() {
+		return imageVersion
+	}
 	for t := range i.Topics() {
 		if t.Configs[topicconfig.DeadLetters] != "" {
-			return imageVersion
+			return lettersVersion
 		}
 	}
 	if i.usesRestores() || i.hasWayBack() {

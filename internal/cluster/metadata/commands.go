@@ -14,6 +14,7 @@ var commands = table(
 	command((*work).register, anyRelease, onlyNodes),
 	silent((*work).retire, anyRelease, altersCluster), // see Entries
 	silent((*work).drain, anyRelease, altersCluster),
+	silent((*work).setMaintenance, LeaderEntries, onlyNodes),
 	silent((*work).setListeners, SecurityEntries, onlyNodes),
 
 	each((*work).createTopics, anyRelease, changes((*CreateTopics).needs)),
@@ -121,6 +122,7 @@ const (
 	WayBackEntries  = 12 // the rollback of promoted topics, in all groups
 	QueueEntries    = 13 // dead letters, Streams groups and their settings, in all groups
 	BulkEntries     = 14 // many reports of membership and requests for replacements in one entry
+	LeaderEntries   = 14 // the maintenance of nodes, and the setting leader.racks
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).
@@ -137,6 +139,9 @@ func Entries(c Command) int {
 			return QueueEntries
 		}
 	case *AlterConfigs:
+		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.names(topicconfig.LeaderRacks) }) {
+			return LeaderEntries
+		}
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.names(topicconfig.DeadLetters) }) {
 			return QueueEntries
 		}
@@ -144,6 +149,9 @@ func Entries(c Command) int {
 			return TierEntries
 		}
 	case *CreateTopics:
+		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return setsLeaderRacks(t.Configs) }) {
+			return LeaderEntries
+		}
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Configs[topicconfig.DeadLetters] != "" }) {
 			return QueueEntries
 		}

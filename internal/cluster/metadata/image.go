@@ -107,6 +107,8 @@ type Broker struct {
 	Rack        string            `json:"rack,omitempty"` // "" = none
 	// Draining brokers get no new replicas.
 	Draining bool `json:"draining,omitempty"`
+	// MaintenanceSince is the date at which its maintenance began, in Unix milliseconds; 0: there is none.
+	MaintenanceSince int64 `json:"maintenance_since,omitempty"`
 	// RegisteredAt is the metadata index of the latest registration.
 	RegisteredAt ident.Index `json:"registered_at"`
 	// Listeners are the addresses of the node's further listeners, by name. KafkaHost and KafkaPort are those of the

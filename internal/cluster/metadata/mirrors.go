@@ -283,7 +283,8 @@ func (w *work) mirrorTopics(c *MirrorTopics) *Error {
 
 // OwnSettings are the settings that a mirror's topic does not take from its source. They describe the nodes, the disks,
 // the object store and the share groups of this cluster.
-var OwnSettings = slices.Concat(topicconfig.Throttles, topicconfig.TierSettings, []string{topicconfig.DeadLetters})
+var OwnSettings = slices.Concat(topicconfig.Throttles, topicconfig.TierSettings,
+	[]string{topicconfig.DeadLetters, topicconfig.LeaderRacks})
 
 // withOwn returns the settings, but those with the given names are taken from other ones.
 func withOwn(settings, of map[string]string, names []string) map[string]string {

@@ -118,6 +118,7 @@ func (p *Placement) placeTopics(img *Image, c *CreateTopics, coming [][]ident.No
 		placed := false
 		if len(t.Assignments) == 0 && (img.Topic(t.Name) == nil || t.Replaces != 0) {
 			t.Assignments = p.choose(spreader, int(t.Partitions), int(t.ReplicationFactor), t.ClampReplication)
+			img.orderByRacks(t.Configs, t.Assignments)
 			placed = len(t.Assignments) > 0
 		}
 		out.Topics, p.placed = append(out.Topics, t), append(p.placed, placed)
@@ -132,6 +133,7 @@ func (p *Placement) placePartitions(img *Image, c *CreatePartitions, coming [][]
 		placed := false
 		if t := img.Topic(m.Name); t != nil && len(m.Assignments) == 0 {
 			m.Assignments = p.choose(spreader, int(m.Count)-len(t.Partitions), len(t.Partitions[0].TargetNodes()), true)
+			img.orderByRacks(t.Configs, m.Assignments)
 			placed = len(m.Assignments) > 0
 		}
 		out.Topics, p.placed = append(out.Topics, m), append(p.placed, placed)

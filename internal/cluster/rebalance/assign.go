@@ -160,7 +160,7 @@ func (pl *plan) newSeat(others []int, except int) (int, bool) {
 	best, bestRank := 0, []int64(nil)
 	for t := range pl.nodes {
 		n := &pl.nodes[t]
-		if !n.gets() || t == except || slices.Contains(others, t) {
+		if !n.takes() || t == except || slices.Contains(others, t) {
 			continue
 		}
 		rank := []int64{int64(pl.inRack(others, n.rack)), int64(n.seats), n.bytes}
@@ -180,7 +180,7 @@ func (pl *plan) leastUseful(seats []int, present []ident.NodeID) int {
 		switch {
 		case !n.alive:
 			rank[0] = 3
-		case n.drain:
+		case n.drain || n.full:
 			rank[0] = 2
 		case !slices.Contains(present, n.id):
 			rank[0] = 1
@@ -209,9 +209,9 @@ func (pl *plan) tooFewNodes(n int) string {
 	var away []string
 	for i := range pl.nodes {
 		switch nd := &pl.nodes[i]; {
-		case nd.gets():
+		case nd.takes():
 			available++
-		case !nd.drain:
+		case !nd.drain && !nd.full:
 			away = append(away, nd.id.String())
 		}
 	}

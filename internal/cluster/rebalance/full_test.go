@@ -37,3 +37,13 @@ func TestFullNode(t *testing.T) {
 		t.Errorf("%v moves when there is room", begin)
 	}
 }
+
+func TestFullNodeStaysPreferred(t *testing.T) {
+	m := newCluster(t, 3)
+	m.topic("t", 12, 3)
+	m.store(State{Image: m.Image(), Alive: everyone}.Leaders())
+	s := State{Image: m.Image(), Alive: everyone, Full: func(n ident.NodeID) bool { return n == 3 }}
+	if changes := append(s.Leaders(), s.Even()...); len(changes) > 0 {
+		t.Errorf("new orders because of a full disk: %v", changes)
+	}
+}

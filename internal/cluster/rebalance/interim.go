@@ -29,8 +29,11 @@ func newInterimLeaders(o *orders) *interimLeaders {
 	return h
 }
 
-// interimLeader returns the interim leader of group g, -1 if there is none.
+// interimLeader returns the interim leader of group g, -1 if there is none or its preference decides.
 func (pl *plan) interimLeader(g int) int {
+	if pl.groups[g].prefers != nil {
+		return -1
+	}
 	seats := pl.groups[g].seats
 	for _, t := range seats[1:] {
 		if pl.inherits(seats[0], t) {

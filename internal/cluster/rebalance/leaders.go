@@ -14,8 +14,9 @@ type orders struct {
 type bounds struct{ low, high int }
 
 // evenLeaders makes the preferred leaders even, by number and by load, with few changes. Then it does the same for the
-// leaders after the death of a node. It reports whether it changed any order.
+// leaders after the death of a node. It reports whether it changed the order of a group without a preference.
 func (pl *plan) evenLeaders() bool {
+	pl.orderByRacks()
 	o := newOrders(pl)
 	changed := false
 	loose, tight := o.bounds()
@@ -31,7 +32,7 @@ func newOrders(pl *plan) *orders {
 		o.led[n] = make([][]int, len(pl.nodes))
 	}
 	for g := range pl.groups {
-		if !pl.groups[g].fixed {
+		if !pl.groups[g].fixed && pl.groups[g].prefers == nil {
 			o.list(g)
 		}
 	}

@@ -46,7 +46,7 @@ func (m *mixer) relieve(f int) bool {
 	most := m.tooMany(f)
 	changed := false
 	for t := range m.nodes {
-		for m.inherits(f, t) && m.nodes[t].gets() && m.total(f, t) > most && m.replaceInterimLeader(f, t) {
+		for m.inherits(f, t) && m.nodes[t].takes() && m.total(f, t) > most && m.replaceInterimLeader(f, t) {
 			changed = true
 		}
 	}
@@ -58,7 +58,7 @@ func (m *mixer) relieve(f int) bool {
 func (m *mixer) replaceInterimLeader(f, t int) bool {
 	var nodes []int
 	for y := range m.nodes {
-		if y != f && m.nodes[y].gets() && m.gain(f, t, y) > 0 {
+		if y != f && m.nodes[y].takes() && m.gain(f, t, y) > 0 {
 			nodes = append(nodes, y)
 		}
 	}
@@ -104,6 +104,9 @@ func (m *mixer) counterpart(out, t, y int) int {
 	for _, on := range m.nodes[y].on {
 		for _, g := range on {
 			gr, more := &m.groups[g], 0
+			if gr.prefers != nil {
+				continue
+			}
 			if gr.seats[0] == y || !m.mayMove(g, y, t) || !m.bytesStay(t, y, gr.size-m.groups[out].size) {
 				continue
 			}

@@ -23,6 +23,7 @@ type node struct {
 	rack  string
 	alive bool
 	drain bool
+	full  bool
 	seats int
 	bytes int64
 	on    [][]int // indexes in plan.groups of the groups that have a seat on this node, by topic
@@ -32,8 +33,11 @@ type node struct {
 	keepsLoad bool
 }
 
-// gets reports whether the node may receive replicas and leaderships.
+// gets reports whether the node may become a preferred leader.
 func (n *node) gets() bool { return n.alive && !n.drain }
+
+// takes reports whether the node may receive replicas.
+func (n *node) takes() bool { return n.gets() && !n.full }
 
 // group is a Raft group. A seat is the place of one voter: its value is an index in plan.nodes. The first seat is the
 // preferred leader's.
@@ -45,6 +49,8 @@ type group struct {
 	was   []int // the seats before the plan
 	seats []int
 	fixed bool // it moves already, or cannot move
+	// prefers is nil unless the leader shall be in certain racks.
+	prefers *preference
 }
 
 func newPlan(s State) *plan {
@@ -53,10 +59,10 @@ func newPlan(s State) *plan {
 	for _, b := range s.Image.Brokers() {
 		at[b.Node] = len(pl.nodes)
 		pl.nodes = append(pl.nodes,
-			node{id: b.Node, rack: b.Rack, alive: s.Alive(b.Node), drain: b.Draining || s.full(b.Node)})
+			node{id: b.Node, rack: b.Rack, alive: s.Alive(b.Node), drain: b.Draining, full: s.full(b.Node)})
 		pl.racks = pl.racks || b.Rack != ""
 	}
-	topics := map[string]int{}
+	topics, prefs := map[string]int{}, preferences{}
 	for p := range s.Image.RaftGroups() {
 		if p.Kind == ident.KindMetadata {
 			continue
@@ -67,7 +73,7 @@ func newPlan(s State) *plan {
 			topics[p.Topic] = topic
 		}
 		g := group{p: p, topic: topic, size: valueOf(s.Size, p.RaftGroup), load: valueOf(s.Load,
-			p.RaftGroup), fixed: moves(p)}
+			p.RaftGroup), fixed: moves(p), prefers: prefs.of(s.Image, p)}
 		for _, id := range targets(p) {
 			n, ok := at[id]
 			if !ok { // a node without registration
@@ -90,7 +96,7 @@ func newPlan(s State) *plan {
 		for _, n := range g.seats {
 			pl.enter(i, n)
 		}
-		if len(g.seats) > 0 {
+		if len(g.seats) > 0 && g.prefers == nil {
 			pl.nodes[g.seats[0]].leads++
 			pl.nodes[g.seats[0]].load += g.load
 		}
@@ -175,6 +181,9 @@ func (pl *plan) move(g, f, t int) {
 
 // lead counts that t instead of f is the preferred leader of group g.
 func (pl *plan) lead(g, f, t int) {
+	if pl.groups[g].prefers != nil {
+		return
+	}
 	load := pl.groups[g].load
 	pl.nodes[f].leads--
 	pl.nodes[f].load -= load
@@ -182,14 +191,14 @@ func (pl *plan) lead(g, f, t int) {
 	pl.nodes[t].load += load
 }
 
-// mayMove reports whether group g may move its seat from node f to node t: t has none yet, and the racks stay at least
-// as even.
+// mayMove reports whether group g may move its seat from node f to node t: t has room and no seat yet, the racks stay
+// at least as even, and the group keeps a seat in its preferred rack.
 func (pl *plan) mayMove(g, f, t int) bool {
 	gr := &pl.groups[g]
 	if gr.fixed || slices.Contains(gr.seats, t) || pl.keep && slices.Contains(gr.was, f) {
 		return false
 	}
-	return pl.rackGain(gr, f, t) >= 0
+	return !pl.nodes[t].full && pl.rackGain(gr, f, t) >= 0 && !pl.losesRack(gr, f, t)
 }
 
 // rackGain is positive if a move from node f to node t makes the racks of a group more even, 0 if they stay as even,

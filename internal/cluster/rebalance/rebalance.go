@@ -7,6 +7,9 @@
 // A stored move counts as done: its nodes are the nodes of the group. Therefore a second plan is empty, and a new one
 // may be made at any time. Only Evacuate, Replication and Repair plan again for a group that moves already.
 //
+// Preferred leaders are planned as if each living node could lead. The controller skips a node that is sick, full or in
+// maintenance, and the interim leaders share its groups. So no order changes for such a time.
+//
 // The nodes of new partitions are chosen elsewhere (metadata.Image.Place).
 package rebalance
 
@@ -21,7 +24,7 @@ import (
 type State struct {
 	Image *metadata.Image
 	Alive func(ident.NodeID) bool
-	// Full reports whether the disk of a node is full. Such a node gets no replicas and no leaderships. It may be nil.
+	// Full reports whether the disk of a node is full. Such a node gets no replicas. It may be nil.
 	Full func(ident.NodeID) bool
 	// Size is the number of bytes of one replica, 0 if it is unknown. It may be nil.
 	Size func(ident.RaftGroupID) int64

@@ -32,7 +32,7 @@ func (pl *plan) betterRack(g int) (f, t int, ok bool) {
 			continue
 		}
 		for to := range pl.nodes {
-			if !pl.nodes[to].gets() || slices.Contains(gr.seats, to) {
+			if !pl.nodes[to].takes() || slices.Contains(gr.seats, to) {
 				continue
 			}
 			gain, diff := pl.rackGain(gr, from, to), pl.nodes[from].seats-pl.nodes[to].seats
@@ -61,7 +61,7 @@ func (pl *plan) evenNumbers() bool {
 // tries the next nodes in this order, and at last detours through other nodes.
 func (pl *plan) moveOne() bool {
 	from := pl.ranked(func(n *node) bool { return n.alive }, func(n *node) int { return -n.seats })
-	to := pl.ranked((*node).gets, func(n *node) int { return n.seats })
+	to := pl.ranked((*node).takes, func(n *node) int { return n.seats })
 	for _, f := range from {
 		for _, t := range to {
 			if pl.nodes[f].seats-pl.nodes[t].seats < 2 {
@@ -139,7 +139,7 @@ func (pl *plan) moveThrough(f int) bool {
 	before := map[int]int{f: f} // the node from which a node was reached
 	for queue := []int{f}; len(queue) > 0; queue = queue[1:] {
 		for t := range pl.nodes {
-			if _, seen := before[t]; seen || !pl.nodes[t].gets() {
+			if _, seen := before[t]; seen || !pl.nodes[t].takes() {
 				continue
 			}
 			if _, ok := pl.choose(queue[0], t); !ok {

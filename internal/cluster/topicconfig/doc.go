@@ -31,6 +31,10 @@
 // The same holds for DeadLetters (metadata.QueueEntries). The Kafka API leaves out the value false, unless the topic
 // has the setting already.
 //
+// # Racks of leaders
+//
+// The same holds for LeaderRacks (metadata.LeaderEntries). Package rebalance turns it into the order of the replicas.
+//
 // # Throttles
 //
 // NodeTable has the only settings of single nodes that clients can alter: the rates of snapshots (Throttle). They are

@@ -114,6 +114,12 @@ var Table = []Setting{
 		Broker: "log.index.interval.bytes", allowed: between(0, maxInt), Doc: noEffect, Ignored: true,
 	},
 	{
+		Name: LeaderRacks, Type: kmsg.ConfigTypeList, Broker: LeaderRacks, allowed: rackList,
+		Doc: "The racks in which the leaders shall be, the best first. A + joins racks that are equally good: " +
+			"a+b,c. Other racks lead only while these cannot. Empty means no preference. Kafka does not have " +
+			"this setting.",
+	},
+	{
 		Name: sendReplicas, Type: kmsg.ConfigTypeList, allowed: listOf(throttledReplica),
 		Doc: "The replicas that send snapshots at most at the " + SendRate + " of their node, each as " +
 			"partition:node. * means all.",
@@ -304,6 +310,9 @@ var Table = []Setting{
 func (s *Setting) Stores(value *string, topic map[string]string) bool {
 	if s.Name == DeadLetters {
 		return topic[s.Name] != "" || value != nil && *value != s.Default
+	}
+	if _, set := topic[s.Name]; s.Name == LeaderRacks {
+		return set || value != nil
 	}
 	return !s.Unstored
 }

@@ -74,6 +74,10 @@ func TestFrozenValues(t *testing.T) {
 		{"delete.retention.ms", "-1", false},
 		{"errors.deadletterqueue.group.enable", "true", true},
 		{"follower.replication.throttled.replicas", "0:1,2:3", true},
+		{"leader.racks", "a+b,c", true},
+		{"leader.racks", "", true},
+		{"leader.racks", "a+", false},
+		{"leader.racks", "a+b,a", false},
 		{"leader.replication.throttled.replicas", "*", true},
 		{"leader.replication.throttled.replicas", "1", false},
 		{"leader.replication.throttled.replicas", "a:b", false},
@@ -261,7 +265,9 @@ func TestFrozenNames(t *testing.T) {
 	const released = 29
 	stored := 0
 	for i := range Table {
-		if !Table[i].Unstored && !IsTierSetting(Table[i].Name) && Table[i].Name != DeadLetters {
+		name := Table[i].Name
+		gated := IsTierSetting(name) || name == DeadLetters || name == LeaderRacks // by a generation of entries
+		if !Table[i].Unstored && !gated {
 			stored++
 		}
 	}
@@ -298,6 +304,7 @@ func TestIgnored(t *testing.T) {
 				changes = changes || !reflect.DeepEqual(Effective(nil, nil, map[string]string{s.Name: value}), defaults)
 			}
 		}
+		changes = changes || s.Name == LeaderRacks // metadata.Image.LeaderRacks reads it
 		if s.Ignored == changes {
 			t.Errorf("%s changes a value: %v; its documentation: %s", s.Name, changes, s.Doc)
 		}

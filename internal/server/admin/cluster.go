@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"slices"
+	"strconv"
 
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
@@ -16,6 +18,9 @@ var clusterRoutes = []route{
 	handle(withNode, listMoves),
 	handle(withNode, rebalance),
 	handle(withNode, drainNode),
+	handle(withNode, setMaintenance),
+	handle(withNode, getMaintenance),
+	handle(withNode, checkStop),
 	handle(withNode, removeNode),
 	handle(withNode, releaseTopics),
 }
@@ -53,6 +58,30 @@ func rebalance(ctx context.Context, src Source, r adminapi.Rebalance) (api.Rebal
 
 func drainNode(ctx context.Context, src Source, r adminapi.DrainNode) (api.Plan, error) {
 	return src.Drain(ctx, r.Node, r.Cancel, r.DryRun)
+}
+
+func setMaintenance(ctx context.Context, src Source, r adminapi.SetMaintenance) (api.Leaderships, error) {
+	return src.SetMaintenance(ctx, r.Node, r.Cancel, r.DryRun)
+}
+
+func getMaintenance(ctx context.Context, src Source, r adminapi.GetMaintenance) (api.Leaderships, error) {
+	return src.Leaderships(ctx, r.Node)
+}
+
+func checkStop(ctx context.Context, src Source, r adminapi.CheckStop) (api.StopCheck, error) {
+	var nodes []int32
+	for _, text := range r.Nodes {
+		n, err := strconv.ParseInt(text, 10, 32)
+		if err != nil || n < 1 {
+			return api.StopCheck{}, invalidf("node=%q: want the id of a node, a number from 1", text)
+		}
+		nodes = append(nodes, int32(n))
+	}
+	if len(nodes) == 0 {
+		return api.StopCheck{}, invalidf("want node=ID, once or more")
+	}
+	slices.Sort(nodes)
+	return src.MayStop(ctx, slices.Compact(nodes), r.AllowFragile)
 }
 
 func removeNode(ctx context.Context, src Source, r adminapi.RemoveNode) (api.RemovedNode, error) {

@@ -161,6 +161,21 @@ func (f *fake) Rebalance(context.Context, bool) (api.Rebalance, error) {
 
 func (f *fake) Moves(context.Context) api.Moves { return api.Moves{} }
 
+func (f *fake) SetMaintenance(ctx context.Context, node int32, _, _ bool) (api.Leaderships, error) {
+	return f.Leaderships(ctx, node)
+}
+
+func (f *fake) Leaderships(_ context.Context, node int32) (api.Leaderships, error) {
+	return api.Leaderships{Node: node}, nil
+}
+
+func (f *fake) MayStop(_ context.Context, nodes []int32, _ bool) (api.StopCheck, error) {
+	if len(nodes) == 0 || nodes[0] < 1 {
+		f.t.Errorf("stop of nodes %v", nodes)
+	}
+	return api.StopCheck{Nodes: nodes}, nil
+}
+
 func (f *fake) Drain(_ context.Context, node int32, _, _ bool) (api.Plan, error) {
 	if node < 1 {
 		f.t.Errorf("drain of node %d", node)

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/http/pprof"
@@ -8,6 +9,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/security/acl"
 	"chronik/internal/server/console"
 )
 
@@ -79,7 +81,9 @@ func (s *Server) audit(r *http.Request, req adminapi.AnyRequest, answer any) {
 		return
 	}
 	if adminapi.OperationOf(req).Audit && !adminapi.IsDryRun(req) {
-		s.opt.Source.Audit(userOf(r.Context()), r.Method+" "+r.URL.RequestURI())
+		// Without logins, some permissions need no user.
+		by := cmp.Or(userOf(r.Context()), &acl.Client{Listener: acl.MainListener, Addr: addrOf(r)})
+		s.opt.Source.Audit(by, r.Method+" "+r.URL.RequestURI())
 	}
 }
 

@@ -104,6 +104,12 @@ type Source interface {
 	// Drain has the cluster give the node's replicas to other nodes. With cancel the node keeps those that it still
 	// has, and takes new ones again. With dryRun nothing changes, as below.
 	Drain(ctx context.Context, node int32, cancel, dryRun bool) (api.Plan, error)
+	// SetMaintenance has the node hand over its leaderships. With cancel it may lead again.
+	SetMaintenance(ctx context.Context, node int32, cancel, dryRun bool) (api.Leaderships, error)
+	// Leaderships asks a node what it leads.
+	Leaderships(ctx context.Context, node int32) (api.Leaderships, error)
+	// MayStop asks all nodes for their state, and returns the harm that a stop of these nodes would do.
+	MayStop(ctx context.Context, nodes []int32, allowFragile bool) (api.StopCheck, error)
 	// Release ends the holds that a restore or recovery has put on these topics, or on all if there are no names.
 	Release(ctx context.Context, topics []string, dryRun bool) (api.Release, error)
 	// RemoveNode removes a node without replicas from the cluster.

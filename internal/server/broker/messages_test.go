@@ -34,6 +34,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"peers.serving", "", "\x00\x00\x00\x01"},
 			{"peers.progress", "", `{"created":`},
 			{"leaders.elect", `[7]`, `{"7":{"`},
+			{"leaders.remaining", "", `{"node":`},
 			{"groups.loads", "\x01", ""},
 			{"meta.store_of", "\x00\x00\x00\x01", string(from.DirectoryID[:])},
 			{"boot.prepare", `{"cluster_id":"c"}`, "error: store " + from.DirectoryID.String() +

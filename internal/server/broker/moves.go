@@ -16,6 +16,28 @@ func (v view) Drain(ctx context.Context, node int32, cancel, dryRun bool) (api.P
 	return planView(v.b.session().controller.Drain(ctx, ident.NodeID(node), !cancel, dryRun))
 }
 
+// SetMaintenance implements admin.Source.
+func (v view) SetMaintenance(ctx context.Context, node int32, cancel, dryRun bool) (api.Leaderships, error) {
+	c := v.b.session().controller
+	if err := c.SetMaintenance(ctx, ident.NodeID(node), v.b.opt.Wall(), !cancel, dryRun); err != nil {
+		return api.Leaderships{}, requestError(err)
+	}
+	return c.KnownLeaderships(ctx, ident.NodeID(node)), nil
+}
+
+// Leaderships implements admin.Source.
+func (v view) Leaderships(ctx context.Context, node int32) (api.Leaderships, error) {
+	led, err := v.b.session().controller.Leaderships(ctx, ident.NodeID(node))
+	return led, requestError(err)
+}
+
+// MayStop implements admin.Source.
+func (v view) MayStop(ctx context.Context, nodes []int32, allowFragile bool) (api.StopCheck, error) {
+	return whileServing(ctx, v.b.session(), func(ctx context.Context, s *session) (api.StopCheck, error) {
+		return s.observe.MayStop(ctx, nodes, allowFragile)
+	})
+}
+
 // RemoveNode implements admin.Source.
 func (v view) RemoveNode(ctx context.Context, node int32) error {
 	return requestError(v.b.session().controller.RemoveNode(ctx, ident.NodeID(node)))

@@ -34,7 +34,7 @@ func groupProblems(answers []Answer) (all []api.Problem) {
 		}
 		if i == 0 || order(found[i-1], p) != 0 {
 			text := p.Text
-			if p.Group != "" { // lost schemas concern no group
+			if p.Group != "" { // lost schemas and racks concern no group
 				text = fmt.Sprintf("group %q: %s", p.Group, text)
 			}
 			all = append(all, api.Problem{Kind: p.Kind, Level: p.Level, Text: text, Advice: p.Advice})

@@ -79,6 +79,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(returnNotes(&h, answers)...)
 	add(backlogNotes(h.Problems, answers)...)
 	add(v.moveProblems()...)
+	add(v.maintenanceProblems(h.Nodes)...)
 	add(v.fewReplicas()...)
 	add(v.compactionProblems()...)
 	add(v.mirrorProblems()...)

@@ -97,6 +97,9 @@ func (h *topicRequests) newTopic(rt *kmsg.CreateTopicsRequestTopic) (metadata.Ne
 	if nt.Configs, err = newConfigs(rt.Configs); err != nil {
 		return nt, err
 	}
+	if err := checkRacks(h.cluster.Image(), nt.Configs[topicconfig.LeaderRacks]); err != nil {
+		return nt, err
+	}
 	if err := h.checkNewTiers(&nt); err != nil {
 		return nt, err
 	}

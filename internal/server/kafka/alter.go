@@ -280,7 +280,7 @@ func (h *configRequests) checkAlteration(img *metadata.Image, a *alteration) (*r
 		}
 		return s == nil || !s.Stores(op.Value, r.own)
 	})
-	return r, nil
+	return r, r.checkNewRacks(img, a.ops)
 }
 
 // logDirsRate is Kafka's setting for the rate at which replicas move between the directories of a node.

@@ -22,6 +22,7 @@ func (v *View) Collect(ch chan<- prometheus.Metric) {
 	v.collectLog(ch)
 	v.collectReplicas(ch)
 	v.collectReturn(ch)
+	v.collectMaintenance(ch)
 	v.collectBacklog(ch)
 	v.collectTimings(ch)
 	v.collectTransfers(ch)

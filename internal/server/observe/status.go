@@ -107,6 +107,7 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 			Raft:        b.RaftAddr,
 			Admin:       b.AdminAddr,
 			Rack:        b.Rack,
+			Maintenance: v.maintenanceOf(b),
 			Alive:       v.opt.Controller.Alive(b.Node),
 			Draining:    b.Draining,
 			Sickness:    v.opt.Sickness(b.Node),
@@ -170,7 +171,7 @@ func (v *View) Replicas() api.Replicas {
 // replicasHead returns all of api.Replicas but the rows of the replicas.
 func (v *View) replicasHead() api.Replicas {
 	img := v.opt.Metadata.Image()
-	groupProblems := outOfBounds(img)
+	groupProblems := append(outOfBounds(img), v.rackNotes()...)
 	for _, find := range v.opt.GroupProblems {
 		groupProblems = append(groupProblems, find()...)
 	}

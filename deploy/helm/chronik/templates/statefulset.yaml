@@ -2,6 +2,8 @@
 {{- $v := .Values }}
 {{- $tls := include "chronik.tlsSecret" . }}
 {{- $racks := and $v.zones.enabled $v.zones.asRacks }}
+{{- /* With --reuse-values, the values of an earlier chart lack this one. */}}
+{{- $stopWait := ternary (int $v.stopWaitSeconds) 180 (hasKey $v "stopWaitSeconds") }}
 {{- $settings := include "chronik.settings" (list "" $v.settings) | fromYamlArray -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -35,8 +37,8 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      # The node hands over its leaderships first.
-      terminationGracePeriodSeconds: 60
+      # The wait of preStop, and a minute in which the node hands over its leaderships.
+      terminationGracePeriodSeconds: {{ add $stopWait 60 }}
       automountServiceAccountToken: false
       {{- if or $v.serviceAccount.name $v.serviceAccount.annotations }}
       serviceAccountName: {{ $v.serviceAccount.name | default $name | quote }}
@@ -161,6 +163,13 @@ spec:
             {{- if $v.schemaRegistry.enabled }}
             - {name: registry, containerPort: 8081}
             {{- end }}
+          {{- if $stopWait }}
+          # This delays a stop while partitions cannot spare the node. Kubernetes also stops the pod if it fails.
+          lifecycle:
+            preStop:
+              exec:
+                command: [/chronik, cluster, may-stop, --self, --allow-fragile, --wait={{ $stopWait }}s]
+          {{- end }}
           # A restart cannot help a node that waits for others, so only a process that does not answer is restarted.
           # The first answer comes after the node has read its log.
           startupProbe:
@@ -172,6 +181,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           # A restarted node is ready when its replicas have caught up. Until then the rolling restart waits.
           readinessProbe:
             httpGet: {path: "/readyz?replicas=caught-up", port: admin}

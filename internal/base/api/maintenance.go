@@ -1,0 +1,44 @@
+package api
+
+import "time"
+
+// Maintenance is a time in which other nodes lead in the place of a node. Only an operator ends it.
+type Maintenance struct {
+	Since   time.Time `json:"since"`
+	Seconds int64     `json:"seconds"` // since then
+}
+
+// Leaderships says what a node leads.
+type Leaderships struct {
+	Node          int32 `json:"node"`
+	InMaintenance bool  `json:"in_maintenance"`
+	// Leaders is the number of partitions that it leads, with the metadata and the coordinators.
+	Leaders int `json:"leaders"`
+	// Blocked has those of them that no other node can lead now.
+	Blocked []Blocked `json:"blocked"`
+}
+
+// StopCheck says whether some nodes may stop together.
+type StopCheck struct {
+	Nodes []int32 `json:"nodes"`
+	// Safe is true if there are no risks.
+	Safe  bool       `json:"safe"`
+	Risks []StopRisk `json:"risks"`
+}
+
+// StopRisk has the partitions that a stop would harm in the same way.
+type StopRisk struct {
+	// Kind is no_majority, min_insync_replicas or unknown.
+	Kind       string   `json:"kind"`
+	Text       string   `json:"text"`
+	RaftGroups []string `json:"groups"`
+	// Fragile is set if the partitions need all their replicas, so that it does not help to wait.
+	Fragile bool `json:"fragile,omitempty"`
+}
+
+// Kinds of a StopRisk.
+const (
+	RiskNoMajority = "no_majority"         // the partitions would stop
+	RiskMinInsync  = "min_insync_replicas" // they would refuse records with acks=all
+	RiskUnknown    = "unknown"             // no leader says which of their replicas are in sync
+)

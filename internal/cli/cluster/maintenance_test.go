@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"errors"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
+)
+
+// TestAwaitHandOver: the command waits for as long as leaderships move, and fails if some stay.
+func TestAwaitHandOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for stay := range 2 {
+			led := api.Leaderships{Node: 2, InMaintenance: true, Leaders: 20}
+			got, err := awaitHandOver(t.Context(), io.Discard, led, time.Second, func() (api.Leaderships, error) {
+				if led.Leaders = max(stay, led.Leaders-1); led.Leaders == 10 {
+					return api.Leaderships{}, errors.New("no leader of the metadata")
+				}
+				return led, nil
+			})
+			_, left := maintenanceOutcome(adminapi.SetMaintenance{Node: 2}, got)
+			if err != nil || got.Leaders != stay || (left != nil) != (stay > 0) {
+				t.Errorf("%d stay: %+v, %v, %v", stay, got, err, left)
+			}
+		}
+	})
+}
+
+// TestAwaitSafe: the cluster gives no answer for 10 s, then says no for 10 s, and then yes.
+func TestAwaitSafe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, c := range []struct {
+			wait, took   time.Duration // in seconds
+			fragile, yes bool
+		}{{0, 0, false, false}, {15, 15, false, false}, {60, 20, false, true}, {60, 10, true, false}} {
+			began := time.Now()
+			got, err := awaitSafe(t.Context(), io.Discard, c.wait*time.Second, func() (api.StopCheck, error) {
+				switch time.Since(began) / (10 * time.Second) {
+				case 0:
+					return api.StopCheck{}, errors.New("no majority")
+				case 1:
+					return api.StopCheck{Risks: []api.StopRisk{{Fragile: c.fragile}}}, nil
+				}
+				return api.StopCheck{Safe: true}, nil
+			})
+			yes := err == nil && printStopCheck(io.Discard, got, true) == nil
+			if took := time.Since(began); yes != c.yes || took != c.took*time.Second {
+				t.Errorf("%+v: %+v, %v after %v", c, got, err, took)
+			}
+		}
+	})
+}

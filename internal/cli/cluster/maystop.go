@@ -1,0 +1,134 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
+	"chronik/internal/base/task"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
+)
+
+const mayStopLong = "Print whether these nodes may stop together now. The exit code is 1 if a partition would lose " +
+	"its majority or fall below its `min.insync.replicas`, and also if that is not known.\n\n" +
+	"Replicas count as missing if they lag or are damaged, or if their node is away, returning, stalled or full. " +
+	"The command changes nothing, and reserves nothing."
+
+func newMayStop() *cobra.Command {
+	var t target
+	var l ui.Listing
+	var req adminapi.CheckStop
+	var self bool
+	var wait time.Duration
+	c := &cobra.Command{
+		Use: "may-stop [NODE...]", Short: "print whether nodes may stop now; exit code 1 if they may not",
+		Long: mayStopLong, Args: cobra.ArbitraryArgs,
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if req.Nodes, err = nodesToStop(args, self); err != nil {
+				return err
+			}
+			cl, err := t.outline(c.Context())
+			if err != nil {
+				return err
+			}
+			check, err := awaitSafe(c.Context(), c.ErrOrStderr(), wait, func() (api.StopCheck, error) {
+				return connect.AskAny(c.Context(), cl, req)
+			})
+			if err != nil {
+				return fmt.Errorf("it is not known whether the nodes may stop: %w", err)
+			}
+			return printStopCheck(c.OutOrStdout(), check, l.AsJSON())
+		},
+	}
+	t.register(c)
+	l.Register(c)
+	c.Flags().BoolVar(&self, "self", false, "ask for the node in CHRONIK_NODE_ID, as in its container")
+	c.Flags().BoolVar(&req.AllowFragile, "allow-fragile", false,
+		"accept the harm to partitions that can never spare a replica, such as those with only one or two")
+	ui.DurationVar(c.Flags(), &wait, "wait", 0, "how long to wait until the nodes may stop")
+	return c
+}
+
+func nodesToStop(args []string, self bool) ([]string, error) {
+	if self {
+		id, err := config.Plain(os.Getenv("CHRONIK_NODE_ID"))
+		if id == "" || err != nil {
+			return nil, ui.Usagef("--self needs the id of a node in the variable CHRONIK_NODE_ID")
+		}
+		args = append(args, id)
+	}
+	if len(args) == 0 {
+		return nil, ui.Usagef("name the nodes that shall stop")
+	}
+	nodes := config.List(strings.Join(args, ","))
+	for _, node := range nodes {
+		if _, err := nodeArg(node); err != nil {
+			return nil, err
+		}
+	}
+	return nodes, nil
+}
+
+// awaitSafe asks until the answer is yes, the time is up, or it cannot help to wait.
+func awaitSafe(
+	ctx context.Context, errw io.Writer, wait time.Duration, ask func() (api.StopCheck, error),
+) (api.StopCheck, error) {
+	for end, shown := time.Now().Add(wait), time.Now(); ; {
+		asked := time.Now()
+		check, err := ask()
+		final := check.Safe || isFragile(check) || adminapi.CodeOf(err) == adminapi.Conflict
+		if final || time.Until(end) <= 0 {
+			return check, err
+		}
+		if time.Since(shown) >= progressEvery {
+			shown = time.Now()
+			if len(check.Risks) > 0 {
+				fmt.Fprintln(errw, "waiting:", check.Risks[0].Text)
+			} else {
+				fmt.Fprintln(errw, "waiting:", err)
+			}
+		}
+		if !task.Sleep(ctx, min(pauseAfter(time.Since(asked), time.Second/2), time.Until(end))) {
+			return check, ctx.Err()
+		}
+	}
+}
+
+func isFragile(check api.StopCheck) bool {
+	return slices.ContainsFunc(check.Risks, func(r api.StopRisk) bool { return r.Fragile })
+}
+
+// printStopCheck returns an error unless the nodes may stop.
+func printStopCheck(w io.Writer, check api.StopCheck, asJSON bool) (err error) {
+	nodes := ui.Either(len(check.Nodes) == 1, "node ", "nodes ") + ui.NodeList(check.Nodes)
+	switch {
+	case asJSON:
+		err = ui.PrintJSON(w, check)
+	case check.Safe:
+		fmt.Fprintln(w, nodes, "may stop")
+	default:
+		for _, r := range check.Risks {
+			fmt.Fprintln(w, "-", r.Text)
+		}
+	}
+	if err != nil || check.Safe {
+		return err
+	}
+	err = fmt.Errorf("%s may not stop now", nodes)
+	if isFragile(check) {
+		return hint.With(err, "some of these partitions can never spare a replica: give them more, or accept the "+
+			"harm with --allow-fragile")
+	}
+	return err
+}

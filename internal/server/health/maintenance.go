@@ -1,0 +1,42 @@
+package health
+
+import (
+	"fmt"
+
+	"chronik/internal/base/api"
+)
+
+// Maintenance is the kind of the problem about a node in maintenance.
+const Maintenance = "maintenance"
+
+// forgottenSeconds is the age from which a maintenance is a warning. Before, it is a note, so that a script can wait
+// for a healthy cluster before it ends the maintenance.
+const forgottenSeconds = 24 * 60 * 60
+
+// maintenanceProblems reports the nodes in maintenance, and adds that to their state.
+func (v *View) maintenanceProblems(nodes []api.NodeHealth) (all []api.Problem) {
+	for i, n := range v.Cluster.Nodes {
+		if n.Maintenance == nil {
+			continue
+		}
+		nodes[i].Maintenance = n.Maintenance
+		p := api.Problem{
+			Kind: Maintenance, Level: api.LevelNote, Nodes: []int32{n.ID},
+			Text:   fmt.Sprintf("node %d has been in maintenance for %s", n.ID, roughly(float64(n.Maintenance.Seconds))),
+			Advice: fmt.Sprintf("'chronik cluster maintenance %d --cancel' lets it lead again", n.ID),
+		}
+		for _, g := range v.groups {
+			if v.led[g.RaftGroup].node == n.ID {
+				p.RaftGroups = append(p.RaftGroups, g.RaftGroup)
+			}
+		}
+		if len(p.RaftGroups) > 0 {
+			p.Text += "; it still leads " + Ranges(p.RaftGroups)
+		}
+		if n.Maintenance.Seconds >= forgottenSeconds {
+			p.Level, p.Advice = api.LevelWarning, "was it forgotten? "+p.Advice
+		}
+		all = append(all, p)
+	}
+	return all
+}

@@ -1,0 +1,70 @@
+package health
+
+import (
+	"strings"
+	"testing"
+
+	"chronik/internal/base/api"
+)
+
+// TestMayStop asks for node 2 of three. Node 1 leads.
+func TestMayStop(t *testing.T) {
+	var cl *api.Cluster
+	var answers []Answer
+	var p *api.Partition
+	var s Stop
+	third := func() *api.Replicas { return &answers[2].State.Replicas }
+	all := func(uint64) int { return 5 }
+	for i, c := range []struct {
+		change  func()
+		want    string
+		fragile bool
+	}{
+		{change: func() {}},
+		{change: func() { answers[1] = Answer{} }},
+		{change: func() { s.Nodes = []int32{2, 3} }, want: "1 partition would have no majority: t-0"},
+		{change: func() { s.Nodes, s.AllowFragile = []int32{2, 3}, true }, want: "no majority"},
+		{change: func() { answers[2] = Answer{} }, want: "no majority: t-0; node 3 does not answer"},
+		{change: func() { third().Starting = "opening" }, want: "node 3 does not serve"},
+		{change: func() { third().Disk.State = api.DiskFull }, want: "node 3 has a full disk"},
+		{change: func() { third().Replicas[0].State = "halted" }, want: "node 3 has a damaged replica"},
+		{change: func() { p.Replicas[2].Lost = true }, want: "node 3 has not caught up"},
+		{change: func() { p.Replicas[2].Lost, third().Return = true, &api.Return{} }, want: "node 3 is returning"},
+		{change: func() { s.Lags = func(_ uint64, n int32) bool { return n == 3 } }, want: "node 3 has not caught up"},
+		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskStalled} }, want: "node 3 has stalled"},
+		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskStalled, RecoverySeconds: 9} }},
+		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskSlow} }},
+		{change: func() { answers[0].State.Replicas.Replicas[0].Role = "follower" }, want: "cannot be judged"},
+		{change: func() { s.MinInsync = all }, want: "min.insync.replicas", fragile: true},
+		{change: func() { s.MinInsync, s.AllowFragile = all, true }},
+		{change: func() { s.MinInsync, s.AllowFragile, answers[2] = all, true, Answer{} }, want: "no majority"},
+		{change: func() { p.Replicas[2].Learner = true }, want: "no majority", fragile: true},
+		{change: func() { p.Replicas, s.AllowFragile = p.Replicas[:2], true }},
+		{change: func() { p.Replicas = p.Replicas[:1] }},
+		{change: func() { p.Move = &api.Assignment{Nodes: []int32{2}, Begun: true} }, want: "majority", fragile: true},
+	} {
+		cl, answers = healthy()
+		p = &cl.Topics[0].Partitions[0]
+		s = Stop{
+			Nodes: []int32{2}, MinInsync: func(uint64) int { return 2 }, Lags: func(uint64, int32) bool { return false },
+		}
+		c.change()
+		got := Look(cl, answers).MayStop(s)
+		if got.Safe != (c.want == "") ||
+			!got.Safe && (!strings.Contains(got.Risks[0].Text, c.want) || got.Risks[0].Fragile != c.fragile) {
+			t.Errorf("case %d: %+v, want %q", i, got, c.want)
+		}
+	}
+}
+
+func TestForgottenMaintenance(t *testing.T) {
+	for seconds, want := range map[int64]string{600: "10 min", forgottenSeconds: "24 h 0 min"} {
+		cl, answers := healthy()
+		cl.Nodes[0].Maintenance = &api.Maintenance{Seconds: seconds}
+		h := Look(cl, answers).Health
+		if h.Healthy != (seconds == 600) || h.Nodes[0].Maintenance == nil || len(h.Problems) != 1 ||
+			h.Problems[0].Text != "node 1 has been in maintenance for "+want+"; it still leads t-0" {
+			t.Errorf("after %d s: %+v", seconds, h)
+		}
+	}
+}

@@ -4,7 +4,7 @@
 //	go run ./test/buildcost [COMMIT]
 //
 // It works in a temporary clone with its own build cache, and without GOFLAGS. Downloads of modules do not count.
-// Processor time depends little on the load of the machine, but a test can fail there. The report names such tests.
+// A busy machine needs more processor time for the same work, and a test can fail there. The report names such tests.
 package main
 
 import (

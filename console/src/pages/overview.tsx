@@ -106,8 +106,20 @@ function NodeBadge({ node }: { node: NodeOverview }) {
   const [tone, name] = states[node.state] ?? states.unknown;
   return (
     <>
-      <Badge tone={tone}>{name}</Badge> {node.draining && <Badge tone="warning">draining</Badge>}
+      <Badge tone={tone}>{name}</Badge> {node.draining && <Badge tone="warning">draining</Badge>}{" "}
+      {node.maintenance && <Badge tone="info">in maintenance</Badge>} <SicknessBadge node={node} />
       {node.reason && <div class="quiet">{visible(node.reason)}</div>}
+    </>
+  );
+}
+
+function SicknessBadge({ node: { sickness } }: { node: NodeOverview }) {
+  if (!sickness) return null;
+  if (sickness.recovery_seconds) return <Badge tone="info">recovering</Badge>;
+  return (
+    <>
+      {sickness.demoted ? <Badge tone="bad">demoted</Badge> : <Badge tone="warning">in trouble</Badge>}
+      <div class="quiet">{visible(sickness.text)}</div>
     </>
   );
 }

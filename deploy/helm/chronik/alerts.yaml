@@ -72,6 +72,14 @@ groups:
           summary: "{{ $labels.instance }} is in trouble and still leads: {{ $labels.cause }}"
           action: "Run 'chronik health', which says why, see docs/sick-nodes.md#when-nothing-moves"
 
+      - alert: ChronikMaintenanceForgotten
+        expr: chronik_broker_maintenance_seconds > 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has been in maintenance for more than a day"
+          action: "Run 'chronik cluster maintenance NODE --cancel', see docs/operating.md#maintain-a-node"
+
       - alert: ChronikDiskFull
         expr: chronik_broker_disk_full == 1
         for: 10s

@@ -118,6 +118,9 @@ func printNodes(w io.Writer, l *ui.Listing, v *health.View) error {
 		if h.Draining && h.State == api.NodeUp {
 			row[1] = "draining"
 		}
+		if s := h.Sickness; s != nil && s.Demoted {
+			row[1] = ui.Either(s.RecoverySeconds > 0, "recovering", "demoted")
+		}
 		if health.Awaited(h) {
 			row[1] = "not-joined"
 		}

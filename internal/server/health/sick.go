@@ -48,13 +48,13 @@ func (v *View) sickNodes() (all []api.Problem) {
 	return all
 }
 
-// levelIfKept returns the level for a node that goes on leading. A cluster that is only slow everywhere, or under heavy
-// load, is still healthy.
+// levelIfKept returns the level for a node that goes on leading. A cluster that is only slow everywhere, under heavy
+// load, or uneven by the operator's choice, is still healthy.
 func levelIfKept(s *api.Sickness) string {
 	switch {
 	case s.Cause == api.DiskStalled || s.Cause == api.NetworkStalled:
 		return api.LevelError
-	case s.KeptBecause == api.KeptByLimit || s.KeptBecause == api.KeptBySetting:
+	case s.KeptBecause == api.KeptByLimit || s.Cause == api.ClientsCutOff:
 		return api.LevelWarning
 	}
 	return api.LevelNote

@@ -17,7 +17,7 @@ func TestSickNode(t *testing.T) {
 		{1, api.Sickness{Cause: api.DiskSlow, Demoted: true}, "warning node 1: X; it still leads "},
 		{2, api.Sickness{Cause: api.DiskSlow, Demoted: true, RecoverySeconds: 20}, "note node 2 was sick"},
 		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptLikeOthers}, "note node 2: X; no leadership moves"},
-		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptBySetting}, "warning node 2: X; no leadership"},
+		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptByLimit}, "warning node 2: X; no leadership"},
 		{2, api.Sickness{Cause: api.DiskStalled, KeptBecause: api.KeptLikeOthers}, "error node 2: X; no leadership"},
 	} {
 		cl, answers := healthy()

@@ -12,6 +12,7 @@
 // the records in transactions (txn_test.go): each record must be in the output exactly once. A storm also has a
 // tiered topic, a clone of it, and faults of the object store (tiers_test.go). A restored copy of the cluster runs
 // beside it. Health must report long faults, and must be good after the storm (health_test.go).
+// Hosts get hanging or slow disks, bad networks and too little time, and clients must go on meanwhile (sick_test.go).
 // In another kind of storm, an operator follows the manual while an application runs (operator_test.go).
 //
 // Networks are disturbed in two ways, because neither does everything. Namespaces need

@@ -242,6 +242,16 @@ func (l *load) totals() (acked, delivered int) {
 	return acked, l.delivered
 }
 
+// positions is like totals, for each partition.
+func (l *load) positions() (acked, read []int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range l.parts {
+		acked, read = append(acked, len(l.parts[i].acked)), append(read, int(l.parts[i].read))
+	}
+	return acked, read
+}
+
 // p99 returns the latency of the acknowledgements since its last call, and their number.
 func (l *load) p99() (time.Duration, int) {
 	l.mu.Lock()
@@ -312,7 +322,6 @@ func (l *load) readAlong(ctx context.Context) {
 					What:  fmt.Sprintf("reading along: offset %d came after %d", r.Offset, pl.read-1),
 				})
 			}
-			pl.read = r.Offset + 1
 			n := l.number(int(r.Partition), r.Value)
 			l.violate(l.seen.See("who reads along", l.name(int(r.Partition)), r.Offset, n)...)
 			if !l.o.acks1 && n != int(r.Offset) { // this offset can hold no other record
@@ -323,6 +332,7 @@ func (l *load) readAlong(ctx context.Context) {
 				})
 			}
 			l.mu.Lock()
+			pl.read = r.Offset + 1
 			l.delivered++
 			l.mu.Unlock()
 		})

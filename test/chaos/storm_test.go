@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -19,6 +18,7 @@ import (
 
 	"chronik/test/check"
 	"chronik/test/harness"
+	"chronik/test/harness/hosts"
 )
 
 // stormDisk is the size of each node's disk in a storm, with log files small enough for it.
@@ -41,35 +41,36 @@ func stormTime(t *testing.T) time.Duration {
 	return time.Duration(m * float64(time.Minute))
 }
 
-// TestStorm combines everything: two clusters at the same time, one in namespaces and one behind proxies,
-// every nemesis in random order, some of them on a disturbed network, and every workload, until the
-// time is over. 'make chaos MINUTES=10'.
+// The kinds of clusters in a storm. One that the machine cannot have is skipped with the reason.
+const (
+	inNamespaces  = "namespaces"
+	onHosts       = "hosts"
+	behindProxies = "proxies"
+)
+
+// episodes have two clusters at the same time, and take turns.
+var episodes = [][]string{{inNamespaces, behindProxies}, {onHosts, behindProxies}, {inNamespaces, onHosts}}
+
+// TestStorm combines everything: every nemesis in random order, some of them on a disturbed network, and every
+// workload, until the time is over. 'make chaos MINUTES=10'.
 func TestStorm(t *testing.T) {
 	limit := stormTime(t)
 	rng, s := seedValue(t)
 	ta := newTally(s)
 	defer func() { ta.print(t) }()
-	kinds := []string{"namespaces", "proxies"}
-	if err := harness.NamespacesMissing(); err != nil {
-		t.Logf("no cuts in namespaces: %v", err)
-		kinds = kinds[1:]
-	}
-	decks := map[string]*deck{}
-	for _, k := range kinds {
-		decks[k] = &deck{}
-	}
+	decks := map[string]*deck{inNamespaces: {}, onHosts: {}, behindProxies: {}}
 	gone := time.Duration(0)
 	for n := 0; !t.Failed() && limit-gone >= 20*time.Second; n++ {
 		var storms []*storm
 		t.Run(fmt.Sprintf("episode-%d", n), func(t *testing.T) {
-			for _, kind := range kinds {
+			for _, kind := range episodes[n%len(episodes)] {
 				st := &storm{ta: newTally(s), deck: decks[kind], limit: min(limit-gone, episode) - 12*time.Second}
 				storms = append(storms, st)
 				seed := rng.Uint64()
 				t.Run(kind, func(t *testing.T) {
 					t.Parallel()
 					st.env = &env{t: t, rng: rand.New(rand.NewPCG(seed, 0))}
-					st.run(kind == "namespaces")
+					st.run(kind)
 				})
 			}
 		})
@@ -82,6 +83,9 @@ func TestStorm(t *testing.T) {
 			ta.add(st.ta)
 		}
 		gone += longest
+		if gone == 0 && n+1 == len(episodes) && !t.Failed() {
+			t.Skip("each kind of cluster was skipped")
+		}
 	}
 	vs := ta.judgeDeaths()
 	ta.violated(vs...)
@@ -120,6 +124,9 @@ type storm struct {
 }
 
 func (st *storm) nemeses() []nemesis {
+	if st.c.Hosts != nil {
+		return append(sickNemeses(hosts.Faults), nemesis{"kill all", killAll})
+	}
 	all := slices.Concat(nemeses, moveNemeses, []nemesis{
 		{"kill and serve", st.killAndServe},
 		{"kill and serve", st.killAndServe},
@@ -141,26 +148,23 @@ func (st *storm) nemeses() []nemesis {
 	if harness.DisksMissing() == nil {
 		all = append(all, nemesis{"full disk", fullDisk})
 	}
-	if only := os.Getenv("CHRONIK_TEST_NEMESIS"); only != "" {
-		all = slices.DeleteFunc(all, func(n nemesis) bool { return !strings.Contains(n.name, only) })
-	}
 	return all
 }
 
-func (st *storm) run(namespaces bool) {
+func (st *storm) run(kind string) {
 	o := harness.Options{
-		Threshold: 300, Namespaces: namespaces, Proxied: !namespaces, Set: []string{"log.cleaner.backoff.ms=500"},
+		Threshold: 300, Namespaces: kind == inNamespaces, Hosts: kind == onHosts, Proxied: kind == behindProxies,
+		Set: []string{"log.cleaner.backoff.ms=500"},
 	}
-	if harness.DisksMissing() == nil {
-		o.DiskBytes, o.Set = stormDisk, append(o.Set, "raftlog.file_bytes=2MiB", "raftlog.max_bytes=32MiB")
+	if o.Hosts {
+		o.Set = append(o.Set, smallRaftlog...)
+	} else if harness.DisksMissing() == nil {
+		o.DiskBytes, o.Set = stormDisk, append(o.Set, smallRaftlog...)
 	}
 	st.tiered = &tiered{e: st.env}
-	o.Set = append(o.Set, st.tiered.storeSettings(namespaces)...)
+	o.Set = append(o.Set, st.tiered.storeSettings(!o.Proxied)...)
 	st.c = harness.Start(st.t, o)
-	all := st.nemeses()
-	if len(all) == 0 {
-		st.t.Skipf("no nemesis here has %q in its name", os.Getenv("CHRONIK_TEST_NEMESIS"))
-	}
+	all := st.chosen(st.nemeses())
 	began := time.Now() // only now, because other tests may have kept the machine busy
 	defer func() { st.ta.stormed += time.Since(began) }()
 	// The large records of an episode take at most 48 MiB of each disk.
@@ -233,7 +237,9 @@ var measuring = []string{"kill and serve", "only clients reach a node", "the sto
 func (st *storm) round(i int, n nemesis) {
 	st.l.worstGap()
 	on := ""
-	if !slices.ContainsFunc(slices.Concat(cutNemeses, linkNemeses), func(m nemesis) bool { return m.name == n.name }) &&
+	// A sick host and a cut between the two others would leave no majority.
+	if st.c.Hosts == nil &&
+		!slices.ContainsFunc(slices.Concat(cutNemeses, linkNemeses), func(m nemesis) bool { return m.name == n.name }) &&
 		!slices.Contains(measuring, n.name) && st.rng.IntN(3) == 0 {
 		on = st.disturb()
 		st.ta.Nemeses["on top of a sick network"]++

@@ -41,6 +41,7 @@ const (
 type sickOptions struct {
 	faults                 []string
 	least, giveUp, longest time.Duration
+	gap                    time.Duration
 }
 
 func (o *sickOptions) addFlags() {
@@ -59,6 +60,7 @@ func (o *sickOptions) addFlags() {
 		}
 		return nil
 	})
+	flag.DurationVar(&o.gap, "gap", 10*time.Millisecond, "sick: the time between two records of each client")
 	flag.DurationVar(&o.least, "fault-min", 8*time.Second, "sick: the least length of a fault; 25s gives each a p99")
 	flag.DurationVar(&o.giveUp, "give-up", 40*time.Second, "sick: a fault ends then if even franz-go still waits")
 	flag.DurationVar(&o.longest, "fault-max", 70*time.Second, "sick: a fault ends then, whichever client still waits")
@@ -91,8 +93,8 @@ type sickTrial struct {
 
 // sickHosts gives each peer one cluster for all faults, and Chronik another one for the run without a fault.
 func sickHosts(ctx context.Context, b *bench) (err error) {
-	if min(b.sick.least, b.sick.giveUp, b.sick.longest) <= answerTime {
-		return fmt.Errorf("-fault-max, -fault-min and -give-up must be above %v", answerTime)
+	if min(b.sick.least, b.sick.giveUp, b.sick.longest) <= answerTime || b.sick.gap <= 0 {
+		return fmt.Errorf("-fault-max, -fault-min and -give-up must be above %v, and -gap above 0", answerTime)
 	}
 	b.round = 0
 	b.results.now.Method = "one run"
@@ -199,7 +201,7 @@ func (t *sickTrial) tryAll(ctx context.Context, faults []hosts.Fault) (failed er
 
 // measureUsual measures the p99 without a fault, in the same way as with one. The time before it warms Java up.
 func (t *sickTrial) measureUsual(ctx context.Context) error {
-	return t.withStreams(ctx, t.libraries, streamGap, func(all []*stream) error {
+	return t.withStreams(ctx, t.libraries, t.bench.sick.gap, func(all []*stream) error {
 		from := time.Now().Add(settled)
 		err := pause(ctx, settled+p99Window)
 		t.usualP99 = all[0].waits(from, from.Add(p99Window), time.Now()).p99
@@ -213,7 +215,7 @@ func (t *sickTrial) try(ctx context.Context, f hosts.Fault) error {
 	if err != nil {
 		return err
 	}
-	err = t.withStreams(ctx, t.libraries, streamGap, func(all []*stream) error {
+	err = t.withStreams(ctx, t.libraries, t.bench.sick.gap, func(all []*stream) error {
 		// The producers go on for a moment, because an old leader may acknowledge records when it wakes up.
 		return first(t.suffer(ctx, f, sick, all), t.hosts.Heal(), pause(ctx, time.Second))
 	})

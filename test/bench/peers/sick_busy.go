@@ -67,7 +67,7 @@ func (t *sickTrial) keepBusy(ctx context.Context) (err error) {
 	if err := r.createTopics(ctx); err != nil {
 		return err
 	}
-	err = t.withStreams(ctx, []library{impatient}, 5*streamGap, func(all []*stream) error {
+	err = t.withStreams(ctx, []library{impatient}, 50*time.Millisecond, func(all []*stream) error {
 		began := time.Now()
 		return errors.Join(r.underLoad(ctx, cycle), r.noteAll(ctx, all[0], began))
 	})

@@ -13,11 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-const (
-	// streamSize is that of a value. It needs more than one packet.
-	streamSize = 2000
-	streamGap  = 10 * time.Millisecond
-)
+// streamSize is that of a value. It needs more than one packet.
+const streamSize = 2000
 
 // stream is the records that one client sends at a fixed rate, to each partition in turn. Unlike a probe, it has
 // figures while records still wait.
@@ -48,8 +45,9 @@ func (t *trial) withStreams(ctx context.Context, of []library, gap time.Duration
 	defer cancel()
 	err := t.poll(starting, func() error {
 		for _, s := range all {
-			if !s.flows(time.Now()) {
-				return first(s.err(), fmt.Errorf("%s gets no prompt answers without a fault", s.library))
+			if now := time.Now(); !s.flows(now) {
+				return first(s.err(), fmt.Errorf("%s waits for up to %.1f s without a fault; is the machine busy?",
+					s.library, s.waits(now.Add(-10*time.Second), now, now).longest.Seconds()))
 			}
 		}
 		return nil

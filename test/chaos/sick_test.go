@@ -129,7 +129,8 @@ func (e *env) progress() {
 		return err
 	})
 	acked, _ := e.l.positions()
-	e.c.Eventually(20*time.Second, "the reader goes on during the fault", func() (err error) {
+	// The reader has the default timeouts of 10 s, and may lose several of them at a silent node.
+	e.c.Eventually(time.Minute, "the reader goes on during the fault", func() (err error) {
 		_, read := e.l.positions()
 		for p := range read {
 			if read[p] < acked[p] {

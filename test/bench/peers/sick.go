@@ -62,7 +62,8 @@ func (o *sickOptions) addFlags() {
 	})
 	flag.DurationVar(&o.gap, "gap", 10*time.Millisecond, "sick: the time between two records of each client")
 	flag.DurationVar(&o.least, "fault-min", 8*time.Second, "sick: the least length of a fault; 25s gives each a p99")
-	flag.DurationVar(&o.giveUp, "give-up", 40*time.Second, "sick: a fault ends then if even franz-go still waits")
+	// Kafka needs up to 45 s to go on without a follower that hangs.
+	flag.DurationVar(&o.giveUp, "give-up", 50*time.Second, "sick: a fault ends then if even franz-go still waits")
 	flag.DurationVar(&o.longest, "fault-max", 70*time.Second, "sick: a fault ends then, whichever client still waits")
 }
 

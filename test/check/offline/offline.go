@@ -48,6 +48,8 @@ type Options struct {
 	Node  ident.NodeID
 	Dir   string // the data directory
 	Topic string
+	// LogDir is the setting raftlog.dir.
+	LogDir string
 	// FileBytes and MaxBytes are the raftlog's settings.
 	FileBytes, MaxBytes int64
 	// Store has the remote segments. It may be nil if the topic has none.
@@ -58,7 +60,7 @@ type Options struct {
 func Read(mem *vfs.MemFS, opt Options) (h Holding) {
 	h.Records = map[Place]string{}
 	fail := func(err error) Holding { h.Lost = append(h.Lost, fmt.Errorf("node %d: %w", opt.Node, err)); return h }
-	st, err := identity.OpenDataDir(mem, opt.Dir, "", opt.Node)
+	st, err := identity.OpenDataDir(mem, opt.Dir, opt.LogDir, opt.Node)
 	if err != nil {
 		return fail(err)
 	}
@@ -68,7 +70,8 @@ func Read(mem *vfs.MemFS, opt Options) (h Holding) {
 	}
 	log, err := raftlog.Open(raftlog.Options{
 		FS:          mem,
-		Dir:         path.Join(opt.Dir, "raftlog"),
+		Dir:         st.LogDir(),
+		Root:        opt.Dir,
 		DirectoryID: st.ID(),
 		FileBytes:   opt.FileBytes,
 		MaxBytes:    opt.MaxBytes,

@@ -90,7 +90,7 @@ func (c *checker) ack(n int, at place, v string) {
 	for i, mem := range left {
 		h := offline.Read(mem, offline.Options{
 			Node: ident.NodeID(i + 1), Dir: "data", Topic: topic, FileBytes: logFileBytes, MaxBytes: 1 << 20,
-			Store: c.w.tiers.objects(),
+			Store: c.w.tiers.objects(), LogDir: c.w.nodes[i].cfg.Raftlog.Dir,
 		})
 		switch {
 		case h.Records[offline.Place{Partition: at.partition, Offset: at.offset}] == v:
@@ -152,6 +152,9 @@ func (c *checker) step() {
 		r := n.current()
 		if r == nil {
 			continue
+		}
+		if ids := n.seesDemoted(); 2*len(ids) >= len(c.w.nodes) {
+			c.w.fail("no majority is demoted", "node %d takes the nodes %v for demoted", n.id, ids)
 		}
 		r.look()
 		r.countPlaces(c.w)

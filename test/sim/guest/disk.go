@@ -31,6 +31,8 @@ type disk struct {
 	hung   chan struct{} // every operation waits until it is closed; nil: the disk does not hang
 	room   int64         // maximum size of all files; 0: enough
 	fail   int           // the last of this many syncs fails; 0: none
+	// spares reports whether an operation is free of slow and hung; nil: none is.
+	spares func(op int, name string) bool
 	// rotten: a sync has failed. The kernel treats the pages as written; only a restart shows the real contents.
 	rotten bool
 	// flipped: a bit of the disk was flipped, and the disk has not been replaced since.
@@ -167,6 +169,12 @@ func (d *disk) setSlow(times int) {
 	d.slow = times
 }
 
+func (d *disk) setSpares(spares func(op int, name string) bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.spares = spares
+}
+
 // setRoom leaves that many bytes free; 0 leaves enough.
 func (d *disk) setRoom(free int64) {
 	d.mu.Lock()
@@ -183,6 +191,9 @@ func (m *mount) enter(op int, name string, n int) error {
 	d := m.d
 	d.mu.Lock()
 	dead, hung, slow := m.dead, d.hung, max(1, d.slow)
+	if d.spares != nil && d.spares(op, name) {
+		hung, slow = nil, 1
+	}
 	d.mu.Unlock()
 	if dead {
 		return errPowerOff
@@ -359,6 +370,9 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	return f.File.ReadAt(p, off)
 }
 
+// measuringFile is the file with which a node times its disk. It has no data, so a failed sync there would test nothing.
+const measuringFile = "probe.tmp"
+
 func (f *file) sync() error {
 	if err := f.m.enter(opSync, f.name, 0); err != nil {
 		return err
@@ -367,7 +381,7 @@ func (f *file) sync() error {
 		f.m.d.w.fail("no fsync is tried again", "node %d: %s is synced once more after a sync of it has failed",
 			f.m.d.node, f.name)
 	}
-	if f.m.d.fails() {
+	if path.Base(f.name) != measuringFile && f.m.d.fails() {
 		f.failed.Store(true)
 		f.m.d.harm()
 		f.m.d.w.count("syncs failed", 1)

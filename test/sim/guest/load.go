@@ -62,10 +62,15 @@ type load struct {
 }
 
 func newLoad(w *world) *load {
-	l := &load{
-		w: w, acked: map[place]string{}, since: map[string]int{}, txns: newTransactions(w), keys: newCompaction(w),
-		consumers: newConsumers(w), shares: newShares(w), growth: newGrowth(w), streams: newStreams(w),
-	}
+	l := newPlainLoad(w)
+	l.txns, l.keys = newTransactions(w), newCompaction(w)
+	l.consumers, l.shares, l.growth, l.streams = newConsumers(w), newShares(w), newGrowth(w), newStreams(w)
+	return l
+}
+
+// newPlainLoad returns a load without the optional clients.
+func newPlainLoad(w *world) *load {
+	l := &load{w: w, acked: map[place]string{}, since: map[string]int{}}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
 }
@@ -84,11 +89,15 @@ func (w *world) options() []kgo.Opt {
 	for _, n := range w.nodes {
 		seeds = append(seeds, kafkaAddr(n.id))
 	}
+	timeout := time.Second
+	if w.sick != nil && w.sick.kind == "all-slow" {
+		timeout = 10 * time.Second // otherwise no request with several syncs would ever be answered in time
+	}
 	return []kgo.Opt{
 		kgo.SeedBrokers(seeds...),
 		kgo.Dialer(func(ctx context.Context, _, host string) (net.Conn, error) { return w.net.dial(ctx, 0, host) }),
 		kgo.MetadataMinAge(100 * time.Millisecond), kgo.MetadataMaxAge(5 * time.Second), kgo.DialTimeout(time.Second),
-		kgo.RetryTimeout(5 * time.Second), kgo.RequestTimeoutOverhead(time.Second), kgo.ConnIdleTimeout(time.Minute),
+		kgo.RetryTimeout(5 * time.Second), kgo.RequestTimeoutOverhead(timeout), kgo.ConnIdleTimeout(time.Minute),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 	}
 }

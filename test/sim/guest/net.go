@@ -27,6 +27,10 @@ type network struct {
 	rate map[way]int64 // bytes per second; 0: no limit
 	lo   time.Duration // each chunk takes between lo and hi
 	hi   time.Duration
+	// In a narrow direction, a chunk above packetBytes does not arrive. Nor do the later ones of its connection.
+	narrow map[way]bool
+	// In a lossy direction, TCP must repeat lostPercent of the chunks.
+	lossy map[way]bool
 }
 
 // way is a direction from one place to another: node ids, 0 for clients.
@@ -40,6 +44,8 @@ func newNetwork(w *world) *network {
 		cut:       map[way]bool{},
 		hole:      map[way]bool{},
 		rate:      map[way]int64{},
+		narrow:    map[way]bool{},
+		lossy:     map[way]bool{},
 		lo:        50 * time.Microsecond,
 		hi:        400 * time.Microsecond,
 	}
@@ -177,6 +183,44 @@ func (n *network) setHole(from, to int, on bool) {
 	}
 }
 
+// packetBytes is the most that passes a narrow direction at once.
+const packetBytes = 1400
+
+// setNarrow stops the large packets of one direction, or lets them through again.
+func (n *network) setNarrow(w way, on bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.narrow[w] = on
+	for c := range n.conns {
+		c.read.poke()
+	}
+}
+
+func (n *network) setLossy(w way, on bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.lossy[w] = on
+}
+
+// TCP repeats a lost packet after firstRepeat, and doubles that time for each further loss. Here the packet arrives
+// after mostRepeats at the latest, so that a check can rely on a bound.
+const (
+	firstRepeat = 200 * time.Millisecond
+	mostRepeats = 3
+	lostPercent = 15
+)
+
+// repeats returns the time that a chunk loses because of lost packets. The caller holds n.mu.
+func (n *network) repeats(w way) (d time.Duration) {
+	if !n.lossy[w] {
+		return 0
+	}
+	for i := 0; i < mostRepeats && n.w.rand("loss").IntN(100) < lostPercent; i++ {
+		d += firstRepeat << i
+	}
+	return d
+}
+
 // kill resets a node's connections and closes its ports, as the kernel does for a dead process.
 func (n *network) kill(node int) {
 	n.mu.Lock()
@@ -254,7 +298,7 @@ func (s *stream) end(err error, drop bool) {
 
 func (s *stream) write(b []byte) (int, error) {
 	s.n.mu.Lock() // lock this before the stream's mutex, in the same order as a reset
-	delay, rate := s.n.delay(), s.n.rate[s.way]
+	delay, rate := s.n.delay()+s.n.repeats(s.way), s.n.rate[s.way]
 	s.n.mu.Unlock()
 	for {
 		s.mu.Lock()
@@ -318,14 +362,14 @@ func (s *stream) read(b []byte) (int, error) {
 // tryRead returns the bytes that have arrived, or the time until the next chunk arrives; 0: unknown.
 func (s *stream) tryRead(b []byte) (n int, wait time.Duration, err error) {
 	s.n.mu.Lock()
-	holed := s.n.hole[s.way]
+	holed, narrow := s.n.hole[s.way], s.n.narrow[s.way]
 	s.n.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case len(s.queue) == 0:
 		return 0, 0, s.err
-	case holed:
+	case holed, narrow && len(s.queue[0].data) > packetBytes:
 		return 0, 0, nil
 	}
 	if wait = time.Until(s.queue[0].at); wait > 0 {
@@ -356,10 +400,12 @@ type conn struct {
 
 func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.read.read(b)
+	c.n.w.awaitProcess(c.read.way.to)
 	return n, c.wrap("read", err)
 }
 
 func (c *conn) Write(b []byte) (int, error) {
+	c.n.w.awaitProcess(c.write.way.from)
 	n, err := c.write.write(b)
 	if errors.Is(err, syscall.EPIPE) {
 		c.read.end(syscall.ECONNRESET, true) // a write fails after a reset by the peer, which also ends the reads
@@ -443,6 +489,8 @@ func (n *network) mend() {
 	clear(n.cut)
 	clear(n.hole)
 	clear(n.rate)
+	clear(n.narrow)
+	clear(n.lossy)
 	n.lo, n.hi = 50*time.Microsecond, 400*time.Microsecond
 	for c := range n.conns {
 		c.read.poke()

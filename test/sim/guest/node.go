@@ -120,6 +120,7 @@ func newNode(w *world, id, of int) *node {
 	cfg.Raftlog.FileBytes, cfg.Raftlog.MaxBytes = logFileBytes, 1<<20
 	cfg.Group.Partitions, cfg.Txn.Partitions = 1, 1
 	cfg.Topic.AutoCreate = false
+	cfg.Cluster.DemoteSickNodes = w.opt.sick.demote
 	if w.access != nil {
 		cfg.Kafka.Listeners = append(cfg.Kafka.Listeners, userListener(id))
 	}

@@ -36,7 +36,7 @@ func (f *fault) String() string {
 var kinds = []string{
 	"kill", "kill", "kill", "power", "power", "power", "power-all", "power-all", "kill-all", "roll", "pause", "pause",
 	"cut", "isolate", "isolate", "hole", "hole", "frames", "frames", "frames", "crawl", "delay", "slow-disk",
-	"hung-disk", "full-disk", "bad-disk", "starve", "starve",
+	"hung-disk", "full-disk", "bad-disk", "starve", "starve", "narrow-in", "narrow-out", "loss", "throttle",
 	"wipe", "wipe", "restore", "restore", "flip", "flip", "clock", "date", "date", "checkpoint", "delete-records",
 	"transfer", "transfer", "cut-of-power-while-starting",
 	"move", "move", "move", "replication", "replication", "drain", "drain", "drain", "rebalance", "elect",
@@ -218,7 +218,7 @@ func (f *fault) injectMore(n *node) {
 			n.setSpoiled(false)
 		}
 	default:
-		f.injectMove(n)
+		f.injectSickness(n)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chronik/internal/raft/raftgroup"
@@ -34,12 +35,16 @@ const (
 	fullSpeed = 2.0 / 3
 	// timeSlice is how long Go lets a goroutine compute before it looks at the timers.
 	timeSlice = 10 * time.Millisecond
+	// throttlePeriod is no multiple of a node's intervals, so its tickers meet all parts of the period.
+	throttlePeriod = 230 * time.Millisecond
 )
 
 // processor makes the work of a node take time. The steps that are under way share it equally, as goroutines do that
 // take turns.
 type processor struct {
 	w *world
+	// throttled: the process runs only in the first tenth of each throttlePeriod.
+	throttled atomic.Bool
 
 	mu sync.Mutex
 	// speed is the node's share of a core; 0: work takes no time.
@@ -75,8 +80,31 @@ func (p *processor) set(speed float64, weight int) {
 	p.schedule()
 }
 
+// awaitProcess waits while a throttled process does not run.
+func (p *processor) awaitProcess() {
+	if !p.throttled.Load() {
+		return
+	}
+	at := time.Since(p.w.trace.began) % throttlePeriod
+	if at < throttlePeriod/10 {
+		return
+	}
+	p.mu.Lock()
+	p.slowUntil = time.Now().Add(throttlePeriod - at)
+	p.mu.Unlock()
+	time.Sleep(throttlePeriod - at)
+}
+
+// awaitProcess waits until the process at a place of the network runs.
+func (w *world) awaitProcess(at int) {
+	if at >= 1 && at <= len(w.nodes) {
+		w.nodes[at-1].cpu.awaitProcess()
+	}
+}
+
 // spend returns when the processor has done a step of work.
 func (p *processor) spend(cost time.Duration, ofPartition bool) {
+	p.awaitProcess()
 	p.mu.Lock()
 	if p.speed == 0 {
 		p.mu.Unlock()
@@ -131,6 +159,7 @@ func (p *processor) onTimer() {
 
 // awaitTurn delays a goroutine whose timer has expired. Go runs it when the time slice of the running one ends.
 func (p *processor) awaitTurn() {
+	p.awaitProcess()
 	p.mu.Lock()
 	busy, speed := len(p.jobs) > 0, p.speed
 	p.mu.Unlock()

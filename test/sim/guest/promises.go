@@ -116,9 +116,14 @@ func (p *promises) acked(log *raftlog.Log, frame []byte, m raftmsg.Message) {
 	if mem == nil {
 		return
 	}
+	dir := logDir
+	if own := p.n.cfg.Raftlog.Dir; own != "" {
+		dir = own + "/raftlog-" + raftmsg.DirectoryID(frame).String()
+	}
 	opt := raftlog.Options{
 		FS:          mem,
-		Dir:         "data/raftlog",
+		Dir:         dir,
+		Root:        "data",
 		DirectoryID: raftmsg.DirectoryID(frame),
 		FileBytes:   logFileBytes,
 		MaxBytes:    1 << 20,

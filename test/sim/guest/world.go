@@ -31,6 +31,7 @@ type options struct {
 	// plan has the rounds of the operator; nil: the seed decides.
 	plan     []operator.Round
 	overload overloadOptions
+	sick     sickOptions
 	log      *slog.Logger
 }
 
@@ -56,7 +57,9 @@ type world struct {
 	site *site
 	// overload has the many partitions; nil: the run has few.
 	overload *overload
-	budgets  budgets
+	// sick has the long fault of one node; nil: the run has none.
+	sick    *sick
+	budgets budgets
 
 	mu        sync.Mutex
 	streams   map[string]*rand.Rand
@@ -91,7 +94,7 @@ func newWorld(opt options) *world {
 		streams: map[string]*rand.Rand{},
 		counts: map[string]int64{
 			placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0, lettersRead: 0,
-			roundsDone: 0,
+			roundsDone: 0, nodesCured: 0,
 		},
 	}
 	w.net = newNetwork(w)
@@ -101,6 +104,10 @@ func newWorld(opt options) *world {
 	}
 	w.budgets = newBudgets(w)
 	w.say(fmt.Sprintf("budgets %+v", w.budgets))
+	if opt.hasSick() {
+		w.sick = newSick(w)
+		return w
+	}
 	if w.has("operator", operatorEvery) || opt.plan != nil {
 		w.site = newSite(w)
 		return w
@@ -206,6 +213,10 @@ func (w *world) run() {
 		return
 	}
 	w.load.start()
+	if w.sick != nil {
+		w.sick.run()
+		return
+	}
 	for s := 0; s < w.opt.steps && !w.failed(); s++ {
 		w.begin(s)
 		time.Sleep(step)
@@ -369,6 +380,9 @@ func (w *world) faults() []string {
 	out := []string{}
 	if w.overload != nil {
 		out = append(out, w.overload.trigger)
+	}
+	if w.sick != nil {
+		out = append(out, w.sick.kind, w.sick.second)
 	}
 	if w.site != nil {
 		for _, round := range w.site.plan {

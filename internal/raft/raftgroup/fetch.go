@@ -36,7 +36,7 @@ type install struct {
 
 // stage builds the next generation's directory from an offered snapshot. It returns when the snapshot is
 // complete, durable and verified.
-func (r *shared) stage(ctx context.Context, offer snapshot.Offer, gen uint64, voter bool) (*install, error) {
+func (r *shared) stage(ctx context.Context, offer snapshot.Offer, gen uint64, p snapshot.Priority) (*install, error) {
 	h := r.h
 	started := time.Now()
 	if err := r.anchor(); err != nil {
@@ -55,7 +55,7 @@ func (r *shared) stage(ctx context.Context, offer snapshot.Offer, gen uint64, vo
 	}
 	staged, err := h.opt.Receiver.Fetch(ctx, offer, snapshot.FetchOptions{
 		Base: r.base, Live: gen, Next: gen + 1, Donors: r.donors(), Reserve: h.opt.DiskReserve,
-		Priority: r.priority(voter, offer), Node: h.opt.Node, More: more,
+		Priority: p, Node: h.opt.Node, More: more,
 	}, h.opt.Sender)
 	if err != nil {
 		return nil, err

@@ -19,7 +19,30 @@ import (
 // installer performs the steps of an install. steps.go describes them.
 type installer struct {
 	*raftDriver
-	taken *snapshot.Offer // whose pins this replica must end; nil: none
+	taken     *snapshot.Offer // whose pins this replica must end; nil: none
+	followUps followUps
+}
+
+// followUpsAhead is the number of follow-ups in a row that go first. The next one waits its turn, so that a replica
+// that cannot catch up does not keep the others out.
+const followUpsAhead = 4
+
+// followUps lets a replica finish its return before others begin theirs. Under heavy load, the leader's log moves on
+// while an offer waits here, and the replica needs a second snapshot. If that one waited as long, it would be too old,
+// too.
+type followUps struct {
+	installed ident.Index // by the last snapshot
+	inARow    int
+}
+
+// raise returns the priority of the next fetch. last is the replica's last index.
+func (f *followUps) raise(p snapshot.Priority, last ident.Index) snapshot.Priority {
+	if f.installed == 0 || last != f.installed || f.inARow == followUpsAhead {
+		f.inARow = 0
+		return p
+	}
+	f.inARow++
+	return min(p, snapshot.PriorityFollowUp)
 }
 
 // step gives an event to the state machine and performs the action that it returns.
@@ -107,9 +130,9 @@ func (r *installer) fetch(msg *offerMsg) {
 	r.taken = &msg.offer
 	ctx, cancel := context.WithCancel(r.h.ctx)
 	r.recv.cancel = cancel
-	gen, voter := r.gen, r.votes()
+	gen, priority := r.gen, r.followUps.raise(r.priority(r.votes(), msg.offer), r.last)
 	r.fetches.Go(func() {
-		inst, err := r.stage(ctx, msg.offer, gen, voter)
+		inst, err := r.stage(ctx, msg.offer, gen, priority)
 		cancel()
 		r.onRaftWorker(func(r *raftSide, o *outbox) { r.install.fetchEnded(o, inst, err) })
 	})
@@ -174,6 +197,7 @@ func (r *installer) passToRaft(o *outbox) {
 // the apply queue, ahead of every later entry, because raft learns of the record only afterwards.
 func (r *installer) recorded(o *outbox, inst *install) {
 	invariant.Point("raftgroup.install.durable")
+	r.followUps.installed = inst.index
 	r.gen = inst.gen
 	r.liveGen.Store(r.gen)
 	r.ckpt = &checkpointInfo{index: inst.index, term: inst.term, mem: inst.mem, gen: inst.gen, size: inst.size}

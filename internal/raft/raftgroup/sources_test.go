@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -515,4 +516,17 @@ func TestPinYieldsToPressure(t *testing.T) {
 			t.Fatalf("without pin: first index %d", st.FirstIndex)
 		}
 	})
+}
+
+func TestFollowUpsGoFirstButNotForEver(t *testing.T) {
+	const usual, ahead = snapshot.PriorityLearner, snapshot.PriorityFollowUp
+	var f followUps
+	got := []snapshot.Priority{f.raise(usual, 0)}
+	f.installed = 7
+	for _, last := range []ident.Index{7, 7, 7, 7, 7, 7, 8} {
+		got = append(got, f.raise(usual, last))
+	}
+	if want := []snapshot.Priority{usual, ahead, ahead, ahead, ahead, usual, ahead, usual}; !slices.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
 }

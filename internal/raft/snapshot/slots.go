@@ -15,6 +15,7 @@ const (
 	PriorityMeta        Priority = iota // the metadata group
 	PriorityCoordinator                 // groups of coordinators
 	PriorityUnderMinISR                 // partitions below min.insync.replicas
+	PriorityFollowUp                    // the last snapshot was too old for the log when it was installed
 	PriorityVoter
 	PriorityLearner
 )

@@ -26,6 +26,7 @@ type marking struct {
 // on its way at a time, so that those that come meanwhile share the next entry of the participant's log.
 type outbox struct {
 	waiting []txnmarker.Marker
+	batch   int           // the number of those that were sent last
 	sending bool          // the first ones are on their way
 	pausing bool          // they are repeated later
 	pause   time.Duration // the last one; 0: the last attempt succeeded
@@ -70,8 +71,10 @@ func (c *Coordinator) sendMarkers(g ident.RaftGroupID, o *outbox) {
 	if o.sending || o.pausing || len(o.waiting) == 0 {
 		return
 	}
-	n := min(len(o.waiting), markersAtOnce)
-	ms := o.waiting[:n:n]
+	if o.pause == 0 { // a repeat has the same markers, so that a node that has applied them late knows it
+		o.batch = min(len(o.waiting), markersAtOnce)
+	}
+	ms := o.waiting[:o.batch:o.batch]
 	o.sending = true
 	c.shard.Later(func() {
 		c.opt.Mark(g, ms, func(err error) {

@@ -42,7 +42,7 @@ type Link struct {
 	opt       Options
 	questions *questions
 	marks     *markSender
-	patience  markPatience
+	late      lateMarks
 }
 
 // New returns a Link. It answers frames at once, and asks questions of its own in Run.

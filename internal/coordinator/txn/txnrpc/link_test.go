@@ -191,7 +191,7 @@ func TestMarkersShareMessages(t *testing.T) {
 func TestMarkAnswerIsNotLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answers := make(chan []byte, 2)
-		a := newMarkAnswer(&markPatience{}, 3, func(applied []byte) { answers <- applied })
+		a := newMarkAnswer(3, func(applied []byte) { answers <- applied })
 		a.finished(0, nil)
 		a.finished(1, errNotHere)
 		time.Sleep(markWait - time.Millisecond)
@@ -206,21 +206,26 @@ func TestMarkAnswerIsNotLate(t *testing.T) {
 	})
 }
 
-// The repeated order of a slow participant succeeds. Long afterwards, the node answers as early as before.
-func TestMarkAnswerWaitsForSlowParticipants(t *testing.T) {
+// Only the repeat of an order that has succeeded late needs no entry.
+func TestRepeatOfALateOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p markPatience
-		var got []byte
-		for _, pause := range []time.Duration{0, 5 * time.Second, time.Minute} {
-			time.Sleep(pause)
-			answers := make(chan []byte, 1)
-			a := newMarkAnswer(&p, 1, func(applied []byte) { answers <- applied })
-			time.Sleep(3 * markWait)
-			a.finished(0, nil)
-			got = append(got, <-answers...)
-		}
-		if !slices.Equal(got, []byte{0, 1, 0}) {
-			t.Errorf("the answers are %v", got)
+		var late lateMarks
+		for i, step := range []struct {
+			group    ident.RaftGroupID
+			producer int64
+			err      error
+			entry    bool
+		}{{1, 1, errNotHere, true}, {1, 1, nil, true}, {2, 1, nil, true}, {1, 2, nil, true}, {1, 1, nil, false}} {
+			entry, got := false, errNotApplied
+			o := markRequest{step.group, []txnmarker.Marker{{ProducerID: step.producer}}, func(err error) { got = err }}
+			late.mark(o, func(_ ident.RaftGroupID, _ []txnmarker.Marker, done func(error)) {
+				entry = true
+				time.Sleep(time.Minute)
+				done(step.err)
+			})
+			if entry != step.entry || !errors.Is(got, step.err) {
+				t.Errorf("step %d: entry %v, error %v", i, entry, got)
+			}
 		}
 	})
 }

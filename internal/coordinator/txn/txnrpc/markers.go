@@ -1,8 +1,10 @@
 package txnrpc
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,41 +20,8 @@ const (
 	markUnanswered = 4        // further orders wait and are sent together
 )
 
-const (
-	// markWait is how long a node waits for its participants before it answers which of them have applied their markers.
-	// So one that stands still does not hold up the others.
-	markWait = 200 * time.Millisecond
-	// markWaitMost bounds that time while participants are slow. markSlowLasts is how long a slow one counts.
-	markWaitMost  = markersWait * 9 / 10
-	markSlowLasts = 30 * time.Second
-)
-
-// markPatience makes the wait longer while participants are slow. A repeated order takes as long as the first one, so
-// with a fixed wait no transaction would ever end.
-type markPatience struct {
-	mu     sync.Mutex
-	longer time.Duration
-	until  time.Time
-}
-
-func (p *markPatience) wait() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if time.Now().After(p.until) {
-		p.longer = 0
-	}
-	return max(markWait, p.longer)
-}
-
-// applied takes the time that a participant has needed for its markers.
-func (p *markPatience) applied(took time.Duration) {
-	if took < markWait {
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.longer, p.until = max(p.longer, min(2*took, markWaitMost)), time.Now().Add(markSlowLasts)
-}
+// markWait is how long a node waits for its participants before it answers which of them have applied their markers.
+const markWait = 200 * time.Millisecond
 
 var (
 	errNoLeader   = errors.New("the participant's leader is unknown")
@@ -158,9 +127,6 @@ func decodeRequests(body []byte) ([]markRequest, error) {
 
 // markAnswer collects the results of one message.
 type markAnswer struct {
-	patience *markPatience
-	began    time.Time
-
 	mu      sync.Mutex
 	applied []byte
 	open    int
@@ -168,17 +134,14 @@ type markAnswer struct {
 }
 
 // newMarkAnswer returns the answer to a number of orders. It is sent when all are finished, at the latest after
-// the wait of p.
-func newMarkAnswer(p *markPatience, requests int, send func([]byte)) *markAnswer {
-	a := &markAnswer{patience: p, began: time.Now(), applied: make([]byte, requests), open: requests, send: send}
-	time.AfterFunc(p.wait(), a.answer)
+// markWait.
+func newMarkAnswer(requests int, send func([]byte)) *markAnswer {
+	a := &markAnswer{applied: make([]byte, requests), open: requests, send: send}
+	time.AfterFunc(markWait, a.answer)
 	return a
 }
 
 func (a *markAnswer) finished(request int, err error) {
-	if err == nil {
-		a.patience.applied(time.Since(a.began))
-	}
 	a.mu.Lock()
 	if err == nil && a.send != nil {
 		a.applied[request] = 1
@@ -207,11 +170,55 @@ func (l *Link) serveMarks(body []byte, answer func([]byte)) error {
 	if err != nil || len(requests) == 0 {
 		return err
 	}
-	a := newMarkAnswer(&l.patience, len(requests), answer)
+	a := newMarkAnswer(len(requests), answer)
 	for i, o := range requests {
-		l.markHere(o.group, o.markers, func(err error) { a.finished(i, err) })
+		o.done = func(err error) { a.finished(i, err) }
+		l.late.mark(o, l.markHere)
 	}
 	return nil
+}
+
+// lateMost bounds the participants in lateMarks, and lateEach the orders of one.
+const lateMost, lateEach = 1 << 12, 64
+
+// lateMarks remembers the orders that were applied after their answer had left. The repeat of such an order needs no
+// entry. On a slow cluster that entry would be late again, and the transactions would never end.
+type lateMarks struct {
+	mu      sync.Mutex
+	applied map[ident.RaftGroupID][][sha256.Size]byte
+}
+
+func (o *markRequest) sum() [sha256.Size]byte {
+	return sha256.Sum256(txnmarker.AppendMarkers(nil, o.markers))
+}
+
+// mark calls apply, unless the same order was applied late.
+func (l *lateMarks) mark(o markRequest, apply func(ident.RaftGroupID, []txnmarker.Marker, func(error))) {
+	l.mu.Lock()
+	sums := l.applied[o.group]
+	l.mu.Unlock()
+	if len(sums) > 0 && slices.Contains(sums, o.sum()) {
+		o.done(nil)
+		return
+	}
+	began := time.Now()
+	apply(o.group, o.markers, func(err error) {
+		if err == nil && time.Since(began) >= markWait/2 {
+			l.add(&o)
+		}
+		o.done(err)
+	})
+}
+
+func (l *lateMarks) add(o *markRequest) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.applied == nil || len(l.applied) >= lateMost {
+		l.applied = map[ident.RaftGroupID][][sha256.Size]byte{}
+	}
+	if sums, sum := l.applied[o.group], o.sum(); !slices.Contains(sums, sum) {
+		l.applied[o.group] = append(sums[max(0, len(sums)-lateEach+1):], sum)
+	}
 }
 
 // markHere applies markers to a participant whose leader is on this node.

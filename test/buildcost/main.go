@@ -52,7 +52,7 @@ func run(commit string) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }() // it is temporary
 	c := checkout{dir}
 	if err := c.create(ctx, root, hash); err != nil {
 		return err

@@ -39,7 +39,7 @@ func TestAwaitSafe(t *testing.T) {
 		}{{0, 0, false, false}, {15, 15, false, false}, {60, 20, false, true}, {60, 10, true, false}} {
 			began := time.Now()
 			got, err := awaitSafe(t.Context(), io.Discard, c.wait*time.Second, func() (api.StopCheck, error) {
-				switch time.Since(began) / (10 * time.Second) {
+				switch int(time.Since(began).Seconds()) / 10 {
 				case 0:
 					return api.StopCheck{}, errors.New("no majority")
 				case 1:

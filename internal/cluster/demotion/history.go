@@ -45,14 +45,16 @@ func countIf(run *int, goesOn bool) {
 // add takes the present finding.
 func (h *history) add(f finding) {
 	now, wasSick := time.Now(), h.sick.cause != ""
-	// A stall that has counted goes on, whatever happens to the other nodes.
-	sameStall := f.fitness == raftgroup.Stalled && f.cause == h.sick.cause && now.Sub(h.sickAt) < symptomLasts
-	sick := f.cause != "" && f.excuse == "" || sameStall
+	// Trouble that has counted goes on while other nodes are away. A stall does so whatever happens to them.
+	same := f.cause == h.sick.cause && now.Sub(h.sickAt) < symptomLasts
+	goesOn := same && (f.fitness == raftgroup.Stalled || f.excuse == api.KeptWithoutComparison)
+	sick := f.cause != "" && f.excuse == "" || goesOn
 	h.last = f
 	countIf(&h.sickRun, sick)
 	countIf(&h.severeRun, sick && f.fitness > raftgroup.Slow)
 	countIf(&h.notableRun, f.notable)
-	if sick || f.excuse == api.KeptBusy { // a node that catches up is busy, and may still have its fault
+	// A node may still have its fault while it catches up and is busy, or while another one is away.
+	if sick || f.excuse == api.KeptBusy || f.excuse == api.KeptWithoutComparison {
 		h.troubleAt = now
 	}
 	switch confirmed := h.severeRun >= confirmStall || h.sickRun >= confirmSlow; {

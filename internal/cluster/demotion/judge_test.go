@@ -99,6 +99,18 @@ func TestPausesAndAbsencesAreNoSickness(t *testing.T) {
 	})
 }
 
+func TestLossOfAnotherNodeCuresNothing(t *testing.T) {
+	inCluster(t, 3, true, func(c *cluster) {
+		c.set(2, fault{data: slow})
+		c.await("[2 disk_slow demoted]", 8)
+		c.set(3, fault{dead: true})
+		time.Sleep(2 * firstWait)
+		c.await("[2 disk_slow demoted]", 0)
+		c.set(2, fault{})
+		c.await("[]", 45)
+	})
+}
+
 func TestSettingOnlyReports(t *testing.T) {
 	inCluster(t, 3, false, func(c *cluster) {
 		c.set(2, fault{data: hangs})

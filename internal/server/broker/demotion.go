@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/demotion"
 	"chronik/internal/server/complaints"
@@ -25,4 +26,12 @@ func (s *session) work() (w demotion.Work) {
 		w.NetworkBytes += int64(p.BytesSent + p.BytesReceived)
 	}
 	return w
+}
+
+// warnOfHangingStop says why a stop will not end.
+func (s *session) warnOfHangingStop() {
+	if sick := s.judge.Sickness(s.node); sick != nil && sick.Cause == api.DiskStalled && sick.RecoverySeconds == 0 {
+		s.log.Warn("this node cannot stop before its disk answers", "evidence", sick.Text,
+			"hint", "it is safe to kill the process, or to switch the machine off")
+	}
 }

@@ -18,6 +18,7 @@ import (
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/auth"
+	"chronik/internal/server/health"
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/wire"
 	"chronik/internal/storage/diskguard"
@@ -133,7 +134,7 @@ func (s *session) run(parent context.Context) error {
 	s.tasks.Go(func() { s.member.Watch(ctx) })
 	s.tasks.Go(func() { s.gossip.Run(s.life) })
 	s.tasks.Go(func() { s.clock.Run(ctx, s.self) })
-	s.tasks.Go(func() { s.judge.Run(ctx) })
+	s.tasks.Go(func() { s.judge.Run(s.life) }) // a stop may wait for a disk that hangs
 	s.tasks.Go(func() { s.observe.Run(ctx) })
 	errs := make(chan error, 1)
 	s.tasks.Go(func() { errs <- s.start(ctx) })
@@ -218,8 +219,9 @@ func (s *session) adoptAll() error {
 
 // stop stops everything in order: clients, groups, peers, log.
 func (s *session) stop(ctx context.Context) {
-	s.setPhase("stopping")
+	s.setPhase(health.Stopping)
 	s.serving.Store(false)
+	s.warnOfHangingStop()
 	s.shares.Stopping()
 	short, cancel := context.WithTimeout(ctx, 2*time.Second)
 	_ = s.inside.Close()

@@ -8,7 +8,7 @@
 //  3. There is a second witness. Either steady clients fell silent when the probe began to fail, or a probe at another
 //     address complains, too.
 //
-// After that, one probe is enough until the next request arrives. Nothing is stored.
+// After that, it stays safe until the next request arrives. Nothing is stored.
 package complaints
 
 import (

@@ -47,6 +47,8 @@ type evidence struct {
 	probes  map[string]complaint // by the name of the probe
 	// confirmed is the beginning of the last silence that had a second witness.
 	confirmed time.Time
+	// confirmedBy has the addresses of the probes that complained then.
+	confirmedBy []string
 }
 
 func newEvidence(address string) *evidence {
@@ -91,9 +93,11 @@ func (e *evidence) weigh(heard wire.Heard, now time.Time) api.UnreachedAddress {
 	case now.Sub(heard.Any) < minSilence:
 		out.Doubt = doubtRequests
 	case slices.ContainsFunc(lasting, hasWitness):
-		e.confirmed = heard.Any
+		e.confirmed, e.confirmedBy = heard.Any, out.Probes
 	case !e.confirmed.Equal(heard.Any):
 		out.Doubt = doubtWitness
+	case len(lasting) == 0: // the probes may have ended, or lost their majority; that shows no cure
+		out.Probes, out.Seconds = e.confirmedBy, int64(now.Sub(heard.Any)/time.Second)
 	}
 	return out
 }

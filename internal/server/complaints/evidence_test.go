@@ -45,7 +45,9 @@ func TestEvidence(t *testing.T) {
 		{"a request has just arrived", []failing{one}, 60, 0, 30, 31, doubtRequests},
 		{"but the clients stay away", []failing{one}, 60, 0, 30, 35, safe},
 		{"the probe restarts", []failing{{"a", 0, 2, 10}, {"b", 30, 32, 99}}, 60, 0, 0, 40, safe},
-		{"the complaint expires", []failing{{"a", 0, 2, 10}}, 60, 0, 0, 20, nothing},
+		{"the complaint expires", []failing{{"a", 0, 2, 10}}, 0, -20, 0, 20, nothing},
+		{"the probe falls silent", []failing{{"a", 0, 2, 10}}, 60, 0, 0, 99, safe},
+		{"until a request arrives", []failing{{"a", 0, 2, 10}}, 60, 0, 30, 99, nothing},
 	} {
 		e := newEvidence("")
 		var got api.UnreachedAddress

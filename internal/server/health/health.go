@@ -97,7 +97,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(adminNote(v.Cluster)...)
 	add(complaintProblems(answers)...)
 	add(variableNotes(answers)...)
-	v.blameSickNodes(h.Problems)
+	h.Problems = blameSickNodes(h.Problems, h.Nodes)
 	h.Problems = v.withHold(h.Problems)
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
 	h.Summary = fmt.Sprintf("healthy: %s, %s, all replicas are up to date", count(len(h.Nodes), "node"),

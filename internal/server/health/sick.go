@@ -2,9 +2,13 @@ package health
 
 import (
 	"fmt"
+	"slices"
 
 	"chronik/internal/base/api"
 )
+
+// Stopping is what a node that stops reports in the place of a step of its start.
+const Stopping = "stopping"
 
 var sicknessAdvice = map[string]string{
 	api.DiskStalled:    "check its volume and the kernel's log; replace the disk if it does not come back",
@@ -39,9 +43,13 @@ func (v *View) sickNodes() (all []api.Problem) {
 			p.Advice = "wait; if it happens again, " + p.Advice
 		case s.Demoted:
 			p.Text = fmt.Sprintf("node %d: %s; %s", n.ID, s.Text, v.stillLeads(n.ID))
+			p.Advice += "; stop no other node meanwhile"
 		default:
 			p.Level = levelIfKept(s)
 			p.Text = fmt.Sprintf("node %d: %s; no leadership moves, because %s", n.ID, s.Text, keptTexts[s.KeptBecause])
+		}
+		if hasStalled(s) && n.ID == v.Cluster.Node {
+			p.Advice += "; this answer comes from that node, and may lack new topics"
 		}
 		all = append(all, p)
 	}
@@ -74,18 +82,29 @@ func (v *View) stillLeads(node int32) string {
 		names(led))
 }
 
-// blameSickNodes replaces the advice about replicas that lag only on sick nodes. To wait does not help there.
-func (v *View) blameSickNodes(problems []api.Problem) {
-	for i := range problems {
-		p := &problems[i]
-		sick := 0
-		for _, id := range p.Nodes {
-			if n := v.Cluster.NodeByID(id); n != nil && n.Sickness != nil && n.Sickness.RecoverySeconds == 0 {
-				sick++
-			}
+// blameSickNodes corrects the problems that only sick nodes have. To wait does not help there.
+func blameSickNodes(problems []api.Problem, nodes []api.NodeHealth) (kept []api.Problem) {
+	isSick := func(n api.NodeHealth) bool { return n.Sickness != nil && n.Sickness.RecoverySeconds == 0 }
+	// Such a node has stopped its replicas and its timers, and waits for its disk.
+	cannotStop := func(n api.NodeHealth) bool {
+		return isSick(n) && n.Sickness.Cause == api.DiskStalled && n.Reason == Stopping
+	}
+	kept = problems[:0]
+	for _, p := range problems {
+		all := func(is func(api.NodeHealth) bool) bool {
+			differs := func(n api.NodeHealth) bool { return slices.Contains(p.Nodes, n.Node) && !is(n) }
+			return len(p.Nodes) > 0 && !slices.ContainsFunc(nodes, differs)
 		}
-		if (p.Kind == Behind || p.Kind == NodeUnknown) && sick > 0 && sick == len(p.Nodes) {
+		switch {
+		case (p.Kind == Damaged || p.Kind == Overloaded) && all(cannotStop):
+			continue
+		case p.Kind == NodeStarting && all(cannotStop):
+			p.Text = nodesText(p.Nodes) + " is stopping, and waits for its disk"
+			p.Advice = "it is safe to kill the process, or to switch the machine off"
+		case (p.Kind == Behind || p.Kind == NodeUnknown) && all(isSick):
 			p.Advice = "this follows from the trouble of " + nodesText(p.Nodes)
 		}
+		kept = append(kept, p)
 	}
+	return kept
 }

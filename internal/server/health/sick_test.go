@@ -32,3 +32,16 @@ func TestSickNode(t *testing.T) {
 		}
 	}
 }
+
+func TestStopThatWaitsForTheDisk(t *testing.T) {
+	nodes := []api.NodeHealth{{Node: 1}, {Node: 2, Reason: Stopping, Sickness: &api.Sickness{Cause: api.DiskStalled}}}
+	got := blameSickNodes([]api.Problem{
+		{Kind: Damaged, Nodes: []int32{2}},
+		{Kind: Overloaded, Nodes: []int32{2}},
+		startProblem(2, Stopping),
+		{Kind: Damaged, Nodes: []int32{1, 2}},
+	}, nodes)
+	if len(got) != 2 || got[0].Text != "node 2 is stopping, and waits for its disk" || got[1].Kind != Damaged {
+		t.Errorf("%+v", got)
+	}
+}

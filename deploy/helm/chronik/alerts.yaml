@@ -57,7 +57,7 @@ groups:
           action: "'chronik status' and the node's log show the reason, see docs/emergencies.md#watch-a-return"
 
       - alert: ChronikNodeDemoted
-        expr: chronik_node_demoted == 1
+        expr: chronik_broker_demoted == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -65,7 +65,7 @@ groups:
           action: "Run 'chronik health', and repair the node before a second one fails, see docs/sick-nodes.md"
 
       - alert: ChronikNodeSick
-        expr: chronik_node_sick == 1 unless chronik_node_demoted == 1
+        expr: chronik_broker_sick == 1 unless chronik_broker_demoted == 1
         for: 5m
         labels: {severity: warning}
         annotations:

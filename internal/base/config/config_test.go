@@ -62,7 +62,7 @@ func TestDefaults(t *testing.T) {
 		Auth:    Auth{Principal: "DEFAULT"},
 		OAuth:   OAuth{Principal: "sub"},
 		Admin:   Admin{Listen: "127.0.0.1:9292", Security: "open"},
-		Cluster: Cluster{ReplicationFactor: 3, MinInsyncReplicas: 2, BalanceLeaders: true},
+		Cluster: Cluster{ReplicationFactor: 3, MinInsyncReplicas: 2, BalanceLeaders: true, DemoteSickNodes: true},
 		Snapshot: Snapshot{
 			ThresholdEntries:    10000,
 			ThresholdBytes:      64 << 20,

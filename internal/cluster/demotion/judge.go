@@ -277,17 +277,17 @@ func (j *Judge) logChange(demoted bool, own *report) {
 func (j *Judge) Collect(ch chan<- prometheus.Metric) {
 	s := cmp.Or(j.Sickness(j.opt.Node), &api.Sickness{})
 	for _, cause := range api.SicknessCauses {
-		metric.Gauge(ch, "chronik_node_sick{cause}", "1 while this node has this trouble, even if it still leads.",
+		metric.Gauge(ch, "chronik_broker_sick{cause}", "1 while this node has this trouble, even if it still leads.",
 			metric.Bool(s.Cause == cause && s.RecoverySeconds == 0), cause)
-		metric.Gauge(ch, "chronik_node_demoted{cause}", "1 while this node gives up its leaderships for this cause.",
+		metric.Gauge(ch, "chronik_broker_demoted{cause}", "1 while this node gives up its leaderships for this cause.",
 			metric.Bool(s.Cause == cause && s.Demoted), cause)
 	}
-	metric.Counter(ch, "chronik_node_demotions_total", "Times that this node was sick and gave up its leaderships.",
+	metric.Counter(ch, "chronik_broker_demotions_total", "Times that this node was sick and gave up its leaderships.",
 		j.demotions.Load())
 	j.mu.Lock()
 	own := j.own
 	j.mu.Unlock()
-	metric.Gauge(ch, "chronik_disk_stall_seconds", "The age of the oldest write that this node's disks have not "+
+	metric.Gauge(ch, "chronik_broker_disk_stall_seconds", "The age of the oldest write that this node's disks have not "+
 		"finished, of the raftlog's writes and of those that measure the disks.",
 		max(own.Data.Stall.Low, own.Log.Stall.Low).Seconds())
 }

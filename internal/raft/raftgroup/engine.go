@@ -26,6 +26,7 @@ type engine struct {
 	contacts *contacts
 	ticking  ticking
 	slots    slots
+	catchUps catchUpTurns
 	// replicas is the number of replicas on this node.
 	replicas atomic.Int64
 	started  time.Time

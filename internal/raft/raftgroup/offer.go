@@ -232,6 +232,7 @@ func (r *offers) transferStatus(it *item) {
 		r.verifySelf()
 		r.renewCheckpoint(errSentDamage) // the receiver does not report which file it was
 	case transferDone:
+		r.catchingUp = catchingUp{it.from, it.term, it.index}
 		r.endAttempt(of, r.h.opt.Server.Unpin)
 		r.rn.ReportSnapshot(uint64(it.from), raft.SnapshotFinish)
 		r.onRaftWorker(func(r *raftSide, _ *outbox) { r.offers.watch() }) // so that the group can become idle soon

@@ -148,6 +148,7 @@ func (h *Host) notifyAll(change func(in *inbox)) {
 // file's entries behind their checkpoints, and take a checkpoint if theirs is not beyond the file. For a while, their
 // running transfers keep no log: raftlog.max_bytes limits the log that pins keep. A receiver may then need a second,
 // smaller snapshot. If the request is urgent, they keep no log for followers either, and none behind their checkpoints.
+// catchup.go has the exception.
 func (h *Host) onLogPressure(holders []raftlog.Holder, urgent bool) {
 	for _, held := range holders {
 		if r := h.byID(held.Replica); r != nil {

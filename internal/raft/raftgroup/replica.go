@@ -134,6 +134,7 @@ type raftCore struct {
 	slot        slotUse
 	damage      ownDamage
 	pressure    logPressure
+	catchingUp  catchingUp
 	unpublished unpublished
 
 	ownReaders   ownReaders

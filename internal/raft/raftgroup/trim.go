@@ -52,7 +52,8 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 	}
 	pressed := r.pressure.active()
 	urgent := pressed && r.pressure.urgent
-	if short := r.h.opt.ShortOfSpace; keptFor > 0 && short != nil && short() {
+	short := r.h.opt.ShortOfSpace != nil && r.h.opt.ShortOfSpace()
+	if keptFor > 0 && short {
 		pressed, urgent = true, true // rule O14
 	}
 	in.Yield = keptFor
@@ -74,6 +75,8 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 	if !pressed {
 		in.Pinned = r.h.opt.Server.Live(r.spec.Group)
 		in.Followers = append(in.Followers, r.awaitingBatches(in.Pinned)...)
+	} else if r.role == raft.StateLeader && !short {
+		in.Pinned = r.keptForCatchUp(&in)
 	}
 	to := trimTo(in)
 	if to < r.st.first {

@@ -384,3 +384,6 @@ func (l *Log) Writing() time.Duration {
 	}
 	return time.Since(processStart) - time.Duration(began)
 }
+
+// MaxBytes returns Options.MaxBytes.
+func (l *Log) MaxBytes() int64 { return l.opts.MaxBytes }

@@ -23,10 +23,10 @@ const (
 	sickPart = "sick"
 	noFault  = "none"
 
-	// The sizes of the disks bound the space of a run: 3 × (2.5 + 1) GB, and 4 GB for backups.
-	sickDataBytes    = 2_500_000_000
-	sickRaftlogBytes = 1_000_000_000
-	sickStoreBytes   = 4_000_000_000
+	// The sizes of the disks bound the space of a run: 3 × (6 + 2.3) GB, and 15 GB for backups.
+	sickDataBytes    = 6_000_000_000
+	sickRaftlogBytes = 2_300_000_000 // enough for the default of raftlog.max_bytes
+	sickStoreBytes   = 15_000_000_000
 
 	// A p99 is of the records of p99Window. During a fault, it begins after settled.
 	settled   = 15 * time.Second

@@ -31,7 +31,7 @@ const (
 	busyCycle    = 3 * time.Minute
 	demotionLine = "this node is sick and gives up its leaderships"
 
-	demotionsMetric = "chronik_node_demotions_total"
+	demotionsMetric = "chronik_broker_demotions_total"
 	passesMetric    = "chronik_compaction_passes_total"
 	uploadedMetric  = "chronik_archive_sent_bytes_total"
 )
@@ -98,7 +98,7 @@ func (r *busyRun) underLoad(ctx context.Context, cycle time.Duration) error {
 		// Compaction must keep up, or the disks would fill.
 		func(ctx context.Context) error { return r.flood(ctx, compactedTopic, 16<<10, 25*time.Millisecond) },
 		r.consume,
-		func(ctx context.Context) error { return r.makeRoom(ctx, cycle/2) },
+		func(ctx context.Context) error { return r.makeRoom(ctx, cycle/3) },
 	} {
 		defer inBackground(ctx, func(ctx context.Context) { fail(work(ctx)) })()
 	}

@@ -41,6 +41,7 @@
 - cluster.replication_factor
 - cluster.min_insync_replicas
 - cluster.balance_leaders
+- cluster.demote_sick_nodes
 - cluster.replace_after
 - snapshot.threshold_entries
 - snapshot.threshold_bytes

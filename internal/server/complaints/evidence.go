@@ -88,7 +88,10 @@ func (e *evidence) weigh(heard wire.Heard, now time.Time) api.UnreachedAddress {
 	}
 	slices.Sort(out.Probes)
 	out.Probes = slices.Compact(out.Probes)
-	hasWitness := func(c complaint) bool { return c.clientsAgree(heard) || slices.ContainsFunc(lasting, c.probeAgrees) }
+	hasWitness := func(c complaint) bool {
+		current := c.last.Sub(heard.Any) >= minSilence-minRepeated // otherwise the request may have ended its cause
+		return current && (c.clientsAgree(heard) || slices.ContainsFunc(lasting, c.probeAgrees))
+	}
 	switch {
 	case now.Sub(heard.Any) < minSilence:
 		out.Doubt = doubtRequests

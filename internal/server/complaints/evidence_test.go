@@ -47,6 +47,7 @@ func TestEvidence(t *testing.T) {
 		{"the probe restarts", []failing{{"a", 0, 2, 10}, {"b", 30, 32, 99}}, 60, 0, 0, 40, safe},
 		{"the complaint expires", []failing{{"a", 0, 2, 10}}, 0, -20, 0, 20, nothing},
 		{"the probe falls silent", []failing{{"a", 0, 2, 10}}, 60, 0, 0, 99, safe},
+		{"complaints outlive their cause", []failing{{"a", 0, 2, 10}}, 60, 0, 11, 99, nothing},
 		{"until a request arrives", []failing{{"a", 0, 2, 10}}, 60, 0, 30, 99, nothing},
 	} {
 		e := newEvidence("")

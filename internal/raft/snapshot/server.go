@@ -33,6 +33,9 @@ type ServerOptions struct {
 	// may be nil.
 	Waits               Waits
 	YieldBytesPerSecond int64
+	// Produced returns the bytes that producers have sent to this node so far. The node does not yield below a multiple
+	// of their rate, because a replica would never catch up. It may be nil.
+	Produced func() int64
 	// Throttle limits the rate of some groups further. It may be nil.
 	Throttle Throttle
 	// PinExpiry ends a pin without progress (2 min).
@@ -117,6 +120,7 @@ func NewServer(opt ServerOptions) *Server {
 	}
 	if opt.Waits != nil {
 		s.yield = NewYield(opt.Waits, opt.YieldBytesPerSecond)
+		s.yield.produced.total = opt.Produced
 	}
 	return s
 }

@@ -248,3 +248,22 @@ func TestYieldForgetsEarlierProducers(t *testing.T) {
 		}
 	})
 }
+
+func TestYieldStaysAheadOfProducers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		s := NewServer(ServerOptions{
+			YieldBytesPerSecond: mib,
+			Waits:               func() time.Duration { return time.Millisecond + time.Since(start) },
+			Produced:            func() int64 { return int64(time.Since(start).Seconds() * 100 * mib) },
+		})
+		defer func() { testkit.NoErr(t, s.Close()) }()
+		for range 50 {
+			s.yield.limit()
+			time.Sleep(yieldEvery)
+		}
+		if rate := s.yield.limit() / mib; rate < 299 || rate > 300 {
+			t.Errorf("%d MiB/s beside producers that wait and write 100 MiB/s", rate)
+		}
+	})
+}

@@ -27,6 +27,8 @@ const (
 	yieldForget = 600
 	// yieldSilence is the number of steps without answers after which the node counts as one without producers.
 	yieldSilence = 10
+	// aheadFactor is how much faster than its producers a node may always send snapshots.
+	aheadFactor = 3
 )
 
 // care has the limits within which work may delay producers.
@@ -69,7 +71,25 @@ type Yield struct {
 	rate   float64       // bytes a second
 	silent int           // steps in a row without answers
 	// heard: producers have got answers since the work began.
-	heard bool
+	heard    bool
+	produced rateMeter
+}
+
+// rateMeter turns a number of bytes that grows into its rate.
+type rateMeter struct {
+	total func() int64 // nil: the rate is 0
+	last  int64
+	at    time.Time
+	rate  float64
+}
+
+func (m *rateMeter) read() float64 {
+	if past := time.Since(m.at); m.total != nil && past >= time.Second {
+		now := m.total()
+		m.rate = float64(now-m.last) / past.Seconds()
+		m.last, m.at = now, time.Now()
+	}
+	return m.rate
 }
 
 // NewYield returns a Yield for urgent work, whose rate never falls below least bytes a second. Only in the first
@@ -160,7 +180,7 @@ func (y *Yield) step(w time.Duration) {
 		}
 		y.usual, y.silent = y.usual+(w-y.usual)/yieldForget, 0
 	}
-	least := y.least
+	least := max(y.least, aheadFactor*y.produced.read())
 	if y.doubles > 0 {
 		least *= math.Exp2(float64(y.at.Sub(y.began) / y.doubles))
 	}

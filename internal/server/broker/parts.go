@@ -80,6 +80,7 @@ func (s *session) makeTransfers() {
 		FS: s.b.fs, MaxConcurrent: s.cfg.Snapshot.MaxConcurrent,
 		MaxBytesPerSecond: int64(s.cfg.Snapshot.MaxBytesPerSecond), Throttle: s.throttle(topicconfig.SendRate),
 		Waits: s.b.traffic.Waits(), YieldBytesPerSecond: int64(s.cfg.Snapshot.YieldBytesPerSecond), Logger: s.log,
+		Produced: s.b.traffic.BytesIn,
 	})
 	s.receiver = snapshot.NewReceiver(snapshot.ReceiverOptions{
 		FS: s.b.fs, MaxConcurrent: s.cfg.Snapshot.MaxConcurrent, Throttle: s.throttle(topicconfig.ReceiveRate),

@@ -26,6 +26,9 @@ type Traffic struct {
 	past       past
 }
 
+// BytesIn returns the size of all records that clients have sent.
+func (t *Traffic) BytesIn() int64 { return t.bytesIn.Load() }
+
 // Bytes returns the size of all records that clients have sent and received.
 func (t *Traffic) Bytes() int64 { return t.bytesIn.Load() + t.bytesOut.Load() }
 

@@ -40,7 +40,7 @@ type checker struct {
 	steps  int
 	quorum atomic.Int32 // a partition's record is on so many disks when it is acknowledged
 	atRisk atomic.Int32 // the node that has a long fault, and may take no snapshot; -1: none
-	filled atomic.Int32 // the node whose disk was full for long; 0: none
+	filled atomic.Int32 // has a bit for each node whose disk was full
 }
 
 // logStart is where a replica's log begins.
@@ -247,7 +247,7 @@ func (c *checker) start(n *node, row api.Replica) {
 	if row.Topic != topic || row.HighWatermark == 0 {
 		return // not a partition, or one that is not created yet: the row contains 0
 	}
-	if int32(n.id) == c.filled.Load() {
+	if c.filled.Load()&(1<<n.id) != 0 {
 		return // it removes records before it has applied the entry (ADR 33)
 	}
 	key := row.RaftGroup + "/" + strconv.FormatUint(row.AppliedIndex, 10)

@@ -95,11 +95,8 @@ func (w *world) risk(kinds []string) {
 	f.n, f.span = 0, time.Hour // a full disk has one free byte, and clients reach a node that is cut off
 	end := f.begin()
 	w.check.atRisk.Store(int32(f.node))
-	switch f.kind {
-	case "isolate":
+	if f.kind == "isolate" {
 		go w.followLeader(f)
-	case "full-disk":
-		w.check.filled.Store(int32(f.node))
 	}
 	w.pass(riskNoticed)
 	for range verdictLasts {

@@ -179,6 +179,7 @@ func (f *fault) injectMore(n *node) {
 		f.last()
 		n.disk.setHung(false)
 	case "full-disk":
+		w.check.filled.Or(1 << n.id)
 		n.disk.setRoom(int64(1 + f.n%(3*logFileBytes)))
 		f.last()
 		n.disk.setRoom(0)

@@ -19,7 +19,8 @@ import (
 // ssh stands in for the ssh of docs/operating.md: 'ssh node-2 systemctl restart chronik' restarts node 2 of the cluster
 // in DIR, gracefully.
 const ssh = `#!/bin/sh -e
-[ "$2 $3 $4" = "systemctl restart chronik" ] || { echo "no such command in this test: $*" >&2; exit 1; }
+[ "$2 $3 $4" = "systemctl restart chronik" ] || [ "$2" = reboot ] ||
+  { echo "no such command in this test: $*" >&2; exit 1; }
 id=${1#node-}
 pid=$(chronik dev ps --data-dir "$DIR" | awk -v id="$id" '$1 == id { print $2 }')
 kill -TERM "$pid"
@@ -35,7 +36,7 @@ const hangs = "A transaction hangs"
 func TestManual(t *testing.T) {
 	t.Parallel()
 	m := readManual(t)
-	m.c = harness.Start(t, harness.Options{})
+	m.c = harness.Start(t, harness.Options{Set: []string{"node.rack=eu-1a"}})
 	run(t, m.c, "topic", "create", topic, "--partitions", "12", "--replication-factor", "1")
 	l := loadTopic(t, m.c, 12, 240, []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11})
 
@@ -47,7 +48,11 @@ func TestManual(t *testing.T) {
 		}
 	}
 	m.do("Restart the nodes one by one")
+	m.do("Maintain a node")
 	even(t, m.c, time.Minute, 1, 2, 3)
+
+	run(t, m.c, "cluster", "may-stop", "2", "--wait", "1m")
+	m.do("May I stop these nodes?")
 
 	m.c.Join()
 	m.do("Balance")
@@ -73,6 +78,7 @@ func TestManual(t *testing.T) {
 
 	m.do("Change the settings of a topic")
 	m.do("Compacted topics")
+	m.do("Keep leaders in a zone")
 
 	// These come last, because coordinators count when leaderships are spread, and even does not see them.
 	run(t, m.c, "consume", topic, "--group", "billing", "--from-beginning", "--max", "1")

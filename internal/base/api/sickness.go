@@ -14,6 +14,11 @@ type Sickness struct {
 	RecoverySeconds int `json:"recovery_seconds,omitempty"`
 }
 
+// Stalled reports whether the node's disk or network stands still now, even if it is not demoted. s may be nil.
+func (s *Sickness) Stalled() bool {
+	return s != nil && s.RecoverySeconds == 0 && (s.Cause == DiskStalled || s.Cause == NetworkStalled)
+}
+
 // Values of Sickness.Cause.
 const (
 	DiskStalled    = "disk_stalled"

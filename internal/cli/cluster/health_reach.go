@@ -11,7 +11,8 @@ import (
 	"chronik/internal/server/health"
 )
 
-// tryAddresses tries the Kafka address of each node that is up, and adds the outcome to the verdict.
+// tryAddresses tries the Kafka address of each node that is up, and adds the outcome to the verdict. A stalled node
+// ends its connections on purpose, and the verdict has its cause already.
 func (t *target) tryAddresses(ctx context.Context, v *health.View) {
 	_, opts, err := t.b.Options(ctx)
 	var nodes []api.Node
@@ -23,7 +24,7 @@ func (t *target) tryAddresses(ctx context.Context, v *health.View) {
 		return
 	}
 	nodes = slices.DeleteFunc(nodes, func(n api.Node) bool {
-		isUp := func(h api.NodeHealth) bool { return h.Node == n.ID && h.State == api.NodeUp }
+		isUp := func(h api.NodeHealth) bool { return h.Node == n.ID && h.State == api.NodeUp && !h.Sickness.Stalled() }
 		return !slices.ContainsFunc(v.Nodes, isUp)
 	})
 	attempts := task.Map(nodes, func(n api.Node) health.Attempt {

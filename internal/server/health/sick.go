@@ -13,7 +13,7 @@ const Stopping = "stopping"
 var sicknessAdvice = map[string]string{
 	api.DiskStalled:    "check its volume and the kernel's log; replace the disk if it does not come back",
 	api.DiskSlow:       "check its volume's limits and what else uses it; replace the disk if it stays slow",
-	api.NetworkStalled: "check the MTU of its host and of the network on the way to it",
+	api.NetworkStalled: "check its network for a wrong MTU, and for many lost packets",
 	api.NetworkSlow:    "check its network for lost packets and for limits of bandwidth",
 	api.ProcessSlow:    "check its limit of processor time, swapping, and what else runs on its host",
 	api.ClientsCutOff:  "check its advertised address, and the firewalls and load balancers before it",
@@ -48,7 +48,7 @@ func (v *View) sickNodes() (all []api.Problem) {
 			p.Level = levelIfKept(s)
 			p.Text = fmt.Sprintf("node %d: %s; no leadership moves, because %s", n.ID, s.Text, keptTexts[s.KeptBecause])
 		}
-		if hasStalled(s) && n.ID == v.Cluster.Node {
+		if s.Stalled() && n.ID == v.Cluster.Node {
 			p.Advice += "; this answer comes from that node, and may lack new topics"
 		}
 		all = append(all, p)
@@ -60,7 +60,7 @@ func (v *View) sickNodes() (all []api.Problem) {
 // load, or uneven by the operator's choice, is still healthy.
 func levelIfKept(s *api.Sickness) string {
 	switch {
-	case s.Cause == api.DiskStalled || s.Cause == api.NetworkStalled:
+	case s.Stalled():
 		return api.LevelError
 	case s.KeptBecause == api.KeptByLimit || s.Cause == api.ClientsCutOff:
 		return api.LevelWarning

@@ -78,7 +78,7 @@ func absence(n api.NodeHealth) string {
 		return "does not serve clients"
 	case n.State != api.NodeUp:
 		return "does not answer"
-	case hasStalled(n.Sickness):
+	case n.Sickness.Stalled():
 		return "has stalled"
 	case n.Return != nil:
 		return "is returning"
@@ -86,11 +86,6 @@ func absence(n api.NodeHealth) string {
 		return "has a full disk"
 	}
 	return ""
-}
-
-// hasStalled also holds for a node that is not demoted, for example because others are.
-func hasStalled(s *api.Sickness) bool {
-	return s != nil && s.RecoverySeconds == 0 && (s.Cause == api.DiskStalled || s.Cause == api.NetworkStalled)
 }
 
 // harmTo judges a partition with the given voters.

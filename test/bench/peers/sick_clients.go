@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -44,7 +45,9 @@ type library struct {
 	open func(seeds []string) (producer, error)
 }
 
-var impatient = library{franzGo, func(seeds []string) (producer, error) { return impatientClient(seeds) }}
+var impatient = library{franzGo, func(seeds []string) (producer, error) {
+	return impatientClient(seeds, kgo.DialTimeout(time.Second))
+}}
 
 // withLibraries runs f with the clients that this machine has. The first one is franz-go.
 func (b *bench) withLibraries(ctx context.Context, f func([]library) error) error {

@@ -148,7 +148,7 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
-	if i.hasMaintenance() || i.usesLeaderRacks() {
+	if i.hasMaintenance() || i.usesLeaderRacks() || i.usesRecordSettings() {
 		return imageVersion
 	}
 	for t := range i.Topics() {

@@ -123,10 +123,14 @@ const (
 	QueueEntries    = 13 // dead letters, Streams groups and their settings, in all groups
 	BulkEntries     = 14 // many reports of membership and requests for replacements in one entry
 	LeaderEntries   = 14 // the maintenance of nodes, and the setting leader.racks
+	RecordEntries   = 14 // the topic settings of schema validation and of delayed jobs
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).
 func Entries(c Command) int {
+	if namesRecordSetting(c) {
+		return RecordEntries
+	}
 	switch c := c.(type) {
 	case *ForClient:
 		return max(SecurityEntries, Entries(c.cmd))

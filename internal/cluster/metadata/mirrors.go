@@ -282,8 +282,8 @@ func (w *work) mirrorTopics(c *MirrorTopics) *Error {
 }
 
 // OwnSettings are the settings that a mirror's topic does not take from its source. They describe the nodes, the disks,
-// the object store and the share groups of this cluster.
-var OwnSettings = slices.Concat(topicconfig.Throttles, topicconfig.TierSettings,
+// the object store, the schema registry and the share groups of this cluster.
+var OwnSettings = slices.Concat(topicconfig.Throttles, topicconfig.TierSettings, topicconfig.ValidationSettings,
 	[]string{topicconfig.DeadLetters, topicconfig.LeaderRacks})
 
 // withOwn returns the settings, but those with the given names are taken from other ones.

@@ -35,6 +35,11 @@
 //
 // The same holds for LeaderRacks (metadata.LeaderEntries). Package rebalance turns it into the order of the replicas.
 //
+// # Checks of records
+//
+// The same holds for ValidationSettings and DeliverAt (metadata.RecordEntries). The Kafka API leaves out their
+// defaults, unless the topic has the setting already.
+//
 // # Throttles
 //
 // NodeTable has the only settings of single nodes that clients can alter: the rates of snapshots (Throttle). They are

@@ -46,6 +46,8 @@ const (
 	// afterFirstTier ends the documentation of both local retentions.
 	afterFirstTier = "Until a cluster has its first tiered topic, the value is stored only together with " +
 		RemoteStorage + "=true."
+	// needsValidation ends the documentation of Chronik's own settings of schema validation.
+	needsValidation = "It has an effect only with " + ValidateValues + " or " + ValidateKeys + "."
 )
 
 // Table has all topic settings in order of name.
@@ -77,6 +79,22 @@ var Table = []Setting{
 	{
 		Name: "compression.zstd.level", Type: kmsg.ConfigTypeInt, Default: "3",
 		Broker: "compression.zstd.level", allowed: between(-131072, 22), Doc: noEffect, Ignored: true,
+	},
+	{
+		Name: ValidateKeys, Type: kmsg.ConfigTypeBoolean, Default: "false", allowed: oneOf("true", "false"),
+		Doc: "Whether each key that is not null needs the id of a schema that is registered under its subject.",
+	},
+	{
+		Name: KeyStrategy, Type: kmsg.ConfigTypeString, Default: strategies[TopicName], allowed: oneOf(strategies...),
+		Doc: "The subject for the validation of keys: TOPIC-key, the full name of the key's type, or TOPIC-NAME.",
+	},
+	{
+		Name: ValidateValues, Type: kmsg.ConfigTypeBoolean, Default: "false", allowed: oneOf("true", "false"),
+		Doc: "Whether each value that is not null needs the id of a schema that is registered under its subject.",
+	},
+	{
+		Name: ValueStrategy, Type: kmsg.ConfigTypeString, Default: strategies[TopicName], allowed: oneOf(strategies...),
+		Doc: "The subject for the validation of values: TOPIC-value, the full name of the value's type, or TOPIC-NAME.",
 	},
 	{
 		Name:    "delete.retention.ms",
@@ -271,6 +289,14 @@ var Table = []Setting{
 		Doc:     "How long a partition keeps records. -1 means no limit.",
 	},
 	{
+		Name: ValidateContent, Type: kmsg.ConfigTypeBoolean, Default: "false", allowed: oneOf("true", "false"),
+		Doc: "Whether validated keys and values must also fit their schemas. " + needsValidation,
+	},
+	{
+		Name: ValidationMode, Type: kmsg.ConfigTypeString, Default: "refuse", allowed: oneOf("refuse", "count"),
+		Doc: "With count, records that fail the validation are stored, and only counted. " + needsValidation,
+	},
+	{
 		Name:    "segment.bytes",
 		Type:    kmsg.ConfigTypeInt,
 		Default: "1073741824",
@@ -295,6 +321,11 @@ var Table = []Setting{
 		Doc:     "The age at which a partition begins a new segment.",
 	},
 	{
+		Name: DeliverAt, Type: kmsg.ConfigTypeBoolean, Default: "false", allowed: oneOf("true", "false"),
+		Doc: "Whether share groups get a record only from the time in its header chronik.deliver.at. A time that " +
+			"cannot be read or lies beyond the retention is then refused. Kafka does not have this setting.",
+	},
+	{
 		Name:    "unclean.leader.election.enable",
 		Type:    kmsg.ConfigTypeBoolean,
 		Default: "false",
@@ -308,7 +339,7 @@ var Table = []Setting{
 
 // Stores reports whether a new value enters the metadata of a topic with these settings. nil removes the setting.
 func (s *Setting) Stores(value *string, topic map[string]string) bool {
-	if s.Name == DeadLetters {
+	if s.Name == DeadLetters || IsRecordSetting(s.Name) {
 		return topic[s.Name] != "" || value != nil && *value != s.Default
 	}
 	if _, set := topic[s.Name]; s.Name == LeaderRacks {

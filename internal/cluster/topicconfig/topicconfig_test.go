@@ -71,6 +71,9 @@ func TestFrozenValues(t *testing.T) {
 		{"compression.type", "zstd", true},
 		{"compression.type", "none", false},
 		{"compression.type", "rar", false},
+		{"confluent.key.schema.validation", "true", true},
+		{"confluent.key.subject.name.strategy", "io.confluent.kafka.serializers.subject.RecordNameStrategy", true},
+		{"confluent.value.subject.name.strategy", "com.example.OwnStrategy", false},
 		{"delete.retention.ms", "-1", false},
 		{"errors.deadletterqueue.group.enable", "true", true},
 		{"follower.replication.throttled.replicas", "0:1,2:3", true},
@@ -267,7 +270,7 @@ func TestFrozenNames(t *testing.T) {
 	for i := range Table {
 		name := Table[i].Name
 		gated := IsTierSetting(name) || name == DeadLetters || name == LeaderRacks // by a generation of entries
-		if !Table[i].Unstored && !gated {
+		if !Table[i].Unstored && !gated && !IsRecordSetting(name) {
 			stored++
 		}
 	}
@@ -299,7 +302,7 @@ func TestIgnored(t *testing.T) {
 		s := &Table[i]
 		changes := Throttle(SendRate, map[string]string{SendRate: "1"}, map[string]string{s.Name: "*"}, 0, 1) > 0 ||
 			Throttle(ReceiveRate, map[string]string{ReceiveRate: "1"}, map[string]string{s.Name: "*"}, 0, 1) > 0
-		for _, value := range []string{"77", "0.25", "compact", "LogAppendTime", "zstd", "true"} {
+		for _, value := range []string{"77", "0.25", "compact", "LogAppendTime", "zstd", "true", "count", strategies[1]} {
 			if _, err := s.Normalize(value); err == nil {
 				changes = changes || !reflect.DeepEqual(Effective(nil, nil, map[string]string{s.Name: value}), defaults)
 			}

@@ -30,6 +30,9 @@ type Values struct {
 	RemoteStorage bool
 	// DeadLetters is errors.deadletterqueue.group.enable.
 	DeadLetters bool
+	// DeliverAt is share.deliver.at.enable.
+	DeliverAt  bool
+	Validation Validation
 
 	timestampDifferenceMs int64
 	localRetentionMs      int64
@@ -111,6 +114,10 @@ func (v *Values) set(name, value string) {
 		setNumber(value, &v.SegmentBytes)
 	case "segment.ms":
 		setNumber(value, &v.SegmentMs)
+	case DeliverAt:
+		v.DeliverAt = value == "true"
+	default:
+		v.Validation.set(name, value)
 	}
 }
 

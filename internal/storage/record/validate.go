@@ -17,6 +17,8 @@ type ValidateOptions struct {
 	RequireKeys bool
 	// LogAppendTime: the broker sets the timestamps of the topic (message.timestamp.type).
 	LogAppendTime bool
+	// Inspector, unless nil, sees the records in the pass that Validate makes anyway. Only Validate may get one.
+	Inspector Inspector
 }
 
 func (o ValidateOptions) maxDecompressed() int {
@@ -100,10 +102,21 @@ func (b Batch) scan(opt ValidateOptions) (maxTime int64, err error) {
 		s = scanner{window: w[:], r: in, limit: int64(opt.maxDecompressed())}
 	}
 	base := b.FirstTimestamp()
+	var inspect *inspection
+	if opt.Inspector != nil {
+		inspect = &inspection{Inspector: opt.Inspector, firstTimestamp: base, joined: getBuffer()}
+		defer putBuffer(inspect.joined)
+	}
 	maxTime = NoTimestamp
 	for i := range b.NumRecords() {
 		at := s.read
-		r, ok := s.record()
+		var r scanned
+		var ok bool
+		if inspect == nil {
+			r, ok = s.record()
+		} else {
+			r, ok = inspect.record(&s)
+		}
 		switch {
 		case !ok:
 			return 0, s.failed(b.Codec(), i, at)

@@ -135,7 +135,8 @@ func (r *reader) read() (err error) {
 	case "SASL_SSL":
 		useTLS, useSASL = true, true
 	default:
-		return r.errorf("security.protocol", "", "%s: want SASL_SSL, SSL, SASL_PLAINTEXT or PLAINTEXT", protocol)
+		return r.errorf("security.protocol", "", "%s: want SASL_SSL, SSL, SASL_PLAINTEXT or PLAINTEXT",
+			firstWord(protocol))
 	}
 	if protocol == "" {
 		for _, name := range []string{
@@ -174,7 +175,7 @@ func (r *reader) readLogin() error {
 	}
 	mechanism = cmp.Or(mechanism, ScramSHA512)
 	if !slices.Contains(mechanisms, mechanism) {
-		return r.errorf(name, "", "%s: want one of %s", mechanism, strings.Join(mechanisms, ", "))
+		return r.errorf(name, "", "%s: want one of %s", firstWord(mechanism), strings.Join(mechanisms, ", "))
 	}
 	r.f.Mechanism = mechanism
 	const handler = "sasl.client.callback.handler.class"
@@ -279,4 +280,13 @@ func (r *reader) path(name string) string {
 		return beside
 	}
 	return name
+}
+
+// firstWord returns the beginning of a wrong value for an error. If a line break is missing, the rest is the next
+// setting, which may be a password.
+func firstWord(value string) string {
+	if at := strings.IndexAny(value, " \t\n=:"); at >= 0 {
+		return value[:at] + " ..."
+	}
+	return value
 }

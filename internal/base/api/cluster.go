@@ -13,6 +13,8 @@ type Cluster struct {
 	MetaIndex uint64  `json:"meta_index"`
 	Nodes     []Node  `json:"nodes"`
 	Topics    []Topic `json:"topics"`
+	// Name is the setting cluster.name of the node that answers.
+	Name string `json:"cluster_name,omitempty"`
 	// OmittedPartitions is the number of partitions, if the topics are left out because of max_partitions.
 	OmittedPartitions int `json:"omitted_partitions,omitempty"`
 	// Internal holds __meta and the shards of __consumer_offsets and __transaction_state.

@@ -116,6 +116,7 @@ type Registry struct {
 
 // Cluster is the section cluster.
 type Cluster struct {
+	Name              string
 	Peers             []Peer
 	ReplicationFactor int
 	MinInsyncReplicas int

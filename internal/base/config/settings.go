@@ -148,6 +148,9 @@ var settings = slices.Concat([]setting{
 	textSetting("oauth.principal", "sub", "The field of the token that names the user.",
 		func(c *Config) *string { return &c.OAuth.Principal }),
 
+	textSetting("cluster.name", "", "The name that the web console and `chronik status` show, such as `production`. "+
+		"It has at most 128 characters, and may change at any restart."+sameOnEveryNode,
+		func(c *Config) *string { return &c.Cluster.Name }).check(clusterName),
 	peersSetting("cluster.peers", "The nodes of a new cluster, the same list on every node: "+
 		"`1@host:9192,2@host:9192,3@host:9192`, or an array of such entries. The ports are those of `raft.listen`. "+
 		"Empty means a cluster of one node. A node that is not in its own list joins the cluster of the others.",
@@ -292,7 +295,8 @@ var settings = slices.Concat([]setting{
 		"login: `NAME.properties` for the mirror NAME. The node reads a file for each new connection.",
 		func(c *Config) *string { return &c.Mirror.Clients }),
 
-	enumSetting("log.level", "info", "The lowest level of log messages.",
+	enumSetting("log.level", "info", "The lowest level of log messages. `chronik debug log-level` changes it for a "+
+		"while, without a restart.",
 		func(c *Config) *string { return &c.Log.Level }, "debug", "info", "warn", "error"),
 	enumSetting("log.format", "text", "The format of log messages: `key=value`, or one JSON object per line.",
 		func(c *Config) *string { return &c.Log.Format }, "text", "json"),

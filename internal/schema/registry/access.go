@@ -10,7 +10,7 @@ func (c *call) needs(op acl.Operation, subject string) error {
 	if isContext(subject) {
 		return c.needsOnCluster(op)
 	}
-	if topic := topicOf(subject); !c.opt.Cluster.May(c.client, op, acl.Topic, topic) {
+	if topic := TopicOf(subject); !c.opt.Cluster.May(c.client, op, acl.Topic, topic) {
 		return Forbidden.Errorf("%s needs the operation %v on the topic %s", c.client.Principal(), op, topic)
 	}
 	return nil
@@ -25,7 +25,7 @@ func (c *call) needsOnCluster(op acl.Operation) error {
 
 // sees reports whether a subject appears in the client's lists.
 func (c *call) sees(subject string) bool {
-	return c.opt.Cluster.Sees(c.client, acl.Describe, acl.Topic, topicOf(subject))
+	return c.opt.Cluster.Sees(c.client, acl.Describe, acl.Topic, TopicOf(subject))
 }
 
 // reaches reports whether the client sees a version, or one that imports it directly or through others.

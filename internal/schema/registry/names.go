@@ -20,8 +20,8 @@ func isContext(subject string) bool {
 	return name == ""
 }
 
-// topicOf returns the topic whose ACLs protect a subject.
-func topicOf(subject string) string {
+// TopicOf returns the topic whose ACLs protect a subject.
+func TopicOf(subject string) string {
 	_, name := schema.SplitSubject(subject)
 	if topic, ok := strings.CutSuffix(name, "-value"); ok {
 		return topic

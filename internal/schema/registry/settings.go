@@ -168,7 +168,7 @@ func putConfig(c *call) (any, error) {
 // confirmsLevel reports whether a client that may not change the config only sets the level that is in force. KafkaJS
 // does this after its first registration. Nothing is stored, so the subject still follows the level of the registry.
 func (c *call) confirmsLevel(config fields) bool {
-	may := func(op acl.Operation) bool { return c.opt.Cluster.Sees(c.client, op, acl.Topic, topicOf(c.subject)) }
+	may := func(op acl.Operation) bool { return c.opt.Cluster.Sees(c.client, op, acl.Topic, TopicOf(c.subject)) }
 	same := len(config) == 1 && config.text(fieldLevel) == c.view.snapshot(c.subject).level()
 	return same && !isContext(c.subject) && may(acl.Write) && !may(acl.AlterConfigs)
 }

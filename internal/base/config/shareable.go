@@ -1,0 +1,39 @@
+package config
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// shareableTexts are the settings with free text whose values may leave the cluster.
+var shareableTexts = []string{
+	"node.data_dir", "node.rack", "cluster.name", "raftlog.dir", "object_store.url", "auth.principal",
+	"oauth.principal", "mirror.clients",
+}
+
+// Shareable is List for a debug bundle. It replaces free text with hidden, unless the setting is known to be no secret.
+func (c *Config) Shareable(hidden string) []Setting {
+	list := c.List()
+	for i := range list {
+		s := &settings[i]
+		isFreeText := s.values == "text" && list[i].Value != s.def
+		if isFreeText && !slices.Contains(shareableTexts, s.name) {
+			list[i].Value = hidden
+		}
+	}
+	return list
+}
+
+// clusterName checks a name that terminals and web pages show.
+func clusterName(text string) error {
+	if utf8.RuneCountInString(text) > 128 {
+		return errors.New("the name has more than 128 characters")
+	}
+	if !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return errors.New("the name has a character that cannot be printed")
+	}
+	return nil
+}

@@ -74,6 +74,9 @@ const (
 	DeadLettersWait   = "dead_letters_wait"    // a share group cannot write to its dead-letter topic
 	DeadLettersNoCopy = "dead_letters_no_copy" // dead letters were written without the copy of their record
 
+	JobsHeldBack = "jobs_held_back" // a leader cannot look for further jobs of a share group
+	JobsRemoved  = "jobs_removed"   // retention or compaction has removed unfinished jobs, or can remove delayed ones
+
 	DeadLettersCompacted = "dead_letters_compacted" // compaction removes letters from a dead-letter topic
 
 	StreamsNotReady        = "streams_not_ready"        // topics of a Streams group are missing or do not fit

@@ -11,22 +11,25 @@ const DetailTag = 10_000
 
 // Queue counts the jobs of a share group. A job is a record. Each number is -1 if it is unknown.
 type Queue struct {
-	// Waiting is the number of jobs that are not finished, and that no member has.
+	// Waiting is the number of jobs that are not finished or delayed, and that no member has.
 	Waiting int64 `json:"waiting"`
 	// InWork is the number of jobs that members have.
 	InWork int64 `json:"in_work"`
-	// Retried is the number of jobs, waiting or in work, of which a delivery has failed.
+	// Retried is the number of jobs, waiting, delayed or in work, of which a delivery has failed.
 	Retried int64 `json:"retried"`
 	// GivenUp is the number of jobs that were rejected or have used up their tries, since the last reset.
 	GivenUp int64 `json:"given_up"`
 	// UnwrittenDeadLetters is the number of those that are not in the dead-letter topic yet.
 	UnwrittenDeadLetters int64 `json:"unwritten_dead_letters"`
-	// OldestSeconds is the age of the first job that is not finished, by its timestamp. It is 0 if there is none.
+	// OldestSeconds is the age of the first job that waits or is in work, since its timestamp or the end of its delay.
+	// It is 0 if there is none.
 	OldestSeconds float64 `json:"oldest_seconds"`
+	// Delayed is the number of jobs whose time has not come, or that pause between two tries.
+	Delayed int64 `json:"delayed"`
 }
 
 // UnknownQueue returns a Queue of which nothing is known.
-func UnknownQueue() Queue { return Queue{-1, -1, -1, -1, -1, -1} }
+func UnknownQueue() Queue { return Queue{-1, -1, -1, -1, -1, -1, -1} }
 
 // Add adds the jobs of another partition. A sum with an unknown part is unknown.
 func (q *Queue) Add(other Queue) {
@@ -38,6 +41,7 @@ func (q *Queue) Add(other Queue) {
 		}
 	}
 	add(&q.Waiting, other.Waiting)
+	add(&q.Delayed, other.Delayed)
 	add(&q.InWork, other.InWork)
 	add(&q.Retried, other.Retried)
 	add(&q.GivenUp, other.GivenUp)
@@ -58,6 +62,8 @@ type PartitionQueue struct {
 	Unknown string `json:"unknown,omitempty"`
 	// Blocked is the reason why dead letters cannot be written, with a remedy.
 	Blocked string `json:"blocked,omitempty"`
+	// Note is a sentence about jobs that are held back or may be lost, for example because a limit is reached.
+	Note string `json:"note,omitempty"`
 }
 
 // Lock has neighbouring jobs that a member has got at the same time.

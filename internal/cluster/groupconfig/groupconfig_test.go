@@ -15,7 +15,7 @@ func TestDefaults(t *testing.T) {
 		LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxLocks: 2000, RenewAllowed: true,
 		DeadLetterPrefix: "dlq.", StreamsSession: 45 * time.Second, StreamsAssignmentInterval: time.Second,
 		StreamsInitialDelay: -1, ConsumerMaxSize: math.MaxInt32, ShareMaxSize: math.MaxInt32,
-		StreamsMaxSize: math.MaxInt32,
+		StreamsMaxSize: math.MaxInt32, Backoff: 2 * time.Second, MaxBackoff: time.Minute,
 	}
 	if Default() != want || DefaultNode.Effective(nil) != want {
 		t.Errorf("the defaults are %+v and %+v, want %+v", Default(), DefaultNode.Effective(nil), want)
@@ -42,8 +42,11 @@ func TestEachSettingHasItsField(t *testing.T) {
 		"streams.session.timeout.ms": "48000", "streams.heartbeat.interval.ms": "8000",
 		"streams.assignment.interval.ms": "3000", "streams.initial.rebalance.delay.ms": "4000",
 		"streams.num.standby.replicas": "2", "streams.rack.aware.assignment.tags": "zone, rack",
+		"share.release.backoff.mode": "fixed", "share.release.backoff.ms": "1000", "share.delivery.order": "key",
+		"share.release.backoff.max.ms": "3600000", "share.delivery.delay.ms": "2592000000",
 	})
 	want := Settings{
+		BackoffMode: BackoffFixed, Backoff: time.Second, MaxBackoff: time.Hour, Delay: 30 * day, OrderByKey: true,
 		ConsumerSession: 46 * time.Second, ShareSession: 47 * time.Second,
 		ConsumerHeartbeat: 5 * time.Second, ShareHeartbeat: 7 * time.Second, ShareAssignmentInterval: 2 * time.Second,
 		LockDuration: 15 * time.Second, DeliveryLimit: 2, MaxLocks: 100,
@@ -62,7 +65,7 @@ func TestEachSettingHasItsField(t *testing.T) {
 func TestIgnored(t *testing.T) {
 	for _, s := range Table {
 		changes := false
-		for _, value := range []string{"2", "100", "15000", "60000", "earliest", "read_committed", "true", "false"} {
+		for _, value := range strings.Fields("2 100 15000 60000 earliest read_committed true false key fixed") {
 			changes = changes || DefaultNode.Effective(map[string]string{s.Name: value}) != Default()
 		}
 		if s.Ignored == changes {

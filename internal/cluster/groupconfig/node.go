@@ -166,3 +166,8 @@ func IsNew(name, value string) bool {
 	return DefaultNode.crossed(s, value) != "" || name == renewSetting || strings.HasPrefix(name, "errors.") ||
 		strings.HasPrefix(name, "streams.")
 }
+
+// IsOfSchedule reports whether a setting is one of pauses, delays or order. Release 0.6.1 ignores these.
+func IsOfSchedule(name string) bool {
+	return name == delaySetting || name == orderSetting || strings.HasPrefix(name, "share.release.backoff.")
+}

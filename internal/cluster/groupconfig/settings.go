@@ -28,6 +28,13 @@ type Settings struct {
 	ReadCommitted bool
 	// RenewAllowed: a member of a share group may renew its locks.
 	RenewAllowed bool
+	// BackoffMode, Backoff and MaxBackoff give the pause after a failed delivery.
+	BackoffMode         BackoffMode
+	Backoff, MaxBackoff time.Duration
+	// Delay is the time from the timestamp of a record to its first delivery.
+	Delay time.Duration
+	// OrderByKey: a share group gets a record only after the end of the earlier ones with its key.
+	OrderByKey bool
 
 	// DeadLetterTopic gets the records that a share group gives up. "": the group has no such topic.
 	DeadLetterTopic string
@@ -46,6 +53,16 @@ type Settings struct {
 	// RackAwareTags are the keys of the client tags that each member of a Streams group should have.
 	RackAwareTags List
 }
+
+// BackoffMode says how the pause between the deliveries of a record grows.
+type BackoffMode int8
+
+// The values of share.release.backoff.mode.
+const (
+	BackoffOff BackoffMode = iota
+	BackoffFixed
+	BackoffExponential
+)
 
 // List is a list of texts with commas between them. It is not a slice, so that Settings can be compared.
 type List string

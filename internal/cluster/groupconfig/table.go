@@ -36,7 +36,13 @@ type Setting struct {
 // DeadLetterTopic is the setting that names the dead-letter topic of a share group.
 const DeadLetterTopic = "errors.deadletterqueue.topic.name"
 
-const renewSetting = "share.renew.acknowledge.enable"
+const (
+	renewSetting = "share.renew.acknowledge.enable"
+	delaySetting = "share.delivery.delay.ms"
+	orderSetting = "share.delivery.order"
+)
+
+const day = 24 * time.Hour
 
 // Table has all settings of groups in order of name.
 var Table = []Setting{
@@ -64,6 +70,16 @@ var Table = []Setting{
 			"with a duration of ISO 8601. In partitions that are created later, it begins at the first record.",
 	},
 	count("share.delivery.count.limit", func(s *Settings, n int) { s.DeliveryLimit = n }),
+	{
+		Name: delaySetting, Type: kmsg.ConfigTypeLong, Default: "0",
+		read: duration(365*day, func(s *Settings) *time.Duration { return &s.Delay }),
+		Doc:  "A record is not delivered until this time has passed since its timestamp. At most 365 days.",
+	},
+	{
+		Name: orderSetting, Type: kmsg.ConfigTypeString, Default: "none", read: readOrder,
+		Doc: "With key, a record is delivered only after the earlier records with its key in its partition are " +
+			"accepted or given up. With none, there is no order.",
+	},
 	chosen("share.heartbeat.interval.ms", func(s *Settings) *time.Duration { return &s.ShareHeartbeat }),
 	{
 		Name: "share.isolation.level", Type: kmsg.ConfigTypeString, Default: "read_uncommitted", read: readIsolation,
@@ -72,6 +88,20 @@ var Table = []Setting{
 	},
 	count("share.partition.max.record.locks", func(s *Settings, n int) { s.MaxLocks = n }),
 	millis("share.record.lock.duration.ms", func(s *Settings) *time.Duration { return &s.LockDuration }),
+	{
+		Name: "share.release.backoff.max.ms", Type: kmsg.ConfigTypeInt, Default: "60000",
+		read: duration(day, func(s *Settings) *time.Duration { return &s.MaxBackoff }),
+		Doc:  "The pause between two deliveries of a record does not grow beyond this time. At most one day.",
+	},
+	{
+		Name: "share.release.backoff.mode", Type: kmsg.ConfigTypeString, Default: "off", read: readBackoffMode,
+		Doc: "The pause after a failed delivery of a record: off, fixed, or exponential, which doubles it each time.",
+	},
+	{
+		Name: "share.release.backoff.ms", Type: kmsg.ConfigTypeInt, Default: "2000",
+		read: duration(day, func(s *Settings) *time.Duration { return &s.Backoff }),
+		Doc:  "The pause after the first failed delivery of a record, unless the mode is off. At most one day.",
+	},
 	{
 		Name: renewSetting, Type: kmsg.ConfigTypeBoolean, Default: "true",
 		read: boolean(func(s *Settings) *bool { return &s.RenewAllowed }),

@@ -49,6 +49,29 @@ func number(lowest, highest int, store func(*Settings, int)) reader {
 	}
 }
 
+// duration reads milliseconds.
+func duration(longest time.Duration, field func(*Settings) *time.Duration) reader {
+	store := func(s *Settings, n int) { *field(s) = time.Duration(n) * time.Millisecond }
+	return number(0, int(longest.Milliseconds()), store)
+}
+
+func readBackoffMode(value string, s *Settings) error {
+	mode := slices.Index([]string{"off", "fixed", "exponential"}, value)
+	if mode < 0 {
+		return errors.New("is not off, fixed or exponential")
+	}
+	s.BackoffMode = BackoffMode(mode)
+	return nil
+}
+
+func readOrder(value string, s *Settings) error {
+	if value != "none" && value != "key" {
+		return errors.New("is neither none nor key")
+	}
+	s.OrderByKey = value == "key"
+	return nil
+}
+
 func onlySticky(value string, _ *Settings) error {
 	if value != "sticky" {
 		return errors.New("is not sticky, which is the only assignor")

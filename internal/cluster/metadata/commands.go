@@ -121,6 +121,7 @@ const (
 	RestoreEntries  = 11 // the entries of restores that keep the settings of a topic, in all groups
 	WayBackEntries  = 12 // the rollback of promoted topics, in all groups
 	QueueEntries    = 13 // dead letters, Streams groups and their settings, in all groups
+	ScheduleEntries = 14 // the settings of share groups for pauses, delays and order
 	BulkEntries     = 14 // many reports of membership and requests for replacements in one entry
 	LeaderEntries   = 14 // the maintenance of nodes, and the setting leader.racks
 	RecordEntries   = 14 // the topic settings of schema validation and of delayed jobs
@@ -139,6 +140,9 @@ func Entries(c Command) int {
 			return MoveEntries
 		}
 	case *AlterGroupConfigs:
+		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.setsSchedule() }) {
+			return ScheduleEntries
+		}
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.hasNewGroupValue() }) {
 			return QueueEntries
 		}

@@ -65,6 +65,13 @@ func (r *AlterResource) hasNewGroupValue() bool {
 	})
 }
 
+// setsSchedule reports whether a group gets a value that nodes without ScheduleEntries would ignore.
+func (r *AlterResource) setsSchedule() bool {
+	return slices.ContainsFunc(r.Ops, func(op ConfigAlterOp) bool {
+		return op.Op == OpSet && groupconfig.IsOfSchedule(op.Name)
+	})
+}
+
 func (w *work) alterGroupConfigs(c *AlterGroupConfigs) *AlterConfigsResult {
 	res := &AlterConfigsResult{}
 	for i := range c.Resources {

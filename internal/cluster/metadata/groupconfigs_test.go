@@ -169,6 +169,11 @@ func TestNewSettingsWaitForAllNodes(t *testing.T) {
 			t.Errorf("command %d is in generation %d", i, Entries(c))
 		}
 	}
+	for _, name := range []string{"share.delivery.order", "share.delivery.delay.ms", "share.release.backoff.mode"} {
+		if got := Entries(group(name, "1")); got != ScheduleEntries {
+			t.Errorf("%s is in generation %d", name, got)
+		}
+	}
 	if got := Entries(group(limitSetting, "10")); got != GroupEntries {
 		t.Errorf("a value that release 0.6 knows is in generation %d", got)
 	}

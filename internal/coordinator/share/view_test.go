@@ -27,7 +27,8 @@ func (s *site) sees(want string) {
 	if q.OldestSeconds > 0 {
 		q.OldestSeconds = float64(int(q.OldestSeconds / 3600))
 	}
-	got := fmt.Sprint(q)
+	got := fmt.Sprintf("{%d %d %d %d %d %v}", q.Waiting, q.InWork, q.Retried, q.GivenUp, q.UnwrittenDeadLetters,
+		q.OldestSeconds)
 	for _, l := range g.Locks {
 		got += fmt.Sprintf(" %d-%dx%d %s %.0fs+%.0fs", l.FirstOffset, l.LastOffset, l.Try, l.Member, l.HeldSeconds,
 			l.LeftSeconds)

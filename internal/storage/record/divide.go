@@ -6,8 +6,7 @@ import (
 	"slices"
 )
 
-// Divided is a batch from which smaller batches can be taken without further decompression. It is immutable, and has
-// its own memory.
+// Divided is a batch from which smaller batches can be taken without further decompression. It has its own memory.
 type Divided struct {
 	head    header
 	records []byte  // uncompressed
@@ -17,12 +16,15 @@ type Divided struct {
 
 // Divide finds the records of a batch. limit bounds their uncompressed bytes, and is below 2 GiB. Errors:
 // ErrInvalidRecord, and those of Decompress.
-func Divide(b Batch, limit int) (*Divided, error) {
-	records, err := Decompress(nil, b.b[HeaderSize:], b.Codec(), limit)
+func Divide(b Batch, limit int) (*Divided, error) { return DivideInto(&Divided{}, b, limit) }
+
+// DivideInto is Divide with the memory of old, which must not be used afterwards.
+func DivideInto(old *Divided, b Batch, limit int) (*Divided, error) {
+	records, err := Decompress(old.records[:0], b.b[HeaderSize:], b.Codec(), limit)
 	if err != nil {
 		return nil, err
 	}
-	d := &Divided{records: records, starts: []int32{0}, head: header{
+	d := &Divided{records: records, deltas: old.deltas[:0], starts: append(old.starts[:0], 0), head: header{
 		baseOffset:    b.BaseOffset(),
 		leaderEpoch:   b.PartitionLeaderEpoch(),
 		attributes:    uint16(b.Attributes() &^ attrCodecMask),
@@ -81,4 +83,30 @@ func (p Part) Append(dst []byte) []byte {
 	h := p.of.head
 	h.records, h.lastOffsetDelta = int32(p.end-p.first), p.of.deltas[p.end-1]
 	return h.append(dst, p.of.records[p.of.starts[p.first]:p.of.starts[p.end]])
+}
+
+// Pick returns the records with these offsets as an uncompressed batch, in the form of Part.Append, or nil without any.
+// The offsets ascend, and lie in the batch. Pick stops before a record that would take the batch beyond limit bytes,
+// unless that is the first one. It has then passed n of the offsets, and missing are those of them without a record.
+func (d *Divided) Pick(offsets []int64, limit int) (batch []byte, n int, missing []int64) {
+	h, size := d.head, HeaderSize
+	picked := make([][]byte, 0, len(offsets))
+	for ; n < len(offsets); n++ {
+		i, found := slices.BinarySearch(d.deltas, int32(offsets[n]-h.baseOffset))
+		if !found {
+			missing = append(missing, offsets[n])
+			continue
+		}
+		one := d.records[d.starts[i]:d.starts[i+1]]
+		size += len(one)
+		if size > limit && len(picked) > 0 {
+			break
+		}
+		picked, h.lastOffsetDelta = append(picked, one), d.deltas[i]
+	}
+	if len(picked) == 0 {
+		return nil, n, missing
+	}
+	h.records = int32(len(picked))
+	return h.append(nil, slices.Concat(picked...)), n, missing
 }

@@ -151,7 +151,7 @@ func (v *Viewer) answer(q question, stored *sharestate.State) api.PartitionQueue
 		return a
 	}
 	a.Waiting, a.InWork, a.Retried = view.Waiting, view.InWork, view.Retried
-	a.OldestSeconds = 0
+	a.Delayed, a.OldestSeconds = 0, 0
 	if stored.WaitingLetters() > 0 {
 		a.Blocked = v.opt.Queues.Blocked(id, q.Partition, replica)
 	}

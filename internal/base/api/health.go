@@ -63,6 +63,19 @@ const (
 	BackupUncleaned = "backup_uncleaned" // old backups are not removed
 )
 
+// ClientProblem is a problem that one node has with what clients create.
+type ClientProblem struct {
+	// Subject is equal on nodes that have the same problem.
+	Subject string `json:"subject"`
+	Problem
+}
+
+// Kinds of a ClientProblem.
+const (
+	ClientFlood = "client_flood" // a client creates too many groups, ids, connections or log lines
+	ClientLimit = "client_limit" // much of a limit for these is used
+)
+
 // GroupProblem is a problem that one node has found in a group. Its text does not name the group.
 type GroupProblem struct {
 	Group string `json:"group"`

@@ -24,6 +24,8 @@ type Replicas struct {
 	GroupSettings map[string]string `json:"group_settings,omitempty"`
 	// GroupProblems are those that this node has found in groups.
 	GroupProblems []GroupProblem `json:"group_problems,omitempty"`
+	// ClientProblems name the clients that create too much on this node.
+	ClientProblems []ClientProblem `json:"client_problems,omitempty"`
 	// HangingTransactions are those that this node coordinates and that should have ended, at most 100 of them.
 	HangingTransactions []Transaction `json:"hanging_transactions,omitempty"`
 	// CertificateFiles are those of the node, and RefusedCertificates are the reasons why it is not connected with

@@ -60,6 +60,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.disk.Collect(ch)
 	s.judge.Collect(ch)
 	s.collectMemory(ch)
+	s.usage.Collect(ch)
 	s.backup.Collect(ch)
 	s.requests.Collect(ch)
 	s.remote.Collect(ch)

@@ -43,6 +43,7 @@ import (
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/observe"
 	"chronik/internal/server/traffic"
+	"chronik/internal/server/usage"
 	"chronik/internal/server/wire"
 	"chronik/internal/storage/cleaner"
 	"chronik/internal/storage/diskguard"
@@ -80,6 +81,8 @@ type clientSide struct {
 	schemas   *router.Link
 	audit     *audit.Log
 
+	// usage counts what clients create.
+	usage usage.Node
 	// complaints are those of probes that do not reach this node.
 	complaints *complaints.Box
 	// producerIDs is the rest of this node's block of producer ids.

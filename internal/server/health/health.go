@@ -92,6 +92,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(v.clockProblems(answers)...)
 	add(damageNotes(answers)...)
 	add(limitNotes(answers)...)
+	add(clientProblems(answers)...)
 	add(groupSettingNotes(answers)...)
 	add(versionNote(h.Nodes)...)
 	add(adminNote(v.Cluster)...)

@@ -46,6 +46,7 @@ import (
 	"chronik/internal/raft/transport"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/auth"
+	"chronik/internal/server/usage"
 	"chronik/internal/storage/cleaner"
 	"chronik/internal/storage/diskguard"
 	"chronik/internal/storage/replicas"
@@ -76,6 +77,7 @@ type Options struct {
 	Lag          *consumerlag.Lag
 	Mirrors      *mirror.Mirrors
 	Tiers        *tiering.Tiers
+	Usage        *usage.Node
 	Requests     *bucket.Counter    // nil: there is no object store
 	Remote       *remotecache.Cache // nil: there is no object store
 	// Cloning returns the progress of a group that this node leads and whose remote segments are being copied, or nil.

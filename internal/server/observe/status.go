@@ -190,6 +190,7 @@ func (v *View) replicasHead() api.Replicas {
 		MirrorProblems:      v.opt.Mirrors.Problems(),
 		GroupSettings:       img.GroupNode().Set,
 		GroupProblems:       groupProblems,
+		ClientProblems:      v.opt.Usage.Problems(),
 		HangingTransactions: v.opt.Txns.Hanging(),
 		Damage:              v.opt.Damage.Recent(),
 		CertificateFiles:    v.opt.Certificates.Files(),

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"chronik/internal/security/acl"
+	"chronik/internal/server/usage"
 )
 
 // anonymous is the Client of a request without a connection.
@@ -16,6 +17,12 @@ func (r *Request) Client() *acl.Client {
 		return anonymous
 	}
 	return r.client
+}
+
+// Sender returns the client as package usage counts it.
+func (r *Request) Sender() usage.Client {
+	c := r.Client()
+	return usage.Client{User: c.User, Host: c.Addr, ID: r.ClientID}
 }
 
 // SetClient sets the sender of a request that did not arrive on a connection.

@@ -1,0 +1,32 @@
+package health
+
+import (
+	"fmt"
+
+	"chronik/internal/base/api"
+)
+
+// clientProblems reports clients that create too much. If several nodes have the same problem, the figures are those of
+// the first.
+func clientProblems(answers []Answer) (all []api.Problem) {
+	places := map[[3]string]int{}
+	for _, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, p := range a.State.Replicas.ClientProblems {
+			key := [3]string{p.Kind, p.Level, p.Subject}
+			i, known := places[key]
+			if !known {
+				i = len(all)
+				places[key] = i
+				all = append(all, p.Problem)
+			}
+			all[i].Nodes = append(all[i].Nodes, a.State.Replicas.Node)
+		}
+	}
+	for i, p := range all {
+		all[i].Text = fmt.Sprintf("on %s, %s", nodesText(p.Nodes), p.Text)
+	}
+	return all
+}

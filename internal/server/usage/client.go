@@ -1,0 +1,83 @@
+package usage
+
+import (
+	"net/netip"
+	"strings"
+)
+
+// Client is the sender of a request.
+type Client struct {
+	User string // empty without a login
+	Host netip.Addr
+	ID   string
+}
+
+// maxText is the number of bytes of a client's text that count.
+const maxText = 100
+
+func cut(s string) string { return s[:min(len(s), maxText)] }
+
+// Pattern replaces the numbers and UUIDs in a name with a star: "producer-17" gives "producer-*". It also replaces the
+// end of a long name.
+func Pattern(name string) string {
+	out := make([]byte, 0, maxText+1)
+	afterStar := -1 // the length of out, if only separators follow a star
+	star := func() {
+		if afterStar < 0 {
+			out = append(out, '*')
+			afterStar = len(out)
+		}
+		out = out[:afterStar]
+	}
+	for rest := cut(name); rest != ""; {
+		n := strings.IndexFunc(rest, isSeparator)
+		if n == 0 {
+			out = append(out, rest[0])
+			rest = rest[1:]
+			continue
+		}
+		if n < 0 {
+			n = len(rest)
+		}
+		fixed := fixedPart(rest[:n])
+		if fixed != "" {
+			out = append(out, fixed...)
+			afterStar = -1
+		}
+		if len(fixed) < n {
+			star()
+		}
+		rest = rest[n:]
+	}
+	if len(name) > maxText {
+		star()
+	}
+	return string(out)
+}
+
+func isSeparator(c rune) bool { return strings.ContainsRune("-_.:/@#= ", c) }
+
+// fixedPart returns the start of a word that is probably the same in all names of a program.
+func fixedPart(word string) string {
+	const digits = "0123456789"
+	if len(word) >= 4 && strings.Trim(word, digits+"abcdefABCDEF") == "" {
+		return ""
+	}
+	letters := strings.TrimRight(word, digits)
+	if strings.ContainsAny(letters, digits) {
+		return ""
+	}
+	return letters
+}
+
+// anything is the pattern that all names have.
+const anything = "*"
+
+// key names a program.
+type key struct{ user, id, name string }
+
+// keysOf returns the programs to which a request may belong, the narrowest first.
+func keysOf(c Client, name string) [4]key {
+	user, id, name := cut(c.User), Pattern(c.ID), Pattern(name)
+	return [4]key{{user, id, name}, {user, id, anything}, {user, anything, name}, {user, anything, anything}}
+}

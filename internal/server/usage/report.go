@@ -1,0 +1,210 @@
+package usage
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/metric"
+)
+
+// shown bounds the hosts in a sentence, and the programs that are reported for one Kind.
+const shown = 3
+
+// Holder describes a program. Its texts come from clients, so print them with %q.
+type Holder struct {
+	User string
+	// ID and Name are patterns. LastID and LastName are examples.
+	ID, Name, LastID, LastName string
+	// Hosts has the busiest first. MoreHosts is set if some are missing.
+	Hosts     []netip.Addr
+	MoreHosts bool
+	// Held estimates its part of Kind.Use.
+	Held int64
+}
+
+func (p *program) holder() Holder {
+	hosts := slices.SortedFunc(maps.Keys(p.hosts), func(a, b netip.Addr) int {
+		return cmp.Or(cmp.Compare(p.hosts[b].requests, p.hosts[a].requests), a.Compare(b))
+	})
+	hosts = slices.DeleteFunc(hosts, func(a netip.Addr) bool { return !a.IsValid() })
+	return Holder{
+		User: p.user, ID: p.id, Name: p.name, LastID: p.lastID, LastName: p.lastName,
+		Hosts: hosts, MoreHosts: p.moreHosts, Held: int64(p.held),
+	}
+}
+
+// String names the program for an operator.
+func (h Holder) String() string {
+	text := "client " + withExample(h.ID, h.LastID)
+	if h.LastID == "" {
+		text = "a client without an id"
+	}
+	if h.User != "" {
+		text += fmt.Sprintf(" of user %q", h.User)
+	}
+	var hosts []string
+	for _, addr := range h.Hosts[:min(len(h.Hosts), shown)] {
+		hosts = append(hosts, addr.String())
+	}
+	if len(hosts) > 0 {
+		text += " at " + strings.Join(hosts, ", ")
+	}
+	if h.MoreHosts || len(h.Hosts) > shown {
+		text += " and other hosts"
+	}
+	return text
+}
+
+func withExample(pattern, example string) string {
+	if pattern == example {
+		return fmt.Sprintf("%q", pattern)
+	}
+	return fmt.Sprintf("%q (such as %q)", pattern, example)
+}
+
+// Report is the state of one Kind.
+type Report struct {
+	Name            string
+	Used, Limit     int64
+	Slowed, Refused uint64
+	Problems        []api.ClientProblem
+}
+
+// Report returns the present state.
+func (c *Counter) Report() Report {
+	used, limit := c.kind.Use()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.fit(used)
+	r := Report{Name: c.kind.Name, Used: used, Limit: limit, Slowed: c.slowed, Refused: c.refusals}
+	programs := c.sorted()
+	for _, p := range programs {
+		p.advance(&c.kind, time.Now())
+		if problem, ok := c.flood(p, r); ok && len(r.Problems) < shown {
+			r.Problems = append(r.Problems, problem)
+		}
+	}
+	if len(r.Problems) == 0 && limit > 0 && 2*used >= limit {
+		r.Problems = append(r.Problems, c.nearLimit(programs, r))
+	}
+	return r
+}
+
+// flood reports a program that floods or is refused.
+func (c *Counter) flood(p *program, r Report) (out api.ClientProblem, ok bool) {
+	switch {
+	case time.Since(p.refusedAt) < warnFor:
+		out.Text = fmt.Sprintf("is refused, because it has created too many %s", c.kind.Noun)
+	case time.Since(p.floodedAt) < warnFor:
+		out.Text = fmt.Sprintf("causes %.0f new %s a second", p.rate, c.kind.Noun)
+	default:
+		return out, false
+	}
+	h := p.holder()
+	out.Subject = fmt.Sprintf("%s %q %q %q", r.Name, h.User, h.ID, h.Name)
+	out.Kind, out.Level, out.Advice = api.ClientFlood, api.LevelWarning, c.kind.Advice(h)
+	out.Text = fmt.Sprintf("%s %s%s", h, out.Text, c.named(h))
+	if r.Limit > 0 {
+		out.Text += fmt.Sprintf("; %d%% of %s is used", 100*r.Used/r.Limit, c.kind.Setting)
+	}
+	if c.kind.Harmless {
+		out.Level = api.LevelNote
+	}
+	return out, true
+}
+
+func (c *Counter) nearLimit(programs []*program, r Report) (out api.ClientProblem) {
+	percent := 100 * r.Used / r.Limit
+	out.Subject, out.Kind, out.Level = r.Name, api.ClientLimit, api.LevelNote
+	if percent >= 90 && !c.kind.Evicts {
+		out.Level = api.LevelWarning
+	}
+	out.Text = fmt.Sprintf("%s use %d%% of %s", c.kind.Noun, percent, c.kind.Setting)
+	var h Holder
+	// After a restart, the largest known program may have nothing to do with it.
+	if len(programs) > 0 && programs[0].held > float64(r.Used)/50 {
+		h = programs[0].holder()
+		out.Text += fmt.Sprintf("; %s has created the most%s", h, c.named(h))
+	}
+	out.Advice = c.kind.Advice(h)
+	return out
+}
+
+func (c *Counter) named(h Holder) string {
+	if h.LastName == "" {
+		return ""
+	}
+	return fmt.Sprintf(", %s %s", c.kind.Named, withExample(h.Name, h.LastName))
+}
+
+// Node reports all kinds of a node. The zero value is ready.
+type Node struct {
+	mu      sync.Mutex
+	sources []func() Report
+}
+
+// Counter returns a new Counter that is part of the node's health and metrics. A nil Node returns nil.
+func (n *Node) Counter(k Kind) *Counter {
+	if n == nil {
+		return nil
+	}
+	c := NewCounter(k)
+	n.Include(c.Report)
+	return c
+}
+
+// Include adds a kind that is counted elsewhere.
+func (n *Node) Include(source func() Report) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.sources = append(n.sources, source)
+}
+
+func (n *Node) reports() (all []Report) {
+	if n == nil {
+		return nil
+	}
+	n.mu.Lock()
+	sources := n.sources
+	n.mu.Unlock()
+	for _, source := range sources {
+		all = append(all, source())
+	}
+	return all
+}
+
+// Problems returns the problems for 'chronik health'.
+func (n *Node) Problems() (all []api.ClientProblem) {
+	for _, r := range n.reports() {
+		all = append(all, r.Problems...)
+	}
+	return all
+}
+
+// Collect writes the metrics.
+func (n *Node) Collect(ch chan<- prometheus.Metric) {
+	for _, r := range n.reports() {
+		if r.Limit > 0 {
+			metric.Gauge(ch, "chronik_broker_client_state_used{kind}", "How much this node holds of something that "+
+				"clients create, in the unit of its [limit](../client-limits.md).", r.Used, r.Name)
+			metric.Gauge(ch, "chronik_broker_client_state_limit{kind}", "The limit for something that clients create.",
+				r.Limit, r.Name)
+		}
+		floods := slices.ContainsFunc(r.Problems, func(p api.ClientProblem) bool { return p.Kind == api.ClientFlood })
+		metric.Gauge(ch, "chronik_broker_client_flood{kind}", "1 while `chronik health` names a client that creates "+
+			"too much.", metric.Bool(floods), r.Name)
+		metric.Counter(ch, "chronik_broker_client_slowed_total{kind}", "Requests of clients that create too fast.",
+			r.Slowed, r.Name)
+		metric.Counter(ch, "chronik_broker_client_refused_total{kind}", "Requests, connections or log lines that a "+
+			"limit for clients has refused.", r.Refused, r.Name)
+	}
+}

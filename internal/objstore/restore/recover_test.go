@@ -481,6 +481,8 @@ func TestRecoveredGroupsSkipNoNewRecords(t *testing.T) {
 	cl, stop = node(t, disk)
 	defer stop()
 	adm = kadm.NewClient(cl)
+	// A node is ready before its shards have leaders. Unlike the next requests, this one is repeated until they have.
+	noErr(t, adm.FindGroupCoordinators(ctx, "billing", "jobs").Error())
 	committed, _ := must(adm.FetchOffsets(ctx, "billing")).Lookup("orders", 0)
 	start := must(adm.DescribeShareGroupOffsets(ctx, "jobs"))["jobs"].Offsets["orders"][0]
 	if committed.At != 1 || start.StartOffset != 1 {

@@ -49,6 +49,7 @@ func findCoordinator(
 			asked = append(asked, shardOf(shards, key))
 		}
 		h.awaitHandOver(ctx, asked)
+		h.awaitElection(ctx, asked)
 	}
 	for i, key := range keys {
 		c := kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1}

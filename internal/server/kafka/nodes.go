@@ -54,6 +54,18 @@ func (n *nodes) awaitHandOver(ctx context.Context, partitions []*metadata.Partit
 	})
 }
 
+// awaitElection waits a moment for coordinator shards without a leader, as after a start. Kafka names a coordinator
+// that still loads, and franz-go's admin requests fail at once without one. While a node is away, a shard may stay
+// without a leader, so nothing waits then.
+func (n *nodes) awaitElection(ctx context.Context, shards []*metadata.Partition) {
+	if n.led(shards) || len(n.dead(n.cluster.Image())) > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverWait)
+	defer cancel()
+	n.await(ctx, func(*metadata.Image) bool { return n.led(shards) })
+}
+
 // wantLeaders reports those of a client's partitions that have no leader.
 func (n *nodes) wantLeaders(partitions []*metadata.Partition) {
 	for _, mp := range partitions {

@@ -94,3 +94,26 @@ func (f *fakeCluster) ledBy(node ident.NodeID, groups ...*metadata.Partition) {
 		}
 	}
 }
+
+func TestFindCoordinatorWaitsForAnElection(t *testing.T) {
+	for _, c := range []struct {
+		election time.Duration
+		want     int32
+	}{{handOverWait / 2, 2}, {2 * handOverWait, -1}} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeCluster(t)
+			f.apply(&metadata.CreateCoordinators{ReplicationFactor: 3})
+			shards := f.Image().Coordinators
+			for _, shard := range shards {
+				f.leaders.Set(shard.RaftGroup, 98, false)
+			}
+			time.Sleep(time.Minute) // so this is no hand-over
+			defer time.AfterFunc(c.election, func() { f.ledBy(2, shards...) }).Stop()
+			req := &kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: "g"}
+			got := roundTrip[*kmsg.FindCoordinatorResponse](t, NewHandler(Options{Cluster: f}), req)
+			if got.NodeID != c.want {
+				t.Errorf("with an election after %v: %+v", c.election, got)
+			}
+		})
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/leaders"
@@ -84,6 +85,7 @@ type Options struct {
 	// Waits returns how long the producers of this node have waited, see snapshot.Waits.
 	Waits  func() time.Duration
 	Logger *slog.Logger
+	Jobs   *jobs.Runner
 }
 
 // Controller reconciles one node with the metadata. Each of its parts names the state that it may touch.
@@ -144,7 +146,7 @@ func New(opt Options) *Controller {
 		replaceAfter: opt.ReplaceAfter, replication: opt.Replication,
 	}
 	c.requests = &requests{planner: p, leaderships: c.leaderships, limit: opt.ReplicaLimit}
-	c.mover = &mover{planner: p, traffic: &c.traffic, balance: opt.BalanceLeaders}
+	c.mover = &mover{planner: p, traffic: &c.traffic, balance: opt.BalanceLeaders, jobs: opt.Jobs}
 	return c
 }
 
@@ -152,33 +154,25 @@ func New(opt Options) *Controller {
 func (c *Controller) Run(ctx context.Context) {
 	c.tasks.Go(func() { task.Run(ctx, c.watchDelay, c.watchReach, c.followPreferred, c.mover.run) })
 	c.tasks.Go(func() { runAfter(ctx, c.opt.Current, c.changes.run, c.updates.run) })
-	tick := time.NewTicker(reconcileEvery)
-	defer tick.Stop()
-	logged := ""
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-c.wake:
-		case <-tick.C:
-		}
-		c.foundCluster(ctx)
-		if c.opt.Metadata.Image().ClusterID == "" || !c.caughtUp(ctx) {
-			continue
-		}
-		c.learnAddresses(c.opt.Metadata.Image())
-		text := ""
-		if err := c.reconcileReplicas(ctx); err != nil && ctx.Err() == nil {
-			text = err.Error()
-		}
-		if text != logged && text != "" { // with a full disk, each pass ends with the same error
-			c.log.Warn("reconciled in part", "err", text)
-		}
-		logged = text
-		if text != "" {
-			c.Pause(ctx, 0) // the next pass compares all replicas
-		}
+	c.opt.Jobs.Run(ctx, jobs.Job{
+		Name: "reconcile-replicas", Do: c.reconcile, Every: reconcileEvery,
+		Wake:    []jobs.Event{func() <-chan struct{} { return c.wake }},
+		Failure: "some replicas are not created, opened or removed", Severity: jobs.Minor,
+	})
+}
+
+// reconcile makes one pass.
+func (c *Controller) reconcile(ctx context.Context) error {
+	c.foundCluster(ctx)
+	if c.opt.Metadata.Image().ClusterID == "" || !c.caughtUp(ctx) {
+		return nil
 	}
+	c.learnAddresses(c.opt.Metadata.Image())
+	err := c.reconcileReplicas(ctx)
+	if err != nil {
+		c.Pause(ctx, 0) // the next pass compares all replicas
+	}
+	return err
 }
 
 // runAfter is task.Run, once ready is closed.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
 )
@@ -61,6 +62,7 @@ type planner struct {
 // mover carries out moves. The mover on the next node needs nothing of its state.
 type mover struct {
 	*planner
+	jobs    *jobs.Runner
 	traffic *traffic
 	balance bool // Options.BalanceLeaders
 
@@ -84,37 +86,38 @@ func (c *Controller) PauseBalancing(pause time.Duration) {
 // run carries out the moves that the metadata stores, and plans those that need no request: see situation.next. It
 // acts only on the node that leads the metadata group, whose Image is current.
 func (m *mover) run(ctx context.Context) {
-	tick := time.NewTicker(moveEvery)
-	defer tick.Stop()
-	for {
-		changed := m.metadata.Changed()
-		if time.Since(m.measured) >= measureEvery {
-			m.measured = time.Now()
-			m.traffic.measure(m.measured, m.broker.Led())
-		}
-		if m.mayMove() {
-			img := m.metadata.Image()
-			s := m.situation(img)
-			if !m.view.overloaded() && m.leadersDue(ctx, img, s.calm()) {
-				s.State, s.balance = m.state(img), true
-			}
-			next := s.next()
-			next.begin = beginNow(next.begin, s.atOnce())
-			m.carryOut(ctx, next)
-			if s.balance && len(next.assign) == 0 {
-				m.relieve(ctx, s)
-			}
-		} else {
-			clear(m.overloaded)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		case <-changed:
-		}
-		m.Pause(ctx, max(m.rest, movePause))
+	m.jobs.Run(ctx, jobs.Job{
+		Name: "move-replicas", Do: m.pass, Pause: func() time.Duration { return max(m.rest, moveEvery) },
+		Wake:    []jobs.Event{m.metadata.Changed},
+		Settle:  func(ctx context.Context) { m.Pause(ctx, max(m.rest, movePause)) },
+		Failure: "planned moves of replicas or leaderships are not stored", Severity: jobs.Minor, Needs: jobs.Majority,
+	})
+}
+
+// pass takes the steps that are due.
+func (m *mover) pass(ctx context.Context) error {
+	if time.Since(m.measured) >= measureEvery {
+		m.measured = time.Now()
+		m.traffic.measure(m.measured, m.broker.Led())
 	}
+	if !m.mayMove() {
+		clear(m.overloaded)
+		return nil
+	}
+	img := m.metadata.Image()
+	s := m.situation(img)
+	if !m.view.overloaded() && m.leadersDue(ctx, img, s.calm()) {
+		s.State, s.balance = m.state(img), true
+	}
+	next := s.next()
+	next.begin = beginNow(next.begin, s.atOnce())
+	if err := m.carryOut(ctx, next); err != nil {
+		return err
+	}
+	if s.balance && len(next.assign) == 0 {
+		return m.relieve(ctx, s)
+	}
+	return nil
 }
 
 // leadersDue reports whether the leaders are to be planned now. While all groups are idle, their number decides, and
@@ -365,7 +368,7 @@ func (s situation) calm() bool {
 }
 
 // carryOut submits the steps, and logs the notes that are new.
-func (m *mover) carryOut(ctx context.Context, s steps) {
+func (m *mover) carryOut(ctx context.Context, s steps) error {
 	groups := map[string]int{} // by reason
 	err := m.assign(ctx, s.assign, func(i int) { groups[s.assign[i].Reason]++ })
 	for reason, n := range groups {
@@ -379,15 +382,13 @@ func (m *mover) carryOut(ctx context.Context, s steps) {
 			m.log.Info("replicas begin to move", "groups", len(s.begin), "rest", m.rest)
 		}
 	}
-	if err != nil && ctx.Err() == nil {
-		s.notes = append(s.notes, err.Error())
-	}
 	for _, n := range s.notes {
 		if !slices.Contains(m.noted, n) {
 			m.log.Warn("cannot move replicas", "err", n)
 		}
 	}
 	m.noted = s.notes
+	return err
 }
 
 // assign stores assignments. Those that the metadata refuses, because the group has changed since they were planned,

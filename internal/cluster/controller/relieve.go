@@ -20,13 +20,13 @@ const relieveAfter = 5 * time.Minute
 
 // relieve moves leaderships away from the nodes for which each look within relieveAfter has found a clear gain. After
 // a move, all nodes wait that long again. Meanwhile the new leaders measure a whole window.
-func (m *mover) relieve(ctx context.Context, s situation) {
+func (m *mover) relieve(ctx context.Context, s situation) error {
 	before := m.overloaded
 	m.overloaded = map[ident.NodeID]time.Time{}
 	// While others lead in the place of a node, the loads are not where the plan counts them.
 	skipped := func(b *metadata.Broker) bool { return s.Alive(b.Node) && !b.Draining && m.skipped(b.Node) }
 	if !s.calm() || slices.ContainsFunc(s.Image.Brokers(), skipped) {
-		return
+		return nil
 	}
 	_, reliefs := s.Relieve(func(ident.NodeID) bool { return true })
 	due := nodeSet{}
@@ -37,11 +37,11 @@ func (m *mover) relieve(ctx context.Context, s situation) {
 		}
 	}
 	if len(due) == 0 {
-		return
+		return nil
 	}
 	changes, reliefs := s.Relieve(func(n ident.NodeID) bool { return due[n] })
 	if len(reliefs) == 0 {
-		return
+		return nil
 	}
 	for _, r := range reliefs {
 		m.log.Info("a node leads too much load", "peer", int32(r.Node),
@@ -49,7 +49,7 @@ func (m *mover) relieve(ctx context.Context, s situation) {
 			"load", rateText(r.Load), "mean", rateText(r.Mean), "highest_after", rateText(r.After))
 	}
 	clear(m.overloaded)
-	err := m.assign(ctx, assignments(changes, ReasonRebalance), func(i int) {
+	return m.assign(ctx, assignments(changes, ReasonRebalance), func(i int) {
 		p, to := changes[i].Partition, changes[i].Nodes[0]
 		if from := preferredLeader(p); from != to {
 			m.relieved.Add(1)
@@ -57,9 +57,6 @@ func (m *mover) relieve(ctx context.Context, s situation) {
 				"load", rateText(s.Load(p.RaftGroup)))
 		}
 	})
-	if err != nil && ctx.Err() == nil {
-		m.log.Warn("cannot move leaderships to spread the load", "err", err)
-	}
 }
 
 func rateText(rate int64) string { return fmt.Sprintf("%.1fMB/s", float64(rate)/1e6) }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
@@ -99,7 +100,7 @@ func (c *loadedCluster) addNode(id ident.NodeID) {
 		v.away.set(peer+1, true)
 	}
 	p := &planner{view: v, commands: c, broker: n, known: &knownLoads{}, askLoads: n.askLoads, replication: 3}
-	n.mover = &mover{planner: p, traffic: &traffic{}, balance: true}
+	n.mover = &mover{planner: p, traffic: &traffic{}, balance: true, jobs: jobs.NewRunner(v.log, nil)}
 	c.nodes = append(c.nodes, n)
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -26,6 +27,7 @@ import (
 type fault struct {
 	// data and log are the times for a sync.
 	data, log time.Duration
+	diskError error
 	// logHangs: only the raftlog's own write hangs.
 	logHangs bool
 	// loss is the share of the pings that take 200 ms. distance is added to all.
@@ -83,9 +85,13 @@ func (h host) Call(ctx context.Context, to ident.NodeID, _ string, _ []byte) ([]
 func (h host) options(ctx context.Context) Options {
 	fs := vfs.NewCrashableMem()
 	testkit.Mkdirs(h.c.t, fs, "/data", "/log")
+	log := slog.New(slog.DiscardHandler)
 	return Options{
-		Self: peers.Self{Cluster: h, Node: h.id, Sender: h, Log: slog.New(slog.DiscardHandler)},
+		Self: peers.Self{Cluster: h, Node: h.id, Sender: h, Log: log, Jobs: jobs.NewRunner(log, nil)},
 		FS: testkit.Watch(fs, func(op testkit.Op) error {
+			if err := h.c.fault(h.id).diskError; err != nil {
+				return err
+			}
 			for began := time.Now(); op.Kind == testkit.OpSyncData; {
 				f := h.c.fault(h.id)
 				takes := map[string]time.Duration{"/data": f.data, "/log": f.log}[path.Dir(op.Path)]

@@ -37,7 +37,9 @@ type history struct {
 }
 
 func countIf(run *int, goesOn bool) {
-	if *run++; !goesOn {
+	if goesOn {
+		*run++
+	} else {
 		*run = 0
 	}
 }

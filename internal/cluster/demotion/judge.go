@@ -153,9 +153,9 @@ func (j *Judge) Frame(from ident.NodeID, frame []byte) error {
 func (j *Judge) Run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	tasks.Go(func() { j.measureDisk(ctx, j.opt.DataDir, &j.dataDisk) })
+	tasks.Go(func() { j.measureDisk(ctx, "measure-data-disk", j.opt.DataDir, &j.dataDisk) })
 	if j.opt.LogDir != "" {
-		tasks.Go(func() { j.measureDisk(ctx, j.opt.LogDir, &j.logDisk) })
+		tasks.Go(func() { j.measureDisk(ctx, "measure-log-disk", j.opt.LogDir, &j.logDisk) })
 	}
 	demoted := false
 	for round := 0; ; round++ {

@@ -1,6 +1,7 @@
 package demotion
 
 import (
+	"io"
 	"testing"
 	"time"
 
@@ -108,6 +109,21 @@ func TestLossOfAnotherNodeCuresNothing(t *testing.T) {
 		c.await("[2 disk_slow demoted]", 0)
 		c.set(2, fault{})
 		c.await("[]", 45)
+	})
+}
+
+func TestDiskThatCannotBeMeasuredIsReported(t *testing.T) {
+	inCluster(t, 3, true, func(c *cluster) {
+		for _, step := range []struct {
+			err     error
+			failing int
+		}{{io.ErrShortWrite, 2}, {nil, 0}, {io.ErrShortWrite, 2}} { // first the creation fails, and later a write
+			c.set(1, fault{diskError: step.err})
+			time.Sleep(time.Minute)
+			if got := c.judges[1].opt.Jobs.Failing(); len(got) != step.failing {
+				c.t.Errorf("with the error %v, these jobs fail: %+v", step.err, got)
+			}
+		}
 	})
 }
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/base/task"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/transport"
 )
@@ -46,42 +46,56 @@ func (d *disk) age() time.Duration {
 	return time.Since(d.open)
 }
 
-// measureDisk writes and syncs one block again and again. An error counts as an answer of the disk. Full and failing
-// disks have their own handling.
-func (j *Judge) measureDisk(ctx context.Context, dir string, d *disk) {
-	var f vfs.File
-	block := make([]byte, vfs.BlockBytes)
-	for task.Sleep(ctx, pause()) {
-		j.mu.Lock()
-		d.open = time.Now()
-		j.mu.Unlock()
-		if f == nil {
-			f = createUnnamed(j.opt.FS, path.Join(dir, probeName))
-		}
-		if f != nil {
-			block[0]++ // some file systems skip a write that changes nothing
-			if _, err := f.WriteAt(block, 0); err == nil {
-				_ = f.SyncData()
-			}
-		}
-		j.mu.Lock()
-		d.writes.add(d.age())
-		d.open = time.Time{}
-		j.mu.Unlock()
-	}
-	if f != nil {
-		_ = f.Close() // nobody needs its bytes
-	}
+// measureDisk writes and syncs one block again and again, as the job with this name. An error counts as an answer of
+// the disk. Full and failing disks have their own handling.
+func (j *Judge) measureDisk(ctx context.Context, job, dir string, d *disk) {
+	probe := &probeFile{fs: j.opt.FS, name: path.Join(dir, probeName), block: make([]byte, vfs.BlockBytes)}
+	defer probe.close()
+	j.opt.Jobs.Run(ctx, jobs.Job{
+		Name: job, Delay: pause(), Pause: pause,
+		Failure: "the node cannot measure the speed of a disk", Severity: jobs.Minor,
+		Do: func(context.Context) error {
+			j.mu.Lock()
+			d.open = time.Now()
+			j.mu.Unlock()
+			err := probe.write()
+			j.mu.Lock()
+			defer j.mu.Unlock()
+			d.writes.add(d.age())
+			d.open = time.Time{}
+			return err
+		},
+	})
 }
 
-// createUnnamed returns nil if the file cannot be created.
-func createUnnamed(fs vfs.FS, name string) vfs.File {
-	f, err := fs.Create(name)
-	if err != nil {
-		return nil
+// probeFile is created by its first write.
+type probeFile struct {
+	fs    vfs.FS
+	name  string
+	file  vfs.File
+	block []byte
+}
+
+func (p *probeFile) write() error {
+	if p.file == nil {
+		f, err := p.fs.Create(p.name)
+		if err != nil {
+			return err
+		}
+		p.file = f
+		_ = p.fs.Remove(p.name) // otherwise the next start replaces it
 	}
-	_ = fs.Remove(name) // otherwise the next start replaces it
-	return f
+	p.block[0]++ // some file systems skip a write that changes nothing
+	if _, err := p.file.WriteAt(p.block, 0); err != nil {
+		return err
+	}
+	return p.file.SyncData()
+}
+
+func (p *probeFile) close() {
+	if p.file != nil {
+		_ = p.file.Close() // nobody needs its bytes
+	}
 }
 
 // peer has what this node knows of another one since that one's start. Judge.mu guards it.

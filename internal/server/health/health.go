@@ -117,7 +117,8 @@ func conclude(h *api.Health) {
 			n++
 		}
 	}
-	if h.Healthy = n == 0; !h.Healthy {
+	h.Healthy = n == 0
+	if !h.Healthy {
 		h.Summary = "not healthy: " + count(n, "problem")
 	}
 }

@@ -103,7 +103,8 @@ func main() {
 		"workloads: Kafka is warm when so much more load brings it no gain; 0: no warm-up")
 	flag.DurationVar(&b.longest, "longest", 20*time.Minute, "workloads: the warm-up ends then, also if Kafka gains")
 	flag.Int64Var(&b.backlog, "backlog", 600_000_000, "workloads: bytes of the old records that readers read")
-	flag.DurationVar(&b.longRun, "length", 30*time.Minute, "retention, and sick with -faults none: the length of each peer's run")
+	flag.DurationVar(&b.longRun, "length", 30*time.Minute,
+		"retention, and sick with -faults none: the length of each peer's run")
 	flag.DurationVar(&b.slice, "slice", 0,
 		"the warm-up begins a new topic after so much time and deletes the old one; so the data has room in memory")
 	data := flag.String("data", ".", "a directory on the disk to measure")

@@ -29,10 +29,10 @@ type probe struct {
 }
 
 // impatientClient repeats a request after 3 s, so that its waits show the cluster and not its own timeouts.
-func impatientClient(seeds []string, more ...kgo.Opt) (*kgo.Client, error) {
-	return client(seeds, append(more, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+func impatientClient(seeds []string) (*kgo.Client, error) {
+	return client(seeds, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProduceRequestTimeout(2*time.Second),
-		kgo.RequestTimeoutOverhead(time.Second))...)
+		kgo.RequestTimeoutOverhead(time.Second))
 }
 
 // withProbe runs f beside a producer that is already connected to all leaders.

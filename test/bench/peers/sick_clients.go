@@ -46,7 +46,7 @@ type library struct {
 }
 
 var impatient = library{franzGo, func(seeds []string) (producer, error) {
-	return impatientClient(seeds, kgo.DialTimeout(time.Second))
+	return impatientClient(seeds)
 }}
 
 // withLibraries runs f with the clients that this machine has. The first one is franz-go.

@@ -34,23 +34,6 @@ var (
 func longestWait(library string) quantity { return quantity{"longest wait of " + library, "s"} }
 func unanswered(library string) quantity  { return quantity{"unanswered records of " + library, "%"} }
 
-// sickTarget is the highest wanted value of a quantity.
-type sickTarget struct {
-	words string
-	of    quantity
-	most  float64
-	named bool // health must name the node, too
-}
-
-var (
-	busyTarget  = sickTarget{"no demotion", demotions, 0, false}
-	sickTargets = map[hosts.Effect]sickTarget{
-		hosts.Stalled:     {"wait ≤ 5 s", longestWait(franzGo), 5, false},
-		hosts.Slow:        {"ratio ≤ 2", sickRatio, 2, false},
-		hosts.Unreachable: {"wait ≤ 15 s, and `health` names it", longestWait(franzGo), 15, true},
-	}
-)
-
 // outcome is the results of one peer with one fault.
 type outcome struct {
 	peer string // its heading
@@ -84,30 +67,15 @@ func (o outcome) cells(quantities ...quantity) string {
 	return strings.Join(all, " | ")
 }
 
-// verdict is empty for other peers than Chronik, and without a figure.
-func (o outcome) verdict(t sickTarget) string {
-	figure, names := o.rows[t.of], o.rows[healthNames]
-	switch {
-	case o.rows[wholeRun] != nil:
-		return "**failed**"
-	case o.peer != heading("chronik") || figure == nil:
-		return ""
-	case figure.Text == atLeast, figure.median("chronik") > t.most,
-		t.named && (names == nil || names.median("chronik") == 0):
-		return t.words + ": **missed**"
-	}
-	return t.words + ": met"
-}
-
 // sickTables has a table for the faults, one for the words of health, and one for the run without a fault.
 func sickTables(r *results) string {
 	var figures, health, busy, failures string
 	for _, f := range hosts.Faults {
 		title := f.Text
 		for _, o := range outcomes(r, f.Name) {
-			figures += fmt.Sprintf("| %s | %s | %s | %s |\n", title, o.peer,
+			figures += fmt.Sprintf("| %s | %s | %s |\n", title, o.peer,
 				o.cells(longestWait(franzGo), longestWait(javaClient), longestWait(librdkafka), unanswered(franzGo),
-					sickP99, sickRatio, lostRecords), o.verdict(sickTargets[f.Effect]))
+					sickP99, sickRatio, lostRecords))
 			if o.peer == heading("chronik") {
 				health += fmt.Sprintf("| %s | %s |\n", f.Text, o.cells(healthSays))
 			}
@@ -115,9 +83,8 @@ func sickTables(r *results) string {
 		}
 	}
 	for _, o := range outcomes(r, noFault) {
-		busy += fmt.Sprintf("| %s | %s | %s |\n", o.peer,
-			o.cells(busyLength, busyRate, busyPasses, busyUploads, busyReturns, demotions, lostRecords),
-			o.verdict(busyTarget))
+		busy += fmt.Sprintf("| %s | %s |\n", o.peer,
+			o.cells(busyLength, busyRate, busyPasses, busyUploads, busyReturns, demotions, lostRecords))
 	}
 	for _, w := range r.Rows {
 		if w.Failure != "" {
@@ -126,10 +93,10 @@ func sickTables(r *results) string {
 	}
 	blocks := []string{
 		headed(figures, "| fault of one host | system | longest wait | with Java | with librdkafka | unanswered | "+
-			"p99 after 15 s | ÷ without a fault | lost records | target |\n|---|---|"+strings.Repeat("---:|", 7)+"---|"),
+			"p99 after 15 s | ÷ without a fault | lost records |\n|---|---|"+strings.Repeat("---:|", 7)),
 		headed(health, "| fault of one host | the first problem in `chronik health` |\n|---|---|"),
 		headed(busy, "| no fault | full load | produced | passes of compaction | backups | returns of a node | "+
-			"demotions | lost records | target |\n|---|"+strings.Repeat("---:|", 7)+"---|"),
+			"demotions | lost records |\n|---|"+strings.Repeat("---:|", 7)),
 		failures, r.conditions(),
 	}
 	var skipped strings.Builder

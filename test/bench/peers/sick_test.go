@@ -62,17 +62,17 @@ func emptySickTrial(t *testing.T) *sickTrial {
 	}
 }
 
-func TestSickTableJudgesTheLastRun(t *testing.T) {
+func TestSickTableShowsTheLastRun(t *testing.T) {
 	st := emptySickTrial(t)
 	for _, c := range []struct {
 		until, now int
 		err        error
 		want       string
 	}{
-		{3, 25, nil, "| 3.00 s |  |  | 0 % | 1.00 ms | 1.00 |  | wait ≤ 5 s: met |"},
-		{3, 8, errors.New("a record is lost"), "| **failed** |"},
-		{6, 8, nil, "| 6.00 s |  |  | 0 % |  |  |  | wait ≤ 5 s: **missed** |"},
-		{99, 5, nil, "| > 5.00 s |  |  | 33.3 % |  |  |  | wait ≤ 5 s: **missed** |"},
+		{3, 25, nil, "| 3.00 s |  |  | 0 % | 1.00 ms | 1.00 |  |\n"},
+		{3, 8, errors.New("a record is lost"), ": a record is lost."},
+		{6, 8, nil, "| 6.00 s |  |  | 0 % |  |  |  |\n"},
+		{99, 5, nil, "| > 5.00 s |  |  | 33.3 % |  |  |  |\n"},
 	} {
 		err := st.step(t.Context(), "frozen-data", 0, func(context.Context) error {
 			st.noteWaits([]*stream{outage(c.until, c.now)}, second(0), second(c.now))

@@ -112,6 +112,9 @@ chronik cluster drain 4
 chronik cluster remove-node 4
 chronik cluster recover --data-dir /var/lib/chronik --dry-run
 chronik cluster release --dry-run
+chronik cluster upgrade hold
+chronik cluster upgrade status
+chronik cluster upgrade finalize --dry-run
 chronik restore --from file:///backup/chronik --data-dir /var/lib/chronik --node-id 1 --dry-run
 chronik topic restore orders --at last --as orders-restored --dry-run
 chronik topic restore orders --at last

@@ -6,6 +6,7 @@
 //	rebalance                  plans on which nodes the replicas shall be
 //	identity                   finds out whether a data directory is the node's own, an older copy or empty
 //	membership                 how a node joins, rejoins after it was wiped or restored, and leaves
+//	upgrade                    holds a cluster at the formats of a release, so that its nodes can go back
 //	leaders, gossip            the leader of each Raft group; how the nodes tell each other
 //	demotion                   finds sick nodes, and decides which nodes should lead
 //	peers                      asks one node, a leader or all nodes

@@ -29,6 +29,8 @@ type Cluster struct {
 	RestoreInfo *RestoreInfo `json:"rescue,omitempty"`
 	// RestoredTopics are the topics that are held after their own restore, until they are released.
 	RestoredTopics []string `json:"restored_topics,omitempty"`
+	// UpgradeHold is nil unless an operator holds the upgrade.
+	UpgradeHold *UpgradeHold `json:"upgrade_hold,omitempty"`
 	// Starting is the step of the start that the answering node waits for. It is empty when clients are served.
 	Starting string `json:"starting,omitempty"`
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -16,6 +17,11 @@ import (
 
 // Quotas lists all quotas.
 func (c *Cluster) Quotas(ctx context.Context) ([]api.Quota, error) {
+	all, err := c.storedQuotas(ctx)
+	return slices.DeleteFunc(all, isUpgradeHold), err
+}
+
+func (c *Cluster) storedQuotas(ctx context.Context) ([]api.Quota, error) {
 	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, c.client)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)

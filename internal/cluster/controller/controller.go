@@ -47,6 +47,7 @@ type Broker interface {
 	Registration() (*metadata.RegisterBroker, error)
 
 	// Older returns the nodes that cannot apply this generation of entries yet, because they have an older release.
+	// While the upgrade is held, all nodes count as older.
 	Older(entries int) []ident.NodeID
 
 	// CreatedUpTo returns the highest metadata index of a replica's creation that was ever durable on this data
@@ -227,16 +228,23 @@ func (c *Controller) foundCluster(ctx context.Context) {
 // caughtUp reports whether this node's Image has been as new as the cluster's since the start. An older Image may
 // name replicas that were removed here.
 func (c *Controller) caughtUp(ctx context.Context) bool {
-	select {
-	case <-c.opt.Current:
+	if c.isCurrent() {
 		return true
-	default:
 	}
 	if c.ReadMetadata(ctx) != nil {
 		return false
 	}
 	close(c.opt.Current)
 	return true
+}
+
+func (c *Controller) isCurrent() bool {
+	select {
+	case <-c.opt.Current:
+		return true
+	default:
+		return false
+	}
 }
 
 // learnAddresses gives the transport the addresses that the other nodes have registered.

@@ -183,6 +183,9 @@ func (c *Controller) proposeHere(ctx context.Context, data []byte) (*metadata.Re
 	if errors.Is(err, codec.ErrNewer) {
 		return nil, fmt.Errorf("%w: %w", ErrNotProposed, err) // from a newer node: this release could not apply it
 	}
+	if metadata.Entries(cmd) > metadata.OldestHold && !c.isCurrent() {
+		return nil, fmt.Errorf("%w: it does not know yet whether the upgrade is held", ErrNotProposed)
+	}
 	if reply := c.tooNew(cmd); reply != nil {
 		return reply, nil
 	}

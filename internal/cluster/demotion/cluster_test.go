@@ -56,7 +56,6 @@ type host struct {
 	id ident.NodeID
 }
 
-func (host) Older(int) []ident.NodeID    { return nil }
 func (host) Connected(ident.NodeID) bool { return true }
 
 func (h host) Send(to ident.NodeID, class transport.Class, bufs ...[]byte) bool {
@@ -87,7 +86,8 @@ func (h host) options(ctx context.Context) Options {
 	testkit.Mkdirs(h.c.t, fs, "/data", "/log")
 	log := slog.New(slog.DiscardHandler)
 	return Options{
-		Self: peers.Self{Cluster: h, Node: h.id, Sender: h, Log: log, Jobs: jobs.NewRunner(log, nil)},
+		Self:    peers.Self{Cluster: h, Node: h.id, Sender: h, Log: log, Jobs: jobs.NewRunner(log, nil)},
+		Applies: func(ident.NodeID, int) bool { return true },
 		FS: testkit.Watch(fs, func(op testkit.Op) error {
 			if err := h.c.fault(h.id).diskError; err != nil {
 				return err

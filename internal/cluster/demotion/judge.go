@@ -39,6 +39,8 @@ type Options struct {
 	Work func() Work
 	// Unreachable returns the evidence that clients cannot reach this node, or "". It may be nil.
 	Unreachable func() string
+	// Applies reports whether a connected node applies this generation of entries.
+	Applies func(node ident.NodeID, entries int) bool
 }
 
 // Judge knows which nodes should lead.
@@ -184,8 +186,7 @@ func (j *Judge) Run(ctx context.Context) {
 // receivers returns the connected nodes that know the frames of this package.
 func (j *Judge) receivers() []ident.NodeID {
 	connected := slices.DeleteFunc(j.opt.Others(), func(n ident.NodeID) bool { return !j.opt.Sender.Connected(n) })
-	older := j.opt.Older(metadata.BulkEntries)
-	return slices.DeleteFunc(connected, func(n ident.NodeID) bool { return slices.Contains(older, n) })
+	return slices.DeleteFunc(connected, func(n ident.NodeID) bool { return !j.opt.Applies(n, metadata.BulkEntries) })
 }
 
 // beginPing returns nil if the node is not to be pinged now.

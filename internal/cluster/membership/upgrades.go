@@ -66,8 +66,36 @@ func (m *Member) Applies(node ident.NodeID, entries int) bool {
 	return !isOlder || known >= entries
 }
 
-// Older returns the members of the cluster that are known not to apply this generation of entries.
+// Older returns the nodes because of which the formats of this generation may not be written. These are all nodes while
+// the upgrade is held, because each may go back to the older release. Messages that are never stored go by Applies.
 func (m *Member) Older(entries int) []ident.NodeID {
+	if older := m.OlderReleases(entries); len(older) > 0 || !m.isHeld(entries) {
+		return older
+	}
+	nodes := []ident.NodeID{m.opt.Node} // the Image of a wiped node is empty
+	for _, b := range m.opt.Metadata.Image().Brokers() {
+		nodes = append(nodes, b.Node)
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// isHeld reports whether the hold of an upgrade may forbid this generation of entries.
+func (m *Member) isHeld(entries int) bool {
+	if entries <= metadata.OldestHold {
+		return false
+	}
+	select {
+	case <-m.opt.Current:
+		hold := m.opt.Metadata.Image().UpgradeHold()
+		return hold != nil && hold.Entries < entries
+	default:
+		return true // this node may not have applied the hold yet
+	}
+}
+
+// OlderReleases returns the members of the cluster that are known not to apply this generation of entries.
+func (m *Member) OlderReleases(entries int) []ident.NodeID {
 	m.upgrades.mu.Lock()
 	defer m.upgrades.mu.Unlock()
 	var nodes []ident.NodeID

@@ -89,8 +89,8 @@ var (
 	ErrProducerIDs      = sentinel("producer_ids_exhausted", kerr.UnknownServerError)
 )
 
-// NotUpgraded returns the error of a command that some nodes cannot apply yet.
+// NotUpgraded returns the error of a feature whose format may not be written yet.
 func NotUpgraded(older []ident.NodeID) *Error {
-	return ErrNotUpgraded.with("nodes %v run an older release; finish the upgrade of the cluster, then try again",
-		older)
+	return ErrNotUpgraded.with("nodes %v run an older release, or are held at its formats; this feature needs a "+
+		"finalized upgrade: see 'chronik cluster upgrade status'", older)
 }

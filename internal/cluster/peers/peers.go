@@ -55,6 +55,7 @@ type Cluster interface {
 	// Alive reports whether a node answers. This node always does.
 	Alive(node ident.NodeID) bool
 	// Older returns the nodes that cannot apply this generation of entries yet, because they have an older release.
+	// While the upgrade is held, all nodes count as older.
 	Older(entries int) []ident.NodeID
 	// Settle waits after an event, so that changes that come together are handled in one pass.
 	Settle(ctx context.Context)

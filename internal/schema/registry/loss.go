@@ -55,6 +55,9 @@ func (t *term) accepted() acceptedLoss {
 func (t *term) acceptLoss(highest int32) change {
 	sum, ids := t.view.summary(), t.view.highest()
 	ids[schema.DefaultContext] = max(ids[schema.DefaultContext], highest) // for releases that know no floor
+	for name, id := range ids {
+		ids[name] = max(id, highest)
+	}
 	accepted := acceptedLoss{Start: new(t.log.LogStartOffset()), Floor: max(sum.accepted.Floor, highest)}
 	return put(ownKey, ownValue{Topic: sum.owner, IDs: ids, acceptedLoss: accepted})
 }

@@ -23,6 +23,9 @@ var clusterRoutes = []route{
 	handle(withNode, checkStop),
 	handle(withNode, removeNode),
 	handle(withNode, releaseTopics),
+	handle(withNode, getUpgrade),
+	handle(withNode, holdUpgrade),
+	handle(withNode, finalizeUpgrade),
 }
 
 func getCluster(_ context.Context, src Source, r adminapi.GetCluster) (api.Cluster, error) {

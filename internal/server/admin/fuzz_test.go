@@ -20,6 +20,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/records"
+	"chronik/internal/cluster/upgrade"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 )
@@ -160,6 +161,10 @@ func (f *fake) Rebalance(context.Context, bool) (api.Rebalance, error) {
 }
 
 func (f *fake) Moves(context.Context) api.Moves { return api.Moves{} }
+
+func (f *fake) Upgrade(context.Context, upgrade.Decision, bool) (api.Upgrade, error) {
+	return api.Upgrade{}, nil
+}
 
 func (f *fake) SetMaintenance(ctx context.Context, node int32, _, _ bool) (api.Leaderships, error) {
 	return f.Leaderships(ctx, node)

@@ -20,6 +20,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/client/records"
+	"chronik/internal/cluster/upgrade"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 )
@@ -112,6 +113,8 @@ type Source interface {
 	MayStop(ctx context.Context, nodes []int32, allowFragile bool) (api.StopCheck, error)
 	// Release ends the holds that a restore or recovery has put on these topics, or on all if there are no names.
 	Release(ctx context.Context, topics []string, dryRun bool) (api.Release, error)
+	// Upgrade asks all nodes for their release, and carries out a decision about the hold of the upgrade.
+	Upgrade(ctx context.Context, decide upgrade.Decision, dryRun bool) (api.Upgrade, error)
 	// RemoveNode removes a node without replicas from the cluster.
 	RemoveNode(ctx context.Context, node int32) error
 	// Disconnect closes the connections of a user on all nodes.

@@ -72,6 +72,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"mirror.try", `{"name":"..","from":["a:1"],"cluster":""}`, `{"node":1,"error":"`},
 			{"mirror.reach", `{"mirror":"old","addr":"a:1"}`, "error: the mirror has not started"},
 			{"clone.report", "", "{}"},
+			{"upgrade.release", `{"index":1}`, `{"node":0,"version":"test","generation":`},
 			{
 				"clone.create", `{"topic":{"name":"..","id":"AQAAAAAAAAAAAAAAAAAAAA"},"principal":"User:a","host":""}`,
 				`{"refused":"`,

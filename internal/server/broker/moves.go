@@ -18,7 +18,11 @@ func (v view) Drain(ctx context.Context, node int32, cancel, dryRun bool) (api.P
 
 // SetMaintenance implements admin.Source.
 func (v view) SetMaintenance(ctx context.Context, node int32, cancel, dryRun bool) (api.Leaderships, error) {
-	c := v.b.session().controller
+	s := v.b.session()
+	if !(cluster{s}).Current() { // it would take the upgrade for held
+		return api.Leaderships{}, errStarting
+	}
+	c := s.controller
 	if err := c.SetMaintenance(ctx, ident.NodeID(node), v.b.opt.Wall(), !cancel, dryRun); err != nil {
 		return api.Leaderships{}, requestError(err)
 	}

@@ -73,6 +73,7 @@ func (s *session) makeMethods() {
 	s.member.AddMethods(m.Methods)
 	s.clock.AddMethods(m)
 	s.judge.AddMethods(m)
+	s.upgrades().AddMethods(m)
 	s.clients.AddMethods(m)
 	s.backup.AddMethods(m)
 	s.space.AddMethods(m.Methods)

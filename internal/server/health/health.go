@@ -95,6 +95,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(clientProblems(answers)...)
 	add(groupSettingNotes(answers)...)
 	add(versionNote(h.Nodes)...)
+	add(upgradeNote(v.Cluster.UpgradeHold)...)
 	add(adminNote(v.Cluster)...)
 	add(complaintProblems(answers)...)
 	add(variableNotes(answers)...)

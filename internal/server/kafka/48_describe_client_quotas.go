@@ -35,7 +35,7 @@ func describeClientQuotas(
 	}
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{}
 	for _, q := range h.cluster.Image().Security().Quotas {
-		if !selectsQuota(req, q.Entity) {
+		if !selectsQuota(req, q.Entity) || metadata.IsUpgradeHold(q.Entity) {
 			continue
 		}
 		var e kmsg.DescribeClientQuotasResponseEntry

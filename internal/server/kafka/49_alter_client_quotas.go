@@ -69,6 +69,10 @@ func quotaChangeOf(e *kmsg.AlterClientQuotasRequestEntry) (metadata.QuotaChange,
 		}
 		c.Entity[part.Type] = orEmpty(part.Name)
 	}
+	if metadata.IsUpgradeHold(c.Entity) {
+		return c, failf(kerr.InvalidRequest, "the client id %s is reserved for 'chronik cluster upgrade'",
+			metadata.UpgradeHoldClient)
+	}
 	for i := range e.Ops {
 		op := &e.Ops[i]
 		if _, twice := c.Limits[op.Key]; twice {

@@ -146,7 +146,7 @@ func (h *Handler) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.
 		return
 	}
 	noteRecords(req)
-	if len(h.cluster.Image().Security().Quotas) > 0 {
+	if h.cluster.Image().Security().LimitsClients() {
 		m := h.quotas.meter(req)
 		defer m.served()
 		ctx, reply = context.WithValue(ctx, workingKey{}, &m.work), m.limited(reply)

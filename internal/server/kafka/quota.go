@@ -37,9 +37,11 @@ func (q *quotas) tableOf(s *metadata.Security) *quota.Table {
 	if t := q.table.Load(); t != nil && t.of == s {
 		return t.Table
 	}
-	all := make([]quota.Quota, len(s.Quotas))
-	for i := range s.Quotas {
-		all[i] = quota.Quota(s.Quotas[i])
+	all := make([]quota.Quota, 0, len(s.Quotas))
+	for _, one := range s.Quotas {
+		if !metadata.IsUpgradeHold(one.Entity) {
+			all = append(all, quota.Quota(one))
+		}
 	}
 	t := &quotaTable{s, quota.New(all)}
 	q.table.Store(t)
@@ -49,7 +51,7 @@ func (q *quotas) tableOf(s *metadata.Security) *quota.Table {
 // take charges a client for units of a limit. It returns the time for which the client has to pause.
 func (q *quotas) take(r *wire.Request, limit string, units float64) time.Duration {
 	s, c := q.cluster.Image().Security(), r.Client()
-	if len(s.Quotas) == 0 || c.Local {
+	if !s.LimitsClients() || c.Local {
 		return 0
 	}
 	rate, owner, ok := q.tableOf(s).Find(acl.UserName(c.Principal()), r.ClientID, limit)
@@ -130,7 +132,7 @@ func (q *quotas) mutates(r *wire.Request, partitions int) error {
 // admit is Handler.Admit.
 func (q *quotas) admit(addr netip.Addr) time.Duration {
 	s := q.cluster.Image().Security()
-	if len(s.Quotas) == 0 {
+	if !s.LimitsClients() {
 		return 0
 	}
 	rate, owner, ok := q.tableOf(s).FindIP(addr.String())

@@ -23,6 +23,7 @@ func (v *View) Collect(ch chan<- prometheus.Metric) {
 	v.collectReplicas(ch)
 	v.collectReturn(ch)
 	v.collectMaintenance(ch)
+	v.collectUpgradeHold(ch)
 	v.collectBacklog(ch)
 	v.collectTimings(ch)
 	v.collectTransfers(ch)

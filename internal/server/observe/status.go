@@ -99,6 +99,7 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 	c.ObjectStore, c.ReplicationFactor = v.opt.Backup.ObjectStore(), int(v.opt.Replication)
 	c.Ancestors, c.RestoreInfo = img.Tiers.Ancestors, cleaner.RestoreInfoOf(img)
 	c.RestoredTopics = cleaner.RestoredTopics(img)
+	c.UpgradeHold = v.upgradeHold(img)
 	for _, b := range img.ShownBrokers() {
 		c.Nodes = append(c.Nodes, api.Node{
 			ID:          int32(b.Node),

@@ -291,6 +291,9 @@ func (c *checker) image(n *node, cl api.Cluster) {
 	for i := range cl.Nodes {
 		cl.Nodes[i].Alive, cl.Nodes[i].Sickness = false, nil
 	}
+	if cl.UpgradeHold != nil {
+		cl.UpgradeHold.Seconds = 0
+	}
 	forget := func(ps []api.Partition) {
 		for i := range ps {
 			ps[i].Leader, ps[i].Term = 0, 0

@@ -1,0 +1,126 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
+	"chronik/internal/cluster/upgrade"
+)
+
+const (
+	holdLong = "Keep the cluster at the formats of its present release, so that you can undo the next upgrade. Run " +
+		"it before you upgrade the first node. For a cluster of 0.6.1, run it with the new program.\n\n" +
+		"Until `chronik cluster upgrade finalize`, features that need a new format are refused. All nodes must answer."
+	finalizeLong = "End the hold of an upgrade. The nodes may then write new formats, and cannot go back to the " +
+		"earlier release. All nodes must answer, and be upgraded.\n\n" + ui.ConsentLong
+)
+
+// upgradeCommand has the flags of a command below 'chronik cluster upgrade'.
+type upgradeCommand struct {
+	bootstrap connect.Bootstrap
+	listing   ui.Listing
+	consent   ui.Consent
+	dryRun    bool
+}
+
+func newUpgrade() *cobra.Command {
+	var u upgradeCommand
+	hold := &cobra.Command{
+		Use: "hold", Short: "keep the present formats, so that the next upgrade can be undone", Long: holdLong,
+		RunE: u.hold,
+	}
+	status := &cobra.Command{
+		Use: "status", Short: "show the release of each node, and whether the nodes can go back", RunE: u.status,
+	}
+	finalize := &cobra.Command{
+		Use: "finalize", Short: "end the hold, and allow the new formats", Long: finalizeLong, RunE: u.finalize,
+	}
+	c := &cobra.Command{Use: "upgrade", Short: "make an upgrade that can be undone", Args: cobra.NoArgs}
+	for _, one := range []*cobra.Command{hold, status, finalize} {
+		one.Args = cobra.NoArgs
+		u.bootstrap.Register(one)
+		u.listing.Register(one)
+		c.AddCommand(one)
+	}
+	hold.Flags().BoolVar(&u.dryRun, "dry-run", false, "only print at which release the cluster would be held")
+	finalize.Flags().BoolVar(&u.dryRun, "dry-run", false, "only check that the upgrade can be finalized")
+	u.consent.Register(finalize)
+	return c
+}
+
+func (u *upgradeCommand) status(c *cobra.Command, _ []string) error {
+	got, err := u.ask(c, adminapi.GetUpgrade{}, (*upgrade.State).Keep)
+	if err != nil {
+		return err
+	}
+	if u.listing.AsJSON() {
+		return ui.PrintJSON(c.OutOrStdout(), got)
+	}
+	var rows [][]string
+	for _, n := range got.Nodes {
+		version := cmp.Or(n.Version, "before "+upgrade.OldestRelease)
+		if n.Error != "" {
+			version = "unknown: " + n.Error
+		}
+		rows = append(rows, []string{fmt.Sprint(n.Node), version})
+	}
+	if err := ui.Table(c.OutOrStdout(), []string{"NODE", "VERSION"}, rows); err != nil {
+		return err
+	}
+	return u.print(c.OutOrStdout(), got, "\n"+upgradeText(got))
+}
+
+func (u *upgradeCommand) hold(c *cobra.Command, _ []string) error {
+	got, err := u.ask(c, adminapi.HoldUpgrade{DryRun: u.dryRun}, (*upgrade.State).Begin)
+	if err != nil {
+		return err
+	}
+	return u.print(c.OutOrStdout(), got, upgradeText(got))
+}
+
+func upgradeText(got api.Upgrade) string {
+	switch {
+	case got.Hold == nil:
+		return "the upgrade is not held\n" + got.Text
+	case got.DryRun && got.Changed:
+		return "would hold the upgrade at the formats of " + got.Hold.Release
+	}
+	return fmt.Sprintf("the upgrade is held at the formats of %s, since %s\n%s", got.Hold.Release,
+		got.Hold.Since.Format(time.RFC3339), got.Text)
+}
+
+func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
+	got, err := u.ask(c, adminapi.FinalizeUpgrade{DryRun: true}, (*upgrade.State).Finalize)
+	switch {
+	case err != nil:
+		return err
+	case !got.Changed:
+		got.DryRun = u.dryRun
+		return u.print(c.OutOrStdout(), got, "nothing to finalize: all nodes are upgraded, and there is no hold")
+	case u.dryRun:
+		return u.print(c.OutOrStdout(), got, "would finalize the upgrade, after which the nodes cannot go back")
+	}
+	if err := u.consent.Get(c, "finalize the upgrade, after which the nodes cannot go back"); err != nil {
+		return err
+	}
+	if got, err = u.ask(c, adminapi.FinalizeUpgrade{}, (*upgrade.State).Finalize); err != nil {
+		return err
+	}
+	return u.print(c.OutOrStdout(), got, "finalized the upgrade: all features are available")
+}
+
+func (u *upgradeCommand) print(w io.Writer, got api.Upgrade, text string) error {
+	if u.listing.AsJSON() {
+		return ui.PrintJSON(w, got)
+	}
+	_, err := fmt.Fprintln(w, text)
+	return err
+}

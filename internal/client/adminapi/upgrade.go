@@ -1,0 +1,22 @@
+package adminapi
+
+import "chronik/internal/base/api"
+
+// GetUpgrade gets the release of each node, and says whether the nodes can go back to an earlier one.
+type GetUpgrade struct {
+	Op[api.Upgrade] `route:"GET /v1/cluster/upgrade" needs:"describe"`
+}
+
+// HoldUpgrade keeps the cluster at the formats of the oldest release that a node runs. All nodes must answer.
+type HoldUpgrade struct {
+	Op[api.Upgrade] `route:"POST /v1/cluster/upgrade/hold" needs:"alter" audit:"true" repeatable:"true"`
+
+	DryRun bool `query:"dry_run"`
+}
+
+// FinalizeUpgrade ends the hold, so that the nodes may write new formats. All nodes must answer, and be upgraded.
+type FinalizeUpgrade struct {
+	Op[api.Upgrade] `route:"POST /v1/cluster/upgrade/finalize" needs:"alter" audit:"true" repeatable:"true"`
+
+	DryRun bool `query:"dry_run"`
+}

@@ -1,0 +1,71 @@
+package broker
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
+	"chronik/internal/cluster/membership"
+	"chronik/internal/cluster/metadata"
+)
+
+func TestUpgradeHold(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		hold := &metadata.UpgradeHold{Entries: metadata.OldestHold, Since: time.Now()}
+		c.submit(&metadata.AlterQuotas{Quotas: []metadata.QuotaChange{hold.AsQuota()}})
+		c.awaitAnswer("/v1/cluster/upgrade", "can_go_back_to:0.6.1")
+		c.awaitAnswer("/v1/health", "upgrade_held")
+		c.checkHoldIsNoQuota()
+		if c.session(1).cannotCommit() {
+			t.Error("the hold hides failing jobs")
+		}
+		post := func(path, want string) {
+			t.Helper()
+			c.env.Eventually(time.Minute, path+" says "+want, func() error {
+				var answer any
+				err := c.Post(1, "/v1/cluster/"+path, &answer)
+				if got := fmt.Sprint(answer, err); !strings.Contains(got, want) {
+					return fmt.Errorf("it says %s", got)
+				}
+				return nil
+			})
+		}
+		c.Stop(3)
+		post("upgrade/finalize", "the release of node 3 is not known")
+		c.Start(3)
+		c.serving(3)
+		post("upgrade/hold", "can_go_back_to:0.6.1 changed:false")
+		post("upgrade/finalize?dry_run=true", "changed:true")
+		post("nodes/2/maintenance", "needs a finalized upgrade")
+
+		post("upgrade/finalize", "may have been written")
+		for id := 1; id <= 3; id++ {
+			if older := c.session(id).member.Older(membership.KnownEntries); len(older) > 0 {
+				t.Errorf("after the answer, node %d takes %v for older", id, older)
+			}
+		}
+		post("upgrade/hold", "can_go_back_to:0.7")
+		post("nodes/2/maintenance", "in_maintenance:true")
+	})
+}
+
+func (c *trio) checkHoldIsNoQuota() {
+	cl := c.Client()
+	listed := testkit.Must(kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(c.t.Context(), cl))
+	if len(listed.Entries) > 0 || c.session(1).meta.Image().Security().LimitsClients() {
+		c.t.Errorf("the hold counts as a quota: %+v", listed)
+	}
+	q := &api.Quota{ClientID: metadata.UpgradeHoldClient}
+	err := operate.New(cl, nil).SetQuota(c.t.Context(), q, "consumer_byte_rate")
+	if !strings.Contains(fmt.Sprint(err), "is reserved") {
+		c.t.Errorf("a client changes the hold: %v", err)
+	}
+}

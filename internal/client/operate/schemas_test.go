@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
@@ -146,6 +147,18 @@ func TestLostSchemas(t *testing.T) {
 		s.restart()
 		expectHealthy(true)
 		s.expectID("long", 1001)
+	})
+}
+
+// TestHighestIDForOlderReleases: release 0.6.1 knows no floor, and goes by the highest id of each context.
+func TestHighestIDForOlderReleases(t *testing.T) {
+	withRegistry(t, 1, func(t *testing.T, s registry) {
+		testkit.NoErr(t, s.Registry(http.MethodPost, 1, "/subjects/:.shop:a/versions", `{"schema":"\"int\""}`, nil))
+		s.setWriter(`{"writer":"chronik","highest_id":1000}`)
+		all := s.Client(kgo.ConsumeTopics(schemas)).PollFetches(t.Context()).Records()
+		if own := string(all[len(all)-1].Value); !strings.Contains(own, `shop":1000`) {
+			t.Errorf("the last record is %s", own)
+		}
 	})
 }
 

@@ -100,7 +100,7 @@ func (s *StateMachine) applyEntry(e *raftgroup.Entry, place *raftlog.Place, o *o
 	}
 	s.maxTime = max(s.maxTime, d.ms)
 	switch d.kind {
-	case KindBatch, KindResumed, KindTxnBatch:
+	case KindBatch, KindResumed, KindTxnBatch, KindFlagged:
 		if s.crowded != nil && s.crowded() {
 			return errCrowded
 		}
@@ -164,6 +164,8 @@ func (s *StateMachine) applyEntry(e *raftgroup.Entry, place *raftlog.Place, o *o
 		return s.applyLoaded(d.payload, o)
 	case KindClosed:
 		return s.applyClosed(d.payload)
+	case KindForgotten:
+		return s.applyForgotten(d.payload)
 	case KindWayBack:
 		return s.applyWayBack(d.payload, o)
 	default:
@@ -214,7 +216,11 @@ func (s *StateMachine) applyBatch(b entryBatch, epoch int32, o *outcome) error {
 	}
 	s.epochs = s.epochs.assign(epoch, o.baseOffset)
 	if idempotent {
+		shortLived := b.shortLived && s.producers.get(h.ProducerID(), s.maxTime) == nil
 		s.producers.add(h, b.of, o.baseOffset, s.maxTime)
+		if shortLived {
+			s.producers.shorten(h.ProducerID())
+		}
 		s.arrivals.remove(h.ProducerID())
 	}
 	if !b.of.IsZero() {

@@ -83,8 +83,9 @@ func (s *state) forClone(term int32, date int64) *state {
 	c.transactional, c.sealed, c.begun = s.transactional, len(s.segments) > 0, true
 	stable := s.next
 	s.open.Scan(func(first, id int64) bool {
-		p, _ := s.producers.Get(id)
-		c.producers.Set(id, p)
+		p := *s.producers.Value(id)
+		p.shortLived = false // the clone's cluster may have older nodes
+		c.producers.Set(id, &p)
 		stable = min(stable, first)
 		return true
 	})

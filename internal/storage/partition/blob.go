@@ -24,7 +24,11 @@ const (
 	blobTiered        = 5
 	blobClosed        = 6
 	blobWayBack       = 7
+	blobShortLived    = 8
 )
+
+// blobShortLivedBit is set in the number of batches of a short-lived producer.
+const blobShortLivedBit = 0x80
 
 // The flags of version 3 and later.
 const (
@@ -34,6 +38,7 @@ const (
 	flagFormerMirror // from version 5 on
 	flagBegun        // from version 5 on
 	flagClosed       // from version 6 on
+	flagWayBack      // from version 8 on. Version 7 has a rollback copy without it
 )
 
 const (
@@ -78,6 +83,8 @@ type state struct {
 func (s *state) version() byte {
 	passed := func(i segment.Info) bool { return i.Term != 0 || i.Count != 0 || i.Clean != 0 }
 	switch {
+	case s.hasShortLived():
+		return blobShortLived
 	case s.back.Version != 0:
 		return blobWayBack
 	case s.closed != 0:
@@ -92,6 +99,14 @@ func (s *state) version() byte {
 		return blobTransactional
 	}
 	return blobPlain
+}
+
+func (s *state) hasShortLived() (found bool) {
+	s.producers.Scan(func(_ int64, p *producer) bool {
+		found = p.shortLived
+		return !found
+	})
+	return found
 }
 
 func newState() *state {
@@ -152,6 +167,9 @@ func (s *state) writeTo(w io.Writer) (int64, error) {
 		b = be.AppendUint16(b, uint16(p.epoch))
 		u64(p.lastTime)
 		b = append(b, p.n)
+		if p.shortLived {
+			b[len(b)-1] |= blobShortLivedBit
+		}
 		for _, r := range p.batches[:p.n] {
 			u32(int(r.baseSeq))
 			u32(int(r.lastSeq))
@@ -164,7 +182,7 @@ func (s *state) writeTo(w io.Writer) (int64, error) {
 		err = flush(piece)
 		return err == nil
 	})
-	if version >= blobWayBack {
+	if s.back.Version != 0 {
 		b = appendFixed(b, s.back.WayBack)
 		u32(len(s.back.anchors))
 		b = appendFixed(b, s.back.anchors)
@@ -210,6 +228,9 @@ func (s *state) appendMarks(b []byte, version byte) []byte {
 	if s.begun {
 		flags |= flagBegun
 	}
+	if s.back.Version != 0 && version >= blobShortLived {
+		flags |= flagWayBack
+	}
 	if s.closed != 0 {
 		b = binary.BigEndian.AppendUint64(append(b, flags|flagClosed), uint64(s.closed))
 	} else {
@@ -236,6 +257,10 @@ func (s *state) decodeMarks(r *blobReader, version int) error {
 	if version >= blobClosed {
 		known |= flagClosed
 	}
+	if version >= blobShortLived {
+		known |= flagWayBack
+	}
+	r.hasWayBack = version == blobWayBack || flags&flagWayBack != 0
 	if version == blobMirror || flags&flagFormerMirror != 0 {
 		s.origin = formerMirror
 	}
@@ -266,6 +291,8 @@ type blobReader struct {
 	b   []byte
 	at  int
 	bad bool
+	// hasWayBack: the blob ends with a rollback copy.
+	hasWayBack bool
 }
 
 func (r *blobReader) take(n int) []byte {
@@ -301,8 +328,8 @@ func (r *blobReader) count(size int) int {
 func decodeState(b []byte) (*state, error) {
 	r := &blobReader{b: b}
 	version := r.u8()
-	if version < blobPlain || version > blobWayBack {
-		if err := codec.CheckVersion(version, blobWayBack); err != nil {
+	if version < blobPlain || version > blobShortLived {
+		if err := codec.CheckVersion(version, blobShortLived); err != nil {
 			return nil, fmt.Errorf("%w: blob, byte 0: %w", ErrCorrupt, err)
 		}
 	}
@@ -332,7 +359,7 @@ func decodeState(b []byte) (*state, error) {
 	if err := s.decodeProducers(r); err != nil {
 		return nil, err
 	}
-	if version >= blobWayBack && !r.bad {
+	if r.hasWayBack && !r.bad {
 		if err := s.decodeWayBack(r); err != nil {
 			return nil, err
 		}
@@ -405,6 +432,8 @@ func (s *state) decodeProducers(r *blobReader) error {
 		if r.bad {
 			break
 		}
+		p.shortLived = n&blobShortLivedBit != 0
+		n &^= blobShortLivedBit
 		possible := n <= cachedBatches && (n >= 1 || s.transactional)
 		if id <= lastID || !possible || p.epoch < 0 {
 			return fmt.Errorf("%w: blob: byte %d: producer %d with %d batches after %d", ErrCorrupt, at, id, n, lastID)

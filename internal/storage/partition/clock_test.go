@@ -49,7 +49,7 @@ func TestStepsForgetNoProducer(t *testing.T) {
 		time.Sleep(30 * time.Minute)
 		repeated(4, 4)
 		time.Sleep(30 * time.Minute) // 23 hours of one leader, and one of the next
-		if known, _ := r.sm.recall(7, r.sm.role.Load().stamp(time.Now())); known {
+		if known, _ := r.sm.recall(7, r.sm.role.Load().stamp(time.Now())); known != nil {
 			t.Fatal("a producer that was silent for a day is known")
 		}
 	})

@@ -20,6 +20,8 @@
 //	 14: a remote segment has a file again
 //	 15: the next state of a rollback
 //	 16: the partition is closed for records, or open again
+//	 17: like 1, with flags: the producer may have been forgotten, or is short-lived
+//	 18: silent producers leave the table
 //
 // Apply appends the batches of committed entries to the segments that consumers read. It uses only the entry and its
 // own state (correctness rules 1 to 3): the time is the largest leader time of all entries, settings come in Config
@@ -28,6 +30,11 @@
 //
 // The raftlog writes most of a large batch to the segment before the commit, at a place that planner.go forecasts. This
 // changes the writer of the bytes, never the bytes (rules O1 to O15 in package raftlog).
+//
+// # The size of the producer table
+//
+// The leader asks an Admitter about each producer that it does not know (admit.go). The answer is a refusal, or a flag
+// in the entry. Other entries remove silent producers in small steps (forget.go). Package producerids has the rules.
 //
 // # Transactions
 //

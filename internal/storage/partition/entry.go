@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"chronik/internal/base/codec"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/storage/record"
 	"chronik/internal/storage/segment"
@@ -34,6 +35,8 @@ const (
 	KindLoaded    Kind = 14 // a remote segment has a file again
 	KindWayBack   Kind = 15 // the next state of the rollback
 	KindClosed    Kind = 16 // the partition is closed for records, or open again
+	KindFlagged   Kind = 17 // flags, and one record batch without a transaction
+	KindForgotten Kind = 18 // silent producers leave the table
 )
 
 // entryHeader is the size of the kind and the leader's time before each payload.
@@ -86,21 +89,53 @@ func decodeEntry(data []byte) (entry, error) {
 }
 
 // hasBatch reports whether the payload contains a record batch.
-func (k Kind) hasBatch() bool { return k == KindBatch || k == KindResumed || k == KindTxnBatch }
+func (k Kind) hasBatch() bool {
+	return k == KindBatch || k == KindResumed || k == KindTxnBatch || k == KindFlagged
+}
 
 // entryBatch is a batch in an entry.
 type entryBatch struct {
 	bytes   []byte
 	resumed bool             // an unknown producer may begin at any sequence
 	of      txnmarker.TxnRef // zero: the batch belongs to no transaction
+	// shortLived: an unknown producer expires after ShortExpiration.
+	shortLived bool
 	// placed is what the raftlog has written of it to a segment. It is not part of the entry's format.
 	placed segment.Placed
+}
+
+// The flags of a KindTxnBatch and a KindFlagged.
+const (
+	flagResumed = 1 << iota
+	flagShortLived
+)
+
+func (b *entryBatch) flags() (flags byte) {
+	if b.resumed {
+		flags |= flagResumed
+	}
+	if b.shortLived {
+		flags |= flagShortLived
+	}
+	return flags
+}
+
+// readBatchFlags reads the first byte of a payload.
+func readBatchFlags(r *codec.Reader) entryBatch {
+	flags := r.U8("flags")
+	if flags > flagResumed|flagShortLived {
+		r.Fail(0, "flags %x: %w", flags, codec.ErrNewer)
+	}
+	return entryBatch{resumed: flags&flagResumed != 0, shortLived: flags&flagShortLived != 0}
 }
 
 func encodeBatch(ms int64, b entryBatch) []byte {
 	switch {
 	case !b.of.IsZero():
 		return encodeTxnBatch(ms, b)
+	case b.shortLived:
+		data := append(newEntry(KindFlagged, ms, 1+len(b.bytes)), b.flags())
+		return append(data, b.bytes...)
 	case b.resumed:
 		return encodeEntry(KindResumed, ms, b.bytes)
 	default:
@@ -112,6 +147,12 @@ func encodeBatch(ms int64, b entryBatch) []byte {
 func decodeBatch(kind Kind, payload []byte) (entryBatch, error) {
 	if kind == KindTxnBatch {
 		return decodeTxnBatch(payload)
+	}
+	if kind == KindFlagged {
+		r := codec.NewReader(payload, ErrCorrupt)
+		b := readBatchFlags(&r)
+		b.bytes = r.Bytes(uint64(r.Len()), "batch")
+		return b, r.End()
 	}
 	return entryBatch{bytes: payload, resumed: kind == KindResumed}, nil
 }

@@ -80,6 +80,9 @@ type AppendOptions struct {
 	// AnySequence lets a transaction's producer begin at any sequence if the partition may have forgotten it. Clients
 	// before KIP-890 part 2 need this, because they do not start again at 0 with each transaction.
 	AnySequence bool
+	// Admitter decides about a producer that the partition does not know; nil admits all. It is told the RaftGroup.
+	Admitter  Admitter
+	RaftGroup ident.RaftGroupID
 }
 
 // AppendResult is the result of an append.
@@ -123,7 +126,7 @@ func (w *appendWaiter) Applied(_ ident.Index, _ ident.Term, res raftgroup.Result
 // ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrInvalidTxnState, ErrLateBatch, ErrConcurrentTransactions,
 // ErrMirror, ErrStorage, record's ErrCorrupt for bytes that are not exactly one batch, and ErrTooLarge above MaxBatch.
 // Append does not check the batch's checksum: the raftlog of each replica does, before it stores the entry (Checksum).
-// A partition with a Gate also has the errors of the Gate.
+// The result can also have the errors of a Gate and of an Admitter.
 func (p *Partition) Append(batch []byte, opt AppendOptions, done func(AppendResult)) {
 	if p.gate != nil {
 		p.appendThroughGate(batch, opt, done)
@@ -168,8 +171,12 @@ func (p *Partition) append(batch []byte, opt AppendOptions, epoch int32, done fu
 	if !opt.TxnRef.IsZero() {
 		p.Remember(h.ProducerID(), h.ProducerEpoch(), opt.TxnRef)
 	}
-	resumed := p.sm.resumes(h, ms) && (opt.TxnRef.IsZero() || opt.AnySequence)
-	b := entryBatch{bytes: batch, resumed: resumed, of: opt.TxnRef}
+	b, err := p.sm.entryFor(h, &opt, ms)
+	if err != nil {
+		fail(err)
+		return
+	}
+	b.bytes = batch
 	po := raftgroup.ProposeOptions{Term: ident.Term(epoch), Release: releaseEntry}
 	if opt.Timeout > 0 {
 		po.Deadline = now.Add(opt.Timeout)
@@ -189,7 +196,7 @@ func (p *Partition) append(batch []byte, opt AppendOptions, epoch int32, done fu
 // later batches must not overtake it.
 func (p *Partition) Refused(batch []byte) {
 	if h, err := record.Header(batch); err == nil {
-		p.sm.resumes(h, p.sm.view.Load().maxTime)
+		_, _ = p.sm.entryFor(h, &AppendOptions{}, p.sm.view.Load().maxTime) // only an Admitter has errors
 	}
 }
 

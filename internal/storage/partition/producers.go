@@ -26,6 +26,8 @@ type producer struct {
 	epoch int16
 	// n is the number of batches; the newest is the last one. It is 0 after a marker.
 	n uint8
+	// shortLived: it expires after ShortExpiration at the latest, because its client makes too many.
+	shortLived bool
 	// next is the sequence at which the producer goes on; anySequence if only markers are known of it.
 	next    int32
 	batches [cachedBatches]batchRef
@@ -41,6 +43,7 @@ func (p *producer) with(epoch int16, b batchRef) *producer {
 	next := &producer{epoch: epoch, next: nextSequence(b.lastSeq), lastTime: b.time}
 	if p != nil {
 		next.txn = p.txn
+		next.shortLived = p.shortLived
 		if p.epoch == epoch {
 			next.n = uint8(copy(next.batches[:cachedBatches-1], p.batches[max(0, int(p.n)-cachedBatches+1):p.n]))
 		}
@@ -65,6 +68,8 @@ type producers struct {
 	own            IDRange
 	// purged is the time at which expired producers were last removed.
 	purged int64
+	// purgeFrom is the id at which their removal goes on.
+	purgeFrom int64
 	// undo has the old states of the producers that changed since the last commit.
 	undo []undo
 }
@@ -87,6 +92,9 @@ func (t *producers) get(id, now int64) *producer {
 // expired reports whether a producer counts as unknown. One with an open transaction does not (rule T9).
 func (t *producers) expired(p *producer, now int64) bool {
 	age := now - p.lastTime
+	if p.shortLived && age >= ShortExpiration.Milliseconds() {
+		return !p.transactions().isOpen()
+	}
 	return age >= t.maxAge && age > 0 && !p.transactions().isOpen()
 }
 
@@ -173,6 +181,13 @@ func (t *producers) add(h record.Batch, of txnmarker.TxnRef, baseOffset, now int
 	t.change(h.ProducerID(), p)
 }
 
+// shorten makes a producer of the table short-lived.
+func (t *producers) shorten(id int64) {
+	p := *t.table.Value(id)
+	p.shortLived = true
+	t.change(id, &p)
+}
+
 // change replaces the state of a producer until the next rollback or commit.
 func (t *producers) change(id int64, p *producer) {
 	t.undo = append(t.undo, undo{id, t.set(id, p)})
@@ -186,45 +201,46 @@ func (t *producers) rollback() {
 	t.commit(math.MinInt64)
 }
 
-// commit makes the changes final. From time to time it removes expired producers.
+// commit makes the changes final. From time to time it removes expired producers, one step in each call.
 func (t *producers) commit(now int64) {
-	clear(t.undo)
-	t.undo = t.undo[:0]
 	// The first difference overflows, because purged begins as the lowest int64.
 	if age := now - t.purged; now > t.purged && (age < 0 || age >= t.maxAge/8) {
-		t.purged = now
-		t.purge(now)
-		clear(t.undo)
-		t.undo = t.undo[:0]
+		t.purgeStep(now)
+	}
+	clear(t.undo)
+	t.undo = t.undo[:0]
+	if cap(t.undo) >= forgetStep {
+		t.undo = nil // thousands of partitions would keep this much after a removal
 	}
 }
 
-// purge removes expired producers.
-func (t *producers) purge(now int64) {
-	first := len(t.undo)
-	t.table.Scan(func(id int64, p *producer) bool {
-		if t.expired(p, now) {
-			t.undo = append(t.undo, undo{id, p})
-		}
-		return true
-	})
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, u := range t.undo[first:] {
-		t.table.Delete(u.id)
-		if t.own.has(u.id) { // rule M14
-			t.forgottenBelow = max(t.forgottenBelow, u.id+1)
-		}
+// purgeStep removes the expired ones among the next producers.
+func (t *producers) purgeStep(now int64) {
+	last := t.step(t.purgeFrom, func(*producer) {})
+	t.forget(forgetting{First: t.purgeFrom, Last: last, Before: math.MinInt64}, now)
+	if last == math.MaxInt64 {
+		t.purged, t.purgeFrom = now, 0
+	} else {
+		t.purgeFrom = last + 1
 	}
+}
+
+// purge removes all expired producers.
+func (t *producers) purge(now int64) {
+	t.forget(forgetting{Last: math.MaxInt64, Before: math.MinInt64}, now)
 }
 
 // setMaxAge changes how long producers are remembered. Producers that have expired before
 // stay forgotten, on replicas that have removed them and on those that have not.
 func (t *producers) setMaxAge(maxAge, now int64) {
-	if maxAge != t.maxAge {
+	if maxAge > t.maxAge {
 		t.purge(now)
-		t.restoreMaxAge(maxAge)
 	}
+	if maxAge < t.maxAge {
+		// All replicas begin again. Otherwise an idle follower could keep producers that its leader does not see.
+		t.purged, t.purgeFrom = math.MinInt64, 0
+	}
+	t.restoreMaxAge(maxAge)
 }
 
 func (t *producers) restoreMaxAge(maxAge int64) {

@@ -23,13 +23,18 @@ func (r IDRange) has(id int64) bool { return id >= r.From && id < r.To }
 // proposal and apply.
 const expiryMargin = int64(10 * time.Second / time.Millisecond)
 
-// resumes reports whether a batch that comes at now, ms, may be the next one of a producer that was forgotten.
-func (s *StateMachine) resumes(h record.Batch, now int64) bool {
-	if h.ProducerID() < 0 {
-		return false
+// resumes reports whether a batch that comes at now, ms, may be the next one of a producer that was forgotten. known
+// and forgotten are the results of recall.
+func (s *StateMachine) resumes(h record.Batch, known *producer, forgotten bool, now int64) bool {
+	if known != nil {
+		// An entry that is on its way may remove a silent producer, or lower the expiration.
+		isSilent := now+expiryMargin-known.lastTime >= LeastExpiration.Milliseconds()
+		forgotten = isSilent && h.ProducerEpoch() == known.epoch && h.BaseSequence() == known.next
+		if !forgotten {
+			return false
+		}
 	}
-	known, forgotten := s.recall(h.ProducerID(), now+expiryMargin)
-	if known || !s.arrivals.isFirst(h) {
+	if !s.arrivals.isFirst(h) {
 		return false
 	}
 	return h.BaseSequence() > 0 && forgotten && s.upgraded()
@@ -38,18 +43,20 @@ func (s *StateMachine) resumes(h record.Batch, now int64) bool {
 // Overtakes reports whether a batch is of an unknown producer, and another batch of it has come first.
 func (p *Partition) Overtakes(h record.Batch) bool {
 	known, _ := p.sm.recall(h.ProducerID(), p.sm.view.Load().maxTime)
-	return h.ProducerID() >= 0 && !known && !p.sm.arrivals.isFirst(h)
+	return h.ProducerID() >= 0 && known == nil && !p.sm.arrivals.isFirst(h)
 }
 
-// recall reports whether a producer is known at now, and if not, whether it may have been forgotten.
-func (s *StateMachine) recall(id, now int64) (known, forgotten bool) {
+// recall returns a producer that is known at now, or else reports whether it may have been forgotten.
+func (s *StateMachine) recall(id, now int64) (known *producer, forgotten bool) {
 	s.producersMu.RLock()
 	defer s.producersMu.RUnlock()
 	if p, ok := s.table.Get(id); ok {
-		known = p.next != anySequence && !s.expired(p, now)
-		return known, !known
+		if p.next == anySequence || s.expired(p, now) {
+			return nil, true
+		}
+		return p, false
 	}
-	return false, !s.own.has(id) || id < max(s.forgottenBelow, s.older())
+	return nil, !s.own.has(id) || id < max(s.forgottenBelow, s.older())
 }
 
 // maxNotes bounds the memory for producers that do not repeat a refused batch. At the limit, all are removed.
@@ -101,4 +108,12 @@ func (a *arrivals) isFirst(h record.Batch) bool {
 	}
 	a.put(h.ProducerID(), now)
 	return true
+}
+
+// follows reports whether h can only be stored after an earlier batch of its producer. It makes no note.
+func (a *arrivals) follows(h record.Batch) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	first, ok := a.of[h.ProducerID()]
+	return ok && first.epoch == h.ProducerEpoch() && first.seq < h.BaseSequence()
 }

@@ -50,6 +50,8 @@ type Opener struct {
 	Awaits func() bool
 	// Repairs is that of segment.Options.
 	Repairs bool
+	// Producers, if set, is the sum of the sizes of the producer tables of all open replicas.
+	Producers *atomic.Int64
 }
 
 // Open is a raftgroup.OpenFunc.
@@ -71,6 +73,7 @@ func (o Opener) Open(
 	if o.Store != nil {
 		s.store = o.Store(s.watchers.notify)
 	}
+	s.nodeProducers = o.Producers
 	s.own = cmp.Or(o.Own, IDRange{To: math.MaxInt64})
 	if o.Log != nil {
 		s.planner.least = min(o.PlaceFrom, entryHeader+segment.SureBlock)
@@ -146,6 +149,9 @@ type StateMachine struct {
 	awaits   func() bool   // nil: never
 	repairs  bool
 	planner  planner
+	// nodeProducers is Opener.Producers, and counted the part of this replica.
+	nodeProducers *atomic.Int64
+	counted       atomic.Int64
 
 	// Only the apply goroutine uses these fields. They depend only on the applied entries
 	// (correctness rule 1).
@@ -268,6 +274,7 @@ func (s *StateMachine) loadProducers(st *state) {
 
 // publish makes the state visible to other goroutines and notifies the watchers.
 func (s *StateMachine) publish() {
+	s.countProducers(s.table.Len())
 	start := s.log.StartOffset()
 	s.view.Store(&view{
 		log:           s.log,
@@ -310,6 +317,7 @@ func (s *StateMachine) Install(dir string, blob []byte) error {
 
 // Close implements raftgroup.StateMachine.
 func (s *StateMachine) Close() error {
+	s.countProducers(0)
 	s.role.Store(nil)
 	s.watchers.notify()
 	return s.log.Close()

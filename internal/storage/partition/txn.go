@@ -47,6 +47,7 @@ func (t *transactions) admit(of txnmarker.TxnRef) error {
 func (p *producer) end(m txnmarker.Marker, now int64) *producer {
 	next := &producer{epoch: m.Epoch, next: anySequence, lastTime: now, txn: &transactions{ended: m.Number}}
 	if p != nil {
+		next.shortLived = p.shortLived
 		next.epoch, next.next = p.epoch, p.next
 		if m.Epoch > p.epoch {
 			next.epoch, next.next = m.Epoch, 0
@@ -55,29 +56,19 @@ func (p *producer) end(m txnmarker.Marker, now int64) *producer {
 	return next
 }
 
-// txnFlagResumed is the flag of a KindTxnBatch whose producer may begin at any sequence if it is unknown.
-const txnFlagResumed = 1
-
 // txnBatchHeader is the size of the flags and the TxnRef before the batch.
 const txnBatchHeader = 1 + txnmarker.Size
 
 func encodeTxnBatch(ms int64, b entryBatch) []byte {
 	data := newEntry(KindTxnBatch, ms, txnBatchHeader+len(b.bytes))
-	var flags byte
-	if b.resumed {
-		flags = txnFlagResumed
-	}
-	return append(b.of.Append(append(data, flags)), b.bytes...)
+	return append(b.of.Append(append(data, b.flags())), b.bytes...)
 }
 
 // decodeTxnBatch decodes the payload of a KindTxnBatch. The batch aliases it.
 func decodeTxnBatch(payload []byte) (entryBatch, error) {
 	r := codec.NewReader(payload, ErrCorrupt)
-	flags := r.U8("flags")
-	if flags > txnFlagResumed {
-		r.Fail(0, "flags %x: %w", flags, codec.ErrNewer)
-	}
-	b := entryBatch{resumed: flags == txnFlagResumed, of: txnmarker.Read(&r)}
+	b := readBatchFlags(&r)
+	b.of = txnmarker.Read(&r)
 	b.bytes = r.Bytes(uint64(r.Len()), "batch")
 	return b, r.End()
 }

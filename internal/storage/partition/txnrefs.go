@@ -36,7 +36,8 @@ func (p *Partition) TxnRef(producerID int64, epoch int16) (txnmarker.TxnRef, boo
 	if txn.isOpen() && known.epoch == epoch {
 		return txn.open, true
 	}
-	if h.epoch == epoch && h.After(txn.ended) && time.Since(h.at) < keepTxnRef {
+	keepMs := min(keepTxnRef.Milliseconds(), p.sm.maxAge/4)
+	if h.epoch == epoch && h.After(txn.ended) && time.Since(h.at).Milliseconds() < keepMs {
 		return h.TxnRef, true
 	}
 	return txnmarker.TxnRef{}, false

@@ -181,6 +181,9 @@ func (s *state) decodeWayBack(r *blobReader) error {
 		}
 		s.back.anchors, last = append(s.back.anchors, a), a
 	}
+	if err == nil && s.back.Version == 0 {
+		err = errors.New("it has no version")
+	}
 	if err == nil && (len(s.back.anchors) == 0 || last != s.back.Anchor || last.Offset > s.next) {
 		err = fmt.Errorf("it ends with the anchor %+v", last)
 	}

@@ -203,6 +203,7 @@ bench.build = go run ./test/buildcost
 bench.console = CHRONIK_TEST_NIGHTLY=1 go test -tags long -count=1 -v -run '^TestNightlyKeys$$' ./test/console
 bench.disk = $(BENCH) -run '^TestDisk$$'
 bench.fixture = $(BENCH) -run '^TestFixture$$'
+bench.floods = $(BENCH) -run '^TestFloods$$'
 bench.guard = $(BENCH) -run '^Test(Disk|Reads)$$' -rounds 3 -seconds 2 -most 3 -dearest 10 -least-reads $(LEAST_READS)
 bench.peers = go run ./test/bench/peers
 bench.reads = $(BENCH) -run '^TestReads$$' -least-reads $(LEAST_READS)
@@ -217,7 +218,7 @@ bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-st
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
-bench: ## measure (WHAT=build|console|disk|fixture|guard|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn; ARGS=FLAGS)
+bench: ## measure (WHAT=build|console|disk|fixture|floods|guard|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

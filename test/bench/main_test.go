@@ -11,6 +11,7 @@
 //	search   the search for records of the web console, and the latency of a producer beside it
 //	tier     tiered storage: remote reads, local disks, a new replica, a clone
 //	scale    the cost of idle partitions
+//	floods   careless clients: the memory of the nodes, the latency of a sound client, the time until health names them
 //	fixture  the start and the memory of a cluster for tests, and twenty such clusters at once
 //
 // ARGS passes the flags of this package: make bench WHAT=scale ARGS='-partitions 10,100'. The folder peers compares
@@ -36,8 +37,8 @@ import (
 
 var (
 	rounds  = flag.Int("rounds", 5, "disk, secure: interleaved rounds; fixture: a quarter of the starts")
-	seconds = flag.Int("seconds", 5, "disk, secure, scale: seconds of each measurement")
-	exe     = flag.String("exe", "", "disk, fixture, reads, secure, scale: measure this binary (an absolute path)")
+	seconds = flag.Int("seconds", 5, "disk, floods, secure, scale: seconds of each measurement")
+	exe     = flag.String("exe", "", "disk, fixture, floods, reads, secure, scale: the absolute path of the binary")
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

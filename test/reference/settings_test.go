@@ -65,6 +65,8 @@ So ´min.insync.replicas´ is usually 2, which is the default of ´cluster.min_i
 | setting of the topic | default of the cluster | setting of the node |
 |---|---|---|
 %s
+The cluster also has [´producer.id.expiration.ms´](../client-limits.md#producer-ids), which no single topic can have.
+
 ## Rates of single nodes
 
 Set these with Kafka's ´kafka-configs --entity-type brokers --entity-name NODE´. Without them there is no limit.

@@ -46,6 +46,8 @@ type Node struct {
 	Memory Size
 	// MaxReplicas is 0 if the limit follows from Memory.
 	MaxReplicas int
+	// MaxProducerIDs is 0 if the limit follows from Memory.
+	MaxProducerIDs int
 	// ScrubInterval is the time in which the node checks all records on its disk once. 0: never.
 	ScrubInterval time.Duration
 	Container     bool // the node runs in the container image

@@ -38,6 +38,7 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *string { return &c.Node.Rack }),
 	memorySetting(),
 	maxReplicasSetting(),
+	maxProducerIDsSetting(),
 	durationSetting("node.scrub_interval", "168h", 0, maxDuration,
 		"In this time, the node reads and checks all its records once. `0s` means never.",
 		func(c *Config) *time.Duration { return &c.Node.ScrubInterval }),

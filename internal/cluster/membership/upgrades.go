@@ -33,6 +33,7 @@ import (
 //	13 dead letters, Streams groups and their settings, in all groups: metadata.QueueEntries
 //	14 many reports of membership and requests for replacements in one entry: metadata.BulkEntries. The maintenance of
 //	   nodes, and the setting leader.racks: metadata.LeaderEntries
+//	   Short-lived producers, their removal, and producer.id.expiration.ms: metadata.ProducerEntries
 const KnownEntries = 14
 
 // upgrades remembers the nodes of older releases.

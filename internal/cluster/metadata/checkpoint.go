@@ -151,6 +151,9 @@ func (i *Image) version() int {
 	if i.hasMaintenance() || i.usesLeaderRacks() || i.usesRecordSettings() {
 		return imageVersion
 	}
+	if i.TopicDefaults()[topicconfig.ProducerExpiration] != "" {
+		return imageVersion
+	}
 	for t := range i.Topics() {
 		if t.Configs[topicconfig.DeadLetters] != "" {
 			return lettersVersion

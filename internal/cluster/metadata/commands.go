@@ -122,6 +122,7 @@ const (
 	WayBackEntries  = 12 // the rollback of promoted topics, in all groups
 	QueueEntries    = 13 // dead letters, Streams groups and their settings, in all groups
 	ScheduleEntries = 14 // the settings of share groups for pauses, delays and order
+	ProducerEntries = 14 // short-lived producers, their removal, and the setting producer.id.expiration.ms
 	BulkEntries     = 14 // many reports of membership and requests for replacements in one entry
 	LeaderEntries   = 14 // the maintenance of nodes, and the setting leader.racks
 	RecordEntries   = 14 // the topic settings of schema validation and of delayed jobs
@@ -147,6 +148,11 @@ func Entries(c Command) int {
 			return QueueEntries
 		}
 	case *AlterConfigs:
+		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool {
+			return r.names(topicconfig.ProducerExpiration)
+		}) {
+			return ProducerEntries
+		}
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.names(topicconfig.LeaderRacks) }) {
 			return LeaderEntries
 		}

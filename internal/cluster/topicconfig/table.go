@@ -342,7 +342,7 @@ func (s *Setting) Stores(value *string, topic map[string]string) bool {
 	if s.Name == DeadLetters || IsRecordSetting(s.Name) {
 		return topic[s.Name] != "" || value != nil && *value != s.Default
 	}
-	if _, set := topic[s.Name]; s.Name == LeaderRacks {
+	if _, set := topic[s.Name]; s.Name == LeaderRacks || s.Name == ProducerExpiration {
 		return set || value != nil
 	}
 	return !s.Unstored
@@ -365,6 +365,7 @@ var byBroker = func() map[string]*Setting {
 			m[s.Broker] = s
 		}
 	}
+	m[ProducerExpiration] = &producerExpiration
 	return m
 }()
 

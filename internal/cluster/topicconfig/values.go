@@ -30,6 +30,8 @@ type Values struct {
 	RemoteStorage bool
 	// DeadLetters is errors.deadletterqueue.group.enable.
 	DeadLetters bool
+	// ProducerExpirationMs is producer.id.expiration.ms.
+	ProducerExpirationMs int64
 	// DeliverAt is share.deliver.at.enable.
 	DeliverAt  bool
 	Validation Validation
@@ -44,6 +46,7 @@ var defaults = func() Values {
 	for i := range Table {
 		v.set(Table[i].Name, Table[i].Default)
 	}
+	v.set(ProducerExpiration, producerExpiration.Default)
 	return v
 }()
 
@@ -104,6 +107,8 @@ func (v *Values) set(name, value string) {
 		setNumber(value, &v.MinCompactionLagMs)
 	case "min.insync.replicas":
 		setNumber(value, &v.MinInsyncReplicas)
+	case ProducerExpiration:
+		setNumber(value, &v.ProducerExpirationMs)
 	case RemoteStorage:
 		v.RemoteStorage = value == "true"
 	case "retention.bytes":

@@ -78,6 +78,7 @@ func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 			Log:       s.rlog.Replica(spec.Replica),
 			Store:     s.remoteStore(spec),
 			Repairs:   true,
+			Producers: &s.producerLimit.Used,
 			PlaceFrom: int(s.cfg.Raftlog.WriteOnceBytes),
 		}.Open
 	case ident.KindOffsets:

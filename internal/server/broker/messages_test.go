@@ -88,6 +88,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 				"probe.complain", `{"probe":"p","from":"127.0.0.1","address":"a:1","failing_ms":7,"reached":2}`,
 				`error: it does not serve clients at "a:1"`,
 			},
+			{"producers.full", `{"node":2,"percent":80}`, ""},
 			{"tier.usable", "", "false"},
 			{"tier.cold_topics", "", "null"},
 			{"partition.cold_segments", `{"7":100}`, "null"},

@@ -89,6 +89,7 @@ func (s *session) makeMethods() {
 	s.clones.AddMethods(m)
 	s.tiers.AddMethods(m)
 	s.upkeep.AddMethods(m)
+	s.producerLimit.AddMethods(m)
 	s.repairs.AddMethods(m)
 	methodKafka.Handle(m, s.serveAsked)
 	s.methods = m.Methods

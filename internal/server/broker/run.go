@@ -20,6 +20,7 @@ import (
 	"chronik/internal/server/auth"
 	"chronik/internal/server/health"
 	"chronik/internal/server/kafka"
+	"chronik/internal/server/producerids"
 	"chronik/internal/server/wire"
 	"chronik/internal/storage/diskguard"
 	"chronik/internal/storage/segment"
@@ -101,9 +102,12 @@ func (s *session) makeKafka() {
 	budget := s.cfg.Budget()
 	s.audit = audit.New(s.log)
 	s.logins = auth.NewLogins(s.cfg, s.meta.Image, s.audit, s.b.loginCounts, s.log)
+	s.producerLimit = producerids.New(producerids.Options{
+		Self: &s.self, Partitions: &s.served.partitions, Usage: &s.usage, Max: s.cfg.MaxProducerIDs(),
+	})
 	s.kafka = kafka.NewHandler(kafka.Options{
 		Cluster: cluster{s}, Metrics: s.b.kafka, Wall: s.b.opt.Wall, AppendTime: s.clock.Now,
-		Logger: s.log, Audit: s.audit,
+		Logger: s.log, Audit: s.audit, Producers: s.producerLimit,
 		Yield:        snapshot.NewEagerYield(s.b.traffic.Waits(), int64(s.cfg.Kafka.YieldBytesPerSecond)).Wait,
 		SessionBytes: budget.Sessions,
 	})
@@ -176,6 +180,7 @@ func (s *session) start(ctx context.Context) error {
 	s.member.PublishListeners(ctx, furtherListeners(s.cfg))
 	s.clock.Compare(ctx, s.self)
 	s.tasks.Go(func() { s.upkeep.Run(ctx) })
+	s.tasks.Go(func() { s.producerLimit.Run(ctx) })
 	s.tasks.Go(func() { s.txns.Run(ctx) })
 	s.tasks.Go(func() { s.shareLink.Run(ctx) })
 	s.tasks.Go(func() { s.shareView.Run(ctx) })

@@ -42,6 +42,7 @@ import (
 	"chronik/internal/server/complaints"
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/observe"
+	"chronik/internal/server/producerids"
 	"chronik/internal/server/traffic"
 	"chronik/internal/server/usage"
 	"chronik/internal/server/wire"
@@ -87,6 +88,8 @@ type clientSide struct {
 	complaints *complaints.Box
 	// producerIDs is the rest of this node's block of producer ids.
 	producerIDs producerIDs
+	// producerLimit bounds the producer ids that the replicas remember.
+	producerLimit *producerids.Limit
 	// producersAtStart is above the ids of all producers that existed when the node began to serve clients.
 	producersAtStart atomic.Int64
 }

@@ -48,8 +48,10 @@ type produce struct {
 	reply replyFunc
 	// forbidden: the client may not use the transactional id.
 	forbidden error
-	// parked: a batch waits for a mirror, which has a copy of it.
+	// parked: a batch waits for a mirror, which has a copy of it. Or the response has a pause.
 	parked bool
+	// pause is the time.Duration for which the response waits, because the client makes too many producers.
+	pause atomic.Int64
 	// pending is 1 for the request itself plus 1 for each batch in progress.
 	// The goroutine that decrements it to 0 replies.
 	pending atomic.Int64
@@ -82,6 +84,7 @@ func produceRecords(
 	c.appendTxn()
 	c.forgetRecords()
 	r.Release() // Append has copied the batches
+	c.slowFlood()
 	if c.parked {
 		r.Park()
 	}
@@ -164,6 +167,9 @@ func (c *produce) partition(
 		Acks:    c.req.Acks,
 		Timeout: produceTimeout(c.req.TimeoutMillis),
 		MinISR:  rules.minISR(mp),
+
+		Admitter:  c,
+		RaftGroup: mp.RaftGroup,
 	}
 	if batch.IsTransactional() {
 		if err := c.addToTxn(txnBatch{batch, *rules, mp.RaftGroup, p, opt, resp}); err != nil {

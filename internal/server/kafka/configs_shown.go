@@ -155,8 +155,9 @@ func (h *configRequests) shownNode(img *metadata.Image, node ident.NodeID) []sho
 		shown = append(shown, shownConfig{name: name, typ: typeOf(value), readOnly: true}.with(v))
 	}
 	defaults := img.TopicDefaults()
-	for i := range topicconfig.Table {
-		s := &topicconfig.Table[i]
+	settings := append(slices.Clone(topicconfig.Table), *topicconfig.FindBroker(topicconfig.ProducerExpiration))
+	for i := range settings {
+		s := &settings[i]
 		if s.Broker == "" {
 			continue
 		}

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/security/quota"
+	"chronik/internal/server/producerids"
 	"chronik/internal/server/wire"
 )
 
@@ -30,6 +31,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Audit records refusals and changes; nil records nothing.
 	Audit *audit.Log
+	// Producers decides about new producer ids; nil admits all.
+	Producers *producerids.Limit
 	// Yield returns when n more bytes of a backlog may be sent without harm to producers; nil: they never wait.
 	Yield func(ctx context.Context, n int) error
 	// SessionBytes bounds the memory of all fetch sessions; 0: maxSessionsBytes.
@@ -94,7 +97,9 @@ func NewHandler(opt Options) *Handler {
 		access:  rights,
 		quotas:  limits,
 
-		produce: produceRequests{rights, codes, view, settings, cluster, wall, opt.AppendTime, recompressions},
+		produce: produceRequests{
+			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime, recompressions,
+		},
 		fetch: fetchRequests{
 			rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, opt.Yield,
 			reads,

@@ -3,6 +3,8 @@ package kafka
 import (
 	"context"
 	"time"
+
+	"chronik/internal/server/producerids"
 )
 
 // The handlers of requests are functions. Their first parameter is one of the types below, which names all that the
@@ -23,6 +25,7 @@ type produceRequests struct {
 		Disk
 		Mirroring
 	}
+	producers        *producerids.Limit // nil: there is none
 	wall, appendTime func() time.Time
 	// recompressions limits the batches that are compressed anew at the same time, and so their memory.
 	recompressions chan struct{}

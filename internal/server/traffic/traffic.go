@@ -52,7 +52,7 @@ func (m measured) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.
 			if !hasErrors(resp) {
 				m.t.bytesIn.Add(bytes)
 				m.t.recordsIn.Add(records)
-				m.t.produced(req.Received)
+				m.t.produced(req.Received.Add(req.Waited))
 			}
 			reply(resp)
 		})

@@ -30,7 +30,7 @@ type Request struct {
 	Body          kmsg.Request
 	Size          int       // the frame's bytes, without the size field
 	Received      time.Time // when its last byte was here
-	// Waited is how long a Fetch request has waited for new records. The handler sets it before it replies.
+	// Waited is how long a Fetch has waited for records, or a Produce was paused. It is set before the reply.
 	Waited time.Duration
 
 	attached Amount

@@ -142,6 +142,7 @@ func (u *Upkeep) proposeSettings(ctx context.Context, img *metadata.Image) (prop
 			proposed = true
 		}
 		want := p.Config()
+		want.ProducerMaxAgeMs = set.ProducerExpirationMs
 		want.SegmentBytes, want.SegmentMs = segmentLimits(set)
 		if set.RemoteStorage {
 			want = localLimits(want, set, p.Stats().Segments)

@@ -1,0 +1,19 @@
+package metadata
+
+import (
+	"testing"
+
+	"chronik/internal/cluster/topicconfig"
+)
+
+func TestProducerExpirationNeedsNewNodes(t *testing.T) {
+	ops := []ConfigAlterOp{{Name: topicconfig.ProducerExpiration, Value: new("60000")}}
+	if got := Entries(&AlterConfigs{Resources: []AlterResource{{Type: ResourceBroker, Ops: ops}}}); got != 14 {
+		t.Errorf("generation %d", got)
+	}
+	var img Image
+	img.tree.configs.Set(allNodes, map[string]string{topicconfig.ProducerExpiration: "60000"})
+	if got := img.version(); got != 11 {
+		t.Errorf("version %d", got)
+	}
+}

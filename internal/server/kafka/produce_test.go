@@ -71,6 +71,7 @@ func TestProducePassesOptionsOn(t *testing.T) {
 				}
 			})
 		opt := parts[0].opts[len(parts[0].opts)-1]
+		opt.Admitter, opt.RaftGroup = nil, 0 // the tests of package producerids need these
 		// Seven of three replicas can never have a batch.
 		if want := (partition.AppendOptions{Acks: acks, Timeout: 1500 * time.Millisecond, MinISR: 3}); opt != want {
 			t.Errorf("acks %d: %+v, want %+v", acks, opt, want)

@@ -12,5 +12,6 @@
 //	ordered             a sorted map with cheap copies
 //	metric, logsum      metrics; sums of repeated log lines
 //	logqueue            the writer of the log, which never blocks a node
+//	nodelog, redact     the level and the recent lines of the log; texts without secrets
 //	testkit             helpers for tests
 package base

@@ -13,9 +13,11 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
+	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
 	"chronik/internal/client/records"
+	"chronik/internal/client/search"
 )
 
 const topicUsage = "the dead-letter topic, if it is not the group's present one"
@@ -23,6 +25,8 @@ const topicUsage = "the dead-letter topic, if it is not the group's present one"
 func newDeadLetters(b *connect.Bootstrap) *cobra.Command {
 	var l ui.Listing
 	var q operate.LetterQuery
+	var where, registry string
+	var decode bool
 	c := &cobra.Command{
 		Use: "dead-letters GROUP", Short: "list the jobs that a share group has given up", Args: cobra.ExactArgs(1),
 		Long: `List the jobs that a share group has given up, the oldest first.
@@ -36,8 +40,21 @@ A member has rejected them, or they have used up their tries. The group needs a 
 'chronik group retry' sends their jobs back, and 'chronik group dismiss' takes letters off the list.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			q.Group = args[0]
+			filter, err := search.ParseConditions(search.Conditions{Where: where})
+			if err != nil {
+				return ui.Usagef("%w", err)
+			}
+			by := operate.LetterSearch{Filter: filter}
+			if decode || c.Flags().Changed("registry") {
+				client, err := (&schema.RegistryFlags{URLs: registry, Bootstrap: b.Addrs}).Open(c)
+				if err != nil {
+					return err
+				}
+				defer client.Close()
+				by.Schemas = client
+			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				found, err := cl.DeadLetters(ctx, q)
+				found, err := cl.DeadLetters(ctx, q, by)
 				switch {
 				case err != nil:
 					return err
@@ -47,6 +64,11 @@ A member has rejected them, or they have used up their tries. The group needs a 
 					found.Warnings = append(found.Warnings, "These are only the oldest letters.")
 				}
 				ui.Warn(c.ErrOrStderr(), found.Warnings...)
+				warnOfUndecoded(c.ErrOrStderr(), found.Letters)
+				if filter != nil && len(found.Letters) == 0 && !l.AsJSON() {
+					_, err := fmt.Fprintf(c.OutOrStdout(), "the search finds no dead letter in %s\n", found.Topic)
+					return err
+				}
 				return printLetters(c.OutOrStdout(), &l, found)
 			})
 		},
@@ -54,7 +76,22 @@ A member has rejected them, or they have used up their tries. The group needs a 
 	l.Register(c)
 	c.Flags().StringVar(&q.Topic, "topic", "", topicUsage)
 	c.Flags().BoolVar(&q.Handled, "handled", false, "also list the letters that were sent back or dismissed")
+	c.Flags().StringVar(&where, "where", "", "list only letters with this text, or that meet conditions such as "+
+		"'status = PAID and total > 990'; values with a schema need --decode")
+	c.Flags().StringVar(&registry, "registry", "", "decode keys and values with the schema registry at these URLs")
+	c.Flags().BoolVar(&decode, "decode", false,
+		"decode keys and values with the schema registry that the schema commands use")
 	return c
+}
+
+// warnOfUndecoded names the first value that could not be decoded.
+func warnOfUndecoded(w io.Writer, letters []operate.DeadLetter) {
+	for i := range letters {
+		if d := letters[i].ValueDecoded; d != nil && d.Error != "" {
+			ui.Warn(w, fmt.Sprintf("the value of letter %s cannot be decoded: %s", letters[i].ID, d.Error))
+			return
+		}
+	}
 }
 
 func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error {
@@ -75,11 +112,19 @@ func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error 
 			one.Time.Local().Format(time.DateTime),
 			one.Topic, fmt.Sprint(one.Partition), fmt.Sprint(one.Offset),
 			reason, fmt.Sprint(one.Tries),
-			preview(one.Value), preview(one.Key),
+			preview(readable(one.Value, one.ValueDecoded)), preview(readable(one.Key, one.KeyDecoded)),
 		})
 	}
 	header := []string{"ID", "STATE", "WRITTEN", "TOPIC", "PARTITION", "OFFSET", "REASON", "TRIES", "VALUE"}
 	return l.PrintWide(w, found, header, []string{"KEY"}, rows)
+}
+
+// readable returns the JSON of a key or value if it was decoded, or else its bytes.
+func readable(b []byte, d *search.Decoded) []byte {
+	if d == nil || d.Error != "" {
+		return b
+	}
+	return []byte(d.JSON)
 }
 
 // preview returns the beginning of a key or value, without characters that a terminal would obey.

@@ -66,6 +66,10 @@ type ListDeadLetters struct {
 	Handled bool `query:"handled"`
 	// The highest number of letters in the answer.
 	Limit *int `query:"limit" min:"1" max:"100000" default:"1000"`
+	// Add the JSON of keys and values that have a schema.
+	Decode bool `query:"decode"`
+	// Plain text, or conditions such as `status = PAID and total > 990`. docs/search.md describes them.
+	Where string `query:"where"`
 }
 
 // RetryDeadLetters sends the jobs of dead letters back to their queue, or dismisses the letters. The request needs `id`

@@ -19,7 +19,9 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/param"
 	"chronik/internal/client/records"
+	"chronik/internal/client/search"
 	"chronik/internal/coordinator/share/deadletter"
+	"chronik/internal/schema/schemaclient"
 	"chronik/internal/storage/record"
 )
 
@@ -43,6 +45,17 @@ type LetterQuery struct {
 	Handled bool
 	// Limit is 0 for MaxLetters.
 	Limit int
+}
+
+// LetterSearch decodes the letters of a list, and selects them by their content. It is no part of LetterQuery, because
+// a retry must see all letters: it notes the offsets between them as handled.
+type LetterSearch struct {
+	// Filter is nil for all letters.
+	Filter *search.Filter
+	// Schemas is nil if nothing is to be decoded.
+	Schemas schemaclient.Finder
+	// Pace may be nil.
+	Pace *records.Pace
 }
 
 // DeadLetters has the dead letters of a share group.
@@ -82,6 +95,12 @@ type DeadLetter struct {
 	// Key and Value have the first bytes of the letter's copy of the job. They are null without a copy.
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
+	// KeyBytes and ValueBytes are their full lengths.
+	KeyBytes   int `json:"key_bytes"`
+	ValueBytes int `json:"value_bytes"`
+	// KeyDecoded and ValueDecoded are nil unless decoding is wanted, and for bytes without the id of a schema.
+	KeyDecoded   *search.Decoded `json:"key_decoded,omitempty"`
+	ValueDecoded *search.Decoded `json:"value_decoded,omitempty"`
 
 	topicID string
 	// at has the letter, and then its duplicates. They are written if a leader fails before it has noted the first.
@@ -141,15 +160,38 @@ type letterScan struct {
 	topicID string
 }
 
-// DeadLetters lists dead letters.
-func (c *Cluster) DeadLetters(ctx context.Context, q LetterQuery) (*DeadLetters, error) {
-	l, err := c.readLetters(ctx, q)
+// DeadLetters lists the dead letters that a search finds.
+func (c *Cluster) DeadLetters(ctx context.Context, q LetterQuery, by LetterSearch) (*DeadLetters, error) {
+	l, err := c.scanLetters(ctx, q, by)
 	if err != nil {
 		return nil, err
+	}
+	if by.Filter != nil {
+		l.explain(by.Filter)
 	}
 	c.markUncommitted(ctx, l)
 	l.warnOfUnfinished()
 	return &l.DeadLetters, nil
+}
+
+// explain adds the reasons why a filter may have missed letters.
+func (l *letterScan) explain(f *search.Filter) {
+	for _, d := range f.Doubts() {
+		l.warn(d.String())
+	}
+	l.warn(f.Unseen()...)
+	if absent := f.Absent(); len(l.Letters) == 0 && len(absent) > 0 {
+		l.warn(absent[0])
+	}
+}
+
+// warn adds the warnings that the list does not have yet.
+func (l *letterScan) warn(warnings ...string) {
+	for _, text := range warnings {
+		if !slices.Contains(l.Warnings, text) {
+			l.Warnings = append(l.Warnings, text)
+		}
+	}
 }
 
 // markUncommitted sets Transaction in the letters whose jobs can be read soon. A retry looks at each job itself.
@@ -179,6 +221,10 @@ func ErrNoDeadLetterTopic(group string) error {
 }
 
 func (c *Cluster) readLetters(ctx context.Context, q LetterQuery) (*letterScan, error) {
+	return c.scanLetters(ctx, q, LetterSearch{})
+}
+
+func (c *Cluster) scanLetters(ctx context.Context, q LetterQuery, by LetterSearch) (*letterScan, error) {
 	topic, err := c.letterTopic(ctx, q)
 	l := &letterScan{DeadLetters: DeadLetters{Group: q.Group, Topic: topic, Letters: []DeadLetter{}}}
 	if err != nil || topic == "" {
@@ -196,6 +242,10 @@ func (c *Cluster) readLetters(ctx context.Context, q LetterQuery) (*letterScan, 
 	l.Unwritten, l.Warnings = l.queues.unwritten()
 	page := &records.Query{
 		Topic: topic, Partition: -1, Next: param.Offsets{}, Limit: lettersPage, MaxBytes: max(previewBytes, len(q.Group)+1),
+		Filter: by.Filter, Pace: by.Pace,
+	}
+	if by.Schemas != nil {
+		page.Decoder = search.NewDecoder(by.Schemas, topic)
 	}
 	for partition, done := range l.done {
 		if !q.Handled {
@@ -213,6 +263,7 @@ func (c *Cluster) readLetters(ctx context.Context, q LetterQuery) (*letterScan, 
 			e := found.Errors[0]
 			return nil, api.Errorf(records.ErrNoRecords, "%s: %s", records.PartitionName(topic, e.Partition), e.Error)
 		}
+		l.warn(found.Warnings...)
 		l.addPage(page.Next, found, jobs, q.Handled)
 		page.Next, l.More = found.Next, !found.End
 	}
@@ -316,6 +367,7 @@ func letterOf(r *records.Record, group string) (DeadLetter, bool) {
 	at := letterPlace{r.Partition, r.Offset}
 	return DeadLetter{
 		ID: at.String(), Time: r.Time, Key: r.Key, Value: r.Value,
+		KeyBytes: r.KeyBytes, ValueBytes: r.ValueBytes, KeyDecoded: r.KeyDecoded, ValueDecoded: r.ValueDecoded,
 		Topic: h[deadletter.HeaderTopic], Partition: int32(partition), Offset: int64(offset),
 		Tries: tries, Rejected: strings.Contains(h[deadletter.HeaderMessage], "rejected"),
 		topicID: h[deadletter.HeaderTopicID], at: []letterPlace{at},

@@ -11,6 +11,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/search"
+	"chronik/internal/security/acl"
 )
 
 var groupRoutes = []route{
@@ -88,7 +90,16 @@ func alterGroup(ctx context.Context, c kafka, r adminapi.AlterGroup) (api.Altere
 }
 
 func listDeadLetters(ctx context.Context, c kafka, r adminapi.ListDeadLetters) (*operate.DeadLetters, error) {
-	return c.DeadLetters(ctx, operate.LetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled, Limit: *r.Limit})
+	filter, err := search.ParseConditions(search.Conditions{Where: r.Where})
+	if err != nil {
+		return nil, err
+	}
+	by := operate.LetterSearch{Filter: filter, Pace: c.server.pace}
+	if r.Decode || filter != nil {
+		by.Schemas = c.server.registryOf(&acl.Client{Local: true}) // as in searchRecords
+	}
+	q := operate.LetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled, Limit: *r.Limit}
+	return c.DeadLetters(ctx, q, by)
 }
 
 func retryDeadLetters(ctx context.Context, c kafka, r adminapi.RetryDeadLetters) (*operate.Retried, error) {

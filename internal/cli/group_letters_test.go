@@ -1,0 +1,27 @@
+package cli
+
+import (
+	"net/http/httptest"
+	"testing"
+)
+
+func TestSearchDeadLetters(t *testing.T) {
+	o := withDeadLetters(t)
+	registry := httptest.NewServer(&cannedRegistry{answers: map[string]string{
+		"GET /schemas/ids/7": `{"schema":"{\"type\":\"record\",\"name\":\"J\",` +
+			`\"fields\":[{\"name\":\"total\",\"type\":\"int\"}]}"}`,
+	}})
+	defer registry.Close()
+	avro := func(total byte) []byte { return []byte{0, 0, 0, 0, 7, 2 * total} }
+	o.produce(madeLetter("jobs", "orders", 0, avro(5)), madeLetter("jobs", "orders", 1, avro(9)),
+		madeLetter("others", "orders", 2, avro(20)))
+	list := "group dead-letters jobs --registry " + registry.URL
+	o.shows(list, `{"total":5}`, `{"total":9}`)
+	o.shows(list+" --where total>6", "VALUE\n0:1 waiting")
+	o.shows(list+" --where total>10", "the search finds no dead letter")
+	o.shows(list+" --where totl>6", "totl", "the search finds no dead letter")
+	o.shows("group dead-letters jobs --where total>6", "schema", "the search finds no dead letter")
+	if got := o.waiting(); got != "0:0 0:1" {
+		t.Errorf("after the searches, these wait: %s", got)
+	}
+}

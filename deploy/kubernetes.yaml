@@ -111,6 +111,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: CHRONIK_NODE_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            - name: CHRONIK_CLUSTER_NAME
+              value: $(POD_NAMESPACE)/chronik
             - name: CHRONIK_KAFKA_ADVERTISED
               value: $(POD_NAME).chronik-nodes.$(POD_NAMESPACE).svc:9092
             - name: CHRONIK_ADMIN_ADVERTISED

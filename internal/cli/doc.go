@@ -9,5 +9,6 @@
 //	cluster                                        cluster, status, health, probe, verify and restore
 //	node, dev                                      start, config and debug; dev and demo
 //	ui, connect, devcluster                        shared: flags, output and questions; requests; a local cluster
+//	bundle                                         collects a debug bundle; its command and log-level are in cluster
 //	devnode                                        the part of a local cluster's node that takes faults
 package cli

@@ -173,6 +173,10 @@ chronik bench compact --bytes 100MB --distinct 0.01
 chronik bench mirror --from kafka1:9092 --seconds 5
 chronik bench tier --bytes 400MB --segment-bytes 4MiB
 chronik bench snapshot --only stall
+chronik debug bundle
+chronik debug bundle report.zip --admin 127.0.0.1:9292
+chronik debug log-level debug --node 2 --for 5m
+chronik debug log-level reset
 chronik debug raftlog data/raftlog/00000001.log
 chronik debug segment 00000000000000000000.seg
 chronik debug snapshot checkpoint

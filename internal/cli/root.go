@@ -103,11 +103,13 @@ func newRoot() *cobra.Command {
 		return ui.Usagef("%w", err)
 	})
 	addVersionFlag(root)
+	debug := node.Debug()
+	debug.AddCommand(cluster.Bundle(version), cluster.LogLevel())
 	root.AddCommand(
 		node.Start(version), dev.Command(), dev.Demo(), cluster.Status(), cluster.Health(), cluster.Verify(),
 		topic.Command(), records.Produce(), records.Consume(),
 		group.Command(), txn.Command(), acl.Command(), quota.Command(),
-		snapshot.Command(), cluster.Command(), cluster.Restore(), node.Config(), node.Debug(), bench.Command(),
+		snapshot.Command(), cluster.Command(), cluster.Restore(), node.Config(), debug, bench.Command(),
 		newVersion(), newReference(),
 		newCompletion(),
 		cert.Command(), node.Ready(), node.Advertise(),

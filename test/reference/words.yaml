@@ -117,6 +117,7 @@ parameters:
   "{mirror}": The name of the mirror.
   "{subject}": The name of the subject.
   "{version}": The number of the version, or `latest`.
+  "{file}": One of `node.json`, `settings.json`, `host.txt` and `log.txt`.
   "{path}": The rest of the path. It may have slashes.
   dry_run: Check the request and show its result, but change nothing.
   topic: The name of the topic.
@@ -157,6 +158,9 @@ sections:
   - name: Security
     file: security.go
     description: Logins, users, ACLs and quotas. Until the ACL mode is `on`, only superusers can change users and ACLs.
+  - name: Debugging
+    file: debug.go
+    description: The parts of a debug bundle, and the log level. docs/troubleshooting.md has the commands.
   - name: Console and profiles
     file: console.go
     description: Pages for people.
@@ -173,6 +177,9 @@ extras:
   GetMetrics:
     responses:
       "200": {description: The metrics in the format of Prometheus., content: {text/plain: {}}}
+  GetDebugFile:
+    responses:
+      "200": {description: The file., content: {text/plain: {}}}
   SearchRecords:
     refusal: search.WhereError
   SendRecord:

@@ -111,6 +111,7 @@ monitoring:
   secret: ""
 
 # Further settings of the nodes, such as topic.auto_create: false. See docs/reference/node-settings.md.
+# The console shows cluster.name, which is NAMESPACE/RELEASE unless you set it here.
 settings: {}
 
 serviceAccount:

@@ -40,7 +40,7 @@ func printStatus(w io.Writer, l *ui.Listing, v *health.View) error {
 		return ui.PrintJSON(w, v)
 	}
 	PrintHealth(w, &v.Health)
-	fmt.Fprintf(w, "\ncluster %s\n%s\n\n", ui.OrDash(v.Cluster.ClusterID), BackupLine(v.Backup, time.Now()))
+	fmt.Fprintf(w, "\ncluster %s\n%s\n\n", clusterTitle(v.Cluster), BackupLine(v.Backup, time.Now()))
 	if err := printNodes(w, l, v); err != nil {
 		return err
 	}
@@ -55,6 +55,14 @@ func printStatus(w io.Writer, l *ui.Listing, v *health.View) error {
 	}
 	fmt.Fprintln(w)
 	return printTransfers(w, l, v.Transfers)
+}
+
+// clusterTitle returns the id of a cluster, and its name if it has one.
+func clusterTitle(cl *api.Cluster) string {
+	if cl.Name == "" {
+		return ui.OrDash(cl.ClusterID)
+	}
+	return fmt.Sprintf("%s (%s)", ui.OrDash(cl.ClusterID), cl.Name)
 }
 
 // shownRows is the number of transfers or compactions that status lists without -o wide.

@@ -11,6 +11,9 @@ import (
 // heldVariable is set for a node that Start has started. Older releases would refuse a name that begins with CHRONIK_.
 const heldVariable = "HELD_BY_CHRONIK_DEV"
 
+// IsNode reports whether this process is a node that Start has started.
+func IsNode() bool { return os.Getenv(heldVariable) != "" }
+
 // releaseText is the input that releases a node: one line with the directory that needs no syncs, if there is one.
 func (c *Cluster) releaseText() string {
 	if c.Unsynced {

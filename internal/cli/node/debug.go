@@ -16,7 +16,9 @@ import (
 
 // Debug returns the command 'chronik debug'.
 func Debug() *cobra.Command {
-	c := &cobra.Command{Use: "debug", Short: "print a data file in readable form", Args: cobra.NoArgs}
+	c := &cobra.Command{
+		Use: "debug", Short: "pack a bug report, change the log level, or print a data file", Args: cobra.NoArgs,
+	}
 	dump := func(name, short string, f func(vfs.FS, string, io.Writer) error) *cobra.Command {
 		return &cobra.Command{
 			Use: name + " FILE", Short: short, Args: cobra.ExactArgs(1),

@@ -17,6 +17,8 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/logqueue"
 	"chronik/internal/base/logsum"
+	"chronik/internal/base/nodelog"
+	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/devnode"
 	"chronik/internal/cli/ui"
 	"chronik/internal/server/broker"
@@ -44,10 +46,10 @@ func Start(version string) *cobra.Command {
 						"docs/kubernetes.md#zones",
 				}
 			}
-			queue, err := newLogQueue(cfg)
-			if err != nil {
-				return err
+			if cfg.Cluster.Name == "" && devcluster.IsNode() {
+				cfg.Cluster.Name = "dev" // a flag would stop the nodes of older releases
 			}
+			queue := newLogQueue(cfg)
 			err = runNode(c.Context(), cfg, queue, version, c.OutOrStdout())
 			if flushed := queue.Flush(); !flushed && err != nil {
 				return &ui.ExitError{Code: 1} // the message would hang, too, and nobody would restart the node
@@ -74,7 +76,13 @@ func warningsHere(cfg *config.Config) []*hint.Error {
 
 // runNode runs the node until ctx ends. It returns an error if the node had to stop.
 func runNode(ctx context.Context, cfg *config.Config, queue *logqueue.Queue, version string, out io.Writer) error {
-	handler := logsum.New(queue.Handlers())
+	var level slog.Level
+	if err := level.UnmarshalText([]byte(cfg.Log.Level)); err != nil {
+		return fmt.Errorf("log.level: %w", err)
+	}
+	logs := nodelog.New(level)
+	common, audit := queue.Handlers()
+	handler := logsum.New(logs.Wrap(common), logs.Wrap(audit))
 	defer handler.Close()
 	log := slog.New(handler)
 	free := cfg.HasFreePort()
@@ -84,7 +92,8 @@ func runNode(ctx context.Context, cfg *config.Config, queue *logqueue.Queue, ver
 		log.Warn(w.Msg, "hint", w.Hint)
 	}
 	b, err := devnode.Start(ctx, broker.Options{
-		Config: cfg, Log: log, DroppedLines: queue.Dropped, Version: version, Memory: int64(memoryLimit(os.ReadFile)),
+		Config: cfg, Log: log, Logs: logs, DroppedLines: queue.Dropped, Version: version,
+		Memory: int64(memoryLimit(os.ReadFile)),
 	})
 	if err != nil {
 		return err
@@ -113,17 +122,12 @@ func printAddresses(out io.Writer, cfg *config.Config) error {
 	return json.NewEncoder(out).Encode(line)
 }
 
-func newLogQueue(cfg *config.Config) (*logqueue.Queue, error) {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(cfg.Log.Level)); err != nil {
-		return nil, fmt.Errorf("log.level: %w", err)
-	}
-	opts := &slog.HandlerOptions{Level: level}
+func newLogQueue(cfg *config.Config) *logqueue.Queue {
 	node := []slog.Attr{slog.String("node", strconv.Itoa(int(cfg.Node.ID)))}
 	return logqueue.New(os.Stderr, func(w io.Writer) slog.Handler {
 		if cfg.Log.Format == "json" {
-			return slog.NewJSONHandler(w, opts).WithAttrs(node)
+			return slog.NewJSONHandler(w, nil).WithAttrs(node)
 		}
-		return slog.NewTextHandler(w, opts).WithAttrs(node)
-	}), nil
+		return slog.NewTextHandler(w, nil).WithAttrs(node)
+	})
 }

@@ -85,13 +85,21 @@ type TopicSetting struct {
 
 // Login describes the user of a request.
 type Login struct {
-	// Required is false unless admin.security is users. Then the other fields are empty.
+	// Required is false unless admin.security is users. Then the fields about the user are empty.
 	Required  bool   `json:"required"`
 	User      string `json:"user,omitempty"`
 	Superuser bool   `json:"superuser,omitempty"`
 	// Session is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token.
 	Session bool      `json:"session,omitempty"`
 	Until   time.Time `json:"until,omitzero"`
+	// ClusterName is the setting cluster.name of the node.
+	ClusterName string `json:"cluster_name,omitempty"`
+}
+
+// Permissions has the changes that a user may not make.
+type Permissions struct {
+	// Refused has the missing permission for each such POST operation, by its name, such as DeleteTopic.
+	Refused map[string]string `json:"refused"`
 }
 
 // NewCheckpoints is an api.RequestedCheckpoints of one node. Without Requested, it is an api.TakenCheckpoints of all.

@@ -10,6 +10,17 @@ type GetLogin struct {
 	Op[Login] `route:"GET /v1/login" needs:"login"`
 }
 
+// GetPermissions lists the changes for which the user lacks a permission. The console disables their buttons. If a name
+// is left out, a permission on any resource of that type is enough. The request is not recorded as a refusal.
+type GetPermissions struct {
+	Op[Permissions] `route:"GET /v1/permissions" needs:"login"`
+
+	Topic           string `query:"topic"`            // The topic that the changes are about.
+	Group           string `query:"group"`            // Their group.
+	Subject         string `query:"subject"`          // The subject that would get a schema.
+	TransactionalID string `query:"transactional_id"` // The id whose transaction would be aborted.
+}
+
 // LogIn exchanges a password or a token for a session. The answer sets the cookie of the session. The status is 409 if
 // the admin address has no logins.
 // Permission: any password or token. The request needs TLS.

@@ -11,7 +11,7 @@ import (
 func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
 	c := userOf(r.Context())
 	if c == nil {
-		writeJSON(w, adminapi.Login{})
+		writeJSON(w, adminapi.Login{ClusterName: s.opt.ClusterName})
 		return
 	}
 	// Only sessions and tokens have an end.
@@ -21,7 +21,7 @@ func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
 func (s *Server) loginOf(c *acl.Client, session bool) adminapi.Login {
 	return adminapi.Login{
 		Required: true, User: acl.UserName(c.Principal()), Superuser: s.opt.Access.Superuser(c), Session: session,
-		Until: c.Until,
+		Until: c.Until, ClusterName: s.opt.ClusterName,
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 
 var securityRoutes = []route{
 	{adminapi.GetLogin{}, (*Server).showLogin},
+	{adminapi.GetPermissions{}, (*Server).showPermissions},
 	{adminapi.LogIn{}, (*Server).logIn},
 	{adminapi.LogOut{}, (*Server).logOut},
 	handle(withNode, getSecurity),

@@ -19,6 +19,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 	"chronik/internal/cluster/upgrade"
 	"chronik/internal/security/acl"
@@ -27,6 +28,8 @@ import (
 
 // Source is the node whose state a Server shows. Package observe gathers most of it.
 type Source interface {
+	Diagnostics
+	Permissions
 	// Node returns the id of the node.
 	Node() int32
 	// Ready returns nil if the node serves and its Raft groups make progress. Otherwise the error has
@@ -140,6 +143,8 @@ type Server struct {
 	opt   Options
 	guard guard
 	http  *http.Server
+	// operations are those of the admin API.
+	operations []*adminapi.Operation
 	// connections is the limit of open connections.
 	connections int
 	// operating has a token for each request that package operate answers.
@@ -165,6 +170,8 @@ type Options struct {
 	Unauthenticated func(from netip.Addr, tls bool) error
 	// Cluster returns the id of the node's cluster, "" while it has none. nil: it never has one.
 	Cluster func() string
+	// ClusterName is the setting cluster.name.
+	ClusterName string
 	// Names are the host names of the node.
 	Names []string
 	// ReadOnly refuses the routes that need Alter on the cluster, or a superuser.
@@ -175,6 +182,7 @@ type Options struct {
 func NewServer(opt Options) *Server {
 	s := newGuarded(opt, maxConnections)
 	s.operating = make(chan struct{}, maxOperating)
+	s.operations = Operations()
 	s.pace = records.NewPace()
 	s.http.Handler = withoutWriteTimeout(addressed(opt.Source.Node(), opt.Cluster, sameOrigin(opt.Names, s.router())))
 	return s

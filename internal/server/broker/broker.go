@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/nodelog"
 	"chronik/internal/base/vfs"
 	"chronik/internal/coordinator/txn"
 	"chronik/internal/objstore/bucket"
@@ -29,6 +30,8 @@ type Options struct {
 	Config  *config.Config
 	Log     *slog.Logger
 	Version string
+	// Logs has the level and the recent lines of Log. It may be nil.
+	Logs *nodelog.Log
 	// DroppedLines returns the number of lines that Log could not write. It may be nil.
 	DroppedLines func() int
 	// Memory is the memory of the machine or the container in bytes, or 0 if it is unknown.

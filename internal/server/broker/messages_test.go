@@ -54,6 +54,8 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"admin.brief", "", `{"state":{"replicas":{"node":1,"version":"test",`},
 			{"admin.report", "", "\x01"},
 			{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
+			{"debug.file", `"node.json"`, `{"build":`},
+			{"debug.log_level", `{"level":"debug","seconds":1}`, "error: this node runs inside another command"},
 			{"admin.quorum", "", `{"term":`},
 			{"backup.upload", `{"groups":[77],"forget":true}`, `{"snapshots":null}`},
 			{"backup.watch", `[{"name":"none","groups":[77]}]`, `{}`},

@@ -252,7 +252,7 @@ func (s *session) makeRooms() {
 	s.observe = observe.New(observe.Options{
 		Self: s.self, Version: s.b.opt.Version, DataDir: s.dataDir, Raftlog: s.rlog, Lagging: s.lagging,
 		Host: s.host, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators, Transport: s.tr,
-		Server: s.server, Receiver: s.receiver, Cloning: s.clones.Progress, Usage: &s.usage,
+		Server: s.server, Receiver: s.receiver, Cloning: s.clones.Progress, ClusterName: s.cfg.Cluster.Name, Usage: &s.usage,
 		Controller: s.controller, Audit: s.audit, Certificates: s.b.certs, Member: s.member, Disk: s.disk,
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
 		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote, Unreached: s.complaints.Addresses,

@@ -79,6 +79,7 @@ func (s *session) makeMethods() {
 	s.space.AddMethods(m.Methods)
 	s.observe.AddMethods(m)
 	s.history.AddMethods(m)
+	s.diagnostics().AddMethods(m)
 	s.complaints.AddMethods(m)
 	s.lag.AddMethods(m)
 	s.shareLink.AddMethods(m)

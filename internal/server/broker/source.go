@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
@@ -169,6 +171,14 @@ func (v view) Login(ctx context.Context, c admin.Credentials) (*acl.Client, erro
 
 func (v view) May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	return v.b.session().clients.May(c, op, typ, name)
+}
+
+func (v view) Sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
+	return v.b.session().kafka.Sees(c, op, typ, name)
+}
+
+func (v view) MissingPermission(c *acl.Client, key kmsg.Key, typ acl.Resource, name string) string {
+	return v.b.session().kafka.MissingPermission(c, key, typ, name)
 }
 
 func (v view) Superuser(c *acl.Client) bool { return v.b.session().clients.Superuser(c) }

@@ -127,6 +127,7 @@ func (b *Broker) adminOptions() admin.Options {
 		Unauthenticated: func(from netip.Addr, tls bool) error { return auth.AdmitUnauthenticated(cfg, from, tls) },
 		Cluster:         func() string { return b.session().dataDir.ClusterID() },
 		ReadOnly:        b.opt.Drill,
+		ClusterName:     cfg.Cluster.Name,
 	}
 	for _, l := range cfg.AllListeners() {
 		opt.Names = append(opt.Names, hostOf(l.Advertised))

@@ -55,6 +55,9 @@ import (
 // Options of a View. All but Requests and Remote are needed.
 type Options struct {
 	peers.Self
+	// ClusterName is the setting cluster.name.
+	ClusterName string
+
 	Version      string
 	DataDir      *identity.DataDir
 	Raftlog      *raftlog.Log

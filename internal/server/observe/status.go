@@ -88,6 +88,7 @@ func (v *View) Cluster() api.Cluster { return v.ClusterUpTo(math.MaxInt) }
 func (v *View) ClusterUpTo(partitions int) api.Cluster {
 	c := api.Cluster{
 		Node:     int32(v.opt.Node),
+		Name:     v.opt.ClusterName,
 		Version:  v.opt.Version,
 		Starting: v.opt.Starting(),
 		Nodes:    []api.Node{},

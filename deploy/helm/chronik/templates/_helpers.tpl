@@ -88,6 +88,8 @@ env:
     valueFrom: {fieldRef: {fieldPath: status.podIP}}
   - name: CHRONIK_NODE_ID
     valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+  - name: CHRONIK_CLUSTER_NAME
+    value: $(POD_NAMESPACE)/{{ .Release.Name }}
   - name: CHRONIK_KAFKA_ADVERTISED
     value: $(POD_NAME).{{ .Release.Name }}-nodes.$(POD_NAMESPACE).svc:9092
   - name: CHRONIK_ADMIN_ADVERTISED

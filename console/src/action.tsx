@@ -2,8 +2,10 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { filterBy, useQuery } from "./address";
 import { type ApiError, ask } from "./api";
+import { InCluster } from "./cluster-name";
 import { Dialog } from "./dialog";
 import { Command, Failure, Field, type Risk, RiskConsent } from "./parts";
+import { Guarded, type Needs, useRefusal } from "./permissions";
 
 export interface ActionProps<Answer> {
   /** The text of the button that opens the dialog. */
@@ -44,28 +46,47 @@ export interface ActionProps<Answer> {
  * A button for an action that changes something. It asks first, with a preview and the same action as a command.
  * The question stays the same while the page behind it changes.
  */
-export function Action<Answer>(props: ActionProps<Answer>) {
+export function Action<Answer>(props: ActionProps<Answer> & { needs: Needs }) {
   const [asked, setAsked] = useState<ActionProps<Answer>>();
   return (
     <>
-      <button disabled={props.disabled} onClick={() => setAsked(asked ?? props)}>
+      <Guarded needs={props.needs} disabled={props.disabled} onClick={() => setAsked(asked ?? props)}>
         {props.label}
-      </button>
+      </Guarded>
       {asked && <Question {...asked} close={() => setAsked(undefined)} />}
     </>
   );
 }
 
 /** A button for a dialog that has an address: the page's own with ?action=NAME. */
-export function Opener(props: { name: string; label: string; class?: string; children: (close: () => void) => ComponentChildren }) {
+export function Opener(props: { name: string; needs: Needs; label: string; class?: string; children: (close: () => void) => ComponentChildren }) {
   const open = useQuery("action") === props.name;
+  const close = () => filterBy("action", "");
   return (
     <>
-      <button class={props.class} onClick={() => filterBy("action", props.name)}>
+      <Guarded needs={props.needs} class={props.class} onClick={() => filterBy("action", props.name)}>
         {props.label}
-      </button>
-      {open && props.children(() => filterBy("action", ""))}
+      </Guarded>
+      {open && <IfPermitted needs={props.needs} title={props.label} close={close} children={props.children(close)} />}
     </>
+  );
+}
+
+/** A link can open a dialog whose button is disabled. The user then gets the missing permission in its place. */
+export function IfPermitted(props: { needs: Needs; title: string; close: () => void; children: ComponentChildren }) {
+  const refusal = useRefusal(props.needs);
+  if (!refusal) return <>{props.children}</>;
+  return (
+    <Dialog title={props.title} onClose={props.close}>
+      {(close) => (
+        <>
+          <p role="alert">{refusal}</p>
+          <footer>
+            <button onClick={close}>Cancel</button>
+          </footer>
+        </>
+      )}
+    </Dialog>
   );
 }
 
@@ -140,6 +161,7 @@ export function Question<Answer>(props: ActionProps<Answer> & { close: () => voi
     <Dialog title={props.title} wide={props.wide} unsaved={props.unsaved && state !== "done"} onClose={() => ((left.current = true), props.close(), state === "done" && props.onClosed?.())}>
       {(close) => (
         <>
+          <InCluster />
           <p>{props.text}</p>
           {state !== "done" && props.children && (
             <fieldset class="question" disabled={state !== "asks"} onKeyDown={enter}>

@@ -1,7 +1,8 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Current, readAddress } from "./address";
 import { type Loaded, items, useLoaded } from "./api";
 import { Cluster } from "./cluster";
+import { ClusterName } from "./cluster-name";
 import { clock, visible, zone } from "./format";
 import { Icon, type IconName } from "./icon";
 import { AccountPage, LoginPage, type LoginState, useLogin } from "./login";
@@ -20,6 +21,7 @@ import { TransactionsPage } from "./pages/transactions";
 import { TransfersPage } from "./pages/transfers";
 import { PaletteButton, type Place } from "./palette";
 import { Empty, type Tone } from "./parts";
+import { Answers } from "./permissions";
 import type { Login, Overview } from "./types";
 
 interface Page {
@@ -56,9 +58,17 @@ const places = pages.map(({ name, title, icon }): Place => ({ title, icon, kind:
 
 export function App() {
   const [state, setState] = useLogin();
+  const answers = useMemo(() => new Map(), [state.login?.user]);
   if (state.refusal) return <LoginPage state={state} onLogin={(login) => setState({ login })} />;
+  if (!state.login) return null;
   // With the key, no page keeps data that another user has loaded.
-  return state.login ? <Pages key={state.login.user} login={state.login} onLogin={setState} /> : null;
+  return (
+    <Answers.Provider value={answers}>
+      <ClusterName.Provider value={state.login.cluster_name ?? ""}>
+        <Pages key={state.login.user} login={state.login} onLogin={setState} />
+      </ClusterName.Provider>
+    </Answers.Provider>
+  );
 }
 
 function Pages({ login, onLogin }: { login: Login; onLogin: (state: LoginState) => void }) {
@@ -84,8 +94,9 @@ function Pages({ login, onLogin }: { login: Login; onLogin: (state: LoginState) 
   const page = [...pages, account].find((p) => p.name === route[0]);
   const title = [...route.slice(1).map(visible), page?.title ?? "Not found"].join(" · ");
   useEffect(() => {
-    document.title = `${title} – Chronik`;
-  }, [title]);
+    // The name comes first, because a narrow tab cuts the title.
+    document.title = `${login.cluster_name ? `${login.cluster_name}: ` : ""}${title} – Chronik`;
+  }, [title, login.cluster_name]);
   return (
     <Current.Provider value={address}>
       <Cluster.Provider value={overview.data}>
@@ -110,7 +121,7 @@ const NotFound = () => (
 );
 
 function Bar(props: { current?: Page; overview: Loaded<Overview>; login: Login }) {
-  const { user } = props.login;
+  const { user, cluster_name: name } = props.login;
   const link = (page: Page) => (
     <a key={page.name} href={`#/${page.name}`} aria-current={page === props.current ? "page" : undefined}>
       <Icon name={page.icon} /> {page.title}
@@ -121,6 +132,11 @@ function Bar(props: { current?: Page; overview: Loaded<Overview>; login: Login }
       <a class="brand" href="#/">
         <img src="icon.svg" alt="" width="24" height="24" /> <span class="wordy">Chronik</span>
       </a>
+      {name && (
+        <strong class="cluster-name" data-name={name} title={`Cluster ${name}`}>
+          {name}
+        </strong>
+      )}
       <PaletteButton pages={places} />
       <nav aria-label="Pages">
         <div class="first">{firstPages.map(link)}</div>

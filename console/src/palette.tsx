@@ -5,6 +5,7 @@ import { Dialog } from "./dialog";
 import { count, counted, visible } from "./format";
 import { Icon, type IconName } from "./icon";
 import "./palette.css";
+import { type Needs, useRefusals } from "./permissions";
 import type { GroupList, TopicList } from "./types";
 
 /** A place to which the palette leads. An action only opens its dialog, which asks as always. */
@@ -31,6 +32,20 @@ const topicActions = {
 };
 const groupActions = { "Reset the offsets of": "?action=reset", "Delete the group": "?action=delete" };
 const subjectActions = { "Register a version of": "?action=register" };
+
+/** The operations of the actions. The palette leaves out those that the user may carry out on no resource. */
+const operations: Record<string, Needs["operation"]> = {
+  "Create a topic": "CreateTopic",
+  "Register a schema": "WriteRegistry",
+  "Send a record to": "SendRecord",
+  "Change the settings of": "AlterTopic",
+  "Add partitions to": "AddPartitions",
+  "Empty the topic": "EmptyTopic",
+  "Delete the topic": "DeleteTopic",
+  "Reset the offsets of": "ResetOffsets",
+  "Delete the group": "DeleteGroup",
+  "Register a version of": "WriteRegistry",
+};
 
 const mostShown = 40;
 
@@ -98,15 +113,18 @@ function usePlaces(pages: Place[]) {
   const topics = useLoaded<TopicList>("/v1/topics", 0);
   const groups = useLoaded<GroupList>("/v1/groups", 0);
   const subjects = useLoaded<string[]>("/v1/registry/subjects", 0);
+  const refused = useRefusals({});
+  const may = (action: string) => !refused[operations[action] ?? ""];
+  const [ofTopics, ofGroups, ofSubjects] = [topicActions, groupActions, subjectActions].map((all) => Object.fromEntries(Object.entries(all).filter(([action]) => may(action))));
   const places = useMemo(
     (): Place[] => [
-      ...generalActions,
+      ...generalActions.filter((place) => may(place.title)),
       ...pages,
-      ...(topics.data?.topics ?? []).map((t): Place => ({ title: t.topic, kind: "Topic", icon: "topic", href: topicLink(t.topic), actions: t.internal ? undefined : topicActions })),
-      ...(groups.data?.groups ?? []).map((g): Place => ({ title: visible(g.group), kind: "Group", icon: "group", href: groupLink(g.group), actions: groupActions })),
-      ...(subjects.data ?? []).map((s): Place => ({ title: visible(s), kind: "Schema", icon: "schema", href: subjectLink(s), actions: subjectActions })),
+      ...(topics.data?.topics ?? []).map((t): Place => ({ title: t.topic, kind: "Topic", icon: "topic", href: topicLink(t.topic), actions: t.internal ? undefined : ofTopics })),
+      ...(groups.data?.groups ?? []).map((g): Place => ({ title: visible(g.group), kind: "Group", icon: "group", href: groupLink(g.group), actions: ofGroups })),
+      ...(subjects.data ?? []).map((s): Place => ({ title: visible(s), kind: "Schema", icon: "schema", href: subjectLink(s), actions: ofSubjects })),
     ],
-    [topics.data, groups.data, subjects.data],
+    [topics.data, groups.data, subjects.data, Object.keys(refused).join()],
   );
   const errors = { Topics: topics.error?.message ?? topics.data?.error, Groups: groups.error?.message ?? groups.data?.error, Schemas: subjects.error?.message };
   const missing = Object.entries(errors).flatMap(([name, error]) => (error ? [`${name} are missing: ${visible(error)}`] : []));

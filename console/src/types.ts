@@ -244,6 +244,20 @@ export interface CheckpointList {
   object_store?: ObjectStore;
 }
 
+/** ClientProblem is a problem that one node has with what clients create. */
+export interface ClientProblem {
+  /** `subject` is equal on nodes that have the same problem. */
+  subject: string;
+  /** a fixed name for programs */
+  kind: string;
+  level: Level;
+  text: string;
+  advice?: string;
+  /** `nodes` and `groups` are those that have the problem. */
+  nodes?: number[];
+  groups?: string[];
+}
+
 /** CloneProgress is the progress of a partition whose remote segments are copied from another folder of the store. */
 export interface CloneProgress {
   /** `begun`: the partition has the state of its origin and takes records. */
@@ -325,6 +339,8 @@ export interface Cluster {
   meta_index: number;
   nodes: Node[] | null;
   topics: ClusterTopic[] | null;
+  /** `cluster_name` is the setting cluster.name of the node that answers. */
+  cluster_name?: string;
   /** `omitted_partitions` is the number of partitions, if the topics are left out because of max_partitions. */
   omitted_partitions?: number;
   /** `internal` holds __meta and the shards of __consumer_offsets and __transaction_state. */
@@ -520,6 +536,12 @@ export interface DeadLetter {
   /** `key` and `value` have the first bytes of the letter's copy of the job. They are null without a copy. */
   key: string | null;
   value: string | null;
+  /** `key_bytes` and `value_bytes` are their full lengths. */
+  key_bytes: number;
+  value_bytes: number;
+  /** `key_decoded` and `value_decoded` are absent unless decoding is wanted, and for bytes without the id of a schema. */
+  key_decoded?: Decoded;
+  value_decoded?: Decoded;
 }
 
 /** DeadLetters has the dead letters of a share group. */
@@ -920,15 +942,27 @@ export interface Listener {
   client_cert: string;
 }
 
+/** LogLevel is the level of a node's log. */
+export interface LogLevel {
+  node: number;
+  level: string;
+  /** `configured` is the setting log.level. */
+  configured: string;
+  /** `seconds_left` is the time until the level goes back to that setting. It is 0 if the level is not changed. */
+  seconds_left: number;
+}
+
 /** Login describes the user of a request. */
 export interface Login {
-  /** `required` is false unless admin.security is users. Then the other fields are empty. */
+  /** `required` is false unless admin.security is users. Then the fields about the user are empty. */
   required: boolean;
   user?: string;
   superuser?: boolean;
   /** `session` is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token. */
   session?: boolean;
   until?: string;
+  /** `cluster_name` is the setting cluster.name of the node. */
+  cluster_name?: string;
 }
 
 /** Maintenance is a time in which other nodes lead in the place of a node. Only an operator ends it. */
@@ -1397,6 +1431,12 @@ export interface PendingGroups {
   consumer_groups: string[] | null;
 }
 
+/** Permissions has the changes that a user may not make. */
+export interface Permissions {
+  /** `refused` has the missing permission for each such POST operation, by its name, such as DeleteTopic. */
+  refused: Record<string, string> | null;
+}
+
 /** Plan has the changes that drain a node or change a replication factor. */
 export interface Plan {
   changes: Change[] | null;
@@ -1440,18 +1480,20 @@ export interface Problem {
 
 /** Queue counts the jobs of a share group. A job is a record. Each number is -1 if it is unknown. */
 export interface Queue {
-  /** `waiting` is the number of jobs that are not finished, and that no member has. */
+  /** `waiting` is the number of jobs that are not finished or delayed, and that no member has. */
   waiting: number;
   /** `in_work` is the number of jobs that members have. */
   in_work: number;
-  /** `retried` is the number of jobs, waiting or in work, of which a delivery has failed. */
+  /** `retried` is the number of jobs, waiting, delayed or in work, of which a delivery has failed. */
   retried: number;
   /** `given_up` is the number of jobs that were rejected or have used up their tries, since the last reset. */
   given_up: number;
   /** `unwritten_dead_letters` is the number of those that are not in the dead-letter topic yet. */
   unwritten_dead_letters: number;
-  /** `oldest_seconds` is the age of the first job that is not finished, by its timestamp. It is 0 if there is none. */
+  /** `oldest_seconds` is the age of the first job that waits or is in work, since its timestamp or the end of its delay. It is 0 if there is none. */
   oldest_seconds: number;
+  /** `delayed` is the number of jobs whose time has not come, or that pause between two tries. */
+  delayed: number;
 }
 
 /** Quota has the limits of clients. "*" stands for each name that has no quota of its own. */
@@ -1683,6 +1725,8 @@ export interface Replicas {
   group_settings?: Record<string, string>;
   /** `group_problems` are those that this node has found in groups. */
   group_problems?: GroupProblem[];
+  /** `client_problems` name the clients that create too much on this node. */
+  client_problems?: ClientProblem[];
   /** `hanging_transactions` are those that this node coordinates and that should have ended, at most 100 of them. */
   hanging_transactions?: HangingTransaction[];
   /** `certificate_files` are those of the node, and `refused_certificates` are the reasons why it is not connected with other nodes. */
@@ -1791,6 +1835,12 @@ export interface RetriedLetter {
   /** `key` and `value` have the first bytes of the letter's copy of the job. They are null without a copy. */
   key: string | null;
   value: string | null;
+  /** `key_bytes` and `value_bytes` are their full lengths. */
+  key_bytes: number;
+  value_bytes: number;
+  /** `key_decoded` and `value_decoded` are absent unless decoding is wanted, and for bytes without the id of a schema. */
+  key_decoded?: Decoded;
+  value_decoded?: Decoded;
   /** `new_offset` is the offset of the new job in the same partition; -1 if nothing was sent. */
   new_offset: number;
   /** `error` is the reason why the job cannot be sent. Its letter keeps waiting. */
@@ -2349,6 +2399,12 @@ export interface Queries {
   CheckStop: { node?: string | string[]; allow_fragile?: boolean };
   /** POST /v1/cluster/release */
   ReleaseTopics: { all?: boolean; dry_run?: boolean; topic?: string | string[] };
+  /** GET /v1/debug/files/{file} */
+  GetDebugFile: { node?: number | string };
+  /** GET /v1/debug/log-level */
+  GetLogLevel: { node?: number | string };
+  /** POST /v1/debug/log-level */
+  SetLogLevel: { level?: string; node?: number | string; seconds?: number | string };
   /** GET /v1/groups */
   ListGroups: { lag?: boolean; topic?: string };
   /** GET /v1/groups/describe */
@@ -2360,7 +2416,7 @@ export interface Queries {
   /** POST /v1/groups/settings */
   AlterGroup: { group?: string; config?: string | string[]; delete_config?: string | string[]; dry_run?: boolean };
   /** GET /v1/groups/dead-letters */
-  ListDeadLetters: { group?: string; handled?: boolean; limit?: number | string; topic?: string };
+  ListDeadLetters: { group?: string; decode?: boolean; handled?: boolean; limit?: number | string; topic?: string; where?: string };
   /** POST /v1/groups/retry */
   RetryDeadLetters: { group?: string; all?: boolean; dismiss?: boolean; dry_run?: boolean; handled?: boolean; id?: string | string[]; topic?: string; uncommitted?: boolean };
   /** POST /v1/groups/reset */
@@ -2417,6 +2473,8 @@ export interface Queries {
   GetTopicSchemas: { key_message?: string; key_schema_id?: number | string; value_message?: string; value_schema_id?: number | string };
   /** GET /v1/subjects/{subject}/versions/{version}/fields */
   GetSchemaFields: { message?: string };
+  /** GET /v1/permissions */
+  GetPermissions: { group?: string; subject?: string; topic?: string; transactional_id?: string };
   /** POST /v1/users */
   CreateUser: { user?: string; dry_run?: boolean; superuser?: boolean };
   /** POST /v1/acls */

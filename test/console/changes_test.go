@@ -214,9 +214,7 @@ func TestRights(t *testing.T) {
 		t.Errorf("a user who may not see the health gets the alert %q", alerts)
 	}
 	p.goTo("topics/orders/settings?setting=retention.ms")
-	p.waitFor("Change retention.ms of orders?")
-	p.fill("Value", "1000")
-	p.waitFor(`changing settings needs the operation AlterConfigs on the topic "orders"`)
+	p.waitFor("User:guest needs the operation AlterConfigs on the topic orders")
 	p.pictures("rights")
 	p.click("Cancel")
 }

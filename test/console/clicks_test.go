@@ -304,6 +304,6 @@ func (d developer) lookAtQueue() {
 
 	d.openFrom("Groups", "mailer")
 	d.waitFor("emails-0, offset 0", "rejected", "1–3")
-	d.shows("table[aria-label=Jobs] td:nth-child(-n+4)", "0 3 0 1") // waiting, in work, retried and given up
-	d.shows("table[aria-label='In work'] td:is(:nth-child(3), :nth-child(7))", "1–3 mailer-1")
+	d.shows(".stats > :nth-child(3)", "Running 3 1 member")
+	d.shows("table[aria-label=Running] td:is(:nth-child(3), :nth-child(7))", "1–3 mailer-1")
 }

@@ -81,3 +81,49 @@ func TestDeadLetters(t *testing.T) {
 	}
 	noProblems(t, b)
 }
+
+// TestSearchDeadLetters finds letters by a field of their Avro, and sends only these back.
+func TestSearchDeadLetters(t *testing.T) {
+	t.Parallel()
+	b := start(t)
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	c.CreateTopic("orders", 1)
+	c.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable=true")
+	c.Must("group", "reset", "jobs", "--topic", "orders", "--create", "--share")
+	c.Must("group", "alter", "jobs", "--config", "errors.deadletterqueue.topic.name=dlq.jobs",
+		"--config", "errors.deadletterqueue.copy.record.enable=true")
+	const schema = `{"type":"record","name":"Order","fields":[{"name":"total","type":"int"}]}`
+	registry := "http://" + c.Node(1).Admin + "/v1/registry"
+	testkit.Must(c.CLIInput(schema, "schema", "register", "orders-value", "-", "--format", "avro", "--registry", registry))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cl := c.Client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(50*time.Millisecond))
+	for total := range byte(12) {
+		job := &kgo.Record{Topic: "orders", Key: fmt.Append(nil, "order-", total), Value: []byte{0, 0, 0, 0, 1, 2 * total}}
+		testkit.NoErr(t, cl.ProduceSync(ctx, job).FirstErr())
+		cl.MarkAcks(kgo.AckReject, cl.PollFetches(ctx).Records()...)
+		testkit.NoErr(t, cl.FlushAcks(ctx))
+	}
+	cl.Close()
+	c.Eventually(time.Minute, "the letters are written", func() error {
+		if out := c.Must("group", "dead-letters", "jobs"); strings.Count(out, "waiting") != 12 {
+			return errors.New(out)
+		}
+		return nil
+	})
+	p := b.open("http://" + c.Node(1).Admin + "/#/groups/jobs")
+	p.waitFor("order-0", "total", "Show all 12")
+	p.checkPage("groups/jobs", "decoded")
+	p.size(390, 800)
+	p.checkPage("groups/jobs", "decoded-phone")
+	p.size(1280, 900)
+	p.goTo("groups/jobs?where=total>9")
+	p.waitFor("order-11")
+	p.ask("Send the found ones back", "chronik group retry jobs 0:", "offset 10", "offset 11")
+	p.agree("Send the found ones back", "2 of 2 letters handled.")
+	p.waitFor("The search finds no dead letter.")
+	if out := c.Must("group", "dead-letters", "jobs"); strings.Count(out, "waiting") != 10 {
+		t.Errorf("these letters wait:\n%s", out)
+	}
+	noProblems(t, b)
+}

@@ -53,9 +53,10 @@ func TestQueueAndTasks(t *testing.T) {
 		p.size(1280, 900)
 	}
 	p.goTo("groups/jobs")
-	row("Jobs", "^0 3 0 1 0 2 d 3 h$")
-	row("Partitions", "^work 0 1 4 3 1 0 3 0 1 0 2 d 3 h Reset…$")
-	row("In work", "^work 0 1–3 1 .* s .*127.0.0.1")
+	p.await(`/^Waiting 0 .* Delayed 0 .* Running 3 .* Failed 1 .* Oldest job 2 d 3 h/` +
+		`.test(document.querySelector('.stats')?.innerText.split(/\s+/).join(' '))`)
+	row("Partitions", "^work 0 1 4 3 1 0 0 3 0 1 0 2 d 3 h Reset…$")
+	row("Running", "^work 0 1–3 1 .* s .*127.0.0.1")
 	p.waitFor(shown, "errors.deadletterqueue.topic.name")
 	look("groups/jobs", "queue")
 

@@ -52,9 +52,7 @@ func (m manager) onlyReads(password string) {
 			m.tb.Errorf("%s: %s", page[0], failure)
 		}
 	}
-	m.choose("Delete the topic")
-	m.waitFor("this needs the operation Delete on the topic")
-	m.choose("Cancel")
+	m.refusesButton("Delete the topic", "needs the operation Delete on the topic")
 	m.changesNothing(password)
 	m.shell("chronik user disconnect viewer")
 	m.goTo("groups")

@@ -34,6 +34,7 @@ export function CreateUser(props: { onDone: () => void }) {
         <Field label="Name" value={typed} set={setName} />
         <Check label="Superuser" value={superuser} set={setSuperuser} />
         <Action<CreatedUser>
+          needs={{ operation: "CreateUser" }}
           label="Create"
           disabled={!user}
           title={`Create the user ${visible(user)}?`}
@@ -139,6 +140,7 @@ export function CreateAcls(props: { users: string[]; onDone: () => void }) {
         {named && <Check label="Names are prefixes" value={prefix} set={setPrefix} />}
         {!role && <Check label="Deny" value={deny} set={setDeny} />}
         <Action<ChangedACLs>
+          needs={{ operation: "CreateACLs" }}
           label="Add"
           disabled={!access.user || (named && !name.trim())}
           title={`${access.deny ? "Deny" : "Allow"} this access for ${visible(access.user)}?`}

@@ -1,12 +1,15 @@
-import { useState } from "preact/hooks";
+import { useId, useLayoutEffect, useState } from "preact/hooks";
 import { Action } from "../action";
-import { topicLink } from "../address";
+import { filterBy, topicLink, useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
-import { decode, line } from "../bytes";
 import { useCommand } from "../cluster";
 import { count, counted, dateAndClock, visible } from "../format";
 import { type Column, Command, Failure, Pending, Section, Table } from "../parts";
 import type { DeadLetter, DeadLetters, Retried, RetriedLetter } from "../types";
+import { useFields } from "./records-fields";
+import { recordLink } from "./records-load";
+import { SearchFault, SearchField, faultOf } from "./records-search";
+import { OneLine } from "./records-table";
 
 const Job = ({ of }: { of: DeadLetter }) => (
   <a href={withQuery(topicLink(of.topic), { partition: of.partition, from: of.offset })}>
@@ -14,17 +17,45 @@ const Job = ({ of }: { of: DeadLetter }) => (
   </a>
 );
 
-/** The server cuts values, so the last character may be incomplete. */
-const beginning = (base64: string | null) => (base64 === null ? "–" : line(decode(base64, Infinity), "automatic"));
+/** Opens the whole letter, with its headers. */
+function Open({ topic, id }: { topic: string; id: string }) {
+  const [partition = 0, offset = 0] = id.split(":").map(Number);
+  return <a href={recordLink(topic, partition, offset)} aria-label={`Open the letter ${id}`} children="Open" />;
+}
 
-/** The dead letters of a share group, with the actions on those that the user chooses. */
+/** The dead letters of a share group, with the same search as the records of a topic. */
 export function DeadLetterList(props: { group: string; onDone: () => void }) {
   const { group } = props;
-  const { data, error, reload } = useLoaded<DeadLetters>(withQuery<"ListDeadLetters">("/v1/groups/dead-letters", { group }), 15);
+  const where = useQuery("where");
+  const [text, setText] = useState(where);
+  useLayoutEffect(() => setText(where), [where]);
+  // A search may read the whole topic, so it does not repeat by itself.
+  const { data, error, reload } = useLoaded<DeadLetters>(withQuery<"ListDeadLetters">("/v1/groups/dead-letters", { group, where, decode: true }), where ? 0 : 15);
+  const fields = useFields(undefined, items(data?.letters));
+  const [fault, faultID] = [faultOf(error), useId()];
+  if (data && !data.topic) return <Section title="Dead letters" children={<NoTopic group={group} />} />;
+  if (error?.status === 403) return <Section title="Dead letters" children={<p class="quiet">{visible(error.message)}</p>} />;
+  return (
+    <Section title="Dead letters" aside={data && <a href={topicLink(data.topic)}>{visible(data.topic)}</a>}>
+      <SearchField text={text} set={setText} fields={fields} fault={fault && faultID} onSearch={(next) => (next === where ? reload() : filterBy("where", next))} />
+      {fault ? <SearchFault id={faultID} text={where} fault={fault} /> : <Failure error={error} />}
+      {!data && !error && <Pending />}
+      {data && <Letters data={data} searched={!!where} onDone={() => (reload(), props.onDone())} />}
+    </Section>
+  );
+}
+
+/** The letters that are shown at first. More would push the rest of the page out of sight. */
+const firstLetters = 10;
+
+/** The letters, with the actions on those that the user chooses. */
+function Letters({ data, searched, onDone }: { data: DeadLetters; searched: boolean; onDone: () => void }) {
+  const { group } = data;
   const [marked, setMarked] = useState<string[]>([]);
+  const [all, setAll] = useState(false);
   const command = useCommand();
-  if (!data?.topic) return <Section title="Dead letters">{data ? <NoTopic group={group} /> : <Pending error={error} />}</Section>;
   const letters = items(data.letters);
+  const cut = !all && letters.length > firstLetters;
   const chosen = letters.map((one) => one.id).filter((id) => marked.includes(id));
   const mark = (id: string, on: boolean) => setMarked((old) => (on ? [...old, id] : old.filter((other) => other !== id)));
   const columns: Column<DeadLetter>[] = [
@@ -40,10 +71,14 @@ export function DeadLetterList(props: { group: string; onDone: () => void }) {
     { title: "Job", cell: (one) => <Job of={one} />, width: "name" },
     { title: "Reason", cell: (one) => (one.rejected ? "rejected" : "out of tries") + (one.transaction ? ` (transaction ${one.transaction})` : ""), order: (one) => Number(one.rejected) },
     { title: "Tries", cell: (one) => one.tries, number: true },
-    { title: "Value", cell: (one) => beginning(one.value), width: "rest" },
+    { title: "Key", cell: (one) => (one.key === null ? "–" : <OneLine content={one.key} length={one.key_bytes} decoded={one.key_decoded} view="automatic" />) },
+    { title: "Value", cell: (one) => (one.value === null ? "–" : <OneLine content={one.value} length={one.value_bytes} decoded={one.value_decoded} view="automatic" />), width: "rest" },
+    { title: "Record", cell: (one) => <Open topic={data.topic} id={one.id} /> },
   ];
+  const queueOf = (ids?: string[]) => letters.find((one) => !ids || one.id === ids[0])?.topic;
   const action = (label: string, verb: "retry" | "dismiss", ids?: string[]) => (
     <Action<Retried>
+      needs={{ operation: "RetryDeadLetters", group, topic: verb === "retry" ? queueOf(ids) : undefined }}
       label={label}
       disabled={(ids ?? letters).length === 0}
       title={`${verb === "retry" ? "Send back" : "Dismiss"} ${ids ? counted(ids.length, "dead letter") : "all dead letters"}?`}
@@ -53,20 +88,20 @@ export function DeadLetterList(props: { group: string; onDone: () => void }) {
       preview={(plan) => <Outcome of={plan} />}
       result={(done) => <Outcome of={done} />}
       done={(done) => `${count(items(done.letters).filter((one) => !one.error).length)} of ${counted(items(done.letters).length, "letter")} handled.`}
-      onDone={() => (reload(), props.onDone())}
+      onDone={onDone}
     />
   );
   return (
-    <Section title="Dead letters" aside={<a href={topicLink(data.topic)}>{visible(data.topic)}</a>}>
-      <Failure error={error} />
-      <Notes of={data} more="These are only the oldest letters." />
-      <Table label="Dead letters" columns={columns} rows={letters} rowKey={(one) => one.id} search={(one) => `${one.id} ${one.topic} ${beginning(one.value)}`} empty="No dead letters wait." />
+    <div class="letters">
+      <Notes of={data} more={searched ? "The search has stopped at its limit, so later letters may be missing." : "These are only the oldest letters."} />
+      <Table label="Dead letters" columns={cut ? columns.map((c) => ({ ...c, order: undefined })) : columns} rows={cut ? letters.slice(0, firstLetters) : letters} rowKey={(one) => one.id} empty={searched ? "The search finds no dead letter." : "No dead letters wait."} />
       <div class="fields">
+        {cut && <button onClick={() => setAll(true)}>Show all {count(letters.length)}</button>}
         {action("Send back", "retry", chosen)}
         {action("Dismiss", "dismiss", chosen)}
-        {action("Send all back", "retry")}
+        {searched ? action("Send the found ones back", "retry", letters.map((one) => one.id)) : action("Send all back", "retry")}
       </div>
-    </Section>
+    </div>
   );
 }
 

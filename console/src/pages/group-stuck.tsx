@@ -5,6 +5,7 @@ import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { count, counted, duration, visible } from "../format";
 import { Badge, Check, Failure, Field } from "../parts";
+import { Guarded } from "../permissions";
 import type { Committed, Group, GroupDetail, Member, Skipped, TopicList } from "../types";
 import { recordLink } from "./records-load";
 import { CreateTopicDialog } from "./topic-actions";
@@ -111,8 +112,8 @@ function Standing(props: Place & { group: string }) {
         )}
       </p>
       <div class={here && !w?.open_transaction && data.kind !== "share" ? "choices" : "choices gone"}>
-        <Opener name="copy-and-skip" label="Copy and skip" children={dialog(true)} />
-        <Opener name="skip" label="Skip" class="primary" children={dialog(false)} />
+        <Opener name="copy-and-skip" needs={{ operation: "SkipRecord", group, topic }} label="Copy and skip" children={dialog(true)} />
+        <Opener name="skip" needs={{ operation: "SkipRecord", group, topic }} label="Skip" class="primary" children={dialog(false)} />
       </div>
     </div>
   );
@@ -160,7 +161,7 @@ function SkipDialog(props: Place & { group: string; copy: boolean; close: () => 
         {copies && (
           <div class="fields">
             <Field label="To the topic" value={typed} set={setTarget} options={topics?.filter((name) => name.includes(target)).slice(0, 50)} />
-            {missing && <button onClick={() => setCreates(true)}>Create this topic</button>}
+            {missing && <Guarded needs={{ operation: "CreateTopic", topic: target }} onClick={() => setCreates(true)}>Create this topic</Guarded>}
           </div>
         )}
         {missing && <p class="quiet">There is no topic {visible(target)}. Create it, or name another one.</p>}

@@ -5,6 +5,7 @@ import { items, useLoaded, withQuery } from "../api";
 import { count, duration, visible } from "../format";
 import { LagChart } from "../lag";
 import { Badge, type Column, Failure, PageHeading, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
+import { Guarded } from "../permissions";
 import type { Committed, GroupDetail, GroupKind, GroupState, Member } from "../types";
 import { DeadLetterList } from "./dead-letters";
 import { DeleteGroupDialog, ResetDialog, offset, resetPartition } from "./group-actions";
@@ -96,9 +97,9 @@ const partitionColumns = (group: string, shared: boolean): Column<Committed>[] =
   {
     title: "Action",
     cell: (p) => (
-      <button class="small ghost" aria-label={`Reset partition ${p.partition} of ${p.topic}`} onClick={() => resetPartition(p.topic, p.partition)}>
+      <Guarded needs={{ operation: "ResetOffsets", group, topic: p.topic }} class="small ghost" aria-label={`Reset partition ${p.partition} of ${p.topic}`} onClick={() => resetPartition(p.topic, p.partition)}>
         Reset…
-      </button>
+      </Guarded>
     ),
   },
 ];
@@ -120,10 +121,10 @@ export function GroupPage(props: { group: string }) {
   const [deleted, setDeleted] = useState(false);
   const actions = data && (
     <>
-      <Opener name="reset" label="Reset the offsets">
+      <Opener name="reset" needs={{ operation: "ResetOffsets", group: props.group }} label="Reset the offsets">
         {(close) => <ResetDialog group={data} close={() => (close(), filterBy("topic", ""), filterBy("partition", ""))} onDone={reload} />}
       </Opener>
-      <Opener name="delete" label="Delete" class="danger">
+      <Opener name="delete" needs={{ operation: "DeleteGroup", group: props.group }} label="Delete" class="danger">
         {(close) => <DeleteGroupDialog group={data} close={close} onDone={() => setDeleted(true)} />}
       </Opener>
     </>
@@ -151,13 +152,16 @@ function Details({ data, reload }: { data: GroupDetail; reload: () => void }) {
         </p>
       ))}
       <StuckNotice group={data} />
-      <Stats>
-        <Stat label="Lag">{offset(data.lag)}</Stat>
-        {!shared && <Stat label="Oldest next record">{oldest < 0 ? "–" : duration(oldest)}</Stat>}
-        <Stat label="Members">{count(items(data.members).length)}</Stat>
-        <Stat label="Partitions">{count(partitions.length)}</Stat>
-      </Stats>
       {shared && <Jobs group={data} />}
+      {shared && <DeadLetterList group={data.group} onDone={reload} />}
+      {!shared && (
+        <Stats>
+          <Stat label="Lag">{offset(data.lag)}</Stat>
+          <Stat label="Oldest next record">{oldest < 0 ? "–" : duration(oldest)}</Stat>
+          <Stat label="Members">{count(items(data.members).length)}</Stat>
+          <Stat label="Partitions">{count(partitions.length)}</Stat>
+        </Stats>
+      )}
       <Section title="Partitions">
         <Table label="Partitions" columns={partitionColumns(data.group, shared)} rows={partitions} rowKey={(p) => `${p.topic}/${p.partition}`} rowTone={(p) => (p.stuck ? "bad" : undefined)} search={partitions.length > 20 ? (p) => p.topic : undefined} empty={`The group has no ${shared ? "start" : "committed"} offsets.`} />
       </Section>
@@ -170,7 +174,6 @@ function Details({ data, reload }: { data: GroupDetail; reload: () => void }) {
         </p>
         <Table label="Members" columns={memberColumns(data.kind)} rows={data.members} rowKey={(m) => m.member} empty="No consumer is connected." />
       </Section>
-      {shared && <DeadLetterList group={data.group} onDone={reload} />}
       {data.kind !== "classic" && <GroupSettings group={data.group} kind={data.kind} />}
     </>
   );

@@ -2,6 +2,7 @@ import { Question } from "../action";
 import { items, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { counted, visible } from "../format";
+import { Guarded } from "../permissions";
 import type { Mirror, MirrorChanged, MirrorState, MirrorTopic } from "../types";
 import { Checklist } from "./mirror-check";
 import { mirrorPath } from "./mirror-parts";
@@ -17,6 +18,8 @@ interface Kind {
   states: MirrorState[];
   done: (topics: string) => string;
 }
+
+const operations = { pause: "PauseMirror", resume: "ResumeMirror", promote: "PromoteMirror" } as const;
 
 const pause: Kind = {
   verb: "pause",
@@ -82,9 +85,9 @@ export function TopicButtons(props: { mirror: string; topic: MirrorTopic; choose
   return (
     <div class="row">
       {[first, promote].map((kind, place) => (
-        <button key={place} aria-label={`${kind.question} ${visible(topic)}`} disabled={!kind.states.includes(state)} onClick={() => props.choose({ kind, mirror: props.mirror, topic })}>
+        <Guarded needs={{ operation: operations[kind.verb] }} key={place} aria-label={`${kind.question} ${visible(topic)}`} disabled={!kind.states.includes(state)} onClick={() => props.choose({ kind, mirror: props.mirror, topic })}>
           {kind.label}
-        </button>
+        </Guarded>
       ))}
     </div>
   );
@@ -96,9 +99,9 @@ export function MirrorButtons(props: { mirror: Mirror; choose: Choose }) {
   return (
     <div class="row">
       {[pause, resume, promote].map((kind) => (
-        <button key={kind.verb} aria-label={`${kind.label} all topics of ${visible(name)}`} disabled={!live} onClick={() => props.choose({ kind, mirror: name })}>
+        <Guarded needs={{ operation: operations[kind.verb] }} key={kind.verb} aria-label={`${kind.label} all topics of ${visible(name)}`} disabled={!live} onClick={() => props.choose({ kind, mirror: name })}>
           {kind.label} all
-        </button>
+        </Guarded>
       ))}
     </div>
   );

@@ -6,7 +6,7 @@ import { ago, brief, bytes, count, counted, dateAndClock, duration, milliseconds
 import { useHistory } from "../history";
 import { Icon } from "../icon";
 import { Badge, type Column, Failure, Meter, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
-import type { CatchingUp, GroupLag, History, Level, NodeOverview, NodeState, Overview, ShortProblem } from "../types";
+import type { CatchingUp, GroupLag, History, Level, NodeHistory, NodeOverview, NodeState, Overview, ShortProblem } from "../types";
 import { TopicsPage } from "./topics";
 import { TransferTable } from "./transfers";
 
@@ -241,7 +241,7 @@ export function BackupState({ overview }: { overview: Overview }) {
 /** The main figures of the cluster, and the charts. */
 function Traffic({ overview }: { overview: Overview }) {
   const history = useHistory();
-  const all = useMemo(() => history.data && chartLines(history.data, 0), [history.data]);
+  const all = useMemo(() => history.data && chartLines(history.data, 0, false), [history.data]);
   const now = (line: Line | undefined, format: (n: number) => string) => {
     const value = line?.values.filter((v) => v !== null).at(-1);
     return value === undefined ? "–" : format(value);
@@ -271,8 +271,9 @@ function Traffic({ overview }: { overview: Overview }) {
 
 function Charts({ history: { data, error } }: { history: Loaded<History> }) {
   const node = Number(useQuery("node")) || 0;
-  const lines = useMemo(() => data && chartLines(data, node), [data, node]);
+  const lines = useMemo(() => data && chartLines(data, node, true), [data, node]);
   const nodes = data?.nodes ?? [];
+  const silent = nodes.filter((n) => n.error).map((n) => `node ${n.node}`);
   return (
     <Section
       title="The last hour"
@@ -290,6 +291,7 @@ function Charts({ history: { data, error } }: { history: Loaded<History> }) {
         </label>
       }
     >
+      {silent.length > 0 && <p class="quiet">The charts lack values of {silent.join(", ")}.</p>}
       {data && lines ? (
         <div class="charts">
           <Chart title="Throughput" times={items(data.times)} lines={lines.bytes} format={rate} />
@@ -307,14 +309,24 @@ function Charts({ history: { data, error } }: { history: Loaded<History> }) {
 const add = (a: number, b: number) => a + b;
 const highest = (a: number, b: number) => Math.max(a, b);
 
+/**
+ * A node loses its history when it restarts, so the sum of that time is unknown.
+ * While a node is away, the sum of the others is shown, unless it would claim that there was no traffic.
+ */
+const isUnknown = (sum: number, lacking: NodeHistory[]) => lacking.some((n) => !n.error || sum === 0);
+
 /** Combines the series of the wanted nodes (0: all): rates are added, of latencies the highest counts. */
-function chartLines(history: History, node: number) {
-  const wanted = items(history.nodes).filter((n) => n.series && (node === 0 || n.node === node));
+function chartLines(history: History, node: number, withGaps: boolean) {
+  const wanted = items(history.nodes).filter((n) => node === 0 || n.node === node);
   const line = (title: string, name: string, combine: (a: number, b: number) => number): Line => ({
     title,
     values: items(history.times).map((_, i) => {
-      const values = wanted.map((n) => n.series?.[name]?.[i] ?? null).filter((v) => v !== null);
-      return values.length > 0 ? values.reduce(combine) : null;
+      const valueOf = (n: NodeHistory) => n.series?.[name]?.[i] ?? null;
+      const values = wanted.map(valueOf).filter((v) => v !== null);
+      if (values.length === 0) return null;
+      const all = values.reduce(combine);
+      const lacking = wanted.filter((n) => valueOf(n) === null);
+      return withGaps && combine === add && isUnknown(all, lacking) ? null : all;
     }),
   });
   return {

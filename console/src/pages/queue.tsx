@@ -1,28 +1,47 @@
 import { topicLink } from "../address";
 import { items } from "../api";
 import { count, counted, duration, visible } from "../format";
-import { type Column, Section, Table } from "../parts";
+import { type Column, Section, Stat, Stats, Table } from "../parts";
 import type { Committed, GroupDetail, GroupLock, Queue } from "../types";
 
 const known = (n: number) => (n < 0 ? "unknown" : count(n));
 
 function oldest(q: Queue): string {
   if (q.oldest_seconds < 0) return "unknown";
-  return q.waiting + q.in_work === 0 ? "–" : duration(q.oldest_seconds);
+  return q.waiting + q.delayed + q.in_work === 0 ? "–" : duration(q.oldest_seconds);
 }
 
 const numbers: [title: string, field: keyof Queue][] = [
   ["Waiting", "waiting"],
-  ["In work", "in_work"],
+  ["Delayed", "delayed"],
+  ["Running", "in_work"],
   ["Retried", "retried"],
-  ["Given up", "given_up"],
+  ["Failed", "given_up"],
   ["Unwritten dead letters", "unwritten_dead_letters"],
   ["Oldest job", "oldest_seconds"],
 ];
 
 const text = (q: Queue, field: keyof Queue) => (field === "oldest_seconds" ? oldest(q) : known(q[field]));
 
-const sumColumns: Column<Queue>[] = numbers.map(([title, field]) => ({ title, cell: (q) => <strong>{text(q, field)}</strong>, number: true }));
+const Totals = ({ of: q, members }: { of: Queue; members: number }) => (
+  <Stats>
+    <Stat label="Waiting" note="due, and not running">
+      {known(q.waiting)}
+    </Stat>
+    <Stat label="Delayed" note="not due, or between tries">
+      {known(q.delayed)}
+    </Stat>
+    <Stat label="Running" note={counted(members, "member")}>
+      {known(q.in_work)}
+    </Stat>
+    <Stat label="Failed" tone={q.given_up > 0 ? "warning" : undefined} note="since the last reset">
+      {known(q.given_up)}
+    </Stat>
+    <Stat label="Oldest job" note={q.retried > 0 && `${counted(q.retried, "job")} with a failed try`}>
+      {oldest(q)}
+    </Stat>
+  </Stats>
+);
 
 /** The columns that a share group adds to its table of partitions. */
 export const queueColumns: Column<Committed>[] = numbers.map(([title, field]) => ({
@@ -41,16 +60,15 @@ export function Jobs({ group }: { group: GroupDetail }) {
     if (reason) unknown.set(reason, [...(unknown.get(reason) ?? []), `${topic}-${partition}`]);
   }
   return (
-    <Section title="Jobs">
-      <Table label="Jobs" columns={sumColumns} rows={group.queue ? [group.queue] : []} rowKey={() => 0} empty="The group has not begun to read." />
+    <>
+      {group.queue ? <Totals of={group.queue} members={items(group.members).length} /> : <p class="notice info">The group has not begun to read.</p>}
       {[...unknown].map(([reason, names]) => (
         <p key={reason} class="failure doubt">
           Unknown in {names.slice(0, shownNames).join(", ")}
           {names.length > shownNames && ` and ${counted(names.length - shownNames, "more partition")}`}: {visible(reason)}.
         </p>
       ))}
-      {group.queue && <p class="quiet">Retried jobs wait or are in work after a failed delivery. Given-up jobs were rejected or have used up their tries, since the last reset.</p>}
-    </Section>
+    </>
   );
 }
 
@@ -70,8 +88,8 @@ const lockColumns: Column<GroupLock>[] = [
 export function Locks({ group }: { group: GroupDetail }) {
   const unknown = (group.queue?.in_work ?? 0) < 0;
   return (
-    <Section title="In work">
-      <Table label="In work" columns={lockColumns} rows={items(group.locks)} rowKey={(l) => `${l.topic}/${l.partition}/${l.first_offset}`} search={(l) => `${l.topic} ${l.client_id} ${l.host} ${l.member}`} empty={unknown ? "No job in work is known." : "No member has a job."} />
+    <Section title="Running">
+      <Table label="Running" columns={lockColumns} rows={items(group.locks)} rowKey={(l) => `${l.topic}/${l.partition}/${l.first_offset}`} search={(l) => `${l.topic} ${l.client_id} ${l.host} ${l.member}`} empty={unknown ? "No running job is known." : "No member has a job."} />
       {!!group.unlisted_jobs && <p class="quiet">The list is cut: it lacks {counted(group.unlisted_jobs, "job")}.</p>}
     </Section>
   );

@@ -9,6 +9,7 @@ import { Dialog } from "../dialog";
 import { bytes, count, exactTime, visible, zone } from "../format";
 import { CopyButton, JsonView } from "../json-view";
 import { Badge, Choice, Command, Failure } from "../parts";
+import { Guarded } from "../permissions";
 import type { Decoded, Records, Sent, StoredRecord } from "../types";
 import { type Draft, draftOf } from "./records-draft";
 import { recordLink, recordsPath, registryFlags, useAnswer } from "./records-load";
@@ -137,8 +138,9 @@ function Sending({ topic, record, onSent, onChange }: RecordProps & { record: St
   const send = ["--input", "json", "--partition", `${partition}`, "--timestamp", "now", ...(outcome ? ["--uncommitted"] : [])];
   return (
     <>
-      {draft && <button onClick={() => onChange(draft)}>Change and send</button>}
+      {draft && <Guarded needs={{ operation: "SendRecord" }} onClick={() => onChange(draft)}>Change and send</Guarded>}
       <Action<Sent>
+        needs={{ operation: "SendRecordAgain", topic }}
         label="Send again"
         title={`Send the record at offset ${count(offset)} again?`}
         text={`Partition ${partition} of ${topic} gets a new record with the same key, value and headers, and the present time. Consumers will process it.`}

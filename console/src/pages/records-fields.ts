@@ -65,15 +65,18 @@ class Names extends Map<string, Known> {
 /** The names of a record itself. */
 const ownNames = { key: "the whole key", value: "the whole value", time: "of the record", partition: "of the record", offset: "of the record" };
 
+/** The parts of a record or a dead letter that have fields. */
+type Sample = Pick<StoredRecord, "key" | "key_bytes" | "key_decoded" | "value" | "value_bytes" | "value_decoded"> & Partial<Pick<StoredRecord, "headers">>;
+
 /** Returns the names in the schemas of a topic, and in the records that the page has shown. */
-export function useFields(schemas: TopicSchemas | undefined, records: StoredRecord[]): Known[] {
+export function useFields(schemas: TopicSchemas | undefined, records: Sample[]): Known[] {
   const { names, seen } = useMemo(() => {
     const names = new Names();
     names.addSchema("", schemas?.value);
     names.addSchema("key", schemas?.key);
     for (const [name, type] of Object.entries(ownNames)) names.add(name, type);
     names.add("time", "", "now-1h");
-    return { names, seen: new WeakSet<StoredRecord>() };
+    return { names, seen: new WeakSet<Sample>() };
   }, [schemas]);
   return useMemo(() => {
     for (const r of records.filter((r) => !seen.has(r))) {

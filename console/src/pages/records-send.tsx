@@ -1,11 +1,13 @@
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ask, items, withQuery } from "../api";
 import { useCommand } from "../cluster";
+import { InCluster } from "../cluster-name";
 import { Dialog } from "../dialog";
 import { count, quote, visible, visibleLines } from "../format";
 import { beginsLikeJSON, indent, isJSON } from "../json";
 import { JsonLine } from "../json-view";
 import { Choice, Command, Failure, RiskConsent } from "../parts";
+import { Guarded } from "../permissions";
 import type { Sent, TopicList } from "../types";
 import { type Draft, type Filled, type Form, type Part, fill, objectOf, useFilled } from "./records-draft";
 import { recordLink, recordsPath, registryFlags, useAnswer } from "./records-load";
@@ -68,6 +70,7 @@ export function SendDialog(props: { draft: Draft; onSent: () => void; close: () 
       {(close) => (
         <>
           <div class="record-parts send" onKeyDown={(e) => e.key === "Enter" && (e.ctrlKey || e.metaKey) && send()}>
+            <InCluster />
             <Target draft={{ ...draft, partition }} change={change} />
             <Editor label="Key" part={key} change={(changed) => change({ key: { ...draft.key, ...changed } })} />
             <Editor label="Value" part={value} change={(changed) => change({ value: { ...draft.value, ...changed } })} />
@@ -93,9 +96,9 @@ export function SendDialog(props: { draft: Draft; onSent: () => void; close: () 
               </a>
             )}
             <button onClick={close}>Close</button>
-            <button class="primary" disabled={!ready} onClick={send}>
+            <Guarded needs={{ operation: "SendRecord", topic }} class="primary" disabled={!ready} onClick={send}>
               {attempt.warnings ? "Send anyway" : "Send"}
-            </button>
+            </Guarded>
           </footer>
         </>
       )}

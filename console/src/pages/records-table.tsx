@@ -150,6 +150,7 @@ const headersOf = (r: StoredRecord, view: View) =>
 
 const Coloured = ({ text }: { text: string }) => <code>{beginsLikeJSON(text) ? <JsonLine text={text} /> : text}</code>;
 
-const OneLine = (props: { content: string; length: number; decoded?: Decoded; view: View }) => (
+/** The beginning of a key or value. */
+export const OneLine = (props: { content: string; length: number; decoded?: Decoded; view: View }) => (
   <Coloured text={line(decode(props.content, props.length, props.decoded?.json), props.view)} />
 );

@@ -7,6 +7,7 @@ import { useCommand } from "../cluster";
 import { bytes, count, counted, percent, visible } from "../format";
 import { Icon } from "../icon";
 import { Command, Empty, Failure } from "../parts";
+import { Guarded } from "../permissions";
 import type { TopicDetail, TopicSchemas } from "../types";
 import { type OpenRecord, RecordDialog } from "./records-dialog";
 import { type Draft, newDraft, schemasPath } from "./records-draft";
@@ -50,10 +51,10 @@ export function RecordsView(props: { topic: TopicDetail; about?: (open: OpenReco
           <Icon name="overview" />
           <span>Watch live</span>
         </button>
-        <button class="primary" onClick={() => filterBy("send", "new")}>
+        <Guarded needs={{ operation: "SendRecord", topic }} class="primary" onClick={() => filterBy("send", "new")}>
           <Icon name="plus" />
           <span>Send a record</span>
-        </button>
+        </Guarded>
       </div>
       <Chips wanted={wanted} />
       <div class="records-tools">

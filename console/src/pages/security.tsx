@@ -5,6 +5,7 @@ import { type Loaded, items, useLoaded } from "../api";
 import { useCommand } from "../cluster";
 import { count, dateAndClock, visible } from "../format";
 import { Badge, type Column, PageHeading, Pending, Section, Table } from "../parts";
+import { Guarded } from "../permissions";
 import type { ACL, ACLList, ChangedACLs, Listener, Quota, QuotaList, Security, User, UserList } from "../types";
 import { CreateAcls, CreateUser, aclColumns, removal } from "./access";
 
@@ -102,9 +103,9 @@ function UsersAndAcls() {
   const remove: Column<ACL> = {
     title: "Action",
     cell: (a) => (
-      <button aria-label={visible(`Remove ${a.permission} ${a.principal} ${a.operation} ${a.resource} ${a.name}`)} onClick={() => setAsked(removal(a, command))}>
+      <Guarded needs={{ operation: "RemoveACLs" }} aria-label={visible(`Remove ${a.permission} ${a.principal} ${a.operation} ${a.resource} ${a.name}`)} onClick={() => setAsked(removal(a, command))}>
         Remove
-      </button>
+      </Guarded>
     ),
   };
   const userColumns: Column<User>[] = [
@@ -115,6 +116,7 @@ function UsersAndAcls() {
       title: "Action",
       cell: (u) => (
         <Action
+          needs={{ operation: "DisconnectUser" }}
           label="Disconnect"
           title={`Close all connections of ${visible(u.user)}?`}
           text="The user's clients may connect again with a valid password."

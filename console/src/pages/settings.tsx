@@ -1,10 +1,11 @@
 import { useId, useState } from "preact/hooks";
-import { Question } from "../action";
+import { IfPermitted, Question } from "../action";
 import { filterBy, useQuery } from "../address";
 import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { bytes, duration, visible } from "../format";
 import { Badge, Check, type Column, Failure, Field, Pending, type Risk, Section, Table } from "../parts";
+import { type Needs, useRefusal } from "../permissions";
 import type { AlteredGroup, AlteredTopic, Config, ConfigChange, ConfigList, TopicDetail, TopicSetting, TopicSettings } from "../types";
 
 /** A time in milliseconds, without a smaller unit that is zero. */
@@ -75,11 +76,11 @@ export function NewSettings(props: { pairs: Pair[]; set: (pairs: Pair[]) => void
   );
 }
 
-const columns: Column<Config>[] = [
+const columns = (refusal?: string): Column<Config>[] => [
   {
     title: "Setting",
     cell: (c) => (
-      <button class="link setting" onClick={() => filterBy("setting", c.name)}>
+      <button class="link setting" disabled={!!refusal} title={refusal} onClick={() => filterBy("setting", c.name)}>
         {c.name}
       </button>
     ),
@@ -126,13 +127,20 @@ function Settings(props: Props) {
   const chosen = useQuery("setting");
   const searches = useQuery("settings") !== "";
   const [all, setAll] = useState(false);
+  const { kind, name } = props.owner;
+  const needs: Needs = kind === "topic" ? { operation: "AlterTopic", topic: name } : { operation: "AlterGroup", group: name };
+  const refusal = useRefusal(needs);
   const config = props.configs.find((c) => c.name === chosen);
   const sorted = [...props.configs].sort((a, b) => Number(isOwn(b)) - Number(isOwn(a)) || rank(a.name) - rank(b.name));
   const rows = props.owner.kind === "group" || all || searches ? sorted : sorted.filter((c) => isOwn(c) || common.includes(c.name));
   return (
     <Section title="Settings" aside={props.owner.kind === "topic" && <button aria-pressed={all} onClick={() => setAll(!all)} children={`Show all ${sorted.length}`} />}>
-      <Table label="Settings" columns={columns} rows={rows} rowKey={(c) => c.name} search={(c) => `${c.name} ${c.doc}`} empty="There are no settings." />
-      {config && <ChangeDialog key={chosen} {...props} config={config} />}
+      <Table label="Settings" columns={columns(refusal)} rows={rows} rowKey={(c) => c.name} search={(c) => `${c.name} ${c.doc}`} empty="There are no settings." />
+      {config && (
+        <IfPermitted needs={needs} title={`Change ${config.name}`} close={() => filterBy("setting", "")}>
+          <ChangeDialog key={chosen} {...props} config={config} />
+        </IfPermitted>
+      )}
     </Section>
   );
 }

@@ -65,6 +65,7 @@ export function TakeSnapshots(props: TakeProps) {
   const what = topic === undefined ? "all partitions" : visible(props.group ?? topic);
   return (
     <Action<TakenCheckpoints>
+      needs={{ operation: "TakeCheckpoints" }}
       label={props.label}
       title={`Write ${partition === undefined ? "checkpoints" : "a checkpoint"} of ${what} on all nodes?`}
       text="Each node writes the present state of its replicas to its own disk."

@@ -9,7 +9,7 @@ import { Choice, Field, Pending } from "../parts";
 import { Diff, type Schema, type Version, formats, layout, registry, registryFlag, subjectPath } from "./subject-parts";
 
 export const NewSubject = (props: { onDone: () => void }) => (
-  <Opener name="register" label="Register a schema" class="primary">
+  <Opener name="register" needs={{ operation: "WriteRegistry" }} label="Register a schema" class="primary">
     {(close) => <RegisterDialog close={close} onDone={props.onDone} />}
   </Opener>
 );

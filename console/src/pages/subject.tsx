@@ -53,7 +53,7 @@ function Subject({ subject }: { subject: string }) {
   const [topic, part] = ofTopic(subject);
   const isNew = !data && error?.status === 404;
   const register = (data || isNew) && (
-    <Opener name="register" label={isNew ? "Register a schema" : "New version"} class="primary">
+    <Opener name="register" needs={{ operation: "WriteRegistry", subject }} label={isNew ? "Register a schema" : "New version"} class="primary">
       {(close) => <Register subject={subject} isNew={isNew} close={close} onDone={reload} />}
     </Opener>
   );

@@ -16,7 +16,7 @@ const flag = (name: string, value: string) => (value ? [name, value] : []);
 const topicPath = (topic: string, action: string) => `/v1/topics/${encodeURIComponent(topic)}/${action}`;
 
 export const CreateTopic = (props: { onDone: () => void }) => (
-  <Opener name="create" label="Create a topic" class="primary">
+  <Opener name="create" needs={{ operation: "CreateTopic" }} label="Create a topic" class="primary">
     {(close) => <CreateTopicDialog close={close} onDone={props.onDone} />}
   </Opener>
 );
@@ -64,7 +64,7 @@ interface Props {
 }
 
 export const AddPartitions = (props: Props) => (
-  <Opener name="add" label="Add partitions">
+  <Opener name="add" needs={{ operation: "AddPartitions", topic: props.topic.topic }} label="Add partitions">
     {(close) => <AddDialog {...props} close={close} />}
   </Opener>
 );
@@ -104,13 +104,13 @@ export const Removals = (props: Props) => (
   <Section title="Empty or delete the topic">
     <div class="task">
       <p>Remove all records, and keep the topic with its settings.</p>
-      <Opener name="empty" label="Empty the topic" class="danger">
+      <Opener name="empty" needs={{ operation: "EmptyTopic", topic: props.topic.topic }} label="Empty the topic" class="danger">
         {(close) => <EmptyDialog {...props} close={close} />}
       </Opener>
     </div>
     <div class="task">
       <p>Remove the topic, its records, and the offsets that groups have on it.</p>
-      <Opener name="delete" label="Delete the topic" class="danger">
+      <Opener name="delete" needs={{ operation: "DeleteTopic", topic: props.topic.topic }} label="Delete the topic" class="danger">
         {(close) => <DeleteDialog topic={props.topic.topic} close={close} />}
       </Opener>
     </div>

@@ -3,6 +3,7 @@ import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { bytes, count, counted, visible, wholeBytes, wholeSize } from "../format";
 import { Badge, type Column, Command, Empty, Failure, PageHeading, Pending, Section, Table, Tabs } from "../parts";
+import { useRefusal } from "../permissions";
 import type { Group, GroupList, Partition, TopicDetail, TopicSchemas } from "../types";
 import { State } from "./group";
 import { GroupAtRecord, StuckBadge } from "./group-stuck";
@@ -126,6 +127,7 @@ function Groups({ topic }: { topic: string }) {
 
 function Schemas({ topic }: { topic: string }) {
   const { data, error } = useLoaded<TopicSchemas>(`/v1/topics/${encodeURIComponent(topic)}/schemas`, 15);
+  const refusal = useRefusal({ operation: "WriteRegistry", subject: `${topic}-value` });
   if (!data) return <Pending error={error} />;
   return (
     <>
@@ -138,7 +140,7 @@ function Schemas({ topic }: { topic: string }) {
       {(["value", "key"] as const).map((part) => {
         const [shape, subject] = [data[part], `${topic}-${part}`];
         return (
-          <Section key={part} title={part === "key" ? "Keys" : "Values"} aside={<a class="button" href={`${subjectLink(subject)}?action=register`} children={shape ? "New version" : "Register a schema"} />}>
+          <Section key={part} title={part === "key" ? "Keys" : "Values"} aside={!refusal && <a class="button" href={`${subjectLink(subject)}?action=register`} children={shape ? "New version" : "Register a schema"} />}>
             {shape ? (
               <>
                 <p>

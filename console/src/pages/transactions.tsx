@@ -4,6 +4,7 @@ import { items, useLoaded, withQuery } from "../api";
 import { useCommand } from "../cluster";
 import { ago, duration, visible } from "../format";
 import { Badge, type Column, Empty, Failure, PageHeading, Pending, Table } from "../parts";
+import { Guarded } from "../permissions";
 import type { Transaction, TransactionList } from "../types";
 
 const columns = (abort: (t: Transaction) => void): Column<Transaction>[] => [
@@ -16,9 +17,9 @@ const columns = (abort: (t: Transaction) => void): Column<Transaction>[] => [
   {
     title: "Action",
     cell: (t) => (
-      <button disabled={t.state !== "open"} onClick={() => abort(t)}>
+      <Guarded needs={{ operation: "AbortTransaction", transactional_id: t.transactional_id }} disabled={t.state !== "open"} onClick={() => abort(t)}>
         Abort
-      </button>
+      </Guarded>
     ),
   },
 ];

@@ -89,6 +89,7 @@ function DrainAction(props: { node: number; cancel: boolean; onDone: () => void 
   const command = useCommand();
   return (
     <Action<Plan>
+      needs={{ operation: "DrainNode" }}
       label={cancel ? "Keep its replicas" : "Drain"}
       title={cancel ? `Let node ${node} keep its replicas?` : `Drain node ${node}?`}
       text={cancel ? "The node keeps the replicas that it still has, and gets new ones again." : "All replicas and leaderships move to other nodes. The node gets no new ones."}
@@ -138,6 +139,7 @@ function RebalanceAction(props: { onDone: () => void }) {
   const command = useCommand();
   return (
     <Action<Rebalance>
+      needs={{ operation: "Rebalance" }}
       label="Rebalance"
       title="Spread replicas and leaderships evenly?"
       text="Each replica serves until its successor on the other node has caught up."

@@ -45,5 +45,6 @@ var clusterFiles = []file{
 	{name: "quotas.json", target: "/v1/quotas"},
 	{name: "mirrors.json", target: "/v1/mirrors"},
 	{name: "moves.json", target: "/v1/cluster/moves"},
+	{name: "upgrade.json", target: "/v1/cluster/upgrade"},
 	{name: "history.json", target: "/v1/history"},
 }

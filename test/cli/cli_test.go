@@ -281,12 +281,14 @@ func groups(t *testing.T, c *harness.Cluster) {
 	})
 	fails(t, c, "group g", "group", "reset", "g", "--topic", "work")
 	fails(t, c, "NON_EMPTY_GROUP", "group", "delete", "g")
+	equal(t, "with members", must(t, c, "", "group", "delete", "--match", "g"), "deleted no group\n")
 	if err := member.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
 	if err := member.Wait(); err != nil {
 		t.Errorf("Ctrl-C of consume: %v", err)
 	}
+	equal(t, "dry run", must(t, c, "", "group", "delete", "--match", "g", "--dry-run"), "would delete 1 group (g)\n")
 	equal(t, "delete", must(t, c, "", "group", "delete", "g"), "deleted g\n")
 	fails(t, c, "GROUP_ID_NOT_FOUND", "group", "delete", "g")
 	fails(t, c, "GROUP_ID_NOT_FOUND", "group", "describe", "g")

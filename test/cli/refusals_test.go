@@ -49,7 +49,7 @@ func TestRefusals(t *testing.T) {
 		},
 		{
 			save("tls.properties", strings.Replace(bob, "SASL_SSL", "SASL_PLAINTEXT", 1)), "health",
-			"closes connections without TLS", "does it want TLS?",
+			"closes the connection without an answer", "does it want TLS?",
 		},
 	} {
 		got := as(r.file, "x\n", strings.Fields(r.command)...)

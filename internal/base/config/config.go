@@ -57,8 +57,11 @@ type Node struct {
 type Kafka struct {
 	Listen     string
 	Advertised string // not empty after Load
-	// MaxConnections limits the open connections. 0 means that the limit of open files decides.
+	// MaxConnections limits the open connections. 0 means that the open files and the memory decide.
 	MaxConnections int
+	// MaxConnectionsPerIP limits those of one address, unless it is 0 or ConnectionOverrides names the address.
+	MaxConnectionsPerIP int
+	ConnectionOverrides []string
 	// MaxFetchSessions limits the incremental fetch sessions. 0 means none.
 	MaxFetchSessions int
 	// YieldBytesPerSecond is the rate down to which readers of a backlog yield to producers.
@@ -171,6 +174,7 @@ type Raftlog struct {
 type Group struct {
 	Partitions       int
 	OffsetsRetention time.Duration
+	MaxMemory        Size // see GroupMemory
 	// InitialRebalanceDelay is 0 if the first rebalance does not wait.
 	InitialRebalanceDelay time.Duration
 	// Numbers has the values of GroupNumbers and of their bounds, by name.
@@ -191,6 +195,7 @@ type Txn struct {
 	Partitions  int
 	MaxTimeout  time.Duration
 	IDRetention time.Duration
+	MaxMemory   Size // see TxnMemory
 }
 
 // Topic is the section topic.

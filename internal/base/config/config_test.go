@@ -48,7 +48,8 @@ func TestDefaults(t *testing.T) {
 			Listen: "127.0.0.1:9092", Advertised: "127.0.0.1:9092", MaxFetchSessions: 1000,
 			YieldBytesPerSecond: 64 << 20,
 			Security:            "plaintext", ClientCert: "none",
-			Mechanisms: []string{"SCRAM-SHA-256", "SCRAM-SHA-512"},
+			ConnectionOverrides: []string{},
+			Mechanisms:          []string{"SCRAM-SHA-256", "SCRAM-SHA-512"},
 		},
 		Raft: Raft{
 			Listen:            "127.0.0.1:9192",

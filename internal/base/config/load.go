@@ -174,6 +174,8 @@ var kafkaNames = map[string]string{
 	"log.retention.ms":                 "topic.retention",
 	"log.segment.bytes":                "topic.segment_bytes",
 	"max.connections":                  "kafka.max_connections",
+	"max.connections.per.ip":           "kafka.max_connections_per_ip",
+	"max.connections.per.ip.overrides": "kafka.max_connections_per_ip_overrides",
 	"message.max.bytes":                "topic.max_message_bytes",
 	"num.partitions":                   "topic.default_partitions",
 	"offsets.retention.minutes":        "group.offsets_retention",

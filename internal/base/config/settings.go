@@ -55,8 +55,15 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *string { return &c.Kafka.Advertised }).withFlag("advertised-addr").
 		withAlias("CHRONIK_ADVERTISED_ADDR"),
 	intSetting("kafka.max_connections", "0", 0, 1<<31-1, "The highest number of open Kafka connections. Others are "+
-		"refused. 0 means three quarters of the process's limit of open files.",
+		"refused. 0 means three quarters of the process's limit of open files, or fewer if "+
+		"[`node.memory` is small](../client-limits.md#connections).",
 		func(c *Config) intPtr { return ref(&c.Kafka.MaxConnections) }),
+	intSetting("kafka.max_connections_per_ip", "0", 0, 1<<31-1, "The highest number of open Kafka connections from "+
+		"one IP address. 0 means no such limit. Kafka calls this `max.connections.per.ip`.",
+		func(c *Config) intPtr { return ref(&c.Kafka.MaxConnectionsPerIP) }),
+	listSetting("kafka.max_connections_per_ip_overrides", "", "Other limits for single IP addresses, such as "+
+		"`10.0.0.7:500,[2001:db8::7]:0`. Here, 0 refuses all. Kafka calls this `max.connections.per.ip.overrides`.",
+		func(c *Config) *[]string { return &c.Kafka.ConnectionOverrides }).check(checkOverrides),
 	intSetting("kafka.max_fetch_sessions", "1000", 0, 1<<20, "The highest number of incremental fetch sessions, "+
 		"which use at most 64 MiB. Further consumers name all their partitions in each request. 0 means no sessions.",
 		func(c *Config) intPtr { return ref(&c.Kafka.MaxFetchSessions) }),
@@ -257,6 +264,9 @@ var settings = slices.Concat([]setting{
 		"How long committed offsets are kept after their consumer group stops using them. Kafka calls this "+
 			"`offsets.retention.minutes`."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.Group.OffsetsRetention }),
+	sizeSetting("group.max_memory", "0", 0, 1<<50, "The memory for groups, with their members and offsets. Beyond it, "+
+		"[new groups are refused](../client-limits.md#groups). 0 means a sixteenth of `node.memory`.",
+		func(c *Config) *Size { return &c.Group.MaxMemory }),
 	durationSetting("group.initial_rebalance_delay", "500ms", 0, time.Minute, "How long the first rebalance of an "+
 		"empty classic group waits for more members. Kafka calls this `group.initial.rebalance.delay.ms`.",
 		func(c *Config) *time.Duration { return &c.Group.InitialRebalanceDelay }),
@@ -272,6 +282,9 @@ var settings = slices.Concat([]setting{
 		"How long an unused transactional id is remembered. Kafka calls this `transactional.id.expiration.ms`."+
 			sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.Txn.IDRetention }),
+	sizeSetting("txn.max_memory", "0", 0, 1<<50, "The memory for transactional ids. Beyond it, "+
+		"[new ids are refused](../client-limits.md#transactional-ids). 0 means a sixteenth of `node.memory`.",
+		func(c *Config) *Size { return &c.Txn.MaxMemory }),
 
 	boolSetting("topic.auto_create", "true", "Whether a topic is created when a client asks for an unknown topic.",
 		func(c *Config) *bool { return &c.Topic.AutoCreate }),

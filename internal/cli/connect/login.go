@@ -160,8 +160,8 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 		return "the node does not use TLS at this address", "is the port right? Without TLS, " + path +
 			" needs security.protocol=PLAINTEXT"
 	case errors.As(err, &eof) && (f == nil || f.TLS == nil):
-		return "the node closes connections without TLS or without a login", "does it want TLS? --client FILE or " +
-			"CHRONIK_CLIENT names a file with " + example
+		return "the node closes the connection without an answer", "does it want TLS? --client FILE or " +
+			"CHRONIK_CLIENT names a file with " + example + ". Or does it limit connections? Its log has the reason"
 	case errors.As(err, &eof) && f.SASL() == nil && len(f.TLS.Certificates) == 0:
 		return "the node closes connections without a login", path + " needs " + example + ", a user and a password"
 	}

@@ -56,10 +56,23 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 	var r ui.Result
 	var q ui.Consent
 	var dry bool
+	var match string
 	c := &cobra.Command{
-		Use: "delete GROUP...", Short: "delete empty groups and their offsets", Args: cobra.MinimumNArgs(1),
-		Long: "Delete empty groups and their offsets. " + ui.ConsentLong,
+		Use: "delete GROUP...", Short: "delete empty groups and their offsets",
+		Long: "Delete empty groups and their offsets, by their names or with --match. " + ui.ConsentLong,
+		Args: func(c *cobra.Command, args []string) error {
+			if match == "" {
+				return cobra.MinimumNArgs(1)(c, args)
+			}
+			return nil
+		},
 		RunE: func(c *cobra.Command, args []string) error {
+			if match != "" && len(args) > 0 {
+				return ui.Usagef("give either names or --match, and put the pattern in quotes")
+			}
+			if match != "" {
+				return deleteMatching(c, b, &r, &q, match, dry)
+			}
 			if dry {
 				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 					var would []operate.Deleted
@@ -94,6 +107,8 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 	r.Register(c)
 	q.Register(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "make all checks, and delete nothing")
+	c.Flags().StringVar(&match, "match", "", "all empty groups whose names match this pattern with * and ?; "+
+		"--dry-run then only lists them")
 	return c
 }
 

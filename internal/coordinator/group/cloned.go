@@ -100,7 +100,7 @@ func (c *Coordinator) ReplaceOffsets(
 
 // offsetsIn returns the deletions of all committed and pending offsets in a topic.
 func (s *state) offsetsIn(topic string) (all []deleted) {
-	for _, key := range slices.Concat(ordered.Keys(s.offsets), ordered.Keys(s.pending)) {
+	for _, key := range slices.Concat(ordered.Keys(s.offsets.Map), ordered.Keys(s.pending)) {
 		if k := decodeKey(key); k.topic == topic {
 			all = append(all, deleted{k, -1})
 		}

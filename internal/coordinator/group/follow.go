@@ -66,14 +66,14 @@ func (c *following) Position(group string) (p Position, ok bool) {
 	g := c.sm.st.group(group)
 	p.Here = p.Members > 0 || g != nil && !g.followed
 	p.Silent = !heard && g.hasMembers()
-	for k, o := range ofGroup(c.sm.st.offsets, group) {
+	for k, o := range ofGroup(c.sm.st.offsets.Map, group) {
 		p.Offsets = append(p.Offsets, PartitionOffset{k.topic, k.partition, *o})
 	}
 	return p, ok
 }
 
 // Stored returns the ids of the consumer groups that the shard has stored.
-func (c *following) Stored() []string { return ordered.Keys(c.sm.view().groups) }
+func (c *following) Stored() []string { return ordered.Keys(c.sm.view().groups.Map) }
 
 // PendingTopics returns the topics of which open transactions have offsets. Without an error, the state has all entries
 // that were committed before the call.

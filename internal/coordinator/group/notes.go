@@ -53,7 +53,7 @@ func (c *liveGroups) isNote(k offsetKey) bool {
 func (c *liveGroups) hasNotes(group string) bool {
 	c.sm.mu.RLock()
 	defer c.sm.mu.RUnlock()
-	for k, o := range ofGroup(c.sm.st.offsets, group) {
+	for k, o := range ofGroup(c.sm.st.offsets.Map, group) {
 		if c.sm.st.isNote(c.cluster, k) && !letternotes.IsTicket(group, o.Metadata) {
 			return true
 		}

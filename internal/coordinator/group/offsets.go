@@ -164,7 +164,7 @@ func (c *offsetRequests) Fetch(
 		return fetched(k.partition, o)
 	}
 	if topics == nil {
-		for k, o := range ofGroup(c.sm.st.offsets, group) {
+		for k, o := range ofGroup(c.sm.st.offsets.Map, group) {
 			if n := len(resp.Topics); n == 0 || resp.Topics[n-1].Topic != k.topic {
 				resp.Topics = append(resp.Topics, kmsg.OffsetFetchResponseGroupTopic{Topic: k.topic})
 			}

@@ -17,8 +17,8 @@ import (
 // state is the replicated state in copy-on-write trees: clone is O(1).
 // The values in the trees are immutable.
 type state struct {
-	groups  *ordered.Map[string, *groupState]
-	offsets *ordered.Map[string, *Offset] // by offsetKey.encode
+	groups  *sized[*groupState]
+	offsets *sized[*Offset] // by offsetKey.encode
 	// producers has every producer that had a transaction here, until kindForget removes it.
 	producers *ordered.Map[int64, *producer]
 	// pending has the offsets of open transactions by offsetKey.encode, the oldest of each partition first. No list
@@ -26,7 +26,7 @@ type state struct {
 	pending   *ordered.Map[string, []pendingOffset]
 	pendingOf *ordered.Map[string, bool]
 	// shareState has the share-partition states, by shareStateKey.
-	shareState *ordered.Map[string, *sharestate.State]
+	shareState *sized[*sharestate.State]
 	// index is that of the entry that is being applied. It is not part of a checkpoint.
 	index ident.Index
 	// nowMs is the highest leader's time of any entry: time never goes back.
@@ -97,12 +97,12 @@ func (g *groupState) protocolType() string {
 
 func newState() *state {
 	return &state{
-		groups:     &ordered.Map[string, *groupState]{},
-		offsets:    &ordered.Map[string, *Offset]{},
+		groups:     newSized[*groupState](),
+		offsets:    newSized[*Offset](),
 		producers:  &ordered.Map[int64, *producer]{},
 		pending:    &ordered.Map[string, []pendingOffset]{},
 		pendingOf:  &ordered.Map[string, bool]{},
-		shareState: &ordered.Map[string, *sharestate.State]{},
+		shareState: newSized[*sharestate.State](),
 	}
 }
 
@@ -223,7 +223,7 @@ func (s *state) deleteGroup(id string, ifBare bool) bool {
 		return false
 	}
 	old := s.clone()
-	for k := range ofGroup(old.offsets, id) {
+	for k := range ofGroup(old.offsets.Map, id) {
 		s.offsets.Delete(k.encode())
 	}
 	for k := range ofGroup(old.pending, id) {

@@ -152,6 +152,9 @@ func TestApplyIsDeterministic(t *testing.T) {
 
 // checkState checks that the counts of offsets and the index of pending offsets are right.
 func checkState(t interface{ Fatalf(string, ...any) }, st *state) {
+	if got, want := st.groups.bytes+st.offsets.bytes, recount(st.groups)+recount(st.offsets); got != want {
+		t.Fatalf("the state counts %d bytes, and has %d", got, want)
+	}
 	counts, pending, held := map[string]int{}, map[string]int{}, 0
 	st.pending.Scan(func(k string, ps []pendingOffset) bool {
 		pending[decodeKey(k).group]++
@@ -414,4 +417,11 @@ func FuzzSubscription(f *testing.F) {
 			t.Fatalf("%q, %v; kmsg says %q", topics, err, m.Topics)
 		}
 	})
+}
+
+func recount[V any](tree *sized[V]) (bytes int64) {
+	for key, value := range tree.Scan {
+		bytes += int64(len(key) + sizeOf(value))
+	}
+	return bytes
 }

@@ -37,7 +37,7 @@ func (c *offsetRequests) Uncommitted() iter.Seq[CommittedOffset] {
 // topicsOf returns the topics that a consumer group reads or has read, in order.
 func (s *state) topicsOf(id string, g *groupState) []string {
 	names := map[string]bool{}
-	for k, o := range ofGroup(s.offsets, id) {
+	for k, o := range ofGroup(s.offsets.Map, id) {
 		if !letternotes.IsTicket(id, o.Metadata) {
 			names[k.topic] = true
 		}

@@ -52,6 +52,7 @@ func (s *state) forget(e *forgetEntry) {
 	for _, id := range e.ids {
 		if t := s.txn(id); t != nil && t.Phase == PhaseIdle && t.SinceMs <= e.beforeMs {
 			s.txns.Delete(id)
+			s.bytes -= sizeOf(id)
 		}
 	}
 }

@@ -121,6 +121,8 @@ type state struct {
 	nowMs int64
 	// cluster is the id of the cluster in which the producer ids are valid.
 	cluster string
+	// bytes estimates the memory of txns. Apply never reads it.
+	bytes int64
 }
 
 func newState() *state {
@@ -136,7 +138,7 @@ func numberKey(n txnmarker.Number) string {
 }
 
 func (s *state) clone() *state {
-	return &state{txns: s.txns.Copy(), busy: s.busy.Copy(), nowMs: s.nowMs, cluster: s.cluster}
+	return &state{txns: s.txns.Copy(), busy: s.busy.Copy(), nowMs: s.nowMs, cluster: s.cluster, bytes: s.bytes}
 }
 
 // txn returns the state of a transactional id; nil if it is unknown.
@@ -168,6 +170,9 @@ func (s *state) unsettled() iter.Seq[*Txn] {
 // put stores the new state of a transactional id.
 func (s *state) put(t Txn) result {
 	old, _ := s.txns.Set(t.ID, &t)
+	if old == nil {
+		s.bytes += sizeOf(t.ID)
+	}
 	if old != nil && old.Phase != PhaseIdle {
 		s.busy.Delete(numberKey(old.Number))
 	}

@@ -118,7 +118,7 @@ func (c *Clients) Collect(ch chan<- prometheus.Metric) {
 	st := c.opt.Wire.Stats()
 	metric.Gauge(ch, "chronik_wire_connections", "Open Kafka connections.", st.Connections)
 	metric.Counter(ch, "chronik_wire_connections_refused_total",
-		"Kafka connections refused because of kafka.max_connections.", st.Refused)
+		"Kafka connections refused because of a limit or a quota.", st.Refused)
 	metric.Counter(ch, "chronik_wire_connections_stalled_total",
 		"Kafka connections closed because the client was too slow while others waited for memory.", st.StalledClosed)
 	metric.Counter(ch, "chronik_wire_requests_total", "Kafka requests received.", st.Requests)

@@ -176,10 +176,7 @@ const fewFiles = 4096
 // clients get only a share of the files.
 func (s *session) maxConns() int {
 	files := openFiles()
-	n := s.cfg.Kafka.MaxConnections
-	if n == 0 {
-		n = files * 3 / 4
-	}
+	n := s.cfg.MaxConnections(files)
 	if files > 0 && (files < fewFiles || n > files*3/4) {
 		s.log.Warn("the limit of open files is low (ulimit -n)", "files", files, "connections", n)
 	}

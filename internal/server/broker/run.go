@@ -108,14 +108,18 @@ func (s *session) makeKafka() {
 	s.kafka = kafka.NewHandler(kafka.Options{
 		Cluster: cluster{s}, Metrics: s.b.kafka, Wall: s.b.opt.Wall, AppendTime: s.clock.Now,
 		Logger: s.log, Audit: s.audit, Producers: s.producerLimit,
-		Yield:        snapshot.NewEagerYield(s.b.traffic.Waits(), int64(s.cfg.Kafka.YieldBytesPerSecond)).Wait,
-		SessionBytes: budget.Sessions,
+		CoordinatorLimits: s.coordinatorLimits(),
+		Yield:             snapshot.NewEagerYield(s.b.traffic.Waits(), int64(s.cfg.Kafka.YieldBytesPerSecond)).Wait,
+		SessionBytes:      budget.Sessions,
 	})
 	s.wire = wire.NewServer(wire.Options{
 		Handler: s.kafka.Guard(s.b.traffic.Measure(s.kafka)),
 		Memory:  s.quota, Responses: s.responses, Backlog: wire.NewBacklog(budget.Requests), AwaitRoom: s.awaitRoom,
 		MaxConns: s.maxConns(), Logins: s.logins, Admit: s.kafka.Admit, Logger: s.log,
+		MaxConnsPerIP: s.cfg.Kafka.MaxConnectionsPerIP, MaxConnsOf: s.cfg.ConnectionOverrides(),
 	})
+	s.usage.Include(s.wire.ConnectionUsage)
+	s.usage.Include(s.wire.LogUsage)
 	s.inside = newInside(s.kafka, budget.Responses/2, s.log)
 }
 

@@ -29,13 +29,18 @@ import (
 func offsetCommit(
 	h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetCommitRequest, reply replyFunc,
 ) {
+	var known *kmsg.OffsetCommitRequest
+	var refused map[committed]int16
 	c, err := h.coordinator(r, req.Group)
+	if err == nil {
+		known, refused = h.committable(r, req)
+		err = h.limits.admitCommit(ctx, r, c, known)
+	}
 	if err != nil {
 		code := h.code(r.Key, err)
 		reply(commitAnswer(req, func(int, int) int16 { return code }))
 		return
 	}
-	known, refused := h.committable(r, req)
 	if req.Generation < 0 && strings.HasSuffix(req.Group, letternotes.Suffix) && writesNotes(r.ClientID) {
 		known.UnknownTags.Set(letternotes.Tag, nil)
 	}

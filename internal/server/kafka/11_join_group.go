@@ -25,6 +25,9 @@ import (
 
 func joinGroup(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.JoinGroupRequest, reply replyFunc) {
 	c, err := h.coordinator(r, req.Group)
+	if err == nil && req.MemberID == "" {
+		err = h.limits.admitMember(ctx, r, c, req.Group)
+	}
 	if err == nil && req.MemberID == "" && len(h.cluster.Image().Mirrors()) > 0 {
 		r.GiveBack()
 		done := waits(ctx)

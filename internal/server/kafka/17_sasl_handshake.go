@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/server/usage"
 	"chronik/internal/server/wire"
 )
 
@@ -24,13 +25,17 @@ func saslHandshake(
 	if r.Conn != nil {
 		offered, err = r.Conn.BeginLogin(req.Mechanism, req.Version == 0)
 	}
+	id := usage.Shortened(r.ClientID)
 	switch {
+	case err == nil:
 	case errors.Is(err, wire.ErrNoLogins):
-		h.log.Warn("refused a client that wants to log in with SASL: its security.protocol must be PLAINTEXT or SSL",
-			"client", clientHost(r))
-	case err != nil:
-		h.log.Warn("refused a client that wants to log in", "client", clientHost(r), "mechanism", req.Mechanism,
-			"offered", offered, "err", err)
+		if r.Mistake("SASL at an address without logins") {
+			h.log.Warn("refused a client that wants to log in with SASL: its security.protocol must be "+
+				"PLAINTEXT or SSL", "client", clientHost(r), "client_id", id)
+		}
+	case r.Mistake("wrong sasl.mechanism"):
+		h.log.Warn("refused a client that wants to log in", "client", clientHost(r), "client_id", id,
+			"mechanism", usage.Shortened(req.Mechanism), "offered", offered, "err", err)
 	}
 	resp.ErrorCode = h.code(r.Key, loginError(err))
 	resp.SupportedMechanisms = append([]string{}, offered...)

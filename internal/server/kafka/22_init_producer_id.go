@@ -36,6 +36,9 @@ func initProducerID(
 	case req.TransactionalID != nil:
 		var c TxnCoordinator
 		if c, err = h.txnCoordinator(*req.TransactionalID); err == nil {
+			err = h.limits.admitTxnID(ctx, r, c, *req.TransactionalID)
+		}
+		if err == nil {
 			c.Init(ctx, req, func(resp *kmsg.InitProducerIDResponse) {
 				h.counted(r.Key, resp.ErrorCode)
 				reply(resp)

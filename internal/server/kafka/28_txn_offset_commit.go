@@ -37,6 +37,9 @@ func txnOffsetCommit(
 	if err == nil {
 		c, err = h.coordinator(r, req.Group)
 	}
+	if err == nil && req.Generation < 0 {
+		err = h.limits.admitGroup(ctx, r, c, req.Group, r.Size)
+	}
 	if err == nil && req.Version < txnCommitJoinsByItself &&
 		h.dropLate(r, req.TransactionalID, req.ProducerID, req.ProducerEpoch) {
 		reply(nil)

@@ -30,6 +30,7 @@ func saslAuthenticate(
 		answer, rest, err = r.Conn.NextToken(req.SASLAuthBytes)
 	}
 	if err = loginError(err); err != nil {
+		r.Mistake("failed login") // the audit log has the line
 		resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
 		return resp
 	}

@@ -19,6 +19,9 @@ func alterShareGroupOffsets(
 ) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
 	c, err := h.coordinator(r, req.GroupID)
+	if err == nil && !writesNotes(r.ClientID) {
+		err = h.limits.admitGroup(ctx, r, c, req.GroupID, r.Size)
+	}
 	if err == nil {
 		topics, starts := h.newStarts(r, req)
 		done := waits(ctx)

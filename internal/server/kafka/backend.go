@@ -211,6 +211,7 @@ type Partition interface {
 // *group.Coordinator that the handlers use. It answers NOT_COORDINATOR unless it leads.
 type Coordinator interface {
 	ShareStates
+	BytesIfNew(group string) int64
 	Join(ctx context.Context, req *kmsg.JoinGroupRequest, clientID, clientHost string,
 		reply func(*kmsg.JoinGroupResponse))
 	Sync(ctx context.Context, req *kmsg.SyncGroupRequest, reply func(*kmsg.SyncGroupResponse))
@@ -235,6 +236,7 @@ type Coordinator interface {
 // TxnCoordinator is the local replica of a shard of the transactional ids. It has the methods of *txn.Coordinator that
 // the handlers use. It answers NOT_COORDINATOR unless it leads.
 type TxnCoordinator interface {
+	BytesIfNew(id string) int64
 	Init(ctx context.Context, req *kmsg.InitProducerIDRequest, reply func(*kmsg.InitProducerIDResponse))
 	Enlist(ctx context.Context, e txn.Enlist, reply func(txnmarker.TxnRef, error))
 	End(ctx context.Context, req *kmsg.EndTxnRequest, reply func(*kmsg.EndTxnResponse))

@@ -25,6 +25,7 @@ type coordinators struct {
 	}
 	config *Config
 	log    *slog.Logger
+	limits CoordinatorLimits
 }
 
 // coordinator returns the local shard of a consumer group. It returns an error if the client may not use the group, or

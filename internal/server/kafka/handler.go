@@ -33,6 +33,8 @@ type Options struct {
 	Audit *audit.Log
 	// Producers decides about new producer ids; nil admits all.
 	Producers *producerids.Limit
+	// CoordinatorLimits bounds groups and transactional ids.
+	CoordinatorLimits CoordinatorLimits
 	// Yield returns when n more bytes of a backlog may be sent without harm to producers; nil: they never wait.
 	Yield func(ctx context.Context, n int) error
 	// SessionBytes bounds the memory of all fetch sessions; 0: maxSessionsBytes.
@@ -83,7 +85,7 @@ func NewHandler(opt Options) *Handler {
 	settings := &topicSettings{cluster, &config}
 	limits := &quotas{cluster: cluster, buckets: quota.NewBuckets()}
 	sender := &commands{cluster, opt.Audit, config.ReplicaLimit}
-	shards := &coordinators{rights, view, sender, cluster, &config, log}
+	shards := &coordinators{rights, view, sender, cluster, &config, log, opt.CoordinatorLimits}
 	late := &latecomers{log: log}
 	sessions := newFetchSessions(config.MaxFetchSessions, cmp.Or(opt.SessionBytes, maxSessionsBytes), opt.Metrics)
 	shared := &shareSessions{all: map[shareMember]*shareSession{}}

@@ -49,6 +49,9 @@ func (h *groupRequests) sendHeartbeat(
 	if err == nil {
 		c, err = h.coordinator(r, b.Group)
 	}
+	if err == nil && b.Op == nextgen.Join {
+		err = h.limits.admitMember(ctx, r, c, b.Group)
+	}
 	if err == nil && b.Op == nextgen.Join && b.Kind != nextgen.Share {
 		err = h.awaitArrival(ctx, r, b)
 	}

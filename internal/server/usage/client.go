@@ -17,6 +17,9 @@ const maxText = 100
 
 func cut(s string) string { return s[:min(len(s), maxText)] }
 
+// Shortened returns a copy of the start of a client's text, to keep or to log.
+func Shortened(s string) string { return strings.Clone(cut(s)) }
+
 // Pattern replaces the numbers and UUIDs in a name with a star: "producer-17" gives "producer-*". It also replaces the
 // end of a long name.
 func Pattern(name string) string {
@@ -70,11 +73,21 @@ func fixedPart(word string) string {
 	return letters
 }
 
-// anything is the pattern that all names have.
-const anything = "*"
+// anything stands for all names. It differs from the pattern of a bare UUID, which is a program of its own.
+const anything = "\x00"
 
 // key names a program.
 type key struct{ user, id, name string }
+
+// width returns the number of its parts that stand for all names.
+func (k key) width() (n int) {
+	for _, part := range []string{k.id, k.name} {
+		if part == anything {
+			n++
+		}
+	}
+	return n
+}
 
 // keysOf returns the programs to which a request may belong, the narrowest first.
 func keysOf(c Client, name string) [4]key {

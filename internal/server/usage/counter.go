@@ -86,7 +86,7 @@ func (c *Counter) Admit(client Client, name string, size int64) (time.Duration, 
 	programs := c.find(keys, client, name)
 	pause := c.count(programs, client)
 	blamed := slices.IndexFunc(programs, func(p *program) bool {
-		return 2*used >= limit && p.held > float64(limit-used)/shareOfRest
+		return 2*used >= limit && p.held > float64(limit-used)/shareOfRest && !p.spares(client.Host)
 	})
 	var err error
 	switch {
@@ -110,17 +110,14 @@ func (c *Counter) find(keys [4]key, client Client, name string) (found []*progra
 			delete(c.programs, p.key)
 		}
 	}
-	for i, k := range keys {
-		if slices.Contains(keys[:i], k) {
-			continue
-		}
+	for _, k := range keys {
 		p := c.programs[k]
 		if p == nil {
 			k.user = strings.Clone(k.user)
 			p = &program{key: k, hosts: map[netip.Addr]*host{}, since: time.Now()}
 			c.programs[k] = p
 		}
-		p.lastID, p.lastName = strings.Clone(cut(client.ID)), strings.Clone(cut(name))
+		p.lastID, p.lastName = Shortened(client.ID), Shortened(name)
 		found = append(found, p)
 		if p.requests >= few {
 			break
@@ -158,11 +155,12 @@ func (c *Counter) fit(used int64) {
 	c.held, c.fittedAt = float64(used), time.Now()
 }
 
-// sorted returns the programs, the largest first. Of equal ones, those without a lone star come first.
+// sorted returns the programs, the largest first. Of equal ones, the narrowest comes first.
 func (c *Counter) sorted() []*program {
 	return slices.SortedFunc(maps.Values(c.programs), func(a, b *program) int {
 		return cmp.Or(cmp.Compare(b.held, a.held), cmp.Compare(b.requests, a.requests),
-			cmp.Compare(b.id, a.id), cmp.Compare(b.name, a.name), cmp.Compare(a.user, b.user))
+			cmp.Compare(a.width(), b.width()), cmp.Compare(b.id, a.id),
+			cmp.Compare(b.name, a.name), cmp.Compare(a.user, b.user))
 	})
 }
 

@@ -14,8 +14,8 @@ const (
 	// A flood is reported after floodWindows busy windows in a row.
 	window       = 10 * time.Second
 	floodWindows = 4
-	// warnFor is how long a warning outlasts its cause.
-	warnFor = 30 * time.Second
+	// WarnFor is how long a warning outlasts its cause.
+	WarnFor = 30 * time.Second
 	// MaxPause is the longest pause of a client. It is below the shortest session timeout of a group.
 	MaxPause = 5 * time.Second
 )
@@ -85,6 +85,9 @@ func (p *program) countHost(addr netip.Addr) bool {
 	h.active = true
 	return h.requests <= few
 }
+
+// spares reports whether a host has had almost no part in the program. That means nothing if the hosts keep changing.
+func (p *program) spares(addr netip.Addr) bool { return !p.moreHosts && p.hosts[addr].requests <= few }
 
 // advance ends the windows that are over.
 func (p *program) advance(k *Kind, now time.Time) {

@@ -29,6 +29,8 @@ type Holder struct {
 	MoreHosts bool
 	// Held estimates its part of Kind.Use.
 	Held int64
+	// Mixed is set if the ids or the names have no pattern. It may then stand for several programs.
+	Mixed bool
 }
 
 func (p *program) holder() Holder {
@@ -36,9 +38,10 @@ func (p *program) holder() Holder {
 		return cmp.Or(cmp.Compare(p.hosts[b].requests, p.hosts[a].requests), a.Compare(b))
 	})
 	hosts = slices.DeleteFunc(hosts, func(a netip.Addr) bool { return !a.IsValid() })
+	starred := func(s string) string { return strings.ReplaceAll(s, anything, "*") }
 	return Holder{
-		User: p.user, ID: p.id, Name: p.name, LastID: p.lastID, LastName: p.lastName,
-		Hosts: hosts, MoreHosts: p.moreHosts, Held: int64(p.held),
+		User: p.user, ID: starred(p.id), Name: starred(p.name), LastID: p.lastID, LastName: p.lastName,
+		Hosts: hosts, MoreHosts: p.moreHosts, Held: int64(p.held), Mixed: p.width() > 0,
 	}
 }
 
@@ -62,6 +65,24 @@ func (h Holder) String() string {
 		text += " and other hosts"
 	}
 	return text
+}
+
+// Glob returns a pattern with * and ? for the names of the program. It is safe between single quotes in a shell.
+func (h Holder) Glob() (pattern string, ok bool) {
+	pattern = h.Name
+	if pattern == "*" { // that would match the names of all others
+		pattern = strings.Map(func(c rune) rune {
+			if isSeparator(c) {
+				return c
+			}
+			return '?'
+		}, h.LastName)
+		if strings.Trim(pattern, "?") == "" {
+			return "", false
+		}
+	}
+	unsafe := func(c rune) bool { return c < ' ' || c > '~' || c == '\'' || c == '\\' }
+	return pattern, pattern != "" && !h.Mixed && !strings.ContainsFunc(pattern, unsafe)
 }
 
 func withExample(pattern, example string) string {
@@ -102,15 +123,15 @@ func (c *Counter) Report() Report {
 // flood reports a program that floods or is refused.
 func (c *Counter) flood(p *program, r Report) (out api.ClientProblem, ok bool) {
 	switch {
-	case time.Since(p.refusedAt) < warnFor:
+	case time.Since(p.refusedAt) < WarnFor:
 		out.Text = fmt.Sprintf("is refused, because it has created too many %s", c.kind.Noun)
-	case time.Since(p.floodedAt) < warnFor:
+	case time.Since(p.floodedAt) < WarnFor:
 		out.Text = fmt.Sprintf("causes %.0f new %s a second", p.rate, c.kind.Noun)
 	default:
 		return out, false
 	}
 	h := p.holder()
-	out.Subject = fmt.Sprintf("%s %q %q %q", r.Name, h.User, h.ID, h.Name)
+	out.Subject = fmt.Sprintf("%s %q %q %q", r.Name, p.user, p.id, p.name)
 	out.Kind, out.Level, out.Advice = api.ClientFlood, api.LevelWarning, c.kind.Advice(h)
 	out.Text = fmt.Sprintf("%s %s%s", h, out.Text, c.named(h))
 	if r.Limit > 0 {

@@ -52,7 +52,7 @@ func (p *program) standing(k *Kind, h *host, isHeavy bool) Standing {
 	switch {
 	case p.requests <= many, h != nil && h.requests <= few:
 		return Modest
-	case time.Since(p.floodedAt) < warnFor:
+	case time.Since(p.floodedAt) < WarnFor:
 		return Flooding
 	case isBusyHost && p.level > k.Burst:
 		return Flooding

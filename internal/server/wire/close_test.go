@@ -124,8 +124,10 @@ func TestMaxConns(t *testing.T) {
 	a := r.dial()
 	a.send(1, metadata(1, "t"))
 	a.recvMetadata(1)
-	r.dial().expectClosed()
-	if s := r.srv.Stats(); s.Refused != 1 || s.Connections != 1 {
+	b := r.dial()
+	b.send(1, metadata(1, "t"))
+	b.expectClosed()
+	if s := r.srv.Stats(); s.Refused != 1 || r.srv.ConnectionUsage().Used != 1 {
 		t.Errorf("%+v", s)
 	}
 	if !strings.Contains(r.logs.String(), "too many connections") {

@@ -35,6 +35,10 @@ type Conn struct {
 	// client is the identity of the other end. A login replaces it.
 	client atomic.Pointer[acl.Client]
 	login  login
+	seat   seat
+	// introduced: the reader has seen the first request. refused: a limit has no room for the connection.
+	introduced bool
+	refused    atomic.Bool
 	// Memory belongs to the handler, which uses it only in Serve, on the reading goroutine.
 	Memory any
 
@@ -410,6 +414,10 @@ func (c *Conn) serveOne() error {
 	if err = f.decode(req, c.srv.opt.MaxFrame, p, c.srv.opt.Memory); err != nil {
 		c.srv.opt.Memory.release(p.held)
 		return err
+	}
+	if !c.introduced && !c.introduce(req.ClientID) {
+		c.srv.opt.Memory.release(p.held)
+		return c.refuseSlowly()
 	}
 	c.hearing.note(req)
 	if f.key == keyProduce {

@@ -52,6 +52,11 @@
 // No request is refused for lack of memory, so clients need to know nothing of these limits. But a client on a link
 // below 13 KB/s may be disconnected while memory is short.
 //
+// # Limits of connections
+//
+// Near a limit, the client id of the first request decides whether a connection stays (admission.go). So a client that
+// leaks connections locks out neither the others nor the operator. holders.go names it.
+//
 // # Logins
 //
 // Where a login is required, a connection serves only ApiVersions, SaslHandshake and SaslAuthenticate before it, in

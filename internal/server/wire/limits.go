@@ -56,13 +56,30 @@ const (
 	stallCheckInterval = time.Second
 )
 
+// Connections near a limit (admission.go, holders.go).
+const (
+	// maxUndecided and maxOperators bound the connections beyond Options.MaxConns.
+	maxUndecided = 64
+	maxOperators = 32
+	// firstRequestTime is how long an undecided connection has for its first request. It may begin with a pause.
+	firstRequestTime = MaxPause + 5*time.Second
+	// refusalDelay is how long a refused connection stays open.
+	refusalDelay = time.Second
+	// fewConns is the number of connections up to which a holder is never blamed.
+	fewConns = 10
+	// leakRate is the growth of a program's connections in a second that counts as a leak, if it lasts.
+	leakRate = 20
+	// maxSampled bounds the connections from which the largest holders are found.
+	maxSampled = 20_000
+)
+
 // refusalsEvery is how often a refused connection is logged.
 const refusalsEvery = time.Second
 
-// explainEvery is how often the same error of the same client is logged. maxExplained errors are remembered.
+// explainEvery is how often the same error of the same client is logged. That time has at most maxExplained lines.
 const (
 	explainEvery = time.Minute
-	maxExplained = 1000
+	maxExplained = 100
 )
 
 // refusalTimeout is how long a client has to read that there is no TLS.

@@ -65,8 +65,11 @@ type Options struct {
 	AwaitRoom func(context.Context) error
 	// a connection without a request in flight, or a peer that takes no byte, for this long is closed
 	IdleTimeout time.Duration
-	MaxConns    int    // 0: unlimited
-	Logins      Logins // checks logins; nil: no address needs one
+	// MaxConns and MaxConnsPerIP limit the connections (admission.go); 0: unlimited.
+	MaxConns, MaxConnsPerIP int
+	// MaxConnsOf replaces MaxConnsPerIP for some addresses. Here, 0 allows none.
+	MaxConnsOf map[netip.Addr]int
+	Logins     Logins // checks logins; nil: no address needs one
 	// Admit returns how long a new connection from an address has to wait before the node reads from it. A connection
 	// that would wait for longer than MaxPause is closed. Nil: none waits.
 	Admit  func(netip.Addr) time.Duration
@@ -91,9 +94,9 @@ type Server struct {
 	// receiversChecked and sendersChecked are when connections were last checked for progress.
 	receiversChecked, sendersChecked time.Time
 	// lastRefused is when a refusal was last logged.
-	lastRefused time.Time
-	// explained is when the reason for a closed connection was last logged, by the client's address and the reason.
-	explained       map[string]time.Time
+	lastRefused     time.Time
+	admission       admission
+	clientLog       *clientLog
 	wg              sync.WaitGroup // two a connection
 	insecureClients insecureClients
 
@@ -109,7 +112,7 @@ type Server struct {
 type Stats struct {
 	Connections    int
 	Accepted       uint64
-	Refused        uint64 // over MaxConns, or refused by Admit
+	Refused        uint64 // over a limit, or refused by Admit
 	ProtocolErrors uint64 // connections closed because of an invalid request
 	IdleClosed     uint64
 	StalledClosed  uint64 // took no response, or sent no request, while the node was short of memory
@@ -136,7 +139,8 @@ func NewServer(opt Options) *Server {
 	opt.Logger = cmp.Or(opt.Logger, slog.Default())
 	return &Server{
 		opt: opt, log: opt.Logger, stop: make(chan struct{}), hearings: map[string]*hearing{},
-		listeners: map[net.Listener]struct{}{}, conns: map[*Conn]struct{}{}, explained: map[string]time.Time{},
+		listeners: map[net.Listener]struct{}{}, conns: map[*Conn]struct{}{},
+		admission: newAdmission(), clientLog: newClientLog(),
 	}
 }
 
@@ -221,18 +225,14 @@ func (s *Server) add(nc net.Conn, as *Listener) {
 		wait = s.opt.Admit(addr)
 	}
 	if wait > MaxPause {
-		s.refuse(nc, "too many new connections from this address (quota connection_creation_rate)")
+		s.logRefused(nc, "too many new connections from this address (quota connection_creation_rate)")
+		_ = nc.Close()
 		return
 	}
 	s.mu.Lock()
-	switch {
-	case s.closed:
+	if s.closed {
 		s.mu.Unlock()
 		_ = nc.Close()
-		return
-	case s.opt.MaxConns > 0 && len(s.conns) >= s.opt.MaxConns:
-		s.mu.Unlock()
-		s.refuse(nc, "too many connections (kafka.max_connections)", "limit", s.opt.MaxConns)
 		return
 	}
 	c := newConn(s, nc, as)
@@ -241,14 +241,18 @@ func (s *Server) add(nc net.Conn, as *Listener) {
 	}
 	c.number, c.accepted = s.accepted.Add(1), time.Now()
 	s.conns[c] = struct{}{}
+	displaced := s.place(c)
 	s.wg.Add(2)
 	s.mu.Unlock()
+	if displaced != nil {
+		s.turnAway(displaced)
+	}
 	go c.readLoop()
 	go c.writeLoop()
 }
 
-// refuse closes a new connection. A client that comes again and again does not fill the log.
-func (s *Server) refuse(nc net.Conn, reason string, more ...any) {
+// logRefused counts and logs a refused connection. A client that comes again and again does not fill the log.
+func (s *Server) logRefused(nc net.Conn, reason string, more ...any) {
 	now := time.Now()
 	s.mu.Lock()
 	quiet := now.Sub(s.lastRefused) < refusalsEvery
@@ -261,31 +265,12 @@ func (s *Server) refuse(nc net.Conn, reason string, more ...any) {
 		s.log.Warn("refused connection",
 			append([]any{"peer", nc.RemoteAddr().String(), "reason", reason, "refused", n}, more...)...)
 	}
-	_ = nc.Close()
-}
-
-// logRefusal logs why a connection is closed. A client that connects again and again with the same error gives one line
-// a minute.
-func (s *Server) logRefusal(c *Conn, reason string) {
-	key, now := c.client.Load().Addr.String()+" "+reason, time.Now()
-	s.mu.Lock()
-	last, known := s.explained[key]
-	quiet := known && now.Sub(last) < explainEvery
-	if !quiet {
-		if len(s.explained) >= maxExplained {
-			clear(s.explained)
-		}
-		s.explained[key] = now
-	}
-	s.mu.Unlock()
-	if !quiet {
-		s.log.Warn("closed connection", "peer", c.remote, "reason", reason)
-	}
 }
 
 func (s *Server) remove(c *Conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
+	s.admission.leave(c)
 	s.mu.Unlock()
 }
 

@@ -1,0 +1,69 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chronik/internal/base/api"
+	"chronik/internal/coordinator/group/letternotes"
+)
+
+const (
+	// groupsAtOnce bounds one request, so that the commits of other groups do not wait long.
+	groupsAtOnce = 500
+	// deletionTimeout is the time for one such request.
+	deletionTimeout = 30 * time.Second
+)
+
+// EmptyGroups returns the groups without members whose whole name matches a pattern with * and ?. It also returns the
+// number of matching groups that have members. It leaves out the notes about dead letters.
+func (c *Cluster) EmptyGroups(ctx context.Context, pattern string) (empty []Group, inUse int, _ error) {
+	wildcards := strings.NewReplacer(`\\`, `\\`, `\*`, ".*", `\?`, ".")
+	matcher, err := regexp.Compile("(?s)^" + wildcards.Replace(regexp.QuoteMeta(pattern)) + "$")
+	if err != nil {
+		return nil, 0, api.Errorf(err, "the pattern %q is too long, or is not UTF-8", pattern)
+	}
+	all, err := c.Groups(ctx, false)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, g := range all {
+		switch {
+		case !matcher.MatchString(g.Group) || strings.HasSuffix(g.Group, letternotes.Suffix):
+		case g.State == "Empty":
+			empty = append(empty, g)
+		default:
+			inUse++
+		}
+	}
+	return empty, inUse, nil
+}
+
+// DeleteManyGroups is DeleteGroups for thousands of groups. A group that is gone already counts as deleted. After an
+// error, the list has the groups so far. progress gets their number.
+func (c *Cluster) DeleteManyGroups(ctx context.Context, names []string, progress func(int)) (list []Deleted, _ error) {
+	for some := range slices.Chunk(names, groupsAtOnce) {
+		limited, cancel := context.WithTimeout(ctx, deletionTimeout)
+		answers, err := c.adm.DeleteGroups(limited, some...)
+		cancel()
+		for _, a := range answers.Sorted() {
+			d := Deleted{Name: a.Group}
+			if a.Err != nil && !errors.Is(a.Err, kerr.GroupIDNotFound) {
+				d.Err = fmt.Errorf("delete group %q: %w", a.Group, a.Err)
+			}
+			list = append(list, d)
+		}
+		if err != nil {
+			return list, err
+		}
+		progress(len(list))
+	}
+	return list, nil
+}

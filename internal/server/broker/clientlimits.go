@@ -1,0 +1,52 @@
+package broker
+
+import (
+	"fmt"
+
+	"chronik/internal/server/kafka"
+	"chronik/internal/server/usage"
+	"chronik/internal/storage/replicas"
+)
+
+// coordinatorLimits returns the limits for groups and transactional ids. A restart of clients creates neither, so the
+// bursts need to cover only the first start of a large program.
+func (s *session) coordinatorLimits() kafka.CoordinatorLimits {
+	return kafka.CoordinatorLimits{
+		Groups: s.usage.Counter(usage.Kind{
+			Name: "groups", Noun: "groups", Named: "named", Setting: "group.max_memory", Rate: 20, Burst: 5000,
+			Use:    func() (int64, int64) { return bytesOfShards(&s.served.coordinators), s.cfg.GroupMemory() },
+			Advice: groupAdvice,
+		}),
+		Members: s.usage.Counter(usage.Kind{
+			Name: "members", Noun: "members", Named: "in group", Rate: 50, Burst: 20_000,
+			Advice: func(usage.Holder) string {
+				return "make the program keep its consumer; see docs/client-limits.md#groups"
+			},
+		}),
+		TransactionalIDs: s.usage.Counter(usage.Kind{
+			Name: "transactional_ids", Noun: "transactional ids", Named: "named", Setting: "txn.max_memory",
+			Rate: 50, Burst: 10_000,
+			Use: func() (int64, int64) { return bytesOfShards(&s.served.txnCoordinators), s.cfg.TxnMemory() },
+			Advice: func(usage.Holder) string {
+				return "give each instance of the program one fixed transactional.id; a lower txn.id_retention " +
+					"removes unused ids sooner; see docs/client-limits.md#transactional-ids"
+			},
+		}),
+	}
+}
+
+func bytesOfShards[T interface{ Bytes() int64 }](shards *replicas.Table[T]) (sum int64) {
+	for _, shard := range shards.List() {
+		sum += shard.Serves.Bytes()
+	}
+	return sum
+}
+
+func groupAdvice(h usage.Holder) string {
+	pattern, ok := h.Glob()
+	if !ok {
+		pattern = "PATTERN"
+	}
+	return fmt.Sprintf("give the program a fixed group.id, and delete unused groups (chronik group delete --match "+
+		"'%s' --dry-run); if they are needed, raise group.max_memory; see docs/client-limits.md#groups", pattern)
+}

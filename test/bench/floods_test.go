@@ -40,7 +40,8 @@ func TestFloods(t *testing.T) {
 		t.Run(name, func(t *testing.T) { rows = append(rows, measureFlood(t, kind)) })
 	}
 	fmt.Printf("| flood | seconds | attempted | accepted | peak RSS, of %d MiB | p99 with ÷ without, ms | "+
-		"named after |\n|---|---|---|---|---|---|---|\n%s\n", *floodMemory, strings.Join(rows, "\n"))
+		"in the second half | named after |\n|---|---|---|---|---|---|---|---|\n%s\n",
+		*floodMemory, strings.Join(rows, "\n"))
 }
 
 func measureFlood(t *testing.T, kind floodKind) (row string) {
@@ -52,19 +53,17 @@ func measureFlood(t *testing.T, kind floodKind) (row string) {
 	calm := func(d time.Duration) float64 {
 		ctx, cancel := context.WithTimeout(t.Context(), d)
 		defer cancel()
-		return soundP99(ctx, t, sound)
+		return p99(soundLatencies(ctx, t, sound))
 	}
 	calm(time.Second)
 	without := calm(time.Duration(*seconds) * time.Second)
 
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(t.Context(), 2**floodFor)
-	var with float64
+	var beside []time.Duration
 	var running sync.WaitGroup
-	running.Go(func() {
-		f.run(ctx)
-	})
-	running.Go(func() { with = soundP99(ctx, t, sound) })
+	running.Go(func() { f.run(ctx) })
+	running.Go(func() { beside = soundLatencies(ctx, t, sound) })
 	named := "never"
 	if awaitNamed(ctx, c) {
 		named = fmt.Sprintf("%.0f s", time.Since(began).Seconds())
@@ -73,17 +72,20 @@ func measureFlood(t *testing.T, kind floodKind) (row string) {
 	cancel()
 	running.Wait()
 
+	late := p99(beside[len(beside)/2:]) // first, because p99 sorts
+	with := p99(beside)
 	peak := peakMiB(c)
 	if peak > *floodMemory || f.accepted.Load() == 0 {
 		t.Errorf("a node has used %d MiB, and %d were accepted", peak, f.accepted.Load())
 	}
-	return fmt.Sprintf("| %s | %.0f | %d | %d | %d MiB | %.1f ÷ %.1f = %.2f | %s |", kind.noun,
-		time.Since(began).Seconds(), f.attempted.Load(), f.accepted.Load(), peak, with, without, with/without, named)
+	return fmt.Sprintf("| %s | %.0f | %d | %d | %d MiB | %.1f ÷ %.1f = %.2f | %.2f | %s |", kind.noun,
+		time.Since(began).Seconds(), f.attempted.Load(), f.accepted.Load(), peak, with, without, with/without,
+		late/without, named)
 }
 
-// soundP99 writes 200 records a second to six partitions until ctx ends. It does not wait for the answers, so a stall
-// counts for each record that it delays.
-func soundP99(ctx context.Context, t *testing.T, cl *kgo.Client) float64 {
+// soundLatencies writes 200 records a second to six partitions until ctx ends. It does not wait for the answers, so a
+// stall counts for each record that it delays.
+func soundLatencies(ctx context.Context, t *testing.T, cl *kgo.Client) []time.Duration {
 	var mu sync.Mutex
 	var all []time.Duration
 	var waiting sync.WaitGroup
@@ -106,7 +108,7 @@ func soundP99(ctx context.Context, t *testing.T, cl *kgo.Client) float64 {
 	giveUp := time.AfterFunc(30*time.Second, cl.Close)
 	defer giveUp.Stop()
 	waiting.Wait()
-	return p99(all)
+	return all
 }
 
 // awaitNamed reports whether health names the flood's client id or address before ctx ends.

@@ -205,6 +205,7 @@ bench.disk = $(BENCH) -run '^TestDisk$$'
 bench.fixture = $(BENCH) -run '^TestFixture$$'
 bench.floods = $(BENCH) -run '^TestFloods$$'
 bench.guard = $(BENCH) -run '^Test(Disk|Reads)$$' -rounds 3 -seconds 2 -most 3 -dearest 10 -least-reads $(LEAST_READS)
+bench.jobs = $(BENCH) -run '^TestJobs' -rounds 3
 bench.peers = go run ./test/bench/peers
 bench.reads = $(BENCH) -run '^TestReads$$' -least-reads $(LEAST_READS)
 bench.recovery = $(bench.peers) -part recovery
@@ -218,7 +219,7 @@ bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-st
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
-bench: ## measure (WHAT=build|console|disk|fixture|floods|guard|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn; ARGS=FLAGS)
+bench: ## measure (WHAT=build|console|disk|fixture|floods|guard|jobs|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

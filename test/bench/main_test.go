@@ -9,6 +9,7 @@
 //	secure   the cost of ACLs and of TLS for clients
 //	schemas  the schema registry: reads, registrations, a change of its leader, memory
 //	search   the search for records of the web console, and the latency of a producer beside it
+//	jobs     share groups: a million delayed jobs, and the cost of order by key
 //	tier     tiered storage: remote reads, local disks, a new replica, a clone
 //	scale    the cost of idle partitions
 //	floods   careless clients: the memory of the nodes, the latency of a sound client, the time until health names them

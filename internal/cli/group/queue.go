@@ -18,8 +18,8 @@ const shownLocks = 20
 func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	if g.Queue != nil {
 		n := queueCells(g.Queue, "unknown")
-		fmt.Fprintf(w, "jobs: waiting %s, in work %s, retried %s, given up %s, unwritten dead letters %s, oldest %s\n",
-			n[0], n[1], n[2], n[3], n[4], n[5])
+		fmt.Fprintf(w, "jobs: waiting %s, in work %s, retried %s, given up %s, unwritten dead letters %s, oldest %s, "+
+			"delayed %s\n", n[0], n[1], n[2], n[3], n[4], n[5], n[6])
 	}
 	var rows [][]string
 	unknown := map[string][]string{}
@@ -31,7 +31,7 @@ func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	}
 	if err := ui.Table(w, []string{
 		"TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS",
-		"WAITING", "IN-WORK", "RETRIED", "GIVEN-UP", "UNWRITTEN", "OLDEST",
+		"WAITING", "IN-WORK", "RETRIED", "GIVEN-UP", "UNWRITTEN", "OLDEST", "DELAYED",
 	}, rows); err != nil {
 		return err
 	}
@@ -41,16 +41,17 @@ func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	return describeLocks(w, l, g)
 }
 
-// queueCells returns the six numbers of a queue, which may be nil.
+// queueCells returns the seven numbers of a queue, which may be nil.
 func queueCells(q *api.Queue, unknown string) (cells []string) {
 	if q == nil {
-		return slices.Repeat([]string{"-"}, 6)
+		return slices.Repeat([]string{"-"}, 7)
 	}
 	for _, n := range []int64{q.Waiting, q.InWork, q.Retried, q.GivenUp, q.UnwrittenDeadLetters} {
 		cells = append(cells, ui.Either(n < 0, unknown, fmt.Sprint(n)))
 	}
 	oldest := ui.Either(q.Waiting == 0 && q.InWork == 0, "-", ui.ShortTime(q.OldestSeconds))
-	return append(cells, ui.Either(q.OldestSeconds < 0, unknown, oldest))
+	delayed := ui.Either(q.Delayed < 0, unknown, fmt.Sprint(q.Delayed))
+	return append(cells, ui.Either(q.OldestSeconds < 0, unknown, oldest), delayed)
 }
 
 func describeLocks(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {

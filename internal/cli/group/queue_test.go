@@ -23,7 +23,7 @@ func TestQueueTellsWhatIsUnknownOrCut(t *testing.T) {
 	for format, texts := range map[*ui.Listing][]string{
 		{}: {
 			"waiting unknown, in work unknown, retried unknown, given up 4, unwritten dead letters 0, oldest unknown",
-			"work 0 7 - - 0 ? ? ? 4 0 ? work 1 - 0 - 0 - - - - - - ? in work-0: the partition has no leader",
+			"work 0 7 - - 0 ? ? ? 4 0 ? ? work 1 - 0 - 0 - - - - - - - ? in work-0: the partition has no leader",
 			"the list is cut: it lacks 106 jobs; -o wide shows more",
 		},
 		{Output: "wide"}: {"it lacks 100 jobs"},

@@ -84,7 +84,7 @@ func (c *Cluster) explainKept(ctx context.Context, action, group string, err err
 	case g.Kind == KindStreams:
 		return hint.With(err, "stop all instances of the application, and wait until 'chronik group describe' shows "+
 			"the state Empty. After a kill, that takes 45 s by default")
-	case g.Kind == KindShare && len(g.Members) == 0 && len(g.Problems) > 0:
+	case g.Kind == KindShare && len(g.Members) == 0 && g.Queue != nil && g.Queue.UnwrittenDeadLetters > 0:
 		return hint.With(api.Errorf(err, "%s group %s: it has unwritten dead letters (%s)", action, group,
 			kerr.NonEmptyGroup.Message), fmt.Sprintf("%s 'chronik group alter %s --delete-config "+
 			"errors.deadletterqueue.topic.name' discards them", strings.Join(g.Problems, " "), group))
@@ -108,6 +108,9 @@ func (g *GroupDetail) addQueues(at groupOffsets) {
 		row.Queue, row.QueueUnknown = &q.Queue, q.Unknown
 		g.Queue = cmp.Or(g.Queue, &api.Queue{})
 		g.Queue.Add(q.Queue)
+		if q.Note != "" && !slices.Contains(g.Problems, q.Note) {
+			g.Problems = append(g.Problems, q.Note)
+		}
 		g.UnlistedJobs += max(q.InWork, 0)
 		for _, l := range q.Locks {
 			if m := members[l.Member]; m != nil {

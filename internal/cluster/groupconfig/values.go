@@ -58,7 +58,7 @@ func duration(longest time.Duration, field func(*Settings) *time.Duration) reade
 func readBackoffMode(value string, s *Settings) error {
 	mode := slices.Index([]string{"off", "fixed", "exponential"}, value)
 	if mode < 0 {
-		return errors.New("is not off, fixed or exponential")
+		return errors.New("is not one of off, fixed, exponential")
 	}
 	s.BackoffMode = BackoffMode(mode)
 	return nil

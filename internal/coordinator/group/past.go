@@ -1,7 +1,6 @@
 package group
 
 import (
-	"slices"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -74,10 +73,7 @@ func (m *StateMachine) Limit(img *metadata.Image, ends map[ident.RaftGroupID]int
 
 // shareStateUntil returns the share-partition state without the offsets from end on.
 func shareStateUntil(p *sharestate.State, end int64) *sharestate.State {
-	runs := slices.DeleteFunc(slices.Clone(p.Runs), func(r sharestate.Run) bool { return r.First >= end })
-	for i := range runs {
-		runs[i].End = min(runs[i].End, end)
-	}
+	runs := sharestate.RunsOf(p.Runs.Between(0, end)...)
 	return &sharestate.State{Number: p.Number, Start: min(p.Start, end), Runs: runs, GivenUp: p.GivenUp}
 }
 

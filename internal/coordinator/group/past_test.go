@@ -22,13 +22,15 @@ func reread(m *StateMachine) *state {
 
 // Rule P5 for share groups: records that get the offsets of lost ones are not finished.
 func TestShareStateEndsWithItsPartition(t *testing.T) {
-	before := sharestate.State{Number: 3, Start: 10, Runs: []sharestate.Run{
-		{First: 12, End: 16, FailedDeliveries: sharestate.Finished}, {First: 18, End: 20, FailedDeliveries: 2},
-	}}
+	before := sharestate.State{Number: 3, Start: 10, Runs: sharestate.RunsOf(
+		sharestate.Run{First: 12, End: 16, FailedDeliveries: sharestate.Finished},
+		sharestate.Run{First: 18, End: 20, FailedDeliveries: 2},
+	)}
+	cut := sharestate.Run{First: 12, End: 14, FailedDeliveries: sharestate.Finished}
 	for end, want := range map[int64]sharestate.State{
 		7:  {Number: 3, Start: 7},
 		12: {Number: 3, Start: 10},
-		14: {Number: 3, Start: 10, Runs: []sharestate.Run{{First: 12, End: 14, FailedDeliveries: sharestate.Finished}}},
+		14: {Number: 3, Start: 10, Runs: sharestate.RunsOf(cut)},
 		20: before,
 	} {
 		m := &StateMachine{st: newState()}
@@ -38,7 +40,7 @@ func TestShareStateEndsWithItsPartition(t *testing.T) {
 		m.st.shareState.Set(shareStateKey("s", 5), &before)
 		m.Limit(&metadata.Image{}, map[ident.RaftGroupID]int64{5: end})
 		got := reread(m).shareStateOf("s")[0]
-		if got.Number != 3 || got.Start != want.Start || !slices.Equal(got.Runs, want.Runs) {
+		if !slices.Equal(got.Append(nil), want.Append(nil)) {
 			t.Errorf("end %d: %+v, want %+v", end, got.State, want)
 		}
 	}

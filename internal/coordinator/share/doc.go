@@ -1,5 +1,5 @@
 // Package share hands out the records of the partitions that this node leads to the members of share groups. The rules
-// Q1 to Q14 are stated in package sharestate.
+// Q1 to Q19 are stated in package sharestate.
 //
 //	share session ──▶ Reader ──▶ queue ──▶ outbox ──Options.Send──▶ coordinator shard
 //	(package kafka)   a session  a group   a shard
@@ -21,6 +21,9 @@
 //
 // One goroutine at a time writes the dead letters of a queue, with package deadletter. It takes all that wait, so the
 // letters of many records share a read and a batch. After an error it tries again each second.
+//
+// A queue with pauses, delays or order has a schedule, and one goroutine for it. That reads the log ahead of the
+// Readers (scan.go), and wakes one when a job is due. Such a queue also lives while its coordinator looks at it.
 //
 // # Locks
 //

@@ -22,7 +22,7 @@ const (
 	keepFor = 5 * time.Second
 )
 
-// keptBatch is a batch that is not void. It is immutable.
+// keptBatch is a batch that is not void. Only the Reader with the turn to read uses its records.
 type keptBatch struct {
 	state     *sharestate.Queue // for which it was read
 	committed bool              // the isolation level of that read

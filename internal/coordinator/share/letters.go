@@ -170,7 +170,8 @@ func (qs *Queues) Unfit(group string) string {
 	return ""
 }
 
-// Problems reports the groups that read from this node and cannot write their dead letters, in a fixed order.
+// Problems reports the groups that read from this node and cannot write their dead letters, or whose schedules have
+// problems, in a fixed order.
 func (qs *Queues) Problems() (all []api.GroupProblem) {
 	for _, q := range qs.list() {
 		p := qs.opt.Letters.Check(q.group, q.of.Topic)
@@ -186,6 +187,15 @@ func (qs *Queues) Problems() (all []api.GroupProblem) {
 			p.RaftGroups = []string{q.of.Name()}
 			all = append(all, api.GroupProblem{Group: q.group, Problem: *p})
 		}
+		if !q.leads() {
+			continue
+		}
+		q.mu.Lock()
+		for _, p := range q.scheduleProblems() {
+			p.RaftGroups = []string{q.of.Name()}
+			all = append(all, api.GroupProblem{Group: q.group, Problem: p})
+		}
+		q.mu.Unlock()
 	}
 	slices.SortFunc(all, func(a, b api.GroupProblem) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Text, b.Text),

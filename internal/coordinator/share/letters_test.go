@@ -91,7 +91,7 @@ func (s *site) problems() (lines string) {
 		return err.Error()
 	}
 	for _, p := range state.Problems {
-		if strings.HasPrefix(p.Kind, "dead_letters") {
+		if strings.HasPrefix(p.Kind, "dead_letters") || strings.HasPrefix(p.Kind, "jobs_") {
 			lines += fmt.Sprintf("%s: %s; %s\n", p.Level, p.Text, p.Advice)
 		}
 	}

@@ -45,6 +45,10 @@ type queue struct {
 	// left has the closed Readers whose locks are not released yet.
 	left      []sharestate.Holder
 	releasing bool // the goroutine of releaseLocks runs
+
+	scheduling scheduling
+	removal    removal
+	dropped    bool // check has found the queue unused
 }
 
 // givenUp has records that were rejected or tried too often, for the log.
@@ -52,6 +56,7 @@ type givenUp struct {
 	in      *queue
 	records int64
 	offsets []byte
+	removed int64 // further records, which have left the log unfinished
 }
 
 // maxLoggedBytes bounds the list of offsets in one line of the log.
@@ -148,10 +153,15 @@ func (q *queue) leaveLine(r *Reader) {
 // replace drops the locks, and goes on with this share-partition state. If it is nil, the next Take asks for it (rule
 // Q3).
 func (q *queue) replace(p *sharestate.State) {
+	if q.state != nil && p != nil && p.Number == q.state.Number() {
+		q.holdBack(q.state.End(), time.Now())
+	}
 	q.state = nil
 	if p != nil {
 		q.state = sharestate.NewQueue(p)
 	}
+	q.scheduling.usedAt = q.all.now()
+	q.advance()
 	q.answered.Notify()
 	q.wakeAll()
 }
@@ -162,17 +172,24 @@ func (q *queue) check() (lost givenUp, unused bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.checkKept(readers)
+	scheduled := false
 	if !leads {
 		q.wakeAll()
 	} else if q.state != nil {
+		scheduled = q.checkSchedule(readers)
 		q.releaseLocks()
 		q.flush()
 		q.writeLetters()
 	}
 	lost, q.givenUp = q.givenUp, givenUp{}
 	lost.in = q
+	lost.removed, q.removal.unlogged = q.removal.unlogged, 0
 	lettering := q.letters.writing || q.letters.reminded || leads && q.hasLetters()
-	return lost, readers == 0 && q.isStored() && !lettering && !q.releasing
+	q.dropped = readers == 0 && q.isStored() && !lettering && !q.releasing && !scheduled
+	if q.dropped {
+		q.wakeSchedule() // so that its goroutine ends
+	}
+	return lost, q.dropped
 }
 
 // releaseLocks releases the locks whose time is up or whose Reader is closed. That costs their records a try, which is
@@ -222,6 +239,7 @@ func (q *queue) partitionChanged() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.changes++
+	q.wakeSchedule()
 	if leads {
 		q.wakeNext()
 	} else {
@@ -249,6 +267,7 @@ func (q *queue) stored(it *item, a sharestate.Answer) {
 	defer q.mu.Unlock()
 	switch {
 	case a.Code == sharestate.Same:
+		q.advance()
 		it.state.Stored(it.mark, func(r sharestate.Range) {
 			q.all.acknowledged[r.AckType].Add(r.End - r.First)
 			if r.AckType >= sharestate.Reject {
@@ -256,6 +275,7 @@ func (q *queue) stored(it *item, a sharestate.Answer) {
 			}
 		})
 		q.answered.Notify()
+		q.wakeSchedule()
 		q.wakeNext()
 		q.writeLetters()
 	case q.state == it.state:

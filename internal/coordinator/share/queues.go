@@ -25,12 +25,18 @@ type Options struct {
 	Letters Letters
 	// Wall returns the date, for share.auto.offset.reset. Locks do not use it.
 	Wall func() time.Time
-	Log  *slog.Logger
+	// Reached returns the date that has surely come, for delays.
+	Reached func() time.Time
+	// Image returns the present metadata, and TopicSettings are the node's defaults for topics.
+	Image         func() *metadata.Image
+	TopicSettings map[string]string
+	Log           *slog.Logger
 }
 
 // Partition has the methods of *partition.Partition that a queue uses.
 type Partition interface {
 	Leader() (ok bool, epoch int32)
+	LeaderSince() time.Time
 	HighWatermark() int64
 	LastStable() int64
 	LogStartOffset() int64
@@ -59,6 +65,12 @@ type Queues struct {
 	writers  sync.WaitGroup // of queue.writeLetters and queue.releaseLocks
 	stopping bool
 
+	starting      sync.Mutex     // orders the start of a goroutine in schedules and the end of life
+	schedules     sync.WaitGroup // of queue.runSchedule
+	scheduleBytes atomic.Int64
+	scans         chan []sharestate.Record // the memory of each scan that may begin
+	removed       atomic.Int64
+
 	keptBytes atomic.Int64 // the memory of the kept batches
 	renewed   atomic.Int64
 
@@ -75,8 +87,12 @@ type queueKey struct {
 // New returns Queues without a queue.
 func New(opt Options) *Queues {
 	life, end := context.WithCancel(context.Background())
+	scans := make(chan []sharestate.Record, maxScans)
+	for range maxScans {
+		scans <- nil
+	}
 	return &Queues{
-		opt: opt, began: time.Now(), life: life, end: end,
+		opt: opt, scans: scans, began: time.Now(), life: life, end: end,
 		queues: map[queueKey]*queue{}, outboxes: map[ident.RaftGroupID]*outbox{},
 	}
 }
@@ -91,7 +107,10 @@ func (qs *Queues) Stopping() {
 // Close ends the messages to shards and waits for them. Changes that are not stored are lost, like those of a node that
 // dies.
 func (qs *Queues) Close() {
+	qs.starting.Lock()
 	qs.end()
+	qs.starting.Unlock()
+	qs.schedules.Wait()
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	qs.stopping = true
@@ -168,7 +187,7 @@ func (qs *Queues) check() {
 	qs.mu.Lock()
 	for key, q := range qs.queues {
 		lost, unused := q.check()
-		if lost.records > 0 {
+		if lost.records+lost.removed > 0 {
 			logs = append(logs, lost)
 		}
 		if unused {
@@ -183,6 +202,13 @@ func (qs *Queues) check() {
 	}
 	qs.mu.Unlock()
 	for _, l := range logs {
+		if l.removed > 0 {
+			qs.opt.Log.Warn("records were removed before a share group had finished them", "share_group", l.in.group,
+				"group", l.in.of.Name(), "records", l.removed)
+		}
+		if l.records == 0 {
+			continue
+		}
 		qs.opt.Log.Warn("records of a share group were rejected or tried too often", "share_group", l.in.group,
 			"group", l.in.of.Name(), "records", l.records, "offsets", string(l.offsets))
 	}
@@ -200,6 +226,12 @@ func (qs *Queues) Collect(ch chan<- prometheus.Metric) {
 		blocked)
 	metric.Gauge(ch, "chronik_share_records_in_work",
 		"Records of this leader that share groups have received and not finished.", inFlight)
+	metric.Gauge(ch, "chronik_share_schedule_bytes",
+		"Memory of this leader for jobs that wait for a time or for their key. The limit is 128 MiB.",
+		qs.scheduleBytes.Load())
+	metric.Counter(ch, "chronik_share_removed_jobs_total",
+		"Records of this leader that were removed while they waited for a share group. Its log names the group.",
+		qs.removed.Load())
 	metric.Counter(ch, "chronik_share_deliveries_total", "Records that this leader has locked for share groups.",
 		qs.delivered.Load())
 	metric.Counter(ch, "chronik_share_renewed_locks_total", "Renewals of locks, counted for each record.",

@@ -35,6 +35,7 @@ type Reader struct {
 	member string
 	wake   func()
 	closed atomic.Bool
+	leaves bool // the member itself ends the session
 
 	// The other fields are under the queue's lock.
 	waits  bool // it is in the queue's line
@@ -93,7 +94,10 @@ func (r *Reader) Pause() (holds bool) {
 	return r.q.state != nil && r.q.state.Holds(r.holder)
 }
 
-// Close releases the records of the Reader, as releaseLocks describes.
+// Leave comes before Close if the member itself ends the session, and so works on no record any more.
+func (r *Reader) Leave() { r.leaves = true }
+
+// Close releases the records of the Reader, as releaseLocks describes. With order by key, that needs Leave (rule Q17).
 func (r *Reader) Close() {
 	q := r.q
 	r.closed.Store(true)
@@ -101,7 +105,8 @@ func (r *Reader) Close() {
 	defer q.all.mu.Unlock()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.state != nil && q.state.Holds(r.holder) {
+	releases := r.leaves || !q.scheduling.OrderByKey
+	if releases && q.state != nil && q.state.Holds(r.holder) {
 		q.left = append(q.left, r.holder)
 		q.releaseLocks()
 	}
@@ -232,10 +237,12 @@ type Receipt struct {
 	q     *queue
 	state *sharestate.Queue
 	mark  uint64
+	// confirms is the queue if its leadership must be confirmed for renewals (rule Q17).
+	confirms *queue
 }
 
 // Acknowledge ends and renews locks, as sharestate.Queue.Renew describes, and sends the change to the shard at once
-// (rule Q2). Renewals alone get the zero Receipt. They do not depend on the shard, not even for rule Q5: a job goes on
+// (rule Q2). Renewals alone store nothing. They do not depend on the shard, not even for rule Q5: a job goes on
 // while the shard has no leader, or while its member joins the group again.
 func (r *Reader) Acknowledge(ranges []sharestate.Range, settings groupconfig.Settings) (Receipt, error) {
 	renews := func(r sharestate.Range) bool { return r.AckType == sharestate.Renew }
@@ -256,16 +263,28 @@ func (r *Reader) Acknowledge(ranges []sharestate.Range, settings groupconfig.Set
 		q.all.renewed.Add(renewed)
 		q.renewedUntil.Store(until)
 	}
+	var confirms *queue
+	if renewed > 0 && q.scheduling.OrderByKey {
+		confirms = q
+	}
 	if err != nil || !slices.ContainsFunc(ranges, ends) {
-		return Receipt{}, err
+		return Receipt{confirms: confirms}, err
 	}
 	q.flush()
-	return Receipt{q, q.state, q.state.Mark()}, nil
+	return Receipt{q, q.state, q.state.Mark(), confirms}, nil
 }
 
 // Wait returns nil once the acknowledgements are stored; at once for the zero Receipt. After the error of ctx they may
 // still be stored.
 func (c Receipt) Wait(ctx context.Context) error {
+	if c.confirms != nil {
+		switch err := c.confirms.confirm(ctx); {
+		case errors.Is(err, partition.ErrNotLeader):
+			return err
+		case err != nil:
+			return context.DeadlineExceeded // clients know no other cause here
+		}
+	}
 	for c.q != nil {
 		c.q.mu.Lock()
 		stored, dropped := c.state.IsStored(c.mark), c.q.state != c.state

@@ -51,6 +51,7 @@ const (
 	stepOpen
 	stepRestart
 	stepRead
+	stepGather
 )
 
 // plan has all that a read needs from the queue.
@@ -62,6 +63,7 @@ type plan struct {
 	kept      *keptBatch
 	bytes     int
 	committed bool
+	ordered   bool      // the records were locked with order by key
 	changes   uint64    // of the queue
 	batch     batchSize // set by the read, if it reads batches of the log
 }
@@ -89,6 +91,8 @@ func (r *Reader) Take(ctx context.Context, req Request) (t Taken, err error) {
 			err = r.restart(ctx, p.state)
 		case stepRead:
 			t, err = r.read(&p, &req)
+		case stepGather:
+			t, err = r.takeReady(ctx, &p, &req)
 		}
 		if err != nil || t.Records > 0 || t.Last {
 			return t, err
@@ -98,7 +102,7 @@ func (r *Reader) Take(ctx context.Context, req Request) (t Taken, err error) {
 	return t, nil
 }
 
-// plan decides on the next step. With stepRead, the caller has the queue's turn to read.
+// plan decides on the next step. With stepRead and stepGather, the caller has the queue's turn to read.
 func (r *Reader) plan(req *Request) (step, plan) {
 	q := r.q
 	q.mu.Lock()
@@ -115,8 +119,8 @@ func (r *Reader) plan(req *Request) (step, plan) {
 	case q.state.End() > q.replica.HighWatermark():
 		return stepRestart, plan{state: q.state}
 	}
-	q.state.SkipTo(q.replica.LogStartOffset())
-	q.flush()
+	q.advance()
+	q.skipRemoved()
 	p := plan{state: q.state, committed: q.settings.ReadCommitted, want: sharestate.AcquireRequest{
 		Holder: r.holder, Records: req.Records, Exact: req.Exact, HasOthers: req.HasOthers, Limits: q.limits(),
 	}}
@@ -129,6 +133,9 @@ func (r *Reader) plan(req *Request) (step, plan) {
 	r.called = false
 	p.changes, p.kept = q.changes, q.kept
 	q.reading, p.bytes = true, int(min(q.batch.bytesFor(p.records), int64(max(req.Bytes, 1))))
+	if q.state.IsScheduled() {
+		return stepGather, p
+	}
 	return stepRead, p
 }
 
@@ -213,10 +220,8 @@ func (q *queue) readBatches(p *plan, limit int) (partition.ReadResult, []sharest
 		return res, nil, nil // the log start has moved, which the next plan finds
 	case err != nil:
 		return res, nil, err
-	case len(res.Data) == 0 && p.committed:
-		return res, []sharestate.Batch{{First: p.from, End: res.LastStableOffset, Void: true}}, nil
 	case len(res.Data) == 0:
-		return res, []sharestate.Batch{{First: p.from, End: res.HighWatermark, Void: true}}, nil
+		return res, []sharestate.Batch{{First: p.from, End: endOf(&res, p.committed), Void: true}}, nil
 	}
 	var batches []sharestate.Batch
 	for b, void := range res.All() {

@@ -45,3 +45,28 @@ func (qs *Queues) View(
 }
 
 func seconds(d int64) float64 { return float64(time.Duration(d).Milliseconds()) / 1000 }
+
+// Attend keeps the schedule of a group in a partition, or has it made, if its settings need one. So delayed jobs are
+// counted and their removal is noticed also without members. s has no member. It returns api.PartitionQueue.Note.
+func (qs *Queues) Attend(s Source, stored *sharestate.State) (note string) {
+	leads, epoch := s.Replica.Leader()
+	if !leads || !qs.Policy(s.Group, s.Of).IsOn() {
+		return ""
+	}
+	qs.mu.Lock()
+	q := qs.queueOf(s, epoch)
+	qs.mu.Unlock()
+	q.mu.Lock()
+	known := q.state != nil && q.state.Number() >= stored.Number
+	q.scheduling.usedAt = qs.now()
+	q.advance()
+	note = q.note()
+	q.mu.Unlock()
+	if !known {
+		qs.Remind(s)
+	}
+	if !known && stored.Lag(s.Replica.LogStartOffset(), s.Replica.HighWatermark()) > 0 {
+		return "The leader has not read the jobs yet, so delayed ones count as waiting."
+	}
+	return note
+}

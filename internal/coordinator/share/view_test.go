@@ -92,7 +92,7 @@ func TestOperatorSeesTheQueue(t *testing.T) {
 		time.Sleep(time.Second)
 		b.gets("2-3x2")
 		s.sees("{0 5 2 1 1 7} 4-4x1 b 3s+27s 5-6x1 a 1s+29s 2-3x2 b 0s+30s")
-		s.expectMetrics("given_up_jobs=1 jobs_in_work=5 oldest_job_seconds=7 retried_jobs=2 " +
+		s.expectMetrics("delayed_jobs=0 given_up_jobs=1 jobs_in_work=5 oldest_job_seconds=7 retried_jobs=2 " +
 			"unwritten_dead_letters=1 waiting_jobs=0")
 
 		s.Crash(testkit.Must(s.Leader("work", 0)))
@@ -117,7 +117,7 @@ func TestQueueWithoutMembersAndWithoutALeader(t *testing.T) {
 		s.sees("{0 0 0 0 0 0}")
 		reset("earliest")
 		s.sees("{6 0 0 0 0 4}")
-		s.expectMetrics("given_up_jobs=0 jobs_in_work=0 oldest_job_seconds=4 retried_jobs=0 " +
+		s.expectMetrics("delayed_jobs=0 given_up_jobs=0 jobs_in_work=0 oldest_job_seconds=4 retried_jobs=0 " +
 			"unwritten_dead_letters=0 waiting_jobs=6")
 
 		s.Crash(testkit.Must(s.Leader("work", 1)))

@@ -177,7 +177,10 @@ func (s *session) makeShares() {
 		Remind: func(of share.Source) { s.shares.Remind(of) },
 	})
 	s.letters = deadletter.New(deadletter.Options{Self: s.selfWithClusterDate(), Topics: s.kafka})
-	s.shares = share.New(share.Options{Send: s.shareLink.Send, Letters: s.letters, Wall: s.clock.Now, Log: s.log})
+	s.shares = share.New(share.Options{
+		Send: s.shareLink.Send, Letters: s.letters, Wall: s.clock.Now, Reached: s.clock.Reached,
+		Image: s.self.Metadata.Image, TopicSettings: s.self.TopicSettings, Log: s.log,
+	})
 	s.shareView = shareview.New(shareview.Options{
 		Self: s.self, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators, Queues: s.shares,
 		Wall: s.b.opt.Wall,

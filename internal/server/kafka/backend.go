@@ -190,6 +190,7 @@ type Partition interface {
 	Watch(w *partition.Watcher)
 	Unwatch(w *partition.Watcher)
 	Leader() (ok bool, epoch int32)
+	LeaderSince() time.Time
 	HighWatermark() int64
 	LastStable() int64
 	LogStartOffset() int64

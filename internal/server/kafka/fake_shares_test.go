@@ -52,11 +52,15 @@ func (f *fakeCluster) Shares() *share.Queues {
 	s := &f.shares
 	s.once.Do(func() {
 		log := slog.New(slog.NewTextHandler(s, nil))
-		s.queues = share.New(share.Options{Send: f.update, Letters: noLetters{}, Wall: time.Now, Log: log})
+		s.queues = share.New(share.Options{
+			Send: f.update, Letters: noLetters{}, Wall: time.Now, Reached: time.Now, Image: f.Image, Log: log,
+		})
 		f.t.Cleanup(s.queues.Close)
 	})
 	return s.queues
 }
+
+func (*fakePartition) LeaderSince() time.Time { return time.Time{} }
 
 func (f *fakeCluster) update(
 	ctx context.Context, shard ident.RaftGroupID, all []sharestate.Update,

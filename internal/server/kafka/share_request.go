@@ -255,6 +255,11 @@ func shareError(err error) error {
 // addresses of the new leaders in the answers.
 func (q *shareRequest) finish() []endpoint {
 	if q.closes {
+		for _, p := range q.session.parts {
+			if p.reader != nil {
+				p.reader.Leave()
+			}
+		}
 		q.h.sessions.close(q.session)
 	} else {
 		q.h.sessions.prune(q.session)

@@ -225,6 +225,14 @@ func (p *Partition) Leader() (ok bool, epoch int32) {
 	return r.leading && p.replica.IsLeader() && !p.sm.waitsForOrigin(), r.epoch
 }
 
+// LeaderSince returns when this replica has learned of the present leader. The election was no later.
+func (p *Partition) LeaderSince() time.Time {
+	if r := p.sm.role.Load(); r != nil {
+		return r.since
+	}
+	return time.Now()
+}
+
 // HighWatermark returns the offset after the last committed and applied record.
 func (p *Partition) HighWatermark() int64 { return p.sm.view.Load().next }
 

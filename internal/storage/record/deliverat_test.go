@@ -3,6 +3,8 @@ package record
 import (
 	"strings"
 	"testing"
+
+	"chronik/internal/base/testkit"
 )
 
 func TestDeliverAt(t *testing.T) {
@@ -18,4 +20,16 @@ func TestDeliverAt(t *testing.T) {
 			t.Errorf("%.40q: %d, %v; want %d", text, got, err, want)
 		}
 	}
+}
+
+func FuzzParseDeliverAt(f *testing.F) {
+	testkit.AddCorpus(f)
+	f.Add([]byte("1893456000000"))
+	f.Add([]byte("9999-12-31T23:59:59.9999-23:00"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		defer testkit.Bound(t, len(b))()
+		if ms, err := ParseDeliverAt(b); ms > 2*maxDeliverAt || err != nil && ms != 0 {
+			t.Fatalf("%q: %d, %v", b, ms, err)
+		}
+	})
 }

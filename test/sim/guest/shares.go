@@ -195,7 +195,7 @@ func (w *world) partitionOf(g ident.RaftGroupID) (int32, bool) {
 func (s *shares) checkFinished(p int32, progress *sharestate.State) {
 	deleted := s.w.load.deletedTo(p)
 	runs := append([]sharestate.Run{{First: s.checked[p], End: progress.Start, FailedDeliveries: sharestate.Finished}},
-		progress.Runs...)
+		slices.Collect(progress.Runs.From(0))...)
 	for _, run := range runs {
 		for offset := run.First; offset < run.End; offset++ {
 			switch at := (place{p, offset}); {
@@ -232,8 +232,7 @@ func (s *shares) checkStored(sh shard, p int32, progress *sharestate.State) {
 }
 
 func awaitsLetter(progress *sharestate.State, offset int64) bool {
-	return slices.ContainsFunc(progress.Runs,
-		func(r sharestate.Run) bool { return r.First <= offset && offset < r.End && r.AwaitsLetter() })
+	return slices.ContainsFunc(progress.Runs.Between(offset, offset+1), sharestate.Run.AwaitsLetter)
 }
 
 // end waits until the group has finished all acknowledged records, and checks their letters.

@@ -46,7 +46,7 @@ func (c *counts) forgetOld() {
 }
 
 func (w *Writer) discard(job *Job) {
-	n := (&sharestate.State{Runs: job.Letters}).WaitingLetters()
+	n := (&sharestate.State{Runs: sharestate.RunsOf(job.Letters...)}).WaitingLetters()
 	w.opt.Log.Warn("dead letters are discarded, because their share group has no dead-letter topic any more",
 		"share_group", job.Group, "group", job.Of.Name(), "records", n, "first_offset", job.Letters[0].First)
 	w.mu.Lock()

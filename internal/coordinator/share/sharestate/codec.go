@@ -19,7 +19,14 @@ func (p *State) Append(b []byte) []byte {
 		b = binary.AppendUvarint(append(b, 0), uint64(p.GivenUp))
 	}
 	b = binary.AppendUvarint(b, p.Number)
-	return appendRuns(binary.AppendUvarint(b, uint64(p.Start)), p.Start, p.Runs)
+	b = binary.AppendUvarint(b, uint64(p.Start))
+	b = binary.AppendUvarint(b, uint64(p.Runs.Len()))
+	from := p.Start
+	for _, c := range p.Runs.chunks {
+		b = append(encodeRuns(b, from, []Run{c.first}), c.data...)
+		from = c.end
+	}
+	return b
 }
 
 // ReadState reads the encoding of State.Append.
@@ -32,11 +39,13 @@ func ReadState(r *codec.Reader) *State {
 		p.Number = r.Uvarint("number of the state")
 	}
 	p.Start = readOffset(r, 0, "start offset")
-	p.Runs = readRuns(r, p.Start)
+	var runs runsBuilder
+	readEachRun(r, p.Start, runs.add)
+	p.Runs = runs.build()
 	if p.Number == 0 || counts && p.GivenUp == 0 || p.WaitingLetters() > p.GivenUp {
 		r.Fail(at, "a state with the number %d and %d given-up records", p.Number, p.GivenUp)
 	}
-	if failures, _ := stateAt(p.Runs, p.Start); failures == Finished {
+	if c := p.Runs.chunks; len(c) > 0 && c[0].first.First == p.Start && c[0].first.FailedDeliveries == Finished {
 		r.Fail(at, "the start offset %d is finished", p.Start)
 	}
 	return p
@@ -44,7 +53,11 @@ func ReadState(r *codec.Reader) *State {
 
 // appendRuns appends runs that begin at the offset from or later. Each has its distance from the one before.
 func appendRuns(b []byte, from int64, runs []Run) []byte {
-	b = binary.AppendUvarint(b, uint64(len(runs)))
+	return encodeRuns(binary.AppendUvarint(b, uint64(len(runs))), from, runs)
+}
+
+// encodeRuns is appendRuns without their number.
+func encodeRuns(b []byte, from int64, runs []Run) []byte {
 	for _, r := range runs {
 		b = binary.AppendUvarint(b, uint64(r.First-from))
 		b = append(binary.AppendUvarint(b, uint64(r.End-r.First)), r.FailedDeliveries)
@@ -53,24 +66,24 @@ func appendRuns(b []byte, from int64, runs []Run) []byte {
 	return b
 }
 
-func readRuns(r *codec.Reader, from int64) []Run {
-	n := r.CountUvarint(3, "runs")
-	if n == 0 {
-		return nil
-	}
-	runs := make([]Run, n)
-	for i := range runs {
-		at, run := r.Offset(), &runs[i]
+func readRuns(r *codec.Reader, from int64) (runs []Run) {
+	readEachRun(r, from, func(run Run) { runs = append(runs, run) })
+	return runs
+}
+
+func readEachRun(r *codec.Reader, from int64, each func(Run)) {
+	for range r.CountUvarint(3, "runs") {
+		at, run := r.Offset(), Run{}
 		run.First = readOffset(r, from, "distance of a run")
 		run.End = readOffset(r, run.First, "length of a run")
 		run.FailedDeliveries = r.U8("failed deliveries")
 		if run.End == run.First || run.FailedDeliveries == 0 {
 			r.Fail(at, "a run of %d offsets with %d failed deliveries", run.End-run.First, run.FailedDeliveries)
-			return nil
+			return
 		}
+		each(run)
 		from = run.End
 	}
-	return runs
 }
 
 // readOffset reads the distance of an offset from another one.

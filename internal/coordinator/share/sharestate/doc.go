@@ -39,7 +39,7 @@
 //   - Q8: If the State reaches beyond the end of the log, it begins anew, at the latest at this end. A read index
 //     confirms the end first.
 //   - Q9: No new batch is handed out while Limits.MaxLocks records are in flight, and no new record while MaxInFlight
-//     are. This also bounds the runs of the State.
+//     are. This also bounds the runs of the State, unless the Queue has a schedule (rule Q18).
 //   - Q10: share.auto.offset.reset counts only for the partitions that exist when a group first subscribes to the name
 //     of their topic. In all later ones the group begins at offset 0, also in those of a new topic with this name. If
 //     it begins at the end, the shard asks the leaders for their ends before a member gets the partitions.
@@ -50,6 +50,23 @@
 //     reminder has no State, because that could be old when it arrives. The leader reads it.
 //   - Q13: An operator cannot reset or delete a State in which letters wait, nor its group.
 //   - Q14: Given-up records are stored as such only when all nodes know them, and in encodings that older nodes refuse.
+//
+// # Pauses, delays and order
+//
+// A Queue with a Policy has a schedule. That has the offset, the time and a hash of the key of each record that waits.
+//
+//   - Q15: An unfinished record that is not in flight is available if, and only if, all of these hold. Each earlier
+//     record with its key is stored as finished or given up. Its date has come. The pause since its last failed
+//     delivery was stored is over. Rule Q17 does not hold it back. A record that waits is not in flight, so it holds
+//     back only its key.
+//   - Q16: A schedule follows from the log, the State and the settings, and is not stored. A new leader or a change of
+//     the settings makes it anew. Pauses then begin again, so they get longer and never shorter.
+//   - Q17: With order, a lock lasts as long as its member may believe in it. It outlives a lost connection. A majority
+//     confirms the leadership before a member learns of a lock or a renewal. And for the time of one lock, a new leader
+//     holds back the records with a key that earlier leaders have written.
+//   - Q18: The schedules of a node have a budget of memory. A schedule without room reads no further in the log, and
+//     says so. Records can then be late, but never early or out of order.
+//   - Q19: Unfinished records below the start of the log are counted and logged.
 //
 // Package share runs the Queues of a node, and package deadletter writes the letters. Package group stores the State
 // and has rules Q10 and Q13. Package sharerpc has rule Q12, and package kafka rule Q6.

@@ -40,7 +40,11 @@ func (p *State) WaitingLetters() int64 {
 	if p == nil {
 		return 0
 	}
-	return lettersIn(p.Runs)
+	n := int64(0)
+	for _, c := range p.Runs.chunks {
+		n += c.letters
+	}
+	return n
 }
 
 func lettersIn(runs []Run) (n int64) {
@@ -84,7 +88,7 @@ func (q *Queue) Archived(letters []Run, end int64) {
 // Knows reports whether the Queue will finish all records that await their letters in a State. That is not so if the
 // message of an earlier leader has reached the shard after this leader has read the State.
 func (q *Queue) Knows(p *State) bool {
-	unknown, runs := p.WaitingLetters(), p.Runs
+	unknown, runs := p.WaitingLetters(), p.Runs.letters()
 	for _, s := range q.spans {
 		runs = after(runs, s.first)
 		for i := 0; i < len(runs) && runs[i].First < s.end; i++ {

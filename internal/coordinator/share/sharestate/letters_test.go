@@ -54,9 +54,9 @@ func TestLettersStayInFlightUntilTheyAreWritten(t *testing.T) {
 		expect(t, r.take(1, 1), Delivery{5, 6, 1})
 		r.SkipTo(6)
 		r.store()
-		r.expectState(t, State{Start: 2, GivenUp: 3, Runs: []Run{
+		r.expectState(t, State{Start: 2, GivenUp: 3, Runs: RunsOf([]Run{
 			{2, 3, letterOfRejected}, {3, 4, Finished}, {4, 5, letterOfExhausted + 1}, {5, 6, Finished},
-		}})
+		}...)})
 		if r.Start() != 6 {
 			t.Fatalf("the queue starts at %d, so its readers are woken again and again", r.Start())
 		}

@@ -45,6 +45,9 @@ func (w *AcquireRequest) portion(n int64, failures uint8) (records int64, suspec
 // Next returns the offset from which to read for a request, and about how many records it can get: 0 if none is
 // available in a log with this end.
 func (q *Queue) Next(w *AcquireRequest, end int64) (offset, records int64) {
+	if q.schedule != nil {
+		return q.nextReady(w)
+	}
 	for i := range q.spans {
 		s := &q.spans[i]
 		if s.phase != available {
@@ -66,8 +69,8 @@ func (q *Queue) Next(w *AcquireRequest, end int64) (offset, records int64) {
 // are finished (rule Q7). If the read has found no batch, the caller passes a void one up to the end of the log. alone
 // reports that the response must not get other records.
 func (q *Queue) Acquire(w *AcquireRequest, from int64, batches []Batch) (got []Delivery, alone bool) {
-	if from > q.next {
-		return nil, false // the read was for another Queue
+	if from > q.next || q.schedule != nil {
+		return nil, false // the read was for another Queue or Policy
 	}
 	p := picker{AcquireRequest: w, spans: q.spans, next: q.next, inFlight: q.InFlight()}
 	for _, b := range batches {

@@ -68,8 +68,9 @@ type span struct {
 type Queue struct {
 	number uint64
 	// spans has all offsets below next that are not finished, in order. These records are in flight. spare is memory
-	// for the next version of the list.
+	// for the next version of the list. With a schedule, that has the available ones instead.
 	spans, spare []span
+	schedule     *schedule // nil if no record has to wait
 	next         int64
 	floor        int64 // all offsets below it are deleted from the log
 	// changed rises with each change that must be stored. The changes up to stored are.
@@ -81,7 +82,14 @@ type Queue struct {
 // NewQueue returns a Queue without locks.
 func NewQueue(p *State) *Queue {
 	q := &Queue{number: p.Number, next: p.Start}
-	for _, r := range p.Runs {
+	if p.Runs.Len() > maxPlainRuns {
+		q.schedule, q.next = newSchedule(Policy{}, p, Time{}), p.End()
+		for _, r := range p.Runs.letters() {
+			q.spans = appendSpan(q.spans, r.letterSpan())
+		}
+		return q
+	}
+	for r := range p.Runs.From(0) {
 		q.spans = appendSpan(q.spans, span{first: q.next, end: r.First})
 		if r.AwaitsLetter() {
 			q.spans = appendSpan(q.spans, r.letterSpan())
@@ -114,6 +122,9 @@ func (q *Queue) Number() uint64 { return q.number }
 
 // Start returns the first offset that is neither finished nor deleted from the log.
 func (q *Queue) Start() int64 {
+	if q.schedule != nil {
+		return max(q.schedule.stored.Start, q.floor)
+	}
 	if len(q.spans) > 0 {
 		return max(q.spans[0].first, q.floor)
 	}
@@ -123,7 +134,7 @@ func (q *Queue) Start() int64 {
 // End returns the offset from which on no record was handed out or finished.
 func (q *Queue) End() int64 { return q.next }
 
-// InFlight returns the number of records below End that are not finished.
+// InFlight returns the number of records below End that are neither finished nor in the schedule.
 func (q *Queue) InFlight() int64 {
 	n := int64(0)
 	for i := range q.spans {
@@ -235,10 +246,14 @@ func (q *Queue) release(l Limits, ends func(*span) bool) (records int64) {
 }
 
 // SkipTo finishes all offsets below the start of the log (rule Q7). Letters stay, and so do the changes that
-// may begin or end one (rule Q11).
-func (q *Queue) SkipTo(logStart int64) {
+// may begin or end one (rule Q11). It returns the number of offsets that have waited for a delivery.
+func (q *Queue) SkipTo(logStart int64) (lost int64) {
 	if logStart <= q.Start() {
-		return
+		return 0
+	}
+	v := q.View(q.Start(), logStart)
+	if q.schedule != nil {
+		q.schedule.removeBelow(logStart)
 	}
 	for i := range q.spans {
 		if s := &q.spans[i]; s.phase != archiving && (s.phase != storing || s.ackType == Release) {
@@ -248,6 +263,7 @@ func (q *Queue) SkipTo(logStart int64) {
 	q.spans = slices.DeleteFunc(q.spans, func(s span) bool { return s.first >= s.end })
 	q.floor, q.next = logStart, max(q.next, logStart)
 	q.changed++
+	return v.Waiting + v.Delayed
 }
 
 // Mark stands for all changes so far.
@@ -275,18 +291,26 @@ func (s *span) run(f Fate) Run {
 
 // Change returns a state update with all changes that are not stored, up to Mark. It lacks the group and the partition.
 func (q *Queue) Change() Update {
-	o := Update{Kind: Write, Number: q.number, Offset: q.floor}
+	return Update{Kind: Write, Number: q.number, Offset: q.floor, Runs: q.runsUpTo(q.changed)}
+}
+
+// runsUpTo returns the changes up to a mark that are not stored.
+func (q *Queue) runsUpTo(mark uint64) (runs []Run) {
 	for i := range q.spans {
-		if s := &q.spans[i]; s.phase == storing {
-			o.Runs = appendRun(o.Runs, s.run(q.Fate))
+		if s := &q.spans[i]; s.phase == storing && s.mark <= mark {
+			runs = appendRun(runs, s.run(q.Fate))
 		}
 	}
-	return o
+	return runs
 }
 
 // Stored takes the shard's confirmation of the changes up to a mark. It calls each with their offsets and types.
 func (q *Queue) Stored(mark uint64, each func(Range)) {
 	q.stored = max(q.stored, mark)
+	if q.schedule != nil {
+		q.schedule.ended(q.floor, q.runsUpTo(mark))
+		defer q.removeAvailable()
+	}
 	out := q.spare[:0]
 	for _, s := range q.spans {
 		if s.phase == storing && s.mark <= mark {

@@ -66,7 +66,7 @@ func TestReleasedRecordsComeAgainOnceTheirTryIsStored(t *testing.T) {
 	expect(t, r.take(3, 10))
 	r.store()
 	expect(t, r.take(3, 10), Delivery{1, 3, 2})
-	if want := (&State{1, 1, []Run{{1, 3, 1}, {3, 4, Finished}}, 0}); !reflect.DeepEqual(r.state, want) {
+	if want := (&State{1, 1, RunsOf([]Run{{1, 3, 1}, {3, 4, Finished}}...), 0}); !reflect.DeepEqual(r.state, want) {
 		t.Fatalf("%+v, want %+v", r.state, want)
 	}
 }
@@ -146,7 +146,7 @@ type queueModel struct {
 
 func (m *queueModel) takes(t *rapid.T, h Holder) bool {
 	got := m.take(h, rapid.Int64Range(1, 9).Draw(t, "records"))
-	stored := triesOf(m.state.Start, m.state.Runs)
+	stored := triesOf(m.state.Start, m.state.Runs.Between(0, modelOffsets))
 	for _, d := range got {
 		for o := d.First; o < d.End; o++ {
 			if !m.isRecord[o] || m.holder[o] != 0 || stored[o] != m.tries[o] || int(d.Count) != int(m.tries[o])+1 {
@@ -209,7 +209,7 @@ func TestQueueAgreesWithAModel(t *testing.T) {
 			"store":       func(*rapid.T) { m.store() },
 			"new leader": func(*rapid.T) {
 				m.Queue, m.holder = NewQueue(m.state), [modelOffsets]Holder{}
-				m.tries = triesOf(m.state.Start, m.state.Runs)
+				m.tries = triesOf(m.state.Start, m.state.Runs.Between(0, modelOffsets))
 			},
 		})
 		m.expires(3)

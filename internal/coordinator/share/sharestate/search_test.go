@@ -44,7 +44,7 @@ func (w *world) clone() *world {
 }
 
 func (w *world) key() string {
-	b := fmt.Append(nil, *w.state, w.sent, w.done, w.resets, w.deleted, w.archived)
+	b := fmt.Append(nil, w.state.Append(nil), w.sent, w.done, w.resets, w.deleted, w.archived)
 	for _, q := range w.leaders {
 		if q == nil {
 			b = append(b, '-')

@@ -2,7 +2,6 @@ package sharestate
 
 import (
 	"math"
-	"slices"
 
 	"chronik/internal/base/ident"
 )
@@ -26,6 +25,13 @@ type Run struct {
 	FailedDeliveries uint8
 }
 
+// isOver reports whether the records are not delivered again.
+func (r Run) isOver() bool { return r.FailedDeliveries >= letterOfRejected }
+
+func (r Run) joins(next Run) bool {
+	return r.End == next.First && r.FailedDeliveries == next.FailedDeliveries
+}
+
 // State is the share-partition state: the records of a partition that a share group has finished, and the failed
 // deliveries of the others. It is immutable.
 type State struct {
@@ -34,7 +40,7 @@ type State struct {
 	// Start is the first offset that is not finished.
 	Start int64
 	// Runs are in order, from Start on. No delivery of the other offsets has failed.
-	Runs []Run
+	Runs Runs
 	// GivenUp counts the records that were rejected or delivered too often since the State began.
 	GivenUp int64
 }
@@ -51,8 +57,8 @@ func (p *State) Begin(index ident.Index, offset int64) *State {
 
 // End returns the offset from which on no record has failed or is finished.
 func (p *State) End() int64 {
-	if n := len(p.Runs); n > 0 {
-		return p.Runs[n-1].End
+	if n := len(p.Runs.chunks); n > 0 {
+		return p.Runs.chunks[n-1].end
 	}
 	return p.Start
 }
@@ -61,9 +67,12 @@ func (p *State) End() int64 {
 func (p *State) Lag(start, end int64) int64 {
 	start = max(start, p.Start)
 	lag := max(0, end-start)
-	for _, r := range p.Runs {
-		if r.FailedDeliveries == Finished {
-			lag -= max(0, min(r.End, end)-max(r.First, start))
+	for _, c := range p.Runs.chunks {
+		switch {
+		case start <= c.first.First && c.end <= end:
+			lag -= c.finished
+		case start < c.end && c.first.First < end:
+			lag -= finishedIn(c.decode(nil), start, end)
 		}
 	}
 	return lag
@@ -72,12 +81,38 @@ func (p *State) Lag(start, end int64) int64 {
 // merge returns the State with these runs, and with all offsets below floor finished that await no letter (rule Q11).
 func (p *State) merge(floor int64, runs []Run) *State {
 	out := &State{Number: p.Number, Start: p.Start, GivenUp: p.GivenUp}
-	a, b := p.Runs, runs
-	for at := out.Start; ; {
+	chunks := p.Runs.chunks
+	m := merger{out: out, floor: floor, at: p.Start}
+	m.chunks = make([]*chunk, 0, len(chunks)+1)
+	var old []Run
+	for i, c := range chunks {
+		runs = after(runs, m.at)
+		touched := m.at < floor || c.first.First == out.Start || len(runs) > 0 && runs[0].First <= c.end
+		if touched || i == len(chunks)-1 || !m.share(c) {
+			old = c.decode(old[:0])
+			m.merge(old, runs, c.end)
+		}
+		m.at = c.end
+	}
+	m.merge(nil, runs, math.MaxInt64)
+	out.Runs = m.build()
+	return out
+}
+
+// merger makes the result of State.merge. It has passed the offsets below at.
+type merger struct {
+	runsBuilder
+	out       *State
+	floor, at int64
+}
+
+// merge merges the old runs a and the new runs b up to end, where the old ones end.
+func (m *merger) merge(a, b []Run, end int64) {
+	out, floor := m.out, m.floor
+	for at := m.at; at < end; {
 		a, b = after(a, at), after(b, at)
 		if len(a)+len(b) == 0 && at >= floor {
-			out.Runs = slices.Clip(out.Runs)
-			return out
+			return
 		}
 		triesA, endA := stateAt(a, at)
 		triesB, endB := stateAt(b, at)
@@ -94,7 +129,7 @@ func (p *State) merge(floor int64, runs []Run) *State {
 		if r.FailedDeliveries == Finished && at == out.Start {
 			out.Start = r.End
 		} else if r.FailedDeliveries > 0 {
-			out.Runs = appendRun(out.Runs, r)
+			m.add(r)
 		}
 		at = r.End
 	}
@@ -122,7 +157,7 @@ func stateAt(runs []Run, offset int64) (failures uint8, end int64) {
 
 // appendRun appends a run, or extends the last one.
 func appendRun(runs []Run, r Run) []Run {
-	if n := len(runs); n > 0 && runs[n-1].End == r.First && runs[n-1].FailedDeliveries == r.FailedDeliveries {
+	if n := len(runs); n > 0 && runs[n-1].joins(r) {
 		runs[n-1].End = r.End
 		return runs
 	}

@@ -56,7 +56,7 @@ func TestOrderAndRepetitionOfChangesDoNotMatter(t *testing.T) {
 		for _, o := range rapid.Permutation(append(updates, updates...)).Draw(t, "again") {
 			b = b.Apply(5, &o)
 		}
-		if got := triesOf(a.Start, a.Runs); got != want || !reflect.DeepEqual(a, b) {
+		if got := triesOf(a.Start, a.Runs.Between(0, modelOffsets)); got != want || !reflect.DeepEqual(a, b) {
 			t.Fatalf("%+v and %+v, want %v", a, b, want)
 		}
 		if a.Start < modelOffsets && want[a.Start] == Finished {
@@ -115,7 +115,7 @@ func FuzzUpdates(f *testing.F) {
 				continue
 			}
 			r = codec.NewReader(p.Append(nil), errTest)
-			if again := ReadState(&r); r.End() != nil || !reflect.DeepEqual(again, p) {
+			if again := ReadState(&r); r.End() != nil || !bytes.Equal(again.Append(nil), p.Append(nil)) {
 				t.Fatalf("%+v was read as %+v: %v", p, again, r.Err())
 			}
 		}
@@ -130,9 +130,9 @@ func FuzzUpdates(f *testing.F) {
 func FuzzAnswers(f *testing.F) {
 	testkit.AddCorpus(f)
 	f.Add(AppendAnswers(nil, []Answer{
-		{Other, &State{4, 10, []Run{{10, 12, 1}, {12, 13, Finished}}, 0}}, {NoMember, nil},
+		{Other, &State{4, 10, RunsOf(Run{10, 12, 1}, Run{12, 13, Finished}), 0}}, {NoMember, nil},
 	}))
-	f.Add(AppendAnswers(nil, []Answer{{Other, &State{4, 10, []Run{{10, 12, letterOfExhausted + 4}}, 7}}, {}}))
+	f.Add(AppendAnswers(nil, []Answer{{Other, &State{4, 10, RunsOf(Run{10, 12, letterOfExhausted + 4}), 7}}, {}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := codec.NewReader(b, errTest)
 		answers := ReadAnswers(&r, 2)

@@ -3,8 +3,9 @@ package sharestate
 // View counts the records of a Queue for operators. A record whose acknowledgement is on its way to the shard counts as
 // if that were stored.
 type View struct {
-	// Waiting records have no lock, and InWork records have one. Retried are those of both with a failed delivery.
-	Waiting, InWork, Retried int64
+	// Waiting records have no lock, and InWork records have one. Delayed ones wait for a time, or for an earlier record
+	// of their key that does. Retried are those of all three with a failed delivery.
+	Waiting, Delayed, InWork, Retried int64
 	// First is the offset of the first record that waits or is in work.
 	First int64
 	Locks []Lock
@@ -21,6 +22,9 @@ type Lock struct {
 func (q *Queue) View(start, end int64) View {
 	fresh := min(max(q.next, start), end)
 	v := View{Waiting: end - fresh, First: fresh}
+	if q.schedule != nil {
+		v = q.viewSchedule(start, end)
+	}
 	for i := range q.spans {
 		s := &q.spans[i]
 		first, next := max(s.first, start), min(s.end, end)
@@ -40,6 +44,46 @@ func (q *Queue) View(start, end int64) View {
 			v.Retried += next - first
 		}
 		v.First = min(v.First, first)
+	}
+	return v
+}
+
+// viewSchedule counts the records that are not in flight. Those that are not scanned yet count as waiting.
+func (q *Queue) viewSchedule(start, end int64) View {
+	s, from := q.schedule, min(max(q.ScanFrom(), start), end)
+	v := View{Waiting: s.stored.Lag(from, end), First: from}
+	for _, inFlight := range q.spans {
+		v.Waiting -= max(0, min(inFlight.end, end)-max(inFlight.first, from))
+	}
+	count := func(j job, delayed bool) {
+		switch {
+		case j.offset < start || j.offset >= end:
+			return
+		case delayed:
+			v.Delayed++
+		default:
+			v.Waiting++
+			v.First = min(v.First, j.offset)
+		}
+		if j.failures() > 0 {
+			v.Retried++
+		}
+	}
+	delayedKeys := map[Key]bool{}
+	for _, h := range s.heaps() {
+		for _, j := range *h {
+			count(j, h != &s.ready)
+			if h != &s.ready && s.keys.lines[j.key] != nil {
+				delayedKeys[j.key] = true
+			}
+		}
+	}
+	for key, line := range s.keys.lines {
+		delayed := delayedKeys[key]
+		for _, j := range line {
+			delayed = delayed || j.time() > s.now.Date
+			count(j, delayed)
+		}
 	}
 	return v
 }

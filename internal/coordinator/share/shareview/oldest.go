@@ -7,6 +7,7 @@ import (
 	"chronik/internal/base/bytepool"
 	"chronik/internal/base/ident"
 	"chronik/internal/coordinator/share"
+	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/storage/record"
 )
 
@@ -15,6 +16,7 @@ type job struct {
 	partition ident.RaftGroupID
 	from      int64
 	committed bool // the isolation level of the group
+	policy    sharestate.Policy
 }
 
 // jobTimes remembers the timestamps of jobs. So a queue that stands still costs no further reads, which may be from
@@ -38,7 +40,7 @@ var (
 	errFound   = errors.New("found")
 )
 
-// of returns the timestamp of a job. Errors: those above, and those of a read.
+// of returns the timestamp of a job, or the end of its delay. Errors: those above, and those of a read.
 func (t *jobTimes) of(j job, replica share.Partition) (int64, error) {
 	t.mu.Lock()
 	at, ok := t.known[j]
@@ -85,11 +87,15 @@ func (j job) search(replica share.Partition) (found record.Record, err error) {
 		}
 		for b, void := range res.All() {
 			if !void && err == nil {
-				err = b.ForEachPlain(func(r record.Record) error {
+				err = b.ForEach(func(r record.Record) error {
 					if r.Offset < j.from {
 						return nil
 					}
 					found.Offset, found.Timestamp = r.Offset, r.Timestamp
+					header, _ := r.DeliverAt() // a bad one does not count
+					if due := j.policy.Due(r.Timestamp, header); due > 0 {
+						found.Timestamp = max(due, r.Timestamp)
+					}
 					return errFound
 				})
 			}

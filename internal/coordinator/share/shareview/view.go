@@ -4,7 +4,8 @@
 //	metrics, every 10 s           given up, unwritten letters                   waiting, in work, locks, oldest job
 //
 // The question carries the State, because a leader loads it only for a member. So a look changes nothing, and it is
-// right also for a group without members and for a new leader.
+// right also for a group without members and for a new leader. Only for a group with pauses, delays or order does a
+// look make the leader load the State, because it must read the log to count the delayed jobs.
 package shareview
 
 import (
@@ -18,6 +19,7 @@ import (
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/share"
@@ -93,6 +95,9 @@ func (v *Viewer) ask(ctx context.Context, places []place, locks uint16) []api.Pa
 		var questions []question
 		for _, i := range led[leader] {
 			p := places[i]
+			if p.Number == 0 { // no member has fetched the partition yet, and the encoding needs a number
+				p.State = &sharestate.State{Number: 1}
+			}
 			questions = append(questions, question{[]byte(p.group), p.Partition, p.Append(nil), locks})
 		}
 		answers, err := v.askLeader(ctx, leader, questions)
@@ -142,8 +147,13 @@ func (v *Viewer) serve(ctx context.Context, questions []question) (answers []api
 func (v *Viewer) answer(q question, stored *sharestate.State) api.PartitionQueue {
 	a, id := api.PartitionQueue{Queue: api.UnknownQueue()}, string(q.Group)
 	view, err := sharestate.View{}, partition.ErrNotLeader
-	replica := v.opt.Partitions.Get(q.Partition)
-	if replica != nil {
+	img := v.opt.Metadata.Image()
+	of, replica := img.Partition(q.Partition), v.opt.Partitions.Get(q.Partition)
+	if of != nil && replica != nil {
+		if shards := img.Coordinators; len(shards) > 0 {
+			shard := shards[metadata.ShardOf(id, int32(len(shards)))].RaftGroup
+			a.Note = v.opt.Queues.Attend(share.Source{Group: id, Shard: shard, Of: of, Replica: replica}, stored)
+		}
 		view, a.Locks, err = v.opt.Queues.View(id, q.Partition, replica, stored, int(q.MaxLocks))
 	}
 	if err != nil {
@@ -151,14 +161,14 @@ func (v *Viewer) answer(q question, stored *sharestate.State) api.PartitionQueue
 		return a
 	}
 	a.Waiting, a.InWork, a.Retried = view.Waiting, view.InWork, view.Retried
-	a.Delayed, a.OldestSeconds = 0, 0
+	a.Delayed, a.OldestSeconds = view.Delayed, 0
 	if stored.WaitingLetters() > 0 {
 		a.Blocked = v.opt.Queues.Blocked(id, q.Partition, replica)
 	}
 	if view.Waiting+view.InWork == 0 {
 		return a
 	}
-	first := job{q.Partition, view.First, v.opt.Metadata.Image().GroupSettings(id).ReadCommitted}
+	first := job{q.Partition, view.First, img.GroupSettings(id).ReadCommitted, v.opt.Queues.Policy(id, of)}
 	switch at, err := v.times.of(first, replica); {
 	case err == nil:
 		a.OldestSeconds = float64(max(0, v.opt.Wall().UnixMilli()-at)) / 1000

@@ -8,6 +8,7 @@
 //   - print.go writes the layout of Java's Schema.toString. Types of references stay names.
 //   - compare.go has the rules of the specification's section "Schema Resolution".
 //   - decode.go turns a value into plain JSON, and encode.go turns that JSON into a value.
+//   - check.go checks the value of a producer.
 //   - union.go chooses the branches of unions for that JSON.
 //   - logical.go has the rules of logical types.
 package avro

@@ -189,6 +189,7 @@ func FuzzAvroValue(f *testing.F) {
 		if s, err := Parse(schematest.Source(schema.Avro, text)); err == nil {
 			schematest.CheckFuzzedValue(t, s.Decode, payload)
 			checkSkipped(t, s, payload)
+			compareCheck(t, s, payload)
 			var fields Fields
 			fields.Add("a.b")
 			if out, err := s.(*parsedSchema).DecodeFields(nil, payload, &fields); err == nil && !json.Valid(out) {

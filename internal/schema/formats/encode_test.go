@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
+	"chronik/internal/schema/walk"
 	"chronik/test/harness/schematest"
 )
 
@@ -144,6 +146,10 @@ func FuzzEncode(f *testing.F) {
 				t.Fatalf("%s became %x: %v", text, payload, err)
 			}
 			schematest.WantRoundTrip(t, s, decoded, payload)
+			err = s.(walk.Checker).Check(payload, new(walk.BudgetFor(text)))
+			if err != nil && !errors.Is(err, walk.ErrTooMuchWork) && len(original) == 0 { // its faults are kept
+				t.Fatalf("%s became %x, which a topic would refuse: %v", text, payload, err)
+			}
 		}
 	})
 }

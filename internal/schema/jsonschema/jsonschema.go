@@ -28,6 +28,7 @@ import (
 // parsedSchema implements Schema.
 type parsedSchema struct {
 	root    *node
+	title   string
 	texts   []*jsontree.Value // those of the imports, and then its own
 	dynamic bool              // the target of a reference depends on the way to it
 	// usesDialect means that $schema names an import with vocabularies. The comparison ignores that, so that stored

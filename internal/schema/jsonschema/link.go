@@ -98,6 +98,7 @@ func parseAndLink(src *schema.Source, forValidation bool) (*parsedSchema, error)
 	if err != nil {
 		return nil, err
 	}
+	s.title, _ = s.root.value.StringAt("title")
 	s.dynamic = p.dynamic
 	s.usesDialect = p.usesDialect
 	s.extendsDraft = p.dynamics["meta"] > 0 || p.dynamics[""] > 0

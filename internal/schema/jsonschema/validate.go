@@ -49,6 +49,7 @@ type validator struct {
 	depth       int
 	unchecked   []string // about rules that were not checked
 	unnamed     []string // about properties that the schema allows and does not name
+	noWarnings  bool     // nobody reads unnamed
 	// skipped counts the rules that have passed without a check. Such a result must not make a document invalid.
 	skipped int
 	// scopes are those with dynamic anchors on the way to the current node, the outermost first.
@@ -74,8 +75,11 @@ type visit struct {
 // document checks the whole document, or an item of it.
 func (c *validator) document(n *node, v *jsontree.Value, at *jsontree.Path) error {
 	seen, err := c.check(n, v, at)
-	if err != nil || !v.Is(jsontree.Object) || !n.resolved().has("properties") && !slices.Contains(seen, true) {
+	if err != nil || c.noWarnings {
 		return err
+	}
+	if !v.Is(jsontree.Object) || !n.resolved().has("properties") && !slices.Contains(seen, true) {
+		return nil
 	}
 	for i, member := range v.Items {
 		if !seen[i] && len(c.unnamed) < walk.MaxWarnings {

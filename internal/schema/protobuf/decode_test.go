@@ -15,6 +15,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
+	"chronik/internal/schema/walk"
 	"chronik/test/harness/schematest"
 )
 
@@ -153,6 +154,7 @@ func FuzzDecodeProto(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		defer testkit.Bound(t, len(payload))()
+		_ = s.Check(payload, new(walk.BudgetFor(payload))) // it must end, without a panic
 		text, err := s.Decode(payload)
 		if err != nil {
 			return

@@ -57,4 +57,5 @@
 //	contract, guid               metadata and rules; the id in the headers of records
 //	parse, compare               references and equal schemas; compatibility levels
 //	settings, state, loss        config and mode; Chronik's own requests; removed records
+//	claims                       the answers for the validation of records
 package registry

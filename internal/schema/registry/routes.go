@@ -98,6 +98,7 @@ var routes = []route{
 	{pattern: "DELETE /mode/{s?}", serve: deleteMode},
 	{pattern: "GET /chronik/state", serve: getState},
 	{pattern: "PUT /chronik/writer", serve: putWriter},
+	{pattern: "POST " + ClaimsPath, serve: judgeClaims},
 }
 
 // target is the meaning of a request's path.

@@ -187,7 +187,7 @@ var metricSections = []struct{ heading, words string }{
 	{"Tiered storage and clones", "tier"},
 	{"Requests to the object store", "store"},
 	{"Mirrors", "mirror"},
-	{"The schema registry", "registry"},
+	{"The schema registry", "registry|validation"},
 }
 
 // metricRows returns a row of the reference for each metric in the text, by name.

@@ -70,6 +70,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.shareView.Collect(ch)
 	s.letters.Collect(ch)
 	s.schemas.Collect(ch)
+	s.validator.Collect(ch)
 	s.mirrors.Collect(ch)
 	s.clones.Collect(ch)
 	s.tiers.Collect(ch)

@@ -260,7 +260,7 @@ func (s *session) makeRooms() {
 		Damage: s.b.damage, Cleaner: s.upkeep.Cleaner, Backup: s.backup, Txns: s.txns, Lag: s.lag, Starting: s.starting,
 		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote, Unreached: s.complaints.Addresses,
 		GroupProblems: []func() []api.GroupProblem{
-			s.shares.Problems, s.letters.Problems, s.kafka.StreamsProblems, s.schemas.Problems,
+			s.shares.Problems, s.letters.Problems, s.kafka.StreamsProblems, s.schemas.Problems, s.validator.Problems,
 		},
 		UnknownVariables: s.cfg.Ignored(), ClockAhead: s.clock.Ahead, Sickness: s.judge.Sickness,
 	})

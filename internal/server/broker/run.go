@@ -16,11 +16,13 @@ import (
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
+	"chronik/internal/schema/registry"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/auth"
 	"chronik/internal/server/health"
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/producerids"
+	"chronik/internal/server/validation"
 	"chronik/internal/server/wire"
 	"chronik/internal/storage/diskguard"
 	"chronik/internal/storage/segment"
@@ -105,9 +107,13 @@ func (s *session) makeKafka() {
 	s.producerLimit = producerids.New(producerids.Options{
 		Self: &s.self, Partitions: &s.served.partitions, Usage: &s.usage, Max: s.cfg.MaxProducerIDs(),
 	})
+	s.validator = validation.New(validation.Options{
+		Node: s.node,
+		Ask:  func(ctx context.Context, r *registry.Request) registry.Answer { return s.schemas.Ask(ctx, r) },
+	})
 	s.kafka = kafka.NewHandler(kafka.Options{
 		Cluster: cluster{s}, Metrics: s.b.kafka, Wall: s.b.opt.Wall, AppendTime: s.clock.Now,
-		Logger: s.log, Audit: s.audit, Producers: s.producerLimit,
+		Logger: s.log, Audit: s.audit, Producers: s.producerLimit, Validator: s.validator,
 		CoordinatorLimits: s.coordinatorLimits(),
 		Yield:             snapshot.NewEagerYield(s.b.traffic.Waits(), int64(s.cfg.Kafka.YieldBytesPerSecond)).Wait,
 		SessionBytes:      budget.Sessions,
@@ -128,6 +134,7 @@ func (s *session) run(parent context.Context) error {
 	ctx, cancel := context.WithCancel(parent)
 	context.AfterFunc(s.life, cancel)
 	s.tasks.Go(func() { s.self.Jobs.Run(ctx, s.disk.Job()) })
+	s.tasks.Go(func() { s.self.Jobs.Run(ctx, s.validator.Job()) })
 	s.tasks.Go(func() { s.space.Run(ctx) })
 	s.tasks.Go(func() { s.shareFiles(ctx) })
 	s.tasks.Go(func() { s.history.Run(ctx) })

@@ -45,6 +45,7 @@ import (
 	"chronik/internal/server/producerids"
 	"chronik/internal/server/traffic"
 	"chronik/internal/server/usage"
+	"chronik/internal/server/validation"
 	"chronik/internal/server/wire"
 	"chronik/internal/storage/cleaner"
 	"chronik/internal/storage/diskguard"
@@ -80,6 +81,7 @@ type clientSide struct {
 	shares    *share.Queues
 	shareView *shareview.Viewer
 	schemas   *router.Link
+	validator *validation.Validator
 	audit     *audit.Log
 
 	// usage counts what clients create.

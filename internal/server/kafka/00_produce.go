@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
+	"chronik/internal/server/validation"
 	"chronik/internal/server/wire"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
@@ -57,6 +58,8 @@ type produce struct {
 	pending atomic.Int64
 	// failed: a partition has an error.
 	failed atomic.Bool
+	// lookups has the time that the request has waited for the schema registry.
+	lookups validation.Request
 }
 
 func produceRecords(
@@ -151,7 +154,7 @@ func (c *produce) partition(
 		return
 	}
 	resp.LogStartOffset = p.LogStartOffset() // errors have it, too
-	batch, err := rules.check(c.req.Version, req.Records)
+	batch, err := c.checked(rules, p, req.Records)
 	if err != nil {
 		c.refused(t, req)
 		c.fail(resp, err)
@@ -226,13 +229,7 @@ func (c *produce) fail(resp *kmsg.ProduceResponseTopicPartition, err error) {
 	c.failed.Store(true)
 	resp.ErrorCode = c.h.code(c.req.Key(), err)
 	resp.ErrorMessage = message(err)
-	if bad := invalidRecords(err); bad != nil {
-		resp.ErrorRecords = make([]kmsg.ProduceResponseTopicPartitionErrorRecord, len(bad))
-		for i, offset := range bad {
-			resp.ErrorRecords[i].RelativeOffset = offset
-			resp.ErrorRecords[i].ErrorMessage = resp.ErrorMessage
-		}
-	}
+	resp.ErrorRecords = invalidRecords(err)
 }
 
 // done decrements pending and answers if the result is 0.

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/coordinator/group/nextgen"
 	"chronik/internal/coordinator/txn"
 	"chronik/internal/storage/partition"
+	"chronik/internal/storage/record"
 	"chronik/internal/storage/txnmarker"
 )
 
@@ -182,6 +183,7 @@ type Partition interface {
 	TxnRef(producerID int64, epoch int16) (txnmarker.TxnRef, bool)
 	Append(batch []byte, opt partition.AppendOptions, done func(partition.AppendResult))
 	Refused(batch []byte)
+	Stored(batch record.Batch) bool
 	Fetch(q partition.Query) (partition.ReadResult, error)
 	Read(offset int64, maxBytes int) (partition.ReadResult, error)
 	ReadCommitted(offset int64, maxBytes int) (partition.ReadResult, error)

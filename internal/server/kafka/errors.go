@@ -7,6 +7,7 @@ import (
 	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/server/wire"
@@ -153,17 +154,26 @@ func textOf(err error) *string {
 type recordError struct {
 	offsets []int32 // relative to the batch
 	reason  string
+	causes  []string // one for each offset; nil: all have the reason
 }
 
 func (e *recordError) Error() string { return e.reason }
 func (e *recordError) Unwrap() error { return kerr.InvalidRecord }
 
-// invalidRecords returns the offsets in a recordError; nil for other errors.
-func invalidRecords(err error) []int32 {
-	if e, ok := errors.AsType[*recordError](err); ok {
-		return e.offsets
+// invalidRecords returns the records of a recordError; nil for other errors.
+func invalidRecords(err error) []kmsg.ProduceResponseTopicPartitionErrorRecord {
+	e, ok := errors.AsType[*recordError](err)
+	if !ok {
+		return nil
 	}
-	return nil
+	all, text := make([]kmsg.ProduceResponseTopicPartitionErrorRecord, len(e.offsets)), message(err)
+	for i, offset := range e.offsets {
+		all[i].RelativeOffset, all[i].ErrorMessage = offset, text
+		if e.causes != nil {
+			all[i].ErrorMessage = &e.causes[i]
+		}
+	}
+	return all
 }
 
 // errWrongResult is the error for a result that does not match its command.

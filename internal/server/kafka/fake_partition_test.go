@@ -95,6 +95,8 @@ func (p *fakePartition) TxnRef(producerID int64, _ int16) (txnmarker.TxnRef, boo
 	return t, ok
 }
 
+func (p *fakePartition) Stored(record.Batch) bool { return false }
+
 func (p *fakePartition) Refused([]byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

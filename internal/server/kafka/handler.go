@@ -14,6 +14,7 @@ import (
 	"chronik/internal/security/audit"
 	"chronik/internal/security/quota"
 	"chronik/internal/server/producerids"
+	"chronik/internal/server/validation"
 	"chronik/internal/server/wire"
 )
 
@@ -39,6 +40,8 @@ type Options struct {
 	Yield func(ctx context.Context, n int) error
 	// SessionBytes bounds the memory of all fetch sessions; 0: maxSessionsBytes.
 	SessionBytes int64
+	// Validator checks the records of topics with schema validation. Only such topics need it.
+	Validator *validation.Validator
 }
 
 // Handler answers Kafka requests. It implements wire.Handler.
@@ -101,6 +104,7 @@ func NewHandler(opt Options) *Handler {
 
 		produce: produceRequests{
 			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime, recompressions,
+			newInspections(opt.Validator),
 		},
 		fetch: fetchRequests{
 			rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, opt.Yield,

@@ -11,11 +11,13 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/schema/registry"
 )
 
 // This file lets the nodes write dead letters by the rules that hold for producers. Permissions and quotas do not
 // count. Nor do the bounds of timestamps, because a node with a wrong date would then stop its queues.
+// Nor do the checks of single records, because a job often fails just because it is not valid.
 
 // AppendBatch writes a batch to a partition that this node leads, and waits for its commit. After an error it may still
 // be written.
@@ -35,6 +37,7 @@ func (h *Handler) AppendBatch(ctx context.Context, g ident.RaftGroupID, batch []
 	t := c.img.Topic(mp.Topic)
 	rules := c.h.writeRules(t)
 	rules.TimestampAfterMs, rules.TimestampBeforeMs = math.MaxInt64, math.MaxInt64
+	rules.Validation, rules.DeliverAt = topicconfig.Validation{}, false
 	var answer kmsg.ProduceResponseTopicPartition
 	c.pending.Store(1)
 	c.partition(t, &rules, &kmsg.ProduceRequestTopicPartition{Partition: mp.Partition, Records: batch}, &answer)

@@ -29,6 +29,7 @@ type produceRequests struct {
 	wall, appendTime func() time.Time
 	// recompressions limits the batches that are compressed anew at the same time, and so their memory.
 	recompressions chan struct{}
+	inspections    inspections
 }
 
 // fetchRequests answers Fetch.

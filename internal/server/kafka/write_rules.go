@@ -34,11 +34,12 @@ func (r *writeRules) minISR(mp *metadata.Partition) int {
 
 // check validates the records of one partition and returns the batch to
 // propose, with the current time if the topic has LogAppendTime. The batch is empty if there are no records.
-func (r *writeRules) check(version int16, records []byte) (record.Batch, error) {
+// in may be nil.
+func (r *writeRules) check(version int16, records []byte, in record.Inspector) (record.Batch, error) {
 	if len(records) == 0 && version < 3 {
 		return record.Batch{}, nil
 	}
-	b, err := r.oneBatch(version, records)
+	b, err := r.oneBatch(version, records, in)
 	if err != nil {
 		return record.Batch{}, fmt.Errorf("topic %s: %w", r.topic.Name, err)
 	}
@@ -56,7 +57,7 @@ func (r *writeRules) check(version int16, records []byte) (record.Batch, error) 
 const magicAt = 16
 
 // oneBatch returns the records as one valid batch of magic 2.
-func (r *writeRules) oneBatch(version int16, records []byte) (record.Batch, error) {
+func (r *writeRules) oneBatch(version int16, records []byte, in record.Inspector) (record.Batch, error) {
 	switch {
 	case len(records) == 0:
 		return record.Batch{}, failf(kerr.InvalidRecord, "a produce request needs one record batch for each partition")
@@ -74,8 +75,12 @@ func (r *writeRules) oneBatch(version int16, records []byte) (record.Batch, erro
 		if err != nil {
 			return record.Batch{}, err
 		}
+		if in != nil {
+			return record.Validate(batch, record.ValidateOptions{Inspector: in})
+		}
 		return record.Header(batch)
 	}
+	opt.Inspector = in
 	b, err := record.Validate(records, opt)
 	if errors.Is(err, record.ErrInvalidRecord) && r.Compact {
 		if bad := keyless(records); bad != nil {

@@ -78,6 +78,10 @@ func FuzzForEach(f *testing.F) {
 			t.Fatalf("undocumented error: %v", walkErr)
 		}
 		_, err = Validate(b, ValidateOptions{})
+		_, inspected := Validate(b, ValidateOptions{Inspector: inspectorFunc(func(v *View) { v.Header("h") })})
+		if (err == nil) != (inspected == nil) {
+			t.Fatalf("validate says %v, but with an inspector %v", err, inspected)
+		}
 		if err == nil && (walkErr != nil || !dense) {
 			t.Fatalf("validated, but the walk says %v, dense %v", walkErr, dense)
 		}

@@ -14,6 +14,7 @@ package schemas
 import (
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -26,6 +27,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 	"go.uber.org/goleak"
@@ -66,6 +68,12 @@ func TestClients(t *testing.T) {
 	}
 	cluster := harness.Start(t, harness.Options{})
 	cluster.CreateTopic("values", 1)
+	for _, c := range clients {
+		for _, format := range c.formats {
+			cluster.CreateTopic(order(c.library, format, 1, "").Topic, 1, "confluent.value.schema.validation=true",
+				"schema.validation.content=true")
+		}
+	}
 	urls := registryURLs(cluster)
 
 	// The first registrations create _schemas. All libraries register the same imports at the same time.
@@ -88,6 +96,7 @@ func TestClients(t *testing.T) {
 	})
 	checkSubjects(t, survivors[0], clients)
 	checkConsume(t, cluster, strings.Join(deadFirst(0), ","), clients)
+	checkValidation(t, cluster, clients)
 }
 
 func registryURLs(cluster *harness.Cluster) (urls []string) {
@@ -242,6 +251,26 @@ func checkConsume(t *testing.T, cluster *harness.Cluster, urls string, clients [
 	err = json.Unmarshal([]byte("["+strings.ReplaceAll(strings.TrimSpace(out), "\n", ",")+"]"), &got)
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("consume prints\n%s, want\n%v", out, want)
+	}
+}
+
+// checkValidation checks that topics with validation take the values of all libraries, but not without their last byte.
+func checkValidation(t *testing.T, cluster *harness.Cluster, clients []*client) {
+	t.Helper()
+	producer := cluster.Client()
+	send := func(topic string, value []byte) error {
+		return producer.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: value}).FirstErr()
+	}
+	for _, c := range clients {
+		for _, w := range c.written {
+			if !c.isStandard(w) {
+				continue
+			}
+			whole, cut := send(w.Topic, w.Bytes), send(w.Topic, w.Bytes[:len(w.Bytes)-1])
+			if whole != nil || !errors.Is(cut, kerr.InvalidRecord) {
+				t.Errorf("%s: %q gets %v, and without its last byte %v", w.Topic, w.Bytes, whole, cut)
+			}
+		}
 	}
 }
 

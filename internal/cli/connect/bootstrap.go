@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"slices"
 	"time"
@@ -32,6 +33,8 @@ type Bootstrap struct {
 	Addrs string
 	file  string // ReadClientFile reads it
 	Local string // a data directory
+	// Watch, unless nil, wraps each connection of a client. It sees the bytes without TLS.
+	Watch func(net.Conn) net.Conn
 }
 
 // DefaultBootstrap is the address of a node with the default settings.
@@ -85,14 +88,26 @@ func (b *Bootstrap) Options(ctx context.Context) ([]string, []kgo.Opt, error) {
 	base := []kgo.Opt{kgo.ClientID("chronik-cli"), kgo.MetadataMinAge(100 * time.Millisecond)}
 	switch {
 	case b.Local != "":
-		base, seeds = append(base, localOptions(b.Local)...), []string{localSeed}
+		base, seeds = append(base, b.localOptions()...), []string{localSeed}
 	case f != nil:
 		// the dialer uses TLS itself
-		base = slices.Concat(base, f.Options(), []kgo.Opt{kgo.DialTLSConfig(nil), kgo.Dialer(dialWith(f.TLS))})
+		base = slices.Concat(base, f.Options(), []kgo.Opt{kgo.DialTLSConfig(nil), b.dialer(dialWith(f.TLS))})
 	default:
-		base = append(base, kgo.Dialer(dialWith(nil)))
+		base = append(base, b.dialer(dialWith(nil)))
 	}
 	return seeds, base, nil
+}
+
+// dialer returns the option with which a client opens its connections.
+func (b *Bootstrap) dialer(dial func(ctx context.Context, network, addr string) (net.Conn, error)) kgo.Opt {
+	watch := b.Watch
+	return kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if err != nil || watch == nil {
+			return conn, err
+		}
+		return watch(conn), nil
+	})
 }
 
 // Client returns a connected client with the additional options opts. It fails after ten seconds without an answer.

@@ -27,7 +27,10 @@ var hints = []struct {
 	{kerr.InvalidTopicException, "a name has at most 249 letters, digits, '.', '_' and '-'"},
 	{kerr.InvalidConfig, "'chronik topic describe TOPIC -o wide' shows the settings a topic has"},
 	{kerr.InvalidReplicationFactor, "'chronik status' shows the nodes"},
-	{kerr.InvalidRecord, "a topic with cleanup.policy=compact needs a key in every record: see --key-separator"},
+	{
+		kerr.InvalidRecord, "a topic with cleanup.policy=compact needs a key in every record: see --key-separator. " +
+			"One with schema validation needs a schema: see --encode",
+	},
 	{
 		kerr.InvalidTimestamp, "the topic's settings message.timestamp.before.max.ms and " +
 			"message.timestamp.after.max.ms limit the times of records",

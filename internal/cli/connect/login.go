@@ -66,10 +66,10 @@ func ReadClientFile(c *cobra.Command, _ []string) error {
 }
 
 // localOptions makes a client send all requests to the socket in a data directory, also those for other nodes.
-func localOptions(dir string) []kgo.Opt {
+func (b *Bootstrap) localOptions() []kgo.Opt {
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.ApiVersions), 4) // with version 5, a client names the node that it wants
-	return []kgo.Opt{kgo.Dialer(DialLocal(dir, auth.KafkaSocket)), kgo.MaxVersions(versions)}
+	return []kgo.Opt{b.dialer(DialLocal(b.Local, auth.KafkaSocket)), kgo.MaxVersions(versions)}
 }
 
 // localSeed is the address that a client names to DialLocal, which ignores it.

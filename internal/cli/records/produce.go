@@ -214,6 +214,10 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	if err != nil {
 		return err
 	}
+	p := f.reader(topic, to, schemas, warnings)
+	if f.acks != "0" {
+		f.b.Watch = p.refusals.watch
+	}
 	var retries connect.RetryReason
 	cl, err := f.b.Client(c.Context(), append(opts, kgo.DefaultProduceTopic(topic), kgo.WithLogger(&retries),
 		kgo.ProducerBatchMaxBytes(int32(to.limit)), kgo.MaxBufferedBytes(max(maxBuffered, 2*to.limit)))...)
@@ -224,7 +228,7 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
 	defer cancel()
 	defer context.AfterFunc(c.Context(), func() { time.AfterFunc(grace, cancel) })()
-	p := f.reader(topic, to, schemas, warnings)
+	p.start = time.Now()
 	p.cl, p.every, p.retries = cl, f.batchRecords, &retries
 	if err := f.txn.begin(cl); err != nil {
 		return err
@@ -241,7 +245,7 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	err = cmp.Or(err, flushErr)
 	stop()
 	if failed := p.failure.Load(); failed != nil {
-		err = *failed
+		err = p.refusals.explain(*failed)
 	}
 	p.outcome, err = f.txn.end(ctx, cl, err)
 	return f.report(c, p, err)
@@ -299,6 +303,7 @@ type producing struct {
 	retention  time.Duration // of the topic, 0 if it is unlimited or unknown
 	appendTime bool          // whether the topic replaces the times of records
 	retries    *connect.RetryReason
+	refusals   refusals
 	schemas    *records.SchemaCheck
 	warnings   *warnings
 

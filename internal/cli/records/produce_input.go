@@ -168,6 +168,9 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 	}
 	began := time.Now()
 	p.cl.Produce(ctx, rec, func(rec *kgo.Record, err error) {
+		if errors.Is(err, kerr.InvalidRecord) {
+			p.refusals.failed(p.topic, rec.Partition, n)
+		}
 		if err != nil {
 			p.fail(explainRefusal(fmt.Errorf("produce to %s: line %d: %w", p.topic, n, err)))
 			return

@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func TestProduceNamesTheInvalidLine(t *testing.T) {
+	o := newOperator(t)
+	o.shows("topic create keyed --partitions 2 --config confluent.key.schema.validation=true")
+	input := strings.Repeat("no key\n", 500) + "key:value\n" + strings.Repeat("no key\n", 10)
+	const want = "line 501: INVALID_RECORD: the key does not begin with the id of a schema"
+	for _, flags := range []string{"", "--acks 1", "--transactional-id t"} {
+		text, code := o.run("produce keyed --quiet --key-separator : --partition 1 "+flags, input)
+		if code != 1 || !strings.Contains(text, want) {
+			t.Errorf("with %q: exit code %d: %s", flags, code, text)
+		}
+	}
+}
+
+// TestInvalidJobs: dead letters are not validated. A retry is, and leaves only the invalid jobs behind.
+func TestInvalidJobs(t *testing.T) {
+	o := withDeadLetters(t)
+	o.produce(&kgo.Record{Topic: "orders", Key: []byte("text")})
+	o.shows("topic alter orders --config confluent.key.schema.validation=true")
+	o.shows("topic alter dlq.jobs --config confluent.key.schema.validation=true")
+	o.work(6, kgo.AckReject)
+	o.await("the letters", func() bool { return len(strings.Fields(o.waiting())) == 6 })
+	o.refuses("group retry jobs --all --yes", "the key does not begin with the id of a schema")
+	if left := strings.Fields(o.waiting()); len(left) != 1 {
+		t.Errorf("the letters %v wait", left)
+	}
+}

@@ -219,7 +219,8 @@ bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-st
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
-bench: ## measure (WHAT=build|console|disk|fixture|floods|guard|jobs|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn; ARGS=FLAGS)
+bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
+bench: ## measure (WHAT=build|console|disk|fixture|floods|guard|jobs|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn|validation; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

@@ -14,6 +14,7 @@
 //	scale    the cost of idle partitions
 //	floods   careless clients: the memory of the nodes, the latency of a sound client, the time until health names them
 //	fixture  the start and the memory of a cluster for tests, and twenty such clusters at once
+//	validation  the cost of schema validation
 //
 // ARGS passes the flags of this package: make bench WHAT=scale ARGS='-partitions 10,100'. The folder peers compares
 // Chronik with other servers, and loadgen is a client that needs little processor time.

@@ -57,7 +57,7 @@ func sizeOf(value any) int {
 	case *Offset:
 		return OffsetBytes + len(v.Metadata)
 	case *sharestate.State:
-		return OffsetBytes + itemBytes*len(v.Runs)
+		return OffsetBytes + itemBytes*int(v.Runs.Len())
 	default:
 		return value.(*groupState).size()
 	}

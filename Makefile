@@ -201,6 +201,8 @@ BENCH := mkdir -p tmp && GOTMPDIR='$(or $(GOTMPDIR),$(CURDIR)/tmp)' go test -tag
 LEAST_READS := 0.4
 bench.build = go run ./test/buildcost
 bench.console = CHRONIK_TEST_NIGHTLY=1 go test -tags long -count=1 -v -run '^TestNightlyKeys$$' ./test/console
+bench.counting = go test -run '^$$' -bench Meter ./internal/server/traffic && \
+	go test -count=1 -v -run '^TestCostOfCounting$$' ./internal/server/broker -pairs 400
 bench.disk = $(BENCH) -run '^TestDisk$$'
 bench.fixture = $(BENCH) -run '^TestFixture$$'
 bench.floods = $(BENCH) -run '^TestFloods$$'
@@ -220,7 +222,7 @@ bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snap
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
 bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
-bench: ## measure (WHAT=build|console|disk|fixture|floods|guard|jobs|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn|validation; ARGS=FLAGS)
+bench: ## measure (WHAT=build|console|counting|disk|fixture|floods|guard|jobs|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn|validation; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

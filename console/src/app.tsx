@@ -6,6 +6,7 @@ import { ClusterName } from "./cluster-name";
 import { clock, visible, zone } from "./format";
 import { Icon, type IconName } from "./icon";
 import { AccountPage, LoginPage, type LoginState, useLogin } from "./login";
+import { ClientsPage } from "./pages/clients";
 import { GroupPage } from "./pages/group";
 import { GroupsPage } from "./pages/groups";
 import { MirrorTopicPage } from "./pages/mirror-topic";
@@ -40,6 +41,7 @@ const firstPages: Page[] = [
 
 const operatorPages: Page[] = [
   { name: "", title: "Overview", icon: "overview", show: (_, overview) => <OverviewPage overview={overview} /> },
+  { name: "clients", title: "Clients", icon: "client", show: () => <ClientsPage /> },
   {
     name: "mirrors",
     title: "Mirrors",

@@ -244,6 +244,15 @@ export interface CheckpointList {
   object_store?: ObjectStore;
 }
 
+/** ClientList has the Kafka clients of the cluster. */
+export interface ClientList {
+  clients: KafkaClient[] | null;
+  /** `matching` is the number of clients before the limit. */
+  matching: number;
+  /** `missing` has the nodes whose clients are not in the list. */
+  missing?: MissingNode[];
+}
+
 /** ClientProblem is a problem that one node has with what clients create. */
 export interface ClientProblem {
   /** `subject` is equal on nodes that have the same problem. */
@@ -256,6 +265,26 @@ export interface ClientProblem {
   /** `nodes` and `groups` are those that have the problem. */
   nodes?: number[];
   groups?: string[];
+}
+
+/** ClientRequests has a client's requests of one kind. */
+export interface ClientRequests {
+  kind: string;
+  requests: Count;
+  errors: Count;
+  /** `last_error` is Kafka's name of the last error. */
+  last_error?: string;
+  /** `last_error_seconds` is the time since then. */
+  last_error_seconds?: number;
+}
+
+/** ClientTopic has what a client has written to a topic, or read from it. */
+export interface ClientTopic {
+  topic: string;
+  bytes: Count;
+  records: Count;
+  /** `idle_seconds` is the time since the last response about the topic. */
+  idle_seconds: number;
 }
 
 /** CloneProgress is the progress of a partition whose remote segments are copied from another folder of the store. */
@@ -478,6 +507,12 @@ export interface ConfigList {
   configs: Config[];
   /** `error` is the reason why parts of the list are missing. */
   error?: string;
+}
+
+/** Count is a sum since the nodes first saw a client, with its rate in about the last ten seconds. */
+export interface Count {
+  total: number;
+  per_second: number;
 }
 
 /** Counts are the requests to the object store by kind, including failed ones, and the bytes that successful ones moved. */
@@ -890,6 +925,43 @@ export interface InsecureClient {
   seen: string;
 }
 
+/** KafkaClient is the sum of all connections with one user, address and client id. */
+export interface KafkaClient {
+  user: string;
+  /** `address` is an IP address, or "local" for the socket in the data directory. */
+  address: string;
+  client_id: string;
+  /** `pattern` is set if the entry stands for many clients. A `*` replaces the parts in which their names differ. */
+  pattern?: boolean;
+  /** `library` is the name and version of the client's software, if it tells them. */
+  library?: string;
+  /** `rack` is the `client.rack` of a consumer. */
+  rack?: string;
+  nodes: number[] | null;
+  /** `connections` is the number of open connections. */
+  connections: number;
+  /** `opened` counts new connections. */
+  opened: Count;
+  /** `idle_seconds` is the time since the last response or new connection. */
+  idle_seconds: number;
+  bytes_in: Count;
+  bytes_out: Count;
+  requests: Count;
+  /** `errors` counts the responses with at least one error. */
+  errors: Count;
+  /** `throttled` counts the responses after which the client had to pause for a quota. */
+  throttled: Count;
+  /** `kinds` has the requests by kind, the most frequent first. */
+  kinds?: ClientRequests[];
+  writes?: ClientTopic[];
+  reads?: ClientTopic[];
+  groups?: string[];
+  /** `more_topics` is set if the client has used more topics than a node remembers. */
+  more_topics?: boolean;
+  /** `more_groups` is set if the client has used more groups than a node remembers. */
+  more_groups?: boolean;
+}
+
 /** LagHistory has the recent lag of consumer groups and share groups. */
 export interface LagHistory {
   step_seconds: number;
@@ -1152,6 +1224,12 @@ export interface MirrorTopic {
   way_back?: WayBack;
   /** `details` has each partition, if the request asks for them. */
   details?: MirrorPartition[];
+}
+
+/** MissingNode is a node that has not answered, or has an older release. */
+export interface MissingNode {
+  node: number;
+  error: string;
 }
 
 /** MissingQuorum is a Raft group whose majority the answering node cannot reach. */
@@ -2383,6 +2461,10 @@ export interface Queries {
   RestoreTopic: { at?: string; as?: string; cluster?: string; dry_run?: boolean; wait?: boolean };
   /** POST /v1/backup/topics/{topic}/restore */
   RestoreTopicExactly: { as?: string; at?: string; cluster?: string; dry_run?: boolean; wait?: boolean };
+  /** GET /v1/clients */
+  ListClients: { address?: string; client_id?: string; group?: string; limit?: number | string; request?: string; sort?: string; topic?: string; user?: string };
+  /** POST /v1/quotas */
+  SetQuota: { client_id?: string; connections?: string; consume?: string; dry_run?: boolean; ip?: string; partitions?: string; processor?: string; produce?: string; user?: string };
   /** GET /v1/cluster */
   GetCluster: { max_partitions?: number | string };
   /** GET /v1/state */

@@ -2,7 +2,7 @@
 // has a package below it, and most commands have a file there: 'chronik group reset' is in group/reset.go.
 //
 //	topic, group, txn, schema, mirror              the commands with these names
-//	backup, snapshot                               the commands with these names
+//	backup, snapshot, clients                      the commands with these names
 //	user, acl, quota, cert, security, bench        the commands with these names
 //	records                                        produce and consume
 //	apply                                          apply and export

@@ -66,6 +66,9 @@ chronik acl list --user billing
 chronik acl explain --user billing --produce orders
 chronik acl denied
 chronik acl remove --user billing --consume orders
+chronik clients --sort in --watch
+chronik clients --topic orders
+chronik clients --request OffsetCommit --limit 3 --details
 chronik quota set --user billing --consume 10MB
 chronik quota set --client-id '*' --produce 50MB
 chronik quota set --ip 10.0.0.7 --connections 20

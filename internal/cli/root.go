@@ -17,6 +17,7 @@ import (
 	"chronik/internal/cli/backup"
 	"chronik/internal/cli/bench"
 	"chronik/internal/cli/cert"
+	"chronik/internal/cli/clients"
 	"chronik/internal/cli/cluster"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/dev"
@@ -108,7 +109,7 @@ func newRoot() *cobra.Command {
 	root.AddCommand(
 		node.Start(version), dev.Command(), dev.Demo(), cluster.Status(), cluster.Health(), cluster.Verify(),
 		topic.Command(), records.Produce(), records.Consume(),
-		group.Command(), txn.Command(), acl.Command(), quota.Command(),
+		group.Command(), txn.Command(), acl.Command(), quota.Command(), clients.Command(),
 		snapshot.Command(), cluster.Command(), cluster.Restore(), node.Config(), debug, bench.Command(),
 		newVersion(), newReference(),
 		newCompletion(),

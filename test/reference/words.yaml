@@ -149,6 +149,9 @@ sections:
   - name: Transactions
     file: transactions.go
     description: Find and end the transactions for which consumers wait.
+  - name: Clients
+    file: clients.go
+    description: See who uses the cluster, and slow a client down.
   - name: Backups
     file: backups.go
     description: Checkpoints on the disks of the nodes, and backups in the object store. The paths and the JSON call both snapshots.

@@ -26,7 +26,7 @@ var notFuzzed = map[string]string{
 	"metadata.UnmarshalText":      "encoding/json calls it in FuzzDecodeCommand",
 	"schema.DecodeSerialized":     "FuzzParseProto of package protobuf reaches it",
 	"topicconfig.ParseRacks":      "it only splits a text of at most 32 KiB at commas and plus signs",
-	"quota.ParseLimit":            "FuzzFile of package apply reaches it",
+	"operate.ParseLimit":          "FuzzFile of package apply reaches it",
 	"records.parseTimestamp":      "param.ParseTime does the work, and has a target",
 }
 

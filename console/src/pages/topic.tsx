@@ -5,6 +5,7 @@ import { bytes, count, counted, visible, wholeBytes, wholeSize } from "../format
 import { Badge, type Column, Command, Empty, Failure, PageHeading, Pending, Section, Table, Tabs } from "../parts";
 import { useRefusal } from "../permissions";
 import type { Group, GroupList, Partition, TopicDetail, TopicSchemas } from "../types";
+import { TopicClients } from "./clients";
 import { State } from "./group";
 import { GroupAtRecord, StuckBadge } from "./group-stuck";
 import { MirrorNote } from "./mirror-parts";
@@ -38,6 +39,7 @@ function ReplicaList({ partition: p }: { partition: Partition }) {
 const views: [string, string][] = [
   ["", "Records"],
   ["groups", "Groups"],
+  ["clients", "Clients"],
   ["schemas", "Schemas"],
   ["partitions", "Partitions"],
   ["storage", "Storage"],
@@ -57,6 +59,7 @@ export function TopicPage({ topic, view }: { topic: string; view: string }) {
       {data ? <Failure error={error} /> : <Pending error={error} missing="There is no such topic. It may have been deleted." />}
       {data && view === "" && <RecordsView topic={data} about={(r) => <GroupAtRecord topic={r.topic} partition={r.partition} offset={r.offset} />} />}
       {data && view === "groups" && <Groups topic={topic} />}
+      {data && view === "clients" && <TopicClients topic={topic} />}
       {data && view === "schemas" && <Schemas topic={topic} />}
       {data && view === "partitions" && <Partitions topic={data} onDone={reload} />}
       {data && view === "storage" && <StorageView topic={topic} />}

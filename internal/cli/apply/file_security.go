@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/quota"
+	"chronik/internal/client/operate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 )
@@ -105,7 +106,7 @@ func (r *fileReader) quota(n *yaml.Node) {
 	}
 	for _, l := range quota.Limits {
 		if text := r.text(f[l.Flag], l.Flag); text != "" {
-			limit, err := quota.ParseLimit(l.Name, text)
+			limit, err := operate.ParseLimit(l.Name, text)
 			q.Limits[l.Name] = limit
 			if (l.Flag == "connections") != (f["ip"] != nil) {
 				r.add(n.Line, "connections is for ip, and the other limits are for user and client_id")

@@ -41,6 +41,7 @@ var nodeFiles = []file{
 var clusterFiles = []file{
 	{name: "topics.json", target: "/v1/topics"},
 	{name: "groups.json", target: "/v1/groups?lag=true"},
+	{name: "clients.json", target: "/v1/clients?limit=1000"},
 	{name: "transactions.json", target: "/v1/transactions"},
 	{name: "quotas.json", target: "/v1/quotas"},
 	{name: "mirrors.json", target: "/v1/mirrors"},

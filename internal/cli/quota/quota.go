@@ -3,14 +3,12 @@ package quota
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/config"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
@@ -89,7 +87,7 @@ func newSet(b *connect.Bootstrap) *cobra.Command {
 				if values[i] == "" {
 					continue
 				}
-				n, err := ParseLimit(l.Name, values[i])
+				n, err := operate.ParseLimit(l.Name, values[i])
 				if err != nil {
 					return ui.Usagef("--%s %q: %w", l.Flag, values[i], err)
 				}
@@ -111,21 +109,6 @@ func newSet(b *connect.Bootstrap) *cobra.Command {
 		c.Flags().StringVar(&values[i], l.Flag, "", l.help)
 	}
 	return c
-}
-
-// ParseLimit reads the value of a limit: a size with an optional "/s", or a number with an optional "%".
-func ParseLimit(name, text string) (n float64, err error) {
-	if name == quota.ProducerBytes || name == quota.ConsumerBytes {
-		var size config.Size
-		size, err = config.ParseSize(strings.TrimSuffix(text, "/s"))
-		n = float64(size)
-	} else if n, err = strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64); err != nil {
-		err = errors.New("want a number")
-	}
-	if err == nil && !(n > 0) {
-		err = errors.New("want more than 0")
-	}
-	return n, err
 }
 
 func newRemove(b *connect.Bootstrap) *cobra.Command {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
+	"chronik/internal/cli/clients"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
@@ -25,7 +26,8 @@ type partitionRow struct {
 func newDescribe(b *connect.Bootstrap) *cobra.Command {
 	var l ui.Listing
 	c := &cobra.Command{
-		Use: "describe TOPIC", Short: "show the partitions and settings of a topic", Args: cobra.ExactArgs(1),
+		Use: "describe TOPIC", Short: "show the partitions, settings, writers and readers of a topic",
+		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				t, missing := cl.Topic(ctx, args[0])
@@ -77,6 +79,10 @@ func describeTopic(
 	if storage != nil {
 		value["storage"] = storage
 	}
+	users := clients.OfTopic(ctx, b, t.Topic)
+	if users != nil {
+		value["used_by"] = users
+	}
 	err := l.Print(w, value, []string{"PARTITION", "LEADER", "EPOCH", "REPLICAS", "ISR", "START", "END"}, rows)
 	if err != nil || l.AsJSON() {
 		return err
@@ -91,7 +97,7 @@ func describeTopic(
 		return err
 	}
 	printConfigs(w, set)
-	return printStorage(w, storage)
+	return cmp.Or(printStorage(w, storage), clients.PrintOfTopic(w, t.Topic, users))
 }
 
 // holderText describes a transaction that holds the last stable offset.

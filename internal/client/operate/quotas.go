@@ -3,14 +3,19 @@ package operate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/config"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/quota"
 )
@@ -82,6 +87,21 @@ func (c *Cluster) AlterQuota(ctx context.Context, q *api.Quota, remove []string,
 		}
 	}
 	return nil
+}
+
+// ParseLimit reads the value of a limit: a size with an optional "/s", or a number with an optional "%".
+func ParseLimit(name, text string) (n float64, err error) {
+	if name == quota.ProducerBytes || name == quota.ConsumerBytes {
+		var size config.Size
+		size, err = config.ParseSize(strings.TrimSuffix(text, "/s"))
+		n = float64(size)
+	} else if n, err = strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64); err != nil || math.IsInf(n, 0) {
+		err = errors.New("want a number")
+	}
+	if err == nil && !(n > 0) {
+		err = errors.New("want more than 0")
+	}
+	return n, err
 }
 
 // ListQuotas returns the quotas of any cluster. The error has a text for users.

@@ -67,6 +67,7 @@ func kafkaSteps(r adminapi.GetPermissions) map[string][]kafkaStep {
 		"CreateUser":          {cluster(kmsg.AlterUserSCRAMCredentials), cluster(kmsg.DescribeConfigs)},
 		"CreateACLs":          {cluster(kmsg.CreateACLs)},
 		"RemoveACLs":          {cluster(kmsg.DeleteACLs)},
+		"SetQuota":            {cluster(kmsg.AlterClientQuotas)},
 	}
 }
 

@@ -21,7 +21,7 @@ type route struct {
 
 func allRoutes() []route {
 	return slices.Concat(healthRoutes, clusterRoutes, topicRoutes, recordRoutes, groupRoutes, transactionRoutes,
-		backupRoutes, mirrorRoutes, securityRoutes, debugRoutes, consoleRoutes)
+		backupRoutes, mirrorRoutes, securityRoutes, clientRoutes, debugRoutes, consoleRoutes)
 }
 
 // Operations returns the operations that have a handler.

@@ -61,6 +61,8 @@ type Source interface {
 	Overview(ctx context.Context) api.Overview
 	// History asks all nodes for the values of the last hour, or for those after a Unix time.
 	History(ctx context.Context, since int64) api.History
+	// Clients asks all nodes for their Kafka clients. It names the topics and groups that c may see; nil sees all.
+	Clients(ctx context.Context, c *acl.Client, r adminapi.ListClients) (adminapi.ClientList, error)
 	// Complain passes the complaint of a probe on to the node that it is about.
 	Complain(ctx context.Context, node int32, c api.Complaint) (api.ComplaintReceipt, error)
 	// Kafka returns a client of the cluster that has the permissions of c. Requests to all nodes go through this one.

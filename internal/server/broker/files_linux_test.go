@@ -17,6 +17,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/quota"
 	"chronik/internal/storage/partition"
@@ -123,5 +124,16 @@ func TestLongRecordsInFilesCount(t *testing.T) {
 	}}))
 	if got := c.fetchAll(12, 0); got.ThrottleMillis == 0 {
 		t.Error("the client need not pause")
+	}
+}
+
+func TestRecordsInFilesCountForTheirTopic(t *testing.T) {
+	t.Parallel()
+	c, _ := withFiles(t)
+	sent := int64(len(c.fetchAll(12, 0).Topics[0].Partitions[0].RecordBatches))
+	var list adminapi.ClientList
+	testkit.NoErr(t, c.Get(1, "/v1/clients?topic=t&request=Fetch", &list))
+	if len(list.Clients) != 1 || list.Clients[0].BytesOut.Total != sent {
+		t.Errorf("after %d bytes: %+v", sent, list)
 	}
 }

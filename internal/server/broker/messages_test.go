@@ -56,6 +56,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
 			{"debug.file", `"node.json"`, `{"build":`},
 			{"debug.log_level", `{"level":"debug","seconds":1}`, "error: this node runs inside another command"},
+			{"admin.clients", `{"user":"anna","address":"10.0.0.1","client_id":"a","topic":"t"}`, "[]"},
 			{"admin.quorum", "", `{"term":`},
 			{"backup.upload", `{"groups":[77],"forget":true}`, `{"snapshots":null}`},
 			{"backup.watch", `[{"name":"none","groups":[77]}]`, `{}`},

@@ -59,6 +59,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.member.Collect(ch)
 	s.disk.Collect(ch)
 	s.judge.Collect(ch)
+	s.meter.Collect(ch, s.tr.Peers)
 	s.collectMemory(ch)
 	s.usage.Collect(ch)
 	s.backup.Collect(ch)

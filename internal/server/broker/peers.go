@@ -60,7 +60,9 @@ func (h peerHandler) Frame(from transport.PeerInfo, class transport.Class, frame
 // Call implements transport.Handler.
 func (h peerHandler) Call(ctx context.Context, from transport.PeerInfo, method string, req []byte) ([]byte, error) {
 	if strings.HasPrefix(method, snapshot.MethodPrefix) {
-		return h.s.server.Handle(ctx, method, req)
+		answer, err := h.s.server.Handle(ctx, method, req)
+		h.s.meter.CountSnapshot(from.Node, len(req), len(answer))
+		return answer, err
 	}
 	return h.s.methods.Call(ctx, from, method, req)
 }
@@ -80,6 +82,7 @@ func (s *session) makeMethods() {
 	s.observe.AddMethods(m)
 	s.history.AddMethods(m)
 	s.diagnostics().AddMethods(m)
+	s.meter.AddMethods(m)
 	s.complaints.AddMethods(m)
 	s.lag.AddMethods(m)
 	s.shareLink.AddMethods(m)

@@ -74,6 +74,7 @@ type clientSide struct {
 	quota     *wire.Budget // bytes of Kafka requests in flight
 	responses *wire.Budget // bytes of records on their way to Kafka clients
 	wire      *wire.Server
+	meter     *traffic.Meter
 	inside    *inside
 	logins    *auth.Logins
 	clients   *auth.Clients

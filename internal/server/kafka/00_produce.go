@@ -238,6 +238,7 @@ func (c *produce) done() {
 		return
 	}
 	if c.req.Acks == 0 {
+		c.from.Unsent = c.resp
 		c.reply(nil)
 		if c.failed.Load() && c.from.Conn != nil {
 			c.from.Conn.Close()

@@ -1,18 +1,10 @@
-// Package traffic counts the records that Kafka clients send and receive, and remembers the last hour.
 package traffic
 
 import (
-	"context"
 	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"chronik/internal/server/kafka"
-	"chronik/internal/server/wire"
-	"chronik/internal/storage/record"
 )
 
 // Traffic counts the records of Kafka clients since the start of the process.
@@ -32,128 +24,12 @@ func (t *Traffic) BytesIn() int64 { return t.bytesIn.Load() }
 // Bytes returns the size of all records that clients have sent and received.
 func (t *Traffic) Bytes() int64 { return t.bytesIn.Load() + t.bytesOut.Load() }
 
-// Measure returns a handler that counts the records that h sends and receives.
-func (t *Traffic) Measure(h *kafka.Handler) wire.Handler { return measured{h, t} }
-
-// measured is a kafka.Handler whose requests for records are counted.
-type measured struct {
-	*kafka.Handler
-	t *Traffic
-}
-
-var _ wire.Handler = measured{}
-
-// Serve implements wire.Handler.
-func (m measured) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.Response)) {
-	switch body := req.Body.(type) {
-	case *kmsg.ProduceRequest:
-		bytes, records := sent(body) // the handler gives the frame back
-		m.Handler.Serve(ctx, req, func(resp kmsg.Response) {
-			if !hasErrors(resp) {
-				m.t.bytesIn.Add(bytes)
-				m.t.recordsIn.Add(records)
-				m.t.produced(req.Received.Add(req.Waited))
-			}
-			reply(resp)
-		})
-	case *kmsg.FetchRequest, *kmsg.ShareFetchRequest:
-		m.Handler.Serve(ctx, req, func(resp kmsg.Response) {
-			bytes, records := returned(resp)
-			inFiles := req.Attached()
-			bytes, records = bytes+int64(inFiles.Bytes), records+inFiles.Records
-			if bytes > 0 {
-				m.t.bytesOut.Add(bytes)
-				m.t.recordsOut.Add(records)
-				m.t.fetch.add(time.Since(req.Received) - req.Waited)
-			}
-			reply(resp)
-		})
-	default:
-		m.Handler.Serve(ctx, req, reply)
-	}
-}
-
 // produced records the answer to a Produce request.
-func (t *Traffic) produced(received time.Time) {
-	t.produce.add(time.Since(received))
+func (t *Traffic) produced(received time.Time, took time.Duration) {
+	t.produce.add(took)
 	if at := received.Unix(); t.producedAt.Load() != at {
 		t.producedAt.Store(at)
 	}
-}
-
-// sent returns the size and the number of the records in a request.
-func sent(req *kmsg.ProduceRequest) (bytes, records int64) {
-	for i := range req.Topics {
-		for j := range req.Topics[i].Partitions {
-			b := req.Topics[i].Partitions[j].Records
-			bytes += int64(len(b))
-			records += countRecords(b)
-		}
-	}
-	return bytes, records
-}
-
-// hasErrors reports whether a partition has refused its records.
-func hasErrors(resp kmsg.Response) bool {
-	r, ok := resp.(*kmsg.ProduceResponse)
-	if !ok {
-		return false // acks=0: there is no response
-	}
-	for i := range r.Topics {
-		for j := range r.Topics[i].Partitions {
-			if r.Topics[i].Partitions[j].ErrorCode != 0 {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// returned returns the size and the number of the records in a response.
-func returned(resp kmsg.Response) (bytes, records int64) {
-	if shared, ok := resp.(*kmsg.ShareFetchResponse); ok {
-		return locked(shared)
-	}
-	r, ok := resp.(*kmsg.FetchResponse)
-	if !ok {
-		return 0, 0
-	}
-	for i := range r.Topics {
-		for j := range r.Topics[i].Partitions {
-			b := r.Topics[i].Partitions[j].RecordBatches
-			bytes += int64(len(b))
-			records += countRecords(b)
-		}
-	}
-	return bytes, records
-}
-
-// locked is returned for a share group, which gets only the locked records of the batches.
-func locked(r *kmsg.ShareFetchResponse) (bytes, records int64) {
-	for i := range r.Topics {
-		for j := range r.Topics[i].Partitions {
-			p := &r.Topics[i].Partitions[j]
-			bytes += int64(len(p.Records))
-			for _, a := range p.AcquiredRecords {
-				records += a.LastOffset - a.FirstOffset + 1
-			}
-		}
-	}
-	return bytes, records
-}
-
-// countRecords returns the number of records in a sequence of batches. Those of old message formats do not count.
-func countRecords(b []byte) int64 {
-	n := int64(0)
-	for len(b) > 0 {
-		h, err := record.Header(b)
-		if err != nil || h.Size() > len(b) {
-			break
-		}
-		n += int64(max(0, h.NumRecords()))
-		b = b[h.Size():]
-	}
-	return n
 }
 
 // Each power of two of microseconds has four buckets. The last one has all times from two hours on.

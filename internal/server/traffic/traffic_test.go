@@ -110,11 +110,11 @@ func TestProducersWait(t *testing.T) {
 	if d := waits(); d != 0 {
 		t.Errorf("%v after too few answers", d)
 	}
-	tr.produced(time.Now().Add(-time.Minute))
+	tr.produced(time.Now().Add(-time.Minute), time.Minute)
 	if d := waits(); d != 0 {
 		t.Errorf("%v long after the last request", d)
 	}
-	tr.produced(time.Now())
+	tr.produced(time.Now(), 0)
 	if d := waits(); d < 8*time.Millisecond || d > 13*time.Millisecond {
 		t.Errorf("%v instead of 10 ms", d)
 	}
@@ -125,6 +125,12 @@ func TestProducersWait(t *testing.T) {
 
 // clusterOf returns the metadata of a cluster with these nodes.
 func clusterOf(nodes ...ident.NodeID) *metadata.Cache {
+	cache, _ := changingCluster(nodes...)
+	return cache
+}
+
+// changingCluster also returns a function that changes it. Odd nodes are in rack r1, and the others in r0.
+func changingCluster(nodes ...ident.NodeID) (*metadata.Cache, func(metadata.Command)) {
 	cache := metadata.NewCache()
 	sm := testkit.Must(metadata.Open(cache)(nil, "", nil, nil))
 	apply := func(cmd metadata.Command) {
@@ -136,7 +142,8 @@ func clusterOf(nodes ...ident.NodeID) *metadata.Cache {
 	for _, node := range nodes {
 		apply(&metadata.RegisterBroker{
 			Node: node, DirectoryID: ident.DirectoryID{byte(node)}, KafkaHost: "h", KafkaPort: 1, RaftAddr: "r",
+			Rack: "r" + (node % 2).String(),
 		})
 	}
-	return cache
+	return cache, apply
 }

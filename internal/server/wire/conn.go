@@ -41,6 +41,8 @@ type Conn struct {
 	refused    atomic.Bool
 	// Memory belongs to the handler, which uses it only in Serve, on the reading goroutine.
 	Memory any
+	// Observer is set before the first request, if the server has Options.Observe.
+	Observer Observer
 
 	// writing is when the client had taken the last stallPiece of the current write, or when the
 	// write began, in Unix nanoseconds. It is 0 while there is no write.
@@ -356,6 +358,10 @@ func (c *Conn) write(g *gather) error {
 // readLoop serves requests until the connection ends. When the server drains, the writer closes the connection.
 func (c *Conn) readLoop() {
 	defer c.srv.wg.Done()
+	if observe := c.srv.opt.Observe; observe != nil {
+		c.Observer = observe(c.client.Load)
+		defer c.Observer.Closed()
+	}
 	c.awaitPause() // before the TLS handshake and the login, which cost the most
 	err := c.secure()
 	if err == nil {

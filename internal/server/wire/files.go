@@ -51,6 +51,33 @@ type Amount struct {
 	Records int64
 }
 
+// Add adds n to a.
+func (a *Amount) Add(n Amount) {
+	a.Bytes += n.Bytes
+	a.Records += n.Records
+}
+
+// Attachments goes through the extents of a response.
+type Attachments struct{ left []attachment }
+
+// Attachments returns what Attach has got. It is valid until the reply.
+func (r *Request) Attachments() Attachments {
+	if r.p == nil {
+		return Attachments{}
+	}
+	return Attachments{r.p.files}
+}
+
+// Next returns the attached records of a partition. Call it for each partition of the response in turn.
+func (a *Attachments) Next(p *kmsg.FetchResponseTopicPartition) Amount {
+	if len(a.left) == 0 || a.left[0].to != p {
+		return Amount{}
+	}
+	e := a.left[0]
+	a.left = a.left[1:]
+	return Amount{e.Len(), e.Records()}
+}
+
 // Attached returns the sum of all calls of Attach.
 func (r *Request) Attached() Amount { return r.attached }
 

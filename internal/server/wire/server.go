@@ -32,6 +32,8 @@ type Request struct {
 	Received      time.Time // when its last byte was here
 	// Waited is how long a Fetch has waited for records, or a Produce was paused. It is set before the reply.
 	Waited time.Duration
+	// Unsent is the result of a Produce request with acks=0. The handler sets it before it replies.
+	Unsent *kmsg.ProduceResponse
 
 	attached Amount
 
@@ -61,6 +63,8 @@ type Options struct {
 	Memory          *Budget  // for requests in flight; several servers may share it; nil: unlimited
 	Responses       *Budget  // for responses whose handlers call Room, until they are written; nil: unlimited
 	Backlog         *Backlog // for Produce requests in progress; nil: unlimited
+	// Observe makes the Observer of a new connection. identity returns its present client. Nil: there is none.
+	Observe func(identity func() *acl.Client) Observer
 	// AwaitRoom returns when the node has memory for the records of a Produce request; nil: it always has.
 	AwaitRoom func(context.Context) error
 	// a connection without a request in flight, or a peer that takes no byte, for this long is closed

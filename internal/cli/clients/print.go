@@ -1,0 +1,176 @@
+package clients
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cli/quota"
+	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
+)
+
+func printTable(w io.Writer, l *ui.Listing, all []adminapi.KafkaClient) error {
+	var rows [][]string
+	for i := range all {
+		c := &all[i]
+		top := "-"
+		if len(c.Kinds) > 0 {
+			top = fmt.Sprintf("%s (%d)", c.Kinds[0].Kind, c.Kinds[0].Requests.Total)
+		}
+		rows = append(rows, []string{
+			shown(c.ClientID), shown(c.User), shown(c.Address), shown(c.Library), connections(c), rate(c.Opened),
+			byteRate(c.BytesIn), byteRate(c.BytesOut), rate(c.Requests), top, fmt.Sprint(c.Errors.Total),
+			some(topicsOf(c), c.MoreTopics, inCell),
+
+			some(c.Groups, c.MoreGroups, inCell), fmt.Sprint(c.Opened.Total), ui.Size(c.BytesIn.Total),
+			ui.Size(c.BytesOut.Total), fmt.Sprint(c.Throttled.Total), ui.NodeList(c.Nodes), age(c.IdleSeconds),
+			lastError(c.Kinds...),
+		})
+	}
+	header := []string{
+		"CLIENT-ID", "USER", "ADDRESS", "LIBRARY", "CONNS", "NEW/S", "IN/S", "OUT/S", "REQ/S", "TOP REQUEST", "ERRORS",
+		"TOPICS",
+	}
+	return l.Table(w, header, []string{"GROUPS", "OPENED", "IN", "OUT", "THROTTLED", "NODES", "IDLE", "LAST ERROR"}, rows)
+}
+
+func printDetails(w io.Writer, all []adminapi.KafkaClient) error {
+	for i := range all {
+		c := &all[i]
+		fmt.Fprintf(w, "client id %s, user %s, address %s\n", shown(c.ClientID), shown(c.User), shown(c.Address))
+		fmt.Fprintf(w, "  library: %s\n  rack: %s\n", shown(c.Library), shown(c.Rack))
+		fmt.Fprintf(w, "  connections: %d open, %d in all, %s new a second, on nodes %s, idle for %s\n", c.Connections,
+			c.Opened.Total, rate(c.Opened), ui.NodeList(c.Nodes), age(c.IdleSeconds))
+		fmt.Fprintf(w, "  groups: %s\n", some(c.Groups, c.MoreGroups, len(c.Groups)))
+		fmt.Fprintf(w, "  throttled: %s\n", ui.Counted(c.Throttled.Total, "response"))
+		if line := quotaCommand(c); line != "" {
+			fmt.Fprintf(w, "  to limit it: %s\n", line)
+		}
+		var kinds [][]string
+		for _, k := range c.Kinds {
+			kinds = append(kinds, []string{
+				"  " + k.Kind, rate(k.Requests), fmt.Sprint(k.Requests.Total), fmt.Sprint(k.Errors.Total), lastError(k),
+			})
+		}
+		topics := topicRows(c, func(topic string) []string { return []string{"  " + topic} })
+		err := cmp.Or(section(w, []string{"  REQUEST", "REQ/S", "TOTAL", "ERRORS", "LAST ERROR"}, kinds),
+			section(w, append([]string{"  TOPIC"}, topicHeader...), topics))
+		if err != nil {
+			return err
+		}
+		if c.MoreTopics {
+			fmt.Fprintln(w, "  and more topics than the nodes remember")
+		}
+		fmt.Fprintln(w)
+	}
+	return nil
+}
+
+// section prints a table after an empty line, if it has rows.
+func section(w io.Writer, header []string, rows [][]string) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(w)
+	return ui.Table(w, header, rows)
+}
+
+var topicHeader = []string{"ROLE", "BYTES/S", "RECORDS/S", "BYTES", "RECORDS", "IDLE"}
+
+// topicRows returns a row for each topic that a client writes or reads. first returns the cells before topicHeader.
+func topicRows(c *adminapi.KafkaClient, first func(topic string) []string) (rows [][]string) {
+	add := func(role string, topics []adminapi.ClientTopic) {
+		for _, t := range topics {
+			rows = append(rows, append(first(t.Topic), role, byteRate(t.Bytes), rate(t.Records), ui.Size(t.Bytes.Total),
+				fmt.Sprint(t.Records.Total), age(t.IdleSeconds)))
+		}
+	}
+	add("writer", c.Writes)
+	add("reader", c.Reads)
+	return rows
+}
+
+// quotaCommand returns an example of the narrowest quota that reaches a client, or "". In a quota, the name * would
+// reach all others, too.
+func quotaCommand(c *adminapi.KafkaClient) string {
+	if _, err := netip.ParseAddr(c.Address); err != nil {
+		return ""
+	}
+	var q api.Quota
+	if !c.Pattern && c.ClientID != "*" {
+		q.ClientID = c.ClientID
+	}
+	if c.User != "ANONYMOUS" && c.User != "*" {
+		q.User = c.User
+	}
+	if q.User+q.ClientID == "" {
+		return quota.SetCommand(api.Quota{IP: c.Address}) + " --connections 10"
+	}
+	return quota.SetCommand(q) + " --produce 1MB --consume 1MB --processor 1"
+}
+
+func topicsOf(c *adminapi.KafkaClient) (names []string) {
+	for _, t := range slices.Concat(c.Writes, c.Reads) {
+		if !slices.Contains(names, t.Topic) {
+			names = append(names, t.Topic)
+		}
+	}
+	return names
+}
+
+func lastError(kinds ...adminapi.ClientRequests) string {
+	var last adminapi.ClientRequests
+	for _, k := range kinds {
+		newer := k.LastError != "" && k.LastErrorSeconds < last.LastErrorSeconds
+		if newer || last.LastError == "" {
+			last = k
+		}
+	}
+	return ui.Either(last.LastError == "", "-", last.LastError+", "+age(last.LastErrorSeconds)+" ago")
+}
+
+// inCell is the number of names in a cell of a table.
+const inCell = 2
+
+// some returns the first names. more says that the list is incomplete.
+func some(names []string, more bool, limit int) string {
+	var first []string
+	for _, name := range names[:min(len(names), limit)] {
+		first = append(first, shown(name))
+	}
+	text := strings.Join(first, ",")
+	switch {
+	case more:
+		return text + " and more"
+	case len(names) > limit:
+		return fmt.Sprintf("%s and %d more", text, len(names)-limit)
+	}
+	return ui.OrDash(text)
+}
+
+// shown returns a client's text in a form that cannot control a terminal.
+func shown(text string) string {
+	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(text)
+	}
+	return ui.OrDash(text)
+}
+
+func connections(c *adminapi.KafkaClient) string {
+	return ui.Either(c.Connections == 0, "closed", strconv.Itoa(c.Connections))
+}
+
+func rate(n adminapi.Count) string {
+	small := n.PerSecond > 0 && n.PerSecond < 10
+	return strconv.FormatFloat(n.PerSecond, 'f', ui.Either(small, 1, 0), 64)
+}
+
+func byteRate(n adminapi.Count) string { return ui.Size(int64(n.PerSecond)) }
+
+func age(seconds int64) string { return ui.ShortTime(float64(seconds)) }

@@ -1,0 +1,29 @@
+package cli
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/base/testkit"
+)
+
+func TestClients(t *testing.T) {
+	o := newOperator(t)
+	o.shows("topic create sales --partitions 1")
+	o.shows("topic describe sales", "no recent writers or readers")
+	for _, id := range []string{"shop", "red\x1b[31m", "*"} {
+		cl := testkit.Must(kgo.NewClient(kgo.SeedBrokers(o.kafka), kgo.ClientID(id)))
+		testkit.NoErr(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "sales"}).FirstErr())
+		cl.Close()
+	}
+	o.shows("clients -o wide", "shop ANONYMOUS 127.", `"red\x1b[31m"`, "LAST ERROR")
+	o.shows("clients --topic sales --limit 1", "1 of 3 clients")
+	o.shows("clients --client-id shop --details", "sales writer", "chronik quota set --client-id shop --produce")
+	o.shows("clients --client-id * --details", "chronik quota set --ip 127.")
+	o.shows("clients --user anna", "no client matches")
+	o.shows("topic describe sales", "shop ANONYMOUS", "writer", `"red\x1b[31m"`)
+	o.shows("topic describe sales --json", `"client_id": "shop"`)
+	o.check("clients --sort size", 2, []string{"want one of requests"})
+	o.refuses("clients --request Commit", "such as OffsetCommit")
+}

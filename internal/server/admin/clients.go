@@ -1,0 +1,62 @@
+package admin
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
+	"chronik/internal/client/operate"
+	"chronik/internal/security/quota"
+)
+
+var clientRoutes = []route{
+	handle(withNode, listClients),
+	handle(withKafka, setQuota),
+}
+
+func listClients(ctx context.Context, src Source, r adminapi.ListClients) (none adminapi.ClientList, _ error) {
+	if r.Sort != "" && !slices.Contains(adminapi.ClientOrders, r.Sort) {
+		return none, invalidf("sort=%q: want one of %s", r.Sort, strings.Join(adminapi.ClientOrders, ", "))
+	}
+	if r.Address != "" && r.Address != "local" {
+		addr, err := netip.ParseAddr(r.Address)
+		if err != nil {
+			return none, invalidf("address=%q: want an IP address without a port", r.Address)
+		}
+		r.Address = addr.Unmap().String()
+	}
+	return src.Clients(ctx, userOf(ctx), r)
+}
+
+func setQuota(ctx context.Context, c kafka, r adminapi.SetQuota) (api.Quota, error) {
+	q := api.Quota{User: r.User, ClientID: r.ClientID, IP: r.IP, Limits: map[string]float64{}}
+	if (q.User+q.ClientID == "") == (q.IP == "") {
+		return q, invalidf("want user, client_id or both, or only ip")
+	}
+	for _, l := range []struct{ name, parameter, text string }{
+		{quota.ProducerBytes, "produce", r.Produce},
+		{quota.ConsumerBytes, "consume", r.Consume},
+		{quota.Requests, "processor", r.Processor},
+		{quota.Mutations, "partitions", r.Partitions},
+		{quota.Connections, "connections", r.Connections},
+	} {
+		if l.text == "" {
+			continue
+		}
+		n, err := operate.ParseLimit(l.name, l.text)
+		if err != nil {
+			return q, invalidf("%s=%q: %v", l.parameter, l.text, err)
+		}
+		if (l.name == quota.Connections) != (q.IP != "") {
+			return q, invalidf("connections is for ip, and the other limits are for user and client_id")
+		}
+		q.Limits[l.name] = n
+	}
+	if len(q.Limits) == 0 {
+		return q, invalidf("no limit is given: want produce, consume, processor, partitions or connections")
+	}
+	return q, c.AlterQuota(ctx, &q, nil, r.DryRun)
+}

@@ -37,7 +37,8 @@ func printTable(w io.Writer, l *ui.Listing, all []adminapi.KafkaClient) error {
 		"CLIENT-ID", "USER", "ADDRESS", "LIBRARY", "CONNS", "NEW/S", "IN/S", "OUT/S", "REQ/S", "TOP REQUEST", "ERRORS",
 		"TOPICS",
 	}
-	return l.Table(w, header, []string{"GROUPS", "OPENED", "IN", "OUT", "THROTTLED", "NODES", "IDLE", "LAST ERROR"}, rows)
+	wide := []string{"GROUPS", "OPENED", "IN", "OUT", "THROTTLED", "NODES", "IDLE", "LAST ERROR"}
+	return l.Table(w, header, wide, rows)
 }
 
 func printDetails(w io.Writer, all []adminapi.KafkaClient) error {

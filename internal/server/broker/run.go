@@ -121,7 +121,7 @@ func (s *session) makeKafka() {
 	s.meter = s.b.traffic.Measure(s.kafka, s.node, s.meta)
 	s.wire = wire.NewServer(wire.Options{
 		Handler: s.kafka.Guard(s.meter), Observe: s.meter.Observe,
-		Memory:  s.quota, Responses: s.responses, Backlog: wire.NewBacklog(budget.Requests), AwaitRoom: s.awaitRoom,
+		Memory: s.quota, Responses: s.responses, Backlog: wire.NewBacklog(budget.Requests), AwaitRoom: s.awaitRoom,
 		MaxConns: s.maxConns(), Logins: s.logins, Admit: s.kafka.Admit, Logger: s.log,
 		MaxConnsPerIP: s.cfg.Kafka.MaxConnectionsPerIP, MaxConnsOf: s.cfg.ConnectionOverrides(),
 	})

@@ -1,0 +1,138 @@
+//go:build long
+
+package upgrade
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chronik/internal/base/testkit"
+	"chronik/test/harness"
+)
+
+// newFeatures are the commands that need a format of 0.7.
+var newFeatures = []string{
+	"cluster maintenance 2",
+	"topic alter rolled --config leader.racks=rack-1",
+	"topic create preferring --config leader.racks=rack-1",
+}
+
+// TestHeldUpgrade takes a cluster from 0.6.1 to this build and back, under load, and without any preparation but the
+// hold. Each release uses the features of 0.6.1, and reads what the other one has written.
+func TestHeldUpgrade(t *testing.T) {
+	older, newer := programOf(t, "0.6.1"), harness.Binary(t)
+	c, backups := startRelease(t, older)
+	before, after := newOperator(t, c, older), newOperator(t, c, newer)
+	source := before.beginFeatures()
+	w := startWork(t, c)
+	consumers := startNewcomers(t, c)
+	consumers.wait()
+	swap := func(exe string, ids ...int) {
+		for _, id := range ids {
+			w.swap(id, exe)
+			consumers.goOn("after a restart")
+			after.await(`"can_go_back_to": "0.6.1"`, "cluster upgrade status --json")
+		}
+	}
+	before.useFeatures("first", source)
+
+	after.await("each node can go back to 0.6.1", "cluster upgrade hold")
+	if out := after.do("export --only quotas"); strings.Contains(out, "upgrade") {
+		t.Errorf("the hold is exported:\n%s", out)
+	}
+	swap(newer, 1, 2)
+	after.refused("nodes [3] run an older release", "cluster upgrade finalize")
+	swap(newer, 3)
+	after.await("healthy: 3 nodes", "health")
+	c.CreateTopic("many", 240)
+	after.await("healthy: 3 nodes", "health")
+	c.Kill(3)
+	c.Wipe(3)
+	c.Restart(3)
+	after.await("healthy: 3 nodes", "health")
+	if !mentions(t, c, "report_membership") || mentions(t, c, "update_replicas") {
+		t.Error("the wiped node has not returned with the entries of 0.6.1")
+	}
+	for _, line := range newFeatures {
+		after.refused("needs a finalized upgrade", line)
+	}
+	if age, err := harness.Metric(c.Node(3).Admin, "chronik_broker_upgrade_hold_seconds"); age == 0 {
+		t.Errorf("the wiped node knows no hold: %v", err)
+	}
+	after.useFeatures("second", source)
+	after.checkFeatures("first", "second")
+	w.restoreWith(older, backups)
+	checkHeldBackup(before, backups)
+
+	c.Kill(2) // it writes no last checkpoints, so 0.6.1 applies its log
+	c.Swap(2, older)
+	c.Restart(2)
+	before.await("healthy: 3 nodes", "health")
+	swap(older, 1, 3)
+	before.await("healthy: 3 nodes", "health")
+	before.await("", "topic delete many --yes")
+	before.useFeatures("third", source)
+	before.checkFeatures("first", "second", "third")
+	before.do("backup restore deleted-second")
+	before.has("deleted-second", "a b")
+	before.await("", "backup verify")
+
+	swap(newer, 1, 2, 3)
+	after.await("", "cluster upgrade finalize")
+	for _, line := range newFeatures {
+		after.await("", line)
+	}
+	after.await("cannot go back to 0.6.1", "cluster upgrade status")
+	after.checkFeatures("first", "second", "third")
+	consumers.upgraded()
+	w.finish()
+	checkLogs(t, c)
+}
+
+// checkHeldBackup restores the cluster with each release, and runs 0.6.1 on the result. That is still held.
+func checkHeldBackup(old operator, backups site) {
+	t := old.t
+	for _, dir := range []string{restore(t, old.exe, backups.url()), restore(t, harness.Binary(t), backups.url())} {
+		p := startBuild(t, old.exe, dir, backups.settings()...)
+		old.bootstrap, old.dir = p.Kafka, dir
+		old.checkFeatures("first", "second")
+		p.awaitOutput(t, "each node can go back to 0.6.1", "cluster", "upgrade", "status")
+		p.Kill()
+	}
+}
+
+// mentions reports whether the raftlog of node 1 has a text.
+func mentions(t *testing.T, c *harness.Cluster, text string) bool {
+	for _, name := range testkit.Must(filepath.Glob(filepath.Join(c.Node(1).Dir, "raftlog", "*"))) {
+		b, err := os.ReadFile(name)
+		if !errors.Is(err, fs.ErrNotExist) {
+			testkit.NoErr(t, err)
+		}
+		if bytes.Contains(b, []byte(text)) {
+			return true
+		}
+	}
+	return false
+}
+
+// TestLateHold: a hold after the first node keeps the formats, but makes no promise.
+func TestLateHold(t *testing.T) {
+	c := harness.Start(t, harness.Options{Exe: programOf(t, "0.6.1")})
+	o := newOperator(t, c, harness.Binary(t))
+	for id := 3; id >= 1; id-- {
+		c.Stop(id)
+		if id == 3 {
+			o.refused("the release of node 3 is not known", "cluster upgrade hold")
+		}
+		c.Swap(id, o.exe)
+		c.Restart(id)
+		o.await("healthy: 3 nodes", "health")
+		o.await("the hold began after the upgrade of a node", "cluster upgrade hold")
+	}
+	o.refused("needs a finalized upgrade", "cluster maintenance 2")
+}

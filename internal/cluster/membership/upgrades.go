@@ -34,6 +34,7 @@ import (
 //	14 many reports of membership and requests for replacements in one entry: metadata.BulkEntries. The maintenance of
 //	   nodes, and the setting leader.racks: metadata.LeaderEntries
 //	   Short-lived producers, their removal, and producer.id.expiration.ms: metadata.ProducerEntries
+//	   The settings of schema validation and of waiting jobs: metadata.RecordEntries, metadata.ScheduleEntries
 const KnownEntries = 14
 
 // upgrades remembers the nodes of older releases.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
@@ -21,9 +22,17 @@ func TestUpgradeHold(t *testing.T) {
 		c.serving(1, 2, 3)
 		hold := &metadata.UpgradeHold{Entries: metadata.OldestHold, Since: time.Now()}
 		c.submit(&metadata.AlterQuotas{Quotas: []metadata.QuotaChange{hold.AsQuota()}})
+		for id := 2; id <= 3; id++ {
+			testkit.Must(c.session(id).meta.WaitFor(t.Context(), c.session(1).meta.Image().Index))
+		}
 		c.awaitAnswer("/v1/cluster/upgrade", "can_go_back_to:0.6.1")
 		c.awaitAnswer("/v1/health", "upgrade_held")
 		c.checkHoldIsNoQuota()
+		settings := map[string]*string{"share.deliver.at.enable": new("true")}
+		tried := testkit.Must(kadm.NewClient(c.Client()).ValidateCreateTopics(t.Context(), 1, 1, settings, "t"))
+		if !strings.Contains(tried["t"].ErrMessage, "needs a finalized upgrade") {
+			t.Errorf("a dry run ignores the hold: %v", tried.Error())
+		}
 		if c.session(1).cannotCommit() {
 			t.Error("the hold hides failing jobs")
 		}

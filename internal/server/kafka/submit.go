@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -44,6 +45,9 @@ func (c *commands) send(ctx context.Context, by *acl.Client, cmd metadata.Comman
 		return nil, err
 	}
 	if try {
+		if err := checkHold(c.cluster.Image(), signed); err != nil {
+			return nil, err
+		}
 		r := c.cluster.Image().DryRunWithin(signed, c.replicaLimit)
 		return r.Result, r.Err
 	}
@@ -55,6 +59,18 @@ func (c *commands) send(ctx context.Context, by *acl.Client, cmd metadata.Comman
 		}
 	}
 	return res, forAdministrator(err)
+}
+
+// checkHold gives a dry run the refusal that its command would get while the upgrade is held.
+func checkHold(img *metadata.Image, cmd metadata.Command) error {
+	if hold := img.UpgradeHold(); hold == nil || metadata.Entries(cmd) <= hold.Entries {
+		return nil
+	}
+	var nodes []ident.NodeID
+	for _, b := range img.Brokers() {
+		nodes = append(nodes, b.Node)
+	}
+	return metadata.NotUpgraded(nodes)
 }
 
 // signed returns a command with the identity of the client that has asked for it, because the metadata decides again

@@ -20,6 +20,9 @@ var newFeatures = []string{
 	"cluster maintenance 2",
 	"topic alter rolled --config leader.racks=rack-1",
 	"topic create preferring --config leader.racks=rack-1",
+	"topic create validated --config confluent.value.schema.validation=true",
+	"topic create delayed --config share.deliver.at.enable=true",
+	"group alter paused --config share.delivery.delay.ms=1000",
 }
 
 // TestHeldUpgrade takes a cluster from 0.6.1 to this build and back, under load, and without any preparation but the

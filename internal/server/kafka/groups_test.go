@@ -480,7 +480,7 @@ func TestFindCoordinator(t *testing.T) {
 	f.submitErr = metadata.NotUpgraded([]ident.NodeID{3})
 	early := ask(coordinatorOfTransaction)
 	wantCode(t, "transactions during an upgrade", early.ErrorCode, kerr.CoordinatorNotAvailable)
-	if early.ErrorMessage == nil || !strings.Contains(*early.ErrorMessage, "finish the upgrade") {
+	if early.ErrorMessage == nil || !strings.Contains(*early.ErrorMessage, "needs a finalized upgrade") {
 		t.Errorf("message %v", early.ErrorMessage)
 	}
 	f.submitErr = nil

@@ -67,6 +67,16 @@ func metrics(t *testing.T, c *harness.Cluster) {
 		}
 		return nil
 	})
+	must(t, c, "", "topic", "create", "emptied", "--partitions", "1")
+	must(t, c, "a\nb\nc", "produce", "emptied")
+	must(t, c, "", "group", "reset", "slow", "--topic", "emptied", "--create")
+	must(t, c, "", "topic", "empty", "emptied")
+	c.Eventually(30*time.Second, "the removed records are reported", func() error {
+		if v, _ := value(t, c, `chronik_group_removed_unread_records_total{group="slow",topic="emptied"}`); v != 3 {
+			return fmt.Errorf("%v; want 3", v)
+		}
+		return nil
+	})
 	leader, _, err := c.Leader("lag-0")
 	if err != nil {
 		t.Fatal(err)
@@ -86,6 +96,7 @@ func metrics(t *testing.T, c *harness.Cluster) {
 	defer useMirror(t, c)()
 	must(t, c, `"string"`, "schema", "register", "lag-value", "-", "--format", "avro", "--registry",
 		"http://"+c.Node(1).Registry) // only the leader of _schemas has all metrics of the registry
+	must(t, c, "", "consume", "lag", "--group", "joined", "--max", "1") // a restart forgets the rebalances
 	all := ""
 	c.Eventually(30*time.Second, "the queue of the share group is sampled", func() error {
 		all = ""
@@ -95,6 +106,9 @@ func metrics(t *testing.T, c *harness.Cluster) {
 			all += text // some series exist only on a coordinator or a leader
 		}
 		if want := `chronik_share_waiting_jobs{group="queued",topic="lag"} 5`; !strings.Contains(all, want) {
+			return fmt.Errorf("no node has %s", want)
+		}
+		if want := "chronik_group_removed_unread_records_total"; !strings.Contains(all, want) {
 			return fmt.Errorf("no node has %s", want)
 		}
 		return nil

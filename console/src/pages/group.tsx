@@ -9,6 +9,7 @@ import { Guarded } from "../permissions";
 import type { Committed, GroupDetail, GroupKind, GroupState, Member } from "../types";
 import { DeadLetterList } from "./dead-letters";
 import { DeleteGroupDialog, ResetDialog, offset, resetPartition } from "./group-actions";
+import { Rebalances, RemovedNotice } from "./group-events";
 import { StuckNotice, WaitingRecord } from "./group-stuck";
 import { Jobs, Locks, queueColumns } from "./queue";
 import { GroupSettings } from "./settings";
@@ -146,6 +147,7 @@ function Details({ data, reload }: { data: GroupDetail; reload: () => void }) {
   const oldest = partitions.reduce((age, p) => Math.max(age, p.waiting?.age_seconds ?? -1), -1);
   return (
     <>
+      <RemovedNotice of={data.events} />
       {items(data.problems).map((problem) => (
         <p key={problem} class="failure" role="alert">
           {visible(problem)}
@@ -174,6 +176,7 @@ function Details({ data, reload }: { data: GroupDetail; reload: () => void }) {
         </p>
         <Table label="Members" columns={memberColumns(data.kind)} rows={data.members} rowKey={(m) => m.member} empty="No consumer is connected." />
       </Section>
+      {data.events && <Rebalances of={data.events} />}
       {data.kind !== "classic" && <GroupSettings group={data.group} kind={data.kind} />}
     </>
   );

@@ -3,6 +3,7 @@ package api
 // DetailTag is the tagged field in which Chronik adds to Kafka's descriptions of groups. It is far above Kafka's own
 // tags. Other clients and older nodes skip it.
 //
+//   - DescribeGroups: if a request of version 6 names one group of any kind, the response has GroupEvents, as JSON.
 //   - DescribeShareGroupOffsets: if a request of version 1 asks for all topics of one group, each partition has a
 //     PartitionQueue there, as JSON.
 //   - OffsetFetch: if a request asks for all topics, a partition that stands still has a Standstill there, as JSON.

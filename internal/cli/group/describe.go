@@ -27,6 +27,9 @@ func newDescribe(b *connect.Bootstrap) *cobra.Command {
 A partition is stuck if a record waits and the committed offset has not moved for a minute. A slow consumer gets twice
 its recent pause, and at most 10 minutes. A line after the table names the record. 'chronik group skip' skips it.
 
+The last table has the reasons of the last ten rebalances. Lines before it name records that were removed before the
+group read them, and the last shutdown of a Streams application. A new coordinator does not know this past.
+
 In a group of the kind consumer, a member's target has the partitions that it shall have.
 
 A Streams group also shows its problems, and the active and standby tasks of each member. 1:0-3 stands for the tasks
@@ -57,7 +60,11 @@ An unknown number is ? in the table and -1 in JSON. The reason follows the table
 					return describeMembers(c.OutOrStdout(), &l, g)
 				}
 				cl.AddWaiting(ctx, g)
-				return cmp.Or(describeGroup(c.OutOrStdout(), &l, g), missing)
+				cl.AddEvents(ctx, g)
+				if err := describeGroup(c.OutOrStdout(), &l, g); err != nil {
+					return err
+				}
+				return cmp.Or(describeEvents(c.OutOrStdout(), &l, g.Events), missing)
 			})
 		},
 	}
@@ -132,6 +139,9 @@ func groupValue(g *operate.GroupDetail) map[string]any {
 	}
 	if g.Epochs != nil {
 		value["epochs"] = g.Epochs
+	}
+	if g.Events != nil {
+		value["events"] = g.Events
 	}
 	switch g.Kind {
 	case operate.KindShare:

@@ -191,6 +191,8 @@ type GroupDetail struct {
 	UnlistedJobs int64 `json:"unlisted_jobs,omitempty"`
 	// Problems tell what is wrong with a Streams group or with the dead letters of a share group, and what to do.
 	Problems []string `json:"problems,omitempty"`
+	// Events is nil if the coordinator does not tell them.
+	Events *api.GroupEvents `json:"events,omitempty"`
 
 	// sources and internal are the topics in the topology of a Streams group.
 	sources, internal []string

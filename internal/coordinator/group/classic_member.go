@@ -40,7 +40,7 @@ func (g *nextGenGroup) join(n *member, version int16) int16 {
 		Op: nextgen.Join, Member: m.ID, Instance: m.Instance, Rack: m.Rack, Client: m.Client,
 		RebalanceMs: m.RebalanceMs, Topics: m.Topics, Owned: owned, Classic: m.Classic,
 	}
-	g.submit(&waiting{Request: r, reply: func(_ *nextgen.Group, a nextgen.Answer) {
+	g.submit(&waiting{Request: r, clientReason: n.joinReason, reply: func(_ *nextgen.Group, a nextgen.Answer) {
 		res := joinError(asked, codeOfAnswer(a))
 		if a.Err == nil {
 			res = joinResult{
@@ -117,7 +117,8 @@ func (g *nextGenGroup) leave(all []kmsg.LeaveGroupRequestMember, done func(codes
 	codes, open := make([]int16, len(all)), len(all)
 	for i, l := range all {
 		r := classicRequest(nextgen.Leave, l.MemberID, l.InstanceID, 0)
-		g.enqueue(&waiting{Request: r, reply: func(_ *nextgen.Group, a nextgen.Answer) {
+		why := reasonOf(l.Reason)
+		g.enqueue(&waiting{Request: r, clientReason: why, reply: func(_ *nextgen.Group, a nextgen.Answer) {
 			codes[i] = codeOfAnswer(a)
 			open--
 			if open == 0 {

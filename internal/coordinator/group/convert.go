@@ -115,7 +115,7 @@ func (g *nextGenGroup) becomeClassic(last *nextgen.Group) {
 	g.c.groups[g.id] = classic
 	// If this entry is lost, that of the rebalance takes its place.
 	g.c.propose(encodePutGroup(g.c.nowMs(), classic.replicated(nil)), func(error) {})
-	classic.prepareRebalance("only members with the classic protocol are left")
+	classic.prepareRebalance(because("only members with the classic protocol are left"))
 }
 
 // assignmentOf returns the partitions of a classic member, as its leader would have sent them.

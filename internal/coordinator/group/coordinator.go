@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group/events"
 	"chronik/internal/coordinator/shard"
 	"chronik/internal/raft/raftgroup"
 )
@@ -32,6 +33,10 @@ type Options struct {
 	// Reached returns the date by which offsets and groups expire; nil: Wall.
 	Reached func() time.Time
 	Logger  *slog.Logger
+	// Events gets the reasons of rebalances. All coordinators of a node share it. [one of its own]
+	Events *events.History
+	// BeforeCommit gets each position that a commit is about to replace, with the lock held. It may be nil.
+	BeforeCommit func(CommittedOffset)
 	// Cluster has the topics and the settings of next-generation groups. Only these need it.
 	Cluster Cluster
 	// Ends asks the leaders of partitions for their high watermarks, and leaves out those that do not answer soon. With
@@ -47,6 +52,7 @@ func (o Options) withDefaults() Options {
 	o.OffsetsRetention = cmp.Or(o.OffsetsRetention, 7*24*time.Hour)
 	o.RetentionInterval = cmp.Or(o.RetentionInterval, 10*time.Minute)
 	o.MaxMetadata = min(cmp.Or(o.MaxMetadata, 4096), maxString/utf8.UTFMax)
+	o.Events = cmp.Or(o.Events, &events.History{})
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
@@ -82,12 +88,14 @@ type leadership struct {
 	shard *shard.Shard // owns the lock of all live state
 	wall  func() time.Time
 	log   *slog.Logger
+	// events is Options.Events.
+	events *events.History
 }
 
 // New returns the Coordinator of a shard whose replica is r and state machine sm.
 func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 	opt = opt.withDefaults()
-	lead := &leadership{wall: opt.Wall, log: opt.Logger}
+	lead := &leadership{wall: opt.Wall, log: opt.Logger, events: opt.Events}
 	live := &liveGroups{
 		rebalancing: rebalancing{leadership: lead, initialDelay: opt.InitialDelay},
 		sm:          sm, groups: map[string]*liveGroup{}, classic: opt.Classic,
@@ -96,6 +104,7 @@ func New(r shard.Replica, sm *StateMachine, opt Options) *Coordinator {
 			planTurn: make(chan struct{}, 1), ends: opt.Ends,
 		},
 	}
+	live.beforeCommit = opt.BeforeCommit
 	commits := committer{lead, opt.MaxMetadata}
 	c := &Coordinator{
 		leadership: lead, liveGroups: live, sm: sm,

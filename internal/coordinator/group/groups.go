@@ -16,6 +16,8 @@ import (
 type liveGroups struct {
 	rebalancing
 	sm *StateMachine
+	// beforeCommit is Options.BeforeCommit.
+	beforeCommit func(CommittedOffset)
 	// groups are the classic ones, by id. No id is also in nextGen.
 	groups  map[string]*liveGroup
 	classic groupconfig.Classic
@@ -84,6 +86,9 @@ func (c *liveGroups) delete(id string, ifBare bool, done func(code int16)) {
 				c.forget(g)
 			}
 		})
+		if err == nil && !ifBare {
+			c.events.Forget(id)
+		}
 		done(codeOf(err))
 	})
 }

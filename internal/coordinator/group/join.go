@@ -68,6 +68,7 @@ func (c *liveGroups) join(req *kmsg.JoinGroupRequest, clientID, clientHost strin
 	n := &member{
 		id: req.MemberID, instance: req.InstanceID, clientID: clientID, clientHost: clientHost, session: session,
 		rebalance: session, protocolType: req.ProtocolType, protocols: copyProtocols(req.Protocols), join: answer,
+		joinReason: reasonOf(req.Reason),
 	}
 	if req.Version >= 1 && req.RebalanceTimeoutMillis >= 0 {
 		// Old clients ask for 24 days. Unlike a session timeout, this is not refused.
@@ -169,7 +170,7 @@ func (g *liveGroup) rejoin(n *member) int16 {
 	m.clientID = n.clientID
 	m.clientHost = n.clientHost
 	g.restartSession(m, time.Now())
-	g.prepareRebalance("member " + m.id + " joined again")
+	g.prepareRebalance(m.because("member joined again", n.joinReason))
 	return 0
 }
 
@@ -181,7 +182,7 @@ func (g *liveGroup) addMember(n *member) {
 	g.add(n)
 	g.grew = true
 	g.restartSession(n, time.Now())
-	g.prepareRebalance("member " + n.id + " joined")
+	g.prepareRebalance(n.because("member joined", n.joinReason))
 }
 
 // replaceStatic lets a static member that restarted continue in the place of its former
@@ -202,7 +203,7 @@ func (g *liveGroup) replaceStatic(old, n *member, version int16) {
 	}
 	g.restartSession(n, time.Now())
 	if g.state != Stable || !g.keepsAssignment(old, n) {
-		g.prepareRebalance("static member " + *n.instance + " came back")
+		g.prepareRebalance(n.because("static member came back", n.joinReason))
 		return
 	}
 	g.log.Info("static member came back", "group", g.id, "generation", g.generation, "member", n.id)

@@ -67,6 +67,7 @@ type member struct {
 	protocols    []protocol // in the member's order of preference
 	assignment   []byte     // the last one that was stored
 	order        uint64
+	joinReason   string // the client's own reason in the JoinGroup that has made this value
 
 	deadline time.Time        // the end of its session
 	checkAt  time.Time        // when its timer compares the deadline; zero: it has none yet
@@ -118,7 +119,7 @@ func restore(meta *Group, shared *rebalancing, now time.Time) *liveGroup {
 		g.state = Stable
 	}
 	if g.state == Stable && g.leader == "" {
-		g.prepareRebalance("the group had the consumer protocol")
+		g.prepareRebalance(because("the group had the consumer protocol"))
 	}
 	return g
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/coordinator/group/nextgen"
 )
 
@@ -63,14 +64,14 @@ func (c *liveGroups) Leave(_ context.Context, req *kmsg.LeaveGroupRequest, reply
 			return
 		default:
 			for _, l := range leaving {
-				codes = append(codes, c.leave(req.Group, l.MemberID, l.InstanceID))
+				codes = append(codes, c.leave(req.Group, l.MemberID, l.InstanceID, reasonOf(l.Reason)))
 			}
 		}
 		c.shard.Later(func() { answer(codes) })
 	})
 }
 
-func (c *liveGroups) leave(group, id string, instance *string) int16 {
+func (c *liveGroups) leave(group, id string, instance *string, clientReason string) int16 {
 	g := c.groups[group]
 	if g == nil {
 		return errUnknownMember
@@ -85,16 +86,16 @@ func (c *liveGroups) leave(group, id string, instance *string) int16 {
 	}
 	m, code := g.member(id, instance)
 	if code == 0 {
-		c.log.Info("member left", "group", group, "member", m.id)
-		g.removeMember(m)
+		g.removeMember(m, m.because("member left", clientReason))
 	}
 	return code
 }
 
 // removeMember removes a member and starts a rebalance of the others.
-func (g *liveGroup) removeMember(m *member) {
+func (g *liveGroup) removeMember(m *member, why api.GroupEvent) {
+	g.log.Info(why.Reason, logAttrs(g.id, why)...)
 	g.answerJoin(m, joinError(m.id, errUnknownMember))
 	g.answerSync(m, syncResult{code: errUnknownMember})
 	g.remove(m)
-	g.prepareRebalance("member " + m.id + " is gone")
+	g.prepareRebalance(why)
 }

@@ -26,6 +26,7 @@ type nextGenGroup struct {
 	converted *nextgen.Group
 
 	onItsWay *nextgen.Change // rule C1
+	before   *nextgen.Group  // the group from which that Change was computed
 	// sent are the requests of that Change, and queue has those for the next one.
 	sent, queue []*waiting
 	busy        map[string]int // the number of a member's requests in both
@@ -43,6 +44,8 @@ type waiting struct {
 	// connection is closed when the request's connection ends. It may be nil.
 	connection <-chan struct{}
 	answer     nextgen.Answer // valid once its entry is applied
+	// removal is the reason why the coordinator removes the member, and clientReason that of a classic client.
+	removal, clientReason string
 }
 
 // repeatAfter is the time until an entry is proposed again whose fate is unknown.
@@ -177,7 +180,7 @@ func (g *nextGenGroup) proposeQueue(base *nextgen.Group) {
 		g.finishSent(nil)
 		return
 	}
-	g.propose(c)
+	g.propose(base, c)
 }
 
 func (g *nextGenGroup) finishSent(now *nextgen.Group) {
@@ -186,7 +189,8 @@ func (g *nextGenGroup) finishSent(now *nextgen.Group) {
 	g.finish(sent, now, nil)
 }
 
-func (g *nextGenGroup) propose(c *nextgen.Change) {
+func (g *nextGenGroup) propose(base *nextgen.Group, c *nextgen.Change) {
+	g.before = base
 	g.c.version++
 	c.Version, g.onItsWay = g.c.version, c
 	g.send(encodeChange(g.c.nowMs(), c))
@@ -212,6 +216,7 @@ func (g *nextGenGroup) applied(entry []byte, began time.Time, err error) {
 		g.c.noteConfirmed(began)
 		g.converted = nil
 		g.updateSessions(c)
+		g.noteChange(c)
 		g.finishSent(cmp.Or(g.base(), c.Group())) // rule C2. Without a base, the Change has left no member
 	case conflict: // the group was deleted meanwhile, or another kind has taken its id
 		g.queue, g.sent = slices.Concat(g.sent, g.queue), nil
@@ -224,6 +229,7 @@ func (g *nextGenGroup) applied(entry []byte, began time.Time, err error) {
 		return
 	}
 	g.onItsWay = nil
+	g.before = nil
 	g.advance()
 }
 
@@ -316,6 +322,6 @@ func (g *nextGenGroup) install(base *nextgen.Group) {
 		g.c.log.Info("group has a new target assignment", "group", g.id, "epoch", c.AssignmentEpoch, "members",
 			len(base.Members),
 			"changed", len(c.Put))
-		g.propose(c)
+		g.propose(base, c)
 	}
 }

@@ -202,6 +202,7 @@ func (g *nextGenGroup) mayCommit(member string, knowsEpochs bool) int16 {
 
 // commitEntry returns the entry for offsets. They are those of a transaction if e has a TxnRef.
 func (c *liveGroups) commitEntry(member string, e *txnCommit) []byte {
+	c.reportPositions(e.group, e.offsets)
 	switch {
 	case c.nextGen[e.group] != nil && member != "":
 		commit := &memberCommit{member: member, epoch: e.generation, txnCommit: *e}

@@ -107,7 +107,7 @@ func (g *nextGenGroup) removeLate(now time.Time) {
 		if reason := s.late(m, timeout, now); reason != "" {
 			g.c.log.Info(reason, "group", g.id, "member", m.ID)
 			leave := &nextgen.Request{Op: nextgen.Leave, Member: m.ID}
-			g.enqueue(&waiting{Request: leave, reply: func(*nextgen.Group, nextgen.Answer) {}})
+			g.enqueue(&waiting{Request: leave, removal: reason, reply: func(*nextgen.Group, nextgen.Answer) {}})
 		}
 	}
 }

@@ -1,9 +1,13 @@
 package group
 
-import "time"
+import (
+	"time"
+
+	"chronik/internal/base/api"
+)
 
 // prepareRebalance starts a rebalance, or lets a new member take part in the current one.
-func (g *liveGroup) prepareRebalance(why string) {
+func (g *liveGroup) prepareRebalance(why api.GroupEvent) {
 	now := time.Now()
 	switch g.state {
 	case PreparingRebalance:
@@ -15,7 +19,7 @@ func (g *liveGroup) prepareRebalance(why string) {
 		}
 	default:
 	}
-	g.log.Info("preparing rebalance", "group", g.id, "generation", g.generation, "reason", why)
+	g.noteRebalance(g.id, g.generation, why)
 	g.initial = g.state == Empty && g.initialDelay > 0
 	g.state, g.storing = PreparingRebalance, false
 	g.joinEnds = now.Add(g.rebalanceTimeout())
@@ -100,6 +104,7 @@ func (g *liveGroup) completeJoin() {
 func (g *liveGroup) becomeEmpty() {
 	g.state, g.protocol, g.leader = Empty, "", ""
 	g.storeEmpty()
+	g.events.SetEmpty(g.id)
 	g.log.Info("group is empty", "group", g.id, "generation", g.generation)
 }
 

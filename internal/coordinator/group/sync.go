@@ -91,7 +91,7 @@ func (g *liveGroup) storeAssignment(given []kmsg.SyncGroupRequestGroupAssignment
 				for _, m := range g.members {
 					g.answerSync(m, syncResult{code: codeOf(err)})
 				}
-				g.prepareRebalance("the assignment could not be stored")
+				g.prepareRebalance(because("the assignment could not be stored"))
 				return
 			}
 			g.stabilize(assignments)
@@ -114,16 +114,16 @@ func (g *liveGroup) stabilize(assignments map[string][]byte) {
 
 // syncTimeout removes the members that have not asked for their assignment in time.
 func (g *liveGroup) syncTimeout() {
-	late := false
+	var late *member
 	for _, m := range g.inOrder() {
 		if !m.synced {
 			g.log.Info("member did not sync in time", "group", g.id, "member", m.id)
 			g.remove(m)
-			late = true
+			late = m
 		}
 	}
-	if late {
-		g.prepareRebalance("members did not sync in time")
+	if late != nil {
+		g.prepareRebalance(late.because("member did not sync in time", ""))
 	}
 }
 

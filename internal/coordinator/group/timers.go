@@ -71,6 +71,5 @@ func (g *liveGroup) sessionTimeout(m *member, now time.Time) {
 		g.setSessionTimer(m)
 		return
 	}
-	g.log.Info("member's session ended", "group", g.id, "member", m.id)
-	g.removeMember(m)
+	g.removeMember(m, m.because("member's session ended", ""))
 }

@@ -50,6 +50,7 @@ func getGroup(ctx context.Context, c kafka, r adminapi.GetGroup) (*operate.Group
 		return r.Topic != "" && p.Topic != r.Topic || r.Partition != nil && p.Partition != *r.Partition
 	})
 	c.AddWaiting(ctx, g)
+	c.AddEvents(ctx, g)
 	return g, nil
 }
 

@@ -216,6 +216,13 @@ func (c savingCluster) Submit(ctx context.Context, cmd metadata.Command) (res an
 // Shares implements kafka.Cluster.
 func (c cluster) Shares() *share.Queues { return c.s.shares }
 
+// GroupEvents implements kafka.Cluster.
+func (c cluster) GroupEvents(id string) api.GroupEvents {
+	past := c.s.served.groupOptions.Events.Of(id)
+	past.Removed = c.s.lag.Removed(id)
+	return past
+}
+
 // Standstill implements kafka.Cluster.
 func (c cluster) Standstill(o group.CommittedOffset) api.Standstill { return c.s.lag.Standstill(o) }
 

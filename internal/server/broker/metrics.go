@@ -66,6 +66,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	s.requests.Collect(ch)
 	s.remote.Collect(ch)
 	s.lag.Collect(ch)
+	s.served.groupOptions.Events.Collect(ch)
 	s.txns.Collect(ch)
 	s.shares.Collect(ch)
 	s.shareView.Collect(ch)

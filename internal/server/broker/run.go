@@ -12,6 +12,7 @@ import (
 	"chronik/internal/cluster/membership"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
+	"chronik/internal/coordinator/group/events"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/raft/raftlog"
@@ -48,6 +49,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 	}
 	s.served = &served{
 		groupOptions: group.Options{
+			Events: &events.History{}, BeforeCommit: func(o group.CommittedOffset) { s.lag.BeforeCommit(o) },
 			Wall: s.clock.Now, Reached: s.clock.Reached, OffsetsRetention: cfg.Group.OffsetsRetention,
 			InitialDelay: cmp.Or(cfg.Group.InitialRebalanceDelay, -1), // 0 would be the default
 			Cluster:      cluster{s}, NodeMembers: new(atomic.Int64), Ends: cluster{s}.ends, Classic: groups.Classic,

@@ -166,6 +166,7 @@ func (c *produce) partition(
 	if mp.FirstTerm != 0 {
 		p = gated{p, mp, c}
 	}
+	c.h.expired.check(c.from, rules, batch)
 	opt := partition.AppendOptions{
 		Acks:    c.req.Acks,
 		Timeout: produceTimeout(c.req.TimeoutMillis),

@@ -32,6 +32,8 @@ import (
 type Progress interface {
 	// Standstill returns for how long a committed offset has not moved although it has lag.
 	Standstill(o group.CommittedOffset) baseapi.Standstill
+	// GroupEvents returns the recent past of a group.
+	GroupEvents(id string) baseapi.GroupEvents
 }
 
 func offsetFetch(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetFetchRequest) kmsg.Response {

@@ -2,10 +2,13 @@ package kafka
 
 import (
 	"context"
+	"encoding/json"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	baseapi "chronik/internal/base/api"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
 )
@@ -16,6 +19,8 @@ import (
 //	v4  static members
 //	v5  flexible
 //	v6  a group that does not exist is an error instead of a dead group
+//
+// From version 6 on, a request about one group of any kind also gets its recent past, in the field baseapi.DetailTag.
 
 // dead is the state of a group that does not exist.
 const dead = "Dead"
@@ -32,6 +37,9 @@ func describeGroups(
 			g = c.Describe(id)
 			h.counted(r.Key, g.ErrorCode)
 		}
+		if err == nil && g.ErrorCode == 0 && req.Version >= 6 && len(req.Groups) == 1 {
+			resp.UnknownTags.Set(baseapi.DetailTag, h.visibleEvents(r, id))
+		}
 		if err == nil && g.ErrorCode == 0 && g.State == dead && req.Version >= 6 {
 			err = failf(kerr.GroupIDNotFound, "there is no classic group %s", id)
 		}
@@ -44,4 +52,14 @@ func describeGroups(
 		resp.Groups = append(resp.Groups, g)
 	}
 	return resp
+}
+
+// visibleEvents returns the past of a group as JSON, without the topics that the client may not describe.
+func (h *groupRequests) visibleEvents(r *wire.Request, id string) []byte {
+	events := h.cluster.GroupEvents(id)
+	events.Removed = slices.DeleteFunc(events.Removed, func(lost baseapi.RemovedUnread) bool {
+		return !h.sees(r.Client(), acl.Describe, acl.Topic, lost.Topic)
+	})
+	detail, _ := json.Marshal(events) // it has only texts, numbers and times
+	return detail
 }

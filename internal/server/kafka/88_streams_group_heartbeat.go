@@ -62,6 +62,9 @@ func streamsGroupHeartbeat(
 					kmsg.StreamsGroupHeartbeatResponseStatus{StatusCode: s.Code, StatusDetail: s.Detail})
 			}
 		}
+		if req.ShutdownApplication || a.Group != nil && a.Group.Shutdown != "" {
+			h.streams.shuttingDown(req.Group)
+		}
 		if a.Group != nil {
 			if req.MemberEpoch == 0 && len(a.Group.Members) == 1 {
 				h.streams.restarted(req.Group)

@@ -314,4 +314,6 @@ func (f *fakeCluster) Standstill(group.CommittedOffset) baseapi.Standstill {
 	return baseapi.Standstill{}
 }
 
+func (f *fakeCluster) GroupEvents(string) baseapi.GroupEvents { return baseapi.GroupEvents{} }
+
 func (noLetters) Check(string, string) *baseapi.Problem { return nil }

@@ -103,8 +103,8 @@ func NewHandler(opt Options) *Handler {
 		quotas:  limits,
 
 		produce: produceRequests{
-			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime, recompressions,
-			newInspections(opt.Validator),
+			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime, expiredBatches{},
+			recompressions, newInspections(opt.Validator),
 		},
 		fetch: fetchRequests{
 			rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, opt.Yield,

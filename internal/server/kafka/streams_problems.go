@@ -9,6 +9,7 @@ import (
 	"time"
 
 	baseapi "chronik/internal/base/api"
+	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/group/nextgen"
 	"chronik/internal/coordinator/group/topology"
 	"chronik/internal/server/wire"
@@ -37,6 +38,8 @@ type streamsProblems struct {
 type troubled struct {
 	// notReadyAt is when a member last heard that topics are missing or have wrong numbers of partitions.
 	notReadyAt time.Time
+	// shutdownAt is when a member last asked for a shutdown, or heard of one.
+	shutdownAt time.Time
 	// newTopics are the internal topics that were created at newTopicsAt, when the group had offsets.
 	newTopics   []string
 	newTopicsAt time.Time
@@ -56,7 +59,7 @@ type refusal struct {
 func (s *streamsProblems) forget() {
 	maps.DeleteFunc(s.groups, func(_ string, g *troubled) bool {
 		return !g.creating && time.Since(g.newTopicsAt) > newTopicMemory &&
-			min(time.Since(g.notReadyAt), time.Since(g.refusedAt)) > problemMemory
+			min(time.Since(g.notReadyAt), time.Since(g.refusedAt), time.Since(g.shutdownAt)) > problemMemory
 	})
 }
 
@@ -85,6 +88,15 @@ func (s *streamsProblems) refused(r *wire.Request, id string, group, member *top
 	defer s.mu.Unlock()
 	if g := s.of(id); g != nil {
 		g.refusal = refusal{time.Now(), group, text}
+	}
+}
+
+// shuttingDown notes that a member has asked for a shutdown, or has heard of one.
+func (s *streamsProblems) shuttingDown(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if g := s.of(id); g != nil {
+		g.shutdownAt = time.Now()
 	}
 }
 
@@ -151,6 +163,10 @@ func (s *streamsProblems) find(g *nextgen.Group, layout topology.Layout) (all []
 	s.mu.Unlock()
 	note := func(kind, text, advice string) {
 		all = append(all, baseapi.Problem{Kind: kind, Level: baseapi.LevelNote, Text: text, Advice: advice})
+	}
+	if g.Shutdown != "" {
+		note(baseapi.StreamsShutdown, fmt.Sprintf("the member %.200q had a fatal error and has asked the application "+
+			"to shut down, so each instance that starts ends in ERROR", g.Shutdown), group.ShutdownRemedy)
 	}
 	status, runs := layout.Status, len(g.Members) > 0
 	switch {

@@ -9,13 +9,11 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/base/metric"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
@@ -36,16 +34,22 @@ type Lag struct {
 	spans       spans
 	past        lags
 	standstills standstills
+	losses      losses
+	// sampled has the series of the last Update.
+	sampled atomic.Pointer[selection]
 }
 
 // New returns a Lag that asks no node before Run.
-func New(opt Options) *Lag { return &Lag{opt: opt} }
+func New(opt Options) *Lag { return &Lag{opt: opt, losses: losses{of: map[groupTopic]*loss{}}} }
 
 // place is the place of a group in a partition.
 type place struct {
 	group.CommittedOffset
 	partition ident.RaftGroupID
 	share     *sharestate.State // nil for a consumer group
+	// active: the group has members, or commits.
+	active      bool
+	coordinator *group.Coordinator
 }
 
 // lag uses the same computations as the description of a group.
@@ -65,13 +69,22 @@ func Records(start, end, committed int64) int64 { return max(end-max(committed, 
 func (l *Lag) places(yield func(place) bool) {
 	img, coords := l.opt.Metadata.Image(), l.opt.Coordinators.All()
 	shards := slices.Sorted(maps.Keys(coords))
-	goesOn := func(o group.CommittedOffset, share *sharestate.State) bool {
+	var last place
+	goesOn := func(c *group.Coordinator, o group.CommittedOffset, share *sharestate.State) bool {
 		p := img.TopicPartition(o.Topic, o.Partition)
-		return p == nil || yield(place{o, p.RaftGroup, share})
+		if p == nil {
+			return true
+		}
+		active := last.active
+		if o.Group != last.Group {
+			active = c.HasMembers(o.Group)
+		}
+		last = place{o, p.RaftGroup, share, active, c}
+		return yield(last)
 	}
 	for _, id := range shards {
 		for _, o := range coords[id].Committed() {
-			if !goesOn(o, nil) {
+			if !goesOn(coords[id], o, nil) {
 				return
 			}
 		}
@@ -81,16 +94,25 @@ func (l *Lag) places(yield func(place) bool) {
 				continue
 			}
 			o := group.CommittedOffset{Group: name, Topic: p.Topic, Partition: p.Partition, Offset: pp.Start}
-			if !goesOn(o, pp.State) {
+			if !goesOn(coords[id], o, pp.State) {
 				return
 			}
 		}
 	}
 	for _, id := range shards {
 		for o := range coords[id].Uncommitted() {
-			if !goesOn(o, nil) {
+			if !goesOn(coords[id], o, nil) {
 				return
 			}
+		}
+	}
+}
+
+// known yields the places whose partition has a known span.
+func (l *Lag) known(yield func(place, span) bool) {
+	for p := range l.places {
+		if of, ok := l.span(p.partition); ok && !yield(p, of) {
+			return
 		}
 	}
 }
@@ -99,8 +121,8 @@ func (l *Lag) places(yield func(place) bool) {
 // a replica of the partition here, it is unknown until the leader has answered once.
 func (l *Lag) Offsets() iter.Seq2[group.CommittedOffset, int64] {
 	return func(yield func(group.CommittedOffset, int64) bool) {
-		for p := range l.places {
-			if of, ok := l.span(p.partition); ok && !yield(p.CommittedOffset, p.lag(of)) {
+		for p, of := range l.known {
+			if !yield(p.CommittedOffset, p.lag(of)) {
 				return
 			}
 		}
@@ -130,15 +152,49 @@ func (l *Lag) Run(ctx context.Context) {
 // this by at most askTimeout.
 func (l *Lag) Update(ctx context.Context) {
 	l.askSpans(ctx)
-	sum, committed := map[string]int64{}, map[group.CommittedOffset]int64{}
-	for o, lag := range l.Offsets() {
-		sum[o.Group] += lag
-		if o.Offset >= 0 && !o.IsNote {
-			committed[o] = lag
-		}
+	s := newSample()
+	for p, of := range l.known {
+		s.add(p, of)
+		l.sampleRemoved(p, of)
 	}
-	l.standstills.add(committed)
-	l.past.add(sum)
+	s.series.cut()
+	l.sampled.Store(s.series)
+	l.losses.endSample(l.opt.Wall())
+	l.standstills.add(s.committed)
+	l.past.add(s.sums)
+}
+
+// A sample has at most so many groups and committed offsets of each rank.
+const (
+	maxSampled     = 10_000
+	maxStandstills = 25_000
+)
+
+// sample is the result of one pass over the places.
+type sample struct {
+	series    *selection
+	sums      map[string]int64 // by group
+	committed map[group.CommittedOffset]int64
+
+	sumsQuota, committedQuota quota
+}
+
+func newSample() *sample {
+	return &sample{series: &selection{}, sums: map[string]int64{}, committed: map[group.CommittedOffset]int64{}}
+}
+
+func (s *sample) add(p place, of span) {
+	one := p.series(of)
+	s.series.add(one)
+	// Once a lag was refused, a place without lag may belong to a group whose sum would be too low.
+	lagging := series{active: p.active, lag: 1}
+	complete := s.sumsQuota[lagging.rank()] < maxSampled
+	if _, has := s.sums[p.Group]; has || complete && s.sumsQuota.take(one, maxSampled) {
+		s.sums[p.Group] += one.lag
+	}
+	if p.Offset >= 0 && !p.IsNote && s.committedQuota.take(one, maxStandstills) {
+		s.committed[p.CommittedOffset] = one.lag
+	}
 }
 
 // Worst returns the groups here that lag, those whose lag grows first.
@@ -253,23 +309,4 @@ func Worst(all []api.GroupLag) []api.GroupLag {
 		return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Group, b.Group))
 	})
 	return all[:min(len(all), maxShownLags)]
-}
-
-// maxLagSeries bounds the series of consumer lag: groups are named by clients.
-const maxLagSeries = 5000
-
-// Collect writes the lag of the consumer groups that this node coordinates.
-func (l *Lag) Collect(ch chan<- prometheus.Metric) {
-	n := 0
-	for o, lag := range l.Offsets() {
-		n++
-		if n > maxLagSeries {
-			return
-		}
-		metric.Gauge(ch, "chronik_group_consumer_lag_records{group,topic,partition}",
-			"Records that a consumer group can still read and has not committed yet, or that a share group has not "+
-				"finished, as its coordinator sees it. Without a committed offset, all records count. "+
-				"A node has at most 5000 of these series.",
-			lag, o.Group, o.Topic, metric.Label(o.Partition))
-	}
 }

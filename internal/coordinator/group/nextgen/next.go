@@ -58,6 +58,8 @@ type Answer struct {
 	Member *Member
 	// Assign is true if the answer must contain the member's partitions.
 	Assign bool
+	// NewEpoch is true for the first request of a Change that needs a new group epoch, and for those after it.
+	NewEpoch bool
 	// Expected is the group's topology if a member is refused because it has another one.
 	Expected *Topology
 }
@@ -101,6 +103,7 @@ func Next(g *Group, requests []*Request, nowMs int64) (*Change, []Answer) {
 	answers := make([]Answer, len(requests))
 	for i, r := range requests {
 		answers[i] = d.handle(r)
+		answers[i].NewEpoch = d.newEpoch
 	}
 	c := d.change()
 	if d.newEpoch {

@@ -2,6 +2,7 @@ package shareview
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -21,7 +22,8 @@ const maxPlaces = 5000
 // Run samples the queues of the groups that this node coordinates, as often as the lag, until ctx ends.
 func (v *Viewer) Run(ctx context.Context) {
 	for range task.Every(ctx, api.HistoryStep) {
-		places, of := v.places()
+		places, of, dropped := v.places()
+		v.dropped.Store(int64(dropped))
 		sums := map[series]api.Queue{}
 		for i, q := range v.ask(ctx, places, 0) {
 			sum := sums[of[i]]
@@ -32,37 +34,63 @@ func (v *Viewer) Run(ctx context.Context) {
 	}
 }
 
-// places returns the places of the groups here in a fixed order, and the series of each. A group has all its places or
-// none, so that no sum lacks a part.
-func (v *Viewer) places() (places []place, of []series) {
+// places returns the places of the groups here in a fixed order, and the series of each. Groups with members come
+// first. A group has all its places or none, so that no sum lacks a part. dropped counts the groups with none.
+func (v *Viewer) places() (places []place, of []series, dropped int) {
 	img, shards := v.opt.Metadata.Image(), v.opt.Coordinators.All()
-	for _, shard := range slices.Sorted(maps.Keys(shards)) {
-		for id, state := range shards[shard].AllShownShareState() {
-			if len(places) >= maxPlaces && id != places[len(places)-1].group {
-				return places, of
-			}
-			if p := img.Partition(state.Partition); p != nil {
-				places, of = append(places, place{id, state}), append(of, series{id, p.Topic})
+	taken := map[string]bool{}
+	for _, withMembers := range []bool{true, false} {
+		for _, shard := range slices.Sorted(maps.Keys(shards)) {
+			last, wanted := "", false
+			for id, state := range shards[shard].AllShownShareState() {
+				if id != last {
+					last = id
+					wanted = !taken[id] && (!withMembers || shards[shard].HasMembers(id))
+				}
+				switch p := img.Partition(state.Partition); {
+				case !wanted || p == nil:
+				case len(places) < maxPlaces || taken[id]:
+					taken[id] = true
+					places, of = append(places, place{id, state}), append(of, series{id, p.Topic})
+				case !withMembers:
+					dropped++
+					wanted = false
+				}
 			}
 		}
 	}
-	return places, of
+	return places, of, dropped
+}
+
+// Problems returns a note if the last sample has left out groups.
+func (v *Viewer) Problems() []api.GroupProblem {
+	dropped := v.dropped.Load()
+	if dropped == 0 {
+		return nil
+	}
+	return []api.GroupProblem{{Problem: api.Problem{
+		Kind: api.SeriesDropped, Level: api.LevelNote,
+		Text: fmt.Sprintf("the metrics of node %d leave out the jobs of %d of its share groups, first of those "+
+			"without members", v.opt.Node, dropped),
+		Advice: "'chronik group list' shows the groups; delete those that are not used any more",
+	}}}
 }
 
 // Collect writes the last sample, without unknown numbers and without the groups that have left this node since.
 func (v *Viewer) Collect(ch chan<- prometheus.Metric) {
+	metric.Dropped(ch, "queues", int(v.dropped.Load()))
 	sampled := v.sampled.Load()
 	if sampled == nil {
 		return
 	}
 	sums := maps.Clone(*sampled)
-	_, present := v.places()
+	_, present, _ := v.places()
 	for _, s := range present {
 		q, ok := sums[s]
 		delete(sums, s)
 		gauge := func(name, help string, value float64) {
 			if ok && value >= 0 {
-				metric.Gauge(ch, name, help, value, s.group, s.topic)
+				metric.Gauge(ch, name, help, value, metric.Name(s.group), s.topic)
 			}
 		}
 		gauge("chronik_share_waiting_jobs{group,topic}",

@@ -44,6 +44,8 @@ type Viewer struct {
 	times jobTimes
 	// sampled has the last answers for the metrics.
 	sampled atomic.Pointer[map[series]api.Queue]
+	// dropped counts the groups that they lack.
+	dropped atomic.Int64
 }
 
 // New returns a Viewer that has no metrics before Run.

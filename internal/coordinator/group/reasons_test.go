@@ -1,0 +1,73 @@
+package group
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/coordinator/group/nextgen"
+)
+
+// expectReasons compares the rebalances of the group, the oldest first.
+func (s *scene) expectReasons(want ...string) {
+	s.t.Helper()
+	var got []string
+	for _, e := range slices.Backward(s.c.events.Of("g").Rebalances) {
+		got = append(got, strings.TrimSpace(e.Member+" "+e.Reason+" "+e.ClientReason))
+	}
+	if !slices.Equal(got, want) {
+		s.t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestReasonsOfAClassicGroup(t *testing.T) {
+	runScene(t, func(s *scene) {
+		ids, _ := stable(s.t, s.c, 1, 8)
+		again := joinReq(8, ids[0], nil)
+		again.Reason = new("new metadata")
+		join(s.t, s.c, again).get()
+		leaving := []kmsg.LeaveGroupRequestMember{{MemberID: ids[0], Reason: new("poll timeout")}}
+		s.c.Leave(s.t.Context(), &kmsg.LeaveGroupRequest{Version: 5, Group: "g", Members: leaving},
+			func(*kmsg.LeaveGroupResponse) {})
+		s.expectReasons(ids[0]+" member joined", ids[0]+" member joined again new metadata",
+			ids[0]+" member left poll timeout")
+		deleted := newAnswer[int16](s.t)
+		s.entries()
+		s.c.Delete(s.t.Context(), "g", deleted.reply)
+		deleted.get()
+		s.expectReasons()
+	})
+}
+
+func TestReasonsOfNextGenerationGroups(t *testing.T) {
+	for _, kind := range []nextgen.Kind{nextgen.Consumer, nextgen.Share} {
+		runScene(t, func(s *scene) {
+			a, b := s.consumer("a"), s.consumer("b")
+			a.Kind, b.Kind = kind, kind
+			work(aRebalance, a, b)
+			a.Topics = []string{"t", "u"}
+			work(aRebalance, a, b)
+			s.cluster.create("u", 1)
+			work(2*time.Minute, a)
+			a.leave()
+			s.expectReasons("a member joined", "b member joined", "a member changed its subscription",
+				"topics or settings changed", "b member's session ended", "a member left")
+		})
+	}
+}
+
+func TestTheFirstRequestForAShutdownIsKept(t *testing.T) {
+	runScene(t, func(s *scene) {
+		a, b := s.thread("a"), s.thread("b")
+		work(aRebalance, a, b)
+		a.Streams.Shutdown, b.Streams.Shutdown = true, true
+		b.leave()
+		a.leave()
+		if e := s.c.events.Of("g").Shutdown; e == nil || e.Member != "b" {
+			s.t.Errorf("got %+v", e)
+		}
+	})
+}

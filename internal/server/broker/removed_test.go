@@ -1,0 +1,37 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
+)
+
+// TestRemovedRecordsOfAStoppedGroup: the coordinator lacks replicas of some partitions. A single offset may be a marker,
+// and a group without an offset has lost nothing.
+func TestRemovedRecordsOfAStoppedGroup(t *testing.T) {
+	inVirtualTime(t, 4, func(t *testing.T, nodes *trio) {
+		c := &quartet{trio: nodes}
+		c.begin("stopped")
+		marker := kadm.OffsetsList{{Topic: "t", Partition: 1, At: removedTo - 1, LeaderEpoch: -1}}
+		testkit.NoErr(t, c.adm.CommitAllOffsets(t.Context(), "sound", marker.Offsets()))
+		eventually(t, "the removed records", func() error {
+			c.lags()
+			c.lags()
+			var stopped, sound operate.GroupDetail
+			c.must(2, "GET", "/v1/groups/describe?group=stopped", &stopped)
+			c.must(2, "GET", "/v1/groups/describe?group=sound", &sound)
+			if sound.Events == nil || len(sound.Events.Removed) > 0 {
+				return fmt.Errorf("the sound group has %+v", sound.Events)
+			}
+			const want = lagPartitions / 2 * (removedTo - committedAt)
+			if e := stopped.Events; e == nil || len(e.Removed) != 1 || e.Removed[0].Records != want {
+				return fmt.Errorf("the stopped group has %+v", e)
+			}
+			return nil
+		})
+	})
+}

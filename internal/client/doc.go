@@ -4,6 +4,7 @@
 //	adminapi   the operations of the admin API, and their client
 //	operate    the actions of an operator on topics, groups, transactions, users, ACLs and quotas
 //	records    reads, prints and sends the records of a topic
+//	csvinput   turns the rows of a CSV file into keys and values
 //	search     conditions for the content of a record, and columns from it
 //	probe      writes and reads through each node, and complains about those that it does not reach
 //	kafkaerr   Kafka's errors in words for users

@@ -142,6 +142,8 @@ type Field struct {
 	Doc     string `json:"doc,omitempty"`
 	// Symbols are the first values of an enum.
 	Symbols []string `json:"symbols,omitempty"`
+	// Kinds is the type for programs.
+	Kinds Kinds `json:"-"`
 }
 
 // EncodeOptions has the choices that the JSON of a value does not make.

@@ -67,6 +67,10 @@ With --encode value, each value is JSON, and is sent as Avro, Protobuf or JSON S
 subject TOPIC-value. --encode key,value does the same for the keys. With --input json, the JSON is in value_decoded, so
 the output of 'chronik consume --decode --json' can be edited and sent again. It keeps its schema and its time.
 
+With --input csv, the first row names the columns, and each further row becomes a JSON object. With --encode value, its
+cells get the types of the schema's fields. Otherwise they are texts, unless --column-type chooses another type. A cell
+with two possible meanings, such as 1,234 or 01/02/2026, stops the command, and the error names the flag that decides.
+
 A file is checked first, and nothing is sent if a record of it does not fit. A pipe is sent as it comes, and the command
 stops before the first record that does not fit.
 
@@ -152,7 +156,8 @@ func (f *produceFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f.fields.encoding, err = f.encode.encoding(c, f.fields.isJSON() || f.keySeparator != ""); err != nil {
+	hasKeys := f.fields.isJSON() || f.keySeparator != "" || len(f.fields.csv.opt.KeyColumns) > 0
+	if f.fields.encoding, err = f.encode.encoding(c, hasKeys); err != nil {
 		return nil, err
 	}
 	txnOpts, err := f.txn.options(c, f)
@@ -273,7 +278,14 @@ func (f *produceFlags) reader(topic string, to *receiver, schemas *records.Schem
 // report prints the warnings and the summary of a command that has ended with err.
 func (f *produceFlags) report(c *cobra.Command, p *producing, err error) error {
 	ui.Warn(c.ErrOrStderr(), p.doubts()...)
-	if sent := p.acked.Load(); err != nil && sent > 0 && f.fields.encodes() && p.outcome == "" {
+	if err == nil && f.fields.isCSV() && p.sent.Load() == 0 {
+		ui.Warn(c.ErrOrStderr(), "the input has no row below the names of its columns")
+	}
+	switch sent := p.acked.Load(); {
+	case err == nil || p.outcome != "":
+	case f.fields.isCSV():
+		ui.Warn(c.ErrOrStderr(), p.rows.describe())
+	case sent > 0 && f.fields.encodes():
 		ui.Warn(c.ErrOrStderr(), fmt.Sprintf("records that were sent before the error: %d; with --file or "+
 			"--transactional-id, input that does not fit sends nothing", sent))
 	}
@@ -314,6 +326,7 @@ type producing struct {
 	foreign    int64 // the first line that is text and not UTF-8, or 0
 	oneLine    bool  // whether the first line contains CR
 
+	rows    sentRows // of CSV
 	sent    atomic.Int64
 	acked   atomic.Int64
 	bytes   atomic.Int64

@@ -65,7 +65,7 @@ func (f *encodeFlags) encoding(c *cobra.Command, hasKeys bool) (records.Encoding
 		case given("schema-id") && choice.ID < 1:
 			return e, ui.Usagef("--%s-schema-id must be 1 or higher", part)
 		case e[i] != nil && part == "key" && !hasKeys:
-			return e, ui.Usagef("--encode key needs --key-separator or --input json")
+			return e, ui.Usagef("--encode key needs --key-separator, --key-column or --input json")
 		case e[i] != nil:
 			e[i] = choice
 		}
@@ -76,8 +76,8 @@ func (f *encodeFlags) encoding(c *cobra.Command, hasKeys bool) (records.Encoding
 // uncheckedTopic stands for the topic while the input is checked, because a question about a topic can create it.
 var uncheckedTopic = receiver{partitions: math.MaxInt32, limit: maxBuffered}
 
-// checkFirst reads the input of a dry run, and a file that is to be encoded, without sending a record. It then goes
-// back to the beginning of the file.
+// checkFirst reads the input of a dry run, and a file that is CSV or to be encoded, without sending a record. It then
+// goes back to the beginning of the file.
 func (f *produceFlags) checkFirst(c *cobra.Command, in io.Reader, p *producing) error {
 	if f.dryRun {
 		if err := f.checkRight(c.Context(), p.topic); err != nil {
@@ -89,8 +89,14 @@ func (f *produceFlags) checkFirst(c *cobra.Command, in io.Reader, p *producing) 
 			return err
 		}
 	}
+	if csv := &f.fields.csv.opt; f.fields.isCSV() {
+		var err error
+		if csv.Key, csv.Value, err = p.schemas.Shapes(c.Context()); err != nil {
+			return err
+		}
+	}
 	file, begin := regularFile(in)
-	if !f.dryRun && (file == nil || !f.fields.encodes()) {
+	if !f.dryRun && (file == nil || !f.fields.encodes() && !f.fields.isCSV()) {
 		return nil
 	}
 	err := p.produceLines(c.Context(), c.Context().Done(), textfile.NewReader(in, textfile.Encoding(f.encoding)))

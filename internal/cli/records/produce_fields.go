@@ -17,16 +17,19 @@ import (
 
 // fieldFlags are the flags of produce for the fields of records besides the key and the value.
 type fieldFlags struct {
-	input          string // inputLines or inputJSON
+	input          string // inputLines, inputJSON or inputCSV
 	nullMarker     string
 	headers        []string
 	time           string
 	partition      int32
 	keepPartitions bool
 	uncommitted    bool
+	deliverAt      string
+	csv            csvFlags
 
-	hasNull bool // whether nullMarker is given; it may be empty
-	fixed   kgo.Record
+	hasNull  bool // whether nullMarker is given; it may be empty
+	fixed    kgo.Record
+	delivery *delivery // nil without deliverAt
 	// encoding has the result of encodeFlags.
 	encoding records.Encoding
 }
@@ -34,11 +37,15 @@ type fieldFlags struct {
 const (
 	inputLines = "lines"
 	inputJSON  = "json"
+	inputCSV   = "csv"
 )
 
 func (f *fieldFlags) register(c *cobra.Command) {
 	c.Flags().StringVar(&f.input, "input", inputLines,
-		"lines: each line is a record; json: objects as 'chronik consume --json' prints them")
+		"lines: each line is a record; json: objects as 'chronik consume --json' prints them; csv: a table with a header")
+	f.csv.register(c)
+	c.Flags().StringVar(&f.deliverAt, "deliver-at", "",
+		"share groups get the records at this time, as in --timestamp, or after a duration such as 10m")
 	c.Flags().StringVar(&f.nullMarker, "null-marker", "",
 		`a key or a value that equals this text is null; "" makes empty ones null. A null value deletes its key from a compacted topic`)
 	c.Flags().StringArrayVar(&f.headers, "header", nil,
@@ -55,6 +62,9 @@ func (f *fieldFlags) register(c *cobra.Command) {
 // isJSON reports whether the input has JSON objects. The flags may be nil.
 func (f *fieldFlags) isJSON() bool { return f != nil && f.input == inputJSON }
 
+// isCSV reports whether the input is a table. The flags may be nil.
+func (f *fieldFlags) isCSV() bool { return f != nil && f.input == inputCSV }
+
 // encodes reports whether a part of the records is JSON for a schema. The flags may be nil.
 func (f *fieldFlags) encodes() bool { return f != nil && f.encoding != records.Encoding{} }
 
@@ -65,8 +75,8 @@ func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 	given := c.Flags().Changed
 	f.hasNull = given("null-marker")
 	switch {
-	case f.input != inputLines && f.input != inputJSON:
-		return nil, ui.Usagef("unknown input %q, want lines or json", f.input)
+	case f.input != inputLines && f.input != inputJSON && f.input != inputCSV:
+		return nil, ui.Usagef("unknown input %q, want lines, json or csv", f.input)
 	case f.isJSON() && (given("key-separator") || f.hasNull):
 		return nil, ui.Usagef("--input json has keys and null of its own: --key-separator and --null-marker are not " +
 			"possible")
@@ -79,6 +89,18 @@ func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 	case given("partition") && f.partition < 0:
 		return nil, ui.Usagef("--partition %d: want 0 or higher", f.partition)
 	}
+	err := f.csv.parse(c, f.isCSV())
+	if err != nil {
+		return nil, err
+	}
+	if f.hasNull {
+		f.csv.opt.Null = &f.nullMarker
+	}
+	if given("deliver-at") {
+		if f.delivery, err = parseDelivery(f.deliverAt); err != nil {
+			return nil, err
+		}
+	}
 	for _, h := range f.headers {
 		name, value, hasValue := strings.Cut(h, "=")
 		header := kgo.RecordHeader{Key: name}
@@ -88,7 +110,6 @@ func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 		f.fixed.Headers = append(f.fixed.Headers, header)
 	}
 	if given("timestamp") {
-		var err error
 		if f.fixed.Timestamp, err = parseTimestamp(f.time); err != nil {
 			return nil, err
 		}
@@ -125,6 +146,9 @@ func (f *fieldFlags) apply(rec *kgo.Record, topic string, partitions int) error 
 		return nil
 	}
 	rec.Headers = slices.Concat(rec.Headers, f.fixed.Headers)
+	if f.delivery != nil {
+		rec.Headers = append(rec.Headers, f.delivery.header())
+	}
 	if !f.fixed.Timestamp.IsZero() {
 		rec.Timestamp = f.fixed.Timestamp
 	}

@@ -17,6 +17,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/csvinput"
 	"chronik/internal/client/records"
 	"chronik/internal/client/search"
 )
@@ -26,6 +27,7 @@ import (
 type chunk struct {
 	first int64 // the number of the first line
 	lines [][]byte
+	row   *csvinput.Row // in place of lines, with --input csv
 	err   error
 }
 
@@ -36,7 +38,9 @@ func (p *producing) produceLines(ctx context.Context, interrupt <-chan struct{},
 	done := make(chan struct{})
 	defer close(done)
 	read := p.readChunks
-	if p.fields.isJSON() || p.readsValues() {
+	if p.fields.isCSV() {
+		read = p.readRows
+	} else if p.fields.isJSON() || p.readsValues() {
 		read = p.readObjects
 	}
 	go read(in, chunks, done)
@@ -48,6 +52,9 @@ func (p *producing) produceLines(ctx context.Context, interrupt <-chan struct{},
 		case <-p.failed:
 			return nil // reported by the caller
 		case ch = <-chunks:
+		}
+		if ch.row != nil {
+			ch.err = p.produceRow(ctx, ch.row)
 		}
 		for i, line := range ch.lines {
 			if err := p.produceLine(ctx, ch.first+int64(i), line); err != nil {
@@ -158,6 +165,11 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 	if rec == nil {
 		return nil
 	}
+	return p.send(ctx, n, rec)
+}
+
+// send sends the record of the n-th line. Without a client, it only counts it.
+func (p *producing) send(ctx context.Context, n int64, rec *kgo.Record) error {
 	p.sent.Add(1)
 	if p.cl == nil {
 		return nil
@@ -176,6 +188,7 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 			return
 		}
 		p.acked.Add(1)
+		p.rows.acknowledge(n)
 		p.bytes.Add(int64(len(rec.Key) + len(rec.Value)))
 		p.mu.Lock()
 		if len(p.latencies) < 1_000_000 {
@@ -264,6 +277,11 @@ func (p *producing) checked(ctx context.Context, n int64, line []byte) (*kgo.Rec
 	if err != nil || given.Record == nil {
 		return nil, err
 	}
+	return p.completed(ctx, n, given)
+}
+
+// completed adds the fields of the flags to the record of the n-th line, encodes it, and prints its warnings.
+func (p *producing) completed(ctx context.Context, n int64, given records.Input) (*kgo.Record, error) {
 	if err := p.fields.apply(given.Record, p.topic, p.partitions); err != nil {
 		return nil, err
 	}

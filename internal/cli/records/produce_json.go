@@ -87,7 +87,7 @@ func (p *producing) objectError(r *objectReader, rest []byte, err error) error {
 	}
 	advice := "'chronik consume --json' prints the right form; without --input json, each line is a value"
 	if p.readsValues() && !p.fields.isJSON() {
-		advice = "with --encode, each value is JSON, so a text needs quotes"
+		advice = "with --encode, each value is JSON, so a text needs quotes; --input csv reads a table"
 	}
 	if bytes.IndexByte(rest, 0) >= 0 {
 		advice = records.EncodingHint(rest)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 )
 
@@ -58,6 +59,10 @@ func (f *produceFlags) prepare(ctx context.Context, topic string) (*receiver, er
 		}
 	}
 	r.read(settings)
+	if f.fields.delivery != nil && len(settings) > 0 && settings["share.deliver.at.enable"] != "true" {
+		return nil, hint.With(fmt.Errorf("nothing was sent: topic %s would ignore --deliver-at", topic),
+			fmt.Sprintf("'chronik topic alter %s --config share.deliver.at.enable=true' turns delays on", topic))
+	}
 	return r, nil
 }
 

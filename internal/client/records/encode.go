@@ -81,6 +81,20 @@ func (c *SchemaCheck) CheckChoices(ctx context.Context) error {
 	return nil
 }
 
+// Shapes describes the schemas for records that do not name their own. A part that is not encoded has none.
+func (c *SchemaCheck) Shapes(ctx context.Context) (key, value *schemaclient.SchemaShape, err error) {
+	var shapes [2]*schemaclient.SchemaShape
+	for part, choice := range c.Encoding {
+		if choice == nil {
+			continue
+		}
+		if shapes[part], err = c.encoder.Describe(ctx, c.choice(part, inputSchema{}, nil)); err != nil {
+			return nil, nil, explainChoice(err, part)
+		}
+	}
+	return shapes[search.PartKey], shapes[search.PartValue], nil
+}
+
 func explainChoice(err error, part int) error {
 	if errors.Is(err, api.ErrNotFound) {
 		return hint.With(err, fmt.Sprintf("'chronik schema list' shows the subjects, and --%s-subject chooses one",

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"slices"
+	"strings"
 
 	"chronik/internal/schema"
 	"chronik/internal/schema/jsontree"
@@ -110,7 +111,7 @@ func (s *parsedSchema) Fields(string) []schema.Field {
 					f := &t.fields[i]
 					field := schema.Field{
 						Path: walk.PathTo(path, f.name), Type: f.typ.label(), Default: defaults.printedDefault(f),
-						Symbols: f.typ.symbolNames(),
+						Symbols: f.typ.symbolNames(), Kinds: f.typ.kinds(),
 					}
 					field.Required = field.Default == ""
 					if f.doc != nil {
@@ -171,4 +172,32 @@ func (t *node) symbolNames() (names []string) {
 
 func appendBase64(out, b []byte) []byte {
 	return jsontree.AppendString(out, base64.StdEncoding.EncodeToString(b))
+}
+
+// kinds returns the kinds of JSON for a type. A date takes no number here, because spreadsheets count from another day.
+func (t *node) kinds() (all schema.Kinds) {
+	switch form := t.form(); {
+	case strings.HasSuffix(form, "decimal"):
+		return schema.KindDecimal
+	case strings.HasPrefix(form, "timestamp"):
+		return schema.KindInstant | schema.KindInteger
+	case form == "date", strings.HasPrefix(form, "local-timestamp"):
+		return schema.KindDate
+	case form == "duration":
+		return schema.KindNested
+	case form != "":
+		return schema.KindFormatted
+	}
+	for _, branch := range t.branches {
+		all |= branch.kinds()
+	}
+	return all | plainKinds[t.kind]
+}
+
+var plainKinds = map[kind]schema.Kinds{
+	kindNull: schema.KindNull, kindBoolean: schema.KindBoolean, kindString: schema.KindText,
+	kindInt: schema.KindInteger, kindLong: schema.KindInteger,
+	kindFloat: schema.KindFloat, kindDouble: schema.KindFloat,
+	kindEnum: schema.KindFormatted, kindBytes: schema.KindFormatted, kindFixed: schema.KindFormatted,
+	kindRecord: schema.KindNested, kindArray: schema.KindNested, kindMap: schema.KindNested,
 }

@@ -449,6 +449,7 @@ func (all conjunction) field(path string) schema.Field {
 	for _, n := range all {
 		types &= n.types
 	}
+	field.Kinds = all.kinds(types)
 	field.Type = cmp.Or(strings.ReplaceAll(types.String(), ", ", " or "), "nothing")
 	if types == allTypes {
 		field.Type = "any"
@@ -470,4 +471,26 @@ func (all conjunction) field(path string) schema.Field {
 		}
 	}
 	return field
+}
+
+// kinds returns the kinds of JSON for a value of these types.
+func (all conjunction) kinds(types typeSet) (kinds schema.Kinds) {
+	text := schema.KindText
+	switch format := all.rule("format").text; {
+	case format == "date":
+		text = schema.KindDate
+	case format == "date-time":
+		text = schema.KindInstant
+	case format != "", all.note("enum") != nil:
+		text = schema.KindFormatted
+	}
+	for of, kind := range map[typeSet]schema.Kinds{
+		typeNull: schema.KindNull, typeBoolean: schema.KindBoolean, typeInteger: schema.KindInteger,
+		typeFraction: schema.KindFloat, typeString: text, typeArray | typeObject: schema.KindNested,
+	} {
+		if types&of != 0 {
+			kinds |= kind
+		}
+	}
+	return kinds
 }

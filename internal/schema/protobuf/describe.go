@@ -135,6 +135,7 @@ func (s *parsedSchema) Fields(message string) []schema.Field {
 
 func describeField(f protoreflect.FieldDescriptor, path string) schema.Field {
 	field := schema.Field{Path: path, Type: typeLabel(f), Required: f.Cardinality() == protoreflect.Required}
+	field.Kinds = kindsOf(f)
 	if oneof := f.ContainingOneof(); oneof != nil && !oneof.IsSynthetic() {
 		field.Type += fmt.Sprintf(" (oneof %s)", oneof.Name())
 	}
@@ -175,4 +176,46 @@ func typeLabel(f protoreflect.FieldDescriptor) string {
 		return "repeated " + name
 	}
 	return name
+}
+
+// kindsOf returns the kinds of JSON for a field. Null means that it is not set.
+func kindsOf(f protoreflect.FieldDescriptor) schema.Kinds {
+	if f.HasPresence() && f.Cardinality() != protoreflect.Required {
+		return schema.KindNull | valueKinds(f)
+	}
+	return valueKinds(f)
+}
+
+func valueKinds(f protoreflect.FieldDescriptor) schema.Kinds {
+	if f.IsList() || f.IsMap() {
+		return schema.KindNested
+	}
+	switch f.Kind() {
+	case protoreflect.MessageKind, protoreflect.GroupKind:
+		return messageKinds(f.Message())
+	case protoreflect.StringKind:
+		return schema.KindText
+	case protoreflect.BoolKind:
+		return schema.KindBoolean
+	case protoreflect.EnumKind, protoreflect.BytesKind:
+		return schema.KindFormatted
+	case protoreflect.FloatKind, protoreflect.DoubleKind:
+		return schema.KindFloat
+	default:
+		return schema.KindInteger
+	}
+}
+
+func messageKinds(m protoreflect.MessageDescriptor) schema.Kinds {
+	switch m.ParentFile().Path() {
+	case "google/protobuf/timestamp.proto":
+		return schema.KindInstant
+	case "google/protobuf/duration.proto", "google/protobuf/field_mask.proto":
+		return schema.KindFormatted
+	case "google/protobuf/wrappers.proto":
+		if value := m.Fields().ByName("value"); value != nil && value.Message() == nil {
+			return valueKinds(value)
+		}
+	}
+	return schema.KindNested
 }

@@ -1,0 +1,144 @@
+package csvinput
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/hint"
+	"chronik/internal/schema"
+	"chronik/internal/schema/jsontree"
+)
+
+func (r *Reader) isNull(cell string) bool { return r.opt.Null != nil && cell == *r.opt.Null }
+
+// isEmpty reports whether no cell of a field has a value.
+func (r *Reader) isEmpty(f *field) bool {
+	if f.column == noColumn {
+		return !slices.ContainsFunc(f.fields, func(inner *field) bool { return !r.isEmpty(inner) })
+	}
+	cell := r.cells[f.column]
+	switch {
+	case r.isNull(cell):
+		return true
+	case f.kinds.Has(schema.KindText):
+		return cell == "" && r.opt.Null == nil
+	}
+	return isBlank(cell)
+}
+
+func (r *Reader) object(f *field) ([]byte, error) {
+	out := []byte{'{'}
+	for _, inner := range f.fields {
+		value, err := r.json(inner)
+		if err != nil {
+			return nil, err
+		}
+		if value != nil {
+			out = append(jsontree.AppendKey(out, inner.name), value...)
+		}
+	}
+	return append(out, '}'), nil
+}
+
+// json returns the value of a field in the present row, or nil if the field is left out.
+func (r *Reader) json(f *field) ([]byte, error) {
+	isCell := f.column != noColumn
+	switch {
+	case !r.isEmpty(f):
+	case f.kinds.Has(schema.KindNull), isCell && r.isNull(r.cells[f.column]):
+		return []byte("null"), nil
+	case isCell && f.kinds.Has(schema.KindText):
+	case !f.required:
+		return nil, nil
+	case isCell:
+		return nil, r.cellError(f.column, errEmpty)
+	}
+	if !isCell {
+		return r.object(f)
+	}
+	value, err := r.cell(f)
+	if err != nil {
+		return nil, r.cellError(f.column, fmt.Errorf("%.60q %w", r.cells[f.column], err))
+	}
+	return value, nil
+}
+
+// booleans has the words of spreadsheets in some languages, and those of databases.
+var booleans = map[string]string{
+	"true": "true", "t": "true", "yes": "true", "y": "true", "1": "true",
+	"false": "false", "f": "false", "no": "false", "n": "false", "0": "false",
+	"wahr": "true", "vrai": "true", "verdadero": "true", "verdadeiro": "true", "vero": "true", "waar": "true",
+	"falsch": "false", "faux": "false", "falso": "false", "onwaar": "false",
+}
+
+// kindOf returns the kinds other than strings that a text looks like.
+func kindOf(text string) (kinds schema.Kinds) {
+	if booleans[strings.ToLower(text)] != "" {
+		kinds = schema.KindBoolean
+	}
+	if looksLikeNumber(text) {
+		kinds |= schema.KindNumber
+	}
+	if strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[") {
+		kinds |= schema.KindNested
+	}
+	return kinds
+}
+
+// cell returns the JSON of a cell. An error continues a sentence that begins with the cell.
+func (r *Reader) cell(f *field) ([]byte, error) {
+	text := strings.TrimSpace(r.cells[f.column])
+	var fits schema.Kinds
+	if f.kinds.Has(schema.KindBoolean | schema.KindNumber | schema.KindNested) {
+		fits = kindOf(text) & f.kinds
+	}
+	switch {
+	case fits != 0 && f.kinds.Has(schema.KindText):
+		return nil, hint.With(fmt.Errorf("may be a text or %s, and the field takes both", wanted(fits)),
+			"--column-type NAME=TYPE chooses text, integer, number, boolean or json")
+	case f.kinds.Has(schema.KindText):
+		r.checkText(f.column)
+		return jsontree.AppendString(nil, r.cells[f.column]), nil
+	case fits.Has(schema.KindNumber):
+		return r.number(f, text)
+	case fits.Has(schema.KindBoolean):
+		return []byte(booleans[strings.ToLower(text)]), nil
+	case fits.Has(schema.KindNested), f.kinds&^schema.KindNull == schema.KindNested:
+		var out bytes.Buffer
+		if err := json.Compact(&out, []byte(text)); err != nil {
+			return nil, fmt.Errorf("is not JSON: %w", err)
+		}
+		return out.Bytes(), nil
+	case f.kinds.Has(schema.KindDate | schema.KindInstant):
+		date, err := r.opt.date(text, f.kinds.Has(schema.KindInstant))
+		return jsontree.AppendString(nil, date), err
+	case f.kinds.Has(schema.KindFormatted):
+		return jsontree.AppendString(nil, text), nil
+	}
+	return nil, fmt.Errorf("is not %s", wanted(f.kinds))
+}
+
+func wanted(kinds schema.Kinds) string {
+	switch {
+	case kinds.Has(schema.KindNumber):
+		return "a number"
+	case kinds.Has(schema.KindBoolean):
+		return "a boolean, such as true"
+	case kinds.Has(schema.KindNested):
+		return "JSON"
+	}
+	return "empty"
+}
+
+// checkText warns of a text that is sent as it is, but may not be meant so.
+func (r *Reader) checkText(column int) {
+	switch cell := r.cells[column]; {
+	case isShortened(cell):
+		r.warn(column, shortenedWarning)
+	case cell != strings.TrimSpace(cell):
+		r.warn(column, "blanks around its text, and they are sent")
+	}
+}

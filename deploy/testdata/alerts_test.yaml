@@ -302,3 +302,90 @@ tests:
             exp_annotations:
               summary: "The background job scrub keeps failing on a:1"
               action: "'chronik health' shows the cause, see docs/emergencies.md#a-background-job-fails"
+
+  - name: a poll timeout every five minutes, and a rolling restart
+    interval: 1m
+    input_series:
+      - {series: 'chronik_group_rebalances_total{group="slow"}', values: 0+0.4x60}
+      - {series: 'chronik_group_rebalances_total{group="deployed"}', values: 0+10x10 100x50}
+    promql_expr_test:
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 15m
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="ChronikGroupRebalances",group="slow"}', value: 1}
+
+  - name: records are removed unread, and later again
+    interval: 1m
+    input_series:
+      - {series: 'chronik_group_removed_unread_records_total{group="g"}', values: _x10 200x40 300x10}
+    promql_expr_test:
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="ChronikRecordsRemovedUnread",group="g"}', value: 1}
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 40m
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 55m
+        exp_samples:
+          - {labels: '{alertname="ChronikRecordsRemovedUnread",group="g"}', value: 1}
+
+  - name: a new queue gives up jobs, gets another coordinator, and gives up another one
+    interval: 1m
+    input_series:
+      - {series: 'chronik_share_given_up_jobs{group="g",instance="a"}', values: 5x30 stale}
+      - {series: 'chronik_share_given_up_jobs{group="g",instance="b"}', values: _x31 5x10 6x10}
+    promql_expr_test:
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="ChronikJobsGivenUp",group="g"}', value: 1}
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 35m
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 45m
+        exp_samples:
+          - {labels: '{alertname="ChronikJobsGivenUp",group="g"}', value: 1}
+
+  - name: delayed jobs are not late
+    interval: 1m
+    input_series:
+      - {series: 'chronik_group_consumer_lag_records{group="delayed"}', values: 50000x30}
+      - {series: 'chronik_share_waiting_jobs{group="delayed"}', values: 0x30}
+      - {series: 'chronik_share_delayed_jobs{group="delayed"}', values: 50000x30}
+      - {series: 'chronik_group_consumer_lag_records{group="late"}', values: 50000x30}
+      - {series: 'chronik_share_waiting_jobs{group="late"}', values: 40000x30}
+      - {series: 'chronik_share_delayed_jobs{group="late"}', values: 10000x30}
+    promql_expr_test:
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="ChronikConsumersLag",group="late"}', value: 1}
+
+  - name: limits, refused records, removed jobs and a forgotten hold
+    interval: 1m
+    input_series:
+      - {series: 'chronik_broker_client_state_used{kind="groups"}', values: 10x10 90x40}
+      - {series: 'chronik_broker_client_state_limit{kind="groups"}', values: 100x50}
+      - {series: 'chronik_broker_client_state_used{kind="producer_ids"}', values: 10x10 90x40}
+      - {series: 'chronik_broker_client_state_limit{kind="producer_ids"}', values: 100x50}
+      - {series: 'chronik_broker_client_flood{kind="groups"}', values: 0x10 1x40}
+      - {series: 'chronik_broker_dropped_series{kind="lag"}', values: 0x10 7x40}
+      - {series: 'chronik_validation_invalid_records_total{action="counted"}', values: 0+1x50}
+      - {series: 'chronik_validation_invalid_records_total{action="refused"}', values: 0x40 1x10}
+      - {series: 'chronik_share_removed_jobs_total', values: 0x40 1x10}
+      - {series: 'chronik_broker_upgrade_hold_seconds', values: 603600+60x50}
+    promql_expr_test:
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 9m
+      - expr: count by (alertname, group, kind) (ALERTS{alertstate="firing",alertname!="ChronikNotMonitored"})
+        eval_time: 45m
+        exp_samples:
+          - {labels: '{alertname="ChronikClientLimitNear",kind="groups"}', value: 1}
+          - {labels: '{alertname="ChronikClientFloods",kind="groups"}', value: 1}
+          - {labels: '{alertname="ChronikSeriesDropped",kind="lag"}', value: 1}
+          - {labels: '{alertname="ChronikRecordsRefused"}', value: 1}
+          - {labels: '{alertname="ChronikJobsRemoved"}', value: 1}
+          - {labels: '{alertname="ChronikUpgradeNotFinalized"}', value: 1}

@@ -195,17 +195,96 @@ groups:
           action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/security.md#users-and-permissions"
 
       # The lag did not fall below 10,000 records in 15 minutes, and it does not shrink. Choose a limit that suits your topics.
+      # The lag of a queue includes its delayed jobs, which are not late.
       - alert: ChronikConsumersLag
         expr: |
           sum by (job, namespace, group, topic) (min_over_time(
             max by (job, namespace, group, topic, partition) (chronik_group_consumer_lag_records)[15m:1m])) > 10000
           and sum by (job, namespace, group, topic) (delta(
             max by (job, namespace, group, topic, partition) (chronik_group_consumer_lag_records)[15m:1m])) >= 0
+          unless max by (job, namespace, group, topic) (chronik_share_waiting_jobs <= 10000 and chronik_share_delayed_jobs > 0)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The consumer group {{ $labels.group }} lacks {{ $value | humanize }} records of {{ $labels.topic }} and does not catch up"
           action: "'chronik group describe {{ $labels.group }}' shows its members. Start more consumers, or delete a group that is not used."
+
+      # A rolling restart ends sooner.
+      - alert: ChronikGroupRebalances
+        expr: sum by (job, namespace, group) (increase(chronik_group_rebalances_total[10m])) > 1.5
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The group {{ $labels.group }} rebalances again and again"
+          action: "'chronik group describe {{ $labels.group }}' shows the reasons, see docs/operating.md#why-a-group-rebalances"
+
+      # The series appears with the first removed records, which increase() does not see.
+      - alert: ChronikRecordsRemovedUnread
+        expr: |
+          max by (job, namespace, group, topic) (increase(chronik_group_removed_unread_records_total[15m]) > 0
+            or (chronik_group_removed_unread_records_total
+              unless max_over_time(chronik_group_removed_unread_records_total[1h] offset 15m)))
+        labels: {severity: warning}
+        annotations:
+          summary: "Records of {{ $labels.topic }} were removed before the group {{ $labels.group }} read them"
+          action: "Raise the retention, or delete a group that is not used, see docs/operating.md#records-that-a-group-has-missed"
+
+      - alert: ChronikJobsRemoved
+        expr: increase(chronik_share_removed_jobs_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has removed jobs that a share group had not finished"
+          action: "'chronik health' names the group and the topic. Raise the retention, or start more workers."
+
+      # The number moves with the group's coordinator, and falls at a reset. A new queue may begin above 0.
+      - alert: ChronikJobsGivenUp
+        expr: |
+          max by (job, namespace, group, topic) (chronik_share_given_up_jobs) > max by (job, namespace, group, topic) (min_over_time(chronik_share_given_up_jobs[15m]))
+          or (max by (job, namespace, group, topic) (chronik_share_given_up_jobs) > 0
+            unless max by (job, namespace, group, topic) (max_over_time(chronik_share_given_up_jobs[1h] offset 15m)))
+        labels: {severity: warning}
+        annotations:
+          summary: "The share group {{ $labels.group }} has given up jobs of {{ $labels.topic }}"
+          action: "'chronik group describe {{ $labels.group }}' counts them. Repair the cause, and retry the dead letters."
+
+      - alert: ChronikSeriesDropped
+        expr: chronik_broker_dropped_series > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} leaves out series of the kind {{ $labels.kind }}, so other alerts may not fire"
+          action: "Delete groups or topics that are not used, see docs/operating.md#monitor"
+
+      - alert: ChronikClientFloods
+        expr: chronik_broker_client_flood > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A client piles up {{ $labels.kind }} on {{ $labels.instance }}"
+          action: "'chronik health' names the client, see docs/client-limits.md"
+
+      # At the limit of producer ids, a node forgets old ones and refuses nothing.
+      - alert: ChronikClientLimitNear
+        expr: chronik_broker_client_state_used{kind!="producer_ids"} / (chronik_broker_client_state_limit > 0) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is near its limit of {{ $labels.kind }}, at which it refuses new ones"
+          action: "'chronik health' shows the limit, see docs/client-limits.md"
+
+      - alert: ChronikRecordsRefused
+        expr: increase(chronik_validation_invalid_records_total{action="refused"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses records that do not fit their schema"
+          action: "'chronik health' names the topic and the client, see docs/validation.md"
+
+      - alert: ChronikUpgradeNotFinalized
+        expr: max by (job, namespace) (chronik_broker_upgrade_hold_seconds) > 7 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The version of the cluster has been held for a week, so new features stay off"
+          action: "'chronik cluster upgrade status' shows the next step, see docs/upgrading.md#hold-the-upgrade"
 
       - alert: ChronikPeerUnreachable
         expr: chronik_transport_peer_up == 0
@@ -221,7 +300,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses connections of clients"
-          action: "Raise kafka.max_connections and ulimit -n, see docs/emergencies.md#what-happens-when"
+          action: "'chronik health' names a client that holds many. Otherwise raise kafka.max_connections and ulimit -n, see docs/emergencies.md#what-happens-when"
 
       - alert: ChronikBackupAtRisk
         expr: chronik_archive_at_risk == 1

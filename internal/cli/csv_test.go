@@ -14,7 +14,8 @@ import (
 var csvSchemas = map[string]string{
 	"AVRO": `{"type":"record","name":"Order","fields":[{"name":"order_id","type":"int"},{"name":"zip","type":"string"},
 		{"name":"price","type":{"type":"bytes","logicalType":"decimal","precision":9,"scale":1}},
-		{"name":"paid","type":["null","boolean"]},{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}}]}`,
+		{"name":"paid","type":["null","boolean"]},
+		{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}}]}`,
 	"JSON": `{"type":"object","properties":{"order_id":{"type":"integer"},"zip":{"type":"string"},
 		"price":{"type":"number"},"paid":{"oneOf":[{"type":"null"},{"type":"boolean"}]},
 		"at":{"type":"string","format":"date-time"}}}`,

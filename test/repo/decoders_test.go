@@ -27,6 +27,7 @@ var notFuzzed = map[string]string{
 	"schema.DecodeSerialized":     "FuzzParseProto of package protobuf reaches it",
 	"topicconfig.ParseRacks":      "it only splits a text of at most 32 KiB at commas and plus signs",
 	"operate.ParseLimit":          "FuzzFile of package apply reaches it",
+	"records.parseDelivery":       "param.ParseTime and config.ParseDuration do the work, and have targets",
 	"records.parseTimestamp":      "param.ParseTime does the work, and has a target",
 }
 

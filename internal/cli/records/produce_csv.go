@@ -51,8 +51,8 @@ var (
 	decimalMarks = map[string]byte{"point": '.', ".": '.', "comma": ',', ",": ','}
 )
 
-// parse checks the flags, and completes opt except for the schemas.
-func (f *csvFlags) parse(c *cobra.Command, isCSV bool) (err error) {
+// check checks the flags, and completes opt except for the schemas.
+func (f *csvFlags) check(c *cobra.Command, isCSV bool) (err error) {
 	given := c.Flags().Changed
 	if i := slices.IndexFunc(csvFlagNames, given); i >= 0 && !isCSV {
 		return ui.Usagef("--%s needs --input csv", csvFlagNames[i])

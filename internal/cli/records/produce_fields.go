@@ -42,7 +42,7 @@ const (
 
 func (f *fieldFlags) register(c *cobra.Command) {
 	c.Flags().StringVar(&f.input, "input", inputLines,
-		"lines: each line is a record; json: objects as 'chronik consume --json' prints them; csv: a table with a header")
+		"lines: each line is a record; json: objects as 'chronik consume --json' prints them; csv: a table")
 	f.csv.register(c)
 	c.Flags().StringVar(&f.deliverAt, "deliver-at", "",
 		"share groups get the records at this time, as in --timestamp, or after a duration such as 10m")
@@ -89,7 +89,7 @@ func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 	case given("partition") && f.partition < 0:
 		return nil, ui.Usagef("--partition %d: want 0 or higher", f.partition)
 	}
-	err := f.csv.parse(c, f.isCSV())
+	err := f.csv.check(c, f.isCSV())
 	if err != nil {
 		return nil, err
 	}

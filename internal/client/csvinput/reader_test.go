@@ -78,7 +78,8 @@ func TestCells(t *testing.T) {
 		{text: "order_id\n1.5", want: "is not a whole number"},
 		{text: "note\n1.23E+11", want: `{"note":"1.23E+11"}column "note" has a number such as`},
 		{text: "sep=,\nnote,order_id\n\"a\nb\",", want: `line 4, column 2 ("order_id"): the cell is empty`},
-		{text: "paid,price,note,to.zip\nno,,,\n,,,01", want: `false,"note":null,"to":null}{"note":null,"to":{"zip":"01"}}`},
+		{text: "paid,price,note,to.zip\nno,,,", want: `{"paid":false,"note":null,"to":null}`},
+		{text: "to.zip\n01", want: `{"to":{"zip":"01"}}`},
 		{text: "note,price\n,NULL", want: `{"note":"","price":null}`, opt: Options{Null: new("NULL")}},
 		{text: "either\nx\n5", want: `{"either":"x"}line 3, column 1 ("either"): "5" may be a text or a number`},
 		{text: "day\n1.2.2026\n01/02/2026", want: `{"day":"2026-02-01"}line 3`},
@@ -117,7 +118,6 @@ func TestWithoutASchema(t *testing.T) {
 
 func FuzzReader(f *testing.F) {
 	testkit.AddCorpus(f)
-	f.Add([]byte("sep=;\r\norder_id;price;at;to.zip\r\n1;-1,5E+11;1.2.2026 3:04;\"a\"\"\"\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
 		r := NewReader(bytes.NewReader(b), Options{Value: order, Zone: time.UTC})

@@ -14,6 +14,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
+	"chronik/internal/cluster/topicconfig"
 )
 
 // receiver is the topic to which records are sent.
@@ -59,7 +60,7 @@ func (f *produceFlags) prepare(ctx context.Context, topic string) (*receiver, er
 		}
 	}
 	r.read(settings)
-	if f.fields.delivery != nil && len(settings) > 0 && settings["share.deliver.at.enable"] != "true" {
+	if f.fields.delivery != nil && len(settings) > 0 && settings[topicconfig.DeliverAt] != "true" {
 		return nil, hint.With(fmt.Errorf("nothing was sent: topic %s would ignore --deliver-at", topic),
 			fmt.Sprintf("'chronik topic alter %s --config share.deliver.at.enable=true' turns delays on", topic))
 	}

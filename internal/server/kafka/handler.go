@@ -103,7 +103,8 @@ func NewHandler(opt Options) *Handler {
 		quotas:  limits,
 
 		produce: produceRequests{
-			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime, expiredBatches{},
+			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime,
+			expiredBatches{},
 			recompressions, newInspections(opt.Validator),
 		},
 		fetch: fetchRequests{

@@ -14,6 +14,8 @@ const (
 	// itemBytes is for a topic or a partition in a list, and subtopologyBytes for a part of a Streams topology.
 	itemBytes        = 32
 	subtopologyBytes = 1024
+	// runBytes is for a run of a share-partition state.
+	runBytes = 5
 	// maxForecast keeps a few huge groups from making each new one look huge.
 	maxForecast = 256 << 10
 )
@@ -57,7 +59,7 @@ func sizeOf(value any) int {
 	case *Offset:
 		return OffsetBytes + len(v.Metadata)
 	case *sharestate.State:
-		return OffsetBytes + itemBytes*int(v.Runs.Len())
+		return OffsetBytes + runBytes*int(v.Runs.Len())
 	default:
 		return value.(*groupState).size()
 	}

@@ -244,7 +244,7 @@ func TestOrderAndTimesHoldWhileLeadersDie(t *testing.T) {
 		var sent []*kgo.Record
 		for i := range jobs {
 			job := jobIn(time.Duration(i*7919%61) * time.Second)
-			job.Key, job.Value = fmt.Append(nil, i%keys), bytes.Repeat(fmt.Append(nil, i), 4000)
+			job.Key, job.Value = fmt.Append(nil, i%keys), bytes.Repeat(fmt.Append(nil, i), 100)
 			sent = append(sent, job)
 		}
 		s.send(sent...)
@@ -301,5 +301,20 @@ func TestQueueIsKnownWithAPartitionThatNoMemberHasFetched(t *testing.T) {
 		if g := s.describe(); g.Queue.Delayed != 1 || len(g.Problems) > 0 {
 			s.t.Errorf("%+v in %+v", g.Queue, g)
 		}
+	})
+}
+
+// The jobs that do not fit into a response come with the next one, and lose no try.
+func TestLargeJobsComeInSeveralResponses(t *testing.T) {
+	run(t, 1, func(s *site) {
+		s.create(withHeader())
+		s.client = s.Client(kgo.ProducerBatchCompression(kgo.NoCompression()))
+		for range 2 {
+			large := make([]byte, 300<<10)
+			s.send(&kgo.Record{Topic: "work", Value: large}, jobIn(time.Hour), &kgo.Record{Topic: "work", Value: large})
+		}
+		a := s.join("a")
+		a.gets("0-0x1 2-3x1")
+		a.gets("5-5x1")
 	})
 }

@@ -124,7 +124,7 @@ func TestGroupSettings(t *testing.T) {
 	o.refuses("group alter jobs --config "+lock+"=60", "60 is less than 15000")
 	o.refuses("group alter jobs --config share.delivery.count.limit=100", "100 is more than 10;")
 	o.refuses("group alter jobs --config share.delivery.count.limit=many", "from 2 to 10")
-	o.refuses("group alter jobs --config share.delivery.limit=3", "did you mean share.delivery.count.limit?")
+	o.refuses("group alter jobs --config share.delivery.count.max=3", "did you mean share.delivery.count.limit?")
 	o.shows("group settings jobs -o wide", lock+" 60000 group A record", "share.auto.offset.reset latest default")
 	o.refuses("group alter jobs --config "+lock+"=2m", "group.share.max.record.lock.duration.ms",
 		"chronik group settings")

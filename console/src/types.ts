@@ -384,6 +384,8 @@ export interface Cluster {
   rescue?: RestoreInfo;
   /** `restored_topics` are the topics that are held after their own restore, until they are released. */
   restored_topics?: string[];
+  /** `upgrade_hold` is absent unless an operator holds the upgrade. */
+  upgrade_hold?: UpgradeHold;
   /** `starting` is the step of the start that the answering node waits for. It is empty when clients are served. */
   starting?: string;
 }
@@ -821,6 +823,32 @@ export interface GroupDetail {
   unlisted_jobs?: number;
   /** `problems` tell what is wrong with a Streams group or with the dead letters of a share group, and what to do. */
   problems?: string[];
+  /** `events` is absent if the coordinator does not tell them. */
+  events?: GroupEvents;
+}
+
+/** GroupEvent is the beginning of a rebalance, or a request to shut down. Its texts are cut after 255 bytes. */
+export interface GroupEvent {
+  time: string;
+  /** `generation` is the generation or group epoch to which it leads. */
+  generation: number;
+  reason: string;
+  /** `member`, `client_id` and `host` are empty if no member has caused it. */
+  member?: string;
+  client_id?: string;
+  host?: string;
+  /** `client_reason` is the client's own text (KIP-800). Only the classic protocol has one. */
+  client_reason?: string;
+}
+
+/** GroupEvents is the recent past of a group, as far as its present coordinator has seen it. */
+export interface GroupEvents {
+  /** `rebalances` are the last ten, the newest first. */
+  rebalances?: GroupEvent[];
+  /** `shutdown` is the last request of a member to stop its Streams application. */
+  shutdown?: GroupEvent;
+  /** `removed_unread` has the topics that have lost records before the group read them. */
+  removed_unread?: RemovedUnread[];
 }
 
 /** GroupLag is the number of records that a consumer group has not committed yet. Removed records do not count. */
@@ -1368,6 +1396,16 @@ export interface NodeOverview {
   rack?: string;
 }
 
+/** NodeRelease is the release that a node runs. */
+export interface NodeRelease {
+  node: number;
+  version?: string;
+  /** `generation` is a number that rises with each release that has new formats. It is 0 before release 0.6.1. */
+  generation: number;
+  /** `error` is the reason why the node has not answered. */
+  error?: string;
+}
+
 /** ObjectStore is the object store as the answering node sees it. */
 export interface ObjectStore {
   url: string;
@@ -1691,6 +1729,14 @@ export interface RemovedNode {
   node: number;
   /** always true */
   removed: boolean;
+}
+
+/** RemovedUnread counts the records of a topic that were removed before a group had committed or finished them. */
+export interface RemovedUnread {
+  topic: string;
+  records: number;
+  /** `time` is when the number last rose. */
+  time: string;
 }
 
 /** ReplacedTopic is a topic that a client has created after its predecessor was deleted. */
@@ -2348,6 +2394,31 @@ export interface UnreachedAddress {
   doubt?: string;
 }
 
+/** Upgrade says how far the upgrade of a cluster is, and whether it can be undone. */
+export interface Upgrade {
+  nodes: NodeRelease[] | null;
+  /** `hold` is absent if new formats begin by themselves. */
+  hold?: UpgradeHold;
+  /** `can_go_back_to` is the oldest release that is certain to read all data. It is empty if that is not known. */
+  can_go_back_to: string;
+  /** `text` explains this to people. */
+  text: string;
+  /** `changed` is set if the request has begun or ended a hold, or would do so. */
+  changed: boolean;
+  dry_run?: boolean;
+}
+
+/** UpgradeHold keeps the nodes from writing formats that an earlier release cannot read. Only an operator ends it. */
+export interface UpgradeHold {
+  /** `release` is the one whose formats the nodes keep. */
+  release: string;
+  since: string;
+  /** since then */
+  seconds: number;
+  /** `late` is set if some nodes had a newer release already when the hold began. */
+  late?: boolean;
+}
+
 /** User is a user with a password, or a superuser. */
 export interface User {
   user: string;
@@ -2583,4 +2654,8 @@ export interface Queries {
   AbortTransaction: { transactional_id?: string; since?: string };
   /** GET /v1/pending-groups */
   ListPendingGroups: { producer_id?: number | string };
+  /** POST /v1/cluster/upgrade/hold */
+  HoldUpgrade: { dry_run?: boolean };
+  /** POST /v1/cluster/upgrade/finalize */
+  FinalizeUpgrade: { dry_run?: boolean };
 }

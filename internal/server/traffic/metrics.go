@@ -38,9 +38,7 @@ func (m *Meter) collectTopics(ch chan<- prometheus.Metric, limit int) {
 		return cmp.Or(cmp.Compare(b.allBytes, a.allBytes), cmp.Compare(a.name, b.name))
 	})
 	shown := all[:min(len(all), limit)]
-	metric.Gauge(ch, "chronik_broker_dropped_series{kind}",
-		"Series that this node leaves out because their number has a limit.",
-		seriesEach*(len(all)-len(shown)), "topics")
+	metric.Dropped(ch, "topics", seriesEach*(len(all)-len(shown)))
 	for _, t := range shown {
 		metric.Counter(ch, "chronik_topic_received_bytes_total{topic}",
 			"Bytes of a topic's records accepted from producers.", t.bytes[inbound].Load(), t.name)

@@ -29,7 +29,7 @@ func TestDebug(t *testing.T) {
 	o := &operator{t: t}
 	at := " --admin " + c.AdminAddr(1)
 	o.awaitText("debug log-level"+at, "2 info -")
-	o.shows("status"+at, "(shop east)")
+	o.awaitText("status"+at, "(shop east)")
 	o.shows("debug log-level DEBUG --node 2 --for 1h"+at, "2 debug to info in")
 	o.shows("debug log-level"+at, "1 info -", "2 debug")
 	o.shows("debug log-level reset"+at, "2 info -")

@@ -63,7 +63,7 @@ func TestGroups(t *testing.T) {
 	visit("groups", "billing", "jobs", "Classic", "Consumer", "Share")
 	visit("groups/billing", "Assignor: uniform", "Target epoch", "orders: 0–2", "reached", shown,
 		"consumer.session.timeout.ms")
-	visit("groups/jobs", "A share group", "Start", "Lag\n4", "empty: 0", "share.isolation.level")
+	visit("groups/jobs", "A share group", "Start", "Waiting\n4", "empty: 0", "share.isolation.level")
 	p.choose("Reset the offsets")
 	p.waitFor("Stop its consumers first")
 	p.choose("Cancel")

@@ -94,7 +94,7 @@ func serveMany(t *testing.T, n int) string {
 	mux := http.NewServeMux()
 	mux.Handle(console.Path, console.Handler())
 	for path, value := range map[string]any{
-		"login": adminapi.Login{}, "overview": map[string]any{"healthy": true},
+		"login": adminapi.Login{}, "permissions": adminapi.Permissions{}, "overview": map[string]any{"healthy": true},
 		"topics": map[string]any{"topics": topics},
 		"groups": map[string]any{"groups": groups}, "groups/history": map[string]any{"groups": lags},
 		"registry/subjects": subjects, "registry/schemas": []int{},

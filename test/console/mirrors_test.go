@@ -183,6 +183,7 @@ func serveMirror(t *testing.T, m api.Mirror) string {
 		}}})
 	})
 	answer("/v1/login", adminapi.Login{})
+	answer("/v1/permissions", adminapi.Permissions{})
 	answer("/v1/overview", map[string]any{"healthy": true, "nodes": []int{}})
 	answer("/v1/mirrors", map[string]any{"mirrors": []api.Mirror{m}})
 	m.Topics = m.Topics[len(m.Topics)-1:]

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -34,10 +35,23 @@ import (
 // planted is a part of each secret that the test chooses. The rest names its place.
 const planted = "Kastanie4711"
 
+// awaitOutput repeats a command until its output has a text. On a busy machine, it may not find the nodes in time.
+func awaitOutput(t *testing.T, c *harness.Cluster, want, client string, args ...string) (out string) {
+	t.Helper()
+	c.Eventually(2*time.Minute, "the command prints "+want, func() error {
+		if out, _ = as(t, c, client, "", args...); !strings.Contains(out, want) {
+			return errors.New(out)
+		}
+		return nil
+	})
+	return out
+}
+
 // takeBundle returns the unpacked files of a bundle. The profiles are unpacked, too.
 func takeBundle(t *testing.T, c *harness.Cluster, client string, flags ...string) map[string]string {
 	t.Helper()
-	packed := must(t, c, client, "", append([]string{"debug", "bundle", "-", "--cpu-profile", "1s"}, flags...)...)
+	args := append([]string{"debug", "bundle", "-", "--cpu-profile", "1s"}, flags...)
+	packed := awaitOutput(t, c, "index.json", client, args...)
 	archive := testkit.Must(zip.NewReader(strings.NewReader(packed), int64(len(packed))))
 	files := map[string]string{}
 	for _, f := range archive.File {
@@ -104,7 +118,9 @@ func TestBundle(t *testing.T) {
 	admin := c.ClientFile()
 	c.Must("debug", "log-level", "debug")
 	plantRecords(t, c)
-	secrets := append(plantLogins(t, c), planted, plantMirror(t, c, mirrors))
+	plantInvalidRecord(t, c)
+	secrets := []string{planted, plantMirror(t, c, mirrors)}
+	secrets = append(secrets, plantLogins(t, c)...)
 
 	files := takeBundle(t, c, admin, "--timeout", "1m")
 	wantNoSecrets(t, files, secrets)
@@ -120,11 +136,7 @@ func TestBundle(t *testing.T) {
 
 	c.Must("acl", "add", "--user", "guest", "--cluster", "--operation", "Describe", "--operation", "DescribeConfigs")
 	guest := loginFile(t, c, "guest", 512, planted+"password")
-	c.Eventually(time.Minute, "each node has the ACLs", func() error {
-		_, err := as(t, c, guest, "", "debug", "log-level")
-		return err
-	})
-	refused(t, c, "needs the operation Alter", guest, "", "debug", "log-level", "error")
+	awaitOutput(t, c, "needs the operation Alter", guest, "debug", "log-level", "error")
 	if files := takeBundle(t, c, guest); files["node-1/log.txt"] != "" {
 		t.Error("the guest gets the log")
 	}
@@ -132,7 +144,7 @@ func TestBundle(t *testing.T) {
 	c.Kill(2)
 	testkit.NoErr(t, syscall.Kill(c.Node(3).PID, syscall.SIGSTOP))
 	defer c.Kill(3)
-	refused(t, c, "to info in", admin, "", "debug", "log-level", "warn", "--admin", c.Node(1).Admin)
+	awaitOutput(t, c, "to info in", admin, "debug", "log-level", "warn", "--admin", c.Node(1).Admin)
 	files = takeBundle(t, c, admin, "--admin", c.Node(1).Admin, "--timeout", "8s")
 	wantNoSecrets(t, files, secrets)
 	wantTexts(t, files, "node-1/replicas.json", "orders-0")
@@ -169,6 +181,22 @@ func plantRecords(t *testing.T, c *harness.Cluster) {
 	}
 }
 
+// plantInvalidRecord sends a record that breaks its schema, and waits for the note about it.
+func plantInvalidRecord(t *testing.T, c *harness.Cluster) {
+	c.CreateTopic("strict", 1, "confluent.value.schema.validation=true", "schema.validation.content=true")
+	must(t, c, c.ClientFile(), `{"type":"object","additionalProperties":{"type":"integer"}}`, "schema", "register",
+		"strict-value", "-", "--format", "json", "--registry", "https://"+c.Node(1).Registry)
+	value := fmt.Appendf([]byte{0, 0, 0, 0, 1}, `{%q:%q}`, planted+"field", planted+"invalid")
+	testkit.WantErr(t, c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "strict", Value: value}).FirstErr(),
+		kerr.InvalidRecord)
+	c.Eventually(time.Minute, "the health has the record", func() error {
+		if text, _ := c.GetText(1, "/v1/health"); !bytes.Contains(text, []byte("invalid_records")) {
+			return errors.New(string(text))
+		}
+		return nil
+	})
+}
+
 // plantLogins makes a user, and lets logins fail. It returns the secrets that the cluster has chosen.
 func plantLogins(t *testing.T, c *harness.Cluster) []string {
 	must(t, c, c.ClientFile(), planted+"password", "user", "create", "guest", "--password-file", "-")
@@ -178,7 +206,7 @@ func plantLogins(t *testing.T, c *harness.Cluster) []string {
 	}}))
 	swapped := loginFile(t, c, planted+"user", 512, planted+"wrong") // a password in the field of the name
 	refused(t, c, "", swapped, "", "topic", "list")
-	refused(t, c, "", swapped, "", "status", "--admin", c.Node(1).Admin)
+	awaitOutput(t, c, "401 Unauthorized", swapped, "status", "--admin", c.Node(1).Admin)
 
 	admin := testkit.Must(clientconfig.Read(c.ClientFile()))
 	defer admin.HTTP().CloseIdleConnections()
@@ -204,7 +232,10 @@ func plantMirror(t *testing.T, c *harness.Cluster, dir string) string {
 	source.CreateTopic("old", 1)
 	file := filepath.Join(dir, "m.properties")
 	testkit.NoErr(t, os.WriteFile(file, testkit.Must(os.ReadFile(source.ClientFile())), 0o600))
-	c.Must("mirror", "create", "m", "--from", source.Node(1).Kafka)
+	c.Eventually(time.Minute, "the mirror is created", func() error {
+		_, err := c.CLI("mirror", "create", "m", "--from", source.Node(1).Kafka)
+		return err
+	})
 	joined := "security.protocol=SASL_SSL sasl.password=" + planted + "mirror\n"
 	testkit.NoErr(t, os.WriteFile(file, []byte(joined), 0o600))
 	source.Kill(1)

@@ -46,7 +46,11 @@ func TestJobsWithDelay(t *testing.T) {
 		}
 	})
 	defer w.stop()
-	sendJobs(c, n, func(int, *kgo.Record) {}) // the nodes get the memory that any load needs
+	random := rand.NewChaCha8([32]byte{})
+	sendJobs(c, n, func(_ int, r *kgo.Record) { // this fills the cache of the raftlog, as any load does
+		r.Value = make([]byte, 300)
+		testkit.Must(random.Read(r.Value))
+	})
 	w.await(n)
 	heap, resident := memoryOfNodes(c)
 	var moreHeap, moreResident float64

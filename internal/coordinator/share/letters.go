@@ -42,7 +42,7 @@ type lettering struct {
 // Remind takes a shard's reminder that letters wait in a partition (rule Q12). s has no member.
 func (qs *Queues) Remind(s Source) {
 	leads, epoch := s.Replica.Leader()
-	if !leads {
+	if !leads || earlierLease(s.Replica) > 0 { // the reminder comes again
 		return
 	}
 	qs.mu.Lock()

@@ -18,6 +18,8 @@ const (
 	keepScheduleFor = time.Minute
 	// minSleep lets jobs that are due one after the other share a response.
 	minSleep = 10 * time.Millisecond
+	// lease is how long the confirmation of a leadership counts, from its question on (rule Q17).
+	lease = 100 * time.Millisecond
 )
 
 // rules has the settings of a group and its topic on which a schedule depends.
@@ -126,7 +128,7 @@ func (q *queue) wakeSchedule() {
 func (q *queue) holdBack(below int64, lockedAt time.Time) {
 	s := &q.scheduling
 	s.hold.Below = max(s.hold.Below, below)
-	s.hold.Until = max(s.hold.Until, lockedAt.Add(s.lock).Sub(q.all.began).Milliseconds()+1)
+	s.hold.Until = max(s.hold.Until, lockedAt.Add(lease+s.lock).Sub(q.all.began).Milliseconds()+1)
 }
 
 // account notes the memory of the schedule.
@@ -191,13 +193,26 @@ func (q *queue) planSchedule() (next *scan, sleep time.Duration, ok bool) {
 	return q.nextScan(), sleep, true
 }
 
-// confirm asks a majority whether the leadership lasts (rule Q17).
+// earlierLease returns the time for which the lease of an earlier leader may still last. That leader may finish jobs
+// meanwhile and hand out the next ones of their keys, so the State must be read later.
+func earlierLease(replica Partition) time.Duration {
+	return time.Until(replica.LeaderSince().Add(lease))
+}
+
+// confirm asks a majority whether the leadership lasts, unless the lease does (rule Q17).
 func (q *queue) confirm(ctx context.Context) error {
+	now := q.all.now()
+	if now < q.leaseUntil.Load() {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	err := q.replica.ReadIndex(ctx)
 	if !q.leads() {
 		return partition.ErrNotLeader
+	}
+	if err == nil {
+		q.leaseUntil.Store(now + int64(lease))
 	}
 	return err
 }

@@ -29,6 +29,7 @@ func jobIn(d time.Duration) *kgo.Record {
 func (s *site) send(jobs ...*kgo.Record) {
 	s.t.Helper()
 	testkit.NoErr(s.t, s.client.ProduceSync(s.t.Context(), jobs...).FirstErr())
+	time.Sleep(10 * time.Millisecond) // a schedule has read them all
 }
 
 // getsBetween is gets with one waiting request, whose answer must come in a span of time from now.
@@ -225,6 +226,7 @@ func TestLeaderWithoutAMajorityLocksNoKey(t *testing.T) {
 		a.most = 1
 		a.gets("0-0x1")
 		leader := testkit.Must(s.Leader("work", 0))
+		time.Sleep(200 * time.Millisecond) // the lease ends
 		s.Crash(leader%3+1, (leader+1)%3+1)
 		resp := testkit.Must(a.conn.Request(&kmsg.ShareFetchRequest{
 			Version: 1, GroupID: new("jobs"), MemberID: &a.id, ShareSessionEpoch: a.epoch, MaxBytes: 1000, MaxRecords: 1,
@@ -308,12 +310,13 @@ func TestQueueIsKnownWithAPartitionThatNoMemberHasFetched(t *testing.T) {
 func TestLargeJobsComeInSeveralResponses(t *testing.T) {
 	run(t, 1, func(s *site) {
 		s.create(withHeader())
+		a := s.join("a")
+		a.gets("")
 		s.client = s.Client(kgo.ProducerBatchCompression(kgo.NoCompression()))
 		for range 2 {
 			large := make([]byte, 300<<10)
 			s.send(&kgo.Record{Topic: "work", Value: large}, jobIn(time.Hour), &kgo.Record{Topic: "work", Value: large})
 		}
-		a := s.join("a")
 		a.gets("0-0x1 2-3x1")
 		a.gets("5-5x1")
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"chronik/internal/base/bytepool"
 	"chronik/internal/coordinator/share/sharestate"
@@ -113,6 +114,9 @@ func (r *Reader) plan(req *Request) (step, plan) {
 	case r.standing == noShareGroup:
 		return stepRefuse, plan{}
 	case !ready && r.asking:
+		return stepAwaitShard, plan{}
+	case !ready && q.settings.OrderByKey && earlierLease(q.replica) > 0:
+		time.AfterFunc(earlierLease(q.replica), r.wake)
 		return stepAwaitShard, plan{}
 	case !ready:
 		return stepOpen, plan{}

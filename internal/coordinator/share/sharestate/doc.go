@@ -62,8 +62,9 @@
 //   - Q16: A schedule follows from the log, the State and the settings, and is not stored. A new leader or a change of
 //     the settings makes it anew. Pauses then begin again, so they get longer and never shorter.
 //   - Q17: With order, a lock lasts as long as its member may believe in it. It outlives a lost connection. A majority
-//     confirms the leadership before a member learns of a lock or a renewal. And for the time of one lock, a new leader
-//     holds back the records with a key that earlier leaders have written.
+//     confirms the leadership before a member learns of a lock or a renewal. That counts for a short lease, and a new
+//     leader reads the State only after it. For the time of one more lock, it holds back the records with a key that
+//     earlier leaders have written.
 //   - Q18: The schedules of a node have a budget of memory. A schedule without room reads no further in the log, and
 //     says so. Records can then be late, but never early or out of order.
 //   - Q19: Unfinished records below the start of the log are counted and logged.

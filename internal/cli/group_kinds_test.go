@@ -123,7 +123,7 @@ func TestShareGroup(t *testing.T) {
 	o.refuses("consume orders --group jobs", "jobs is a share group")
 
 	o.shows("group describe jobs", "jobs: waiting 5, in work 0, retried 0, given up 0, unwritten dead letters 0, old",
-		"orders 1 0 0 0 0 0 0 0 0 0 -\n")
+		"orders 1 0 0 0 0 0 0 0 0 0 - 0\n")
 
 	cl := o.client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100*time.Millisecond),
 		kgo.ClientID("worker"))

@@ -132,7 +132,8 @@ func (q *queue) expectEachOnce() {
 			t.Fatalf("job %d was sent back %d times", job, n)
 		}
 	}
-	if left := testkit.Must(c.DeadLetters(t.Context(), workers, LetterSearch{})).Letters; len(left) > 0 {
+	left := testkit.Must(c.DeadLetters(t.Context(), workers, operate.LetterSearch{})).Letters
+	if len(left) > 0 {
 		t.Fatalf("%d letters wait", len(left))
 	}
 }
@@ -312,7 +313,8 @@ func TestNotesSurviveAdministration(t *testing.T) {
 				q.administerNotes()
 				time.Sleep(10 * time.Minute)
 				q.createGroup()
-				if left := testkit.Must(c.DeadLetters(ctx, workers, LetterSearch{})).Letters; len(left) != 2 || left[1].ID != "0:2" {
+				left := testkit.Must(c.DeadLetters(ctx, workers, operate.LetterSearch{})).Letters
+				if len(left) != 2 || left[1].ID != "0:2" {
 					t.Errorf("%d letters wait", len(left))
 				}
 				testkit.Must(q.adm.DeleteTopic(ctx, "dlq.jobs"))

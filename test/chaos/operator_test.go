@@ -41,7 +41,7 @@ func TestOperator(t *testing.T) {
 	store := harness.NewStore(t)
 	c := harness.Start(t, harness.Options{Exe: os.Getenv("CHRONIK_TEST_PROGRAM"), Threshold: 300, Set: []string{
 		store.Setting(), "object_store.upload_interval=4s", "topic.auto_create=false", "group.partitions=3",
-		"txn.partitions=2",
+		"txn.partitions=2", "group.share.min.record.lock.duration.ms=1000",
 	}})
 	s := &site{c: c, store: store.URL, bootstrap: c.Bootstrap()}
 	testkit.NoErr(t, operator.Run(operator.Options{

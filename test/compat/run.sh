@@ -250,7 +250,7 @@ for name in confluent-kafka franz-go; do
   [[ " ${libraries[*]} " != *" $name "* ]] || workers+=("$name")
 done
 if [ ${#workers[@]} -gt 0 ]; then # alone, because their locks are short
-  check queues env CHRONIK_TEST_CLIENTS="${workers[*]}" go -C "$root" test -tags long -count=1 -vet=off -v -run '^TestLeaderIsKilled$' ./test/compat/queues
+  check queues env CHRONIK_TEST_CLIENTS="${workers[*]}" go -C "$root" test -tags long -count=1 -vet=off -v -run '^Test(LeaderIsKilled|WaitingJobs)$' ./test/compat/queues
 fi
 serializers=()
 ! want go || serializers+=(franz-go)

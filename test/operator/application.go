@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/task"
+	"chronik/test/check/waiting"
 )
 
 // The topics and groups of the application.
@@ -22,6 +23,8 @@ const (
 	billing  = "billing"
 	workers  = "workers"
 	notes    = workers + ".retried"
+	// reminders is a topic and a share group.
+	reminders = "reminders"
 )
 
 const (
@@ -37,7 +40,8 @@ const (
 // application has the programs that use the cluster.
 type application struct {
 	Options
-	ledger *ledger
+	ledger   *ledger
+	reminded waiting.Judge
 	// sentBack tells a waiting fault that the worker has got a job that was sent back.
 	sentBack chan struct{}
 	// A program holds its gate during each step. So whoever holds the gate makes it rest.
@@ -78,6 +82,8 @@ func (a *application) start() {
 	a.supervise(ctx, "producer of jobs", func(ctx context.Context) error { return a.produce(ctx, jobs, 1, a.queueing) })
 	a.supervise(ctx, "pipeline", a.bill)
 	a.supervise(ctx, "worker", a.work)
+	a.supervise(ctx, "producer of reminders", a.schedule)
+	a.supervise(ctx, "worker of reminders", a.remind)
 }
 
 // stop ends the programs as a crash does.
@@ -218,16 +224,19 @@ func commit(ctx context.Context, s *kgo.GroupTransactSession, records []*kgo.Rec
 }
 
 // work does the jobs. A failing one works once it was sent back.
-func (a *application) work(ctx context.Context) error {
+func (a *application) work(ctx context.Context) error { return a.serve(ctx, workers, jobs, a.do) }
+
+// serve is a member of a share group.
+func (a *application) serve(ctx context.Context, group, topic string, do func(*kgo.Record) kgo.AckStatus) error {
 	return a.withClient(ctx, func(cl *kgo.Client) (err error) {
 		for err == nil && ctx.Err() == nil {
 			for _, r := range cl.PollFetches(ctx).Records() {
-				r.Ack(a.do(r))
+				r.Ack(do(r))
 			}
 			err = cl.FlushAcks(ctx)
 		}
 		return err
-	}, kgo.ShareGroup(workers), kgo.ConsumeTopics(jobs))
+	}, kgo.ShareGroup(group), kgo.ConsumeTopics(topic))
 }
 
 func (a *application) do(job *kgo.Record) kgo.AckStatus {

@@ -10,6 +10,7 @@
 //	producer ──▶ jobs ──▶ worker of a share group ──▶ a run in the ledger
 //	              ▲          │ rejects every third job, until it is sent back
 //	              └─ retry ─ dlq.jobs
+//	producer ──▶ reminders ──▶ worker of a share group with pauses, delays and order by key
 //
 // # The operator
 //
@@ -26,4 +27,5 @@
 //     once. It may skip that work only if the command names the group and its output.
 //   - No dead letter is sent back twice, and no job of an aborted transaction is sent back.
 //   - At the end, each job has run, unless a command has named the group of the queue in the same way.
+//   - No reminder comes early, without its pause or out of order (package waiting). At the end, each one is done.
 package operator

@@ -72,6 +72,8 @@ type result struct {
 	inputs, invoices map[string]int
 	// markers has the places of the markers of transactions.
 	markers map[place]bool
+	// reminders has their numbers, in the order of the log.
+	reminders []int
 }
 
 // ledger is the application's own database, which no fault reaches.

@@ -24,7 +24,7 @@ var (
 )
 
 func newHistory() *history {
-	h := &history{l: newLedger(), r: result{map[string]int{}, map[string]int{}, map[place]bool{}}}
+	h := &history{l: newLedger(), r: result{map[string]int{}, map[string]int{}, map[place]bool{}, nil}}
 	h.order = h.write(firstOrders, 5)
 	h.r.invoices[h.order] = 1
 	h.job = h.write(queue, 5)

@@ -18,6 +18,7 @@ import (
 
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/objstore/layout"
+	"chronik/test/check/waiting"
 )
 
 const (
@@ -29,7 +30,7 @@ const (
 )
 
 // Options describe the cluster of a run. Its nodes must make a point in time every few seconds, and must not create
-// topics on demand.
+// topics on demand. They must allow locks of waiting.Lock.
 type Options struct {
 	Machines Machines
 	Commands Commands
@@ -137,14 +138,16 @@ func (o *operator) step(what string, command func(context.Context) error) func()
 	return func() error { return o.repeat(what, command) }
 }
 
-// prepare creates the topics and the queue.
+// prepare creates the topics and the queues.
 func (o *operator) prepare(ctx context.Context) error {
 	return o.withClient(ctx, func(cl *kgo.Client) error {
-		for _, topic := range []string{orders, invoices, jobs, letters} {
+		for _, topic := range []string{orders, invoices, jobs, letters, reminders} {
 			n, settings := int32(1), map[string]*string{"segment.bytes": new("16384")}
 			switch topic {
 			case orders, invoices:
 				n = partitions
+			case reminders:
+				settings[waiting.TopicSetting] = new("true")
 			case letters:
 				settings["errors.deadletterqueue.group.enable"] = new("true")
 			}
@@ -153,22 +156,27 @@ func (o *operator) prepare(ctx context.Context) error {
 				return err
 			}
 		}
-		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
-			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: workers,
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-				{Name: "share.auto.offset.reset", Value: new("earliest")},
-				{Name: "share.record.lock.duration.ms", Value: new("15000")},
-				{Name: "errors.deadletterqueue.topic.name", Value: new(letters)},
-				{Name: "errors.deadletterqueue.copy.record.enable", Value: new("true")},
-			},
-		}}
-		resp, err := req.RequestWith(ctx, cl)
-		if err != nil {
-			return err
-		}
-		return kerr.ErrorForCode(resp.Resources[0].ErrorCode)
+		return errors.Join(alterGroup(ctx, cl, reminders, waiting.GroupSettings()), alterGroup(ctx, cl, workers, [][2]string{
+			{"share.auto.offset.reset", "earliest"},
+			{"share.record.lock.duration.ms", "15000"},
+			{"errors.deadletterqueue.topic.name", letters},
+			{"errors.deadletterqueue.copy.record.enable", "true"},
+		}))
 	})
+}
+
+func alterGroup(ctx context.Context, cl *kgo.Client, group string, settings [][2]string) error {
+	r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
+	for _, s := range settings {
+		r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: s[0], Value: &s[1]})
+	}
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = append(req.Resources, r)
+	resp, err := req.RequestWith(ctx, cl)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.Resources[0].ErrorCode)
 }
 
 // metadata returns the id, the nodes and the topics of the cluster.
@@ -240,7 +248,7 @@ func (o *operator) resting(program gate, f func() error) error {
 func (o *operator) withResult(f func(result) error) error {
 	var r result
 	read := o.step("read the topics", func(ctx context.Context) (err error) {
-		r, err = o.read(ctx, orders, invoices, jobs)
+		r, err = o.read(ctx, orders, invoices, jobs, reminders)
 		return err
 	})
 	return o.resting(o.ordering, func() error {
@@ -252,18 +260,23 @@ func (o *operator) withResult(f func(result) error) error {
 }
 
 func (o *operator) audit() error {
-	return o.withResult(func(r result) error { return o.ledger.judge(r, false) })
+	return o.withResult(func(r result) error {
+		if err := o.reminded.Check(r.reminders); err != nil && !errors.Is(err, waiting.ErrUnfinished) {
+			return err
+		}
+		return o.ledger.judge(r, false)
+	})
 }
 
 // finishJobs sends back the failed jobs until all have run.
 func (o *operator) finishJobs(r result) error {
-	o.Logf("the topics have %d inputs and %d invoices", len(r.inputs), len(r.invoices))
+	o.Logf("the topics have %d inputs, %d invoices and %d reminders", len(r.inputs), len(r.invoices), len(r.reminders))
 	var verdict error
 	err := o.repeat("finish the jobs", func(ctx context.Context) error {
 		err := o.sendBack(ctx)
 		time.Sleep(pause)
-		verdict = o.ledger.judge(r, true)
-		if errors.Is(verdict, errNeverRun) {
+		verdict = errors.Join(o.ledger.judge(r, true), o.reminded.Check(r.reminders))
+		if errors.Is(verdict, errNeverRun) || errors.Is(verdict, waiting.ErrUnfinished) {
 			return errors.Join(verdict, err)
 		}
 		return err

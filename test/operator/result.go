@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/test/check/waiting"
 )
 
 // withAdmin calls f with a new client, which knows nothing of earlier clusters and topics.
@@ -56,7 +58,7 @@ func (a *application) read(ctx context.Context, topics ...string) (result, error
 	if err != nil {
 		return found, err
 	}
-	return found, a.withClient(ctx, func(cl *kgo.Client) error {
+	err = a.withClient(ctx, func(cl *kgo.Client) error {
 		for len(ends) > 0 {
 			fetches := cl.PollFetches(ctx)
 			if err := errors.Join(fetches.Err(), ctx.Err()); err != nil {
@@ -71,12 +73,15 @@ func (a *application) read(ctx context.Context, topics ...string) (result, error
 		}
 		return nil
 	}, kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	return found, err
 }
 
-func (found result) add(r *kgo.Record) {
+func (found *result) add(r *kgo.Record) {
 	switch {
 	case r.Attrs.IsControl():
 		found.markers[placeOf(r)] = true
+	case r.Topic == reminders:
+		found.reminders = append(found.reminders, waiting.Number(r))
 	case r.Topic == invoices:
 		found.invoices[string(r.Key)]++
 	case letterOf(r) == "":

@@ -33,7 +33,7 @@ var exceptions = []exception{
 	{"test/cluster/nodes", "RecoveryStorm", inCI, "make long WHAT=recovery"},
 	{"test/compat/groups", "OneKill", inCI, "make compat"},
 	{"test/compat/peers", "Decisions|Unserved", inCI, "make compat"},
-	{"test/compat/queues", "LeaderIsKilled", inCI, "make compat"},
+	{"test/compat/queues", "LeaderIsKilled|WaitingJobs", inCI, "make compat"},
 	{"test/compat/schemas", "Clients", inCI, "make compat"},
 	{"test/compat/streams", "Kills", inCI, "make compat"},
 

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/test/check/waiting"
 )
 
 // queue is a topic with one partition, and a share group of the same name with two workers. The judge's lock guards
@@ -32,6 +34,9 @@ type queue struct {
 	pause     time.Duration
 	lastBegin time.Time
 	workers   []*worker
+	// waiting judges the deliveries of a queue whose jobs wait, and is nil for the others. stored has their numbers.
+	waiting *waiting.Judge
+	stored  []int
 }
 
 func (q *queue) sent() int64 { return int64(len(q.checksums)) }
@@ -94,6 +99,9 @@ func (j *judge) apply(words []string) error {
 	if err != nil {
 		return err
 	}
+	if w.waiting != nil && verb != "begins" {
+		return nil
+	}
 	switch verb {
 	case "polled":
 		w.largest = max(w.largest, int(number))
@@ -101,7 +109,8 @@ func (j *judge) apply(words []string) error {
 			return fmt.Errorf("the limit is %d", w.allowed)
 		}
 	case "begins":
-		return w.begins(number, words[3])
+		count, err := strconv.Atoi(words[4])
+		return errors.Join(err, w.begins(number, words[3], count))
 	case "confirmed":
 		w.confirmed[number] = true
 	case "refused":
@@ -115,9 +124,13 @@ func (j *judge) apply(words []string) error {
 }
 
 // begins permits a second run only for a job that was in work when its leader failed.
-func (w *worker) begins(offset int64, sum string) error {
+func (w *worker) begins(offset int64, sum string, count int) error {
 	if offset >= w.sent() || sum != w.checksums[offset] {
 		return errors.New("this is not the job that was written")
+	}
+	if w.waiting != nil {
+		w.waiting.Delivered(int(offset), count)
+		return nil
 	}
 	now := time.Now()
 	if w.old > 0 {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
+	"chronik/test/check/waiting"
 )
 
 // A program runs workers, and has no opinion on their results. Its arguments are the addresses of the nodes, the limit
@@ -25,10 +26,10 @@ import (
 //	start QUEUE NAME LIBRARY    QUEUE is the name of the topic and of the share group
 //	finish QUEUE                a job with the value "long" lasts until this command; all others end at once
 //
-// The events are lines that begin with "> NAME":
+// A job with the value "fails" is released at its first delivery. The events are lines that begin with "> NAME":
 //
 //	polled NUMBER
-//	begins OFFSET CHECKSUM      the CRC-32 of the key, the value and the values of the headers.
+//	begins OFFSET CHECKSUM N    the CRC-32 of the key, the value and the values of the headers, and the delivery count.
 //	                            All jobs of a poll begin at once, because the worker has their locks from then on
 //	confirmed OFFSET            the leader has confirmed that the job is accepted
 //	refused OFFSET REASON       an acknowledgement or a renewal has failed
@@ -151,9 +152,13 @@ func (w *franzWorker) run(ctx context.Context) {
 		}
 		w.event("polled %d", fetches.NumRecords())
 		for _, job := range fetches.Records() {
-			w.event("begins %d %s", job.Offset, checksum(job))
+			w.event("begins %d %s %d", job.Offset, checksum(job), job.DeliveryCount())
 		}
 		for _, job := range fetches.Records() {
+			if string(job.Value) == waiting.Failing && job.DeliveryCount() == 1 {
+				w.send(ctx, job, kgo.AckRelease)
+				continue
+			}
 			for !w.work(ctx, job) {
 				w.send(ctx, job, kgo.AckRenew)
 			}

@@ -40,8 +40,9 @@ def work(queue, name):
             if job.error():
                 raise KafkaException(job.error())
             content = job.key() + job.value() + b"".join(value for _, value in job.headers())
-            event(name, "begins", job.offset(), zlib.crc32(content))
-            consumer.acknowledge(job, AcknowledgeType.ACCEPT)
+            event(name, "begins", job.offset(), zlib.crc32(content), job.delivery_count())
+            fails = job.value() == b"fails" and job.delivery_count() == 1
+            consumer.acknowledge(job, AcknowledgeType.RELEASE if fails else AcknowledgeType.ACCEPT)
         (error,) = consumer.commit_sync().values()  # the queue has one partition
         for job in jobs:
             event(name, *(("refused", job.offset(), error) if error else ("confirmed", job.offset())))

@@ -32,7 +32,11 @@ public class Workers {
         CRC32 sum = new CRC32();
         sum.update((job.key() + job.value()).getBytes(StandardCharsets.UTF_8));
         job.headers().forEach(header -> sum.update(header.value()));
-        event("begins " + job.offset() + " " + sum.getValue());
+        event("begins " + job.offset() + " " + sum.getValue() + " " + job.deliveryCount().orElseThrow());
+    }
+
+    static boolean fails(ConsumerRecord<String, String> job) {
+        return job.value().equals("fails") && job.deliveryCount().orElseThrow() == 1;
     }
 
     Map<String, Object> settings() {
@@ -69,6 +73,10 @@ public class Workers {
                 if (!renewed.remove(job)) begins(job);
             }
             for (ConsumerRecord<String, String> job : jobs) {
+                if (fails(job)) {
+                    consumer.acknowledge(job, AcknowledgeType.RELEASE);
+                    continue;
+                }
                 boolean done = work(job);
                 consumer.acknowledge(job, done ? AcknowledgeType.ACCEPT : AcknowledgeType.RENEW);
                 if (!done) renewed.add(job);
@@ -102,6 +110,10 @@ public class Workers {
         ExecutorService thread = Executors.newSingleThreadExecutor(); // the container sends renewals only between calls
         properties.setMessageListener((AcknowledgingShareConsumerAwareMessageListener<String, String>) (job, ack, c) -> {
             begins(job);
+            if (fails(job)) {
+                ack.release();
+                return;
+            }
             thread.execute(failing(() -> {
                 while (!work(job)) ack.renew();
                 ack.acknowledge();

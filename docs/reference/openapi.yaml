@@ -70,6 +70,8 @@ tags:
     description: Checks for load balancers and for monitoring.
   - name: Cluster
     description: Nodes, replicas, and the moves between them.
+  - name: Upgrades
+    description: Keep the present formats, so that an upgrade can be undone. docs/upgrading.md has the steps.
   - name: Topics
     description: docs/reference/topic-settings.md lists their settings.
   - name: Records
@@ -78,12 +80,16 @@ tags:
     description: Consumer groups and share groups. docs/reference/group-settings.md lists their settings.
   - name: Transactions
     description: Find and end the transactions for which consumers wait.
+  - name: Clients
+    description: See who uses the cluster, and slow a client down.
   - name: Backups
     description: Checkpoints on the disks of the nodes, and backups in the object store. The paths and the JSON call both snapshots.
   - name: Mirrors
     description: Copy the topics of another cluster, the source, and take them over. docs/migrating.md has the steps.
   - name: Security
     description: Logins, users, ACLs and quotas. Until the ACL mode is `on`, only superusers can change users and ACLs.
+  - name: Debugging
+    description: The parts of a debug bundle, and the log level. docs/troubleshooting.md has the commands.
   - name: Console and profiles
     description: Pages for people.
 paths:
@@ -568,6 +574,69 @@ paths:
           content:
             application/json:
               schema: {$ref: '#/components/schemas/Release'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/upgrade:
+    get:
+      tags: [Upgrades]
+      operationId: getClusterUpgrade
+      summary: Gets the release of each node, and says whether the nodes can go back to an earlier one
+      description: 'Permission: Describe on the cluster.'
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Upgrade'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/upgrade/hold:
+    post:
+      tags: [Upgrades]
+      operationId: postClusterUpgradeHold
+      summary: Keeps the cluster at the formats of the oldest release that a node runs
+      description: |-
+        All nodes must answer.
+
+        Permission: Alter on the cluster.
+      parameters:
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Upgrade'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/upgrade/finalize:
+    post:
+      tags: [Upgrades]
+      operationId: postClusterUpgradeFinalize
+      summary: Ends the hold, so that the nodes may write new formats
+      description: |-
+        All nodes must answer, and be upgraded.
+
+        Permission: Alter on the cluster.
+      parameters:
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Upgrade'}
         "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
@@ -1322,6 +1391,10 @@ paths:
           description: The name of the consumer group or share group.
           required: true
           schema: {type: string}
+        - name: decode
+          in: query
+          description: Add the JSON of keys and values that have a schema.
+          schema: {type: boolean}
         - name: handled
           in: query
           description: Also list the letters that were sent back or dismissed.
@@ -1333,6 +1406,10 @@ paths:
         - name: topic
           in: query
           description: The dead-letter topic, if it is not the group's present one.
+          schema: {type: string}
+        - name: where
+          in: query
+          description: Plain text, or conditions such as `status = PAID and total > 990`. docs/search.md describes them.
           schema: {type: string}
       responses:
         "200":
@@ -1629,6 +1706,128 @@ paths:
             application/json:
               schema: {$ref: '#/components/schemas/PendingGroups'}
         "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/clients:
+    get:
+      tags: [Clients]
+      operationId: getClients
+      summary: Lists the Kafka clients of all nodes, and those that have left in the last ten minutes
+      description: |-
+        It names only the topics and groups that the user may describe.
+
+        Permission: Describe on the cluster.
+      parameters:
+        - name: address
+          in: query
+          description: Only this IP address.
+          schema: {type: string}
+        - name: client_id
+          in: query
+          description: Only client ids that contain this text.
+          schema: {type: string}
+        - name: group
+          in: query
+          description: Only clients that use this group.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: The highest number of clients in the answer.
+          schema: {type: integer, minimum: 1, maximum: 10000, default: 100}
+        - name: request
+          in: query
+          description: Only clients that have sent this kind of request, such as `OffsetCommit`. Requests and errors are those of the kind.
+          schema: {type: string}
+        - name: sort
+          in: query
+          description: 'The order: `requests` (the default), `in`, `out`, `errors`, `connections`, `new` or `name`.'
+          schema: {type: string}
+        - name: topic
+          in: query
+          description: Only writers and readers of this topic. Bytes are those of the topic.
+          schema: {type: string}
+        - name: user
+          in: query
+          description: Only this user. Clients without a login have the user `ANONYMOUS`.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ClientList'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/quotas:
+    post:
+      tags: [Clients]
+      operationId: postQuotas
+      summary: Sets limits of a user, a client id, both, or an IP address
+      description: |-
+        Other limits stay. Each node applies them to its own clients. The name `*` stands for each one without a quota of its own.
+
+        Permission: AlterConfigs on the cluster.
+      parameters:
+        - name: client_id
+          in: query
+          description: The client id.
+          schema: {type: string}
+        - name: connections
+          in: query
+          description: The connections that the IP address may open a second.
+          schema: {type: string}
+        - name: consume
+          in: query
+          description: The bytes that consumers may receive a second.
+          schema: {type: string}
+        - name: dry_run
+          in: query
+          description: Check the request and show its result, but change nothing.
+          schema: {type: boolean}
+        - name: ip
+          in: query
+          description: The IP address.
+          schema: {type: string}
+        - name: partitions
+          in: query
+          description: The partitions that clients may create and delete a second.
+          schema: {type: string}
+        - name: processor
+          in: query
+          description: The working time for requests, in percent of one core.
+          schema: {type: string}
+        - name: produce
+          in: query
+          description: The bytes that producers may send a second, such as `10MB`.
+          schema: {type: string}
+        - name: user
+          in: query
+          description: The name of the user.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Quota'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+    get:
+      tags: [Security]
+      operationId: getQuotas
+      summary: Lists the quotas
+      description: 'Permission: DescribeConfigs on the cluster.'
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/QuotaList'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
@@ -2726,6 +2925,42 @@ paths:
               schema: {$ref: '#/components/schemas/Login'}
         "401": {$ref: "#/components/responses/NoLogin"}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/permissions:
+    get:
+      tags: [Security]
+      operationId: getPermissions
+      summary: Lists the changes for which the user lacks a permission
+      description: |-
+        The console disables their buttons. If a name is left out, a permission on any resource of that type is enough. The request is not recorded as a refusal.
+
+        Permission: any login.
+      parameters:
+        - name: group
+          in: query
+          description: Their group.
+          schema: {type: string}
+        - name: subject
+          in: query
+          description: The subject that would get a schema.
+          schema: {type: string}
+        - name: topic
+          in: query
+          description: The topic that the changes are about.
+          schema: {type: string}
+        - name: transactional_id
+          in: query
+          description: The id whose transaction would be aborted.
+          schema: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Permissions'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/logout:
     post:
       tags: [Security]
@@ -2941,18 +3176,81 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
-  /v1/quotas:
+  /v1/debug/files/{file}:
     get:
-      tags: [Security]
-      operationId: getQuotas
-      summary: Lists the quotas
-      description: 'Permission: DescribeConfigs on the cluster.'
+      tags: [Debugging]
+      operationId: getDebugFilesFile
+      summary: Gets a file of a node for `chronik debug bundle`
+      description: |-
+        The files have no secrets and no records. They are for people, so their form may change in each release.
+
+        Permission: a superuser.
+      parameters:
+        - name: file
+          in: path
+          description: One of `node.json`, `settings.json`, `host.txt` and `log.txt`.
+          required: true
+          schema: {type: string}
+        - name: node
+          in: query
+          description: Ask this node over the connections between the nodes. The default is the node that gets the request.
+          schema: {type: integer, minimum: 1, maximum: 2147483647}
+      responses:
+        "200": {description: The file., content: {text/plain: {}}}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+  /v1/debug/log-level:
+    get:
+      tags: [Debugging]
+      operationId: getDebugLogLevel
+      summary: Gets the level of a node's log
+      description: 'Permission: Describe on the cluster.'
+      parameters:
+        - name: node
+          in: query
+          description: Ask this node over the connections between the nodes. The default is the node that gets the request.
+          schema: {type: integer, minimum: 1, maximum: 2147483647}
       responses:
         "200":
           description: Success.
           content:
             application/json:
-              schema: {$ref: '#/components/schemas/QuotaList'}
+              schema: {$ref: '#/components/schemas/LogLevel'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
+    post:
+      tags: [Debugging]
+      operationId: postDebugLogLevel
+      summary: Changes the level of a node's log for a time
+      description: |-
+        It needs no majority. A restart ends the change.
+
+        Permission: Alter on the cluster.
+      parameters:
+        - name: level
+          in: query
+          description: '`debug`, `info`, `warn` or `error`. `reset` goes back to the setting `log.level` at once.'
+          required: true
+          schema: {type: string}
+        - name: node
+          in: query
+          description: Ask this node over the connections between the nodes. The default is the node that gets the request.
+          schema: {type: integer, minimum: 1, maximum: 2147483647}
+        - name: seconds
+          in: query
+          description: The time after which the level goes back.
+          schema: {type: integer, minimum: 1, maximum: 86400, default: 900}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/LogLevel'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
@@ -3407,6 +3705,66 @@ components:
         object_store:
           description: '`object_store` is absent if the node has none.'
           $ref: '#/components/schemas/ObjectStore'
+    ClientList:
+      description: ClientList has the Kafka clients of the cluster.
+      type: object
+      required: [clients, matching]
+      properties:
+        clients: {type: [array, "null"], items: {$ref: '#/components/schemas/KafkaClient'}}
+        matching:
+          description: '`matching` is the number of clients before the limit.'
+          type: integer
+          format: int64
+        missing:
+          description: '`missing` has the nodes whose clients are not in the list.'
+          type: array
+          items: {$ref: '#/components/schemas/MissingNode'}
+    ClientProblem:
+      description: ClientProblem is a problem that one node has with what clients create.
+      type: object
+      required: [subject, kind, level, text]
+      properties:
+        subject:
+          description: '`subject` is equal on nodes that have the same problem.'
+          type: string
+        kind:
+          description: a fixed name for programs
+          type: string
+        level: {$ref: '#/components/schemas/Level'}
+        text: {type: string}
+        advice: {type: string}
+        nodes:
+          description: '`nodes` and `groups` are those that have the problem.'
+          type: array
+          items: {type: integer, format: int32}
+        groups: {type: array, items: {type: string}}
+    ClientRequests:
+      description: ClientRequests has a client's requests of one kind.
+      type: object
+      required: [kind, requests, errors]
+      properties:
+        kind: {type: string}
+        requests: {$ref: '#/components/schemas/Count'}
+        errors: {$ref: '#/components/schemas/Count'}
+        last_error:
+          description: '`last_error` is Kafka''s name of the last error.'
+          type: string
+        last_error_seconds:
+          description: '`last_error_seconds` is the time since then.'
+          type: integer
+          format: int64
+    ClientTopic:
+      description: ClientTopic has what a client has written to a topic, or read from it.
+      type: object
+      required: [topic, bytes, records, idle_seconds]
+      properties:
+        topic: {type: string}
+        bytes: {$ref: '#/components/schemas/Count'}
+        records: {$ref: '#/components/schemas/Count'}
+        idle_seconds:
+          description: '`idle_seconds` is the time since the last response about the topic.'
+          type: integer
+          format: int64
     CloneProgress:
       description: CloneProgress is the progress of a partition whose remote segments are copied from another folder of the store.
       type: object
@@ -3532,6 +3890,9 @@ components:
         meta_index: {type: integer, format: uint64}
         nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/Node'}}
         topics: {type: [array, "null"], items: {$ref: '#/components/schemas/ClusterTopic'}}
+        cluster_name:
+          description: '`cluster_name` is the setting cluster.name of the node that answers.'
+          type: string
         omitted_partitions:
           description: '`omitted_partitions` is the number of partitions, if the topics are left out because of max_partitions.'
           type: integer
@@ -3558,6 +3919,9 @@ components:
           description: '`restored_topics` are the topics that are held after their own restore, until they are released.'
           type: array
           items: {type: string}
+        upgrade_hold:
+          description: '`upgrade_hold` is absent unless an operator holds the upgrade.'
+          $ref: '#/components/schemas/UpgradeHold'
         starting:
           description: '`starting` is the step of the start that the answering node waits for. It is empty when clients are served.'
           type: string
@@ -3729,6 +4093,13 @@ components:
     ConfigSource:
       type: string
       enum: [cluster, default, group, node, topic]
+    Count:
+      description: Count is a sum since the nodes first saw a client, with its rate in about the last ten seconds.
+      type: object
+      required: [total, per_second]
+      properties:
+        total: {type: integer, format: int64}
+        per_second: {type: number}
     Counts:
       description: Counts are the requests to the object store by kind, including failed ones, and the bytes that successful ones moved.
       type: object
@@ -3773,7 +4144,7 @@ components:
     DeadLetter:
       description: DeadLetter stands for a job that a share group has given up.
       type: object
-      required: [id, time, topic, partition, offset, tries, rejected, handled, key, value]
+      required: [id, time, topic, partition, offset, tries, rejected, handled, key, value, key_bytes, value_bytes]
       properties:
         id:
           description: '`id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17.'
@@ -3805,6 +4176,15 @@ components:
           type: [string, "null"]
           contentEncoding: base64
         value: {type: [string, "null"], contentEncoding: base64}
+        key_bytes:
+          description: '`key_bytes` and `value_bytes` are their full lengths.'
+          type: integer
+          format: int64
+        value_bytes: {type: integer, format: int64}
+        key_decoded:
+          description: '`key_decoded` and `value_decoded` are absent unless decoding is wanted, and for bytes without the id of a schema.'
+          $ref: '#/components/schemas/Decoded'
+        value_decoded: {$ref: '#/components/schemas/Decoded'}
     DeadLetters:
       description: DeadLetters has the dead letters of a share group.
       type: object
@@ -4145,6 +4525,43 @@ components:
           description: '`problems` tell what is wrong with a Streams group or with the dead letters of a share group, and what to do.'
           type: array
           items: {type: string}
+        events:
+          description: '`events` is absent if the coordinator does not tell them.'
+          $ref: '#/components/schemas/GroupEvents'
+    GroupEvent:
+      description: GroupEvent is the beginning of a rebalance, or a request to shut down. Its texts are cut after 255 bytes.
+      type: object
+      required: [time, generation, reason]
+      properties:
+        time: {type: string, format: date-time}
+        generation:
+          description: '`generation` is the generation or group epoch to which it leads.'
+          type: integer
+          format: int32
+        reason: {type: string}
+        member:
+          description: '`member`, `client_id` and `host` are empty if no member has caused it.'
+          type: string
+        client_id: {type: string}
+        host: {type: string}
+        client_reason:
+          description: '`client_reason` is the client''s own text (KIP-800). Only the classic protocol has one.'
+          type: string
+    GroupEvents:
+      description: GroupEvents is the recent past of a group, as far as its present coordinator has seen it.
+      type: object
+      properties:
+        rebalances:
+          description: '`rebalances` are the last ten, the newest first.'
+          type: array
+          items: {$ref: '#/components/schemas/GroupEvent'}
+        shutdown:
+          description: '`shutdown` is the last request of a member to stop its Streams application.'
+          $ref: '#/components/schemas/GroupEvent'
+        removed_unread:
+          description: '`removed_unread` has the topics that have lost records before the group read them.'
+          type: array
+          items: {$ref: '#/components/schemas/RemovedUnread'}
     GroupKind:
       type: string
       enum: [classic, consumer, share, streams]
@@ -4286,6 +4703,59 @@ components:
         tls: {type: boolean}
         client_id: {type: string}
         seen: {type: string, format: date-time}
+    KafkaClient:
+      description: KafkaClient is the sum of all connections with one user, address and client id.
+      type: object
+      required: [user, address, client_id, nodes, connections, opened, idle_seconds, bytes_in, bytes_out, requests, errors, throttled]
+      properties:
+        user: {type: string}
+        address:
+          description: '`address` is an IP address, or "local" for the socket in the data directory.'
+          type: string
+        client_id: {type: string}
+        pattern:
+          description: '`pattern` is set if the entry stands for many clients. A `*` replaces the parts in which their names differ.'
+          type: boolean
+        library:
+          description: '`library` is the name and version of the client''s software, if it tells them.'
+          type: string
+        rack:
+          description: '`rack` is the `client.rack` of a consumer.'
+          type: string
+        nodes: {type: [array, "null"], items: {type: integer, format: int32}}
+        connections:
+          description: '`connections` is the number of open connections.'
+          type: integer
+          format: int64
+        opened:
+          description: '`opened` counts new connections.'
+          $ref: '#/components/schemas/Count'
+        idle_seconds:
+          description: '`idle_seconds` is the time since the last response or new connection.'
+          type: integer
+          format: int64
+        bytes_in: {$ref: '#/components/schemas/Count'}
+        bytes_out: {$ref: '#/components/schemas/Count'}
+        requests: {$ref: '#/components/schemas/Count'}
+        errors:
+          description: '`errors` counts the responses with at least one error.'
+          $ref: '#/components/schemas/Count'
+        throttled:
+          description: '`throttled` counts the responses after which the client had to pause for a quota.'
+          $ref: '#/components/schemas/Count'
+        kinds:
+          description: '`kinds` has the requests by kind, the most frequent first.'
+          type: array
+          items: {$ref: '#/components/schemas/ClientRequests'}
+        writes: {type: array, items: {$ref: '#/components/schemas/ClientTopic'}}
+        reads: {type: array, items: {$ref: '#/components/schemas/ClientTopic'}}
+        groups: {type: array, items: {type: string}}
+        more_topics:
+          description: '`more_topics` is set if the client has used more topics than a node remembers.'
+          type: boolean
+        more_groups:
+          description: '`more_groups` is set if the client has used more groups than a node remembers.'
+          type: boolean
     LagHistory:
       description: LagHistory has the recent lag of consumer groups and share groups.
       type: object
@@ -4360,13 +4830,27 @@ components:
           description: as in kafka.security
           type: string
         client_cert: {type: string}
+    LogLevel:
+      description: LogLevel is the level of a node's log.
+      type: object
+      required: [node, level, configured, seconds_left]
+      properties:
+        node: {type: integer, format: int32}
+        level: {type: string}
+        configured:
+          description: '`configured` is the setting log.level.'
+          type: string
+        seconds_left:
+          description: '`seconds_left` is the time until the level goes back to that setting. It is 0 if the level is not changed.'
+          type: integer
+          format: int32
     Login:
       description: Login describes the user of a request.
       type: object
       required: [required]
       properties:
         required:
-          description: '`required` is false unless admin.security is users. Then the other fields are empty.'
+          description: '`required` is false unless admin.security is users. Then the fields about the user are empty.'
           type: boolean
         user: {type: string}
         superuser: {type: boolean}
@@ -4374,6 +4858,9 @@ components:
           description: '`session` is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token.'
           type: boolean
         until: {type: string, format: date-time}
+        cluster_name:
+          description: '`cluster_name` is the setting cluster.name of the node.'
+          type: string
     Maintenance:
       description: Maintenance is a time in which other nodes lead in the place of a node. Only an operator ends it.
       type: object
@@ -4633,6 +5120,13 @@ components:
           description: '`details` has each partition, if the request asks for them.'
           type: array
           items: {$ref: '#/components/schemas/MirrorPartition'}
+    MissingNode:
+      description: MissingNode is a node that has not answered, or has an older release.
+      type: object
+      required: [node, error]
+      properties:
+        node: {type: integer, format: int32}
+        error: {type: string}
     MissingQuorum:
       description: MissingQuorum is a Raft group whose majority the answering node cannot reach.
       type: object
@@ -4865,6 +5359,20 @@ components:
         kafka: {type: string}
         admin: {type: string}
         rack: {type: string}
+    NodeRelease:
+      description: NodeRelease is the release that a node runs.
+      type: object
+      required: [node, generation]
+      properties:
+        node: {type: integer, format: int32}
+        version: {type: string}
+        generation:
+          description: '`generation` is a number that rises with each release that has new formats. It is 0 before release 0.6.1.'
+          type: integer
+          format: int64
+        error:
+          description: '`error` is the reason why the node has not answered.'
+          type: string
     NodeState:
       type: string
       enum: [up, starting, unreachable, unknown]
@@ -5076,6 +5584,15 @@ components:
     Permission:
       type: string
       enum: [Allow, Deny]
+    Permissions:
+      description: Permissions has the changes that a user may not make.
+      type: object
+      required: [refused]
+      properties:
+        refused:
+          description: '`refused` has the missing permission for each such POST operation, by its name, such as DeleteTopic.'
+          type: [object, "null"]
+          additionalProperties: {type: string}
     Plan:
       description: Plan has the changes that drain a node or change a replication factor.
       type: object
@@ -5134,10 +5651,10 @@ components:
     Queue:
       description: Queue counts the jobs of a share group. A job is a record. Each number is -1 if it is unknown.
       type: object
-      required: [waiting, in_work, retried, given_up, unwritten_dead_letters, oldest_seconds]
+      required: [waiting, in_work, retried, given_up, unwritten_dead_letters, oldest_seconds, delayed]
       properties:
         waiting:
-          description: '`waiting` is the number of jobs that are not finished, and that no member has.'
+          description: '`waiting` is the number of jobs that are not finished or delayed, and that no member has.'
           type: integer
           format: int64
         in_work:
@@ -5145,7 +5662,7 @@ components:
           type: integer
           format: int64
         retried:
-          description: '`retried` is the number of jobs, waiting or in work, of which a delivery has failed.'
+          description: '`retried` is the number of jobs, waiting, delayed or in work, of which a delivery has failed.'
           type: integer
           format: int64
         given_up:
@@ -5157,8 +5674,12 @@ components:
           type: integer
           format: int64
         oldest_seconds:
-          description: '`oldest_seconds` is the age of the first job that is not finished, by its timestamp. It is 0 if there is none.'
+          description: '`oldest_seconds` is the age of the first job that waits or is in work, since its timestamp or the end of its delay. It is 0 if there is none.'
           type: number
+        delayed:
+          description: '`delayed` is the number of jobs whose time has not come, or that pause between two tries.'
+          type: integer
+          format: int64
     Quota:
       description: Quota has the limits of clients. "*" stands for each name that has no quota of its own.
       type: object
@@ -5335,6 +5856,17 @@ components:
         removed:
           description: always true
           type: boolean
+    RemovedUnread:
+      description: RemovedUnread counts the records of a topic that were removed before a group had committed or finished them.
+      type: object
+      required: [topic, records, time]
+      properties:
+        topic: {type: string}
+        records: {type: integer, format: int64}
+        time:
+          description: '`time` is when the number last rose.'
+          type: string
+          format: date-time
     ReplacedTopic:
       description: ReplacedTopic is a topic that a client has created after its predecessor was deleted.
       type: object
@@ -5493,6 +6025,10 @@ components:
           description: '`group_problems` are those that this node has found in groups.'
           type: array
           items: {$ref: '#/components/schemas/GroupProblem'}
+        client_problems:
+          description: '`client_problems` name the clients that create too much on this node.'
+          type: array
+          items: {$ref: '#/components/schemas/ClientProblem'}
         hanging_transactions:
           description: '`hanging_transactions` are those that this node coordinates and that should have ended, at most 100 of them.'
           type: array
@@ -5618,7 +6154,7 @@ components:
     RetriedLetter:
       description: RetriedLetter says what has become of a letter.
       type: object
-      required: [id, time, topic, partition, offset, tries, rejected, handled, key, value, new_offset]
+      required: [id, time, topic, partition, offset, tries, rejected, handled, key, value, key_bytes, value_bytes, new_offset]
       properties:
         id:
           description: '`id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17.'
@@ -5650,6 +6186,15 @@ components:
           type: [string, "null"]
           contentEncoding: base64
         value: {type: [string, "null"], contentEncoding: base64}
+        key_bytes:
+          description: '`key_bytes` and `value_bytes` are their full lengths.'
+          type: integer
+          format: int64
+        value_bytes: {type: integer, format: int64}
+        key_decoded:
+          description: '`key_decoded` and `value_decoded` are absent unless decoding is wanted, and for bytes without the id of a schema.'
+          $ref: '#/components/schemas/Decoded'
+        value_decoded: {$ref: '#/components/schemas/Decoded'}
         new_offset:
           description: '`new_offset` is the offset of the new job in the same partition; -1 if nothing was sent.'
           type: integer
@@ -6239,6 +6784,41 @@ components:
         doubt:
           description: '`doubt` says why this is no safe evidence that clients cannot reach the node. It is empty if the evidence is safe.'
           type: string
+    Upgrade:
+      description: Upgrade says how far the upgrade of a cluster is, and whether it can be undone.
+      type: object
+      required: [nodes, can_go_back_to, text, changed]
+      properties:
+        nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/NodeRelease'}}
+        hold:
+          description: '`hold` is absent if new formats begin by themselves.'
+          $ref: '#/components/schemas/UpgradeHold'
+        can_go_back_to:
+          description: '`can_go_back_to` is the oldest release that is certain to read all data. It is empty if that is not known.'
+          type: string
+        text:
+          description: '`text` explains this to people.'
+          type: string
+        changed:
+          description: '`changed` is set if the request has begun or ended a hold, or would do so.'
+          type: boolean
+        dry_run: {type: boolean}
+    UpgradeHold:
+      description: UpgradeHold keeps the nodes from writing formats that an earlier release cannot read. Only an operator ends it.
+      type: object
+      required: [release, since, seconds]
+      properties:
+        release:
+          description: '`release` is the one whose formats the nodes keep.'
+          type: string
+        since: {type: string, format: date-time}
+        seconds:
+          description: since then
+          type: integer
+          format: int64
+        late:
+          description: '`late` is set if some nodes had a newer release already when the hold began.'
+          type: boolean
     User:
       description: User is a user with a password, or a superuser.
       type: object

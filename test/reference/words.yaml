@@ -137,6 +137,9 @@ sections:
   - name: Cluster
     file: cluster.go
     description: Nodes, replicas, and the moves between them.
+  - name: Upgrades
+    file: upgrade.go
+    description: Keep the present formats, so that an upgrade can be undone. docs/upgrading.md has the steps.
   - name: Topics
     file: topics.go
     description: docs/reference/topic-settings.md lists their settings.

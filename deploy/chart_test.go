@@ -136,7 +136,7 @@ func TestChartAlerts(t *testing.T) {
 	if len(groups) != 1 || len(groups[0].Rules) < 20 {
 		t.Fatalf("the rules are %v", groups)
 	}
-	scoped := regexp.MustCompile(`\w+\{job="east",namespace="data"(,(state|kind|result|cause)=~?"[^"]*")?\}`)
+	scoped := regexp.MustCompile(`\w+\{job="east",namespace="data"(,(state|kind|result|cause|action)(=|=~|!=)"[^"]*")?\}`)
 	unscoped := regexp.MustCompile(`[{}]|\b(up|[a-z]+_\w+)\b([^(]|$)`) // only functions are followed by a parenthesis
 	for _, r := range groups[0].Rules {
 		if unscoped.MatchString(scoped.ReplaceAllString(r.Expr, "")) {

@@ -4,11 +4,14 @@
 - node.rack
 - node.memory
 - node.max_replicas
+- node.max_producer_ids
 - node.scrub_interval
 - node.container
 - kafka.listen
 - kafka.advertised
 - kafka.max_connections
+- kafka.max_connections_per_ip
+- kafka.max_connections_per_ip_overrides
 - kafka.max_fetch_sessions
 - kafka.yield_bytes_per_second
 - kafka.security
@@ -37,6 +40,7 @@
 - oauth.audience
 - oauth.keys
 - oauth.principal
+- cluster.name
 - cluster.peers
 - cluster.replication_factor
 - cluster.min_insync_replicas
@@ -64,6 +68,7 @@
 - raftlog.write_once_bytes
 - group.partitions
 - group.offsets_retention
+- group.max_memory
 - group.initial_rebalance_delay
 - group.min.session.timeout.ms
 - group.max.session.timeout.ms
@@ -116,6 +121,7 @@
 - txn.partitions
 - txn.max_timeout
 - txn.id_retention
+- txn.max_memory
 - topic.auto_create
 - topic.default_partitions
 - topic.retention

@@ -1,4 +1,4 @@
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Current, readAddress } from "./address";
 import { type Loaded, items, useLoaded } from "./api";
 import { Cluster } from "./cluster";
@@ -165,7 +165,8 @@ function Bar(props: { current?: Page; overview: Loaded<Overview>; login: Login }
 function More(props: { current: boolean; children: preact.ComponentChildren }) {
   const [open, setOpen] = useState(false);
   const button = useRef<HTMLButtonElement>(null);
-  useEffect(() => {
+  // useEffect would run after the menu is shown, and miss a quick click.
+  useLayoutEffect(() => {
     if (!open) return;
     const end = new AbortController();
     addEventListener("click", (e) => button.current?.contains(e.target as Node) || setOpen(false), { signal: end.signal });

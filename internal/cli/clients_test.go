@@ -19,7 +19,7 @@ func TestClients(t *testing.T) {
 	}
 	o.shows("clients -o wide", "shop ANONYMOUS 127.", `"red\x1b[31m"`, "LAST ERROR")
 	o.shows("clients --topic sales --limit 1", "1 of 3 clients")
-	o.shows("clients --client-id shop --details", "sales writer", "chronik quota set --client-id shop --produce")
+	o.shows("clients --client-id shop --details", "sales writer", "chronik quota set --client-id shop --pro")
 	o.shows("clients --client-id * --details", "chronik quota set --ip 127.")
 	o.shows("clients --user anna", "no client matches")
 	o.shows("topic describe sales", "shop ANONYMOUS", "writer", `"red\x1b[31m"`)

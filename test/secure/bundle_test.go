@@ -76,7 +76,7 @@ func wantTexts(t *testing.T, files map[string]string, name string, texts ...stri
 // encodings returns the forms that a secret has within a longer text that was encoded.
 func encodings(secret string) []string {
 	b := []byte(secret)
-	all := []string{secret, hex.EncodeToString(b), fmt.Sprintf("% x", b), strings.Trim(fmt.Sprint(b), "[]")}
+	all := []string{secret, hex.EncodeToString(b), fmt.Sprintf("% x", b), strings.Trim(fmt.Sprintf("%d", b), "[]")}
 	for skipped := range 3 {
 		whole := b[skipped:][:(len(b)-skipped)/3*3]
 		all = append(all, base64.StdEncoding.EncodeToString(whole), base64.URLEncoding.EncodeToString(whole))

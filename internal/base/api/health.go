@@ -72,8 +72,9 @@ type ClientProblem struct {
 
 // Kinds of a ClientProblem.
 const (
-	ClientFlood = "client_flood" // a client creates too many groups, ids, connections or log lines
-	ClientLimit = "client_limit" // much of a limit for these is used
+	ClientFlood  = "client_flood"  // a client creates too many groups, ids, connections or log lines
+	ClientGrowth = "client_growth" // a client creates these all the time, but more slowly
+	ClientLimit  = "client_limit"  // much of a limit for these is used
 )
 
 // GroupProblem is a problem that one node has found in a group. Its text does not name the group.

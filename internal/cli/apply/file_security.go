@@ -101,6 +101,9 @@ func (r *fileReader) quota(n *yaml.Node) {
 		User: r.text(f["user"], "user"), ClientID: r.text(f["client_id"], "client_id"), IP: r.text(f["ip"], "ip"),
 		Limits: map[string]float64{},
 	}
+	if operate.IsUpgradeHold(q) {
+		return // the export of release 0.6.1 has it
+	}
 	if addr, err := netip.ParseAddr(q.IP); err == nil { // the cluster refuses the others
 		q.IP = addr.Unmap().String()
 	}

@@ -130,6 +130,13 @@ func TestExamplesOfTheManual(t *testing.T) {
 	}
 }
 
+func TestExportOfAHeldCluster(t *testing.T) {
+	f := testkit.Must(parseText("quotas:\n- {client_id: __chronik_upgrade_hold, produce: 13}\n- {user: a, produce: 1MB}\n"))
+	if len(f.quotas) != 1 || f.quotas[0].User != "a" {
+		t.Errorf("%+v", f.quotas)
+	}
+}
+
 func TestAnchors(t *testing.T) {
 	f := testkit.Must(parseText("x-big: &big {partitions: 9, replicas: 3}\ntopics:\n  a: {partitions: 2, <<: *big}\n"))
 	if a := f.topics[0]; a.Partitions != 2 || a.Replicas != 3 {

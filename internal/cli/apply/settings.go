@@ -45,6 +45,7 @@ func settingKinds() (topics, cluster, groups *settingKind) {
 	for i := range groupconfig.Table {
 		groups.normalize[groupconfig.Table[i].Name] = groupconfig.Table[i].Normalize
 	}
+	cluster.normalize[topicconfig.ProducerExpiration] = topicconfig.FindBroker(topicconfig.ProducerExpiration).Normalize
 	cluster.refused[operate.ACLMode] = " that a file can change; 'chronik acl mode' does that"
 	cluster.refused[operate.Superusers] = " that a file can change; 'chronik user alter' does that"
 	return topics, cluster, groups

@@ -113,6 +113,9 @@ func quotaCommand(c *adminapi.KafkaClient) string {
 	if q.User+q.ClientID == "" {
 		return quota.SetCommand(api.Quota{IP: c.Address}) + " --connections 10"
 	}
+	if c.Opened.PerSecond >= 1 { // each of its connections needs little, so only a tiny quota has an effect
+		return quota.SetCommand(q) + " --processor 0.001"
+	}
 	return quota.SetCommand(q) + " --produce 1MB --consume 1MB --processor 1"
 }
 

@@ -104,7 +104,7 @@ func (t *target) outline(ctx context.Context) (*api.Cluster, error) {
 		return connect.ClusterAt(ctx, config.List(t.admin))
 	}
 	cl, err := t.b.Outline(ctx)
-	if silent := (*connect.NoBrokerError)(nil); errors.As(err, &silent) {
+	if silent := (*connect.NoBrokerError)(nil); errors.As(err, &silent) && !silent.WasReset() {
 		return nil, hint.With(err, "is a node running there? 'chronik dev' starts a local cluster. A node that waits "+
 			"for others answers only at its admin.listen: "+t.adminCommand())
 	}

@@ -104,7 +104,7 @@ func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
 		return err
 	case !got.Changed:
 		got.DryRun = u.dryRun
-		return u.print(c.OutOrStdout(), got, "nothing to finalize: all nodes are upgraded, and there is no hold")
+		return u.print(c.OutOrStdout(), got, "nothing to finalize: there is no hold")
 	case u.dryRun:
 		return u.print(c.OutOrStdout(), got, "would finalize the upgrade, after which the nodes cannot go back")
 	}

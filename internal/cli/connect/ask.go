@@ -103,6 +103,9 @@ func AskAny[A any](ctx context.Context, cl *api.Cluster, req adminapi.Request[A]
 	if hint.Of(err) != "" || adminapi.CodeOf(err) == adminapi.NotFound {
 		return none, err
 	}
+	if adminapi.CodeOf(err) == adminapi.Forbidden {
+		return none, hint.With(err, deniedHint)
+	}
 	return none, hint.With(err, "does a majority of the nodes run? 'chronik status' shows them")
 }
 

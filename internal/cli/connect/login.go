@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -98,8 +99,15 @@ func (e *NoBrokerError) Error() string {
 
 func (e *NoBrokerError) Unwrap() error { return e.err }
 
+// WasReset reports whether a program listens at the address, and has closed the connection.
+func (e *NoBrokerError) WasReset() bool { return errors.Is(e.err, syscall.ECONNRESET) }
+
 // Advice returns the hint.
 func (e *NoBrokerError) Advice() string {
+	if e.WasReset() {
+		return "the node may be stopping, or a quota for this address refuses connections. Its log has the reason. " +
+			"On a node, --local DIR is never refused"
+	}
 	return "is a node running there? 'chronik dev' starts a local cluster; --bootstrap selects another cluster"
 }
 

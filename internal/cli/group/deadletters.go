@@ -66,7 +66,8 @@ A member has rejected them, or they have used up their tries. The group needs a 
 				ui.Warn(c.ErrOrStderr(), found.Warnings...)
 				warnOfUndecoded(c.ErrOrStderr(), found.Letters)
 				if filter != nil && len(found.Letters) == 0 && !l.AsJSON() {
-					_, err := fmt.Fprintf(c.OutOrStdout(), "the search finds no dead letter in %s\n", found.Topic)
+					advice := ui.Either(by.Schemas == nil, "; values with a schema need --decode", "")
+					_, err := fmt.Fprintf(c.OutOrStdout(), "the search finds no dead letter in %s%s\n", found.Topic, advice)
 					return err
 				}
 				return printLetters(c.OutOrStdout(), &l, found)

@@ -100,6 +100,7 @@ func newSet(b *connect.Bootstrap) *cobra.Command {
 				return ui.Usagef(
 					"no limit is given: use --produce, --consume, --processor, --partitions or --connections")
 			}
+			ui.Warn(c.ErrOrStderr(), warningsOf(&q.Quota)...)
 			return q.alter(c, b, &r, "set")
 		},
 	}

@@ -143,6 +143,10 @@ func (f *produceFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 	if f.linger < 0 || f.linger > time.Minute {
 		return nil, ui.Usagef("--linger %v: want 0s to 1m", f.linger)
 	}
+	f.encoding = strings.ToLower(f.encoding)
+	if f.encoding == "utf-8" || f.encoding == "utf8" {
+		f.encoding = string(textfile.Auto)
+	}
 	if !slices.Contains(textfile.Encodings(), f.encoding) {
 		return nil, ui.Usagef("unknown encoding %q, want %s", f.encoding, strings.Join(textfile.Encodings(), ", "))
 	}

@@ -43,8 +43,8 @@ func (r *refusals) failed(topic string, partition int32, line int64) {
 	if found.before == 0 && (r.explained == nil || line < r.line) {
 		err := fmt.Errorf("produce to %s: line %d: %s: %s", topic, line, kerr.InvalidRecord.Message, found.cause)
 		r.line = line
-		r.explained = hint.With(err, "the other lines of its batch were not stored either. --encode writes values "+
-			"with a schema, and --key-separator gives records a key")
+		r.explained = hint.With(err, "the other lines of its batch were not stored either. Depending on the cause, "+
+			"see --encode, --key-separator or --deliver-at")
 	}
 	found.before--
 }

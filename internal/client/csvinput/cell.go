@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -133,11 +134,22 @@ func wanted(kinds schema.Kinds) string {
 	return "empty"
 }
 
+var (
+	// markedText matches a text that a spreadsheet would take for a number or a formula without its apostrophe.
+	markedText = regexp.MustCompile(`^'[-+=@\d]`)
+	// convertedTwice matches a letter in UTF-8 that was read as Windows-1252.
+	convertedTwice = regexp.MustCompile(`Ã[\x{a0}-\x{bf}]`)
+)
+
 // checkText warns of a text that is sent as it is, but may not be meant so.
 func (r *Reader) checkText(column int) {
 	switch cell := r.cells[column]; {
 	case isShortened(cell):
 		r.warn(column, shortenedWarning)
+	case markedText.MatchString(cell):
+		r.warn(column, "an apostrophe in front, as 'consume --csv' writes it for spreadsheets, and it is sent")
+	case strings.ContainsRune(cell, 'Ã') && convertedTwice.MatchString(cell):
+		r.warn(column, "letters such as Ã¶: the file may be UTF-8, and need no --encoding")
 	case cell != strings.TrimSpace(cell):
 		r.warn(column, "blanks around its text, and they are sent")
 	}

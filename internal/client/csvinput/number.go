@@ -101,6 +101,10 @@ func (r *Reader) number(f *field, text string) ([]byte, error) {
 		r.warn(f.column, shortenedWarning)
 	}
 	number, err := r.numbers.read(text)
+	if err == nil && f.kinds.Has(schema.KindInstant) && isEarlyTime(number) {
+		return nil, hint.With(errors.New("would be a time before 1974: it may count days or seconds"),
+			"format the column as a date, and save the file again; --column-type NAME=integer sends the number")
+	}
 	if err != nil || f.kinds.Has(schema.KindFloat|schema.KindDecimal) {
 		return []byte(number), err
 	}
@@ -108,4 +112,10 @@ func (r *Reader) number(f *field, text string) ([]byte, error) {
 		return nil, errors.New("is not a whole number")
 	}
 	return []byte(jsontree.CanonicalNumber(number)), nil
+}
+
+// isEarlyTime reports whether a number is too small for the milliseconds of a recent time.
+func isEarlyTime(number string) bool {
+	ms, err := strconv.ParseFloat(number, 64)
+	return err == nil && ms > 0 && ms < 1e11
 }

@@ -23,7 +23,7 @@ import (
 // Quotas lists all quotas.
 func (c *Cluster) Quotas(ctx context.Context) ([]api.Quota, error) {
 	all, err := c.storedQuotas(ctx)
-	return slices.DeleteFunc(all, isUpgradeHold), err
+	return slices.DeleteFunc(all, IsUpgradeHold), err
 }
 
 func (c *Cluster) storedQuotas(ctx context.Context) ([]api.Quota, error) {

@@ -10,12 +10,13 @@ import (
 
 // This file is for nodes of release 0.6.1, which take the hold of an upgrade for a quota. Later ones hide it.
 
-func isUpgradeHold(q api.Quota) bool { return q.ClientID == metadata.UpgradeHoldClient && q.User == "" }
+// IsUpgradeHold reports whether a quota stores the hold.
+func IsUpgradeHold(q api.Quota) bool { return q.ClientID == metadata.UpgradeHoldClient && q.User == "" }
 
 // UpgradeHold returns nil if there is none.
 func (c *Cluster) UpgradeHold(ctx context.Context) (*metadata.UpgradeHold, error) {
 	all, err := c.storedQuotas(ctx)
-	if at := slices.IndexFunc(all, isUpgradeHold); at >= 0 {
+	if at := slices.IndexFunc(all, IsUpgradeHold); at >= 0 {
 		return metadata.UpgradeHoldOf(all[at].Limits), nil
 	}
 	return nil, err

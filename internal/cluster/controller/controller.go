@@ -75,7 +75,8 @@ type Options struct {
 	Coordinators int32
 	// BalanceLeaders: preferred leaders are kept even, and leaderships follow them (cluster.balance_leaders).
 	BalanceLeaders bool
-	// Renewing returns the partitions in which share groups renew locks. Balancing leaves their leaders alone.
+	// Renewing returns the partitions in which share groups renew locks or keep an order. Balancing leaves their
+	// leaders alone.
 	Renewing func() map[ident.RaftGroupID]bool
 	// ReplaceAfter is the time after which other nodes get the replicas of a node that is away; 0: never.
 	ReplaceAfter time.Duration

@@ -30,6 +30,9 @@ type State struct {
 
 // Begin sets s.Hold, unless the present one promises as much.
 func (s *State) Begin() (changed bool, _ error) {
+	if !promisesMore(&metadata.UpgradeHold{Entries: metadata.OldestHold}, s.Hold) {
+		return false, nil // so the command can be repeated while a node is away
+	}
 	if err := s.checkAnswers(); err != nil {
 		return false, err
 	}
@@ -58,6 +61,9 @@ func promisesMore(next, present *metadata.UpgradeHold) bool {
 
 // Finalize removes s.Hold.
 func (s *State) Finalize() (changed bool, _ error) {
+	if s.Hold == nil && len(s.below(membership.KnownEntries)) == 0 {
+		return false, nil // so the command can be repeated while a node is away
+	}
 	if err := s.checkAnswers(); err != nil {
 		return false, err
 	}
@@ -117,7 +123,7 @@ func (s *State) Describe() api.Upgrade {
 			previous, conditions)
 	case s.Hold == nil && len(s.below(membership.KnownEntries)) > 0:
 		u.Text = "new formats begin by themselves when the last node is upgraded. 'chronik cluster upgrade hold' " +
-			"prevents that"
+			"prevents that. If all nodes were upgraded before, new formats may exist already: see " + conditions
 	case s.Hold == nil:
 		u.Text = fmt.Sprintf("new formats may have been written. The nodes can go back to %s only under %s", previous,
 			conditions)

@@ -48,6 +48,8 @@ func TestDecisions(t *testing.T) {
 		"no nodes":            {stateOf(nil), begin, false, "", "not known yet"},
 		"finalized":           {stateOf(inTime, 14, 14), finalize, true, "", "may have been written"},
 		"finalized again":     {stateOf(nil, 14, 14), finalize, false, "", "may have been written"},
+		"held, one silent":    {stateOf(inTime, 14, silent), begin, false, "0.6.1", "each node can go back"},
+		"ended, one silent":   {stateOf(nil, 14, silent), finalize, false, "", "may have been written"},
 		"one older":           {stateOf(inTime, 14, 13), finalize, false, "", "nodes [2] run an older"},
 		"all older":           {stateOf(inTime, 13, 13), finalize, false, "", "nodes [1 2] run an older"},
 		"one newer":           {stateOf(next, 14, 15), finalize, false, "", "nodes [1] run an older"},

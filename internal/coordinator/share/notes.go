@@ -78,7 +78,8 @@ func (q *queue) note() string {
 	}
 	s := &q.scheduling
 	if q.isScheduled() && s.OrderByKey && s.hold.Until > q.all.time().Elapsed {
-		texts = append(texts, "A new leader holds back the keys of older jobs until the locks of the last one have ended.")
+		texts = append(texts, fmt.Sprintf("The leader has changed, so older jobs with a key count as delayed for "+
+			"%v. Workers of the last leader may still have them. This ends by itself.", s.lock))
 	}
 	return strings.Join(texts, " ")
 }

@@ -26,6 +26,8 @@ type queue struct {
 	readers atomic.Int32 // rises only under Queues.mu
 	// renewedUntil is the end of the lock that was renewed last.
 	renewedUntil atomic.Int64
+	// worksInOrder: at the last check, the queue had members and unfinished jobs with order by key.
+	worksInOrder atomic.Bool
 	// leaseUntil is the time up to which the leadership counts as confirmed.
 	leaseUntil atomic.Int64
 	// answered is notified when a change is stored or refused.

@@ -48,3 +48,25 @@ func TestBalancingWaitsForALongJob(t *testing.T) {
 		})
 	})
 }
+
+func TestBalancingWaitsForJobsWithOrder(t *testing.T) {
+	run(t, 3, func(s *site) {
+		s.create(nil, "share.delivery.order", "key", "share.delivery.delay.ms", "90000")
+		s.heartbeat("first", 0)
+		s.heartbeat("first", -1)
+		s.produce(s.client, 0, "x")
+		preferred := testkit.Must(s.Leader("work", 0))
+		s.Stop(preferred)
+		wait := s.workers(1, 150*time.Second, func(*kgo.Record) kgo.AckStatus { return kgo.AckAccept })
+		time.Sleep(20 * time.Second)
+		s.Start(preferred)
+		time.Sleep(50 * time.Second)
+		if testkit.Must(s.Leader("work", 0)) == preferred {
+			s.t.Error("the partition has moved while a job waited")
+		}
+		wait()
+		if testkit.Must(s.Leader("work", 0)) != preferred {
+			s.t.Error("the partition has not moved after the last job")
+		}
+	})
+}

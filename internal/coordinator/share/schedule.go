@@ -144,6 +144,8 @@ func (q *queue) checkSchedule(readers int32) bool {
 	if readers > 0 {
 		q.scheduling.usedAt = q.all.now()
 	}
+	hasJobs := q.state.Size().Jobs > 0 || q.state.InFlight() > 0
+	q.worksInOrder.Store(q.scheduling.OrderByKey && readers > 0 && hasJobs)
 	if !q.isScheduled() {
 		return false
 	}

@@ -12,18 +12,18 @@ import (
 // bursts need to cover only the first start of a large program.
 func (s *session) coordinatorLimits() kafka.CoordinatorLimits {
 	return kafka.CoordinatorLimits{
-		Groups: s.usage.Counter(usage.Kind{
+		Groups: s.usage.Tracker(usage.Kind{
 			Name: "groups", Noun: "groups", Named: "named", Setting: "group.max_memory", Rate: 20, Burst: 5000,
 			Use:    func() (int64, int64) { return bytesOfShards(&s.served.coordinators), s.cfg.GroupMemory() },
 			Advice: groupAdvice,
 		}),
-		Members: s.usage.Counter(usage.Kind{
+		Members: s.usage.Tracker(usage.Kind{
 			Name: "members", Noun: "members", Named: "in group", Rate: 50, Burst: 20_000,
 			Advice: func(usage.Holder) string {
 				return "make the program keep its consumer; see docs/client-limits.md#groups"
 			},
 		}),
-		TransactionalIDs: s.usage.Counter(usage.Kind{
+		TransactionalIDs: s.usage.Tracker(usage.Kind{
 			Name: "transactional_ids", Noun: "transactional ids", Named: "named", Setting: "txn.max_memory",
 			Rate: 50, Burst: 10_000,
 			Use: func() (int64, int64) { return bytesOfShards(&s.served.txnCoordinators), s.cfg.TxnMemory() },

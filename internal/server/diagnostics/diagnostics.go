@@ -103,7 +103,11 @@ func (s *Service) ownLevel(_ context.Context, req levelRequest) (adminapi.LogLev
 		}
 		d := time.Duration(req.Seconds) * time.Second
 		s.Logs.SetLevel(level, d)
-		s.Log.With("audit", true).Info("log level changed", "to", levelName(level), "for", d)
+		log := s.Log.With("audit", true, "to", levelName(level))
+		if level != s.Logs.Configured() {
+			log = log.With("for", d)
+		}
+		log.Info("log level changed")
 	}
 	level, left := s.Logs.Level()
 	return adminapi.LogLevel{

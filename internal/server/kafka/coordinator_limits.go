@@ -14,9 +14,9 @@ import (
 )
 
 // CoordinatorLimits slows and refuses clients that create too much in the coordinators. Only new groups and new
-// transactional ids are refused. A nil Counter allows everything.
+// transactional ids are refused. A nil Tracker allows everything.
 type CoordinatorLimits struct {
-	Groups, Members, TransactionalIDs *usage.Counter
+	Groups, Members, TransactionalIDs *usage.Tracker
 }
 
 // admitGroup is for a request that creates a group if it does not exist. bytes is what the request will store.
@@ -69,7 +69,7 @@ func (l CoordinatorLimits) admitTxnID(ctx context.Context, r *wire.Request, c Tx
 	return admitNew(ctx, r, l.TransactionalIDs, id, bytes)
 }
 
-func admitNew(ctx context.Context, r *wire.Request, counter *usage.Counter, name string, bytes int64) error {
+func admitNew(ctx context.Context, r *wire.Request, counter *usage.Tracker, name string, bytes int64) error {
 	pause, refusal := counter.Admit(r.Sender(), name, bytes)
 	if err := delayRequest(ctx, r, pause); err != nil {
 		return err

@@ -58,7 +58,7 @@ type Limit struct {
 	Used atomic.Int64
 
 	opt     Options
-	clients *usage.Counter
+	clients *usage.Tracker
 	// interval is the time between two turns of floods (rule 4).
 	interval time.Duration
 
@@ -94,7 +94,7 @@ func New(opt Options) *Limit {
 	)
 	l := &Limit{opt: opt, others: map[ident.NodeID]report{}}
 	l.interval = max(2*replicasPerLeader*lifetime/time.Duration(opt.Max), leastInterval)
-	l.clients = opt.Usage.Counter(usage.Kind{
+	l.clients = opt.Usage.Tracker(usage.Kind{
 		Name: "producer_ids", Noun: "producer ids", Named: "in topic", Setting: setting,
 		Use:  func() (int64, int64) { return l.Used.Load(), opt.Max },
 		Rate: floodRate, Burst: floodBurst,

@@ -14,6 +14,8 @@ const (
 	// A flood is reported after floodWindows busy windows in a row.
 	window       = 10 * time.Second
 	floodWindows = 4
+	// growthRate is the number of requests a second from which a program gets a note, if it keeps it as long.
+	growthRate = 1
 	// WarnFor is how long a warning outlasts its cause.
 	WarnFor = 30 * time.Second
 	// MaxPause is the longest pause of a client. It is below the shortest session timeout of a group.
@@ -37,11 +39,12 @@ type program struct {
 	since  time.Time
 	recent int
 	slowed bool
-	// busy is the number of busy windows in a row, and rate the requests a second in the last one.
-	busy int
-	rate float64
+	// busy is the number of busy windows in a row, and growing that of those with growthRate. rate is the requests a
+	// second in the last such window.
+	busy, growing int
+	rate          float64
 
-	floodedAt, refusedAt time.Time
+	grewAt, floodedAt, refusedAt time.Time
 }
 
 type host struct {
@@ -124,5 +127,19 @@ func (p *program) endWindow(k *Kind) {
 	if p.busy >= floodWindows && steady {
 		p.floodedAt = p.since
 	}
+	p.noteGrowth(rate, steady)
 	p.recent, p.slowed = 0, false
+}
+
+// noteGrowth finds a program that keeps creating things below the rate of a flood.
+func (p *program) noteGrowth(rate float64, steady bool) {
+	if rate < growthRate {
+		p.growing = 0
+		return
+	}
+	p.growing++
+	p.rate = rate
+	if p.growing >= floodWindows && steady {
+		p.grewAt = p.since
+	}
 }

@@ -101,7 +101,7 @@ type Report struct {
 }
 
 // Report returns the present state.
-func (c *Counter) Report() Report {
+func (c *Tracker) Report() Report {
 	used, limit := c.kind.Use()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -117,33 +117,61 @@ func (c *Counter) Report() Report {
 	if len(r.Problems) == 0 && limit > 0 && 2*used >= limit {
 		r.Problems = append(r.Problems, c.nearLimit(programs, r))
 	}
+	for _, p := range programs {
+		if problem, ok := c.growth(p, r); ok && len(r.Problems) < shown {
+			r.Problems = append(r.Problems, problem)
+		}
+	}
 	return r
 }
 
+// growth notes a program that creates things all the time, but does not flood.
+func (c *Tracker) growth(p *program, r Report) (api.ClientProblem, bool) {
+	if _, floods := c.flood(p, r); floods || time.Since(p.grewAt) >= WarnFor {
+		return api.ClientProblem{}, false
+	}
+	out := c.problem(p, r, c.rateText(p))
+	out.Kind, out.Level = api.ClientGrowth, api.LevelNote
+	return out, true
+}
+
+func (c *Tracker) rateText(p *program) string {
+	if p.rate < 10 {
+		return fmt.Sprintf("causes %.0f new %s a minute", 60*p.rate, c.kind.Noun)
+	}
+	return fmt.Sprintf("causes %.0f new %s a second", p.rate, c.kind.Noun)
+}
+
 // flood reports a program that floods or is refused.
-func (c *Counter) flood(p *program, r Report) (out api.ClientProblem, ok bool) {
+func (c *Tracker) flood(p *program, r Report) (out api.ClientProblem, ok bool) {
 	switch {
 	case time.Since(p.refusedAt) < WarnFor:
-		out.Text = fmt.Sprintf("is refused, because it has created too many %s", c.kind.Noun)
+		out = c.problem(p, r, "is refused, because it has created too many "+c.kind.Noun)
 	case time.Since(p.floodedAt) < WarnFor:
-		out.Text = fmt.Sprintf("causes %.0f new %s a second", p.rate, c.kind.Noun)
+		out = c.problem(p, r, c.rateText(p))
 	default:
 		return out, false
 	}
-	h := p.holder()
-	out.Subject = fmt.Sprintf("%s %q %q %q", r.Name, p.user, p.id, p.name)
-	out.Kind, out.Level, out.Advice = api.ClientFlood, api.LevelWarning, c.kind.Advice(h)
-	out.Text = fmt.Sprintf("%s %s%s", h, out.Text, c.named(h))
-	if r.Limit > 0 {
-		out.Text += fmt.Sprintf("; %d%% of %s is used", 100*r.Used/r.Limit, c.kind.Setting)
-	}
+	out.Kind, out.Level = api.ClientFlood, api.LevelWarning
 	if c.kind.Harmless {
 		out.Level = api.LevelNote
 	}
 	return out, true
 }
 
-func (c *Counter) nearLimit(programs []*program, r Report) (out api.ClientProblem) {
+// problem says what a program does. The result lacks its kind and its level.
+func (c *Tracker) problem(p *program, r Report, does string) (out api.ClientProblem) {
+	h := p.holder()
+	out.Subject = fmt.Sprintf("%s %q %q %q", r.Name, p.user, p.id, p.name)
+	out.Advice = c.kind.Advice(h)
+	out.Text = fmt.Sprintf("%s %s%s", h, does, c.named(h))
+	if r.Limit > 0 {
+		out.Text += fmt.Sprintf("; %d%% of %s is used", 100*r.Used/r.Limit, c.kind.Setting)
+	}
+	return out
+}
+
+func (c *Tracker) nearLimit(programs []*program, r Report) (out api.ClientProblem) {
 	percent := 100 * r.Used / r.Limit
 	out.Subject, out.Kind, out.Level = r.Name, api.ClientLimit, api.LevelNote
 	if percent >= 90 && !c.kind.Evicts {
@@ -160,7 +188,7 @@ func (c *Counter) nearLimit(programs []*program, r Report) (out api.ClientProble
 	return out
 }
 
-func (c *Counter) named(h Holder) string {
+func (c *Tracker) named(h Holder) string {
 	if h.LastName == "" {
 		return ""
 	}
@@ -173,12 +201,12 @@ type Node struct {
 	sources []func() Report
 }
 
-// Counter returns a new Counter that is part of the node's health and metrics. A nil Node returns nil.
-func (n *Node) Counter(k Kind) *Counter {
+// Tracker returns a new Tracker that is part of the node's health and metrics. A nil Node returns nil.
+func (n *Node) Tracker(k Kind) *Tracker {
 	if n == nil {
 		return nil
 	}
-	c := NewCounter(k)
+	c := NewTracker(k)
 	n.Include(c.Report)
 	return c
 }

@@ -32,7 +32,7 @@ const (
 
 // Judge is for a Kind whose owner slows and refuses by rules of its own. It counts one new thing. The owner then calls
 // Record for each unit of Kind.Use that the thing needs, now or later.
-func (c *Counter) Judge(client Client, name string) (worst Standing) {
+func (c *Tracker) Judge(client Client, name string) (worst Standing) {
 	used, limit := c.kind.Use()
 	keys := keysOf(client, name)
 	c.mu.Lock()
@@ -65,7 +65,7 @@ func (p *program) standing(k *Kind, h *host, isHeavy bool) Standing {
 }
 
 // Record counts the outcome for one unit. See Judge.
-func (c *Counter) Record(client Client, name string, o Outcome) {
+func (c *Tracker) Record(client Client, name string, o Outcome) {
 	keys := keysOf(client, name)
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -18,8 +18,8 @@ func letters(n int) string {
 	return strings.Map(func(c rune) rune { return c - '0' + 'k' }, fmt.Sprint(n))
 }
 
-func groups(used *int64, limit int64) *Counter {
-	return NewCounter(Kind{
+func groups(used *int64, limit int64) *Tracker {
+	return NewTracker(Kind{
 		Name: "groups", Noun: "groups", Named: "named", Setting: "max", Rate: 20, Burst: 1000,
 		Use:    func() (int64, int64) { return *used, limit },
 		Advice: func(Holder) string { return "stop it" },
@@ -82,6 +82,26 @@ func TestFloodIsSlowedAndNamed(t *testing.T) {
 	}
 }
 
+func TestSlowGrowthGetsANote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := groups(new(int64), 1e9)
+		for i := range 110 {
+			if pause := c.Add(Client{"app", hostOf(1), "cron"}, fmt.Sprint("job-", i), 1); pause > 0 {
+				t.Fatalf("it pauses for %v", pause)
+			}
+			time.Sleep(time.Second / 2)
+		}
+		p := c.Report().Problems
+		if len(p) != 1 || p[0].Level != api.LevelNote || !strings.Contains(p[0].Text, "120 new groups a minute") {
+			t.Errorf("%+v", p)
+		}
+		time.Sleep(window + WarnFor)
+		if p := c.Report().Problems; len(p) > 0 {
+			t.Errorf("after its end: %+v", p)
+		}
+	})
+}
+
 func TestRestartOfAFleetIsNoFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := groups(new(int64), 1e9)
@@ -100,14 +120,14 @@ func TestRestartOfAFleetIsNoFlood(t *testing.T) {
 func TestTheLargestIsRefusedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used int64
-		admit := func(c *Counter, name string) bool {
+		admit := func(c *Tracker, name string) bool {
 			_, err := c.Admit(Client{Host: hostOf(1), ID: "rdkafka"}, name, 1)
 			if err == nil {
 				used++
 			}
 			return err == nil
 		}
-		var c *Counter
+		var c *Tracker
 		for range 3 { // restarts of the node
 			c = groups(&used, 1000)
 			for i := range 2000 {

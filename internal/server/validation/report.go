@@ -113,7 +113,7 @@ func (v *Validator) Problems() (all []api.GroupProblem) {
 }
 
 func (v *Validator) problemOf(s *sender) api.Problem {
-	action, advice := "refused", "the client gets INVALID_RECORD with the details; correct it, or register its schema"
+	action, advice := "refused", "the client gets INVALID_RECORD; correct it, or register its schema"
 	if s.stored {
 		action, advice = "accepted", "schema.validation.mode=refuse would refuse such records; correct the client first"
 	}

@@ -51,7 +51,7 @@ type admission struct {
 	// undecided and operators have the oldest first. A refused connection stays in undecided until it is closed.
 	undecided, operators []*Conn
 	// growth counts each new peak of a holder. It finds a leak that is still far from the limits.
-	growth *usage.Counter
+	growth *usage.Tracker
 
 	refusals uint64
 	// fullAt is the time of the last refusal for MaxConns, and addressFullAt that for the limit of fullAddress.

@@ -10,7 +10,7 @@ import (
 
 // clientLog bounds the log lines about the mistakes of clients, and finds the client that keeps making one.
 type clientLog struct {
-	mistakes *usage.Counter
+	mistakes *usage.Tracker
 
 	mu sync.Mutex
 	// written has the address and the reason of each line since began. It has at most maxExplained.
@@ -20,7 +20,7 @@ type clientLog struct {
 }
 
 func newClientLog() *clientLog {
-	return &clientLog{written: map[string]bool{}, mistakes: usage.NewCounter(usage.Kind{
+	return &clientLog{written: map[string]bool{}, mistakes: usage.NewTracker(usage.Kind{
 		Name: "log_lines", Noun: "errors", Named: "of the kind", Harmless: true, Rate: 1, Burst: math.Inf(1),
 		Advice: func(usage.Holder) string {
 			return "correct its settings; the node's log has the reason, once a minute; see " +

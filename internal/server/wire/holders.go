@@ -19,7 +19,7 @@ const leakAdvice = "stop the program, or make it close its clients; kafka.max_co
 func newAdmission() admission {
 	return admission{
 		byAddress: map[netip.Addr]int{}, byHolder: map[holder]holding{},
-		growth: usage.NewCounter(usage.Kind{
+		growth: usage.NewTracker(usage.Kind{
 			Name: "connections", Noun: "open connections", Rate: leakRate, Burst: math.Inf(1),
 			Advice: func(usage.Holder) string { return leakAdvice },
 		}),
@@ -76,7 +76,7 @@ func (s *Server) largestHolders(only netip.Addr) string {
 	}
 	s.mu.Unlock()
 	slices.SortFunc(all, func(a, b open) int { return cmp.Compare(a.number, b.number) })
-	counter := usage.NewCounter(usage.Kind{})
+	counter := usage.NewTracker(usage.Kind{})
 	for some := range slices.Chunk(all, len(all)/maxSampled+1) {
 		counter.Add(some[0].client, "", int64(len(some)))
 	}

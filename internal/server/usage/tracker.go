@@ -39,8 +39,8 @@ type Kind struct {
 	Advice func(Holder) string
 }
 
-// Counter counts one Kind by program. Add and Admit of a nil Counter allow everything.
-type Counter struct {
+// Tracker counts one Kind by program. Add and Admit of a nil Tracker allow everything.
+type Tracker struct {
 	kind Kind
 
 	mu       sync.Mutex
@@ -51,17 +51,17 @@ type Counter struct {
 	slowed, refusals uint64
 }
 
-// NewCounter returns a Counter that is not reported. Node.Counter returns one that is.
-func NewCounter(k Kind) *Counter {
+// NewTracker returns a Tracker that is not reported. Node.Tracker returns one that is.
+func NewTracker(k Kind) *Tracker {
 	if k.Use == nil {
 		k.Use = func() (int64, int64) { return 0, 0 }
 	}
-	return &Counter{kind: k, programs: map[key]*program{}}
+	return &Tracker{kind: k, programs: map[key]*program{}}
 }
 
 // Add counts that a client has created something of this size, in the unit of Kind.Use. It returns how long the client
 // should pause. The name may be empty.
-func (c *Counter) Add(client Client, name string, size int64) time.Duration {
+func (c *Tracker) Add(client Client, name string, size int64) time.Duration {
 	if c == nil {
 		return 0
 	}
@@ -74,7 +74,7 @@ func (c *Counter) Add(client Client, name string, size int64) time.Duration {
 }
 
 // Admit is Add for something that may be refused. The error is a sentence for the client.
-func (c *Counter) Admit(client Client, name string, size int64) (time.Duration, error) {
+func (c *Tracker) Admit(client Client, name string, size int64) (time.Duration, error) {
 	if c == nil {
 		return 0, nil
 	}
@@ -104,7 +104,7 @@ func (c *Counter) Admit(client Client, name string, size int64) (time.Duration, 
 }
 
 // find returns the programs for which a request counts.
-func (c *Counter) find(keys [4]key, client Client, name string) (found []*program) {
+func (c *Tracker) find(keys [4]key, client Client, name string) (found []*program) {
 	if len(c.programs)+len(keys) > maxPrograms {
 		for _, p := range c.sorted()[maxPrograms/2:] {
 			delete(c.programs, p.key)
@@ -126,7 +126,7 @@ func (c *Counter) find(keys [4]key, client Client, name string) (found []*progra
 	return found
 }
 
-func (c *Counter) count(programs []*program, client Client) (pause time.Duration) {
+func (c *Tracker) count(programs []*program, client Client) (pause time.Duration) {
 	now := time.Now()
 	for _, p := range programs {
 		pause = max(pause, p.count(&c.kind, client.Host, now))
@@ -137,15 +137,15 @@ func (c *Counter) count(programs []*program, client Client) (pause time.Duration
 	return pause
 }
 
-func (c *Counter) hold(programs []*program, size int64) {
+func (c *Tracker) hold(programs []*program, size int64) {
 	c.held += float64(size)
 	for _, p := range programs {
 		p.held += float64(size)
 	}
 }
 
-// fit lowers all holdings alike if the node holds less than their sum. Nobody tells a Counter whose things are gone.
-func (c *Counter) fit(used int64) {
+// fit lowers all holdings alike if the node holds less than their sum. Nobody tells a Tracker whose things are gone.
+func (c *Tracker) fit(used int64) {
 	if c.held <= float64(used) || time.Since(c.fittedAt) < time.Second {
 		return
 	}
@@ -156,7 +156,7 @@ func (c *Counter) fit(used int64) {
 }
 
 // sorted returns the programs, the largest first. Of equal ones, the narrowest comes first.
-func (c *Counter) sorted() []*program {
+func (c *Tracker) sorted() []*program {
 	return slices.SortedFunc(maps.Values(c.programs), func(a, b *program) int {
 		return cmp.Or(cmp.Compare(b.held, a.held), cmp.Compare(b.requests, a.requests),
 			cmp.Compare(a.width(), b.width()), cmp.Compare(b.id, a.id),
@@ -165,7 +165,7 @@ func (c *Counter) sorted() []*program {
 }
 
 // Largest returns the n programs that hold most.
-func (c *Counter) Largest(n int) (all []Holder) {
+func (c *Tracker) Largest(n int) (all []Holder) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.sorted()[:min(n, len(c.programs))] {

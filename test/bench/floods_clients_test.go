@@ -23,10 +23,8 @@ import (
 )
 
 const (
-	floodTopic  = "orders"
-	floodClient = "careless"
-	// floodAddress is the source of the flood's connections, so that it has another host than the sound client.
-	floodAddress  = "127.0.0.2"
+	floodTopic    = "orders"
+	floodClient   = "careless"
 	floodInFlight = 5
 )
 
@@ -92,7 +90,7 @@ type floodSender struct {
 }
 
 func (s *floodSender) run(ctx context.Context) {
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(floodAddress)}}
+	var dialer net.Dialer // with a local address, the search for a free port would take a whole processor
 	goesOn := func() bool { return s.attempted.Load() < s.most }
 	for goesOn() && task.Sleep(ctx, 20*time.Millisecond) {
 		conn, err := dialer.DialContext(ctx, "tcp", s.node.Kafka)

@@ -53,10 +53,13 @@ func measureFlood(t *testing.T, kind floodKind) (row string) {
 	calm := func(d time.Duration) float64 {
 		ctx, cancel := context.WithTimeout(t.Context(), d)
 		defer cancel()
+		var asking sync.WaitGroup
+		defer asking.Wait()
+		asking.Go(func() { awaitNamed(ctx, c) }) // as during the flood
 		return p99(soundLatencies(ctx, t, sound))
 	}
 	calm(time.Second)
-	without := calm(time.Duration(*seconds) * time.Second)
+	without := calm(20 * time.Second)
 
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(t.Context(), 2**floodFor)
@@ -111,7 +114,7 @@ func soundLatencies(ctx context.Context, t *testing.T, cl *kgo.Client) []time.Du
 	return all
 }
 
-// awaitNamed reports whether health names the flood's client id or address before ctx ends.
+// awaitNamed reports whether health names the flood's client id before ctx ends.
 func awaitNamed(ctx context.Context, c *harness.Cluster) bool {
 	for task.Sleep(ctx, 2*time.Second) {
 		var h api.Health
@@ -119,7 +122,7 @@ func awaitNamed(ctx context.Context, c *harness.Cluster) bool {
 			c.TB.Errorf("health: %v", err)
 		}
 		i := slices.IndexFunc(h.Problems, func(p api.Problem) bool {
-			return strings.Contains(p.Text, floodClient) || strings.Contains(p.Text, floodAddress)
+			return strings.Contains(p.Text, floodClient)
 		})
 		if i >= 0 {
 			c.TB.Log(h.Problems[i].Text)

@@ -26,6 +26,8 @@ var (
 
 const (
 	jobWorkers, jobKeys = 4, 10_000
+	// largestPoll is the default limit of the clients for Java and Go.
+	largestPoll = 500
 	// dueEach is the time from one due job to the next, and sendEach is ample time to send one.
 	dueEach, sendEach = 100 * time.Microsecond, 25 * time.Microsecond
 )
@@ -37,7 +39,7 @@ func TestJobsWithDelay(t *testing.T) {
 	c.Must("topic", "create", "jobs", "--partitions", "1", "--config", "share.deliver.at.enable=true")
 	var mu sync.Mutex
 	var late []time.Duration
-	w := startJobWorkers(c, "delayed", "none", func(r *kgo.Record) {
+	w := startJobWorkers(c, "delayed", "none", largestPoll, func(r *kgo.Record) {
 		if len(r.Headers) > 0 {
 			since := time.Since(time.UnixMilli(testkit.Must(record.ParseDeliverAt(r.Headers[0].Value))))
 			mu.Lock()
@@ -106,18 +108,20 @@ func TestJobsInOrder(t *testing.T) {
 	c, n := harness.Start(t, harness.Options{}), *jobCount
 	c.Must("topic", "create", "jobs", "--partitions", "1")
 	sendJobs(c, n, func(int, *kgo.Record) {})
-	rates := map[string][]float64{}
-	for round := range *rounds {
-		for _, order := range []string{"none", "key"} {
-			w := startJobWorkers(c, fmt.Sprint(order, round), order, func(*kgo.Record) {})
-			w.await(n)
-			rates[order] = append(rates[order], float64(n)/time.Since(*w.began.Load()).Seconds())
-			w.stop()
+	fmt.Println("| jobs of a poll | jobs a second without order | with order | ratio |\n|---:|---:|---:|---:|")
+	for _, poll := range []int{10, 100, largestPoll} {
+		jobs, rates := n*poll/largestPoll, map[string][]float64{}
+		for round := range *rounds {
+			for _, order := range []string{"none", "key"} {
+				w := startJobWorkers(c, fmt.Sprint(order, round, "-", poll), order, poll, func(*kgo.Record) {})
+				w.await(jobs)
+				rates[order] = append(rates[order], float64(jobs)/time.Since(*w.began.Load()).Seconds())
+				w.stop()
+			}
 		}
+		without, with := median(rates["none"]), median(rates["key"])
+		fmt.Printf("| %d | %.0f | %.0f | %.2f |\n", poll, without, with, with/without)
 	}
-	without, with := median(rates["none"]), median(rates["key"])
-	fmt.Println("| jobs a second without order | with order | ratio |\n|---:|---:|---:|")
-	fmt.Printf("| %.0f | %.0f | %.2f |\n", without, with, with/without)
 }
 
 // sendJobs sends jobs of 100 bytes with random keys, compressed with Snappy.
@@ -144,7 +148,7 @@ type jobGroup struct {
 	stop  func()
 }
 
-func startJobWorkers(c *harness.Cluster, group, order string, work func(*kgo.Record)) *jobGroup {
+func startJobWorkers(c *harness.Cluster, group, order string, poll int, work func(*kgo.Record)) *jobGroup {
 	c.Must("group", "alter", group, "--config", "share.auto.offset.reset=earliest",
 		"--config", "share.delivery.order="+order, "--config", "share.assignment.interval.ms=0")
 	ctx, cancel := context.WithCancel(c.TB.Context())
@@ -154,7 +158,8 @@ func startJobWorkers(c *harness.Cluster, group, order string, work func(*kgo.Rec
 		all.Wait()
 	}}
 	for range jobWorkers {
-		cl := c.Client(kgo.ShareGroup(group), kgo.ConsumeTopics("jobs"), kgo.FetchMaxWait(500*time.Millisecond))
+		cl := c.Client(kgo.ShareGroup(group), kgo.ConsumeTopics("jobs"), kgo.FetchMaxWait(500*time.Millisecond),
+			kgo.ShareMaxRecords(int32(poll)), kgo.ShareMaxRecordsStrict())
 		all.Go(func() {
 			defer cl.Close()
 			for ctx.Err() == nil {

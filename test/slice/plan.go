@@ -35,6 +35,9 @@ var goTest = map[string]string{
 // the commands with their references.
 var core = regexp.MustCompile(`^(test/cluster/upgrade .*|test/crash TestLongEvery.*|test/cli TestCommands)$`)
 
+// heldUpgrade needs two minutes, so it takes turns although it is an upgrade.
+const heldUpgrade = "TestHeldUpgrade"
+
 const (
 	mainClients = "make compat ARGS='java confluent-kafka go'"
 	allClients  = "make compat"
@@ -125,7 +128,7 @@ func (s slice) pick(step string, tests []test) []test {
 		if t.step() != step {
 			continue
 		}
-		if step != "nightly" && core.MatchString(t.String()) {
+		if step != "nightly" && core.MatchString(t.String()) && t.name != heldUpgrade {
 			always = append(always, t)
 			continue
 		}

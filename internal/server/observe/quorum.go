@@ -200,7 +200,7 @@ func (v *View) watchQuorum(ctx context.Context) {
 	var w quorumWatch
 	var connected map[ident.NodeID]ident.DirectoryID
 	var due time.Time
-	for range task.Every(ctx, quorumEvery) {
+	for task.Sleep(ctx, quorumEvery) { // after a freeze, two ticks of a ticker can follow each other at once
 		began, now := time.Now(), v.connected()
 		if maps.Equal(now, connected) && began.Before(due) && w.seen == w.said {
 			continue

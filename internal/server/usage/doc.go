@@ -13,7 +13,8 @@
 //
 // # Rules
 //
-//  1. A program beyond Kind.Burst is slowed to Kind.Rate. Its hosts that have created only a few are spared.
+//  1. A program beyond Kind.Burst is slowed to Kind.Rate. Before that, it has short pauses. Its hosts that have
+//     created only a few are spared.
 //  2. It floods if it keeps that rate for 40 seconds, and one of its hosts takes part all the time. In the restart of
 //     a fleet, each host takes part only briefly. With one request a second, it only gets a note.
 //  3. While half of a limit is used, a program is refused if it holds more than a sixteenth of the rest. So room stays

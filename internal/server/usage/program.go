@@ -16,6 +16,10 @@ const (
 	floodWindows = 4
 	// growthRate is the number of requests a second from which a program gets a note, if it keeps it as long.
 	growthRate = 1
+	// One part in freeShare of a burst is not slowed at all. Each further request waits for burstPause, so that a
+	// burst does not take the whole node.
+	freeShare  = 20
+	burstPause = 100 * time.Millisecond
 	// WarnFor is how long a warning outlasts its cause.
 	WarnFor = 30 * time.Second
 	// MaxPause is the longest pause of a client. It is below the shortest session timeout of a group.
@@ -66,8 +70,11 @@ func (p *program) count(k *Kind, from netip.Addr, now time.Time) time.Duration {
 	p.level = max(p.level-k.Rate*now.Sub(p.levelAt).Seconds(), 0)
 	p.level = min(p.level+1, k.Burst+k.Rate*MaxPause.Seconds())
 	p.levelAt = now
-	if p.level <= k.Burst || isNew {
+	switch {
+	case isNew || p.level <= k.Burst/freeShare:
 		return 0
+	case p.level <= k.Burst:
+		return burstPause
 	}
 	p.slowed = true
 	return time.Duration((p.level - k.Burst) / k.Rate * float64(time.Second))

@@ -153,9 +153,14 @@ func (l *Lag) Run(ctx context.Context) {
 func (l *Lag) Update(ctx context.Context) {
 	l.askSpans(ctx)
 	s := newSample()
+	n := 0
 	for p, of := range l.known {
 		s.add(p, of)
 		l.sampleRemoved(p, of)
+		n++
+		if n > maxLagSeries && n%sampleStep == 0 && !task.Sleep(ctx, samplePause) {
+			return
+		}
 	}
 	s.series.cut()
 	l.sampled.Store(s.series)
@@ -163,6 +168,12 @@ func (l *Lag) Update(ctx context.Context) {
 	l.standstills.add(s.committed)
 	l.past.add(s.sums)
 }
+
+// With very many groups, a sample pauses after each step. Otherwise it would delay the requests of clients.
+const (
+	sampleStep  = 100
+	samplePause = time.Millisecond
+)
 
 // A sample has at most so many groups and committed offsets of each rank.
 const (

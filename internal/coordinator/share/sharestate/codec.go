@@ -3,6 +3,7 @@ package sharestate
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
@@ -40,7 +41,7 @@ func ReadState(r *codec.Reader) *State {
 	}
 	p.Start = readOffset(r, 0, "start offset")
 	var runs runsBuilder
-	readEachRun(r, p.Start, runs.add)
+	readEachRun(r, r.CountUvarint(3, "runs"), p.Start, runs.add)
 	p.Runs = runs.build()
 	if p.Number == 0 || counts && p.GivenUp == 0 || p.WaitingLetters() > p.GivenUp {
 		r.Fail(at, "a state with the number %d and %d given-up records", p.Number, p.GivenUp)
@@ -67,12 +68,14 @@ func encodeRuns(b []byte, from int64, runs []Run) []byte {
 }
 
 func readRuns(r *codec.Reader, from int64) (runs []Run) {
-	readEachRun(r, from, func(run Run) { runs = append(runs, run) })
+	n := r.CountUvarint(3, "runs")
+	runs = slices.Grow(runs, n)
+	readEachRun(r, n, from, func(run Run) { runs = append(runs, run) })
 	return runs
 }
 
-func readEachRun(r *codec.Reader, from int64, each func(Run)) {
-	for range r.CountUvarint(3, "runs") {
+func readEachRun(r *codec.Reader, n int, from int64, each func(Run)) {
+	for range n {
 		at, run := r.Offset(), Run{}
 		run.First = readOffset(r, from, "distance of a run")
 		run.End = readOffset(r, run.First, "length of a run")

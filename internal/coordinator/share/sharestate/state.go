@@ -84,6 +84,7 @@ func (p *State) merge(floor int64, runs []Run) *State {
 	chunks := p.Runs.chunks
 	m := merger{out: out, floor: floor, at: p.Start}
 	m.chunks = make([]*chunk, 0, len(chunks)+1)
+	m.open = make([]Run, 0, min(int(p.Runs.Len())+len(runs), 2*fullChunk+1))
 	var old []Run
 	for i, c := range chunks {
 		runs = after(runs, m.at)

@@ -113,7 +113,7 @@ Ctrl-C or an error aborts the transaction of --transactional-id.`,
 		"check the input, its schemas and the permission to write, and send nothing")
 	c.Flags().StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
 	c.Flags().StringVar(&f.encoding, "encoding", "auto",
-		"encoding of the input: "+strings.Join(textfile.Encodings(), ", "))
+		"encoding of the input: "+strings.Join(textfile.Encodings(), ", ")+"; utf-8 means auto")
 	c.Flags().BoolVar(&f.idempotent, "idempotent", true,
 		"have the broker drop duplicates from retries (needs --acks all)")
 	f.txn.register(c)

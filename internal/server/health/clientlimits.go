@@ -26,7 +26,11 @@ func clientProblems(answers []Answer) (all []api.Problem) {
 		}
 	}
 	for i, p := range all {
-		all[i].Text = fmt.Sprintf("on %s, %s", nodesText(p.Nodes), p.Text)
+		where := nodesText(p.Nodes)
+		if len(p.Nodes) > 1 {
+			where = "each of " + where
+		}
+		all[i].Text = fmt.Sprintf("on %s, %s", where, p.Text)
 	}
 	return all
 }

@@ -144,6 +144,6 @@ func TestLinesAboutClientsAreBounded(t *testing.T) {
 		if lines != maxExplained || omitted != 250-maxExplained {
 			s.t.Errorf("%d lines, and %d omitted", lines, omitted)
 		}
-		s.reports("at 127.0.0.7 causes 5 new errors a second")
+		s.reports("at 127.0.0.7 causes 300 new errors a minute")
 	})
 }

@@ -104,7 +104,7 @@ func (v *View) differentStores(answers []Answer) (found []caused) {
 			return
 		}
 		same, other := v.readersOfMark(answers, writer, store.Backup.OwnMark)
-		if len(other.nodes) == 0 {
+		if len(other.nodes) == 0 || len(same.nodes) == 0 { // the nodes agree, even if they all see an older mark
 			return
 		}
 		found = []caused{{Problem: api.Problem{

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -39,6 +40,9 @@ const (
 	readyMost  = 5 * time.Second
 	readyEvery = 50 * time.Millisecond
 )
+
+// electionMost is the time after which a hand-over counts as failed. Votes wait for disks, which may be busy.
+const electionMost = 3 * time.Second
 
 func unavailable(format string, args ...any) *metadata.Error {
 	return because(ErrPreferredUnavailable, format, args...)
@@ -177,10 +181,13 @@ func (l *leaderships) elect(ctx context.Context, groups []ident.RaftGroupID) ele
 		}
 		due = append(due, h)
 	}
-	l.handOverAll(ctx, due)
+	for batch := range slices.Chunk(due, handOversAtOnce) {
+		l.handOverBatch(ctx, batch)
+	}
+	l.awaitMoved(ctx, due, electionMost-handOverMost)
 	for _, h := range due {
 		if g := h.replica.Group(); l.leaders.Get(g).Node != h.to.Node {
-			out[g] = unavailable("node %d did not take over within %v", h.to.Node, handOverMost)
+			out[g] = unavailable("node %d did not take over within %v", h.to.Node, electionMost)
 		}
 	}
 	return out

@@ -284,14 +284,6 @@ func (k fitness) readySoon(f raftgroup.Follower) bool {
 	return f.Alive && (f.State == "StateProbe" || k.theirs[f.Node] == nil)
 }
 
-// handOverAll transfers leaderships, at most handOversAtOnce at the same time. It returns after each group has another
-// leader or has had handOverMost to get one.
-func (l *leaderships) handOverAll(ctx context.Context, due []handOver) {
-	for batch := range slices.Chunk(due, handOversAtOnce) {
-		l.handOverBatch(ctx, batch)
-	}
-}
-
 // handOverBatch transfers leaderships at the same time, and returns how many have moved within handOverMost.
 func (l *leaderships) handOverBatch(ctx context.Context, batch []handOver) (moved int) {
 	if ctx.Err() != nil {
@@ -300,7 +292,12 @@ func (l *leaderships) handOverBatch(ctx context.Context, batch []handOver) (move
 	for _, h := range batch {
 		h.replica.TransferLeadership(h.to.Replica)
 	}
-	ctx, cancel := context.WithTimeout(ctx, handOverMost)
+	return l.awaitMoved(ctx, batch, handOverMost)
+}
+
+// awaitMoved returns how many groups have a new leader, as soon as all have one or the time is up.
+func (l *leaderships) awaitMoved(ctx context.Context, batch []handOver, limit time.Duration) int {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	left := slices.Clone(batch)
 	_ = task.Await(ctx, l.leaders.Changed, func() bool { // left has the outcome

@@ -7,11 +7,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 )
 
-// stallingDisk finishes no sync of the files that it has created while stalled is set.
+// stallingDisk finishes no sync of the files that it writes while stalled is set.
 type stallingDisk struct {
 	vfs.FS
 	stalled atomic.Bool
@@ -19,6 +21,14 @@ type stallingDisk struct {
 
 func (d *stallingDisk) Create(name string) (vfs.File, error) {
 	f, err := d.FS.Create(name)
+	if err != nil {
+		return nil, err
+	}
+	return stallingFile{f, d}, nil
+}
+
+func (d *stallingDisk) OpenReadWrite(name string) (vfs.File, error) {
+	f, err := d.FS.OpenReadWrite(name)
 	if err != nil {
 		return nil, err
 	}
@@ -68,5 +78,36 @@ func TestStalledNodeSendsClientsAway(t *testing.T) {
 		disk.stalled.Store(false)
 		time.Sleep(15 * time.Second)
 		visit("afterwards", 3*visitTime, 3, true)
+	})
+}
+
+func TestElectionWaitsForBusyDisks(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		const stall = 1300 * time.Millisecond
+		var disks [3]stallingDisk
+		for i := range disks {
+			disks[i].FS = c.Disk(i + 1)
+			c.Node(i + 1).FS = &disks[i]
+		}
+		c.Configure(func(cfg *config.Config) {
+			cfg.Cluster.BalanceLeaders = false
+			cfg.Raft.ElectionTimeout = 2 * stall
+		})
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		g := c.place(1, 2, 3)
+		c.produce(0, 1)
+		c.move(2, 1, 3)
+		time.Sleep(time.Second) // in virtual time: all writes are done
+
+		began := time.Now()
+		for i := range disks {
+			disks[i].stalled.Store(true)
+			time.AfterFunc(stall, func() { disks[i].stalled.Store(false) })
+		}
+		failed := c.session(1).controller.ElectPreferred(t.Context(), []ident.RaftGroupID{g})[g]
+		if took := time.Since(began); failed != nil || took < stall {
+			t.Errorf("after %v: %v", took, failed)
+		}
 	})
 }

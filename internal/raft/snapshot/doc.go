@@ -77,6 +77,9 @@
 // When a whole node returns, its peers are leaders of other transfers. Such a peer comes after the leader, so that each
 // byte is read from one disk only.
 //
+// Racks count more than that. If the leader or a peer is in the receiver's rack, the peers in other racks come last.
+// A peer in that rack always comes before a leader in another one.
+//
 // The first two are optional. One that fails, hangs or has no slot is left alone for 5 s, and twice as long each time
 // after. One that sent wrong bytes is not asked again. Each is logged in one line.
 //

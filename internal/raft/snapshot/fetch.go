@@ -107,6 +107,7 @@ func newFetch(ctx context.Context, r *Receiver, offer Offer, opt FetchOptions, s
 		req := openRequest{group: offer.Group, index: offer.Index, node: opt.Node}
 		t.others = append(t.others, &other{ChunkSource: newPeerSource(src, node, req)})
 	}
+	t.preferOwnRack()
 	t.ctx, t.cancel = context.WithCancelCause(ctx)
 	t.ask.Store(firstAsk)
 	t.lastContact.Store(t.started.UnixNano())

@@ -34,6 +34,8 @@ type other struct {
 	ChunkSource
 	// spared: it comes only after the offer's sources.
 	spared atomic.Bool
+	// nearer: it is in this node's rack, and the leader is not.
+	nearer bool
 
 	mu      sync.Mutex
 	strikes int // failures in a row
@@ -89,7 +91,26 @@ func (o *other) failed(err error) (first bool) {
 // leader. The leader reads each byte for its hashes anyway, so it can send them without a second read from a disk.
 func (t *fetch) sparePeer(its Offer) {
 	if i := slices.Index(t.offer.Peers, its.Sources[0].Node); i >= 0 && its.Bytes >= largeBytes {
-		t.others[len(t.opt.More)+i].spared.Store(true)
+		peer := t.others[len(t.opt.More)+i]
+		peer.spared.Store(!peer.nearer)
+	}
+}
+
+// preferOwnRack puts the peers in other racks last, if the leader or a peer is in this node's rack. Clouds charge for
+// the bytes between their zones.
+func (t *fetch) preferOwnRack() {
+	near := t.r.opt.SameRack
+	if near == nil || len(t.offer.Peers) == 0 {
+		return
+	}
+	leaderIsNear := near(t.offer.Sources[0].Node)
+	if !leaderIsNear && !slices.ContainsFunc(t.offer.Peers, near) {
+		return
+	}
+	for i, node := range t.offer.Peers {
+		peer := t.others[len(t.opt.More)+i]
+		peer.nearer = near(node) && !leaderIsNear
+		peer.spared.Store(!near(node))
 	}
 }
 
@@ -126,7 +147,7 @@ func (t *fetch) restFromPeers(f *ManifestFile, i int, buf, reply []byte, prefix 
 	_, n := f.Range(i)
 	for _, o := range t.others[len(t.opt.More):] {
 		p, ok := o.ChunkSource.(*peerSource)
-		if !ok || !o.available() {
+		if !ok || !o.preferred() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(t.ctx, t.r.opt.ProgressTimeout/otherTimeoutShare)

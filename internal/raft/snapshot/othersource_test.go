@@ -239,6 +239,36 @@ func TestLeaderSendsLittle(t *testing.T) {
 	}
 }
 
+func TestOwnRackComesFirst(t *testing.T) {
+	files := tree{"0.log": testkit.Noise(1, 2*mib)}
+	for name, c := range map[string]struct {
+		near, busy, away ident.NodeID
+		want             [3]int64 // MiB from the leader and from the followers 2 and 4
+	}{
+		"no replica":      {near: 9, want: [3]int64{0, 1, 1}},
+		"the leader":      {near: 1, want: [3]int64{2, 0, 0}},
+		"a follower":      {near: 4, want: [3]int64{0, 0, 2}},
+		"a busy follower": {near: 4, busy: 4, want: [3]int64{0, 0, 2}},
+		"a dead follower": {near: 4, away: 4, want: [3]int64{2, 0, 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newRig(t, files, "0.log")
+			g.newReceiver(ReceiverOptions{SameRack: func(node ident.NodeID) bool { return node == c.near }})
+			g.follower(2, 100, files, "0.log")
+			g.follower(4, 100, files, "0.log")
+			delete(g.wire.servers, c.away)
+			g.recv.live["other"] = &fetch{offer: Offer{Bytes: largeBytes, Sources: []OfferSource{{Node: c.busy}}}}
+			got := testkit.Must(g.fetch())
+			g.check(g.fs, got.Dir)
+			for i, source := range []string{"node 1", "node 2", "node 4"} {
+				if given(got.From, source)/mib != c.want[i] {
+					t.Errorf("%s must give %d MiB: %v", source, c.want[i], got.From)
+				}
+			}
+		})
+	}
+}
+
 // A follower with an older checkpoint lacks the end. The leader sends only that.
 func TestFollowerIsBehind(t *testing.T) {
 	files := tree{"0.log": testkit.Noise(1, 3*mib), "1.log": testkit.Noise(2, 3*mib)}

@@ -55,6 +55,8 @@ type ReceiverOptions struct {
 	ProgressTimeout time.Duration
 	// Throttle limits the rate of some groups. It may be nil.
 	Throttle Throttle
+	// SameRack reports whether a node is in the rack of this one. It may be nil.
+	SameRack func(ident.NodeID) bool
 	Logger   *slog.Logger
 	// syncEvery is partSyncEvery. Tests set less, and need no large files.
 	syncEvery int64

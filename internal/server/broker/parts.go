@@ -84,8 +84,13 @@ func (s *session) makeTransfers() {
 	})
 	s.receiver = snapshot.NewReceiver(snapshot.ReceiverOptions{
 		FS: s.b.fs, MaxConcurrent: s.cfg.Snapshot.MaxConcurrent, Throttle: s.throttle(topicconfig.ReceiveRate),
-		Logger: s.log,
+		SameRack: s.sameRack, Logger: s.log,
 	})
+}
+
+func (s *session) sameRack(node ident.NodeID) bool {
+	other := s.meta.Image().Broker(node)
+	return other != nil && other.Rack != "" && other.Rack == s.cfg.Node.Rack
 }
 
 func (s *session) makeHost() error {

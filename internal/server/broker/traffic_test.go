@@ -161,6 +161,37 @@ func TestBytesBetweenRacks(t *testing.T) {
 	})
 }
 
+// Without racks, the follower on node 2 would send the records.
+func TestWipedNodeFetchesFromItsRack(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		for i, rack := range []string{"a", "b", "a"} {
+			c.config(i + 1).Node.Rack = rack
+		}
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		cl := c.client(1)
+		testkit.Must(kadm.NewClient(cl).CreateTopic(t.Context(), 1, 3, map[string]*string{"leader.racks": new("a")}, "t"))
+		const records, size = 4, 500_000
+		for range records {
+			large := &kgo.Record{Topic: "t", Value: testkit.Noise(1, size)}
+			testkit.NoErr(t, cl.ProduceSync(t.Context(), large).FirstErr())
+		}
+		c.Stop(3)
+		c.awaitLeaders("t", [3]int{1, 0, 0})
+		c.Node(3).Disk = vfs.NewCrashableMem()
+		c.Start(3)
+		c.serving(3)
+		c.records(3, records)
+		got := c.session(3).receiver.Stats()
+		for _, from := range got.From {
+			if from.Source == "node 1" && from.Bytes >= records*size {
+				return
+			}
+		}
+		t.Errorf("the bytes came from %v", got.From)
+	})
+}
+
 func (c *trio) trafficMetrics(id int) string {
 	reg, w := prometheus.NewRegistry(), httptest.NewRecorder()
 	reg.MustRegister(collector{c.broker(id)})

@@ -222,7 +222,8 @@ bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snap
 bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
 bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
-bench: ## measure (WHAT=build|console|counting|disk|fixture|floods|guard|jobs|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn|validation; ARGS=FLAGS)
+bench.zones = $(BENCH) -run '^TestZones$$'
+bench: ## measure (WHAT=build|console|counting|disk|fixture|floods|guard|jobs|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn|validation|zones; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

@@ -2,9 +2,11 @@ package loadgen
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -28,7 +30,7 @@ func TestLoadFollowsLeadersAndCountsEachByteOnce(t *testing.T) {
 		kind := Producers{Connections: 3, InFlight: 5, Batches: 1, Records: 2, Size: 10, Rate: 300}
 		l := testkit.Must(New(ctx, site.Addrs(), r.Net.Host(inproc.Tester)))
 		defer func() { _ = l.Stop() }()
-		testkit.NoErr(t, l.Follow("t"))
+		testkit.NoErr(t, l.Follow("t", nil))
 		testkit.NoErr(t, l.Produce("t", kind, nil))
 		time.Sleep(step)
 
@@ -53,7 +55,7 @@ func TestLoadFollowsLeadersAndCountsEachByteOnce(t *testing.T) {
 		l.stopping.Store(true)
 		time.Sleep(step)
 		all := testkit.Must(l.Count())
-		stored := all.Records / 2 * int64(len(newBatch(2, 10)))
+		stored := all.Records / 2 * int64(len(testkit.Must(newBatch(kind))))
 		testkit.Must(l.ReadOnce("t"))
 		if twice := testkit.Must(l.Count()).Read; all.Read != stored || twice != 2*stored {
 			t.Errorf("of %d bytes, one reader got %d and the other %d", stored, all.Read, twice-all.Read)
@@ -68,7 +70,7 @@ func TestLoadFollowsLeadersAndCountsEachByteOnce(t *testing.T) {
 
 func TestOnlyWholeBatchesWithoutGapsCount(t *testing.T) {
 	at := func(offset uint64) []byte {
-		b := newBatch(2, 10)
+		b := testkit.Must(newBatch(Producers{Records: 2, Size: 10}))
 		binary.BigEndian.PutUint64(b, offset)
 		return b
 	}
@@ -80,4 +82,31 @@ func TestOnlyWholeBatchesWithoutGapsCount(t *testing.T) {
 	if _, _, err := wholeBatches(slices.Concat(at(4), at(7)), 4); err == nil {
 		t.Error("a gap was accepted")
 	}
+}
+
+func TestEventsAreJSONOfOneSize(t *testing.T) {
+	for range 1000 {
+		if e := Event(180); len(e) != 180 || !json.Valid(e) {
+			t.Fatalf("%d bytes: %s", len(e), e)
+		}
+	}
+}
+
+func TestReaderTimesEachBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &producer{Producers: Producers{Records: 2, Size: 10}, sequences: map[int32]int32{}}
+		want := []time.Duration{time.Second, 30 * time.Microsecond}
+		var batches []byte
+		for _, age := range want {
+			batch := testkit.Must(newBatch(p.Producers))
+			p.stamp(batch, 0, time.Now().Add(-age))
+			batches = append(batches, batch...)
+		}
+		var got []time.Duration
+		r := &reader{observe: func(d time.Duration) { got = append(got, d) }}
+		r.observeDelays(batches)
+		if !slices.Equal(got, want) {
+			t.Errorf("the delays are %v, and not %v", got, want)
+		}
+	})
 }

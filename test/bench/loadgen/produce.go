@@ -11,16 +11,21 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/storage/record"
 )
 
-// Producers describes idempotent producers with acks=all. Their records have keys, and values of random bytes.
+// Producers describes idempotent producers with acks=all. Their records have keys.
 type Producers struct {
 	Connections int     // to the brokers in turn; a real producer has one to each broker
 	InFlight    int     // requests without an answer, on each connection
 	Batches     int     // in a request, each for another partition
 	Records     int     // in a batch
-	Size        int     // of a value
+	Size        int     // of a value; at least 8
 	Rate        float64 // requests a second of all connections; 0: as fast as the brokers answer
+	// Codec compresses values that are JSON events. Without one, they are random bytes, and the last value of a batch
+	// ends with the time at which its request was due.
+	Codec record.Codec
 }
 
 // Positions in a record batch.
@@ -60,7 +65,11 @@ func (l *Load) Produce(name string, kind Producers, observe func(time.Duration))
 			return err
 		}
 		for range kind.Batches {
-			p.batches = append(p.batches, newBatch(kind.Records, kind.Size))
+			batch, err := newBatch(kind)
+			if err != nil {
+				return err
+			}
+			p.batches = append(p.batches, batch)
 		}
 		all[i] = p
 	}
@@ -92,22 +101,43 @@ func (l *Load) producerID() (id int64, err error) {
 }
 
 // newBatch returns a batch that still lacks its producer, its times and its checksum.
-func newBatch(records, size int) []byte {
+func newBatch(kind Producers) ([]byte, error) {
+	records, size := kind.Records, kind.Size
 	var body []byte
 	random := rand.NewChaCha8([32]byte{byte(rand.Uint32())})
 	for i := range records {
 		r := kmsg.Record{OffsetDelta: int32(i), Key: make([]byte, 8), Value: make([]byte, size)}
 		_, _ = random.Read(r.Key)
 		_, _ = random.Read(r.Value)
+		if kind.Codec != record.None {
+			r.Value = Event(size)
+		}
 		r.Length = int32(len(r.AppendTo(nil)) - 1) // the length 0 takes one byte
 		body = r.AppendTo(body)
 	}
+	body, err := record.Compress(nil, body, kind.Codec)
 	b := kmsg.RecordBatch{
 		Length: int32(batchHeading - lengthEnd + len(body)), PartitionLeaderEpoch: -1, Magic: 2,
-		LastOffsetDelta: int32(records - 1), NumRecords: int32(records), Records: body,
+		LastOffsetDelta: int32(records - 1), NumRecords: int32(records), Records: body, Attributes: int16(kind.Codec),
 	}
-	return b.AppendTo(nil)
+	return b.AppendTo(nil), err
 }
+
+// Event returns a JSON event of a web shop with random values. Its size must be at least 180 bytes.
+func Event(size int) []byte {
+	pick := func(words ...string) string { return words[rand.N(len(words))] }
+	b := fmt.Appendf(nil, `{"id":"%016x","time":%d,"user":%d,"type":%q,"country":%q,"price":%.2f,"page":"/products/%d",`,
+		rand.Uint64(), time.Now().UnixMilli(), rand.N(1_000_000), pick("view", "click", "cart", "order"),
+		pick("US", "DE", "IN", "BR", "JP"), 200*rand.Float64(), rand.N(10_000))
+	b = append(b, `"search":"`...)
+	for len(b) < size {
+		b = append(b, pick("red ", "small ", "shoes ", "winter ", "cotton ", "jacket ", "cheap ", "for children ")...)
+	}
+	return append(b[:size-2], `"}`...)
+}
+
+// dueOf returns the place of the time in a batch. Only the number of headers follows the last value.
+func dueOf(batch []byte) []byte { return batch[len(batch)-9:] }
 
 // producer is one connection. It has a producer id of its own, so it shares no sequence numbers.
 type producer struct {
@@ -180,16 +210,16 @@ func (p *producer) send() error {
 		p.due = now.Add(p.gap)
 		return nil
 	}
+	began := now
+	if p.gap > 0 {
+		began, p.due = p.due, p.due.Add(p.gap)
+	}
 	p.parts = p.parts[:0]
 	for _, batch := range p.batches[:min(len(p.batches), len(led))] {
 		p.turn++
 		partition := led[p.turn%len(led)]
-		p.stamp(batch, partition, now)
+		p.stamp(batch, partition, began)
 		p.parts = append(p.parts, kmsg.ProduceRequestTopicPartition{Partition: partition, Records: batch})
-	}
-	began := now
-	if p.gap > 0 {
-		began, p.due = p.due, p.due.Add(p.gap)
 	}
 	p.waiting = append(p.waiting, request{began, p.epoch})
 	return p.conn.send(&kmsg.ProduceRequest{
@@ -199,9 +229,12 @@ func (p *producer) send() error {
 }
 
 // stamp makes a batch the next one of a partition.
-func (p *producer) stamp(batch []byte, partition int32, now time.Time) {
-	binary.BigEndian.PutUint64(batch[firstTimeAt:], uint64(now.UnixMilli()))
-	binary.BigEndian.PutUint64(batch[maxTimeAt:], uint64(now.UnixMilli()))
+func (p *producer) stamp(batch []byte, partition int32, due time.Time) {
+	if p.Codec == record.None {
+		binary.BigEndian.PutUint64(dueOf(batch), uint64(due.UnixNano()))
+	}
+	binary.BigEndian.PutUint64(batch[firstTimeAt:], uint64(due.UnixMilli()))
+	binary.BigEndian.PutUint64(batch[maxTimeAt:], uint64(due.UnixMilli()))
 	binary.BigEndian.PutUint64(batch[producerAt:], uint64(p.id))
 	binary.BigEndian.PutUint16(batch[epochAt:], uint16(p.epoch))
 	binary.BigEndian.PutUint32(batch[sequenceAt:], uint32(p.sequences[partition]))

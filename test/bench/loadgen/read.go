@@ -20,8 +20,9 @@ type reader struct {
 	topic   *topic
 	offsets []atomic.Int64 // by partition
 	// atEnd is called when a partition reaches the end that it had at the start. It returns the next offset.
-	atEnd func(end int64) int64
-	conns []*conn
+	atEnd   func(end int64) int64
+	conns   []*conn
+	observe func(time.Duration) // may be nil
 }
 
 // ReadAgain starts so many readers. Each reads the topic from offset 0 to its present end, again and again.
@@ -40,8 +41,9 @@ func (l *Load) ReadAgain(name string, readers int) error {
 	return nil
 }
 
-// Follow starts a reader of the records that are produced from now on.
-func (l *Load) Follow(name string) error {
+// Follow starts a reader of the records that are produced from now on. Unless observe is nil, it gets the time from
+// the producer to this reader for each batch. The batches must then have no compression.
+func (l *Load) Follow(name string, observe func(time.Duration)) error {
 	t, err := l.topic(name)
 	if err != nil {
 		return err
@@ -53,6 +55,7 @@ func (l *Load) Follow(name string) error {
 	for p, end := range t.first {
 		r.offsets[p].Store(end)
 	}
+	r.observe = observe
 	r.start()
 	return nil
 }
@@ -188,6 +191,7 @@ func (r *reader) count(resp *kmsg.FetchResponse, asked map[int32]int64) error {
 				continue
 			}
 			l.read.Add(int64(bytes))
+			r.observeDelays(part.RecordBatches[:bytes])
 			if from < end && next >= end {
 				r.offsets[part.Partition].Store(r.atEnd(next))
 			}
@@ -196,11 +200,22 @@ func (r *reader) count(resp *kmsg.FetchResponse, asked map[int32]int64) error {
 	return kerr.ErrorForCode(resp.ErrorCode)
 }
 
+func (r *reader) observeDelays(batches []byte) {
+	for r.observe != nil && len(batches) > 0 {
+		size := sizeOf(batches)
+		due := binary.BigEndian.Uint64(dueOf(batches[:size]))
+		r.observe(time.Since(time.Unix(0, int64(due))))
+		batches = batches[size:]
+	}
+}
+
+func sizeOf(batch []byte) int { return lengthEnd + int(binary.BigEndian.Uint32(batch[lengthAt:])) }
+
 // wholeBatches returns the offset after the last whole batch, and the bytes up to there. The batches must begin at the
 // offset next, and have no gaps.
 func wholeBatches(batches []byte, next int64) (_ int64, bytes int, _ error) {
 	for b := batches; len(b) >= batchHeading; b = batches[bytes:] {
-		size := lengthEnd + int(binary.BigEndian.Uint32(b[lengthAt:]))
+		size := sizeOf(b)
 		if size > len(b) {
 			break
 		}

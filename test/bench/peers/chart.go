@@ -79,7 +79,7 @@ func (s summary) chart() string {
 	}
 	stroke("mark", x(1), plotTop-24, x(1), bottom)
 	text(chartWidth/2, bottom+42, "middle",
-		"Chronik ÷ "+other+"; for p50, "+other+" ÷ Chronik. A bar is the median of the rounds, a line their range.")
+		"Chronik ÷ "+other+"; for times, "+other+" ÷ Chronik. A bar is the median of the rounds, a line their range.")
 	w.WriteString("</svg>\n")
 	return w.String()
 }

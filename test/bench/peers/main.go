@@ -1,6 +1,6 @@
 //go:build linux
 
-// Command peers measures Chronik beside Apache Kafka and NATS JetStream: clusters of the same size on loopback, in
+// Command peers measures Chronik beside Apache Kafka and NATS JetStream: clusters of the same size on one machine, in
 // interleaved rounds, with the same client and data. It keeps every round's values as JSON and prints Markdown tables
 // of all results that are kept; progress goes to stderr. The tables show the median of the rounds' ratios.
 //
@@ -36,6 +36,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"chronik/test/harness/hosts"
 )
 
 // steady is the number of seconds of full load with which a fresh cluster warms up. On two cores, Kafka's throughput
@@ -44,25 +46,27 @@ const steady = 60
 
 // bench is one run of the command.
 type bench struct {
-	dir     string // for everything that does not stay
-	cache   string // for what stays between runs
-	port    int
-	rounds  int
-	length  time.Duration
-	warm    time.Duration
-	slice   time.Duration // load.Slice
-	fill    int64         // bytes of the restart and cold parts
-	profile string        // CPU profiles of Chronik's nodes go here
-	batch   int           // load.Batch
-	device  string        // the file with the counters of the data's disk; empty: it has none
-	builds  builds
-	only    *regexp.Regexp
-	peers   []peer
-	part    *part
-	results *results
-	most    map[string]float64 // records a second at full load, by peer
-	disk    float64            // session.Disk
-	round   int
+	dir      string // for everything that does not stay
+	cache    string // for what stays between runs
+	port     int
+	rounds   int
+	length   time.Duration
+	warm     time.Duration
+	slice    time.Duration // load.Slice
+	fill     int64         // bytes of the restart and cold parts
+	profile  string        // CPU profiles of Chronik's nodes go here
+	batch    int           // load.Batch
+	device   string        // the file with the counters of the data's disk; empty: it has none
+	builds   builds
+	only     *regexp.Regexp
+	peers    []peer
+	part     *part
+	results  *results
+	most     map[string]float64 // records a second at full load, by peer
+	disk     float64            // session.Disk
+	round    int
+	net      *hosts.Net // of new clusters; nil: loopback
+	loopback bool
 
 	window, longest time.Duration // of Kafka's warm-up in the part workloads
 	backlog         int64         // the bytes that the readers of that part read
@@ -102,6 +106,7 @@ func main() {
 	flag.DurationVar(&b.window, "window", 5*time.Minute,
 		"workloads: Kafka is warm when so much more load brings it no gain; 0: no warm-up")
 	flag.DurationVar(&b.longest, "longest", 20*time.Minute, "workloads: the warm-up ends then, also if Kafka gains")
+	flag.BoolVar(&b.loopback, "loopback", false, "workloads: use no network namespaces, as for a user who is not root")
 	flag.Int64Var(&b.backlog, "backlog", 600_000_000, "workloads: bytes of the old records that readers read")
 	flag.DurationVar(&b.longRun, "length", 30*time.Minute,
 		"retention, and sick with -faults none: the length of each peer's run")

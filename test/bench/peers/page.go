@@ -86,6 +86,9 @@ type line struct {
 	ratios []float64 // of the rounds
 }
 
+// shortNames tell the lines of one workload apart.
+var shortNames = map[string]string{producersP50: "p50", readRate: "the readers", deliveryP50: "p50", deliveryP99: "p99"}
+
 func summarize(r *results) (s summary) {
 	columns := r.columns()
 	if len(columns) == 0 {
@@ -101,7 +104,7 @@ func summarize(r *results) (s summary) {
 			}
 			title := w.name
 			if len(w.shown) > 1 {
-				title += map[string]string{producersP50: ": p50", readRate: ": the readers"}[metric]
+				title += ": " + shortNames[metric]
 			}
 			s.lines = append(s.lines, line{title, found, found.ratios(s.other)})
 			shown.Rows = append(shown.Rows, found)
@@ -120,17 +123,35 @@ func heading(peer string) string {
 
 func (s summary) table() string {
 	var w strings.Builder
-	fmt.Fprintf(&w, "| workload | Chronik | %[1]s | ÷ %[1]s | range | ahead |\n|---|---:|---:|---:|---:|---|\n",
-		heading(s.other))
+	head, rule := "| workload | Chronik | %[1]s | ÷ %[1]s | range | ahead |", "|---|---:|---:|---:|---:|---|"
+	withSyncs := slices.ContainsFunc(s.lines, func(l line) bool { return l.besideSyncs() != "" })
+	if withSyncs {
+		head += " ÷ Kafka that syncs |"
+		rule += "---:|"
+	}
+	fmt.Fprintf(&w, head+"\n"+rule+"\n", heading(s.other))
 	for _, l := range s.lines {
 		unit := strings.TrimPrefix(l.Unit, "1")
-		fmt.Fprintf(&w, "| %s | %s %s | %s %s | **%.2f** | %.2f–%.2f | %s |\n", l.title, number(l.median("chronik")),
+		fmt.Fprintf(&w, "| %s | %s %s | %s %s | **%.2f** | %.2f–%.2f | %s |", l.title, number(l.median("chronik")),
 			unit, number(l.median(s.other)), unit, median(l.ratios), slices.Min(l.ratios), slices.Max(l.ratios),
 			s.ahead(l))
+		if withSyncs {
+			fmt.Fprintf(&w, " %s |", l.besideSyncs())
+		}
+		w.WriteString("\n")
 	}
 	w.WriteString("\n" + s.conditions)
 	writeSkipped(&w, s.skipped)
 	return w.String()
+}
+
+// besideSyncs returns the ratio to a Kafka that syncs, or "" if that was not measured.
+func (l line) besideSyncs() string {
+	ratios := l.row.ratios(syncingKafka.name())
+	if len(ratios) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%.2f", median(ratios))
 }
 
 func writeSkipped(w *strings.Builder, skipped []string) {

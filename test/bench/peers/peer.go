@@ -77,7 +77,7 @@ func (b *bench) fresh(ctx context.Context, p peer, nodes int, f func(c *cluster)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	c := &cluster{peer: p, dir: dir}
-	if c.nodes, err = p.layout(ctx, dir, nodes, site{port: b.port}); err != nil {
+	if c.nodes, err = (site{port: b.port, net: b.net}).place(ctx, p, dir, nodes); err != nil {
 		return fmt.Errorf("%s: %w", p.name(), err)
 	}
 	defer c.stop()

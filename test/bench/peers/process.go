@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"chronik/internal/cli/bench/pagecache"
+	"chronik/test/harness/hosts"
 )
 
 // node is one server process and the command that starts it again on the same data.
@@ -27,6 +28,7 @@ type node struct {
 	dir   string // its data, all of it
 	log   string
 	argv  []string
+	net   *hosts.Net // has its host; nil: this machine
 	cmd   *exec.Cmd
 	ended chan struct{} // closed when the process is gone
 }
@@ -38,7 +40,11 @@ func (n *node) start() error {
 		return err
 	}
 	defer func() { _ = out.Close() }() // the child has its own
-	n.cmd = exec.Command(n.argv[0], n.argv[1:]...)
+	argv := n.argv
+	if n.net != nil {
+		argv = n.net.On(n.id, argv...)
+	}
+	n.cmd = exec.Command(argv[0], argv[1:]...)
 	n.cmd.Stdout, n.cmd.Stderr = out, out
 	n.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := n.cmd.Start(); err != nil {

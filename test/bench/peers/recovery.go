@@ -37,6 +37,7 @@ type recoveryOptions struct {
 	records             int
 	bytes               int64
 	limit, idle, starve time.Duration
+	roundTrip           time.Duration
 	look                bool
 }
 
@@ -49,6 +50,7 @@ func (o *recoveryOptions) addFlags() {
 	flag.DurationVar(&o.limit, "limit", 5*time.Minute, "recovery: a step fails then; -idle and -starve are added")
 	flag.DurationVar(&o.idle, "idle", 30*time.Second, "recovery: the length of the step idle")
 	flag.DurationVar(&o.starve, "starve", time.Minute, "recovery: the time with a tenth of the processors")
+	flag.DurationVar(&o.roundTrip, "round-trip", 0, "recovery: the nodes are on hosts at this distance; needs root")
 	flag.BoolVar(&o.look, "look", true, "recovery: ask for health, status and /metrics in the steps wipe and starve")
 }
 
@@ -78,8 +80,16 @@ func (o *recoveryOptions) wants(s stage) bool {
 	return o.steps == nil || slices.Contains(o.steps, s.name)
 }
 
-// recovery takes a fresh cluster of each size and peer through the chosen steps.
-func recovery(ctx context.Context, b *bench) (err error) {
+func recovery(ctx context.Context, b *bench) error {
+	run := func() error { return allTrials(ctx, b) }
+	if b.recovery.roundTrip <= 0 {
+		return run()
+	}
+	return b.onNetwork(func() error { return atDistance(b.net, b.recovery.roundTrip, run) })
+}
+
+// allTrials takes a fresh cluster of each size and peer through the chosen steps.
+func allTrials(ctx context.Context, b *bench) (err error) {
 	o := &b.recovery
 	if min(o.limit, o.idle, o.starve) <= 0 || o.bytes <= 0 || o.records < 0 {
 		return errors.New("-copy-bytes, -idle, -limit and -starve must be above 0, and -records at least 0")

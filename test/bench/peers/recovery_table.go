@@ -28,7 +28,13 @@ func (t *trial) workload() string {
 }
 
 // column is the workload in the results. It names the peer, so that a run of one peer keeps the values of the others.
-func (t *trial) column() string { return t.workload() + ", " + heading(t.peer.name()) }
+func (t *trial) column() string {
+	name := t.workload()
+	if t.bench.net != nil {
+		name += fmt.Sprintf(" at %g ms", t.bench.recovery.roundTrip.Seconds()*1000)
+	}
+	return name + ", " + heading(t.peer.name())
+}
 
 func (t *trial) say(what, text string) {
 	fmt.Fprintf(os.Stderr, "%s  %-36s %-50s %s\n", time.Now().Format(time.TimeOnly), t.column(), what, text)

@@ -359,7 +359,7 @@ func writeSettings(w *strings.Builder, all []*results) {
 	}
 	fmt.Fprintf(w, "### Machine, versions and settings\n\n")
 	for _, m := range slices.Sorted(maps.Keys(machines)) {
-		fmt.Fprintf(w, "- %s; every server and the client share it; loopback.\n", m)
+		fmt.Fprintf(w, "- %s; every server and the client share it.\n", m)
 	}
 	for _, name := range append([]string{"chronik"}, besideChronik(about)...) {
 		if about[name] != "" {

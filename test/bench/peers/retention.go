@@ -75,7 +75,7 @@ func (b *bench) runLong(ctx context.Context, s *standing, l *loadgen.Load) error
 	t, kind := &turn{standing: s}, usual
 	kind.Rate = longRate / float64(kind.Batches*kind.Records*kind.Size)
 	t.late.Store(&histogram{})
-	if err := l.Follow(to.name); err != nil {
+	if err := l.Follow(to.name, nil); err != nil {
 		return err
 	}
 	if err := l.Produce(to.name, kind, t.observe); err != nil {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"chronik/test/harness/hosts"
 )
@@ -15,22 +16,36 @@ import (
 // site is where the nodes of a cluster run.
 type site struct {
 	port  int          // the first one
-	hosts *hosts.Hosts // nil: all nodes share the loopback address and a disk
+	net   *hosts.Net   // nil: all nodes share the loopback address
+	hosts *hosts.Hosts // nil: all nodes share a disk
 }
 
 // The distances of a cluster's ports from its first one.
 const (
 	forClients = 0
+	forTLS     = portStep / 2
 	forNodes   = 100
 	forAdmins  = 200
 )
 
-func (s site) addr(id, purpose int) string {
-	host := "127.0.0.1"
-	if s.hosts != nil {
-		host = s.hosts.Addr(id)
+func (s site) host(id int) string {
+	if s.net == nil {
+		return "127.0.0.1"
 	}
-	return fmt.Sprintf("%s:%d", host, s.port+purpose+id-1)
+	return s.net.Addr(id)
+}
+
+func (s site) addr(id, purpose int) string {
+	return fmt.Sprintf("%s:%d", s.host(id), s.port+purpose+id-1)
+}
+
+// place returns the nodes of a new cluster at this site.
+func (s site) place(ctx context.Context, p peer, dir string, count int) ([]*node, error) {
+	nodes, err := p.layout(ctx, dir, count, s)
+	for _, n := range nodes {
+		n.net = s.net
+	}
+	return nodes, err
 }
 
 // dataDir returns that of a node, whose cluster has its other files in dir.
@@ -62,11 +77,29 @@ func (b *bench) onHosts(ctx context.Context, p peer, dataBytes, raftlogBytes int
 		}
 		err = errors.Join(err, healed, h.Close())
 	}()
-	if c.nodes, err = p.layout(ctx, dir, replicas, site{b.port, h}); err != nil {
+	if c.nodes, err = (site{b.port, h.Net, h}).place(ctx, p, dir, replicas); err != nil {
 		return err
 	}
-	for _, n := range c.nodes {
-		n.argv = h.On(n.id, n.argv...)
-	}
 	return f(c, h)
+}
+
+// onNetwork runs f while new clusters get a network namespace for each node.
+func (b *bench) onNetwork(f func() error) (err error) {
+	if b.net, err = hosts.NewNet(replicas); err != nil {
+		return err
+	}
+	defer func() { b.net = nil }()
+	return errors.Join(f(), b.net.Close())
+}
+
+// atDistance runs f while a packet and its answer take so much longer between the hosts.
+func atDistance(net *hosts.Net, roundTrip time.Duration, f func() error) error {
+	if roundTrip == 0 {
+		return f()
+	}
+	end, err := net.Delay(roundTrip / 2)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f(), end())
 }

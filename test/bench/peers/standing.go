@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -64,6 +65,7 @@ func (p *apacheKafka) equip(n *node, id *identity) error {
 		"ssl.cipher.suites=TLS_AES_128_GCM_SHA256", // as Chronik chooses; Java prefers the slower AES-256
 		"log.initial.task.delay.ms=1000",           // deleted topics make room from the start
 		"log.retention.check.interval.ms=30000",    // as often as Chronik
+		"group.initial.rebalance.delay.ms=0",       // a turn does not wait for its new groups
 	)...)
 }
 
@@ -77,7 +79,7 @@ type identity struct {
 	client          *tls.Config
 }
 
-func newIdentity(dir string) (*identity, error) {
+func newIdentity(dir string, at site) (*identity, error) {
 	now := time.Now()
 	root, err := certs.NewAuthority("benchmark", now, certs.Lifetime)
 	if err != nil {
@@ -87,7 +89,8 @@ func newIdentity(dir string) (*identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	own, err := ca.Issue(certs.Request{Node: 1, Names: []string{"127.0.0.1"}, From: now, Until: ca.Expires()})
+	names := slices.Compact([]string{at.host(1), at.host(2), at.host(3)})
+	own, err := ca.Issue(certs.Request{Node: 1, Names: names, From: now, Until: ca.Expires()})
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +108,7 @@ type standing struct {
 	*cluster
 	broker broker
 	id     *identity
-	port   int
+	site   site
 	disks  []*hosts.Disk     // one for each node, while it uses them
 	topics map[string]*topic // by purpose
 	made   int               // topics so far
@@ -124,11 +127,11 @@ func (s *standing) open(ctx context.Context, parent string) (err error) {
 		return err
 	}
 	s.cluster, s.topics = &cluster{peer: s.broker, dir: dir}, map[string]*topic{}
-	if s.nodes, err = s.broker.layout(ctx, dir, replicas, site{port: s.port}); err != nil {
+	if s.nodes, err = s.site.place(ctx, s.broker, dir, replicas); err != nil {
 		return err
 	}
 	for i, n := range s.nodes {
-		n.tls = fmt.Sprintf("127.0.0.1:%d", s.port+portStep/2+i)
+		n.tls = s.site.addr(n.id, forTLS)
 		if err := s.broker.equip(n, s.id); err != nil {
 			return err
 		}
@@ -183,6 +186,27 @@ func (s *standing) restart(ctx context.Context, t *topic) error {
 		return err
 	}
 	return s.awaitLeaders(ctx, t)
+}
+
+// syncing runs f while Kafka syncs each write. A second cluster with that setting would need a second warm-up.
+func (s *standing) syncing(ctx context.Context, f func() error) error {
+	cl, err := client(s.seeds())
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	every := func(records int64) error {
+		altered, err := kadm.NewClient(cl).AlterBrokerConfigs(ctx,
+			[]kadm.AlterConfig{{Name: "log.flush.interval.messages", Value: new(fmt.Sprint(records))}})
+		for _, a := range altered {
+			err = first(err, a.Err)
+		}
+		return err
+	}
+	if err := every(1); err != nil {
+		return err
+	}
+	return errors.Join(f(), every(math.MaxInt64))
 }
 
 // awaitLeaders waits until each partition has its preferred leader, so that none moves there in the measured time.
@@ -316,7 +340,8 @@ func (s *standing) eachSegment(visit func(path string, size int64) error) error 
 
 // standings returns a cluster that has not started yet for each peer that speaks Kafka's protocol.
 func (b *bench) standings() ([]*standing, error) {
-	id, err := newIdentity(b.dir)
+	at := site{port: b.port, net: b.net}
+	id, err := newIdentity(b.dir, at)
 	if err != nil {
 		return nil, err
 	}
@@ -327,7 +352,8 @@ func (b *bench) standings() ([]*standing, error) {
 			b.skip(p, b.part.name, "it speaks another protocol")
 			continue
 		}
-		all = append(all, &standing{broker: server, id: id, port: b.port + portStep*len(all)})
+		all = append(all, &standing{broker: server, id: id, site: at})
+		at.port += portStep
 	}
 	if len(all) == 0 || len(all) > mostClusters {
 		return nil, fmt.Errorf("this part needs 1 to %d peers that speak Kafka's protocol, not %d", mostClusters,

@@ -140,15 +140,22 @@ type contest struct {
 	failures int // of measured turns
 }
 
-// allWorkloads starts each cluster once, warms Kafka up, and lets the clusters take turns at one workload after the
-// other.
-func allWorkloads(ctx context.Context, b *bench) (err error) {
+// allWorkloads measures over a network if this user can make one.
+func allWorkloads(ctx context.Context, b *bench) error {
+	if b.loopback || hosts.NetMissing() != nil {
+		return takeTurns(ctx, b, "on loopback")
+	}
+	return b.onNetwork(func() error { return takeTurns(ctx, b, "between network namespaces") })
+}
+
+// takeTurns starts each cluster once, warms Kafka up, and lets the clusters take turns at one workload after the other.
+func takeTurns(ctx context.Context, b *bench, where string) (err error) {
 	c := &contest{bench: b}
 	defer func() { err = errors.Join(err, c.close()) }()
 	if err := c.open(ctx); err != nil {
 		return err
 	}
-	b.results.now.Method = fmt.Sprintf("%s of %g s", inRounds(b.rounds), b.length.Seconds())
+	b.results.now.Method = fmt.Sprintf("%s of %g s %s", inRounds(b.rounds), b.length.Seconds(), where)
 	for _, s := range c.clusters {
 		if isChronik(s.peer) {
 			continue
@@ -161,7 +168,7 @@ func allWorkloads(ctx context.Context, b *bench) (err error) {
 		b.results.now.Method += "; " + said
 	}
 	for _, w := range c.chosen {
-		if err := c.compare(ctx, w); err != nil {
+		if err := atDistance(b.net, w.roundTrip, func() error { return c.compare(ctx, w) }); err != nil {
 			return fmt.Errorf("%s: %w", w.name, err)
 		}
 	}
@@ -189,10 +196,12 @@ func (c *contest) open(ctx context.Context) (err error) {
 		if !c.wants(w.name) {
 			continue
 		}
-		switch w.name {
-		case javaDefaults:
+		switch {
+		case w.roundTrip > 0 && c.net == nil:
+			err = fmt.Errorf("%w: loopback has no delay", errMissing)
+		case w.name == javaDefaults:
 			c.java, err = startJava(ctx, c.cache, c.dir)
-		case rentedDisks:
+		case w.name == rentedDisks:
 			c.disks, err = rentDisks(c.dir, c.diskBytes())
 		}
 		switch {
@@ -251,22 +260,43 @@ func (c *contest) compare(ctx context.Context, w *workload) error {
 	order := slices.Clone(c.clusters)
 	for c.round = range c.rounds {
 		for _, s := range order {
-			if err := syncDisk(c.dir); err != nil { // the dirty pages of one turn must not slow the next one
-				return err
+			err := c.record(ctx, s, w, s.peer)
+			if err == nil && !w.onlyReads() && c.standsInForSyncing(s) {
+				err = s.syncing(ctx, func() error { return c.record(ctx, s, w, syncingKafka) })
 			}
-			figures, err := c.take(ctx, s, w, false)
 			if err != nil {
-				if fatal := c.fatal(ctx); fatal != nil {
-					return fatal
-				}
-				c.failures++ // the other turns go on: a long warm-up is behind them
-				c.noteFailure(fmt.Errorf("%s, %s: %w", s.peer.name(), w.name, err))
-			}
-			for _, f := range figures {
-				c.note(s.peer, w.name, f.metric, f.unit, f.value)
+				return err
 			}
 		}
 		slices.Reverse(order)
+	}
+	return nil
+}
+
+var syncingKafka = &apacheKafka{flush: true}
+
+// standsInForSyncing reports whether a cluster also takes the turns of a Kafka that syncs.
+func (c *contest) standsInForSyncing(s *standing) bool {
+	return !isChronik(s.peer) && !slices.ContainsFunc(c.peers, func(p peer) bool {
+		return p.name() == syncingKafka.name()
+	})
+}
+
+// record notes the figures of one turn as those of a peer. It fails only if no further turn can succeed.
+func (c *contest) record(ctx context.Context, s *standing, w *workload, as peer) error {
+	if err := syncDisk(c.dir); err != nil { // the dirty pages of one turn must not slow the next one
+		return err
+	}
+	figures, err := c.take(ctx, s, w, false)
+	if err != nil {
+		if fatal := c.fatal(ctx); fatal != nil {
+			return fatal
+		}
+		c.failures++ // the other turns go on: a long warm-up is behind them
+		c.noteFailure(fmt.Errorf("%s, %s: %w", as.name(), w.name, err))
+	}
+	for _, f := range figures {
+		c.note(as, w.name, f.metric, f.unit, f.value)
 	}
 	return nil
 }

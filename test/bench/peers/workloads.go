@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"time"
 
+	"chronik/internal/storage/record"
 	"chronik/test/bench/loadgen"
 )
 
@@ -25,6 +26,9 @@ const (
 	keyedProducers   = "50 producers with keys, 100 partitions"
 	waitingProducers = "100 producers that wait for each record"
 	largeBatches     = "batches of 250 KB"
+	smallTxns        = "small exactly-once transactions"
+	manyPartitions   = "50 producers with keys, 1,000 partitions"
+	delivery         = "delivery of 1,000 records a second"
 	rentedDisks      = "batches of 16 KB on limited disks"
 )
 
@@ -35,6 +39,9 @@ const (
 	recordRate   = "records"
 	producersP50 = "producers' p50"
 	producersP99 = "producers' p99"
+	deliveryP50  = "p50 from producer to consumer"
+	deliveryP99  = "p99 from producer to consumer"
+	commitRate   = "transactions"
 )
 
 // figure is one result of a turn.
@@ -52,12 +59,17 @@ type workload struct {
 	warmsWith string
 	// backlog is set if it needs the topic of old records.
 	backlog bool
-	run     func(ctx context.Context, t *turn) error
+	// roundTrip is added between the nodes.
+	roundTrip time.Duration
+	run       func(ctx context.Context, t *turn) error
 }
+
+func (w *workload) onlyReads() bool { return w.shown[0] == readRate }
 
 const (
 	usualPartitions = 12
 	recordSize      = 1 << 10
+	eventSize       = 200
 	backlogReaders  = 4
 )
 
@@ -87,7 +99,65 @@ var workloads = []*workload{
 	{name: keyedProducers, shown: []string{recordRate}, run: producing(100, keyed)},
 	{name: waitingProducers, shown: []string{recordRate}, run: producing(usualPartitions, waiting)},
 	{name: largeBatches, shown: []string{writeRate}, run: producing(usualPartitions, large)},
+	events(record.Lz4),
+	events(record.Zstd),
+	events(record.Snappy),
+	events(record.Gzip),
+	{name: smallTxns, shown: []string{commitRate}, run: copyingExactlyOnce},
+	{name: "delivery of 100 records a second", shown: delays, warmsWith: delivery, run: delivering(100)},
+	{name: delivery, shown: delays, run: delivering(1000)},
+	distant(time.Millisecond),
+	distant(20 * time.Millisecond),
+	{name: manyPartitions, shown: []string{recordRate}, warmsWith: keyedProducers, run: producing(1000, keyed)},
 	{name: rentedDisks, shown: []string{writeRate}, run: producingToDisks},
+}
+
+var delays = []string{deliveryP50, deliveryP99}
+
+// events has batches of 16 KB before their compression.
+func events(codec record.Codec) *workload {
+	kind := usual
+	kind.Records = 75
+	kind.Size = eventSize
+	kind.Codec = codec
+	return &workload{
+		name: "JSON events with " + codec.String(), shown: []string{recordRate}, run: producing(usualPartitions, kind),
+	}
+}
+
+func distant(roundTrip time.Duration) *workload {
+	return &workload{
+		name:  fmt.Sprintf("delivery with %d ms between the nodes", roundTrip.Milliseconds()),
+		shown: delays, warmsWith: delivery, roundTrip: roundTrip, run: delivering(100),
+	}
+}
+
+// delivering measures the time from a producer to a consumer, at so many records a second.
+func delivering(rate float64) func(context.Context, *turn) error {
+	kind := paced
+	kind.Rate = rate
+	return func(ctx context.Context, t *turn) error {
+		to, err := t.topic(ctx, t.name, usualPartitions)
+		if err != nil {
+			return err
+		}
+		return t.with(ctx, false, func(l *loadgen.Load) error {
+			if err := first(l.Follow(to.name, t.observe), l.Produce(to.name, kind, nil)); err != nil {
+				return err
+			}
+			got, err := t.measure(ctx, l, to)
+			if err != nil {
+				return err
+			}
+			t.add(deliveryP50, "ms", got.milliseconds(0.5))
+			t.add(deliveryP99, "ms", got.milliseconds(0.99))
+			if t.warming {
+				return nil
+			}
+			got.Records = min(got.Records, got.Read/recordSize) // the consumer must keep pace, too
+			return got.keptPace(kind)
+		})
+	}
 }
 
 // with gives f a load on the cluster, and stops it afterwards.

@@ -62,6 +62,7 @@ func TestPageAndChartShowWhoIsAhead(t *testing.T) {
 		r.add(readAgain, readRate, "MB/s", peer, 1, v)
 		r.add(besideBacklog, producersP50, "ms", peer, 1, v)
 	}
+	r.add(besideBacklog, producersP50, "ms", "kafka-flush", 1, 100)
 	testkit.NoErr(t, errors.Join(r.save(), os.Mkdir(filepath.Join(docs, "images"), 0o755)))
 	page := filepath.Join(docs, pageFile)
 	testkit.NoErr(t, os.WriteFile(page, []byte("above\n<!-- workloads -->\nstale\n"), 0o644))
@@ -73,8 +74,8 @@ func TestPageAndChartShowWhoIsAhead(t *testing.T) {
 	text := string(testkit.Must(os.ReadFile(page)))
 	for want, there := range map[string]bool{
 		"above\n": true, "below\n": true, "stale": false, "NOT WARM": true,
-		"| 10.0 MB/s | 40.0 MB/s | **0.25** | 0.25–0.25 | Kafka |": true,
-		"| 10.0 ms | 40.0 ms | **0.25** | 0.25–0.25 | Chronik |":   true,
+		"| 10.0 MB/s | 40.0 MB/s | **0.25** | 0.25–0.25 | Kafka |  |":   true,
+		"| 10.0 ms | 40.0 ms | **0.25** | 0.25–0.25 | Chronik | 0.10 |": true,
 	} {
 		if strings.Contains(text, want) != there {
 			t.Errorf("%q must be there: %v, in\n%s", want, there, text)

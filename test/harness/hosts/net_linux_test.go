@@ -93,3 +93,25 @@ func TestNetCutsOneWay(t *testing.T) {
 	testkit.NoErr(t, nt.Connect())
 	look("plugged in", true, true)
 }
+
+func TestNetDelaysPackets(t *testing.T) {
+	const delay = 50 * time.Millisecond
+	nt, err := NewNet(2)
+	keep(t, nt, err)
+	a, b := listenIn(t, nt.namespace(1), nt.Addr(1)), listenIn(t, nt.namespace(2), nt.Addr(2))
+	end, err := nt.Delay(delay)
+	if errors.Is(err, ErrMissing) {
+		t.Skip(err)
+	}
+	testkit.NoErr(t, err)
+	defer func() { testkit.NoErr(t, end()) }()
+	for from, to := range map[*net.UDPConn]*net.UDPConn{a: b, b: a} {
+		began := time.Now()
+		testkit.Must(from.WriteTo([]byte("x"), to.LocalAddr()))
+		testkit.NoErr(t, to.SetReadDeadline(began.Add(time.Minute)))
+		testkit.Must(to.Read(make([]byte, 1)))
+		if took := time.Since(began); took < delay {
+			t.Errorf("a packet to %v took only %v", to.LocalAddr(), took)
+		}
+	}
+}

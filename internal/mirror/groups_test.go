@@ -123,7 +123,8 @@ func (x *takeover) expectAdmitted(group, topic string, within time.Duration) {
 // expectWait fails unless a consumer must wait for this reason.
 func (x *takeover) expectWait(reason string) {
 	x.t.Helper()
-	if admitted, took := x.knock("billing", "orders"); admitted || took < 20*time.Second || took > 23*time.Second {
+	admitted, took := x.knock("billing", "orders")
+	if admitted || took < 20*time.Second || took > 23*time.Second+dialTime(reason) {
 		x.t.Fatalf("admitted: %v, after %v", admitted, took)
 	}
 	if got := x.billing(); !strings.Contains(got.Waiting, reason) {
@@ -209,6 +210,14 @@ func TestConsumerWaitsForMembersOfTheNewProtocol(t *testing.T) {
 	}
 }
 
+// dialTime is how long a request may wait for the dial of an earlier one to the same broker, beyond its own timeout.
+func dialTime(reason string) time.Duration {
+	if reason == "does not answer" {
+		return 5 * time.Second
+	}
+	return 0
+}
+
 func TestWaitOfAConsumerGroupEnds(t *testing.T) {
 	for reason, cause := range map[string]func(*takeover){
 		"members in the source": func(*takeover) {},
@@ -221,7 +230,7 @@ func TestWaitOfAConsumerGroupEnds(t *testing.T) {
 			x.awaitLook()
 			cause(x)
 			x.expectWait(reason)
-			x.expectAdmitted("billing", "orders", 14*time.Second)
+			x.expectAdmitted("billing", "orders", 14*time.Second+dialTime(reason))
 			x.expectOffset(1)
 		})
 	}

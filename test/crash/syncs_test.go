@@ -46,6 +46,7 @@ var notWalked = map[string]string{
 
 // redundant are functions whose syncs the walk through a node's life does not need, with the reason.
 var redundant = map[string]string{
+	"cluster/demotion/measure.go write": "it only measures the disk, and its file is never read",
 	"objstore/stores/dir.go Delete": "an object that reappears has no effect alone, and is collected again: cleaner: " +
 		"TestIncompleteBackupsDoNotCount",
 	"raft/raftgroup/start.go complete": "the store becomes a member after it, which syncs the same directory",

@@ -95,6 +95,12 @@ func TestHostileBytes(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	c := harness.Start(t, harness.Options{})
 	c.CreateTopic("t", 1)
+	c.Eventually(time.Minute, "node 1 has its replica", func() error {
+		if r, err := c.Replica(1, "t-0"); err != nil || r.LeaderNode == 0 {
+			return errors.Join(err, errors.New("it knows no leader"))
+		}
+		return c.Ready(1)
+	})
 	n := c.Node(1)
 	before := rss(t, n.PID)
 	for name, b := range hostile(rng) {

@@ -41,8 +41,10 @@ func ledBy(c *harness.Cluster) (map[int32][]int32, error) {
 // They have returned when the answer is there. A second request finds nothing to do.
 func TestElection(t *testing.T) {
 	const each = 10
-	c := harness.Start(t, harness.Options{Set: []string{"cluster.balance_leaders=false"}})
+	// With the default timeout, a busy disk causes elections that no client has asked for.
+	c := harness.Start(t, harness.Options{Set: []string{"cluster.balance_leaders=false", "raft.election_timeout=3s"}})
 	c.CreateTopic("t", 3*each)
+	awaitInSync(c, 1)
 	c.Stop(1)
 	c.Restart(1)
 	awaitInSync(c, 1)

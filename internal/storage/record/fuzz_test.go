@@ -77,6 +77,7 @@ func FuzzForEach(f *testing.F) {
 		if walkErr != nil && !documented(walkErr) {
 			t.Fatalf("undocumented error: %v", walkErr)
 		}
+		wantSameWalks(t, b[HeaderSize:])
 		_, err = Validate(b, ValidateOptions{})
 		_, inspected := Validate(b, ValidateOptions{Inspector: inspectorFunc(func(v *View) { v.Header("h") })})
 		if (err == nil) != (inspected == nil) {

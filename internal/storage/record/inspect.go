@@ -68,6 +68,10 @@ func (v *View) read(record []byte) (ok bool) {
 	return d.at == len(record)
 }
 
+func (v *View) scanned() scanned {
+	return scanned{timestampDelta: v.Timestamp, offsetDelta: int64(v.Index), nullKey: v.Key == nil}
+}
+
 // inspection is the state of a walk with an Inspector.
 type inspection struct {
 	Inspector
@@ -94,7 +98,7 @@ func (in *inspection) record(s *scanner) (r scanned, ok bool) {
 	if whole := s.take(int(size), in.joined); len(whole) == 0 || !v.read(whole) {
 		return r, false
 	}
-	r = scanned{timestampDelta: v.Timestamp, offsetDelta: int64(v.Index), nullKey: v.Key == nil}
+	r = v.scanned()
 	v.Timestamp += in.firstTimestamp
 	in.Inspect(v)
 	return r, true

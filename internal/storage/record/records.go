@@ -332,6 +332,19 @@ type scanned struct {
 
 // record walks one record. It returns false if its framing is wrong, or if err is set.
 func (s *scanner) record() (r scanned, ok bool) {
+	d := decoder{b: s.window[s.pos:s.end]}
+	whole, _ := d.bytes()
+	if len(whole) == 0 || s.r != nil && s.read+int64(d.at) > s.limit {
+		return s.recordInPieces()
+	}
+	s.next(d.at)
+	var v View
+	ok = v.read(whole)
+	return v.scanned(), ok
+}
+
+// recordInPieces is record for one that may reach beyond the window or the limit.
+func (s *scanner) recordInPieces() (r scanned, ok bool) {
 	size, ok := s.varint()
 	if !ok || size < 0 {
 		return r, false

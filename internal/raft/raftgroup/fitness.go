@@ -145,7 +145,14 @@ func (r *raftCore) mustNotLead() bool {
 // stepDown ends the leadership. It needs no disk: the next node heartbeat tells the followers (rule B5).
 func (r *raftCore) stepDown() {
 	self := uint64(r.spec.Replica)
+	r.stepDownTerm = r.rn.BasicStatus().GetTerm() + 1
 	_ = r.rn.Step(&raftpb.Message{ // never fails for a message of a voter
-		Type: raftpb.MsgHeartbeatResp.Enum(), From: &self, To: &self, Term: new(r.rn.BasicStatus().GetTerm() + 1),
+		Type: raftpb.MsgHeartbeatResp.Enum(), From: &self, To: &self, Term: new(r.stepDownTerm),
 	})
+}
+
+// delaysSuccessor reports whether m rejects a PreVote with the term of stepDown. The candidate would adopt that term,
+// and wait for an election that nobody holds. It does not need this answer, because the others are a majority.
+func (r *raftCore) delaysSuccessor(m *raftpb.Message) bool {
+	return m.GetType() == raftpb.MsgPreVoteResp && m.GetReject() && m.GetTerm() == r.stepDownTerm && r.mustNotLead()
 }

@@ -165,6 +165,9 @@ func TestLeaderWhoseEntriesAreLostStepsDown(t *testing.T) {
 		l := c.leader()
 		for _, nd := range c.nodes {
 			nd.setFilter(func(from transport.PeerInfo, it item) bool {
+				if from.Node == l.id && it.msg.GetType() == pb.MsgPreVoteResp {
+					t.Error("the stalled node answers a PreVote, and its term may delay the election")
+				}
 				return from.Node == l.id && it.kind == itemMessage && it.msg.GetType() == pb.MsgApp
 			})
 		}

@@ -232,7 +232,7 @@ func (r *raftDriver) route(o *outbox, m *pb.Message) {
 		return
 	}
 	node := r.nodeOf(m.GetTo())
-	if node == 0 || node == r.h.opt.Node || !sendable(m.GetType()) {
+	if node == 0 || node == r.h.opt.Node || !sendable(m.GetType()) || r.delaysSuccessor(m) {
 		return
 	}
 	if m.GetType() == pb.MsgApp {

@@ -163,6 +163,8 @@ type leaderState struct {
 	// ledTerm is the term in which this replica leads, 0 if it does not. endedTerm is the last term whose leader has
 	// told this follower of its resignation.
 	ledTerm, endedTerm ident.Term
+	// stepDownTerm is the term that the last stepDown has begun, without an election.
+	stepDownTerm uint64
 	// termStart is the index of this leader's own term's empty entry, 0 before it is known.
 	termStart ident.Index
 	// urgentCommit is the latest entry of this leadership whose commit followers must learn at once: its first,

@@ -105,7 +105,7 @@ func main() {
 	warm := flag.Float64("warm", steady, "seconds of the same load before the first measurement of a fresh cluster")
 	flag.DurationVar(&b.window, "window", 5*time.Minute,
 		"workloads: Kafka is warm when so much more load brings it no gain; 0: no warm-up")
-	flag.DurationVar(&b.longest, "longest", 20*time.Minute, "workloads: the warm-up ends then, also if Kafka gains")
+	flag.DurationVar(&b.longest, "longest", 40*time.Minute, "workloads: the warm-up ends then, also if Kafka gains")
 	flag.BoolVar(&b.loopback, "loopback", false, "workloads: use no network namespaces, as for a user who is not root")
 	flag.Int64Var(&b.backlog, "backlog", 600_000_000, "workloads: bytes of the old records that readers read")
 	flag.DurationVar(&b.longRun, "length", 30*time.Minute,

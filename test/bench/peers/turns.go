@@ -199,6 +199,8 @@ func (c *contest) open(ctx context.Context) (err error) {
 		switch {
 		case w.roundTrip > 0 && c.net == nil:
 			err = fmt.Errorf("%w: loopback has no delay", errMissing)
+		case w.roundTrip > 0:
+			err = atDistance(c.net, w.roundTrip, func() error { return nil })
 		case w.name == javaDefaults:
 			c.java, err = startJava(ctx, c.cache, c.dir)
 		case w.name == rentedDisks:

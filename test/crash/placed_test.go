@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
 	"chronik/test/harness"
 )
 
@@ -49,6 +50,7 @@ func placedStory(t *testing.T, tune func(*disk)) *walk {
 		{"a checkpoint", func() { f.checkpoint(); f.place(2) }},
 		{"dropped segments", f.drop},
 		{"a roll after a checkpoint", f.roll},
+		{"references to shared blocks", f.sharedBlocks},
 		{"a power loss", func() { f.powerLoss(); f.writer.write(1); f.awaitPlaces(); f.place(2) }},
 		{"a conversion", f.convert},
 	} {
@@ -127,6 +129,18 @@ func (f *placing) run() {
 	c.disks[0].fail.Store(&wait)
 	defer c.disks[0].fail.Store(nil)
 	w.pipeline(sync.OnceFunc(func() { close(sent) }), w.next(0), w.next(0), w.next(0))
+}
+
+// sharedBlocks sends runs until the raftlog has version 3, and refers to a part of a block.
+func (f *placing) sharedBlocks() {
+	f.c.t.Helper()
+	for range 30 {
+		f.run()
+		if int64(f.c.metric(0, harness.PlacedBytes))%vfs.BlockBytes != 0 {
+			return
+		}
+	}
+	f.c.t.Fatal("the raftlog refers only to whole blocks")
 }
 
 func isDataLoop(places []string) bool {

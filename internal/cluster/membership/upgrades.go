@@ -35,6 +35,7 @@ import (
 //	   nodes, and the setting leader.racks: metadata.LeaderEntries
 //	   Short-lived producers, their removal, and producer.id.expiration.ms: metadata.ProducerEntries
 //	   The settings of schema validation and of waiting jobs: metadata.RecordEntries, metadata.ScheduleEntries
+//	   Version 3 of the raftlog's files: metadata.RaftlogEntries
 const KnownEntries = 14
 
 // upgrades remembers the nodes of older releases.

@@ -126,6 +126,7 @@ const (
 	BulkEntries     = 14 // many reports of membership and requests for replacements in one entry
 	LeaderEntries   = 14 // the maintenance of nodes, and the setting leader.racks
 	RecordEntries   = 14 // the topic settings of schema validation and of delayed jobs
+	RaftlogEntries  = 14 // no entries, but version 3 of the raftlog's files
 )
 
 // Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).

@@ -82,7 +82,8 @@
 //
 // Entries that wait together and follow each other in their file are a run. It gets one write, which includes the
 // blocks that two of them share. For these, the caller also forecasts the offset and the epoch in the header (Ends).
-// Apply then writes only the two ends of the whole run. A run below Options.LeastRun goes into the log whole.
+// Apply then writes only the two ends of the whole run. In files of version 3, the references include the shared blocks
+// (version.go). A run below Options.LeastRun goes into the log whole.
 //
 //	segment   | apply | blocks | shared | blocks | shared | blocks | apply |
 //	                  |           one write of the data loop       |
@@ -122,9 +123,9 @@
 //     it receives a snapshot, or while its node has another replica of the group: the two may share a linked file.
 //   - O14: While the disk is short of space, no follower and no pin holds entries that keep a dropped file. Otherwise
 //     the disk stays full.
-//   - O15: The log never refers to a shared block. Apply leaves out an end only if the index says that it is durable,
-//     and a header only if its forecast was right. After a restart it writes all ends. Otherwise a segment keeps a
-//     wrong offset, or a batch loses its end when the next one is truncated.
+//   - O15: A reference has only bytes of its own entry, and never the stamp. Apply leaves out an end only if the index
+//     says that it is durable, and a stamp only if its forecast was right. After a restart it writes all bytes that the
+//     frames have. Otherwise a segment keeps a wrong offset, or a batch loses its end when the next one is truncated.
 //
 // # Not here
 //

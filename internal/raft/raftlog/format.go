@@ -15,7 +15,8 @@ import (
 const (
 	fileMagic       = "CHRAFTLG"
 	sealMagic       = "CHSEALED"
-	formatVersion   = 2
+	formatVersion   = 3
+	alignedVersion  = 2 // the last one whose references have only whole blocks
 	wholeVersion    = 1 // the last one without references
 	fileHeaderBytes = 76
 	sealBytes       = 48
@@ -97,7 +98,8 @@ func decodeFileHeader(b []byte) (fileHeader, error) {
 		return h, fmt.Errorf("%w: file header checksum", errFormat)
 	}
 	h.version = binary.BigEndian.Uint32(b[8:])
-	if err := codec.CheckVersion(int(h.version), formatVersion); err != nil && h.version != wholeVersion {
+	isOlder := h.version == wholeVersion || h.version == alignedVersion
+	if err := codec.CheckVersion(int(h.version), formatVersion); err != nil && !isOlder {
 		return h, fmt.Errorf("%w: file format %w", errFormat, err)
 	}
 	copy(h.dirID[:], b[16:32])

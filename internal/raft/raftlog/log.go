@@ -30,6 +30,8 @@ type Log struct {
 	spaceAsked atomic.Bool
 	// writing is when the running write of a batch began, as the time since processStart. It is 0 between writes.
 	writing atomic.Int64
+	// newestVersion is how the two loops agree on files of version 3.
+	newestVersion struct{ wanted, inUse atomic.Bool }
 
 	recovery Recovery
 	failed   chan struct{}

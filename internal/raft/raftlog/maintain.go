@@ -394,7 +394,7 @@ func gather(f *frame, r *replica, base ident.Index, refs []entryRef, budget int6
 // take adds the entries lo <= index <= hi of a frame that was read to the relocation f.
 func (f *frame) take(from *frame, lo, hi ident.Index, o *Options) error {
 	entries, refs := from.entries[lo-from.first:hi+1-from.first], between(from.refs, lo, hi)
-	for ; o.version() == wholeVersion && len(refs) > 0; refs = refs[1:] {
+	for ; !o.WriteOnce && len(refs) > 0; refs = refs[1:] {
 		if err := refs[0].fill(o, &entries[refs[0].Index-lo]); err != nil {
 			return err
 		}

@@ -96,19 +96,13 @@ type Options struct {
 	// LeastRun is the size of the smallest run whose places the log uses. A run is an entry, or several that wait
 	// together and follow each other in their file.
 	LeastRun int64
+	// Upgraded, if set, reports whether the log may write files of version 3. The data loop calls it.
+	Upgraded func() bool
 	// Convert makes Open rewrite the log until it has only files of version 1, unless WriteOnce is set.
 	Convert bool
 	// Crowded, if set, reports whether only the log's reserve is left on the disk. Then no entry gets its place.
 	Crowded func() bool
 	Logger  *slog.Logger
-}
-
-// version is that of new files.
-func (o *Options) version() uint32 {
-	if o.WriteOnce {
-		return formatVersion
-	}
-	return wholeVersion
 }
 
 // frameBytes bounds the entries of a frame that has more than one. Reading an entry reads its whole frame, so a
@@ -145,7 +139,7 @@ func FileBytes(maxBytes, fileBytes int64) int64 {
 type Recovery struct {
 	// Created: the log is new.
 	Created bool
-	// Converted: Open has rewritten files of version 2 (Options.Convert).
+	// Converted: Open has rewritten files of version 2 or 3 (Options.Convert).
 	Converted bool
 	// Files is how many files the log had, Scanned how many of them had to be read frame by frame.
 	Files, Scanned int

@@ -17,7 +17,8 @@ import (
 )
 
 // Place is where whole blocks of an entry belong in a file of its replica: Data[From:From+Size] at byte At of File.
-// At and Size are multiples of vfs.BlockBytes. The blocks lie in the part of the entry that Entry.Sum covers.
+// In an Append, At and Size are multiples of vfs.BlockBytes. The places that the log returns may include the Ends. The
+// bytes lie in the part of the entry that Entry.Sum covers.
 type Place struct {
 	Index ident.Index
 	// File is the path of an existing file, below Options.Root.
@@ -28,7 +29,7 @@ type Place struct {
 }
 
 // Ends describes the bytes of an entry around its blocks. If two entries follow each other in the file, the log also
-// writes the blocks that they share. Frames have these bytes, too, and do not store the Ends (rule O15).
+// writes the blocks that they share. Frames do not store this struct (rule O15).
 type Ends struct {
 	// Begin: all of Data[Begin:] belongs into the file, with Stamp in place of its first bytes. Without a Stamp, the
 	// entry shares no write with its neighbours.
@@ -64,11 +65,24 @@ const maxNameBytes = 4096
 
 // isValid reports whether the reference fits an entry of size bytes, its blocks included.
 func (r *reference) isValid(size int64) bool {
-	aligned := r.At%vfs.BlockBytes == 0 && r.Size%vfs.BlockBytes == 0
 	inFile := r.At >= 0 && r.Size > 0 && r.end() > r.At
 	inEntry := int64(r.From)+int64(r.Size) <= size && size <= maxFrameBytes
 	summed := int64(r.summed) <= size && size-int64(r.summed) <= int64(r.From)
-	return aligned && inFile && inEntry && summed
+	return inFile && inEntry && summed
+}
+
+// includeEnds extends the reference over the ends that its run writes. size is that of the entry. The frame keeps the
+// stamp, and all other bytes that the checksum does not cover (rule O15).
+func (r *reference) includeEnds(size uint32) {
+	if r.Ends.Head {
+		head := r.From - max(size-r.summed, r.Ends.Begin+uint32(len(r.Ends.Stamp)))
+		r.At -= int64(head)
+		r.From -= head
+		r.Size += head
+	}
+	if r.Ends.Tail {
+		r.Size = size - r.From
+	}
 }
 
 // isName reports whether a reference may have this name of a file.

@@ -522,7 +522,7 @@ func TestBadReferences(t *testing.T) {
 	for name, change := range map[string]func(*reference){
 		"none":          func(*reference) {},
 		"no entry":      func(r *reference) { r.Index = 3 },
-		"no block":      func(r *reference) { r.At++ },
+		"no bytes":      func(r *reference) { r.Size, r.summed = 0, 15 },
 		"negative":      func(r *reference) { r.At = -block },
 		"huge":          func(r *reference) { r.Size, r.summed = 1<<30, 1<<30+10 },
 		"behind":        func(r *reference) { r.From = 21 },

@@ -46,7 +46,7 @@ func Open(opts Options) (*Log, error) {
 		return nil, err
 	}
 	l.recovery.LastLSN = l.durable.Load()
-	if opts.Convert && opts.version() == wholeVersion {
+	if opts.Convert && !opts.WriteOnce {
 		convert(l)
 	}
 	l.recovery.Took = time.Since(start)

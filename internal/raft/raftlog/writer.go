@@ -397,7 +397,7 @@ func (l *Log) roll(size int64) {
 		}
 	}
 	h := fileHeader{
-		version: l.opts.version(), dirID: l.opts.DirectoryID, number: 1, epoch: newEpoch(), size: l.opts.FileBytes,
+		version: l.nextVersion(), dirID: l.opts.DirectoryID, number: 1, epoch: newEpoch(), size: l.opts.FileBytes,
 		firstLSN: w.lsn + 1, prevLast: l.durable.Load(),
 	}
 	if n := len(w.files); n > 0 {
@@ -425,6 +425,7 @@ func (l *Log) roll(size int64) {
 	}
 	w.files = append(w.files, f)
 	w.active = f
+	l.newestVersion.inUse.Store(h.version == formatVersion)
 	w.batch.restart()
 	w.foot.reset()
 	l.statsMu.Lock()

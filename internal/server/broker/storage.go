@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -81,6 +82,7 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
 		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true,
 		Crowded: s.disk.Tight, CacheBytes: s.cfg.Budget().LogCache,
+		Upgraded: func() bool { return len(s.member.Older(metadata.RaftlogEntries)) == 0 },
 	}
 	l, err := raftlog.Open(opts)
 	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {

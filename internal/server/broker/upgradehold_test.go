@@ -7,10 +7,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
+	"chronik/internal/base/vfs"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/membership"
 	"chronik/internal/cluster/metadata"
@@ -63,6 +66,37 @@ func TestUpgradeHold(t *testing.T) {
 		}
 		post("upgrade/hold", "can_go_back_to:0.7")
 		post("nodes/2/maintenance", "in_maintenance:true")
+	})
+}
+
+func TestHoldKeepsTheFormatOfTheRaftlog(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Configure(func(cfg *config.Config) { cfg.Raftlog.FileBytes, cfg.Raftlog.WriteOnceBytes = 1<<20, 8<<10 })
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		hold := &metadata.UpgradeHold{Entries: metadata.OldestHold, Since: time.Now()}
+		c.submit(&metadata.AlterQuotas{Quotas: []metadata.QuotaChange{hold.AsQuota()}})
+		cl := c.Client(append(usualOptions(), kgo.DefaultProduceTopic("t"), kgo.ProducerBatchMaxBytes(16<<10))...)
+		refersToSharedBlocks := func() bool {
+			time.Sleep(time.Second)
+			var records []*kgo.Record
+			for seed := range uint64(60) {
+				records = append(records, kgo.KeySliceRecord([]byte("k"), testkit.Noise(seed, 12<<10)))
+			}
+			testkit.NoErr(t, cl.ProduceSync(t.Context(), records...).FirstErr())
+			return c.session(1).rlog.Stats().PlacedBytes%vfs.BlockBytes != 0
+		}
+		for range 8 {
+			if refersToSharedBlocks() {
+				t.Fatal("the raftlog has version 3 during the hold")
+			}
+		}
+		testkit.NoErr(t, c.Post(1, "/v1/cluster/upgrade/finalize", new(any)))
+		for round := 0; !refersToSharedBlocks(); round++ {
+			if round == 50 {
+				t.Fatal("the raftlog keeps version 2 after the hold")
+			}
+		}
 	})
 }
 

@@ -34,8 +34,9 @@ type life struct {
 	// steps are those so far; left counts how often each kind of step may still come.
 	steps []string
 	left  map[string]int
-	// leastRun is the option of the raftlog.
+	// These are options of the raftlog.
 	leastRun int64
+	upgraded bool
 
 	// entries is the log with everything in flight, from index 2 on. sent has each entry that ever was in it.
 	entries         []raftlog.Entry
@@ -63,6 +64,9 @@ const historyDir = "/replicas/aa-0.1/g1"
 // leastRun is a key among the numbers of steps. With twoBatches, one large batch alone is stored whole.
 const leastRun, twoBatches = "least run", 16 << 10
 
+// version3 is another such key. The history then begins with a raftlog that refers to shared blocks.
+const version3 = "version 3"
+
 func (h *life) fatalf(format string, args ...any) {
 	h.t.Helper()
 	h.t.Fatalf("%s\nafter: %s", fmt.Sprintf(format, args...), strings.Join(h.steps, ", "))
@@ -79,21 +83,36 @@ func (h *life) must(err error) {
 func newLife(t *testing.T, left map[string]int) *life {
 	h := &life{
 		t: t, mem: vfs.NewCrashableMem(), left: left, sent: map[[2]uint64]raftlog.Entry{}, term: 2, date: 1000,
-		applied: 1, commit: 1, ckpt: savedState{index: 1}, leastRun: int64(left[leastRun]),
+		applied: 1, commit: 1, ckpt: savedState{index: 1}, leastRun: int64(left[leastRun]), upgraded: left[version3] > 0,
 	}
 	h.log, h.sm = h.open(testkit.Watched{FS: h.mem, Before: h.gate}, h.mem)
 	h.appendData(encodeBatch(1, entryBatch{bytes: largeBatch(0, h.date, 9, 0, true), of: txnOf(1)}))
 	synctest.Wait()
 	h.apply()
+	for h.upgraded && !h.refersToShared() {
+		if h.last() > 20 {
+			h.fatalf("the raftlog does not refer to shared blocks")
+		}
+		batch := encodeEntry(KindBatch, 1, largeBatch(uint64(h.last()), h.date, -1, 0, false))
+		h.appendData(batch, batch)
+		synctest.Wait()
+		h.apply()
+		h.apply()
+	}
 	h.gates = map[string]chan struct{}{}
 	return h
+}
+
+func (h *life) refersToShared() bool {
+	return slices.ContainsFunc(h.log.Replica(1).Places(0, math.MaxUint64),
+		func(p raftlog.Place) bool { return p.At%vfs.BlockBytes != 0 })
 }
 
 // open opens the replica on a disk, as of the last checkpoint.
 func (h *life) open(logFS, fs vfs.FS) (*raftlog.Log, *StateMachine) {
 	log, err := raftlog.Open(raftlog.Options{
 		FS: logFS, Dir: "/raftlog", DirectoryID: dirIDOf(1), Create: true, FileBytes: 64 << 10, MaxBytes: 1 << 20,
-		CacheBytes: 1, WriteOnce: true, LeastRun: h.leastRun,
+		CacheBytes: 1, WriteOnce: true, LeastRun: h.leastRun, Upgraded: func() bool { return h.upgraded },
 	})
 	h.must(err)
 	if log.Replica(1) == nil {
@@ -139,7 +158,7 @@ func (h *life) close() {
 
 // historySteps are the kinds of steps, in a fixed order.
 var historySteps = []string{
-	"write blocks", "sync blocks", "sync frames", "apply", "large", "small", "refused", "marker", "new leader",
+	"write blocks", "sync blocks", "sync frames", "apply", "large", "run", "small", "refused", "marker", "new leader",
 	"checkpoint", "kill", "power loss", "clock jumps", "small segments", "retention", "trim",
 }
 
@@ -179,6 +198,9 @@ func (h *life) do(step string) {
 		fallthrough
 	case "large":
 		h.appendData(encodeEntry(KindBatch, 1, largeBatch(seed, h.date, -1, 0, false)))
+	case "run":
+		h.appendData(encodeEntry(KindBatch, 1, largeBatch(seed, h.date, -1, 0, false)),
+			encodeEntry(KindBatch, 1, largeBatch(seed+1, h.date, -1, 0, false)))
 	case "small":
 		h.appendData(encodeEntry(KindBatch, 1, plain(h.t, 2, h.date)))
 	case "refused":
@@ -209,13 +231,17 @@ func (h *life) do(step string) {
 	synctest.Wait()
 }
 
-func (h *life) appendData(data []byte) {
-	e := raftlog.Entry{Index: h.last() + 1, Term: h.term, Data: data}
-	e.Summed, e.Sum = Checksum(data)
-	h.entries = append(h.entries, e)
-	h.sent[[2]uint64{uint64(e.Index), uint64(e.Term)}] = e
-	log, es := h.log, []raftlog.Entry{e}
-	log.Append(&raftlog.Append{
+func (h *life) appendData(payloads ...[]byte) {
+	var es []raftlog.Entry
+	for _, data := range payloads {
+		e := raftlog.Entry{Index: h.last() + 1, Term: h.term, Data: data}
+		e.Summed, e.Sum = Checksum(data)
+		h.entries = append(h.entries, e)
+		h.sent[[2]uint64{uint64(e.Index), uint64(e.Term)}] = e
+		es = append(es, e)
+	}
+	e := es[len(es)-1]
+	h.log.Append(&raftlog.Append{
 		Replica: 1, HardState: raftlog.HardState{Term: h.term}, Entries: es, Places: h.sm.Plan(es, h.applied),
 		Done: func(err error) {
 			h.mu.Lock()
@@ -385,6 +411,7 @@ func TestAllShortHistories(t *testing.T) {
 		map[string]int{"large": 1, "new leader": 1},
 		map[string]int{"large": 1, "checkpoint": 1, "power loss": 1},
 		map[string]int{"large": 3, leastRun: twoBatches},
+		map[string]int{"run": 1, "new leader": 1, version3: 1},
 	)
 }
 
@@ -401,6 +428,9 @@ func TestNightlyAllHistories(t *testing.T) {
 		map[string]int{"large": 2, "refused": 1, leastRun: twoBatches},
 		map[string]int{"large": 3, "new leader": 1, leastRun: twoBatches},
 		map[string]int{"large": 3, "checkpoint": 1, leastRun: twoBatches},
+		map[string]int{"run": 1, "refused": 1, version3: 1},
+		map[string]int{"run": 1, "marker": 1, version3: 1},
+		map[string]int{"run": 1, "checkpoint": 1, "power loss": 1, version3: 1},
 	)
 }
 
@@ -418,7 +448,7 @@ func TestRandomHistories(t *testing.T) {
 			h := newLife(t, map[string]int{
 				"large": 20, "small": 3, "refused": 2, "marker": 2, "new leader": 2, "checkpoint": 4, "kill": 1,
 				"power loss": 1, "clock jumps": 2, "small segments": int(seed % 2), "retention": 2, "trim": 6,
-				leastRun: int(seed / 2 % 2 * twoBatches),
+				leastRun: int(seed / 2 % 2 * twoBatches), "run": 3, version3: int(seed / 4 % 2),
 			})
 			defer h.close()
 			for steps := h.possible(); len(steps) > 0; steps = h.possible() {

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"bytes"
 	"errors"
 	"path"
 	"strings"
@@ -336,6 +337,46 @@ func TestPlacesInAMirror(t *testing.T) {
 		for _, n := range nodes {
 			eventually(t, "equal records", func() bool { d, _ := n.partition().Digest(-1, -1); return d == want })
 			must(t, n.partition().Scrub(t.Context(), nil))
+		}
+	})
+}
+
+// TestRunsInAMirror: the batches of a source share their writes, and keep their offsets and epochs.
+func TestRunsInAMirror(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net, nodes, stop := startGroup(t, mirrorTerm)
+		defer stop()
+		g := &trio{t: t, net: net, nodes: nodes}
+		g.leadAtNode1()
+		p := nodes[1].partition()
+		must(t, p.BeginMirror(t.Context()))
+		var want []byte
+		for from := int64(0); nodes[1].log.Stats().PlacedBytes%vfs.BlockBytes == 0; time.Sleep(time.Second) {
+			if from > 2000 {
+				t.Fatal("the raftlog refers to no shared block")
+			}
+			var answers []Fetched
+			for range 16 {
+				b := largeBatch(uint64(from), time.Now().UnixMilli(), -1, 0, false)
+				record.Stamp(b, from, 1)
+				answers = append(answers, Fetched{From: from, Batches: b})
+				want = append(want, b...)
+				from += 2
+			}
+			for _, f := range answers {
+				testkit.Must(p.Mirror(f, func(error) {}))
+			}
+		}
+		if again := nodes[1].log.Stats().MisplacedBytes; again > 0 {
+			t.Errorf("%d bytes were written again", again)
+		}
+		g.restartAll()
+		for _, n := range nodes {
+			eventually(t, "the batches of the source", func() bool {
+				v := n.partition().sm.view.Load()
+				got, err := v.log.Read(segment.Query{Limit: v.next, MaxBytes: len(want)})
+				return err == nil && bytes.Equal(got.Data, want)
+			})
 		}
 	})
 }

@@ -82,8 +82,9 @@ func (s *StateMachine) Plan(entries []raftlog.Entry, applied ident.Index) []raft
 		}
 		from := begin + uint32(b.From)
 		place := raftlog.Place{Index: e.Index, File: b.File, At: b.At, From: from, Size: uint32(b.Size)}
+		place.Ends = raftlog.Ends{Begin: begin, Stamp: segment.Stamp(e.Data[begin:])} // a mirror keeps the source's
 		if Kind(e.Data[0]).hasBatch() {
-			place.Ends = raftlog.Ends{Begin: begin, Stamp: segment.StampOf(e.Data[begin:], offset, epochOf(e.Term))}
+			place.Ends.Stamp = segment.StampOf(e.Data[begin:], offset, epochOf(e.Term))
 		}
 		places = append(places, place)
 	}

@@ -88,12 +88,12 @@ func (l *Log) StagePlaced(b []byte, leaderEpoch int32, stable int64, placed Plac
 	if l.stage.buf == nil {
 		l.stage.buf = buffers.Get().(*[]byte)
 	}
-	switch placed.Blocks {
-	case Blocks{}:
+	switch {
+	case placed.Blocks == Blocks{}:
 		l.stage.add(b, base, leaderEpoch)
-	case BlocksOf(p.seg.path, p.view.size, int64(len(b))):
-		if placed.Head != StampOf(b, base, leaderEpoch) { // rule O15
-			l.stage.add(b[:placed.From], base, leaderEpoch)
+	case placed.belongTo(p.seg.path, p.view.size, int64(len(b))):
+		if stamp := StampOf(b, base, leaderEpoch); placed.Head != stamp { // rule O15
+			*l.stage.buf = append(append(*l.stage.buf, stamp[:]...), b[len(stamp):placed.From]...)
 		}
 		rest := placed.From + placed.Size
 		if placed.Tail {

@@ -8,11 +8,16 @@ import (
 	"chronik/internal/storage/record"
 )
 
-// Blocks are the bytes from At to At+Size of a segment file. They are whole blocks with the bytes of one batch, from
-// its byte From on, which lies behind its header. The zero value means none.
+// Blocks are the bytes from At to At+Size of a segment file. They are bytes of one batch, from its byte From on, which
+// lies behind its Stamp. The zero value means none.
 type Blocks struct {
 	File           string // the path
 	At, From, Size int64
+}
+
+// belongTo reports whether the blocks are a part of a batch of size bytes that begins at byte at of a file (rule O8).
+func (b Blocks) belongTo(file string, at, size int64) bool {
+	return b.File == file && b.At-b.From == at && b.From >= int64(len(Stamp{})) && b.From+b.Size <= size
 }
 
 // Placed is the part of a batch that is durable in a file before Stage.

@@ -22,6 +22,9 @@ func rollingPatch(t *testing.T, from release) {
 	added.wait()
 	for round, exe := range []string{newer, older, newer} {
 		for id := 1; id <= 3; id++ {
+			if exe == older {
+				convertLog(c, id)
+			}
 			w.swap(id, exe)
 			added.goOn(fmt.Sprintf("after node %d in round %d", id, round))
 			transact(t, c, fmt.Sprintf("transactions-%d-%d", round, id))

@@ -2,7 +2,9 @@ package main
 
 import (
 	"math"
+	"slices"
 
+	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -43,7 +45,11 @@ func (n *node) readEntries(log *raftlog.Log, flipped bool) {
 		_, err := v.Entries(v.FirstIndex(), v.LastIndex()+1, math.MaxInt64)
 		switch {
 		case err == nil:
-			n.w.count("references read on disks", int64(len(v.Places(0, math.MaxUint64))))
+			places := v.Places(0, math.MaxUint64)
+			n.w.count("references read on disks", int64(len(places)))
+			if slices.ContainsFunc(places, func(p raftlog.Place) bool { return p.At%vfs.BlockBytes != 0 }) {
+				n.w.count("replicas with shared blocks on disks", 1)
+			}
 		case flipped:
 			n.w.count("entries not read: flipped bit", 1)
 		default:

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chronik/internal/storage/partition"
 )
 
 const (
@@ -124,13 +126,29 @@ func (r *racks) step() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for p := range int32(partitions) {
-		if r.next[p] >= r.w.load.endOf(p) || r.w.leaderOf(p) == 0 {
+		if r.next[p] >= r.w.load.endOf(p) || r.w.leaderOf(p) == 0 || r.waitsForStore(p) {
 			r.since[p] = time.Now()
 		} else if waited := time.Since(r.since[p]); waited > longestWait {
 			r.w.fail("a consumer with a rack goes on", "partition %d: at offset %d for %v, last served by node %d", p,
 				r.next[p], waited, r.from[p])
 		}
 	}
+}
+
+// waitsForStore reports whether the consumer's next record was offloaded to a store that answers no reads.
+func (r *racks) waitsForStore(p int32) bool {
+	if t := r.w.tiers; t == nil || !t.store.has("store-hangs") && !t.store.has("store-down") {
+		return false
+	}
+	for _, n := range r.w.nodes {
+		for _, replica := range n.replicas() {
+			sm, ok := replica.StateMachine().(*partition.StateMachine)
+			if spec := replica.Spec(); ok && spec.Topic == topic && spec.Partition == p && replica.IsLeader() {
+				return r.next[p] < partition.New(replica, sm).LocalStartOffset()
+			}
+		}
+	}
+	return false
 }
 
 // leaderOf returns a node that leads a partition of the load, 0 if there is none.

@@ -34,8 +34,8 @@ func TestNewerIsRefused(t *testing.T) {
 		bump  func(b []byte)
 	}{
 		"store": {"store.id", 2, func(b []byte) { b[len("chronik-store ")] = '3' }},
-		"log": {"raftlog/*.log", 2, func(b []byte) { // docs/internals/formats/raftlog.md: file header
-			b[11] = 3
+		"log": {"raftlog/*.log", 3, func(b []byte) { // docs/internals/formats/raftlog.md: file header
+			b[11] = 4
 			binary.BigEndian.PutUint32(b[72:], crc32.Checksum(b[:72], crc32.MakeTable(crc32.Castagnoli)))
 		}},
 	} {
@@ -58,7 +58,9 @@ func TestNewerIsRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			argv := nodeOf(t, harness.Binary(t), dir).Argv
-			cmd := exec.Command(argv[0], argv[1:]...)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // a node that accepts the file never ends
+			defer cancel()
+			cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 			out, err := cmd.CombinedOutput()
 			if cmd.ProcessState.ExitCode() != 1 {
 				t.Fatalf("exit: %v\n%s", err, out)

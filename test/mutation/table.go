@@ -126,8 +126,7 @@ func table(ms []mutation, rs []result) string {
 		at = append(at, c)
 	}
 	slices.Sort(at)
-	fmt.Fprintf(&b, "\n%d of %d caught (`make mutation`; commit %s; each verdict's commit: "+
-		"test/mutation/results.tsv).\n", n, len(ms), strings.Join(at, ", "))
+	fmt.Fprintf(&b, "\n%d of %d caught (`make mutation`; commit %s).\n", n, len(ms), strings.Join(at, ", "))
 	return b.String()
 }
 

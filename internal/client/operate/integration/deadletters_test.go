@@ -1,0 +1,361 @@
+package integration
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/task"
+	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
+	"chronik/test/harness/inproc"
+	"chronik/test/harness/testnode"
+)
+
+// queue is a cluster whose share group workers reads the two partitions of jobs. Its dead letters go to dlq.jobs.
+type queue struct {
+	*inproc.Cluster
+	r        *inproc.Env
+	producer *kgo.Client
+	adm      *kadm.Client
+	jobs     int
+	commands atomic.Int32
+}
+
+const notes = "workers.retried"
+
+var workers = operate.LetterQuery{Group: "workers"}
+
+func withQueue(t *testing.T, nodes int, test func(t *testing.T, q *queue)) {
+	t.Helper()
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		q := &queue{r: r, Cluster: r.Cluster("site", nodes, map[string]string{"group.offsets_retention": "5m"})}
+		q.producer = q.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		q.adm = kadm.NewClient(q.producer)
+		ctx, c := r.T.Context(), q.command(nil)
+		testkit.Must(q.adm.CreateTopic(ctx, 2, -1, nil, "jobs"))
+		enable := map[string]*string{"errors.deadletterqueue.group.enable": new("true")}
+		testkit.Must(q.adm.CreateTopic(ctx, 1, -1, enable, "dlq.jobs"))
+		time.Sleep(time.Second)
+		q.createGroup()
+		use := []kadm.AlterConfig{{Name: "errors.deadletterqueue.topic.name", Value: new("dlq.jobs")}}
+		testkit.Must(c.AlterGroup(ctx, "workers", use, false))
+		test(r.T, q)
+	})
+}
+
+func (q *queue) createGroup() {
+	create := &operate.Reset{Group: "workers", Topic: "jobs", Create: true, Share: true}
+	testkit.Must(q.command(nil).Reset(q.r.T.Context(), create))
+}
+
+// watched calls a function before each request.
+type watched struct {
+	net.Conn
+	before func(kmsg.Key) error
+}
+
+func (w watched) Write(b []byte) (int, error) {
+	if err := w.before(kmsg.Key(binary.BigEndian.Uint16(b[4:]))); err != nil {
+		return 0, err
+	}
+	return w.Conn.Write(b)
+}
+
+// command returns the client of a new command. before may be nil.
+func (q *queue) command(before func(kmsg.Key) error) *operate.Cluster {
+	host := q.r.Net.Host(fmt.Sprint("command-", q.commands.Add(1)))
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
+		conn, err := host.Dial(ctx, addr)
+		if err != nil || before == nil {
+			return conn, err
+		}
+		return watched{conn, before}, nil
+	}
+	client := q.Client(kgo.Dialer(dial), kgo.ClientID("chronik-cli"), kgo.MetadataMinAge(100*time.Millisecond))
+	return operate.New(client, nil)
+}
+
+// fail writes jobs to both partitions in turn, and a letter for each.
+func (q *queue) fail(n int) {
+	var jobs []*kgo.Record
+	for i := range n {
+		q.jobs++
+		jobs = append(jobs, &kgo.Record{Topic: "jobs", Partition: int32(i % 2), Value: fmt.Append(nil, q.jobs)})
+	}
+	testkit.NoErr(q.r.T, q.producer.ProduceSync(q.r.T.Context(), jobs...).FirstErr())
+	q.giveUp(jobs...)
+}
+
+func (q *queue) giveUp(jobs ...*kgo.Record) {
+	var letters []*kgo.Record
+	for _, job := range jobs {
+		r := &kgo.Record{Topic: "dlq.jobs", Value: job.Value}
+		for name, value := range map[string]any{
+			"group": "workers", "topic": "jobs", "partition": job.Partition, "offset": job.Offset,
+		} {
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: "__dlq.errors." + name, Value: fmt.Append(nil, value)})
+		}
+		letters = append(letters, r)
+	}
+	testkit.NoErr(q.r.T, q.producer.ProduceSync(q.r.T.Context(), letters...).FirstErr())
+}
+
+func (q *queue) retry(before func(kmsg.Key) error, ids ...string) error {
+	_, err := q.command(before).Retry(q.r.T.Context(), &operate.Retry{LetterQuery: workers, IDs: ids})
+	return err
+}
+
+func (q *queue) expectEachOnce() {
+	t, c := q.r.T, q.command(nil)
+	t.Helper()
+	all := testkit.Must(c.Records.Search(t.Context(), &records.Query{Topic: "jobs", Partition: -1, Limit: 1e5, MaxBytes: 9}))
+	times := map[string]int{}
+	for i := range all.Records {
+		times[string(all.Records[i].Value)]++
+	}
+	for job := 1; job <= q.jobs; job++ {
+		if n := times[fmt.Sprint(job)] - 1; n != 1 {
+			t.Fatalf("job %d was sent back %d times", job, n)
+		}
+	}
+	left := testkit.Must(c.DeadLetters(t.Context(), workers, operate.LetterSearch{})).Letters
+	if len(left) > 0 {
+		t.Fatalf("%d letters wait", len(left))
+	}
+}
+
+// atEachStep runs a retry of four new letters for each of its writing requests. fault is called before that request. If
+// it returns an error, the command sends nothing more.
+func (q *queue) atEachStep(fault func() error, ended func(error)) {
+	for step := int32(1); ; step++ {
+		q.fail(4)
+		var writes atomic.Int32
+		var killed atomic.Bool
+		err := q.retry(func(key kmsg.Key) error {
+			if (key == kmsg.Produce || key == kmsg.OffsetCommit) && writes.Add(1) == step {
+				killed.Store(fault() != nil)
+			}
+			if killed.Load() {
+				return errKilled
+			}
+			return nil
+		})
+		if writes.Load() < step {
+			return
+		}
+		ended(err)
+		q.expectEachOnce()
+	}
+}
+
+var errKilled = errors.New("killed")
+
+func TestRetryIsKilledAndRepeated(t *testing.T) {
+	withQueue(t, 1, func(t *testing.T, q *queue) {
+		q.atEachStep(func() error { return errKilled }, func(error) { testkit.NoErr(t, q.retry(nil)) })
+	})
+}
+
+// The second command sends the same jobs, or fewer, or as many other ones.
+func TestTwoRetriesAtOnce(t *testing.T) {
+	withQueue(t, 1, func(t *testing.T, q *queue) {
+		for _, ids := range []func() []string{
+			func() []string { return nil },
+			func() []string { q.fail(1); return []string{fmt.Sprint("0:", q.jobs-1)} },
+			func() []string { q.fail(3); return []string{fmt.Sprint("0:", q.jobs-1), fmt.Sprint("0:", q.jobs-3)} },
+		} {
+			q.atEachStep(func() error { return q.retry(nil, ids()...) }, func(err error) {
+				testkit.NoErr(t, errors.Join(err, q.retry(nil)))
+			})
+		}
+	})
+}
+
+func TestManyRetriesAtOnce(t *testing.T) {
+	withQueue(t, 3, func(t *testing.T, q *queue) {
+		for range 3 {
+			q.fail(6)
+			testkit.NoErr(t, errors.Join(task.Map(make([]int, 4), func(int) error { return q.retry(nil) })...))
+			q.expectEachOnce()
+		}
+	})
+}
+
+func TestRetryWhileANodeDies(t *testing.T) {
+	withQueue(t, 3, func(t *testing.T, q *queue) {
+		for _, choose := range []func() int32{
+			func() int32 { return q.adm.FindGroupCoordinators(t.Context(), notes)[notes].NodeID },
+			func() int32 { return testkit.Must(q.adm.ListTopics(t.Context()))["jobs"].Partitions[1].Leader },
+		} {
+			var victim int
+			q.atEachStep(func() error {
+				victim = int(choose())
+				q.Crash(victim)
+				return nil
+			}, func(err error) {
+				testkit.NoErr(t, err)
+				q.Start(victim)
+				q.AwaitReady()
+			})
+		}
+	})
+}
+
+func TestCommandsFollowTheCoordinator(t *testing.T) {
+	withQueue(t, 3, func(t *testing.T, q *queue) {
+		c := q.command(nil)
+		q.Crash(int(testkit.Must(c.Group(t.Context(), "workers")).Coordinator))
+		time.Sleep(3 * time.Second)
+		_, err := c.GroupKind(t.Context(), "workers")
+		testkit.NoErr(t, err)
+	})
+}
+
+// A note has no room for each second letter of so many.
+func TestRetryOfInterleavedPartitions(t *testing.T) {
+	withQueue(t, 1, func(t *testing.T, q *queue) {
+		q.fail(3000)
+		testkit.NoErr(t, q.retry(nil))
+		q.expectEachOnce()
+	})
+}
+
+func TestRetryNamesJobsThatItCannotFind(t *testing.T) {
+	withQueue(t, 1, func(t *testing.T, q *queue) {
+		q.fail(1)
+		var sent atomic.Bool
+		expectError(t, "killed", q.retry(func(key kmsg.Key) error {
+			if sent.Load() {
+				return errKilled
+			}
+			sent.Store(key == kmsg.Produce)
+			return nil
+		}))
+		testkit.Must(q.command(nil).EmptyTopic(t.Context(), "jobs", false))
+		expectError(t, "may have been sent", q.retry(nil))
+		expectError(t, "were sent", q.retry(nil)) // the partition still knows the producer
+		testkit.NoErr(t, q.retry(nil))
+	})
+}
+
+func expectError(t *testing.T, text string, err error) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("got %v, want an error with %q", err, text)
+	}
+}
+
+func TestRetryOfAnAbortedJob(t *testing.T) {
+	withQueue(t, 1, func(t *testing.T, q *queue) {
+		producer := q.Client(kgo.TransactionalID("shop"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
+			job := &kgo.Record{Topic: "jobs", Value: []byte("pay")}
+			testkit.NoErr(t, producer.BeginTransaction())
+			testkit.NoErr(t, producer.ProduceSync(t.Context(), job).FirstErr())
+			testkit.NoErr(t, producer.EndTransaction(t.Context(), end))
+			q.giveUp(job)
+		}
+		time.Sleep(time.Second)
+		const retry = "/v1/groups/retry?group=workers&all=true"
+		var got struct {
+			Letters []struct{ ID, Transaction, Outcome string }
+		}
+		testkit.NoErr(t, q.Post(1, retry, nil))
+		testkit.NoErr(t, q.Get(1, "/v1/groups/dead-letters?group=workers", &got))
+		if fmt.Sprint(got.Letters) != "[{0:1 aborted }]" {
+			t.Fatalf("these wait: %v", got.Letters)
+		}
+		testkit.NoErr(t, q.Post(1, retry+"&uncommitted=true", &got))
+		if fmt.Sprint(got.Letters) != "[{0:1 aborted retried}]" {
+			t.Errorf("with uncommitted: %v", got.Letters)
+		}
+	})
+}
+
+func TestNotesSurviveAdministration(t *testing.T) {
+	for _, release := range []string{"this", "0.6.1"} {
+		t.Run(release, func(t *testing.T) {
+			withQueue(t, 1, func(t *testing.T, q *queue) {
+				ctx, c := t.Context(), q.command(nil)
+				q.fail(3)
+				if release == "this" {
+					testkit.NoErr(t, q.retry(nil, "0:1"))
+				} else {
+					note := kadm.OffsetsList{{Topic: "dlq.jobs", Metadata: "1+1"}}.Offsets()
+					old := kadm.NewClient(q.Client(kgo.ClientID("chronik-cli")))
+					testkit.NoErr(t, old.CommitAllOffsets(ctx, notes, note))
+				}
+				time.Sleep(2 * time.Minute)
+				for _, g := range testkit.Must(c.Groups(ctx, true)) {
+					if g.Stuck != nil {
+						t.Errorf("%s is stuck", g.Group)
+					}
+				}
+				var metrics string
+				testkit.NoErr(t, q.Get(1, "/metrics", &metrics))
+				if !strings.Contains(metrics, `lag_records{group="workers.retried",partition="0",topic="dlq.jobs"} 3`) {
+					t.Error("the metrics lack the lag of the notes, by which alerts see letters that wait")
+				}
+				q.administerNotes()
+				time.Sleep(10 * time.Minute)
+				q.createGroup()
+				left := testkit.Must(c.DeadLetters(ctx, workers, operate.LetterSearch{})).Letters
+				if len(left) != 2 || left[1].ID != "0:2" {
+					t.Errorf("%d letters wait", len(left))
+				}
+				testkit.Must(q.adm.DeleteTopic(ctx, "dlq.jobs"))
+				time.Sleep(time.Minute)
+				if slices.Contains(testkit.Must(q.adm.ListGroups(ctx)).Groups(), notes) {
+					t.Error("the notes have outlived their letters")
+				}
+			})
+		})
+	}
+}
+
+func (q *queue) administerNotes() {
+	t, c := q.r.T, q.command(nil)
+	ctx, end := t.Context(), kadm.OffsetsList{{Topic: "dlq.jobs", At: 3}}.Offsets()
+	for _, dry := range []bool{true, false} {
+		_, err := c.Skip(ctx, &operate.Skip{Group: notes, Topic: "dlq.jobs", DryRun: dry})
+		expectError(t, "dead letters", err)
+		_, err = c.Reset(ctx, &operate.Reset{Group: notes, AllTopics: true, DryRun: dry})
+		expectError(t, "dead letters", err)
+		_, err = c.DeleteGroup(ctx, notes, dry)
+		expectError(t, "dead letters", err)
+	}
+	expectError(t, kerr.PolicyViolation.Message, q.adm.CommitAllOffsets(ctx, notes, end))
+	deleted, err := q.adm.DeleteOffsets(ctx, notes, end.TopicsSet())
+	expectError(t, kerr.PolicyViolation.Message, errors.Join(err, deleted["dlq.jobs"][0]))
+	_, err = q.adm.DeleteGroup(ctx, notes)
+	expectError(t, kerr.PolicyViolation.Message, err)
+}
+
+func TestOrdinaryGroupsWithTheNameOfNotes(t *testing.T) {
+	withQueue(t, 1, func(t *testing.T, q *queue) {
+		ctx := t.Context()
+		q.fail(2)
+		consumer := q.Client(kgo.ConsumerGroup(notes), kgo.ConsumeTopics("dlq.jobs"))
+		testkit.NoErr(t, consumer.CommitRecords(ctx, consumer.PollFetches(ctx).Records()...))
+		consumer.Close()
+		for _, group := range []string{notes, "mails.retried"} {
+			testkit.NoErr(t, q.adm.CommitAllOffsets(ctx, group, kadm.OffsetsList{{Topic: "dlq.jobs"}}.Offsets()))
+			testkit.Must(q.command(nil).Skip(ctx, &operate.Skip{Group: group, Topic: "dlq.jobs"}))
+			testkit.Must(q.adm.DeleteGroup(ctx, group))
+		}
+	})
+}

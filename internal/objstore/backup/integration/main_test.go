@@ -1,0 +1,10 @@
+// Package integration tests the package backup in whole clusters.
+package integration
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

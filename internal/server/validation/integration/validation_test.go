@@ -1,0 +1,314 @@
+package integration
+
+import (
+	"crypto/md5"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/storage/record"
+)
+
+func TestIDs(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("orders", values, keys)
+		s.expect("orders", "INVALID_RECORD: topic orders refuses record 0 of the batch: the value names a schema that "+
+			`the registry does not have (id 1, subject "orders-value")`, value(1, order))
+		s.register("other", orderSchema)
+		s.expect("orders", "not registered under its subject", value(1, order))
+		s.register("orders-value", orderSchema)
+		s.expect("orders", accepted, value(1, order), value(1, "any content"), record.Record{}) // rule 1
+		s.expect("orders", "record 1 of the batch: the value names", value(1, order), value(2, order))
+		s.expect("orders", "does not begin with the id", record.Record{Value: []byte{}})
+		s.expectEnd("orders", 3)
+
+		tombstone := record.Record{Key: value(1, order).Value}
+		s.expect("orders", "the key names a schema that is not registered", tombstone)
+		testkit.NoErr(s.t, s.Registry(http.MethodPut, 2, "/config/orders-key", `{"alias":"other"}`, nil))
+		s.expect("orders", accepted, tombstone)
+
+		guid := md5.Sum([]byte(`"string"`))
+		inHeader := withHeader("__value_schema_id", "\x01"+string(guid[:]), order)
+		s.create("texts", values, content)
+		s.expect("texts", "does not have", inHeader)
+		s.register("texts-value", `"string"`)
+		s.expect("texts", accepted, inHeader)
+		s.expect("orders", "not registered under its subject", inHeader)
+		s.expect("texts", "no valid id in the header", withHeader("__value_schema_id", "\x01short", order))
+
+		if err := s.Registry(http.MethodPost, 2, "/chronik/claims", "[]", nil); err == nil {
+			s.t.Error("a client may ask about all subjects")
+		}
+	})
+}
+
+func TestDeletedSubjects(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("orders", values)
+		for _, busy := range []bool{false, true} {
+			r := value(s.register("orders-value", orderSchema), order)
+			s.expect("orders", accepted, r)
+			s.deleteSubject("orders-value")
+			if busy {
+				time.Sleep(11 * time.Second)
+				s.expect("orders", accepted, r) // it does not wait for the refresh
+				time.Sleep(time.Second)
+			} else {
+				time.Sleep(31 * time.Second)
+			}
+			s.expect("orders", "was deleted", r)
+		}
+	})
+}
+
+func TestContent(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("avro", values, content)
+		s.register("shop%2Forder", orderSchema)
+		id := s.register("avro-value", `{"type":"array","items":"shop.Order"}`,
+			`"references":[{"name":"shop.Order","subject":"shop/order","version":1}]`)
+		long := "\x02" + string(binary.AppendVarint(nil, 100_000)) + strings.Repeat("x", 100_000) + "\x00"
+		good, bad := value(id, long), value(id, "\x02\x06t")
+		for _, codec := range []record.Codec{record.None, record.Gzip, record.Snappy, record.Lz4, record.Zstd} {
+			got := s.send(9, "avro", build(&record.Builder{Codec: codec}, good, bad, good, value(99, ""))).ErrorRecords
+			if len(got) != 2 || got[0].RelativeOffset != 1 || got[1].RelativeOffset != 3 ||
+				!strings.HasSuffix(*got[0].ErrorMessage, "value.item: the value ends too early") {
+				s.t.Errorf("%v: %+v", codec, got)
+			}
+			s.send(9, "avro", build(&record.Builder{Codec: codec}, good, good))
+		}
+		s.expectEnd("avro", 10)
+
+		s.create("nulls", values, content)
+		id = s.register("nulls-value", `{"type":"array","items":"null"}`)
+		many := value(id, string(binary.AppendVarint(nil, 600_000))+"\x00")
+		s.expect("nulls", accepted, many)
+		s.expect("nulls", "too much work", many, many) // rule 7
+	})
+}
+
+func TestEncryption(t *testing.T) {
+	const (
+		fields  = `"ruleSet":{"domainRules":[{"name":"e","kind":"TRANSFORM","mode":"WRITEREAD","type":"ENCRYPT"}]}`
+		payload = `"ruleSet":{"encodingRules":[{"name":"e","kind":"TRANSFORM","type":"ENCRYPT_PAYLOAD"}]}`
+		json    = `"schemaType":"JSON"`
+	)
+	withSite(t, func(s *site) {
+		for i, c := range []struct{ text, more, want string }{
+			{orderSchema, fields, "does not fit"},
+			{orderSchema, payload, accepted},
+			{`{"maxLength":3}`, json, "does not fit"},
+			{`{"maxLength":3}`, json + "," + fields, accepted},
+		} {
+			topic := fmt.Sprint("t", i)
+			s.create(topic, values, content)
+			s.expect(topic, c.want, value(s.register(topic+"-value", c.text, c.more), `"c2VjcmV0"`))
+		}
+	})
+}
+
+func TestStrategies(t *testing.T) {
+	const proto = `syntax = "proto3"; package shop; message A { int32 n = 1; } message B { string s = 1; }`
+	withSite(t, func(s *site) {
+		s.create("any", values, content, strategy+"RecordNameStrategy")
+		s.create("own", values, strategy+"TopicRecordNameStrategy")
+		avro := value(s.register("shop.Order", orderSchema), order)
+		json := value(s.register("Note", `{"title":"Note"}`, `"schemaType":"JSON"`), "{}")
+		id := s.register("shop.B", proto, `"schemaType":"PROTOBUF"`)
+		b := value(id, "\x02\x02\x0a\x01x")
+		inHeader := withHeader("__value_schema_id", string(value(id, "\x02\x02").Value), "\x0a\x01x")
+		s.expect("any", accepted, avro, json, b, inHeader)
+		s.expect("any", `subject "shop.A"`, b, value(id, "\x00\x08\x01"))
+		s.expect("any", "B.s: want the wire type 2", value(id, "\x02\x02\x08\x01"))
+		s.expect("any", "without a name", value(s.register("any-value", `"string"`), order))
+		s.expect("own", `subject "own-shop.Order"`, avro)
+		s.register("own-shop.Order", orderSchema)
+		s.expect("own", accepted, avro)
+	})
+}
+
+// TestOldMessages also shows that the second pass keeps the time of the broker.
+func TestOldMessages(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("orders", values, "message.timestamp.type=LogAppendTime")
+		send := func(id int32) kmsg.ProduceResponseTopicPartition {
+			set := (&kmsg.MessageV1{Magic: 1, Value: value(id, order).Value}).AppendTo(nil)
+			binary.BigEndian.PutUint32(set[8:], uint32(len(set)-12))
+			binary.BigEndian.PutUint32(set[12:], crc32.ChecksumIEEE(set[16:]))
+			return s.send(2, "orders", set)
+		}
+		good, bad := send(s.register("orders-value", orderSchema)), send(99)
+		if good.ErrorCode != 0 || good.LogAppendTime <= 0 || bad.ErrorCode != kerr.InvalidRecord.Code {
+			s.t.Errorf("%+v, %+v", good, bad)
+		}
+	})
+}
+
+func TestRegistryIsAway(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("known", values, content)
+		s.create("new", values)
+		s.create("counted", values, counting)
+		s.register("new-value", orderSchema)
+		r := value(s.register("known-value", orderSchema), order)
+		s.expect("known", accepted, r)
+		s.Crash(3)
+		time.Sleep(time.Minute)
+		s.expect("known", accepted, r)
+		time.Sleep(10 * time.Second)
+
+		began := time.Now()
+		s.expect("known", accepted, r)
+		s.expect("known", "does not fit", value(1, ""))
+		s.expect("new", "NOT_ENOUGH_REPLICAS: topic new validates schemas", r)
+		s.expect("counted", accepted, r)
+		if waited := time.Since(began); waited >= time.Second || s.metric("unchecked_records_total") != 1 {
+			s.t.Errorf("the requests have waited for %v, or the unchecked record is not counted", waited)
+		}
+
+		result := make(chan error, 1)
+		s.r.Client([]string{s.Addr(1)}).Produce(s.t.Context(), &kgo.Record{Topic: "new", Value: r.Value},
+			func(_ *kgo.Record, err error) { result <- err })
+		time.Sleep(10 * time.Second)
+		s.Start(3)
+		s.AwaitReady()
+		testkit.NoErr(s.t, <-result)
+		s.expectEnd("new", 1)
+	})
+}
+
+func TestFloodOfUnknownIDs(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("orders", values)
+		began := time.Now()
+		var wg sync.WaitGroup
+		for client := range int32(40) {
+			wg.Go(func() {
+				for batch := range int32(5) {
+					var records []record.Record
+					for i := range int32(100) {
+						records = append(records, value(client<<16|batch<<8|i, order))
+					}
+					s.expect("orders", "does not have", records...)
+				}
+			})
+		}
+		wg.Wait()
+		lookups := s.metric("lookups_total")
+		if most := 1 + int(time.Since(began)/(10*time.Millisecond)); lookups > min(most, 100) {
+			s.t.Errorf("%d lookups in %v", lookups, time.Since(began))
+		}
+		time.Sleep(time.Minute)
+		if now := s.metric("lookups_total"); now > lookups+1 {
+			s.t.Errorf("an idle node has made %d lookups", now-lookups)
+		}
+	})
+}
+
+func TestIdempotentProducer(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("orders", values)
+		r := value(s.register("orders-value", orderSchema), order)
+		producer, _, err := s.Client().ProducerID(s.t.Context())
+		testkit.NoErr(s.t, err)
+		batch := func(sequence int32, r record.Record) []byte {
+			var b record.Builder
+			b.SetProducer(producer, 0, sequence)
+			return build(&b, r)
+		}
+
+		// The first batch waits for a lookup. The second one needs none, and must not overtake it.
+		conn := testkit.Must(s.r.Connect(s.Addr(1)))
+		frame := func(b []byte) []byte {
+			return new(kmsg.RequestFormatter).AppendRequest(nil, request(9, "orders", b), 1)
+		}
+		go func() { _, _ = io.Copy(io.Discard, conn) }()
+		testkit.Must(conn.Write(slices.Concat(frame(batch(0, r)), frame(batch(1, record.Record{})))))
+		time.Sleep(5 * time.Second)
+		testkit.NoErr(s.t, conn.Close())
+		s.expectEnd("orders", 2)
+
+		s.deleteSubject("orders-value")
+		time.Sleep(time.Minute)
+		if got := s.send(9, "orders", batch(0, r)); got.ErrorCode != 0 || got.BaseOffset != 0 {
+			s.t.Errorf("the retry of a stored batch: %+v", got)
+		}
+		if got := s.send(9, "orders", batch(2, r)); got.ErrorCode != kerr.InvalidRecord.Code {
+			s.t.Errorf("a new batch: %+v", got)
+		}
+		s.send(9, "orders", batch(2, record.Record{})) // the refusal has not used the sequence
+		s.expectEnd("orders", 3)
+	})
+}
+
+func TestTransactions(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("orders", values)
+		good := value(s.register("orders-value", orderSchema), order).Value
+		ctx, cl := s.t.Context(), s.Client(kgo.TransactionalID("shop"), kgo.DefaultProduceTopic("orders"))
+		testkit.NoErr(s.t, cl.BeginTransaction())
+		testkit.NoErr(s.t, cl.ProduceSync(ctx, kgo.SliceRecord(good)).FirstErr())
+		if err := cl.ProduceSync(ctx, kgo.StringRecord("text")).FirstErr(); !errors.Is(err, kerr.InvalidRecord) {
+			s.t.Errorf("an invalid record: %v", err)
+		}
+		testkit.NoErr(s.t, cl.EndTransaction(ctx, kgo.TryAbort))
+		testkit.NoErr(s.t, cl.BeginTransaction())
+		testkit.NoErr(s.t, cl.ProduceSync(ctx, kgo.SliceRecord(good)).FirstErr())
+		testkit.NoErr(s.t, cl.EndTransaction(ctx, kgo.TryCommit))
+		time.Sleep(5 * time.Second)
+		s.expectEnd("orders", 4) // with two markers
+	})
+}
+
+func TestCounting(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("orders", values, content, counting)
+		id := s.register("orders-value", `{"additionalProperties":false}`, `"schemaType":"JSON"`)
+		for i, text := range []string{`{}`, `{"secret":1}`, `{"secret":2}`} {
+			cl := s.Client(kgo.ClientID(fmt.Sprint("shop\x1b-", i)), kgo.DefaultProduceTopic("orders"))
+			testkit.NoErr(s.t, cl.ProduceSync(s.t.Context(), kgo.SliceRecord(value(id, text).Value)).FirstErr())
+		}
+		s.expectEnd("orders", 3)
+		time.Sleep(10 * time.Second)
+		health := s.page("/v1/health", `topic orders: node 1 has accepted 2 invalid records from client \"shop\\x1b-2\"`,
+			"the value does not fit its schema")
+		if n := s.metric(`invalid_records_total{action="counted"}`); n != 2 || strings.Contains(health, "secret") {
+			s.t.Errorf("%d records are counted: %s", n, health)
+		}
+	})
+}
+
+func TestDeliveryTimes(t *testing.T) {
+	const delays, hour = "share.deliver.at.enable=true", "retention.ms=3600000"
+	withSite(t, func(s *site) {
+		s.create("jobs", delays, hour)
+		s.create("stamped", delays, hour, "message.timestamp.type=LogAppendTime")
+		s.create("forever", delays, "retention.ms=-1")
+		s.create("plain", hour, values, counting)
+		in := func(d time.Duration) record.Record {
+			return withHeader(record.DeliverAtHeader, fmt.Sprint(time.Now().Add(d).UnixMilli()), "")
+		}
+		unreadable, old := withHeader(record.DeliverAtHeader, "soon", ""), in(40*time.Minute)
+		old.Timestamp = time.Now().Add(-30 * time.Minute).UnixMilli()
+		s.expect("jobs", accepted, in(59*time.Minute), in(-time.Hour), record.Record{})
+		s.expect("jobs", `INVALID_RECORD: topic jobs refuses record 1 of the batch: the header`, in(0), unreadable)
+		s.expect("jobs", "beyond the retention", in(61*time.Minute))
+		s.expect("jobs", "beyond the retention", old)
+		s.expect("stamped", accepted, old)
+		s.expect("forever", accepted, in(1000*time.Hour))
+		s.expect("plain", accepted, unreadable, in(2*time.Hour))
+	})
+}

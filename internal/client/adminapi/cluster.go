@@ -45,7 +45,7 @@ type ListMoves struct {
 
 // Rebalance spreads replicas and leaderships evenly.
 type Rebalance struct {
-	Op[api.Rebalance] `route:"POST /v1/cluster/rebalance" needs:"alter" repeatable:"true"`
+	Op[api.Rebalance] `route:"POST /v1/cluster/rebalance" needs:"alter" audit:"true" repeatable:"true"`
 
 	DryRun bool `query:"dry_run"`
 }
@@ -53,7 +53,7 @@ type Rebalance struct {
 // DrainNode gives the replicas of a node to other nodes. The answer is the plan. `GET /v1/cluster/moves` shows its
 // progress.
 type DrainNode struct {
-	Op[api.Plan] `route:"POST /v1/cluster/nodes/{node}/drain" needs:"alter" repeatable:"true"`
+	Op[api.Plan] `route:"POST /v1/cluster/nodes/{node}/drain" needs:"alter" audit:"true" repeatable:"true"`
 
 	Node   int32 `path:"node" min:"1"`
 	Cancel bool  `query:"cancel"` // End the draining. The node keeps the replicas that it still has.
@@ -88,14 +88,14 @@ type CheckStop struct {
 
 // RemoveNode removes a drained node from the cluster.
 type RemoveNode struct {
-	Op[api.RemovedNode] `route:"POST /v1/cluster/nodes/{node}/remove" needs:"alter" repeatable:"true"`
+	Op[api.RemovedNode] `route:"POST /v1/cluster/nodes/{node}/remove" needs:"alter" audit:"true" repeatable:"true"`
 
 	Node int32 `path:"node" min:"1"`
 }
 
 // ReleaseTopics lets retention go on after a restore or recovery. The request needs either `topic` or `all`.
 type ReleaseTopics struct {
-	Op[api.Release] `route:"POST /v1/cluster/release" needs:"alter" repeatable:"true"`
+	Op[api.Release] `route:"POST /v1/cluster/release" needs:"alter" audit:"true" repeatable:"true"`
 
 	Topics []string `query:"topic"` // The name of a held topic.
 	All    bool     `query:"all"`   // Release all held topics.

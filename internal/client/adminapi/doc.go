@@ -3,12 +3,12 @@
 //
 // An operation is the struct of its request. Its first field is an [Op] with the type of the answer and these tags:
 //
-//	route       the method and the path, as http.ServeMux has them
+//	route       GET or POST, and the path as http.ServeMux has it
 //	needs       the [Permission]
 //	audit       the node writes the request to the audit log if it has changed something
 //	repeatable  the change does no harm if it is carried out twice, so a client may send it to another node
 //
-// A change of the metadata needs no tag audit, because it has an audit line on every way into the cluster.
+// An operation that changes the metadata with a Kafka request needs no tag audit, because that request has a line.
 //
 // The other fields are parameters, or embedded structs of parameters. They have these tags:
 //
@@ -16,11 +16,12 @@
 //	body         the field is the io.Reader of the body
 //	min, max     the range of a number. Without them it reaches from 0 to the end of its type
 //	default      the value that the handler gets in place of none. One below min stands for "not set"
-//	required     the refusal of a request without a value. If the tag is empty, the handler refuses it
+//	required     the error message for a missing value. If the tag is empty, the handler refuses the request
 //	subpath      for dry_run: the dry run also has a route of its own, with this ending
 //
 // A parameter is a string, a bool, an integer, a pointer to one of these, or a list of strings. An empty value counts
-// as none, except in a list or a *string. A json.Number is a number that the handler checks itself.
+// as none, except in a list or a *string. An empty dry_run is refused. A json.Number is a number that the handler
+// checks itself.
 //
 // Users read the comments of the operations and of their fields. The first sentence is the summary.
 package adminapi

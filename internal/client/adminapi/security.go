@@ -61,7 +61,7 @@ type CreateUser struct {
 
 // DisconnectUser closes the connections of a user on all nodes.
 type DisconnectUser struct {
-	Op[api.Disconnected] `route:"POST /v1/users/{user}/disconnect" needs:"alter" repeatable:"true"`
+	Op[api.Disconnected] `route:"POST /v1/users/{user}/disconnect" needs:"alter" audit:"true" repeatable:"true"`
 
 	User string `path:"user"`
 }

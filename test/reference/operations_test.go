@@ -39,8 +39,11 @@ func readOperations(t *testing.T, m *model) []*operation {
 			continue
 		}
 		comment, hasComment := strings.CutPrefix(m.src.comments["adminapi."+name], name+" ")
-		if served[name] == nil || !hasComment {
-			t.Fatalf("adminapi.%s needs a comment, and a handler in package admin", name)
+		if served[name] == nil {
+			t.Fatalf("adminapi.%s has no handler: add one to a table of routes in server/admin", name)
+		}
+		if !hasComment {
+			t.Fatalf("adminapi.%s needs a comment that begins with its name", name)
 		}
 		checkTags(t, name, fields)
 		op := &operation{Operation: served[name], request: request, file: m.src.fset.File(request.Pos()).Name()}
@@ -54,7 +57,34 @@ func readOperations(t *testing.T, m *model) []*operation {
 }
 
 var validTag = regexp.MustCompile(`^(route:"(GET|POST) /\S*" needs:"\S+"( (audit|repeatable):"true")*|body:"true"|` +
-	`(path|query):"\w+"( (min|max|default|required|subpath):"[^"]*")*)$`)
+	`(path|query):"\w+"( (min|max|default|required|subpath):"[^"]*")*)`)
+
+// tagMistake says what is wrong with the tag of a field. It returns "" for a valid one.
+func tagMistake(tag string) string {
+	rest := strings.TrimPrefix(tag, validTag.FindString(tag))
+	switch {
+	case rest == tag:
+		return "the tag must begin with route and needs, or with path, query or body"
+	case rest != "":
+		return "the tag is not valid from here on: " + strings.TrimSpace(rest)
+	case strings.Contains(tag, `required:"true"`):
+		return "the value of required is the error message for users"
+	}
+	return ""
+}
+
+func TestTagMistakes(t *testing.T) {
+	for tag, want := range map[string]string{
+		``:                          "must begin",
+		`qeury:"n"`:                 "must begin",
+		`query:"n" min:"1" mx:"9"`:  `from here on: mx:"9"`,
+		`query:"n" required:"true"`: "error message",
+	} {
+		if got := tagMistake(tag); !strings.Contains(got, want) {
+			t.Errorf("%s: %q, want %q", tag, got, want)
+		}
+	}
+}
 
 // checkTags finds misspelled tags, which the compiler accepts.
 func checkTags(t *testing.T, name string, fields *types.Struct) {
@@ -62,8 +92,8 @@ func checkTags(t *testing.T, name string, fields *types.Struct) {
 	for i := range fields.NumFields() {
 		if field := fields.Field(i); field.Embedded() && fields.Tag(i) == "" {
 			checkTags(t, field.Name(), embedded(field))
-		} else if !validTag.MatchString(fields.Tag(i)) {
-			t.Errorf("adminapi.%s.%s: the tag does not match %s", name, field.Name(), validTag)
+		} else if mistake := tagMistake(fields.Tag(i)); mistake != "" {
+			t.Errorf("adminapi.%s.%s: %s (see adminapi/doc.go)", name, field.Name(), mistake)
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/security/acl"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/health"
 )
@@ -99,6 +100,8 @@ type fakeNode struct {
 }
 
 func (f *fakeNode) Node() int32 { return f.id }
+
+func (*fakeNode) Audit(*acl.Client, string) {}
 
 func (f *fakeNode) Transfers() []api.Transfer { return nil }
 

@@ -142,8 +142,9 @@ func (s *scene) translate(here, there logs) {
 			}
 		}
 	}
+	fresh := newSite(t, s.addrs, s.login...) // the old client may still have connections to killed nodes
 	for _, m := range []*team{s.scouts, s.settlers} {
-		ours, err := s.committed(m.group)
+		ours, err := fresh.committed(m.group)
 		testkit.NoErr(t, err)
 		var theirs map[part]int64
 		eventually(t, "the source names the offsets of "+m.group, func() (err error) {

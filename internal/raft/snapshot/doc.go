@@ -49,7 +49,7 @@
 // synced; it is renamed to g<Next>; base is synced. Only then does the raftlog get a record that refers to g<Next>, so
 // before it the old generation is live.
 //
-//   - Reading back compares the bytes that this Fetch hashed and then wrote with their CRC-32C of that time. All other
+//   - Reading back compares the bytes that this Fetch checked and then wrote with their CRC-32C of that time. All other
 //     bytes are hashed. Local files that are reused are hashed after their sync (correctness rule 13).
 //   - A later Fetch hashes the bytes in staging again, and keeps those that match the manifest, which may be a new one.
 //     There is no journal that could disagree with the bytes.
@@ -102,6 +102,8 @@
 // written bytes are read back by CRC-32C. If the source dies before it has sent all hashes, the receiver needs a new
 // offer, but keeps its chunks. Hashes that are always kept up to date would cost a read and a hash of every byte on
 // every replica.
+//
+// A large snapshot needs no hashes if this node has none of its files and all bytes come from the leader (checked.go).
 //
 // # Batches
 //

@@ -39,6 +39,8 @@ type fetch struct {
 	started time.Time
 	// named: this is a FetchFile. Its sources have no pin.
 	named bool
+	// checked: the transfer has no hashes, and each reply has a checksum instead (checked.go).
+	checked bool
 
 	attempts int
 	reserved int64 // guarded by Receiver.mu
@@ -156,7 +158,6 @@ func (t *fetch) run() (*Staged, error) {
 		Dir:           checkpoint.GenDir(t.opt.Base, t.opt.Next),
 		Generation:    t.opt.Next,
 		Checkpoint:    *ck,
-		Manifest:      sha256.Sum256(l.man.Append(nil)),
 		Files:         len(l.man.Files),
 		BytesReceived: s.BytesReceived,
 		From:          s.From,
@@ -350,6 +351,10 @@ func (t *fetch) retry(try func(source int) error) error {
 func (t *fetch) fetchChunk(
 	f *ManifestFile, i int, buf []byte, reply *replyBuf, prefix int,
 ) (chunk []byte, reused int, err error) {
+	if t.checked {
+		chunk, err = t.fetchChecked(f, i, buf, reply)
+		return chunk, 0, err
+	}
 	if prefix == 0 {
 		if chunk = t.fromOthers(f, i, buf, reply[:], (*other).preferred); chunk != nil {
 			return chunk, 0, nil
@@ -401,8 +406,11 @@ func (t *fetch) fromOffer(
 // readChunk fetches chunk i of f from a source. The first got bytes are in buf already.
 func (t *fetch) readChunk(source int, f *ManifestFile, i int, buf []byte, reply *replyBuf, got int) ([]byte, error) {
 	method := MethodChunk
-	if t.named {
+	switch {
+	case t.named:
 		method = MethodNamedChunk
+	case t.checked:
+		method = MethodCheckedChunk
 	}
 	off, n := f.Range(i)
 	for got < n {
@@ -410,6 +418,11 @@ func (t *fetch) readChunk(source int, f *ManifestFile, i int, buf []byte, reply 
 			reply[:])
 		if err != nil {
 			return nil, err
+		}
+		if t.checked {
+			if b, err = cutChecksum(b); err != nil {
+				return nil, fmt.Errorf("file %s byte %d from %s: %w", f.Name, off+int64(got), t.sources[source].name, err)
+			}
 		}
 		if len(b) == 0 || len(b) > n-got {
 			return nil, fmt.Errorf("file %s byte %d from %s: %w: reply of %d bytes, asked for %d",

@@ -37,8 +37,8 @@ func (t *fetch) awaitHash(f *ManifestFile, chunk int) error {
 	return nil
 }
 
-// fetchListing fetches names and sizes, and starts to fetch the hashes. A source of an older release knows
-// only whole manifests, so it fetches that.
+// fetchListing fetches names and sizes, and starts to fetch the hashes if they are needed. A source of an older
+// release knows only whole manifests, so it fetches that.
 func (t *fetch) fetchListing() (*listing, error) {
 	l := &t.listing
 	err := t.retry(func(source int) (err error) {
@@ -53,6 +53,10 @@ func (t *fetch) fetchListing() (*listing, error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	if !t.needsHashes(l) {
+		t.checked = true
+		return l, nil
 	}
 	l.known = make(map[*ManifestFile]*atomic.Int64)
 	l.arrived = make(chan struct{}, 1)

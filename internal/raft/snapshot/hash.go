@@ -157,17 +157,14 @@ const (
 	maxHashes = ChunkBytes / sha256.Size
 )
 
-// filesReply lists the files of a pin before they are hashed. So a receiver can reserve space and start with
-// the first file while the source hashes the next.
+// filesReply lists the files of a pin. The first request for hashes begins to compute them. So a receiver can reserve
+// space and start with the first file while the source hashes the next.
 func (s *Server) filesReply(ctx context.Context, r request) []byte {
 	p, refusal := s.turnOf(ctx, r.pin)
 	if p == nil {
 		return refusal
 	}
 	defer s.release(p)
-	if _, err := s.startManifest(p); err != nil {
-		return goneReply(r.pin)
-	}
 	out := openedPin{pin: p.ID, index: p.Point.Index}
 	for _, f := range p.files {
 		out.files = append(out.files, checkpoint.DataFile{Name: f.name, Size: f.size})

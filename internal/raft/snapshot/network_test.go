@@ -327,10 +327,10 @@ func TestFetchBeginsBeforeAllIsHashed(t *testing.T) {
 		g.newReceiver(ReceiverOptions{Parallel: 1, ProgressTimeout: 5 * time.Minute})
 		got := testkit.Must(g.fetch())
 		g.check(g.fs, got.Dir)
-		m, id, err := s.Manifest(t.Context(), g.pin.ID)
+		m, _, err := s.Manifest(t.Context(), g.pin.ID)
 		testkit.NoErr(t, err)
-		if last > 30*time.Second || last == 0 || got.Manifest != id || len(m.Files) != got.Files {
-			t.Fatalf("1.log was fetched after %v; manifest %x, want %x", last, got.Manifest, id)
+		if last > 30*time.Second || last == 0 || len(m.Files) != got.Files {
+			t.Fatalf("1.log was fetched after %v; %d files, want %d", last, got.Files, len(m.Files))
 		}
 	})
 }

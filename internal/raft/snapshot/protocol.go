@@ -12,19 +12,20 @@ import (
 
 // Methods of Server.Handle, carried by the transport's Call.
 const (
-	MethodManifest   = "snapshot.manifest" // a range of the encoded manifest
-	MethodFiles      = "snapshot.files"    // names and sizes of the pin's files
-	MethodHashes     = "snapshot.hashes"   // hashes of a file's chunks, as far as they are known
-	MethodChunk      = "snapshot.chunk"    // a range of a file
-	MethodPrefixHash = "snapshot.prefix"   // hashes of a chunk's beginning
-	MethodOpen       = "snapshot.open"     // a pin for the receiver on a peer
-	MethodRenew      = "snapshot.renew"    // the receiver is alive: it waits, or works on its own disk
-	MethodDone       = "snapshot.done"     // the receiver does not need the pin any more
-	MethodPrepare    = "snapshot.prepare"  // have a file on disk that no checkpoint names yet
-	MethodRelease    = "snapshot.release"  // remove such a file
-	MethodNamedChunk = "snapshot.named"    // a range of a file of a group, without a pin
-	MethodHave       = "snapshot.have"     // to the receiver of a batch: hashes of the bytes that it has
-	MethodBatch      = "snapshot.batch"    // to the receiver: many small snapshots
+	MethodManifest     = "snapshot.manifest" // a range of the encoded manifest
+	MethodFiles        = "snapshot.files"    // names and sizes of the pin's files
+	MethodHashes       = "snapshot.hashes"   // hashes of a file's chunks, as far as they are known
+	MethodChunk        = "snapshot.chunk"    // a range of a file
+	MethodCheckedChunk = "snapshot.checked"  // the same with a checksum, for a transfer without hashes
+	MethodPrefixHash   = "snapshot.prefix"   // hashes of a chunk's beginning
+	MethodOpen         = "snapshot.open"     // a pin for the receiver on a peer
+	MethodRenew        = "snapshot.renew"    // the receiver is alive: it waits, or works on its own disk
+	MethodDone         = "snapshot.done"     // the receiver does not need the pin any more
+	MethodPrepare      = "snapshot.prepare"  // have a file on disk that no checkpoint names yet
+	MethodRelease      = "snapshot.release"  // remove such a file
+	MethodNamedChunk   = "snapshot.named"    // a range of a file of a group, without a pin
+	MethodHave         = "snapshot.have"     // to the receiver of a batch: hashes of the bytes that it has
+	MethodBatch        = "snapshot.batch"    // to the receiver: many small snapshots
 	// MethodPrefix starts every method.
 	MethodPrefix = "snapshot."
 )
@@ -37,7 +38,8 @@ const (
 // A reply is one status byte and a body:
 //
 //	ok     manifest: 8 total, 32 ManifestID, the bytes; chunk: the bytes, at
-//	       least 1 and at most the length asked; prefix: 32 bytes for each length;
+//	       least 1 and at most the length asked; checked: the same, and 4 CRC-32C;
+//	       prefix: 32 bytes for each length;
 //	       open, files: an openedPin; hashes: 32 bytes each, at least one; else empty
 //	wait   8 progress counter: repeat the request; it grows while the source works for this pin
 //	gone   text: the pin does not exist, or not any more

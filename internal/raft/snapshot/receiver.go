@@ -38,8 +38,8 @@ func callInto(ctx context.Context, src Source, node ident.NodeID, method string,
 // largeBytes is the size from which a snapshot keeps its leader busy, and matters to the page cache.
 const largeBytes = 64 << 20
 
-// replyBuf holds a reply to MethodChunk: the transport's byte, the status and the chunk.
-type replyBuf [2 + ChunkBytes + 1]byte
+// replyBuf holds a reply to MethodChunk: the transport's byte, the status, the chunk, and perhaps its checksum.
+type replyBuf [2 + ChunkBytes + checksumBytes + 1]byte
 
 // replyBufs has buffers for workers.
 var replyBufs = sync.Pool{New: func() any { return new(replyBuf) }}
@@ -58,8 +58,9 @@ type ReceiverOptions struct {
 	// SameRack reports whether a node is in the rack of this one. It may be nil.
 	SameRack func(ident.NodeID) bool
 	Logger   *slog.Logger
-	// syncEvery is partSyncEvery. Tests set less, and need no large files.
-	syncEvery int64
+	// syncEvery is partSyncEvery. checkedFrom is largeBytes, the size from which a snapshot may come without hashes.
+	// Tests set less, and need no large files.
+	syncEvery, checkedFrom int64
 }
 
 // FetchOptions are the options of one Fetch.
@@ -81,12 +82,11 @@ type FetchOptions struct {
 	More []ChunkSource
 }
 
-// Staged is a complete generation: every file was synced, read back and hashed, and the directory is durable.
+// Staged is a complete generation: every file was checked, synced and read back, and the directory is durable.
 type Staged struct {
 	Dir        string
 	Generation uint64
 	Checkpoint checkpoint.Checkpoint
-	Manifest   ManifestID
 	Files      int
 	// BytesReceived came over the network in this Fetch. BytesReused were on this node already, also in the
 	// staging directory of an earlier Fetch.
@@ -139,9 +139,8 @@ func NewReceiver(opt ReceiverOptions) *Receiver {
 		opt.ProgressTimeout = 10 * time.Second
 	}
 	opt.Logger = cmp.Or(opt.Logger, slog.New(slog.DiscardHandler))
-	if opt.syncEvery <= 0 {
-		opt.syncEvery = partSyncEvery
-	}
+	opt.syncEvery = cmp.Or(opt.syncEvery, partSyncEvery)
+	opt.checkedFrom = cmp.Or(opt.checkedFrom, largeBytes)
 	return &Receiver{
 		opt:      opt,
 		slots:    slots{free: shares * opt.MaxConcurrent},

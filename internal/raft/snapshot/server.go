@@ -224,6 +224,12 @@ func (s *Server) Handle(ctx context.Context, method string, req []byte) ([]byte,
 		return s.hashesReply(ctx, r), nil
 	case MethodChunk:
 		return s.chunkReply(ctx, r), nil
+	case MethodCheckedChunk:
+		reply := s.chunkReply(ctx, r)
+		if status(reply[0]) == statusOK {
+			reply = appendChecksum(reply)
+		}
+		return reply, nil
 	case MethodNamedChunk:
 		return s.namedReply(ctx, r), nil
 	case MethodRelease:
@@ -313,8 +319,8 @@ func (s *Server) chunkReply(ctx context.Context, r request) []byte {
 	return b
 }
 
-// chunkReplyBuf is a reply to MethodChunk: the status and the bytes.
-type chunkReplyBuf [1 + ChunkBytes]byte
+// chunkReplyBuf is a reply to MethodChunk: the status, the bytes, and room for a checksum.
+type chunkReplyBuf [1 + ChunkBytes + checksumBytes]byte
 
 var chunkReplies = sync.Pool{New: func() any { return new(chunkReplyBuf) }}
 
@@ -322,7 +328,8 @@ var chunkReplies = sync.Pool{New: func() any { return new(chunkReplyBuf) }}
 // does not make a megabyte of garbage with every chunk. Callers may call it once for each reply, or not at
 // all.
 func (s *Server) Sent(method string, reply []byte) {
-	if (method == MethodChunk || method == MethodNamedChunk) && cap(reply) == len(chunkReplyBuf{}) {
+	hasChunk := method == MethodChunk || method == MethodCheckedChunk || method == MethodNamedChunk
+	if hasChunk && cap(reply) == len(chunkReplyBuf{}) {
 		chunkReplies.Put((*chunkReplyBuf)(reply[:cap(reply)]))
 	}
 }

@@ -217,6 +217,9 @@ func (t *fetch) checkOffered(man *Manifest) (*checkpoint.Checkpoint, error) {
 func (t *fetch) stageFile(mf *ManifestFile, buf []byte) (*stagedFile, error) {
 	final := path.Join(t.staging, mf.Name)
 	none := make([]bool, mf.Chunks())
+	if t.checked {
+		return t.buildPart(&filePlan{mf: mf, final: final, have: none, missing: mf.Size}, buf)
+	}
 	// A complete file of an earlier Fetch may be a hard link. So it is kept or copied, but never written.
 	old, err := t.hashCandidate(final, mf, none, buf)
 	if err != nil {
@@ -496,8 +499,8 @@ func (t *fetch) copyChunks(d donor, sf *stagedFile, have []bool, buf []byte) err
 	return errors.Join(err, f.Close())
 }
 
-// chunkSum is the checksum of a chunk that this Fetch verified with SHA-256 and then wrote. Reading it back
-// must give the same checksum. A CRC is enough for that, at a tenth of the cost.
+// chunkSum is the checksum of a chunk that this Fetch verified and then wrote. Reading it back must give the same
+// checksum. A CRC is enough for that, at a tenth of the cost of a hash.
 type chunkSum struct {
 	crc   uint32
 	known bool

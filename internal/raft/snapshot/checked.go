@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"time"
 
 	"chronik/internal/base/crc"
 	"chronik/internal/raft/checkpoint"
@@ -19,14 +20,22 @@ import (
 //
 // The durable steps are the same. If the transfer fails, the next one finds bytes in staging, and so it uses hashes.
 
-// checksumBytes is the size of the CRC-32C at the end of a reply to MethodCheckedChunk.
-const checksumBytes = 4
+const (
+	// checksumBytes is the size of the CRC-32C at the end of a reply to MethodCheckedChunk.
+	checksumBytes = 4
+	// offersArrive is the time in which a returning node gets the offers of all its leaders. Only then does the first
+	// transfer know which peers are busy (sparePeer).
+	offersArrive = 50 * time.Millisecond
+)
 
 // needsHashes reports whether a file may get bytes from elsewhere than the source of the listing. A small snapshot has
 // hashes, too, and so has one from a node of an older release.
 func (t *fetch) needsHashes(l *listing) bool {
-	hasOthers := len(t.offer.Sources) > 1 || slices.ContainsFunc(t.others, (*other).preferred)
-	if t.offer.Bytes < t.r.opt.checkedFrom || hasOthers || t.mayHaveBytes(&l.man) {
+	if t.offer.Bytes < t.r.opt.checkedFrom || len(t.offer.Sources) > 1 || t.mayHaveBytes(&l.man) {
+		return true
+	}
+	_ = t.pause(offersArrive - time.Since(t.started)) // if the transfer has ended, its next call fails
+	if slices.ContainsFunc(t.others, (*other).preferred) {
 		return true
 	}
 	_, err := t.call(l.source, MethodCheckedChunk, request{length: 1, name: checkpoint.FileName}, nil)

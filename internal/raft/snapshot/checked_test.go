@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
@@ -63,6 +64,10 @@ func TestHashesOnlyWhereTheyAreNeeded(t *testing.T) {
 		"a busy follower": {func(g *rig) {
 			g.follower(2, 100, g.files, "0.log", "1.log")
 			g.t.Cleanup(g.fetchAnother(2, largeBytes))
+		}, false, 0},
+		"a follower whose offer comes a moment later": {func(g *rig) {
+			g.follower(2, 100, g.files, "0.log", "1.log")
+			time.AfterFunc(offersArrive/2, func() { g.t.Cleanup(g.fetchAnother(2, largeBytes)) })
 		}, false, 0},
 		"a free follower":      {func(g *rig) { g.follower(2, 100, g.files, "0.log", "1.log") }, true, 0},
 		"a small snapshot":     {func(g *rig) { g.newReceiver(ReceiverOptions{}) }, true, 0},

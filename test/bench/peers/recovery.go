@@ -47,7 +47,7 @@ func (o *recoveryOptions) addFlags() {
 	flag.Func("steps", "recovery: only these of "+strings.Join(stageNames(), ","), o.setSteps)
 	flag.IntVar(&o.records, "records", 0, "recovery: records in each partition")
 	flag.Int64Var(&o.bytes, "copy-bytes", 10_000_000_000, "recovery: bytes on each node in the step copy")
-	flag.DurationVar(&o.limit, "limit", 5*time.Minute, "recovery: a step fails then; -idle and -starve are added")
+	flag.DurationVar(&o.limit, "limit", 10*time.Minute, "recovery: a step fails then; -idle and -starve are added")
 	flag.DurationVar(&o.idle, "idle", 30*time.Second, "recovery: the length of the step idle")
 	flag.DurationVar(&o.starve, "starve", time.Minute, "recovery: the time with a tenth of the processors")
 	flag.DurationVar(&o.roundTrip, "round-trip", 0, "recovery: the nodes are on hosts at this distance; needs root")

@@ -12,7 +12,7 @@ import (
 // Each has advice.
 func (c *Config) Warnings() []*hint.Error {
 	all := slices.Clone(c.ignored)
-	for _, check := range []func() *hint.Error{c.warnAdmin, c.warnRaft, c.warnGuessed, c.warnReplicas} {
+	for _, check := range []func() *hint.Error{c.warnAdmin, c.warnRaft, c.warnGuessed, c.warnReplicas, c.warnRate} {
 		if w := check(); w != nil {
 			all = append(all, w)
 		}
@@ -35,6 +35,22 @@ func (c *Config) warnAdmin() *hint.Error {
 			"this node", c.at(name), c.AdminAddr()),
 		Hint: "set admin.listen to an address in a private network, for example 10.0.0.1:9292; it has no " +
 			"authentication",
+	}
+}
+
+// leastSnapshotRate is the rate in bytes a second below which the unit was probably forgotten.
+const leastSnapshotRate = 64 << 10
+
+// warnRate finds a limit for snapshots with which a wiped node would hardly return.
+func (c *Config) warnRate() *hint.Error {
+	rate := c.Snapshot.MaxBytesPerSecond
+	if rate == 0 || rate >= leastSnapshotRate {
+		return nil
+	}
+	return &hint.Error{
+		Msg: fmt.Sprintf("%s is only %d bytes a second: a node that needs a snapshot may never catch up",
+			c.at("snapshot.max_bytes_per_second"), int64(rate)),
+		Hint: "add a unit, for example 50MiB",
 	}
 }
 

@@ -28,13 +28,13 @@ import (
 // fake is an empty node.
 type fake struct{ t *testing.T }
 
-func (f *fake) Node() int32                       { return 1 }
-func (f *fake) Ready() error                      { return nil }
-func (f *fake) CaughtUp(context.Context) error    { return nil }
-func (f *fake) Warnings() []string                { return nil }
-func (f *fake) Cluster() api.Cluster              { return api.Cluster{} }
-func (f *fake) Replicas() api.Replicas            { return api.Replicas{} }
-func (f *fake) Health(context.Context) api.Health { return api.Health{} }
+func (f *fake) Node() int32                            { return 1 }
+func (f *fake) Ready() error                           { return nil }
+func (f *fake) CaughtUp(context.Context) (bool, error) { return true, nil }
+func (f *fake) Warnings() []string                     { return nil }
+func (f *fake) Cluster() api.Cluster                   { return api.Cluster{} }
+func (f *fake) Replicas() api.Replicas                 { return api.Replicas{} }
+func (f *fake) Health(context.Context) api.Health      { return api.Health{} }
 
 func (f *fake) ClusterUpTo(int) api.Cluster           { return api.Cluster{} }
 func (f *fake) Status(bool) api.Status                { return api.Status{} }

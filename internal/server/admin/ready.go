@@ -72,8 +72,8 @@ func (c *caughtUp) check(ctx context.Context, src Source, notReady error) error 
 	case c.done:
 		return nil
 	case time.Since(c.asked) >= askEvery:
-		c.err = src.CaughtUp(context.WithoutCancel(ctx)) // others get the answer, too
-		c.asked, c.done = time.Now(), c.err == nil
+		c.done, c.err = src.CaughtUp(context.WithoutCancel(ctx)) // others get the answer, too
+		c.asked, c.done = time.Now(), c.done && c.err == nil
 	}
 	return c.err
 }

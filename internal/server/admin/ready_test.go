@@ -21,9 +21,9 @@ type returned struct {
 
 func (r *returned) Ready() error { return r.notReady }
 
-func (r *returned) CaughtUp(ctx context.Context) error {
+func (r *returned) CaughtUp(ctx context.Context) (bool, error) {
 	r.asked++
-	return errors.Join(ctx.Err(), r.behind)
+	return true, errors.Join(ctx.Err(), r.behind)
 }
 
 // TestReadyWhenCaughtUp: with ?replicas=caught-up, a node that returns is ready when its replicas have caught up, and

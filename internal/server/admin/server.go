@@ -36,7 +36,8 @@ type Source interface {
 	// the reason.
 	Ready() error
 	// CaughtUp returns nil if the replicas of a ready node have caught up. Otherwise the error has the reason.
-	CaughtUp(ctx context.Context) error
+	// final is false if some of them have only been left out, because their partitions have no majority now.
+	CaughtUp(ctx context.Context) (final bool, err error)
 	// Warnings returns problems of a node that serves nevertheless.
 	Warnings() []string
 	Cluster() api.Cluster

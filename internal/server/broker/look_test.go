@@ -111,6 +111,15 @@ func TestMetricsOfPartitions(t *testing.T) {
 	})
 }
 
+// produceMegabytes writes 24 MB to the topic t.
+func (c *trio) produceMegabytes() {
+	cl := c.client(1, kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for range 800 {
+		r := &kgo.Record{Topic: "t", Value: make([]byte, 30_000)}
+		testkit.NoErr(c.t, cl.ProduceSync(c.t.Context(), r).FirstErr())
+	}
+}
+
 // TestReturnShowsProgress: a node that was wiped or long away tells how far it is, and its estimate is about right.
 func TestReturnShowsProgress(t *testing.T) {
 	for _, wiped := range []bool{true, false} {
@@ -121,11 +130,7 @@ func TestReturnShowsProgress(t *testing.T) {
 			c.produce(0, 1)
 			c.verdict(allWell)
 			c.Stop(3)
-			cl := c.client(1, kgo.ProducerBatchCompression(kgo.NoCompression()))
-			for range 800 {
-				r := &kgo.Record{Topic: "t", Value: make([]byte, 30_000)}
-				testkit.NoErr(t, cl.ProduceSync(t.Context(), r).FirstErr())
-			}
+			c.produceMegabytes()
 			time.Sleep(time.Minute)
 			if wiped {
 				c.Node(3).Disk = vfs.NewCrashableMem()
@@ -145,4 +150,51 @@ func TestReturnShowsProgress(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestReturnWaitsForADeadSender: the partition of a wiped node loses its majority in the middle of the transfer. The
+// verdict still shows the return. When the sender is back, the wiped node does not count as caught up.
+func TestReturnWaitsForADeadSender(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Configure(func(cfg *config.Config) { cfg.Snapshot.MaxBytesPerSecond = 512 << 10 })
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.produce(0, 1)
+		c.produceMegabytes()
+		c.Stop(3)
+		c.Node(3).Disk = vfs.NewCrashableMem()
+		c.Start(3)
+		c.verdict(" of 24 MB, about ")
+		c.Crash(2)
+		time.Sleep(10 * time.Second)
+		if h := c.verdict("a majority of the replicas is missing"); h.Nodes[2].Return == nil {
+			t.Errorf("the verdict lacks the return: %+v", h.Problems)
+		}
+		caughtUp := func() error { return c.Get(3, "/readyz?replicas=caught-up", nil) }
+		testkit.NoErr(t, caughtUp()) // it serves the partitions that have a majority
+
+		c.Start(2)
+		c.verdict("still receives its data on node 3")
+		time.Sleep(2 * time.Second)
+		if caughtUp() == nil {
+			t.Error("the node counts as caught up while it receives its records")
+		}
+		c.verdict(allWell)
+		c.env.Eventually(time.Minute, "the node has caught up", caughtUp)
+	})
+}
+
+// TestVerdictNamesARefusal: a wiped node has been started without its peers, and has founded a cluster of its own.
+func TestVerdictNamesARefusal(t *testing.T) {
+	inVirtualTime(t, 3, func(_ *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.Stop(3)
+		c.verdict("start it")
+		c.Node(3).Disk = vfs.NewCrashableMem()
+		c.Configure(func(cfg *config.Config) { cfg.Cluster.Peers = cfg.Cluster.Peers[2:] })
+		c.Start(3)
+		c.verdict(`it refuses the connection: "another cluster`)
+		c.verdict("A node refuses the others")
+	})
 }

@@ -29,15 +29,15 @@ var (
 	_ admin.Access = view{}
 )
 
-func (v view) now() *observe.View                 { return v.b.session().observe }
-func (v view) Node() int32                        { return int32(v.b.opt.Config.Node.ID) }
-func (v view) Ready() error                       { return v.now().Ready() }
-func (v view) CaughtUp(ctx context.Context) error { return v.now().CaughtUp(ctx) }
-func (v view) Warnings() []string                 { return v.now().Warnings() }
-func (v view) Cluster() api.Cluster               { return v.now().Cluster() }
-func (v view) Replicas() api.Replicas             { return v.now().Replicas() }
-func (v view) Transfers() []api.Transfer          { return v.now().Transfers() }
-func (v view) Denied() []audit.Refusal            { return v.now().Denied() }
+func (v view) now() *observe.View                         { return v.b.session().observe }
+func (v view) Node() int32                                { return int32(v.b.opt.Config.Node.ID) }
+func (v view) Ready() error                               { return v.now().Ready() }
+func (v view) CaughtUp(ctx context.Context) (bool, error) { return v.now().CaughtUp(ctx) }
+func (v view) Warnings() []string                         { return v.now().Warnings() }
+func (v view) Cluster() api.Cluster                       { return v.now().Cluster() }
+func (v view) Replicas() api.Replicas                     { return v.now().Replicas() }
+func (v view) Transfers() []api.Transfer                  { return v.now().Transfers() }
+func (v view) Denied() []audit.Refusal                    { return v.now().Denied() }
 
 func (v view) ClusterUpTo(partitions int) api.Cluster { return v.now().ClusterUpTo(partitions) }
 func (v view) Status(allGroups bool) api.Status       { return v.now().Status(allGroups) }

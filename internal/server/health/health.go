@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -280,6 +281,9 @@ func (v *View) isDown(node int32) bool {
 	return n == nil || !n.Alive && slices.Contains(v.Missing, node)
 }
 
+// ErrRefuses is the error in the Answer of a node that refuses the connections of the node that judges.
+var ErrRefuses = errors.New("it refuses the connection")
+
 // nodeProblems reports nodes that do not answer or serve, and their disks.
 func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 	var out []api.Problem
@@ -292,6 +296,9 @@ func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 		case api.NodeUnreachable:
 			p.Kind, p.Text = NodeDown, fmt.Sprintf("node %d is down or out of reach: %s", n.Node, n.Reason)
 			p.Advice = "start it; the end of its log has the reason if it stopped by itself"
+			if errors.Is(answers[i].Err, ErrRefuses) {
+				p.Advice = "a process answers at its address; see 'A node refuses the others' in docs/emergencies.md"
+			}
 		case api.NodeUnknown:
 			p.Kind, p.Text = NodeUnknown, fmt.Sprintf("node %d runs, but its state is unknown: %s", n.Node, n.Reason)
 			if p.Advice = hint.Of(answers[i].Err); p.Advice == "" {

@@ -61,7 +61,7 @@ func (v *View) replicaProblems(answers []Answer) []api.Problem {
 	out := damage.problems()
 	for _, kind := range []string{Damaged, TooFewReplicas, Receiving, Behind} {
 		if a := found[kind]; len(a.groups) > 0 {
-			out = append(out, v.replicaProblem(kind, a))
+			out = append(out, v.replicaProblem(kind, a, answers))
 		}
 	}
 	return out
@@ -95,7 +95,7 @@ func lags(p api.Progress) bool {
 	return p.LagEntries >= behindEntries || p.Late && p.LagEntries > 0
 }
 
-func (v *View) replicaProblem(kind string, a *affected) api.Problem {
+func (v *View) replicaProblem(kind string, a *affected, answers []Answer) api.Problem {
 	p := api.Problem{Kind: kind, Level: api.LevelWarning, RaftGroups: a.groups, Nodes: a.nodes}
 	partitions, on := count(len(a.groups), "partition"), nodesText(a.nodes)
 	switch kind {
@@ -107,7 +107,7 @@ func (v *View) replicaProblem(kind string, a *affected) api.Problem {
 		p.Advice = "stop no other node until they are complete"
 	case Receiving:
 		p.Text = fmt.Sprintf("%s with a replica that still receives its data on %s: %s%s", partitions, on,
-			names(a.groups), v.timeLeft(a))
+			names(a.groups), v.timeLeft(a, answers))
 		p.Advice = "wait; stop no other node until it is complete"
 	case Behind:
 		p.Text = fmt.Sprintf("%s with a replica that lags on %s: %s", partitions, on, names(a.groups))
@@ -117,8 +117,14 @@ func (v *View) replicaProblem(kind string, a *affected) api.Problem {
 }
 
 // timeLeft returns the longest estimate of the transfers to the nodes as text. It is "" if one of them has none or has
-// not begun, because it may take longer.
-func (v *View) timeLeft(a *affected) string {
+// not begun, because it may take longer. It is also "" if one of the nodes returns, because that has its own estimate.
+func (v *View) timeLeft(a *affected, answers []Answer) string {
+	returns := func(of Answer) bool {
+		return of.State != nil && of.State.Replicas.Return != nil && slices.Contains(a.nodes, of.State.Replicas.Node)
+	}
+	if slices.ContainsFunc(answers, returns) {
+		return ""
+	}
 	left, begun := 0.0, 0
 	for _, t := range v.Transfers {
 		if !slices.Contains(a.nodes, t.Target) {

@@ -22,14 +22,15 @@ const (
 )
 
 // returnNotes reports the progress of the nodes that return, and adds it to their state. A node's figures may be some
-// seconds old. So they count only while the node starts or has a problem with its replicas.
+// seconds old. So they count only while the node starts, has a problem with its replicas, or is missing for a majority.
 func returnNotes(h *api.Health, answers []Answer) (notes []api.Problem) {
 	for i, a := range answers {
 		n := &h.Nodes[i]
 		if a.State == nil || a.State.Replicas.Return == nil {
 			continue
 		}
-		if n.State == api.NodeUp && caughtUp(h.Problems, n.Node) == nil {
+		missing := func(p api.Problem) bool { return p.Kind == NoMajority && slices.Contains(p.Nodes, n.Node) }
+		if n.State == api.NodeUp && caughtUp(h.Problems, n.Node) == nil && !slices.ContainsFunc(h.Problems, missing) {
 			continue
 		}
 		n.Return = a.State.Replicas.Return

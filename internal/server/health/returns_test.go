@@ -41,6 +41,12 @@ func TestReturnAndBacklog(t *testing.T) {
 	if got != "node 3 is returning: 12,400 of 20,000 replicas, 3.1 of 10.0 GB, about 40 s left" {
 		t.Error(got)
 	}
+	v := Look(cl, answers)
+	v.Transfers = []api.Transfer{{Target: 3, SecondsLeft: 1200}}
+	receiving := &affected{groups: []string{"t-0"}, nodes: []int32{3}}
+	if v.timeLeft(receiving, answers) != "" || v.timeLeft(receiving, answers[:2]) != "; about 20 min left" {
+		t.Error("the transfers must have an estimate only if the node has none")
+	}
 	got = ReturnText(&api.Return{ReplicasTotal: 5, StalledSeconds: 120})
 	if got != "0 of 5 replicas, no progress for 2 min" {
 		t.Error(got)

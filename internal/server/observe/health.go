@@ -106,7 +106,7 @@ func (v *View) survey() *survey {
 	cl := v.knownCluster()
 	answers := make([]health.Answer, len(cl.Nodes))
 	for i, n := range cl.Nodes {
-		answers[i].Err = errs[n.ID]
+		answers[i].Err = v.withRefusal(ident.NodeID(n.ID), errs[n.ID])
 		if errors.Is(errs[n.ID], errSlow) && v.opt.Transport.Connected(ident.NodeID(n.ID)) {
 			cl.Nodes[i].Alive = true // its heartbeats may be late, too
 		}
@@ -119,6 +119,19 @@ func (v *View) survey() *survey {
 	s.View = health.Look(&cl, answers)
 	s.took = time.Since(began) + s.reports[v.Node()].took
 	return s
+}
+
+// withRefusal returns the refusal of a node in place of the error that it is not connected.
+func (v *View) withRefusal(node ident.NodeID, err error) error {
+	if !errors.Is(err, peers.ErrNotConnected) {
+		return err
+	}
+	for _, p := range v.opt.Transport.Peers() {
+		if p.Node == node && p.RefusedLast {
+			return fmt.Errorf("%w: %q", health.ErrRefuses, p.Refusal.Text)
+		}
+	}
+	return err
 }
 
 // awaitReplicas waits a moment until the Image knows the replica ids below next, and reports whether it does. A verdict
@@ -148,21 +161,28 @@ func (v *View) knownCluster() api.Cluster {
 //   - Replicas of this node. Another node whose replicas lag for long does not keep this one from being ready.
 //   - Voters. A partition is complete without replicas that are on their way to a node. So a node that is new, or has
 //     no replicas, has caught up.
-//   - Partitions with a majority. The others have no leader from which a replica could catch up.
+//   - Partitions with a majority. The others have no leader from which a replica could catch up. The answer is
+//     not final while a replica waits in such a partition, because it counts again when the majority is back.
 //
 // On a full disk none counts: they cannot catch up before somebody frees space, and that may need this node.
-func (v *View) CaughtUp(context.Context) error {
+func (v *View) CaughtUp(context.Context) (final bool, err error) {
 	if v.opt.Disk.Full() {
-		return nil
+		return true, nil
 	}
 	short, _ := v.ownShortfalls(v.presence())
 	stopped := groupSet(short)
+	final = true
 	for p, r := range v.opt.Metadata.Image().PartitionsOn(v.opt.Node) {
-		if r.Voter() && v.Lags(p.RaftGroup, v.opt.Node) && !stopped[p.Name()] {
-			return fmt.Errorf("the replica of %s has not caught up with its leader", p.Name())
+		if !r.Voter() {
+			continue
 		}
+		lags := v.Lags(p.RaftGroup, v.opt.Node)
+		if lags && !stopped[p.Name()] {
+			return false, fmt.Errorf("the replica of %s has not caught up with its leader", p.Name())
+		}
+		final = final && !lags && !r.Lost
 	}
-	return v.look().CaughtUp(v.Node())
+	return final, v.look().CaughtUp(v.Node())
 }
 
 // Lags reports whether the replica of a group on a node is not in sync. A leader has all committed records, even if it

@@ -102,21 +102,33 @@ func TestSharedIsNeverStale(t *testing.T) {
 func TestSpeed(t *testing.T) {
 	var s speed
 	for second := range int64(60) {
-		s.add(sample{time.Unix(second-60, 0), 0, second})
+		s.add(sample{time.Unix(second-60, 0), 0, second, 1})
 	}
 	if left, stalled := s.estimate(600); left != 0 || stalled != 0 {
 		t.Errorf("while replicas are only created: %v s left, stalled for %v s", left, stalled)
 	}
 	for second := range int64(100) {
-		s.add(sample{time.Unix(second, 0), 10 * second, 60})
+		s.add(sample{time.Unix(second, 0), 10 * second, 60, 1})
 	}
 	if left, stalled := s.estimate(600); left != 60 || stalled != 0 {
 		t.Errorf("%v s left, stalled for %v s", left, stalled)
 	}
 	for second := range int64(100) {
-		s.add(sample{time.Unix(100+second, 0), 900 + second%10*10, 60})
+		s.add(sample{time.Unix(100+second, 0), 900 + second%10*10, 60, 1})
 	}
 	if left, stalled := s.estimate(600); left != 0 || stalled != 100 {
 		t.Errorf("%v s left, stalled for %v s", left, stalled)
+	}
+}
+
+// TestSpeedAfterSmallReplicas: 3,000 small replicas end within 10 s. Six large ones go on at 20 MB a second.
+func TestSpeedAfterSmallReplicas(t *testing.T) {
+	var s speed
+	for second := range int64(15) {
+		small := min(300*second, 3000)
+		s.add(sample{time.Unix(second, 0), second*20e6 + small*replicaBytes, second, 3006 - int(small)})
+	}
+	if left, _ := s.estimate(900e6); left != 45 {
+		t.Errorf("%v s left", left)
 	}
 }

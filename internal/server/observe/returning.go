@@ -32,6 +32,8 @@ const (
 	speedWindow = 30 * time.Second
 	// replicaBytes is the number of bytes that take about as long as an empty replica.
 	replicaBytes = 256 << 10
+	// fewReplicas is a number of replicas whose replicaBytes hardly change the speed.
+	fewReplicas = 32
 )
 
 // The steps that a returning replica has made. They show that a return moves. They say little about its speed, because
@@ -165,7 +167,7 @@ func (v *View) measureReturn(c *comeback) *api.Return {
 		return nil
 	}
 	if !c.asked.IsZero() {
-		c.speed.add(sample{time.Now(), out.BytesDone + int64(len(c.groups)-left)*replicaBytes, steps})
+		c.speed.add(sample{time.Now(), out.BytesDone + int64(len(c.groups)-left)*replicaBytes, steps, left})
 		rest := out.BytesTotal - out.BytesDone + int64(left)*replicaBytes
 		out.SecondsLeft, out.StalledSeconds = c.speed.estimate(rest)
 	}
@@ -226,6 +228,7 @@ type speed struct {
 type sample struct {
 	at          time.Time
 	done, steps int64
+	left        int // replicas
 }
 
 // add notes how much is done. Work that is lost and done again is no progress.
@@ -245,7 +248,7 @@ func (s *speed) add(now sample) {
 
 // estimate returns the seconds for the rest, or those without progress. Both are 0 if it is too early to tell.
 func (s *speed) estimate(rest int64) (left, stalled float64) {
-	first, last := s.samples[0], s.samples[len(s.samples)-1]
+	first, last := s.recent()
 	switch still := last.at.Sub(s.advanced); {
 	case still >= speedWindow:
 		return 0, still.Seconds()
@@ -253,4 +256,15 @@ func (s *speed) estimate(rest int64) (left, stalled float64) {
 		return 0, 0
 	}
 	return float64(rest) / float64(last.done-first.done) * last.at.Sub(first.at).Seconds(), 0
+}
+
+// recent returns the samples between which the speed is measured. Small replicas end first, and their speed says
+// nothing about that of the large ones. So hardly more replicas have ended between the two samples than are left.
+func (s *speed) recent() (first, last sample) {
+	rest := s.samples
+	last = rest[len(rest)-1]
+	for len(rest) > 2 && rest[0].left-last.left > last.left+fewReplicas {
+		rest = rest[1:]
+	}
+	return rest[0], last
 }

@@ -43,7 +43,9 @@ func (g *rig) changeChecked(from int64, change func(reply []byte) ([]byte, error
 }
 
 func TestHashesOnlyWhereTheyAreNeeded(t *testing.T) {
-	older := func(_ context.Context, _ ident.NodeID, method string, _ []byte, next func() ([]byte, error)) ([]byte, error) {
+	older := func(_ context.Context, _ ident.NodeID, method string, _ []byte,
+		next func() ([]byte, error),
+	) ([]byte, error) {
 		if method == MethodCheckedChunk {
 			return nil, errors.New("unknown method")
 		}

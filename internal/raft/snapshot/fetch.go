@@ -420,9 +420,10 @@ func (t *fetch) readChunk(source int, f *ManifestFile, i int, buf []byte, reply 
 			return nil, err
 		}
 		if t.checked {
-			if b, err = cutChecksum(b); err != nil {
-				return nil, fmt.Errorf("file %s byte %d from %s: %w", f.Name, off+int64(got), t.sources[source].name, err)
-			}
+			b, err = cutChecksum(b)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("file %s byte %d from %s: %w", f.Name, off+int64(got), t.sources[source].name, err)
 		}
 		if len(b) == 0 || len(b) > n-got {
 			return nil, fmt.Errorf("file %s byte %d from %s: %w: reply of %d bytes, asked for %d",

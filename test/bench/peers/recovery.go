@@ -137,6 +137,7 @@ type trial struct {
 	peak    float64       // the largest RSS of a process so far
 	noted   []quantity    // in this step
 	gap     time.Duration // the least pause of poll
+	asked   time.Time     // when the last question of poll began
 }
 
 type sizedTopic struct {
@@ -236,16 +237,23 @@ func (t *trial) revive(ctx context.Context) error {
 // comeBack starts the killed nodes, and returns the time until the cluster is healthy.
 func (t *trial) comeBack(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
+	if err := t.startKilled(); err != nil {
+		return 0, err
+	}
+	err := t.awaitHealthy(ctx)
+	return time.Since(began), err
+}
+
+func (t *trial) startKilled() error {
 	for _, n := range t.nodes {
 		if n.cmd != nil {
 			continue
 		}
 		if err := n.start(); err != nil {
-			return 0, err
+			return err
 		}
 	}
-	err := t.awaitHealthy(ctx)
-	return time.Since(began), err
+	return nil
 }
 
 // keepLogs copies the nodes' logs to the results.

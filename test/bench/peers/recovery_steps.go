@@ -221,24 +221,37 @@ func (t *trial) wipeLoaded(ctx context.Context) error {
 			return err
 		}
 		t.note(p99Before, before)
-		if _, _, err := t.lose(ctx); err != nil {
+		n, _, err := t.lose(ctx)
+		if err != nil {
 			return err
 		}
 		if err := p.flowing(ctx); err != nil { // the failover is no part of the return
 			return err
 		}
-		t.gap = time.Second // more frequent questions could show in the p99
 		began := time.Now()
-		if err := t.timeReturn(ctx, loadedReturn); err != nil {
+		if err := t.comeBackQuietly(ctx, n); err != nil {
 			return err
 		}
-		during, err := p.p99(ctx, began, time.Now())
+		t.note(loadedReturn, time.Since(began).Seconds())
+		during, err := p.p99(ctx, began, t.asked) // the cluster was healthy when the last questions began
 		if err == nil {
 			t.note(p99During, during)
 			t.note(p99Ratio, during/before)
 		}
 		return err
 	})
+}
+
+// comeBackQuietly is comeBack with few and small questions. They would show in a p99, and the time before has none.
+func (t *trial) comeBackQuietly(ctx context.Context, n *node) error {
+	t.gap = time.Second
+	if err := t.startKilled(); err != nil {
+		return err
+	}
+	if err := t.awaitLastPartitions(ctx, t.others(n)[0]); err != nil {
+		return err
+	}
+	return t.awaitHealthy(ctx)
 }
 
 func (t *trial) restartAll(ctx context.Context) error {

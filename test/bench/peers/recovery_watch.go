@@ -27,7 +27,7 @@ func (t *trial) poll(ctx context.Context, f func() error) error {
 	began := time.Now()
 	said := began
 	for {
-		asked := time.Now()
+		t.asked = time.Now()
 		err := f()
 		if err == nil {
 			return nil
@@ -44,7 +44,7 @@ func (t *trial) poll(ctx context.Context, f func() error) error {
 			t.say("waiting", last.Error())
 		}
 		spent := time.Since(began)
-		if pause(ctx, max(t.gap, spent/50, min(time.Since(asked), spent/20))) != nil {
+		if pause(ctx, max(t.gap, spent/50, min(time.Since(t.asked), spent/20))) != nil {
 			return last
 		}
 	}
@@ -140,6 +140,31 @@ func (t *trial) awaitMissed(ctx context.Context, n *node) error {
 	return t.poll(ctx, t.everywhere(ctx, t.others(n), condition{words, func(p *partitionState) bool {
 		return p.Leader > 0 && p.Leader != int32(n.id) && !slices.Contains(p.ISR, int32(n.id))
 	}}))
+}
+
+// awaitLastPartitions waits until a node names all replicas of the last few partitions as in sync. Unlike a question
+// about whole topics, this takes no noticeable processor time from a producer.
+func (t *trial) awaitLastPartitions(ctx context.Context, n *node) error {
+	topic := t.topics[len(t.topics)-1]
+	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: topic.name}}
+	req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{
+		Topic: topic.name, Partition: int32(max(0, topic.partitions-probePartitions)),
+	}
+	return t.poll(ctx, func() error {
+		resp, err := req.RequestWith(ctx, t.clients[n].SeedBrokers()[0])
+		if err != nil {
+			return err
+		}
+		for _, described := range resp.Topics {
+			for _, p := range described.Partitions {
+				if len(p.ISR) < replicas {
+					return fmt.Errorf("%s-%d lacks a replica in sync", topic.name, p.Partition)
+				}
+			}
+		}
+		return nil
+	})
 }
 
 // awaitHealthy waits until each node names all replicas as in sync. Both systems may do so before a replica exists, so

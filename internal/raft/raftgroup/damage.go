@@ -27,7 +27,9 @@ type ownDamage struct {
 	handedOver time.Time
 	// reportedIn is the last term whose leader was told of the damage.
 	reportedIn ident.Term
-	repairs    repairs
+	// logFull: the replica is halted, and its log must not grow any more (haltedlog.go).
+	logFull bool
+	repairs repairs
 }
 
 // Damaged reports that stored data of the replica has changed since it was written. Unlike a quarantined replica it
@@ -116,6 +118,9 @@ func (r *raftSide) reportDamage(o *outbox) {
 		r.sendStatus(o, haltedHere, 0)
 	} else {
 		r.sendStatus(o, damagedHere, 0)
+	}
+	if r.damage.logFull {
+		r.sendStatus(o, logFullHere, 0)
 	}
 }
 

@@ -21,7 +21,6 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
-	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
 )
@@ -201,29 +200,6 @@ func TestHaltedReplicaVotes(t *testing.T) {
 					return !slices.ContainsFunc(c.leader().replica().Status().Followers,
 						func(f Follower) bool { return f.Halted })
 				})
-
-				// A halted replica's log is not trimmed. If it has grown, the replica is quarantined when the raftlog
-				// needs the room.
-				hurt.replica().failApply(syscall.EIO)
-				c.eventually("it is halted", state(StateHalted))
-				press := func() {
-					hurt.host.onLogPressure([]raftlog.Holder{{Replica: hurt.replica().ID()}}, true)
-					<-time.After(time.Second)
-				}
-				press()
-				if !state(StateHalted)() {
-					t.Error("a replica with a small log was quarantined")
-				}
-				hurt.host.opt.Policy.HoldBytes = 100
-				press()
-				if !state(StateQuarantined)() {
-					t.Error("a replica with a large log was not quarantined")
-				}
-				hurt.ev.mu.Lock()
-				if hurt.ev.told != 1 {
-					t.Errorf("%d calls of Quarantined", hurt.ev.told)
-				}
-				hurt.ev.mu.Unlock()
 			})
 		})
 	}

@@ -38,7 +38,8 @@
 //	confirm                          what follower and leader do while clients read from the follower
 //	install                          snapshots from a leader
 //	campaign, quiesce, life,         steps that need raft's answer at once: elections, idling, and the end
-//	pressure, capture, recovery      of a replica
+//	pressure, haltedlog, capture,    of a replica
+//	recovery
 //	clock, propose, apply, worker    the passes of the two workers, which call all of the above
 //	host, open, peers, room, start,  the host
 //	stop
@@ -108,7 +109,7 @@
 //   - Quarantine: a panic in raft, a log that contradicts the group's or cannot be read, or an unreadable checkpoint at
 //     start. The replica takes no part any more.
 //   - Halt: a panic in a state machine, an unreadable file, or a failed sync of the group's own files. The replica has
-//     no state machine any more, but its log goes on (halt in life.go).
+//     no state machine any more, but its log goes on (halt in life.go). haltedlog.go bounds that log.
 //   - Damage: a file with wrong bytes, or one that cannot be sent to others. A checkpoint is written again. Other files
 //     are repaired in place (repair.go). Meanwhile the replica offers no snapshot, and leads only if no sound voter
 //     can. It asks to be replaced if the repair fails for another reason than the lack of a sound copy (damage.go).

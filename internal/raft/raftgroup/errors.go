@@ -10,7 +10,8 @@ var (
 	// ErrNotLeader: this replica does not lead, or has not yet applied its own
 	// term's empty entry (correctness rule 25).
 	ErrNotLeader = errors.New("not the leader")
-	// ErrBusy: too many bytes wait to be committed, or leadership is being handed over.
+	// ErrBusy: too many bytes wait to be committed, leadership is being handed over, or the majority needs a halted
+	// replica whose log is full.
 	ErrBusy = errors.New("too much in flight")
 	// ErrTooLarge: the proposal is larger than MaxEntry; no replica will ever take it.
 	ErrTooLarge = errors.New("entry too large")

@@ -18,6 +18,8 @@ type followerContacts struct {
 	stateless map[ident.ReplicaID]statelessReport
 	// damaged has the time of the last report of each follower with damaged files.
 	damaged map[ident.ReplicaID]time.Time
+	// fullLogs has the last report of each halted follower whose log is full.
+	fullLogs map[ident.ReplicaID]fullLogReport
 	// probe: in this pass a follower answered a heartbeat, and entries sent to it before may be lost. Raft's next
 	// append to it is sent even if it carries nothing new.
 	probe bool
@@ -105,6 +107,7 @@ func (c *followerContacts) reset() {
 	c.all = nil
 	clear(c.stateless)
 	clear(c.damaged)
+	clear(c.fullLogs)
 }
 
 // reportValid is the time for which a follower's report about itself counts.

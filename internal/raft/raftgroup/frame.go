@@ -37,7 +37,8 @@ import (
 // follower waits for a file, or may have to, and one with state 9 that it does not any more. One with state 11 reports
 // that the sender's leadership of the term has ended. These come in the frame of a node heartbeat, followed by one with
 // state 12 between group 0's replicas 0. It has the node's epoch in the place of the term, and the epoch before these
-// resignations in the place of the index. The states 32 and 33 are for flow control (flow.go).
+// resignations in the place of the index. The states 13 and 14 are for a halted follower whose log is full
+// (haltedlog.go). The states 32 and 33 are for flow control (flow.go).
 //
 // Programs that do not know these states drop them.
 const (
@@ -88,6 +89,8 @@ const (
 	damagedHere     // not of a transfer: the sender has damaged files, and repairs them
 	leaderResigned  // not of a transfer: the sender has lost its leadership
 	listPart        // not of a transfer: the end of a list of resignations
+	logFullHere     // not of a transfer: the sender is halted, and its log is full
+	notNeeded       // not of a transfer: the group has a majority without the receiver, whose log is full
 )
 
 // item is a decoded piece of a frame.

@@ -237,7 +237,7 @@ func (r *offers) transferStatus(it *item) {
 		r.rn.ReportSnapshot(uint64(it.from), raft.SnapshotFinish)
 		r.onRaftWorker(func(r *raftSide, _ *outbox) { r.offers.watch() }) // so that the group can become idle soon
 	case wakeAsked, heartbeatPart, nodeFull, haltedHere, fileMissing, fileHere, damagedHere: // not of a transfer
-	case leaderResigned, listPart, roomAsked, roomGranted:
+	case leaderResigned, listPart, logFullHere, notNeeded, roomAsked, roomGranted:
 	}
 }
 

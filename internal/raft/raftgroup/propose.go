@@ -54,6 +54,7 @@ func (r *raftSide) stepProposals(props []proposal) {
 		refuseRun(r.handover.hold(props), ErrBusy)
 		return
 	}
+	refused := r.needsFullLog()
 	for from := 0; from < len(props); {
 		to, size := from, 0
 		for to < len(props) {
@@ -63,7 +64,11 @@ func (r *raftSide) stepProposals(props []proposal) {
 			size += len(props[to].data)
 			to++
 		}
-		r.stepRun(props[from:to])
+		if refused && !props[from].conf {
+			refuseRun(props[from:to], ErrBusy)
+		} else {
+			r.stepRun(props[from:to])
+		}
 		from = to
 	}
 }

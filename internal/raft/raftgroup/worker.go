@@ -171,9 +171,20 @@ func (r *raftSide) stepItem(o *outbox, it *item) {
 	case itemOffer:
 		r.install.takeOffer(o, it)
 	case itemStatus:
-		r.offers.transferStatus(it)
+		r.stepStatus(o, it)
 	case itemQuiesce:
 		r.idle.request = *it
+	}
+}
+
+func (r *raftSide) stepStatus(o *outbox, it *item) {
+	switch it.state { //nolint:exhaustive // transferStatus lists all
+	case logFullHere:
+		r.onFullLog(o, it)
+	case notNeeded:
+		r.onNotNeeded(it)
+	default:
+		r.offers.transferStatus(it)
 	}
 }
 

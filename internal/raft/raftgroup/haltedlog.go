@@ -1,0 +1,95 @@
+package raftgroup
+
+import (
+	"fmt"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
+
+	"chronik/internal/base/ident"
+	"chronik/internal/raft/transport"
+)
+
+// A halted replica takes no checkpoint, so its log only grows. A failing disk halts many replicas at once, and together
+// they must not fill the raftlog. But the group may need such a replica for its majority (correctness rule 36):
+//
+//  1. The raftlog needs room and the replica's log is large. From now on, its reports say that its log is full.
+//  2. At each report, the leader looks at what the other voters have stored since the report before.
+//  3. If a majority without halted replicas has stored a new entry, the leader answers notNeeded, and the replica is
+//     quarantined. A voter that is only connected is no proof, because its disk may be wiped.
+//  4. If no such majority has even the entries from before, the leader refuses proposals. Changes of the members go on,
+//     and the halted replica stores them, so that lost voters can be replaced.
+//
+// A leader of an older release does neither. Then only a full disk stops the log.
+
+// haltedLogMax is the size that a halted replica's log may have while the raftlog's need is urgent.
+const haltedLogMax = 1 << 20
+
+// noteFullLog is step 1.
+func (r *raftCore) noteFullLog(urgent bool) {
+	most := r.h.opt.Policy.HoldBytes
+	if urgent {
+		most = min(most, haltedLogMax)
+	}
+	r.damage.logFull = r.damage.logFull || r.view.Bytes() >= most
+}
+
+// fullLogReport is a leader's note of a halted follower whose log is full.
+type fullLogReport struct {
+	at time.Time
+	// last is the leader's last index at that time.
+	last ident.Index
+	// needed: the other voters did not keep up.
+	needed bool
+}
+
+func (f fullLogReport) valid() bool { return time.Since(f.at) < reportValid }
+
+// onFullLog is step 2.
+func (r *raftCore) onFullLog(o *outbox, it *item) {
+	if r.role != raft.StateLeader || it.term != r.hs.Term {
+		return
+	}
+	before := r.answers.fullLogs[it.from]
+	now := fullLogReport{at: time.Now(), last: r.last}
+	if before.valid() {
+		now.needed = !r.spec.Priority && !r.storedWithoutHalted(before.last)
+		if r.storedWithoutHalted(before.last + 1) {
+			o.frame(it.src.node, transport.Control).status(r.spec.Group, r.spec.Replica, it.from, it.term, 0, notNeeded)
+		}
+	}
+	if now.needed && !before.needed {
+		r.log.Warn("refusing writes, because the majority needs a halted replica whose log is full", "on", it.src.node)
+	}
+	if r.answers.fullLogs == nil {
+		r.answers.fullLogs = make(map[ident.ReplicaID]fullLogReport)
+	}
+	r.answers.fullLogs[it.from] = now
+}
+
+// storedWithoutHalted reports whether a majority has the log up to an index, if halted voters do not count.
+func (r *raftCore) storedWithoutHalted(index ident.Index) bool {
+	has := make(map[ident.ReplicaID]bool)
+	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		has[ident.ReplicaID(id)] = ident.Index(pr.Match) >= index && !r.isHalted(ident.ReplicaID(id))
+	})
+	return r.mem.majority(func(id ident.ReplicaID) bool { return has[id] })
+}
+
+// onNotNeeded is the end of step 3.
+func (r *raftSide) onNotNeeded(it *item) {
+	if r.damage.logFull && it.term == r.hs.Term {
+		r.quarantine(fmt.Errorf("the log needs room: %w", r.reason))
+	}
+}
+
+// needsFullLog reports whether step 4 holds.
+func (r *raftCore) needsFullLog() bool {
+	for _, f := range r.answers.fullLogs {
+		if f.needed && f.valid() {
+			return true
+		}
+	}
+	return false
+}

@@ -113,6 +113,11 @@ func TestBroken(t *testing.T) {
 				"\"64 mega\"",
 		},
 		{
+			toml: "[snapshot]\nthreshold_bytes = '2.5GiB'\n",
+			msg: "chronik.toml:2: snapshot.threshold_bytes: want a size with a whole number, such as 1536MiB for " +
+				"1.5GiB, got \"2.5GiB\"",
+		},
+		{
 			toml: "[snapshot]\nthreshold_bytes = '-1MiB'\n",
 			msg: "chronik.toml:2: snapshot.threshold_bytes: want a size such as 512MiB, or a number of bytes, got " +
 				"\"-1MiB\"",

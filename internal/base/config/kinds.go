@@ -415,6 +415,9 @@ func ParseSize(text string) (Size, error) {
 		}
 	}
 	n, err := strconv.ParseInt(strings.ReplaceAll(digits, "_", ""), 10, 64)
+	if strings.ContainsAny(digits, ".,") {
+		return 0, fmt.Errorf("want a size with a whole number, such as 1536MiB for 1.5GiB, got %q", text)
+	}
 	if err != nil || n < 0 || n > math.MaxInt64/int64(unit) {
 		return 0, bad
 	}

@@ -156,11 +156,12 @@ func (t *trial) awaitLastPartitions(ctx context.Context, n *node) error {
 		if err != nil {
 			return err
 		}
-		for _, described := range resp.Topics {
-			for _, p := range described.Partitions {
-				if len(p.ISR) < replicas {
-					return fmt.Errorf("%s-%d lacks a replica in sync", topic.name, p.Partition)
-				}
+		if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+			return fmt.Errorf("the node describes no partition of %s", topic.name)
+		}
+		for _, p := range resp.Topics[0].Partitions {
+			if len(p.ISR) < replicas {
+				return fmt.Errorf("%s-%d lacks a replica in sync", topic.name, p.Partition)
 			}
 		}
 		return nil

@@ -15,8 +15,8 @@ import (
 
 // Hashes show which bytes of local files and of other sources belong to a snapshot. A wiped node has no such files, and
 // it takes its large snapshots from their leaders. Hashes would then only check the way through the network, and take
-// up to two thirds of the processor time on both nodes. So such a transfer asks for no hashes. Each reply has a CRC-32C
-// instead (MethodCheckedChunk).
+// much processor time on both nodes. So such a transfer asks for no hashes. Each reply has a CRC-32C instead
+// (MethodCheckedChunk).
 //
 // The durable steps are the same. If the transfer fails, the next one finds bytes in staging, and so it uses hashes.
 

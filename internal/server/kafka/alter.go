@@ -25,7 +25,7 @@ type alteration struct {
 	ops     []metadata.ConfigAlterOp
 	// before has the old values, for the audit log.
 	before []string
-	// done: alterSecurity has carried it out.
+	// done: it names a security setting, and has its answer already.
 	done bool
 	// err is the answer; nil if the change succeeded.
 	err error

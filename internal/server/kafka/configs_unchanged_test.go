@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,6 +12,7 @@ import (
 
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/storage/partition"
 )
 
 // configured is a resource that DescribeConfigs describes.
@@ -142,4 +144,31 @@ func TestFixedSettings(t *testing.T) {
 	} {
 		wantCode(t, fmt.Sprintf("%+v", c), c.incrementally(t, h, nil).ErrorCode, kerr.InvalidRequest)
 	}
+}
+
+// A node whose metadata is old must not take a change of the security for one that has happened already.
+func TestSecuritySettingsOnANodeThatLags(t *testing.T) {
+	cluster := configured{kmsg.ConfigResourceTypeBroker, ""}
+	values := map[string]string{settingACLMode: "on", settingSuperusers: "User:admin"}
+	h, f := newHandler(t)
+	f.secure(metadata.ACLOn)
+	catchUp := sync.OnceFunc(func() {
+		f.apply(&metadata.SetACLMode{Mode: metadata.ACLAudit})
+		f.apply(&metadata.AlterUsers{Users: []metadata.UserChange{{Name: "other", Superuser: ptr(true)}}})
+	})
+	f.onRead = catchUp
+	wantCode(t, "alter", cluster.incrementally(t, h, values).ErrorCode, nil)
+	catchUp()
+	got := cluster.describedTo(t, h)
+	for name, want := range values {
+		if got[name] != want {
+			t.Errorf("%s is %q, want %q", name, got[name], want)
+		}
+	}
+
+	f.readErr = partition.ErrTimeout
+	wantCode(t, "incrementally", cluster.incrementally(t, h, values).ErrorCode, kerr.RequestTimedOut)
+	wantCode(t, "replace", cluster.replace(t, h, values).ErrorCode, kerr.RequestTimedOut)
+	wantCode(t, "another setting",
+		cluster.incrementally(t, h, map[string]string{"log.retention.ms": "7"}).ErrorCode, nil)
 }

@@ -27,7 +27,7 @@ func alterConfigs(
 			})
 		}
 	}
-	h.catchUpForSecurity(ctx, all, req.ValidateOnly)
+	h.catchUp(ctx, all, req.ValidateOnly)
 	h.dropUnchanged(r.Client(), all)
 	h.alter(ctx, r, all, req.ValidateOnly)
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)

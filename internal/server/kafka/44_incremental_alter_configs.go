@@ -28,7 +28,7 @@ func incrementalAlterConfigs(
 			})
 		}
 	}
-	h.catchUpForSecurity(ctx, all, req.ValidateOnly)
+	h.catchUp(ctx, all, req.ValidateOnly)
 	h.dropUnchanged(r.Client(), all)
 	h.alterSecurity(ctx, r.Client(), all, req.ValidateOnly)
 	h.alter(ctx, r, all, req.ValidateOnly)

@@ -5,11 +5,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
@@ -25,11 +27,40 @@ type alteration struct {
 	ops     []metadata.ConfigAlterOp
 	// before has the old values, for the audit log.
 	before []string
-	// done: it names a security setting, and has its answer already.
+	// done: it has its answer already, from catchUp or alterSecurity.
 	done bool
 	// err is the answer; nil if the change succeeded.
 	err error
 }
+
+// catchUp waits until this node has the cluster's newest metadata, or else fails all alterations. They are compared
+// with the present values, and operations without an effect are left out. A node that lags would find that the ACLs are
+// on already, for example, and would acknowledge a change that never happens.
+func (h *configRequests) catchUp(ctx context.Context, all []alteration, validateOnly bool) {
+	if validateOnly {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+	defer cancel()
+	err := h.cluster.ReadMetadata(ctx)
+	for err != nil && ctx.Err() == nil { // a read fails at once during an election, which a change waits for
+		resume := waits(ctx)
+		task.Sleep(ctx, catchUpPause)
+		resume()
+		err = h.cluster.ReadMetadata(ctx)
+	}
+	if err != nil {
+		for i := range all {
+			all[i].done, all[i].err = true, err
+		}
+	}
+}
+
+const (
+	// catchUpWait leaves a command its own time before clients give up.
+	catchUpWait  = adminTimeout / 2
+	catchUpPause = 50 * time.Millisecond
+)
 
 // alter checks the alterations and submits the valid ones, or only validates them. It stores
 // the outcome in each alteration.

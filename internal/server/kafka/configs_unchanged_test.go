@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -165,10 +167,46 @@ func TestSecuritySettingsOnANodeThatLags(t *testing.T) {
 			t.Errorf("%s is %q, want %q", name, got[name], want)
 		}
 	}
+}
 
-	f.readErr = partition.ErrTimeout
-	wantCode(t, "incrementally", cluster.incrementally(t, h, values).ErrorCode, kerr.RequestTimedOut)
-	wantCode(t, "replace", cluster.replace(t, h, values).ErrorCode, kerr.RequestTimedOut)
-	wantCode(t, "another setting",
-		cluster.incrementally(t, h, map[string]string{"log.retention.ms": "7"}).ErrorCode, nil)
+// An operation that would have no effect on old metadata is not left out either.
+func TestTopicSettingsOnANodeThatLags(t *testing.T) {
+	const validation = "confluent.value.schema.validation"
+	orders := configured{kmsg.ConfigResourceTypeTopic, "orders"}
+	h, f := newHandler(t)
+	f.topic("orders", 1, nil)
+	catchUp := sync.OnceFunc(func() {
+		f.apply(&metadata.AlterConfigs{Resources: []metadata.AlterResource{{
+			Type: metadata.ResourceTopic, Name: "orders",
+			Ops: []metadata.ConfigAlterOp{{Name: validation, Op: metadata.OpSet, Value: ptr("true")}},
+		}}})
+	})
+	f.onRead = catchUp
+	wantCode(t, "alter", orders.incrementally(t, h, map[string]string{validation: "false"}).ErrorCode, nil)
+	catchUp()
+	if orders.describedTo(t, h)[validation] == "true" {
+		t.Error("the validation is still on")
+	}
+}
+
+// A change of settings waits for an election of the metadata's leader, and fails if there is none.
+func TestSettingsWithoutAMetadataLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := configured{kmsg.ConfigResourceTypeBroker, ""}
+		h, f := newHandler(t)
+		f.secure(metadata.ACLOn)
+		f.readErr = partition.ErrNotLeader
+		for _, values := range []map[string]string{{settingACLMode: "on"}, {settingACLMode: "audit"}} {
+			wantCode(t, "incrementally", cluster.incrementally(t, h, values).ErrorCode, kerr.RequestTimedOut)
+			wantCode(t, "replace", cluster.replace(t, h, values).ErrorCode, kerr.RequestTimedOut)
+		}
+		elected := time.Now().Add(3 * time.Second)
+		f.onRead = func() {
+			if time.Now().After(elected) {
+				f.readErr = nil
+			}
+		}
+		wantCode(t, "after an election",
+			cluster.incrementally(t, h, map[string]string{"log.retention.ms": "7"}).ErrorCode, nil)
+	})
 }

@@ -27,41 +27,18 @@ func isSecuritySetting(name string) bool {
 // modeOff is the text of metadata.ACLOff.
 const modeOff = "off"
 
-// namesSecurity reports whether an alteration has a security setting of the cluster.
-func (a *alteration) namesSecurity() bool {
-	return a.typ == kmsg.ConfigResourceTypeBroker && a.name == "" && slices.ContainsFunc(a.ops, isSecurityOp)
-}
-
-func isSecurityOp(op metadata.ConfigAlterOp) bool { return isSecuritySetting(op.Name) }
-
-// catchUpForSecurity waits for the cluster's newest metadata if an alteration has a security setting, and fails it
-// otherwise. Such alterations are compared with the present values. A node that lags would find that the ACLs are on
-// already, or would not know a superuser, and would acknowledge a change that never happens.
-func (h *configRequests) catchUpForSecurity(ctx context.Context, all []alteration, validateOnly bool) {
-	if validateOnly || !slices.ContainsFunc(all, func(a alteration) bool { return a.namesSecurity() }) {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
-	defer cancel()
-	err := h.cluster.ReadMetadata(ctx)
-	for i := range all {
-		if a := &all[i]; err != nil && a.namesSecurity() {
-			a.done, a.err = true, err
-		}
-	}
-}
-
 // alterSecurity carries out the alterations of security settings, or only validates them. alter leaves these out.
 func (h *configRequests) alterSecurity(ctx context.Context, c *acl.Client, all []alteration, validateOnly bool) {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	for i := range all {
 		a := &all[i]
-		if a.done || !a.namesSecurity() {
+		isSecurity := func(op metadata.ConfigAlterOp) bool { return isSecuritySetting(op.Name) }
+		if a.done || a.typ != kmsg.ConfigResourceTypeBroker || a.name != "" || !slices.ContainsFunc(a.ops, isSecurity) {
 			continue
 		}
 		a.done = true
-		if slices.ContainsFunc(a.ops, func(op metadata.ConfigAlterOp) bool { return !isSecurityOp(op) }) {
+		if slices.ContainsFunc(a.ops, func(op metadata.ConfigAlterOp) bool { return !isSecurity(op) }) {
 			a.err = failf(kerr.InvalidRequest, "%s, %s and %s cannot be altered together with other settings",
 				settingACLMode, settingSuperusers, settingRevoked)
 			continue

@@ -130,7 +130,7 @@ func TestShareSessions(t *testing.T) {
 		if ss := r.h.shares.sessions; len(ss.all) != 0 || ss.bytes != 0 {
 			t.Errorf("%d sessions with %d bytes are left", len(ss.all), ss.bytes)
 		}
-		time.Sleep(time.Second)
+		time.Sleep(2 * time.Second) // one check releases the locks, and the next one removes the queue
 		r.p.mu.Lock()
 		defer r.p.mu.Unlock()
 		if len(r.p.watchers) != 0 {

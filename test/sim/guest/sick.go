@@ -261,8 +261,12 @@ func (s *sick) neighbour() *node {
 func (s *sick) checkNamed() {
 	other := s.neighbour()
 	h, _ := other.verdict()
+	// A node accepts a restarted peer only after a write to its raftlog. Until then, that peer takes it for down.
+	logHangs := s.kind == "hung-log" || s.kind == "hung-data" && s.node.cfg.Raftlog.Dir == ""
+	refused := logHangs && (s.second == "roll" || s.second == "power") && slices.Contains(s.suspects, other)
 	names := func(p api.Problem) bool {
-		return p.Kind == health.NodeSick && slices.Contains(p.Nodes, int32(s.node.id))
+		named := p.Kind == health.NodeSick || refused && p.Kind == health.NodeDown
+		return named && slices.Contains(p.Nodes, int32(s.node.id))
 	}
 	if !slices.ContainsFunc(h.Problems, names) {
 		s.w.fail("health names a sick node", "node %d has %s, and node %d says: %+v", s.node.id, s.kind, other.id,

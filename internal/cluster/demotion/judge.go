@@ -142,6 +142,9 @@ func (j *Judge) Frame(from ident.NodeID, frame []byte) error {
 		p = &peer{report: &report{}}
 		j.peers[from] = p
 	}
+	if time.Since(p.received) > windowSeconds*time.Second {
+		p.pings = window{} // they would be compared with the newer ones of other links
+	}
 	before := p.report.Claim
 	p.report, p.received = r, time.Now()
 	p.withoutLarge++

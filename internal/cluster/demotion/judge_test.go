@@ -100,6 +100,24 @@ func TestPausesAndAbsencesAreNoSickness(t *testing.T) {
 	})
 }
 
+// The network is slow for all, and recovers while one node is cut off.
+func TestDelaysBeforeAnAbsenceAreForgotten(t *testing.T) {
+	inCluster(t, 3, true, func(c *cluster) {
+		time.Sleep(2 * time.Second)
+		for n := range c.judges {
+			c.set(n, fault{distance: slow})
+		}
+		time.Sleep(15 * time.Second)
+		c.set(1, fault{})
+		c.set(2, fault{dead: true})
+		c.set(3, fault{})
+		time.Sleep(time.Minute)
+		c.set(2, fault{})
+		time.Sleep(15 * time.Second)
+		c.expectDemotions(0)
+	})
+}
+
 func TestLossOfAnotherNodeCuresNothing(t *testing.T) {
 	inCluster(t, 3, true, func(c *cluster) {
 		c.set(2, fault{data: slow})

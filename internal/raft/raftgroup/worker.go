@@ -178,7 +178,7 @@ func (r *raftSide) stepItem(o *outbox, it *item) {
 }
 
 func (r *raftSide) stepStatus(o *outbox, it *item) {
-	switch it.state { //nolint:exhaustive // transferStatus lists all
+	switch it.state {
 	case logFullHere:
 		r.onFullLog(o, it)
 	case notNeeded:

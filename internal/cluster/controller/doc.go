@@ -8,6 +8,7 @@
 //	changes.go    the groups that this node leads and whose members must change; members.go takes the steps of one
 //	window.go     when a replacement may begin; pace.go leaves room for producers
 //	updates.go    reports of membership and requests for replacements, which share entries of the metadata
+//	repeats.go    pauses between the replacements of a group whose new replicas fail
 //	progress.go   how far a node is with its replicas, and whether it is overloaded
 //	mover.go      moves of replicas to other nodes, also those of a dead node: only the node that leads the metadata
 //	              group begins them

@@ -186,6 +186,7 @@ func (rs *replicas) RequestReplacement(
 	}
 	rs.tasks.Go(func() {
 		defer rs.end(key)
+		task.Sleep(ctx, time.Until(rs.updates.repeats.due(group, replica)))
 		for ctx.Err() == nil && !isReplaced(rs.metadata.Image(), group, replica) {
 			err := rs.replace(ctx, cmd)
 			if err == nil {

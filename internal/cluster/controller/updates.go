@@ -42,6 +42,16 @@ type updates struct {
 	requests ordered.Map[int64, *metadata.ReplaceReplica] // by replica
 	// from is the replica with which the next requests begin. So refused ones do not keep the others waiting.
 	from int64
+	// held has the requests that are not due yet, and released is when they were last looked at.
+	held     map[ident.ReplicaID]heldRequest
+	released time.Time
+
+	repeats repeats
+}
+
+type heldRequest struct {
+	*metadata.ReplaceReplica
+	due time.Time
 }
 
 // report has a report sent once. If that fails, the next look at the group reports again.
@@ -54,10 +64,37 @@ func (u *updates) report(r *metadata.ReportMembership) {
 
 // request has a request sent until the Image shows the new replica.
 func (u *updates) request(r *metadata.ReplaceReplica) {
+	due := u.repeats.due(r.RaftGroup, r.Replica)
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.requests.Set(int64(r.Replica), r)
+	if due.After(time.Now()) {
+		if u.held == nil {
+			u.held = map[ident.ReplicaID]heldRequest{}
+		}
+		u.held[r.Replica] = heldRequest{r, due}
+	} else {
+		u.requests.Set(int64(r.Replica), r)
+	}
 	task.Nudge(u.wake)
+}
+
+// release lets the held requests go on that are due. It returns a channel for the next look, or nil if none is left.
+func (u *updates) release() <-chan time.Time {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if now := time.Now(); now.Sub(u.released) >= repeatFirst {
+		u.released = now
+		for id, r := range u.held {
+			if !r.due.After(now) {
+				u.requests.Set(int64(id), r.ReplaceReplica)
+				delete(u.held, id)
+			}
+		}
+	}
+	if len(u.held) == 0 {
+		return nil
+	}
+	return time.After(time.Until(u.released.Add(repeatFirst)))
 }
 
 func (u *updates) waiting() int {
@@ -69,9 +106,10 @@ func (u *updates) waiting() int {
 // run sends the updates until ctx ends. The Image must have been current: an older one may not name a replica yet.
 func (u *updates) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		if u.waiting() == 0 {
+		if again := u.release(); u.waiting() == 0 {
 			select {
 			case <-ctx.Done():
+			case <-again:
 			case <-u.wake:
 			}
 			continue

@@ -419,6 +419,10 @@ func (h *Host) Create(specs []Spec) error {
 			return fmt.Errorf("raftgroup: create %d replicas: %w", len(fresh), err)
 		}
 	}
+	if !slices.ContainsFunc(specs, func(s Spec) bool { return len(s.Members) > 0 }) {
+		// These join groups that serve without them, so they leave most processors to the clients.
+		return each(cs, max(1, h.opt.Workers/4), h.open)
+	}
 	return h.openEach(cs)
 }
 

@@ -150,6 +150,7 @@ func TestNightlyLostObject(t *testing.T) {
 	s := newScene(t, harness.Options{})
 	s.write(1000)
 	s.awaitOffloaded(topic)
+	s.Must("snapshot", "create", topic, "--upload") // verify needs a backup
 	lost := s.store.Matching("/segments/")[0]
 	s.store.Lose(lost)
 	folder := path.Base(path.Dir(lost))
@@ -160,10 +161,11 @@ func TestNightlyLostObject(t *testing.T) {
 	if out, err := s.CLI("snapshot", "verify", group); err == nil || !strings.Contains(out+err.Error(), folder) {
 		t.Errorf("verify does not name %s: %v\n%s", folder, err, out)
 	}
-	const behind = 200
+	behind := s.localStart(topic) // the size of the first segment depends on when segment.bytes has reached it
 	s.write(500)
+	s.awaitOffloaded(topic)
 	s.read(behind).await(s.end)
-	s.deleteRecords(behind)
+	s.deleteRecords(int64(behind))
 	s.awaitOffloaded(topic)
 	s.Must("snapshot", "create", topic, "--upload")
 	s.Must("snapshot", "verify", group)

@@ -83,13 +83,27 @@ func (c *Clock) Compare(ctx context.Context, self peers.Self) {
 		return
 	}
 	own := c.read()
-	c.store(own, task.Map(self.Others(), func(node ident.NodeID) peers.Reply[reading] {
+	c.store(own, task.Map(otherNodes(self), func(node ident.NodeID) peers.Reply[reading] {
 		ms, err := methodDate.Ask(ctx, self, node, struct{}{})
 		if err == nil && time.Since(own.at) > answerTimeout { // this process was frozen
 			err = context.DeadlineExceeded
 		}
 		return peers.Reply[reading]{Node: node, Answer: reading{time.UnixMilli(ms), time.Now()}, Err: err}
 	}))
+}
+
+// otherNodes includes the founders that have not registered yet. Otherwise the first node would be alone (rule E2).
+func otherNodes(self peers.Self) []ident.NodeID {
+	nodes, meta := self.Others(), self.Metadata.Image().Partition(ident.MetaRaftGroup)
+	if meta == nil {
+		return nodes
+	}
+	for _, r := range meta.Replicas {
+		if r.Node != self.Node && !slices.Contains(nodes, r.Node) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
 }
 
 // read reads the node's own clock. The date has no monotonic part, which would hide a step.

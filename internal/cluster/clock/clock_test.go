@@ -1,12 +1,16 @@
 package clock
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
+	"chronik/internal/raft/raftgroup"
 )
 
 // Rules E1 to E3. All numbers are the hours by which a date is ahead.
@@ -57,5 +61,20 @@ func TestDates(t *testing.T) {
 				t.Errorf("%s: reached %v, now %v, ahead %v", name, c.Reached(), c.Now(), c.Ahead())
 			}
 		})
+	}
+}
+
+func TestFoundersCountBeforeTheyRegister(t *testing.T) {
+	cache := metadata.NewCache()
+	sm := testkit.Must(metadata.Open(cache)(nil, "g1", nil, nil))
+	genesis := &metadata.Genesis{ClusterID: "c", Coordinators: 1, Level: 1}
+	for n := range byte(3) {
+		genesis.Members = append(genesis.Members, metadata.GenesisMember{
+			Node: ident.NodeID(n + 1), DirectoryID: ident.DirectoryID{n + 1}, Replica: ident.ReplicaID(n + 1),
+		})
+	}
+	testkit.Must(sm.Apply([]raftgroup.Entry{{Index: 1, Term: 1, Data: testkit.Must(metadata.Encode(genesis))}}))
+	if got := otherNodes(peers.Self{Node: 2, Metadata: cache}); !slices.Equal(got, []ident.NodeID{1, 3}) {
+		t.Errorf("node 2 asks %v", got)
 	}
 }

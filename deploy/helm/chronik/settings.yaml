@@ -56,6 +56,7 @@
 - snapshot.max_concurrent
 - snapshot.max_bytes_per_second
 - snapshot.yield_bytes_per_second
+- snapshot.yield_partitions_per_second
 - snapshot.retention_count
 - object_store.url
 - object_store.upload_interval

@@ -148,7 +148,9 @@ type Snapshot struct {
 	MaxBytesPerSecond Size // 0: unlimited
 	// YieldBytesPerSecond is the rate down to which snapshots and compaction yield to producers.
 	YieldBytesPerSecond Size
-	RetentionCount      int
+	// YieldPartitionsPerSecond is the rate down to which the replacements of replicas yield to producers.
+	YieldPartitionsPerSecond int
+	RetentionCount           int
 }
 
 // ObjectStore is the section object_store.

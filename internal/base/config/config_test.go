@@ -74,6 +74,8 @@ func TestDefaults(t *testing.T) {
 			MaxConcurrent:       2,
 			YieldBytesPerSecond: 16 << 20,
 			RetentionCount:      3,
+
+			YieldPartitionsPerSecond: 10,
 		},
 		ObjectStore: ObjectStore{Keep: 24 * time.Hour, Grace: time.Hour, CacheBytes: 128 << 20},
 		Raftlog:     Raftlog{MaxBytes: 512 << 20, FileBytes: 64 << 20, WriteOnceBytes: 96 << 10},

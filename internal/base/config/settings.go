@@ -213,6 +213,11 @@ var settings = slices.Concat([]setting{
 		"node sends snapshots, compacts and reads remote segments more slowly, but not below this rate. For "+
 		"compaction and remote reads without a break, it doubles every ten minutes.",
 		func(c *Config) *Size { return &c.Snapshot.YieldBytesPerSecond }),
+	intSetting("snapshot.yield_partitions_per_second", "10", 1, 5000, "While producers wait longer than usual, a "+
+		"node brings back the lost replicas of fewer partitions each second, but not of fewer than this. Each node "+
+		"counts the partitions that it leads. A higher value shortens the return of a wiped node, and producers wait "+
+		"longer meanwhile.",
+		func(c *Config) intPtr { return ref(&c.Snapshot.YieldPartitionsPerSecond) }),
 	intSetting("snapshot.retention_count", "3", 1, 1_000_000,
 		"The number of backups of each partition that are kept in the object store, however old they are. "+
 			"`object_store.keep` keeps more.",

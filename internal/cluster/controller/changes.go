@@ -59,6 +59,7 @@ func newChanges(c *Controller) *changes {
 	return &changes{
 		c: c, feed: c.metadata.Follow(), wake: make(chan struct{}, 1), created: map[ident.NodeID]ident.ReplicaID{},
 		asking: nodeSet{}, open: map[ident.RaftGroupID]*change{}, window: window{lanes: map[ident.NodeID]*lane{}},
+		pace: replacePace{least: float64(c.opt.YieldPartitionsPerSecond)},
 	}
 }
 

@@ -85,9 +85,11 @@ type Options struct {
 	// Replication is the number of replicas that consumer group coordinators should have.
 	Replication int
 	// Waits returns how long the producers of this node have waited, see snapshot.Waits.
-	Waits  func() time.Duration
-	Logger *slog.Logger
-	Jobs   *jobs.Runner
+	Waits func() time.Duration
+	// YieldPartitionsPerSecond is how many replacements still begin each second while producers wait longer than usual.
+	YieldPartitionsPerSecond int
+	Logger                   *slog.Logger
+	Jobs                     *jobs.Runner
 }
 
 // Controller reconciles one node with the metadata. Each of its parts names the state that it may touch.

@@ -35,7 +35,7 @@ func restAfter(stored time.Duration) time.Duration {
 // While producers write, replacements begin at an even rate. It changes as in TCP: it grows step by step, and falls at
 // once when producers wait longer than usual. The rates are in groups a second.
 const (
-	rateLeast, rateMost    = 25, 5000
+	rateMost               = 5000
 	rateFaster, rateSlower = 1.15, 0.6
 	// waitsAllowed is the factor by which producers may wait longer than usual.
 	waitsAllowed = 1.3
@@ -46,6 +46,7 @@ const (
 // replacePace leaves room for producers beside replacements. The bytes of snapshots have a pace of their own,
 // snapshot.Yield. This one is for the work that each group costs, however small it is.
 type replacePace struct {
+	least float64 // the lowest rate
 	rate  float64
 	usual time.Duration // how long producers wait without replacements
 	heard time.Time     // when producers were last seen
@@ -59,14 +60,14 @@ func (p *replacePace) adapt(waits time.Duration, working bool) {
 	}
 	switch {
 	case time.Since(p.heard) >= producersGoneAfter && !working || p.usual == 0:
-		p.usual, p.rate = waits, rateLeast
+		p.usual, p.rate = waits, p.least
 	case !working:
 		// A short disturbance, such as the death of the node that will return, must not count as usual.
 		p.usual = min(p.usual+(waits-p.usual)/8, p.usual*9/8, waits*5/4)
-		p.rate = rateLeast
+		p.rate = p.least
 	case float64(waits) > waitsAllowed*float64(p.usual):
 		p.usual += (waits - p.usual) / 256 // a new load becomes the usual one within minutes
-		p.rate = max(p.rate*rateSlower, rateLeast)
+		p.rate = max(p.rate*rateSlower, p.least)
 	default:
 		p.usual = min(p.usual, (3*p.usual+waits)/4)
 		p.rate = min(p.rate*rateFaster, rateMost)

@@ -58,7 +58,7 @@ func TestWindow(t *testing.T) {
 
 func TestReplacementsYieldToProducers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p replacePace
+		p := New(Options{Broker: upgraded{}, Metadata: metadata.NewCache(), YieldPartitionsPerSecond: 25}).changes.pace
 		// rate returns how many replacements begin in the last of 20 seconds.
 		rate := func(waits time.Duration) (begun int) {
 			for range 20 {
@@ -74,7 +74,7 @@ func TestReplacementsYieldToProducers(t *testing.T) {
 		}
 		p.adapt(time.Millisecond, false)
 		slow, fast, free := rate(3*time.Millisecond), rate(time.Millisecond), rate(0)
-		if slow != rateLeast || fast < 10*slow || free <= rateMost {
+		if slow != 25 || fast < 10*slow || free <= rateMost {
 			t.Errorf("%d a second while producers wait, %d while they do not, and %d without any", slow, fast, free)
 		}
 	})

@@ -207,7 +207,7 @@ func (s *session) makeRooms() {
 		Node: s.node, Broker: controlled{s}, DataDir: s.dataDir, Log: s.rlog, Host: s.host, Transport: s.tr,
 		Metadata: s.meta, Leaders: s.leaders, Current: s.metaCurrent, Coordinators: int32(s.cfg.Group.Partitions),
 		BalanceLeaders: s.cfg.Cluster.BalanceLeaders, ReplaceAfter: s.cfg.Cluster.ReplaceAfter,
-		Waits:       s.b.traffic.Waits(),
+		Waits: s.b.traffic.Waits(), YieldPartitionsPerSecond: s.cfg.Snapshot.YieldPartitionsPerSecond,
 		Replication: s.cfg.Cluster.ReplicationFactor, Renewing: s.shares.Renewing, Logger: s.log,
 		ReplicaLimit: s.replicaLimit, Jobs: s.self.Jobs,
 	})

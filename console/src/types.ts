@@ -1782,6 +1782,8 @@ export interface Replica {
   /** `oldest_transaction` is open and holds the last stable offset. Only the leader has it. */
   oldest_transaction?: OldestTransaction;
   compaction?: Compaction;
+  /** `refuses_writes` is set on a leader whose majority needs a halted replica with a full Raft log. */
+  refuses_writes?: boolean;
   /** `mirror_waits` is the reason why a mirrored partition has not been caught up for a while. */
   mirror_waits?: string;
   /** `future_record_ms` is the time of a record, in Unix milliseconds, that keeps retention from removing old ones. */

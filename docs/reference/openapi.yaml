@@ -5922,6 +5922,9 @@ components:
           description: '`oldest_transaction` is open and holds the last stable offset. Only the leader has it.'
           $ref: '#/components/schemas/OldestTransaction'
         compaction: {$ref: '#/components/schemas/Compaction'}
+        refuses_writes:
+          description: '`refuses_writes` is set on a leader whose majority needs a halted replica with a full Raft log.'
+          type: boolean
         mirror_waits:
           description: '`mirror_waits` is the reason why a mirrored partition has not been caught up for a while.'
           type: string

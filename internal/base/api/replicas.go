@@ -82,6 +82,8 @@ type Replica struct {
 	// OldestTransaction is open and holds the last stable offset. Only the leader has it.
 	OldestTransaction *OpenTransaction `json:"oldest_transaction,omitempty"`
 	Compaction        *Compaction      `json:"compaction,omitempty"`
+	// RefusesWrites is set on a leader whose majority needs a halted replica with a full Raft log.
+	RefusesWrites bool `json:"refuses_writes,omitempty"`
 	// MirrorWaits is the reason why a mirrored partition has not been caught up for a while.
 	MirrorWaits string `json:"mirror_waits,omitempty"`
 	// FutureRecordMs is the time of a record, in Unix milliseconds, that keeps retention from removing old ones.

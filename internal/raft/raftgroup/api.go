@@ -274,6 +274,8 @@ type Status struct {
 	Idle bool
 	// Changing: the configuration is joint, or this leader does not serve yet.
 	Changing bool
+	// RefusesWrites: it leads, and the majority needs a halted replica whose log is full (correctness rule 36).
+	RefusesWrites bool
 
 	// Counters since the process started.
 	CheckpointsCreated    uint64

@@ -66,6 +66,11 @@ func (r *raftCore) onFullLog(o *outbox, it *item) {
 		r.answers.fullLogs = make(map[ident.ReplicaID]fullLogReport)
 	}
 	r.answers.fullLogs[it.from] = now
+	var until time.Duration
+	if r.needsFullLog() {
+		until = now.at.Sub(r.h.started) + reportValid
+	}
+	r.refusesUntil.Store(int64(until))
 }
 
 // storedWithoutHalted reports whether a majority has the log up to an index, if halted voters do not count.
@@ -92,4 +97,11 @@ func (r *raftCore) needsFullLog() bool {
 		}
 	}
 	return false
+}
+
+// refusesWrites is needsFullLog for other goroutines. Nothing tells a leader that the reports have ended, so the answer
+// depends on the time.
+func (r *Replica) refusesWrites() bool {
+	until := time.Duration(r.refusesUntil.Load())
+	return until > 0 && time.Since(r.h.started) < until
 }

@@ -82,7 +82,7 @@ func TestRule36HaltedReplicaThatIsNeeded(t *testing.T) {
 		}
 		last := lead.replica().Status().LastIndex
 		lead.writeFor(t, 20*time.Second)
-		if st := lead.replica().Status(); st.LastIndex != last || !st.Serving {
+		if st := lead.replica().Status(); st.LastIndex != last || !st.Serving || !st.RefusesWrites {
 			t.Fatalf("the log ended at %d, and now: %+v", last, st)
 		}
 		if n := strings.Count(c.logText.String(), "refusing writes"); n != 1 {
@@ -119,6 +119,9 @@ func TestRule36WritesGoOnAfterARestart(t *testing.T) {
 		}
 		c.boot(hurt.id, hurt.dirID, hurt.kill(0))
 		c.put("k20", "v")
+		if lead.replica().Status().RefusesWrites {
+			t.Error("the status still says that writes are refused")
+		}
 	})
 }
 
@@ -130,6 +133,26 @@ func TestRule36MetadataTakesWrites(t *testing.T) {
 		hurt.press()
 		if n := lead.writeFor(t, 10*time.Second); n > 0 {
 			t.Errorf("%d writes were refused", n)
+		}
+		if lead.replica().Status().RefusesWrites {
+			t.Error("the status says that writes are refused")
+		}
+	})
+}
+
+// When the raftlog's need is urgent, a log is full long before snapshot.hold_bytes.
+func TestRule36UrgentNeed(t *testing.T) {
+	inCluster(t, 3, nil, func(c *cluster) {
+		lead, hurt, _ := c.haltFollower(false, 1<<30)
+		for range 20 {
+			c.put("large", strings.Repeat("v", haltedLogMax/16))
+		}
+		for _, want := range []State{StateHalted, StateQuarantined} {
+			hurt.host.onLogPressure([]raftlog.Holder{{Replica: hurt.replica().ID()}}, want == StateQuarantined)
+			lead.writeFor(t, 5*time.Second)
+			if got := hurt.replica().Status().State; got != want {
+				t.Errorf("it is %v, want %v", got, want)
+			}
 		}
 	})
 }

@@ -51,6 +51,8 @@ type shared struct {
 	dropped atomic.Uint64
 	// wantedUntil is the time after the start of the host until which the group is Wanted.
 	wantedUntil atomic.Int64
+	// refusesUntil is the time after the start of the host until which Status says RefusesWrites.
+	refusesUntil atomic.Int64
 }
 
 // lifecycle is how far a replica is between its opening and its end.

@@ -139,6 +139,7 @@ func (r *Replica) Status() Status {
 	s.AppliedIndex = ident.Index(r.applied.Load())
 	s.CheckpointIndex = ident.Index(r.snapIndex.Load())
 	s.Idle = isIdle && r.isIdle.Load() // otherwise the indexes may be newer
+	s.RefusesWrites = s.Role == RoleLeader && r.refusesWrites()
 	s.CheckpointsCreated = r.count.created.Load()
 	s.SnapshotsInstalled = r.count.installed.Load()
 	s.SnapshotBytesReceived = r.count.received.Load()

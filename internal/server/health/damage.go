@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 
 	"chronik/internal/base/api"
@@ -15,6 +16,7 @@ import (
 const (
 	DamagedRecords  = "damaged_records"  // replicas that run, and cannot read some of their records
 	DamagedMajority = "damaged_majority" // Raft groups with too many halted or quarantined replicas
+	WritesRefused   = "writes_refused"   // partitions whose majority needs a halted replica with a full Raft log
 )
 
 const seeDamage = "see 'Records are damaged' in docs/emergencies.md"
@@ -99,6 +101,27 @@ func (d *damageProblems) problems() (out []api.Problem) {
 	add(d.follows, DamagedRecords, api.LevelWarning, "with damaged records", "",
 		"another replica serves while this one is repaired; stop no other node until then, and check the disk")
 	return out
+}
+
+// refusedWrites reports the partitions whose leaders refuse writes because of a halted replica.
+func (v *View) refusedWrites() []api.Problem {
+	var groups []string
+	for group, r := range v.leaders {
+		if r.RefusesWrites {
+			groups = append(groups, group)
+		}
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+	slices.Sort(groups)
+	return []api.Problem{{
+		Kind: WritesRefused, Level: api.LevelError, RaftGroups: groups,
+		Text: fmt.Sprintf("writes to %s are refused, because the majority needs a halted replica whose Raft log is "+
+			"full: %s", count(len(groups), "partition"), names(groups)),
+		Advice: "start the node that is away, or repair the disk of the halted replica and restart its node; " +
+			"empty no disk",
+	}}
 }
 
 // damagedAdvice returns the advice about a replica that has stopped for this reason.

@@ -88,7 +88,7 @@ func (f *Figures) condition(c Condition) *Condition {
 
 // NeedsDetails reports whether a View needs more of a replica than its Figures.
 func NeedsDetails(r *api.Replica) bool {
-	waits := r.OldestTransaction != nil || r.MirrorWaits != "" || r.FutureRecordMs != 0
+	waits := r.OldestTransaction != nil || r.MirrorWaits != "" || r.FutureRecordMs != 0 || r.RefusesWrites
 	return waits || !r.Tier.IsQuiet() || Compacts(r)
 }
 

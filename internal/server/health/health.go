@@ -72,6 +72,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add := func(p ...api.Problem) { h.Problems = append(h.Problems, p...) }
 	add(v.withoutMajority()...)
 	add(v.withoutLeader(answers)...)
+	add(v.refusedWrites()...)
 	add(v.txnProblems()...)
 	add(notJoined(h.Nodes)...)
 	add(v.sickNodes()...)

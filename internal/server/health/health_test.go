@@ -231,6 +231,10 @@ func TestVerdict(t *testing.T) {
 			row(s, 0).OldestTransaction = &api.OpenTransaction{Coordinator: "__transaction_state-3"}
 		}, kinds: []string{NoLeader, HangingTransaction}, text: "__transaction_state-3"},
 		{
+			name: "a leader refuses writes", change: func(s state) { row(s, 0).RefusesWrites = true },
+			kinds: []string{WritesRefused}, text: "Raft log is full: t-0", advice: "empty no disk",
+		},
+		{
 			name: "compaction fails", change: func(s state) {
 				row(s, 0).Compaction = &api.Compaction{
 					State: api.CompactionFailed, Failures: 3, Reason: "followers do not answer",

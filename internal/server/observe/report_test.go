@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/server/health"
 )
 
@@ -130,5 +131,14 @@ func TestSpeedAfterSmallReplicas(t *testing.T) {
 	}
 	if left, _ := s.estimate(900e6); left != 45 {
 		t.Errorf("%v s left", left)
+	}
+}
+
+func TestReportHasLeadersThatRefuseWrites(t *testing.T) {
+	for _, refuses := range []bool{false, true} {
+		row := replicaRow(raftgroup.Status{Role: raftgroup.RoleLeader, RefusesWrites: refuses})
+		if row.RefusesWrites != refuses || health.NeedsDetails(&row) != refuses {
+			t.Errorf("a leader with RefusesWrites %v has the row %+v", refuses, row)
+		}
 	}
 }

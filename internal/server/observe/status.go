@@ -279,6 +279,7 @@ func replicaRow(st raftgroup.Status) api.Replica {
 		State:                 shownState(st.State),
 		Reason:                st.Reason,
 		Idle:                  st.Idle,
+		RefusesWrites:         st.RefusesWrites,
 	}
 	if len(st.Followers) > 0 {
 		row.Followers = make([]api.Follower, 0, len(st.Followers))

@@ -1870,6 +1870,8 @@ export interface Replicas {
   clock_ahead_seconds?: number;
   /** `return` is absent unless the node catches up after an absence. */
   return?: Return;
+  /** `yields_to_producers` is set while the node slows down the replacement of replicas for its producers. */
+  yields_to_producers?: boolean;
   /** `backlog` is absent if the node is on time and no work waits. */
   backlog?: Backlog;
   /** `failing_jobs` are the background jobs of the node that keep failing. */
@@ -2107,6 +2109,18 @@ export interface SourceProducer {
   state?: string;
   /** `forwarded` is true if it has got its id from this cluster, which forwards its writes. */
   forwarded?: boolean;
+}
+
+/** SpeedUpNode is the answer of one node. */
+export interface SpeedUpNode {
+  node: number;
+  /** `error` is the reason why the node has not confirmed the change. */
+  error?: string;
+}
+
+/** SpeedUpResult has the answers of all nodes. */
+export interface SpeedUpResult {
+  nodes: SpeedUpNode[] | null;
 }
 
 /** State has the replicas and transfers of one node. */
@@ -2548,6 +2562,8 @@ export interface Queries {
   Rebalance: { dry_run?: boolean };
   /** POST /v1/cluster/nodes/{node}/drain */
   DrainNode: { cancel?: boolean; dry_run?: boolean };
+  /** POST /v1/cluster/speed-up */
+  SpeedUp: { seconds?: number | string };
   /** POST /v1/cluster/nodes/{node}/maintenance */
   SetMaintenance: { cancel?: boolean; dry_run?: boolean };
   /** GET /v1/cluster/may-stop */

@@ -443,6 +443,30 @@ paths:
         "401": {$ref: '#/components/responses/NoLogin'}
         "403": {$ref: '#/components/responses/NoPermission'}
         default: {$ref: '#/components/responses/Failure'}
+  /v1/cluster/speed-up:
+    post:
+      tags: [Cluster]
+      operationId: postClusterSpeedUp
+      summary: Tells all nodes not to slow down the recovery of replicas for producers, for a time
+      description: |-
+        It needs no majority. A node forgets it when it restarts.
+
+        Permission: Alter on the cluster.
+      parameters:
+        - name: seconds
+          in: query
+          description: The time after which the nodes slow down again. With 0, they do so at once.
+          schema: {type: integer, minimum: 0, maximum: 86400, default: 3600}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/SpeedUpResult'}
+        "400": {$ref: '#/components/responses/WrongParameter'}
+        "401": {$ref: '#/components/responses/NoLogin'}
+        "403": {$ref: '#/components/responses/NoPermission'}
+        default: {$ref: '#/components/responses/Failure'}
   /v1/cluster/nodes/{node}/maintenance:
     post:
       tags: [Cluster]
@@ -6064,6 +6088,9 @@ components:
         return:
           description: '`return` is absent unless the node catches up after an absence.'
           $ref: '#/components/schemas/Return'
+        yields_to_producers:
+          description: '`yields_to_producers` is set while the node slows down the replacement of replicas for its producers.'
+          type: boolean
         backlog:
           description: '`backlog` is absent if the node is on time and no work waits.'
           $ref: '#/components/schemas/Backlog'
@@ -6394,6 +6421,21 @@ components:
         forwarded:
           description: '`forwarded` is true if it has got its id from this cluster, which forwards its writes.'
           type: boolean
+    SpeedUpNode:
+      description: SpeedUpNode is the answer of one node.
+      type: object
+      required: [node]
+      properties:
+        node: {type: integer, format: int32}
+        error:
+          description: '`error` is the reason why the node has not confirmed the change.'
+          type: string
+    SpeedUpResult:
+      description: SpeedUpResult has the answers of all nodes.
+      type: object
+      required: [nodes]
+      properties:
+        nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/SpeedUpNode'}}
     State:
       description: State has the replicas and transfers of one node.
       type: object

@@ -15,7 +15,8 @@ import (
 	"chronik/test/harness/inproc"
 )
 
-// TestDebug changes log levels, and packs a bundle. Only node 1 reaches node 2, whose admin address is wrong.
+// TestDebug changes log levels and the speed of recovery, and packs a bundle. Only node 1 reaches node 2, whose admin
+// address is wrong.
 func TestDebug(t *testing.T) {
 	t.Parallel()
 	c := inproc.Real(t, func(n inproc.Node) (inproc.Process, error) {
@@ -37,6 +38,11 @@ func TestDebug(t *testing.T) {
 	o.check("debug log-level loud"+at, 2, []string{"is none of debug"})
 	o.check("debug log-level debug --for 2d"+at, 2, []string{"1s to 24h"})
 
+	o.shows("cluster speed-up --for 5m"+at, "1 does not slow down for 5m", "2 does not")
+	o.shows("cluster speed-up --cancel"+at, "2 slows down for producers")
+	o.check("cluster speed-up --for 2d"+at, 2, []string{"1s to 24h"})
+	o.check("cluster speed-up --for 1m --cancel"+at, 2, []string{"not both"})
+
 	name := filepath.Join(t.TempDir(), "b.zip")
 	o.shows("debug bundle --cpu-profile 0s "+name+at, "the bundle lacks node-2/", "wrote")
 	o.refuses("debug bundle "+name+at, "name another file")
@@ -53,4 +59,5 @@ func TestDebug(t *testing.T) {
 
 	c.Stop(2) // and with it the majority
 	o.refuses("debug log-level warn"+at, "1 warn to info in", "node 2")
+	o.refuses("cluster speed-up"+at, "1 does not slow down for 1h", "node 2")
 }

@@ -94,6 +94,8 @@ chronik snapshot show orders-0 --from file:///backup/chronik
 chronik snapshot verify --from file:///backup/chronik
 chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0
 chronik cluster rebalance --dry-run
+chronik cluster speed-up --for 10m
+chronik cluster speed-up --cancel
 chronik bench produce orders --seconds 2
 chronik topic clone orders orders-test
 chronik topic empty orders --dry-run

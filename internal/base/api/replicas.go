@@ -44,6 +44,8 @@ type Replicas struct {
 	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
 	// Return is nil unless the node catches up after an absence.
 	Return *Return `json:"return,omitempty"`
+	// YieldsToProducers is set while the node slows down the replacement of replicas for its producers.
+	YieldsToProducers bool `json:"yields_to_producers,omitempty"`
 	// Backlog is absent if the node is on time and no work waits.
 	Backlog Backlog `json:"backlog,omitzero"`
 	// FailingJobs are the background jobs of the node that keep failing.

@@ -216,7 +216,7 @@ var settings = slices.Concat([]setting{
 	intSetting("snapshot.yield_partitions_per_second", "10", 1, 5000, "While producers wait longer than usual, a "+
 		"node brings back the lost replicas of fewer partitions each second, but not of fewer than this. Each node "+
 		"counts the partitions that it leads. A higher value shortens the return of a wiped node, and producers wait "+
-		"longer meanwhile.",
+		"longer meanwhile. `chronik cluster speed-up` ends the slowing down for a while, without a restart.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.YieldPartitionsPerSecond) }),
 	intSetting("snapshot.retention_count", "3", 1, 1_000_000,
 		"The number of backups of each partition that are kept in the object store, however old they are. "+

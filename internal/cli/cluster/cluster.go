@@ -8,6 +8,6 @@ import "github.com/spf13/cobra"
 func Command() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "act on a cluster as a whole", Args: cobra.NoArgs}
 	c.AddCommand(newRebalance(), newMaintenance(), newMayStop(), newDrain(), newRemoveNode(), newRecover(), newRelease())
-	c.AddCommand(newUpgrade())
+	c.AddCommand(newSpeedUp(), newUpgrade())
 	return c
 }

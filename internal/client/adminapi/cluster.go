@@ -60,6 +60,27 @@ type DrainNode struct {
 	DryRun bool  `query:"dry_run"`
 }
 
+// SpeedUp tells all nodes not to slow down the recovery of replicas for producers, for a time. It needs no majority.
+// A node forgets it when it restarts.
+type SpeedUp struct {
+	Op[SpeedUpResult] `route:"POST /v1/cluster/speed-up" needs:"alter" audit:"true" repeatable:"true"`
+
+	// The time after which the nodes slow down again. With 0, they do so at once.
+	Seconds *int32 `query:"seconds" min:"0" max:"86400" default:"3600"`
+}
+
+// SpeedUpResult has the answers of all nodes.
+type SpeedUpResult struct {
+	Nodes []SpeedUpNode `json:"nodes"`
+}
+
+// SpeedUpNode is the answer of one node.
+type SpeedUpNode struct {
+	Node int32 `json:"node"`
+	// Error is the reason why the node has not confirmed the change.
+	Error string `json:"error,omitempty"`
+}
+
 // SetMaintenance moves all leaderships away from a node, which keeps its replicas. The answer does not wait for that.
 // A GET request to the same path shows the progress.
 type SetMaintenance struct {

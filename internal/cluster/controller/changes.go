@@ -33,6 +33,8 @@ type changes struct {
 	wake chan struct{}
 	// coming is the number of replacements that wait or run. It is 0 while none makes progress.
 	coming atomic.Int64
+	// yielded is the last time at which a replacement had to wait because of producers.
+	yielded atomic.Pointer[time.Time]
 
 	mu     sync.Mutex
 	events ordered.Map[ident.RaftGroupID, bool] // the groups that need a look
@@ -129,11 +131,20 @@ func (cs *changes) round(ctx context.Context) {
 		cs.open[t.group].steppedAt = cs.beganAt
 		cs.look(ctx, t.group)
 	}
+	if cs.window.waiting > 0 && !cs.pace.allows() {
+		cs.yielded.Store(new(time.Now()))
+	}
 	coming := 0
 	if cs.advancing() {
 		coming = cs.window.active + cs.window.waiting
 	}
 	cs.coming.Store(int64(coming))
+}
+
+// YieldsToProducers reports whether replacements have waited lately to leave room for the producers of this node.
+func (c *Controller) YieldsToProducers() bool {
+	at := c.changes.yielded.Load()
+	return at != nil && time.Since(*at) < stallAfter
 }
 
 // advancing reports whether a replacement has begun lately.

@@ -17,6 +17,7 @@ var clusterRoutes = []route{
 	handle(withNode, getDigest),
 	handle(withNode, listMoves),
 	handle(withNode, rebalance),
+	handle(withNode, speedUp),
 	handle(withNode, drainNode),
 	handle(withNode, setMaintenance),
 	handle(withNode, getMaintenance),
@@ -57,6 +58,10 @@ func listMoves(ctx context.Context, src Source, _ adminapi.ListMoves) (api.Moves
 
 func rebalance(ctx context.Context, src Source, r adminapi.Rebalance) (api.Rebalance, error) {
 	return src.Rebalance(ctx, r.DryRun)
+}
+
+func speedUp(ctx context.Context, src Source, r adminapi.SpeedUp) (adminapi.SpeedUpResult, error) {
+	return src.SpeedUp(ctx, *r.Seconds), nil
 }
 
 func drainNode(ctx context.Context, src Source, r adminapi.DrainNode) (api.Plan, error) {

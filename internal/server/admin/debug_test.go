@@ -15,6 +15,10 @@ func (f *fake) LogLevel(context.Context, int32, string, int32) (adminapi.LogLeve
 	return adminapi.LogLevel{}, nil
 }
 
+func (f *fake) SpeedUp(context.Context, int32) adminapi.SpeedUpResult {
+	return adminapi.SpeedUpResult{Nodes: []adminapi.SpeedUpNode{{Node: 1}}}
+}
+
 func TestOtherPagesReadNoLog(t *testing.T) {
 	for host, want := range map[string]int{"localhost": http.StatusOK, "example.com": http.StatusForbidden} {
 		r := httptest.NewRequest(http.MethodGet, "http://"+host+"/v1/debug/files/log.txt", nil)

@@ -64,6 +64,8 @@ type Source interface {
 	History(ctx context.Context, since int64) api.History
 	// Clients asks all nodes for their Kafka clients. It names the topics and groups that c may see; nil sees all.
 	Clients(ctx context.Context, c *acl.Client, r adminapi.ListClients) (adminapi.ClientList, error)
+	// SpeedUp tells all nodes not to slow down the recovery of replicas for producers, for so many seconds.
+	SpeedUp(ctx context.Context, seconds int32) adminapi.SpeedUpResult
 	// Complain passes the complaint of a probe on to the node that it is about.
 	Complain(ctx context.Context, node int32, c api.Complaint) (api.ComplaintReceipt, error)
 	// Kafka returns a client of the cluster that has the permissions of c. Requests to all nodes go through this one.

@@ -86,6 +86,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			},
 			{"mirror.old_producers", "", "null"},
 			{"repair.read", `{"group":77,"file":"00000000000000000000.seg","at":61}`, ""},
+			{"recovery.speed_up", "0", ""},
 			{"upkeep.surplus", "", "{}"},
 			{
 				"probe.complain", `{"probe":"p","from":"127.0.0.1","address":"a:1","failing_ms":7,"reached":2}`,

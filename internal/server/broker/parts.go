@@ -79,8 +79,8 @@ func (s *session) makeTransfers() {
 	s.server = snapshot.NewServer(snapshot.ServerOptions{
 		FS: s.b.fs, MaxConcurrent: s.cfg.Snapshot.MaxConcurrent,
 		MaxBytesPerSecond: int64(s.cfg.Snapshot.MaxBytesPerSecond), Throttle: s.throttle(topicconfig.SendRate),
-		Waits: s.b.traffic.Waits(), YieldBytesPerSecond: int64(s.cfg.Snapshot.YieldBytesPerSecond), Logger: s.log,
-		Produced: s.b.traffic.BytesIn,
+		Waits: s.b.traffic.RecoveryWaits(), YieldBytesPerSecond: int64(s.cfg.Snapshot.YieldBytesPerSecond),
+		Produced: s.b.traffic.BytesIn, Logger: s.log,
 	})
 	s.receiver = snapshot.NewReceiver(snapshot.ReceiverOptions{
 		FS: s.b.fs, MaxConcurrent: s.cfg.Snapshot.MaxConcurrent, Throttle: s.throttle(topicconfig.ReceiveRate),
@@ -207,7 +207,7 @@ func (s *session) makeRooms() {
 		Node: s.node, Broker: controlled{s}, DataDir: s.dataDir, Log: s.rlog, Host: s.host, Transport: s.tr,
 		Metadata: s.meta, Leaders: s.leaders, Current: s.metaCurrent, Coordinators: int32(s.cfg.Group.Partitions),
 		BalanceLeaders: s.cfg.Cluster.BalanceLeaders, ReplaceAfter: s.cfg.Cluster.ReplaceAfter,
-		Waits: s.b.traffic.Waits(), YieldPartitionsPerSecond: s.cfg.Snapshot.YieldPartitionsPerSecond,
+		Waits: s.b.traffic.RecoveryWaits(), YieldPartitionsPerSecond: s.cfg.Snapshot.YieldPartitionsPerSecond,
 		Replication: s.cfg.Cluster.ReplicationFactor, Renewing: s.shares.Renewing, Logger: s.log,
 		ReplicaLimit: s.replicaLimit, Jobs: s.self.Jobs,
 	})

@@ -73,6 +73,7 @@ func (s *session) makeMethods() {
 	m := s.self.Methods
 	s.controller.AddMethods(m.Methods)
 	s.member.AddMethods(m.Methods)
+	methodSpeedUp.Handle(m, s.speedUp)
 	s.clock.AddMethods(m)
 	s.judge.AddMethods(m)
 	s.upgrades().AddMethods(m)

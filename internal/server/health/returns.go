@@ -40,11 +40,16 @@ func returnNotes(h *api.Health, answers []Answer) (notes []api.Problem) {
 		}
 		if n.Return.StalledSeconds > 0 {
 			p.Advice = "see the log of that node, and 'Watch a return' in docs/emergencies.md"
+		} else if slices.ContainsFunc(answers, yieldsToProducers) {
+			p.Advice = "the leaders slow it down so that producers wait little; " +
+				"'chronik cluster speed-up' ends that for a while"
 		}
 		notes = append(notes, p)
 	}
 	return notes
 }
+
+func yieldsToProducers(a Answer) bool { return a.State != nil && a.State.Replicas.YieldsToProducers }
 
 // ReturnText describes a return: "12,400 of 20,000 replicas, 3.1 of 10.0 GB, about 40 s left".
 func ReturnText(r *api.Return) string {

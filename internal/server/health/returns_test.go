@@ -2,6 +2,7 @@ package health
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"chronik/internal/base/api"
@@ -40,6 +41,11 @@ func TestReturnAndBacklog(t *testing.T) {
 	got := h.Problems[1].Text
 	if got != "node 3 is returning: 12,400 of 20,000 replicas, 3.1 of 10.0 GB, about 40 s left" {
 		t.Error(got)
+	}
+	answers[0].State.Replicas.YieldsToProducers = true
+	advice := Look(cl, answers).Problems[1].Advice
+	if h.Problems[1].Advice != "" || !strings.Contains(advice, "cluster speed-up") {
+		t.Errorf("the advice is %q, and %q beside producers", h.Problems[1].Advice, advice)
 	}
 	v := Look(cl, answers)
 	v.Transfers = []api.Transfer{{Target: 3, SecondsLeft: 1200}}

@@ -90,7 +90,8 @@ func claimPartitions(left *int, n, total int) error {
 	}
 	if n > *left {
 		return failf(kerr.PolicyViolation,
-			"one request creates at most %d partitions; ask for the others in further ones", maxNewPartitions)
+			"one request creates at most %d partitions; further requests add more, as with 'chronik topic alter "+
+				"--partitions', up to the nodes' limit of replicas", maxNewPartitions)
 	}
 	*left -= max(0, n)
 	return nil

@@ -203,6 +203,7 @@ func (v *View) replicasHead() api.Replicas {
 		UnknownVariables:    v.opt.UnknownVariables,
 		ClockAheadSeconds:   int64(v.opt.ClockAhead().Seconds()),
 		Return:              v.returning.Load(),
+		YieldsToProducers:   v.opt.Controller.YieldsToProducers(),
 		Backlog:             backlog,
 		FailingJobs:         v.opt.Jobs.Failing(),
 	}

@@ -15,7 +15,9 @@ type Traffic struct {
 	produce, fetch latencies
 	// producedAt is the Unix time of the last request in produce.
 	producedAt atomic.Int64
-	past       past
+	// speedUpUntil is the end of SpeedUp. It is nil before the first one.
+	speedUpUntil atomic.Pointer[time.Time]
+	past         past
 }
 
 // BytesIn returns the size of all records that clients have sent.
@@ -114,3 +116,18 @@ func (t *Traffic) Waits() func() time.Duration {
 		return time.Duration(ms * float64(time.Millisecond))
 	}
 }
+
+// RecoveryWaits is Waits for the work that brings replicas up to date. It sees no producers during a SpeedUp.
+func (t *Traffic) RecoveryWaits() func() time.Duration {
+	waits := t.Waits()
+	return func() time.Duration {
+		waited := waits() // also during a SpeedUp, so that its long waits never count as the usual ones
+		if until := t.speedUpUntil.Load(); until != nil && time.Now().Before(*until) {
+			return 0
+		}
+		return waited
+	}
+}
+
+// SpeedUp hides the producers from RecoveryWaits for a time, which replaces that of an earlier call.
+func (t *Traffic) SpeedUp(d time.Duration) { t.speedUpUntil.Store(new(time.Now().Add(d))) }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chronik/internal/base/api"
@@ -146,4 +147,27 @@ func changingCluster(nodes ...ident.NodeID) (*metadata.Cache, func(metadata.Comm
 		})
 	}
 	return cache, apply
+}
+
+func TestSpeedUpHidesProducersForATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var traffic Traffic
+		recovery, others := traffic.RecoveryWaits(), traffic.Waits()
+		check := func(when string, took time.Duration, seen bool) {
+			for range fewWrites {
+				traffic.produced(time.Now(), took)
+			}
+			if got, want := recovery(), others(); want == 0 || seen && got != want || !seen && got != 0 {
+				t.Errorf("%s: the recovery sees %v, and other work %v", when, got, want)
+			}
+		}
+		check("before", time.Millisecond, true)
+		traffic.SpeedUp(time.Minute)
+		check("meanwhile", time.Second, false)
+		time.Sleep(time.Minute)
+		check("afterwards", time.Millisecond, true)
+		traffic.SpeedUp(time.Hour)
+		traffic.SpeedUp(0)
+		check("after a cancel", time.Millisecond, true)
+	})
 }

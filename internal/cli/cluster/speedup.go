@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chronik/internal/cli/connect"
+	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
+	"chronik/internal/client/kafkaerr"
+)
+
+const speedUpLong = "Let a node return, or replicas move, without slowing down for producers. Producers wait longer " +
+	"meanwhile. snapshot.max_bytes_per_second and Kafka's throttles still hold.\n\n" +
+	"A node slows down again after the time of --for, with --cancel, and when it restarts. The command does not " +
+	"wait for the replicas. If a node does not answer, the others still change, and the exit code is 1."
+
+func newSpeedUp() *cobra.Command {
+	var t target
+	var l ui.Listing
+	var lasts time.Duration
+	var cancel bool
+	c := &cobra.Command{
+		Use: "speed-up", Short: "let replicas recover without slowing down for producers, for a while",
+		Long: speedUpLong, Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			seconds, state := int32(lasts/time.Second), fmt.Sprintf("does not slow down for %v", lasts)
+			switch {
+			case cancel && c.Flags().Changed("for"):
+				return ui.Usagef("give --for or --cancel, not both")
+			case cancel:
+				seconds, state = 0, "slows down for producers"
+			case lasts < time.Second || lasts > 24*time.Hour:
+				return ui.Usagef("--for %v: want 1s to 24h", lasts)
+			}
+			cl, err := t.outline(c.Context())
+			if err != nil {
+				return err
+			}
+			result, err := connect.AskAny(c.Context(), cl, adminapi.SpeedUp{Seconds: &seconds})
+			if err != nil {
+				return err
+			}
+			var rows [][]string
+			var errs []error
+			for _, n := range result.Nodes {
+				row := []string{fmt.Sprint(n.Node), state}
+				if n.Error != "" {
+					row[1] = "-"
+					errs = append(errs, fmt.Errorf("node %d: %s", n.Node, n.Error))
+				}
+				rows = append(rows, row)
+			}
+			if err := l.Print(c.OutOrStdout(), result, []string{"NODE", "RECOVERY"}, rows); err != nil || errs == nil {
+				return err
+			}
+			return kafkaerr.Join(errs)
+		},
+	}
+	t.register(c)
+	l.Register(c)
+	ui.DurationVar(c.Flags(), &lasts, "for", time.Hour, "the time after which the nodes slow down again, at most 24h")
+	c.Flags().BoolVar(&cancel, "cancel", false, "slow down for producers again")
+	return c
+}

@@ -46,6 +46,8 @@ type Replicas struct {
 	Return *Return `json:"return,omitempty"`
 	// YieldsToProducers is set while the node slows down the replacement of replicas for its producers.
 	YieldsToProducers bool `json:"yields_to_producers,omitempty"`
+	// SpeedUpSeconds is the time for which the node will not slow down the recovery of replicas for its producers.
+	SpeedUpSeconds float64 `json:"speed_up_seconds,omitempty"`
 	// Backlog is absent if the node is on time and no work waits.
 	Backlog Backlog `json:"backlog,omitzero"`
 	// FailingJobs are the background jobs of the node that keep failing.

@@ -21,12 +21,17 @@ const healthLong = "Print whether the cluster is healthy, and what helps if it i
 
 const progressEvery = 5 * time.Second
 
-// printProgress prints what an unhealthy cluster waits for: the nodes that return, or else its worst problem.
-func printProgress(w io.Writer, h *api.Health) {
+// printProgress prints what an unhealthy cluster waits for: the nodes that return, or else its worst problem. Each
+// advice about a return is printed once. told has those that were printed.
+func printProgress(w io.Writer, h *api.Health, told map[string]bool) {
 	returns := slices.ContainsFunc(h.Problems, func(p api.Problem) bool { return p.Kind == health.Returning })
 	for i, p := range h.Problems {
 		if p.Kind == health.Returning || i == 0 && (!returns || p.Level == api.LevelError) {
 			fmt.Fprintln(w, "waiting:", p.Text)
+		}
+		if p.Kind == health.Returning && p.Advice != "" && !told[p.Advice] {
+			told[p.Advice] = true
+			fmt.Fprintln(w, " ", p.Advice)
 		}
 	}
 }
@@ -41,7 +46,7 @@ func Health() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			began := time.Now()
-			shown := began
+			shown, told := began, map[string]bool{}
 			for {
 				asked := time.Now()
 				v, err := t.look(c.Context(), ui.Either(l.AsJSON(), allGroups, verdictOnly))
@@ -54,7 +59,7 @@ func Health() *cobra.Command {
 				}
 				if left := wait - time.Since(began); !last && (err != nil || !v.Healthy) {
 					if err == nil && !l.AsJSON() && time.Since(shown) >= progressEvery {
-						printProgress(c.ErrOrStderr(), &v.Health)
+						printProgress(c.ErrOrStderr(), &v.Health, told)
 						shown = time.Now()
 					}
 					pause := pauseAfter(time.Since(asked), ui.Either(err == nil, time.Second/4, time.Second))

@@ -13,9 +13,11 @@ import (
 )
 
 const speedUpLong = "Let a node return, or replicas move, without slowing down for producers. Producers wait longer " +
-	"meanwhile. snapshot.max_bytes_per_second and Kafka's throttles still hold.\n\n" +
+	"meanwhile, on busy nodes for seconds. snapshot.max_bytes_per_second and Kafka's throttles still hold.\n\n" +
 	"A node slows down again after the time of --for, with --cancel, and when it restarts. The command does not " +
-	"wait for the replicas. If a node does not answer, the others still change, and the exit code is 1."
+	"wait for the replicas. 'chronik health' shows whether it is in effect.\n\n" +
+	"If a node does not answer, the others still change, and the exit code is 1. A wiped node does not need the " +
+	"change, because only the leaders slow down."
 
 func newSpeedUp() *cobra.Command {
 	var t target

@@ -71,7 +71,9 @@ type SpeedUp struct {
 
 // SpeedUpResult has the answers of all nodes.
 type SpeedUpResult struct {
-	Nodes []SpeedUpNode `json:"nodes"`
+	// Seconds is the time for which the nodes do not slow down. It is 0 after a cancellation.
+	Seconds int32         `json:"seconds"`
+	Nodes   []SpeedUpNode `json:"nodes"`
 }
 
 // SpeedUpNode is the answer of one node.

@@ -269,5 +269,6 @@ func (s *session) makeRooms() {
 			s.lag.Problems, s.shareView.Problems, s.kafka.ExpiredOnArrival,
 		},
 		UnknownVariables: s.cfg.Ignored(), ClockAhead: s.clock.Ahead, Sickness: s.judge.Sickness,
+		SpeedUpLeft: s.b.traffic.SpeedUpLeft,
 	})
 }

@@ -23,6 +23,7 @@ func (s *session) speedUp(_ context.Context, seconds int32) (struct{}, error) {
 }
 
 func (v view) SpeedUp(ctx context.Context, seconds int32) (out adminapi.SpeedUpResult) {
+	out.Seconds = seconds
 	for _, r := range methodSpeedUp.AskAll(ctx, v.b.session().self, seconds) {
 		node := adminapi.SpeedUpNode{Node: int32(r.Node)}
 		if r.Err != nil {

@@ -79,6 +79,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(nodeProblems(h.Nodes, answers)...)
 	add(v.replicaProblems(answers)...)
 	add(returnNotes(&h, answers)...)
+	add(speedUpNote(answers)...)
 	add(backlogNotes(h.Problems, answers)...)
 	add(v.moveProblems()...)
 	add(v.maintenanceProblems(h.Nodes)...)

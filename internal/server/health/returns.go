@@ -13,6 +13,7 @@ const (
 	Returning  = "returning"  // a node that catches up after an absence
 	Overloaded = "overloaded" // a node that does its work late
 	WorkWaits  = "work_waits" // a node on which elections, wake-ups or hand-overs wait for their turn
+	SpeedUp    = "speed_up"   // nodes that do not slow down the recovery of replicas for producers
 )
 
 // A node is reported as overloaded from a lateness of veryLateSeconds, and in an unhealthy cluster from lateSeconds.
@@ -49,7 +50,30 @@ func returnNotes(h *api.Health, answers []Answer) (notes []api.Problem) {
 	return notes
 }
 
-func yieldsToProducers(a Answer) bool { return a.State != nil && a.State.Replicas.YieldsToProducers }
+// yieldsToProducers is false as soon as a node was told to speed up, although it needs a moment for that.
+func yieldsToProducers(a Answer) bool {
+	return a.State != nil && a.State.Replicas.YieldsToProducers && a.State.Replicas.SpeedUpSeconds == 0
+}
+
+// speedUpNote reminds the operator of 'chronik cluster speed-up', which outlasts the return that it was meant for.
+func speedUpNote(answers []Answer) []api.Problem {
+	var nodes []int32
+	var left float64
+	for _, a := range answers {
+		if a.State != nil && a.State.Replicas.SpeedUpSeconds > 0 {
+			nodes, left = append(nodes, a.State.Replicas.Node), max(left, a.State.Replicas.SpeedUpSeconds)
+		}
+	}
+	if len(nodes) == 0 {
+		return nil
+	}
+	return []api.Problem{{
+		Kind: SpeedUp, Level: api.LevelNote, Nodes: nodes,
+		Text: fmt.Sprintf("on %s, the recovery of replicas does not slow down for producers for another %s",
+			nodesText(nodes), roughly(max(left, 1))),
+		Advice: "'chronik cluster speed-up --cancel' ends that",
+	}}
+}
 
 // ReturnText describes a return: "12,400 of 20,000 replicas, 3.1 of 10.0 GB, about 40 s left".
 func ReturnText(r *api.Return) string {

@@ -47,6 +47,10 @@ func TestReturnAndBacklog(t *testing.T) {
 	if h.Problems[1].Advice != "" || !strings.Contains(advice, "cluster speed-up") {
 		t.Errorf("the advice is %q, and %q beside producers", h.Problems[1].Advice, advice)
 	}
+	answers[0].State.Replicas.SpeedUpSeconds = 600
+	if h := Look(cl, answers).Health; h.Problems[1].Advice != "" || !strings.HasSuffix(h.Problems[2].Text, "10 min") {
+		t.Errorf("during a speed-up: %+v", h.Problems)
+	}
 	v := Look(cl, answers)
 	v.Transfers = []api.Transfer{{Target: 3, SecondsLeft: 1200}}
 	receiving := &affected{groups: []string{"t-0"}, nodes: []int32{3}}

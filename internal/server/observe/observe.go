@@ -93,6 +93,8 @@ type Options struct {
 	Unreached func() []api.UnreachedAddress
 	// UnknownVariables has the warnings about the environment of the node.
 	UnknownVariables []string
+	// SpeedUpLeft returns how long the recovery of replicas will not slow down for producers.
+	SpeedUpLeft func() time.Duration
 	// ClockAhead returns the error of the node's clock.
 	ClockAhead func() time.Duration
 	// Sickness returns the trouble of a node, or nil.

@@ -204,6 +204,7 @@ func (v *View) replicasHead() api.Replicas {
 		ClockAheadSeconds:   int64(v.opt.ClockAhead().Seconds()),
 		Return:              v.returning.Load(),
 		YieldsToProducers:   v.opt.Controller.YieldsToProducers(),
+		SpeedUpSeconds:      v.opt.SpeedUpLeft().Seconds(),
 		Backlog:             backlog,
 		FailingJobs:         v.opt.Jobs.Failing(),
 	}

@@ -122,7 +122,7 @@ func (t *Traffic) RecoveryWaits() func() time.Duration {
 	waits := t.Waits()
 	return func() time.Duration {
 		waited := waits() // also during a SpeedUp, so that its long waits never count as the usual ones
-		if until := t.speedUpUntil.Load(); until != nil && time.Now().Before(*until) {
+		if t.SpeedUpLeft() > 0 {
 			return 0
 		}
 		return waited
@@ -131,3 +131,11 @@ func (t *Traffic) RecoveryWaits() func() time.Duration {
 
 // SpeedUp hides the producers from RecoveryWaits for a time, which replaces that of an earlier call.
 func (t *Traffic) SpeedUp(d time.Duration) { t.speedUpUntil.Store(new(time.Now().Add(d))) }
+
+// SpeedUpLeft returns the time until the end of a SpeedUp, or 0.
+func (t *Traffic) SpeedUpLeft() time.Duration {
+	if until := t.speedUpUntil.Load(); until != nil {
+		return max(time.Until(*until), 0)
+	}
+	return 0
+}

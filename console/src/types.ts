@@ -1872,6 +1872,8 @@ export interface Replicas {
   return?: Return;
   /** `yields_to_producers` is set while the node slows down the replacement of replicas for its producers. */
   yields_to_producers?: boolean;
+  /** `speed_up_seconds` is the time for which the node will not slow down the recovery of replicas for its producers. */
+  speed_up_seconds?: number;
   /** `backlog` is absent if the node is on time and no work waits. */
   backlog?: Backlog;
   /** `failing_jobs` are the background jobs of the node that keep failing. */
@@ -2120,6 +2122,8 @@ export interface SpeedUpNode {
 
 /** SpeedUpResult has the answers of all nodes. */
 export interface SpeedUpResult {
+  /** `seconds` is the time for which the nodes do not slow down. It is 0 after a cancellation. */
+  seconds: number;
   nodes: SpeedUpNode[] | null;
 }
 

@@ -6091,6 +6091,9 @@ components:
         yields_to_producers:
           description: '`yields_to_producers` is set while the node slows down the replacement of replicas for its producers.'
           type: boolean
+        speed_up_seconds:
+          description: '`speed_up_seconds` is the time for which the node will not slow down the recovery of replicas for its producers.'
+          type: number
         backlog:
           description: '`backlog` is absent if the node is on time and no work waits.'
           $ref: '#/components/schemas/Backlog'
@@ -6433,8 +6436,12 @@ components:
     SpeedUpResult:
       description: SpeedUpResult has the answers of all nodes.
       type: object
-      required: [nodes]
+      required: [seconds, nodes]
       properties:
+        seconds:
+          description: '`seconds` is the time for which the nodes do not slow down. It is 0 after a cancellation.'
+          type: integer
+          format: int32
         nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/SpeedUpNode'}}
     State:
       description: State has the replicas and transfers of one node.

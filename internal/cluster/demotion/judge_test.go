@@ -90,7 +90,12 @@ func TestPausesAndAbsencesAreNoSickness(t *testing.T) {
 		for _, step := range []struct {
 			fault fault
 			lasts time.Duration
-		}{{fault{data: hangs}, 1800 * time.Millisecond}, {fault{dead: true}, 20 * time.Second}, {}} {
+		}{
+			{fault{data: hangs}, 1800 * time.Millisecond},
+			{fault{dead: true}, (windowSeconds - 1) * time.Second}, // after this one, the old delays still count
+			{fault{dead: true}, 20 * time.Second},
+			{},
+		} {
 			time.Sleep(15 * time.Second)
 			c.set(2, step.fault)
 			time.Sleep(step.lasts)

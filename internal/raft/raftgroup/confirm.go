@@ -52,6 +52,12 @@ func (r *raftDriver) recallReaders() {
 			q.awaySince = r.now
 		}
 	case r.now.Sub(q.awaySince) >= namedAway && !r.handover.underWay():
+		// The outcome of a proposal that is not committed at the end of a term is unknown (rule 4). A client retries
+		// it, and may store it twice. So new proposals are held until the earlier ones are committed.
+		q.draining = r.waiters.anyAbove(r.hs.Commit) && r.now.Sub(q.awaySince) < namedAway+r.h.opt.ElectionTimeout
+		if q.draining {
+			return
+		}
 		r.log.Debug("beginning a new term: consumers were sent to a node that is away", "term", uint64(r.hs.Term))
 		r.nextTerm()
 	}

@@ -50,7 +50,7 @@ func (r *raftSide) stepProposals(props []proposal) {
 		refuseRun(props, ErrBusy)
 		return
 	}
-	if r.handover.underWay() {
+	if r.handover.underWay() || r.theirReaders.draining {
 		refuseRun(r.handover.hold(props), ErrBusy)
 		return
 	}

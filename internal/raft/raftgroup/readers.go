@@ -51,6 +51,8 @@ type followerReaders struct {
 	// named are the nodes to which clients were sent. awaySince is when the first one was lost; zero: none was.
 	named     []ident.NodeID
 	awaySince time.Time
+	// draining: the new term is due, and waits for the commit of the last proposals.
+	draining bool
 }
 
 // noteReadIndex records a follower's ReadIndex.

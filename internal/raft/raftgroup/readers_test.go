@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -160,4 +161,33 @@ func TestRuleR8NewTermRecallsReaders(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Rule R8: the loss of a follower leaves no proposal with an unknown outcome, because its client would store it twice.
+func TestRuleR8NewTermWaitsForCommits(t *testing.T) {
+	withFollower(t, func(c *cluster, f *node) {
+		l := c.leader().replica()
+		term := l.Status().Term
+		l.SentReaders(f.id)
+		c.net.SetDelay(20*time.Millisecond, 20*time.Millisecond)
+		f.kill(100)
+
+		// Some proposals are always in flight.
+		var waiters []waiter
+		for range 2 * namedAway / (10 * time.Millisecond) {
+			w := make(waiter, 1)
+			l.Propose([]byte("k=v"), ProposeOptions{}, w)
+			waiters = append(waiters, w)
+			time.Sleep(10 * time.Millisecond)
+		}
+
+		for i, w := range waiters {
+			if err := (<-w).err; errors.Is(err, ErrLeadershipLost) || err != nil && i == len(waiters)-1 {
+				t.Errorf("proposal %d: %v", i, err)
+			}
+		}
+		if l.Status().Term == term {
+			t.Error("no new term has begun")
+		}
+	})
 }

@@ -63,6 +63,13 @@ func (w *waiters) add(p pending) {
 	w.bound(p.deadline)
 }
 
+// anyAbove reports whether a proposal with a higher index waits.
+func (w *waiters) anyAbove(index ident.Index) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.q) > 0 && w.q[len(w.q)-1].index > index
+}
+
 // bound lowers earliest to a deadline; zero: there is none. mu is held.
 func (w *waiters) bound(deadline time.Time) {
 	if !deadline.IsZero() && (w.earliest.IsZero() || deadline.Before(w.earliest)) {

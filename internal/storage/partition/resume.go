@@ -102,12 +102,21 @@ type arrival struct {
 func (a *arrivals) isFirst(h record.Batch) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	now := arrival{h.ProducerEpoch(), h.BaseSequence()}
-	if first, ok := a.of[h.ProducerID()]; ok && first.epoch == now.epoch {
+	first, noted := a.of[h.ProducerID()]
+	switch {
+	case !noted:
+		first = now
+	case now.epoch > first.epoch:
+		// A new epoch begins at sequence 0, whichever batch arrives first. After a rejected batch, Java's producer
+		// raises its epoch and renumbers a batch that is still in flight. The next one then arrives before it.
+		first = arrival{epoch: now.epoch}
+	default:
 		return first == now
 	}
-	a.put(h.ProducerID(), now)
-	return true
+	a.put(h.ProducerID(), first)
+	return first == now
 }
 
 // follows reports whether h can only be stored after an earlier batch of its producer. It makes no note.

@@ -102,6 +102,22 @@ func TestLaterBatchesDoNotOvertake(t *testing.T) {
 	}
 }
 
+// TestNewEpochBeginsAtZero has the batches of Java's producer after its first one was rejected. It raises its epoch
+// while the second is in flight, and so sends the third before it repeats the second.
+func TestNewEpochBeginsAtZero(t *testing.T) {
+	p, _ := leading(t, Opener{Older: func() int64 { return 1000 }})
+	send := func(epoch int16, seq int32) error {
+		return appendTo(t, p, build(t, 1, 5, 1, 7, epoch, seq), AppendOptions{Acks: -1}).Err
+	}
+	p.Refused(build(t, 1, 5, 1, 7, 0, 0))
+	for _, epoch := range []int16{0, 1, 0, 1} {
+		if err := send(epoch, 1); !errors.Is(err, ErrOutOfOrderSequence) {
+			t.Fatalf("sequence 1 of epoch %d before sequence 0: %v", epoch, err)
+		}
+	}
+	must(t, errors.Join(send(1, 0), send(1, 1)))
+}
+
 // TestResumeInFlight: five batches of a forgotten producer are proposed before the first is applied. Only the first one
 // resumes it: if that is lost, the others are refused.
 func TestResumeInFlight(t *testing.T) {

@@ -9,7 +9,7 @@
 //	hint, invariant     errors with advice; checks that always run, and the points at which tests cut the power
 //	task, bytepool      tools for goroutines; reused buffers
 //	jobs, backoff       the runner of background jobs; pauses that grow with each failure
-//	ordered             a sorted map with cheap copies
+//	ordered, recent     a sorted map with cheap copies; a map that forgets its oldest keys
 //	metric, logsum      metrics; sums of repeated log lines
 //	logqueue            the writer of the log, which never blocks a node
 //	nodelog, redact     the level and the recent lines of the log; texts without secrets

@@ -122,9 +122,9 @@ func (a insideAddr) String() string { return netip.AddrPortFrom(a.client.Addr, 0
 type identified struct{ *kafka.Handler }
 
 // Serve implements wire.Handler.
-func (h identified) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.Response)) {
+func (h identified) Serve(ctx context.Context, conn *wire.ConnState, req *wire.Request, reply func(kmsg.Response)) {
 	req.SetClient(req.Conn.RemoteAddr().(insideAddr).client)
-	h.Handler.Serve(ctx, req, reply)
+	h.Handler.Serve(ctx, conn, req, reply)
 }
 
 // Kafka implements admin.Source.

@@ -266,7 +266,7 @@ func (s *session) makeRooms() {
 		Mirrors: s.mirrors, Tiers: s.tiers, Requests: s.requests, Remote: s.remote, Unreached: s.complaints.Addresses,
 		GroupProblems: []func() []api.GroupProblem{
 			s.shares.Problems, s.letters.Problems, s.kafka.StreamsProblems, s.schemas.Problems, s.validator.Problems,
-			s.lag.Problems, s.shareView.Problems, s.kafka.ExpiredOnArrival,
+			s.lag.Problems, s.shareView.Problems, s.kafka.ExpiredOnArrival, s.kafka.Panics,
 		},
 		UnknownVariables: s.cfg.Ignored(), ClockAhead: s.clock.Ahead, Sickness: s.judge.Sickness,
 		SpeedUpLeft: s.b.traffic.SpeedUpLeft,

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -14,7 +15,6 @@ import (
 	"chronik/internal/server/validation"
 	"chronik/internal/server/wire"
 	"chronik/internal/storage/partition"
-	"chronik/internal/storage/record"
 )
 
 // Produce: versions 0 to 13.
@@ -47,8 +47,6 @@ type produce struct {
 	// inTxn are the batches of the client's transaction. They are appended together, after all are checked.
 	inTxn []txnBatch
 	reply replyFunc
-	// forbidden: the client may not use the transactional id.
-	forbidden error
 	// parked: a batch waits for a mirror, which has a copy of it. Or the response has a pause.
 	parked bool
 	// pause is the time.Duration for which the response waits, because the client makes too many producers.
@@ -62,15 +60,44 @@ type produce struct {
 	lookups validation.Request
 }
 
+// produceTargets are the topics of a request, in its order, as img has them.
+type produceTargets struct {
+	img    *metadata.Image
+	topics []produceTarget
+}
+
+// produceTarget is a topic to which the client may write, or the reason why it cannot.
+type produceTarget struct {
+	topic *metadata.Topic
+	err   error
+}
+
+func authorizeProduce(
+	h *produceRequests, _ context.Context, conn *connState, r *wire.Request, req *kmsg.ProduceRequest,
+) produceTargets {
+	var forbidden error
+	if req.TransactionID != nil {
+		forbidden = h.authorize(r, acl.TransactionalID, *req.TransactionID)
+	}
+
+	all := produceTargets{h.cluster.Image(), make([]produceTarget, len(req.Topics))}
+	for i := range req.Topics {
+		rt, to := &req.Topics[i], &all.topics[i]
+		to.err = forbidden
+		if forbidden == nil {
+			to.topic, to.err = h.cachedTopic(&conn.acls, r, all.img, rt.Topic, rt.TopicID, req.Version >= 13)
+		}
+	}
+	return all
+}
+
 func produceRecords(
-	h *produceRequests, ctx context.Context, r *wire.Request, req *kmsg.ProduceRequest, reply replyFunc,
+	h *produceRequests, ctx context.Context, r *wire.Request, req *kmsg.ProduceRequest, targets produceTargets,
+	reply replyFunc,
 ) {
-	c := &produce{h: h, ctx: ctx, req: req, img: h.cluster.Image(), from: r, reply: reply}
+	c := &produce{h: h, ctx: ctx, req: req, img: targets.img, from: r, reply: reply}
 	c.resp = req.ResponseKind().(*kmsg.ProduceResponse)
 	c.pending.Store(1)
-	if req.TransactionID != nil {
-		c.forbidden = h.authorize(r, acl.TransactionalID, *req.TransactionID)
-	}
 	refuse := c.refusal()
 
 	// The slices have their final length before the first Append: a callback
@@ -81,10 +108,11 @@ func produceRecords(
 		c.resp.Topics[i].TopicID = req.Topics[i].TopicID
 		c.resp.Topics[i].Partitions = make([]kmsg.ProduceResponseTopicPartition, len(req.Topics[i].Partitions))
 	}
-	for i := range req.Topics {
-		c.topic(&req.Topics[i], &c.resp.Topics[i], refuse)
+	for i, to := range targets.topics {
+		c.topic(to.topic, &req.Topics[i], &c.resp.Topics[i], cmp.Or(to.err, refuse))
 	}
 	c.appendTxn()
+
 	c.forgetRecords()
 	r.Release() // Append has copied the batches
 	c.slowFlood()
@@ -105,98 +133,75 @@ func (c *produce) forgetRecords() {
 
 // refusal returns why no partition of the request can be written, or nil.
 func (c *produce) refusal() error {
-	switch {
-	case c.req.Acks < -1 || c.req.Acks > 1:
+	if c.req.Acks < -1 || c.req.Acks > 1 {
 		return failf(kerr.InvalidRequiredAcks, "acks is %d; it must be -1, 0 or 1", c.req.Acks)
-	case c.h.cluster.Full():
-		return failf(kerr.KafkaStorageError, "the disk of node %d has no room for more records", c.h.cluster.Self())
 	}
-	return nil
+	return c.h.checkDisk()
 }
 
-func (c *produce) topic(req *kmsg.ProduceRequestTopic, resp *kmsg.ProduceResponseTopic, refuse error) {
-	t, err := (*metadata.Topic)(nil), c.forbidden
-	if err == nil {
-		t, err = c.h.topic(c.from, c.img, req.Topic, req.TopicID, c.req.Version >= 13)
-	}
-	if err == nil {
-		err = refuse
-	}
+// produceSlot is the place of a batch in the response.
+type produceSlot struct {
+	topic *kmsg.ProduceResponseTopic
+	*kmsg.ProduceResponseTopicPartition
+	sequences sequenceRange
+}
+
+// topic writes the batches of a topic, or refuses all of them if refuse is not nil. t may be nil then.
+func (c *produce) topic(
+	t *metadata.Topic, req *kmsg.ProduceRequestTopic, resp *kmsg.ProduceResponseTopic, refuse error,
+) {
 	var rules writeRules
-	if err == nil {
+	if refuse == nil {
 		rules = c.h.writeRules(t)
 	}
 	for i := range req.Partitions {
-		rp := &resp.Partitions[i]
-		rp.Default()
-		rp.Partition = req.Partitions[i].Partition
-		rp.BaseOffset = -1
-		rp.LogAppendTime = -1
-		rp.LogStartOffset = -1
-		if err != nil {
-			c.refused(t, &req.Partitions[i])
-			c.fail(rp, err)
-			continue
+		rp := &req.Partitions[i]
+		slot := produceSlot{resp, &resp.Partitions[i], sequencesOf(rp.Records)}
+		slot.Default()
+		slot.Partition = rp.Partition
+		slot.BaseOffset, slot.LogAppendTime, slot.LogStartOffset = -1, -1, -1
+
+		err := refuse
+		if err == nil {
+			err = c.partition(&rules, rp, slot)
 		}
-		c.partition(t, &rules, &req.Partitions[i], rp)
+		if err != nil {
+			c.refused(t, rp)
+			c.fail(slot, err)
+		}
 	}
 }
 
-// partition checks the records of one partition and hands them to its leader.
-func (c *produce) partition(
-	t *metadata.Topic, rules *writeRules, req *kmsg.ProduceRequestTopicPartition,
-	resp *kmsg.ProduceResponseTopicPartition,
-) {
-	mp, p, err := c.h.leader(t, req.Partition)
+// partition checks the records of one partition and hands them to its leader. It returns why they did not get there.
+func (c *produce) partition(rules *writeRules, req *kmsg.ProduceRequestTopicPartition, slot produceSlot) error {
+	mp, p, err := c.h.leader(rules.topic, req.Partition)
 	if err != nil {
-		c.refused(t, req)
-		c.fail(resp, err)
-		return
+		return err
 	}
-	resp.LogStartOffset = p.LogStartOffset() // errors have it, too
+	slot.LogStartOffset = p.LogStartOffset() // errors have it, too
 	batch, err := c.checked(rules, p, req.Records)
 	if err != nil {
-		c.refused(t, req)
-		c.fail(resp, err)
-		return
+		return err
 	}
 	if batch.Bytes() == nil { // an old client's empty message set
-		return
-	}
-	if mp.FirstTerm != 0 {
-		p = gated{p, mp, c}
+		return nil
 	}
 	c.h.expired.check(c.from, rules, batch)
-	opt := partition.AppendOptions{
-		Acks:    c.req.Acks,
-		Timeout: produceTimeout(c.req.TimeoutMillis),
-		MinISR:  rules.minISR(mp),
 
-		Admitter:  c,
-		RaftGroup: mp.RaftGroup,
-	}
+	w := checkedBatch{batch, mp, p, rules.appendOptions(mp, c.req.Acks, produceTimeout(c.req.TimeoutMillis))}
+	w.opt.Admitter = c
 	if batch.IsTransactional() {
-		if err := c.addToTxn(txnBatch{batch, *rules, mp.RaftGroup, p, opt, resp}); err != nil {
-			c.refused(t, req)
-			c.fail(resp, err)
-		}
-		return
+		return c.addToTxn(txnBatch{w, *rules, slot})
 	}
-	c.append(batch, rules, p, opt, resp)
+	c.append(&w, rules, slot)
+	return nil
 }
 
-// append hands a batch to its partition, with the compression that the topic asks for.
-func (c *produce) append(
-	batch record.Batch, rules *writeRules, p Partition, opt partition.AppendOptions,
-	resp *kmsg.ProduceResponseTopicPartition,
-) {
-	err := c.h.recompressed(batch, rules, func(b []byte) {
-		c.pending.Add(1)
-		p.Append(b, opt, func(res partition.AppendResult) { c.appended(resp, res) })
-	})
-	if err != nil {
-		p.Refused(batch.Bytes())
-		c.fail(resp, err)
+// append hands a batch to its partition.
+func (c *produce) append(b *checkedBatch, rules *writeRules, slot produceSlot) {
+	c.pending.Add(1)
+	if c.h.appendBatch(b, rules, func(res partition.AppendResult) { c.appended(slot, res) }) {
+		c.parked = true
 	}
 }
 
@@ -213,24 +218,24 @@ func (c *produce) refused(t *metadata.Topic, req *kmsg.ProduceRequestTopicPartit
 }
 
 // appended takes a partition's answer. It runs on any goroutine.
-func (c *produce) appended(resp *kmsg.ProduceResponseTopicPartition, res partition.AppendResult) {
-	resp.LogStartOffset = res.LogStartOffset
+func (c *produce) appended(slot produceSlot, res partition.AppendResult) {
+	slot.LogStartOffset = res.LogStartOffset
 	if res.Err != nil && !errors.Is(res.Err, partition.ErrDuplicateSequence) {
-		c.fail(resp, res.Err)
+		c.fail(slot, res.Err)
 	} else {
-		resp.BaseOffset = res.BaseOffset
-		resp.LogAppendTime = res.LogAppendTimeMs
+		slot.BaseOffset = res.BaseOffset
+		slot.LogAppendTime = res.LogAppendTimeMs
 	}
 	c.done()
 }
 
-// fail fills in a partition's error. Callbacks of other partitions run at the
-// same time, so it changes no shared fields.
-func (c *produce) fail(resp *kmsg.ProduceResponseTopicPartition, err error) {
+// fail fills in a partition's error. Callbacks of other partitions run at the same time.
+func (c *produce) fail(slot produceSlot, err error) {
 	c.failed.Store(true)
-	resp.ErrorCode = c.h.code(c.req.Key(), err)
-	resp.ErrorMessage = message(err)
-	resp.ErrorRecords = invalidRecords(err)
+	err = c.h.retries.errorFor(c.from.ConnNumber, slot, err)
+	slot.ErrorCode = c.h.code(c.req.Key(), err)
+	slot.ErrorMessage = message(err)
+	slot.ErrorRecords = invalidRecords(err)
 }
 
 // done decrements pending and answers if the result is 0.

@@ -47,6 +47,7 @@ import (
 // fetch is one request in progress. Only the goroutine of Serve uses it.
 type fetch struct {
 	h    *fetchRequests
+	conn *connState
 	room *wire.Request // reserves memory for records, and has the client's identity
 	req  *kmsg.FetchRequest
 	resp *kmsg.FetchResponse
@@ -112,11 +113,14 @@ type fetchPart struct {
 	leaderNode, leaderEpoch int32 // the new leader; -1 if it is not in the response
 }
 
-func fetchRecords(h *fetchRequests, ctx context.Context, r *wire.Request, req *kmsg.FetchRequest) kmsg.Response {
+func fetchRecords(
+	h *fetchRequests, ctx context.Context, conn *connState, r *wire.Request, req *kmsg.FetchRequest,
+) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.FetchResponse)
 	f := fetches.Get().(*fetch)
 	defer f.free()
 	f.h = h
+	f.conn = conn
 	f.room = r
 	f.req = req
 	f.resp = resp
@@ -232,7 +236,7 @@ func (f *fetch) find() {
 		fp.seen, fp.leaderNode, fp.leaderEpoch = -1, -1, -1
 		if fp.topic != topic { // the partitions of a topic mostly follow each other
 			topic = fp.topic
-			t, err = f.h.topic(f.room, f.img, topic.name, topic.id, f.req.Version >= 13)
+			t, err = f.h.cachedTopic(&f.conn.acls, f.room, f.img, topic.name, topic.id, f.req.Version >= 13)
 			if err == nil {
 				err = f.decodable(t)
 			}
@@ -406,9 +410,7 @@ func (f *fetch) take(fp *fetchPart) error {
 		return nil
 	}
 	limit = min(limit, given)
-	f.h.reads <- struct{}{}
 	res, err := f.readFor(fp, limit)
-	<-f.h.reads
 	if err != nil {
 		f.room.Settle(given, 0)
 		return fp.waitForStore(err)
@@ -435,6 +437,9 @@ func roomOf(b *segment.Batches) int { return max(cap(b.Buffer), cap(b.Data), b.L
 
 // readFor reads batches and converts them to the format of the request's version.
 func (f *fetch) readFor(fp *fetchPart, limit int) (partition.ReadResult, error) {
+	f.h.reads <- struct{}{}
+	defer func() { <-f.h.reads }()
+
 	q := partition.Query{
 		Offset: fp.ask.offset, MaxBytes: limit, Committed: f.committed, AnyReplica: fp.follows,
 		InFile: f.req.Version >= 4 && f.room.TakesFiles(),

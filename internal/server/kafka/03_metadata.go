@@ -42,7 +42,9 @@ const autoCreateWait = 3 * time.Second
 // maxAutoCreate limits the topics that one Metadata request creates.
 const maxAutoCreate = 100
 
-func clusterMetadata(h *topicRequests, ctx context.Context, r *wire.Request, req *kmsg.MetadataRequest) kmsg.Response {
+func clusterMetadata(
+	h *topicRequests, ctx context.Context, conn *connState, r *wire.Request, req *kmsg.MetadataRequest,
+) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
 	img := h.cluster.Image()
 	all := asksForAllTopics(req)
@@ -57,8 +59,8 @@ func clusterMetadata(h *topicRequests, ctx context.Context, r *wire.Request, req
 		h.awaitHandOver(ctx, partitions)
 	}
 	m := &metadataAnswer{h: h, from: r, req: req, img: img, refused: refused}
-	defer func() { h.sendAwayIfCutOff(r, m.leaderless) }()
-	for _, b := range h.brokersFor(r, img) {
+	defer func() { h.sendAwayIfCutOff(conn, r, m.leaderless) }()
+	for _, b := range h.brokersFor(conn, img) {
 		if e, ok := endpointOf(r.Client(), b); ok {
 			resp.Brokers = append(resp.Brokers,
 				kmsg.MetadataResponseBroker{NodeID: e.node, Host: e.host, Port: e.port, Rack: e.rack})

@@ -27,7 +27,7 @@ const (
 )
 
 func findCoordinator(
-	h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.FindCoordinatorRequest,
+	h *groupRequests, ctx context.Context, conn *connState, r *wire.Request, req *kmsg.FindCoordinatorRequest,
 ) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
 	keys := req.CoordinatorKeys
@@ -69,7 +69,7 @@ func findCoordinator(
 		}
 		resp.Coordinators = append(resp.Coordinators, c)
 	}
-	h.sendAwayIfCutOff(r, slices.ContainsFunc(resp.Coordinators, func(c kmsg.FindCoordinatorResponseCoordinator) bool {
+	h.sendAwayIfCutOff(conn, r, slices.ContainsFunc(resp.Coordinators, func(c kmsg.FindCoordinatorResponseCoordinator) bool {
 		return c.ErrorCode == kerr.CoordinatorNotAvailable.Code
 	}))
 	if req.Version < 4 {

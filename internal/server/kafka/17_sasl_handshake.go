@@ -18,13 +18,10 @@ import (
 // clients give up.
 
 func saslHandshake(
-	h *connectionRequests, _ context.Context, r *wire.Request, req *kmsg.SASLHandshakeRequest,
+	h *connectionRequests, _ context.Context, conn *connState, r *wire.Request, req *kmsg.SASLHandshakeRequest,
 ) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
-	offered, err := []string(nil), wire.ErrNoLogins
-	if r.Conn != nil {
-		offered, err = r.Conn.BeginLogin(req.Mechanism, req.Version == 0)
-	}
+	offered, err := conn.wire.BeginLogin(req.Mechanism, req.Version == 0)
 	id := usage.Shortened(r.ClientID)
 	switch {
 	case err == nil:

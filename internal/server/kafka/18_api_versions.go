@@ -20,7 +20,7 @@ import (
 // wire answers a version above these with a v0 body, error 35 and this key's range.
 
 func apiVersions(
-	h *connectionRequests, _ context.Context, r *wire.Request, req *kmsg.ApiVersionsRequest,
+	h *connectionRequests, _ context.Context, conn *connState, r *wire.Request, req *kmsg.ApiVersionsRequest,
 ) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
 	if req.Version >= 3 && (!softwareName(req.ClientSoftwareName) || !softwareName(req.ClientSoftwareVersion)) {
@@ -33,7 +33,7 @@ func apiVersions(
 			return resp
 		}
 	}
-	memoryOf(r).asksListedNodes = asksListedNodes(req.ClientSoftwareName)
+	conn.asksListedNodes = asksListedNodes(req.ClientSoftwareName)
 	resp.ApiKeys = make([]kmsg.ApiVersionsResponseApiKey, 0, len(apis))
 	for i := range apis {
 		a := kmsg.ApiVersionsResponseApiKey{ApiKey: apis[i].key.Int16(), MaxVersion: apis[i].newest}

@@ -21,36 +21,60 @@ import (
 // producerIDTimeout limits how long a producer waits for a new id.
 const producerIDTimeout = 10 * time.Second
 
-func initProducerID(
-	h *txnRequests, ctx context.Context, r *wire.Request, req *kmsg.InitProducerIDRequest, reply replyFunc,
-) {
-	ctx, cancel := context.WithTimeout(ctx, producerIDTimeout) // until the id is there; only then is the answer put off
-	defer cancel()
-	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
-	resp.ProducerID, resp.ProducerEpoch = -1, -1
+// initIdempotent answers all but the valid requests with a transactional id. For these it returns nil.
+func initIdempotent(
+	h *txnRequests, ctx context.Context, conn *connState, r *wire.Request, req *kmsg.InitProducerIDRequest,
+) *kmsg.InitProducerIDResponse {
 	err := h.mayInit(r, req.TransactionalID)
 	switch {
 	case err != nil:
+		return h.noProducerID(req, err)
 	case (req.ProducerID < 0) != (req.ProducerEpoch < 0):
-		err = failf(kerr.InvalidRequest, "an id without an epoch, or an epoch without an id")
+		return h.noProducerID(req, failf(kerr.InvalidRequest, "an id without an epoch, or an epoch without an id"))
 	case req.TransactionalID != nil:
-		var c TxnCoordinator
-		if c, err = h.txnCoordinator(*req.TransactionalID); err == nil {
-			err = h.limits.admitTxnID(ctx, r, c, *req.TransactionalID)
-		}
-		if err == nil {
-			c.Init(ctx, req, func(resp *kmsg.InitProducerIDResponse) {
-				h.counted(r.Key, resp.ErrorCode)
-				reply(resp)
-			})
-			return
-		}
-	default:
-		resp.ProducerID, resp.ProducerEpoch, err = h.newProducer(ctx)
-		h.sendAwayIfCutOff(r, false)
+		return nil
 	}
+
+	ctx, cancel := context.WithTimeout(ctx, producerIDTimeout)
+	defer cancel()
+	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
+	resp.ProducerID, resp.ProducerEpoch, err = h.newProducer(ctx)
 	resp.ErrorCode = h.code(r.Key, err)
-	reply(resp)
+	h.sendAwayIfCutOff(conn, r, false)
+	return resp
+}
+
+// initProducerID sends the response of initIdempotent, or else asks the coordinator of the transactional id.
+func initProducerID(
+	h *txnRequests, ctx context.Context, r *wire.Request, req *kmsg.InitProducerIDRequest,
+	answered *kmsg.InitProducerIDResponse, reply replyFunc,
+) {
+	if answered != nil {
+		reply(answered)
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, producerIDTimeout) // until the id is there; only then is the answer put off
+	defer cancel()
+	c, err := h.txnCoordinator(*req.TransactionalID)
+	if err == nil {
+		err = h.limits.admitTxnID(ctx, r, c, *req.TransactionalID)
+	}
+	if err != nil {
+		reply(h.noProducerID(req, err))
+		return
+	}
+	c.Init(ctx, req, func(resp *kmsg.InitProducerIDResponse) {
+		h.counted(r.Key, resp.ErrorCode)
+		reply(resp)
+	})
+}
+
+// noProducerID returns the response with an error.
+func (h *txnRequests) noProducerID(req *kmsg.InitProducerIDRequest, err error) *kmsg.InitProducerIDResponse {
+	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
+	resp.ProducerID, resp.ProducerEpoch, resp.ErrorCode = -1, -1, h.code(req.Key(), err)
+	return resp
 }
 
 // mayInit checks the permission to get a producer id. A client that may write to any topic may also do so as an

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -17,18 +16,11 @@ import (
 // Clients send it after a successful SaslHandshake, once for each SASL token. After an error, the connection ends.
 
 func saslAuthenticate(
-	h *connectionRequests, _ context.Context, r *wire.Request, req *kmsg.SASLAuthenticateRequest,
+	h *connectionRequests, _ context.Context, conn *connState, r *wire.Request, req *kmsg.SASLAuthenticateRequest,
 ) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
 	resp.SASLAuthBytes = []byte{}
-	var (
-		answer []byte
-		rest   time.Duration
-		err    = wire.ErrNoLogins
-	)
-	if r.Conn != nil {
-		answer, rest, err = r.Conn.NextToken(req.SASLAuthBytes)
-	}
+	answer, rest, err := conn.wire.NextToken(req.SASLAuthBytes)
 	if err = loginError(err); err != nil {
 		r.Mistake("failed login") // the audit log has the line
 		resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)

@@ -21,7 +21,7 @@ const (
 )
 
 func describeCluster(
-	h *clusterRequests, _ context.Context, r *wire.Request, req *kmsg.DescribeClusterRequest,
+	h *clusterRequests, _ context.Context, conn *connState, r *wire.Request, req *kmsg.DescribeClusterRequest,
 ) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	img := h.cluster.Image()
@@ -35,7 +35,7 @@ func describeCluster(
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = h.ofCluster(r.Client())
 	}
-	h.sendAwayIfCutOff(r, false)
+	h.sendAwayIfCutOff(conn, r, false)
 	named := namedBrokers(img, h.named)
 	if req.IncludeFencedBrokers {
 		named = img.JoinedBrokers()

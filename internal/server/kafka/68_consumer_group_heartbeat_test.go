@@ -182,7 +182,7 @@ func TestLateHeartbeatGetsNoAnswer(t *testing.T) {
 		for _, connection := range []uint64{2, 1} {
 			r, answers := request(t, req), make(chan kmsg.Response, 1)
 			r.ConnNumber = connection
-			h.Serve(context.Background(), r, func(resp kmsg.Response) { answers <- resp })
+			h.Serve(context.Background(), nil, r, func(resp kmsg.Response) { answers <- resp })
 			if resp := <-answers; (resp == nil) != (connection == 1) {
 				t.Errorf("%T over connection %d: %+v", req, connection, resp)
 			}

@@ -19,7 +19,7 @@ func as[R kmsg.Response](t testing.TB, h *Handler, c *acl.Client, req kmsg.Reque
 	r, replies := request(t, req), make(chan kmsg.Response, 2)
 	r.SetClient(c)
 	r.Size = len(req.AppendTo(nil))
-	h.Serve(t.Context(), r, func(resp kmsg.Response) { replies <- resp })
+	h.Serve(t.Context(), nil, r, func(resp kmsg.Response) { replies <- resp })
 	resp, _ := decoded(t, req, <-replies).(R)
 	return resp
 }

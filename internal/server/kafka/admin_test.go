@@ -160,7 +160,7 @@ func TestCreateTopicsWaitsForLeaders(t *testing.T) {
 		f.leaderless = true
 		done := make(chan kmsg.Response, 1)
 		began := time.Now()
-		go h.Serve(t.Context(), request(t, createOf(newTopicRequest("t", 1, 1))), func(r kmsg.Response) { done <- r })
+		go h.Serve(t.Context(), nil, request(t, createOf(newTopicRequest("t", 1, 1))), func(r kmsg.Response) { done <- r })
 		time.Sleep(300 * time.Millisecond)
 		f.leaders.Set(f.Image().TopicPartition("t", 0).RaftGroup, 2, true)
 		<-done

@@ -24,25 +24,25 @@ var byKey [kmsg.MaxKey + 1]*api
 // request gives the key and the name.
 func init() {
 	apis = withRights([]api{
-		later(produceRecords, 13, needs{topic: acl.Write, txn: acl.Write}),
-		answer(fetchRecords, 18, needs{topic: acl.Read}),
+		prepared(authorizeProduce, produceRecords, 13, needs{topic: acl.Write, txn: acl.Write}),
+		answerWithState(fetchRecords, 18, needs{topic: acl.Read}),
 		answer(listOffsets, 11, needs{topic: acl.Describe}),
-		answer(clusterMetadata, 13, needs{topic: acl.Describe}),
+		answerWithState(clusterMetadata, 13, needs{topic: acl.Describe}),
 		later(offsetCommit, 10, needs{group: acl.Read, topic: acl.Read}),
 		answer(offsetFetch, 10, needs{group: acl.Describe, topic: acl.Describe}),
-		answer(findCoordinator, 6, needs{group: acl.Describe, txn: acl.Describe}),
+		answerWithState(findCoordinator, 6, needs{group: acl.Describe, txn: acl.Describe}),
 		later(joinGroup, 9, needs{group: acl.Read}),
 		later(heartbeat, 4, needs{group: acl.Read}),
 		later(leaveGroup, 5, needs{group: acl.Read}),
 		later(syncGroup, 5, needs{group: acl.Read}),
 		answer(describeGroups, 6, needs{group: acl.Describe}),
 		answer(listGroups, 5, needs{group: acl.Describe, cluster: acl.Describe}),
-		answer(saslHandshake, 1, needs{nothing: true}),
-		answer(apiVersions, 5, needs{nothing: true}),
+		answerWithState(saslHandshake, 1, needs{nothing: true}),
+		answerWithState(apiVersions, 5, needs{nothing: true}),
 		answer(createTopics, 7, needs{topic: acl.Create, cluster: acl.Create}),
 		answer(deleteTopics, 6, needs{topic: acl.Delete, cluster: acl.Delete}),
 		answer(deleteRecords, 2, needs{topic: acl.Delete}),
-		later(initProducerID, 5, needs{txn: acl.Write, cluster: acl.IdempotentWrite}),
+		prepared(initIdempotent, initProducerID, 5, needs{txn: acl.Write, cluster: acl.IdempotentWrite}),
 		answer(offsetForLeaderEpoch, 4, needs{topic: acl.Describe}),
 		later(addPartitionsToTxn, 5, needs{txn: acl.Write, topic: acl.Write, cluster: acl.ClusterAction}),
 		later(addOffsetsToTxn, 4, needs{txn: acl.Write, group: acl.Read}),
@@ -56,7 +56,7 @@ func init() {
 		answer(alterConfigs, 2, onEach(acl.AlterConfigs)),
 		answer(alterReplicaLogDirs, 2, needs{cluster: acl.Alter}),
 		answer(describeLogDirs, 5, needs{cluster: acl.Describe}),
-		answer(saslAuthenticate, 2, needs{nothing: true}),
+		answerWithState(saslAuthenticate, 2, needs{nothing: true}),
 		answer(createPartitions, 3, needs{topic: acl.Alter}),
 		later(deleteGroups, 3, needs{group: acl.Delete}),
 		answer(electLeaders, 2, needs{cluster: acl.Alter}),
@@ -69,7 +69,7 @@ func init() {
 		answer(describeUserSCRAMCredentials, 0, needs{cluster: acl.Describe}),
 		answer(alterUserSCRAMCredentials, 0, needs{cluster: acl.Alter}),
 		answer(describeQuorum, 2, needs{cluster: acl.Describe}),
-		answer(describeCluster, 2, needs{nothing: true}),
+		answerWithState(describeCluster, 2, needs{nothing: true}),
 		answer(describeProducers, 0, needs{topic: acl.Read}),
 		answer(unregisterBroker, 0, needs{cluster: acl.Alter}),
 		answer(describeTransactions, 0, needs{txn: acl.Describe, topic: acl.Describe}),
@@ -106,30 +106,60 @@ type api struct {
 	name   string // in logs and metrics
 	newest int16  // version; the oldest is 0
 	needs  needs
-	serve  func(h *Handler, ctx context.Context, r *wire.Request, reply replyFunc)
+	serve  func(h *Handler, ctx context.Context, conn *connState, r *wire.Request, reply replyFunc)
 	slot   int // position in apis
 }
 
 // replyFunc takes the response to a request; nil if there is none.
 type replyFunc = func(kmsg.Response)
 
+// The four functions below make the rows. A function gets either the connection's state or the reply, never both. So
+// the code that answers later, on another goroutine, cannot reach state that has no lock.
+
 // answer returns the row of a handler that returns its response.
 func answer[T part, R kmsg.Request](
 	handle func(t T, ctx context.Context, r *wire.Request, req R) kmsg.Response, newest int16, n needs,
 ) api {
-	return later(func(t T, ctx context.Context, r *wire.Request, req R, reply replyFunc) {
+	return row(newest, n, func(t T, ctx context.Context, _ *connState, r *wire.Request, req R, reply replyFunc) {
 		reply(handle(t, ctx, r, req))
-	}, newest, n)
+	})
+}
+
+// answerWithState is answer for a handler that needs the connection's state.
+func answerWithState[T part, R kmsg.Request](
+	handle func(t T, ctx context.Context, conn *connState, r *wire.Request, req R) kmsg.Response, newest int16, n needs,
+) api {
+	return row(newest, n, func(t T, ctx context.Context, conn *connState, r *wire.Request, req R, reply replyFunc) {
+		reply(handle(t, ctx, conn, r, req))
+	})
 }
 
 // later returns the row of a handler that may answer after it has returned.
 func later[T part, R kmsg.Request](
 	handle func(t T, ctx context.Context, r *wire.Request, req R, reply replyFunc), newest int16, n needs,
 ) api {
+	return row(newest, n, func(t T, ctx context.Context, _ *connState, r *wire.Request, req R, reply replyFunc) {
+		handle(t, ctx, r, req, reply)
+	})
+}
+
+// prepared is later for an API that needs the connection's state. prepare uses it, and handle gets the result.
+func prepared[T part, R kmsg.Request, P any](
+	prepare func(t T, ctx context.Context, conn *connState, r *wire.Request, req R) P,
+	handle func(t T, ctx context.Context, r *wire.Request, req R, p P, reply replyFunc), newest int16, n needs,
+) api {
+	return row(newest, n, func(t T, ctx context.Context, conn *connState, r *wire.Request, req R, reply replyFunc) {
+		handle(t, ctx, r, req, prepare(t, ctx, conn, r, req), reply)
+	})
+}
+
+func row[T part, R kmsg.Request](
+	newest int16, n needs, handle func(t T, ctx context.Context, conn *connState, r *wire.Request, req R, reply replyFunc),
+) api {
 	var t T
 	var req R
-	serve := func(h *Handler, ctx context.Context, r *wire.Request, reply replyFunc) {
-		handle(t.in(h).(T), ctx, r, r.Body.(R), reply)
+	serve := func(h *Handler, ctx context.Context, conn *connState, r *wire.Request, reply replyFunc) {
+		handle(t.in(h).(T), ctx, conn, r, r.Body.(R), reply)
 	}
 	key := kmsg.Key(req.Key())
 	return api{key: key, name: kafkaSpelling.Replace(key.Name()), newest: newest, needs: n, serve: serve}

@@ -36,7 +36,7 @@ func TestAuditOfValuesAndOffsets(t *testing.T) {
 		r, done := request(t, c.req), make(chan struct{})
 		r.ClientID = c.clientID
 		r.SetClient(userClient)
-		h.Serve(t.Context(), r, func(kmsg.Response) { close(done) })
+		h.Serve(t.Context(), nil, r, func(kmsg.Response) { close(done) })
 		<-done
 		if got := lines.String(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%q, want %q", got, c.want)

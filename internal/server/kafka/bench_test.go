@@ -46,7 +46,7 @@ func BenchmarkProduce(b *testing.B) {
 	req := request(b, produceOf("orders", -1, raw))
 	b.ReportAllocs()
 	for b.Loop() {
-		h.Serve(b.Context(), req, func(kmsg.Response) {})
+		h.Serve(b.Context(), nil, req, func(kmsg.Response) {})
 	}
 }
 
@@ -63,22 +63,22 @@ func BenchmarkRight(b *testing.B) {
 		cmd.Create = append(cmd.Create, a)
 	}
 	f.apply(cmd)
-	ask := func(mode metadata.ACLMode, conn *wire.Conn) func(b *testing.B) {
+	ask := func(mode metadata.ACLMode, cache *aclCache) func(b *testing.B) {
 		return func(b *testing.B) {
 			if mode != metadata.ACLOff {
 				f.secure(mode)
 			}
-			r, t := &wire.Request{Key: kmsg.Produce.Int16(), Conn: conn}, f.Image().Topic("orders")
+			r, t := &wire.Request{Key: kmsg.Produce.Int16()}, f.Image().Topic("orders")
 			r.SetClient(userClient)
 			b.ReportAllocs()
 			for b.Loop() {
-				if err := h.access.authorizeTopic(r, t); err != nil {
+				if err := h.access.authorizeTopic(cache, r, t); err != nil {
 					b.Fatal(err)
 				}
 			}
 		}
 	}
 	b.Run("off", ask(metadata.ACLOff, nil))
-	b.Run("remembered", ask(metadata.ACLOn, new(wire.Conn)))
+	b.Run("cached", ask(metadata.ACLOn, new(aclCache)))
 	b.Run("decided", ask(metadata.ACLOn, nil))
 }

@@ -122,14 +122,14 @@ type watching struct {
 	continued, named atomic.Int64
 }
 
-func (w *watching) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.Response)) {
+func (w *watching) Serve(ctx context.Context, conn *wire.ConnState, req *wire.Request, reply func(kmsg.Response)) {
 	if r, ok := req.Body.(*kmsg.FetchRequest); ok && r.SessionEpoch > 0 {
 		w.continued.Add(1)
 		for i := range r.Topics {
 			w.named.Add(int64(len(r.Topics[i].Partitions)))
 		}
 	}
-	w.Handler.Serve(ctx, req, reply)
+	w.Handler.Serve(ctx, conn, req, reply)
 }
 
 // TestClientFetchesWithASession: the requests of a real client of many partitions contain only

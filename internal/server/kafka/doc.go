@@ -19,12 +19,15 @@
 //	backend.go        the node, as this package sees it
 //	rights.go         the rights of clients
 //	errors.go         Kafka's codes for the errors of other packages
+//	append.go         the way of a batch into its partition, for Produce and for the node's own records
+//	panics.go         which panics end only their connection
 //
 // docs/differences.md lists the APIs that are not served, with the reasons, and a test keeps the list complete.
 //
 // Ownership: package wire reads requests and keeps their order; it calls Serve on the connection's reading goroutine. A
 // handler that waits there delays only its own connection, as in Kafka. From then on the bytes of a request belong to
-// the handler, which passes a batch on as a slice of them.
+// the handler, which passes a batch on as a slice of them. A handler that answers later never gets the state of its
+// connection (api.go).
 //
 // Crash argument: nothing here is durable, all durable state is behind Cluster. Fetch sessions and the
 // latest connections of transactional producers are of no use after a restart, because all connections end with the
@@ -49,4 +52,5 @@
 //   - R7: In a fetch session, an answer that names a replica counts as a change.
 //   - R8: The leader begins a new term 2 s after it has lost a node that it has named. franz-go leaves a follower that
 //     does not serve only when the leader epoch changes, or after 30 minutes. An Unreachable or Stalled node is lost.
+//     The leader first commits its open proposals, so that no producer gets an error for a stored batch.
 package kafka

@@ -34,8 +34,8 @@ type fakePartition struct {
 	readIndexErr error
 	// loans, if set, makes Fetch lend its bytes. It gets a value when a loan with records ends.
 	loans chan struct{}
-	// onReadIndex runs in ReadIndex.
-	onReadIndex func()
+	// onReadIndex runs in ReadIndex, and onAppend in Append.
+	onReadIndex, onAppend func()
 	// readIndexStuck: no majority answers ReadIndex.
 	readIndexStuck bool
 	// held collects appends until release, if hold is set.
@@ -73,6 +73,9 @@ func newFakePartition() *fakePartition {
 }
 
 func (p *fakePartition) Append(batch []byte, opt partition.AppendOptions, done func(partition.AppendResult)) {
+	if p.onAppend != nil {
+		p.onAppend()
+	}
 	p.mu.Lock()
 	p.opts = append(p.opts, opt)
 	if b, err := record.Header(batch); err == nil && !opt.TxnRef.IsZero() {

@@ -221,7 +221,7 @@ func (m *sharer) request(wait time.Duration, acks ...shareAck) *kmsg.ShareFetchR
 func (m *sharer) send(req kmsg.Request) <-chan string {
 	r, answers := request(m.t, req), make(chan string, 1)
 	r.SetClient(m.client)
-	m.h.Serve(m.conn, r, func(resp kmsg.Response) { answers <- shareWords(m.t, decoded(m.t, req, resp)) })
+	m.h.Serve(m.conn, nil, r, func(resp kmsg.Response) { answers <- shareWords(m.t, decoded(m.t, req, resp)) })
 	synctest.Wait()
 	return answers
 }

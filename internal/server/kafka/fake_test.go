@@ -378,7 +378,7 @@ func roundTrip[R kmsg.Response](t testing.TB, h *Handler, req kmsg.Request) R {
 func serve(t testing.TB, h *Handler, req kmsg.Request) kmsg.Response {
 	t.Helper()
 	replies := make(chan kmsg.Response, 2)
-	h.Serve(t.Context(), request(t, req), func(r kmsg.Response) { replies <- r })
+	h.Serve(t.Context(), nil, request(t, req), func(r kmsg.Response) { replies <- r })
 	return decoded(t, req, <-replies)
 }
 

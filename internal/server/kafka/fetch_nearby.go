@@ -119,7 +119,7 @@ func (f *fetch) referToFollower(fp *fetchPart) bool {
 		return false
 	}
 	node := f.nearest(fp.mp)
-	if node == 0 || !memoryOf(f.room).referrals.add(fp.mp.RaftGroup, fp.ask.offset, time.Now()) {
+	if node == 0 || !f.conn.referrals.add(fp.mp.RaftGroup, fp.ask.offset, time.Now()) {
 		return false
 	}
 	fp.p.SentReaders(node) // rule R8

@@ -155,7 +155,7 @@ func TestRuleR1DependsOnTheClient(t *testing.T) {
 		r.SetClient(&acl.Client{Listener: listener})
 		r.ClientID = id
 		var got string
-		c.h.Serve(t.Context(), r, func(resp kmsg.Response) { got = outcomeOf(resp.(*kmsg.FetchResponse)) })
+		c.h.Serve(t.Context(), nil, r, func(resp kmsg.Response) { got = outcomeOf(resp.(*kmsg.FetchResponse)) })
 		return got
 	}
 	got := map[string]int{}
@@ -187,7 +187,7 @@ func TestRuleR2ClientThatComesBackStays(t *testing.T) {
 		c.want("it stays", fetchOf("orders", 0, 2), "records")
 		time.Sleep(time.Second)
 		c.want("it tries again", fetchOf("orders", 0, 2), "node 2")
-		c.conn = new(wire.Conn)
+		c.conn, c.state = new(wire.Conn), wire.ConnState{}
 		c.want("another client", fetchOf("orders", 0, 2), "node 2")
 	})
 }

@@ -25,6 +25,7 @@ type sessionClient struct {
 	t         testing.TB
 	h         *Handler
 	conn      *wire.Conn
+	state     wire.ConnState
 	ctx       context.Context
 	version   int16
 	id, epoch int32
@@ -69,7 +70,7 @@ func (c *sessionClient) send(req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	r := request(c.t, req)
 	r.Conn = c.conn
 	replies := make(chan kmsg.Response, 1)
-	c.h.Serve(c.ctx, r, func(resp kmsg.Response) { replies <- resp })
+	c.h.Serve(c.ctx, &c.state, r, func(resp kmsg.Response) { replies <- resp })
 	resp := decoded(c.t, req, <-replies).(*kmsg.FetchResponse)
 	switch {
 	case resp.ErrorCode != 0:
@@ -488,7 +489,7 @@ func TestFetchOfNothingNewAllocatesNothing(t *testing.T) {
 		req := r.Body.(*kmsg.FetchRequest)
 		req.MaxWaitMillis = 1
 		return testing.AllocsPerRun(50, func() {
-			h.Serve(c.ctx, r, func(resp kmsg.Response) {
+			h.Serve(c.ctx, nil, r, func(resp kmsg.Response) {
 				if resp := resp.(*kmsg.FetchResponse); resp.ErrorCode != 0 || len(resp.Topics) != 0 {
 					t.Fatalf("%d, %d topics", resp.ErrorCode, len(resp.Topics))
 				}

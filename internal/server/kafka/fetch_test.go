@@ -72,7 +72,7 @@ func TestFetchWaits(t *testing.T) {
 				req.MinBytes = tc.min
 				began := time.Now()
 				done := make(chan kmsg.Response, 1)
-				go h.Serve(ctx, request(t, req), func(r kmsg.Response) { done <- r })
+				go h.Serve(ctx, nil, request(t, req), func(r kmsg.Response) { done <- r })
 				time.Sleep(time.Second)
 				tc.during(t, f, p, cancel)
 				resp := decoded(t, req, <-done).(*kmsg.FetchResponse)
@@ -103,7 +103,7 @@ func TestFetchGathersWhatItWaitsFor(t *testing.T) {
 		req := waiting(0)
 		req.MinBytes = 3 * size
 		done := make(chan kmsg.Response, 1)
-		go h.Serve(t.Context(), request(t, req), func(r kmsg.Response) { done <- r })
+		go h.Serve(t.Context(), nil, request(t, req), func(r kmsg.Response) { done <- r })
 		for range 3 {
 			synctest.Wait()
 			appendRecords(t, p, 1)
@@ -132,7 +132,7 @@ func TestFetchReadsAgainOnlyWhatMoved(t *testing.T) {
 		other.Partition = 1
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, other)
 		done := make(chan kmsg.Response, 1)
-		go h.Serve(t.Context(), request(t, req), func(r kmsg.Response) { done <- r })
+		go h.Serve(t.Context(), nil, request(t, req), func(r kmsg.Response) { done <- r })
 		for range 3 {
 			synctest.Wait()
 			appendRecords(t, parts[1], 1)
@@ -503,7 +503,7 @@ func TestFetchReadsInTurn(t *testing.T) {
 		}
 		req := waiting(0)
 		done := make(chan kmsg.Response, 1)
-		go h.Serve(t.Context(), request(t, req), func(r kmsg.Response) { done <- r })
+		go h.Serve(t.Context(), nil, request(t, req), func(r kmsg.Response) { done <- r })
 		synctest.Wait()
 		select {
 		case <-done:

@@ -64,10 +64,10 @@ func FuzzServe(f *testing.F) {
 // hurried serves with a context that has ended, so that nothing waits.
 type hurried struct{ *Handler }
 
-func (h *hurried) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.Response)) {
+func (h *hurried) Serve(ctx context.Context, conn *wire.ConnState, req *wire.Request, reply func(kmsg.Response)) {
 	ctx, cancel := context.WithCancel(ctx)
 	cancel()
-	h.Handler.Serve(ctx, req, reply)
+	h.Handler.Serve(ctx, conn, req, reply)
 }
 
 // pipe returns a client's end of a connection to a handler.

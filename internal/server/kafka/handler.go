@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -51,6 +52,7 @@ type Handler struct {
 	log     *slog.Logger
 	access  *access
 	quotas  *quotas
+	panics  panicLog
 
 	produce    produceRequests
 	fetch      fetchRequests
@@ -105,6 +107,7 @@ func NewHandler(opt Options) *Handler {
 		produce: produceRequests{
 			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime,
 			expiredBatches{},
+			pendingRetries{},
 			recompressions, newInspections(opt.Validator),
 		},
 		fetch: fetchRequests{
@@ -149,7 +152,7 @@ func (h *Handler) Admit(addr netip.Addr) time.Duration { return h.quotas.admit(a
 
 // Serve answers one request. It is called on the connection's reading goroutine and calls reply exactly once, now or
 // later, from any goroutine. ctx ends with the connection.
-func (h *Handler) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.Response)) {
+func (h *Handler) Serve(ctx context.Context, state *wire.ConnState, req *wire.Request, reply func(kmsg.Response)) {
 	a := lookup(kmsg.Key(req.Key))
 	if a == nil || req.Version < 0 || req.Version > a.newest {
 		// wire refuses these. There is no response that could be encoded.
@@ -157,18 +160,44 @@ func (h *Handler) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.
 		reply(nil)
 		return
 	}
-	noteRecords(req)
+
+	conn := connStateOf(state)
+	noteRecords(conn, req)
 	if h.cluster.Image().Security().LimitsClients() {
 		m := h.quotas.meter(req)
 		defer m.served()
 		ctx, reply = context.WithValue(ctx, workingKey{}, &m.work), m.limited(reply)
 	}
-	received := req.Received
-	if received.IsZero() {
-		received = time.Now()
+
+	c := &exchange{h: h, api: a, req: req, reply: reply, received: req.Received}
+	if c.received.IsZero() {
+		c.received = time.Now()
 	}
-	a.serve(h, ctx, req, func(resp kmsg.Response) {
-		h.metrics.bySlot[a.slot].Observe(time.Since(received).Seconds())
-		reply(resp)
-	})
+	defer c.containPanic()
+	a.serve(h, ctx, conn, req, c.answer)
+}
+
+// exchange is a request between Serve and its response.
+type exchange struct {
+	h        *Handler
+	api      *api
+	req      *wire.Request
+	reply    replyFunc
+	received time.Time
+	state    atomic.Uint32
+}
+
+// The states of an exchange.
+const (
+	exchangeOpen = iota
+	exchangeAnswered
+	exchangeAborted // by a panic. Work that the handler had started may still try to answer
+)
+
+func (c *exchange) answer(resp kmsg.Response) {
+	if !c.state.CompareAndSwap(exchangeOpen, exchangeAnswered) && c.state.Load() == exchangeAborted {
+		return
+	}
+	c.h.metrics.bySlot[c.api.slot].Observe(time.Since(c.received).Seconds())
+	c.reply(resp)
 }

@@ -19,7 +19,13 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func newHandler(t testing.TB) (*Handler, *fakeCluster) {
 	f := newFakeCluster(t)
-	return NewHandler(Options{Cluster: f}), f
+	h := NewHandler(Options{Cluster: f})
+	t.Cleanup(func() {
+		if all := h.Panics(); all != nil {
+			t.Errorf("contained panics: %+v", all)
+		}
+	})
+	return h, f
 }
 
 func wantCode(t testing.TB, what string, got int16, want *kerr.Error) {
@@ -84,7 +90,7 @@ func TestUnknownVersionIsNotAnswered(t *testing.T) {
 		{Key: 999}, {Key: -1}, {Key: kmsg.Metadata.Int16(), Version: 14}, {Key: kmsg.Metadata.Int16(), Version: -1},
 	} {
 		replies := 0
-		h.Serve(t.Context(), &r, func(resp kmsg.Response) {
+		h.Serve(t.Context(), nil, &r, func(resp kmsg.Response) {
 			replies++
 			if resp != nil {
 				t.Errorf("key %d version %d answered by %T", r.Key, r.Version, resp)
@@ -150,7 +156,7 @@ func TestMetricsCountRequestsAndErrors(t *testing.T) {
 	req.Topics = append(req.Topics, topic)
 	roundTrip[*kmsg.MetadataResponse](t, h, req)
 	families, err := reg.Gather()
-	if err != nil || len(families) != 7 {
+	if err != nil || len(families) != 8 {
 		t.Fatalf("gathered %d families: %v", len(families), err)
 	}
 	for _, f := range families {
@@ -160,6 +166,7 @@ func TestMetricsCountRequestsAndErrors(t *testing.T) {
 				t.Errorf("errors: %v", m)
 			}
 		case "chronik_kafka_fetch_sessions", "chronik_kafka_fetch_sessions_evicted_total":
+		case "chronik_kafka_handler_panics_total":
 		case "chronik_kafka_request_seconds":
 			count := uint64(0)
 			for i := range m {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/recent"
 	"chronik/internal/server/wire"
 )
 
@@ -26,9 +27,8 @@ type latecomers struct {
 	log *slog.Logger
 
 	mu sync.Mutex
-	// newest has the newest connection that brought a kind of request of a producer. When it is full, it becomes
-	// earlier.
-	newest, earlier map[producerRequest]uint64
+	// newest has the newest connection that brought a kind of request of a producer.
+	newest recent.Map[producerRequest, uint64]
 }
 
 // producerRequest is a kind of request of one producer.
@@ -43,25 +43,15 @@ type producerRequest struct {
 
 var latecomersSeed = maphash.MakeSeed()
 
-// maxNewest bounds the memory of latecomers to a few megabytes.
-const maxNewest = 50_000
-
 // isLate reports whether the producer has sent a request of this kind over a newer connection.
 func (l *latecomers) isLate(r *wire.Request, id string, producer int64, epoch int16) bool {
 	k := producerRequest{r.Key, epoch, producer, maphash.String(latecomersSeed, id)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	newest, ok := l.newest[k]
-	if !ok {
-		newest = l.earlier[k]
-	}
-	if r.ConnNumber < newest {
+	if newest, _ := l.newest.Get(k); r.ConnNumber < newest {
 		return true
 	}
-	if !ok && len(l.newest) >= maxNewest || l.newest == nil {
-		l.newest, l.earlier = make(map[producerRequest]uint64), l.newest
-	}
-	l.newest[k] = r.ConnNumber
+	l.newest.Put(k, r.ConnNumber)
 	return false
 }
 

@@ -130,11 +130,10 @@ func TestDeadNodeLeavesAtOnceForSomeClients(t *testing.T) {
 		for _, node := range tc.dead {
 			f.down[node], f.lately[node] = true, true
 		}
-		conn := new(wire.Conn)
+		conn := new(wire.ConnState)
 		ask := func(req kmsg.Request) kmsg.Response {
 			r, replies := request(t, req), make(chan kmsg.Response, 1)
-			r.Conn = conn
-			h.Serve(t.Context(), r, func(resp kmsg.Response) { replies <- resp })
+			h.Serve(t.Context(), conn, r, func(resp kmsg.Response) { replies <- resp })
 			return decoded(t, req, <-replies)
 		}
 		hello := &kmsg.ApiVersionsRequest{}
@@ -230,7 +229,7 @@ func TestMetadataCreationWaitsForLeaders(t *testing.T) {
 		req.AllowAutoTopicCreation = true
 		done := make(chan kmsg.Response, 1)
 		began := time.Now()
-		go h.Serve(t.Context(), request(t, req), func(r kmsg.Response) { done <- r })
+		go h.Serve(t.Context(), nil, request(t, req), func(r kmsg.Response) { done <- r })
 		synctest.Wait()
 		for _, mp := range f.Image().Topic("late").Partitions {
 			f.parts[mp.RaftGroup].leading = true

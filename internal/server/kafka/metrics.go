@@ -9,6 +9,7 @@ import (
 type Metrics struct {
 	seconds *prometheus.HistogramVec
 	errors  *prometheus.CounterVec
+	panics  prometheus.Counter
 	// sessions and evicted are about fetch sessions.
 	sessions prometheus.Gauge
 	evicted  prometheus.Counter
@@ -33,6 +34,10 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 			Name: "chronik_kafka_errors_total",
 			Help: "Errors in responses, by API and Kafka's name of the error.",
 		}, []string{"api", "error"}),
+		panics: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "chronik_kafka_handler_panics_total",
+			Help: "Requests whose handler panicked. Each one closed its connection, and is a bug in Chronik.",
+		}),
 		sessions: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "chronik_kafka_fetch_sessions", Help: "Open incremental fetch sessions.",
 		}),
@@ -56,7 +61,7 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 	m.referrals.WithLabelValues("follower")
 	m.referrals.WithLabelValues("leader")
 	for _, c := range []prometheus.Collector{
-		m.seconds, m.errors, m.sessions, m.evicted, m.followerBytes, m.referrals, m.backlogDelay,
+		m.seconds, m.errors, m.panics, m.sessions, m.evicted, m.followerBytes, m.referrals, m.backlogDelay,
 	} {
 		if err := reg.Register(c); err != nil {
 			return nil, err

@@ -4,7 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/storage/partition"
 )
 
 // isMirrored reports whether a source still decides about the records of a partition.
@@ -27,18 +26,4 @@ func commitCode(img *metadata.Image, topic string, code int16) int16 {
 		return kerr.PolicyViolation.Code
 	}
 	return code
-}
-
-// gated is a partition that a mirror has created. Its writes may be refused, wait for the cutover, or go to the source.
-type gated struct {
-	Partition
-	mp *metadata.Partition
-	c  *produce
-}
-
-// Append implements Partition.
-func (g gated) Append(batch []byte, opt partition.AppendOptions, done func(partition.AppendResult)) {
-	if g.c.h.cluster.Mirrors().Append(g.mp, batch, opt, done) {
-		g.c.parked = true
-	}
 }

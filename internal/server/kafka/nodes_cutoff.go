@@ -37,24 +37,24 @@ type vainQuestions struct {
 }
 
 // noteRecords notes a request that writes or reads records.
-func noteRecords(r *wire.Request) {
+func noteRecords(conn *connState, r *wire.Request) {
 	key := kmsg.Key(r.Key)
-	if r.Conn == nil || !slices.Contains([]kmsg.Key{kmsg.Produce, kmsg.Fetch, kmsg.ShareFetch}, key) {
+	if !slices.Contains([]kmsg.Key{kmsg.Produce, kmsg.Fetch, kmsg.ShareFetch}, key) {
 		return
 	}
-	if v := &memoryOf(r).vain; !v.first.IsZero() {
+	if v := &conn.vain; !v.first.IsZero() {
 		v.records = r.Received
 	}
 }
 
 // sendAwayIfCutOff closes the connection after the response to r if its client has asked in vain for long enough.
 // leaderless is true if the response lacks a leader or a coordinator. While this node knows no leader of the
-// metadata, each answer may be out of date. Only the connection's reading goroutine calls it.
-func (n *nodes) sendAwayIfCutOff(r *wire.Request, leaderless bool) {
+// metadata, each answer may be out of date.
+func (n *nodes) sendAwayIfCutOff(conn *connState, r *wire.Request, leaderless bool) {
 	if r.Conn == nil || r.Client().Local {
 		return
 	}
-	v := &memoryOf(r).vain
+	v := &conn.vain
 	away := func(b *metadata.Broker) bool { return !n.alive(b.Node) }
 	if !slices.ContainsFunc(n.cluster.Image().JoinedBrokers(), away) {
 		*v = vainQuestions{}

@@ -3,7 +3,6 @@ package kafka
 import (
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/server/wire"
 )
 
 // Clients disagree on what the list of brokers should say about a node whose process has just ended:
@@ -23,8 +22,8 @@ func asksListedNodes(software string) bool {
 }
 
 // brokersFor returns the brokers for the response to a Metadata request.
-func (n *nodes) brokersFor(r *wire.Request, img *metadata.Image) []*metadata.Broker {
-	if memoryOf(r).asksListedNodes {
+func (n *nodes) brokersFor(conn *connState, img *metadata.Image) []*metadata.Broker {
+	if conn.asksListedNodes {
 		return namedBrokers(img, n.offered)
 	}
 	return namedBrokers(img, n.named)

@@ -56,13 +56,13 @@ type guard struct {
 }
 
 // Serve implements wire.Handler.
-func (g guard) Serve(ctx context.Context, r *wire.Request, reply func(kmsg.Response)) {
+func (g guard) Serve(ctx context.Context, conn *wire.ConnState, r *wire.Request, reply func(kmsg.Response)) {
 	if g.cluster.Standing(g.cluster.Self()) == Stalled && !r.Client().Local && g.needsCurrentImage(r.Body) {
 		r.Conn.Reset()
 		reply(nil)
 		return
 	}
-	g.Handler.Serve(ctx, r, reply)
+	g.Handler.Serve(ctx, conn, r, reply)
 }
 
 // needsCurrentImage reports whether a request changes the metadata, or an old Image would mislead its client. Requests

@@ -5,52 +5,59 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/schema/registry"
+	"chronik/internal/storage/partition"
 )
 
-// This file lets the nodes write dead letters by the rules that hold for producers. Permissions and quotas do not
-// count. Nor do the bounds of timestamps, because a node with a wrong date would then stop its queues.
-// Nor do the checks of single records, because a job often fails just because it is not valid.
+// This file lets the nodes write dead-letter records by the rules that hold for producers. Permissions and quotas do
+// not count. Nor do the bounds of timestamps, because a node with a wrong clock would then stop its queues. Nor do the
+// checks of single records, because a job often fails just because it is not valid.
+
+const (
+	ownWriteTimeout = 5 * time.Second
+	// ownWriteVersion is the version of Produce whose rules apply. It allows each codec.
+	ownWriteVersion = produceMaxZstdless + 1
+)
 
 // AppendBatch writes a batch to a partition that this node leads, and waits for its commit. After an error it may still
 // be written.
-func (h *Handler) AppendBatch(ctx context.Context, g ident.RaftGroupID, batch []byte) error {
-	answered := make(chan struct{})
-	c := &produce{
-		h: &h.produce, ctx: ctx, img: h.cluster.Image(), reply: func(kmsg.Response) { close(answered) },
-		req: &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: 5000}, resp: &kmsg.ProduceResponse{},
-	}
-	mp := c.img.Partition(g)
-	if mp == nil || c.img.Topic(mp.Topic) == nil {
+func (h *Handler) AppendBatch(ctx context.Context, g ident.RaftGroupID, records []byte) error {
+	w, img := &h.produce, h.cluster.Image()
+	mp := img.Partition(g)
+	if mp == nil || img.Topic(mp.Topic) == nil {
 		return kerr.UnknownTopicOrPartition
 	}
-	if err := c.refusal(); err != nil {
+	if err := w.checkDisk(); err != nil {
 		return err
 	}
-	t := c.img.Topic(mp.Topic)
-	rules := c.h.writeRules(t)
+	t := img.Topic(mp.Topic)
+	_, p, err := w.leader(t, mp.Partition)
+	if err != nil {
+		return err
+	}
+
+	rules := w.writeRules(t)
 	rules.TimestampAfterMs, rules.TimestampBeforeMs = math.MaxInt64, math.MaxInt64
-	rules.Validation, rules.DeliverAt = topicconfig.Validation{}, false
-	var answer kmsg.ProduceResponseTopicPartition
-	c.pending.Store(1)
-	c.partition(t, &rules, &kmsg.ProduceRequestTopicPartition{Partition: mp.Partition, Records: batch}, &answer)
-	c.done()
+	batch, err := rules.check(ownWriteVersion, records, nil)
+	if err != nil {
+		return err
+	}
+
+	result := make(chan error, 1)
+	b := &checkedBatch{batch, mp, p, rules.appendOptions(mp, -1, ownWriteTimeout)}
+	w.appendBatch(b, &rules, func(res partition.AppendResult) { result <- res.Err })
 	select {
-	case <-answered:
+	case err := <-result:
+		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if answer.ErrorMessage != nil {
-		return errors.New(*answer.ErrorMessage)
-	}
-	return kerr.ErrorForCode(answer.ErrorCode)
 }
 
 // CreateOnDemand creates a topic with the node's defaults and these settings, unless it exists.

@@ -19,3 +19,13 @@ func TestLettersOfANodeWithAWrongDateAreTaken(t *testing.T) {
 		t.Errorf("the topic has %d letters", n)
 	}
 }
+
+func TestDeadLetterThatIsExpiredOnArrival(t *testing.T) {
+	h, f := newHandler(t)
+	p := f.topic("dlq.work", 1, map[string]string{"retention.ms": "1"})[0]
+	g := f.Image().TopicPartition("dlq.work", 0).RaftGroup
+	testkit.NoErr(t, h.AppendBatch(t.Context(), g, batchOf(t, record.None, now()-1000)))
+	if n := p.HighWatermark(); n != 1 {
+		t.Errorf("the topic has %d records", n)
+	}
+}

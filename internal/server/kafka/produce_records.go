@@ -38,6 +38,7 @@ func (c *produce) checked(rules *writeRules, p Partition, records []byte) (recor
 		return rules.check(c.req.Version, records, nil)
 	}
 	in := &inspector{rules: *rules, large: c.h.inspections.large}
+	defer in.release() // after a panic
 	if rules.Validation.On() {
 		in.schemas = c.h.inspections.validator.Batch(&c.lookups, rules.topic.Name, rules.Validation)
 	}

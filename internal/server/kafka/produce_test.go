@@ -37,7 +37,7 @@ func TestProduceRepliesWhenTheLastPartitionAnswers(t *testing.T) {
 	parts[0].hold, parts[1].hold = true, true
 	req := produceOf("orders", -1, batchOf(t, record.None, now()), batchOf(t, record.None, now(), now()))
 	var got kmsg.Response
-	h.Serve(t.Context(), request(t, req), func(r kmsg.Response) { got = r })
+	h.Serve(t.Context(), nil, request(t, req), func(r kmsg.Response) { got = r })
 	parts[1].release()
 	if got != nil {
 		t.Fatal("replied before partition 0 answered")
@@ -63,7 +63,7 @@ func TestProducePassesOptionsOn(t *testing.T) {
 	parts := f.topic("orders", 1, map[string]string{"min.insync.replicas": "7"})
 	for _, acks := range []int16{0, 1, -1} {
 		replies := 0
-		h.Serve(t.Context(), request(t, produceOf("orders", acks, batchOf(t, record.None, now()))),
+		h.Serve(t.Context(), nil, request(t, produceOf("orders", acks, batchOf(t, record.None, now()))),
 			func(r kmsg.Response) {
 				replies++
 				if (r == nil) != (acks == 0) {

@@ -2,23 +2,17 @@ package kafka
 
 import (
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/coordinator/txn"
-	"chronik/internal/storage/partition"
-	"chronik/internal/storage/record"
 	"chronik/internal/storage/txnmarker"
 )
 
 // txnBatch is a checked batch of a transaction, on its way to its partition.
 type txnBatch struct {
-	record.Batch
+	checkedBatch
 	rules writeRules
-	group ident.RaftGroupID
-	p     Partition
-	opt   partition.AppendOptions
-	resp  *kmsg.ProduceResponseTopicPartition
+	slot  produceSlot
 }
 
 // Versions of Produce.
@@ -49,7 +43,7 @@ func (c *produce) appendTxn() {
 	for i := range c.inTxn {
 		b, known := &c.inTxn[i], false
 		if b.opt.TxnRef, known = b.p.TxnRef(b.ProducerID(), b.ProducerEpoch()); !known {
-			without = append(without, b.group)
+			without = append(without, b.mp.RaftGroup)
 		}
 	}
 	var t txnmarker.TxnRef
@@ -64,10 +58,10 @@ func (c *produce) appendTxn() {
 		}
 		if b.opt.TxnRef.IsZero() {
 			b.p.Refused(b.Bytes())
-			c.fail(b.resp, err)
+			c.fail(b.slot, err)
 			continue
 		}
-		c.append(b.Batch, &b.rules, b.p, b.opt, b.resp)
+		c.append(&b.checkedBatch, &b.rules, b.slot)
 	}
 }
 

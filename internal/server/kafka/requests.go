@@ -28,6 +28,7 @@ type produceRequests struct {
 	producers        *producerids.Limit // nil: there is none
 	wall, appendTime func() time.Time
 	expired          expiredBatches
+	retries          pendingRetries
 	// recompressions limits the batches that are compressed anew at the same time, and so their memory.
 	recompressions chan struct{}
 	inspections    inspections

@@ -148,11 +148,18 @@ func (a *access) ofCluster(c *acl.Client) int32 {
 func (a *access) topic(
 	r *wire.Request, img *metadata.Image, name string, id metadata.TopicID, byID bool,
 ) (*metadata.Topic, error) {
+	return a.cachedTopic(nil, r, img, name, id, byID)
+}
+
+// cachedTopic is topic with a cache of the decisions, which may be nil.
+func (a *access) cachedTopic(
+	cache *aclCache, r *wire.Request, img *metadata.Image, name string, id metadata.TopicID, byID bool,
+) (*metadata.Topic, error) {
 	t, err := findTopic(img, name, id, byID)
 	var refused error
 	switch {
 	case t != nil:
-		refused = a.authorizeTopic(r, t)
+		refused = a.authorizeTopic(cache, r, t)
 	case !byID:
 		refused = a.authorize(r, acl.Topic, name)
 	}

@@ -475,7 +475,7 @@ func TestFetchSessionBelongsToItsClient(t *testing.T) {
 		r, replies := request(t, req), make(chan kmsg.Response, 1)
 		r.Conn = conn
 		r.SetClient(c)
-		h.Serve(t.Context(), r, func(resp kmsg.Response) { replies <- resp })
+		h.Serve(t.Context(), nil, r, func(resp kmsg.Response) { replies <- resp })
 		return (<-replies).(*kmsg.FetchResponse)
 	}
 	id := send(owner, userClient, 0, 0).SessionID
@@ -498,12 +498,11 @@ func TestRememberedRights(t *testing.T) {
 	h, f := newHandler(t)
 	f.topic("orders", 1, nil)
 	f.secure(metadata.ACLOn)
-	conn := new(wire.Conn)
+	conn := new(wire.ConnState)
 	ask := func(c *acl.Client, req kmsg.Request) []*kerr.Error {
 		r, replies := request(t, req), make(chan kmsg.Response, 1)
-		r.Conn = conn
 		r.SetClient(c)
-		h.Serve(t.Context(), r, func(resp kmsg.Response) { replies <- resp })
+		h.Serve(t.Context(), conn, r, func(resp kmsg.Response) { replies <- resp })
 		return refusalsOf(<-replies)
 	}
 	fetch, offsets := fetchOf("orders", 0, 0), calls[kmsg.ListOffsets].req(7)

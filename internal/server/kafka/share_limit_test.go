@@ -60,7 +60,7 @@ func (m *sharer) sent() string {
 	req, answer := m.request(0), make(chan string, 1)
 	r := request(m.t, req)
 	r.SetClient(m.client)
-	m.h.Serve(m.conn, r, func(resp kmsg.Response) {
+	m.h.Serve(m.conn, nil, r, func(resp kmsg.Response) {
 		p := resp.(*kmsg.ShareFetchResponse).Topics[0].Partitions[0]
 		answer <- strings.Join(values(m.t, p.Records), " ")
 	})

@@ -23,16 +23,25 @@ func bounded(ctx context.Context, timeoutMillis int32) (context.Context, context
 // readCommitted is the isolation level of consumers that get only committed records.
 const readCommitted = 1
 
-// parallel runs the work, at most n pieces at the same time, and returns after the last one.
+// parallel runs the work, at most n pieces at the same time, and returns after the last one. A panic that can be
+// contained continues on the caller's goroutine.
 func parallel(work []func(), n int) {
 	if len(work) == 1 {
 		work[0]()
 		return
 	}
-	_ = task.Each(len(work), n, func(i int) error { // no function fails
+	err := task.Each(len(work), n, func(i int) (err error) {
+		defer func() {
+			if cause := recover(); cause != nil {
+				err = containOrCrash(cause)
+			}
+		}()
 		work[i]()
 		return nil
 	})
+	if err != nil {
+		panic(err)
+	}
 }
 
 // clientHost returns a member's address in the format of Kafka's tools.

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/recent"
 	"chronik/internal/server/wire"
 )
 
@@ -200,7 +201,7 @@ func TestLateRequests(t *testing.T) {
 		r := request(t, req)
 		r.ConnNumber = conn
 		replies := make(chan kmsg.Response, 1)
-		c.h.Serve(t.Context(), r, func(resp kmsg.Response) { replies <- resp })
+		c.h.Serve(t.Context(), nil, r, func(resp kmsg.Response) { replies <- resp })
 		return <-replies
 	}
 	c.add(3, 0)
@@ -224,15 +225,12 @@ func TestLatecomersForgetTheOldest(t *testing.T) {
 	ask := func(producer int64, conn uint64) bool {
 		return l.isLate(&wire.Request{Key: kmsg.EndTxn.Int16(), ConnNumber: conn}, "a", producer, 0)
 	}
-	for id := range int64(2 * maxNewest) {
+	for id := range int64(2 * recent.Kept) {
 		ask(id, 9)
 		ask(5, 9)
 	}
-	if !ask(5, 8) || !ask(2*maxNewest-1, 8) {
+	if !ask(5, 8) || !ask(2*recent.Kept-1, 8) {
 		t.Error("a producer that was just active is forgotten")
-	}
-	if len(l.newest)+len(l.earlier) > 2*maxNewest {
-		t.Errorf("%d and %d items", len(l.newest), len(l.earlier))
 	}
 	if l.isLate(&wire.Request{Key: kmsg.AddOffsetsToTxn.Int16(), ConnNumber: 8}, "a", 5, 0) {
 		t.Error("another kind of request is late, too")

@@ -3,11 +3,13 @@ package kafka
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
 )
 
@@ -26,10 +28,12 @@ func (h *produceRequests) writeRules(t *metadata.Topic) writeRules {
 	return r
 }
 
-// minISR is how many replicas must have a batch before acks=all is answered: the
-// topic's setting, and never more than there are replicas.
-func (r *writeRules) minISR(mp *metadata.Partition) int {
-	return max(1, min(r.MinInsyncReplicas, voters(mp)))
+// appendOptions returns the options of a write. acks=all waits for min.insync.replicas, and never for more replicas
+// than there are.
+func (r *writeRules) appendOptions(mp *metadata.Partition, acks int16, timeout time.Duration) partition.AppendOptions {
+	return partition.AppendOptions{
+		Acks: acks, Timeout: timeout, MinISR: max(1, min(r.MinInsyncReplicas, voters(mp))), RaftGroup: mp.RaftGroup,
+	}
 }
 
 // check validates the records of one partition and returns the batch to
@@ -92,28 +96,6 @@ func (r *writeRules) oneBatch(version int16, records []byte, in record.Inspector
 
 func (r *writeRules) validation() record.ValidateOptions {
 	return record.ValidateOptions{MaxBytes: r.MaxMessageBytes, RequireKeys: r.Compact, LogAppendTime: r.LogAppendTime}
-}
-
-// maxRecompressions is the number of batches that the node compresses anew at the same time. Each needs memory for its
-// records, at most 64 MiB, and for the new batch.
-const maxRecompressions = 8
-
-// recompressed calls use with a batch that check has accepted, or with its copy if the topic's compression.type is
-// another one. The copy is valid only inside use.
-func (h *produceRequests) recompressed(b record.Batch, r *writeRules, use func([]byte)) error {
-	codec, ok := record.CodecOf(r.Compression)
-	if !ok || codec == b.Codec() {
-		use(b.Bytes())
-		return nil
-	}
-	h.recompressions <- struct{}{}
-	defer func() { <-h.recompressions }()
-	anew, err := record.Recompress(b.Bytes(), codec, r.validation())
-	if err != nil {
-		return fmt.Errorf("topic %s: %w", r.topic.Name, err)
-	}
-	use(anew)
-	return nil
 }
 
 // checkHeader refuses batches that a client may not write.

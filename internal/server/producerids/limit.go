@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/recent"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/server/usage"
@@ -64,9 +65,9 @@ type Limit struct {
 
 	mu sync.Mutex
 	// judged lets a producer count once, however many partitions it writes to.
-	judged recent[int64, judgement]
+	judged recent.Map[int64, judgement]
 	// refused has the first batch of refused producers (rule 6).
-	refused  recent[place, position]
+	refused  recent.Map[place, position]
 	nextTurn time.Time
 	others   map[ident.NodeID]report
 }
@@ -132,7 +133,7 @@ func (l *Limit) decide(client usage.Client, topic string, p partition.NewProduce
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at := place{p.RaftGroup, p.ID}
-	if first, ok := l.refused.get(at); ok && first.epoch == p.Epoch && first.sequence < p.Sequence {
+	if first, ok := l.refused.Get(at); ok && first.epoch == p.Epoch && first.sequence < p.Sequence {
 		return Decision{Err: errOvertakes}
 	}
 	standing := l.judge(client, topic, p.ID)
@@ -145,11 +146,11 @@ func (l *Limit) decide(client usage.Client, topic string, p partition.NewProduce
 		}
 	}
 	if !admitted {
-		l.refused.put(at, position{p.Epoch, p.Sequence})
+		l.refused.Put(at, position{p.Epoch, p.Sequence})
 		l.clients.Record(client, topic, usage.Refused)
 		return Decision{Pause: maxPause, Err: errTooMany}
 	}
-	l.refused.remove(at)
+	l.refused.Delete(at)
 	outcome := usage.Admitted
 	if d.Pause > 0 {
 		outcome = usage.Slowed
@@ -160,10 +161,10 @@ func (l *Limit) decide(client usage.Client, topic string, p partition.NewProduce
 
 // judge returns the standing of a producer's client. A later flood of that client does not change a good one.
 func (l *Limit) judge(client usage.Client, topic string, id int64) usage.Standing {
-	j, ok := l.judged.get(id)
+	j, ok := l.judged.Get(id)
 	if !ok || j.standing == usage.Flooding && time.Since(j.at) > judgeAgain {
 		j = judgement{l.clients.Judge(client, topic), time.Now()}
-		l.judged.put(id, j)
+		l.judged.Put(id, j)
 	}
 	return j.standing
 }

@@ -23,16 +23,13 @@ func ask(l *Limit, client string, p partition.NewProducer, percent int64) Decisi
 func TestFloodThatDoesNotWaitIsRefused(t *testing.T) {
 	withLimit(t, func(t *testing.T, l *Limit) {
 		admitted := 0
-		for id := range int64(3 * keptRecent) {
+		for id := range int64(10_000) {
 			if ask(l, "careless", partition.NewProducer{ID: id}, 0).Err == nil {
 				admitted++
 			}
 		}
 		if want := floodBurst + int(maxPause/l.interval) + 1; admitted != want {
 			t.Errorf("%d admitted, want %d", admitted, want)
-		}
-		if n := len(l.refused.young) + len(l.refused.old); n > 2*keptRecent {
-			t.Errorf("%d notes", n)
 		}
 		if d := ask(l, "sound", partition.NewProducer{ID: 1e6}, 200); d != (Decision{}) {
 			t.Errorf("a sound client on a full node: %+v", d)

@@ -62,14 +62,14 @@ type call struct {
 }
 
 // Serve implements wire.Handler.
-func (m *Meter) Serve(ctx context.Context, req *wire.Request, reply func(kmsg.Response)) {
+func (m *Meter) Serve(ctx context.Context, conn *wire.ConnState, req *wire.Request, reply func(kmsg.Response)) {
 	c := m.calls.Get().(*call)
 	c.req, c.reply = req, reply
 	c.client = req.Conn.Observer.(*connection).clientOf(req)
 	if body, ok := req.Body.(*kmsg.ProduceRequest); ok {
 		c.offer(body)
 	}
-	m.Handler.Serve(ctx, req, c.callback)
+	m.Handler.Serve(ctx, conn, req, c.callback)
 }
 
 func (c *call) answered(resp kmsg.Response) {

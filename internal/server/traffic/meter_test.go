@@ -49,7 +49,9 @@ func withRig(t *testing.T, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) { test(t, newRig(1)) })
 }
 
-func (r *rig) Serve(_ context.Context, _ *wire.Request, reply func(kmsg.Response)) { reply(r.answer) }
+func (r *rig) Serve(_ context.Context, _ *wire.ConnState, _ *wire.Request, reply func(kmsg.Response)) {
+	reply(r.answer)
+}
 
 func (r *rig) create(topic string, id byte) {
 	r.apply(&metadata.CreateTopics{Topics: []metadata.NewTopic{
@@ -124,7 +126,7 @@ func (s *socket) request(body kmsg.Request) *wire.Request {
 
 func (s *socket) send(body kmsg.Request, answer kmsg.Response) *socket {
 	s.answer = answer
-	s.m.Serve(context.Background(), s.request(body), func(kmsg.Response) {})
+	s.m.Serve(context.Background(), nil, s.request(body), func(kmsg.Response) {})
 	return s
 }
 
@@ -364,7 +366,7 @@ func TestErrorCodes(t *testing.T) {
 func (s *socket) repeated(body kmsg.Request, answer kmsg.Response) func() {
 	s.send(body, answer)
 	req := s.request(body)
-	return func() { s.m.Serve(context.Background(), req, func(kmsg.Response) {}) }
+	return func() { s.m.Serve(context.Background(), nil, req, func(kmsg.Response) {}) }
 }
 
 // TestHotPath: the requests of a known client need neither memory nor the lock of the node.

@@ -39,8 +39,7 @@ type Conn struct {
 	// introduced: the reader has seen the first request. refused: a limit has no room for the connection.
 	introduced bool
 	refused    atomic.Bool
-	// Memory belongs to the handler, which uses it only in Serve, on the reading goroutine.
-	Memory any
+	state      ConnState
 	// Observer is set before the first request, if the server has Options.Observe.
 	Observer Observer
 
@@ -79,6 +78,14 @@ type Conn struct {
 	insecureClient atomic.Pointer[InsecureClient]
 }
 
+// ConnState is the part of a connection that only its reading goroutine may use. It has no lock. Handler.Serve gets it
+// as a parameter, and neither a Request nor a Conn leads to it, so work that outlives Serve cannot reach it.
+type ConnState struct {
+	conn *Conn
+	// Value belongs to the Handler.
+	Value any
+}
+
 // pending is a request in progress. It has a slot in its connection's queue.
 type pending struct {
 	c       *Conn
@@ -105,6 +112,7 @@ func newConn(s *Server, nc net.Conn, l *Listener) *Conn {
 	if tcp, ok := tcpOf(nc); ok && addrOf(nc.RemoteAddr()).IsLoopback() {
 		_ = tcp.SetWriteBuffer(loopbackBuffer) // without it, the connection is only slower
 	}
+	c.state.conn = c
 	c.hearing = s.hearingOf(l)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.readable, c.writable = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
@@ -440,7 +448,7 @@ func (c *Conn) serveOne() error {
 	}
 	c.srv.requests.Add(1)
 	c.note(req)
-	c.srv.opt.Handler.Serve(c.ctx, req, p.reply)
+	c.srv.opt.Handler.Serve(c.ctx, &c.state, req, p.reply)
 	return nil
 }
 

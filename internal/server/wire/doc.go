@@ -20,7 +20,7 @@
 // A connection has two goroutines. The reader takes a frame, reserves the next slot in the connection's queue, and
 // calls Handler.Serve on its own goroutine. The handler may answer at any time and from any goroutine; the answer waits
 // in its slot. The writer takes all answered slots at the head of the queue, encodes them into one buffer and writes
-// once. A request starts no goroutine.
+// once. A request starts no goroutine. The state of a connection without a lock is in ConnState, which only Serve gets.
 //
 // A request body aliases its frame; the frame belongs to the handler from Serve on. The handler of Produce releases it
 // (Request.Release) after it has copied every batch into its entry, and the frame is used for a later request. The

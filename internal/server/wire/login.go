@@ -111,9 +111,10 @@ func (c *Conn) admit(key int16) error {
 var errLoginEnded = errors.New("the login has ended")
 
 // BeginLogin begins a login. With bare, the client sends its tokens without a request header. It returns the mechanisms
-// that the client may use. Only the handler of SaslHandshake calls it, on the reader's goroutine.
-func (c *Conn) BeginLogin(mechanism string, bare bool) ([]string, error) {
-	if !c.login.required {
+// that the client may use.
+func (s *ConnState) BeginLogin(mechanism string, bare bool) ([]string, error) {
+	c := s.conn
+	if c == nil || !c.login.required {
 		return nil, ErrNoLogins
 	}
 	offered := c.srv.opt.Logins.Mechanisms(c.login.before)
@@ -126,10 +127,10 @@ func (c *Conn) BeginLogin(mechanism string, bare bool) ([]string, error) {
 }
 
 // NextToken continues the login with the client's next token. After the last one, rest is the time until the client
-// must log in again; 0 if it need not. After an error, the connection ends as soon as the answer is written. Only the
-// handler of SaslAuthenticate calls it, on the reader's goroutine.
-func (c *Conn) NextToken(token []byte) (answer []byte, rest time.Duration, err error) {
-	if !c.login.required {
+// must log in again; 0 if it need not. After an error, the connection ends as soon as the answer is written.
+func (s *ConnState) NextToken(token []byte) (answer []byte, rest time.Duration, err error) {
+	c := s.conn
+	if c == nil || !c.login.required {
 		return nil, 0, ErrNoLogins
 	}
 	if c.login.current == nil {
@@ -212,7 +213,7 @@ func (c *Conn) serveToken() error {
 	if err != nil {
 		return err
 	}
-	answer, _, err := c.NextToken(token)
+	answer, _, err := c.state.NextToken(token)
 	if err != nil {
 		return err // the connection is draining: this form has no errors
 	}

@@ -65,13 +65,13 @@ func loginHandler(_ context.Context, req *Request, reply func(kmsg.Response)) {
 	case *kmsg.SASLHandshakeRequest:
 		resp := body.ResponseKind().(*kmsg.SASLHandshakeResponse)
 		var err error
-		if resp.SupportedMechanisms, err = req.Conn.BeginLogin(body.Mechanism, body.Version == 0); err != nil {
+		if resp.SupportedMechanisms, err = req.Conn.state.BeginLogin(body.Mechanism, body.Version == 0); err != nil {
 			resp.ErrorCode = 33
 		}
 		reply(resp)
 	case *kmsg.SASLAuthenticateRequest:
 		resp := body.ResponseKind().(*kmsg.SASLAuthenticateResponse)
-		answer, rest, err := req.Conn.NextToken(body.SASLAuthBytes)
+		answer, rest, err := req.Conn.state.NextToken(body.SASLAuthBytes)
 		resp.SASLAuthBytes, resp.SessionLifetimeMillis = answer, rest.Milliseconds()
 		if err != nil {
 			resp.ErrorCode, resp.ErrorMessage = 58, kmsg.StringPtr(err.Error())

@@ -23,7 +23,7 @@ type testHandler struct {
 	serve func(ctx context.Context, req *Request, reply func(kmsg.Response))
 }
 
-func (h *testHandler) Serve(ctx context.Context, req *Request, reply func(kmsg.Response)) {
+func (h *testHandler) Serve(ctx context.Context, _ *ConnState, req *Request, reply func(kmsg.Response)) {
 	h.serve(ctx, req, reply)
 }
 

@@ -47,8 +47,8 @@ type Handler interface {
 	// Serve is called on the connection's reading goroutine, in arrival order. It must call reply exactly once, now or
 	// later, from any goroutine; nil means that no response is sent (acks=0). While Serve blocks, the connection's next
 	// request waits. Responses leave in request order. ctx ends with the connection. req.Body's byte slices alias the
-	// frame, which is the handler's until it calls req.Release.
-	Serve(ctx context.Context, req *Request, reply func(kmsg.Response))
+	// frame, which is the handler's until it calls req.Release. conn is valid only until Serve returns.
+	Serve(ctx context.Context, conn *ConnState, req *Request, reply func(kmsg.Response))
 	// Versions returns the versions of a key that are served. Requests of other versions never reach Serve: ApiVersions
 	// is answered with error 35 and its own range, any other request closes the connection.
 	Versions(key int16) (minVersion, maxVersion int16, ok bool)

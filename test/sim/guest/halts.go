@@ -27,6 +27,9 @@ func (h halts) Handle(ctx context.Context, r slog.Record) error {
 		}
 		h.n.lostReplica(h.disk, reason)
 	}
+	if strings.HasPrefix(r.Message, "handler panic") {
+		h.n.w.fail("no request makes a handler panic", "node %d: %s", h.n.id, r.Message)
+	}
 	if strings.HasPrefix(r.Message, "replica has missed passes of compaction") {
 		h.n.w.count("replicas seen halted behind compaction", 1)
 	}

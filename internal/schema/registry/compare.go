@@ -61,7 +61,7 @@ func (c *call) compare(d *draft, v *version, direction string, lenient bool) (re
 			reasons = append(reasons, fmt.Sprintf(format, v.number, reason))
 		}
 	}
-	err = c.working.do(c.ctx, func() {
+	err = c.compute(func() {
 		if direction != "FORWARD" {
 			add("the new schema cannot read data of version %d: %s", d.parsed.Reads(old, lenient))
 		}

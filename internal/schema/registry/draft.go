@@ -129,7 +129,7 @@ func (c *call) matchForm(d *draft, form *definition, s *snapshot, versions []*ve
 		}
 	}
 	normalize := c.flag("normalize") || string(s.effective()["normalize"]) == "true"
-	if err = c.working.do(c.ctx, func() { stored = canonical(*form, d.parsed, normalize) }); err != nil {
+	if err = c.compute(func() { stored = canonical(*form, d.parsed, normalize) }); err != nil {
 		return nil, nil, err
 	}
 	v, err = c.find(versions, stored, d.parsed, normalize)

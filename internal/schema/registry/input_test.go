@@ -183,3 +183,12 @@ func TestDryRun(t *testing.T) { // rule G19
 		}
 	})
 }
+
+func TestPanicOfAParserFailsOnlyItsRequest(t *testing.T) {
+	runScene(t, func(s *scene) {
+		s.r.opt.Parse = func(*schema.Source) (schema.Schema, error) { panic("a bug") }
+		s.expect(post("a", `"int"`), "50001 a bug in Chronik")
+		s.r.opt.Parse = formats.Parse
+		s.expect(post("a", `"int"`), id(1))
+	})
+}

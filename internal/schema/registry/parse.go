@@ -2,6 +2,8 @@ package registry
 
 import (
 	"cmp"
+	"fmt"
+	"runtime/debug"
 	"slices"
 
 	"chronik/internal/schema"
@@ -75,7 +77,7 @@ func (c *call) parse(subject string, d *definition) (parsed schema.Schema, size 
 		return nil, 0, err
 	}
 	var invalid error
-	err = c.working.do(c.ctx, func() { parsed, invalid = c.opt.Parse(src) })
+	err = c.compute(func() { parsed, invalid = c.opt.Parse(src) })
 	if invalid != nil {
 		err = invalidSchema.Errorf("Invalid schema of the type %s: %v", src.Format, invalid)
 	}
@@ -142,7 +144,7 @@ func (c *call) formsOf(v *version) (*forms, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = c.working.do(c.ctx, func() {
+	err = c.compute(func() {
 		d := *stored.withNumber(0)
 		f := &forms{
 			canonical: canonical(d, parsed, false).hash(), normalized: canonical(d, parsed, true).hash(),
@@ -180,7 +182,7 @@ func (c *call) find(versions []*version, d *definition, parsed schema.Schema, no
 	d = d.withNumber(0)
 	h := d.hash()
 	var sorted, withMaps hash
-	err := c.working.do(c.ctx, func() {
+	err := c.compute(func() {
 		sorted, withMaps = canonical(*d, parsed, true).hash(), hashWithMaps(*d, parsed)
 	})
 	if err != nil {
@@ -206,4 +208,17 @@ func (c *call) find(versions []*version, d *definition, parsed schema.Schema, no
 		}
 	}
 	return similar, nil
+}
+
+// compute runs work on users' schemas, such as parsing or comparing them. Parsed schemas are immutable, so a panic in
+// it fails only the request. Otherwise a request that another node has forwarded would stop each leader in turn.
+func (c *call) compute(work func()) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			c.opt.Log.Error("handler panic: the registry's request fails", "panic", fmt.Sprint(cause),
+				"stack", string(debug.Stack()))
+			err = notStored.Errorf("this schema has met a bug in Chronik; the log of the registry's leader has the stack")
+		}
+	}()
+	return c.working.do(c.ctx, work)
 }

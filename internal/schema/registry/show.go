@@ -46,7 +46,7 @@ func (c *call) shownAs(v *version, format string) (*versionAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r, c.working.do(c.ctx, func() { r.Schema = printer(parsed) })
+	return r, c.compute(func() { r.Schema = printer(parsed) })
 }
 
 // printerOf returns nil if a format leaves the stored text as it is. That includes the formats of other types of

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -201,7 +202,7 @@ func newGuarded(opt Options, connections int) *Server {
 			ReadHeaderTimeout: 5 * time.Second,
 			MaxHeaderBytes:    64 << 10,
 			IdleTimeout:       time.Minute,
-			ErrorLog:          slog.NewLogLogger(opt.Log.Handler(), slog.LevelDebug),
+			ErrorLog:          log.New(httpErrors{opt.Log}, "", 0),
 		},
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
 )
 
@@ -156,7 +157,7 @@ func (x *takeover) consume(want ...string) {
 	if !slices.Equal(got, want) {
 		x.t.Fatalf("the consumer has got %q, want %q", got, want)
 	}
-	must(x.t, client.CommitUncommittedOffsets(ctx))
+	must(x.t, inproc.CommitPolled(ctx, client))
 }
 
 func TestOffsetsFollowTheSource(t *testing.T) {

@@ -22,20 +22,19 @@ import (
 func (s *site) pipeline() func(value string, open ...func()) {
 	s.create("in")
 	s.create("out")
-	session := testkit.Must(kgo.NewGroupTransactSession(append(s.cl.Opts(), kgo.TransactionalID("copier"),
-		kgo.TransactionTimeout(10*time.Minute), kgo.ConsumerGroup("copier"), kgo.ConsumeTopics("in"))...))
-	s.t.Cleanup(session.Close)
+	member := s.Client(kgo.ConsumerGroup("copier"), kgo.ConsumeTopics("in"), kgo.DisableAutoCommit())
+	producer := s.Client(kgo.TransactionalID("copier"), kgo.TransactionTimeout(10*time.Minute),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	return func(value string, open ...func()) {
 		s.produce(s.cl, "in", value)
-		testkit.NoErr(s.t, session.PollFetches(s.ctx).Err())
-		testkit.NoErr(s.t, session.Begin())
-		s.produce(session.Client(), "out", value)
+		testkit.NoErr(s.t, member.PollFetches(s.ctx).Err())
+		testkit.NoErr(s.t, producer.BeginTransaction())
+		s.produce(producer, "out", value)
 		for _, do := range open {
 			do()
 		}
-		if !testkit.Must(session.End(s.ctx, kgo.TryCommit)) {
-			s.t.Fatal("the transaction is aborted")
-		}
+		testkit.NoErr(s.t, inproc.CommitPolledInTxn(s.ctx, member, producer))
+		testkit.NoErr(s.t, producer.EndTransaction(s.ctx, kgo.TryCommit))
 		time.Sleep(time.Second)
 	}
 }

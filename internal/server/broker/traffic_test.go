@@ -61,7 +61,8 @@ func TestListOfClients(t *testing.T) {
 			return k.Errors.Total > 0 && k.BytesIn.Total == 0
 		})
 
-		billing := c.client(1, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("t"), kgo.ClientID("billing"))
+		billing := c.client(1, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("t"), kgo.ClientID("billing"),
+			kgo.DisableAutoCommit())
 		testkit.NoErr(t, billing.PollFetches(t.Context()).Err())
 		billing.Close()
 		c.awaitClient("topic=t&group=billing", func(k adminapi.KafkaClient) bool { return k.BytesOut.Total > 0 })

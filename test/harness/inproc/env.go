@@ -33,7 +33,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/testkit"
@@ -64,10 +63,13 @@ func (r *Env) virtual() bool { return r.Net != nil }
 var bubble sync.Mutex
 
 // Run runs a test in virtual time. Afterwards it stops everything, and prints the nodes' logs if the test failed.
+// If virtual time freezes, Run prints the stacks and ends the process, because nothing can end the bubble.
 func Run(t *testing.T, start StartFunc, test func(r *Env)) {
 	t.Helper()
 	bubble.Lock()
 	defer bubble.Unlock()
+	defer watchClock(watchInterval, func(diagnosis string) { panic(t.Name() + ": " + diagnosis) })()
+
 	// The coders of zstd have channels, which must not pass from one bubble to the next. So the shared encoder is made
 	// outside, and two collections at the end empty the pools of decoders.
 	_, _ = record.Compress(nil, []byte{0}, record.Zstd)
@@ -165,28 +167,6 @@ func (r *Env) Kafka(name string, opt kafkamodel.Options) *kafkamodel.Cluster {
 	k := kafkamodel.Start(r.T, name, r.Net.Host(name).Listen, opt)
 	r.T.Cleanup(k.Close)
 	return k
-}
-
-// Client returns a franz-go client for any cluster on the network. It is closed when the test ends.
-func (r *Env) Client(seeds []string, opts ...kgo.Opt) *kgo.Client {
-	r.T.Helper()
-	all := []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.DisableClientMetrics(), kgo.WithDecompressor(decompressor{})}
-	if r.virtual() {
-		all = append(all, kgo.Dialer(r.dial))
-	}
-	client, err := kgo.NewClient(append(all, opts...)...)
-	if err != nil {
-		r.T.Fatal(err)
-	}
-	r.T.Cleanup(client.Close)
-	return client
-}
-
-// decompressor replaces that of franz-go, whose finalizer closes a channel from outside the bubble, which is fatal.
-type decompressor struct{}
-
-func (decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	return record.Decompress(nil, src, record.Codec(codec), record.DefaultMaxDecompressed)
 }
 
 // Conn is a connection for raw requests. It has no login and repeats nothing.

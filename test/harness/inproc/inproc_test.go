@@ -1,16 +1,19 @@
 package inproc_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
@@ -93,6 +96,79 @@ func TestClusterOutlivesANode(t *testing.T) {
 		err = site.Post(leader, "/v1/nothing", nil)
 		if status, ok := errors.AsType[*inproc.StatusError](err); !ok || status.Status < http.StatusBadRequest {
 			t.Fatalf("got %v for an unknown route", err)
+		}
+	})
+}
+
+// newOrders returns a cluster with a topic whose six partitions have leaders on all nodes.
+func newOrders(r *inproc.Env) *inproc.Cluster {
+	site := r.Cluster("site", 3, nil)
+	_, err := kadm.NewClient(site.Client()).CreateTopic(r.T.Context(), 6, 3, nil, "orders")
+	must(r.T, err)
+	time.Sleep(time.Minute)
+	return site
+}
+
+func produceToAll(ctx context.Context, client *kgo.Client) error {
+	var records []*kgo.Record
+	for p := range int32(6) {
+		records = append(records, &kgo.Record{Topic: "orders", Partition: p})
+	}
+	return client.ProduceSync(ctx, records...).FirstErr()
+}
+
+// The senders for all nodes need the producer id, which takes time while the metadata has no leader.
+func TestNewProducerDoesNotFreezeTheClock(t *testing.T) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		site := newOrders(r)
+		for id := 1; id <= 3; id++ { // one of them leads the metadata
+			site.Crash(id)
+			must(r.T, produceToAll(r.T.Context(), site.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))))
+			site.Start(id)
+			site.AwaitReady()
+		}
+	})
+}
+
+func TestRecordsExpireWithoutAProducerID(t *testing.T) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		t, site := r.T, newOrders(r)
+		site.Crash(1, 2, 3)
+		site.Start(1)
+		client := site.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+
+		var producers sync.WaitGroup
+		for _, limit := range []time.Duration{time.Second, time.Minute} {
+			producers.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), limit)
+				defer cancel()
+				if err := produceToAll(ctx, client); !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("got %v without a majority", err)
+				}
+			})
+		}
+		producers.Wait()
+
+		site.Start(2, 3)
+		must(t, produceToAll(t.Context(), client))
+	})
+}
+
+func TestCommitPolled(t *testing.T) {
+	inproc.Run(t, testnode.Start, func(r *inproc.Env) {
+		t, site := r.T, r.Cluster("site", 1, nil)
+		ctx, producer := t.Context(), site.Client(kgo.AllowAutoTopicCreation())
+		written, err := producer.ProduceSync(ctx, &kgo.Record{Topic: "orders"}).First()
+		must(t, err)
+
+		member := site.Client(kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
+		must(t, member.PollFetches(ctx).Err())
+		must(t, inproc.CommitPolled(ctx, member))
+
+		offsets, err := kadm.NewClient(producer).FetchOffsets(ctx, "billing")
+		must(t, err)
+		if got, _ := offsets.Lookup("orders", written.Partition); got.At != 1 {
+			t.Errorf("the group is at %+v", got)
 		}
 	})
 }

@@ -349,8 +349,9 @@ func TestOrdinaryGroupsWithTheNameOfNotes(t *testing.T) {
 	withQueue(t, 1, func(t *testing.T, q *queue) {
 		ctx := t.Context()
 		q.fail(2)
-		consumer := q.Client(kgo.ConsumerGroup(notes), kgo.ConsumeTopics("dlq.jobs"))
-		testkit.NoErr(t, consumer.CommitRecords(ctx, consumer.PollFetches(ctx).Records()...))
+		consumer := q.Client(kgo.ConsumerGroup(notes), kgo.ConsumeTopics("dlq.jobs"), kgo.DisableAutoCommit())
+		testkit.NoErr(t, consumer.PollFetches(ctx).Err())
+		testkit.NoErr(t, inproc.CommitPolled(ctx, consumer))
 		consumer.Close()
 		for _, group := range []string{notes, "mails.retried"} {
 			testkit.NoErr(t, q.adm.CommitAllOffsets(ctx, group, kadm.OffsetsList{{Topic: "dlq.jobs"}}.Offsets()))

@@ -107,7 +107,8 @@ func TestGroupsGoOnInTheClone(t *testing.T) {
 		must(t, err)
 		topics := kgo.ConsumeTopics("test")
 		members := map[int64]*kgo.Client{
-			7: s.Client(kgo.ConsumerGroup("billing"), topics, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd())),
+			7: s.Client(kgo.ConsumerGroup("billing"), topics, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()),
+				kgo.DisableAutoCommit()),
 			4: s.Client(kgo.ShareGroup("jobs"), topics),
 		}
 		time.Sleep(5 * time.Second)

@@ -13,6 +13,8 @@ type ExtendedTopic struct {
 	Topic      string `json:"topic"`
 	Partitions int32  `json:"partitions"`
 	DryRun     bool   `json:"dry_run"`
+	// JobWarnings has sentences about the ordered jobs that new ones can overtake. Only a dry run looks for them.
+	JobWarnings []string `json:"job_warnings,omitempty"`
 }
 
 // AlteredTopic has the changed settings of a topic.
@@ -33,6 +35,9 @@ type AlteredGroup struct {
 type Altered struct {
 	Configs []ConfigChange `json:"configs"`
 	DryRun  bool           `json:"dry_run"`
+	// JobWarnings has sentences about the unfinished jobs of share groups that the change delivers early or out of
+	// order, or deletes. Only a dry run looks for them.
+	JobWarnings []string `json:"job_warnings,omitempty"`
 }
 
 // ConfigChange is the change of one setting.

@@ -49,6 +49,7 @@ func (p *plan) planTopics(ctx context.Context) error {
 		}
 	}
 	t.addAmounts(ctx, defaults.changes)
+	t.warnOfOvertaking(ctx)
 	alter := p.alter(kmsg.ConfigResourceTypeTopic)
 	p.steps = slices.Concat(p.steps, t.early.steps(alter), defaults.steps(p.alter(kmsg.ConfigResourceTypeBroker)),
 		t.late.steps(alter), t.created.steps(p.cluster.CreateTopics), t.grown.steps(p.cluster.AddPartitions))
@@ -83,6 +84,11 @@ func (p *plan) compareSettings(
 		}
 	}
 	c.compare(have, next)
+	for _, name := range slices.Sorted(maps.Keys(a.Values)) {
+		if text := kind.ineffective(name, next); text != "" {
+			p.note("%s: %s", c.title(), text)
+		}
+	}
 	return a, next
 }
 
@@ -322,15 +328,18 @@ func (p *plan) planGroups(ctx context.Context) error {
 		return err
 	}
 	var b batch[operate.Alteration]
+	settings := map[string]operate.GroupChange{}
 	for _, g := range groups {
 		c := &change{Action: actionChange, Kind: "group", Name: g.name, line: g.line}
 		if !p.mistakes.check(g.line, layers[g.name].Err) {
 			continue
 		}
-		if a, _ := p.compareSettings(c, groupSettings, layers[g.name].Own, g.settings); len(a.Values) > 0 {
+		if a, next := p.compareSettings(c, groupSettings, layers[g.name].Own, g.settings); len(a.Values) > 0 {
 			b.add(c, a, 0)
+			settings[g.name] = layers[g.name].GroupChange(next)
 		}
 	}
+	p.warnOfGroupChanges(ctx, b.changes, settings)
 	p.steps = append(p.steps, b.steps(p.alter(kmsg.ConfigResourceTypeGroupConfig))...)
 	return nil
 }

@@ -51,6 +51,17 @@ func settingKinds() (topics, cluster, groups *settingKind) {
 	return topics, cluster, groups
 }
 
+// ineffective returns a warning if a setting has no effect among these values, or "".
+func (k *settingKind) ineffective(name string, values map[string]string) string {
+	switch k {
+	case topicSettings:
+		return operate.IneffectiveTopicSetting(name, values)
+	case groupSettings:
+		return operate.IneffectiveGroupSetting(name, values)
+	}
+	return ""
+}
+
 // readSettings adds the settings of a mapping, which may be nil, in the form that is stored.
 func (r *fileReader) readSettings(n *yaml.Node, kind *settingKind, into map[string]string) {
 	for _, p := range r.pairs(n, "settings") {

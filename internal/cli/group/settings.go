@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
@@ -45,40 +46,84 @@ func newSettings(b *connect.Bootstrap) *cobra.Command {
 	return c
 }
 
+const alterLong = "Change the settings of a group.\n\n" + groupSettingsText + "\n\n" +
+	"If the change delivers unfinished jobs of a share group early or out of order, or discards them, the command " +
+	"warns and counts them. At a terminal it then asks first."
+
+// groupChange has the flags of 'chronik group alter'.
+type groupChange struct {
+	set, del []string
+	dryRun   bool
+	out      ui.Result
+	consent  ui.Consent
+}
+
 func newAlter(b *connect.Bootstrap) *cobra.Command {
-	var set, del []string
-	var out ui.Result
+	var f groupChange
 	c := &cobra.Command{
-		Use: "alter GROUP", Short: "change the settings of a group", Args: cobra.ExactArgs(1),
-		Long: "Change the settings of a group.\n\n" + groupSettingsText,
-		RunE: func(c *cobra.Command, args []string) error {
-			group := args[0]
-			changes, err := ui.ConfigChanges(set, del)
-			if err != nil {
-				return err
-			}
-			if len(changes) == 0 {
-				return ui.Usagef("nothing to alter: give --config or --delete-config")
-			}
-			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				done, err := cl.AlterGroup(ctx, group, changes, false)
-				if err != nil {
-					return err
-				}
-				if warning := done[0].Warning; warning != "" {
-					ui.Warn(c.ErrOrStderr(), warning)
-				}
-				noteEffects(ctx, c.ErrOrStderr(), cl, group, changes)
-				value := map[string]any{"group": group, "altered": true, "configs": done}
-				return out.Print(c.OutOrStdout(), value, "altered %s", group)
-			})
-		},
+		Use: "alter GROUP", Short: "change the settings of a group", Long: alterLong, Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error { return f.run(c, b, args[0]) },
 	}
-	out.Register(c)
-	c.Flags().StringArrayVar(&set, "config", nil,
+	f.out.Register(c)
+	f.consent.Register(c)
+	c.Flags().StringArrayVar(&f.set, "config", nil,
 		"set this setting, key=value, repeatable; a time may be written as share.record.lock.duration.ms=1m")
-	c.Flags().StringArrayVar(&del, "delete-config", nil, "return this setting to its default, repeatable")
+	c.Flags().StringArrayVar(&f.del, "delete-config", nil, "return this setting to its default, repeatable")
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the new values and the warnings, and change nothing")
 	return c
+}
+
+func (f *groupChange) run(c *cobra.Command, b *connect.Bootstrap, group string) error {
+	changes, err := ui.ConfigChanges(f.set, f.del)
+	if err != nil {
+		return err
+	}
+	if len(changes) == 0 {
+		return ui.Usagef("nothing to alter: give --config or --delete-config")
+	}
+
+	var would api.Altered
+	err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
+		if would.Configs, err = cl.AlterGroup(ctx, group, changes, true); err == nil {
+			would.JobWarnings, err = cl.GroupWarnings(ctx, group, would.Configs)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	ui.Warn(c.ErrOrStderr(), would.JobWarnings...)
+	if f.dryRun {
+		return f.printPreview(c, group, &would)
+	}
+	if len(would.JobWarnings) > 0 {
+		if err := f.consent.Get(c, "alter "+group+" despite these warnings"); err != nil {
+			return err
+		}
+	}
+
+	return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+		done, err := cl.AlterGroup(ctx, group, changes, false)
+		if err != nil {
+			return err
+		}
+		ui.Warn(c.ErrOrStderr(), operate.SettingWarnings(done)...)
+		noteEffects(ctx, c.ErrOrStderr(), cl, group, changes)
+		value := map[string]any{"group": group, "altered": true, "configs": done}
+		return f.out.Print(c.OutOrStdout(), value, "altered %s", group)
+	})
+}
+
+func (f *groupChange) printPreview(c *cobra.Command, group string, would *api.Altered) error {
+	ui.Warn(c.ErrOrStderr(), operate.SettingWarnings(would.Configs)...)
+	lines := []string{"would alter " + group}
+	for _, one := range would.Configs {
+		lines = append(lines, fmt.Sprintf("  %s: %s -> %s", one.Name, one.Before, one.After))
+	}
+	value := map[string]any{
+		"group": group, "altered": false, "dry_run": true, "configs": would.Configs, "job_warnings": would.JobWarnings,
+	}
+	return f.out.Print(c.OutOrStdout(), value, "%s", strings.Join(lines, "\n"))
 }
 
 // noteEffects tells of changes that may not do what the user expects.

@@ -19,8 +19,9 @@ import (
 
 const alterLong = "Change the settings of a topic, add partitions, or change the number of replicas.\n\n" +
 	"With `--replication-factor`, the command waits until every partition has that many replicas.\n\n" +
-	"If new settings remove records, the command warns and estimates their number. At a terminal it then asks " +
-	"first, and also before it adds partitions."
+	"If new settings remove records, the command warns and estimates their number. It also warns if the " +
+	"change deletes unfinished jobs of share groups, or delivers them early or out of order. At a terminal it then " +
+	"asks first, and also before it adds partitions."
 
 // topicChange has the flags of 'chronik topic alter'.
 type topicChange struct {
@@ -120,14 +121,17 @@ func (f *topicChange) preview(
 			if would.Configs, err = cl.AlterTopic(ctx, topic, changes, true); err != nil {
 				return err
 			}
-			if would.Losses, err = cl.TopicLosses(ctx, topic, would.Configs); err != nil {
+			if would.Losses, would.JobWarnings, err = cl.TopicLosses(ctx, topic, would.Configs); err != nil {
 				return err
 			}
+			ui.Warn(c.ErrOrStderr(), operate.SettingWarnings(would.Configs)...)
 			ui.Warn(c.ErrOrStderr(), would.Losses...)
 		}
 		if f.partitions > 0 {
 			ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, false, topic)...)
+			would.JobWarnings = append(would.JobWarnings, cl.PartitionWarnings(ctx, topic)[topic]...)
 		}
+		ui.Warn(c.ErrOrStderr(), would.JobWarnings...)
 		if f.partitions > 0 && f.wait.Dry {
 			return cl.CheckPartitions(ctx, topic, f.partitions)
 		}
@@ -145,6 +149,9 @@ func (f *topicChange) confirm(c *cobra.Command, would *api.AlteredTopic) error {
 	if len(would.Losses) > 0 {
 		steps = append(steps, "let "+would.Topic+" lose these records")
 	}
+	if len(steps) == 0 && len(would.JobWarnings) > 0 {
+		steps = append(steps, "alter "+would.Topic+" despite these warnings")
+	}
 	if len(steps) == 0 {
 		return nil
 	}
@@ -155,6 +162,7 @@ func (f *topicChange) confirm(c *cobra.Command, would *api.AlteredTopic) error {
 func (f *topicChange) printPreview(c *cobra.Command, b *connect.Bootstrap, would *api.AlteredTopic) error {
 	value := map[string]any{
 		"topic": would.Topic, "altered": false, "dry_run": true, "configs": would.Configs, "losses": would.Losses,
+		"job_warnings": would.JobWarnings,
 	}
 	lines := []string{"would alter " + would.Topic}
 	for _, one := range would.Configs {

@@ -33,6 +33,7 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 				return ui.Usagef("--replication-factor %d: want 1 or higher", rf)
 			}
 			ui.Warn(c.ErrOrStderr(), operate.ReplicaWarnings(int(rf))...)
+			ui.Warn(c.ErrOrStderr(), operate.NewTopicWarnings(kv)...)
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				create := cl.CreateTopic
 				if dry {

@@ -117,5 +117,10 @@ func (c *Cluster) AlterGroup(
 			out[0].Warning = string(detailOf(&r.UnknownTags))
 		}
 	}
+	values := withChanges(layers[group].Own, out)
+	for i := range out {
+		warnings := []string{out[i].Warning, IneffectiveGroupSetting(out[i].Name, values)}
+		out[i].Warning = strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; ")
+	}
 	return out, nil
 }

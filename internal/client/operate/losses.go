@@ -17,11 +17,14 @@ import (
 	"chronik/internal/cluster/topicconfig"
 )
 
-// This file tells which records a change of settings removes. It needs only Kafka's requests, so it also works with
-// nodes of older releases.
+// This file tells which records a change of settings removes, and losses_jobs.go what it does to the jobs of queues.
+// Both need only Kafka's requests, so they also work with nodes of older releases.
 
 // SettingsChange has the values of a topic before and after a change.
-type SettingsChange struct{ Before, After topicconfig.Values }
+type SettingsChange struct {
+	Before, After  topicconfig.Values
+	AddsPartitions bool
+}
 
 func (s SettingsChange) lowers(from, to int64) bool {
 	unlimited := !s.Before.Delete || from < 0
@@ -110,28 +113,47 @@ func (l *Loss) Text() string {
 	return fmt.Sprintf("this removes %s of %d records at once", amount, l.Records)
 }
 
-// TopicLosses returns sentences about the records that changes of AlterTopic would remove; none if all stay.
-func (c *Cluster) TopicLosses(ctx context.Context, topic string, changes []api.ConfigChange) ([]string, error) {
-	configs, err := c.topicConfigs(ctx, topic)
+// TopicLosses returns sentences about the records that changes of AlterTopic would remove, and warnings about the
+// unfinished jobs that they would harm.
+func (c *Cluster) TopicLosses(
+	ctx context.Context, topic string, changes []api.ConfigChange,
+) (lost, jobWarnings []string, _ error) {
+	values, err := c.topicValues(ctx, topic)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	s := SettingsChange{
+		Before: topicconfig.Effective(nil, nil, values),
+		After:  topicconfig.Effective(nil, nil, withChanges(values, changes)),
+	}
+	s.After.Delete = s.After.Delete && topic != schemasTopic // retention spares it (rule G20)
+
+	byTopic := map[string]SettingsChange{topic: s}
+	if lost = s.Losses(); len(lost) > 0 {
+		loss := c.CountLosses(ctx, byTopic)[topic]
+		lost = append(lost, loss.Text())
+	}
+	return lost, c.TopicJobWarnings(ctx, byTopic)[topic], nil
+}
+
+// topicValues returns the value of each setting of a topic.
+func (c *Cluster) topicValues(ctx context.Context, topic string) (map[string]string, error) {
+	configs, err := c.topicConfigs(ctx, topic)
 	values := map[string]string{}
 	for _, one := range configs {
 		values[one.Name] = one.Value
 	}
-	s := SettingsChange{Before: topicconfig.Effective(nil, nil, values)}
+	return values, err
+}
+
+// withChanges returns a copy of values with the changes applied.
+func withChanges(values map[string]string, changes []api.ConfigChange) map[string]string {
+	after := map[string]string{}
+	maps.Copy(after, values)
 	for _, one := range changes {
-		values[one.Name] = one.After
+		after[one.Name] = one.After
 	}
-	s.After = topicconfig.Effective(nil, nil, values)
-	s.After.Delete = s.After.Delete && topic != schemasTopic // retention spares it (rule G20)
-	lost := s.Losses()
-	if len(lost) == 0 {
-		return nil, nil
-	}
-	loss := c.CountLosses(ctx, map[string]SettingsChange{topic: s})[topic]
-	return append(lost, loss.Text()), nil
+	return after
 }
 
 // CountLosses counts the records that changes remove from topics. A node that does not answer causes no error, because

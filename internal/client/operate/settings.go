@@ -92,6 +92,14 @@ func (c *Cluster) AlterTopic(
 	for _, change := range changes {
 		out = append(out, changeOf(described[0].Configs, &change))
 	}
+	values := map[string]string{}
+	for _, one := range described[0].Configs {
+		values[one.Key] = one.MaybeValue()
+	}
+	values = withChanges(values, out)
+	for i := range out {
+		out[i].Warning = IneffectiveTopicSetting(out[i].Name, values)
+	}
 	if !dryRun {
 		c.readLocalRetention(ctx, topic, out)
 	}

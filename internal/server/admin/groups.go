@@ -87,7 +87,11 @@ func alterGroup(ctx context.Context, c kafka, r adminapi.AlterGroup) (api.Altere
 		return api.AlteredGroup{}, err
 	}
 	done, err := c.AlterGroup(ctx, r.Group, changes, r.DryRun)
-	return api.AlteredGroup{Group: r.Group, Altered: api.Altered{Configs: done, DryRun: r.DryRun}}, err
+	answer := api.AlteredGroup{Group: r.Group, Altered: api.Altered{Configs: done, DryRun: r.DryRun}}
+	if err == nil && r.DryRun {
+		answer.JobWarnings, err = c.GroupWarnings(ctx, r.Group, done)
+	}
+	return answer, err
 }
 
 func listDeadLetters(ctx context.Context, c kafka, r adminapi.ListDeadLetters) (*operate.DeadLetters, error) {

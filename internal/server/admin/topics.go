@@ -75,7 +75,7 @@ func alterTopic(ctx context.Context, c kafka, r adminapi.AlterTopic) (api.Altere
 	done, err := c.AlterTopic(ctx, r.Topic, changes, r.DryRun)
 	answer := api.AlteredTopic{Topic: r.Topic, Altered: api.Altered{Configs: done, DryRun: r.DryRun}}
 	if err == nil && r.DryRun {
-		answer.Losses, err = c.TopicLosses(ctx, r.Topic, done)
+		answer.Losses, answer.JobWarnings, err = c.TopicLosses(ctx, r.Topic, done)
 	}
 	return answer, err
 }
@@ -86,7 +86,11 @@ func addPartitions(ctx context.Context, c kafka, r adminapi.AddPartitions) (api.
 		set = c.CheckPartitions
 	}
 	err := set(ctx, r.Topic, int(r.Partitions))
-	return api.ExtendedTopic{Topic: r.Topic, Partitions: r.Partitions, DryRun: r.DryRun}, err
+	answer := api.ExtendedTopic{Topic: r.Topic, Partitions: r.Partitions, DryRun: r.DryRun}
+	if err == nil && r.DryRun {
+		answer.JobWarnings = c.PartitionWarnings(ctx, r.Topic)[r.Topic]
+	}
+	return answer, err
 }
 
 func setReplication(ctx context.Context, src Source, r adminapi.SetReplication) (api.Plan, error) {

@@ -1,0 +1,67 @@
+package operate
+
+import (
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/cluster/topicconfig"
+)
+
+// IneffectiveTopicSetting returns a warning if a setting has no effect without another one, or "". values has the
+// topic's settings after the change.
+func IneffectiveTopicSetting(name string, values map[string]string) string {
+	v := topicconfig.Effective(nil, nil, values).Validation
+	switch {
+	case name == topicconfig.ValidateContent && v.Content && !v.On(),
+		name == topicconfig.ValidationMode && v.OnlyCount && !v.On():
+		return noEffect(name, topicconfig.ValidateValues+"=true or "+topicconfig.ValidateKeys+"=true")
+	case name == topicconfig.KeyStrategy && v.KeyStrategy != topicconfig.TopicName && !v.Keys:
+		return noEffect(name, topicconfig.ValidateKeys+"=true")
+	case name == topicconfig.ValueStrategy && v.ValueStrategy != topicconfig.TopicName && !v.Values:
+		return noEffect(name, topicconfig.ValidateValues+"=true")
+	}
+	return ""
+}
+
+// NewTopicWarnings returns IneffectiveTopicSetting for the settings of a new topic.
+func NewTopicWarnings(settings map[string]*string) (all []string) {
+	values := map[string]string{}
+	for name, value := range settings {
+		if s := topicconfig.Find(name); s != nil {
+			values[name], _ = s.Normalize(valueOf(value)) // the cluster refuses an invalid value
+		}
+	}
+	for _, name := range topicconfig.ValidationSettings {
+		if warning := IneffectiveTopicSetting(name, values); warning != "" {
+			all = append(all, warning)
+		}
+	}
+	return all
+}
+
+// IneffectiveGroupSetting is IneffectiveTopicSetting for a group.
+func IneffectiveGroupSetting(name string, values map[string]string) string {
+	const mode = "share.release.backoff.mode"
+	setting, s := groupconfig.Find(name), groupconfig.DefaultNode.Effective(values)
+	switch value, isSet := values[name]; {
+	case !isSet || setting == nil || value == setting.Default:
+	case strings.HasPrefix(name, "share.release.backoff.") && s.BackoffMode == groupconfig.BackoffOff:
+		return noEffect(name, mode+"=fixed or exponential")
+	case name == "errors.deadletterqueue.copy.record.enable" && s.DeadLetterTopic == "":
+		return noEffect(name, groupconfig.DeadLetterTopic)
+	}
+	return ""
+}
+
+// SettingWarnings returns the warnings of changed settings.
+func SettingWarnings(changes []api.ConfigChange) (all []string) {
+	for _, one := range changes {
+		if one.Warning != "" {
+			all = append(all, one.Warning)
+		}
+	}
+	return all
+}
+
+func noEffect(name, needs string) string { return name + " has no effect without " + needs }

@@ -154,7 +154,11 @@ func newRetry(b *connect.Bootstrap) *cobra.Command {
 
 Each job becomes a new record at the end of its partition, with its key, value and headers. So each group that reads
 the topic gets it again. The group GROUP.retried notes the letters that are handled. The command can be repeated
-after a failure, and sends no job twice.`)
+after a failure, and sends no job twice.
+
+In a compacted topic, a job is sent only if it is still the current value of its key, or with --overwrite.`)
+	c.Flags().BoolVar(&f.Overwrite, "overwrite", false,
+		"in a compacted topic, also send jobs that overwrite a newer value or a tombstone of their key")
 	c.Flags().BoolVar(&f.Uncommitted, "uncommitted", false,
 		"also send jobs whose transaction is aborted or open; they then count as committed")
 	c.Flags().BoolVar(&f.Handled, "again", false, "allow the ids of letters that were sent back or dismissed")

@@ -92,6 +92,8 @@ type RetryDeadLetters struct {
 	DryRun  bool `query:"dry_run"`
 	// Also send jobs whose transaction is aborted or open. They then count as committed.
 	Uncommitted bool `query:"uncommitted"`
+	// In a compacted topic, also send jobs that overwrite a newer value or a tombstone of their key.
+	Overwrite bool `query:"overwrite"`
 }
 
 // ResetOffsets sets the offsets of a group in one topic. The group must have no members. In a share group, this sets

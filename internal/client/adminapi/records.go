@@ -76,7 +76,8 @@ type SendRecord struct {
 	Body        io.Reader `body:"true"`
 }
 
-// SendRecordAgain sends a stored record once more.
+// SendRecordAgain sends a stored record once more. In a compacted topic, the answer has a warning if the copy
+// overwrites a newer value or a tombstone of its key. So has that of a dry run.
 // Permission: Read on the topic, and Write on the topic that gets the copy.
 type SendRecordAgain struct {
 	Op[*records.Sent] `route:"POST /v1/topics/{topic}/records/again" needs:"acls"`

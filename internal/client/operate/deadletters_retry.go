@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/client/records"
+	"chronik/internal/client/search"
 	"chronik/internal/storage/record"
 )
 
@@ -25,6 +26,10 @@ const (
 	headerRetryOffset = "__chronik.retry.offset"
 	headerRetryLetter = "__chronik.retry.letter"
 )
+
+func isRetryHeader(key string) bool {
+	return key == headerRetryGroup || key == headerRetryOffset || key == headerRetryLetter
+}
 
 const (
 	// retryBatchBytes is the size from which jobs are sent.
@@ -49,6 +54,8 @@ type Retry struct {
 	DryRun  bool
 	// Uncommitted allows jobs whose transaction is not committed.
 	Uncommitted bool
+	// Overwrite allows jobs of a compacted topic that are not the current value of their key.
+	Overwrite bool
 }
 
 // Retried is the result of a Retry.
@@ -100,7 +107,10 @@ func (c *Cluster) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 	if r.DryRun || r.Dismiss {
 		l.warnOfUnfinished()
 	}
-	s := &retryRun{c: c, of: l, dryRun: r.DryRun, uncommitted: r.Uncommitted, late: afterAThird(ctx)}
+	s := &retryRun{
+		c: c, of: l, dryRun: r.DryRun, uncommitted: r.Uncommitted, overwrite: r.Overwrite, late: afterAThird(ctx),
+		trackers: map[topicPartition]*keyTracker{},
+	}
 	s.out = Retried{Group: r.Group, DryRun: r.DryRun, Letters: []RetriedLetter{}, Warnings: l.Warnings}
 	s.out.More = l.More && len(r.IDs) == 0
 	if r.Dismiss || len(chosen) == 0 {
@@ -191,10 +201,13 @@ type retryRun struct {
 	of          *letterScan
 	dryRun      bool
 	uncommitted bool
+	overwrite   bool
 	late        func() bool
 	out         Retried
 	// left has the chosen letters that have no result yet.
 	left map[letterPlace]*DeadLetter
+	// trackers has nil for a partition whose jobs are sent without a look at later records.
+	trackers map[topicPartition]*keyTracker
 
 	queue  kadm.TopicDetail
 	unsent []unsentJob // of one partition of queue
@@ -204,6 +217,8 @@ type retryRun struct {
 type unsentJob struct {
 	letter DeadLetter
 	record record.Record
+	// fromCopy: the queue does not have the job any more, so the record is made from its dead-letter record.
+	fromCopy bool
 }
 
 func (s *retryRun) finish(one DeadLetter, offset int64, problem string) {
@@ -325,7 +340,8 @@ func (s *retryRun) sendPartition(ctx context.Context, all []*DeadLetter) error {
 			continue
 		}
 		r, err := one.readJob(ctx, queue)
-		if r == nil && err == nil && (one.Key != nil || one.Value != nil) {
+		fromCopy := r == nil && err == nil && (one.Key != nil || one.Value != nil)
+		if fromCopy {
 			r, err = s.copyIn(ctx, &copies, one.at[0])
 		}
 		switch {
@@ -337,7 +353,7 @@ func (s *retryRun) sendPartition(ctx context.Context, all []*DeadLetter) error {
 			s.finish(*one, -1, "the job belongs to "+one.Transaction.Describe()+", and would count as committed; "+
 				"'chronik group retry --uncommitted' sends it anyway")
 		default:
-			s.add(*one, *r)
+			s.add(unsentJob{*one, *r, fromCopy})
 		}
 		late := s.late()
 		if s.size >= retryBatchBytes || late {
@@ -349,7 +365,8 @@ func (s *retryRun) sendPartition(ctx context.Context, all []*DeadLetter) error {
 	return s.flush(ctx)
 }
 
-// copyIn returns the key and the value of a letter. It keeps the reader of its partition for the next letter.
+// copyIn returns the key and the value of a letter, with the headers that have their schema ids. It keeps the reader of
+// its partition for the next letter.
 func (s *retryRun) copyIn(ctx context.Context, reader **records.Reader, at letterPlace) (_ *record.Record, err error) {
 	if *reader == nil || (*reader).Partition != at.partition {
 		if *reader, err = s.c.Records.Reader(ctx, s.of.Topic, at.partition); err != nil {
@@ -360,20 +377,24 @@ func (s *retryRun) copyIn(ctx context.Context, reader **records.Reader, at lette
 	if r == nil {
 		return nil, err
 	}
-	s.warn("Some jobs are not in their queue any more. Their letters have the key and the value, but no headers, " +
-		"and do not show whether a transaction was aborted.")
-	return &record.Record{Key: r.Key, Value: r.Value}, nil
+	s.warn("Some jobs are not in their queue any more. Their letters have the key and the value, but no headers " +
+		"except schema ids, and do not show whether a transaction was aborted.")
+	schemaIDs := slices.DeleteFunc(r.Headers, func(h record.HeaderField) bool {
+		return !slices.Contains(search.IDHeaders[:], h.Key)
+	})
+	return &record.Record{Key: r.Key, Value: r.Value, Headers: schemaIDs}, nil
 }
 
-func (s *retryRun) add(one DeadLetter, r record.Record) {
+func (s *retryRun) add(job unsentJob) {
+	one, r := &job.letter, &job.record
 	r.Timestamp = time.Now().UnixMilli()
 	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h record.HeaderField) bool {
-		return h.Key == headerRetryGroup || h.Key == headerRetryOffset || h.Key == headerRetryLetter
+		return isRetryHeader(h.Key)
 	})
 	r.Headers = append(r.Headers, record.HeaderField{Key: headerRetryGroup, Value: []byte(s.of.Group)},
 		record.HeaderField{Key: headerRetryOffset, Value: strconv.AppendInt(nil, one.Offset, 10)},
 		record.HeaderField{Key: headerRetryLetter, Value: letterHeader(s.of.topicID, one.at)})
-	s.unsent = append(s.unsent, unsentJob{one, r})
+	s.unsent = append(s.unsent, job)
 	s.size += len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		s.size += len(h.Key) + len(h.Value)
@@ -381,10 +402,10 @@ func (s *retryRun) add(one DeadLetter, r record.Record) {
 }
 
 func (s *retryRun) flush(ctx context.Context) error {
-	jobs := s.unsent
+	jobs, err := s.withoutSuperseded(ctx, s.unsent)
 	s.unsent, s.size = nil, 0
-	if len(jobs) == 0 {
-		return nil
+	if err != nil || len(jobs) == 0 {
+		return err
 	}
 	return s.send(ctx, jobs, record.None)
 }

@@ -113,7 +113,7 @@ func retryDeadLetters(ctx context.Context, c kafka, r adminapi.RetryDeadLetters)
 	}
 	return c.Retry(ctx, &operate.Retry{
 		LetterQuery: operate.LetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled},
-		IDs:         r.IDs, Dismiss: r.Dismiss, DryRun: r.DryRun, Uncommitted: r.Uncommitted,
+		IDs:         r.IDs, Dismiss: r.Dismiss, DryRun: r.DryRun, Uncommitted: r.Uncommitted, Overwrite: r.Overwrite,
 	})
 }
 

@@ -93,10 +93,21 @@ func sendRecordAgain(ctx context.Context, c kafka, r adminapi.SendRecordAgain) (
 	if r.Partition == nil || r.Offset == nil {
 		return nil, invalidf("partition and offset are needed")
 	}
-	return c.Records.SendAgain(ctx, records.Destination{
+
+	// The check comes first, because afterwards the copy is the newest record of its key.
+	var warnings []string
+	if r.To == "" || r.To == r.Topic {
+		warnings = c.ResendWarnings(ctx, r.Topic, *r.Partition, *r.Offset)
+	}
+	sent, err := c.Records.SendAgain(ctx, records.Destination{
 		Topic: r.Topic, Partition: *r.Partition, DryRun: r.DryRun, Uncommitted: r.Uncommitted,
 		CopyTo: r.To, Schemas: c.schemaCheck(ctx, r.To),
 	}, *r.Offset)
+	if err != nil {
+		return nil, err
+	}
+	sent.Warnings = append(sent.Warnings, warnings...)
+	return sent, nil
 }
 
 func getTopicSchemas(ctx context.Context, c kafka, r adminapi.GetTopicSchemas) (*records.TopicSchemas, error) {

@@ -27,3 +27,15 @@ func TestClients(t *testing.T) {
 	o.check("clients --sort size", 2, []string{"want one of requests"})
 	o.refuses("clients --request Commit", "such as OffsetCommit")
 }
+
+func TestRefusedWritersAreShown(t *testing.T) {
+	o := newOperator(t)
+	o.shows("topic alter orders --config confluent.value.schema.validation=true")
+	sent := o.client(kgo.ClientID("shop")).ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("text")})
+	if sent.FirstErr() == nil {
+		t.Fatal("the record is stored")
+	}
+	const cause = "the value does not begin with the id of a schema"
+	o.shows("topic describe orders", "IDLE REFUSED", "shop ANONYMOUS 127.0.0.1 1 refused", cause)
+	o.shows("clients --topic orders", "shop ANONYMOUS 127.0.0.1 1 refused", cause)
+}

@@ -276,7 +276,7 @@ groups:
         expr: increase(chronik_validation_invalid_records_total{action="refused"}[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses records that do not fit their schema"
+          summary: "{{ $labels.instance }} refuses records that do not fit their schema or have an invalid delivery time"
           action: "'chronik health' names the topic and the client, see docs/validation.md"
 
       - alert: ChronikUpgradeNotFinalized

@@ -2,6 +2,7 @@
 package clients
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,7 +23,9 @@ const long = "A row is the sum of all connections with one user, address and cli
 	"ten minutes after the last one has closed. Rates are those of about the last ten seconds. Many client ids " +
 	"that differ only in numbers share a row, such as `producer-*`.\n\n" +
 	"`-o wide` adds groups, totals and the last error. `--details` shows each kind of request, each topic, and the " +
-	"command that sets a quota."
+	"command that sets a quota.\n\n" +
+	"With `--topic`, a second table has all clients that have sent invalid records to the topic within the last " +
+	"hour, and the cause."
 
 const (
 	watchEvery = 2 * time.Second
@@ -119,7 +122,7 @@ func (o *command) print(c *cobra.Command, list *adminapi.ClientList) (err error)
 	if list.Matching > len(list.Clients) {
 		fmt.Fprintf(w, "%d of %d clients: --limit shows more\n", len(list.Clients), list.Matching)
 	}
-	return err
+	return cmp.Or(err, printInvalidWriters(w, list.InvalidWriters))
 }
 
 func missing(list *adminapi.ClientList) (lines []string) {

@@ -73,6 +73,18 @@ func printDetails(w io.Writer, all []adminapi.KafkaClient) error {
 	return nil
 }
 
+// printInvalidWriters prints the clients that have sent invalid records, if there are any.
+func printInvalidWriters(w io.Writer, all []adminapi.InvalidWriter) error {
+	var rows [][]string
+	for _, c := range all {
+		rows = append(rows, []string{
+			shown(c.ClientID), shown(c.User), shown(c.Address), fmt.Sprint(c.Records), c.Action,
+			age(c.IdleSeconds) + " ago", c.Cause,
+		})
+	}
+	return section(w, []string{"CLIENT-ID", "USER", "ADDRESS", "INVALID RECORDS", "ACTION", "LAST", "CAUSE"}, rows)
+}
+
 // section prints a table after an empty line, if it has rows.
 func section(w io.Writer, header []string, rows [][]string) error {
 	if len(rows) == 0 {
@@ -82,14 +94,15 @@ func section(w io.Writer, header []string, rows [][]string) error {
 	return ui.Table(w, header, rows)
 }
 
-var topicHeader = []string{"ROLE", "BYTES/S", "RECORDS/S", "BYTES", "RECORDS", "IDLE"}
+var topicHeader = []string{"ROLE", "BYTES/S", "RECORDS/S", "BYTES", "RECORDS", "IDLE", "REFUSED"}
 
 // topicRows returns a row for each topic that a client writes or reads. first returns the cells before topicHeader.
 func topicRows(c *adminapi.KafkaClient, first func(topic string) []string) (rows [][]string) {
 	add := func(role string, topics []adminapi.ClientTopic) {
 		for _, t := range topics {
+			refused := ui.Either(role == "writer", fmt.Sprint(t.Refused), "-")
 			rows = append(rows, append(first(t.Topic), role, byteRate(t.Bytes), rate(t.Records), ui.Size(t.Bytes.Total),
-				fmt.Sprint(t.Records.Total), age(t.IdleSeconds)))
+				fmt.Sprint(t.Records.Total), age(t.IdleSeconds), refused))
 		}
 	}
 	add("writer", c.Writes)

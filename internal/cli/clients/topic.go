@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -53,6 +54,11 @@ func PrintOfTopic(w io.Writer, topic string, list *adminapi.ClientList) error {
 	err := section(w, append([]string{"CLIENT-ID", "USER", "ADDRESS", "CONNS", "GROUPS"}, topicHeader...), rows)
 	if more := list.Matching - len(list.Clients); more > 0 {
 		fmt.Fprintf(w, "and %s: see %s\n", ui.Counted(more, "more client"), command)
+	}
+	invalid := list.InvalidWriters[:min(len(list.InvalidWriters), topicClients)]
+	err = cmp.Or(err, printInvalidWriters(w, invalid))
+	if more := len(list.InvalidWriters) - len(invalid); more > 0 {
+		fmt.Fprintf(w, "and %s with invalid records: see %s\n", ui.Counted(more, "more client"), command)
 	}
 	for _, line := range missing(list) {
 		fmt.Fprintln(w, line)

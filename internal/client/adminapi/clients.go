@@ -47,6 +47,22 @@ type ClientList struct {
 	Matching int `json:"matching"`
 	// Missing has the nodes whose clients are not in the list.
 	Missing []MissingNode `json:"missing,omitempty"`
+	// InvalidWriters is there with `topic`. It has all clients that have sent invalid records to the topic within the
+	// last hour, the most recent first. `user`, `address` and `client_id` select among them.
+	InvalidWriters []InvalidWriter `json:"invalid_writers,omitempty"`
+}
+
+// InvalidWriter is a client whose records break their schema or have an invalid delivery time. Client ids that differ
+// only in numbers count as one, and the last of them is shown.
+type InvalidWriter struct {
+	ClientName
+	// Action is `refused`, or `counted` if the topic has stored the records.
+	Action  string `json:"action"`
+	Records int64  `json:"records"`
+	// Cause is that of the last invalid batch. It has no content of a record.
+	Cause string `json:"cause"`
+	// IdleSeconds is the time since that batch.
+	IdleSeconds int64 `json:"idle_seconds"`
 }
 
 // MissingNode is a node that has not answered, or has an older release.
@@ -119,6 +135,8 @@ type ClientTopic struct {
 	Topic   string `json:"topic"`
 	Bytes   Count  `json:"bytes"`
 	Records Count  `json:"records"`
+	// Refused is the number of a writer's records that got an error which clients do not retry.
+	Refused int64 `json:"refused,omitempty"`
 	// IdleSeconds is the time since the last response about the topic.
 	IdleSeconds int64 `json:"idle_seconds"`
 }

@@ -40,7 +40,7 @@ func (s *parsedSchema) Check(payload []byte, work *walk.Budget) error {
 		for _, name := range slices.Backward(c.way) {
 			at = at.To(".", name)
 		}
-		return at.Errorf("%w", err)
+		return &walk.Violation{Field: at.String(), Err: at.Errorf("%w", err)}
 	}
 	if len(c.in) > 0 {
 		return fmt.Errorf("the value ends after %d of %d bytes", len(payload)-len(c.in), len(payload))

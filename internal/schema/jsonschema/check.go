@@ -22,5 +22,5 @@ func (s *parsedSchema) Check(payload []byte, work *walk.Budget) error {
 	c := validator{parsedSchema: s, work: *work, noWarnings: true}
 	err = c.document(s.checked, v, nil)
 	*work = c.work - walk.Budget(min(c.patternWork, maxPatternWork)/walk.BytesPerStep)
-	return err
+	return walk.AsViolation(err)
 }

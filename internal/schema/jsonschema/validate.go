@@ -98,7 +98,7 @@ func (c *validator) check(n *node, v *jsontree.Value, at *jsontree.Path) (seen [
 	}
 	kind := typeOf(v)
 	if n.types&kind == 0 {
-		return nil, walk.Unexpected(at, walk.Lazy(n.wanted), v)
+		return nil, walk.WithRule(walk.Unexpected(at, walk.Lazy(n.wanted), v), "type")
 	}
 	if n.scope != nil && n.scope.dynamic != nil {
 		c.scopes = append(c.scopes, n.scope)
@@ -129,14 +129,14 @@ func (c *validator) rules(x visit, kind typeSet) error {
 			last = r
 		default:
 			if err := c.rule(r, x); err != nil {
-				return err
+				return walk.WithRule(err, r.name)
 			}
 		}
 	}
 	if last == nil {
 		return nil
 	}
-	return c.rule(last, x)
+	return walk.WithRule(c.rule(last, x), last.name)
 }
 
 func typeOf(v *jsontree.Value) typeSet {
@@ -396,7 +396,11 @@ func (c *validator) item(n *node, x visit, i int) error {
 			return slices.Sorted(maps.Keys(x.n.rule("properties").byName))
 		})
 	}
-	return c.document(n, x.v.Items[i], x.v.PathOf(i, x.at))
+	at := x.v.PathOf(i, x.at)
+	err := c.document(n, x.v.Items[i], at)
+	// Only the path of an error is read, so a valid document is spared the lookup.
+	at.Declared = err != nil && x.v.Is(jsontree.Object) && x.n.rule("properties").byName[x.v.Items[i].Key] != nil
+	return err
 }
 
 // each checks each item with the node that pick returns for it, unless that is nil.
@@ -501,7 +505,9 @@ func (c *validator) object(r *rule, x visit) error {
 		for _, name := range r.list {
 			if given[name] == nil {
 				want := cmp.Or(x.n.rule("properties").byName[name], anything)
-				return walk.Mismatchf(x.at.Field(name), "the field is missing: want %s", walk.Lazy(want.wanted))
+				at := x.at.Field(name)
+				at.Declared = true
+				return walk.Mismatchf(at, "the field is missing: want %s", walk.Lazy(want.wanted))
 			}
 		}
 	case "minProperties", "maxProperties":

@@ -12,10 +12,12 @@ type Path struct {
 	Parent *Path
 	Mark   string // stands before the name, for example "."
 	Name   string
+	// Declared is set if the schema has this name. Other names, such as the keys of a map, are content of the value.
+	Declared bool
 }
 
 // To returns the path with one more part.
-func (t *Path) To(mark, name string) *Path { return &Path{t, mark, name} }
+func (t *Path) To(mark, name string) *Path { return &Path{Parent: t, Mark: mark, Name: name} }
 
 // String shortens long names, and leaves out the middle of a long way.
 func (t *Path) String() string {
@@ -32,6 +34,19 @@ func (t *Path) String() string {
 		fmt.Fprintf(&b, "%s%.100s", part.Mark, part.Name)
 	}
 	return b.String()
+}
+
+// Redacted returns the path without content of the value: * stands for each index and each name that is not Declared.
+func (t *Path) Redacted() *Path {
+	switch {
+	case t == nil:
+		return nil
+	case t.Declared:
+		return t.Parent.Redacted().To(t.Mark, t.Name)
+	case t.Mark == "[":
+		return t.Parent.Redacted().To("[", "*]")
+	}
+	return t.Parent.Redacted().To(t.Mark, "*")
 }
 
 // Errorf returns an error that begins with the place.

@@ -36,7 +36,7 @@ func (s *parsedSchema) Check(payload []byte, work *walk.Budget) error {
 		for _, name := range slices.Backward(c.way) {
 			at = at.To(".", string(name))
 		}
-		return at.Errorf("%w", err)
+		return &walk.Violation{Field: at.String(), Err: at.Errorf("%w", err)}
 	}
 	return nil
 }

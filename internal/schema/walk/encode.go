@@ -53,6 +53,24 @@ type Mismatch struct {
 	text func() string
 	// Found is the value in place of which the schema wants another one. It is nil for other faults.
 	Found *jsontree.Value
+	rule  string
+}
+
+// WithRule notes the keyword that has caused a Mismatch, unless an inner one is noted. It returns err.
+func WithRule(err error, keyword string) error {
+	if m, ok := errors.AsType[*Mismatch](err); ok && m.rule == "" {
+		m.rule = keyword
+	}
+	return err
+}
+
+// AsViolation returns a Mismatch as a *Violation, and other errors as they are.
+func AsViolation(err error) error {
+	m, ok := errors.AsType[*Mismatch](err)
+	if !ok {
+		return err
+	}
+	return &Violation{Field: strings.TrimPrefix(m.at.Redacted().String(), "."), Rule: m.rule, Err: err}
 }
 
 func (m *Mismatch) Error() string { return WithPath(m.at, m.text()) }
@@ -72,7 +90,7 @@ func Mismatchf(at *jsontree.Path, format string, args ...any) error {
 
 // Unexpected returns the error for a value in place of which another thing is wanted.
 func Unexpected(at *jsontree.Path, want any, found *jsontree.Value) error {
-	return &Mismatch{at, func() string { return fmt.Sprintf("want %s, found %s", want, found) }, found}
+	return &Mismatch{at: at, text: func() string { return fmt.Sprintf("want %s, found %s", want, found) }, Found: found}
 }
 
 // DepthOf returns the number of steps to the place of a Mismatch.

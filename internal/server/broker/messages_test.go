@@ -57,6 +57,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"debug.file", `"node.json"`, `{"build":`},
 			{"debug.log_level", `{"level":"debug","seconds":1}`, "error: this node runs inside another command"},
 			{"admin.clients", `{"user":"anna","address":"10.0.0.1","client_id":"a","topic":"t"}`, "[]"},
+			{"validation.senders", `"t"`, "[]"},
 			{"admin.quorum", "", `{"term":`},
 			{"backup.upload", `{"groups":[77],"forget":true}`, `{"snapshots":null}`},
 			{"backup.watch", `[{"name":"none","groups":[77]}]`, `{}`},

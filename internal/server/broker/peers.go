@@ -84,6 +84,7 @@ func (s *session) makeMethods() {
 	s.history.AddMethods(m)
 	s.diagnostics().AddMethods(m)
 	s.meter.AddMethods(m)
+	s.validator.AddMethods(m)
 	s.complaints.AddMethods(m)
 	s.lag.AddMethods(m)
 	s.shareLink.AddMethods(m)

@@ -110,8 +110,8 @@ func (s *session) makeKafka() {
 		Self: &s.self, Partitions: &s.served.partitions, Usage: &s.usage, Max: s.cfg.MaxProducerIDs(),
 	})
 	s.validator = validation.New(validation.Options{
-		Node: s.node,
-		Ask:  func(ctx context.Context, r *registry.Request) registry.Answer { return s.schemas.Ask(ctx, r) },
+		Node: s.node, Logger: s.log,
+		Ask: func(ctx context.Context, r *registry.Request) registry.Answer { return s.schemas.Ask(ctx, r) },
 	})
 	s.kafka = kafka.NewHandler(kafka.Options{
 		Cluster: cluster{s}, Metrics: s.b.kafka, Wall: s.b.opt.Wall, AppendTime: s.clock.Now,

@@ -41,7 +41,7 @@ type Options struct {
 	Yield func(ctx context.Context, n int) error
 	// SessionBytes bounds the memory of all fetch sessions; 0: maxSessionsBytes.
 	SessionBytes int64
-	// Validator checks the records of topics with schema validation. Only such topics need it.
+	// Validator checks the records of topics with schema validation or delivery times. Only such topics need it.
 	Validator *validation.Validator
 }
 

@@ -45,7 +45,7 @@ func (c *produce) checked(rules *writeRules, p Partition, records []byte) (recor
 	batch, err := rules.check(c.req.Version, records, in)
 	in.release()
 	for err == nil && in.schemas != nil && c.awaitSchemas(in.schemas) {
-		in.bad = recordError{}
+		in.bad, in.badTimes = recordError{}, 0
 		_, err = record.Validate(batch.Bytes(), record.ValidateOptions{Inspector: in})
 		in.release()
 		if rules.LogAppendTime { // Validate has undone it
@@ -59,7 +59,11 @@ func (c *produce) checked(rules *writeRules, p Partition, records []byte) (recor
 	if err != nil && p.Stored(batch) {
 		return batch, nil // it has passed earlier, and its producer has missed the answer
 	}
-	if in.schemas != nil {
+	if in.badTimes > 0 {
+		c.h.inspections.validator.ReportDeliveryTimes(rules.topic.Name, c.from.Sender(), in.badTimes, in.timeFault)
+	}
+	// A topic that only counts would report the records of a refused batch as stored.
+	if in.schemas != nil && (in.badTimes == 0 || !rules.Validation.OnlyCount) {
 		in.schemas.Report(c.from.Sender())
 	}
 	return batch, err
@@ -75,6 +79,9 @@ type inspector struct {
 	rules   writeRules
 	schemas *validation.Batch // nil without validation
 	bad     recordError
+	// badTimes counts the records with an invalid delivery time. timeFault is the reason for the last one.
+	badTimes  int
+	timeFault validation.TimeFault
 
 	large    chan struct{}
 	reserved bool
@@ -97,7 +104,10 @@ func (in *inspector) release() {
 func (in *inspector) Inspect(r *record.View) {
 	var err error
 	if in.rules.DeliverAt {
-		err = in.rules.checkDeliverAt(r)
+		var fault validation.TimeFault
+		if fault, err = in.rules.checkDeliverAt(r); err != nil {
+			in.badTimes, in.timeFault = in.badTimes+1, fault
+		}
 	}
 	if err == nil && in.schemas != nil {
 		err = in.schemas.Check(r)
@@ -123,14 +133,15 @@ func (in *inspector) result() error {
 }
 
 // checkDeliverAt refuses a delayed job whose time cannot be read, or which retention could remove before that time.
-func (r *writeRules) checkDeliverAt(job *record.View) error {
+// The fault is for operators. The error is for the producer, and quotes the header.
+func (r *writeRules) checkDeliverAt(job *record.View) (validation.TimeFault, error) {
 	text, found := job.Header(record.DeliverAtHeader)
 	if !found {
-		return nil
+		return "", nil
 	}
 	at, err := record.ParseDeliverAt(text)
 	if err != nil {
-		return err
+		return validation.UnreadableTime, err
 	}
 	written := r.now
 	if !r.LogAppendTime && job.Timestamp >= 0 {
@@ -138,10 +149,11 @@ func (r *writeRules) checkDeliverAt(job *record.View) error {
 	}
 	expires := r.Delete && r.RetentionMs >= 0
 	if expires && at > r.now && at-written > r.RetentionMs {
-		return fmt.Errorf("the time %s in the header %s lies beyond the retention: retention.ms keeps the record "+
-			"until %s", formatMillis(at), record.DeliverAtHeader, formatMillis(written+r.RetentionMs))
+		return validation.ExpiredTime, fmt.Errorf("the time %s in the header %s lies beyond the retention: "+
+			"retention.ms keeps the record until %s", formatMillis(at), record.DeliverAtHeader,
+			formatMillis(written+r.RetentionMs))
 	}
-	return nil
+	return "", nil
 }
 
 func formatMillis(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }

@@ -62,6 +62,7 @@ type flow struct {
 	used           bool
 	usedAt         time.Duration
 	bytes, records counter
+	refused        int64 // records
 }
 
 // advance moves all counters to the window of now, and forgets deleted topics.

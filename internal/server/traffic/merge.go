@@ -95,6 +95,7 @@ func mergeTopics(topics []adminapi.ClientTopic) []adminapi.ClientTopic {
 	topics = combine(topics, key, func(to, from *adminapi.ClientTopic) {
 		addCount(&to.Bytes, from.Bytes)
 		addCount(&to.Records, from.Records)
+		to.Refused += from.Refused
 		to.IdleSeconds = min(to.IdleSeconds, from.IdleSeconds)
 	})
 	slices.SortFunc(topics, func(a, b adminapi.ClientTopic) int {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
@@ -25,11 +26,14 @@ func (c *call) produced(resp *kmsg.ProduceResponse) (code int16) {
 	offered := c.offered
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
-		var sum wire.Amount
+		var sum, refused wire.Amount
 		for j := range t.Partitions {
 			refusal := t.Partitions[j].ErrorCode
 			if refusal == 0 {
 				sum.Add(offered[j])
+			}
+			if refusal != 0 && !kerr.TypedErrorForCode(refusal).Retriable {
+				refused.Add(offered[j])
 			}
 			code = cmp.Or(code, refusal)
 		}
@@ -38,6 +42,9 @@ func (c *call) produced(resp *kmsg.ProduceResponse) (code int16) {
 			c.m.traffic.bytesIn.Add(int64(sum.Bytes))
 			c.m.traffic.recordsIn.Add(sum.Records)
 			c.countTopic(inbound, t.Topic, t.TopicID, sum)
+		}
+		if refused.Bytes > 0 {
+			c.countRefused(t.Topic, t.TopicID, refused.Records)
 		}
 	}
 	if code == 0 {
@@ -128,6 +135,22 @@ func (c *call) countTopic(d direction, topic string, id metadata.TopicID, n wire
 	f.used, f.usedAt = true, c.now
 	f.bytes.add(int64(n.Bytes))
 	f.records.add(n.Records)
+}
+
+// countRefused makes the client a writer of a topic that has refused its records.
+func (c *call) countRefused(topic string, id metadata.TopicID, records int64) {
+	t := c.img.TopicByID(id)
+	if id == (metadata.TopicID{}) {
+		t = c.img.Topic(topic)
+	}
+	if t == nil {
+		return // a client can name any topic
+	}
+
+	c.countTopic(inbound, topic, t.ID, wire.Amount{})
+	if use := c.client.topics[t.ID]; use != nil {
+		use.flows[inbound].refused += records
+	}
 }
 
 // amountOf measures a sequence of batches. Old message formats count only with their bytes.

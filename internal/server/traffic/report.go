@@ -90,7 +90,8 @@ func (c *client) reportTopics(d direction, only string, now time.Duration, img *
 			continue
 		}
 		list = append(list, adminapi.ClientTopic{
-			Topic: t.Name, Bytes: f.bytes.read(now), Records: f.records.read(now), IdleSeconds: seconds(now - f.usedAt),
+			Topic: t.Name, Bytes: f.bytes.read(now), Records: f.records.read(now), Refused: f.refused,
+			IdleSeconds: seconds(now - f.usedAt),
 		})
 	}
 	return list

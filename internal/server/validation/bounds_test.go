@@ -2,6 +2,7 @@ package validation
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -31,15 +32,15 @@ func TestCacheIsBounded(t *testing.T) {
 
 func TestNotesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := New(Options{})
-		for n := range 2000 {
+		v := New(Options{Logger: slog.New(slog.DiscardHandler)})
+		for n := range 2 * maxSenders {
 			b := v.Batch(&Request{}, fmt.Sprint("t", n), topicconfig.Validation{Values: true})
 			_ = b.Check(&record.View{Value: []byte("text")})
 			b.Report(usage.Client{ID: strings.Repeat("\xff", 32<<10)})
 		}
 		notes := v.Problems()
 		if len(v.report.senders) > maxSenders || len(notes) != shownSenders || len(notes[0].Text) > 1000 ||
-			!strings.HasPrefix(notes[0].Text, "topic t1999: node 0 has refused 1 invalid record ") {
+			!strings.HasPrefix(notes[0].Text, fmt.Sprintf("topic t%d: node 0 has refused 1 invalid ", 2*maxSenders-1)) {
 			t.Errorf("%d senders, %d notes: %.200s", len(v.report.senders), len(notes), notes[0].Text)
 		}
 		time.Sleep(noteFor)

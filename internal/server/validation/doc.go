@@ -26,5 +26,6 @@
 //	batch, id         the check of one batch; the place of the id in a record
 //	validator, cache  the questions and answers of the node
 //	lookup            the job that asks the registry
-//	report            metrics, and the clients in 'chronik health'
+//	report            metrics, the log, and the clients in 'chronik health'; also for invalid delivery times
+//	list              all clients with invalid records in a topic
 package validation

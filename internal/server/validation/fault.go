@@ -1,9 +1,12 @@
 package validation
 
 import (
+	"errors"
 	"fmt"
+	"strings"
 
 	"chronik/internal/schema/schemaclient"
+	"chronik/internal/schema/walk"
 )
 
 // cause continues a sentence about a key or a value. It has no bytes of the record (rule 8).
@@ -28,19 +31,48 @@ type fault struct {
 	detail error
 }
 
-// summary is the text for operators.
-func (f *fault) summary() string { return fmt.Sprintf("the %s %s", f.part, f.cause) }
+// describe returns the cause with the subject, and with the id of the schema if that is wanted.
+func (f *fault) describe(withID bool) string {
+	text := fmt.Sprintf("the %s %s", f.part, f.cause)
+	if f.cause == noID || f.cause == badHeader {
+		return text
+	}
+
+	var facts []string
+	if withID {
+		facts = append(facts, fmt.Sprint("id ", f.about.id))
+	}
+	if subject := f.about.subject(); subject != "" {
+		facts = append(facts, fmt.Sprintf("subject %.300q", subject))
+	}
+	if len(facts) == 0 {
+		return text
+	}
+	return text + " (" + strings.Join(facts, ", ") + ")"
+}
+
+// summary is the text for operators. It has only what the registry has, too: an unknown id may be the first bytes of
+// any content (rule 8).
+func (f *fault) summary() string {
+	text := f.describe(f.cause != unknownID)
+	v, ok := errors.AsType[*walk.Violation](f.detail)
+	if !ok {
+		return text
+	}
+
+	place := "the document"
+	if v.Field != "" {
+		place = fmt.Sprintf("the field %.200s", schemaclient.Printable(v.Field))
+	}
+	if v.Rule == "" {
+		return fmt.Sprintf("%s: %s is invalid", text, place)
+	}
+	return fmt.Sprintf("%s: %s breaks the rule %q", text, place, v.Rule)
+}
 
 // Error is the text for the producer.
 func (f *fault) Error() string {
-	text := f.summary()
-	switch subject := f.about.subject(); {
-	case f.cause == noID || f.cause == badHeader:
-	case subject == "":
-		text += fmt.Sprintf(" (id %s)", f.about.id)
-	default:
-		text += fmt.Sprintf(" (id %s, subject %.300q)", f.about.id, subject)
-	}
+	text := f.describe(true)
 	if f.detail != nil {
 		text += fmt.Sprintf(": %.300s", schemaclient.Printable(f.detail.Error()))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -15,14 +16,17 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/metric"
 	"chronik/internal/server/usage"
+	"chronik/internal/storage/record"
 )
 
 const (
 	// A node remembers maxSenders of invalid records, and names shownSenders of them.
-	maxSenders   = 512
+	maxSenders   = 4096
 	shownSenders = 5
 	// noteFor is how long a note outlasts the last invalid record.
 	noteFor = time.Hour
+	// logEvery is the shortest time between two log lines about a sender.
+	logEvery = time.Minute
 	// maxText bounds the names that clients choose.
 	maxText = 100
 	// kindInvalid is the kind of the notes.
@@ -38,20 +42,32 @@ type report struct {
 	batches uint64
 }
 
-// senderKey is a program that writes to a topic. Its instances have client ids of the same pattern.
+// check is what invalid records have failed.
+type check int8
+
+const (
+	schemaRefused check = iota
+	schemaCounted       // the records were stored
+	deliveryTime
+)
+
+// senderKey is an application on one host that writes to a topic. Its instances have client ids of the same pattern.
 type senderKey struct {
 	topic, user, pattern string
-	stored               bool
+	host                 netip.Addr
+	check                check
 }
 
+// sender never changes once it is in the report.
 type sender struct {
 	senderKey
-	records int
+	records  int
+	loggedAt time.Time
 	// The other fields describe the last batch.
-	client usage.Client
-	cause  string
-	at     time.Time
-	order  uint64
+	clientID string
+	cause    string
+	at       time.Time
+	order    uint64
 }
 
 // Report counts the result of the last pass.
@@ -62,27 +78,56 @@ func (b *Batch) Report(from usage.Client) {
 	}
 	switch {
 	case b.invalid == 0:
-		return
 	case b.rules.OnlyCount:
 		r.counted.Add(int64(b.invalid))
+		b.v.note(b.topic, from, schemaCounted, b.invalid, b.first.summary())
 	default:
 		r.refused.Add(int64(b.invalid))
+		b.v.note(b.topic, from, schemaRefused, b.invalid, b.first.summary())
 	}
-	from.User, from.ID = shorten(from.User), shorten(from.ID)
-	r.note(&sender{
-		senderKey: senderKey{b.topic, from.User, usage.Pattern(from.ID), b.rules.OnlyCount},
-		records:   b.invalid, client: from, cause: b.first.summary(), at: b.now,
-	})
+}
+
+// TimeFault is the reason why a delivery time is refused. It has no bytes of the record (rule 8).
+type TimeFault string
+
+// The reasons.
+const (
+	UnreadableTime TimeFault = "is neither a whole number of Unix milliseconds nor a time of RFC 3339 with a zone"
+	ExpiredTime    TimeFault = "has a time beyond the topic's retention.ms"
+)
+
+// ReportDeliveryTimes counts records that were refused for their header with the delivery time.
+func (v *Validator) ReportDeliveryTimes(topic string, from usage.Client, records int, why TimeFault) {
+	v.report.refused.Add(int64(records))
+	v.note(topic, from, deliveryTime, records, fmt.Sprintf("the header %s %s", record.DeliverAtHeader, why))
 }
 
 func shorten(text string) string { return strings.Clone(text[:min(len(text), maxText)]) }
 
-func (r *report) note(s *sender) {
+// note remembers and logs the sender of invalid records.
+func (v *Validator) note(topic string, from usage.Client, failed check, records int, cause string) {
+	id := shorten(from.ID)
+	s := &sender{
+		senderKey: senderKey{topic, shorten(from.User), usage.Pattern(id), from.Host, failed},
+		records:   records, clientID: id, cause: cause, at: time.Now(),
+	}
+	if v.report.add(s) {
+		v.opt.Logger.Warn("a client sends invalid records", "topic", topic, "client_id", id, "principal", s.user,
+			"remote", s.address(), "action", s.action(), "records", s.records, "cause", cause)
+	}
+}
+
+// add replaces the last entry of a sender. It reports whether a log line is due.
+func (r *report) add(s *sender) (log bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if old := r.senders[s.senderKey]; old != nil && time.Since(old.at) < noteFor {
-		s.records += old.records
+		s.records, s.loggedAt = s.records+old.records, old.loggedAt
 	}
+	if log = s.at.Sub(s.loggedAt) >= logEvery; log {
+		s.loggedAt = s.at
+	}
+
 	r.batches++
 	s.order = r.batches
 	r.senders[s.senderKey] = s
@@ -91,42 +136,80 @@ func (r *report) note(s *sender) {
 			delete(r.senders, old.senderKey)
 		}
 	}
+	return log
 }
 
 func (r *report) newestFirst() []*sender {
 	return slices.SortedFunc(maps.Values(r.senders), func(a, b *sender) int { return cmp.Compare(b.order, a.order) })
 }
 
+// recent returns the senders of the last noteFor, the newest first.
+func (r *report) recent() []*sender {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(r.newestFirst(), func(s *sender) bool { return time.Since(s.at) >= noteFor })
+}
+
+func (s *sender) action() string {
+	if s.check == schemaCounted {
+		return "counted"
+	}
+	return "refused"
+}
+
+func (s *sender) address() string {
+	if !s.host.IsValid() {
+		return "local"
+	}
+	return s.host.String()
+}
+
 // Problems names the clients that have sent invalid records lately. The cluster stays healthy.
 func (v *Validator) Problems() (all []api.GroupProblem) {
-	v.report.mu.Lock()
-	senders := v.report.newestFirst()
-	v.report.mu.Unlock()
-	senders = slices.DeleteFunc(senders, func(s *sender) bool { return time.Since(s.at) >= noteFor })
-	for _, s := range senders[:min(len(senders), shownSenders)] {
-		all = append(all, api.GroupProblem{Problem: v.problemOf(s)})
+	// An application has one note for all its hosts, so that it does not hide the others.
+	var applications []sender
+	index := map[senderKey]int{}
+	for _, s := range v.report.recent() {
+		key := s.senderKey
+		key.host = netip.Addr{}
+		if i, known := index[key]; known {
+			applications[i].records += s.records
+			continue
+		}
+		index[key] = len(applications)
+		applications = append(applications, *s)
 	}
-	if len(senders) > shownSenders {
-		all[shownSenders-1].Text += fmt.Sprintf("; the node knows %d such clients", len(senders))
+
+	for i := range min(len(applications), shownSenders) {
+		all = append(all, api.GroupProblem{Problem: v.problemOf(&applications[i])})
+	}
+	if len(applications) > shownSenders {
+		all[shownSenders-1].Text += fmt.Sprintf("; the node knows %d such clients, and 'chronik clients --topic TOPIC' "+
+			"lists all of a topic", len(applications))
 	}
 	return all
 }
 
 func (v *Validator) problemOf(s *sender) api.Problem {
 	action, advice := "refused", "the client gets INVALID_RECORD; correct it, or register its schema"
-	if s.stored {
+	switch s.check {
+	case schemaRefused:
+	case schemaCounted:
 		action, advice = "accepted", "schema.validation.mode=refuse would refuse such records; correct the client first"
+	case deliveryTime:
+		advice = "the client gets INVALID_RECORD; it must send a time within retention.ms, as text such as " +
+			"1893456000000 or 2030-01-01T00:00:00Z"
 	}
 	records := fmt.Sprintf("%d invalid records", s.records)
 	if s.records == 1 {
 		records = "1 invalid record"
 	}
-	client := fmt.Sprintf("client %q", s.client.ID)
+	client := fmt.Sprintf("client %q", s.clientID)
 	if s.user != "" {
 		client += fmt.Sprintf(" of user %q", s.user)
 	}
-	if s.client.Host.IsValid() {
-		client += " at " + s.client.Host.String()
+	if s.host.IsValid() {
+		client += " at " + s.host.String()
 	}
 	text := fmt.Sprintf("topic %s: node %d has %s %s from %s, most recently %v ago: %s", s.topic, v.opt.Node, action,
 		records, client, time.Since(s.at).Truncate(time.Second), s.cause)
@@ -137,7 +220,8 @@ func (v *Validator) problemOf(s *sender) api.Problem {
 func (v *Validator) Collect(ch chan<- prometheus.Metric) {
 	const (
 		invalid = "chronik_validation_invalid_records_total{action}"
-		help    = "Records that have failed the validation of schemas. The action is refused or counted."
+		help    = "Records that have failed the validation of schemas or of delivery times. The action is refused or " +
+			"counted."
 	)
 	metric.Counter(ch, invalid, help, v.report.refused.Load(), "refused")
 	metric.Counter(ch, invalid, help, v.report.counted.Load(), "counted")

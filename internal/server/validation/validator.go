@@ -2,6 +2,7 @@ package validation
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,7 +31,8 @@ const (
 
 // Options of a Validator. All are needed.
 type Options struct {
-	Node ident.NodeID
+	Node   ident.NodeID
+	Logger *slog.Logger
 	// Ask sends a request to the leader of the registry.
 	Ask func(context.Context, *registry.Request) registry.Answer
 }

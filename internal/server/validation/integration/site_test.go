@@ -146,3 +146,12 @@ func (s *site) metric(name string) (n int) {
 	testkit.Must(fmt.Sscan(rest, &n))
 	return n
 }
+
+// expectNote waits for the next report of the nodes. It must have the text, and no content of a record.
+func (s *site) expectNote(text string) {
+	s.t.Helper()
+	time.Sleep(10 * time.Second)
+	if health := s.page("/v1/health", strings.ReplaceAll(text, `"`, `\"`)); strings.Contains(health, "secret") {
+		s.t.Errorf("the health has content of a record: %s", health)
+	}
+}

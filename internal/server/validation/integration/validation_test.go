@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/storage/record"
 )
 
@@ -310,5 +311,105 @@ func TestDeliveryTimes(t *testing.T) {
 		s.expect("stamped", accepted, old)
 		s.expect("forever", accepted, in(1000*time.Hour))
 		s.expect("plain", accepted, unreadable, in(2*time.Hour))
+	})
+}
+
+// The notes name the schema and the field, but no content: neither a value, nor a key of a map, nor an unknown id.
+func TestNotesNameTheField(t *testing.T) {
+	const document = `{"$schema":"http://json-schema.org/draft-07/schema#","required":["id"],"properties":{` +
+		`"created":{"format":"date-time"},"tags":{"additionalProperties":{"items":{"type":"integer"}}}},` +
+		`"patternProperties":{"^id$":{}},"additionalProperties":false}`
+	const proto = `syntax = "proto3"; message Order { string item = 1; }`
+	withSite(t, func(s *site) {
+		s.create("json", values, content)
+		s.create("avro", values, content)
+		s.create("proto", values, content)
+		json := s.register("json-value", document, `"schemaType":"JSON"`)
+		avro := s.register("avro-value", orderSchema)
+		protobuf := s.register("proto-value", proto, `"schemaType":"PROTOBUF"`)
+		for _, c := range []struct {
+			topic  string
+			record record.Record
+			want   string
+		}{
+			{
+				"json", value(json, `{"id":1,"created":"secret"}`),
+				`(id 1, subject "json-value"): the field created breaks the rule "format"`,
+			},
+			{"json", value(json, `{"id":1,"tags":{"secret":[1,"secret"]}}`), `tags.*[*] breaks the rule "type"`},
+			{"json", value(json, `{"id":1,"secret":1}`), `the field * breaks the rule "additionalProperties"`},
+			{"json", value(json, `{}`), `the field id breaks the rule "required"`},
+			{"json", value(json, `secret`), `does not fit its schema (id 1, subject "json-value")`},
+			{"json", value(avro, order), `not registered under its subject (id 2, subject "json-value")`},
+			{"json", value(7654321, order), `the registry does not have (subject "json-value")`},
+			{"avro", value(avro, "\x40secret"), `(id 2, subject "avro-value"): the field Order.item is invalid`},
+			{"proto", value(protobuf, "\x00\x08\x01"), `the field Order.item is invalid`},
+		} {
+			s.expect(c.topic, "INVALID_RECORD", c.record)
+			s.expectNote(c.want)
+		}
+		if logs := s.r.Logs(); strings.Contains(logs, "secret") || strings.Count(logs, "sends invalid records") < 3 {
+			s.t.Errorf("the logs: %.3000s", logs)
+		}
+	})
+}
+
+func TestInvalidDeliveryTimesAreReported(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("jobs", "share.deliver.at.enable=true", "retention.ms=3600000", values, counting)
+		at := func(text string) record.Record { return withHeader(record.DeliverAtHeader, text, "") }
+		s.expect("jobs", "INVALID_RECORD", at("secret"), at("1893456000000.5"), record.Record{Value: []byte("text")})
+		s.expectNote("the header chronik.deliver.at is neither a whole number of Unix milliseconds")
+		s.expect("jobs", "INVALID_RECORD", at(fmt.Sprint(time.Now().Add(2*time.Hour).UnixMilli())))
+		s.expectNote("has refused 3 invalid records")
+		s.expectNote("has a time beyond the topic's retention.ms")
+
+		refused := s.metric(`invalid_records_total{action="refused"}`)
+		if stored := s.metric(`invalid_records_total{action="counted"}`); refused != 3 || stored != 0 {
+			s.t.Errorf("%d records are refused, and %d stored", refused, stored)
+		}
+		logs := s.r.Logs()
+		if strings.Count(logs, "the header chronik.deliver.at") != 1 || strings.Contains(logs, "secret") {
+			s.t.Errorf("the logs: %.3000s", logs)
+		}
+	})
+}
+
+func TestAllInvalidWritersAreListed(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.create("strict", values)
+		s.create("lenient", values, counting)
+		const clients = 14
+		for i := range clients {
+			cl := s.Client(kgo.ClientID(fmt.Sprintf("app-%c", 'g'+i)))
+			for _, topic := range []string{"strict", "lenient"} {
+				err := cl.ProduceSync(s.t.Context(), &kgo.Record{Topic: topic, Value: []byte("text")}).FirstErr()
+				if errors.Is(err, kerr.InvalidRecord) != (topic == "strict") {
+					s.t.Fatalf("%s: %v", topic, err)
+				}
+			}
+		}
+
+		for topic, want := range map[string]struct {
+			action           string
+			written, refused int64
+		}{"strict": {"refused", 0, 1}, "lenient": {"counted", 1, 0}} {
+			var list adminapi.ClientList
+			testkit.NoErr(s.t, s.Get(2, "/v1/clients?topic="+topic, &list))
+			if len(list.Clients) != clients || len(list.InvalidWriters) != clients {
+				s.t.Fatalf("%s has %d writers, %d invalid", topic, len(list.Clients), len(list.InvalidWriters))
+			}
+			w, invalid := list.Clients[0].Writes[0], list.InvalidWriters[0]
+			if w.Records.Total != want.written || w.Refused != want.refused || invalid.Action != want.action ||
+				invalid.Records != 1 || !strings.Contains(invalid.Cause, "does not begin with the id") {
+				s.t.Errorf("%s: %+v, %+v", topic, w, invalid)
+			}
+		}
+
+		var one adminapi.ClientList
+		testkit.NoErr(s.t, s.Get(2, "/v1/clients?topic=strict&client_id=app-h&user=ANONYMOUS", &one))
+		if len(one.InvalidWriters) != 1 {
+			s.t.Errorf("the filter finds %+v", one.InvalidWriters)
+		}
 	})
 }

@@ -48,6 +48,8 @@ export interface AlteredGroup {
   group: string;
   configs: ConfigChange[] | null;
   dry_run: boolean;
+  /** `job_warnings` has sentences about the unfinished jobs of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them. */
+  job_warnings?: string[];
 }
 
 /** AlteredTopic has the changed settings of a topic. */
@@ -55,6 +57,8 @@ export interface AlteredTopic {
   topic: string;
   configs: ConfigChange[] | null;
   dry_run: boolean;
+  /** `job_warnings` has sentences about the unfinished jobs of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them. */
+  job_warnings?: string[];
   /** `losses` has sentences about the records that the change removes. Only a dry run looks for them. */
   losses?: string[];
 }
@@ -251,6 +255,8 @@ export interface ClientList {
   matching: number;
   /** `missing` has the nodes whose clients are not in the list. */
   missing?: MissingNode[];
+  /** `invalid_writers` is there with `topic`. It has all clients that have sent invalid records to the topic within the last hour, the most recent first. `user`, `address` and `client_id` select among them. */
+  invalid_writers?: InvalidWriter[];
 }
 
 /** ClientProblem is a problem that one node has with what clients create. */
@@ -283,6 +289,8 @@ export interface ClientTopic {
   topic: string;
   bytes: Count;
   records: Count;
+  /** `refused` is the number of a writer's records that got an error which clients do not retry. */
+  refused?: number;
   /** `idle_seconds` is the time since the last response about the topic. */
   idle_seconds: number;
 }
@@ -720,6 +728,8 @@ export interface ExtendedTopic {
   topic: string;
   partitions: number;
   dry_run: boolean;
+  /** `job_warnings` has sentences about the ordered jobs that new ones can overtake. Only a dry run looks for them. */
+  job_warnings?: string[];
 }
 
 /** FailedNode is a node that did not do its part, with the reason. */
@@ -951,6 +961,23 @@ export interface InsecureClient {
   tls: boolean;
   client_id: string;
   seen: string;
+}
+
+/** InvalidWriter is a client whose records break their schema or have an invalid delivery time. Client ids that differ only in numbers count as one, and the last of them is shown. */
+export interface InvalidWriter {
+  user: string;
+  /** `address` is an IP address, or "local" for the socket in the data directory. */
+  address: string;
+  client_id: string;
+  /** `pattern` is set if the entry stands for many clients. A `*` replaces the parts in which their names differ. */
+  pattern?: boolean;
+  /** `action` is `refused`, or `counted` if the topic has stored the records. */
+  action: string;
+  records: number;
+  /** `cause` is that of the last invalid batch. It has no content of a record. */
+  cause: string;
+  /** `idle_seconds` is the time since that batch. */
+  idle_seconds: number;
 }
 
 /** KafkaClient is the sum of all connections with one user, address and client id. */
@@ -2593,7 +2620,7 @@ export interface Queries {
   /** GET /v1/groups/dead-letters */
   ListDeadLetters: { group?: string; decode?: boolean; handled?: boolean; limit?: number | string; topic?: string; where?: string };
   /** POST /v1/groups/retry */
-  RetryDeadLetters: { group?: string; all?: boolean; dismiss?: boolean; dry_run?: boolean; handled?: boolean; id?: string | string[]; topic?: string; uncommitted?: boolean };
+  RetryDeadLetters: { group?: string; all?: boolean; dismiss?: boolean; dry_run?: boolean; handled?: boolean; id?: string | string[]; overwrite?: boolean; topic?: string; uncommitted?: boolean };
   /** POST /v1/groups/reset */
   ResetOffsets: { group?: string; topic?: string; dry_run?: boolean; partitions?: string; shift_by?: number | string; to?: string };
   /** POST /v1/groups/reset-all */

@@ -1113,7 +1113,10 @@ paths:
       tags: [Records]
       operationId: postTopicsTopicRecordsAgain
       summary: Sends a stored record once more
-      description: 'Permission: Read on the topic, and Write on the topic that gets the copy.'
+      description: |-
+        In a compacted topic, the answer has a warning if the copy overwrites a newer value or a tombstone of its key. So has that of a dry run.
+
+        Permission: Read on the topic, and Write on the topic that gets the copy.
       parameters:
         - name: topic
           in: path
@@ -1480,6 +1483,10 @@ paths:
           in: query
           description: The id of a letter, such as `0:17`.
           schema: {type: array, items: {type: string}}
+        - name: overwrite
+          in: query
+          description: In a compacted topic, also send jobs that overwrite a newer value or a tombstone of their key.
+          schema: {type: boolean}
         - name: topic
           in: query
           description: The dead-letter topic, if it is not the group's present one.
@@ -3449,6 +3456,10 @@ components:
         group: {type: string}
         configs: {type: [array, "null"], items: {$ref: '#/components/schemas/ConfigChange'}}
         dry_run: {type: boolean}
+        job_warnings:
+          description: '`job_warnings` has sentences about the unfinished jobs of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them.'
+          type: array
+          items: {type: string}
     AlteredTopic:
       description: AlteredTopic has the changed settings of a topic.
       type: object
@@ -3457,6 +3468,10 @@ components:
         topic: {type: string}
         configs: {type: [array, "null"], items: {$ref: '#/components/schemas/ConfigChange'}}
         dry_run: {type: boolean}
+        job_warnings:
+          description: '`job_warnings` has sentences about the unfinished jobs of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them.'
+          type: array
+          items: {type: string}
         losses:
           description: '`losses` has sentences about the records that the change removes. Only a dry run looks for them.'
           type: array
@@ -3743,6 +3758,10 @@ components:
           description: '`missing` has the nodes whose clients are not in the list.'
           type: array
           items: {$ref: '#/components/schemas/MissingNode'}
+        invalid_writers:
+          description: '`invalid_writers` is there with `topic`. It has all clients that have sent invalid records to the topic within the last hour, the most recent first. `user`, `address` and `client_id` select among them.'
+          type: array
+          items: {$ref: '#/components/schemas/InvalidWriter'}
     ClientProblem:
       description: ClientProblem is a problem that one node has with what clients create.
       type: object
@@ -3785,6 +3804,10 @@ components:
         topic: {type: string}
         bytes: {$ref: '#/components/schemas/Count'}
         records: {$ref: '#/components/schemas/Count'}
+        refused:
+          description: '`refused` is the number of a writer''s records that got an error which clients do not retry.'
+          type: integer
+          format: int64
         idle_seconds:
           description: '`idle_seconds` is the time since the last response about the topic.'
           type: integer
@@ -4403,6 +4426,10 @@ components:
         topic: {type: string}
         partitions: {type: integer, format: int32}
         dry_run: {type: boolean}
+        job_warnings:
+          description: '`job_warnings` has sentences about the ordered jobs that new ones can overtake. Only a dry run looks for them.'
+          type: array
+          items: {type: string}
     FailedNode:
       description: FailedNode is a node that did not do its part, with the reason.
       type: object
@@ -4727,6 +4754,30 @@ components:
         tls: {type: boolean}
         client_id: {type: string}
         seen: {type: string, format: date-time}
+    InvalidWriter:
+      description: InvalidWriter is a client whose records break their schema or have an invalid delivery time. Client ids that differ only in numbers count as one, and the last of them is shown.
+      type: object
+      required: [user, address, client_id, action, records, cause, idle_seconds]
+      properties:
+        user: {type: string}
+        address:
+          description: '`address` is an IP address, or "local" for the socket in the data directory.'
+          type: string
+        client_id: {type: string}
+        pattern:
+          description: '`pattern` is set if the entry stands for many clients. A `*` replaces the parts in which their names differ.'
+          type: boolean
+        action:
+          description: '`action` is `refused`, or `counted` if the topic has stored the records.'
+          type: string
+        records: {type: integer, format: int64}
+        cause:
+          description: '`cause` is that of the last invalid batch. It has no content of a record.'
+          type: string
+        idle_seconds:
+          description: '`idle_seconds` is the time since that batch.'
+          type: integer
+          format: int64
     KafkaClient:
       description: KafkaClient is the sum of all connections with one user, address and client id.
       type: object

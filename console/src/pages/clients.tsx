@@ -5,7 +5,7 @@ import { useCommand } from "../cluster";
 import { brief, count, duration, rate, visible } from "../format";
 import { Badge, Check, Choice, type Column, Command, Empty, Failure, Field, PageHeading, Pending, Section, Table } from "../parts";
 import { Guarded } from "../permissions";
-import type { ClientList, ClientTopic, Count, KafkaClient } from "../types";
+import type { ClientList, ClientTopic, Count, InvalidWriter, KafkaClient } from "../types";
 import { ClientDetails, GroupLinks, TopicLinks, flowColumns, idOf } from "./client-details";
 import { QuotaQuestion } from "./client-quota";
 
@@ -132,6 +132,15 @@ const writerColumns: Column<TopicClient>[] = [
   ...flowColumns,
 ];
 
+const refusedColumn: Column<TopicClient> = { title: "Refused records", cell: (c) => count(c.refused ?? 0), order: (c) => c.refused ?? 0, number: true };
+
+const invalidColumns: Column<InvalidWriter>[] = [
+  { title: "Client id", cell: (c) => <Noted note={visible(`${c.user} at ${c.address}`)} children={visible(c.client_id) || "(no client id)"} />, order: (c) => c.client_id, width: "name" },
+  { title: "Records", cell: (c) => `${count(c.records)} ${c.action}`, order: (c) => c.records, number: true },
+  { title: "Last", cell: (c) => `${duration(c.idle_seconds)} ago`, order: (c) => c.idle_seconds, number: true, minor: true },
+  { title: "Cause", cell: (c) => visible(c.cause), width: "name" },
+];
+
 const readerColumns: Column<TopicClient>[] = [...writerColumns, { title: "Groups", cell: (c) => <GroupLinks client={c} />, width: "name" }];
 
 /** Who writes and who reads a topic. */
@@ -145,8 +154,13 @@ export function TopicClients({ topic }: { topic: string }) {
       <Failure error={error} />
       <Gaps list={data} />
       <Section title="Writers">
-        <Table label="Writers" columns={writerColumns} rows={rows("writes")} rowKey={keyOf} empty="There are no recent writers." />
+        <Table label="Writers" columns={[...writerColumns, refusedColumn]} rows={rows("writes")} rowKey={keyOf} empty="There are no recent writers." />
       </Section>
+      {data.invalid_writers && (
+        <Section title="Invalid records in the last hour">
+          <Table label="Writers of invalid records" columns={invalidColumns} rows={data.invalid_writers} rowKey={(c) => JSON.stringify([c.user, c.address, c.client_id, c.action, c.cause])} empty={null} />
+        </Section>
+      )}
       <Section title="Readers">
         <Table label="Readers" columns={readerColumns} rows={rows("reads")} rowKey={keyOf} empty="There are no recent readers." />
         <Command line={command(["clients"], [], ["--topic", topic])} />

@@ -146,6 +146,7 @@ function Sending({ topic, record, onSent, onChange }: RecordProps & { record: St
         text={`Partition ${partition} of ${topic} gets a new record with the same key, value and headers, and the present time. Consumers will process it.`}
         path={withQuery<"SendRecordAgain">(`${recordsPath(topic)}/again`, { partition, offset, uncommitted: outcome && true })}
         risk={outcome && copyRisk(outcome)}
+        preview={(plan) => items(plan.warnings).map((text) => <p key={text} class="failure doubt" role="alert" children={visible(text)} />)}
         command={`${command(["consume"], [topic], printFlags(record))} | ${command(["produce"], [topic], send)}`}
         done={sentText}
         onDone={onSent}

@@ -167,7 +167,9 @@ function ChangeDialog(props: Props & { config: Config }) {
       preview={(plan) => (
         <>
           <Table label="New values" columns={changeColumns} rows={plan.configs} rowKey={(c) => c.name} empty="Nothing changes." />
-          {"topic" in plan && <Losses sentences={items(plan.losses)} />}
+          {"topic" in plan && <Warnings sentences={items(plan.losses)} />}
+          <Warnings sentences={items(plan.job_warnings)} />
+          {items(plan.configs).map((c) => c.warning && <p key={c.name} class="failure doubt" role="alert" children={`${visible(c.warning)}.`} />)}
         </>
       )}
       done={resets ? "The setting has its default." : "The setting is changed."}
@@ -187,12 +189,12 @@ function ChangeDialog(props: Props & { config: Config }) {
 const forgottenUnit = (value: string): Risk | undefined =>
   /^\d{1,4}$/.test(value) ? { text: `A number without a unit counts milliseconds. For days, write ${value}d.`, consent: "Remove nearly all records" } : undefined;
 
-/** Warns of the records that a change removes, in the words of the command. */
-function Losses({ sentences }: { sentences: string[] }) {
+/** Warns of the records and jobs that a change harms, in the words of the command. */
+export function Warnings({ sentences }: { sentences: string[] }) {
   if (sentences.length === 0) return null;
   return (
     <p class="failure doubt" role="alert">
-      {sentences.map((s) => `${s.charAt(0).toUpperCase()}${s.slice(1)}.`).join(" ")}
+      {visible(sentences.map((s) => `${s.charAt(0).toUpperCase()}${s.slice(1)}.`).join(" "))}
     </p>
   );
 }

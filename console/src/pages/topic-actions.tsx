@@ -6,7 +6,7 @@ import { useCommand } from "../cluster";
 import { count, counted, visible, wholeSize } from "../format";
 import { Field, Section } from "../parts";
 import type { CreatedTopic, DeletedTopic, Emptied, ExtendedTopic, TopicDetail } from "../types";
-import { NewSettings, type Pair } from "./settings";
+import { NewSettings, type Pair, Warnings } from "./settings";
 
 const shape = (t: CreatedTopic) => `${counted(t.partitions, "partition")} with ${counted(t.replication_factor, "replica")} each`;
 
@@ -83,9 +83,12 @@ function AddDialog(props: Props & { close: () => void }) {
       path={withQuery<"AddPartitions">(topicPath(topic, "partitions"), { partitions: wanted })}
       command={command(["topic", "alter"], [topic], ["--partitions", wanted])}
       preview={(plan) => (
-        <p>
-          The topic has {counted(present, "partition")}, and will have {count(plan.partitions)}.
-        </p>
+        <>
+          <p>
+            The topic has {counted(present, "partition")}, and will have {count(plan.partitions)}.
+          </p>
+          <Warnings sentences={items(plan.job_warnings)} />
+        </>
       )}
       done="The partitions are added."
       onDone={props.onDone}

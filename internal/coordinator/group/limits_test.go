@@ -39,6 +39,18 @@ func TestFullGroupTakesNoNewMember(t *testing.T) {
 	})
 }
 
+func TestStreamsHeartbeatsFitIntoShortSessions(t *testing.T) {
+	runScene(t, func(s *scene) {
+		s.configureNode(map[string]string{
+			"group.streams.min.session.timeout.ms": "150", "group.streams.session.timeout.ms": "150",
+			"group.streams.min.heartbeat.interval.ms": "50", "group.streams.heartbeat.interval.ms": "50",
+		})
+		if a := s.thread("a").sendHeartbeat(); a.interval != 50*time.Millisecond {
+			t.Errorf("a member that waits for its tasks has a heartbeat interval of %v", a.interval)
+		}
+	})
+}
+
 func TestShortSessions(t *testing.T) {
 	runScene(t, func(s *scene) {
 		s.configureNode(map[string]string{

@@ -158,14 +158,18 @@ const (
 	heartbeatLong  = 5 * time.Second
 )
 
+// interval returns the time between heartbeats that is set, or else the preferred one. Either fits into a session.
+func (s kindSettings) interval(preferred time.Duration) time.Duration {
+	if s.heartbeat == 0 || s.heartbeat >= s.session { // a bound may have shortened the session after both were set
+		return min(preferred, s.session/3)
+	}
+	return s.heartbeat
+}
+
 // interval returns the time until a member's next heartbeat.
 func (g *nextGenGroup) interval(now *nextgen.Group, m *nextgen.Member) time.Duration {
-	s := g.settings()
-	settled := s.heartbeat
-	if settled == 0 || settled >= s.session { // a bound may have shortened the session after both were set
-		byLoad := time.Duration(g.c.nodeMembers.Load()) * heartbeatEach
-		settled = min(max(byLoad, heartbeatShort), heartbeatLong, s.session/3)
-	}
+	byLoad := time.Duration(g.c.nodeMembers.Load()) * heartbeatEach
+	settled := g.settings().interval(min(max(byLoad, heartbeatShort), heartbeatLong))
 	switch {
 	case now.Epoch > now.AssignmentEpoch && len(m.TargetAssignment) == 0:
 		return min(heartbeatNew, settled)

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,15 +63,17 @@ func (g *nextGenGroup) completeStreams(now *nextgen.Group, a *HeartbeatAnswer) {
 	}
 	layout := g.layout()
 	a.StreamsAnswer = StreamsAnswer{now, *layout, g.statuses(now, a.Member, layout.Status == nil)}
+
+	longest := g.settings().interval(heartbeatLong)
 	switch {
 	case layout.Status == nil && (now.Unready || !now.Settled(a.Member)):
-		a.Interval = heartbeatNew
+		a.Interval = min(heartbeatNew, longest)
 	case layout.Status == nil:
 	case layout.Status.Code != topology.MissingInternalTopics:
 		// The client waits for missing source topics for two intervals, and then fails.
-		a.Interval = cmp.Or(g.settings().heartbeat, heartbeatLong)
+		a.Interval = longest
 	case now.Unready: // the client logs each answer with a status
-		a.Interval = heartbeatShort
+		a.Interval = min(heartbeatShort, longest)
 	}
 }
 

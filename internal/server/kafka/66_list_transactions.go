@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"math"
 	"regexp"
 	"slices"
 	"time"
@@ -46,7 +47,7 @@ func newTxnFilter(req *kmsg.ListTransactionsRequest) (*txnFilter, error) {
 }
 
 func (f *txnFilter) chooses(s *txn.Status) bool {
-	longest := time.Duration(f.req.DurationFilterMillis) * time.Millisecond
+	longest := time.Duration(min(f.req.DurationFilterMillis, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond
 	switch {
 	case len(f.req.ProducerIDFilters) > 0 && !slices.Contains(f.req.ProducerIDFilters, s.Producer.ID),
 		len(f.req.StateFilters) > 0 && !slices.Contains(f.req.StateFilters, s.State()),

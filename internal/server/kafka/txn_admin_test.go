@@ -49,6 +49,7 @@ func TestOpenTransactionIsDescribed(t *testing.T) {
 		"another producer": {func(r *kmsg.ListTransactionsRequest) { r.ProducerIDFilters = []int64{c.id + 1} }, false},
 		"short":            {func(r *kmsg.ListTransactionsRequest) { r.DurationFilterMillis = 0 }, true},
 		"long":             {func(r *kmsg.ListTransactionsRequest) { r.DurationFilterMillis = 3_600_000 }, false},
+		"longest":          {func(r *kmsg.ListTransactionsRequest) { r.DurationFilterMillis = 1<<63 - 1 }, false},
 		"pattern":          {func(r *kmsg.ListTransactionsRequest) { r.TransactionalIDPattern = ptr("[s-u]") }, true},
 		"empty pattern":    {func(r *kmsg.ListTransactionsRequest) { r.TransactionalIDPattern = ptr("") }, true},
 		"part of the id":   {func(r *kmsg.ListTransactionsRequest) { r.TransactionalIDPattern = ptr("x*") }, false},

@@ -179,6 +179,10 @@ func TestProduceHonoursTopicSettings(t *testing.T) {
 	p = roundTrip[*kmsg.ProduceResponse](t, h,
 		produceOf("past", -1, batchOf(t, record.None, now()-60_000))).Topics[0].Partitions[0]
 	wantCode(t, "old record", p.ErrorCode, kerr.InvalidTimestamp)
+	f.topic("closed", 1, map[string]string{"max.message.bytes": "0"})
+	p = roundTrip[*kmsg.ProduceResponse](t, h,
+		produceOf("closed", -1, batchOf(t, record.None, now()))).Topics[0].Partitions[0]
+	wantCode(t, "a limit of 0", p.ErrorCode, kerr.MessageTooLarge)
 
 	before := now()
 	p = roundTrip[*kmsg.ProduceResponse](t, h,

@@ -67,6 +67,8 @@ func (r *writeRules) oneBatch(version int16, records []byte, in record.Inspector
 		return record.Batch{}, failf(kerr.InvalidRecord, "a produce request needs one record batch for each partition")
 	case len(records) <= magicAt:
 		return record.Batch{}, failf(kerr.CorruptMessage, "%d bytes are too few for a batch", len(records))
+	case r.MaxMessageBytes == 0: // package record would take it for no limit
+		return record.Batch{}, failf(kerr.MessageTooLarge, "max.message.bytes is 0, so no batch fits")
 	}
 	opt := r.validation()
 	magic := int8(records[magicAt])

@@ -40,7 +40,9 @@ func (h *produceRequests) appendBatch(
 	b *checkedBatch, rules *writeRules, done func(partition.AppendResult),
 ) (parked bool) {
 	batch := b.Bytes()
-	if codec, ok := record.CodecOf(rules.Compression); ok && codec != b.Codec() {
+
+	// The retry of a stored batch is only answered, and may not fit with another compression.
+	if codec, ok := record.CodecOf(rules.Compression); ok && codec != b.Codec() && !b.p.Stored(b.Batch) {
 		h.recompressions <- struct{}{}
 		defer func() { <-h.recompressions }()
 

@@ -31,9 +31,24 @@ func newInspections(v *validation.Validator) inspections {
 	return inspections{v, make(chan struct{}, maxLargeInspections)}
 }
 
-// checked is writeRules.check, and also checks each record if the topic asks for that. It may wait for the schema
-// registry. Meanwhile the connection's next requests wait, so that batches keep their order.
+// checked returns a batch that the topic accepts, or that is the retry of a stored one. A retry may break rules that
+// the batch once met, because it has aged or the settings have changed. An error would tell its producer that it is not
+// stored, and the application would write it again.
 func (c *produce) checked(rules *writeRules, p Partition, records []byte) (record.Batch, error) {
+	batch, err := c.inspected(rules, p, records)
+	if err == nil {
+		return batch, nil
+	}
+
+	if header, malformed := record.Header(records); malformed == nil && !header.IsControl() && p.Stored(header) {
+		return record.Validate(records, record.ValidateOptions{})
+	}
+	return batch, err
+}
+
+// inspected is writeRules.check, and also checks each record if the topic asks for that. It may wait for the schema
+// registry. Meanwhile the connection's next requests wait, so that batches keep their order.
+func (c *produce) inspected(rules *writeRules, p Partition, records []byte) (record.Batch, error) {
 	if !rules.DeliverAt && !rules.Validation.On() {
 		return rules.check(c.req.Version, records, nil)
 	}
@@ -57,7 +72,7 @@ func (c *produce) checked(rules *writeRules, p Partition, records []byte) (recor
 	}
 	err = in.result()
 	if err != nil && p.Stored(batch) {
-		return batch, nil // it has passed earlier, and its producer has missed the answer
+		return batch, err // checked accepts the retry, so its producer must not be reported
 	}
 	if in.badTimes > 0 {
 		c.h.inspections.validator.ReportDeliveryTimes(rules.topic.Name, c.from.Sender(), in.badTimes, in.timeFault)

@@ -15,7 +15,7 @@
 // Each row gets a cluster of three nodes in virtual time, whose clocks differ a little. Plain, idempotent and
 // transactional producers write jobs. A consumer group reads them, and a Streams group gets their tasks. A share group
 // accepts, releases, rejects and renews them, or lets their locks expire. Then retention, compaction and tiering have
-// time to work. All nodes lose power, one of them also its disk, and a second wave of jobs follows.
+// time to work. All nodes lose power, one of them also its disk, and further jobs follow.
 //
 // Some values stop the workload, such as max.message.bytes=0 or a delay of a year, and would hide all other pairs of
 // their row. The test checks that such a value has its effect. Then it changes the value, as an operator would.

@@ -96,7 +96,13 @@ func runWorkload(t *testing.T, s settings) (events map[event]bool) {
 
 		log.produceSecondWave()
 		worker.finishJobs()
+
+		// The last jobs reach the worker without a schedule, some of them only after a further round of upkeep.
+		log.produceShortWave()
 		time.Sleep(upkeepTime)
+		worker.stopScheduling()
+		log.produceShortWave()
+		worker.finishJobs()
 		reader.consume()
 		log.audit()
 		worker.pollOnce()

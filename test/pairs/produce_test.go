@@ -216,6 +216,16 @@ func (l *jobLog) produceSecondWave() {
 	l.produce(nil, 1, batch{jobs: "accept:never", deliverAt: func(int64) string { return "9999-12-31T00:00:00Z" }})
 }
 
+func (l *jobLog) produceShortWave() {
+	for p := range int32(jobPartitions) {
+		l.produce(l.committer, p, batch{jobs: "accept:a release:l"})
+		l.produce(l.aborter, p, batch{jobs: "accept:l reject:aborted"})
+		l.produce(l.idempotent, p, batch{jobs: "reject:m accept:a renew:n exhaust:o"})
+	}
+	l.endTransaction(l.committer, true)
+	l.endTransaction(l.aborter, false)
+}
+
 // produce sends a batch, and checks that it is refused if, and only if, the settings say so. from may be nil.
 func (l *jobLog) produce(from *producer, partition int32, b batch) {
 	l.t.Helper()

@@ -142,6 +142,15 @@ func (w *worker) shortenWaits() {
 	}
 }
 
+// stopScheduling turns off delays, backoff and order. A queue without any of them reads the log in another way, and
+// hardly a row has all four settings off.
+func (w *worker) stopScheduling() {
+	w.change(groupScope, "share.delivery.delay.ms", "0")
+	w.change(groupScope, "share.delivery.order", "none")
+	w.change(groupScope, "share.release.backoff.mode", "off")
+	w.change(jobsTopic, topicconfig.DeliverAt, "false")
+}
+
 func (w *worker) mayGet(j *job) bool {
 	return w.text(groupScope, "share.isolation.level") == "read_uncommitted" || w.log.isVisible(j)
 }

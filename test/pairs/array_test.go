@@ -208,16 +208,6 @@ func (a *coveringArray) settingsOf(r row) settings {
 	return s
 }
 
-// quickRows returns the number of rows from the start that have each single value.
-func (a *coveringArray) quickRows() (n int) {
-	for i, f := range a.factors {
-		for v := range f.values {
-			n = max(n, 1+slices.IndexFunc(a.rows, func(r row) bool { return r[i] == v }))
-		}
-	}
-	return n
-}
-
 func (a *coveringArray) describe(p pair) string {
 	f, g := a.factors[p[0].factor], a.factors[p[1].factor]
 	return fmt.Sprintf("%s: %s=%s with %s: %s=%s", f.scope, f.name, f.values[p[0].value],

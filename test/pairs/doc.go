@@ -7,7 +7,7 @@
 // bounds, 0 and 1 as values. A new setting joins by itself, unless it is free text: then it needs a line in examples.
 //
 // The rows are a covering array: each pair of values is in at least one row. The broker must accept every row, and
-// refuse every pair that is left out. The rows depend only on the tables. TestEachValue runs the first few, and
+// refuse every pair that is left out. The rows depend only on the tables. TestFirstRows runs the first few, and
 // TestLongEachPair all of them.
 //
 // # Workload

@@ -26,10 +26,12 @@ func array(t *testing.T) *coveringArray {
 	return a
 }
 
-// TestEachValue runs the first rows, which have each value and most pairs.
-func TestEachValue(t *testing.T) {
+// quickRows is the number of rows in the quick tests. The first rows have most of the pairs.
+const quickRows = 8
+
+func TestFirstRows(t *testing.T) {
 	a := array(t)
-	runRows(t, a, a.rows[:a.quickRows()])
+	runRows(t, a, a.rows[:quickRows])
 }
 
 func TestLongEachPair(t *testing.T) {
@@ -117,12 +119,12 @@ const upkeepTime = 35 * time.Second
 // TestCoverage counts the pairs anew, without the generator's own bookkeeping.
 func TestCoverage(t *testing.T) {
 	a := array(t)
-	quick, inQuickRows, pairs := a.quickRows(), 0, a.pairs()
+	inQuickRows, pairs := 0, a.pairs()
 	for _, p := range pairs {
 		at := slices.IndexFunc(a.rows, func(r row) bool {
 			return r[p[0].factor] == p[0].value && r[p[1].factor] == p[1].value
 		})
-		if at >= 0 && at < quick {
+		if at >= 0 && at < quickRows {
 			inQuickRows++
 		}
 		if at < 0 && !slices.Contains(a.refused, p) {
@@ -130,7 +132,10 @@ func TestCoverage(t *testing.T) {
 		}
 	}
 	t.Logf("%d factors have %d pairs in %d rows; %d are refused, and %d are in the %d quick rows",
-		len(a.factors), len(pairs), len(a.rows), len(a.refused), inQuickRows, quick)
+		len(a.factors), len(pairs), len(a.rows), len(a.refused), inQuickRows, quickRows)
+	if inQuickRows < len(pairs)*2/3 {
+		t.Error("the quick rows have less than two thirds of the pairs")
+	}
 
 	if again := newCoveringArray(a.factors); !slices.EqualFunc(a.rows, again.rows, slices.Equal) {
 		t.Error("the rows are not deterministic, so a failure cannot be repeated")

@@ -1,7 +1,6 @@
 package share
 
 import (
-	"context"
 	"errors"
 	"slices"
 
@@ -32,25 +31,7 @@ type gathering struct {
 	work    int
 }
 
-// takeReady is read for a queue with a schedule.
-func (r *Reader) takeReady(ctx context.Context, p *plan, req *Request) (Taken, error) {
-	q := r.q
-	t, err := r.gather(p, req)
-	if t.Records > 0 && p.ordered {
-		err = q.confirm(ctx)
-	}
-	if t.Records > 0 && err != nil {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		p.state.Unlock(r.holder, appendRanges(nil, offsetsOf(t.Locked), sharestate.Release))
-		q.wakeNext()
-		return Taken{Buffer: t.Buffer}, err
-	}
-	q.all.delivered.Add(t.Records)
-	return t, err
-}
-
-// gather locks records and reads them. It returns records or an error, and ends the turn to read.
+// gather is read for a queue with a schedule. It returns records or an error, and ends the turn to read.
 func (r *Reader) gather(p *plan, req *Request) (t Taken, err error) {
 	q := r.q
 	g := gathering{plan: p, limit: req.Memory.Reserve(min(max(req.Bytes, 1), gatherBytes))}
@@ -95,7 +76,7 @@ func (r *Reader) gather(p *plan, req *Request) (t Taken, err error) {
 func (q *queue) lockReady(p *plan) (locked []sharestate.Delivery, alone bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	p.batch, p.ordered = q.batch, q.scheduling.OrderByKey
+	p.batch = q.batch
 	if p.kept != nil && (p.kept.state != p.state || q.all.now()-p.kept.readAt > int64(keepFor)) {
 		p.kept = nil
 	}

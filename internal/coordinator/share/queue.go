@@ -50,6 +50,9 @@ type queue struct {
 	left      []sharestate.Holder
 	releasing bool // the goroutine of releaseLocks runs
 
+	acks          ackMarks
+	renewingLease bool // the goroutine of confirmAcks runs
+
 	scheduling scheduling
 	removal    removal
 	dropped    bool // check has found the queue unused
@@ -160,7 +163,7 @@ func (q *queue) replace(p *sharestate.State) {
 	if q.state != nil && p != nil && p.Number == q.state.Number() {
 		q.holdBack(q.state.End(), time.Now())
 	}
-	q.state = nil
+	q.state, q.acks = nil, ackMarks{}
 	if p != nil {
 		q.state = sharestate.NewQueue(p)
 	}
@@ -225,8 +228,6 @@ func (q *queue) releaseLocks() {
 	})
 }
 
-const confirmTimeout = 5 * time.Second
-
 func (q *queue) inFlight() int64 {
 	leads := q.leads()
 	q.mu.Lock()
@@ -262,6 +263,7 @@ func (q *queue) change() (it item, ok bool) {
 	q.state.Fate = q.all.opt.Letters.Fate(q.group)
 	it = item{q: q, update: q.state.Change(), state: q.state, mark: q.state.Mark()}
 	it.update.Group, it.update.Partition = q.group, q.partition
+	q.confirmAcks() // so that the lease is renewed while the shard stores the changes
 	return it, true
 }
 
@@ -278,6 +280,10 @@ func (q *queue) stored(it *item, a sharestate.Answer) {
 				q.givenUp.add(r)
 			}
 		})
+		if q.state == it.state {
+			q.acks.stored = it.mark
+			q.confirmAcks()
+		}
 		q.answered.Notify()
 		q.wakeSchedule()
 		q.wakeNext()

@@ -62,7 +62,7 @@ type Queues struct {
 	checks   *time.Timer // runs check while there are queues; nil without
 	holders  sharestate.Holder
 	searches sync.WaitGroup // of Reader.openLater
-	writers  sync.WaitGroup // of queue.writeLetters and queue.releaseLocks
+	writers  sync.WaitGroup // of queue.writeLetters, queue.releaseLocks and queue.confirmAcks
 	stopping bool
 
 	starting      sync.Mutex     // orders the start of a goroutine in schedules and the end of life

@@ -234,11 +234,10 @@ func (r *Reader) restart(ctx context.Context, state *sharestate.Queue) error {
 
 // Receipt stands for acknowledgements on their way to the shard.
 type Receipt struct {
-	q     *queue
-	state *sharestate.Queue
-	mark  uint64
-	// confirms is the queue if its leadership must be confirmed for renewals (rule Q17).
-	confirms *queue
+	q      *queue
+	state  *sharestate.Queue // nil if there are only renewals
+	mark   uint64
+	renews bool
 }
 
 // Acknowledge ends and renews locks, as sharestate.Queue.Renew describes, and sends the change to the shard at once
@@ -263,44 +262,56 @@ func (r *Reader) Acknowledge(ranges []sharestate.Range, settings groupconfig.Set
 		q.all.renewed.Add(renewed)
 		q.renewedUntil.Store(until)
 	}
-	var confirms *queue
-	if renewed > 0 && q.scheduling.OrderByKey {
-		confirms = q
+	switch {
+	case err != nil:
+		return Receipt{}, err
+	case !slices.ContainsFunc(ranges, ends):
+		return Receipt{q: q, renews: true}, nil
 	}
-	if err != nil || !slices.ContainsFunc(ranges, ends) {
-		return Receipt{confirms: confirms}, err
-	}
+
+	q.acks.awaited = q.state.Mark()
 	q.flush()
-	return Receipt{q, q.state, q.state.Mark(), confirms}, nil
+	return Receipt{q, q.state, q.state.Mark(), renewed > 0}, nil
 }
 
-// Wait returns nil once the acknowledgements are stored; at once for the zero Receipt. After the error of ctx they may
-// still be stored.
+// Wait returns nil once the acknowledgements are stored, and no other leader can have missed them (rules Q2 and Q20).
+// It returns at once for the zero Receipt. After an error they may still be stored.
 func (c Receipt) Wait(ctx context.Context) error {
-	if c.confirms != nil {
-		switch err := c.confirms.confirm(ctx); {
-		case errors.Is(err, partition.ErrNotLeader):
-			return err
-		case err != nil:
-			return context.DeadlineExceeded // clients know no other cause here
-		}
+	if c.q == nil {
+		return nil
 	}
-	for c.q != nil {
+	confirmed, err := c.awaitStored(ctx)
+	if err != nil || confirmed && !c.renews {
+		return err
+	}
+
+	err = c.q.confirm(ctx)
+	if err != nil && !errors.Is(err, partition.ErrNotLeader) {
+		return context.DeadlineExceeded // clients know no other cause here
+	}
+	return err
+}
+
+// awaitStored waits for the shard. confirmed reports that queue.confirmAcks has covered the acknowledgements, too.
+func (c Receipt) awaitStored(ctx context.Context) (confirmed bool, err error) {
+	for c.state != nil {
 		c.q.mu.Lock()
 		stored, dropped := c.state.IsStored(c.mark), c.q.state != c.state
+		confirmed = !dropped && c.q.acks.confirmed >= c.mark
 		answered := c.q.answered.Wait()
 		c.q.mu.Unlock()
+
 		switch {
 		case stored:
-			return nil
+			return confirmed, nil
 		case dropped:
-			return ErrReset
+			return false, ErrReset
 		}
 		select {
 		case <-answered:
 		case <-ctx.Done():
-			return ctx.Err()
+			return false, ctx.Err()
 		}
 	}
-	return nil
+	return false, nil
 }

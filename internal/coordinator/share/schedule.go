@@ -1,7 +1,6 @@
 package share
 
 import (
-	"context"
 	"time"
 
 	"chronik/internal/base/task"
@@ -9,7 +8,6 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/coordinator/share/sharestate"
-	"chronik/internal/storage/partition"
 )
 
 const (
@@ -18,8 +16,6 @@ const (
 	keepScheduleFor = time.Minute
 	// minSleep lets jobs that are due one after the other share a response.
 	minSleep = 10 * time.Millisecond
-	// lease is how long the confirmation of a leadership counts, from its question on (rule Q17).
-	lease = 100 * time.Millisecond
 )
 
 // rules has the settings of a group and its topic on which a schedule depends.
@@ -193,28 +189,4 @@ func (q *queue) planSchedule() (next *scan, sleep time.Duration, ok bool) {
 		sleep = max(time.Duration(ms)*time.Millisecond, minSleep)
 	}
 	return q.nextScan(), sleep, true
-}
-
-// earlierLease returns the time for which the lease of an earlier leader may still last. That leader may finish jobs
-// meanwhile and hand out the next ones of their keys, so the State must be read later.
-func earlierLease(replica Partition) time.Duration {
-	return time.Until(replica.LeaderSince().Add(lease))
-}
-
-// confirm asks a majority whether the leadership lasts, unless the lease does (rule Q17).
-func (q *queue) confirm(ctx context.Context) error {
-	now := q.all.now()
-	if now < q.leaseUntil.Load() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
-	defer cancel()
-	err := q.replica.ReadIndex(ctx)
-	if !q.leads() {
-		return partition.ErrNotLeader
-	}
-	if err == nil {
-		q.leaseUntil.Store(now + int64(lease))
-	}
-	return err
 }

@@ -64,7 +64,6 @@ type plan struct {
 	kept      *keptBatch
 	bytes     int
 	committed bool
-	ordered   bool      // the records were locked with order by key
 	changes   uint64    // of the queue
 	batch     batchSize // set by the read, if it reads batches of the log
 }
@@ -79,7 +78,8 @@ func (r *Reader) Take(ctx context.Context, req Request) (t Taken, err error) {
 		if !r.q.leads() {
 			return t, partition.ErrNotLeader
 		}
-		switch next, p := r.plan(&req); next {
+		next, p := r.plan(&req)
+		switch next {
 		case stepNone:
 			return t, nil
 		case stepAwaitShard:
@@ -93,14 +93,34 @@ func (r *Reader) Take(ctx context.Context, req Request) (t Taken, err error) {
 		case stepRead:
 			t, err = r.read(&p, &req)
 		case stepGather:
-			t, err = r.takeReady(ctx, &p, &req)
+			t, err = r.gather(&p, &req)
 		}
-		if err != nil || t.Records > 0 || t.Last {
+		if t.Records > 0 {
+			return r.deliver(ctx, p.state, t)
+		}
+		if err != nil || t.Last {
 			return t, err
 		}
 	}
 	r.wake()
 	return t, nil
+}
+
+// deliver returns locked records once the leadership is confirmed. Otherwise it takes the locks back, because the
+// members of a newer leader may have finished the records (rule Q20).
+func (r *Reader) deliver(ctx context.Context, state *sharestate.Queue, t Taken) (Taken, error) {
+	q := r.q
+	err := q.confirm(ctx)
+	if err == nil {
+		q.all.delivered.Add(t.Records)
+		return t, nil
+	}
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	state.Unlock(r.holder, appendRanges(nil, offsetsOf(t.Locked), sharestate.Release))
+	q.wakeNext()
+	return Taken{Buffer: t.Buffer}, err
 }
 
 // plan decides on the next step. With stepRead and stepGather, the caller has the queue's turn to read.
@@ -115,7 +135,7 @@ func (r *Reader) plan(req *Request) (step, plan) {
 		return stepRefuse, plan{}
 	case !ready && r.asking:
 		return stepAwaitShard, plan{}
-	case !ready && q.settings.OrderByKey && earlierLease(q.replica) > 0:
+	case !ready && earlierLease(q.replica) > 0:
 		time.AfterFunc(earlierLease(q.replica), r.wake)
 		return stepAwaitShard, plan{}
 	case !ready:
@@ -192,7 +212,6 @@ func (r *Reader) read(p *plan, req *Request) (t Taken, err error) {
 	for _, d := range t.Locked {
 		t.Records += d.End - d.First
 	}
-	q.all.delivered.Add(t.Records)
 	t.Data, t.Buffer = batchesOf(res.Data, t.Locked), res.Buffer
 	return t, nil
 }

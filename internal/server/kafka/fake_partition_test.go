@@ -38,6 +38,7 @@ type fakePartition struct {
 	onReadIndex, onAppend func()
 	// readIndexStuck: no majority answers ReadIndex.
 	readIndexStuck bool
+	leaderSince    time.Time
 	// held collects appends until release, if hold is set.
 	hold bool
 	held []func()

@@ -60,7 +60,7 @@ func (f *fakeCluster) Shares() *share.Queues {
 	return s.queues
 }
 
-func (*fakePartition) LeaderSince() time.Time { return time.Time{} }
+func (p *fakePartition) LeaderSince() time.Time { return p.leaderSince }
 
 func (f *fakeCluster) update(
 	ctx context.Context, shard ident.RaftGroupID, all []sharestate.Update,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -112,9 +113,17 @@ func ackOf(first, last int64, how sharestate.AckType) ack {
 	return ack{FirstOffset: first, LastOffset: last, AcknowledgeTypes: []int8{int8(how)}}
 }
 
-// gets sends acknowledgements and fetches. It compares the errors, and the locked offsets with their delivery count:
-// "3-5x1".
+// gets compares the result of fetch.
 func (m *member) gets(want string, acks ...ack) {
+	m.t.Helper()
+	if got := m.fetch(acks...); got != want {
+		m.t.Fatalf("%s gets %q, want %q", m.id, got, want)
+	}
+}
+
+// fetch sends acknowledgements and fetches. It returns the errors, and the locked offsets with their delivery count:
+// "3-5x1".
+func (m *member) fetch(acks ...ack) string {
 	m.t.Helper()
 	resp := testkit.Must(m.conn.Request(&kmsg.ShareFetchRequest{
 		Version: 1, GroupID: new("jobs"), MemberID: &m.id, ShareSessionEpoch: m.epoch,
@@ -137,9 +146,7 @@ func (m *member) gets(want string, acks ...ack) {
 			words = append(words, fmt.Sprintf("%d-%dx%d", a.FirstOffset, a.LastOffset, a.DeliveryCount))
 		}
 	}
-	if got := strings.Join(words, " "); got != want {
-		m.t.Fatalf("%s gets %q, want %q", m.id, got, want)
-	}
+	return strings.Join(words, " ")
 }
 
 // A record belongs to one member at a time. Only a released record comes again, and only up to the limit.
@@ -314,5 +321,46 @@ func TestCleanStopCostsNoTry(t *testing.T) {
 			s.AwaitReady()
 			time.Sleep(10 * time.Second) // for the elections
 		}
+	})
+}
+
+// Rule Q20. The old leader is unreachable until the next one has delivered the job again. Then the shard stores its
+// acknowledgement.
+func TestLateAcknowledgementOfADeposedLeaderFails(t *testing.T) {
+	run(t, 3, func(s *site) {
+		s.create(nil)
+		s.produce(s.client, 0, "a")
+		a := s.join("a")
+		s.heartbeat("b", 0)
+		a.gets("0-0x1")
+
+		old := testkit.Must(s.Leader("work", 0))
+		others := []int{old%3 + 1, (old+1)%3 + 1}
+		links := func(change func(from string, addrs ...string)) {
+			for _, other := range others {
+				change(s.Host(old), s.RaftAddr(other))
+				change(s.Host(other), s.RaftAddr(old))
+			}
+		}
+		links(s.r.Net.Cut)
+		var late sync.WaitGroup
+		defer late.Wait()
+		late.Go(func() {
+			a.wait = 30 * time.Second
+			if got := a.fetch(ackOf(0, 0, sharestate.Accept)); got != "NOT_LEADER_FOR_PARTITION NOT_LEADER_FOR_PARTITION" {
+				s.t.Errorf("the fetch and its acknowledgement end with %q", got)
+			}
+		})
+
+		time.Sleep(10 * time.Second) // for the elections
+		var got string
+		for _, node := range others {
+			b := &member{site: s, id: "b", conn: testkit.Must(s.r.Connect(s.Addr(node))), most: 1, wait: time.Second}
+			got += b.fetch()
+		}
+		if !strings.Contains(got, "0-0x1") {
+			s.t.Errorf("the other nodes answer %q", got)
+		}
+		links(s.r.Net.Heal)
 	})
 }

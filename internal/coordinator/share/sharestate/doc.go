@@ -61,13 +61,19 @@
 //     back only its key.
 //   - Q16: A schedule follows from the log, the State and the settings, and is not stored. A new leader or a change of
 //     the settings makes it anew. Pauses then begin again, so they get longer and never shorter.
-//   - Q17: With order, a lock lasts as long as its member may believe in it. It outlives a lost connection. A majority
-//     confirms the leadership before a member learns of a lock or a renewal. That counts for a short lease, and a new
-//     leader reads the State only after it. For the time of one more lock, it holds back the records with a key that
-//     earlier leaders have written.
+//   - Q17: With order, a lock lasts as long as its member may believe in it. It outlives a lost connection. For the
+//     time of one lock after the lease of rule Q20, a new leader holds back the records with a key that earlier leaders
+//     have written.
 //   - Q18: The schedules of a node have a budget of memory. A schedule without room reads no further in the log, and
 //     says so. Records can then be late, but never early or out of order.
 //   - Q19: Unfinished records below the start of the log are counted and logged.
+//
+// # Several leaders
+//
+//   - Q20: If an acknowledgement of any type is answered with success, all later leaders have it in their Queues, and
+//     earlier ones hand out no more records. For that, a majority confirms the leadership after the shard has stored an
+//     acknowledgement, and before a member learns of a lock or a renewal. A confirmation counts for a short lease, and
+//     a new leader reads the State only after that time.
 //
 // Package share runs the Queues of a node, and package deadletter writes the letters. Package group stores the State
 // and has rules Q10 and Q13. Package sharerpc has rule Q12, and package kafka rule Q6.

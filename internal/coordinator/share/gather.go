@@ -58,9 +58,6 @@ func (r *Reader) gather(p *plan, req *Request) (t Taken, err error) {
 		p.state.Unlock(r.holder, appendRanges(gaps, g.offsets, sharestate.Release))
 		q.flush()
 	}
-	if q.scheduling.Delays() {
-		q.noteRemoved(int64(len(g.missing)))
-	}
 	q.setKept(nil)
 	if q.all.keptBytes.Load() < maxKeptBytes {
 		q.setKept(p.kept)

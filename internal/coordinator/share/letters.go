@@ -170,8 +170,8 @@ func (qs *Queues) Unfit(group string) string {
 	return ""
 }
 
-// Problems reports the groups that read from this node and cannot write their dead letters, or whose schedules have
-// problems, in a fixed order.
+// Problems reports the groups that read from this node and cannot write their dead letters, or whose jobs are held
+// back or removed, in a fixed order.
 func (qs *Queues) Problems() (all []api.GroupProblem) {
 	for _, q := range qs.list() {
 		p := qs.opt.Letters.Check(q.group, q.of.Topic)
@@ -191,7 +191,7 @@ func (qs *Queues) Problems() (all []api.GroupProblem) {
 			continue
 		}
 		q.mu.Lock()
-		for _, p := range q.scheduleProblems() {
+		for _, p := range q.jobProblems() {
 			p.RaftGroups = []string{q.of.Name()}
 			all = append(all, api.GroupProblem{Group: q.group, Problem: p})
 		}

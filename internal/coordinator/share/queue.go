@@ -108,8 +108,9 @@ func (q *queue) end() int64 {
 
 func (q *queue) isStored() bool { return q.state == nil || q.state.IsStored(q.state.Mark()) }
 
-// flush puts the queue into its outbox if it has changes that are not stored.
+// flush follows each change of the state. It puts the queue into its outbox if it has changes that are not stored.
 func (q *queue) flush() {
+	q.noteRemoved()
 	if !q.queued && !q.isStored() {
 		q.queued = true
 		q.outbox.add(item{q: q})
@@ -165,7 +166,10 @@ func (q *queue) replace(p *sharestate.State) {
 	}
 	q.state, q.acks = nil, ackMarks{}
 	if p != nil {
-		q.state = sharestate.NewQueue(p)
+		q.state, q.removal.oldGapsEnd = sharestate.NewQueue(p), 0
+		if p.End() <= q.replica.LogStartOffset() {
+			q.removal.oldGapsEnd = q.replica.HighWatermark()
+		}
 	}
 	q.scheduling.usedAt = q.all.now()
 	q.advance()
@@ -179,11 +183,12 @@ func (q *queue) check() (lost givenUp, unused bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.checkKept(readers)
-	scheduled := false
+	needed := false
 	if !leads {
 		q.wakeAll()
 	} else if q.state != nil {
-		scheduled = q.checkSchedule(readers)
+		q.skipRemoved()
+		needed = q.checkSchedule(readers)
 		q.releaseLocks()
 		q.flush()
 		q.writeLetters()
@@ -192,7 +197,7 @@ func (q *queue) check() (lost givenUp, unused bool) {
 	lost.in = q
 	lost.removed, q.removal.unlogged = q.removal.unlogged, 0
 	lettering := q.letters.writing || q.letters.reminded || leads && q.hasLetters()
-	q.dropped = readers == 0 && q.isStored() && !lettering && !q.releasing && !scheduled
+	q.dropped = readers == 0 && q.isStored() && !lettering && !q.releasing && !needed
 	if q.dropped {
 		q.wakeSchedule() // so that its goroutine ends
 	}

@@ -30,6 +30,7 @@ type scan struct {
 
 	// The result: the records up to end. Those below inherited were written under earlier leaders.
 	records        []sharestate.Record
+	void           []sharestate.Batch
 	end, inherited int64
 	outlives       int64
 }
@@ -82,7 +83,7 @@ func (q *queue) scan(sc *scan) bool {
 	if sc.inherited > 0 {
 		q.holdBack(sc.inherited, q.replica.LeaderSince())
 	}
-	q.state.Scanned(sc.records, sc.end, s.hold)
+	q.state.Scanned(sc.records, sc.void, sc.end, s.hold)
 	q.flush()
 	return sc.end > sc.from
 }
@@ -109,6 +110,7 @@ func (sc *scan) read(replica Partition, epoch int32) error {
 		}
 		switch {
 		case void:
+			sc.void = append(sc.void, sharestate.Batch{First: b.BaseOffset(), End: b.NextOffset(), Void: true})
 		case sc.DeliverAt:
 			err = b.ForEach(sc.add)
 		default:

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"math"
 	"time"
 
 	"chronik/internal/base/task"
@@ -22,15 +23,15 @@ const (
 type rules struct {
 	sharestate.Policy
 	committed bool
-	// These are set only if the Policy delays. retentionMs is 0 if records do not expire.
+	// retentionMs is set only if the Policy delays and records expire.
 	retentionMs int64
-	compacted   bool
 }
 
 // scheduling is the work of a queue on its schedule. It is under the queue's lock.
 type scheduling struct {
 	rules
-	image *metadata.Image   // of the rules
+	risks risks
+	image *metadata.Image   // of the rules and the risks
 	lock  time.Duration     // share.record.lock.duration.ms in it
 	state *sharestate.Queue // that has got the rules
 	// version rises when the schedule is made anew.
@@ -49,10 +50,11 @@ type scheduling struct {
 
 // Policy returns the settings that decide when a group gets the records of a partition.
 func (qs *Queues) Policy(group string, of *metadata.Partition) sharestate.Policy {
-	return qs.rulesOf(qs.opt.Image(), group, of).Policy
+	r, _ := qs.rulesOf(qs.opt.Image(), group, of)
+	return r.Policy
 }
 
-func (qs *Queues) rulesOf(img *metadata.Image, group string, of *metadata.Partition) rules {
+func (qs *Queues) rulesOf(img *metadata.Image, group string, of *metadata.Partition) (rules, risks) {
 	var topic topicconfig.Values
 	if t := img.Topic(of.Topic); t != nil {
 		topic = topicconfig.Effective(qs.opt.TopicSettings, img.TopicDefaults(), t.Configs)
@@ -64,11 +66,16 @@ func (qs *Queues) rulesOf(img *metadata.Image, group string, of *metadata.Partit
 		r.Backoff, r.MaxBackoff = g.Backoff.Milliseconds(), g.MaxBackoff.Milliseconds()
 		r.Exponential = g.BackoffMode == groupconfig.BackoffExponential
 	}
-	if r.Delays() && topic.Delete && topic.RetentionMs >= 0 {
-		r.retentionMs = max(topic.RetentionMs, 1)
+
+	risk := risks{compacted: topic.Compact}
+	if topic.Delete && topic.RetentionMs >= 0 {
+		retentionMs := max(topic.RetentionMs, 1)
+		if r.Delays() {
+			r.retentionMs = retentionMs
+		}
+		risk.delayExpires, risk.backoffExpires = r.Delay >= retentionMs, r.TotalBackoff(g.DeliveryLimit) >= retentionMs
 	}
-	r.compacted = r.Delays() && topic.Compact
-	return r
+	return r, risk
 }
 
 func (qs *Queues) time() sharestate.Time {
@@ -88,7 +95,12 @@ func (q *queue) advance() {
 	s := &q.scheduling
 	before := s.rules
 	if img := q.all.opt.Image(); img != s.image {
-		s.image, s.rules, s.lock = img, q.all.rulesOf(img, q.group, q.of), img.GroupSettings(q.group).LockDuration
+		s.image, s.lock = img, img.GroupSettings(q.group).LockDuration
+		s.rules, s.risks = q.all.rulesOf(img, q.group, q.of)
+	}
+	q.state.CountGapsFrom = math.MaxInt64 // other logs have gaps only from a mirror or a recovery
+	if s.risks.compacted {
+		q.state.CountGapsFrom = q.removal.oldGapsEnd
 	}
 	if s.rules != before || s.state != q.state {
 		s.state, s.outlives, s.err = q.state, 0, nil
@@ -133,7 +145,7 @@ func (q *queue) account(bytes int) {
 	q.scheduling.bytes = bytes
 }
 
-// checkSchedule is the part of check for a leader with a state. It reports whether the schedule is still needed.
+// checkSchedule is the part of check for a leader with a state. It reports whether the queue is still needed.
 func (q *queue) checkSchedule(readers int32) bool {
 	q.advance()
 	q.wakeSchedule()
@@ -142,11 +154,12 @@ func (q *queue) checkSchedule(readers int32) bool {
 	}
 	hasJobs := q.state.Size().Jobs > 0 || q.state.InFlight() > 0
 	q.worksInOrder.Store(q.scheduling.OrderByKey && readers > 0 && hasJobs)
+	watched := q.all.now()-q.scheduling.usedAt < int64(keepScheduleFor)
 	if !q.isScheduled() {
-		return false
+		return watched && q.reportsRemoval()
 	}
 	q.state.Shrink()
-	return q.state.InFlight() > 0 || q.all.now()-q.scheduling.usedAt < int64(keepScheduleFor)
+	return watched || q.state.InFlight() > 0
 }
 
 // runSchedule reads the log into the schedule, and wakes a Reader when a job is due.

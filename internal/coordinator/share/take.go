@@ -244,7 +244,8 @@ func (q *queue) readBatches(p *plan, limit int) (partition.ReadResult, []sharest
 	case err != nil:
 		return res, nil, err
 	case len(res.Data) == 0:
-		return res, []sharestate.Batch{{First: p.from, End: endOf(&res, p.committed), Void: true}}, nil
+		end := endOf(&res, p.committed)
+		return res, []sharestate.Batch{{First: end, End: end}}, nil
 	}
 	var batches []sharestate.Batch
 	for b, void := range res.All() {

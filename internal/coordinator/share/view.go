@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"chronik/internal/base/api"
@@ -46,27 +47,42 @@ func (qs *Queues) View(
 
 func seconds(d int64) float64 { return float64(time.Duration(d).Milliseconds()) / 1000 }
 
-// Attend keeps the schedule of a group in a partition, or has it made, if its settings need one. So delayed jobs are
-// counted and their removal is noticed also without members. s has no member. It returns api.PartitionQueue.Note.
+// Attend keeps the schedule of a group in a partition, or has it made, if its settings need one. It also has the State
+// loaded if the log start has passed it. So delayed and removed jobs are counted also without members. s has no member.
+// It returns api.PartitionQueue.Note.
 func (qs *Queues) Attend(s Source, stored *sharestate.State) (note string) {
 	leads, epoch := s.Replica.Leader()
-	if !leads || !qs.Policy(s.Group, s.Of).IsOn() {
+	if !leads {
 		return ""
 	}
+	rules, risks := qs.rulesOf(qs.opt.Image(), s.Group, s.Of)
+	needsState := rules.IsOn() || stored.Lag(0, s.Replica.LogStartOffset()) > 0
+
 	qs.mu.Lock()
-	q := qs.queueOf(s, epoch)
+	q := qs.queues[queueKey{s.Group, s.Of.RaftGroup, epoch}]
+	if needsState {
+		q = qs.queueOf(s, epoch)
+	}
 	qs.mu.Unlock()
-	q.mu.Lock()
-	known := q.state != nil && q.state.Number() >= stored.Number
-	q.scheduling.usedAt = qs.now()
-	q.advance()
-	note = q.note()
-	q.mu.Unlock()
-	if !known {
+
+	known := false
+	if q != nil {
+		q.mu.Lock()
+		known = q.state != nil && q.state.Number() >= stored.Number
+		q.scheduling.usedAt = qs.now()
+		q.advance()
+		note = q.note()
+		q.mu.Unlock()
+	}
+	if known {
+		return note
+	}
+
+	if needsState {
 		qs.Remind(s)
 	}
-	if !known && stored.Lag(s.Replica.LogStartOffset(), s.Replica.HighWatermark()) > 0 {
+	if rules.IsOn() && stored.Lag(s.Replica.LogStartOffset(), s.Replica.HighWatermark()) > 0 {
 		return "The leader has not read the jobs yet, so delayed ones count as waiting."
 	}
-	return note
+	return strings.Join(sentences(risks.problems(s.Of.Topic)), " ")
 }

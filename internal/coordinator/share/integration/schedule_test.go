@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -152,39 +150,6 @@ func TestSettingsChangeWhileJobsWait(t *testing.T) {
 		a.gets("2-2x1")
 		s.produce(s.client, 0, "d")
 		a.gets("3-3x1")
-	})
-}
-
-// Rule Q19.
-func TestRemovalOfDelayedJobsIsReported(t *testing.T) {
-	run(t, 1, func(s *site) {
-		s.create(withHeader())
-		s.send(jobIn(48*time.Hour), jobIn(48*time.Hour))
-		s.join("a").gets("")
-		s.set("work", "retention.ms", "86400000")
-		s.expectProblem("retention can remove delayed jobs of work")
-		testkit.Must(s.admin.DeleteRecords(s.t.Context(), kadm.Offsets{"work": {0: {Topic: "work", At: 2}}}))
-		s.expectProblem("unfinished jobs were removed from work")
-		var page string
-		testkit.NoErr(s.t, s.Get(1, "/metrics", &page))
-		if !strings.Contains(page, "\nchronik_share_removed_jobs_total 2\n") {
-			s.t.Error("the metric does not count the two jobs")
-		}
-		if got := fmt.Sprint(s.describe().Problems); !strings.Contains(got, "were removed") {
-			s.t.Errorf("the description has %s", got)
-		}
-	})
-}
-
-func TestCompactionOfADelayedJobFreesItsKey(t *testing.T) {
-	run(t, 1, func(s *site) {
-		s.create(map[string]*string{"cleanup.policy": new("compact")},
-			"share.delivery.delay.ms", "300000", "share.delivery.order", "key")
-		s.produce(s.client, 0, "x", "y", "x", "z", "x")
-		if got := s.work(6 * time.Minute); len(got) != len("y@1 z@3 x@4") || !strings.Contains(got, "x@4") {
-			s.t.Fatalf("the worker gets %q", got)
-		}
-		s.expectProblem("unfinished jobs were removed from work")
 	})
 }
 

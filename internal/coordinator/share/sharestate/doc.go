@@ -66,7 +66,8 @@
 //     have written.
 //   - Q18: The schedules of a node have a budget of memory. A schedule without room reads no further in the log, and
 //     says so. Records can then be late, but never early or out of order.
-//   - Q19: Unfinished records below the start of the log are counted and logged.
+//   - Q19: Unfinished records that retention or compaction removes are counted and logged, with or without a schedule.
+//     The gaps that a compacted log has while the group stands at its start do not count.
 //
 // # Several leaders
 //

@@ -66,7 +66,7 @@ func (q *Queue) Next(w *AcquireRequest, end int64) (offset, records int64) {
 }
 
 // Acquire locks available records in the batches that a read from the offset from has returned. Offsets without a batch
-// are finished (rule Q7). If the read has found no batch, the caller passes a void one up to the end of the log. alone
+// are finished (rule Q7). If the read has found no batch, the caller passes an empty one at the end of the log. alone
 // reports that the response must not get other records.
 func (q *Queue) Acquire(w *AcquireRequest, from int64, batches []Batch) (got []Delivery, alone bool) {
 	if from > q.next || q.schedule != nil {
@@ -84,6 +84,7 @@ func (q *Queue) Acquire(w *AcquireRequest, from int64, batches []Batch) (got []D
 	changed := false
 	q.update(p.picked, func(s *span, v AckType) {
 		if v == Gap {
+			batches = q.countGap(s.first, s.end, q.knownEnd(s), batches)
 			q.judge(s, 0, Gap, w.Limits)
 			changed = true
 			return

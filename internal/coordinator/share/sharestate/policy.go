@@ -45,6 +45,14 @@ func (p Policy) pause(offset int64, failures uint8) int64 {
 	return min(pause, max(p.MaxBackoff, p.Backoff))
 }
 
+// TotalBackoff returns about the sum of the pauses of a record that uses up so many deliveries.
+func (p Policy) TotalBackoff(deliveries int) (sum int64) {
+	for failures := 1; failures < deliveries; failures++ {
+		sum += p.pause(0, uint8(failures))
+	}
+	return sum
+}
+
 // Key stands for the key of a record. Two keys with the same hash share an order, which keeps the order of each.
 type Key uint64
 

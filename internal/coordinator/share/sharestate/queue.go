@@ -77,6 +77,11 @@ type Queue struct {
 	changed, stored uint64
 	// Fate is that of the given-up records in the next Change. It must stay the same until Stored has the answer.
 	Fate Fate
+
+	// CountGapsFrom is the offset from which each gap in the log counts as removed records. Below it, only those count
+	// that the group is known to have had.
+	CountGapsFrom int64
+	removed       int64 // for TakeRemoved
 }
 
 // NewQueue returns a Queue without locks.
@@ -206,10 +211,14 @@ func (q *Queue) Acknowledge(h Holder, ranges []Range, l Limits) error {
 	}
 	changed := false
 	q.update(ranges, func(s *span, v AckType) {
-		if s.phase == locked {
-			q.judge(s, h, v, l)
-			changed = true
+		if s.phase != locked {
+			return
 		}
+		if v == Gap { // compaction has removed records from within a batch
+			q.countRemoved(s.first, s.end, q.knownEnd(s))
+		}
+		q.judge(s, h, v, l)
+		changed = true
 	})
 	if changed {
 		q.changed++
@@ -246,12 +255,15 @@ func (q *Queue) release(l Limits, ends func(*span) bool) (records int64) {
 }
 
 // SkipTo finishes all offsets below the start of the log (rule Q7). Letters stay, and so do the changes that
-// may begin or end one (rule Q11). It returns the number of offsets that have waited for a delivery.
-func (q *Queue) SkipTo(logStart int64) (lost int64) {
+// may begin or end one (rule Q11).
+func (q *Queue) SkipTo(logStart int64) {
 	if logStart <= q.Start() {
-		return 0
+		return
 	}
+	// Locked records count, too: they can have no further delivery and no dead letter.
 	v := q.View(q.Start(), logStart)
+	q.removed += v.Waiting + v.Delayed + v.InWork
+
 	if q.schedule != nil {
 		q.schedule.removeBelow(logStart)
 	}
@@ -263,7 +275,6 @@ func (q *Queue) SkipTo(logStart int64) (lost int64) {
 	q.spans = slices.DeleteFunc(q.spans, func(s span) bool { return s.first >= s.end })
 	q.floor, q.next = logStart, max(q.next, logStart)
 	q.changed++
-	return v.Waiting + v.Delayed
 }
 
 // Mark stands for all changes so far.

@@ -47,8 +47,8 @@ func (q *Queue) scanEnd(end int64) int64 {
 }
 
 // Scanned takes all records that the group may get from an earlier result of ScanFrom up to end, in order. The other
-// offsets are finished (rule Q7). SetPolicy must not have been called in between.
-func (q *Queue) Scanned(records []Record, end int64, hold Hold) {
+// offsets are finished (rule Q7), and void has the batches among them. SetPolicy must not have been called in between.
+func (q *Queue) Scanned(records []Record, void []Batch, end int64, hold Hold) {
 	s := q.schedule
 	at, end := q.ScanFrom(), q.scanEnd(end)
 	if at >= end {
@@ -73,6 +73,8 @@ func (q *Queue) Scanned(records []Record, end int64, hold Hold) {
 		case len(records) > 0 && records[0].Offset == at:
 			s.add(records[0], failures, inFlight)
 		case !inFlight:
+			// An unfinished offset below q.next has had a record. Otherwise an earlier read would have finished it.
+			void = q.countGap(at, next, q.next, void)
 			gap := span{first: at, end: next}
 			q.judge(&gap, 0, Gap, Limits{})
 			gaps = appendSpan(gaps, gap)
@@ -200,6 +202,7 @@ func (q *Queue) Unlock(h Holder, ranges []Range) {
 		switch {
 		case s.phase != locked || s.holder != h:
 		case v == Gap:
+			q.removed += s.end - s.first
 			q.judge(s, 0, Gap, Limits{})
 			changed = true
 		default:

@@ -72,7 +72,7 @@ func (m *scheduleModel) scan() bool {
 			records = append(records, Record{at, m.policy.Due(j.timestamp, j.header), m.policy.KeyOf(j.key)})
 		}
 	}
-	m.q.Scanned(records, end, m.hold)
+	m.q.Scanned(records, nil, end, m.hold)
 	return true
 }
 
@@ -235,7 +235,7 @@ func TestWaitingRecordsHoldBackNoOthers(t *testing.T) {
 	for i := range records {
 		records[i] = Record{Offset: int64(i), Key: Key(i / many)}
 	}
-	q.Scanned(records, 2*many+1, Hold{})
+	q.Scanned(records, nil, 2*many+1, Hold{})
 	q.Tick(Time{Date: 1e12, Elapsed: 900})
 	got, _ := q.Lock(&AcquireRequest{Holder: 1, Records: 10, Limits: modelLimits})
 	expect(t, got, Delivery{many, many + 1, 1}, Delivery{2 * many, 2*many + 1, 1})

@@ -34,6 +34,10 @@ const (
 	HeaderTopicID = "__chronik.topic.id"
 )
 
+// schemaIDHeaders are the headers in which a serializer can put the schema id of the key and of the value. A copy cannot
+// be decoded without them, so they are a part of it. They follow the other headers.
+var schemaIDHeaders = [...]string{"__key_schema_id", "__value_schema_id"}
+
 // The values of HeaderOmitted.
 const (
 	tooLarge = "too large" // for the dead-letter topic
@@ -70,7 +74,29 @@ type mail struct {
 type letter struct {
 	of         sharestate.Run // First is the offset
 	key, value []byte
+	schemaIDs  []record.HeaderField
 	omitted    string
+}
+
+// copyOf returns the content of a letter with the copy of a record. It keeps no memory of r.
+func copyOf(r record.Record) letter {
+	l := letter{key: bytes.Clone(r.Key), value: bytes.Clone(r.Value)}
+	for _, h := range r.Headers {
+		if i := slices.Index(schemaIDHeaders[:], h.Key); i >= 0 {
+			l.schemaIDs = append(l.schemaIDs, record.HeaderField{Key: schemaIDHeaders[i], Value: bytes.Clone(h.Value)})
+		}
+	}
+	return l
+}
+
+func (l *letter) hasCopy() bool { return l.key != nil || l.value != nil || l.schemaIDs != nil }
+
+func (l *letter) copySize() int {
+	size := len(l.key) + len(l.value)
+	for _, h := range l.schemaIDs {
+		size += len(h.Key) + len(h.Value)
+	}
+	return size
 }
 
 func (m *mail) write(ctx context.Context, copies bool) error {
@@ -112,11 +138,14 @@ func (m *mail) copySome(ctx context.Context) error {
 		if len(m.rest) == 0 || b.NextOffset() <= m.rest[0].First {
 			continue
 		}
-		err := b.ForEachPlain(func(r record.Record) error {
+		err := b.ForEach(func(r record.Record) error {
 			if err := m.addBelow(ctx, r.Offset, gone); err != nil {
 				return err
 			}
-			return m.addBelow(ctx, r.Offset+1, letter{key: r.Key, value: r.Value})
+			if len(m.rest) == 0 || m.rest[0].First != r.Offset {
+				return nil
+			}
+			return m.addBelow(ctx, r.Offset+1, copyOf(r))
 		})
 		if err == nil {
 			err = m.addBelow(ctx, b.NextOffset(), gone)
@@ -132,13 +161,13 @@ func (m *mail) copySome(ctx context.Context) error {
 func (m *mail) addBelow(ctx context.Context, end int64, content letter) error {
 	for len(m.rest) > 0 && m.rest[0].First < end {
 		next := &m.rest[0]
-		m.unsent = append(m.unsent,
-			letter{*next, bytes.Clone(content.key), bytes.Clone(content.value), content.omitted})
+		content.of = *next
+		m.unsent = append(m.unsent, content)
 		next.First++
 		if next.First == next.End {
 			m.rest = m.rest[1:]
 		}
-		m.size += headerBytes + len(m.job.Group) + len(content.key) + len(content.value)
+		m.size += headerBytes + len(m.job.Group) + content.copySize()
 		if m.size < sendBytes {
 			continue
 		}
@@ -158,20 +187,20 @@ func (m *mail) flush(ctx context.Context) error {
 	return m.send(ctx, letters)
 }
 
-// send writes letters in batches that fit into the topic. A letter that is too large loses its key and value.
+// send writes letters in batches that fit into the topic. A letter that is too large loses its copy.
 func (m *mail) send(ctx context.Context, letters []letter) error {
-	batch, err := m.batchOf(letters)
+	batch, fits, err := m.encode(letters)
 	first, half := &letters[0], len(letters)/2
 	switch {
 	case err != nil:
 		return err
-	case len(batch) <= min(m.rules.MaxMessageBytes, maxBatch):
+	case fits:
 	case half > 0:
 		if err := m.send(ctx, letters[:half]); err != nil {
 			return err
 		}
 		return m.send(ctx, letters[half:])
-	case first.key != nil || first.value != nil:
+	case first.hasCopy():
 		*first = letter{of: first.of, omitted: tooLarge}
 		return m.send(ctx, letters)
 	}
@@ -184,12 +213,30 @@ func (m *mail) send(ctx context.Context, letters []letter) error {
 	return m.job.Done(letters[len(letters)-1].of.First + 1)
 }
 
-// batchOf returns a batch with the compression of the topic, so that its leader stores it with this size.
-func (m *mail) batchOf(letters []letter) ([]byte, error) {
-	var b record.Builder
+// encode returns letters as a batch that the topic's leader stores with this size. fits is false if it is too large.
+func (m *mail) encode(letters []letter) (batch []byte, fits bool, err error) {
+	codecs := []record.Codec{record.None}
 	if codec, ok := record.CodecOf(m.rules.Compression); ok {
-		b.Codec = codec
+		codecs[0] = codec // the leader would recompress any other
+	} else if len(letters) == 1 {
+		// The job may have fitted into its own topic only with compression. Each client reads gzip, so that comes first.
+		codecs = append(codecs, record.Gzip, record.Zstd)
 	}
+
+	for _, codec := range codecs {
+		b := m.builderOf(letters, codec)
+		if batch, err = b.Build(); err != nil {
+			return nil, false, err
+		}
+		if len(batch) <= min(m.rules.MaxMessageBytes, maxBatch) && b.Size() <= record.DefaultMaxDecompressed {
+			return batch, true, nil
+		}
+	}
+	return batch, false, nil
+}
+
+func (m *mail) builderOf(letters []letter, codec record.Codec) *record.Builder {
+	b := &record.Builder{Codec: codec}
 	r := record.Record{Timestamp: m.w.opt.Wall().UnixMilli()}
 	add := func(key, value string) {
 		r.Headers = append(r.Headers, record.HeaderField{Key: key, Value: []byte(value)})
@@ -207,7 +254,8 @@ func (m *mail) batchOf(letters []letter) ([]byte, error) {
 			add(HeaderOmitted, l.omitted)
 		}
 		add(HeaderTopicID, hex.EncodeToString(m.source[:]))
+		r.Headers = append(r.Headers, l.schemaIDs...)
 		b.Append(r)
 	}
-	return b.Build()
+	return b
 }

@@ -1,8 +1,8 @@
 // Package deadletter writes the dead letters of share groups (KIP-1191). Package sharestate has the order of the steps.
 //
 // A letter is a record in the group's dead-letter topic. Its headers name the record that was given up. With
-// errors.deadletterqueue.copy.record.enable it also has that record's key and value. The letters of partition N go to
-// partition N modulo the number of the topic's partitions.
+// errors.deadletterqueue.copy.record.enable it also has that record's key and value, and the headers with their schema
+// ids. The letters of partition N go to partition N modulo the number of the topic's partitions.
 //
 // Kafka drops a letter that it cannot write. Here Write returns an error with a remedy, and the letter waits.
 //

@@ -1,11 +1,13 @@
 package integration
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -321,6 +323,59 @@ func TestLettersOfRemovedAndLargeRecords(t *testing.T) {
 		s.expectProblem("because their records were too large for it; raise its max.message.bytes")
 		time.Sleep(time.Hour)
 		s.expectProblem("")
+	})
+}
+
+func TestLetterHasTheSchemaIDsOfItsCopy(t *testing.T) {
+	run(t, 1, func(s *site) {
+		s.create(nil, letterTopic, "dlq.work", letterCopy, "true")
+		s.createForLetters("dlq.work", "max.message.bytes", "1000", "compression.type", "uncompressed")
+		headers := []kgo.RecordHeader{
+			{Key: "__key_schema_id", Value: []byte("k1")},
+			{Key: "trace", Value: []byte("t")},
+			{Key: "__value_schema_id", Value: []byte("v2")},
+		}
+		s.send(&kgo.Record{Topic: "work", Key: []byte("a"), Value: []byte("v"), Headers: headers},
+			&kgo.Record{Topic: "work", Key: []byte("b"), Value: []byte("v")},
+			&kgo.Record{Topic: "work", Key: []byte("c"), Value: make([]byte, 1000), Headers: headers},
+			&kgo.Record{Topic: "work", Headers: []kgo.RecordHeader{{Key: "__key_schema_id", Value: make([]byte, 1000)}}})
+		s.reject(3)
+		s.expectStart(4, 0)
+
+		var got []string
+		for _, r := range s.letters("dlq.work") {
+			own := func(h kgo.RecordHeader) bool { return strings.Contains(h.Key, ".") }
+			got = append(got, fmt.Sprintf("%s%s", r.Key, slices.DeleteFunc(r.Headers, own)))
+		}
+		if want := []string{"a[{__key_schema_id k1} {__value_schema_id v2}]", "b[]", "[]", "[]"}; !slices.Equal(got, want) {
+			s.t.Errorf("the keys and the copied headers are %q, want %q", got, want)
+		}
+	})
+}
+
+// The second value repeats itself at a distance that is beyond the window of gzip.
+func TestLetterHasTheCopyOfARecordThatFitsOnlyWithCompression(t *testing.T) {
+	run(t, 1, func(s *site) {
+		limit := "100000"
+		s.create(map[string]*string{"max.message.bytes": &limit}, letterTopic, "dlq.work", letterCopy, "true")
+		s.createForLetters("dlq.work", "max.message.bytes", limit)
+		noise := make([]byte, 50_000)
+		testkit.Must(rand.NewChaCha8([32]byte{}).Read(noise))
+		values := [][]byte{bytes.Repeat([]byte("job"), 100_000), bytes.Repeat(noise, 4), []byte("small")}
+		s.client = s.Client(kgo.ProducerBatchCompression(kgo.ZstdCompression()))
+		for _, value := range values {
+			s.send(&kgo.Record{Topic: "work", Value: value})
+		}
+		s.reject(2)
+		s.expectStart(3, 0)
+
+		var got [][]byte
+		for _, r := range s.letters("dlq.work") {
+			got = append(got, r.Value)
+		}
+		if !slices.EqualFunc(got, values, bytes.Equal) {
+			s.t.Errorf("the %d letters do not have the values of the jobs. %s", len(got), s.problems())
+		}
 	})
 }
 

@@ -134,6 +134,24 @@ func TestDelayedJobsComeAtTheirTime(t *testing.T) {
 	})
 }
 
+func TestJobBehindADelayedOneOfItsKeyHasAnAge(t *testing.T) {
+	run(t, 1, func(s *site) {
+		s.create(withHeader(), "share.delivery.order", "key")
+		first, second := jobIn(3*time.Hour), jobIn(time.Minute)
+		first.Key, second.Key = []byte("x"), []byte("x")
+		s.send(first, second)
+		s.join("a").gets("")
+		if q := s.describe().Queue; q.Delayed != 2 || q.OldestSeconds != 0 {
+			s.t.Errorf("before a job is due: %+v", q)
+		}
+
+		time.Sleep(2 * time.Minute)
+		if q := s.describe().Queue; q.Delayed != 2 || q.OldestSeconds < 60 || q.OldestSeconds > 70 {
+			s.t.Errorf("a minute after the second job was due: %+v", q)
+		}
+	})
+}
+
 func TestSettingsChangeWhileJobsWait(t *testing.T) {
 	run(t, 1, func(s *site) {
 		s.create(nil)

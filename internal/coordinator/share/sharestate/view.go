@@ -6,7 +6,9 @@ type View struct {
 	// Waiting records have no lock, and InWork records have one. Delayed ones wait for a time, or for an earlier record
 	// of their key that does. Retried are those of all three with a failed delivery.
 	Waiting, Delayed, InWork, Retried int64
-	// First is the offset of the first record that waits or is in work.
+	// Overdue are the delayed records whose own time has come, so that only their key holds them back.
+	Overdue int64
+	// First is the offset of the first record that waits, is in work or is overdue.
 	First int64
 	Locks []Lock
 }
@@ -81,8 +83,13 @@ func (q *Queue) viewSchedule(start, end int64) View {
 	for key, line := range s.keys.lines {
 		delayed := delayedKeys[key]
 		for _, j := range line {
-			delayed = delayed || j.time() > s.now.Date
+			due := j.time() <= s.now.Date
+			delayed = delayed || !due
 			count(j, delayed)
+			if delayed && due && start <= j.offset && j.offset < end {
+				v.Overdue++
+				v.First = min(v.First, j.offset)
+			}
 		}
 	}
 	return v

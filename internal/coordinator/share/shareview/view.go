@@ -168,7 +168,7 @@ func (v *Viewer) answer(q question, stored *sharestate.State) api.PartitionQueue
 	if stored.WaitingLetters() > 0 {
 		a.Blocked = v.opt.Queues.Blocked(id, q.Partition, replica)
 	}
-	if view.Waiting+view.InWork == 0 {
+	if view.Waiting+view.InWork+view.Overdue == 0 {
 		return a
 	}
 	first := job{q.Partition, view.First, img.GroupSettings(id).ReadCommitted, v.opt.Queues.Policy(id, of)}

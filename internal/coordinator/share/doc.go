@@ -1,5 +1,5 @@
 // Package share hands out the records of the partitions that this node leads to the members of share groups. The rules
-// Q1 to Q19 are stated in package sharestate.
+// Q1 to Q21 are stated in package sharestate.
 //
 //	share session ──▶ Reader ──▶ queue ──▶ outbox ──Options.Send──▶ coordinator shard
 //	(package kafka)   a session  a group   a shard

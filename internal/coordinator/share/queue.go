@@ -46,6 +46,8 @@ type queue struct {
 	letters  lettering
 	// members has the member of each open Reader.
 	members map[sharestate.Holder]string
+	// absent has the Readers that get a wakeup when records wait for them (rule Q21).
+	absent map[*Reader]struct{}
 	// left has the closed Readers whose locks are not released yet.
 	left      []sharestate.Holder
 	releasing bool // the goroutine of releaseLocks runs
@@ -117,13 +119,19 @@ func (q *queue) flush() {
 	}
 }
 
-// wakeNext wakes the first Reader in line if it has something to do.
+// hasAvailable reports whether a request would get records. The queue has a state.
+func (q *queue) hasAvailable() bool {
+	_, n := q.state.Next(&sharestate.AcquireRequest{Records: 1, Limits: q.limits()}, q.end())
+	return n > 0
+}
+
+// wakeNext wakes the first Reader in line if it has something to do. Without one, it calls the absent members.
 func (q *queue) wakeNext() {
+	q.wakeAbsent()
 	if len(q.waiting) == 0 || q.reading || q.state == nil {
 		return
 	}
-	_, n := q.state.Next(&sharestate.AcquireRequest{Records: 1, Limits: q.limits()}, q.end())
-	if n > 0 || q.replica.LogStartOffset() > q.state.Start() {
+	if q.hasAvailable() || q.replica.LogStartOffset() > q.state.Start() {
 		first := q.waiting[0]
 		q.leaveLine(first)
 		first.called = true

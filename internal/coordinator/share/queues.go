@@ -23,6 +23,8 @@ type Options struct {
 	// Send sends state updates to the leader of a coordinator shard, once. It returns an answer for each, or an error.
 	Send    func(ctx context.Context, shard ident.RaftGroupID, updates []sharestate.Update) ([]sharestate.Answer, error)
 	Letters Letters
+	// SendWakeup has the other nodes call Wake with a member, soon or never. It must not block.
+	SendWakeup func(MemberHash)
 	// Wall returns the date, for share.auto.offset.reset. Locks do not use it.
 	Wall func() time.Time
 	// Reached returns the date that has surely come, for delays.
@@ -61,8 +63,9 @@ type Queues struct {
 	outboxes map[ident.RaftGroupID]*outbox
 	checks   *time.Timer // runs check while there are queues; nil without
 	holders  sharestate.Holder
-	searches sync.WaitGroup // of Reader.openLater
-	writers  sync.WaitGroup // of queue.writeLetters, queue.releaseLocks and queue.confirmAcks
+	readers  map[MemberHash]map[*Reader]struct{} // the open ones
+	searches sync.WaitGroup                      // of Reader.openLater
+	writers  sync.WaitGroup                      // of queue.writeLetters, queue.releaseLocks and queue.confirmAcks
 	stopping bool
 
 	starting      sync.Mutex     // orders the start of a goroutine in schedules and the end of life
@@ -94,6 +97,7 @@ func New(opt Options) *Queues {
 	return &Queues{
 		opt: opt, scans: scans, began: time.Now(), life: life, end: end,
 		queues: map[queueKey]*queue{}, outboxes: map[ident.RaftGroupID]*outbox{},
+		readers: map[MemberHash]map[*Reader]struct{}{},
 	}
 }
 
@@ -146,10 +150,17 @@ func (qs *Queues) Open(s Source, wake func()) (*Reader, error) {
 	q := qs.queueOf(s, epoch)
 	qs.holders++
 	q.readers.Add(1)
+
+	r := &Reader{q: q, holder: qs.holders, member: s.Member, hash: hashMember(s.Group, s.Member), wake: wake}
+	if qs.readers[r.hash] == nil {
+		qs.readers[r.hash] = map[*Reader]struct{}{}
+	}
+	qs.readers[r.hash][r] = struct{}{}
+
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.members[qs.holders] = s.Member
-	return &Reader{q: q, holder: qs.holders, member: s.Member, wake: wake}, nil
+	q.members[r.holder] = s.Member
+	return r, nil
 }
 
 // queueOf returns the queue of a source in a leadership. It makes one if there is none. The lock is held.
@@ -161,7 +172,7 @@ func (qs *Queues) queueOf(s Source, epoch int32) *queue {
 			qs.outboxes[s.Shard] = &outbox{all: qs, shard: s.Shard}
 		}
 		q = &queue{queueKey: key, all: qs, of: s.Of, replica: s.Replica, outbox: qs.outboxes[s.Shard]}
-		q.members = map[sharestate.Holder]string{}
+		q.members, q.absent = map[sharestate.Holder]string{}, map[*Reader]struct{}{}
 		q.watcher = partition.NewWatcher(q.partitionChanged)
 		s.Replica.Watch(q.watcher)
 		qs.queues[key] = q

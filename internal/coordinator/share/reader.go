@@ -33,14 +33,18 @@ type Reader struct {
 	q      *queue
 	holder sharestate.Holder
 	member string
+	hash   MemberHash
 	wake   func()
 	closed atomic.Bool
 	leaves bool // the member itself ends the session
+	// wakeup: another node has records for the member. gotRecords: the last Take has returned some.
+	wakeup, gotRecords atomic.Bool
 
 	// The other fields are under the queue's lock.
-	waits  bool // it is in the queue's line
-	called bool // it was woken as the first in line, and has not read since
-	asking bool // a question is on its way to the shard
+	fetching bool // between Begin and Rest
+	waits    bool // it is in the queue's line
+	called   bool // it was woken as the first in line, and has not read since
+	asking   bool // a question is on its way to the shard
 	// searching: openLater runs. searchErr is the error of its last search, from the time searchedAt.
 	searching  bool
 	searchErr  error
@@ -66,7 +70,8 @@ func (r *Reader) Leads() bool { return r.q.leads() }
 func (r *Reader) Begin(settings groupconfig.Settings) {
 	r.q.mu.Lock()
 	defer r.q.mu.Unlock()
-	r.q.settings = settings
+	r.q.settings, r.fetching = settings, true
+	delete(r.q.absent, r)
 	switch {
 	case r.standing != isMember:
 		r.standing = unknown
@@ -79,10 +84,14 @@ func (r *Reader) Begin(settings groupconfig.Settings) {
 func (r *Reader) Rest() {
 	r.q.mu.Lock()
 	defer r.q.mu.Unlock()
+	r.fetching = false
 	r.q.leaveLine(r)
+	r.q.noteAbsent(r)
 	if r.called {
 		r.called = false
 		r.q.wakeNext()
+	} else {
+		r.q.wakeAbsent() // the response may have had no room for this partition
 	}
 }
 
@@ -91,6 +100,8 @@ func (r *Reader) Pause() (holds bool) {
 	r.q.mu.Lock()
 	defer r.q.mu.Unlock()
 	r.standing = unknown // the client may leave the group meanwhile
+	delete(r.q.absent, r)
+	r.gotRecords.Store(false)
 	return r.q.state != nil && r.q.state.Holds(r.holder)
 }
 
@@ -110,7 +121,13 @@ func (r *Reader) Close() {
 		q.left = append(q.left, r.holder)
 		q.releaseLocks()
 	}
+
 	delete(q.members, r.holder)
+	delete(q.absent, r)
+	delete(q.all.readers[r.hash], r)
+	if len(q.all.readers[r.hash]) == 0 {
+		delete(q.all.readers, r.hash)
+	}
 	q.readers.Add(-1)
 }
 
@@ -269,6 +286,7 @@ func (r *Reader) Acknowledge(ranges []sharestate.Range, settings groupconfig.Set
 		return Receipt{q: q, renews: true}, nil
 	}
 
+	q.noteAbsent(r)
 	q.acks.awaited = q.state.Mark()
 	q.flush()
 	return Receipt{q, q.state, q.state.Mark(), renewed > 0}, nil

@@ -74,6 +74,7 @@ const maxEmptyReads = 16
 // Take locks available records and returns them. It does not wait for records: without any, the Reader is woken later.
 // Errors: ErrNoShareGroup, and those of package partition. After ErrFetching and ErrRemoteStore, it is woken, too.
 func (r *Reader) Take(ctx context.Context, req Request) (t Taken, err error) {
+	defer func() { r.gotRecords.Store(t.Records > 0) }()
 	for range maxEmptyReads {
 		if !r.q.leads() {
 			return t, partition.ErrNotLeader

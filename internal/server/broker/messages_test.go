@@ -46,6 +46,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"share.ends", `{"partitions":[77]}`, `{"ends":{}}`},
 			{"share.view", `[{"group":"am9icw==","partition":77,"state":"AQAA","max_locks":9}]`, `[{"waiting":-1,`},
 			{"share.remind", `[{"group":"am9icw==","shard":5,"partition":77}]`, ""},
+			{"share.wakeup", `[18446744073709551615]`, "false"},
 			{"share.letters", `{"partition":77,"batch":"AA=="}`, "error: UNKNOWN_TOPIC_OR_PARTITION"},
 			{"group.lag_history", `{"group":"billing"}`, "{}"},
 			{"security.disconnect", `{"user":"anna"}`, `{"closed":0}`},

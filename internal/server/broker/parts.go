@@ -180,10 +180,12 @@ func (s *session) makeShares() {
 	s.shareLink = sharerpc.New(sharerpc.Options{
 		Self: s.self, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
 		Remind: func(of share.Source) { s.shares.Remind(of) },
+		Wake:   func(members []share.MemberHash) bool { return s.shares.Wake(members) },
 	})
 	s.letters = deadletter.New(deadletter.Options{Self: s.selfWithClusterDate(), Topics: s.kafka})
 	s.shares = share.New(share.Options{
-		Send: s.shareLink.Send, Letters: s.letters, Wall: s.clock.Now, Reached: s.clock.Reached,
+		Send: s.shareLink.Send, SendWakeup: s.shareLink.SendWakeup, Letters: s.letters,
+		Wall: s.clock.Now, Reached: s.clock.Reached,
 		Image: s.self.Metadata.Image, TopicSettings: s.self.TopicSettings, Log: s.log,
 	})
 	s.shareView = shareview.New(shareview.Options{

@@ -168,8 +168,8 @@ func (f *sharedFetch) fetch(resp *kmsg.ShareFetchResponse) {
 
 func (f *sharedFetch) isFull() bool { return f.left.Records <= 0 || f.left.Bytes <= 0 }
 
-// wait reads until the response has records or an error, or the client's time is up. Then it still waits for the shard.
-// It locks no record after the end of the connection (rule Q6).
+// wait reads until the response has records or an error, the client's time is up, or another node has records for it.
+// Then it still waits for the shard. It locks no record after the end of the connection (rule Q6).
 func (f *sharedFetch) wait(reading []*shareAnswer) {
 	timer := time.NewTimer(f.maxWait)
 	defer timer.Stop()
@@ -177,6 +177,9 @@ func (f *sharedFetch) wait(reading []*shareAnswer) {
 	for over := false; f.waiting.Err() == nil; {
 		asking := f.take(reading)
 		if f.left.HasOthers || slices.ContainsFunc(f.answers, failed) || over && !asking {
+			return
+		}
+		if !asking && f.session.respondsEarly(reading) {
 			return
 		}
 		began := time.Now()

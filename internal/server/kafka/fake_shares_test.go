@@ -54,6 +54,7 @@ func (f *fakeCluster) Shares() *share.Queues {
 		log := slog.New(slog.NewTextHandler(s, nil))
 		s.queues = share.New(share.Options{
 			Send: f.update, Letters: noLetters{}, Wall: time.Now, Reached: time.Now, Image: f.Image, Log: log,
+			SendWakeup: func(share.MemberHash) {},
 		})
 		f.t.Cleanup(s.queues.Close)
 	})

@@ -26,6 +26,8 @@ const (
 	closeEpoch = -1
 	// sharePartCost is the bytes that are counted for a partition, with its Reader and its queue.
 	sharePartCost = 1 << 10
+	// maxEarlyResponses bounds the empty responses that one wakeup causes.
+	maxEarlyResponses = 8
 )
 
 var errShareSessionLimit = failf(kerr.ShareSessionLimitReached,
@@ -57,6 +59,8 @@ type shareSession struct {
 	byKey map[shareKey]*sharePart
 	first int // the partition that is read first; it moves on with each request
 	ended bool
+	// earlyResponses is the number of requests that will not wait for records, because another node has some.
+	earlyResponses int
 }
 
 type shareKey struct {
@@ -193,6 +197,21 @@ func (ss *shareSessions) prune(s *shareSession) {
 	if len(s.parts) < before {
 		ss.resize(s, len(s.parts))
 	}
+}
+
+// respondsEarly reports whether a request that has found no records must not wait for any (rule Q21). librdkafka comes
+// here once for each partition on its way to the node with the records.
+func (s *shareSession) respondsEarly(reading []*shareAnswer) bool {
+	for _, a := range reading {
+		if a.part.reader.TakeWakeup() {
+			s.earlyResponses = min(len(reading), maxEarlyResponses)
+		}
+	}
+	if s.earlyResponses == 0 {
+		return false
+	}
+	s.earlyResponses--
+	return true
 }
 
 func (s *shareSession) wake() { task.Nudge(s.woken) }

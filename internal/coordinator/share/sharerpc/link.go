@@ -1,6 +1,6 @@
 // Package sharerpc carries the share-partition state of share groups from the leaders of partitions (package share) to
 // the leaders of coordinator shards (package group). It also deletes the share-partition state of partitions that are
-// gone, and reminds leaders of dead letters that wait.
+// gone, reminds leaders of dead letters that wait, and carries wakeups between leaders.
 package sharerpc
 
 import (
@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/coordinator/group"
@@ -25,15 +26,19 @@ type Options struct {
 	peers.Self
 	Partitions   *replicas.Partitions
 	Coordinators *replicas.Table[*group.Coordinator]
-	// Remind is the method of this node's share.Queues.
+	// Remind and Wake are the methods of this node's share.Queues.
 	Remind func(share.Source)
+	Wake   func([]share.MemberHash) (useful bool)
 }
 
 // Link connects the partitions and coordinator shards of this node with those of others.
-type Link struct{ opt Options }
+type Link struct {
+	opt     Options
+	wakeups *wakeups
+}
 
 // New returns a Link.
-func New(opt Options) *Link { return &Link{opt} }
+func New(opt Options) *Link { return &Link{opt, newWakeups()} }
 
 // methodUpdates gives state updates to the leader of a shard. It is called only for share groups, which older releases
 // lack.
@@ -78,6 +83,7 @@ func (l *Link) AddMethods(m peers.Methods) {
 	methodUpdates.Handle(m, l.serveUpdates)
 	methodEnds.Handle(m, l.serveEnds)
 	methodRemind.Handle(m, l.serveRemind)
+	methodWakeup.Handle(m, l.serveWakeup)
 }
 
 func (l *Link) serveUpdates(ctx context.Context, req []byte) ([]byte, error) {
@@ -103,8 +109,11 @@ func decodeUpdates(b []byte) (ident.RaftGroupID, []sharestate.Update, error) {
 // deleted.
 const dropEvery = time.Minute
 
-// Run deletes the share-partition state of deleted partitions and sends reminders, until ctx ends.
-func (l *Link) Run(ctx context.Context) {
+// Run does the background work of the Link until ctx ends.
+func (l *Link) Run(ctx context.Context) { task.Run(ctx, l.dropAndRemind, l.spreadWakeups) }
+
+// dropAndRemind deletes the share-partition state of deleted partitions and sends reminders.
+func (l *Link) dropAndRemind(ctx context.Context) {
 	seen := l.opt.Metadata.Image()
 	ticker := time.NewTicker(dropEvery)
 	defer ticker.Stop()

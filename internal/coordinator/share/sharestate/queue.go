@@ -155,6 +155,11 @@ func (q *Queue) Holds(h Holder) bool {
 	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h })
 }
 
+// HasLocks is Holds without the records that the holder has acknowledged.
+func (q *Queue) HasLocks(h Holder) bool {
+	return slices.ContainsFunc(q.spans, func(s span) bool { return s.holder == h && s.phase == locked })
+}
+
 // update calls change with each part of a span that lies in one of the ranges, which are in order.
 func (q *Queue) update(ranges []Range, change func(*span, AckType)) {
 	out := q.spare[:0]

@@ -39,14 +39,16 @@ func TestJobsWithDelay(t *testing.T) {
 	c.Must("topic", "create", "jobs", "--partitions", "1", "--config", "share.deliver.at.enable=true")
 	var mu sync.Mutex
 	var late []time.Duration
-	w := startJobWorkers(c, "delayed", "none", largestPoll, func(r *kgo.Record) {
+	setup := jobSetup{group: "delayed", topic: "jobs", order: "none", workers: jobWorkers, poll: largestPoll}
+	setup.work = func(r *kgo.Record) {
 		if len(r.Headers) > 0 {
 			since := time.Since(time.UnixMilli(testkit.Must(record.ParseDeliverAt(r.Headers[0].Value))))
 			mu.Lock()
 			defer mu.Unlock()
 			late = append(late, since)
 		}
-	})
+	}
+	w := startJobWorkers(c, setup)
 	defer w.stop()
 	random := rand.NewChaCha8([32]byte{})
 	sendJobs(c, n, func(_ int, r *kgo.Record) { // this fills the cache of the raftlog, as any load does
@@ -113,7 +115,9 @@ func TestJobsInOrder(t *testing.T) {
 		jobs, rates := n*poll/largestPoll, map[string][]float64{}
 		for round := range *rounds {
 			for _, order := range []string{"none", "key"} {
-				w := startJobWorkers(c, fmt.Sprint(order, round, "-", poll), order, poll, func(*kgo.Record) {})
+				group := fmt.Sprint(order, round, "-", poll)
+				setup := jobSetup{group: group, topic: "jobs", order: order, workers: jobWorkers, poll: poll}
+				w := startJobWorkers(c, setup)
 				w.await(jobs)
 				rates[order] = append(rates[order], float64(jobs)/time.Since(*w.began.Load()).Seconds())
 				w.stop()
@@ -121,6 +125,30 @@ func TestJobsInOrder(t *testing.T) {
 		}
 		without, with := median(rates["none"]), median(rates["key"])
 		fmt.Printf("| %d | %.0f | %.0f | %.2f |\n", poll, without, with, with/without)
+	}
+}
+
+// TestJobsOfAHotKey compares the rate of one key in a queue with one partition, and in one with a leader on each node.
+// The only worker has an exact limit, so it fetches from one leader at a time.
+func TestJobsOfAHotKey(t *testing.T) {
+	const length = 5 * time.Second
+	c := harness.Start(t, harness.Options{})
+	fmt.Println("| partitions | jobs a second of one key |\n|---:|---:|")
+	for _, partitions := range []string{"1", "3"} {
+		topic := "hot-" + partitions
+		c.Must("topic", "create", topic, "--partitions", partitions)
+		sendJobs(c, 100_000, func(_ int, r *kgo.Record) { r.Topic, r.Key = topic, []byte("hot") })
+
+		w := startJobWorkers(c, jobSetup{group: topic, topic: topic, order: "key", workers: 1, poll: 1})
+		w.await(1)
+		var rates []float64
+		for range *rounds {
+			before := w.done.Load()
+			time.Sleep(length)
+			rates = append(rates, float64(w.done.Load()-before)/length.Seconds())
+		}
+		w.stop()
+		fmt.Printf("| %s | %.0f |\n", partitions, median(rates))
 	}
 }
 
@@ -148,25 +176,33 @@ type jobGroup struct {
 	stop  func()
 }
 
-func startJobWorkers(c *harness.Cluster, group, order string, poll int, work func(*kgo.Record)) *jobGroup {
-	c.Must("group", "alter", group, "--config", "share.auto.offset.reset=earliest",
-		"--config", "share.delivery.order="+order, "--config", "share.assignment.interval.ms=0")
+type jobSetup struct {
+	group, topic, order string
+	workers, poll       int
+	work                func(*kgo.Record) // may be nil
+}
+
+func startJobWorkers(c *harness.Cluster, s jobSetup) *jobGroup {
+	c.Must("group", "alter", s.group, "--config", "share.auto.offset.reset=earliest",
+		"--config", "share.delivery.order="+s.order, "--config", "share.assignment.interval.ms=0")
 	ctx, cancel := context.WithCancel(c.TB.Context())
 	var all sync.WaitGroup
 	w := &jobGroup{c: c, stop: func() {
 		cancel()
 		all.Wait()
 	}}
-	for range jobWorkers {
-		cl := c.Client(kgo.ShareGroup(group), kgo.ConsumeTopics("jobs"), kgo.FetchMaxWait(500*time.Millisecond),
-			kgo.ShareMaxRecords(int32(poll)), kgo.ShareMaxRecordsStrict())
+	for range s.workers {
+		cl := c.Client(kgo.ShareGroup(s.group), kgo.ConsumeTopics(s.topic), kgo.FetchMaxWait(500*time.Millisecond),
+			kgo.ShareMaxRecords(int32(s.poll)), kgo.ShareMaxRecordsStrict())
 		all.Go(func() {
 			defer cl.Close()
 			for ctx.Err() == nil {
 				jobs := cl.PollFetches(ctx).Records()
 				w.began.CompareAndSwap(nil, new(time.Now()))
 				for _, r := range jobs {
-					work(r)
+					if s.work != nil {
+						s.work(r)
+					}
 				}
 				cl.MarkAcks(kgo.AckAccept, jobs...)
 				if err := cl.FlushAcks(ctx); err != nil && ctx.Err() == nil {

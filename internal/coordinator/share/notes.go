@@ -17,8 +17,8 @@ const reportRemovedFor = time.Hour
 type removal struct {
 	at       int64 // of the last one; 0 without one
 	unlogged int64
-	// oldGapsEnd is the end of the log at the time when the group stood at its start. The gaps below it may be older than
-	// the group.
+	// oldGapsEnd is the log's clean offset if the group stood at the log start when its state was loaded. The gaps
+	// below it may be older than the group.
 	oldGapsEnd int64
 }
 
@@ -35,11 +35,12 @@ func noteAbout(topic, kind, text, advice string) api.Problem {
 
 func (r risks) problems(topic string) (all []api.Problem) {
 	if r.delayExpires {
-		all = append(all, noteAbout(topic, api.JobsRemoved, "retention can remove delayed jobs of %s before they are due",
-			"raise the topic's retention.ms"))
+		all = append(all, noteAbout(topic, api.JobsRemoved,
+			"retention can remove delayed jobs of %s before they are due", "raise the topic's retention.ms"))
 	}
 	if r.backoffExpires {
-		all = append(all, noteAbout(topic, api.JobsRemoved, "retention can remove jobs of %s during their retry backoff",
+		all = append(all, noteAbout(topic, api.JobsRemoved,
+			"retention can remove jobs of %s during their retry backoff",
 			"raise the topic's retention.ms, or shorten the group's backoff"))
 	}
 	if r.compacted {

@@ -176,7 +176,7 @@ func (q *queue) replace(p *sharestate.State) {
 	if p != nil {
 		q.state, q.removal.oldGapsEnd = sharestate.NewQueue(p), 0
 		if p.End() <= q.replica.LogStartOffset() {
-			q.removal.oldGapsEnd = q.replica.HighWatermark()
+			q.removal.oldGapsEnd = q.replica.CleanOffset()
 		}
 	}
 	q.scheduling.usedAt = q.all.now()

@@ -43,6 +43,7 @@ type Partition interface {
 	LastStable() int64
 	LogStartOffset() int64
 	LocalStartOffset() int64
+	CleanOffset() int64
 	Read(offset int64, maxBytes int) (partition.ReadResult, error)
 	ReadCommitted(offset int64, maxBytes int) (partition.ReadResult, error)
 	OffsetForTimestamp(ts int64) (partition.RecordAt, error)

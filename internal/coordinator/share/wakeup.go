@@ -41,8 +41,8 @@ func (qs *Queues) Wake(members []MemberHash) (useful bool) {
 // TakeWakeup reports whether another node has had records for the member since the last call.
 func (r *Reader) TakeWakeup() bool { return r.wakeup.Swap(false) }
 
-// noteAbsent lists a Reader for wakeAbsent if its member neither fetches here nor works on records of the queue. Only the
-// member's own requests call it, so they bound the number of wakeups. The lock is held.
+// noteAbsent lists a Reader for wakeAbsent if its member neither fetches here nor works on records of the queue. Only
+// the member's own requests call it, so they bound the number of wakeups. The lock is held.
 func (q *queue) noteAbsent(r *Reader) {
 	if !r.fetching && r.standing == isMember && q.state != nil && !q.state.HasLocks(r.holder) {
 		q.absent[r] = struct{}{}

@@ -197,6 +197,7 @@ type Partition interface {
 	LastStable() int64
 	LogStartOffset() int64
 	LocalStartOffset() int64
+	CleanOffset() int64
 	OffsetForTimestamp(ts int64) (partition.RecordAt, error)
 	MaxTimestamp() (partition.RecordAt, error)
 	EpochEndOffset(epoch int32) (foundEpoch int32, endOffset int64)

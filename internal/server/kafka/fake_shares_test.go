@@ -63,6 +63,8 @@ func (f *fakeCluster) Shares() *share.Queues {
 
 func (p *fakePartition) LeaderSince() time.Time { return p.leaderSince }
 
+func (*fakePartition) CleanOffset() int64 { return 0 }
+
 func (f *fakeCluster) update(
 	ctx context.Context, shard ident.RaftGroupID, all []sharestate.Update,
 ) ([]sharestate.Answer, error) {

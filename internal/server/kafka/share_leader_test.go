@@ -24,12 +24,13 @@ func (r *shareRig) deposeUnnoticed() {
 }
 
 func TestDeposedLeaderConfirmsNoAcknowledgement(t *testing.T) {
+	const refusal = "NOT_LEADER_FOR_PARTITION"
 	for _, order := range []string{"none", "key"} {
 		for ackType := range int8(renewAck + 1) {
 			ack := shareAck{AcknowledgeTypes: []int8{ackType}}
 			for name, refused := range map[string]func(*sharer){
-				"ShareAcknowledge": func(a *sharer) { a.want(a.renew(ack), "NOT_LEADER_FOR_PARTITION") },
-				"ShareFetch":       func(a *sharer) { a.want(<-a.send(a.renewal(ack)), "ack:NOT_LEADER_FOR_PARTITION") },
+				"ShareAcknowledge": func(a *sharer) { a.want(a.renew(ack), refusal) },
+				"ShareFetch":       func(a *sharer) { a.want(<-a.send(a.renewal(ack)), "ack:"+refusal) },
 			} {
 				t.Run(fmt.Sprintf("%s of type %d with order %s", name, ackType, order), func(t *testing.T) {
 					withShareGroup(t, func(_ *testing.T, r *shareRig) {

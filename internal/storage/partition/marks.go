@@ -27,6 +27,15 @@ const (
 	maxMarks = 4 * markSteps
 )
 
+// CleanOffset returns the offset up to which compaction has covered the log, or 0.
+func (p *Partition) CleanOffset() int64 {
+	marks := p.sm.view.Load().marks
+	if len(marks) == 0 {
+		return 0
+	}
+	return marks[len(marks)-1].offset
+}
+
 // add returns the marks after a pass. retention is delete.retention.ms.
 func (ms cleanMarks) add(m cleanMark, retention int64) cleanMarks {
 	n := len(ms)

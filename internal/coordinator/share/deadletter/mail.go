@@ -34,8 +34,8 @@ const (
 	HeaderTopicID = "__chronik.topic.id"
 )
 
-// schemaIDHeaders are the headers in which a serializer can put the schema id of the key and of the value. A copy cannot
-// be decoded without them, so they are a part of it. They follow the other headers.
+// schemaIDHeaders are the headers in which a serializer can put the schema id of the key and of the value. A copy
+// cannot be decoded without them, so they are a part of it. They follow the other headers.
 var schemaIDHeaders = [...]string{"__key_schema_id", "__value_schema_id"}
 
 // The values of HeaderOmitted.
@@ -219,7 +219,7 @@ func (m *mail) encode(letters []letter) (batch []byte, fits bool, err error) {
 	if codec, ok := record.CodecOf(m.rules.Compression); ok {
 		codecs[0] = codec // the leader would recompress any other
 	} else if len(letters) == 1 {
-		// The job may have fitted into its own topic only with compression. Each client reads gzip, so that comes first.
+		// The job may have fitted into its own topic only with compression. All clients read gzip, so it is first.
 		codecs = append(codecs, record.Gzip, record.Zstd)
 	}
 

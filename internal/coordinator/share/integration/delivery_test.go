@@ -347,7 +347,8 @@ func TestLateAcknowledgementOfADeposedLeaderFails(t *testing.T) {
 		defer late.Wait()
 		late.Go(func() {
 			a.wait = 30 * time.Second
-			if got := a.fetch(ackOf(0, 0, sharestate.Accept)); got != "NOT_LEADER_FOR_PARTITION NOT_LEADER_FOR_PARTITION" {
+			got := a.fetch(ackOf(0, 0, sharestate.Accept))
+			if got != "NOT_LEADER_FOR_PARTITION NOT_LEADER_FOR_PARTITION" {
 				s.t.Errorf("the fetch and its acknowledgement end with %q", got)
 			}
 		})

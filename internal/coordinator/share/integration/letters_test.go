@@ -24,6 +24,7 @@ import (
 	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/security/acl"
+	"chronik/internal/storage/record"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )
@@ -335,10 +336,11 @@ func TestLetterHasTheSchemaIDsOfItsCopy(t *testing.T) {
 			{Key: "trace", Value: []byte("t")},
 			{Key: "__value_schema_id", Value: []byte("v2")},
 		}
+		huge := []kgo.RecordHeader{{Key: "__key_schema_id", Value: make([]byte, 1000)}}
 		s.send(&kgo.Record{Topic: "work", Key: []byte("a"), Value: []byte("v"), Headers: headers},
 			&kgo.Record{Topic: "work", Key: []byte("b"), Value: []byte("v")},
 			&kgo.Record{Topic: "work", Key: []byte("c"), Value: make([]byte, 1000), Headers: headers},
-			&kgo.Record{Topic: "work", Headers: []kgo.RecordHeader{{Key: "__key_schema_id", Value: make([]byte, 1000)}}})
+			&kgo.Record{Topic: "work", Headers: huge})
 		s.reject(3)
 		s.expectStart(4, 0)
 
@@ -347,7 +349,8 @@ func TestLetterHasTheSchemaIDsOfItsCopy(t *testing.T) {
 			own := func(h kgo.RecordHeader) bool { return strings.Contains(h.Key, ".") }
 			got = append(got, fmt.Sprintf("%s%s", r.Key, slices.DeleteFunc(r.Headers, own)))
 		}
-		if want := []string{"a[{__key_schema_id k1} {__value_schema_id v2}]", "b[]", "[]", "[]"}; !slices.Equal(got, want) {
+		want := []string{"a[{__key_schema_id k1} {__value_schema_id v2}]", "b[]", "[]", "[]"}
+		if !slices.Equal(got, want) {
 			s.t.Errorf("the keys and the copied headers are %q, want %q", got, want)
 		}
 	})
@@ -362,11 +365,16 @@ func TestLetterHasTheCopyOfARecordThatFitsOnlyWithCompression(t *testing.T) {
 		noise := make([]byte, 50_000)
 		testkit.Must(rand.NewChaCha8([32]byte{}).Read(noise))
 		values := [][]byte{bytes.Repeat([]byte("job"), 100_000), bytes.Repeat(noise, 4), []byte("small")}
-		s.client = s.Client(kgo.ProducerBatchCompression(kgo.ZstdCompression()))
-		for _, value := range values {
-			s.send(&kgo.Record{Topic: "work", Value: value})
+		for _, value := range values { // the zstd of franz-go has a small window, too
+			b := record.Builder{Codec: record.Zstd}
+			b.Append(record.Record{Timestamp: time.Now().UnixMilli(), Value: value})
+			batch := []kmsg.ProduceRequestTopicPartition{{Records: testkit.Must(b.Build())}}
+			testkit.Must(s.Request(1, &kmsg.ProduceRequest{
+				Version: 9, Acks: -1, TimeoutMillis: 5000,
+				Topics: []kmsg.ProduceRequestTopic{{Topic: "work", Partitions: batch}},
+			}))
 		}
-		s.reject(2)
+		s.workers(1, 20*time.Second, func(*kgo.Record) kgo.AckStatus { return kgo.AckReject })()
 		s.expectStart(3, 0)
 
 		var got [][]byte

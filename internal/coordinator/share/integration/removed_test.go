@@ -107,7 +107,9 @@ func TestOldGapsAndMarkersAreNoRemovedJobs(t *testing.T) {
 			s.create(compacted(), "share.delivery.order", order, "share.isolation.level", "read_committed")
 			s.produce(s.client, 0, "x", "x", "x")
 			time.Sleep(5 * time.Minute)
-			s.join("a").gets("2-2x1")
+			if got := s.work(20 * time.Second); got != "x@2" {
+				s.t.Fatalf("the worker gets %q", got)
+			}
 
 			s.set("work", "min.compaction.lag.ms", "3600000")
 			producer := s.Client(kgo.TransactionalID("x"))

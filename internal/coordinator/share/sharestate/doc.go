@@ -76,8 +76,8 @@
 //     acknowledgement, and before a member learns of a lock or a renewal. A confirmation counts for a short lease, and
 //     a new leader reads the State only after that time.
 //   - Q21: If records are available and no request waits for them, the leader sends the other nodes a wakeup for each
-//     member that has neither a request nor a lock here. They then answer a few of its fetches without waiting. A member
-//     gets at most one wakeup for each of its requests to that leader, and none while it has no records to get.
+//     member that has neither a request nor a lock here. They then answer a few of its fetches without waiting. A
+//     member gets at most one wakeup for each of its requests to that leader, and none while it has no records to get.
 //
 // Package share runs the Queues of a node, and package deadletter writes the letters. Package group stores the State
 // and has rules Q10 and Q13. Package sharerpc has rule Q12 and the messages of rule Q21. Package kafka has rule Q6.

@@ -17,8 +17,8 @@ func (q *Queue) countRemoved(first, end, knownEnd int64) {
 	q.removed += max(0, end-first) - max(0, uncounted)
 }
 
-// countGap is countRemoved for the offsets of a gap that lie in none of the batches, because markers and aborted records
-// are no loss. The batches are in order. It returns those that a later gap can meet.
+// countGap is countRemoved for the offsets of a gap that lie in none of the batches, because markers and aborted
+// records are no loss. The batches are in order. It returns those that a later gap can meet.
 func (q *Queue) countGap(first, end, knownEnd int64, batches []Batch) []Batch {
 	for len(batches) > 0 && batches[0].End <= first {
 		batches = batches[1:]
@@ -34,8 +34,8 @@ func (q *Queue) countGap(first, end, knownEnd int64, batches []Batch) []Batch {
 	return batches
 }
 
-// knownEnd returns the argument of countRemoved for a span. A first lock proves no record, because without a schedule it
-// covers all offsets of a batch.
+// knownEnd returns the argument of countRemoved for a span. A first lock proves no record, because without a schedule
+// it covers all offsets of a batch.
 func (q *Queue) knownEnd(s *span) int64 {
 	if s.failures > 0 || q.schedule != nil {
 		return s.end

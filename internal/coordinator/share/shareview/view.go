@@ -5,8 +5,8 @@
 //
 // The question carries the State, because a leader loads it only for a member. So a look changes nothing, and it is
 // right also for a group without members and for a new leader. Only for a group with pauses, delays or order does a
-// look make the leader load the State, because it must read the log to count the delayed jobs. So does a look at a group
-// whose jobs retention has removed, to count those.
+// look make the leader load the State, because it must read the log to count the delayed jobs. So does a look at a
+// group whose jobs retention has removed, to count those.
 package shareview
 
 import (

@@ -6,8 +6,10 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,20 +17,49 @@ import (
 	"chronik/test/harness"
 )
 
-// newFeatures are the commands that need a format of 0.7.
-var newFeatures = []string{
-	"cluster maintenance 2",
-	"topic alter rolled --config leader.racks=rack-1",
-	"topic create preferring --config leader.racks=rack-1",
-	"topic create validated --config confluent.value.schema.validation=true",
-	"topic create delayed --config share.deliver.at.enable=true",
-	"group alter paused --config share.delivery.delay.ms=1000",
+// newFeatures has the commands that need a generation of entries.
+var newFeatures = map[int][]string{
+	14: {
+		"cluster maintenance 2",
+		"topic alter rolled --config leader.racks=rack-1",
+		"topic create preferring --config leader.racks=rack-1",
+		"topic create validated --config confluent.value.schema.validation=true",
+		"topic create delayed --config share.deliver.at.enable=true",
+		"group alter paused --config share.delivery.delay.ms=1000",
+	},
 }
 
-// TestHeldUpgrade takes a cluster from 0.6.1 to this build and back, under load, and without any preparation but the
-// hold. Each release uses the features of 0.6.1, and reads what the other one has written.
+// features returns those of newFeatures that the release has, and those that it lacks.
+func (r release) features() (known, unknown []string) {
+	for _, generation := range slices.Sorted(maps.Keys(newFeatures)) {
+		if generation <= r.generation {
+			known = append(known, newFeatures[generation]...)
+		} else {
+			unknown = append(unknown, newFeatures[generation]...)
+		}
+	}
+	return known, unknown
+}
+
+// heldAt returns the name of the release in a hold.
+func (r release) heldAt() string { return strings.TrimSuffix(r.version, ".0") }
+
+// TestHeldUpgrade takes a cluster from a release to this build and back, under load, and without any preparation but
+// the hold. Each of the two uses the features of the release, and reads what the other one has written.
 func TestHeldUpgrade(t *testing.T) {
-	older, newer := programOf(t, "0.6.1"), harness.Binary(t)
+	for _, r := range releases {
+		if r.generation > 0 {
+			t.Run(r.version, func(t *testing.T) {
+				t.Parallel()
+				heldUpgrade(t, r)
+			})
+		}
+	}
+}
+
+func heldUpgrade(t *testing.T, from release) {
+	older, newer := build(t, from.commit), harness.Binary(t)
+	known, unknown := from.features()
 	c, backups := startRelease(t, older)
 	before, after := newOperator(t, c, older), newOperator(t, c, newer)
 	source := before.beginFeatures()
@@ -39,17 +70,19 @@ func TestHeldUpgrade(t *testing.T) {
 		for _, id := range ids {
 			w.swap(id, exe)
 			consumers.goOn("after a restart")
-			after.await(`"can_go_back_to": "0.6.1"`, "cluster upgrade status --json")
+			after.await(`"can_go_back_to": "`+from.heldAt()+`"`, "cluster upgrade status --json")
 		}
 	}
 	before.useFeatures("first", source)
 
-	after.await("each node can go back to 0.6.1", "cluster upgrade hold")
+	after.await("can go back to "+from.heldAt(), "cluster upgrade hold")
 	if out := after.do("export --only quotas"); strings.Contains(out, "upgrade") {
 		t.Errorf("the hold is exported:\n%s", out)
 	}
 	swap(newer, 1, 2)
-	after.refused("nodes [3] run an older release", "cluster upgrade finalize")
+	if len(unknown) > 0 {
+		after.refused("nodes [3] run an older release", "cluster upgrade finalize")
+	}
 	swap(newer, 3)
 	after.await("healthy: 3 nodes", "health")
 	c.CreateTopic("many", 240)
@@ -58,10 +91,14 @@ func TestHeldUpgrade(t *testing.T) {
 	c.Wipe(3)
 	c.Restart(3)
 	after.await("healthy: 3 nodes", "health")
-	if !mentions(t, c, "report_membership") || mentions(t, c, "update_replicas") {
-		t.Error("the wiped node has not returned with the entries of 0.6.1")
+	if bulk := mentions(t, c, "update_replicas"); bulk != (from.generation >= 14) ||
+		!bulk && !mentions(t, c, "report_membership") {
+		t.Error("the wiped node has not rejoined with the entries of the release")
 	}
-	for _, line := range newFeatures {
+	for _, line := range known {
+		after.await("", line)
+	}
+	for _, line := range unknown {
 		after.refused("needs a finalized upgrade", line)
 	}
 	if age, err := harness.Metric(c.Node(3).Admin, "chronik_broker_upgrade_hold_seconds"); age == 0 {
@@ -70,9 +107,9 @@ func TestHeldUpgrade(t *testing.T) {
 	after.useFeatures("second", source)
 	after.checkFeatures("first", "second")
 	w.restoreWith(older, backups)
-	checkHeldBackup(before, backups)
+	checkHeldBackup(before, backups, from)
 
-	c.Kill(2) // it writes no last checkpoints, so 0.6.1 applies its log
+	c.Kill(2) // it writes no last checkpoints, so the release applies its log
 	c.Swap(2, older)
 	c.Restart(2)
 	before.await("healthy: 3 nodes", "health")
@@ -87,24 +124,24 @@ func TestHeldUpgrade(t *testing.T) {
 
 	swap(newer, 1, 2, 3)
 	after.await("", "cluster upgrade finalize")
-	for _, line := range newFeatures {
+	for _, line := range unknown {
 		after.await("", line)
 	}
-	after.await("cannot go back to 0.6.1", "cluster upgrade status")
+	after.await("cannot go back to", "cluster upgrade status")
 	after.checkFeatures("first", "second", "third")
 	consumers.upgraded()
 	w.finish()
 	checkLogs(t, c)
 }
 
-// checkHeldBackup restores the cluster with each release, and runs 0.6.1 on the result. That is still held.
-func checkHeldBackup(old operator, backups site) {
+// checkHeldBackup restores the cluster with both programs, and runs the release on the result. That is still held.
+func checkHeldBackup(old operator, backups site, from release) {
 	t := old.t
 	for _, dir := range []string{restore(t, old.exe, backups.url()), restore(t, harness.Binary(t), backups.url())} {
 		p := startBuild(t, old.exe, dir, backups.settings()...)
 		old.bootstrap, old.dir = p.Kafka, dir
 		old.checkFeatures("first", "second")
-		p.awaitOutput(t, "each node can go back to 0.6.1", "cluster", "upgrade", "status")
+		p.awaitOutput(t, "can go back to "+from.heldAt(), "cluster", "upgrade", "status")
 		p.Kill()
 	}
 }

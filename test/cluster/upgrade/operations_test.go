@@ -21,9 +21,7 @@ func TestFixtureOfOperations(t *testing.T) {
 	if *write != "" {
 		s := site(t.TempDir())
 		writeOperations(t, programOf(t, *write), s)
-		for _, ballast := range testkit.Must(filepath.Glob(filepath.Join(string(s), "*", "ballast*"))) {
-			testkit.NoErr(t, os.Remove(ballast))
-		}
+		s.removeBallast(t)
 		testkit.NoErr(t, pack(string(s), filepath.Join("testdata", "operations", *write+".tar.gz")))
 		testkit.NoErr(t, os.RemoveAll(string(s))) // a copy refuses to start while the Raft log is at its old place
 	}
@@ -45,6 +43,12 @@ func TestFixtureOfOperations(t *testing.T) {
 			p.awaitOutput(t, "taken", "mirror", "status", "old")
 			p.awaitOutput(t, "last good drill", "backup", "status")
 		})
+	}
+}
+
+func (s site) removeBallast(t *testing.T) {
+	for _, ballast := range testkit.Must(filepath.Glob(filepath.Join(string(s), "*", "ballast*"))) {
+		testkit.NoErr(t, os.Remove(ballast))
 	}
 }
 

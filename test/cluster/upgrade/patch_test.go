@@ -22,7 +22,7 @@ func rollingPatch(t *testing.T, from release) {
 	added.wait()
 	for round, exe := range []string{newer, older, newer} {
 		for id := 1; id <= 3; id++ {
-			if exe == older {
+			if exe == older && !from.readsTheRaftlog() {
 				convertLog(c, id)
 			}
 			w.swap(id, exe)

@@ -298,7 +298,12 @@ type release struct {
 	version, commit   string
 	knowsTransactions bool // and moves of replicas and users
 	knowsMirrors      bool // and tiers and the new kinds of groups
+	// generation is the newest generation of entries that it applies. It is 0 if no upgrade from it can be held.
+	generation int
 }
+
+// readsTheRaftlog reports whether the release reads all versions of the raftlog that this build writes.
+func (r release) readsTheRaftlog() bool { return r.generation >= 14 }
 
 // lastWithoutPlaces is the commit of the last release whose raftlog has all entries whole.
 const lastWithoutPlaces = "1b9de09e"
@@ -310,7 +315,8 @@ var releases = []release{
 	{version: "0.4.0", commit: "cbd0f86"},
 	{version: "0.5.0", commit: lastWithoutPlaces, knowsTransactions: true},
 	lastWithoutHolds,
-	{version: "0.6.1", commit: "5c5091a4", knowsTransactions: true, knowsMirrors: true},
+	{version: "0.6.1", commit: "5c5091a4", knowsTransactions: true, knowsMirrors: true, generation: 13},
+	{version: "0.7.0", commit: "0c0394ee", knowsTransactions: true, knowsMirrors: true, generation: 14},
 }
 
 // programOf returns the program of a release, and this build for any other version.

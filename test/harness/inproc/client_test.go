@@ -69,7 +69,8 @@ func TestCommitsThatCanFreezeAreRefused(t *testing.T) {
 			_ = member.CommitRecords(ctx, &kgo.Record{Topic: "orders"}) // the context has ended
 		}, "commits through franz-go"},
 		"session": {manual, func(member *kgo.Client) {
-			if session, err := kgo.NewGroupTransactSession(append(member.Opts(), kgo.TransactionalID("t"))...); err == nil {
+			session, err := kgo.NewGroupTransactSession(append(member.Opts(), kgo.TransactionalID("t"))...)
+			if err == nil {
 				session.Close()
 			}
 		}, "GroupTransactSession"},

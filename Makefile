@@ -57,7 +57,7 @@ long.all = $(long.packages) && $(long.processes) && $(long.recovery)
 long: ## the tests named TestLong..., and all with real processes (WHAT=packages|processes|recovery)
 	$(call variant,all)
 
-slice: ## the slow tests that CI runs for these sources (SLICE=1 to 16, long or all)
+slice: ## the slow tests that CI runs for this change (BASE=COMMIT; SLICE=1 to 16, long or all)
 	go run ./test/slice
 
 docs: ## write docs/reference and the console's types anew

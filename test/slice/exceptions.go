@@ -1,9 +1,6 @@
 package main
 
-import (
-	"regexp"
-	"slices"
-)
+import "slices"
 
 // The reasons why a test gets no turn of its own.
 const (
@@ -68,18 +65,7 @@ var exceptions = []exception{
 	{"test/console", "Pictures", byHand, "make pictures"},
 }
 
-// compiled keeps the regular expression for each value of names.
-var compiled = map[string]*regexp.Regexp{}
-
-func (e exception) matches(t test) bool {
-	if t.dir != e.dir {
-		return false
-	}
-	if compiled[e.names] == nil {
-		compiled[e.names] = regexp.MustCompile("^Test(" + e.names + ")$")
-	}
-	return compiled[e.names].MatchString(t.name)
-}
+func (e exception) matches(t test) bool { return t.matches(e.dir, e.names) }
 
 func isException(t test) bool {
 	return slices.ContainsFunc(exceptions, func(e exception) bool { return e.matches(t) })

@@ -1,13 +1,15 @@
-// Command slice runs the slow tests whose turn it is. All of them would take too long for one run of CI.
+// Command slice plans and runs the slow tests of one run of CI. All of them would take too long.
 //
-//	go run ./test/slice -n              print the slice of these sources and its commands
-//	go run ./test/slice                 run it
-//	SLICE=7 go run ./test/slice race    run one step of slice 7
+//	go run ./test/slice -n              print which tests run and why, and their commands
+//	go run ./test/slice                 run them
+//	BASE=main go run ./test/slice race  run one step, for the changes since main
 //
-// A hash of the Go files chooses the slice. So it is known before a commit is submitted, and a new message or a change
-// of the manual keeps it. SLICE=long adds the long tests and the commands of all slices, and SLICE=all runs everything.
+// A run has a core, the long tests and the race detector for the changed packages, and one of 16 slices of the rest.
+// The base of the change draws the slice, and a repair keeps both: see change.go. SLICE=7 chooses another slice,
+// SLICE=long adds the long tests and the commands of all slices, and SLICE=all runs everything.
 //
-// The tests are found in the sources, so a new one gets its turn by itself. exceptions.go names those that get none.
+// The tests are found in the sources, so a new one joins by itself. subjects.go says which packages those outside
+// internal are about, and exceptions.go names those that never run.
 package main
 
 import (
@@ -44,22 +46,34 @@ func run(wanted []string, dry bool) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the tests (run this in the root of the repository): %w", err)
 	}
-	s, err := choose(os.Getenv("SLICE"))
+	c, err := findChange(os.Getenv("BASE"))
+	if err != nil {
+		return fmt.Errorf("cannot find the change: %w", err)
+	}
+	s, err := choose(os.Getenv("SLICE"), c.lot())
 	if err != nil {
 		return err
 	}
-	fmt.Printf("slice %s. Repeat it with: SLICE=%s go run ./test/slice %s\n", s, s.name, strings.Join(wanted, " "))
-	var commands []string
+
+	p := newPlan(s, c, tests)
+	p.describe(os.Stdout, wanted)
+	var lines []string
 	for _, step := range wanted {
-		commands = append(commands, s.commands(step, tests)...)
+		lines = append(lines, p.commands(step)...)
 	}
-	return runAll(os.Stdout, commands, dry)
+	if err := runAll(os.Stdout, lines, dry); err != nil {
+		return fmt.Errorf("%w\nslice: %s", err, retestAdvice)
+	}
+	return nil
 }
 
+const retestAdvice = "to make sure that a failed test or command runs again, add a line 'CI-Retest: NAME' to the " +
+	"message of the repair"
+
 // runAll prints and runs lines of the shell. It goes on after a failure.
-func runAll(w io.Writer, commands []string, dry bool) error {
+func runAll(w io.Writer, lines []string, dry bool) error {
 	var failures []error
-	for _, command := range commands {
+	for _, command := range lines {
 		fmt.Fprintln(w, "+", command)
 		if dry {
 			continue

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"crypto/sha256"
 	"fmt"
+	"io"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 const (
@@ -16,11 +19,15 @@ const (
 	// simTurns divides the simSeeds of 'make sim WHAT=ci'.
 	simTurns = 4
 	simSeeds = 80
-	// raceBatch is how many neighbouring tests share a turn under the race detector, so that few packages are linked.
+	// raceBatch is how many tests of a package share a turn under the race detector. In larger ones, each file has one.
 	raceBatch = 40
+
+	// budget is the time for all tests but the core. The lot gets what the change leaves of it. The step race runs
+	// beside the others, so it has that time for itself.
+	budget = 8 * time.Minute
 )
 
-// steps are the parts of a slice. .ci/run has a step for each.
+// steps are the parts of a plan. .ci/run has a step for each. The lot of the later ones gives way first.
 var steps = []string{"sim", "long", "processes", "commands", "nightly", "race"}
 
 // goTest has the command of each step that runs Go tests. Real processes mostly wait, so three packages run at a time.
@@ -31,11 +38,33 @@ var goTest = map[string]string{
 	"race":      "go test -race -parallel $(getconf _NPROCESSORS_ONLN)",
 }
 
-// core matches the slow tests that are in each slice: upgrades, the check that a power cut meets each durable step, and
-// the commands with their references.
-var core = regexp.MustCompile(`^(test/cluster/upgrade .*|test/crash TestLongEvery.*|test/cli TestCommands)$`)
+// meanCost is a rough estimate of the time that one test adds to its step, on two cores. It is not measured during a
+// run, so that the same commit always gets the same plan.
+var meanCost = map[string]time.Duration{
+	"long":      6 * time.Second,
+	"processes": 3 * time.Second,
+	"race":      300 * time.Millisecond,
+	"commands":  time.Minute,
+	"nightly":   30 * time.Second,
+}
 
-// heldUpgrade needs two minutes, so it takes turns although it is an upgrade.
+// cost estimates the time that a test adds to its step.
+func (t test) cost() time.Duration {
+	switch t.name {
+	case heldUpgrade:
+		return 2 * time.Minute
+	case "TestLongEachPair":
+		return time.Minute
+	}
+	return meanCost[t.step()]
+}
+
+// core matches the slow tests of each run: upgrades, the check that a power cut meets each durable step, the commands
+// with their references, and pipelined requests under the race detector.
+var core = regexp.MustCompile(`^(test/cluster/upgrade .*|test/crash TestLongEvery.*|test/cli TestCommands|` +
+	`internal/server/broker TestPipelined.*)$`)
+
+// heldUpgrade needs two minutes, so it is not in the core although it is an upgrade.
 const heldUpgrade = "TestHeldUpgrade"
 
 const (
@@ -43,33 +72,25 @@ const (
 	allClients  = "make compat"
 )
 
-// turnCommands take turns like the long tests. Each needs one or two minutes at most.
-var turnCommands = []string{
-	allClients,
-	"make examples",
-	"make compat WHAT=migrating",
-	"make systems WHAT=portable",
-	"make systems WHAT=build",
+// commands are planned like the long tests. Each needs one or two minutes at most.
+var commands = []test{
+	{name: allClients, packages: "/test/compat"},
+	{name: "make examples", packages: "/examples /python"},
+	{name: "make compat WHAT=migrating", packages: "mirror"},
+	{name: "make systems WHAT=portable", packages: "base/vfs"},
+	{name: "make systems WHAT=build", packages: "base/vfs"},
 }
 
-// slice is a choice among the slow tests.
+// slice is a lot among the slow tests.
 type slice struct {
-	name   string // the value of SLICE that chooses it
+	name   string // the value of SLICE that chooses it; empty if the change has drawn it
 	number int    // from 1 to count
 }
 
-// choose returns the slice for a value of SLICE.
-func choose(name string) (slice, error) {
-	switch name {
-	case "all":
-		return slice{name: name}, nil
-	case "", "long":
-		hash, err := hashSources()
-		number := int(hash%count) + 1
-		if name == "" {
-			name = strconv.Itoa(number)
-		}
-		return slice{name, number}, err
+// choose returns the slice for a value of SLICE. lot is the number that the change has drawn.
+func choose(name string, lot int) (slice, error) {
+	if name == "" || name == "long" || name == "all" {
+		return slice{name, lot}, nil
 	}
 	number, err := strconv.Atoi(name)
 	if err != nil || number < 1 || number > count {
@@ -90,15 +111,20 @@ func (s slice) String() string {
 
 func (s slice) hasAllLong() bool { return s.name == "long" || s.name == "all" }
 
-// has reports whether the test or command with the index i in a step is in the slice.
-func (s slice) has(step string, i int) bool {
-	switch step {
-	case "race":
-		return s.name == "all" || i/raceBatch%count == s.number-1
-	case "nightly":
-		return s.name == "all" || i%count == s.number-1
+// has reports whether a turn of a step is in the slice.
+func (s slice) has(step string, turn int) bool {
+	if step == "race" || step == "nightly" {
+		return s.name == "all" || turn%count == s.number-1
 	}
-	return s.hasAllLong() || i%longTurns == (s.number-1)%longTurns
+	return s.hasAllLong() || turn%longTurns == (s.number-1)%longTurns
+}
+
+func (s slice) simulation() string {
+	if s.hasAllLong() {
+		return "make sim WHAT=ci"
+	}
+	const n = simSeeds / simTurns
+	return fmt.Sprintf("make sim STEPS=150 N=%d ARGS='-from %d'", n, (s.number-1)%simTurns*n+1)
 }
 
 var longName = regexp.MustCompile(`^TestLong[A-Z]`)
@@ -106,6 +132,8 @@ var longName = regexp.MustCompile(`^TestLong[A-Z]`)
 // step returns the step that runs a test, or "". The quick tests are in the step of the race detector.
 func (t test) step() string {
 	switch {
+	case t.isCommand():
+		return "commands"
 	case t.tag == "other" || isException(t):
 		return ""
 	case strings.HasPrefix(t.name, "TestNightly"):
@@ -120,74 +148,203 @@ func (t test) step() string {
 	return ""
 }
 
-// pick returns the slice's tests of a step, with those of the core first, because they take longest.
-func (s slice) pick(step string, tests []test) []test {
-	var always, now []test
-	indexes := map[string]int{}
-	for _, t := range tests {
-		if t.step() != step {
-			continue
-		}
-		if step != "nightly" && core.MatchString(t.String()) && t.name != heldUpgrade {
-			always = append(always, t)
-			continue
-		}
-		// -run takes a name for all packages. So slow tests of the same name share a turn, or they would run in several.
-		key := t.name
-		if step == "race" {
-			key = t.String()
-		}
-		if _, ok := indexes[key]; !ok {
-			indexes[key] = len(indexes)
-		}
-		if s.has(step, indexes[key]) {
-			now = append(now, t)
+// turn is a hash of the test, so that it keeps its slice if a repair adds or removes other tests.
+func (t test) turn(step string) int {
+	// -run takes a name for all packages. So slow tests of the same name share a turn, or they would run in several.
+	key := t.name
+	if step == "race" {
+		key = t.dir // so that few packages are linked
+		if t.packageSize > raceBatch {
+			key = t.file
 		}
 	}
-	return append(always, now...)
+	return hashOf(key)
+}
+
+func hashOf(key string) int { return int(sha256.Sum256([]byte(key))[0]) }
+
+// The reasons why a test runs. edits.reason has the others.
+const (
+	inCore   = "each run"
+	retested = "CI-Retest"
+	drawn    = "lot"
+)
+
+// plan has the slow tests of one run.
+type plan struct {
+	slice  slice
+	change change
+	// tests has all tests of each step, and reasons says why some of them run.
+	tests   map[string][]test
+	reasons map[test]string
+	// raceTime is the estimate for the step race, and otherTime that for the other steps. Both leave out the core.
+	raceTime, otherTime time.Duration
+	// yielded has the steps whose lot has given way to the change.
+	yielded []string
+}
+
+// newPlan takes the core and all tests that the change concerns. Then it adds the lot, as far as the budget allows.
+func newPlan(s slice, c change, tests []test) *plan {
+	p := &plan{slice: s, change: c, tests: map[string][]test{}, reasons: map[test]string{}}
+	edits := sortEdits(c.files, tests)
+	for _, t := range slices.Concat(tests, commands) {
+		step := t.step()
+		if step == "" {
+			continue
+		}
+		p.tests[step] = append(p.tests[step], t)
+
+		switch reason := edits.reason(t); {
+		case step != "nightly" && core.MatchString(t.String()) && t.name != heldUpgrade:
+			p.reasons[t] = inCore
+		case slices.Contains(c.retests, t.name):
+			p.add(t, step, retested)
+		case step != "nightly" && reason != "":
+			p.add(t, step, reason)
+		}
+	}
+
+	for _, step := range steps {
+		lot := p.draw(step)
+		total := *p.timeOf(step)
+		for _, t := range lot {
+			total += t.cost()
+		}
+
+		// A slice that SLICE names runs whole.
+		if s.name == "" && len(lot) > 0 && total > budget {
+			p.yielded = append(p.yielded, step)
+			continue
+		}
+		for _, t := range lot {
+			p.add(t, step, drawn)
+		}
+	}
+	return p
+}
+
+func (p *plan) add(t test, step, reason string) {
+	p.reasons[t] = reason
+	*p.timeOf(step) += t.cost()
+}
+
+func (p *plan) timeOf(step string) *time.Duration {
+	if step == "race" {
+		return &p.raceTime
+	}
+	return &p.otherTime
+}
+
+// draw returns the tests of a step that are in the slice, and have no other reason to run.
+func (p *plan) draw(step string) (lot []test) {
+	for _, t := range p.tests[step] {
+		if p.reasons[t] == "" && p.slice.has(step, t.turn(step)) {
+			lot = append(lot, t)
+		}
+	}
+	return lot
+}
+
+// chosen returns the tests of a step that run, with those of the core first, because they take longest.
+func (p *plan) chosen(step string) []test {
+	var first, rest []test
+	for _, t := range p.tests[step] {
+		switch p.reasons[t] {
+		case "":
+		case inCore:
+			first = append(first, t)
+		default:
+			rest = append(rest, t)
+		}
+	}
+	return append(first, rest...)
 }
 
 // commands returns the lines of the shell that run a step.
-func (s slice) commands(step string, tests []test) []string {
+func (p *plan) commands(step string) (lines []string) {
 	switch step {
 	case "sim":
-		return []string{s.simulation()}
+		return []string{p.slice.simulation()}
 	case "commands":
-		return s.otherCommands()
+		for _, t := range p.chosen(step) {
+			lines = append(lines, t.name)
+		}
+		if !slices.Contains(lines, allClients) {
+			lines = append(lines, mainClients)
+		}
+		return lines
 	}
-	var commands []string
+
 	// Linux limits the length of an argument to 128 KiB.
-	for some := range slices.Chunk(s.pick(step, tests), 1000) {
+	for some := range slices.Chunk(p.chosen(step), 2000) {
 		var names, dirs []string
 		for _, t := range some {
 			names = appendNew(names, t.name)
 			dirs = appendNew(dirs, "./"+t.dir)
 		}
-		commands = append(commands, fmt.Sprintf("%s -count=1 -vet=off -timeout 30m %s -run '^(%s)$'",
+		lines = append(lines, fmt.Sprintf("%s -count=1 -vet=off -timeout 30m %s -run '^(%s)$'",
 			goTest[step], strings.Join(dirs, " "), strings.Join(names, "|")))
 	}
-	return commands
+	return lines
 }
 
-func (s slice) simulation() string {
-	if s.hasAllLong() {
-		return "make sim WHAT=ci"
-	}
-	const n = simSeeds / simTurns
-	return fmt.Sprintf("make sim STEPS=150 N=%d ARGS='-from %d'", n, (s.number-1)%simTurns*n+1)
-}
+// describe says which tests of these steps run, and why.
+func (p *plan) describe(w io.Writer, wanted []string) {
+	c := p.change
+	fmt.Fprintf(w, "slice %s, and the %d commits after %.8s (%s). Repeat it with: %s go run ./test/slice %s\n",
+		p.slice, c.commits, c.base, c.origin, p.variables(), strings.Join(wanted, " "))
+	fmt.Fprintf(w, "estimate without those of each run: %v, and %v for the race detector; a lot must fit into %v\n",
+		p.otherTime, p.raceTime.Round(time.Second), budget)
 
-func (s slice) otherCommands() []string {
-	var commands []string
-	for i, command := range turnCommands {
-		if s.has("commands", i) {
-			commands = append(commands, command)
+	for _, step := range wanted {
+		type row struct{ reason, dir string }
+		var rows []row
+		names := map[row][]string{}
+		for _, t := range p.chosen(step) {
+			r := row{p.reasons[t], t.dir}
+			if names[r] == nil {
+				rows = append(rows, r)
+			}
+			names[r] = append(names[r], t.name)
+		}
+		for _, r := range rows {
+			fmt.Fprintf(w, "  %-9s  %-40s  %s\n", step, r.reason, strings.TrimSpace(r.dir+" "+summarize(names[r])))
+		}
+		if slices.Contains(p.yielded, step) {
+			fmt.Fprintf(w, "  %-9s  the lot gives way to the change\n", step)
 		}
 	}
-	if !slices.Contains(commands, allClients) {
-		commands = append(commands, mainClients)
+
+	for _, name := range c.retests {
+		if !p.runs(name) {
+			fmt.Fprintf(w, "  CI-Retest names %q, but no step has such a test or command\n", name)
+		}
 	}
-	return commands
+}
+
+// variables returns the assignments that give this plan again, also after further commits.
+func (p *plan) variables() string {
+	base := fmt.Sprintf("BASE=%.8s", p.change.base)
+	if p.slice.name == "" {
+		return base
+	}
+	return base + " SLICE=" + p.slice.name
+}
+
+func (p *plan) runs(name string) bool {
+	for t := range p.reasons {
+		if t.name == name {
+			return true
+		}
+	}
+	return false
+}
+
+func summarize(names []string) string {
+	if len(names) > 4 {
+		return fmt.Sprintf("(%d tests)", len(names))
+	}
+	return strings.Join(names, ", ")
 }
 
 func appendNew(list []string, s string) []string {

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
@@ -34,21 +33,22 @@ func read(t *testing.T, path string) string {
 	return string(b)
 }
 
-// commandsOfAllSlices returns the commands of the numbered slices.
+// commandsOfAllSlices returns the commands of each lot beside an empty change.
 func commandsOfAllSlices(tests []test, steps ...string) []string {
-	var commands []string
+	var lines []string
 	for n := 1; n <= count; n++ {
+		p := newPlan(slice{number: n}, change{}, tests)
 		for _, step := range steps {
-			commands = append(commands, slice{strconv.Itoa(n), n}.commands(step, tests)...)
+			lines = append(lines, p.commands(step)...)
 		}
 	}
-	return commands
+	return lines
 }
 
 // runBy returns, for each "DIR NAME", the flags and variables of a command that runs this test.
-func runBy(commands []string) map[string]string {
+func runBy(lines []string) map[string]string {
 	run := map[string]string{}
-	for _, command := range commands {
+	for _, command := range lines {
 		flags, names, _ := strings.Cut(strings.TrimSuffix(command, ")$'"), " -run '^(")
 		for _, dir := range strings.Split(flags, " ./")[1:] {
 			for name := range strings.SplitSeq(names, "|") {
@@ -85,21 +85,140 @@ func TestEachTestHasATurnOrAReason(t *testing.T) {
 
 func TestEachSliceHasTheCoreAndAPartOfEachStep(t *testing.T) {
 	tests := repository(t)
+	all, long := newPlan(slice{name: "all"}, change{}, tests), newPlan(slice{"long", 1}, change{}, tests)
 	for step := range goTest {
-		all := slice{name: "all"}.pick(step, tests)
-		for n := 1; n <= count; n++ {
-			some := slice{number: n}.pick(step, tests)
-			if len(some) == 0 || len(some) > len(all)/2 {
-				t.Errorf("slice %d has %d of the %d tests of the step %s", n, len(some), len(all), step)
-			}
-			upgrades := slices.ContainsFunc(some, func(t test) bool { return t.name == "TestRollingUpgrade" })
-			if step == "processes" && !upgrades {
-				t.Errorf("slice %d has no rolling upgrade", n)
-			}
-		}
-		whole := slices.Equal(slice{"long", 1}.pick(step, tests), all)
+		whole := slices.Equal(long.chosen(step), all.chosen(step))
 		if whole != (step == "long" || step == "processes") {
 			t.Errorf("SLICE=long has the whole step %s: %v", step, whole)
+		}
+	}
+
+	for n := 1; n <= count; n++ {
+		p := newPlan(slice{number: n}, change{}, tests)
+		if len(p.yielded) > 0 {
+			t.Errorf("slice %d has no time for the steps %v", n, p.yielded)
+		}
+		if !p.runs("TestRollingUpgrade") || !strings.Contains(p.commands("race")[0], "TestPipelined") {
+			t.Errorf("slice %d has no rolling upgrade, or no pipelined requests under the race detector", n)
+		}
+		for step := range goTest {
+			if some, total := len(p.chosen(step)), len(all.chosen(step)); some > total/2 {
+				t.Errorf("slice %d has %d of the %d tests of the step %s", n, some, total, step)
+			}
+		}
+	}
+}
+
+func TestEachSlowTestHasASubject(t *testing.T) {
+	tests := repository(t)
+	for _, test := range slices.Concat(tests, commands) {
+		if step := test.step(); step == "" || step == "nightly" {
+			continue
+		}
+		if len(test.subjectDirs()) == 0 {
+			t.Errorf("%s runs for no change: name its packages in subjects.go", test)
+		}
+		for _, dir := range test.subjectDirs() {
+			if _, err := os.Stat(dir); err != nil {
+				t.Errorf("the subject of %s: %v", test, err)
+			}
+		}
+	}
+
+	for _, s := range subjects {
+		if !slices.ContainsFunc(tests, func(t test) bool { return t.matches(s.dir, s.names) }) {
+			t.Errorf("%s has no test %s", s.dir, s.names)
+		}
+	}
+}
+
+const broker = "internal/server/broker"
+
+// examples has a test of each kind.
+var examples = []test{
+	{dir: broker, file: broker + "/a_test.go", name: "TestPipelinedAPIs", goroutines: true},
+	{dir: broker, file: broker + "/b_test.go", name: "TestJoin", goroutines: true},
+	{dir: broker, file: broker + "/c_test.go", name: "TestLongMove", goroutines: true},
+	{dir: broker, file: broker + "/c_test.go", name: "TestNightlyMove", goroutines: true},
+	{dir: "internal/coordinator/share/integration", name: "TestLocks", goroutines: true},
+	{dir: "test/secure", file: "test/secure/new_test.go", name: "TestNewLogin", tag: "long"},
+	{dir: "test/chaos", name: "TestFlippedBits", tag: "long"},
+}
+
+func TestChangeChoosesItsTests(t *testing.T) {
+	for file, want := range map[string]string{
+		"internal/server/broker/run.go":              "TestJoin TestLongMove",
+		"internal/server/broker/b_test.go":           "TestJoin",
+		"internal/server/broker/helpers_test.go":     "TestJoin TestLongMove",
+		"internal/server/broker/testdata/a/b.txt":    "TestJoin TestLongMove",
+		"internal/server/broker/README.md":           "",
+		"internal/server/brokerage/a.go":             "",
+		"internal/coordinator/share/sharestate/a.go": "TestLocks",
+		"internal/security/acl/a.go":                 "TestNewLogin",
+		"internal/security/acl/a_test.go":            "",
+		"test/secure/new_test.go":                    "TestNewLogin",
+		"internal/storage/repair/a.go":               "TestFlippedBits",
+		"internal/cluster/controller/a.go":           "",
+		"python/chronik/a.py":                        "make examples",
+	} {
+		for n := 1; n <= count; n++ {
+			p := newPlan(slice{number: n}, change{files: []string{file}}, examples)
+			var got []string
+			for _, test := range slices.Concat(examples, commands) {
+				if strings.HasPrefix(p.reasons[test], "changed") {
+					got = append(got, test.name)
+				}
+			}
+			if strings.Join(got, " ") != want {
+				t.Fatalf("%s chooses %q in slice %d, want %q", file, got, n, want)
+			}
+			if !strings.Contains(runBy(p.commands("race"))["internal/server/broker TestPipelinedAPIs"], "-race") {
+				t.Fatalf("slice %d does not run pipelined requests under the race detector", n)
+			}
+		}
+	}
+}
+
+func TestLotGivesWayButRetestsDoNot(t *testing.T) {
+	tests := repository(t)
+	wide := change{retests: []string{"TestFlippedBits", "make examples", "TestRenamed"}}
+	for _, dir := range dirsOf(producePath + " server/broker cluster/metadata coordinator/share client/operate cli") {
+		wide.files = append(wide.files, dir+"/a.go")
+	}
+
+	p := newPlan(slice{number: 1}, wide, tests)
+	for _, test := range tests {
+		if test.dir == "internal/server/kafka" && test.step() != "nightly" && p.reasons[test] == "" {
+			t.Errorf("%s does not run", test)
+		}
+		if p.reasons[test] == drawn && *p.timeOf(test.step()) > budget {
+			t.Errorf("%s is drawn, although its step needs %v", test, *p.timeOf(test.step()))
+		}
+	}
+
+	var out strings.Builder
+	p.describe(&out, steps)
+	for _, want := range []string{
+		`race +changed internal/server/kafka +internal/server/kafka \(\d+ tests\)`, "nightly +the lot gives way",
+		"CI-Retest +test/chaos TestFlippedBits", "CI-Retest +make examples", `names "TestRenamed", but`,
+	} {
+		if !regexp.MustCompile(want).MatchString(out.String()) {
+			t.Errorf("the plan lacks %q:\n%s", want, &out)
+		}
+	}
+
+	if named := newPlan(slice{"1", 1}, wide, tests); len(named.yielded) > 0 {
+		t.Errorf("SLICE=1 leaves out the steps %v", named.yielded)
+	}
+}
+
+func TestNewTestKeepsTheLotOfTheOthers(t *testing.T) {
+	tests := repository(t)
+	before := newPlan(slice{number: 3}, change{}, tests)
+	after := newPlan(slice{number: 3}, change{}, slices.Concat(examples, tests))
+	for test := range before.reasons {
+		if after.reasons[test] == "" {
+			t.Errorf("%s has left the slice", test)
 		}
 	}
 }
@@ -125,7 +244,7 @@ func TestExceptionsAreUpToDate(t *testing.T) {
 func TestCIRunsEachStepAndSeed(t *testing.T) {
 	t.Chdir("../..")
 	for _, step := range steps {
-		if !regexp.MustCompile(`(?m)^(step|later) .* \./test/slice ` + step + `\b`).MatchString(read(t, ".ci/run")) {
+		if !regexp.MustCompile(`(?m)^(\S+ )?(step|later) .* \./test/slice ` + step + `\b`).MatchString(read(t, ".ci/run")) {
 			t.Errorf(".ci/run lacks the step %s", step)
 		}
 	}
@@ -142,35 +261,9 @@ func TestCIRunsEachStepAndSeed(t *testing.T) {
 	}
 }
 
-func TestOnlyGoFilesChooseTheSlice(t *testing.T) {
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("needs git")
-	}
-	t.Chdir(t.TempDir())
-	after := func(command string) uint32 {
-		t.Helper()
-		var out strings.Builder
-		if err := runAll(&out, []string{command}, false); err != nil {
-			t.Fatal(err, &out)
-		}
-		hash, err := hashSources()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return hash
-	}
-	first := after("git init && mkdir p && echo a >p/a.go && git add .")
-	if after("echo a >README.md && git add . && echo b >stray.go") != first {
-		t.Error("a document or a file that git does not know changes the hash")
-	}
-	if changed := after("echo b >p/a.go"); changed == first || after("git add p") != changed {
-		t.Error("a changed Go file must change the hash, also before it is added")
-	}
-}
-
 func TestWrongSliceIsRefused(t *testing.T) {
 	for _, name := range []string{"0", "-1", strconv.Itoa(count + 1), "every"} {
-		if s, err := choose(name); err == nil {
+		if s, err := choose(name, 1); err == nil {
 			t.Errorf("SLICE=%s chooses slice %s", name, s)
 		}
 	}

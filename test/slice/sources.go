@@ -1,27 +1,41 @@
 package main
 
 import (
-	"context"
-	"crypto/sha256"
-	"encoding/binary"
-	"errors"
-	"fmt"
 	"go/build"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 )
 
-// test is a test function of the repository.
+// test is a test function of the repository, or a command.
 type test struct {
-	dir, name string
+	dir, file, name string
 	// tag is the build tag that its file needs on Linux: "", "long", "race", or "other".
 	tag string
 	// goroutines says that its package starts goroutines. test/repo makes sure that such a package uses goleak.
 	goroutines bool
+	// packageSize is the number of tests in its directory.
+	packageSize int
+	// packages has the subject of a command, as in a row of subjects.
+	packages string
+}
+
+func (t test) isCommand() bool { return t.dir == "" }
+
+// compiled keeps the regular expression for each value of names.
+var compiled = map[string]*regexp.Regexp{}
+
+// matches reports whether the test is in dir, and whether names matches its whole name after "Test".
+func (t test) matches(dir, names string) bool {
+	if t.dir != dir {
+		return false
+	}
+	if compiled[names] == nil {
+		compiled[names] = regexp.MustCompile("^Test(" + names + ")$")
+	}
+	return compiled[names].MatchString(t.name)
 }
 
 func (t test) String() string { return t.dir + " " + t.name }
@@ -31,7 +45,7 @@ var testFunc = regexp.MustCompile(`\nfunc (Test\w*)\(\w* ?\*testing\.T\)`)
 // findTests returns the tests below the current directory, in the order of their files.
 func findTests() ([]test, error) {
 	var tests []test
-	goroutines := map[string]bool{}
+	goroutines, sizes := map[string]bool{}, map[string]int{}
 	visit := func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -54,7 +68,8 @@ func findTests() ([]test, error) {
 			goroutines[dir] = true
 		}
 		for _, match := range testFunc.FindAllSubmatch(src, -1) {
-			tests = append(tests, test{dir: dir, name: string(match[1]), tag: tag})
+			tests = append(tests, test{dir: dir, file: path, name: string(match[1]), tag: tag})
+			sizes[dir]++
 		}
 		return nil
 	}
@@ -65,6 +80,7 @@ func findTests() ([]test, error) {
 	}
 	for i := range tests {
 		tests[i].goroutines = goroutines[tests[i].dir]
+		tests[i].packageSize = sizes[tests[i].dir]
 	}
 	return tests, nil
 }
@@ -79,21 +95,4 @@ func neededTag(path string) (string, error) {
 		}
 	}
 	return "other", nil
-}
-
-// hashSources hashes the Go files that git knows, with their changes that are not committed yet.
-func hashSources() (uint32, error) {
-	paths, err := exec.CommandContext(context.Background(), "git", "ls-files", "-z", "*.go").Output()
-	if err != nil {
-		return 0, fmt.Errorf("git cannot list the sources, so set SLICE to a number: %w", err)
-	}
-	h := sha256.New()
-	for _, path := range strings.FieldsFunc(string(paths), func(r rune) bool { return r == 0 }) {
-		src, err := os.ReadFile(path)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return 0, err
-		}
-		h.Write(src)
-	}
-	return binary.BigEndian.Uint32(h.Sum(nil)), nil
 }

@@ -1,0 +1,142 @@
+package main
+
+import (
+	"path"
+	"slices"
+	"strings"
+)
+
+// subject names the packages that some slow tests outside internal are about. A change in one of them, or below it,
+// runs the tests. Real nodes use nearly all packages, so a row names only those in which these tests are likely to find
+// a bug that the quick tests miss.
+type subject struct {
+	dir      string
+	names    string // a regular expression for the whole name after "Test"
+	packages string // below internal, unless they begin with "/"
+}
+
+// subjects has a last row for each directory that matches all names, so a new test joins by itself. The first match
+// counts. TestEachSlowTestHasASubject fails for a new directory.
+var subjects = []subject{
+	{"deploy", ".*", "/cmd"},
+	{"test/bench/peers", ".*", "/test/bench/loadgen"},
+
+	{"test/chaos", ".*Damage.*|FlippedBits", "storage/repair storage/segment"},
+	{"test/chaos", ".*FullDisk.*", "storage/diskguard storage/cleaner"},
+	{"test/chaos", "GroupsUnderKills", "coordinator/group coordinator/shard"},
+	{"test/chaos", "Transactions", "coordinator/txn storage/txnmarker"},
+	{"test/chaos", "Operator", "client/operate objstore/restore /test/operator"},
+	{"test/chaos", "Kill.*|StopAll|Acks1", "storage/partition raft/raftlog"},
+	{"test/chaos", ".*Transfer.*|DiskFullWhileStaging|.*Rejoin|ReturnBesideACut", "raft/snapshot raft/checkpoint"},
+	{"test/chaos", "SickHosts|LeadersMoveFromFrozenNode", "cluster/demotion cluster/leaders raft/lateness"},
+	{"test/chaos", "SlowLink|AsymmetricPartition|CutOffLeader|IdleGroups", "raft/raftgroup raft/transport"},
+	{"test/chaos", ".*", "cluster/controller cluster/membership cluster/gossip storage/replicas"},
+
+	{"test/cli", "Schemas", "schema cli/schema"},
+	{"test/cli", "BenchLimit", "cli/bench"},
+	{"test/cli", ".*Dev.*|Demo.*|Fixture.*|Faults", "cli/dev cli/devcluster cli/devnode"},
+	{"test/cli", ".*", "cli client /cmd"},
+
+	{"test/cluster/clients", "FullDisk", "storage/diskguard"},
+	{"test/cluster/clients", ".*Transaction.*|Move.*", "coordinator/txn storage/txnmarker server/producerids"},
+	{"test/cluster/clients", ".*", "server/kafka server/wire storage/record coordinator/share"},
+	{"test/cluster/mirror", ".*", "mirror"},
+	{"test/cluster/nodes", "Election|InSync.*|Ready.*|FirstRecord.*", "raft/raftgroup server/broker"},
+	{"test/cluster/nodes", "CancelledMove|GrowAndShrink|.*Drain", "cluster/rebalance cluster/controller"},
+	{"test/cluster/nodes", ".*", "cluster/controller cluster/identity cluster/membership raft/snapshot"},
+	{"test/cluster/objstore", "Clone.*|Restore.*|Past", "objstore/clone objstore/restore objstore/catalog"},
+	{"test/cluster/objstore", ".*Drill.*|DryRuns|Forget", "server/drill cli/backup objstore/backup objstore/cleaner"},
+	{"test/cluster/objstore", "FailingStore|.*RemoteSegment|.*LostObject", "objstore/tiering objstore/stores"},
+	{"test/cluster/objstore", ".*", "objstore/backup objstore/scheduler objstore/layout objstore/stores"},
+	{"test/cluster/transfer", ".*", "raft/snapshot raft/transport"},
+	{"test/cluster/upgrade", ".*", "cluster/upgrade cluster/membership cluster/metadata"},
+
+	{"test/compat", ".*", "server/kafka coordinator/txn"},
+	{"test/compat/compacted", ".*", "storage/cleaner storage/segment"},
+	{"test/compat/peers", ".*", "server/kafka coordinator"},
+	{"test/compat/schemas", ".*", "schema"},
+
+	{"test/console", ".*", "server/console server/admin client/adminapi"},
+	{"test/crash", ".*", "storage raft objstore/restore base/vfs"},
+	{"test/pairs", ".*", producePath + " cluster/topicconfig cluster/groupconfig coordinator storage/cleaner"},
+	{"test/secure", ".*", "security server/auth server/diagnostics cli/acl cli/cert cli/quota cli/security cli/user"},
+}
+
+// producePath has the packages that decide the response to a producer's batch.
+const producePath = "server/kafka server/wire server/producerids server/validation storage/partition"
+
+// subjectDirs returns the directories whose product code a test is about, or nil if no row names them.
+func (t test) subjectDirs() []string {
+	if strings.HasPrefix(t.dir, "internal/") {
+		return []string{strings.TrimSuffix(t.dir, "/integration")}
+	}
+	if t.isCommand() {
+		return dirsOf(t.packages)
+	}
+	for _, s := range subjects {
+		if t.matches(s.dir, s.names) {
+			return dirsOf(s.packages)
+		}
+	}
+	return nil
+}
+
+func dirsOf(packages string) (dirs []string) {
+	for _, p := range strings.Fields(packages) {
+		if dir, ok := strings.CutPrefix(p, "/"); ok {
+			dirs = append(dirs, dir)
+		} else {
+			dirs = append(dirs, "internal/"+p)
+		}
+	}
+	return dirs
+}
+
+// edits sorts the files of a change by the tests that they concern.
+type edits struct {
+	// testFiles have tests, and concern only those.
+	testFiles map[string]bool
+	// testDirs have other changed files, such as helpers and test data. They concern all tests of the directory.
+	testDirs map[string]bool
+	// code has the directories with changed product code, in order.
+	code []string
+}
+
+func sortEdits(files []string, tests []test) edits {
+	hasTests := map[string]bool{}
+	for _, t := range tests {
+		hasTests[t.file] = true
+	}
+
+	e := edits{testFiles: map[string]bool{}, testDirs: map[string]bool{}}
+	for _, file := range files {
+		owner, _, isData := strings.Cut(file, "/testdata/")
+		switch {
+		case strings.HasSuffix(file, ".md"):
+		case hasTests[file]:
+			e.testFiles[file] = true
+		case isData:
+			e.testDirs[owner] = true
+		case strings.HasSuffix(file, "_test.go"):
+			e.testDirs[path.Dir(file)] = true
+		default:
+			e.testDirs[path.Dir(file)] = true
+			e.code = appendNew(e.code, path.Dir(file))
+		}
+	}
+	slices.Sort(e.code)
+	return e
+}
+
+// reason says why the change concerns a test, or is empty.
+func (e edits) reason(t test) string {
+	for _, dir := range t.subjectDirs() {
+		if slices.ContainsFunc(e.code, func(changed string) bool { return strings.HasPrefix(changed+"/", dir+"/") }) {
+			return "changed " + dir
+		}
+	}
+	if e.testDirs[t.dir] || e.testFiles[t.file] {
+		return "changed tests"
+	}
+	return ""
+}

@@ -46,8 +46,11 @@ type Fault struct {
 // proxy. The proxy reads the sender from the preamble that begins every stream. A connection that
 // node 1 opened to node 2 carries bytes both ways: the fault from 1 to 2 affects its requests,
 // and the fault from 2 to 1 affects its answers.
+//
+// NewClientProxy puts a Proxy between Kafka clients and the nodes instead.
 type Proxy struct {
-	addrs map[int]string // the proxy's listener for each node
+	addrs map[int]string         // the proxy's listener for each node
+	watch func(node int) Watcher // set only in a proxy for clients
 
 	mu      sync.Mutex
 	faults  map[way]Fault
@@ -59,21 +62,47 @@ type Proxy struct {
 
 type way struct{ from, to int }
 
-// newProxy listens for every node until the test ends.
+// Clients stands for all Kafka clients in Proxy.Set.
+const Clients = -1
+
+// Route leads the connections at the address Listen to a node's address Target.
+type Route struct{ Listen, Target string }
+
+// Watcher sees the bytes of one connection just before they are delivered. The two directions call it concurrently.
+type Watcher func(toNode bool, b []byte)
+
+// NewClientProxy listens for the clients of each node until the test ends. The nodes must advertise the addresses
+// Listen. watch is called for each new connection.
+func NewClientProxy(tb testing.TB, routes map[int]Route, watch func(node int) Watcher) *Proxy {
+	tb.Helper()
+	return startProxy(tb, routes, watch)
+}
+
+// newProxy listens for the peers of every node until the test ends.
 func newProxy(tb testing.TB, nodes []Node) *Proxy {
 	tb.Helper()
+	routes := map[int]Route{}
+	for _, n := range nodes {
+		routes[n.ID] = Route{Listen: "127.0.0.1:0", Target: n.Raft}
+	}
+	return startProxy(tb, routes, nil)
+}
+
+func startProxy(tb testing.TB, routes map[int]Route, watch func(node int) Watcher) *Proxy {
+	tb.Helper()
 	p := &Proxy{
-		addrs: map[int]string{}, faults: map[way]Fault{}, changed: make(chan struct{}), conns: map[net.Conn]bool{},
+		addrs: map[int]string{}, watch: watch,
+		faults: map[way]Fault{}, changed: make(chan struct{}), conns: map[net.Conn]bool{},
 	}
 	var listeners []net.Listener
-	for _, n := range nodes {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+	for id, route := range routes {
+		l, err := net.Listen("tcp", route.Listen)
 		if err != nil {
 			tb.Fatal(err)
 		}
 		listeners = append(listeners, l)
-		p.addrs[n.ID] = l.Addr().String()
-		p.wg.Go(func() { p.serve(l, n.ID, n.Raft) })
+		p.addrs[id] = l.Addr().String()
+		p.wg.Go(func() { p.serve(l, id, route.Target) })
 	}
 	tb.Cleanup(func() {
 		for _, l := range listeners {
@@ -163,6 +192,7 @@ type link struct {
 	near     net.Conn // from the node that connected
 	far      net.Conn // to the node
 	to       int
+	watcher  Watcher // nil between nodes
 	mu       sync.Mutex
 	from     int // 0 until the preamble has arrived
 	class    Class
@@ -183,6 +213,9 @@ func (p *Proxy) carry(near net.Conn, node int, addr string) {
 		return
 	}
 	l.far = far
+	if p.watch != nil { // clients send no preamble
+		l.from, l.watcher = Clients, p.watch(node)
+	}
 	var ways sync.WaitGroup
 	ways.Go(func() { l.pump(near, far, true) })
 	ways.Go(func() { l.pump(far, near, false) })
@@ -339,6 +372,9 @@ func (l *link) pass(to net.Conn, pc piece, forward bool) error {
 		}
 		if _, ok := l.throughHole(forward); !ok {
 			return errOver
+		}
+		if l.watcher != nil {
+			l.watcher(forward, b[:n])
 		}
 		if _, err := to.Write(b[:n]); err != nil {
 			return err

@@ -3,6 +3,7 @@ package harness
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"chronik/internal/base/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -60,6 +63,28 @@ func (e ends) crosses(t *testing.T, from, to net.Conn, b []byte) time.Duration {
 		t.Fatalf("%q came as %q: %v", b, got, err)
 	}
 	return time.Since(began)
+}
+
+func TestClientProxyDelaysAndShowsBothDirections(t *testing.T) {
+	node := testkit.Must(net.Listen("tcp", "127.0.0.1:0"))
+	t.Cleanup(func() { _ = node.Close() })
+	seen := make(chan string, 2)
+	p := NewClientProxy(t, map[int]Route{2: {Listen: "127.0.0.1:0", Target: node.Addr().String()}},
+		func(id int) Watcher {
+			return func(toNode bool, b []byte) { seen <- fmt.Sprintf("%d %t %s", id, toNode, b) }
+		})
+	const delay = 30 * time.Millisecond
+	p.Set(Clients, 2, Fault{Delay: delay})
+	p.Set(2, Clients, Fault{Delay: delay})
+	e := ends{p: p, near: testkit.Must(net.Dial("tcp", p.Addr(2))), far: testkit.Must(node.Accept())}
+	t.Cleanup(func() { _, _ = e.near.Close(), e.far.Close() })
+
+	if took := min(e.crosses(t, e.near, e.far, []byte("?")), e.crosses(t, e.far, e.near, []byte("!"))); took < delay {
+		t.Errorf("a byte has crossed in %v", took)
+	}
+	if request, response := <-seen, <-seen; request != "2 true ?" || response != "2 false !" {
+		t.Errorf("the watcher has seen %q and %q", request, response)
+	}
 }
 
 // silent checks that nothing arrives within d, not even the end of the stream.

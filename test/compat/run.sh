@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The client matrix: each client produces and consumes numbered records against three
 # nodes. Installs the clients it needs; says plainly what it skips. Args: client names.
-# With --install before the names, it only installs them, for test/cluster/mirror, groups, queues, schemas and streams.
+# With --install before the names, it only installs them, for test/cluster/mirror, groups, latency, queues, schemas and streams.
 set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
@@ -243,6 +243,13 @@ fi
 ended
 if [ ${#libraries[@]} -gt 0 ]; then # alone, because on a machine that is too busy the heartbeats of librdkafka time out
   limit=600 check groups env CHRONIK_TEST_CLIENTS="${libraries[*]}" go -C "$root" test -tags long -count=1 -vet=off -run '^Test(OneKill|Streams)$' ./test/compat/groups
+fi
+distant=()
+for name in java confluent-kafka franz-go; do
+  [[ " ${libraries[*]} " != *" $name "* ]] || distant+=("$name")
+done
+if [ ${#distant[@]} -gt 0 ]; then # alone, because other work lowers the number of batches in flight
+  limit=600 check latency env CHRONIK_TEST_CLIENTS="${distant[*]}" go -C "$root" test -tags long -count=1 -vet=off -run '^TestChronik$' ./test/compat/latency
 fi
 workers=()
 ! prepared queues-java || workers+=(java)

@@ -184,6 +184,25 @@ func TestRetryOfUnusualLetters(t *testing.T) {
 	o.refuses("group dead-letters jobs --topic dlq.gone", "no such topic")
 }
 
+// A schema id in a header is part of the value: without it, no worker can decode the job.
+func TestRetryOfACopyKeepsSchemaIDs(t *testing.T) {
+	o := withDeadLetters(t)
+	o.work(5, kgo.AckAccept)
+	ids := []kgo.RecordHeader{
+		{Key: "__key_schema_id", Value: []byte{0, 0, 0, 0, 1}}, {Key: "__value_schema_id", Value: []byte{0, 0, 0, 0, 2}},
+	}
+	o.produce(&kgo.Record{Topic: "orders", Key: []byte("k"), Value: []byte("v"), Headers: ids})
+	o.work(1, kgo.AckReject)
+	o.awaitText("group dead-letters jobs", "0:0 waiting")
+	o.shows("topic empty orders")
+
+	o.shows("group retry jobs 0:0", "sent back as offset 6", "not in their queue any more")
+	got := o.work(1, kgo.AckAccept)[0].Headers
+	if len(got) != 5 || fmt.Sprint(got[:2]) != fmt.Sprint(ids) {
+		t.Errorf("the job has the headers %q", got)
+	}
+}
+
 // The permissions that the manual names are enough.
 func TestRightsOfARetry(t *testing.T) {
 	o := withDeadLetters(t)

@@ -44,6 +44,17 @@ func TestCSVGetsTheTypesOfItsSchema(t *testing.T) {
 		o.shows("consume "+topic+" --from-beginning --exit-at-end --json", `"key_decoded":7`,
 			`d":7,"zip":"01067","price":1234.5,"paid":true,"at":"2026-12-24T17:00:00`)
 	}
+
+	micros := string(testkit.Must(json.Marshal(map[string]any{"id": 1, "schema": `{"type":"record","name":"R","fields":[
+		{"name":"at","type":["null",{"type":"long","logicalType":"timestamp-micros"}]}]}`})))
+	server := httptest.NewServer(&cannedRegistry{answers: map[string]string{
+		"GET /subjects/orders-value/versions/latest": micros, "GET /schemas/ids/1": micros,
+	}})
+	defer server.Close()
+	out, _ := o.run("produce orders --input csv --encode value --registry "+server.URL, "at\n1798135200250\n")
+	if !strings.Contains(out, "the field counts microseconds") {
+		t.Errorf("milliseconds in a field for microseconds: %s", out)
+	}
 }
 
 func TestCSVTellsWhatWasSent(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"strings"
+	"time"
 )
 
 // Format is the language of a schema, with the name that it has in a registry.
@@ -144,6 +145,8 @@ type Field struct {
 	Symbols []string `json:"symbols,omitempty"`
 	// Kinds is the type for programs.
 	Kinds Kinds `json:"-"`
+	// TimeUnit is what a number counts in a field that takes both instants and integers.
+	TimeUnit time.Duration `json:"-"`
 }
 
 // EncodeOptions has the choices that the JSON of a value does not make.

@@ -13,8 +13,6 @@ import (
 	"chronik/internal/schema/jsontree"
 )
 
-func (r *Reader) isNull(cell string) bool { return r.opt.Null != nil && cell == *r.opt.Null }
-
 // isEmpty reports whether no cell of a field has a value.
 func (r *Reader) isEmpty(f *field) bool {
 	if f.column == noColumn {
@@ -25,7 +23,7 @@ func (r *Reader) isEmpty(f *field) bool {
 	case r.isNull(cell):
 		return true
 	case f.kinds.Has(schema.KindText):
-		return cell == "" && r.opt.Null == nil
+		return cell == "" && r.opt.Null == nil && !r.isEmptyText(f)
 	}
 	return isBlank(cell)
 }
@@ -50,6 +48,11 @@ func (r *Reader) json(f *field) ([]byte, error) {
 	switch {
 	case !r.isEmpty(f):
 	case f.kinds.Has(schema.KindNull), isCell && r.isNull(r.cells[f.column]):
+		if isCell {
+			if err := r.checkNull(f); err != nil {
+				return nil, r.cellError(f.column, err)
+			}
+		}
 		return []byte("null"), nil
 	case isCell && f.kinds.Has(schema.KindText):
 	case !f.required:
@@ -62,7 +65,7 @@ func (r *Reader) json(f *field) ([]byte, error) {
 	}
 	value, err := r.cell(f)
 	if err != nil {
-		return nil, r.cellError(f.column, fmt.Errorf("%.60q %w", r.cells[f.column], err))
+		return nil, r.valueError(f.column, err)
 	}
 	return value, nil
 }
@@ -73,6 +76,7 @@ var booleans = map[string]string{
 	"false": "false", "f": "false", "no": "false", "n": "false", "0": "false",
 	"wahr": "true", "vrai": "true", "verdadero": "true", "verdadeiro": "true", "vero": "true", "waar": "true",
 	"falsch": "false", "faux": "false", "falso": "false", "onwaar": "false",
+	"1.0": "true", "0.0": "false", // pandas, in a column with missing values
 }
 
 // kindOf returns the kinds other than strings that a text looks like.
@@ -101,8 +105,14 @@ func (r *Reader) cell(f *field) ([]byte, error) {
 		return nil, hint.With(fmt.Errorf("may be a text or %s, and the field takes both", wanted(fits)),
 			"--column-type NAME=TYPE chooses text, integer, number, boolean or json")
 	case f.kinds.Has(schema.KindText):
-		r.checkText(f.column)
-		return jsontree.AppendString(nil, r.cells[f.column]), nil
+		return jsontree.AppendString(nil, r.cells[f.column]), r.checkText(f)
+	case f.kinds.Has(schema.KindFloat) && nonFinite[text] != "":
+		if nonFinite[text] == "NaN" && f.kinds.Has(schema.KindNull) && r.opt.Null == nil {
+			r.warn(f.column, fmt.Sprintf("%q, which is sent as the number NaN: %s", text, nullHint(text)))
+		}
+		return jsontree.AppendString(nil, nonFinite[text]), nil
+	case nullWords[text] && !f.kinds.Has(schema.KindFormatted):
+		return nil, hint.With(fmt.Errorf("is not %s", wanted(f.kinds)), nullHint(text))
 	case fits.Has(schema.KindNumber):
 		return r.number(f, text)
 	case fits.Has(schema.KindBoolean):
@@ -117,13 +127,17 @@ func (r *Reader) cell(f *field) ([]byte, error) {
 		date, err := r.opt.date(text, f.kinds.Has(schema.KindInstant))
 		return jsontree.AppendString(nil, date), err
 	case f.kinds.Has(schema.KindFormatted):
-		return jsontree.AppendString(nil, text), nil
+		return jsontree.AppendString(nil, text), r.checkExportedText(f)
+	case r.rows == 0 && !slices.ContainsFunc(r.cells, looksLikeData) && len(r.header) > 1:
+		return nil, hint.With(fmt.Errorf("is not %s", wanted(f.kinds)), secondHeaderHint)
 	}
 	return nil, fmt.Errorf("is not %s", wanted(f.kinds))
 }
 
 func wanted(kinds schema.Kinds) string {
 	switch {
+	case kinds.Has(schema.KindDate | schema.KindInstant):
+		return "a date or a time"
 	case kinds.Has(schema.KindNumber):
 		return "a number"
 	case kinds.Has(schema.KindBoolean):
@@ -142,8 +156,8 @@ var (
 )
 
 // checkText warns of a text that is sent as it is, but may not be meant so.
-func (r *Reader) checkText(column int) {
-	switch cell := r.cells[column]; {
+func (r *Reader) checkText(f *field) error {
+	switch column, cell := f.column, r.cells[f.column]; {
 	case isShortened(cell):
 		r.warn(column, shortenedWarning)
 	case markedText.MatchString(cell):
@@ -153,4 +167,5 @@ func (r *Reader) checkText(column int) {
 	case cell != strings.TrimSpace(cell):
 		r.warn(column, "blanks around its text, and they are sent")
 	}
+	return r.checkExportedText(f)
 }

@@ -1,11 +1,13 @@
 package csvinput
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"chronik/internal/base/hint"
@@ -22,6 +24,12 @@ type field struct {
 	required bool
 	column   int
 	fields   []*field
+	// unit is that of a number in a field for an instant.
+	unit time.Duration
+	// chosen: a flag has chosen the type.
+	chosen bool
+	// nullQuoted and nullBare say in which forms the column has had null.
+	nullQuoted, nullBare bool
 }
 
 const noColumn = -1
@@ -101,7 +109,8 @@ func (r *Reader) bind() error {
 			continue
 		}
 		if first := slices.Index(r.header, name); first < i {
-			return fmt.Errorf("columns %d and %d have the same name, %.60q", first+1, i+1, name)
+			return hint.With(fmt.Errorf("columns %d and %d have the same name, %.60q", first+1, i+1, name),
+				headerHint+"; "+secondHeaderHint)
 		}
 		err := b.add(name, i, kinds)
 		if onlyKey := errors.Is(err, errNoField) && slices.Contains(keys, i); err != nil && !onlyKey {
@@ -121,6 +130,7 @@ func (r *Reader) bindKey(columns []int, types map[int]schema.Kinds) error {
 		return errors.New("several columns need --encode key, and a schema with fields")
 	case len(b.paths) == 0:
 		r.key = &field{column: columns[0], required: true, kinds: withType(rootKinds(r.opt.Key), types[columns[0]])}
+		r.key.chosen = types[columns[0]] != Skip
 		return nil
 	}
 	r.key = b.root
@@ -185,6 +195,7 @@ func newBinder(shape *schemaclient.SchemaShape) *binder {
 			b.paths = append(b.paths, f.Path)
 		}
 		f.Kinds |= other.Kinds
+		f.TimeUnit = cmp.Or(f.TimeUnit, other.TimeUnit)
 		b.byPath[f.Path] = f
 	}
 	return b
@@ -199,7 +210,7 @@ func (b *binder) add(name string, column int, chosen schema.Kinds) error {
 	case err != nil:
 		return fmt.Errorf("column %d: %w", column+1, err)
 	case len(b.paths) == 0, i < 0 && b.isOpen && chosen != Skip:
-		f := &field{name: name, column: column, kinds: withType(schema.KindText, chosen)}
+		f := &field{name: name, column: column, kinds: withType(schema.KindText, chosen), chosen: chosen != Skip}
 		if f.kinds != schema.KindText {
 			f.kinds |= schema.KindNull
 		}
@@ -213,7 +224,7 @@ func (b *binder) add(name string, column int, chosen schema.Kinds) error {
 	if f == nil || f.column != noColumn || len(f.fields) > 0 {
 		return fmt.Errorf("column %d (%.60q) and an earlier one fill the same field", column+1, name)
 	}
-	f.column, f.kinds = column, withType(f.kinds, chosen)
+	f.column, f.kinds, f.chosen = column, withType(f.kinds, chosen), chosen != Skip
 	return nil
 }
 
@@ -239,7 +250,9 @@ func (b *binder) place(path string) *field {
 	}
 	if object.find(name) == nil {
 		f := b.byPath[path]
-		object.fields = append(object.fields, &field{name: name, kinds: f.Kinds, required: f.Required, column: noColumn})
+		object.fields = append(object.fields, &field{
+			name: name, kinds: f.Kinds, unit: f.TimeUnit, required: f.Required, column: noColumn,
+		})
 	}
 	return object.find(name)
 }

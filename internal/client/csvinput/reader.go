@@ -1,22 +1,23 @@
 // Package csvinput turns the rows of a CSV file into the JSON of keys and values, with the types of their schemas.
 //
 //	table.go    finds the delimiter, and splits the text into rows
+//	layout.go   recognizes titles, footers, and a missing or second header
 //	columns.go  finds the field for each column, and builds the objects
 //	cell.go     gives a cell its type; number.go and date.go read the spellings of spreadsheets
+//	null.go     tells null from text in the exports of databases and data frames
 //
 // A cell with two possible meanings is an error, which names the flag of 'chronik produce' that decides. A row depends
 // only on the rows before it, so a pipe gives the same records as a file.
 package csvinput
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
-	"chronik/internal/base/hint"
 	"chronik/internal/schema"
 	"chronik/internal/schema/schemaclient"
 )
@@ -58,19 +59,27 @@ type Reader struct {
 	table   *table
 	numbers numbers
 	// header has the names of the columns. It is nil before the first row.
-	header     []string
-	key, value *field
+	header       []string
+	headerQuoted bool
+	key, value   *field
+	// rows is the number of rows of data before the present one. firstRow is the first of them.
+	rows      int64
+	firstRow  []string
+	firstLine int64
 	// cells and warnings are those of the present row.
 	cells, warnings []string
 }
 
 // NewReader returns a reader of UTF-8. It reads nothing yet.
 func NewReader(in io.Reader, opt Options) *Reader {
-	return &Reader{opt: opt, table: newTable(in, opt.Delimiter), numbers: numbers{mark: opt.DecimalMark}}
+	return &Reader{
+		opt: opt, table: newTable(in, opt.Delimiter), numbers: numbers{mark: opt.DecimalMark, shown: opt.DecimalMark != 0},
+	}
 }
 
 // Next returns the next row that is not empty, or io.EOF. It must not be called after an error.
 func (r *Reader) Next() (row Row, err error) {
+	r.warnings = nil
 	if r.header == nil {
 		if err := r.readHeader(); err != nil {
 			return row, err
@@ -82,12 +91,12 @@ func (r *Reader) Next() (row Row, err error) {
 	if err := r.checkRow(); err != nil {
 		return row, err
 	}
-	r.warnings = nil
 	if row.Key, err = r.readKey(); err != nil {
 		return row, err
 	}
 	row.Value, err = r.object(r.value)
 	row.Line, row.Warnings = r.table.line(0), r.warnings
+	r.rows++
 	return row, err
 }
 
@@ -96,36 +105,20 @@ func (r *Reader) readHeader() error {
 	if err != nil {
 		return err
 	}
+	if err := r.checkNotDrawn(cells); err != nil {
+		return err
+	}
+
+	r.headerQuoted = r.table.allQuoted()
 	for _, name := range cells {
 		r.header = append(r.header, strings.TrimSpace(name))
 	}
 	for r.header[len(r.header)-1] == "" { // the row is not empty
 		r.header = r.header[:len(r.header)-1]
 	}
-	r.numbers.pointByDefault = r.table.delimiter == ','
-	if err := r.bind(); err != nil {
+	r.numbers.pointByDefault = r.table.delimiter == ',' && r.table.delimiterKnown
+	if err := cmp.Or(r.checkHeader(), r.bind()); err != nil {
 		return fmt.Errorf("line %d: %w", r.table.line(0), err)
-	}
-	return nil
-}
-
-const headerHint = "the first row must have the names of the columns"
-
-// checkRow compares the form of a row with the header.
-func (r *Reader) checkRow() error {
-	if len(r.cells) < len(r.header) {
-		return hint.With(fmt.Errorf("line %d: the row ends after column %d of %d", r.table.line(0), len(r.cells),
-			len(r.header)), "each row needs all its delimiters, and a cell with a line break needs quotes")
-	}
-	for i, cell := range r.cells {
-		if hasName := i < len(r.header) && r.header[i] != ""; !hasName && !isBlank(cell) {
-			return hint.With(fmt.Errorf("line %d, column %d: %.60q is in a column without a name", r.table.line(i), i+1,
-				cell), fmt.Sprintf("%s, and a cell with %q needs quotes", headerHint, r.table.delimiter))
-		}
-	}
-	isName := func(name, cell string) bool { return name == strings.Trim(cell, " \ufeff") }
-	if len(r.header) > 1 && slices.EqualFunc(r.header, r.cells[:len(r.header)], isName) {
-		return fmt.Errorf("line %d repeats the names of the columns", r.table.line(0))
 	}
 	return nil
 }
@@ -140,7 +133,9 @@ func (r *Reader) readKey() ([]byte, error) {
 	case r.opt.Key != nil:
 		return r.json(r.key)
 	}
-	r.checkText(r.key.column)
+	if err := r.checkText(r.key); err != nil {
+		return nil, r.valueError(r.key.column, err)
+	}
 	return []byte(r.cells[r.key.column]), nil
 }
 
@@ -149,6 +144,11 @@ var errEmpty = errors.New("the cell is empty, but its field needs a value")
 // cellError adds the place of a cell to an error.
 func (r *Reader) cellError(column int, err error) error {
 	return fmt.Errorf("line %d, column %d (%.60q): %w", r.table.line(column), column+1, r.header[column], err)
+}
+
+// valueError is cellError for an error that continues a sentence which begins with the cell.
+func (r *Reader) valueError(column int, err error) error {
+	return r.cellError(column, fmt.Errorf("%.60q %w", r.cells[column], err))
 }
 
 func (r *Reader) warn(column int, text string) {

@@ -68,7 +68,7 @@ func TestCells(t *testing.T) {
 	}{
 		{text: "price;\n1.234", want: `line 2, column 1 ("price"): "1.234" may mean 1.234 or 1234`},
 		{text: "price\n\"1,234\"", want: "may mean 1234 or 1.234"},
-		{text: "price\n1.234", want: `{"price":1.234}`},
+		{text: "price,\n1.234,", want: `{"price":1.234}`},
 		{text: "price;\n0,125\n1.234", want: `{"price":0.125}{"price":1234}`},
 		{text: "price;\n1,234", want: `{"price":1.234}`, opt: Options{DecimalMark: ','}},
 		{text: "price;\n1,5\n1.5", want: "does not fit the decimal mark ','"},

@@ -31,7 +31,14 @@ var errLongRow = fmt.Errorf("the row has more than %d MiB; a closing quote may b
 type table struct {
 	in        *bufio.Reader
 	delimiter rune
-	csv       *csv.Reader // nil before the first row
+	// delimiterKnown: a flag or the file has shown the delimiter. Otherwise the first row has only one cell.
+	delimiterKnown bool
+	csv            *csv.Reader // nil before the first row
+	// unparsed has the bytes that csv has read beyond the last row, which ends at the offset parsed.
+	unparsed bytes.Buffer
+	parsed   int64
+	// quoted says for each cell of the last row whether it has quotes.
+	quoted []bool
 	// skipped is the number of lines that csv has not seen, and last is the last line in which a cell began.
 	skipped, last int64
 	// rowBytes were read since the last row.
@@ -110,8 +117,8 @@ func (t *table) begin() error {
 		case t.delimiter == 0 && len(found) == 1:
 			t.delimiter = rune(found[0])
 		}
-		t.delimiter = cmp.Or(t.delimiter, ',')
-		t.csv = csv.NewReader(io.MultiReader(bytes.NewReader(append(row, '\n')), t))
+		t.delimiter, t.delimiterKnown = cmp.Or(t.delimiter, ','), t.delimiter != 0
+		t.csv = csv.NewReader(io.TeeReader(io.MultiReader(bytes.NewReader(append(row, '\n')), t), &t.unparsed))
 		t.csv.Comma = t.delimiter
 		t.csv.FieldsPerRecord = -1
 		t.csv.ReuseRecord = true
@@ -139,11 +146,33 @@ func (t *table) next() ([]string, error) {
 			return nil, t.explain(err, len(cells))
 		}
 		t.last = t.line(len(cells) - 1)
+		t.noteQuotes(cells)
 		if slices.ContainsFunc(cells, func(cell string) bool { return !isBlank(cell) }) {
 			return cells, t.check(cells)
 		}
 	}
 }
+
+// noteQuotes finds the cells with quotes in the text of the row that csv has just accepted.
+func (t *table) noteQuotes(cells []string) {
+	end := t.csv.InputOffset()
+	text := bytes.TrimLeft(t.unparsed.Next(int(end-t.parsed)), "\r\n")
+	t.parsed, t.quoted = end, t.quoted[:0]
+
+	delimiter := []byte(string(t.delimiter))
+	for _, cell := range cells {
+		quoted := bytes.HasPrefix(text, []byte{'"'})
+		t.quoted = append(t.quoted, quoted)
+		if quoted {
+			for range 2 + 2*strings.Count(cell, `"`) {
+				_, text, _ = bytes.Cut(text, []byte{'"'})
+			}
+		}
+		_, text, _ = bytes.Cut(text, delimiter)
+	}
+}
+
+func (t *table) allQuoted() bool { return !slices.Contains(t.quoted, false) }
 
 func (t *table) check(cells []string) error {
 	if len(cells) > maxColumns {
@@ -171,5 +200,5 @@ func (t *table) explain(err error, good int) error {
 		cause = "the cell has a quote, but does not begin with one"
 	}
 	return hint.With(fmt.Errorf("line %d, column %d: %s", t.skipped+int64(syntax.StartLine), good+1, cause),
-		`put the whole cell in quotes, and double those within it: "a 5"" disk"`)
+		`put the whole cell in quotes, and double those within it: "a 5"" disk". A backslash does not escape a quote`)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"chronik/internal/schema"
 	"chronik/internal/schema/jsontree"
@@ -111,7 +112,7 @@ func (s *parsedSchema) Fields(string) []schema.Field {
 					f := &t.fields[i]
 					field := schema.Field{
 						Path: walk.PathTo(path, f.name), Type: f.typ.label(), Default: defaults.printedDefault(f),
-						Symbols: f.typ.symbolNames(), Kinds: f.typ.kinds(),
+						Symbols: f.typ.symbolNames(), Kinds: f.typ.kinds(), TimeUnit: f.typ.timeUnit(),
 					}
 					field.Required = field.Default == ""
 					if f.doc != nil {
@@ -192,6 +193,16 @@ func (t *node) kinds() (all schema.Kinds) {
 		all |= branch.kinds()
 	}
 	return all | plainKinds[t.kind]
+}
+
+// timeUnit returns the unit of the timestamp that a value of the type can be, or 0.
+func (t *node) timeUnit() time.Duration {
+	for _, branch := range append([]*node{t}, t.branches...) {
+		if form := branch.form(); strings.HasPrefix(form, "timestamp") {
+			return timeTypes[form].unit
+		}
+	}
+	return 0
 }
 
 var plainKinds = map[kind]schema.Kinds{

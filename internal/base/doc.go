@@ -12,6 +12,7 @@
 //	ordered, recent     a sorted map with cheap copies; a map that forgets its oldest keys
 //	metric, logsum      metrics; sums of repeated log lines
 //	logqueue            the writer of the log, which never blocks a node
+//	printable           texts that cannot control a terminal
 //	nodelog, redact     the level and the recent lines of the log; texts without secrets
 //	testkit             helpers for tests
 package base

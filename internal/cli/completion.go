@@ -170,7 +170,7 @@ func completeNames(names func(context.Context, *kadm.Client) []string, several b
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		defer cl.Close()
-		return names(ctx, kadm.NewClient(cl)), cobra.ShellCompDirectiveNoFileComp
+		return ui.Completions(names(ctx, kadm.NewClient(cl))), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 

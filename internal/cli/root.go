@@ -43,9 +43,10 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 		return 1
 	}
 	root, out := newRoot(), &ui.Output{W: w}
+	errw = ui.Escaping(errw)
 	root.SetArgs(args)
 	root.SetIn(in)
-	root.SetOut(out)
+	root.SetOut(ui.Escaping(out))
 	root.SetErr(errw)
 	c, err := root.ExecuteContextC(ctx)
 	gone := errors.Is(out.Err, syscall.EPIPE) // the reader of a pipe has closed it, which is not an error
@@ -75,9 +76,9 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 	if advice == "" && wrong {
 		advice = fmt.Sprintf("see '%s --help'", c.CommandPath())
 	}
-	fmt.Fprintf(errw, "chronik: error: %s\n", kafkaerr.Text(err))
+	ui.PrintError(errw, kafkaerr.Text(err), err)
 	if advice != "" {
-		fmt.Fprintf(errw, "chronik: hint: %s\n", advice)
+		ui.Printf(errw, "chronik: hint: %s\n", advice)
 	}
 	switch {
 	case ownCode:

@@ -3,10 +3,13 @@ package metric
 import (
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/printable"
 )
 
 // maxName bounds the bytes of a client's text in a label.
@@ -18,9 +21,26 @@ func Name(name string) string {
 	if len(name) <= maxName && utf8.ValidString(name) {
 		return name
 	}
+	return withHash(strings.ToValidUTF8(name[:min(len(name), maxName)], "?"), name)
+}
+
+// escapeLabels escapes control characters, which the text format of Prometheus would pass on. The hash keeps such a
+// label apart from a name that spells out the same escapes.
+func escapeLabels(labels []string) []string {
+	out := labels
+	for i, label := range labels {
+		if escaped := printable.Line(label); escaped != label {
+			out = slices.Clone(out)
+			out[i] = withHash(escaped, label)
+		}
+	}
+	return out
+}
+
+func withHash(label, name string) string {
 	hash := fnv.New64a()
 	_, _ = hash.Write([]byte(name)) // never fails
-	return fmt.Sprintf("%s…%x", strings.ToValidUTF8(name[:min(len(name), maxName)], "?"), hash.Sum64())
+	return fmt.Sprintf("%s…%x", label, hash.Sum64())
 }
 
 // Dropped writes the number of series of a kind that the node leaves out.

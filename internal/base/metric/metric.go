@@ -18,12 +18,12 @@ type number interface {
 
 // Gauge writes a value that may go up and down.
 func Gauge[V number](ch chan<- prometheus.Metric, name, help string, v V, labels ...string) {
-	ch <- prometheus.MustNewConstMetric(desc(name, help), prometheus.GaugeValue, float64(v), labels...)
+	ch <- prometheus.MustNewConstMetric(desc(name, help), prometheus.GaugeValue, float64(v), escapeLabels(labels)...)
 }
 
 // Counter writes a value that only goes up.
 func Counter[V number](ch chan<- prometheus.Metric, name, help string, v V, labels ...string) {
-	ch <- prometheus.MustNewConstMetric(desc(name, help), prometheus.CounterValue, float64(v), labels...)
+	ch <- prometheus.MustNewConstMetric(desc(name, help), prometheus.CounterValue, float64(v), escapeLabels(labels)...)
 }
 
 // Times are durations in buckets.
@@ -36,7 +36,7 @@ type Times struct {
 
 // Histogram writes durations.
 func Histogram(ch chan<- prometheus.Metric, name, help string, t Times, labels ...string) {
-	ch <- prometheus.MustNewConstHistogram(desc(name, help), t.Count, t.Sum, t.Buckets, labels...)
+	ch <- prometheus.MustNewConstHistogram(desc(name, help), t.Count, t.Sum, t.Buckets, escapeLabels(labels)...)
 }
 
 // descs has the *prometheus.Desc of each name.

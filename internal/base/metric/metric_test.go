@@ -2,6 +2,7 @@ package metric
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -38,5 +39,13 @@ func TestLabels(t *testing.T) {
 	}
 	if want := "records 0 9; size partition=0 topic=t 0 0; size partition=1 topic=t 1 0; "; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestLabelsHaveNoControlCharacters(t *testing.T) {
+	given := []string{"plain ä", "a\x1b\u202e", `a\x1b\u202e`}
+	got := escapeLabels(given)
+	if got[0] != given[0] || got[2] != given[2] || !strings.HasPrefix(got[1], given[2]+"…") || given[1] == got[1] {
+		t.Errorf("%q became %q", given, got)
 	}
 }

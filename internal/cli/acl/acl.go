@@ -37,7 +37,7 @@ var aclHeader = []string{"PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "NA
 func printACLs(c *cobra.Command, r *ui.Result, what string, acls []acl.ACL) error {
 	var text strings.Builder
 	for i := range acls {
-		text.WriteString(what + ": " + acls[i].String() + "\n")
+		ui.Printf(&text, "%s: %s\n", what, acls[i].String())
 	}
 	return r.Print(c.OutOrStdout(), operate.ACLRows(acls), "%s", text.String())
 }

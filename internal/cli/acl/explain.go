@@ -95,7 +95,7 @@ func explainAccess(c *cobra.Command, r *ui.Result, rules *acl.Rules, mode string
 			word = "refused"
 			refused++
 		}
-		text += fmt.Sprintf("%s: %s %v %v %s (%s)\n", word, q.Principal, q.Operation, q.Resource, q.Name, reason)
+		text += ui.Sprintf("%s: %s %v %v %s (%s)\n", word, q.Principal, q.Operation, q.Resource, q.Name, reason)
 		list = append(list, row)
 	}
 	if err := r.Print(c.OutOrStdout(), list, "%s", text); err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	schemacli "chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
@@ -33,46 +32,23 @@ const codeDiffers = 3
 // clusterFlags select a cluster and its registry.
 type clusterFlags struct {
 	bootstrap connect.Bootstrap
-	registry  schemacli.RegistryFlags
 }
 
 func (f *clusterFlags) register(c *cobra.Command) {
 	f.bootstrap.Register(c)
-	c.Flags().StringVar(&f.registry.URLs, "registry", "", "URLs of the schema registry, separated by commas; "+
+	c.Flags().String("registry", "", "URLs of the schema registry, separated by commas; "+
 		"default: as for 'chronik schema'")
 }
 
 func (f *clusterFlags) with(c *cobra.Command, do func(*target) error) error {
-	f.registry.Bootstrap = f.bootstrap.Addrs
-	return withTarget(c.Context(), &f.bootstrap, func(cluster *operate.Cluster) (*schemaclient.Client, error) {
-		registry, err := f.registry.Open(c)
-		if err != nil || c.Flag("registry").Changed {
-			return registry, err
-		}
-		if err := f.checkPair(c, cluster, registry); err != nil {
-			registry.Close()
-			return nil, err
-		}
-		return registry, nil
+	return withTarget(c.Context(), &f.bootstrap, func() (*schemaclient.Client, error) {
+		return schemacli.OpenFor(c, &f.bootstrap, schemacli.ManageSchemas)
 	}, do)
-}
-
-// checkPair returns an error if a registry that no flag names may belong to another cluster.
-func (f *clusterFlags) checkPair(c *cobra.Command, cluster *operate.Cluster, registry *schemaclient.Client) error {
-	nodes, err1 := cluster.Nodes(c.Context())
-	id, err2 := registry.ClusterID(c.Context())
-	if err := cmp.Or(err1, err2); err != nil || id == nodes.Cluster || id == "" && !c.Flag("bootstrap").Changed {
-		return err
-	}
-	return hint.With(fmt.Errorf("the registry at %s %s the cluster at %s", registry,
-		ui.Either(id == "", "may not belong to", "does not belong to"), f.bootstrap.Addrs),
-		"name the registry with --registry URL; it may then belong to any cluster")
 }
 
 // withTarget calls do with a cluster. Its registry is opened only if do needs it.
 func withTarget(
-	ctx context.Context, b *connect.Bootstrap, open func(*operate.Cluster) (*schemaclient.Client, error),
-	do func(*target) error,
+	ctx context.Context, b *connect.Bootstrap, open func() (*schemaclient.Client, error), do func(*target) error,
 ) error {
 	client, err := b.Client(ctx)
 	if err != nil {
@@ -86,7 +62,7 @@ func withTarget(
 	}
 	to.openRegistry = func() (_ *schemaclient.Client, err error) {
 		if registry == nil {
-			registry, err = open(to.cluster)
+			registry, err = open()
 		}
 		return registry, err
 	}
@@ -208,7 +184,7 @@ func (f *applyFlags) run(c *cobra.Command, file *File, to *target) error {
 // commas, and registry may be empty. The client file is that of ctx. Notes and a summary go to log.
 func (f *File) Load(ctx context.Context, bootstrap, registry string, log io.Writer) error {
 	b := &connect.Bootstrap{Addrs: bootstrap}
-	open := func(*operate.Cluster) (*schemaclient.Client, error) {
+	open := func() (*schemaclient.Client, error) {
 		if registry == "" {
 			return nil, errors.New(f.path + " needs a schema registry, and the cluster has none")
 		}

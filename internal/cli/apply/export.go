@@ -45,7 +45,7 @@ func Export() *cobra.Command {
 				e := &exporter{target: from, log: c.ErrOrStderr(), ownRegistry: !c.Flag("registry").Changed}
 				text, err := e.export(c.Context(), only)
 				if err == nil {
-					_, err = c.OutOrStdout().Write(text)
+					_, err = ui.Data(c.OutOrStdout()).Write(text)
 				}
 				return err
 			})

@@ -12,7 +12,6 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/kafkaerr"
-	"chronik/internal/schema/schemaclient"
 )
 
 // The states of a change.
@@ -81,7 +80,7 @@ func (c *change) title() string {
 	if c.Name == "" {
 		return "the " + c.Kind
 	}
-	return c.Kind + " " + schemaclient.Printable(c.Name)
+	return c.Kind + " " + c.Name
 }
 
 // heading returns the first line of a change in the diff.
@@ -98,19 +97,19 @@ func (c *change) removes() bool {
 func diff(changes []*change) string {
 	var b strings.Builder
 	for _, c := range changes {
-		fmt.Fprintln(&b, c.heading())
+		ui.Printf(&b, "%s\n", c.heading())
 		for _, f := range c.Fields {
 			switch {
 			case f.Before == nil:
-				fmt.Fprintf(&b, "    + %s: %s\n", f.Name, *f.After)
+				ui.Printf(&b, "    + %s: %s\n", f.Name, *f.After)
 			case f.After == nil:
-				fmt.Fprintf(&b, "    - %s: %s\n", f.Name, *f.Before)
+				ui.Printf(&b, "    - %s: %s\n", f.Name, *f.Before)
 			default:
-				fmt.Fprintf(&b, "    ~ %s: %s -> %s\n", f.Name, *f.Before, *f.After)
+				ui.Printf(&b, "    ~ %s: %s -> %s\n", f.Name, *f.Before, *f.After)
 			}
 		}
 		for _, warning := range c.Warnings {
-			fmt.Fprintf(&b, "    ! %s\n", warning)
+			ui.Printf(&b, "    ! %s\n", warning)
 		}
 	}
 	return b.String()
@@ -119,14 +118,14 @@ func diff(changes []*change) string {
 // writeStates prints what became of each change.
 func writeStates(w io.Writer, changes []*change) {
 	for _, c := range changes {
-		fmt.Fprintf(w, "%-8s  %s%s\n", c.State, c.heading(), ui.Either(c.Error == "", "", ": "+c.Error))
+		ui.Printf(w, "%-8s  %s%s\n", c.State, c.heading(), ui.Either(c.Error == "", "", ": "+c.Error))
 	}
 }
 
 // writeNotes prints the notes that are not printed yet.
 func (p *plan) writeNotes(w io.Writer) {
 	for _, note := range p.notes {
-		fmt.Fprintf(w, "chronik: note: %s\n", note)
+		ui.Printf(w, "chronik: note: %s\n", note)
 	}
 	p.notes = nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/printable"
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/kafkaerr"
@@ -50,13 +51,14 @@ func (m *mistakes) err() error {
 	slices.SortStableFunc(m.list, func(a, b mistake) int { return a.line - b.line })
 	var lines []string
 	for _, one := range slices.Compact(m.list) {
-		lines = append(lines, m.path+ui.Either(one.line > 0, ":"+strconv.Itoa(one.line), "")+": "+one.text)
+		place := m.path + ui.Either(one.line > 0, ":"+strconv.Itoa(one.line), "")
+		lines = append(lines, ui.Sprintf("%s: %s", place, one.text))
 	}
 	if len(lines) == 0 {
 		return nil
 	}
-	return fmt.Errorf("nothing was changed, because of %s:\n%s", ui.Counted(len(lines), "mistake"),
-		strings.Join(lines, "\n"))
+	return printable.MultilineError(fmt.Sprintf("nothing was changed, because of %s:\n%s",
+		ui.Counted(len(lines), "mistake"), strings.Join(lines, "\n")))
 }
 
 // reader reads the nodes of YAML. After a mistake, a method returns a zero value, so that the others are found, too.

@@ -70,32 +70,32 @@ func writeDrill(w *strings.Builder, r *drill.Report) {
 	_ = ui.Table(w, []string{"TOPIC", "RECORDS", "COMPARED", "WOULD BE LOST"}, rows) // a Builder does not fail
 	w.WriteString("\n")
 	if r.Stale != "" {
-		fmt.Fprintf(w, "warning: %s\n", r.Stale)
+		ui.Printf(w, "warning: %s\n", r.Stale)
 	}
 	for _, split := range r.Split {
-		fmt.Fprintf(w, "warning: %s\n", split)
+		ui.Printf(w, "warning: %s\n", split)
 	}
 	if r.Ahead != nil {
-		fmt.Fprintf(w, "warning: after a restore, %s\n", r.Ahead)
+		ui.Printf(w, "warning: after a restore, %s\n", r.Ahead)
 	}
 	groups := 0
 	for _, g := range r.Groups {
 		groups += min(1, g.Restored)
 		if g.Behind > 0 {
-			fmt.Fprintf(w, "group %s would go back by %s\n", g.Group, ui.Counted(g.Behind, "record"))
+			ui.Printf(w, "group %s would go back by %s\n", g.Group, ui.Counted(g.Behind, "record"))
 		}
 		if g.Lost > 0 {
-			fmt.Fprintf(w, "group %s would have no offset in %s\n", g.Group, ui.Counted(g.Lost, "partition"))
+			ui.Printf(w, "group %s would have no offset in %s\n", g.Group, ui.Counted(g.Lost, "partition"))
 		}
 	}
-	fmt.Fprintf(w, "restored the backup of %s in %.1fs: %s\nread %s and the offsets of %s\n",
+	ui.Printf(w, "restored the backup of %s in %.1fs: %s\nread %s and the offsets of %s\n",
 		r.CompleteUpTo.Local().Format(time.DateTime), r.RestoreSeconds, ui.Size(r.Bytes),
 		ui.Counted(records, "record"), ui.Counted(groups, "group"))
 	if !r.Compared {
-		fmt.Fprintf(w, "compared nothing: that needs --bootstrap with an address of the cluster %s\n", r.Cluster)
+		ui.Printf(w, "compared nothing: that needs --bootstrap with an address of the cluster %s\n", r.Cluster)
 	}
 	for _, p := range r.Problems {
-		fmt.Fprintf(w, "problem: %s\n", p)
+		ui.Printf(w, "problem: %s\n", p)
 	}
 	if len(r.Problems) == 0 {
 		w.WriteString("the drill has passed\n")

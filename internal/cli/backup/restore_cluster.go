@@ -91,6 +91,6 @@ func printRestoredTopics(w io.Writer, _ *ui.Listing, rep *restore.Report) {
 	_ = ui.Table(w, []string{"TOPIC", "PARTITIONS", "RECORDS", "RESULT"}, rows) // ui.Output remembers a failed write
 	fmt.Fprintln(w)
 	for _, note := range append(notes, rep.Notes...) {
-		fmt.Fprintln(w, localTimes(note))
+		ui.Printf(w, "%s\n", localTimes(note))
 	}
 }

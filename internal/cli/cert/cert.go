@@ -91,7 +91,7 @@ func newCA() *cobra.Command {
 			v := issued{Files: files, Expires: now.Add(lifetime).UTC()}
 			return f.r.Print(c.OutOrStdout(), v,
 				"%sKeep ca.key on this machine: its owner can join the cluster. Nodes and clients need only ca.crt.\n",
-				v.text())
+				ui.Lines(v.text()))
 		},
 	}
 	f.register(c, certs.CALifetime)
@@ -166,7 +166,7 @@ func newClient() *cobra.Command {
 				return err
 			}
 			return f.r.Print(c.OutOrStdout(), v, "%sACLs name this client %s, unless auth.principal changes that.\n",
-				v.text(), v.User)
+				ui.Lines(v.text()), v.User)
 		},
 	}
 	f.registerCA(c)

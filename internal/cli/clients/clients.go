@@ -87,7 +87,7 @@ func (o *command) run(c *cobra.Command, _ []string) error {
 				return err
 			}
 		} else if ctx.Err() == nil {
-			fmt.Fprintf(c.ErrOrStderr(), "chronik: error: %v\n", err) // try again: the nodes may come back
+			ui.PrintError(c.ErrOrStderr(), err.Error(), err) // try again: the nodes may come back
 		}
 		if !o.watch || !task.Sleep(ctx, watchEvery) {
 			return nil
@@ -109,7 +109,7 @@ func (o *command) print(c *cobra.Command, list *adminapi.ClientList) (err error)
 		return ui.PrintJSON(w, list)
 	}
 	if o.watch {
-		fmt.Fprint(w, ui.Either(ui.IsTerminal(w), "\x1b[H\x1b[2J", "\n"))
+		fmt.Fprint(ui.Raw(w), ui.Either(ui.IsTerminal(w), "\x1b[H\x1b[2J", "\n"))
 	}
 	switch {
 	case len(list.Clients) == 0:

@@ -24,9 +24,9 @@ func printTable(w io.Writer, l *ui.Listing, all []adminapi.KafkaClient) error {
 			top = fmt.Sprintf("%s (%d)", c.Kinds[0].Kind, c.Kinds[0].Requests.Total)
 		}
 		rows = append(rows, []string{
-			shown(c.ClientID), shown(c.User), shown(c.Address), shown(c.Library), connections(c), rate(c.Opened),
-			byteRate(c.BytesIn), byteRate(c.BytesOut), rate(c.Requests), top, fmt.Sprint(c.Errors.Total),
-			some(topicsOf(c), c.MoreTopics, inCell),
+			ui.OrDash(c.ClientID), ui.OrDash(c.User), ui.OrDash(c.Address), ui.OrDash(c.Library), connections(c),
+			rate(c.Opened), byteRate(c.BytesIn), byteRate(c.BytesOut), rate(c.Requests), top,
+			fmt.Sprint(c.Errors.Total), some(topicsOf(c), c.MoreTopics, inCell),
 
 			some(c.Groups, c.MoreGroups, inCell), fmt.Sprint(c.Opened.Total), ui.Size(c.BytesIn.Total),
 			ui.Size(c.BytesOut.Total), fmt.Sprint(c.Throttled.Total), ui.NodeList(c.Nodes), age(c.IdleSeconds),
@@ -44,14 +44,15 @@ func printTable(w io.Writer, l *ui.Listing, all []adminapi.KafkaClient) error {
 func printDetails(w io.Writer, all []adminapi.KafkaClient) error {
 	for i := range all {
 		c := &all[i]
-		fmt.Fprintf(w, "client id %s, user %s, address %s\n", shown(c.ClientID), shown(c.User), shown(c.Address))
-		fmt.Fprintf(w, "  library: %s\n  rack: %s\n", shown(c.Library), shown(c.Rack))
-		fmt.Fprintf(w, "  connections: %d open, %d in all, %s new a second, on nodes %s, idle for %s\n", c.Connections,
+		ui.Printf(w, "client id %s, user %s, address %s\n", ui.OrDash(c.ClientID), ui.OrDash(c.User),
+			ui.OrDash(c.Address))
+		ui.Printf(w, "  library: %s\n  rack: %s\n", ui.OrDash(c.Library), ui.OrDash(c.Rack))
+		ui.Printf(w, "  connections: %d open, %d in all, %s new a second, on nodes %s, idle for %s\n", c.Connections,
 			c.Opened.Total, rate(c.Opened), ui.NodeList(c.Nodes), age(c.IdleSeconds))
-		fmt.Fprintf(w, "  groups: %s\n", some(c.Groups, c.MoreGroups, len(c.Groups)))
-		fmt.Fprintf(w, "  throttled: %s\n", ui.Counted(c.Throttled.Total, "response"))
+		ui.Printf(w, "  groups: %s\n", some(c.Groups, c.MoreGroups, len(c.Groups)))
+		ui.Printf(w, "  throttled: %s\n", ui.Counted(c.Throttled.Total, "response"))
 		if line := quotaCommand(c); line != "" {
-			fmt.Fprintf(w, "  to limit it: %s\n", line)
+			ui.Printf(w, "  to limit it: %s\n", line)
 		}
 		var kinds [][]string
 		for _, k := range c.Kinds {
@@ -159,7 +160,7 @@ const inCell = 2
 func some(names []string, more bool, limit int) string {
 	var first []string
 	for _, name := range names[:min(len(names), limit)] {
-		first = append(first, shown(name))
+		first = append(first, ui.OrDash(name))
 	}
 	text := strings.Join(first, ",")
 	switch {
@@ -167,14 +168,6 @@ func some(names []string, more bool, limit int) string {
 		return text + " and more"
 	case len(names) > limit:
 		return fmt.Sprintf("%s and %d more", text, len(names)-limit)
-	}
-	return ui.OrDash(text)
-}
-
-// shown returns a client's text in a form that cannot control a terminal.
-func shown(text string) string {
-	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return strconv.Quote(text)
 	}
 	return ui.OrDash(text)
 }

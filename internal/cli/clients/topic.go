@@ -45,7 +45,7 @@ func PrintOfTopic(w io.Writer, topic string, list *adminapi.ClientList) error {
 		c := &list.Clients[i]
 		rows = append(rows, topicRows(c, func(string) []string {
 			groups := some(c.Groups, c.MoreGroups, inCell)
-			return []string{shown(c.ClientID), shown(c.User), shown(c.Address), connections(c), groups}
+			return []string{ui.OrDash(c.ClientID), ui.OrDash(c.User), ui.OrDash(c.Address), connections(c), groups}
 		})...)
 	}
 	if len(rows) == 0 {

@@ -90,7 +90,7 @@ func writeBundle(c *cobra.Command, name string, opt bundle.Options) error {
 		return index, err
 	}
 	if name == "-" {
-		_, err := collect(c.OutOrStdout())
+		_, err := collect(ui.Data(c.OutOrStdout()))
 		return cmp.Or(err, c.Context().Err())
 	}
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -27,11 +26,11 @@ func printProgress(w io.Writer, h *api.Health, told map[string]bool) {
 	returns := slices.ContainsFunc(h.Problems, func(p api.Problem) bool { return p.Kind == health.Returning })
 	for i, p := range h.Problems {
 		if p.Kind == health.Returning || i == 0 && (!returns || p.Level == api.LevelError) {
-			fmt.Fprintln(w, "waiting:", p.Text)
+			ui.Printf(w, "waiting: %s\n", p.Text)
 		}
 		if p.Kind == health.Returning && p.Advice != "" && !told[p.Advice] {
 			told[p.Advice] = true
-			fmt.Fprintln(w, " ", p.Advice)
+			ui.Printf(w, "  %s\n", p.Advice)
 		}
 	}
 }

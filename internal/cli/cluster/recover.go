@@ -75,13 +75,13 @@ func printRecovery(c *cobra.Command, l *ui.Listing, rep *restore.Report, err err
 // printHarm prints what is known to be lost, and what may not fit together.
 func printHarm(w io.Writer, rep *restore.Report) {
 	for _, loss := range rep.Losses {
-		fmt.Fprintf(w, "LOSS: %s\n", loss)
+		ui.Printf(w, "LOSS: %s\n", loss)
 	}
 	for _, split := range rep.Split {
-		fmt.Fprintf(w, "WARNING: %s\n", split)
+		ui.Printf(w, "WARNING: %s\n", split)
 	}
 	if rep.Ahead != nil {
-		fmt.Fprintf(w, "WARNING: %s\n", rep.Ahead)
+		ui.Printf(w, "WARNING: %s\n", rep.Ahead)
 	}
 	if len(rep.Losses)+len(rep.Split) > 0 || rep.Ahead != nil {
 		fmt.Fprintln(w)
@@ -90,11 +90,11 @@ func printHarm(w io.Writer, rep *restore.Report) {
 
 func printResumed(w io.Writer, rep *restore.Report) {
 	if rep.DryRun {
-		fmt.Fprintf(w, "%s: an earlier run was interrupted after it had made cluster %s: run the command without "+
+		ui.Printf(w, "%s: an earlier run was interrupted after it had made cluster %s: run the command without "+
 			"--dry-run to finish\n", rep.DataDir, rep.NewCluster)
 		return
 	}
-	fmt.Fprintf(w, "%s: finished the interrupted earlier run\n", rep.DataDir)
+	ui.Printf(w, "%s: finished the interrupted earlier run\n", rep.DataDir)
 }
 
 func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
@@ -105,7 +105,7 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 		at, atColumn = " as of "+ui.RestorePointText(rep.At), len(header)
 		header, wide = append(header, "AT"), wide[:len(wide)-1]
 	}
-	fmt.Fprintf(w, "from %s: cluster %s%s, for node %d\n\n", rep.Source, rep.OldCluster, at, rep.Node)
+	ui.Printf(w, "from %s: cluster %s%s, for node %d\n\n", rep.Source, rep.OldCluster, at, rep.Node)
 	var rows [][]string
 	for i := range rep.RaftGroups {
 		g := &rep.RaftGroups[i]
@@ -126,14 +126,14 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 	fmt.Fprintln(w)
 	for i := range rep.RaftGroups {
 		for _, n := range rep.RaftGroups[i].Notes {
-			fmt.Fprintf(w, "%s: %s\n", rep.RaftGroups[i].RaftGroup, n)
+			ui.Printf(w, "%s: %s\n", rep.RaftGroups[i].RaftGroup, n)
 		}
 	}
 	for _, n := range rep.Notes {
-		fmt.Fprintln(w, n)
+		ui.Printf(w, "%s\n", n)
 	}
 	lost, damaged := rep.Count(restore.Lost), rep.Count(restore.Damaged)
-	fmt.Fprintf(w, "%s kept, %d lost, %d damaged", ui.Counted(rep.Count(restore.Kept), "Raft group"), lost, damaged)
+	ui.Printf(w, "%s kept, %d lost, %d damaged", ui.Counted(rep.Count(restore.Kept), "Raft group"), lost, damaged)
 	if lost+damaged > 0 {
 		fmt.Fprint(w, "; the lost and damaged ones start again, empty")
 	}
@@ -143,15 +143,15 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 // printKept prints the age of the backup, and the topics that are held.
 func printKept(w io.Writer, rep *restore.Report, now time.Time) {
 	if !rep.BackupAt.IsZero() {
-		fmt.Fprintf(w, "the backup is of %s: it is %s old\n", layout.LocalText(rep.BackupAt),
+		ui.Printf(w, "the backup is of %s: it is %s old\n", layout.LocalText(rep.BackupAt),
 			ageText(now.Sub(rep.BackupAt)))
 	}
 	if len(rep.Behind) > 0 {
-		fmt.Fprintf(w, "but the newest point in time lacks %s, whose state may be as old as the table shows: %s\n",
+		ui.Printf(w, "but the newest point in time lacks %s, whose state may be as old as the table shows: %s\n",
 			ui.Counted(len(rep.Behind), "partition"), ui.SomeOf(rep.Behind))
 		fmt.Fprintln(w, "possible causes: they had no leader, damaged records blocked their uploads, or their leaders "+
 			"were late, could not reach this object store or wrote to another one")
-		fmt.Fprintf(w, "'chronik backup list --cluster %s' shows the complete points in time\n", rep.OldCluster)
+		ui.Printf(w, "'chronik backup list --cluster %s' shows the complete points in time\n", rep.OldCluster)
 	}
 	if len(rep.Held) == 0 {
 		return
@@ -160,7 +160,7 @@ func printKept(w io.Writer, rep *restore.Report, now time.Time) {
 	for i := range rep.RaftGroups {
 		records += rep.RaftGroups[i].NextOffset - rep.RaftGroups[i].LogStart
 	}
-	fmt.Fprintf(w, "retention is paused for %s with %s, and for the committed offsets in them: %s\n",
+	ui.Printf(w, "retention is paused for %s with %s, and for the committed offsets in them: %s\n",
 		ui.Counted(len(rep.Held), "topic"), ui.Counted(records, "record"), ui.SomeOf(rep.Held))
 }
 
@@ -177,21 +177,21 @@ func printNext(w io.Writer, rep *restore.Report) {
 		fmt.Fprintln(w, "\nnothing was changed; without --dry-run this directory becomes a new cluster")
 		return
 	}
-	fmt.Fprintf(w, "\n%s is now node %d of the new cluster %s\n", rep.DataDir, rep.Node, rep.NewCluster)
+	ui.Printf(w, "\n%s is now node %d of the new cluster %s\n", rep.DataDir, rep.Node, rep.NewCluster)
 	for _, name := range rep.Aside {
-		fmt.Fprintf(w, "kept aside: %s\n", name)
+		ui.Printf(w, "kept aside: %s\n", name)
 	}
-	fmt.Fprintf(w, "next: start node %d as before: it serves the remaining data\n", rep.Node)
+	ui.Printf(w, "next: start node %d as before: it serves the remaining data\n", rep.Node)
 	others := "other nodes"
 	if len(rep.Nodes) > 0 {
 		others = "nodes " + strings.ReplaceAll(ui.NodeList(rep.Nodes), ",", ", ")
 	}
-	fmt.Fprintf(w, "then: empty the data directories of %s and start them: they join and receive their replicas\n",
+	ui.Printf(w, "then: empty the data directories of %s and start them: they join and receive their replicas\n",
 		others)
 	fmt.Fprintln(w, "last: when the old records are read, 'chronik cluster release' lets retention go on; until then "+
 		"the disks fill")
 	if !rep.BackupAt.IsZero() {
-		fmt.Fprintf(w,
+		ui.Printf(w,
 			"the backups of the old cluster have all earlier points in time and deleted topics, and stay until you "+
 				"forget them: 'chronik backup list --cluster %s' shows them\n", rep.OldCluster)
 	}

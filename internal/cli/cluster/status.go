@@ -42,10 +42,10 @@ func Status() *cobra.Command {
 					return err
 				}
 				if watch && !l.AsJSON() && ui.IsTerminal(c.OutOrStdout()) {
-					fmt.Fprint(c.OutOrStdout(), "\x1b[H\x1b[2J")
+					fmt.Fprint(ui.Raw(c.OutOrStdout()), "\x1b[H\x1b[2J")
 				}
 				if err != nil {
-					fmt.Fprintf(c.ErrOrStderr(), "chronik: error: %v\n", err) // try again: the node may come back
+					ui.PrintError(c.ErrOrStderr(), err.Error(), err) // try again: the node may come back
 				} else if err := printStatus(c.OutOrStdout(), &l, v); err != nil || !watch {
 					return err
 				}

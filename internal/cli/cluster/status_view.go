@@ -40,7 +40,7 @@ func printStatus(w io.Writer, l *ui.Listing, v *health.View) error {
 		return ui.PrintJSON(w, v)
 	}
 	PrintHealth(w, &v.Health)
-	fmt.Fprintf(w, "\ncluster %s\n%s\n\n", clusterTitle(v.Cluster), BackupLine(v.Backup, time.Now()))
+	ui.Printf(w, "\ncluster %s\n%s\n\n", clusterTitle(v.Cluster), BackupLine(v.Backup, time.Now()))
 	if err := printNodes(w, l, v); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func shortTable(w io.Writer, l *ui.Listing, header []string, rows [][]string) er
 		return ui.Table(w, header, rows)
 	}
 	err := ui.Table(w, header, rows[:shownRows])
-	fmt.Fprintf(w, "and %d more; -o wide lists all\n", len(rows)-shownRows)
+	ui.Printf(w, "and %d more; -o wide lists all\n", len(rows)-shownRows)
 	return err
 }
 
@@ -100,11 +100,11 @@ func printCompaction(w io.Writer, l *ui.Listing, v *health.View) error {
 
 // PrintHealth prints the verdict and the problems with advice.
 func PrintHealth(w io.Writer, h *api.Health) {
-	fmt.Fprintln(w, h.Summary)
+	ui.Printf(w, "%s\n", h.Summary)
 	for _, p := range h.Problems {
-		fmt.Fprintf(w, "- %s\n", p.Text)
+		ui.Printf(w, "- %s\n", p.Text)
 		if p.Advice != "" {
-			fmt.Fprintf(w, "  %s\n", p.Advice)
+			ui.Printf(w, "  %s\n", p.Advice)
 		}
 	}
 }

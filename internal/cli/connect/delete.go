@@ -46,7 +46,7 @@ func PrintDeleted(w io.Writer, out *ui.Result, kind string, done []operate.Delet
 			row["error"] = kafkaerr.Text(d.Err)
 			errs = append(errs, d.Err)
 		} else {
-			text += ui.Either(dryRun, "would delete ", "deleted ") + d.Name + "\n"
+			text += ui.Sprintf("%s %s\n", ui.Either(dryRun, "would delete", "deleted"), d.Name)
 		}
 		if d.Warning != "" {
 			row["warning"] = d.Warning

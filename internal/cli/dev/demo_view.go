@@ -45,7 +45,7 @@ func (v *demoView) progress(t api.Transfer) {
 	switch {
 	case v.json:
 	case v.live:
-		fmt.Fprintf(v.w, "\r        %s\x1b[K", progressBar(t))
+		fmt.Fprintf(ui.Raw(v.w), "\r        %s\x1b[K", progressBar(t))
 		v.bar = true
 	case time.Since(v.shown) >= time.Second:
 		v.shown = time.Now()
@@ -56,7 +56,7 @@ func (v *demoView) progress(t api.Transfer) {
 // clear removes the bar.
 func (v *demoView) clear() {
 	if v.bar {
-		fmt.Fprint(v.w, "\r\x1b[K")
+		fmt.Fprint(ui.Raw(v.w), "\r\x1b[K")
 		v.bar = false
 	}
 }

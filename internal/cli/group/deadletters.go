@@ -25,7 +25,7 @@ const topicUsage = "the dead-letter topic, if it is not the group's present one"
 func newDeadLetters(b *connect.Bootstrap) *cobra.Command {
 	var l ui.Listing
 	var q operate.LetterQuery
-	var where, registry string
+	var where string
 	var decode bool
 	c := &cobra.Command{
 		Use: "dead-letters GROUP", Short: "list the jobs that a share group has given up", Args: cobra.ExactArgs(1),
@@ -46,7 +46,7 @@ A member has rejected them, or they have used up their tries. The group needs a 
 			}
 			by := operate.LetterSearch{Filter: filter}
 			if decode || c.Flags().Changed("registry") {
-				client, err := (&schema.RegistryFlags{URLs: registry, Bootstrap: b.Addrs}).Open(c)
+				client, err := schema.OpenFor(c, b, schema.ConvertRecords)
 				if err != nil {
 					return err
 				}
@@ -79,7 +79,7 @@ A member has rejected them, or they have used up their tries. The group needs a 
 	c.Flags().BoolVar(&q.Handled, "handled", false, "also list the letters that were sent back or dismissed")
 	c.Flags().StringVar(&where, "where", "", "list only letters with this text, or that meet conditions such as "+
 		"'status = PAID and total > 990'; values with a schema need --decode")
-	c.Flags().StringVar(&registry, "registry", "", "decode keys and values with the schema registry at these URLs")
+	c.Flags().String("registry", "", "decode keys and values with the schema registry at these URLs")
 	c.Flags().BoolVar(&decode, "decode", false,
 		"decode keys and values with the schema registry that the schema commands use")
 	return c
@@ -97,8 +97,8 @@ func warnOfUndecoded(w io.Writer, letters []operate.DeadLetter) {
 
 func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error {
 	if len(found.Letters) == 0 && !l.AsJSON() {
-		_, err := fmt.Fprintf(w, "no dead letters of %s wait in %s%s\n", found.Group, found.Topic,
-			ui.Either(found.Unwritten > 0, fmt.Sprintf(", but %d could not be written yet", found.Unwritten), ""))
+		_, err := io.WriteString(w, ui.Sprintf("no dead letters of %s wait in %s%s\n", found.Group, found.Topic,
+			ui.Either(found.Unwritten > 0, fmt.Sprintf(", but %d could not be written yet", found.Unwritten), "")))
 		return err
 	}
 	var rows [][]string
@@ -233,7 +233,7 @@ func (f *retryFlags) report(w io.Writer, done *operate.Retried) error {
 		rows = append(rows, []string{one.ID, one.Topic, fmt.Sprint(one.Partition), fmt.Sprint(one.Offset), result})
 	}
 	if len(rows) == 0 && !f.AsJSON() {
-		_, err := fmt.Fprintf(w, "no dead letters of %s wait in its dead-letter topic\n", f.Group)
+		_, err := io.WriteString(w, ui.Sprintf("no dead letters of %s wait in its dead-letter topic\n", f.Group))
 		return err
 	}
 	return f.Print(w, done, []string{"ID", "TOPIC", "PARTITION", "OFFSET", "RESULT"}, rows)

@@ -74,14 +74,14 @@ An unknown number is ? in the table and -1 in JSON. The reason follows the table
 }
 
 func introduceGroup(w io.Writer, g *operate.GroupDetail) {
-	fmt.Fprintf(w, "group %s: %s, %s, coordinator %d\n", g.Group, g.State, ui.Counted(len(g.Members), "member"),
+	ui.Printf(w, "group %s: %s, %s, coordinator %d\n", g.Group, g.State, ui.Counted(len(g.Members), "member"),
 		g.Coordinator)
 	if g.Epochs != nil {
-		fmt.Fprintf(w, "kind %s, assignor %s, group epoch %d, target epoch %d\n", g.Kind, ui.OrDash(g.Protocol),
+		ui.Printf(w, "kind %s, assignor %s, group epoch %d, target epoch %d\n", g.Kind, ui.OrDash(g.Protocol),
 			g.Epochs.Group, g.Epochs.Assignment)
 	}
 	for _, problem := range g.Problems {
-		fmt.Fprintln(w, "problem:", problem)
+		ui.Printf(w, "problem: %s\n", problem)
 	}
 }
 
@@ -100,7 +100,7 @@ func describeGroup(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 		rows)
 	for i := range g.Partitions {
 		if p := &g.Partitions[i]; p.Stuck {
-			fmt.Fprintf(w, "stuck: %s-%d has not moved for %v; %s\n", p.Topic, p.Partition,
+			ui.Printf(w, "stuck: %s-%d has not moved for %v; %s\n", p.Topic, p.Partition,
 				time.Duration(p.StillSeconds)*time.Second, waitingText(p))
 		}
 	}

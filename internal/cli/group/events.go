@@ -16,11 +16,11 @@ func describeEvents(w io.Writer, l *ui.Listing, past *api.GroupEvents) error {
 		return nil
 	}
 	for _, r := range past.Removed {
-		fmt.Fprintf(w, "removed: %s of %s before the group read them, noticed at %s\n", ui.Counted(r.Records, "record"),
+		ui.Printf(w, "removed: %s of %s before the group read them, noticed at %s\n", ui.Counted(r.Records, "record"),
 			r.Topic, r.Time.Format(time.RFC3339))
 	}
 	if e := past.Shutdown; e != nil {
-		fmt.Fprintf(w, "last shutdown: at %s, after a fatal error of the client %q at %s\n",
+		ui.Printf(w, "last shutdown: at %s, after a fatal error of the client %q at %s\n",
 			e.Time.Format(time.RFC3339), e.ClientID, e.Host)
 	}
 	if len(past.Rebalances) == 0 {

@@ -18,7 +18,7 @@ const shownLocks = 20
 func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	if g.Queue != nil {
 		n := queueCells(g.Queue, "unknown")
-		fmt.Fprintf(w, "jobs: waiting %s, in work %s, retried %s, given up %s, unwritten dead letters %s, oldest %s, "+
+		ui.Printf(w, "jobs: waiting %s, in work %s, retried %s, given up %s, unwritten dead letters %s, oldest %s, "+
 			"delayed %s\n", n[0], n[1], n[2], n[3], n[4], n[5], n[6])
 	}
 	var rows [][]string
@@ -36,7 +36,7 @@ func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 		return err
 	}
 	for _, reason := range slices.Sorted(maps.Keys(unknown)) {
-		fmt.Fprintf(w, "? in %s: %s\n", ui.SomeOf(unknown[reason]), reason)
+		ui.Printf(w, "? in %s: %s\n", ui.SomeOf(unknown[reason]), reason)
 	}
 	return describeLocks(w, l, g)
 }
@@ -78,7 +78,7 @@ func describeLocks(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	header := []string{"TOPIC", "PARTITION", "OFFSETS", "TRY", "HELD", "LEFT", "CLIENT", "HOST", "MEMBER"}
 	err := ui.Table(w, header, rows)
 	if unlisted > 0 {
-		fmt.Fprintf(w, "the list is cut: it lacks %s%s\n", ui.Counted(unlisted, "job"),
+		ui.Printf(w, "the list is cut: it lacks %s%s\n", ui.Counted(unlisted, "job"),
 			ui.Either(len(rows) < len(g.Locks), "; -o wide shows more", ""))
 	}
 	return err

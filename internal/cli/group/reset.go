@@ -80,7 +80,7 @@ func (f *resetFlags) run(c *cobra.Command, b *connect.Bootstrap, w io.Writer) er
 			ui.Warn(c.ErrOrStderr(), streamsStateStays)
 		}
 		if f.Create && done.Kind == operate.KindClassic {
-			fmt.Fprintf(c.ErrOrStderr(), "chronik: hint: %s is a consumer group; a queue needs --create --share\n",
+			ui.Printf(c.ErrOrStderr(), "chronik: hint: %s is a consumer group; a queue needs --create --share\n",
 				f.Group)
 		}
 		return f.report(w, done)
@@ -136,7 +136,7 @@ func (f *resetFlags) report(w io.Writer, done *operate.ResetResult) error {
 	}
 	did := ui.Either(f.DryRun, "would reset", "reset")
 	if !f.AsJSON() {
-		fmt.Fprintf(w, "%s %s on %s to %s\n", did, f.Group, cmp.Or(f.Topic, "all its topics"), f.target())
+		ui.Printf(w, "%s %s on %s to %s\n", did, f.Group, cmp.Or(f.Topic, "all its topics"), f.target())
 	}
 	return f.Print(w, done, []string{"TOPIC", "PARTITION", "BEFORE", "AFTER", "END"}, rows)
 }

@@ -3,7 +3,6 @@ package group
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 
@@ -128,7 +127,7 @@ func (f *groupChange) printPreview(c *cobra.Command, group string, would *api.Al
 
 // noteEffects tells of changes that may not do what the user expects.
 func noteEffects(ctx context.Context, w io.Writer, cl *operate.Cluster, group string, changes []kadm.AlterConfig) {
-	note := func(format string, args ...any) { fmt.Fprintf(w, "chronik: hint: "+format+"\n", args...) }
+	note := func(format string, args ...any) { ui.Printf(w, "chronik: hint: "+format+"\n", args...) }
 	ctx, cancel := context.WithTimeout(ctx, kindTimeout)
 	defer cancel()
 	g, err := cl.Group(ctx, group)

@@ -118,6 +118,9 @@ func (f *skipFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 const skipEvery = 250 * time.Millisecond
 
 func (f *skipFlags) report(c *cobra.Command, done *operate.Skipped) error {
+	if done.Copy != nil {
+		ui.Warn(c.ErrOrStderr(), done.Copy.Warnings...)
+	}
 	copied := ""
 	switch {
 	case done.Copy != nil && f.DryRun:
@@ -126,6 +129,7 @@ func (f *skipFlags) report(c *cobra.Command, done *operate.Skipped) error {
 		copied = fmt.Sprintf("copied the record to offset %d of %s-%d\n", done.Copy.Offset, done.Copy.Topic,
 			done.Copy.Partition)
 	}
-	return f.out.Print(c.OutOrStdout(), done, "%s%s offset %d of %s-%d; %s continues at %d", copied,
+	return f.out.Print(c.OutOrStdout(), done, "%s%s offset %d of %s-%d; %s continues at %d",
+		ui.Lines(copied),
 		ui.Either(f.DryRun, "would skip", "skipped"), done.Offset, done.Topic, done.Partition, done.Group, done.After)
 }

@@ -100,19 +100,19 @@ func printSteps(w io.Writer, check *api.MirrorCheck, all bool) {
 		if !all && !s.Needed {
 			continue
 		}
-		fmt.Fprintf(w, "%s: %s%s\n", s.Step, s.Result, ui.Either(s.Needed, "", " (optional)"))
+		ui.Printf(w, "%s: %s%s\n", s.Step, s.Result, ui.Either(s.Needed, "", " (optional)"))
 		for i, f := range s.Findings {
 			if i >= shownFacts && f.Result == api.CheckReady {
-				fmt.Fprintf(w, "  and %d more notes, which 'chronik mirror check --json' shows\n", len(s.Findings)-i)
+				ui.Printf(w, "  and %d more notes, which 'chronik mirror check --json' shows\n", len(s.Findings)-i)
 				break
 			}
-			fmt.Fprintf(w, "  %s %s%s\n", ui.Either(f.Result == api.CheckReady, "note:", f.Result+", because"), f.Text,
+			ui.Printf(w, "  %s %s%s\n", ui.Either(f.Result == api.CheckReady, "note:", f.Result+", because"), f.Text,
 				ui.Either(len(f.Topics) > 0, " ["+ui.SomeOf(f.Topics)+"]", ""))
 			if f.Advice != "" {
-				fmt.Fprintf(w, "    to do: %s\n", f.Advice)
+				ui.Printf(w, "    to do: %s\n", f.Advice)
 			}
 			for _, command := range f.Commands {
-				fmt.Fprintf(w, "      %s\n", command)
+				ui.Printf(w, "      %s\n", command)
 			}
 		}
 	}

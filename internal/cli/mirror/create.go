@@ -93,7 +93,7 @@ func confirmReplaced(
 		return err
 	}
 	m.warn(c.ErrOrStderr(), plan.Warnings)
-	fmt.Fprintf(c.ErrOrStderr(), "these topics exist here: %s\n", strings.Join(names, ", "))
+	ui.Printf(c.ErrOrStderr(), "these topics exist here: %s\n", strings.Join(names, ", "))
 	return consent.Get(c, "delete them with "+b.RecordsOf(c, names...))
 }
 
@@ -120,10 +120,10 @@ func attemptsText(plan *api.MirrorPlan) string {
 	var w strings.Builder
 	for _, a := range plan.Nodes {
 		if a.Error != "" {
-			fmt.Fprintf(&w, "node %d: %s\n", a.Node, a.Error)
+			ui.Printf(&w, "node %d: %s\n", a.Node, a.Error)
 			continue
 		}
-		fmt.Fprintf(&w, "node %d: reaches %s of cluster %s, %s a client file\n", a.Node,
+		ui.Printf(&w, "node %d: reaches %s of cluster %s, %s a client file\n", a.Node,
 			ui.Counted(a.Brokers, "broker"),
 			a.Cluster, ui.Either(a.Login, "with", "without"))
 	}
@@ -150,7 +150,7 @@ func planText(plan *api.MirrorPlan, dry bool) string {
 	printSkipped(&w, plan.Skipped)
 	for _, s := range plan.Settings {
 		name := ui.Either(s.Name == api.ReplicationFactor, "the "+s.Name, ui.ShellWord(s.Name))
-		fmt.Fprintf(&w, "differs: %s is %s in the source, and %s here: %s\n", name, ui.ShellWord(s.Source),
+		ui.Printf(&w, "differs: %s is %s in the source, and %s here: %s\n", name, ui.ShellWord(s.Source),
 			ui.Either(s.Here != "", s.Here, "dropped"), ui.SomeOf(s.Topics))
 	}
 	if dry {
@@ -163,10 +163,10 @@ func planText(plan *api.MirrorPlan, dry bool) string {
 		plan.Software)
 	switch {
 	case plan.Done:
-		fmt.Fprintf(&w, "created mirror %s: it copies %s\n", plan.Mirror, what)
-		fmt.Fprintf(&w, "'chronik mirror status %s' shows how far it is\n", plan.Mirror)
+		ui.Printf(&w, "created mirror %s: it copies %s\n", plan.Mirror, what)
+		ui.Printf(&w, "'chronik mirror status %s' shows how far it is\n", plan.Mirror)
 	case len(plan.Errors) == 0:
-		fmt.Fprintf(&w, "\nmirror %s would copy %s\n", plan.Mirror, what)
+		ui.Printf(&w, "\nmirror %s would copy %s\n", plan.Mirror, what)
 	}
 	return w.String()
 }
@@ -176,7 +176,7 @@ func printPlannedGroups(w io.Writer, groups []api.PlannedGroup) {
 		text := fmt.Sprintf("%s, %s, lag %d: %s", ui.Counted(g.Members, "member"), ui.Counted(g.Offsets, "offset"),
 			g.Lag,
 			ui.SomeOf(g.Topics))
-		fmt.Fprintf(w, "group %s: %s\n", ui.ShellWord(g.Group), ui.Either(g.Problem != "", g.Problem, text))
+		ui.Printf(w, "group %s: %s\n", ui.ShellWord(g.Group), ui.Either(g.Problem != "", g.Problem, text))
 	}
 }
 
@@ -190,7 +190,7 @@ func grantsText(grants []string) string {
 
 func printSkipped(w io.Writer, skipped []api.SkippedTopic) {
 	for _, t := range skipped {
-		fmt.Fprintf(w, "not copied: %s: %s\n", t.Topic, t.Reason)
+		ui.Printf(w, "not copied: %s: %s\n", t.Topic, t.Reason)
 	}
 }
 
@@ -205,7 +205,7 @@ func printPermissions(w io.Writer, plan *api.MirrorPlan) {
 		}
 		names := strings.Join(slices.Sorted(maps.Keys(users)), " ")
 		fmt.Fprintln(w, "\n# The ACLs of the source. Those for '*' and for prefixes also hold for other topics here.")
-		fmt.Fprintf(w, "# Their users need 'chronik user create': %s\n", ui.OrDash(names))
+		ui.Printf(w, "# Their users need 'chronik user create': %s\n", ui.OrDash(names))
 	}
 	var commands []string
 	for _, a := range plan.ACLs {

@@ -102,7 +102,7 @@ func printMirror(w io.Writer, m *api.Mirror, wide bool) error {
 	}
 	printSkipped(w, m.Skipped)
 	for _, text := range m.Problems {
-		fmt.Fprintln(w, "problem:", text)
+		ui.Printf(w, "problem: %s\n", text)
 	}
 	if wide {
 		return printMirrorTables(w, m)
@@ -146,7 +146,7 @@ var stopAdvice = map[string]string{
 func topicNote(m *api.Mirror, t *api.MirrorTopic) string {
 	var notes []string
 	if t.State == api.MirrorStateCopying {
-		notes = append(notes, fmt.Sprintf("%.0f %%", t.Percent)+
+		notes = append(notes, ui.Sprintf("%.0f %%", t.Percent)+
 			ui.Either(t.SecondsLeft >= 1, ", "+ui.ShortTime(t.SecondsLeft)+" left", ""))
 	}
 	notes = append(notes, rollbackNotes(t)...)
@@ -160,7 +160,7 @@ func topicNote(m *api.Mirror, t *api.MirrorTopic) string {
 		notes = append(notes, "the last promotion gave up, because "+t.Failure)
 	}
 	if t.LateRecords > 0 {
-		notes = append(notes, fmt.Sprintf("%s only in the source; 'mirror status %s %s' shows where",
+		notes = append(notes, ui.Sprintf("%s only in the source; 'mirror status %s %s' shows where",
 			ui.Counted(t.LateRecords, "late record"), m.Name, t.Topic))
 	}
 	return strings.Join(append(notes, t.Obstacles...), "; ")
@@ -174,7 +174,7 @@ func printGroupsOfMirror(w io.Writer, groups []api.MirrorGroup) {
 			here++
 		}
 		if note := groupNote(&groups[i]); note != "" {
-			notes = append(notes, fmt.Sprintf("  %s: %s\n", ui.ShellWord(groups[i].Group), note))
+			notes = append(notes, ui.Sprintf("  %s: %s\n", ui.ShellWord(groups[i].Group), note))
 		}
 	}
 	fmt.Fprintf(w, "groups: %d here, %d in the source\n%s", here, len(groups)-here, strings.Join(notes, ""))

@@ -38,11 +38,11 @@ type consumeFlags struct {
 	columns       []string
 	newestFirst   bool
 	max           int64
-	registry      string
 	decode        bool
 	only          selection
 
-	kind string // of the group; empty if it is not known
+	atTerminal bool
+	kind       string // of the group; empty if it is not known
 	// awaitsOffset: the next record must be the one at --offset.
 	awaitsOffset bool
 	// blocked has the partitions in which --exit-at-end stops before an open transaction.
@@ -57,6 +57,8 @@ func Consume() *cobra.Command {
 		Long: `Print records, one per line.
 
 Without other flags, the command prints new records only, until Ctrl-C. If no broker answers, it reports that on stderr, waits, and goes on.
+
+At a terminal, control characters in records are escaped, such as \x1b. A pipe or a file gets the bytes as they are.
 
 With --group, the offset of a record is committed after the record was printed. After a failure, the records of the last second may be
 printed again. A group without committed offsets starts at the first readable record. With --exit-at-end, a member of a group stops when
@@ -114,7 +116,7 @@ partition. A warning counts the offsets from there on, which may also have commi
 		"(default partition, offset, time, key and value)")
 	c.Flags().BoolVar(&f.newestFirst, "newest-first", false, "print the stored records from the newest to the oldest")
 	c.Flags().Int64Var(&f.max, "max", 0, "stop after this many records (0: no limit)")
-	c.Flags().StringVar(&f.registry, "registry", "", "decode keys and values with the schema registry at these URLs")
+	c.Flags().String("registry", "", "decode keys and values with the schema registry at these URLs")
 	c.Flags().BoolVar(&f.decode, "decode", false,
 		"decode keys and values with the schema registry that the schema commands use")
 	return c
@@ -242,6 +244,8 @@ func (f *consumeFlags) options(topic string, all, left map[int32]span) []kgo.Opt
 }
 
 func (f *consumeFlags) run(c *cobra.Command, topic string) error {
+	out := ui.Raw(c.OutOrStdout()) // the printer escapes, and only at a terminal
+	f.atTerminal = ui.IsScreen(out)
 	printer, err := f.newPrinter(c.ErrOrStderr())
 	if err != nil {
 		return err
@@ -256,7 +260,7 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	}
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
-	if file, ok := c.OutOrStdout().(*ui.Output); ok {
+	if file, ok := out.(*ui.Output); ok {
 		go file.Watch(cancel)
 	}
 	if registry != nil {
@@ -266,14 +270,14 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	}
 	if f.csv {
 		defer explainCSV(printer, f.only.warnings)
-		if _, err := c.OutOrStdout().Write(printer.Table.AppendHeader(nil)); err != nil {
+		if _, err := out.Write(printer.Table.AppendHeader(nil)); err != nil {
 			return err
 		}
 	}
 	defer f.only.explain(true)
 	switch {
 	case f.newestFirst:
-		if err := f.printNewest(ctx, topic, printer, c.OutOrStdout()); !errors.Is(err, context.Canceled) {
+		if err := f.printNewest(ctx, topic, printer, out); !errors.Is(err, context.Canceled) {
 			return err
 		}
 	case !f.exitAtEnd || len(plan.left) > 0:
@@ -298,8 +302,8 @@ func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topic 
 	defer closeMarks()
 	r := &reading{
 		consumeFlags: f, topic: topic, cl: cl, adm: kadm.NewClient(cl), left: plan.left,
-		printer: printer, out: bufio.NewWriterSize(c.OutOrStdout(), 1<<16), waiting: waiting{w: c.ErrOrStderr()},
-		uncommitted: marks,
+		printer: printer, out: bufio.NewWriterSize(ui.Raw(c.OutOrStdout()), 1<<16),
+		waiting: waiting{w: c.ErrOrStderr()}, uncommitted: marks,
 	}
 	r.stream = records.Stream{Client: cl, Group: f.group, Unreadable: r.waiting.print, Rejoins: r.waiting.stopped}
 	err = r.loop(ctx)

@@ -24,12 +24,12 @@ func (f *consumeFlags) openRegistry(c *cobra.Command) (*schemaclient.Client, err
 	if !f.decode && !c.Flags().Changed("registry") {
 		return nil, nil
 	}
-	return (&schema.RegistryFlags{URLs: f.registry, Bootstrap: f.b.Addrs}).Open(c)
+	return schema.OpenFor(c, &f.b, schema.ConvertRecords)
 }
 
 // newPrinter returns the printer for the format that the flags choose. errs gets its warnings.
 func (f *consumeFlags) newPrinter(errs io.Writer) (_ *records.Printer, err error) {
-	p := &records.Printer{OnError: warnOfUndecoded(errs)}
+	p := &records.Printer{OnError: warnOfUndecoded(errs), Escape: f.atTerminal}
 	switch {
 	case f.csv:
 		if p.Table, err = search.NewTable(f.columns); err != nil {

@@ -3,6 +3,7 @@ package records
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -105,10 +106,11 @@ func TestConsumeDecodesOnlyIfAsked(t *testing.T) {
 	t.Setenv("CHRONIK_REGISTRY", "http://127.0.0.1:3")
 	testkit.NoErr(t, os.WriteFile("client.properties", []byte("schema.registry.url=http://127.0.0.1:1\n"), 0o600))
 	file := testkit.Must(clientconfig.Read("client.properties"))
-	registry := func(file *clientconfig.File, f consumeFlags) string {
+	registry := func(file *clientconfig.File, f consumeFlags, flag ...string) string {
 		c := Consume()
+		c.SetErr(io.Discard)
 		c.SetContext(connect.WithClientFile(t.Context(), file))
-		c.Flag("registry").Changed = f.registry != ""
+		testkit.NoErr(t, c.ParseFlags(flag))
 		cl, err := f.openRegistry(c)
 		if cl == nil {
 			return fmt.Sprint(err)
@@ -118,7 +120,7 @@ func TestConsumeDecodesOnlyIfAsked(t *testing.T) {
 	}
 	got := []string{
 		registry(file, consumeFlags{}), registry(file, consumeFlags{decode: true}),
-		registry(file, consumeFlags{registry: "http://127.0.0.1:2"}), registry(nil, consumeFlags{decode: true}),
+		registry(file, consumeFlags{}, "--registry", "http://127.0.0.1:2"), registry(nil, consumeFlags{decode: true}),
 	}
 	if strings.Join(got, " ") != "<nil> http://127.0.0.1:1 http://127.0.0.1:2 http://127.0.0.1:3" {
 		t.Error(got)

@@ -22,6 +22,7 @@ import (
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/records"
+	"chronik/internal/storage/record"
 )
 
 type produceFlags struct {
@@ -33,7 +34,6 @@ type produceFlags struct {
 	keySeparator string
 	compression  string
 	encoding     string
-	registry     string
 	idempotent   bool
 	quiet        bool
 	json         bool
@@ -42,6 +42,7 @@ type produceFlags struct {
 	fields       fieldFlags
 	encode       encodeFlags
 	txn          txnFlags
+	codecs       []record.Codec // the result of codecsOf
 }
 
 // Produce returns the command 'chronik produce'.
@@ -70,6 +71,10 @@ the output of 'chronik consume --decode --json' can be edited and sent again. It
 With --input csv, the first row names the columns, and each further row becomes a JSON object. With --encode value, its
 cells get the types of the schema's fields. Otherwise they are texts, unless --column-type chooses another type. A cell
 with two possible meanings, such as 1,234 or 01/02/2026, stops the command, and the error names the flag that decides.
+
+The topic's max.message.bytes counts the bytes after compression, so --compression lets larger records through. Without
+this flag, --input json compresses the records that do not fit otherwise, with gzip or else zstd. The command stops
+before a record that is too large. If the cluster refuses records, a warning lists their lines.
 
 A file is checked first, and nothing is sent if a record of it does not fit. A pipe is sent as it comes, and the command
 stops before the first record that does not fit.
@@ -117,7 +122,7 @@ Ctrl-C or an error aborts the transaction of --transactional-id.`,
 	c.Flags().BoolVar(&f.idempotent, "idempotent", true,
 		"have the broker drop duplicates from retries (needs --acks all)")
 	f.txn.register(c)
-	c.Flags().StringVar(&f.registry, "registry", "", "the URLs of the schema registry that checks and encodes records")
+	c.Flags().String("registry", "", "the URLs of the schema registry that checks and encodes records")
 	c.Flags().BoolVar(&f.quiet, "quiet", false, "print neither progress nor a summary")
 	c.Flags().BoolVar(&f.json, "json", false, "print the summary to stdout as JSON")
 	return c
@@ -160,6 +165,7 @@ func (f *produceFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.codecs = codecsOf(f.compression, c.Flags().Changed("compression"), f.fields.isJSON())
 	hasKeys := f.fields.isJSON() || f.keySeparator != "" || len(f.fields.csv.opt.KeyColumns) > 0
 	if f.fields.encoding, err = f.encode.encoding(c, hasKeys); err != nil {
 		return nil, err
@@ -207,7 +213,7 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 		defer func() { _ = file.Close() }() // read only
 		in = file
 	}
-	registry, missing := (&schema.RegistryFlags{URLs: f.registry, Bootstrap: f.b.Addrs}).Open(c)
+	registry, missing := schema.OpenFor(c, &f.b, ui.Either(f.fields.encodes(), schema.ConvertRecords, schema.WarnOnly))
 	if missing == nil {
 		defer registry.Close()
 	} else if c.Flags().Changed("registry") || f.fields.encodes() {
@@ -216,29 +222,30 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	schemas := records.NewSchemaCheck(topic, registry, missing)
 	schemas.Encoding = f.fields.encoding
 	warnings := newWarnings(c.ErrOrStderr())
-	if err := f.checkFirst(c, in, f.reader(topic, &uncheckedTopic, schemas, warnings)); err != nil || f.dryRun {
+	if err := f.checkFirst(c, in, f.reader(topic, schemas, warnings)); err != nil || f.dryRun {
 		return err
 	}
 	to, err := f.prepare(c.Context(), topic)
 	if err != nil {
 		return err
 	}
-	p := f.reader(topic, to, schemas, warnings)
+	p := f.reader(topic, schemas, warnings)
+	p.setTopic(to)
 	if f.acks != "0" {
 		f.b.Watch = p.refusals.watch
 	}
 	var retries connect.RetryReason
-	cl, err := f.b.Client(c.Context(), append(opts, kgo.DefaultProduceTopic(topic), kgo.WithLogger(&retries),
-		kgo.ProducerBatchMaxBytes(int32(to.limit)), kgo.MaxBufferedBytes(max(maxBuffered, 2*to.limit)))...)
+	closeClients, err := f.connect(c.Context(), p, append(opts, kgo.DefaultProduceTopic(topic), kgo.WithLogger(&retries)))
 	if err != nil {
 		return err
 	}
-	defer cl.Close()
+	defer closeClients()
+	cl := p.cl
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
 	defer cancel()
 	defer context.AfterFunc(c.Context(), func() { time.AfterFunc(grace, cancel) })()
 	p.start = time.Now()
-	p.cl, p.every, p.retries = cl, f.batchRecords, &retries
+	p.every, p.retries = f.batchRecords, &retries
 	if err := f.txn.begin(cl); err != nil {
 		return err
 	}
@@ -260,22 +267,57 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 	return f.report(c, p, err)
 }
 
+// connect gives p its clients. That for large records connects when it is needed.
+func (f *produceFlags) connect(ctx context.Context, p *producing, opts []kgo.Opt) (closeAll func(), err error) {
+	var clients []*kgo.Client
+	open := func(more ...kgo.Opt) (*kgo.Client, error) {
+		cl, err := f.b.Client(ctx, slices.Concat(opts, more)...)
+		if err == nil {
+			clients = append(clients, cl)
+		}
+		return cl, err
+	}
+	p.largeClient = sync.OnceValues(func() (*kgo.Client, error) { return open(p.largeOptions()...) })
+
+	// A transaction has one producer. Without acknowledgements, only one connection keeps the order.
+	single := f.txn.id != "" || f.acks == "0"
+	switch batchBytes := p.to.batchBytes(); {
+	case single && compresses(f.codecs):
+		p.oneClient = true
+		p.cl, err = p.largeClient()
+	default:
+		p.cl, err = open(kgo.ProducerBatchMaxBytes(int32(batchBytes)), kgo.MaxBufferedBytes(max(maxBuffered, 2*batchBytes)))
+		if single {
+			p.largeClient = func() (*kgo.Client, error) { return p.cl, nil }
+		}
+	}
+	return func() {
+		for _, cl := range clients {
+			cl.Close()
+		}
+	}, err
+}
+
 // reader returns the state for one pass over the input. Without a client, it only checks the records.
-func (f *produceFlags) reader(topic string, to *receiver, schemas *records.SchemaCheck, w *warnings) *producing {
+func (f *produceFlags) reader(topic string, schemas *records.SchemaCheck, w *warnings) *producing {
 	return &producing{
 		topic:      topic,
 		sep:        separator(f.keySeparator),
-		limit:      to.limit,
+		codecs:     f.codecs,
 		binary:     f.encoding == string(textfile.Binary),
 		requireKey: f.requireKey,
 		fields:     &f.fields,
-		partitions: to.partitions,
-		retention:  to.retention,
-		appendTime: to.appendTime,
 		schemas:    schemas,
 		warnings:   w,
 		start:      time.Now(),
 		failed:     make(chan struct{}),
+	}
+}
+
+func (p *producing) setTopic(to *receiver) {
+	p.to, p.limit = *to, to.batchBytes()
+	if compresses(p.codecs) {
+		p.limit = record.DefaultMaxDecompressed
 	}
 }
 
@@ -287,8 +329,8 @@ func (f *produceFlags) report(c *cobra.Command, p *producing, err error) error {
 	}
 	switch sent := p.acked.Load(); {
 	case err == nil || p.outcome != "":
-	case f.fields.isCSV():
-		ui.Warn(c.ErrOrStderr(), p.rows.describe())
+	case f.fields.isCSV(), p.rows.hasGap():
+		ui.Warn(c.ErrOrStderr(), p.rows.describe(ui.Either(f.fields.isCSV(), "row", "record")))
 	case sent > 0 && f.fields.encodes():
 		ui.Warn(c.ErrOrStderr(), fmt.Sprintf("records that were sent before the error: %d; with --file or "+
 			"--transactional-id, input that does not fit sends nothing", sent))
@@ -308,16 +350,20 @@ type producing struct {
 	topic string
 	every int
 	sep   []byte
-	limit int // the largest batch in bytes, which also limits a line
+	to    receiver
+	limit int // the largest record in bytes before compression, which also limits a line
 	start time.Time
+
+	codecs      []record.Codec
+	compressor  switchableCompressor
+	largeClient func() (*kgo.Client, error)
+	oneClient   bool // whether cl is the client for large records
+	unflushed   int  // bytes since the last flush
 
 	binary     bool // whether every byte belongs to the records
 	crlf       bool // whether lines end with CR LF, as the first one does
 	requireKey bool
 	fields     *fieldFlags
-	partitions int           // of the topic
-	retention  time.Duration // of the topic, 0 if it is unlimited or unknown
-	appendTime bool          // whether the topic replaces the times of records
 	retries    *connect.RetryReason
 	refusals   refusals
 	schemas    *records.SchemaCheck
@@ -330,7 +376,7 @@ type producing struct {
 	foreign    int64 // the first line that is text and not UTF-8, or 0
 	oneLine    bool  // whether the first line contains CR
 
-	rows    sentRows // of CSV
+	rows    sentRows
 	sent    atomic.Int64
 	acked   atomic.Int64
 	bytes   atomic.Int64

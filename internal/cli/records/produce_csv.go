@@ -114,34 +114,40 @@ func (p *producing) produceRow(ctx context.Context, row *csvinput.Row) error {
 	if err != nil {
 		return fmt.Errorf("line %d: %w", row.Line, err)
 	}
-	if p.cl != nil {
-		p.rows.add(row.Line)
-	}
 	return p.send(ctx, row.Line, rec)
 }
 
-// sentRows knows which rows have arrived. Partitions fail one by one, so these need not be the first ones.
+// sentRows knows which lines of the input have arrived. Partitions fail one by one, so these need not be the first ones.
 type sentRows struct {
 	mu   sync.Mutex
 	last int64
-	// open has the lines of the rows without an acknowledgement. The client's buffer bounds them.
-	open map[int64]bool
+	// open counts the records without an acknowledgement by their lines. The client's buffer bounds them.
+	open map[int64]int
 }
 
 func (s *sentRows) add(line int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == nil {
-		s.open = map[int64]bool{}
+		s.open = map[int64]int{}
 	}
 	s.last = line
-	s.open[line] = true
+	s.open[line]++
 }
 
 func (s *sentRows) acknowledge(line int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.open, line)
+	if s.open[line]--; s.open[line] <= 0 {
+		delete(s.open, line)
+	}
+}
+
+// hasGap reports whether a record was sent and not acknowledged.
+func (s *sentRows) hasGap() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.open) > 0
 }
 
 // lines returns the line of the last row that was sent, and those without an acknowledgement.
@@ -152,12 +158,12 @@ func (s *sentRows) lines() (last int64, open []int64) {
 }
 
 // describe tells what was sent before an error.
-func (s *sentRows) describe() string {
+func (s *sentRows) describe(noun string) string {
 	last, open := s.lines()
 	if last == 0 {
-		return "no row was sent"
+		return "no " + noun + " was sent"
 	}
-	text := fmt.Sprintf("the rows up to and including that of line %d were sent, and no later one", last)
+	text := fmt.Sprintf("the %ss up to and including that of line %d were sent, and no later one", noun, last)
 	if len(open) == 0 {
 		return text
 	}

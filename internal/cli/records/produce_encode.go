@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"slices"
 
@@ -73,16 +72,17 @@ func (f *encodeFlags) encoding(c *cobra.Command, hasKeys bool) (records.Encoding
 	return e, nil
 }
 
-// uncheckedTopic stands for the topic while the input is checked, because a question about a topic can create it.
-var uncheckedTopic = receiver{partitions: math.MaxInt32, limit: maxBuffered}
-
 // checkFirst reads the input of a dry run, and a file that is CSV or to be encoded, without sending a record. It then
 // goes back to the beginning of the file.
 func (f *produceFlags) checkFirst(c *cobra.Command, in io.Reader, p *producing) error {
-	if f.dryRun {
-		if err := f.checkRight(c.Context(), p.topic); err != nil {
+	file, begin := regularFile(in)
+	checks := f.dryRun || file != nil && (f.fields.encodes() || f.fields.isCSV())
+	if checks {
+		to, err := f.inspect(c.Context(), p.topic)
+		if err != nil {
 			return err
 		}
+		p.setTopic(to)
 	}
 	if f.fields.encodes() && !f.fields.isJSON() {
 		if err := p.schemas.CheckChoices(c.Context()); err != nil {
@@ -95,8 +95,7 @@ func (f *produceFlags) checkFirst(c *cobra.Command, in io.Reader, p *producing) 
 			return err
 		}
 	}
-	file, begin := regularFile(in)
-	if !f.dryRun && (file == nil || !f.fields.encodes() && !f.fields.isCSV()) {
+	if !checks {
 		return nil
 	}
 	err := p.produceLines(c.Context(), c.Context().Done(), textfile.NewReader(in, textfile.Encoding(f.encoding)))

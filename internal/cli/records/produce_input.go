@@ -20,6 +20,7 @@ import (
 	"chronik/internal/client/csvinput"
 	"chronik/internal/client/records"
 	"chronik/internal/client/search"
+	"chronik/internal/storage/record"
 )
 
 // chunk is a group of lines that were read together. With --input json it has one object. The last chunk of an input
@@ -57,7 +58,7 @@ func (p *producing) produceLines(ctx context.Context, interrupt <-chan struct{},
 			ch.err = p.produceRow(ctx, ch.row)
 		}
 		for i, line := range ch.lines {
-			if err := p.produceLine(ctx, ch.first+int64(i), line); err != nil {
+			if err := p.produceLine(ctx, ch.first+int64(i), line); err != nil || p.failure.Load() != nil {
 				return err
 			}
 		}
@@ -110,8 +111,7 @@ func (p *producing) readLine(r *bufio.Reader, n int64) ([]byte, error) {
 		line = append(line, part...)
 		if len(line) > p.limit && (!p.fields.encodes() || len(line) > p.maxJSON()) {
 			return nil, hint.With(fmt.Errorf("line %d is longer than the %d bytes that topic %s takes", n, p.limit,
-				p.topic),
-				fmt.Sprintf("'chronik topic alter %s --config max.message.bytes=N' allows more", p.topic))
+				p.topic), p.sizeHint())
 		}
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull):
@@ -168,18 +168,47 @@ func (p *producing) produceLine(ctx context.Context, n int64, line []byte) error
 	return p.send(ctx, n, rec)
 }
 
-// send sends the record of the n-th line. Without a client, it only counts it.
-func (p *producing) send(ctx context.Context, n int64, rec *kgo.Record) error {
-	p.sent.Add(1)
+// send sends the record of the n-th line. Without a client, it only checks its size and counts it.
+func (p *producing) send(ctx context.Context, n int64, rec *kgo.Record) (err error) {
+	var codec record.Codec
+	large := p.isLarge(rec)
+	if large {
+		if codec, err = p.codecFor(n, rec); err != nil {
+			return err
+		}
+	}
 	if p.cl == nil {
+		p.sent.Add(1)
+		if p.to.limit.MaxBytes == 0 && maxWireSize(rec) > records.DefaultMaxBytes {
+			p.warnings.once("the sizes of large records are not checked beforehand, because the topic does not exist yet")
+		}
 		return nil
 	}
+	if large {
+		return p.sendLarge(ctx, n, rec, codec)
+	}
+
+	// A record after a failed one would leave a gap.
+	if err := p.boundBatches(ctx, rec); err != nil || p.failure.Load() != nil {
+		return err
+	}
+	p.produce(ctx, p.cl, n, rec)
+	if p.every > 0 && p.sent.Load()%int64(p.every) == 0 {
+		return p.cl.Flush(ctx)
+	}
+	return nil
+}
+
+// produce hands the record of the n-th line to a client, and notes its outcome.
+func (p *producing) produce(ctx context.Context, cl *kgo.Client, n int64, rec *kgo.Record) {
+	p.sent.Add(1)
+	p.rows.add(n)
 	meant := !rec.Timestamp.IsZero() && !search.LooksLikeSeconds(rec.Timestamp.UnixMilli())
-	if p.retention > 0 && meant && time.Since(rec.Timestamp) > p.retention {
+	if p.to.retention > 0 && meant && time.Since(rec.Timestamp) > p.to.retention {
 		p.old++
 	}
 	began := time.Now()
-	p.cl.Produce(ctx, rec, func(rec *kgo.Record, err error) {
+	cl.Produce(ctx, rec, func(rec *kgo.Record, err error) {
 		if errors.Is(err, kerr.InvalidRecord) {
 			p.refusals.failed(p.topic, rec.Partition, n)
 		}
@@ -196,10 +225,6 @@ func (p *producing) send(ctx context.Context, n int64, rec *kgo.Record) error {
 		}
 		p.mu.Unlock()
 	})
-	if p.every > 0 && p.sent.Load()%int64(p.every) == 0 {
-		return p.cl.Flush(ctx)
-	}
-	return nil
 }
 
 // explainRefusal adds the usual cause to an error of which the client has dropped the broker's message.
@@ -248,7 +273,7 @@ func (p *producing) doubts() []string {
 	if p.old > 0 {
 		out = append(out, fmt.Sprintf("records older than %v, which the topic deletes soon: %d; 'chronik topic alter "+
 			"%s --config retention.ms=-1' keeps them",
-			p.retention, p.old, p.topic))
+			p.to.retention, p.old, p.topic))
 	}
 	if p.foreign > 0 {
 		out = append(out, fmt.Sprintf("line %d is not UTF-8 and was sent as it is: --encoding windows-1252 converts "+
@@ -282,7 +307,7 @@ func (p *producing) checked(ctx context.Context, n int64, line []byte) (*kgo.Rec
 
 // completed adds the fields of the flags to the record of the n-th line, encodes it, and prints its warnings.
 func (p *producing) completed(ctx context.Context, n int64, given records.Input) (*kgo.Record, error) {
-	if err := p.fields.apply(given.Record, p.topic, p.partitions); err != nil {
+	if err := p.fields.apply(given.Record, p.topic, p.to.partitions); err != nil {
 		return nil, err
 	}
 	if p.schemas != nil {
@@ -290,7 +315,7 @@ func (p *producing) completed(ctx context.Context, n int64, given records.Input)
 			return nil, err
 		}
 	}
-	if p.appendTime && !given.Timestamp.IsZero() {
+	if p.to.appendTime && !given.Timestamp.IsZero() {
 		given.Warnings = append(given.Warnings,
 			"the time has no effect, because the topic has message.timestamp.type=LogAppendTime")
 	} else if search.LooksLikeSeconds(given.Timestamp.UnixMilli()) {

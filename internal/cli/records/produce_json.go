@@ -94,7 +94,7 @@ func (p *producing) objectError(r *objectReader, rest []byte, err error) error {
 	}
 	if errors.Is(err, errTooLong) {
 		err = fmt.Errorf("the object is longer than a record that topic %s takes", p.topic)
-		advice = fmt.Sprintf("'chronik topic alter %s --config max.message.bytes=N' allows more", p.topic)
+		advice = p.sizeHint()
 	}
 	return hint.With(fmt.Errorf("line %d: %w", r.lineAt(at), records.PlainJSONError(err)), advice)
 }

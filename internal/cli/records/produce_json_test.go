@@ -204,7 +204,7 @@ func outcomeOfObject(t *testing.T, object string, schemas *records.SchemaCheck, 
 	t.Helper()
 	var errs strings.Builder
 	p := &producing{
-		topic: "o", partitions: 3, schemas: schemas, warnings: newWarnings(&errs),
+		topic: "o", to: receiver{partitions: 3}, schemas: schemas, warnings: newWarnings(&errs),
 		fields: &fieldFlags{input: inputJSON, partition: -1, uncommitted: uncommitted},
 	}
 	switch rec, err := p.checked(t.Context(), 1, []byte(object)); {

@@ -1,28 +1,33 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
+	"chronik/internal/client/records"
 	"chronik/internal/cluster/topicconfig"
 )
 
 // receiver is the topic to which records are sent.
 type receiver struct {
 	partitions int
-	limit      int           // the largest batch that it accepts, in bytes
-	retention  time.Duration // 0 if it is unlimited or unknown
-	appendTime bool          // whether it replaces the times of records
+	limit      records.SizeLimit // unknown only before the topic exists
+	// limitAssumed: the user may not read the topic's settings.
+	limitAssumed bool
+	retention    time.Duration // 0 if it is unlimited or unknown
+	appendTime   bool          // whether it replaces the times of records
 }
 
 // prepare waits until the topic has a leader, and checks that the user may write to it.
@@ -32,7 +37,7 @@ func (f *produceFlags) prepare(ctx context.Context, topic string) (*receiver, er
 		return nil, err
 	}
 	defer cl.Close()
-	r := &receiver{limit: 1_000_012} // franz-go's default; the default setting of every broker accepts it
+	r := &receiver{}
 	if r.partitions, err = connect.AwaitTopic(ctx, cl, topic, true); err != nil {
 		return nil, err
 	}
@@ -45,21 +50,10 @@ func (f *produceFlags) prepare(ctx context.Context, topic string) (*receiver, er
 	if !may.Has(kmsg.ACLOperationWrite) {
 		return nil, mayNotWrite(topic)
 	}
-	// as usual for producers; a refused request would appear in the node's audit log
-	if !may.Has(kmsg.ACLOperationDescribeConfigs) {
-		return r, nil
-	}
-	configs, err := kadm.NewClient(cl).DescribeTopicConfigs(ctx, topic)
+	settings, err := r.describe(ctx, cl, topic, may.Has(kmsg.ACLOperationDescribeConfigs))
 	if err != nil {
-		return nil, fmt.Errorf("topic %s: %w", topic, err)
+		return nil, err
 	}
-	settings := map[string]string{}
-	for _, rc := range configs {
-		for _, cfg := range rc.Configs {
-			settings[cfg.Key] = cfg.MaybeValue()
-		}
-	}
-	r.read(settings)
 	if f.fields.delivery != nil && len(settings) > 0 && settings[topicconfig.DeliverAt] != "true" {
 		return nil, hint.With(fmt.Errorf("nothing was sent: topic %s would ignore --deliver-at", topic),
 			fmt.Sprintf("'chronik topic alter %s --config share.deliver.at.enable=true' turns delays on", topic))
@@ -71,31 +65,50 @@ func mayNotWrite(topic string) error {
 	return fmt.Errorf("the user may not write to topic %s: %w", topic, kerr.TopicAuthorizationFailed)
 }
 
-// checkRight checks that the user may write to the topic, and does not create it. If the topic does not exist, a node
-// only says whether the user may see it.
-func (f *produceFlags) checkRight(ctx context.Context, topic string) error {
+// inspect returns the topic for a check of the input, and does not create it. A dry run also checks that the user may
+// write to it. If the topic does not exist, a node only says whether the user may see it.
+func (f *produceFlags) inspect(ctx context.Context, topic string) (*receiver, error) {
 	cl, err := f.b.Client(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 	defer cancel()
+
 	resp, err := connect.MetadataRequest(topic).RequestWith(ctx, cl)
 	if err != nil {
-		return fmt.Errorf("topic %s: %w", topic, err)
+		return nil, fmt.Errorf("topic %s: %w", topic, err)
 	}
-	if errors.Is(connect.TopicError(resp), kerr.TopicAuthorizationFailed) ||
-		!connect.PermissionsOn(ctx, cl, topic).Has(kmsg.ACLOperationWrite) {
-		return mayNotWrite(topic)
+	topicErr, may := connect.TopicError(resp), connect.PermissionsOn(ctx, cl, topic)
+	if f.dryRun && (errors.Is(topicErr, kerr.TopicAuthorizationFailed) || !may.Has(kmsg.ACLOperationWrite)) {
+		return nil, mayNotWrite(topic)
 	}
-	return nil
+
+	r := &receiver{partitions: math.MaxInt32}
+	if topicErr == nil {
+		_, err = r.describe(ctx, cl, topic, may.Has(kmsg.ACLOperationDescribeConfigs))
+	}
+	return r, err
 }
 
-// read takes the limits from the settings of the topic.
+// assumedLimit is franz-go's default. The default setting of every broker accepts it.
+const assumedLimit = 1_000_012
+
+// describe takes the limits from the settings of the topic, and returns these. Producers often may not read them, and a
+// denied request would appear in the node's audit log.
+func (r *receiver) describe(ctx context.Context, cl *kgo.Client, topic string, allowed bool,
+) (settings map[string]string, err error) {
+	if allowed {
+		settings, err = records.New(cl, nil).TopicSettings(ctx, topic)
+	}
+	r.read(settings)
+	return settings, err
+}
+
 func (r *receiver) read(settings map[string]string) {
-	if n, err := strconv.Atoi(settings["max.message.bytes"]); err == nil {
-		r.limit = min(max(n, 512), 64<<20)
+	if r.limit = records.SizeLimitOf(settings); r.limit.MaxBytes == 0 {
+		r.limit.MaxBytes, r.limitAssumed = assumedLimit, true
 	}
 	r.appendTime = settings["message.timestamp.type"] == "LogAppendTime"
 	if !strings.Contains(settings["cleanup.policy"], "delete") || r.appendTime {
@@ -104,4 +117,9 @@ func (r *receiver) read(settings map[string]string) {
 	if ms, err := strconv.ParseInt(settings["retention.ms"], 10, 64); err == nil && ms > 0 && ms < 1<<40 {
 		r.retention = time.Duration(ms) * time.Millisecond
 	}
+}
+
+// batchBytes returns the topic's limit within the range that franz-go allows.
+func (r *receiver) batchBytes() int {
+	return min(max(cmp.Or(r.limit.MaxBytes, maxBuffered), 512), maxBuffered)
 }

@@ -30,7 +30,7 @@ func (w *waiting) stopped(err error) {
 	w.last = time.Now()
 }
 
-func (w *waiting) print(err error) { fmt.Fprintf(w.w, "chronik: waiting: %s\n", kafkaerr.Text(err)) }
+func (w *waiting) print(err error) { ui.Printf(w.w, "chronik: waiting: %s\n", kafkaerr.Text(err)) }
 
 // answered notes that the brokers answer. The client may still try to join its consumer group again.
 func (w *waiting) answered() {

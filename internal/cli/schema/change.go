@@ -19,7 +19,7 @@ const schemaDeleteLong = "Delete a subject, or one of its versions. At a termina
 	"The deletion is soft: consumers still get the schemas by their ids. After `--permanent`, records with these " +
 	"schemas cannot be decoded any more, unless another subject has them too."
 
-func newDelete(f *RegistryFlags) *cobra.Command {
+func newDelete(f *registryFlags) *cobra.Command {
 	var out ui.Result
 	var dry bool
 	var version string
@@ -99,7 +99,7 @@ type settingCommand struct {
 	unset bool
 }
 
-func newLevel(f *RegistryFlags) *cobra.Command {
+func newLevel(f *registryFlags) *cobra.Command {
 	sc := &settingCommand{name: "level", setting: schemaclient.Level, values: []string{
 		"BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE",
 	}}
@@ -111,7 +111,7 @@ func newLevel(f *RegistryFlags) *cobra.Command {
 			"- `NONE`: nothing is checked.")
 }
 
-func newMode(f *RegistryFlags) *cobra.Command {
+func newMode(f *registryFlags) *cobra.Command {
 	sc := &settingCommand{name: "mode", setting: schemaclient.Mode, values: []string{
 		schemaclient.ModeReadWrite, schemaclient.ModeReadOnly, schemaclient.ModeImport,
 	}}
@@ -120,7 +120,7 @@ func newMode(f *RegistryFlags) *cobra.Command {
 			"- `IMPORT`: only schemas with their own ids are accepted. `chronik schema import` uses this mode.")
 }
 
-func (sc *settingCommand) command(f *RegistryFlags, short, values string) *cobra.Command {
+func (sc *settingCommand) command(f *registryFlags, short, values string) *cobra.Command {
 	c := &cobra.Command{
 		Use: sc.name + " [SUBJECT]", Short: short, Args: cobra.MaximumNArgs(1), PreRunE: sc.check,
 		Long: fmt.Sprintf("Show or set the %[1]s of a subject. Without a subject it is the %[1]s of the registry, "+

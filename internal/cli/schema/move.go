@@ -60,7 +60,7 @@ type verdict struct {
 	Differences []string `json:"differences,omitzero"`
 }
 
-func newVerify(f *RegistryFlags) *cobra.Command {
+func newVerify(f *registryFlags) *cobra.Command {
 	var out ui.Result
 	other := otherRegistry{flag: "against"}
 	c := &cobra.Command{
@@ -136,7 +136,7 @@ const takeoverLong = "Make Chronik's registry the only writer of the topic _sche
 	"The command prints the findings of `chronik schema verify`, and at a terminal it asks first. In a script, " +
 	"findings stop it unless `--yes` is given."
 
-func newTakeover(f *RegistryFlags) *cobra.Command {
+func newTakeover(f *registryFlags) *cobra.Command {
 	var out ui.Result
 	var undo bool
 	var highestID int32
@@ -194,7 +194,7 @@ const importLong = "Copy another registry through its API, for example if its to
 	"IMPORT and refuses the new schemas of producers. It gets the mode READWRITE when the copy is complete.\n\n" +
 	"A second run copies only the rest, after an interruption or after changes in the source."
 
-func newImport(f *RegistryFlags) *cobra.Command {
+func newImport(f *registryFlags) *cobra.Command {
 	var out ui.Result
 	var dry bool
 	source := otherRegistry{flag: "from"}
@@ -248,8 +248,8 @@ func runImport(c *cobra.Command, im *schemaclient.Import, out *ui.Result, dry bo
 		err = out.Print(c.OutOrStdout(), im, "%s %s, %s and %s; %s here already\n%snot copied:\n%s",
 			ui.Either(dry, "would copy", "copied"), ui.Counted(im.Copied, "version"),
 			ui.Counted(im.Deleted, "soft deletion"),
-			ui.Counted(im.Levels, "level"), ui.Counted(im.Present,
-				"version"), bullets(im.Problems), bullets(im.Dropped))
+			ui.Counted(im.Levels, "level"), ui.Counted(im.Present, "version"),
+			ui.Lines(bullets(im.Problems)), ui.Lines(bullets(im.Dropped)))
 	}
 	if err == nil && len(im.Problems) > 0 {
 		err = fmt.Errorf("the copy %s complete: %s", ui.Either(dry, "would not be", "is not"),

@@ -21,7 +21,7 @@ type fileCommand struct {
 	operation string
 }
 
-func (fc *fileCommand) complete(c *cobra.Command, f *RegistryFlags,
+func (fc *fileCommand) complete(c *cobra.Command, f *registryFlags,
 	do func(*cobra.Command, *schemaclient.Client, schemaclient.Schema) error,
 ) *cobra.Command {
 	c.Args, c.PreRunE = cobra.ExactArgs(2), checkSubject
@@ -46,7 +46,7 @@ func (fc *fileCommand) complete(c *cobra.Command, f *RegistryFlags,
 	return c
 }
 
-func newRegister(f *RegistryFlags) *cobra.Command {
+func newRegister(f *registryFlags) *cobra.Command {
 	fc := &fileCommand{operation: "Write"}
 	return fc.complete(&cobra.Command{
 		Use: "register SUBJECT FILE", Short: "add a schema to a subject as its next version",
@@ -75,7 +75,7 @@ func (fc *fileCommand) runRegister(c *cobra.Command, cl *schemaclient.Client, s 
 			"the schema exists as"), s.Subject, version, id)
 }
 
-func newCheck(f *RegistryFlags) *cobra.Command {
+func newCheck(f *registryFlags) *cobra.Command {
 	fc := &fileCommand{operation: "Describe"}
 	return fc.complete(&cobra.Command{
 		Use: "check SUBJECT FILE", Short: "check whether a subject accepts a schema; exit code 1 if it does not",

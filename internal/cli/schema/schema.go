@@ -32,17 +32,15 @@ const long = "Work with the schema registry. Except for `takeover` and the findi
 // defaultRegistry is the registry of the node at DefaultBootstrap.
 const defaultRegistry = "127.0.0.1:8081"
 
-// RegistryFlags select the registry of the schema commands.
-type RegistryFlags struct {
+// registryFlags select the registry of the schema commands.
+type registryFlags struct {
 	URLs string
 	file string // ReadClientFile reads it
-	// Bootstrap is the flag of a command that also talks to brokers.
-	Bootstrap string
 }
 
 // Command returns 'chronik schema' with the commands below it.
 func Command() *cobra.Command {
-	var f RegistryFlags
+	var f registryFlags
 	c := &cobra.Command{Use: "schema", Short: "work with the schema registry", Long: long, Args: cobra.NoArgs}
 	c.PersistentFlags().StringVar(&f.URLs, "registry", "", "URLs of the registry, separated by commas; default: "+
 		"those of the client file, then CHRONIK_REGISTRY, then "+defaultRegistry)
@@ -62,10 +60,10 @@ func brokersOf(file *clientconfig.File, flag string) []string {
 	return seeds
 }
 
-// Open returns a client of the selected registry.
-func (f *RegistryFlags) Open(c *cobra.Command) (*schemaclient.Client, error) {
+// open returns a client of the selected registry. bootstrap is the flag of a command that also talks to brokers.
+func (f *registryFlags) open(c *cobra.Command, bootstrap string) (*schemaclient.Client, error) {
 	file := connect.ClientFileOf(c.Context())
-	brokers := brokersOf(file, f.Bootstrap)
+	brokers := brokersOf(file, bootstrap)
 	if c.Flag("registry").Changed {
 		return openRegistry("--registry", f.URLs, file, brokers)
 	}
@@ -130,9 +128,9 @@ func withSchemes(urls string, file *clientconfig.File) string {
 
 // with runs do with a client of the registry, and adds advice to its error. access is the flags of 'chronik acl
 // add' for the permission that do needs.
-func (f *RegistryFlags) with(c *cobra.Command, access string, do func(context.Context, *schemaclient.Client) error,
+func (f *registryFlags) with(c *cobra.Command, access string, do func(context.Context, *schemaclient.Client) error,
 ) error {
-	cl, err := f.Open(c)
+	cl, err := f.open(c, "")
 	if err != nil {
 		return err
 	}
@@ -221,7 +219,7 @@ func CompleteSubjects(c *cobra.Command, args []string, _ string) ([]cobra.Comple
 	if len(args) > 0 || connect.ReadClientFile(c, nil) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	cl, err := (&RegistryFlags{URLs: ui.FlagValue(c, "registry")}).Open(c)
+	cl, err := (&registryFlags{URLs: ui.FlagValue(c, "registry")}).open(c, "")
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -229,7 +227,7 @@ func CompleteSubjects(c *cobra.Command, args []string, _ string) ([]cobra.Comple
 	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)
 	defer cancel()
 	names, _ := cl.Subjects(ctx, false) // an error gives no names
-	return names, cobra.ShellCompDirectiveNoFileComp
+	return ui.Completions(names), cobra.ShellCompDirectiveNoFileComp
 }
 
 // completeFlag gives a flag its values. It is for flags whose name has other values in other commands.

@@ -15,7 +15,7 @@ import (
 	"chronik/internal/schema/schemaclient"
 )
 
-func newList(f *RegistryFlags) *cobra.Command {
+func newList(f *registryFlags) *cobra.Command {
 	var l ui.Listing
 	var deleted bool
 	c := &cobra.Command{
@@ -71,7 +71,7 @@ type shownSchema struct {
 	Schema     string                   `json:"schema"`
 }
 
-func newShow(f *RegistryFlags) *cobra.Command {
+func newShow(f *registryFlags) *cobra.Command {
 	var out ui.Result
 	var version string
 	var onlyText bool
@@ -100,7 +100,10 @@ func newShow(f *RegistryFlags) *cobra.Command {
 				if shape.example || shape.fields {
 					return shape.print(ctx, c, cl, s)
 				}
-				return out.Print(c.OutOrStdout(), s, "%s%s", ui.Either(onlyText, "", s.header()), s.text())
+				if onlyText {
+					return out.Print(ui.Data(c.OutOrStdout()), s, "%s", s.text())
+				}
+				return out.Print(c.OutOrStdout(), s, "%s", s.header()+s.text())
 			})
 		},
 	}

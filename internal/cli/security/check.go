@@ -181,7 +181,7 @@ func (r *securityReport) print(w io.Writer, now time.Time) error {
 		fmt.Fprintln(w, "\nUnprotected:")
 	}
 	for _, f := range r.Unprotected {
-		fmt.Fprintf(w, "- node %s: %s\n", ui.NodeList(f.Nodes), f.Text)
+		ui.Printf(w, "- node %s: %s\n", ui.NodeList(f.Nodes), f.Text)
 	}
 	if len(r.Unprotected)+len(clients) == 0 {
 		fmt.Fprintln(w, "\nEvery way to the data needs TLS and a login.")
@@ -190,7 +190,7 @@ func (r *securityReport) print(w io.Writer, now time.Time) error {
 		fmt.Fprintln(w, "\nReplace these certificates. New connections fail when they end:")
 	}
 	for _, f := range r.Ending {
-		fmt.Fprintf(w, "- node %s: %s\n", ui.NodeList(f.Nodes), f.Text)
+		ui.Printf(w, "- node %s: %s\n", ui.NodeList(f.Nodes), f.Text)
 	}
 	return err
 }

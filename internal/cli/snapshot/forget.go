@@ -43,7 +43,7 @@ func newForget() *cobra.Command {
 				return err
 			}
 			return out.Print(c.OutOrStdout(), t, "removed the past of %s: %d bytes%s", t.Describe(), t.FreedBytes,
-				elsewhereText(t))
+				ui.Lines(elsewhereText(t)))
 		},
 	}
 	b.Register(c)

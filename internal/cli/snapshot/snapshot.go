@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/printable"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/kafkaerr"
@@ -119,8 +120,9 @@ func (s *StoreFlags) Open(ctx context.Context) (*layout.Store, *layout.Cluster, 
 			return nil, nil, hint.With(fmt.Errorf("there are no backups in %s", a),
 				"is the URL, with its prefix, that of object_store.url?")
 		case len(ids) > 1:
-			return nil, nil, ui.Usagef("%s has backups of several clusters: --cluster %s\n%s", a,
-				strings.Join(ids, " or --cluster "), catalog.Table(ctx, a, ids))
+			return nil, nil, ui.Usagef("%w", printable.MultilineError(fmt.Sprintf(
+				"%s has backups of several clusters: --cluster %s\n%s", a, strings.Join(ids, " or --cluster "),
+				catalog.Table(ctx, a, ids))))
 		}
 		id = ids[0]
 	}

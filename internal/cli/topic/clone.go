@@ -163,17 +163,17 @@ func printClonedPartitions(w io.Writer, got *api.Cloned) error {
 func PrintContent(w io.Writer, got *api.Cloned, now time.Time) {
 	at := got.At.In(now.Location()).Format(time.DateTime)
 	at = strings.TrimPrefix(at, now.Format(time.DateOnly)+" ")
-	fmt.Fprintf(w, "%s as of %s, %s", ui.Counted(len(got.Partitions), "partition"), at,
+	ui.Printf(w, "%s as of %s, %s", ui.Counted(len(got.Partitions), "partition"), at,
 		ui.Counted(got.Records, "record"))
-	fmt.Fprintf(w, "; groups: %s", ui.Either(len(got.Groups) == 0, "none", ui.SomeOf(got.Groups)))
+	ui.Printf(w, "; groups: %s", ui.Either(len(got.Groups) == 0, "none", ui.SomeOf(got.Groups)))
 	if n := got.OpenTransactions; n > 0 {
-		fmt.Fprintf(w, "; %s %s", ui.Counted(n, "transaction"),
+		ui.Printf(w, "; %s %s", ui.Counted(n, "transaction"),
 			ui.Either(n == 1, "was open and is aborted", "were open and are aborted"))
 	}
 	fmt.Fprintln(w)
 	printDifferences(w, got, got.Topic)
 	if got.LostSegments > 0 {
-		fmt.Fprintf(w, "the object store has lost %s of %s: readers of %s stop there, and 'chronik status' names the "+
+		ui.Printf(w, "the object store has lost %s of %s: readers of %s stop there, and 'chronik status' names the "+
 			"offsets\n", ui.Counted(got.LostSegments, "segment"), got.Source, got.Topic)
 	}
 }
@@ -183,11 +183,11 @@ func printCloned(w io.Writer, got *api.Cloned, now time.Time) {
 	PrintContent(w, got, now)
 	switch {
 	case got.ID == "":
-		fmt.Fprintf(w, "dry run: topic %s is not created\n", got.Topic)
+		ui.Printf(w, "dry run: topic %s is not created\n", got.Topic)
 	case got.SegmentsCopied:
-		fmt.Fprintf(w, "created topic %s and copied its %s\n", got.Topic, ui.Size(got.Bytes))
+		ui.Printf(w, "created topic %s and copied its %s\n", got.Topic, ui.Size(got.Bytes))
 	default:
-		fmt.Fprintf(w, "created topic %s, which can be used now; the nodes copy its %s within the object store, and "+
+		ui.Printf(w, "created topic %s, which can be used now; the nodes copy its %s within the object store, and "+
 			"'chronik topic describe %s' shows the rest\n", got.Topic, ui.Size(got.Bytes), got.Topic)
 	}
 	printRetention(w, got.Source, got.Topic, got.Configs)
@@ -196,22 +196,22 @@ func printCloned(w io.Writer, got *api.Cloned, now time.Time) {
 // printDifferences prints the records, groups and properties that a copy lacks. printRetention prints the retention.
 func printDifferences(w io.Writer, got *api.Cloned, topic string) {
 	for _, text := range got.Gaps {
-		fmt.Fprintln(w, text)
+		ui.Printf(w, "%s\n", text)
 	}
 	for _, g := range got.LeftOut {
-		fmt.Fprintf(w, "the offsets of group %s are left out: %s\n", g.Group, g.Reason)
+		ui.Printf(w, "the offsets of group %s are left out: %s\n", g.Group, g.Reason)
 	}
 	for _, change := range got.Changes {
 		switch {
 		case isRetention(change.Name) && !got.Held:
 		case change.Name == topicconfig.RemoteStorage:
-			fmt.Fprintf(w, "%s is tiered, unlike the original: its old records are only in the object store, "+
+			ui.Printf(w, "%s is tiered, unlike the original: its old records are only in the object store, "+
 				"and cannot be read while it is down\n", topic)
 		case change.Name == api.ReplicationChange:
-			fmt.Fprintf(w, "%s has the replication factor %s, and that of its source was %s\n", topic, change.After,
+			ui.Printf(w, "%s has the replication factor %s, and that of its source was %s\n", topic, change.After,
 				cmp.Or(change.Before, "not stored"))
 		default:
-			fmt.Fprintf(w, "%s of %s is %s, and that of its source was %s\n", change.Name, topic,
+			ui.Printf(w, "%s of %s is %s, and that of its source was %s\n", change.Name, topic,
 				cmp.Or(change.After, "the default"), cmp.Or(change.Before, "the default"))
 		}
 	}

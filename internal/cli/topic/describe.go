@@ -39,7 +39,7 @@ func newDescribe(b *connect.Bootstrap) *cobra.Command {
 				}
 				storage, err := askStorage(ctx, b, cl, t)
 				if err != nil {
-					fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: the size in the object store is unknown: %v\n", err)
+					ui.Printf(c.ErrOrStderr(), "chronik: warning: the size in the object store is unknown: %v\n", err)
 				}
 				return cmp.Or(describeTopic(ctx, c, b, &l, t, storage), missing)
 			})
@@ -72,7 +72,7 @@ func describeTopic(
 	}
 	if compacted {
 		if err := addCompactions(ctx, b, t.Topic, list); err != nil {
-			fmt.Fprintf(c.ErrOrStderr(), "chronik: warning: the progress of compaction is unknown: %v\n", err)
+			ui.Printf(c.ErrOrStderr(), "chronik: warning: the progress of compaction is unknown: %v\n", err)
 		}
 	}
 	value := map[string]any{"topic": t.Topic, "id": t.ID, "partitions": list, "configs": set}
@@ -89,7 +89,7 @@ func describeTopic(
 	}
 	for _, p := range t.Partitions {
 		if p.OpenTransaction != nil {
-			fmt.Fprintf(w, "partition %d: consumers with read_committed wait at offset %d for %s\n", p.Partition,
+			ui.Printf(w, "partition %d: consumers with read_committed wait at offset %d for %s\n", p.Partition,
 				p.Stable, holderText(p.OpenTransaction))
 		}
 	}
@@ -105,7 +105,8 @@ func holderText(t *operate.OpenTransaction) string {
 	if t.ID == "" {
 		return fmt.Sprintf("the transaction of producer %d", t.ProducerID)
 	}
-	return fmt.Sprintf("the transaction of %s (producer %d): see 'chronik txn describe %s'", t.ID, t.ProducerID, t.ID)
+	return fmt.Sprintf("the transaction of %s (producer %d): see 'chronik txn describe %s'", t.ID, t.ProducerID,
+		ui.ShellWord(t.ID))
 }
 
 // addCompactions adds the compaction of each partition, as its leader reports it.

@@ -70,10 +70,10 @@ func askAbort(c *cobra.Command, b *connect.Bootstrap, q *ui.Consent, id string) 
 func abortText(a *operate.Aborted) string {
 	switch {
 	case !a.Aborted:
-		return fmt.Sprintf("%s has no open transaction", a.ID)
+		return ui.Sprintf("%s has no open transaction", a.ID)
 	case len(a.Left) > 0:
-		return fmt.Sprintf("aborted the transaction of %s; %s will apply it later: see 'chronik status'", a.ID,
+		return ui.Sprintf("aborted the transaction of %s; %s will apply it later: see 'chronik status'", a.ID,
 			health.Ranges(a.Left))
 	}
-	return fmt.Sprintf("aborted the transaction of %s in %s", a.ID, health.Ranges(a.Partitions))
+	return ui.Sprintf("aborted the transaction of %s in %s", a.ID, health.Ranges(a.Partitions))
 }

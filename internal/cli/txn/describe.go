@@ -61,14 +61,14 @@ func describeTxn(w io.Writer, l *ui.Listing, r *operate.Transaction, parts []ope
 	if l.AsJSON() {
 		return ui.PrintJSON(w, map[string]any{"transaction": r, "participants": parts})
 	}
-	fmt.Fprintf(w, "transactional id %s: %s", r.ID, r.State)
+	ui.Printf(w, "transactional id %s: %s", r.ID, r.State)
 	if r.Since != nil {
-		fmt.Fprintf(w, " for %v", r.Age())
+		ui.Printf(w, " for %v", r.Age())
 	}
-	fmt.Fprintf(w, "; producer %d, epoch %d, timeout %v, coordinator %d\n", r.ProducerID, r.Epoch, r.Timeout(),
+	ui.Printf(w, "; producer %d, epoch %d, timeout %v, coordinator %d\n", r.ProducerID, r.Epoch, r.Timeout(),
 		r.Coordinator)
 	if r.Ends != "" {
-		fmt.Fprintf(w, "it ends with: %s\n", r.Ends)
+		ui.Printf(w, "it ends with: %s\n", r.Ends)
 	}
 	if len(parts) == 0 {
 		return nil

@@ -39,7 +39,7 @@ func (q *Consent) Get(c *cobra.Command, question string) error {
 	if q.Needed(c) {
 		return q.ask(c.Context(), c.InOrStdin(), c.ErrOrStderr(), question)
 	}
-	if q.InputIsData && !q.Yes && (isScreen(c.OutOrStdout()) || isScreen(c.ErrOrStderr())) {
+	if q.InputIsData && !q.Yes && (IsScreen(c.OutOrStdout()) || IsScreen(c.ErrOrStderr())) {
 		return fmt.Errorf("nothing was %s, because the command cannot ask while it reads from standard input; to %s, "+
 			"add --yes", cmp.Or(q.Verb, "changed"), question)
 	}
@@ -48,12 +48,9 @@ func (q *Consent) Get(c *cobra.Command, question string) error {
 
 func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
-// isScreen reports whether w is a terminal of any kind.
-func isScreen(w io.Writer) bool {
-	if o, ok := w.(*Output); ok {
-		w = o.W
-	}
-	f, ok := w.(*os.File)
+// IsScreen reports whether w is a terminal of any kind.
+func IsScreen(w io.Writer) bool {
+	f, ok := fileOf(w)
 	return ok && isTerminal(f)
 }
 
@@ -65,7 +62,7 @@ func IsTerminalInput(r io.Reader) bool {
 
 // ask asks a question. It returns an error unless the answer is yes.
 func (q *Consent) ask(ctx context.Context, r io.Reader, w io.Writer, question string) error {
-	fmt.Fprint(w, question+"? yes/no: ")
+	Printf(w, "%s? yes/no: ", question)
 	answers := make(chan string, 1)
 	go func() {
 		answer, _ := bufio.NewReader(r).ReadString('\n') // an answer without an end of line counts, too

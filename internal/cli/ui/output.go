@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/printable"
 	"chronik/internal/base/task"
 )
 
@@ -87,12 +88,16 @@ func (r *Result) Register(c *cobra.Command) {
 	c.Flags().BoolVar(&r.JSON, "json", false, "print JSON")
 }
 
-// Print prints the value as JSON, or the formatted text with a newline at its end.
+// Print prints the value as JSON, or the text as Printf formats it, with a newline at its end. The format "%s" prints
+// a finished text, which may have several lines.
 func (r *Result) Print(w io.Writer, value any, format string, args ...any) error {
 	if r.JSON {
 		return PrintJSON(w, value)
 	}
-	text := fmt.Sprintf(format, args...)
+	text := Sprintf(format, args...)
+	if format == "%s" {
+		text = fmt.Sprintf(format, args...)
+	}
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
@@ -107,23 +112,33 @@ func PrintJSON(w io.Writer, value any) error {
 	return enc.Encode(value)
 }
 
-// Table prints rows in aligned columns.
+// Table prints rows in aligned columns. It escapes the cells.
 func Table(w io.Writer, header []string, rows [][]string) error {
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(tw, strings.Join(header, "\t"))
-	for _, r := range rows {
-		fmt.Fprintln(tw, strings.Join(r, "\t"))
+	for _, row := range slices.Concat([][]string{header}, rows) {
+		cells := make([]string, len(row))
+		for i, cell := range row {
+			cells[i] = printable.Line(cell)
+		}
+		fmt.Fprintln(tw, strings.Join(cells, "\t"))
 	}
 	return tw.Flush()
 }
 
 // IsTerminal reports whether w is a terminal that understands control characters.
 func IsTerminal(w io.Writer) bool {
+	f, ok := fileOf(w)
+	return ok && takesControls(f) && os.Getenv("TERM") != "dumb"
+}
+
+// fileOf returns the file behind an output of a command.
+func fileOf(w io.Writer) (*os.File, bool) {
+	w = Raw(w)
 	if o, ok := w.(*Output); ok {
 		w = o.W
 	}
 	f, ok := w.(*os.File)
-	return ok && takesControls(f) && os.Getenv("TERM") != "dumb"
+	return f, ok
 }
 
 // Output remembers the first failed write, because most callers ignore it.
@@ -143,10 +158,15 @@ func (o *Output) Write(b []byte) (int, error) {
 	return n, o.Err
 }
 
+// PrintError prints the line of an error. text is its message.
+func PrintError(w io.Writer, text string, err error) {
+	fmt.Fprintf(w, "chronik: error: %s\n", printable.Message(text, err))
+}
+
 // Warn prints each warning on a line.
 func Warn(w io.Writer, warnings ...string) {
 	for _, text := range warnings {
-		fmt.Fprintf(w, "chronik: warning: %s\n", text)
+		Printf(w, "chronik: warning: %s\n", text)
 	}
 }
 
@@ -172,12 +192,12 @@ func (p *ProgressLine) Show(text string) {
 		return
 	case p.live:
 		// without line wrap: the terminal cuts off a text that is too long
-		fmt.Fprintf(p.w, "\r\x1b[?7l%s\x1b[K\x1b[?7h", text)
+		Printf(Raw(p.w), "\r\x1b[?7l%s\x1b[K\x1b[?7h", text)
 		p.open = true
 	case time.Since(p.shown) < p.Every:
 		return
 	default:
-		fmt.Fprintln(p.w, text)
+		Printf(p.w, "%s\n", text)
 	}
 	p.last, p.shown = text, time.Now()
 }
@@ -185,7 +205,7 @@ func (p *ProgressLine) Show(text string) {
 // End removes the text from a terminal.
 func (p *ProgressLine) End() {
 	if p.open {
-		fmt.Fprint(p.w, "\r\x1b[K")
+		fmt.Fprint(Raw(p.w), "\r\x1b[K")
 		p.open = false
 	}
 }

@@ -97,7 +97,8 @@ func (r imported) print(w io.Writer, out *ui.Result) error {
 	var table strings.Builder
 	_ = ui.Table(&table, []string{"USER", "PASSWORD FOR", "RESULT", "NOTE"}, rows) // a Builder never fails
 	err := out.Print(w, r, "Kafka's users as of %s:\n%s%s%d created, %d overwritten, %d skipped",
-		r.AsOf.Format(time.RFC3339), &table, ui.Either(r.DryRun, "dry run, nothing is changed: ", ""),
+		r.AsOf.Format(time.RFC3339), ui.Lines(table.String()),
+		ui.Either(r.DryRun, "dry run, nothing is changed: ", ""),
 		count[operate.UserCreated], count[operate.UserOverwritten], count[operate.UserSkipped])
 	if n := count[operate.UserFailed]; n > 0 && err == nil {
 		return fmt.Errorf("%s cannot be imported", ui.Counted(n, "user"))

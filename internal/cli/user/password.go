@@ -193,7 +193,7 @@ func (o *loginOutput) print(c *cobra.Command, text string, f *clientconfig.File)
 			fmt.Fprintln(c.ErrOrStderr(),
 				"the cluster does not use TLS for clients yet: the settings are for SASL without TLS")
 		}
-		return f.Print(c.OutOrStdout(), o.format)
+		return f.Print(ui.Data(c.OutOrStdout()), o.format)
 	}
 	if o.typed {
 		return o.Result.Print(c.OutOrStdout(), map[string]string{"user": f.User}, "%s", text)

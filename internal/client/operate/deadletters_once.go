@@ -139,7 +139,7 @@ func (c *Cluster) boundsOf(ctx context.Context, p topicPartition) (start, end in
 }
 
 // sendOnce sends those of the jobs that no other command sends, and notes their letters.
-func (s *retryRun) sendOnce(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
+func (s *retryRun) sendOnce(ctx context.Context, jobs []unsentJob) error {
 	queue := jobs[0].letter.queue()
 	for range maxConflicts {
 		n, err := s.c.readNotes(ctx, s.of.Group)
@@ -157,7 +157,7 @@ func (s *retryRun) sendOnce(ctx context.Context, jobs []unsentJob, codec record.
 		if t.producer == noProducer {
 			err = s.openTicket(ctx, queue)
 		} else {
-			err = s.useTicket(ctx, t, jobs, codec)
+			err = s.useTicket(ctx, t, jobs)
 		}
 		if err != nil {
 			return err
@@ -188,13 +188,13 @@ func (s *retryRun) stillWaiting(n *storedNotes, jobs []unsentJob) (waiting []uns
 }
 
 // useTicket offers a batch to the partition, and notes the one that it has taken. That may be another command's.
-func (s *retryRun) useTicket(ctx context.Context, t ticket, jobs []unsentJob, codec record.Codec) error {
+func (s *retryRun) useTicket(ctx context.Context, t ticket, jobs []unsentJob) error {
 	return s.c.repeatWhileAway(ctx, func() error {
 		topic, err := s.c.Records.Topic(ctx, t.queue.topic)
 		if err != nil {
 			return err
 		}
-		b := batchOfJobs(jobs, codec)
+		b := batchOfJobs(jobs)
 		b.SetProducer(t.producer, 0, 0)
 		sent, err := s.c.Records.SendBatch(ctx, topic, records.Destination{Topic: t.queue.topic, Partition: t.queue.number}, b)
 		if err == nil {

@@ -407,20 +407,18 @@ func (s *retryRun) flush(ctx context.Context) error {
 	if err != nil || len(jobs) == 0 {
 		return err
 	}
-	return s.send(ctx, jobs, record.None)
+	return s.send(ctx, jobs)
 }
 
-// send writes jobs in batches that the topic takes. A job may have fitted only because its producer compressed it.
-func (s *retryRun) send(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
-	err := s.sendBatch(ctx, jobs, codec)
+// send writes jobs in batches that the topic takes.
+func (s *retryRun) send(ctx context.Context, jobs []unsentJob) error {
+	err := s.sendBatch(ctx, jobs)
 	switch refused, half := errors.Is(err, api.ErrInput), len(jobs)/2; {
 	case refused && half > 0:
-		if err := s.send(ctx, jobs[:half], codec); err != nil {
+		if err := s.send(ctx, jobs[:half]); err != nil {
 			return err
 		}
-		return s.send(ctx, jobs[half:], codec)
-	case refused && codec == record.None:
-		return s.send(ctx, jobs, record.Gzip)
+		return s.send(ctx, jobs[half:])
 	case refused:
 		s.finish(jobs[0].letter, -1, err.Error())
 		return nil
@@ -428,7 +426,7 @@ func (s *retryRun) send(ctx context.Context, jobs []unsentJob, codec record.Code
 	return err
 }
 
-func (s *retryRun) sendBatch(ctx context.Context, jobs []unsentJob, codec record.Codec) error {
+func (s *retryRun) sendBatch(ctx context.Context, jobs []unsentJob) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -436,11 +434,15 @@ func (s *retryRun) sendBatch(ctx context.Context, jobs []unsentJob, codec record
 		// An interruption waits for the batch, so that the command can say how far it came.
 		writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 		defer cancel()
-		return s.sendOnce(writing, jobs, codec)
+		return s.sendOnce(writing, jobs)
 	}
 	to := records.Destination{Topic: s.queue.Topic, Partition: jobs[0].letter.Partition, DryRun: true}
-	if _, err := s.c.Records.SendBatch(ctx, s.queue, to, batchOfJobs(jobs, codec)); err != nil {
+	sent, err := s.c.Records.SendBatch(ctx, s.queue, to, batchOfJobs(jobs))
+	if err != nil {
 		return err
+	}
+	for _, text := range sent.Warnings {
+		s.warn(text)
 	}
 	for i := range jobs {
 		s.finish(jobs[i].letter, -1, "")
@@ -448,8 +450,8 @@ func (s *retryRun) sendBatch(ctx context.Context, jobs []unsentJob, codec record
 	return nil
 }
 
-func batchOfJobs(jobs []unsentJob, codec record.Codec) *record.Builder {
-	b := &record.Builder{Codec: codec}
+func batchOfJobs(jobs []unsentJob) *record.Builder {
+	b := &record.Builder{}
 	for i := range jobs {
 		b.Append(jobs[i].record)
 	}

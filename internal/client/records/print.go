@@ -3,14 +3,18 @@ package records
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/printable"
 	"chronik/internal/client/search"
 )
 
@@ -24,8 +28,12 @@ type Printer struct {
 	// OnError is called for a "key" or "value" that cannot be decoded, and is printed as it is. Without it, and for
 	// CSV, Decoder.Err has the first cause.
 	OnError func(rec *kgo.Record, part string, schemaID int32, err error)
+	// Escape escapes control characters, for a terminal. It must be set before SetLayout.
+	Escape bool
 
 	layout *kgo.RecordFormatter
+	// ownControls, unless nil, puts the layout's own control characters back into an escaped line.
+	ownControls *strings.Replacer
 	// omitted has the parts that the layout does not print.
 	omitted [2]bool
 }
@@ -35,12 +43,44 @@ func (p *Printer) SetLayout(layout string) (err error) {
 	lower := strings.ToLower(layout) // %K and %V are the lengths
 	p.omitted[search.PartKey] = !strings.Contains(lower, "%k")
 	p.omitted[search.PartValue] = !strings.Contains(lower, "%v")
+	if p.Escape {
+		layout, p.ownControls = hideControls(layout)
+	}
 	p.layout, err = kgo.NewRecordFormatter(layout + "\n")
 	return err
 }
 
+// layoutLiteral matches the ways in which a layout can spell a control character, and an escaped backslash.
+var layoutLiteral = regexp.MustCompile(`\\[\\r]|\\x[[:xdigit:]]{2}|\pC`)
+
+// hideControls replaces the control characters of a layout, such as its colors, by markers that no record can guess.
+// The replacer reverses that.
+func hideControls(layout string) (string, *strings.Replacer) {
+	var pairs []string
+	layout = layoutLiteral.ReplaceAllStringFunc(layout, func(literal string) string {
+		text, marker := literal, rand.Text()
+		if unquoted, err := strconv.Unquote(`"` + literal + `"`); err == nil {
+			text = unquoted
+		}
+		pairs = append(pairs, marker, text)
+		return marker
+	})
+	return layout, strings.NewReplacer(pairs...)
+}
+
 // Append appends the line of a record. Only JSON shows the outcome of its transaction.
 func (p *Printer) Append(ctx context.Context, b []byte, rec *kgo.Record, outcome Outcome) []byte {
+	if !p.Escape {
+		return p.appendRaw(ctx, b, rec, outcome)
+	}
+	line := printable.Text(string(p.appendRaw(ctx, nil, rec, outcome)))
+	if p.ownControls != nil {
+		line = p.ownControls.Replace(line)
+	}
+	return append(b, line...)
+}
+
+func (p *Printer) appendRaw(ctx context.Context, b []byte, rec *kgo.Record, outcome Outcome) []byte {
 	switch {
 	case p.Table != nil:
 		return p.Table.AppendRow(ctx, b, rec.Partition, new(Plain(rec)), p.Decoder)

@@ -124,26 +124,52 @@ func (c *Client) sendCopy(ctx context.Context, to Destination, r record.Record) 
 		var g Input
 		to.Schemas.checkID(ctx, &g, search.PartKey, r.Key)
 		to.Schemas.checkID(ctx, &g, search.PartValue, r.Value)
-		sent.Warnings = g.Warnings
+		sent.Warnings = append(sent.Warnings, g.Warnings...)
 	}
 	return sent, err
 }
 
-// SendBatch sends one request and never repeats it, so that the record cannot arrive twice.
+// SendBatch writes a batch, and compresses it if it does not fit otherwise. It repeats only a request that was refused
+// for its size, so that no record can arrive twice.
 func (c *Client) SendBatch(ctx context.Context, t kadm.TopicDetail, to Destination, b *record.Builder) (*Sent, error) {
-	batch, err := b.Build()
-	if err != nil || len(batch) > maxSendBytes {
-		return nil, api.Errorf(api.ErrInput, "the record is larger than %d MB: 'chronik produce' can send it",
-			maxSendBytes/1_000_000)
-	}
-	name, leader := PartitionName(to.Topic, to.Partition), t.Partitions[to.Partition].Leader
-	if leader < 0 {
+	name := PartitionName(to.Topic, to.Partition)
+	if t.Partitions[to.Partition].Leader < 0 {
 		return nil, fmt.Errorf("%s: %w", name, ErrNoLeader)
 	}
-	sent := &Sent{Topic: to.Topic, Partition: to.Partition, Offset: -1, DryRun: to.DryRun}
-	if to.DryRun {
-		return sent, nil
+
+	// A small batch rarely fails for its size, and then the broker says so.
+	var limit SizeLimit
+	var err error
+	large := b.Size() > DefaultMaxBytes
+	if to.DryRun || large {
+		if limit, err = c.sizeLimit(ctx, to.Topic); err != nil {
+			return nil, err
+		}
 	}
+
+	sent := &Sent{Topic: to.Topic, Partition: to.Partition, Offset: -1, DryRun: to.DryRun}
+	if to.DryRun && large && limit.MaxBytes == 0 {
+		sent.Warnings = []string{fmt.Sprintf("the size of %d bytes is not checked, because that needs the operation "+
+			"DescribeConfigs on the topic %s", b.Size(), to.Topic)}
+	}
+	err = limit.Fit(b, FallbackCodecs, func(_ record.Codec, batch []byte) (err error) {
+		if len(batch) > maxSendBytes {
+			return tooLarge("the record takes more than %d MB: 'chronik produce' can send it", maxSendBytes/1_000_000)
+		}
+		if !to.DryRun {
+			sent.Offset, err = c.produce(ctx, t, to, batch)
+		}
+		return err
+	})
+	if errors.Is(err, kerr.MessageTooLarge) {
+		err = api.Errorf(api.ErrInput, "%s: %v", name, err)
+	}
+	return sent, err
+}
+
+// produce sends one request, and returns the offset of the batch.
+func (c *Client) produce(ctx context.Context, t kadm.TopicDetail, to Destination, batch []byte) (int64, error) {
+	name, leader := PartitionName(to.Topic, to.Partition), t.Partitions[to.Partition].Leader
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, int32(requestTimeout.Milliseconds())
 	req.Topics = []kmsg.ProduceRequestTopic{{
@@ -155,11 +181,13 @@ func (c *Client) SendBatch(ctx context.Context, t kadm.TopicDetail, to Destinati
 		err = errors.New("the answer is not about this partition")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: the record may have been written or not: %w", name, err)
+		return -1, fmt.Errorf("%s: the record may have been written or not: %w", name, err)
 	}
 	answer := resp.Topics[0].Partitions[0]
-	sent.Offset = answer.BaseOffset
-	return sent, SendError(name, kafkaerr.FromCode(name, answer.ErrorCode, answer.ErrorMessage))
+	if answer.ErrorCode == kerr.MessageTooLarge.Code {
+		return -1, tooLarge("the record is larger than the topic's max.message.bytes, also with compression")
+	}
+	return answer.BaseOffset, SendError(name, kafkaerr.FromCode(name, answer.ErrorCode, answer.ErrorMessage))
 }
 
 // SendError explains the error of a produce request.
@@ -169,8 +197,6 @@ func SendError(name string, err error) error {
 		return nil
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return api.Errorf(err, "%s: sending needs the operation Write on the topic", name)
-	case errors.Is(err, kerr.MessageTooLarge):
-		return api.Errorf(api.ErrInput, "%s: the record is larger than the topic's max.message.bytes", name)
 	case errors.Is(err, kerr.InvalidRecord), errors.Is(err, kerr.InvalidTimestamp):
 		return api.Errorf(api.ErrInput, "%v", err)
 	case errors.Is(err, kerr.PolicyViolation), errors.Is(err, kerr.InvalidTopicException):

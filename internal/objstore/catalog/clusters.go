@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/printable"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/layout"
 )
@@ -36,13 +37,14 @@ func Choose(ctx context.Context, s *layout.Store, id string) (*layout.Cluster, e
 		}
 	case id == "":
 		return nil, &hint.Error{
-			Msg: fmt.Sprintf("%s holds %d clusters:\n%s", s, len(ids), Table(ctx, s, ids)),
+			Err: printable.MultilineError(fmt.Sprintf("%s holds %d clusters:\n%s", s, len(ids), Table(ctx, s, ids))),
 			Hint: "--cluster says which. A cluster that was restored for a drill may have the newest backup, but " +
 				"only old records",
 		}
 	case !slices.Contains(ids, id):
 		return nil, &hint.Error{
-			Msg:  fmt.Sprintf("%s holds no cluster %s, but these:\n%s", s, id, Table(ctx, s, ids)),
+			Err: printable.MultilineError(fmt.Sprintf("%s holds no cluster %s, but these:\n%s", s, id,
+				Table(ctx, s, ids))),
 			Hint: "--cluster says which",
 		}
 	}

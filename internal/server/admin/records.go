@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -85,7 +86,7 @@ func sendRecord(ctx context.Context, c kafka, r adminapi.SendRecord) (*records.S
 		return nil, err
 	}
 	sent.KeySchemaID, sent.ValueSchemaID = encoding.IDs(given.Record)
-	sent.Warnings = append(given.Warnings, given.Misplaced(to.Topic, sent.Partition, false)...)
+	sent.Warnings = slices.Concat(sent.Warnings, given.Warnings, given.Misplaced(to.Topic, sent.Partition, false))
 	return sent, nil
 }
 

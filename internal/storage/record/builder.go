@@ -8,9 +8,10 @@ import (
 )
 
 // Builder collects records and builds one batch of them. The zero value builds
-// an uncompressed batch without a producer. Build may be called once.
+// an uncompressed batch without a producer. Build may be called again with another Codec.
 type Builder struct {
 	Codec         Codec
+	Tight         bool // use CompressTightly
 	BaseOffset    int64
 	Transactional bool
 	Control       bool
@@ -84,7 +85,11 @@ func (b *Builder) Build() ([]byte, error) {
 		return nil, fmt.Errorf("%w: no records", ErrInvalidRecord)
 	}
 	out := make([]byte, HeaderSize, HeaderSize+len(b.body))
-	out, err := Compress(out, b.body, b.Codec)
+	compress := Compress
+	if b.Tight {
+		compress = CompressTightly
+	}
+	out, err := compress(out, b.body, b.Codec)
 	if err != nil {
 		return nil, err
 	}

@@ -81,6 +81,20 @@ func Compress(dst, src []byte, c Codec) ([]byte, error) {
 	return dst, fmt.Errorf("%w: %d", ErrUnsupportedCodec, int8(c))
 }
 
+// CompressTightly is Compress with a higher level of zstd, for a batch that must fit a limit. The level of Compress
+// gives larger batches than the defaults of producers do.
+func CompressTightly(dst, src []byte, c Codec) ([]byte, error) {
+	if c != Zstd {
+		return Compress(dst, src, c)
+	}
+	e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBetterCompression), zstd.WithEncoderConcurrency(1),
+		zstd.WithWindowSize(8<<20), zstd.WithLowerEncoderMem(true))
+	if err != nil {
+		return dst, err
+	}
+	return e.EncodeAll(src, dst), nil
+}
+
 // Decompress appends src, decompressed, to dst. It returns ErrTooLarge for more than limit bytes and ErrCorrupt for
 // malformed input. Memory grows with the decompressed bytes, not with the sizes in src.
 func Decompress(dst, src []byte, c Codec, limit int) ([]byte, error) {

@@ -102,7 +102,8 @@ func TestCopyOfARecordAtTheLimit(t *testing.T) {
 	cl := o.client(kgo.WithCompressor(defaultZstd{}))
 	testkit.NoErr(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "docs", Value: value}).FirstErr())
 
-	if status := o.post("/v1/topics/docs/records/again?partition=0&offset=0", new(records.Sent)); status != http.StatusOK {
+	const again = "/v1/topics/docs/records/again?partition=0&offset=0"
+	if status := o.post(again, new(records.Sent)); status != http.StatusOK {
 		t.Errorf("send again: status %d", status)
 	}
 	if out, code := o.run("produce docs --compression zstd", string(value)); code != 0 {

@@ -59,7 +59,7 @@ func TestNamesOfClientsAreEscaped(t *testing.T) {
 		"group skip NAME-idle --topic orders --partition 0 --dry-run", "group delete NAME",
 		"group delete NAME-idle --dry-run", "txn list", "txn describe NAME", "topic describe orders",
 		"clients -o wide", "clients --details", "acl add --user anna --group NAME --operation Read" + local,
-		"acl list" + local, "acl explain --user anna --group NAME --operation Read" + local, "txn abort NAME",
+		"acl explain --user anna --group NAME --operation Read" + local, "txn abort NAME",
 	} {
 		out, errs := o.runWithName(line)
 		checkEscaped(t, line, out+errs)
@@ -67,6 +67,8 @@ func TestNamesOfClientsAreEscaped(t *testing.T) {
 			t.Errorf("%s lacks the name: %q", line, out+errs)
 		}
 	}
+	o.shows("acl add --user anna --group a\u202eb --operation Read"+local, `a\u202eb`)
+	o.shows("acl list"+local, `a\u202eb`)
 	metrics := o.metrics()
 	checkEscaped(t, "/metrics", metrics)
 	if !strings.Contains(metrics, `chronik_group_rebalances_total{group="app\\x1b]0;`) {

@@ -1,8 +1,8 @@
 // Package printable escapes the characters with which a text could control a terminal or forge a line of output: C0 and
 // C1 controls, DEL, line and paragraph separators, bidirectional controls, and bytes that are not UTF-8.
 //
-// Backslashes stay, so escaping twice changes nothing. Characters that JSON may contain literally become \uXXXX, so
-// escaped JSON has the same values.
+// Backslashes stay, so escaping twice changes nothing. Characters that JSON may contain literally get its form of escape,
+// so escaped JSON has the same values.
 package printable
 
 import (

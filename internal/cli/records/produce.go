@@ -45,12 +45,7 @@ type produceFlags struct {
 	codecs       []record.Codec // the result of codecsOf
 }
 
-// Produce returns the command 'chronik produce'.
-func Produce() *cobra.Command {
-	var f produceFlags
-	c := &cobra.Command{
-		Use: "produce TOPIC", Short: "send each line of stdin or a file as a record", Args: cobra.ExactArgs(1),
-		Long: `Send each line of stdin or a file as a record.
+const produceLong = `Send each line of stdin or a file as a record.
 
 Text from Windows programs is recognized: a byte-order mark at the beginning is left out, and UTF-16 becomes UTF-8. If the first line is
 text and ends with CR LF, every CR LF is the end of a line. All other bytes are sent as they are, and with --encoding binary every byte.
@@ -89,7 +84,14 @@ hash by default. So a tombstone or a new value can miss the partition of their r
 
 An unknown topic is created if topic.auto_create is set. At the end, a summary goes to stderr. The exit code is 1 if
 a record was not acknowledged. After Ctrl-C the command waits up to five seconds for outstanding acknowledgements.
-Ctrl-C or an error aborts the transaction of --transactional-id.`,
+Ctrl-C or an error aborts the transaction of --transactional-id.`
+
+// Produce returns the command 'chronik produce'.
+func Produce() *cobra.Command {
+	var f produceFlags
+	c := &cobra.Command{
+		Use: "produce TOPIC", Short: "send each line of stdin or a file as a record", Args: cobra.ExactArgs(1),
+		Long: produceLong,
 		RunE: func(c *cobra.Command, args []string) error {
 			opts, err := f.options(c)
 			if err != nil {
@@ -286,7 +288,8 @@ func (f *produceFlags) connect(ctx context.Context, p *producing, opts []kgo.Opt
 		p.oneClient = true
 		p.cl, err = p.largeClient()
 	default:
-		p.cl, err = open(kgo.ProducerBatchMaxBytes(int32(batchBytes)), kgo.MaxBufferedBytes(max(maxBuffered, 2*batchBytes)))
+		p.cl, err = open(kgo.ProducerBatchMaxBytes(int32(batchBytes)),
+			kgo.MaxBufferedBytes(max(maxBuffered, 2*batchBytes)))
 		if single {
 			p.largeClient = func() (*kgo.Client, error) { return p.cl, nil }
 		}

@@ -73,7 +73,8 @@ type Reader struct {
 // NewReader returns a reader of UTF-8. It reads nothing yet.
 func NewReader(in io.Reader, opt Options) *Reader {
 	return &Reader{
-		opt: opt, table: newTable(in, opt.Delimiter), numbers: numbers{mark: opt.DecimalMark, shown: opt.DecimalMark != 0},
+		opt: opt, table: newTable(in, opt.Delimiter),
+		numbers: numbers{mark: opt.DecimalMark, shown: opt.DecimalMark != 0},
 	}
 }
 

@@ -79,7 +79,7 @@ func printInvalidWriters(w io.Writer, all []adminapi.InvalidWriter) error {
 	var rows [][]string
 	for _, c := range all {
 		rows = append(rows, []string{
-			shown(c.ClientID), shown(c.User), shown(c.Address), fmt.Sprint(c.Records), c.Action,
+			ui.OrDash(c.ClientID), ui.OrDash(c.User), ui.OrDash(c.Address), fmt.Sprint(c.Records), c.Action,
 			age(c.IdleSeconds) + " ago", c.Cause,
 		})
 	}

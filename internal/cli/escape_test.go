@@ -55,6 +55,7 @@ func TestNamesOfClientsAreEscaped(t *testing.T) {
 		"group list", "group list --topic orders", "group describe NAME", "group describe NAME --members -o wide",
 		"group describe NAME-queue", "group describe NAME-missing", "group dead-letters NAME-queue",
 		"group alter NAME-new --config share.record.lock.duration.ms=1m",
+		"group alter NAME-new --config share.record.lock.duration.ms=50s --dry-run",
 		"group reset NAME --topic orders", "group reset NAME-idle --topic orders --dry-run",
 		"group skip NAME-idle --topic orders --partition 0 --dry-run", "group delete NAME",
 		"group delete NAME-idle --dry-run", "txn list", "txn describe NAME", "topic describe orders",

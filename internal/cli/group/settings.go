@@ -115,9 +115,9 @@ func (f *groupChange) run(c *cobra.Command, b *connect.Bootstrap, group string) 
 
 func (f *groupChange) printPreview(c *cobra.Command, group string, would *api.Altered) error {
 	ui.Warn(c.ErrOrStderr(), operate.SettingWarnings(would.Configs)...)
-	lines := []string{"would alter " + group}
+	lines := []string{ui.Sprintf("would alter %s", group)}
 	for _, one := range would.Configs {
-		lines = append(lines, fmt.Sprintf("  %s: %s -> %s", one.Name, one.Before, one.After))
+		lines = append(lines, ui.Sprintf("  %s: %s -> %s", one.Name, one.Before, one.After))
 	}
 	value := map[string]any{
 		"group": group, "altered": false, "dry_run": true, "configs": would.Configs, "job_warnings": would.JobWarnings,

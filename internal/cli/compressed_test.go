@@ -65,12 +65,12 @@ func (o *operator) wantSizes(topic, want string) {
 func TestSkipAndSendAgainCompress(t *testing.T) {
 	o := withCompressedRecords(t)
 	o.createLimited("failed", 50_000)
-	o.createLimited("tiny", 100)
+	o.createLimited("tiny", 0)
 	o.createLimited("plain", 50_000, "--config compression.type=uncompressed")
 	o.shows("group reset g --topic docs --create --to 1")
 
 	const skip = "group skip g --topic docs --partition 0 --copy-to "
-	o.refuses(skip+"tiny --dry-run", "max.message.bytes of 100")
+	o.refuses(skip+"tiny --dry-run", "max.message.bytes of 0")
 	o.refuses(skip+"plain --dry-run", "compression.type=uncompressed")
 	o.shows(skip+"failed", "skipped offset 1")
 	o.shows(skip+"failed", "skipped offset 2")

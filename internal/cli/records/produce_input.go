@@ -179,7 +179,7 @@ func (p *producing) send(ctx context.Context, n int64, rec *kgo.Record) (err err
 	}
 	if p.cl == nil {
 		p.sent.Add(1)
-		if p.to.limit.MaxBytes == 0 && maxWireSize(rec) > records.DefaultMaxBytes {
+		if !p.to.limit.Known && maxWireSize(rec) > records.DefaultMaxBytes {
 			p.warnings.once("the sizes of large records are not checked beforehand, because the topic does not exist yet")
 		}
 		return nil

@@ -63,7 +63,7 @@ func (p *producing) sizeHint() string {
 
 // isLarge reports whether a record may exceed the topic's limit before compression.
 func (p *producing) isLarge(rec *kgo.Record) bool {
-	return p.to.limit.MaxBytes > 0 && batchOverhead+maxWireSize(rec) > p.to.limit.MaxBytes
+	return p.to.limit.Known && batchOverhead+maxWireSize(rec) > p.to.limit.MaxBytes
 }
 
 // codecFor returns the codec with which a large record fits the topic.

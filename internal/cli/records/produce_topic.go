@@ -1,7 +1,6 @@
 package records
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,8 +106,8 @@ func (r *receiver) describe(ctx context.Context, cl *kgo.Client, topic string, a
 }
 
 func (r *receiver) read(settings map[string]string) {
-	if r.limit = records.SizeLimitOf(settings); r.limit.MaxBytes == 0 {
-		r.limit.MaxBytes, r.limitAssumed = assumedLimit, true
+	if r.limit = records.SizeLimitOf(settings); !r.limit.Known {
+		r.limit, r.limitAssumed = records.SizeLimit{Known: true, MaxBytes: assumedLimit}, true
 	}
 	r.appendTime = settings["message.timestamp.type"] == "LogAppendTime"
 	if !strings.Contains(settings["cleanup.policy"], "delete") || r.appendTime {
@@ -121,5 +120,8 @@ func (r *receiver) read(settings map[string]string) {
 
 // batchBytes returns the topic's limit within the range that franz-go allows.
 func (r *receiver) batchBytes() int {
-	return min(max(cmp.Or(r.limit.MaxBytes, maxBuffered), 512), maxBuffered)
+	if !r.limit.Known {
+		return maxBuffered
+	}
+	return min(max(r.limit.MaxBytes, 512), maxBuffered)
 }

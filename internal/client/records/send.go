@@ -148,7 +148,7 @@ func (c *Client) SendBatch(ctx context.Context, t kadm.TopicDetail, to Destinati
 	}
 
 	sent := &Sent{Topic: to.Topic, Partition: to.Partition, Offset: -1, DryRun: to.DryRun}
-	if to.DryRun && large && limit.MaxBytes == 0 {
+	if to.DryRun && large && !limit.Known {
 		sent.Warnings = []string{fmt.Sprintf("the size of %d bytes is not checked, because that needs the operation "+
 			"DescribeConfigs on the topic %s", b.Size(), to.Topic)}
 	}

@@ -26,6 +26,7 @@ const DefaultMaxBytes = 1_048_588
 
 // SizeLimit says which batches a topic takes. The zero value is an unknown limit, which leaves that to the broker.
 type SizeLimit struct {
+	Known bool
 	// MaxBytes is the topic's max.message.bytes.
 	MaxBytes int
 	// Compression is the topic's compression.type. If it names a codec, the batch must also fit with that one.
@@ -34,8 +35,8 @@ type SizeLimit struct {
 
 // SizeLimitOf reads the limit from the settings of a topic.
 func SizeLimitOf(settings map[string]string) SizeLimit {
-	maxBytes, _ := strconv.Atoi(settings["max.message.bytes"]) // 0 if the setting is missing
-	return SizeLimit{MaxBytes: maxBytes, Compression: settings["compression.type"]}
+	maxBytes, err := strconv.Atoi(settings["max.message.bytes"])
+	return SizeLimit{Known: err == nil, MaxBytes: maxBytes, Compression: settings["compression.type"]}
 }
 
 // Fit offers the batch to send with one codec after the other, and leaves out those with which it exceeds the limit.
@@ -70,7 +71,7 @@ func (l SizeLimit) Fit(b *record.Builder, codecs []record.Codec, send func(recor
 func (l SizeLimit) build(b *record.Builder, codec record.Codec) ([]byte, error) {
 	b.Codec, b.Tight = codec, true
 	batch, err := b.Build()
-	if err != nil || l.MaxBytes == 0 || len(batch) <= l.MaxBytes {
+	if err != nil || !l.Known || len(batch) <= l.MaxBytes {
 		return batch, err
 	}
 	how := "with " + codec.String()

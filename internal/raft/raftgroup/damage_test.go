@@ -21,6 +21,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
 )
@@ -741,4 +742,29 @@ func TestReplicaWithNewerEntryIsKept(t *testing.T) {
 			})
 		})
 	}
+}
+
+// corruptView is a log whose entries fail their checksums.
+type corruptView struct{ logView }
+
+func (corruptView) Entries(lo, _ ident.Index, _ int64) ([]raftlog.Entry, error) {
+	return nil, fmt.Errorf("entry %d: %w", lo, raftlog.ErrCorrupt)
+}
+
+// Raft panics if it cannot read an entry. The log must blame the disk, and not look like the report of a bug.
+func TestCorruptEntryIsNotLoggedAsAPanic(t *testing.T) {
+	inCluster(t, 3, func(*cluster) {}, func(c *cluster) {
+		c.create(3)
+		c.put("k", "v")
+		c.converge(1)
+		hurt := c.follower()
+		r := hurt.replica()
+		r.onRaftWorker(func(r *raftSide, _ *outbox) { r.st.view = corruptView{r.st.view} })
+
+		c.put("l", "v")
+		c.eventually("quarantined", func() bool { return errors.Is(hurt.ev.quarantine(r.ID()), raftlog.ErrCorrupt) })
+		if log := c.logText.String(); strings.Contains(log, "panicked") || !strings.Contains(log, "log is corrupt") {
+			t.Errorf("the log has:\n%s", log)
+		}
+	})
 }

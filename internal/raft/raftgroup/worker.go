@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftlog"
 )
 
 // passGroups is the number of replicas after which a worker sends its messages: more make
@@ -117,7 +119,11 @@ func (r *raftSide) quarantineAfterPanic(p any) {
 	if !ok {
 		err = fmt.Errorf("panic: %v", p)
 	}
-	r.log.Error("raft worker panicked", "err", err, "stack", string(debug.Stack()))
+	if errors.Is(err, raftlog.ErrCorrupt) { // raft has no other way to report an error of its storage
+		r.log.Error("an entry of the Raft log is corrupt on this node's disk", "err", err)
+	} else {
+		r.log.Error("raft worker panicked", "err", err, "stack", string(debug.Stack()))
+	}
 	// Raft panics if durable state contradicts the group's.
 	r.quarantinePermanently(fmt.Errorf("Raft group %d, replica %d: %w", r.spec.Group, r.spec.Replica, err))
 }

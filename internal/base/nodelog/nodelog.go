@@ -1,7 +1,7 @@
 // Package nodelog has the level of a node's log, and keeps its recent lines for debug bundles.
 //
-// A changed level is only in memory and has an end. It needs no majority and no disk, and nobody can forget it. It
-// never holds back an audit line that the configured level lets pass.
+// A changed level is only in memory and has an end. It needs no majority and no disk, and nobody can forget it. No
+// level, changed or configured, holds back an audit line.
 //
 // Lines are redacted before they are kept (line.go). Debug lines, other lines and warnings each have their own room,
 // so that the level debug does not displace the warning that made the operator turn it on.
@@ -119,10 +119,7 @@ type handler struct {
 // Enabled implements slog.Handler.
 func (h handler) Enabled(_ context.Context, level slog.Level) bool {
 	lowest, _ := h.log.Level()
-	if h.audit {
-		lowest = min(lowest, h.log.configured)
-	}
-	return level >= lowest
+	return h.audit || level >= lowest
 }
 
 // Handle implements slog.Handler.

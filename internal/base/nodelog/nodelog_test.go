@@ -34,6 +34,18 @@ func TestLevelGoesBack(t *testing.T) {
 	})
 }
 
+func TestAuditLinesPassEveryLevel(t *testing.T) {
+	for _, level := range []slog.Level{slog.LevelWarn, slog.LevelError} {
+		var out strings.Builder
+		log := slog.New(New(level).Wrap(slog.NewTextHandler(&out, nil)))
+		log.Info("unwanted")
+		log.With("audit", true).Info("changed")
+		if got := out.String(); strings.Contains(got, "unwanted") || !strings.Contains(got, "changed") {
+			t.Errorf("at the level %v, the log has %q", level, got)
+		}
+	}
+}
+
 func TestLinesAreRedacted(t *testing.T) {
 	l := New(slog.LevelInfo)
 	slog.New(l.Wrap(slog.DiscardHandler)).With("new", "secret").Info(`got "secret"`, "user", "secret",

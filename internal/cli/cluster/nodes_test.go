@@ -21,7 +21,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/health"
 )
@@ -101,7 +101,7 @@ type fakeNode struct {
 
 func (f *fakeNode) Node() int32 { return f.id }
 
-func (*fakeNode) Audit(*acl.Client, string) {}
+func (*fakeNode) Audit() *audit.Log { return nil }
 
 func (f *fakeNode) Transfers() []api.Transfer { return nil }
 

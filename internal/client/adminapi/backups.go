@@ -12,7 +12,7 @@ type ListCheckpoints struct {
 // TakeCheckpoints writes checkpoints now. The answer comes when they are durable. It is a TakenCheckpoints with
 // `nodes=all`.
 type TakeCheckpoints struct {
-	Op[NewCheckpoints] `route:"POST /v1/snapshots" needs:"alter" audit:"true"`
+	Op[NewCheckpoints] `route:"POST /v1/snapshots" needs:"alter"`
 
 	// With `all`, all nodes write checkpoints. Without it, only the answering node does.
 	Nodes string `query:"nodes"`
@@ -31,7 +31,7 @@ type ListRestorePoints struct {
 
 // ForgetTopic removes the past of a topic from the object store.
 type ForgetTopic struct {
-	Op[api.Forgotten] `route:"POST /v1/snapshots/forget" needs:"alter" audit:"true"`
+	Op[api.Forgotten] `route:"POST /v1/snapshots/forget" needs:"alter"`
 
 	// The name or the id of an existing or deleted topic.
 	Topic  string `query:"topic" required:"topic is missing: want the name or the id of a topic"`

@@ -45,7 +45,7 @@ type ListMoves struct {
 
 // Rebalance spreads replicas and leaderships evenly.
 type Rebalance struct {
-	Op[api.Rebalance] `route:"POST /v1/cluster/rebalance" needs:"alter" audit:"true" repeatable:"true"`
+	Op[api.Rebalance] `route:"POST /v1/cluster/rebalance" needs:"alter" repeatable:"true"`
 
 	DryRun bool `query:"dry_run"`
 }
@@ -53,7 +53,7 @@ type Rebalance struct {
 // DrainNode gives the replicas of a node to other nodes. The answer is the plan. `GET /v1/cluster/moves` shows its
 // progress.
 type DrainNode struct {
-	Op[api.Plan] `route:"POST /v1/cluster/nodes/{node}/drain" needs:"alter" audit:"true" repeatable:"true"`
+	Op[api.Plan] `route:"POST /v1/cluster/nodes/{node}/drain" needs:"alter" repeatable:"true"`
 
 	Node   int32 `path:"node" min:"1"`
 	Cancel bool  `query:"cancel"` // End the draining. The node keeps the replicas that it still has.
@@ -63,7 +63,7 @@ type DrainNode struct {
 // SpeedUp tells all nodes not to slow down the recovery of replicas for producers, for a time. It needs no majority.
 // A node forgets it when it restarts.
 type SpeedUp struct {
-	Op[SpeedUpResult] `route:"POST /v1/cluster/speed-up" needs:"alter" audit:"true" repeatable:"true"`
+	Op[SpeedUpResult] `route:"POST /v1/cluster/speed-up" needs:"alter" repeatable:"true"`
 
 	// The time after which the nodes slow down again. With 0, they do so at once.
 	Seconds *int32 `query:"seconds" min:"0" max:"86400" default:"3600"`
@@ -86,7 +86,7 @@ type SpeedUpNode struct {
 // SetMaintenance moves all leaderships away from a node, which keeps its replicas. The answer does not wait for that.
 // A GET request to the same path shows the progress.
 type SetMaintenance struct {
-	Op[api.Leaderships] `route:"POST /v1/cluster/nodes/{node}/maintenance" needs:"alter" audit:"true" repeatable:"true"`
+	Op[api.Leaderships] `route:"POST /v1/cluster/nodes/{node}/maintenance" needs:"alter" repeatable:"true"`
 
 	Node   int32 `path:"node" min:"1"`
 	Cancel bool  `query:"cancel"` // End the maintenance.
@@ -111,14 +111,14 @@ type CheckStop struct {
 
 // RemoveNode removes a drained node from the cluster.
 type RemoveNode struct {
-	Op[api.RemovedNode] `route:"POST /v1/cluster/nodes/{node}/remove" needs:"alter" audit:"true" repeatable:"true"`
+	Op[api.RemovedNode] `route:"POST /v1/cluster/nodes/{node}/remove" needs:"alter" repeatable:"true"`
 
 	Node int32 `path:"node" min:"1"`
 }
 
 // ReleaseTopics lets retention go on after a restore or recovery. The request needs either `topic` or `all`.
 type ReleaseTopics struct {
-	Op[api.Release] `route:"POST /v1/cluster/release" needs:"alter" audit:"true" repeatable:"true"`
+	Op[api.Release] `route:"POST /v1/cluster/release" needs:"alter" repeatable:"true"`
 
 	Topics []string `query:"topic"` // The name of a held topic.
 	All    bool     `query:"all"`   // Release all held topics.

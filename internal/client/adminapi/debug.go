@@ -21,7 +21,7 @@ type GetLogLevel struct {
 
 // SetLogLevel changes the level of a node's log for a time. It needs no majority. A restart ends the change.
 type SetLogLevel struct {
-	Op[LogLevel] `route:"POST /v1/debug/log-level" needs:"alter" audit:"true" repeatable:"true"`
+	Op[LogLevel] `route:"POST /v1/debug/log-level" needs:"alter" majority:"optional" repeatable:"true"`
 
 	// `debug`, `info`, `warn` or `error`. `reset` goes back to the setting `log.level` at once.
 	Level string `query:"level" required:"level is missing: want debug, info, warn, error or reset"`

@@ -5,10 +5,13 @@
 //
 //	route       GET or POST, and the path as http.ServeMux has it
 //	needs       the [Permission]
-//	audit       the node writes the request to the audit log if it has changed something
+//	audit       "none" for a POST that is no change, or that passes it on to a part with audit lines of its own.
+//	            "summed" for a change that clients repeat all the time, and that gets one line a minute
+//	majority    "optional" for a change that must work on an isolated node, with the ACLs that this node has
 //	repeatable  the change does no harm if it is carried out twice, so a client may send it to another node
 //
-// An operation that changes the metadata with a Kafka request needs no tag audit, because that request has a line.
+// Without the tags audit and majority, the node authorizes a POST request with current users and ACLs, and writes it to
+// the audit log with its outcome.
 //
 // The other fields are parameters, or embedded structs of parameters. They have these tags:
 //

@@ -100,7 +100,7 @@ type RetryDeadLetters struct {
 // the start offsets.
 // Permission: Read on the group and on the topic.
 type ResetOffsets struct {
-	Op[*operate.ResetResult] `route:"POST /v1/groups/reset" needs:"acls" audit:"true"`
+	Op[*operate.ResetResult] `route:"POST /v1/groups/reset" needs:"acls"`
 
 	OffsetReset
 	Topic string `query:"topic" required:""`
@@ -121,7 +121,7 @@ type OffsetReset struct {
 // share group, this sets the start offsets.
 // Permission: Read on the group and on its topics.
 type ResetAllOffsets struct {
-	Op[*operate.ResetResult] `route:"POST /v1/groups/reset-all" needs:"acls" audit:"true"`
+	Op[*operate.ResetResult] `route:"POST /v1/groups/reset-all" needs:"acls"`
 
 	OffsetReset
 }
@@ -130,7 +130,7 @@ type ResetAllOffsets struct {
 // members. A dry run also succeeds with members, and lists them.
 // Permission: Read on the group and on the topic, and Write on the topic of the copy.
 type SkipRecord struct {
-	Op[*operate.Skipped] `route:"POST /v1/groups/skip" needs:"acls" audit:"true"`
+	Op[*operate.Skipped] `route:"POST /v1/groups/skip" needs:"acls"`
 
 	Group *string `query:"group" required:""`
 	Topic string  `query:"topic" required:""`

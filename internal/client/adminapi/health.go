@@ -53,7 +53,7 @@ type GetHistory struct {
 // it each second to another node, which passes it on. It expires after 10 seconds, and moves leaderships only if a
 // second witness agrees.
 type Complain struct {
-	Op[api.ComplaintReceipt] `route:"POST /v1/cluster/nodes/{node}/complaints" needs:"alter" repeatable:"true"`
+	Op[api.ComplaintReceipt] `route:"POST /v1/cluster/nodes/{node}/complaints" needs:"alter" audit:"summed" repeatable:"true"`
 
 	Node int32 `path:"node" min:"1"`
 	// A random name of the probe's process, with at most 64 bytes.

@@ -18,7 +18,7 @@ type GetMirror struct {
 
 // CreateMirror creates a mirror. The mirror exists only if the answer has `done`. Otherwise `errors` has the reasons.
 type CreateMirror struct {
-	Op[api.MirrorPlan] `route:"POST /v1/mirrors/{mirror}" needs:"administrator" audit:"true"`
+	Op[api.MirrorPlan] `route:"POST /v1/mirrors/{mirror}" needs:"administrator"`
 
 	Mirror string `path:"mirror"`
 	// The address of a broker of the source, as `host:port`.
@@ -52,7 +52,7 @@ type MirrorSettings struct {
 // CheckMirror checks whether topics are ready for the steps of a takeover. It changes nothing. It asks the source as
 // the mirror's user, so only superusers may send it.
 type CheckMirror struct {
-	Op[api.MirrorCheck] `route:"POST /v1/mirrors/{mirror}/check" needs:"administrator"`
+	Op[api.MirrorCheck] `route:"POST /v1/mirrors/{mirror}/check" needs:"administrator" audit:"none"`
 
 	Mirror string `path:"mirror"`
 	// The name of a mirrored topic. Without one, all topics are checked.
@@ -67,7 +67,7 @@ type CheckMirror struct {
 // AlterMirror changes the settings of a mirror. A setting that the request does not name stays as it is. An empty value
 // empties a list. This route has no dry run.
 type AlterMirror struct {
-	Op[api.MirrorPlan] `route:"POST /v1/mirrors/{mirror}/alter" needs:"administrator" audit:"true"`
+	Op[api.MirrorPlan] `route:"POST /v1/mirrors/{mirror}/alter" needs:"administrator"`
 
 	Mirror string   `path:"mirror"`
 	From   []string `query:"from"` // The address of a broker of the source, as `host:port`.
@@ -76,7 +76,7 @@ type AlterMirror struct {
 
 // PauseMirror stops copying topics for a while. The request needs either `topic` or `all`.
 type PauseMirror struct {
-	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/pause" needs:"administrator" audit:"true"`
+	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/pause" needs:"administrator"`
 
 	MirrorTopics
 	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
@@ -93,7 +93,7 @@ type MirrorTopics struct {
 // ResumeMirror goes on with paused or stopped topics, or cancels a promotion or a revert. The request needs either
 // `topic` or `all`.
 type ResumeMirror struct {
-	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/resume" needs:"administrator" audit:"true"`
+	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/resume" needs:"administrator"`
 
 	MirrorTopics
 	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
@@ -103,7 +103,7 @@ type ResumeMirror struct {
 // PromoteMirror takes topics over from the source without a loss. The request needs either `topic` or `all`. It begins
 // the cutover, and the state of the mirror shows the progress. The source gets no new records afterwards.
 type PromoteMirror struct {
-	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/promote" needs:"administrator" audit:"true"`
+	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/promote" needs:"administrator"`
 
 	MirrorTopics
 	Promotion
@@ -124,7 +124,7 @@ type Promotion struct {
 // PromoteKeepingSource takes topics over, and copies their new records back to the source. It is a promotion with a
 // rollback copy. For a promoted topic, it begins the rollback copy or sets its end.
 type PromoteKeepingSource struct {
-	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/promote/keep-source" needs:"administrator" audit:"true"`
+	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/promote/keep-source" needs:"administrator"`
 
 	MirrorTopics
 	Promotion
@@ -137,7 +137,7 @@ type PromoteKeepingSource struct {
 // RevertMirror gives promoted topics back to the source without a loss. The request needs either `topic` or `all`. It
 // begins the revert, and the state of the mirror shows the progress.
 type RevertMirror struct {
-	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/revert" needs:"administrator" audit:"true"`
+	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/revert" needs:"administrator"`
 
 	MirrorTopics
 	// Give up, and take writes here again, if the source does not have everything in this time.
@@ -149,7 +149,7 @@ type RevertMirror struct {
 // FailOverMirror takes topics over from a source that is lost. The request needs either `topic` or `all`. The topics
 // keep only the records that they have now.
 type FailOverMirror struct {
-	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/failover" needs:"administrator" audit:"true"`
+	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/failover" needs:"administrator"`
 
 	MirrorTopics
 	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
@@ -159,7 +159,7 @@ type FailOverMirror struct {
 // RecopyMirror deletes mirrored topics, and copies them again. The request needs either `topic` or `all`. `all` chooses
 // the stopped topics.
 type RecopyMirror struct {
-	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/recopy" needs:"administrator" audit:"true"`
+	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/recopy" needs:"administrator"`
 
 	MirrorTopics
 	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.
@@ -168,7 +168,7 @@ type RecopyMirror struct {
 
 // VerifyMirror compares the partitions that this node leads with the source.
 type VerifyMirror struct {
-	Op[api.Verification] `route:"POST /v1/mirrors/{mirror}/verify" needs:"administrator"`
+	Op[api.Verification] `route:"POST /v1/mirrors/{mirror}/verify" needs:"administrator" audit:"none"`
 
 	Mirror string `path:"mirror"`
 	Topic  string `query:"topic" required:""`
@@ -176,7 +176,7 @@ type VerifyMirror struct {
 
 // DeleteMirror deletes a mirror. Its topics stay.
 type DeleteMirror struct {
-	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/delete" needs:"administrator" audit:"true"`
+	Op[api.MirrorChanged] `route:"POST /v1/mirrors/{mirror}/delete" needs:"administrator"`
 
 	Mirror string `path:"mirror"`
 	// Check the request, but change nothing. A node of release 0.6.0 ignores this, and acts.

@@ -63,10 +63,14 @@ type Operation struct {
 	Name, Method, Path string
 	// DryRunPath is a second path that always makes a dry run, or "". The client uses it, because a node of release
 	// 0.6.0 refuses this path, while it would ignore the parameter and carry the action out.
-	DryRunPath        string
-	Needs             Permission
-	Audit, Repeatable bool
-	Params            []Param
+	DryRunPath string
+	Needs      Permission
+	// Changes holds for each POST operation, unless its tag says otherwise.
+	Changes bool
+	// Frequent and MajorityOptional follow from the tags audit and majority.
+	Frequent, MajorityOptional bool
+	Repeatable                 bool
+	Params                     []Param
 
 	dryRun, body []int // the indexes of these fields, or nil
 }
@@ -81,8 +85,10 @@ func OperationOf(req AnyRequest) *Operation {
 		return known.(*Operation)
 	}
 	tag := typ.Field(0).Tag
-	op := &Operation{Name: typ.Name(), Needs: Permission(tag.Get("needs")), Audit: tag.Get("audit") == "true"}
+	op := &Operation{Name: typ.Name(), Needs: Permission(tag.Get("needs"))}
 	op.Method, op.Path, _ = strings.Cut(tag.Get("route"), " ")
+	op.Changes = op.Method == http.MethodPost && tag.Get("audit") != "none"
+	op.Frequent, op.MajorityOptional = tag.Get("audit") == "summed", tag.Get("majority") == "optional"
 	op.Repeatable = op.Method == http.MethodGet || tag.Get("repeatable") == "true"
 	if !slices.Contains(permissions, op.Needs) {
 		panic(fmt.Sprintf("adminapi: %s needs the unknown permission %q", op.Name, op.Needs))

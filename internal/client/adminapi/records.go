@@ -131,5 +131,5 @@ type ReadRegistry struct {
 // here. An example is `/v1/registry/subjects/orders-value/versions`.
 // Permission: The same as at the address of the registry.
 type WriteRegistry struct {
-	Op[Raw] `route:"POST /v1/registry/" needs:"acls"`
+	Op[Raw] `route:"POST /v1/registry/" needs:"acls" audit:"none"`
 }

@@ -25,12 +25,12 @@ type GetPermissions struct {
 // the admin address has no logins.
 // Permission: any password or token. The request needs TLS.
 type LogIn struct {
-	Op[Login] `route:"POST /v1/login" needs:"none"`
+	Op[Login] `route:"POST /v1/login" needs:"none" audit:"none"`
 }
 
 // LogOut ends the session.
 type LogOut struct {
-	Op[Login] `route:"POST /v1/logout" needs:"none"`
+	Op[Login] `route:"POST /v1/logout" needs:"none" audit:"none"`
 }
 
 // GetSecurity finds out how this node is protected.
@@ -61,7 +61,7 @@ type CreateUser struct {
 
 // DisconnectUser closes the connections of a user on all nodes.
 type DisconnectUser struct {
-	Op[api.Disconnected] `route:"POST /v1/users/{user}/disconnect" needs:"alter" audit:"true" repeatable:"true"`
+	Op[api.Disconnected] `route:"POST /v1/users/{user}/disconnect" needs:"alter" repeatable:"true"`
 
 	User string `path:"user"`
 }

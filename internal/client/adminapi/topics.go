@@ -72,7 +72,7 @@ type AddPartitions struct {
 // SetReplication changes the number of replicas of a topic. The answer is the plan. `GET /v1/cluster/moves` shows its
 // progress.
 type SetReplication struct {
-	Op[api.Plan] `route:"POST /v1/topics/{topic}/replication" needs:"alter" audit:"true" repeatable:"true"`
+	Op[api.Plan] `route:"POST /v1/topics/{topic}/replication" needs:"alter" repeatable:"true"`
 
 	Topic string `path:"topic"`
 	// The number of replicas of each partition.
@@ -82,7 +82,7 @@ type SetReplication struct {
 
 // CompactTopic compacts the partitions of a topic that this node leads.
 type CompactTopic struct {
-	Op[api.Compactions] `route:"POST /v1/topics/{topic}/compact" needs:"alter" audit:"true"`
+	Op[api.Compactions] `route:"POST /v1/topics/{topic}/compact" needs:"alter"`
 
 	Topic     string `path:"topic"`
 	Partition *int32 `query:"partition" default:"-1"` // Compact only this partition.

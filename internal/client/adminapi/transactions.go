@@ -18,7 +18,7 @@ type ListTransactions struct {
 // AbortTransaction aborts an open transaction. The status is 404 if no transaction is open.
 // Permission: Write on the transactional id.
 type AbortTransaction struct {
-	Op[*operate.Aborted] `route:"POST /v1/transactions/abort" needs:"acls" audit:"true"`
+	Op[*operate.Aborted] `route:"POST /v1/transactions/abort" needs:"acls"`
 
 	// The transactional id of the producer.
 	TransactionalID string `query:"transactional_id" required:"transactional_id is needed"`

@@ -9,14 +9,14 @@ type GetUpgrade struct {
 
 // HoldUpgrade keeps the cluster at the formats of the oldest release that a node runs. All nodes must answer.
 type HoldUpgrade struct {
-	Op[api.Upgrade] `route:"POST /v1/cluster/upgrade/hold" needs:"alter" audit:"true" repeatable:"true"`
+	Op[api.Upgrade] `route:"POST /v1/cluster/upgrade/hold" needs:"alter" repeatable:"true"`
 
 	DryRun bool `query:"dry_run"`
 }
 
 // FinalizeUpgrade ends the hold, so that the nodes may write new formats. All nodes must answer, and be upgraded.
 type FinalizeUpgrade struct {
-	Op[api.Upgrade] `route:"POST /v1/cluster/upgrade/finalize" needs:"alter" audit:"true" repeatable:"true"`
+	Op[api.Upgrade] `route:"POST /v1/cluster/upgrade/finalize" needs:"alter" repeatable:"true"`
 
 	DryRun bool `query:"dry_run"`
 }

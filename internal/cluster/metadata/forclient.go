@@ -10,7 +10,7 @@ import (
 
 // ForClient is a command that a client has asked for. Apply decides again whether the client may do that: the Image of
 // the node that checked first may have been old. If the client may not do all of it, nothing is done. Result: that of
-// the command. Make it with Image.ForClient.
+// the command. Make it with NewForClient.
 type ForClient struct {
 	Principal string          `json:"principal"`
 	Host      netip.Addr      `json:"host"`
@@ -38,11 +38,11 @@ func (c *ForClient) decodeInner() error {
 	return nil
 }
 
-// ForClient returns the command to submit when a client has asked for cmd. It is cmd itself if clients need no
-// permissions for it now, or if a node decides about the command, such as the creation of coordinators.
-func (i *Image) ForClient(principal string, host netip.Addr, cmd Command) (Command, error) {
-	rights := commands[cmd.Kind()].rights
-	if rights.needs == nil || i.Security().Mode != ACLOn && !rights.given {
+// NewForClient returns the command to submit when a client has asked for cmd. It is cmd itself if a node decides about
+// the command, such as the creation of coordinators. It reads no Image, because a stale one must not decide whether
+// apply checks the permissions.
+func NewForClient(principal string, host netip.Addr, cmd Command) (Command, error) {
+	if commands[cmd.Kind()].rights.needs == nil {
 		return cmd, nil
 	}
 	b, err := Encode(cmd)

@@ -33,7 +33,7 @@ func TestApplyDecidesAgain(t *testing.T) {
 	right := allow("a", "orders")
 	right.Operation = acl.Delete
 	m.must(&AlterACLs{Create: []acl.ACL{right}})
-	cmd, err := m.img().ForClient("User:a", clientHost,
+	cmd, err := NewForClient("User:a", clientHost,
 		&DeleteTopics{Topics: []TopicRef{{ID: m.img().Topic("orders").ID}}})
 	if err != nil || cmd.Kind() != "delete_topics" || Entries(cmd) != SecurityEntries {
 		t.Fatalf("%T, %v", cmd, err)
@@ -52,6 +52,22 @@ func TestApplyDecidesAgain(t *testing.T) {
 	m.must(&AlterACLs{Create: []acl.ACL{right}})
 	if res := m.must(cmd).(*DeleteTopicsResult); res.Topics[0].Err != nil || m.img().Topic("orders") != nil {
 		t.Errorf("with the right again: %+v", res)
+	}
+}
+
+// A command that was made before the cluster had any user is still checked when it is applied.
+func TestApplyDecidesAfterTheModeIsTurnedOn(t *testing.T) {
+	m := cluster(t, 1)
+	m.topic("orders", 1, 1)
+	cmd, err := NewForClient("User:ANONYMOUS", clientHost, &DeleteTopics{Topics: []TopicRef{{Name: "orders"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	m.superuser("admin")
+	m.must(&SetACLMode{Mode: ACLOn})
+	if r := m.do(cmd); !errors.Is(r.Err, ErrTopicForbidden) || m.img().Topic("orders") == nil {
+		t.Errorf("the deletion: %v", r.Err)
 	}
 }
 
@@ -153,7 +169,7 @@ func TestOnlySuperusersGiveRights(t *testing.T) {
 			for name, want := range map[string]*Error{
 				"a": ErrSecurityDisabled, "ANONYMOUS": ErrSecurityDisabled, "admin": nil,
 			} {
-				cmd, err := m.img().ForClient(acl.User(name), clientHost, c)
+				cmd, err := NewForClient(acl.User(name), clientHost, c)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -162,9 +178,8 @@ func TestOnlySuperusersGiveRights(t *testing.T) {
 				}
 			}
 		}
-		free := &DrainBroker{Node: 1}
-		if cmd, err := m.img().ForClient("User:b", clientHost, free); err != nil || cmd != free {
-			t.Errorf("mode %q: %T, %v", mode, cmd, err)
+		if r := m.img().DryRun(forClient(t, "b", &DrainBroker{Node: 1})); errors.Is(r.Err, ErrClusterForbidden) {
+			t.Errorf("mode %q: %v", mode, r.Err)
 		}
 	}
 	m.must(&SetACLMode{Mode: ACLOn})
@@ -190,7 +205,7 @@ func TestForClientIsDecodedAsAWhole(t *testing.T) {
 	for _, cmd := range []Command{
 		&AllocateProducerIDs{Node: 1}, registration(1, 1, 0), &CreateCoordinators{ReplicationFactor: 1},
 	} {
-		if got, err := m.img().ForClient("User:a", clientHost, cmd); err != nil || got != cmd {
+		if got, err := NewForClient("User:a", clientHost, cmd); err != nil || got != cmd {
 			t.Errorf("%s is %T, %v", cmd.Kind(), got, err)
 		}
 		if r := m.do(forClient(t, "a", cmd)); !errors.Is(r.Err, ErrBadCommand) {

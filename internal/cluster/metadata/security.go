@@ -74,6 +74,18 @@ func (s *Security) Superuser(principal string) bool {
 	return ok && u != nil && u.Superuser
 }
 
+// InUse reports whether the cluster has users or checks ACLs, so that a client can lose its access.
+func (s *Security) InUse() bool { return s.Mode != ACLOff || len(s.Users) > 0 }
+
+// CheckCredentials returns acl.ErrCredentialsRevoked if an authenticated client could not authenticate again. A new
+// password does not count, because it leaves connections open.
+func (s *Security) CheckCredentials(c *acl.Client) error {
+	if c.Password && s.Users[c.User] == nil || s.Revoked[c.Certificate] {
+		return acl.ErrCredentialsRevoked
+	}
+	return nil
+}
+
 // User is a name for logins, and its permissions as a superuser.
 type User struct {
 	Name string `json:"name"`

@@ -102,6 +102,14 @@ type UserChange struct {
 	Set       map[string]Verifier `json:"set,omitempty"`
 	// Remove are the mechanisms whose verifiers are removed. A user without verifiers and permissions is deleted.
 	Remove []string `json:"remove,omitempty"`
+	// Imported: the verifiers come from another cluster. It is for the proposer's audit log, and is not in the entry.
+	Imported bool `json:"-"`
+}
+
+// Deletes reports whether the change removes a user, which is nil if it does not exist.
+func (c *UserChange) Deletes(u *User) bool {
+	next, err := c.result(u)
+	return err == nil && next == nil
 }
 
 // AlterUsersResult has the error of each refused UserChange, by its position.

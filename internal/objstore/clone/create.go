@@ -136,7 +136,7 @@ func (c *creator) create(ctx context.Context, term ident.Term, req createRequest
 
 // createCommand returns the command that creates the topic with the permissions of the client.
 func (o *Options) createCommand(img *metadata.Image, req createRequest) (metadata.Command, error) {
-	return img.ForClient(req.Principal, req.Host,
+	return metadata.NewForClient(req.Principal, req.Host,
 		&metadata.CreateTopics{Topics: []metadata.NewTopic{req.Topic}, Avoid: o.Avoided(img)})
 }
 

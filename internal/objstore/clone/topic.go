@@ -18,6 +18,7 @@ import (
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/stores"
+	"chronik/internal/security/audit"
 )
 
 // This file makes the new topic of a plan.
@@ -148,10 +149,9 @@ func (p *plan) create(ctx context.Context) (*metadata.Topic, error) {
 	if err == nil && answer.Refused != "" {
 		return nil, api.Errorf(api.ErrRefused, "%s", answer.Refused)
 	}
+	p.auditCreation(err)
 	var img *metadata.Image
 	if err == nil {
-		p.opt.Audit.Changed(p.client, fmt.Sprintf("create topic %s from topic %s (%s) of cluster %s at %s",
-			wanted.Name, p.out.Source, p.out.SourceID, p.out.Cluster, layout.RestorePointText(p.at)))
 		img, err = p.opt.Metadata.WaitFor(ctx, answer.Index)
 	}
 	if err != nil {
@@ -204,4 +204,18 @@ func byKind(groups []group.ClonedGroup) (consumers, shares []group.ClonedGroup) 
 		}
 	}
 	return consumers, shares
+}
+
+// auditCreation records the source of the new topic, which the audit line of the route lacks. After an error, the
+// leader of the metadata may still have created it.
+func (p *plan) auditCreation(err error) {
+	change := audit.Change{
+		Operation: "CreateTopics", Resource: audit.Topic, Name: p.wanted.Name,
+		Text: fmt.Sprintf("create topic %s from topic %s (%s) of cluster %s at %s",
+			p.wanted.Name, p.out.Source, p.out.SourceID, p.out.Cluster, layout.RestorePointText(p.at)),
+	}
+	if err != nil {
+		change.Outcome, change.Reason = audit.Unknown, err.Error()
+	}
+	p.opt.Audit.Changed(p.client, change)
 }

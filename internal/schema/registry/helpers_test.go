@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema/formats"
 	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
 	"chronik/internal/storage/segment"
@@ -172,6 +173,8 @@ type testCluster struct {
 	rights []string // "anna Write orders"
 	audit  []string
 	unfit  error
+	// confirm is Confirm, unless it is nil.
+	confirm func() error
 }
 
 func (c *testCluster) Sees(client *acl.Client, op acl.Operation, _ acl.Resource, name string) bool {
@@ -183,15 +186,25 @@ func (c *testCluster) Sees(client *acl.Client, op acl.Operation, _ acl.Resource,
 func (c *testCluster) May(client *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	allowed := c.Sees(client, op, typ, name)
 	if !allowed {
-		c.Changed(client, fmt.Sprint("refused ", op, " ", name))
+		c.Changed(client, audit.Change{Text: fmt.Sprint("refused ", op, " ", name)})
 	}
 	return allowed
 }
 
-func (c *testCluster) Changed(client *acl.Client, text string) {
+func (c *testCluster) Changed(client *acl.Client, change audit.Change) {
 	c.Lock()
 	defer c.Unlock()
-	c.audit = append(c.audit, client.User+": "+text)
+	if change.Outcome == audit.Unknown {
+		change.Text += " (unknown)"
+	}
+	c.audit = append(c.audit, client.User+": "+change.Text)
+}
+
+func (c *testCluster) Confirm(context.Context, *acl.Client) error {
+	if c.confirm == nil {
+		return nil
+	}
+	return c.confirm()
 }
 
 func (c *testCluster) Prepare(context.Context) error { return c.unfit }

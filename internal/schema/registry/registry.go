@@ -11,6 +11,7 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/schema"
 	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
 	"chronik/internal/storage/partition"
 )
 
@@ -45,8 +46,10 @@ type Cluster interface {
 	// May reports whether a client may do something, and records a refusal. Sees does not record it.
 	May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
 	Sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
+	// Confirm returns nil when the node's users and ACLs are current, and the client's credentials are still valid.
+	Confirm(ctx context.Context, c *acl.Client) error
 	// Changed writes to the audit log.
-	Changed(c *acl.Client, text string)
+	Changed(c *acl.Client, change audit.Change)
 	// Prepare makes the topic fit for the takeover, or returns the reason why it cannot be taken over.
 	Prepare(ctx context.Context) error
 	// Findings describes settings of the topic that endanger the schemas.

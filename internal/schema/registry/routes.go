@@ -25,6 +25,9 @@ type Request struct {
 	User string     `json:"user,omitempty"`
 	Addr netip.Addr `json:"addr"`
 	TLS  bool       `json:"tls,omitempty"`
+	// Password and Certificate are those of acl.Client. Nodes of older releases do not send them.
+	Password    bool   `json:"password,omitempty"`
+	Certificate string `json:"certificate,omitempty"`
 	// Local is set if the node itself asks, to decode records for a client that may read them. It has all permissions.
 	Local bool `json:"local,omitempty"`
 	// Tolerant is set if the client accepts fields that it does not know.
@@ -119,11 +122,16 @@ func Route(req *Request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	pattern := strings.NewReplacer("{a}", "{s}", "{s?}", "{s}").Replace(t.pattern)
+	pattern := t.routeName()
 	if t.dry {
 		pattern = strings.Replace(pattern, " ", " "+dryRunPath, 1)
 	}
 	return pattern, nil
+}
+
+// routeName returns the pattern as metrics and the audit log have it.
+func (r *route) routeName() string {
+	return strings.NewReplacer("{a}", "{s}", "{s?}", "{s}").Replace(r.pattern)
 }
 
 func parsePath(method, path string) (target, error) {
@@ -189,6 +197,8 @@ type call struct {
 	body   []byte
 	// tolerant is Request.Tolerant.
 	tolerant bool
+	// granted has the permissions that the request has needed so far.
+	granted []permission
 }
 
 // Serve answers a request.
@@ -203,7 +213,10 @@ func (r *Registry) Serve(ctx context.Context, req *Request) Answer {
 func (r *Registry) serve(ctx context.Context, req *Request) (_ any, err error) {
 	c := &call{
 		term: r.leadership(), ctx: ctx, body: req.Body, tolerant: req.Tolerant,
-		client: &acl.Client{Listener: "registry", User: req.User, Addr: req.Addr, TLS: req.TLS, Local: req.Local},
+		client: &acl.Client{
+			Listener: acl.RegistryListener, User: req.User, Password: req.Password, Certificate: req.Certificate,
+			Addr: req.Addr, TLS: req.TLS, Local: req.Local,
+		},
 	}
 	if c.target, err = parsePath(req.Method, req.Path); err != nil {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/security/audit"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
 )
@@ -43,6 +44,11 @@ var errNotTakenOver = NotPermitted.Errorf("another registry writes the topic %s,
 
 // locked runs a step with the lock, after the view has caught up. The step outlives its request (rule G1).
 func (c *call) locked(step func() error) error {
+	if !c.dry {
+		if err := c.reauthorize(); err != nil {
+			return err
+		}
+	}
 	if err := c.writing.take(c.ctx); err != nil {
 		return err
 	}
@@ -66,11 +72,23 @@ func (c *call) locked(step func() error) error {
 	}
 }
 
+// appendAudited is append for the change of a client, which gets an audit line (rule A31).
 func (c *call) appendAudited(describe string, changes []change) error {
 	err := c.append(changes...)
-	if err == nil {
-		c.opt.Cluster.Changed(c.client, describe)
+
+	line := audit.Change{Operation: c.routeName(), Resource: audit.Subject, Name: c.subject, Text: describe}
+	if isContext(c.subject) {
+		line.Resource = audit.Cluster
 	}
+	switch {
+	case err == nil:
+	case errors.Is(err, partition.ErrLeadershipLost), errors.Is(err, partition.ErrTimeout),
+		errors.Is(err, partition.ErrNotEnoughReplicasAfterAppend), errors.Is(err, partition.ErrStorage):
+		line.Outcome, line.Reason = audit.Unknown, err.Error()
+	default:
+		line.Outcome, line.Reason = audit.Failed, err.Error()
+	}
+	c.opt.Cluster.Changed(c.client, line)
 	return err
 }
 

@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"errors"
 	"net/netip"
 	"time"
 )
@@ -13,6 +14,8 @@ type Client struct {
 	Addr     netip.Addr // the zero value without a socket, and for Local
 	// User is the name with which the client has logged in; empty without a login.
 	User string
+	// Password: the user was authenticated by its password in the metadata, and not by a certificate or a token.
+	Password bool
 	// TLS: the connection is encrypted.
 	TLS bool
 	// Certificate is the serial number of the client's certificate, in lower-case hexadecimal; empty without one.
@@ -21,10 +24,22 @@ type Client struct {
 	Local bool
 	// Until is when the login ends. The zero value means that it does not.
 	Until time.Time
+	// Unconfirmed is set for one request, a change, if the node could not confirm that its users and ACLs are current.
+	// Such a request is authorized for nothing.
+	Unconfirmed bool
 }
+
+// ErrCredentialsRevoked means that a client's user was deleted, or its certificate revoked, after it authenticated.
+var ErrCredentialsRevoked = errors.New("the user was deleted, or its certificate was revoked")
 
 // MainListener is the name of the listener that kafka.listen describes.
 const MainListener = "main"
+
+// The HTTP ports have these names where others have the name of a listener.
+const (
+	AdminListener    = "admin"
+	RegistryListener = "registry"
+)
 
 // Principal returns the identity that ACLs check: "User:billing", or "User:ANONYMOUS" without a login.
 func (c *Client) Principal() string {

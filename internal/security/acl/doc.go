@@ -63,4 +63,7 @@
 //   - A26: On a TLS connection, no write deadline expires.
 //   - A27: One function returns the address of a node for a client, by the client's listener.
 //   - A28: The log has the cause of a failed TLS handshake, with listener, address and names.
+//   - A29: A change is authorized only after a linearizable read of the metadata, which began after its arrival.
+//   - A30: In a cluster with users or ACLs, a node serves records and groups only while it holds a lease on them.
+//   - A31: Each authorized change has an audit line with its outcome, which may be unknown. No log level hides it.
 package acl

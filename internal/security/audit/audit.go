@@ -1,9 +1,9 @@
 // Package audit records refusals, failed logins, and changes by clients. Each record is a line in the node's log with
 // audit=true. Equal refusals give one line a minute, with a count. The last refusals are also kept for 'chronik acl
-// denied'.
+// denied'. A change that has or may have taken effect always has a line of its own, unless it is Frequent.
 //
 // Texts of clients are values of attributes, which the handlers of slog quote. Long ones are cut off. The memory is
-// bounded, and so is the number of lines a minute: a client may ask for as many names as it likes.
+// bounded, and so is the number of the other lines a minute: a client may ask for as many names as it likes.
 package audit
 
 import (
@@ -50,13 +50,15 @@ func (l *Log) Refused(c *acl.Client, q acl.Question, d acl.Decision, enforced bo
 	}, d.By)
 }
 
-// Changed records that a client has changed users, ACLs, quotas, topics or settings. The text names the change.
-func (l *Log) Changed(c *acl.Client, text string) {
+// RefusedNonSuperuser records that a client has asked for something that only superusers may do. No ACL allows that.
+func (l *Log) RefusedNonSuperuser(c *acl.Client, request string) {
 	if l == nil {
 		return
 	}
-	l.log.Info("changed", "principal", c.Principal(), "addr", addrText(c.Addr), "listener", c.Listener, "change",
-		cut(text))
+	l.record(event{
+		kind: refused, principal: c.Principal(), addr: c.Addr, listener: c.Listener,
+		operation: acl.All, resource: acl.Cluster, name: cut(request), enforced: true, needsSuperuser: true,
+	}, nil)
 }
 
 // LoginFailed records a failed login. user may be empty if the client has not named one.
@@ -128,7 +130,7 @@ func (l *Log) writeCounts() bool {
 		}
 	}
 	if l.dropped > 0 {
-		l.log.Warn("further refusals and failed logins are not in the log", "count", l.dropped)
+		l.log.Warn("further refusals, failed logins and failed changes are not in the log", "count", l.dropped)
 	}
 	l.lines, l.dropped = 0, 0
 	return again
@@ -137,6 +139,10 @@ func (l *Log) writeCounts() bool {
 // write writes the line of an event.
 func (l *Log) write(r *entry, count int) {
 	e := &r.event
+	if e.kind == summedChange {
+		l.writeChange(e.principal, e.addr, e.listener, &e.change, "count", count)
+		return
+	}
 	if e.kind == loginFailed {
 		l.log.Warn("login failed", "user", e.principal, "mechanism", e.name, "addr", addrText(e.addr), "listener",
 			e.listener, "reason", e.reason, "count", count)
@@ -144,5 +150,5 @@ func (l *Log) write(r *entry, count int) {
 	}
 	l.log.Warn("refused", "principal", e.principal, "addr", addrText(e.addr), "listener", e.listener, "operation",
 		e.operation.String(),
-		"resource", e.resource.String(), "name", e.name, "enforced", e.enforced, "by", byText(r.by), "count", count)
+		"resource", e.resource.String(), "name", e.name, "enforced", e.enforced, "by", r.byText(), "count", count)
 }

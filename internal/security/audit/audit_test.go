@@ -158,3 +158,55 @@ func TestDenied(t *testing.T) {
 		t.Errorf("after the ACL for producers was added: %+v", got)
 	}
 }
+
+// A flood of failed changes is bounded, and holds back no change that has or may have taken effect.
+func TestOutcomesOfChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		l := New(slog.New(slog.NewTextHandler(&out, nil)))
+		defer l.Close()
+		for i := range 2 * maxLines {
+			l.Changed(client, Change{Name: fmt.Sprint(i), Outcome: Failed})
+		}
+		if n := strings.Count(out.String(), "outcome=failed"); n != maxLines {
+			t.Errorf("%d lines of failed changes, want %d", n, maxLines)
+		}
+
+		out.Reset()
+		long := strings.Repeat("x", 10*maxText)
+		change := Change{Operation: "DeleteTopics", Resource: Topic, Name: "orders", Text: long}
+		l.Changed(client, change)
+		change.Outcome, change.Reason = Unknown, "late"
+		l.Changed(client, change)
+		const subject = "audit=true principal=User:a addr=10.0.0.9 listener=main operation=DeleteTopics " +
+			"resource=Topic name=orders "
+		for _, want := range []string{
+			"level=INFO msg=changed " + subject + "outcome=done change=" + long + "\n",
+			`level=WARN msg="change may have taken effect" ` + subject + "outcome=unknown change=" + long +
+				" reason=late\n",
+		} {
+			if !strings.Contains(out.String(), want) {
+				t.Errorf("the log lacks %.200q:\n%.600s", want, out.String())
+			}
+		}
+	})
+}
+
+// No ACL settles the refusal of something that only superusers may do.
+func TestRefusedNonSuperuser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := New(slog.New(slog.DiscardHandler))
+		defer l.Close()
+		l.RefusedNonSuperuser(client, "GET /debug/pprof/heap")
+		all := acl.New([]acl.ACL{{
+			Resource: acl.Cluster, Name: acl.Wildcard, Pattern: acl.Literal, Principal: "User:a", Host: acl.Wildcard,
+			Operation: acl.All, Permission: acl.Allow,
+		}}, nil)
+		if got := l.Denied(all); len(got) != 1 || got[0].By != "not a superuser" {
+			t.Errorf("with all ACLs: %+v", got)
+		}
+		if got := l.Denied(acl.New(nil, []string{"User:a"})); len(got) != 0 {
+			t.Errorf("as a superuser: %+v", got)
+		}
+	})
+}

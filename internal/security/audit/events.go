@@ -17,6 +17,7 @@ type kind int8
 const (
 	refused kind = iota
 	loginFailed
+	summedChange
 )
 
 // event identifies equal events.
@@ -30,6 +31,9 @@ type event struct {
 	name      string // the mechanism of a failed login
 	reason    string
 	enforced  bool
+	// needsSuperuser: no ACL would allow the refused request, which name describes.
+	needsSuperuser bool
+	change         Change // of a summedChange
 }
 
 // entry is an event with its repetitions.
@@ -90,7 +94,9 @@ func (s *events) all() iter.Seq[*entry] {
 
 // clone copies the texts, because those of a request are only valid until its end.
 func (e event) clone() event {
-	for _, text := range []*string{&e.principal, &e.listener, &e.name, &e.reason} {
+	for _, text := range []*string{
+		&e.principal, &e.listener, &e.name, &e.reason, &e.change.Name, &e.change.Text, &e.change.Reason,
+	} {
 		*text = strings.Clone(*text)
 	}
 	return e
@@ -99,11 +105,13 @@ func (e event) clone() event {
 // maxText is the length to which texts of clients are cut. Names of topics have at most 249 bytes.
 const maxText = 256
 
-func cut(text string) string {
-	if len(text) <= maxText {
+func cut(text string) string { return cutAt(text, maxText) }
+
+func cutAt(text string, limit int) string {
+	if len(text) <= limit {
 		return text
 	}
-	return strings.ToValidUTF8(text[:maxText], "") + "…"
+	return strings.ToValidUTF8(text[:limit], "") + "…"
 }
 
 func addrText(a netip.Addr) string {
@@ -113,11 +121,15 @@ func addrText(a netip.Addr) string {
 	return a.String()
 }
 
-func byText(by *acl.ACL) string {
-	if by == nil {
+// byText names what has decided a refusal.
+func (r *entry) byText() string {
+	switch {
+	case r.needsSuperuser:
+		return "not a superuser"
+	case r.by == nil:
 		return "no ACL"
 	}
-	return by.String()
+	return r.by.String()
 }
 
 // Refusal is a kind of access that the ACLs do not allow, with the number of times that a client has asked for it.
@@ -167,6 +179,9 @@ func (l *Log) Denied(rules *acl.Rules) []Refusal {
 	}
 	l.mu.Unlock()
 	all = slices.DeleteFunc(all, func(r entry) bool {
+		if r.needsSuperuser {
+			return rules.Superuser(r.principal)
+		}
 		return isSettled(rules, acl.Question{
 			Principal: r.principal, Host: r.addr, Operation: r.operation, Resource: r.resource, Name: r.name,
 		})
@@ -176,7 +191,7 @@ func (l *Log) Denied(rules *acl.Rules) []Refusal {
 		r := &all[i]
 		list[i] = Refusal{
 			r.principal, addrText(r.addr), r.listener, r.operation.String(), r.resource.String(), r.name, r.enforced,
-			byText(r.by), r.count, r.first, r.last,
+			r.byText(), r.count, r.first, r.last,
 		}
 	}
 	return list

@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
+	"chronik/internal/security/certs"
 )
 
 // Access decides about requests with admin.security = "users". The same function decides about requests of Kafka
@@ -32,9 +33,12 @@ type Access interface {
 
 // Credentials are those of one request.
 type Credentials struct {
-	Addr netip.Addr
-	// CertUser is the user that the client's certificate names; empty without a certificate.
-	CertUser string
+	// Listener is acl.AdminListener or acl.RegistryListener.
+	Listener string
+	Addr     netip.Addr
+	// CertUser is the user that the client's certificate names, and Certificate its serial number. Both are empty
+	// without a certificate.
+	CertUser, Certificate string
 	// Basic is set if there are a name and a password.
 	Basic          bool
 	User, Password string
@@ -50,16 +54,17 @@ const needsTLS = "admin.security is users: use https://, because a login needs T
 
 // guard refuses requests without the permission.
 type guard struct {
-	access Access // nil: everything is allowed
-	user   func(*x509.Certificate) string
+	listener string
+	access   Access // nil: everything is allowed
+	user     func(*x509.Certificate) string
 	// unauthenticated returns an error if Kafka clients from this address need a login.
 	unauthenticated func(from netip.Addr, tls bool) error
 	names           []string // of the node
 	readOnly        bool
 }
 
-// allows reports whether the sender of a request has a permission, and returns the sender. Otherwise it returns the
-// status and the text of the answer.
+// allows reports whether the sender of a request has a permission. Otherwise it returns the status and the text of the
+// answer. It returns the sender if that is authenticated.
 func (g *guard) allows(r *http.Request, n adminapi.Permission) (c *acl.Client, code int, reason string) {
 	privileged := n == adminapi.NeedsAlter || n == adminapi.NeedsSuperuser || n == adminapi.NeedsAdministrator
 	if g.readOnly && privileged {
@@ -81,7 +86,7 @@ func (g *guard) allows(r *http.Request, n adminapi.Permission) (c *acl.Client, c
 		return nil, http.StatusUnauthorized, err.Error()
 	}
 	if reason = g.missingPermission(c, r, n); reason != "" {
-		return nil, http.StatusForbidden, reason
+		return c, http.StatusForbidden, reason
 	}
 	return c, http.StatusOK, ""
 }
@@ -135,9 +140,9 @@ func addrOf(r *http.Request) netip.Addr {
 }
 
 func (g *guard) credentials(r *http.Request) Credentials {
-	c := Credentials{Addr: addrOf(r)}
+	c := Credentials{Listener: g.listener, Addr: addrOf(r)}
 	if len(r.TLS.PeerCertificates) > 0 && g.user != nil {
-		c.CertUser = g.user(r.TLS.PeerCertificates[0])
+		c.CertUser, c.Certificate = g.user(r.TLS.PeerCertificates[0]), certs.Serial(r.TLS.PeerCertificates[0])
 	}
 	c.User, c.Password, c.Basic = r.BasicAuth()
 	if kind, token, ok := strings.Cut(r.Header.Get("Authorization"), " "); ok && strings.EqualFold(kind, "Bearer") {
@@ -146,18 +151,27 @@ func (g *guard) credentials(r *http.Request) Credentials {
 	return c
 }
 
+// authorize returns the request with its user. If the user lacks the permission, it answers and returns nil.
+func (s *Server) authorize(w http.ResponseWriter, r *http.Request, n adminapi.Permission) *http.Request {
+	c, code, reason := s.guard.allows(r, n)
+	switch {
+	case code == http.StatusOK:
+		return r.WithContext(context.WithValue(r.Context(), userKey{}, c))
+	case code == http.StatusUnauthorized:
+		askForLogin(w, r)
+	case c != nil && (n == adminapi.NeedsSuperuser || n == adminapi.NeedsAdministrator):
+		s.opt.Source.Audit().RefusedNonSuperuser(c, r.Method+" "+r.URL.Path) // Access.May records the others
+	}
+	refuse(w, reason, code)
+	return nil
+}
+
 // protect returns a handler that answers only requests with the permission.
-func (g *guard) protect(n adminapi.Permission, h http.HandlerFunc) http.HandlerFunc {
+func (s *Server) protect(n adminapi.Permission, h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		c, code, reason := g.allows(r, n)
-		if code == http.StatusUnauthorized {
-			askForLogin(w, r)
+		if r = s.authorize(w, r, n); r != nil {
+			h(w, r)
 		}
-		if code != http.StatusOK {
-			refuse(w, reason, code)
-			return
-		}
-		h(w, r.WithContext(context.WithValue(r.Context(), userKey{}, c)))
 	}
 }
 

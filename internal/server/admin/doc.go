@@ -2,7 +2,8 @@
 // console with its requests. Only POST requests change anything. TLS and HTTP share the port.
 //
 // Package adminapi declares the operations. For each of its files, the file of the same name here has the handlers.
-// routes.go does what a declaration says: it checks the permission, parses the request, and writes the audit line.
+// routes.go does what a declaration says: it checks the permission and parses the request. changes.go surrounds each
+// change: it first makes sure that the users and ACLs are current, and in the end writes the audit line.
 //
 // A POST request with anything that its operation does not declare is refused before the handler gets it, because a
 // parameter that is ignored can turn a small change into a large one.

@@ -40,7 +40,8 @@ func (f *fake) ClusterUpTo(int) api.Cluster           { return api.Cluster{} }
 func (f *fake) Status(bool) api.Status                { return api.Status{} }
 func (f *fake) WriteReplicaMetrics(io.Writer) error   { return nil }
 func (f *fake) Mirrors() (Mirrors, error)             { return nil, api.ErrUnavailable }
-func (f *fake) Audit(*acl.Client, string)             {}
+func (f *fake) Audit() *audit.Log                     { return nil }
+func (f *fake) ConfirmAccess(context.Context) error   { return nil }
 func (f *fake) Overview(context.Context) api.Overview { return api.Overview{} }
 
 func (f *fake) History(_ context.Context, since int64) api.History {

@@ -6,6 +6,7 @@ import (
 
 	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
 )
 
 func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
@@ -43,7 +44,9 @@ func (s *Server) logIn(w http.ResponseWriter, r *http.Request) {
 	}
 	s.opt.Access.CloseSession(sessionOf(r))
 	http.SetCookie(w, sessionCookie(r, key))
-	s.opt.Source.Audit(c, "POST /v1/login")
+	s.opt.Source.Audit().Changed(c, audit.Change{
+		Operation: "LogIn", Resource: audit.User, Name: c.User, Text: "POST /v1/login",
+	})
 	writeJSON(w, s.loginOf(c, true))
 }
 

@@ -39,6 +39,7 @@ func withMirrors(s *Server, w http.ResponseWriter, r *http.Request, do work[Mirr
 	}
 	if r.Method == http.MethodPost {
 		if err := m.Allows(userOf(r.Context())); err != nil {
+			s.opt.Source.Audit().RefusedNonSuperuser(userOf(r.Context()), r.Method+" "+r.URL.Path)
 			refuse(w, err.Error(), http.StatusForbidden)
 			return
 		}

@@ -7,12 +7,14 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"chronik/internal/security/acl"
 )
 
 func TestPanicOfAHandlerIsLogged(t *testing.T) {
 	var log bytes.Buffer
 	s := httptest.NewUnstartedServer(nil)
-	s.Config = newGuarded(Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, 1).http
+	s.Config = newGuarded(Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, acl.AdminListener, 1).http
 	s.Config.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("a bug") })
 	s.Start()
 	if resp, err := s.Client().Get(s.URL); err == nil {

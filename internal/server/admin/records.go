@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"chronik/internal/base/api"
 	"chronik/internal/base/textfile"
 	"chronik/internal/client/adminapi"
@@ -112,6 +114,10 @@ func sendRecordAgain(ctx context.Context, c kafka, r adminapi.SendRecordAgain) (
 }
 
 func getTopicSchemas(ctx context.Context, c kafka, r adminapi.GetTopicSchemas) (*records.TopicSchemas, error) {
+	// The topic need not exist, because its schemas may be registered first.
+	if err := c.CheckTopic(ctx, r.Topic); errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return nil, err
+	}
 	key := schemaclient.Choice{ID: *r.KeySchemaID, Message: r.KeyMessage}
 	value := schemaclient.Choice{ID: *r.ValueSchemaID, Message: r.ValueMessage}
 	return records.SchemasOf(ctx, c.server.registryOf(userOf(ctx)), r.Topic, key, value), nil

@@ -24,7 +24,7 @@ const maxRegistryConnections = 4096
 
 // NewRegistryServer returns the server of the schema registry. It needs opt.Access, and neither Source nor Metrics.
 func NewRegistryServer(opt Options, registry func() Registry) *Server {
-	s := newGuarded(opt, maxRegistryConnections)
+	s := newGuarded(opt, acl.RegistryListener, maxRegistryConnections)
 	s.http.Handler = withoutWriteTimeout(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, status, reason := s.guard.optionalLogin(r)
 		if status == http.StatusOK {

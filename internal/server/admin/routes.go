@@ -1,15 +1,12 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"net/http/pprof"
 	"slices"
 
-	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/security/acl"
 	"chronik/internal/server/console"
 )
 
@@ -39,8 +36,12 @@ func (s *Server) router() http.Handler {
 	for _, row := range allRoutes() {
 		op := adminapi.OperationOf(row.request)
 		serve := func(w http.ResponseWriter, r *http.Request) { row.serve(s, w, r) }
+		protected := s.protect(op.Needs, refuseUnknown(op, serve))
+		if op.Changes {
+			protected = s.protectChange(row.request, refuseUnknown(op, serve))
+		}
 		for _, pattern := range op.Patterns() {
-			mux.HandleFunc(pattern, s.guard.protect(op.Needs, refuseUnknown(op, serve)))
+			mux.HandleFunc(pattern, protected)
 		}
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -67,24 +68,10 @@ func handle[R adminapi.Request[A], A, B any](
 				return nil, err
 			}
 			answer, err := handler(ctx, backend, req)
-			if err == nil {
-				s.audit(r, req, answer)
-			}
+			noteResult(w, answer, err)
 			return answer, err
 		})
 	}}
-}
-
-// audit records a request that has changed something, if its operation asks for that.
-func (s *Server) audit(r *http.Request, req adminapi.AnyRequest, answer any) {
-	if plan, isPlan := answer.(api.MirrorPlan); isPlan && !plan.Done { // this refusal is no error
-		return
-	}
-	if adminapi.OperationOf(req).Audit && !adminapi.IsDryRun(req) {
-		// Without logins, some permissions need no user.
-		by := cmp.Or(userOf(r.Context()), &acl.Client{Listener: acl.MainListener, Addr: addrOf(r)})
-		s.opt.Source.Audit(by, r.Method+" "+r.URL.RequestURI())
-	}
 }
 
 // withNode lets a handler use the node.

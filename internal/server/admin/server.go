@@ -137,8 +137,10 @@ type Source interface {
 	Mirrors() (Mirrors, error)
 	// Clone makes a new topic from the backups of another one, with the permissions of c.
 	Clone(ctx context.Context, c *acl.Client, req api.CloneRequest) (api.Cloned, error)
-	// Audit records a request with which a client has changed something.
-	Audit(c *acl.Client, request string)
+	// Audit returns the audit log, which may be nil.
+	Audit() *audit.Log
+	// ConfirmAccess returns nil when the node's users and ACLs are as new as the cluster's were at the call.
+	ConfirmAccess(ctx context.Context) error
 	// LagHistory asks all nodes for the lag of a group in the last hour; with nil, for that of all groups in the last
 	// five minutes.
 	LagHistory(ctx context.Context, group *string) api.LagHistory
@@ -186,7 +188,7 @@ type Options struct {
 
 // NewServer returns a server that does nothing before Serve.
 func NewServer(opt Options) *Server {
-	s := newGuarded(opt, maxConnections)
+	s := newGuarded(opt, acl.AdminListener, maxConnections)
 	s.operating = make(chan struct{}, maxOperating)
 	s.operations = Operations()
 	s.pace = records.NewPace()
@@ -194,9 +196,10 @@ func NewServer(opt Options) *Server {
 	return s
 }
 
-func newGuarded(opt Options, connections int) *Server {
+func newGuarded(opt Options, listener string, connections int) *Server {
 	return &Server{
-		opt: opt, guard: guard{opt.Access, opt.User, opt.Unauthenticated, opt.Names, opt.ReadOnly},
+		opt:         opt,
+		guard:       guard{listener, opt.Access, opt.User, opt.Unauthenticated, opt.Names, opt.ReadOnly},
 		connections: connections,
 		http: &http.Server{
 			ReadHeaderTimeout: 5 * time.Second,

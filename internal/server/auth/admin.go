@@ -13,9 +13,6 @@ import (
 	"chronik/internal/server/admin"
 )
 
-// adminListener is the name of the admin port where others have the name of a listener.
-const adminListener = "admin"
-
 // AdmitUnauthenticated returns nil if a Kafka client without a login could connect from this address.
 func AdmitUnauthenticated(cfg *config.Config, from netip.Addr, tls bool) error {
 	for _, l := range cfg.AllListeners() {
@@ -42,11 +39,20 @@ func hostOf(addr string) string {
 
 // Login implements admin.Access. A password takes precedence over a certificate, as on the listeners for Kafka clients.
 func (c *Clients) Login(ctx context.Context, by admin.Credentials) (*acl.Client, error) {
-	client := &acl.Client{Listener: adminListener, Addr: by.Addr, TLS: true, User: by.CertUser}
+	client := &acl.Client{
+		Listener: by.Listener, Addr: by.Addr, TLS: true, User: by.CertUser, Certificate: by.Certificate,
+	}
+
+	// The TLS handshake checks this too, but a connection may be older than the revocation.
+	if err := c.opt.Metadata.Image().Security().CheckCredentials(client); err != nil {
+		c.opt.Audit.LoginFailed(client, by.CertUser, "", err.Error())
+		return nil, err
+	}
+
 	switch {
 	case by.Basic:
-		client.User = by.User
-		return client, c.opt.Logins.Password(ctx, by.Addr, by.User, by.Password)
+		client.User, client.Password = by.User, true
+		return client, c.opt.Logins.Password(ctx, client, by.Password)
 	case by.Token != "":
 		return c.token(client, by.Token)
 	case by.Session != "":
@@ -60,7 +66,7 @@ func (c *Clients) Login(ctx context.Context, by admin.Credentials) (*acl.Client,
 // resume gives the client the user of a session. After the end of the session, its certificate counts again.
 func (c *Clients) resume(client *acl.Client, key string) (*acl.Client, error) {
 	if one, ok := c.sessions.find(key, c.opt.Metadata.Image().Security(), time.Now()); ok {
-		client.User, client.Until = one.user, one.until
+		client.User, client.Until, client.Password = one.user, one.until, one.verifiers != ""
 	} else if client.User == "" {
 		return nil, errSessionOver
 	}

@@ -164,6 +164,7 @@ func (l *login) Next(ctx context.Context, token []byte) ([]byte, *acl.Client, er
 	}
 	as := *l.client
 	as.User, as.Until = l.exchange.User(), earliest(l.client.Until, l.exchange.Until())
+	as.Password = l.mechanism != sasl.OAuthBearer
 	if l.cfg.Kafka.Reauth > 0 {
 		as.Until = earliest(as.Until, time.Now().Add(l.cfg.Kafka.Reauth))
 	}
@@ -187,9 +188,9 @@ func (l *login) failed(err error) error {
 	}
 }
 
-// Password checks the password of a user as PLAIN does, for the admin port. After a failure, the caller waits.
-func (l *Logins) Password(ctx context.Context, addr netip.Addr, user, password string) error {
-	from := whence(addr)
+// Password checks the password of c.User as PLAIN does, for the HTTP ports. After a failure, the caller waits.
+func (l *Logins) Password(ctx context.Context, c *acl.Client, password string) error {
+	from, user := whence(c.Addr), c.User
 	err := l.passwords.Check(ctx, l.users(), from, user, password)
 	if err == nil {
 		l.guesses.Succeeded(from, user)
@@ -198,7 +199,7 @@ func (l *Logins) Password(ctx context.Context, addr netip.Addr, user, password s
 	if ctx.Err() != nil {
 		return err
 	}
-	l.audit.LoginFailed(&acl.Client{Listener: "admin", Addr: addr, TLS: true}, user, sasl.Plain, err.Error())
+	l.audit.LoginFailed(c, user, sasl.Plain, err.Error())
 	task.Sleep(ctx, l.guesses.Failed(from, user, time.Now()))
 	return errors.New(sasl.ForClient(err, "HTTP Basic"))
 }

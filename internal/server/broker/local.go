@@ -10,6 +10,8 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/vfs"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
 	"chronik/internal/server/auth"
 	"chronik/internal/server/wire"
 )
@@ -71,6 +73,7 @@ func (s *session) advertise(w http.ResponseWriter, r *http.Request) {
 	err := s.observe.Ready()
 	if err == nil {
 		err = s.member.Advertise(r.Context(), kafkaAddr, adminAddr)
+		s.auditAdvertise(kafkaAddr, adminAddr, err)
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -81,6 +84,18 @@ func (s *session) advertise(w http.ResponseWriter, r *http.Request) {
 		s.b.wg.Go(func() { _ = s.wire.ServeAs(l, s.ls.kafka[0].as) }) // until stop
 	}
 	s.b.serveHTTP("admin", s.b.admin, s.listenInside(adminAddr))
+}
+
+// auditAdvertise records new addresses. After an error, the metadata may still get them.
+func (s *session) auditAdvertise(kafkaAddr, adminAddr string, err error) {
+	change := audit.Change{
+		Operation: "Advertise", Resource: audit.Node, Name: fmt.Sprint(s.node),
+		Text: fmt.Sprintf("advertise kafka=%s admin=%s", kafkaAddr, adminAddr),
+	}
+	if err != nil {
+		change.Outcome, change.Reason = audit.Unknown, err.Error()
+	}
+	s.audit.Changed(&acl.Client{Listener: "control", Local: true}, change)
 }
 
 // listenInside opens a published address of the host's loopback in the container, too. Commands in the container are

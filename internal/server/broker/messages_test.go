@@ -50,6 +50,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"share.letters", `{"partition":77,"batch":"AA=="}`, "error: UNKNOWN_TOPIC_OR_PARTITION"},
 			{"group.lag_history", `{"group":"billing"}`, "{}"},
 			{"security.disconnect", `{"user":"anna"}`, `{"closed":0}`},
+			{"security.version", "", `{"index":`},
 			{"clock.date", "", "946"}, // virtual time begins in the year 2000
 			{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},
 			{"admin.brief", "", `{"state":{"replicas":{"node":1,"version":"test",`},

@@ -78,6 +78,7 @@ func (s *session) makeMethods() {
 	s.judge.AddMethods(m)
 	s.upgrades().AddMethods(m)
 	s.clients.AddMethods(m)
+	s.accessLease.AddMethods(m)
 	s.backup.AddMethods(m)
 	s.space.AddMethods(m.Methods)
 	s.observe.AddMethods(m)

@@ -106,6 +106,7 @@ func (s *session) makeKafka() {
 	budget := s.cfg.Budget()
 	s.audit = audit.New(s.log)
 	s.logins = auth.NewLogins(s.cfg, s.meta.Image, s.audit, s.b.loginCounts, s.log)
+	s.accessLease = auth.NewLease(&s.self)
 	s.producerLimit = producerids.New(producerids.Options{
 		Self: &s.self, Partitions: &s.served.partitions, Usage: &s.usage, Max: s.cfg.MaxProducerIDs(),
 	})
@@ -119,6 +120,7 @@ func (s *session) makeKafka() {
 		CoordinatorLimits: s.coordinatorLimits(),
 		Yield:             snapshot.NewEagerYield(s.b.traffic.Waits(), int64(s.cfg.Kafka.YieldBytesPerSecond)).Wait,
 		SessionBytes:      budget.Sessions,
+		LeaseExpired:      s.accessLease.Expired,
 	})
 	s.meter = s.b.traffic.Measure(s.kafka, s.node, s.meta)
 	s.wire = wire.NewServer(wire.Options{
@@ -211,6 +213,7 @@ func (s *session) start(ctx context.Context) error {
 	s.startProducers()
 	s.tasks.Go(func() { s.clients.Run(ctx) })
 	<-s.clients.FirstUserTried()
+	s.tasks.Go(func() { s.self.Jobs.Run(ctx, s.accessLease.Job()) })
 	s.tasks.Go(func() { s.sendClientsAway(ctx) })
 	s.serveKafka()
 	s.serveLocal()

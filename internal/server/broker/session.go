@@ -71,19 +71,20 @@ type storage struct {
 
 // clientSide has the parts of a session that serve Kafka clients.
 type clientSide struct {
-	quota     *wire.Budget // bytes of Kafka requests in flight
-	responses *wire.Budget // bytes of records on their way to Kafka clients
-	wire      *wire.Server
-	meter     *traffic.Meter
-	inside    *inside
-	logins    *auth.Logins
-	clients   *auth.Clients
-	kafka     *kafka.Handler
-	shares    *share.Queues
-	shareView *shareview.Viewer
-	schemas   *router.Link
-	validator *validation.Validator
-	audit     *audit.Log
+	quota       *wire.Budget // bytes of Kafka requests in flight
+	responses   *wire.Budget // bytes of records on their way to Kafka clients
+	wire        *wire.Server
+	meter       *traffic.Meter
+	inside      *inside
+	logins      *auth.Logins
+	clients     *auth.Clients
+	kafka       *kafka.Handler
+	shares      *share.Queues
+	shareView   *shareview.Viewer
+	schemas     *router.Link
+	validator   *validation.Validator
+	audit       *audit.Log
+	accessLease *auth.Lease
 
 	// usage counts what clients create.
 	usage usage.Node

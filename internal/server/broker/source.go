@@ -156,7 +156,11 @@ func (v view) Registry() (admin.Registry, error) {
 	return v.b.session().schemas, nil
 }
 
-func (v view) Audit(c *acl.Client, request string) { v.b.session().audit.Changed(c, request) }
+func (v view) Audit() *audit.Log { return v.b.session().audit }
+
+func (v view) ConfirmAccess(ctx context.Context) error {
+	return v.b.session().kafka.Confirm(ctx, &acl.Client{}) // the admin server checks the credentials afterwards
+}
 
 func (v view) Security() api.Security { return v.b.session().clients.Security() }
 

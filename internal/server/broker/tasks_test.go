@@ -209,8 +209,8 @@ func (c tasks) withoutRights() {
 	testkit.NoErr(c.t, err)
 }
 
-// TestLossesAreAudited: each skip, reset and removal of records has one line in the audit log. A dry run, a refusal and
-// the commit of a consumer have none.
+// TestLossesAreAudited: each skip, reset and removal of records is in the audit log as a change. A dry run, a refusal
+// and the commit of a consumer are not.
 func TestLossesAreAudited(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, trio *trio) {
 		trio.Start(1, 2, 3)
@@ -250,7 +250,8 @@ func TestLossesAreAudited(t *testing.T) {
 		for _, path := range []string{"t/empty?dry_run=true", "t/empty", "t/empty", "app-repartition/empty"} {
 			c.posts("/v1/topics/"+path, http.StatusOK, "")
 		}
-		audited("the removal of records", "delete the records of t-0 before offset 1")
+		audited("the removal of records", "delete the records of t-0 before offset 1", "POST /v1/topics/t/empty",
+			"POST /v1/topics/t/empty", "delete records of app-repartition", "POST /v1/topics/app-repartition/empty")
 	})
 }
 

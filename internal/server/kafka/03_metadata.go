@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -269,9 +268,6 @@ func (h *topicRequests) autoCreate(
 			continue
 		}
 		names = append(names, t.Name)
-		if t.Err == nil {
-			h.audit.Changed(r.Client(), fmt.Sprintf("create topic %s with %d partitions", t.Name, t.Partitions))
-		}
 	}
 	h.awaitLeaders(ctx, names)
 	return refused

@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
 )
 
@@ -73,19 +74,20 @@ func writesNotes(clientID string) bool {
 	return clientID == commandLineID || clientID == "chronik-admin" || strings.HasPrefix(clientID, "chronik-mirror-")
 }
 
-// auditReset records the offsets that the coordinator has stored. Its answer has the order of the request.
+// auditReset records the offsets, with a line for each outcome. The coordinator's answer has the order of the request.
 func (h *groupRequests) auditReset(r *wire.Request, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
-	var stored []string
+	byCode := map[int16][]string{}
 	for i, t := range resp.Topics {
 		for j, p := range t.Partitions {
-			if p.ErrorCode == 0 {
-				offset := req.Topics[i].Partitions[j].Offset
-				stored = append(stored, fmt.Sprintf("%s-%d=%d", t.Topic, p.Partition, offset))
-			}
+			offset := req.Topics[i].Partitions[j].Offset
+			byCode[p.ErrorCode] = append(byCode[p.ErrorCode], fmt.Sprintf("%s-%d=%d", t.Topic, p.Partition, offset))
 		}
 	}
-	if len(stored) > 0 {
-		h.audit.Changed(r.Client(), "set offsets of group "+req.Group+": "+strings.Join(stored, ", "))
+	for code, offsets := range byCode {
+		h.audit(r.Client(), change{
+			api: kmsg.OffsetCommit, resource: audit.Group, name: req.Group, err: kerr.ErrorForCode(code),
+			text: "set offsets of group " + req.Group + ": " + strings.Join(offsets, ", "),
+		})
 	}
 }
 

@@ -34,6 +34,9 @@ func saslHandshake(
 		h.log.Warn("refused a client that wants to log in", "client", clientHost(r), "client_id", id,
 			"mechanism", usage.Shortened(req.Mechanism), "offered", offered, "err", err)
 	}
+	if err != nil {
+		h.record.LoginFailed(r.Client(), "", req.Mechanism, err.Error())
+	}
 	resp.ErrorCode = h.code(r.Key, loginError(err))
 	resp.SupportedMechanisms = append([]string{}, offered...)
 	return resp

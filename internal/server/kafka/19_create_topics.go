@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"fmt"
 	"maps"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -206,9 +205,6 @@ func (h *topicRequests) submitTopics(
 			wt.ConfigErrorCode, wt.Configs = kerr.TopicAuthorizationFailed.Code, nil
 		}
 		names = append(names, c.Name)
-		if !dry {
-			h.audit.Changed(r.Client(), fmt.Sprintf("create topic %s with %d partitions", c.Name, c.Partitions))
-		}
 	}
 	if !dry {
 		h.awaitLeaders(ctx, names)

@@ -124,8 +124,6 @@ func (h *topicRequests) submitDeletes(
 			h.deleteFailed(r.Key, wt, err)
 		case deleted.Topics[i].Err != nil:
 			h.deleteFailed(r.Key, wt, deleted.Topics[i].Err)
-		default:
-			h.audit.Changed(r.Client(), "delete topic "+*wt.Topic)
 		}
 	}
 }

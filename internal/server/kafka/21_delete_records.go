@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
 )
 
@@ -72,7 +73,9 @@ func (h *offsetRequests) deleteBefore(
 	}
 	if t.Mirroring.Live() && !p.MirrorEnded() {
 		defer waits(ctx)()
-		return h.cluster.Mirrors().DeleteRecords(ctx, t, req.Partition, req.Offset)
+		low, err := h.cluster.Mirrors().DeleteRecords(ctx, t, req.Partition, req.Offset)
+		h.audit(r.Client(), recordsDeleted(t, req.Partition, max(low, req.Offset), err))
+		return low, err
 	}
 	offset, high := req.Offset, p.HighWatermark()
 	if offset == upToHighWatermark {
@@ -85,13 +88,23 @@ func (h *offsetRequests) deleteBefore(
 		defer waits(ctx)()
 	}
 	if offset > p.LogStartOffset() {
-		if err := p.SetLogStart(ctx, offset); err != nil {
+		err := p.SetLogStart(ctx, offset)
+		h.audit(r.Client(), recordsDeleted(t, req.Partition, offset, err))
+		if err != nil {
 			return -1, err
-		}
-		if !strings.HasSuffix(t.Name, "-repartition") { // Kafka Streams trims these all the time
-			h.audit.Changed(r.Client(), fmt.Sprintf("delete the records of %s-%d before offset %d", t.Name,
-				req.Partition, offset))
 		}
 	}
 	return p.LogStartOffset(), nil
+}
+
+// recordsDeleted describes the deletion of a partition's records for the audit log.
+func recordsDeleted(t *metadata.Topic, partition int32, before int64, err error) change {
+	c := change{
+		api: kmsg.DeleteRecords, resource: audit.Topic, name: t.Name, err: err,
+		text: fmt.Sprintf("delete the records of %s-%d before offset %d", t.Name, partition, before),
+	}
+	if strings.HasSuffix(t.Name, "-repartition") { // Kafka Streams trims these all the time
+		c.text, c.frequent = "delete records of "+t.Name, true
+	}
+	return c
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
 )
 
@@ -66,6 +67,9 @@ func initProducerID(
 	}
 	c.Init(ctx, req, func(resp *kmsg.InitProducerIDResponse) {
 		h.counted(r.Key, resp.ErrorCode)
+		if r.ClientID == commandLineID {
+			h.audit(r.Client(), producerFenced(*req.TransactionalID, resp.ErrorCode))
+		}
 		reply(resp)
 	})
 }
@@ -75,6 +79,18 @@ func (h *txnRequests) noProducerID(req *kmsg.InitProducerIDRequest, err error) *
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	resp.ProducerID, resp.ProducerEpoch, resp.ErrorCode = -1, -1, h.code(req.Key(), err)
 	return resp
+}
+
+// producerFenced describes the request of a command for the audit log. 'chronik txn abort' sends it.
+func producerFenced(id string, code int16) change {
+	c := change{
+		api: kmsg.InitProducerID, resource: audit.TransactionalID, name: id,
+		text: "fence the producer of " + id + ", and abort its open transaction",
+	}
+	if code != kerr.ConcurrentTransactions.Code { // with that code, the end is decided but not applied everywhere
+		c.err = kerr.ErrorForCode(code)
+	}
+	return c
 }
 
 // mayInit checks the permission to get a producer id. A client that may write to any topic may also do so as an

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,6 +12,7 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
 )
 
@@ -68,6 +70,7 @@ func writeTxnMarkers(
 				err := refused
 				if err == nil {
 					err = markerOutcome(led, img.TopicPartition(topic.Topic, n), m.ProducerID)
+					h.audit(r.Client(), markerChange(topic.Topic, n, m.ProducerID, err))
 				}
 				rt.Partitions = append(rt.Partitions,
 					kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: n, ErrorCode: h.code(r.Key, err)})
@@ -77,6 +80,15 @@ func writeTxnMarkers(
 		resp.Markers = append(resp.Markers, rm)
 	}
 	return resp
+}
+
+// markerChange describes the request for one partition in the audit log.
+func markerChange(topic string, partition int32, producer int64, err error) change {
+	return change{
+		api: kmsg.WriteTxnMarkers, resource: audit.Topic, name: topic, err: err,
+		text:     fmt.Sprintf("end the transaction of producer %d in %s-%d", producer, topic, partition),
+		frequent: err != nil, // a request can name any number of partitions that are not led here
+	}
 }
 
 // markerOutcome returns nil if the producer has no open transaction in a partition. mp is nil if there is no such

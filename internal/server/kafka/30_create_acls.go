@@ -35,9 +35,6 @@ func createACLs(h *securityRequests, ctx context.Context, r *wire.Request, req *
 			each = made.Errs[i]
 		}
 		resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = h.code(r.Key, each), message(each)
-		if each == nil {
-			h.audit.Changed(r.Client(), "created ACL: "+cmd.Create[i].String())
-		}
 	}
 	return resp
 }

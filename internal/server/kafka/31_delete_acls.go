@@ -41,7 +41,6 @@ func deleteACLs(h *securityRequests, ctx context.Context, r *wire.Request, req *
 		}
 		for _, a := range done.Deleted[next] {
 			res.MatchingACLs = append(res.MatchingACLs, deletedACL(&a))
-			h.audit.Changed(r.Client(), "deleted ACL: "+a.String())
 		}
 		next++
 	}

@@ -27,7 +27,6 @@ func alterConfigs(
 			})
 		}
 	}
-	h.catchUp(ctx, all, req.ValidateOnly)
 	h.dropUnchanged(r.Client(), all)
 	h.alter(ctx, r, all, req.ValidateOnly)
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -97,10 +96,6 @@ func (h *topicRequests) submitPartitions(
 			continue
 		}
 		names = append(names, wt.Topic)
-		if !dry {
-			h.audit.Changed(r.Client(),
-				fmt.Sprintf("increase the partitions of topic %s to %d", wt.Topic, cmd.Topics[i].Count))
-		}
 	}
 	if !dry {
 		h.awaitLeaders(ctx, names)

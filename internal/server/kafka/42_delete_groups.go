@@ -4,8 +4,10 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
 )
 
@@ -37,8 +39,11 @@ func deleteGroups(
 		pending.Add(1)
 		c.Delete(ctx, id, func(code int16) {
 			wg.ErrorCode = h.counted(r.Key, code)
+			h.audit(r.Client(), change{
+				api: kmsg.DeleteGroups, resource: audit.Group, name: id, text: "delete group " + id,
+				err: kerr.ErrorForCode(code),
+			})
 			if code == 0 {
-				h.audit.Changed(r.Client(), "delete group "+id)
 				h.tellMirrors(id, func(string) bool { return true })
 			}
 			done()

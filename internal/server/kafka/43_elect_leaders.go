@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
 )
 
@@ -68,6 +69,10 @@ func electLeaders(
 			continue
 		}
 		e.slot.ErrorCode, e.slot.ErrorMessage = h.code(r.Key, err), message(err)
+		h.audit(r.Client(), change{
+			api: kmsg.ElectLeaders, resource: audit.Topic, name: e.mp.Topic, err: err,
+			text: "elect the leader of " + e.mp.Name(),
+		})
 	}
 	if req.Topics == nil {
 		resp.Topics = needed(resp.Topics)

@@ -28,7 +28,6 @@ func incrementalAlterConfigs(
 			})
 		}
 	}
-	h.catchUp(ctx, all, req.ValidateOnly)
 	h.dropUnchanged(r.Client(), all)
 	h.alterSecurity(ctx, r.Client(), all, req.ValidateOnly)
 	h.alter(ctx, r, all, req.ValidateOnly)

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,7 +28,7 @@ func alterPartitionReassignments(
 	}
 	ctx, cancel := bounded(ctx, req.TimeoutMillis)
 	defer cancel()
-	img := h.newestImage(ctx)
+	img := h.cluster.Image()
 	cmd := &metadata.AssignReplicas{}
 	var slots []*kmsg.AlterPartitionAssignmentsResponseTopicPartition // of cmd.Groups
 	named := map[*metadata.Partition]bool{}
@@ -121,10 +120,6 @@ func (h *clusterRequests) submitAssignments(
 		}
 		if perr != nil {
 			wp.ErrorCode, wp.ErrorMessage = h.code(r.Key, perr), message(perr)
-			continue
-		}
-		if mp := h.cluster.Image().Partition(cmd.RaftGroups[i].RaftGroup); mp != nil {
-			h.audit.Changed(r.Client(), fmt.Sprintf("move %s to nodes %v", mp.Name(), mp.TargetNodes()))
 		}
 	}
 }

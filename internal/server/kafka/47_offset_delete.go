@@ -3,12 +3,15 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/acl"
+	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
 )
 
@@ -28,14 +31,33 @@ func offsetDelete(
 	known, refused := h.deletable(r, req)
 	c.DeleteOffsets(ctx, known, func(resp *kmsg.OffsetDeleteResponse) {
 		h.counted(r.Key, resp.ErrorCode)
-		if resp.ErrorCode == 0 && len(known.Topics) > 0 {
-			h.audit.Changed(r.Client(), "delete offsets of group "+req.Group)
-		}
+		h.auditOffsetDelete(r.Client(), known, resp)
 		if resp.ErrorCode == 0 {
 			resp.Topics = mergeDeleted(refused, resp.Topics)
 		}
 		reply(resp)
 	})
+}
+
+// auditOffsetDelete records the deletion in each topic. The coordinator keeps all offsets of a topic or none.
+func (h *groupRequests) auditOffsetDelete(
+	by *acl.Client, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse,
+) {
+	codes := map[string]int16{}
+	for _, t := range resp.Topics {
+		codes[t.Topic] = itemAt(t.Partitions, 0).ErrorCode
+	}
+	for _, t := range req.Topics {
+		partitions := make([]int32, len(t.Partitions))
+		for i, p := range t.Partitions {
+			partitions[i] = p.Partition
+		}
+		h.audit(by, change{
+			api: kmsg.OffsetDelete, resource: audit.Group, name: req.Group,
+			text: fmt.Sprintf("delete offsets of group %s in topic %s, partitions %v", req.Group, t.Topic, partitions),
+			err:  kerr.ErrorForCode(cmp.Or(resp.ErrorCode, codes[t.Topic])),
+		})
+	}
 }
 
 // deletable returns the request without the partitions that do not exist or that the client may not read, and the

@@ -50,8 +50,6 @@ func alterClientQuotas(
 			errs[i] = failed
 		case altered.Errs[at[i]] != nil:
 			errs[i] = altered.Errs[at[i]]
-		case !req.ValidateOnly:
-			h.audit.Changed(r.Client(), "changed the quotas of "+describeChange(&cmd.Quotas[at[i]]))
 		}
 		e.ErrorCode, e.ErrorMessage = h.code(r.Key, errs[i]), message(errs[i])
 	}

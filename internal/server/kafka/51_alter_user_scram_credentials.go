@@ -33,6 +33,7 @@ func alterUserSCRAMCredentials(
 	for i := range changes {
 		c := &changes[i]
 		if security.Superuser(acl.User(c.Name)) && !isSuperuser(security, r.Client()) {
+			h.record.RefusedNonSuperuser(r.Client(), "password of "+c.Name)
 			c.err = failf(kerr.ClusterAuthorizationFailed, "only superusers can change the passwords of superusers")
 		}
 		if c.err == nil {
@@ -54,29 +55,19 @@ func alterUserSCRAMCredentials(
 			User: c.Name, ErrorCode: h.code(r.Key, each), ErrorMessage: textOf(each),
 		}
 		if each == nil {
-			result.ErrorMessage = h.userChanged(ctx, r.Client(), &c, security.Users[c.Name] == nil)
+			result.ErrorMessage = h.disconnectIfDeleted(ctx, c.Name)
 		}
 		resp.Results = append(resp.Results, result)
 	}
 	return resp
 }
 
-// userChanged records the change of a user. If the user is deleted, it closes the user's connections on all nodes. It
-// returns a text for the client if some nodes did not answer.
-func (h *securityRequests) userChanged(ctx context.Context, by *acl.Client, c *userChange, created bool) *string {
-	name := c.Name
-	switch exists := h.cluster.Image().Security().Users[name] != nil; {
-	case exists && c.imported:
-		h.audit.Changed(by, "imported the password of user "+name)
-		return nil
-	case exists && created:
-		h.audit.Changed(by, "created user "+name)
-		return nil
-	case exists:
-		h.audit.Changed(by, "changed the password of user "+name)
+// disconnectIfDeleted closes the connections of a deleted user on all nodes. It returns a text for the client if some
+// nodes did not answer.
+func (h *securityRequests) disconnectIfDeleted(ctx context.Context, name string) *string {
+	if h.cluster.Image().Security().Users[name] != nil {
 		return nil
 	}
-	h.audit.Changed(by, "deleted user "+name)
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
 	_, silent := h.cluster.Disconnect(ctx, name)
@@ -108,8 +99,7 @@ func (h *securityRequests) alterUsers(
 // userChange is the change of one user, or the error in its request.
 type userChange struct {
 	metadata.UserChange
-	imported bool
-	err      error
+	err error
 }
 
 // userChangesOf returns one change for each user, in the order of the request.
@@ -151,7 +141,7 @@ func (c *userChange) set(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) {
 	v, err := sasl.FromSalted(mechanism, u.SaltedPassword, u.Salt, int(u.Iterations))
 	if u.Mechanism&sasl.KeysBit != 0 {
 		half := len(u.SaltedPassword) / 2
-		v.StoredKey, v.ServerKey, c.imported = u.SaltedPassword[:half], u.SaltedPassword[half:], true
+		v.StoredKey, v.ServerKey, c.Imported = u.SaltedPassword[:half], u.SaltedPassword[half:], true
 	}
 	if err == nil {
 		err = metadata.CheckVerifier(mechanism, metadata.Verifier(v))

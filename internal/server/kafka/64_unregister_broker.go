@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,16 +25,13 @@ func unregisterBroker(
 	if err == nil && h.cluster.Image().Broker(node) == nil {
 		err = failf(kerr.BrokerIDNotRegistered, "node %d is not in the cluster", node)
 	}
-	var retire metadata.Command
 	if err == nil {
-		retire, err = h.signed(r.Client(), &metadata.RetireBroker{Node: node, Forever: true})
+		retire := &metadata.RetireBroker{Node: node, Forever: true}
+		_, err = h.execute(ctx, r.Client(), retire, func(signed metadata.Command) (any, error) {
+			return nil, h.cluster.RemoveNode(ctx, signed, node)
+		})
 	}
-	if err == nil {
-		err = h.cluster.RemoveNode(ctx, retire, node)
-	}
-	if err == nil {
-		h.audit.Changed(r.Client(), fmt.Sprintf("remove node %d", node))
-	} else {
+	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
 	}
 	return resp

@@ -2,12 +2,15 @@ package kafka
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
+	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
 )
 
@@ -30,12 +33,30 @@ func alterShareGroupOffsets(
 		if err == nil {
 			resp.Topics = topics
 		}
-		if err == nil && len(starts) > 0 {
-			h.audit.Changed(r.Client(), "reset progress of share group "+req.GroupID)
+		if len(starts) > 0 {
+			h.audit(r.Client(), change{
+				api: kmsg.AlterShareGroupOffsets, resource: audit.Group, name: req.GroupID, err: err,
+				text: "reset progress of share group " + req.GroupID + ": " + describeStarts(req, topics),
+			})
 		}
 	}
 	resp.ErrorCode, resp.ErrorMessage = h.code(r.Key, err), message(err)
 	return resp
+}
+
+// describeStarts lists the start offsets of the partitions that newStarts has accepted.
+func describeStarts(
+	req *kmsg.AlterShareGroupOffsetsRequest, answers []kmsg.AlterShareGroupOffsetsResponseTopic,
+) string {
+	var starts []string
+	for i, t := range req.Topics {
+		for j, p := range t.Partitions {
+			if answers[i].Partitions[j].ErrorCode == 0 {
+				starts = append(starts, fmt.Sprintf("%s-%d=%d", t.Topic, p.Partition, p.StartOffset))
+			}
+		}
+	}
+	return strings.Join(starts, ", ")
 }
 
 var errNegativeStart = failf(kerr.InvalidRequest, "the start offset is negative")

@@ -2,12 +2,14 @@ package kafka
 
 import (
 	"context"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
 )
 
@@ -45,6 +47,7 @@ func (h *shareRequests) deleteStarts(
 		byTopic[mp.Topic] = append(byTopic[mp.Topic], mp.RaftGroup)
 	}
 	var partitions []ident.RaftGroupID
+	var names []string
 	topics := make([]kmsg.DeleteShareGroupOffsetsResponseTopic, len(req.Topics))
 	for i, asked := range req.Topics {
 		t, refused := h.topic(r, img, asked.Topic, metadata.TopicID{}, false)
@@ -53,6 +56,7 @@ func (h *shareRequests) deleteStarts(
 		}
 		if refused == nil {
 			topics[i].TopicID = t.ID
+			names = append(names, t.Name)
 			partitions = append(partitions, byTopic[t.Name]...)
 			byTopic[t.Name] = nil // a request may name a topic many times
 		}
@@ -61,8 +65,11 @@ func (h *shareRequests) deleteStarts(
 	}
 	defer waits(ctx)()
 	err = kerr.ErrorForCode(c.DeleteShareState(ctx, req.GroupID, partitions))
-	if err == nil && len(partitions) > 0 {
-		h.audit.Changed(r.Client(), "delete progress of share group "+req.GroupID)
+	if len(partitions) > 0 {
+		h.audit(r.Client(), change{
+			api: kmsg.DeleteShareGroupOffsets, resource: audit.Group, name: req.GroupID, err: err,
+			text: "delete progress of share group " + req.GroupID + " in " + strings.Join(names, ", "),
+		})
 	}
 	return topics, err
 }

@@ -5,12 +5,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/task"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
@@ -25,45 +23,15 @@ type alteration struct {
 	// replace: the resource gets exactly these settings.
 	replace bool
 	ops     []metadata.ConfigAlterOp
-	// before has the old values, for the audit log.
-	before []string
-	// done: it has its answer already, from catchUp or alterSecurity.
+	// done: it has its answer already, from alterSecurity.
 	done bool
 	// err is the answer; nil if the change succeeded.
 	err error
 }
 
-// catchUp waits until this node has the cluster's newest metadata, or else fails all alterations. They are compared
-// with the present values, and operations without an effect are left out. A node that lags would find that the ACLs are
-// on already, for example, and would acknowledge a change that never happens.
-func (h *configRequests) catchUp(ctx context.Context, all []alteration, validateOnly bool) {
-	if validateOnly {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
-	defer cancel()
-	err := h.cluster.ReadMetadata(ctx)
-	for err != nil && ctx.Err() == nil { // a read fails at once during an election, which a change waits for
-		resume := waits(ctx)
-		task.Sleep(ctx, catchUpPause)
-		resume()
-		err = h.cluster.ReadMetadata(ctx)
-	}
-	if err != nil {
-		for i := range all {
-			all[i].done, all[i].err = true, err
-		}
-	}
-}
-
-const (
-	// catchUpWait leaves a command its own time before clients give up.
-	catchUpWait  = adminTimeout / 2
-	catchUpPause = 50 * time.Millisecond
-)
-
 // alter checks the alterations and submits the valid ones, or only validates them. It stores
-// the outcome in each alteration.
+// the outcome in each alteration. Operations without an effect are left out, which relies on the current Image that
+// each administrative request gets (admit). A node that lags would acknowledge a change that never happens.
 func (h *configRequests) alter(ctx context.Context, r *wire.Request, all []alteration, validateOnly bool) {
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
@@ -100,7 +68,6 @@ func (h *configRequests) alter(ctx context.Context, r *wire.Request, all []alter
 		if err != nil || res.typ == 0 || len(a.ops) == 0 && !a.replace {
 			continue
 		}
-		a.before = res.oldValues(a)
 		to := &others
 		if res.node {
 			to = &nodes
@@ -143,25 +110,13 @@ func (h *configRequests) submitAlterations(
 			a.err = err
 		case altered.Resources[i].Err != nil:
 			a.err = altered.Resources[i].Err
-		case !validateOnly:
-			h.audit.Changed(by, a.text())
 		}
 	}
 }
 
-// text describes a change in the audit log.
-func (a *alteration) text() string {
+// describeOps describes the operations for the audit log.
+func (a *alteration) describeOps() string {
 	var b strings.Builder
-	switch {
-	case a.typ == kmsg.ConfigResourceTypeTopic:
-		b.WriteString("settings of topic " + a.name)
-	case a.typ == kmsg.ConfigResourceTypeGroupConfig:
-		b.WriteString("settings of group " + a.name)
-	case a.name == "":
-		b.WriteString("settings of the cluster")
-	default:
-		b.WriteString("settings of node " + a.name)
-	}
 	if a.replace {
 		b.WriteString(", replacing all")
 	}
@@ -179,9 +134,6 @@ func (a *alteration) text() string {
 			metadata.OpSet: "=", metadata.OpAppend: "+=",
 			metadata.OpSubtract: "-=",
 		}[op.Op] + *op.Value)
-	}
-	if len(a.before) > 0 {
-		b.WriteString("; before: " + strings.Join(a.before, ", "))
 	}
 	return b.String()
 }
@@ -223,7 +175,7 @@ type resource struct {
 	fixed string
 }
 
-func (h *configRequests) findResource(img *metadata.Image, a *alteration) (*resource, error) {
+func (ts *topicSettings) findResource(img *metadata.Image, a *alteration) (*resource, error) {
 	defaults := img.TopicDefaults()
 	switch {
 	case a.typ == kmsg.ConfigResourceTypeTopic:
@@ -234,14 +186,16 @@ func (h *configRequests) findResource(img *metadata.Image, a *alteration) (*reso
 		return &resource{
 			typ: metadata.ResourceTopic, find: topicconfig.Find, own: t.Configs,
 			values: func(s *topicconfig.Setting) []configValue {
-				return h.valuesOf(s, defaults, t.Configs)
+				return ts.valuesOf(s, defaults, t.Configs)
 			},
 		}, nil
+	case a.typ == kmsg.ConfigResourceTypeGroupConfig:
+		return &resource{typ: metadata.ResourceGroup, own: img.GroupConfigs(a.name)}, nil
 	case a.typ == kmsg.ConfigResourceTypeBroker && a.name == "":
 		return &resource{
 			typ: metadata.ResourceBroker, find: topicconfig.FindBroker, own: defaults,
 			values: func(s *topicconfig.Setting) []configValue {
-				return h.valuesOf(s, defaults, nil)
+				return ts.valuesOf(s, defaults, nil)
 			},
 		}, nil
 	case a.typ == kmsg.ConfigResourceTypeBroker:
@@ -292,12 +246,12 @@ func (h *configRequests) checkAlteration(img *metadata.Image, a *alteration) (*r
 		}
 		named[op.Name] = true
 	}
-	if a.typ == kmsg.ConfigResourceTypeGroupConfig {
-		return &resource{typ: metadata.ResourceGroup, own: img.GroupConfigs(a.name)}, checkGroupAlteration(img, a)
-	}
 	r, err := h.findResource(img, a)
 	if err != nil {
 		return nil, err
+	}
+	if r.typ == metadata.ResourceGroup {
+		return r, checkGroupAlteration(img, a)
 	}
 	for i := range a.ops {
 		if err := r.checkOp(&a.ops[i]); err != nil {

@@ -85,7 +85,7 @@ func init() {
 		later(streamsGroupHeartbeat, 1, needs{group: acl.Read, topic: acl.Describe}),
 		answer(streamsGroupDescribe, 1, needs{group: acl.Describe, topic: acl.Describe}),
 		answer(describeShareGroupOffsets, 1, needs{group: acl.Describe, topic: acl.Describe}),
-		answer(alterShareGroupOffsets, 0, needs{group: acl.Read, topic: acl.Read}),
+		answer(alterShareGroupOffsets, 0, needs{group: acl.Read, topic: acl.Read, administrative: true}),
 		answer(deleteShareGroupOffsets, 0, needs{group: acl.Delete, topic: acl.Read}),
 		answer(streamsGroupTopologyDescriptionUpdate, 0, needs{group: acl.Read}),
 	})

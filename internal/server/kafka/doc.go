@@ -18,6 +18,8 @@
 //	NN_name.go        the handler of API key NN
 //	backend.go        the node, as this package sees it
 //	rights.go         the rights of clients
+//	rights_current.go what keeps stale users and ACLs from deciding
+//	audit.go          the audit lines of changes
 //	errors.go         Kafka's codes for the errors of other packages
 //	append.go         the way of a batch into its partition, for Produce and for the node's own records
 //	panics.go         which panics end only their connection

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/record"
@@ -46,6 +47,7 @@ var errorTable = []struct {
 	{partition.ErrRemoteStore, kerr.KafkaStorageError},
 	{partition.ErrFetching, kerr.KafkaStorageError},
 	{partition.ErrStorage, kerr.KafkaStorageError},
+	{acl.ErrCredentialsRevoked, kerr.ClusterAuthorizationFailed},
 	{context.DeadlineExceeded, kerr.RequestTimedOut},
 	{context.Canceled, kerr.RequestTimedOut},
 }

@@ -28,6 +28,7 @@ type fakePartition struct {
 	epoch    int32
 	leading  bool
 	watchers map[*partition.Watcher]bool
+	timesOut func() bool // of SetLogStart; it may be nil
 	// appendErr and readIndexErr are the errors of Append and ReadIndex, which then do nothing.
 	appendErr    error
 	appendResult *partition.AppendResult
@@ -398,6 +399,9 @@ func (p *fakePartition) MirrorEnded() bool { return false }
 func (p *fakePartition) LastEpoch() int32  { return -1 }
 
 func (p *fakePartition) SetLogStart(_ context.Context, offset int64) error {
+	if p.timesOut != nil && p.timesOut() {
+		return partition.ErrTimeout
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.start = max(p.start, offset)

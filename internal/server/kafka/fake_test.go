@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
@@ -67,6 +70,16 @@ type fakeCluster struct {
 	onRead  func()
 	readErr error
 	shares  fakeShares
+	// writes counts the proposals of administrators and coordinators to other Raft groups than the metadata. With
+	// writesTimeOut, their outcome is unknown.
+	writes        atomic.Int64
+	writesTimeOut atomic.Bool
+}
+
+// write notes a proposal, and reports whether it times out.
+func (f *fakeCluster) write() (timesOut bool) {
+	f.writes.Add(1)
+	return f.writesTimeOut.Load()
 }
 
 const fakeSelf ident.NodeID = 1
@@ -157,6 +170,11 @@ func (f *fakeCluster) Submit(_ context.Context, cmd metadata.Command) (any, erro
 	return r.Result, r.Err
 }
 
+// lastOfClient returns the last submitted command, which must be that of a client.
+func (f *fakeCluster) lastOfClient() metadata.Command {
+	return testkit.Must(metadata.Decode(f.submitted[len(f.submitted)-1].(*metadata.ForClient).Command))
+}
+
 // host makes this node the leader of a group it does not know yet. f.mu is held.
 func (f *fakeCluster) host(g *metadata.Partition) {
 	if g.Topic == metadata.OffsetsTopic && f.coords[g.RaftGroup] == nil {
@@ -174,6 +192,7 @@ func (f *fakeCluster) host(g *metadata.Partition) {
 		return
 	}
 	p := newFakePartition()
+	p.timesOut = f.write
 	f.parts[g.RaftGroup] = p
 	if f.leaderless {
 		p.leading = false
@@ -186,6 +205,9 @@ func (f *fakeCluster) ElectPreferred(
 	_ context.Context, groups []ident.RaftGroupID,
 ) map[ident.RaftGroupID]*metadata.Error {
 	f.elected = groups
+	if f.write() {
+		return map[ident.RaftGroupID]*metadata.Error{groups[0]: {Code: kerr.RequestTimedOut.Code}}
+	}
 	return f.notElected
 }
 

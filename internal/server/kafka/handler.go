@@ -33,6 +33,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Audit records refusals and changes; nil records nothing.
 	Audit *audit.Log
+	// LeaseExpired reports whether the node's users and ACLs are too old for records and groups; nil: they never are.
+	LeaseExpired func(at time.Time) bool
 	// Producers decides about new producer ids; nil admits all.
 	Producers *producerids.Limit
 	// CoordinatorLimits bounds groups and transactional ids.
@@ -84,12 +86,12 @@ func NewHandler(opt Options) *Handler {
 	}
 	cluster, config := waitingCluster{opt.Cluster}, opt.Cluster.Config()
 
-	rights := &access{cluster, opt.Audit}
+	rights := &access{cluster, opt.Audit, opt.LeaseExpired}
 	codes := &errorCodes{log, opt.Metrics}
 	view := &nodes{cluster}
 	settings := &topicSettings{cluster, &config}
 	limits := &quotas{cluster: cluster, buckets: quota.NewBuckets()}
-	sender := &commands{cluster, opt.Audit, config.ReplicaLimit}
+	sender := &commands{cluster, rights, settings, config.ReplicaLimit}
 	shards := &coordinators{rights, view, sender, cluster, &config, log, opt.CoordinatorLimits}
 	late := &latecomers{log: log}
 	sessions := newFetchSessions(config.MaxFetchSessions, cmp.Or(opt.SessionBytes, maxSessionsBytes), opt.Metrics)
@@ -122,7 +124,7 @@ func NewHandler(opt Options) *Handler {
 		configs:    configRequests{rights, codes, settings, sender, cluster, &config, wall},
 		security:   securityRequests{rights, codes, sender, cluster, wall},
 		admin:      clusterRequests{rights, codes, view, sender, cluster, &config, wall},
-		connection: connectionRequests{codes, cluster},
+		connection: connectionRequests{rights, codes, cluster},
 	}
 }
 
@@ -174,6 +176,13 @@ func (h *Handler) Serve(ctx context.Context, state *wire.ConnState, req *wire.Re
 		c.received = time.Now()
 	}
 	defer c.containPanic()
+
+	ctx, admitted := h.access.admit(ctx, &a.needs, req)
+	if !admitted {
+		req.Conn.Reset()
+		c.answer(nil)
+		return
+	}
 	a.serve(h, ctx, conn, req, c.answer)
 }
 

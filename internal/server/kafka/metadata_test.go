@@ -308,7 +308,7 @@ func TestMetadataBoundsCreation(t *testing.T) {
 	req.AllowAutoTopicCreation = true
 	resp := roundTrip[*kmsg.MetadataResponse](t, h, req)
 	if f.Image().TopicCount() != maxAutoCreate ||
-		len(f.submitted[len(f.submitted)-1].(*metadata.CreateTopics).Topics) != maxAutoCreate {
+		len(f.lastOfClient().(*metadata.CreateTopics).Topics) != maxAutoCreate {
 		t.Errorf("%d topics created", f.Image().TopicCount())
 	}
 	wantCode(t, "one too many", resp.Topics[len(names)-1].ErrorCode, kerr.UnknownTopicOrPartition)
@@ -346,7 +346,7 @@ func TestMetadataAvoidsDeadNodes(t *testing.T) {
 	req := metadataOf(12, "new")
 	req.AllowAutoTopicCreation = true
 	roundTrip[*kmsg.MetadataResponse](t, h, req)
-	cmd := f.submitted[len(f.submitted)-1].(*metadata.CreateTopics)
+	cmd := f.lastOfClient().(*metadata.CreateTopics)
 	if !slices.Equal(cmd.Avoid, []ident.NodeID{2}) || !cmd.Topics[0].ClampReplication {
 		t.Errorf("%+v", cmd)
 	}

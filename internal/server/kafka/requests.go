@@ -165,6 +165,7 @@ type clusterRequests struct {
 
 // connectionRequests is for the versions of the APIs and for logins.
 type connectionRequests struct {
+	*access
 	*errorCodes
 	cluster interface {
 		Metadata

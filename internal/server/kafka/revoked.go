@@ -29,9 +29,6 @@ func (h *configRequests) revokeCertificates(
 		cmd.Serials = append(cmd.Serials, strings.TrimSpace(s))
 	}
 	_, err := h.send(ctx, c, cmd, validateOnly)
-	if err == nil && !validateOnly {
-		h.audit.Changed(c, "revoked the certificates "+strings.Join(cmd.Serials, ", "))
-	}
 	return err
 }
 

@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -22,6 +24,8 @@ type needs struct {
 	topic, group, txn, cluster acl.Operation
 	// nothing: every client may send the request.
 	nothing bool
+	// administrative marks an administrative change that needs only Read, as in Kafka.
+	administrative bool
 }
 
 // onEach needs the same operation on each type of resource that has settings.
@@ -46,7 +50,9 @@ func (n *needs) on(typ acl.Resource) acl.Operation {
 // access decides about the permissions of clients.
 type access struct {
 	cluster Metadata
-	record  *audit.Log // of refusals
+	record  *audit.Log
+	// leaseExpired is Options.LeaseExpired.
+	leaseExpired func(at time.Time) bool
 }
 
 // authorize returns nil if the request's sender has the permission on a resource that the API needs. Otherwise it
@@ -55,7 +61,7 @@ func (a *access) authorize(r *wire.Request, typ acl.Resource, name string) error
 	if op := lookup(kmsg.Key(r.Key)).needs.on(typ); op != 0 && a.may(r.Client(), op, typ, name) {
 		return nil
 	}
-	return refusalOf(typ)
+	return refusalOf(r.Client(), typ)
 }
 
 // authorizeCluster is authorize for the cluster itself.
@@ -63,7 +69,13 @@ func (a *access) authorizeCluster(r *wire.Request) error {
 	return a.authorize(r, acl.Cluster, acl.ClusterName)
 }
 
-func refusalOf(typ acl.Resource) error {
+func refusalOf(c *acl.Client, typ acl.Resource) error {
+	switch {
+	case c.Unconfirmed && typ == acl.Group:
+		return errUnconfirmedGroup
+	case c.Unconfirmed:
+		return errUnconfirmed
+	}
 	switch typ {
 	case acl.Topic:
 		return kerr.TopicAuthorizationFailed
@@ -80,7 +92,10 @@ func refusalOf(typ acl.Resource) error {
 // no other effect.
 func (a *access) may(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	s := a.cluster.Image().Security()
-	if s.Mode == metadata.ACLOff || c.Local {
+	switch {
+	case c.Unconfirmed:
+		return false
+	case s.Mode == metadata.ACLOff || c.Local:
 		return true
 	}
 	q := question(c, op, typ, name)
@@ -97,13 +112,15 @@ func (a *access) may(c *acl.Client, op acl.Operation, typ acl.Resource, name str
 // caller then asks for another permission that is enough.
 func (a *access) has(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
 	s := a.cluster.Image().Security()
-	return s.Mode == metadata.ACLOff || c.Local || s.Rules.Decide(question(c, op, typ, name)).Allowed
+	return !c.Unconfirmed &&
+		(s.Mode == metadata.ACLOff || c.Local || s.Rules.Decide(question(c, op, typ, name)).Allowed)
 }
 
 // hasAny is has for at least one resource of a type.
 func (a *access) hasAny(c *acl.Client, op acl.Operation, typ acl.Resource) bool {
 	s := a.cluster.Image().Security()
-	return s.Mode == metadata.ACLOff || c.Local || s.Rules.DecideAny(question(c, op, typ, "")).Allowed
+	return !c.Unconfirmed &&
+		(s.Mode == metadata.ACLOff || c.Local || s.Rules.DecideAny(question(c, op, typ, "")).Allowed)
 }
 
 // sees reports whether a list for the client contains a resource, or an operation. Omissions are not recorded, because
@@ -158,6 +175,8 @@ func (a *access) cachedTopic(
 	t, err := findTopic(img, name, id, byID)
 	var refused error
 	switch {
+	case r.Client().Unconfirmed:
+		refused = errUnconfirmed
 	case t != nil:
 		refused = a.authorizeTopic(cache, r, t)
 	case !byID:
@@ -174,7 +193,7 @@ func (a *access) mayCreate(r *wire.Request, topic string) error {
 	if c := r.Client(); a.has(c, acl.Create, acl.Cluster, acl.ClusterName) || a.may(c, acl.Create, acl.Topic, topic) {
 		return nil
 	}
-	return kerr.TopicAuthorizationFailed
+	return refusalOf(r.Client(), acl.Topic)
 }
 
 // authorizeConfigs checks the permission to the settings of a resource. Those that belong to no topic and no consumer
@@ -184,6 +203,9 @@ func (a *access) authorizeConfigs(r *wire.Request, typ kmsg.ConfigResourceType, 
 	case kmsg.ConfigResourceTypeTopic:
 		return a.authorize(r, acl.Topic, name)
 	case kmsg.ConfigResourceTypeGroupConfig:
+		if r.Client().Unconfirmed { // no coordinator has the settings of a group
+			return errUnconfirmed
+		}
 		return a.authorize(r, acl.Group, name)
 	default:
 		return a.authorizeCluster(r)
@@ -198,6 +220,8 @@ func (a *access) mayChangeSecurity(c *acl.Client) error {
 		Principal: c.Principal(), Host: c.Addr, Operation: acl.Alter, Resource: acl.Cluster, Name: acl.ClusterName,
 	}
 	switch {
+	case c.Unconfirmed:
+		return errUnconfirmed
 	case isSuperuser(s, c):
 		return nil
 	case s.Mode != metadata.ACLOn:

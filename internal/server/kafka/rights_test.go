@@ -246,6 +246,11 @@ func (f *fakeCluster) allow(rights ...right) {
 
 // refusalsOf returns the errors of a response that are about permissions.
 func refusalsOf(resp kmsg.Response) []*kerr.Error {
+	return errorsOf(resp, noTopic, noGroup, noCluster, noTxn)
+}
+
+// errorsOf returns the errors of a response that are among the wanted ones.
+func errorsOf(resp kmsg.Response, wanted ...*kerr.Error) []*kerr.Error {
 	var found []*kerr.Error
 	var walk func(v reflect.Value)
 	walk = func(v reflect.Value) {
@@ -262,10 +267,7 @@ func refusalsOf(resp kmsg.Response) []*kerr.Error {
 			for i := range v.NumField() {
 				if name := v.Type().Field(i).Name; name != "ErrorCode" && name != "ConfigErrorCode" {
 					walk(v.Field(i))
-				} else if k := kerr.TypedErrorForCode(int16(v.Field(i).Int())); slices.Contains([]*kerr.Error{
-					noTopic, noGroup,
-					noCluster, noTxn,
-				}, k) {
+				} else if k := kerr.TypedErrorForCode(int16(v.Field(i).Int())); slices.Contains(wanted, k) {
 					found = append(found, k)
 				}
 			}
@@ -617,7 +619,7 @@ func TestChangesAreRecorded(t *testing.T) {
 		req.SetVersion(lookup(c.key).newest)
 		as[kmsg.Response](t, h, userClient, req)
 		if got := lines.String(); !strings.Contains(got, c.want) || !strings.Contains(got, "principal=User:u") ||
-			strings.Count(got, "\n") != 1 {
+			strings.Count(got, "outcome=done") != 1 {
 			t.Errorf("%s: %q, want %q once", lookup(c.key).name, got, c.want)
 		}
 	}

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -60,6 +59,7 @@ func (h *configRequests) alterSecuritySetting(
 		return err
 	}
 	if op.Name == settingSuperusers && !isSuperuser(h.cluster.Image().Security(), c) {
+		h.record.RefusedNonSuperuser(c, settingSuperusers)
 		return failf(kerr.ClusterAuthorizationFailed, "only superusers can change superusers")
 	}
 	value := strings.TrimSpace(orEmpty(op.Value))
@@ -80,9 +80,6 @@ func (h *configRequests) alterSecuritySetting(
 		return failf(kerr.InvalidConfig, "%s must be set to off, audit or on", settingACLMode)
 	}
 	_, err := h.send(ctx, c, &metadata.SetACLMode{Mode: mode, At: h.wall().UnixMilli()}, validateOnly)
-	if err == nil && !validateOnly {
-		h.audit.Changed(c, "set the ACL mode: "+strings.ToLower(value))
-	}
 	return err
 }
 
@@ -113,12 +110,8 @@ func (h *configRequests) alterSuperusers(
 		return err
 	}
 	for i := range cmd.Users {
-		u := &cmd.Users[i]
 		if refused := altered.Errs[i]; refused != nil {
 			return refused
-		}
-		if !validateOnly {
-			h.audit.Changed(c, fmt.Sprintf("superuser %s: %v", u.Name, *u.Superuser))
 		}
 	}
 	return nil

@@ -18,10 +18,12 @@ type shard struct {
 	mu    sync.Mutex
 	sm    raftgroup.StateMachine
 	index ident.Index
+	// timesOut reports whether a proposal does; it may be nil.
+	timesOut func() bool
 }
 
 // newShard returns a real coordinator that leads.
-func newShard(t testing.TB, cluster group.Cluster) *group.Coordinator {
+func newShard(t testing.TB, cluster *fakeCluster) *group.Coordinator {
 	t.Helper()
 	sm, err := group.Open(nil, "", nil, nil)
 	if err != nil {
@@ -29,7 +31,8 @@ func newShard(t testing.TB, cluster group.Cluster) *group.Coordinator {
 	}
 	gsm := sm.(*group.StateMachine)
 	loaded := make(loadedLog, 1)
-	c := group.New(&shard{sm: sm}, gsm, group.Options{InitialDelay: -1, Logger: slog.New(loaded), Cluster: cluster})
+	c := group.New(&shard{sm: sm, timesOut: cluster.write}, gsm,
+		group.Options{InitialDelay: -1, Logger: slog.New(loaded), Cluster: cluster})
 	t.Cleanup(c.Close)
 	gsm.RoleChanged(fakeSelf, 1, true)
 	<-loaded
@@ -73,6 +76,10 @@ func (l loadedLog) WithGroup(string) slog.Handler            { return l }
 
 // Propose implements shard.Replica.
 func (s *shard) Propose(data []byte, _ raftgroup.ProposeOptions, w raftgroup.Waiter) {
+	if s.timesOut != nil && s.timesOut() {
+		w.Applied(0, 0, nil, raftgroup.ErrTimeout)
+		return
+	}
 	s.mu.Lock()
 	s.index++
 	index := s.index

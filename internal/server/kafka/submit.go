@@ -3,20 +3,24 @@ package kafka
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
-	"chronik/internal/security/audit"
 	"chronik/internal/storage/partition"
 )
 
 // commands sends commands to the metadata leader.
 type commands struct {
-	cluster      Metadata
-	audit        *audit.Log // of changes
+	cluster interface {
+		Metadata
+		Leaders
+	}
+	rights       *access
+	settings     *topicSettings
 	replicaLimit metadata.Limit
 }
 
@@ -40,25 +44,63 @@ func submitOrTry[T any](ctx context.Context, c *commands, by *acl.Client, cmd me
 }
 
 func (c *commands) send(ctx context.Context, by *acl.Client, cmd metadata.Command, try bool) (any, error) {
+	if try {
+		return c.dryRun(by, cmd)
+	}
+	return c.execute(ctx, by, cmd, func(signed metadata.Command) (any, error) {
+		res, err := c.cluster.Submit(ctx, signed)
+		if _, ok := cmd.(*metadata.RevokeCertificates); ok {
+			// The revocation can end the connection on which its answer would come. To revoke again does no harm.
+			for again := 0; again < 2 && errors.Is(err, partition.ErrLeadershipLost); again++ {
+				res, err = c.cluster.Submit(ctx, signed)
+			}
+		}
+		return res, forAdministrator(err)
+	})
+}
+
+// execute is the only way in which the command of a client reaches the metadata. It adds the client's identity, calls
+// propose, and writes the audit lines.
+func (c *commands) execute(
+	ctx context.Context, by *acl.Client, cmd metadata.Command, propose func(signed metadata.Command) (any, error),
+) (any, error) {
+	if by == nil {
+		return propose(cmd)
+	}
+
+	// Metadata and the heartbeats of Streams groups create topics, although they are no administrative requests.
+	if !isConfirmed(ctx) {
+		if err := c.rights.confirm(ctx, by); err != nil {
+			return nil, err
+		}
+	}
 	signed, err := c.signed(by, cmd)
 	if err != nil {
 		return nil, err
 	}
-	if try {
-		if err := checkHold(c.cluster.Image(), signed); err != nil {
-			return nil, err
+
+	before := c.cluster.Image()
+	res, err := propose(signed)
+	for _, change := range c.changesOf(before, cmd, res) {
+		if err != nil {
+			change.err = err
 		}
-		r := c.cluster.Image().DryRunWithin(signed, c.replicaLimit)
-		return r.Result, r.Err
+		c.rights.audit(by, change)
 	}
-	res, err := c.cluster.Submit(ctx, signed)
-	if _, ok := cmd.(*metadata.RevokeCertificates); ok {
-		// The revocation can end the connection on which its answer would come. To revoke again does no harm.
-		for again := 0; again < 2 && errors.Is(err, partition.ErrLeadershipLost); again++ {
-			res, err = c.cluster.Submit(ctx, signed)
-		}
+	return res, err
+}
+
+// dryRun returns the result that a command would have now.
+func (c *commands) dryRun(by *acl.Client, cmd metadata.Command) (any, error) {
+	signed, err := c.signed(by, cmd)
+	if err != nil {
+		return nil, err
 	}
-	return res, forAdministrator(err)
+	if err := checkHold(c.cluster.Image(), signed); err != nil {
+		return nil, err
+	}
+	r := c.cluster.Image().DryRunWithin(signed, c.replicaLimit)
+	return r.Result, r.Err
 }
 
 // checkHold gives a dry run the refusal that its command would get while the upgrade is held.
@@ -79,7 +121,16 @@ func (c *commands) signed(by *acl.Client, cmd metadata.Command) (metadata.Comman
 	if by == nil || by.Local {
 		return cmd, nil
 	}
-	return c.cluster.Image().ForClient(by.Principal(), by.Addr, cmd)
+
+	// Release 0.4 cannot read a signed command. While it runs on a node, the cluster can have neither users nor ACLs.
+	// The Image that says so is current, because the client is confirmed.
+	img := c.cluster.Image()
+	tooOld := func(b *metadata.Broker) bool { return !c.cluster.Applies(b.Node, metadata.SecurityEntries) }
+	if metadata.Entries(cmd) < metadata.SecurityEntries && !img.Security().InUse() &&
+		slices.ContainsFunc(img.Brokers(), tooOld) {
+		return cmd, nil
+	}
+	return metadata.NewForClient(by.Principal(), by.Addr, cmd)
 }
 
 // forAdministrator replaces the errors of a command whose time was up, or whose outcome is unknown. Administrators do

@@ -26,6 +26,7 @@ import (
 type Rights interface {
 	May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
 	Sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
+	Confirm(ctx context.Context, c *acl.Client) error
 }
 
 // Options of a Link. All are needed.

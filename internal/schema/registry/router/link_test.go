@@ -45,6 +45,8 @@ func (*node) May(*acl.Client, acl.Operation, acl.Resource, string) bool  { retur
 func (*node) Sees(*acl.Client, acl.Operation, acl.Resource, string) bool { return true }
 func (*node) Connected(ident.NodeID) bool                                { return true }
 
+func (*node) Confirm(context.Context, *acl.Client) error { return nil }
+
 func (*node) Alive(ident.NodeID) bool              { return true }
 func (n *node) Older(int) []ident.NodeID           { return n.older }
 func (n *node) ReadMetadata(context.Context) error { return n.unreadable }

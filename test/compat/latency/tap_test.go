@@ -106,6 +106,9 @@ func (t *tap) decodeRequest(frame []byte) {
 	pending := produceRequest{topic: clientID, version: version, attempts: map[int32]*attempt{}}
 	for _, topic := range req.Topics {
 		for _, p := range topic.Partitions {
+			if p.Records == nil {
+				continue // franz-go has failed the batch after it had put it into the request
+			}
 			a := t.decodeBatch(p.Partition, p.Records)
 			pending.attempts[p.Partition] = a
 			t.streams.update(clientID, func(s *stream) { s.attempts = append(s.attempts, a) })
@@ -152,8 +155,9 @@ func (t *tap) decodeResponse(frame []byte) {
 	t.streams.update(req.topic, func(*stream) {
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
-				a := req.attempts[p.Partition]
-				a.answered, a.code, a.offset = time.Now(), p.ErrorCode, p.BaseOffset
+				if a := req.attempts[p.Partition]; a != nil {
+					a.answered, a.code, a.offset = time.Now(), p.ErrorCode, p.BaseOffset
+				}
 			}
 		}
 	})

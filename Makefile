@@ -143,6 +143,10 @@ compat.connect = test/compat/run.sh connect flink
 # Racks and the consumer protocol: more kills, the same on Apache Kafka, a million shared records.
 compat.groups = test/compat/run.sh --install confluent-kafka aiokafka && CHRONIK_FULL=1 \
 	CHRONIK_TEST_CLIENTS='java confluent-kafka aiokafka franz-go sarama' $(TEST) -timeout 60m ./test/compat/groups
+# Idempotent producers with latency, refused records and killed nodes: more rounds, and the short form on Apache Kafka.
+compat.latency = test/compat/run.sh --install confluent-kafka && \
+	export CHRONIK_TEST_CLIENTS='java confluent-kafka franz-go' && \
+	CHRONIK_FULL=1 $(TEST) -timeout 60m ./test/compat/latency && $(KAFKA) ./test/compat/latency -run '^TestKafka$$'
 # Workers of share groups: a job of ten minutes, and their pauses after each kind of fault.
 compat.queues = test/compat/run.sh --install queues-java confluent-kafka && CHRONIK_FULL=1 \
 	CHRONIK_TEST_CLIENTS='java confluent-kafka franz-go' $(TEST) -timeout 60m ./test/compat/queues
@@ -173,7 +177,7 @@ compat.schemas = test/compat/run.sh --install schemas-python schemas-kafkajs sch
 # The Helm chart in a real API server, from micromamba. As root, also its pods as processes.
 compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
 	go test -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer|Pods)'
-compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka|kubernetes|migrating|mirror|queues|registry|s3|schemas|streams)
+compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka|kubernetes|latency|migrating|mirror|queues|registry|s3|schemas|streams)
 	$(call variant,clients)
 
 examples: ## run the programs of Getting started and of Test with Chronik (python3, java, mvn, npm)
@@ -242,7 +246,7 @@ nightly: ## the tests named TestNightly..., limits of time, the race detector, f
 	$(MAKE) compat WHAT=azure
 
 full: lint test systems console chart image race long examples ## everything; takes hours
-	for what in clients connect groups queues streams schemas kafka mirror kubernetes; do $(MAKE) compat WHAT=$$what || exit; done
+	for what in clients connect groups latency queues streams schemas kafka mirror kubernetes; do $(MAKE) compat WHAT=$$what || exit; done
 	$(MAKE) crash sim
 	$(MAKE) sim WHAT=ci
 	for what in kill storm rounds txn operator; do $(MAKE) chaos WHAT=$$what || exit; done

@@ -53,6 +53,7 @@ var subjects = []subject{
 
 	{"test/compat", ".*", "server/kafka coordinator/txn"},
 	{"test/compat/compacted", ".*", "storage/cleaner storage/segment"},
+	{"test/compat/latency", ".*", producePath},
 	{"test/compat/peers", ".*", "server/kafka coordinator"},
 	{"test/compat/schemas", ".*", "schema"},
 

@@ -50,11 +50,16 @@ func (q *quotas) tableOf(s *metadata.Security) *quota.Table {
 
 // take charges a client for units of a limit. It returns the time for which the client has to pause.
 func (q *quotas) take(r *wire.Request, limit string, units float64) time.Duration {
-	s, c := q.cluster.Image().Security(), r.Client()
+	return q.charge(r.Client(), r.ClientID, limit, units)
+}
+
+// charge is take without a request.
+func (q *quotas) charge(c *acl.Client, clientID, limit string, units float64) time.Duration {
+	s := q.cluster.Image().Security()
 	if !s.LimitsClients() || c.Local {
 		return 0
 	}
-	rate, owner, ok := q.tableOf(s).Find(acl.UserName(c.Principal()), r.ClientID, limit)
+	rate, owner, ok := q.tableOf(s).Find(acl.UserName(c.Principal()), clientID, limit)
 	if !ok {
 		return 0
 	}
@@ -119,13 +124,19 @@ func (q *quotas) mutates(r *wire.Request, partitions int) error {
 	strict := map[kmsg.Key]int16{
 		kmsg.CreateTopics: 6, kmsg.DeleteTopics: 5, kmsg.CreatePartitions: 3, kmsg.Metadata: 0,
 	}
-	if from, ok := strict[kmsg.Key(r.Key)]; ok && r.Version >= from {
-		if d := q.take(r, quota.Mutations, 0); d > 0 {
+	from, ok := strict[kmsg.Key(r.Key)]
+	return q.chargeMutations(r.Client(), r.ClientID, partitions, ok && r.Version >= from)
+}
+
+// chargeMutations is mutates without a request. Only with strict can it return an error.
+func (q *quotas) chargeMutations(c *acl.Client, clientID string, partitions int, strict bool) error {
+	if strict {
+		if d := q.charge(c, clientID, quota.Mutations, 0); d > 0 {
 			return failf(kerr.ThrottlingQuotaExceeded, "the client is above its quota %s; it can go on in %v",
 				quota.Mutations, d.Round(time.Millisecond))
 		}
 	}
-	q.take(r, quota.Mutations, float64(partitions))
+	q.charge(c, clientID, quota.Mutations, float64(partitions))
 	return nil
 }
 

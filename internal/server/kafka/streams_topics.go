@@ -10,12 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group/topology"
+	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
 )
 
 // This file creates the internal topics of Streams groups. A heartbeat starts an attempt and does not wait for it. The
-// attempt is a CreateTopics request in the name of the member, so the same permissions, limits and quotas apply.
+// permissions, limits and quotas are those of a CreateTopics request of the member.
 
 const (
 	creationTimeout = 10 * time.Second
@@ -56,35 +58,22 @@ func (s *streamsProblems) notReady(ctx context.Context, r *wire.Request, id stri
 		g.failure = "; Unauthorized to CREATE on topics " + topology.Summary(forbidden) + "."
 	case !g.creating && time.Since(g.failedAt) >= creationPause:
 		g.creating = true
-		own := &wire.Request{Key: int16(kmsg.CreateTopics), Version: lookup(kmsg.CreateTopics).newest}
-		own.ClientID = r.ClientID
-		own.SetClient(r.Client())
-		go s.create(ctx, own, id, g, l.Missing)
+		go s.create(ctx, r.Client(), r.ClientID, id, g, l.Missing)
 	}
 	return l.Status.Detail + g.failure
 }
 
 // create makes one attempt. It ends with the connection of the heartbeat.
 func (s *streamsProblems) create(
-	ctx context.Context, r *wire.Request, id string, g *troubled, topics []topology.Internal,
+	ctx context.Context, by *acl.Client, clientID, id string, g *troubled, topics []topology.Internal,
 ) {
-	req := &kmsg.CreateTopicsRequest{Version: r.Version, TimeoutMillis: int32(creationTimeout.Milliseconds())}
-	for _, t := range topics {
-		asked := kmsg.CreateTopicsRequestTopic{
-			Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: cmp.Or(t.Replication, -1),
-		}
-		for _, c := range t.Configs {
-			asked.Configs = append(asked.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.Key, Value: &c.Value})
-		}
-		req.Topics = append(req.Topics, asked)
-	}
 	var failed, created []string
 	hadOffsets := s.hasOffsets(ctx, id)
-	for _, t := range createTopics(s.topics, ctx, r, req).(*kmsg.CreateTopicsResponse).Topics {
-		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && t.ErrorCode != kerr.TopicAlreadyExists.Code {
-			failed = append(failed, fmt.Sprintf("%s (%.300s)", t.Topic, cmp.Or(orEmpty(t.ErrorMessage), err.Error())))
+	for i, err := range s.topics.createInternal(ctx, by, clientID, topics) {
+		if err != nil && lookupError(err) != kerr.TopicAlreadyExists {
+			failed = append(failed, fmt.Sprintf("%s (%.300s)", topics[i].Name, *textOf(err)))
 		} else if err == nil && hadOffsets {
-			created = append(created, t.Topic)
+			created = append(created, topics[i].Name)
 		}
 	}
 	if len(created) > 0 {
@@ -104,6 +93,57 @@ func (s *streamsProblems) create(
 	if len(failed) > 0 && ctx.Err() == nil {
 		g.failure, g.failedAt = "; Creation failed: "+topology.Summary(failed)+".", time.Now()
 	}
+}
+
+// createInternal creates topics that a client may create, and returns the error of each one.
+func (h *topicRequests) createInternal(
+	ctx context.Context, by *acl.Client, clientID string, topics []topology.Internal,
+) []error {
+	ctx, cancel := context.WithTimeout(ctx, creationTimeout)
+	defer cancel()
+
+	img, errs, left := h.cluster.Image(), make([]error, len(topics)), maxNewPartitions
+	cmd := &metadata.CreateTopics{Avoid: h.dead(img)}
+	var places []int // of cmd.Topics in topics
+	for i, t := range topics {
+		if img.Topic(t.Name) != nil {
+			errs[i] = kerr.TopicAlreadyExists
+			continue
+		}
+		nt, err := h.newTopic(internalTopic(t))
+		if err == nil {
+			err = claimPartitions(&left, int(nt.Partitions), int(nt.Partitions))
+		}
+		if err == nil {
+			err = h.chargeMutations(by, clientID, int(nt.Partitions), true)
+		}
+		errs[i] = err
+		if err == nil {
+			cmd.Topics, places = append(cmd.Topics, nt), append(places, i)
+		}
+	}
+	if len(places) == 0 {
+		return errs
+	}
+
+	result, err := submit[metadata.CreateTopicsResult](ctx, h.commands, by, cmd)
+	for n, i := range places {
+		errs[i] = err
+		if err == nil {
+			errs[i] = itemError(result, n)
+		}
+	}
+	return errs
+}
+
+func internalTopic(t topology.Internal) *kmsg.CreateTopicsRequestTopic {
+	asked := &kmsg.CreateTopicsRequestTopic{
+		Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: cmp.Or(t.Replication, -1),
+	}
+	for _, c := range t.Configs {
+		asked.Configs = append(asked.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.Key, Value: &c.Value})
+	}
+	return asked
 }
 
 // hasOffsets reports whether a group that this node coordinates has committed offsets.

@@ -85,7 +85,7 @@ func Run(t *testing.T, start StartFunc, test func(r *Env)) {
 		t.Cleanup(func() {
 			tester.Kill()
 			time.Sleep(time.Hour) // goroutines that only wait for a timer end
-			r.printLogs()
+			r.checkLogs()
 		})
 		test(r)
 	})
@@ -97,7 +97,7 @@ func Real(t *testing.T, start StartFunc) *Env {
 	r.http = &http.Client{Transport: &http.Transport{}, Timeout: time.Minute}
 	t.Cleanup(func() {
 		r.http.CloseIdleConnections()
-		r.printLogs()
+		r.checkLogs()
 	})
 	return r
 }
@@ -110,8 +110,12 @@ func (r *Env) newAddr(host string, port int) string {
 	return testkit.Addr(r.T)
 }
 
-// printLogs prints the end of the logs if the test has failed. CHRONIK_TEST_KEEP names a directory for the whole logs.
-func (r *Env) printLogs() {
+// checkLogs fails the test after a contained panic, and prints the end of the logs if the test has failed.
+// CHRONIK_TEST_KEEP names a directory for the whole logs.
+func (r *Env) checkLogs() {
+	if strings.Contains(r.Logs(), `msg="handler panic`) {
+		r.T.Error("a node has contained the panic of a handler")
+	}
 	if !r.T.Failed() {
 		return
 	}

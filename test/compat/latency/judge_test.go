@@ -74,14 +74,16 @@ func (v *verdict) checkPartition(partition int) {
 	}
 }
 
-// checkRepeats narrows mayRepeat to the records whose response was lost with the leader.
+// checkRepeats narrows mayRepeat to the exception of docs/guarantees.md: the outcome of an attempt was unknown. That is
+// so without a response, and with NOT_LEADER_OR_FOLLOWER, which a leader also sends for an appended batch when it hands
+// its partition over.
 func (v *verdict) checkRepeats() {
 	if !v.mayRepeat() {
 		return
 	}
 	allowed := map[int]int{} // further copies, by number
 	for _, a := range v.attempts {
-		if a.answered.IsZero() {
+		if a.answered.IsZero() || a.code == kerr.NotLeaderForPartition.Code {
 			for _, number := range a.numbers {
 				allowed[number]++
 			}
@@ -97,7 +99,7 @@ func (v *verdict) checkRepeats() {
 			}
 		}
 	}
-	v.addRecords(check.Duplicate, "records are stored again although no response was lost", repeated)
+	v.addRecords(check.Duplicate, "records are stored again although their outcome was known", repeated)
 }
 
 // checkOutcomes demands that each record is reported, that only a refusal makes one fail, and that the failed ones are
@@ -251,7 +253,7 @@ func TestJudge(t *testing.T) {
 		"invalid records are stored": store(0, 2, 3),
 		"reports a refusal":          store(1, 2, 3),
 		"records are not stored":     func(v *verdict) { v.outcomes[1] = outcome{reported: true, offset: -1} },
-		"no response was lost":       func(v *verdict) { v.leaderDied = true; store(2, 3, 2)(v) },
+		"their outcome was known":    func(v *verdict) { v.leaderDied = true; store(2, 3, 2)(v) },
 		"have timed out":             func(v *verdict) { v.outcomes[3].reported = false },
 		"outside a refused batch":    func(v *verdict) { v.outcomes[2].failure = "refused" },
 		"2 records have failed":      func(v *verdict) { v.attempts[0].code = kerr.UnknownServerError.Code },

@@ -46,6 +46,30 @@ type handover struct {
 	// held are the proposals that came during the attempt, in their order. Raft accepts none then. If the attempt
 	// fails they are appended, otherwise they are refused: clients send them to the new leader.
 	held []proposal
+	// timeoutNow tells the successor to stand for election. It has waited since postponed; nil: there is none.
+	timeoutNow *raftpb.Message
+	postponed  time.Time
+}
+
+// postpone keeps the message that ends a leadership until takeTimeoutNow. Raft sends it as soon as the successor has
+// the whole log, which need not be committed yet. Those proposals would fail although they are stored (rule 4), and
+// their clients could store them twice. To Raft, the wait is like a delay of the network.
+func (t *handover) postpone(timeoutNow *raftpb.Message) {
+	if t.timeoutNow == nil {
+		t.postponed = time.Now()
+	}
+	t.timeoutNow = timeoutNow
+}
+
+// takeTimeoutNow returns the postponed message once all proposals are committed, or else nil. The wait is short,
+// because a leader whose disk hangs may commit nothing any more.
+func (t *handover) takeTimeoutNow() *raftpb.Message {
+	m := t.timeoutNow
+	if m == nil || t.waiters.anyAbove(t.hs.Commit) && time.Since(t.postponed) < t.h.opt.ElectionTimeout/4 {
+		return nil
+	}
+	t.timeoutNow = nil
+	return m
 }
 
 // begin records an attempt. A repeated one keeps its start, until raft gives it up after timeout.

@@ -256,3 +256,26 @@ func TestRule18SilencedHostTakesNoPart(t *testing.T) {
 		}
 	})
 }
+
+// TestHandOverWaitsForCommits: the successor has an entry before a majority has. Its proposal must not fail.
+func TestHandOverWaitsForCommits(t *testing.T) {
+	withFitness(t, func(c *cluster, _ *sync.Map, disks map[ident.NodeID]*heldSync) {
+		l, f := c.leader(), c.follower()
+		var gates []chan struct{}
+		for id, disk := range disks {
+			if id != f.id {
+				gates = append(gates, disk.hold())
+			}
+		}
+		w := l.proposeAll(1)[0]
+		time.Sleep(time.Millisecond)
+		l.replica().TransferLeadership(f.replica().ID())
+		time.Sleep(l.host.opt.ElectionTimeout / 8)
+		for _, gate := range gates {
+			close(gate)
+		}
+
+		must(t, (<-w).err)
+		c.eventually("the successor leads", func() bool { return c.leads() == f })
+	})
+}

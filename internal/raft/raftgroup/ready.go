@@ -41,6 +41,10 @@ func (r *raftDriver) handleReady(o *outbox) {
 				lazy := r.role != raft.StateLeader && !r.spec.Priority && !r.ownReaders.present
 				r.toApply.postEntries(it, lazy, r.snapIndex.Load())
 			default:
+				if m.GetType() == pb.MsgTimeoutNow {
+					r.handover.postpone(m)
+					continue
+				}
 				if r.canSkip(m, last) {
 					continue
 				}
@@ -48,6 +52,9 @@ func (r *raftDriver) handleReady(o *outbox) {
 			}
 		}
 		r.reads.answered(rd.ReadStates)
+	}
+	if m := r.handover.takeTimeoutNow(); m != nil {
+		r.route(o, m)
 	}
 }
 

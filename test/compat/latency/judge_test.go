@@ -75,15 +75,14 @@ func (v *verdict) checkPartition(partition int) {
 }
 
 // checkRepeats narrows mayRepeat to the exception of docs/guarantees.md: the outcome of an attempt was unknown. That is
-// so without a response, and with NOT_LEADER_OR_FOLLOWER, which a leader also sends for an appended batch when it hands
-// its partition over.
+// so only without a response, because a leader commits its batches before it hands a partition over.
 func (v *verdict) checkRepeats() {
 	if !v.mayRepeat() {
 		return
 	}
 	allowed := map[int]int{} // further copies, by number
 	for _, a := range v.attempts {
-		if a.answered.IsZero() || a.code == kerr.NotLeaderForPartition.Code {
+		if a.answered.IsZero() {
 			for _, number := range a.numbers {
 				allowed[number]++
 			}

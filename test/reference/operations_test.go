@@ -56,7 +56,8 @@ func readOperations(t *testing.T, m *model) []*operation {
 	return all
 }
 
-var validTag = regexp.MustCompile(`^(route:"(GET|POST) /\S*" needs:"\S+"( (audit|repeatable):"true")*|body:"true"|` +
+var validTag = regexp.MustCompile(`^(route:"(GET|POST) /\S*" needs:"\S+"` +
+	`( audit:"(true|none|summed)"| majority:"optional"| repeatable:"true")*|body:"true"|` +
 	`(path|query):"\w+"( (min|max|default|required|subpath):"[^"]*")*)`)
 
 // tagMistake says what is wrong with the tag of a field. It returns "" for a valid one.

@@ -53,6 +53,7 @@ func TestExports(t *testing.T) {
 		{text: "Bonn,2026-12-24\nKiel,x", warning: `column 2 is named "2026-12-24"`},
 		{text: "0,1\na,b", values: `{"0":"a","1":"b"}`, warning: "may be data"},
 		{text: "Orders 2026\nid;city\n7;Bonn", problem: "line 2: the row has the delimiter ';'"},
+		{text: "Price list\nid,name\n1,Ann", problem: "if the first row is a title"},
 		{text: "Orders\nof 2026\nid\tcity", warning: "may be a title"},
 		{text: "note\na;b", opt: Options{Delimiter: ','}, values: `{"note":"a;b"}`},
 		{text: "note\n\"a;b\"", values: `{"note":"a;b"}`},
@@ -65,6 +66,9 @@ func TestExports(t *testing.T) {
 		{text: "city,id,price\n,sum,mean", opt: typed, problem: "a header must have one row"},
 
 		// Null and empty texts.
+		{text: "price\n1.5\n\n2.5", warning: "an empty row before this one is left out"},
+		{text: "id,city\n1,Bonn\n,\n2,Kiel", warning: "an empty row before this one is left out"},
+		{text: "id,city\n1,Bonn\n\n2,Kiel\n,"},
 		{text: "id,city\n1,\n2,\"\"", opt: typed, values: `{"id":1,"city":null}{"id":2,"city":""}`},
 		{
 			text: "state,city,id\r\n\r\n\"a\"\",\r\n\"\"\",\"\",1\r\n\"\",,2", opt: typed,

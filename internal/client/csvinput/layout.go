@@ -102,6 +102,9 @@ func (r *Reader) unnamedHint(column int) string {
 		return "give the first column a name, or " + indexHint
 	}
 	advice := fmt.Sprintf("%s, and a cell with %q needs quotes", headerHint, r.table.delimiter)
+	if r.rows == 0 && len(r.header) == 1 {
+		advice = "if the first row is a title, remove it; " + advice
+	}
 	if r.rows == 0 && len(r.cells) == len(r.header)+1 && r.table.quoted[0] && r.headerQuoted {
 		advice += "; R's write.table needs row.names=FALSE"
 	}

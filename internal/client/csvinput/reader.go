@@ -86,8 +86,14 @@ func (r *Reader) Next() (row Row, err error) {
 			return row, err
 		}
 	}
+	previous := r.table.last
 	if r.cells, err = r.table.next(); err != nil {
 		return row, err
+	}
+	// A database writes a row of nulls like a spreadsheet's empty row. In a table of one column, it is a blank line.
+	if r.table.skippedCells || len(r.header) == 1 && r.table.line(0) > previous+1 {
+		r.warnings = append(r.warnings, "an empty row before this one is left out; if it is a row of nulls, "+
+			"export a column that is never null")
 	}
 	if err := r.checkRow(); err != nil {
 		return row, err

@@ -29,6 +29,9 @@ var errLongRow = fmt.Errorf("the row has more than %d MiB; a closing quote may b
 
 // table splits a text into rows of cells.
 type table struct {
+	// skippedCells: next has left out a row with delimiters and only empty cells.
+	skippedCells bool
+
 	in        *bufio.Reader
 	delimiter rune
 	// delimiterKnown: a flag or the file has shown the delimiter. Otherwise the first row has only one cell.
@@ -139,7 +142,7 @@ func (t *table) next() ([]string, error) {
 			return nil, t.explain(err, 0)
 		}
 	}
-	for {
+	for t.skippedCells = false; ; {
 		t.rowBytes = 0
 		cells, err := t.csv.Read()
 		if err != nil {
@@ -150,6 +153,7 @@ func (t *table) next() ([]string, error) {
 		if slices.ContainsFunc(cells, func(cell string) bool { return !isBlank(cell) }) {
 			return cells, t.check(cells)
 		}
+		t.skippedCells = t.skippedCells || len(cells) > 1
 	}
 }
 

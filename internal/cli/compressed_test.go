@@ -6,6 +6,8 @@ import (
 	"fmt"
 	mathrand "math/rand/v2"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -162,6 +164,16 @@ func TestProduceCompressesLargeRecords(t *testing.T) {
 	if out, code := o.run("produce lines --compression snappy", "a\n"+strings.Repeat("b", 200_000)+"\nc\n"); code != 0 {
 		t.Fatal(out)
 	}
+	o.wantSizes("lines", "1 200000 1")
+}
+
+func TestFileOfLinesIsCheckedFirst(t *testing.T) {
+	o := newOperator(t)
+	o.createLimited("lines", 50_000)
+	file := filepath.Join(t.TempDir(), "lines.txt")
+	testkit.NoErr(t, os.WriteFile(file, []byte("a\n"+strings.Repeat("b", 200_000)+"\nc\n"), 0o600))
+	o.refuses("produce lines --file "+file, "nothing was sent", "line 2")
+	o.shows("produce lines --compression zstd --file " + file)
 	o.wantSizes("lines", "1 200000 1")
 }
 

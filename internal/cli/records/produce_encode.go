@@ -72,11 +72,11 @@ func (f *encodeFlags) encoding(c *cobra.Command, hasKeys bool) (records.Encoding
 	return e, nil
 }
 
-// checkFirst reads the input of a dry run, and a file that is CSV or to be encoded, without sending a record. It then
-// goes back to the beginning of the file.
+// checkFirst reads the input of a dry run, and any file, without sending a record. It then goes back to the beginning
+// of the file.
 func (f *produceFlags) checkFirst(c *cobra.Command, in io.Reader, p *producing) error {
 	file, begin := regularFile(in)
-	checks := f.dryRun || file != nil && (f.fields.encodes() || f.fields.isCSV())
+	checks := f.dryRun || file != nil
 	if checks {
 		to, err := f.inspect(c.Context(), p.topic)
 		if err != nil {

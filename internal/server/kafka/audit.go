@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -67,8 +68,8 @@ func (c *commands) changesOf(before *metadata.Image, cmd metadata.Command, resul
 	switch cmd := cmd.(type) {
 	case *metadata.CreateTopics:
 		for _, t := range cmd.Topics {
-			add(kmsg.CreateTopics, audit.Topic, t.Name, "create topic %s with %d partitions", t.Name,
-				max(int(t.Partitions), len(t.Assignments)))
+			add(kmsg.CreateTopics, audit.Topic, t.Name, "create topic %s with %d partitions%s", t.Name,
+				max(int(t.Partitions), len(t.Assignments)), describeSettings(t.Configs))
 		}
 	case *metadata.CreatePartitions:
 		for _, t := range cmd.Topics {
@@ -153,6 +154,15 @@ func itemAt[T any](items []T, i int) (item T) {
 		return items[i]
 	}
 	return item
+}
+
+// describeSettings returns ", name=value" for each setting.
+func describeSettings(settings map[string]string) string {
+	var text strings.Builder
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		fmt.Fprintf(&text, ", %s=%s", name, settings[name])
+	}
+	return text.String()
 }
 
 func describeAssignment(img *metadata.Image, a metadata.NewAssignment) (topic, text string) {

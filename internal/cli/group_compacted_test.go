@@ -96,3 +96,15 @@ func TestSendAgainWarnsOfNewerValues(t *testing.T) {
 		}
 	}
 }
+
+func TestCompactWarnsOfWaitingJobs(t *testing.T) {
+	o := withStalePrices(t)
+	o.shows("topic compact prices --dry-run", `share group "jobs" has`, "compaction deletes a waiting job")
+}
+
+func TestRemovedDeadLettersAreNamed(t *testing.T) {
+	o := withStalePrices(t)
+	o.shows("group dismiss jobs 0:0")
+	o.shows("topic empty dlq.jobs")
+	o.shows("group dead-letters jobs", "has lost up to 3 dead-letter records")
+}

@@ -36,6 +36,7 @@ func newCompact(b *connect.Bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			warnOfJobs(c, b, args[0])
 			if dry {
 				return previewCompaction(c, b, &l, args[0])
 			}
@@ -56,6 +57,14 @@ func newCompact(b *connect.Bootstrap) *cobra.Command {
 	c.Flags().BoolVar(&dry, "dry-run", false, "count the records, and remove nothing")
 	c.Flags().BoolVar(&wait, "wait", false, "wait until the passes have ended")
 	return c
+}
+
+// warnOfJobs names the queues whose waiting jobs a pass may remove.
+func warnOfJobs(c *cobra.Command, b *connect.Bootstrap, topic string) {
+	_ = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error { // the next step reports a failure
+		ui.Warn(c.ErrOrStderr(), cl.CompactionWarnings(ctx, topic)...)
+		return nil
+	})
 }
 
 // superseded describes the records that compaction removes. Only a pass can count them.

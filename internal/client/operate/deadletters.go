@@ -240,6 +240,7 @@ func (c *Cluster) scanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 		return nil, err
 	}
 	l.Unwritten, l.Warnings = l.queues.unwritten()
+	c.warnOfRemoved(ctx, l)
 	page := &records.Query{
 		Topic: topic, Partition: -1, Next: param.Offsets{}, Limit: lettersPage, MaxBytes: max(previewBytes, len(q.Group)+1),
 		Filter: by.Filter, Pace: by.Pace,
@@ -273,6 +274,27 @@ func (c *Cluster) scanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 	t, err := c.Records.Topic(ctx, topic)
 	l.topicID = hex.EncodeToString(t.ID[:])
 	return l, err
+}
+
+// warnOfRemoved warns if the dead-letter topic has lost records that nobody has retried or dismissed. Otherwise the
+// list would look as if all were handled.
+func (c *Cluster) warnOfRemoved(ctx context.Context, l *letterScan) {
+	sizes, err := c.Records.Sizes(ctx, l.Topic)
+	t, missing := c.Records.Topic(ctx, l.Topic)
+	if err != nil || missing != nil {
+		return // the scan reports it
+	}
+
+	var removed int64
+	for partition := range t.Partitions {
+		size, _ := sizes.Of(l.Topic, partition)
+		done := l.done[partition]
+		removed += max(0, size.Start-done.handled.firstMissing())
+	}
+	if removed > 0 {
+		l.warn(fmt.Sprintf("Topic %s has lost up to %s without a retry or a dismissal. Check its retention.", l.Topic,
+			amountOf(removed, "dead-letter record")))
+	}
 }
 
 // afterAThird returns a function that reports whether a third of the time until the context's deadline has passed. The

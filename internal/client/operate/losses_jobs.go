@@ -380,3 +380,13 @@ func (c *Cluster) PartitionWarnings(ctx context.Context, topics ...string) map[s
 	}
 	return c.TopicJobWarnings(ctx, changes)
 }
+
+// CompactionWarnings returns warnings about the jobs that a pass of compaction may remove. It has none if the topic is
+// not compacted.
+func (c *Cluster) CompactionWarnings(ctx context.Context, topic string) []string {
+	if !c.visibleValues(ctx, topic).Compact {
+		return nil
+	}
+	pass := SettingsChange{After: topicconfig.Values{Compact: true}}
+	return c.TopicJobWarnings(ctx, map[string]SettingsChange{topic: pass})[topic]
+}

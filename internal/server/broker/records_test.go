@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"cmp"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -207,6 +208,7 @@ func (c *trio) sendRecords(stored []*kgo.Record) {
 		}
 	}
 	large := &kgo.Record{Value: make([]byte, 2<<20)}
+	_, _ = rand.Read(large.Value) // zeros would fit with compression
 	if _, err := as.Records.Send(c.t.Context(), records.Destination{Topic: "t"}, large); !errors.Is(err, api.ErrInput) {
 		c.t.Errorf("a record above max.message.bytes: %v", err)
 	}

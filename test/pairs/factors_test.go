@@ -114,11 +114,12 @@ func (d definition) extremes() []string {
 		return d.extremeNumbers()
 	case kmsg.ConfigTypeDouble: // a ratio
 		return []string{"0", "1"}
+	default:
+		if d.typ == kmsg.ConfigTypeList && len(d.choices) > 0 {
+			return append(d.choices, "", strings.Join(d.choices, ","))
+		}
+		return append(d.choices, examples[d.name]...)
 	}
-	if d.typ == kmsg.ConfigTypeList && len(d.choices) > 0 {
-		return append(d.choices, "", strings.Join(d.choices, ","))
-	}
-	return append(d.choices, examples[d.name]...)
 }
 
 // extremeNumbers finds the bounds by bisection, so that they cannot differ from those that the broker checks.

@@ -22,8 +22,8 @@ const (
 	// raceBatch is how many tests of a package share a turn under the race detector. In larger ones, each file has one.
 	raceBatch = 40
 
-	// budget is the time for all tests but the core. The lot gets what the change leaves of it. The step race runs
-	// beside the others, so it has that time for itself.
+	// budget is the time for all tests but the core. The lot gets what the change leaves of it. The step race has
+	// the same time for itself.
 	budget = 8 * time.Minute
 )
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -79,6 +80,9 @@ func quotaChangeOf(e *kmsg.AlterClientQuotasRequestEntry) (metadata.QuotaChange,
 		c.Limits[op.Key] = nil
 		if op.Remove {
 			continue
+		}
+		if math.IsNaN(op.Value) || math.IsInf(op.Value, 0) { // a command cannot encode them
+			return c, failf(kerr.InvalidRequest, "%s must be a finite number", op.Key)
 		}
 		c.Limits[op.Key] = &op.Value
 	}

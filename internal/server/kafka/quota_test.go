@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"math"
 	"net/netip"
 	"slices"
 	"testing"
@@ -43,6 +44,17 @@ func quotaOf(limit string, value float64, entity ...string) *kmsg.AlterClientQuo
 	req := kmsg.NewPtrAlterClientQuotasRequest()
 	req.Entries = append(req.Entries, e)
 	return req
+}
+
+func TestQuotaMustBeFinite(t *testing.T) {
+	h, _ := newHandler(t)
+	for _, value := range []float64{math.NaN(), math.Inf(1), math.Inf(-1)} {
+		req := quotaOf(quota.ProducerBytes, value, "user", "a")
+		req.Entries = append(req.Entries, quotaOf(quota.ProducerBytes, 1000, "user", "b").Entries...)
+		got := roundTrip[*kmsg.AlterClientQuotasResponse](t, h, req).Entries
+		wantCode(t, "the invalid entry", got[0].ErrorCode, kerr.InvalidRequest)
+		wantCode(t, "the entry beside it", got[1].ErrorCode, nil)
+	}
 }
 
 func TestClientManagesQuotas(t *testing.T) {

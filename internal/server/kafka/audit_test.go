@@ -23,12 +23,17 @@ func TestAuditOfValuesAndOffsets(t *testing.T) {
 		}},
 	}
 	alter := calls[kmsg.AlterConfigs].req(0)
+	create := &kmsg.CreateTopicsRequest{Version: 5, TimeoutMillis: 5000, Topics: []kmsg.CreateTopicsRequestTopic{{
+		Topic: "brief", NumPartitions: 1, ReplicationFactor: -1,
+		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms", Value: ptr("1")}},
+	}}}
 	for _, c := range []struct {
 		req            kmsg.Request
 		clientID, want string
 	}{
 		{alter, "a", "retention.ms=1; before: "},
 		{alter, "a", `retention.ms=1; before: retention.ms=1"`},
+		{create, "a", "create topic brief with 1 partitions, retention.ms=1"},
 		{commit, "a", ""},
 		{commit, "chronik-cli", `set offsets of group billing: orders-0=7"`},
 	} {

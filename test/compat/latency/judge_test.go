@@ -27,6 +27,13 @@ type verdict struct {
 // their epoch and send their open batches as new ones. If a leader dies at that moment, one may be stored already.
 func (v *verdict) mayRepeat() bool { return v.leaderDied && v.withInvalid && v.library != franz }
 
+// beganWithLaterBatch reports whether a partition has stored another batch before the producer's first one.
+func (v *verdict) beganWithLaterBatch() bool {
+	return slices.ContainsFunc(v.attempts, func(a *attempt) bool {
+		return !a.answered.IsZero() && a.code == 0 && a.offset == 0 && a.sequence > 0
+	})
+}
+
 func (v *verdict) add(kind check.Kind, format string, args ...any) {
 	v.violations = append(v.violations, check.Violation{Kind: kind, Place: v.topic, What: fmt.Sprintf(format, args...)})
 }

@@ -227,9 +227,10 @@ func (r *round) judge() {
 		violations := v.judge()
 		r.t.Log(v.summary())
 		report := r.t.Error
-		if r.isKafka && s.library == java && s.rule == tooLarge {
-			// Kafka accepts any first sequence number, so a producer's second batch overtakes a first one that Java
-			// has to split.
+		if r.isKafka && (r.victim != 0 || v.beganWithLaterBatch()) {
+			// Kafka does not meet all of the judge's demands, so these are only logged for comparison. It accepts any
+			// first sequence number: a second batch overtakes a first one that is split or retried. And after a change
+			// of the leader, librdkafka may raise its epoch.
 			report = r.t.Log
 		}
 		for _, violation := range violations {

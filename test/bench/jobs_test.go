@@ -132,7 +132,7 @@ func TestJobsInOrder(t *testing.T) {
 // The only worker has an exact limit, so it fetches from one leader at a time.
 func TestJobsOfAHotKey(t *testing.T) {
 	const length = 5 * time.Second
-	c := harness.Start(t, harness.Options{})
+	c := harness.Start(t, harness.Options{Exe: *exe})
 	fmt.Println("| partitions | jobs a second of one key |\n|---:|---:|")
 	for _, partitions := range []string{"1", "3"} {
 		topic := "hot-" + partitions

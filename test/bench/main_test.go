@@ -40,7 +40,7 @@ import (
 var (
 	rounds  = flag.Int("rounds", 5, "disk, secure: interleaved rounds; fixture: a quarter of the starts")
 	seconds = flag.Int("seconds", 5, "disk, floods, secure, scale: seconds of each measurement")
-	exe     = flag.String("exe", "", "disk, fixture, floods, reads, secure, scale: the absolute path of the binary")
+	exe     = flag.String("exe", "", "disk, fixture, floods, hot key, reads, secure, scale: the binary's absolute path")
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

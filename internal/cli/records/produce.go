@@ -72,7 +72,7 @@ this flag, --input json compresses the records that do not fit otherwise, with g
 before a record that is too large. If the cluster refuses records, a warning lists their lines.
 
 A file is checked first, and nothing is sent if a record of it does not fit. A pipe is sent as it comes, and the command
-stops before the first record that does not fit.
+stops before the first record that does not fit. Sizes are checked first only if the topic exists.
 
 Without --encode, the command sends bytes. It stops if key_decoded or value_decoded was changed or lacks its bytes. It
 warns if a key or value without the id of a schema goes to a topic with a subject for it. It asks the registry that the

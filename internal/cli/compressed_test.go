@@ -16,6 +16,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/records"
+	"chronik/internal/storage/record"
 )
 
 // noise returns text that no codec can shrink by half.
@@ -99,8 +100,12 @@ func TestCopyOfARecordAtTheLimit(t *testing.T) {
 		at := 40 * random.IntN(3000)
 		value = append(value, words[at:at+40]...)
 	}
-	original, _ := defaultZstd{}.Compress(nil, value)
-	o.createLimited("docs", len(original)+200)
+
+	// A few bytes of framing change the compressed size by several percent, so the limit comes from the whole record.
+	var b record.Builder
+	b.Append(records.Plain(&kgo.Record{Value: value}))
+	original, _ := defaultZstd{}.Compress(nil, testkit.Must(b.Build())[record.HeaderSize:])
+	o.createLimited("docs", record.HeaderSize+len(original))
 	cl := o.client(kgo.WithCompressor(defaultZstd{}))
 	testkit.NoErr(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "docs", Value: value}).FirstErr())
 

@@ -4,6 +4,7 @@
 //	topicconfig, groupconfig   the settings of topics; those of consumer groups and share groups
 //	controller                 starts, moves and removes the replicas of a node, and balances the leaders
 //	rebalance                  plans on which nodes the replicas shall be
+//	availability               which Raft groups can commit, and which the loss of nodes or of a zone would stop
 //	identity                   finds out whether a data directory is the node's own, an older copy or empty
 //	membership                 how a node joins, rejoins after it was wiped or restored, and leaves
 //	upgrade                    holds a cluster at the formats of a release, so that its nodes can go back

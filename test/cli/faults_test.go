@@ -5,6 +5,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -179,6 +180,17 @@ func (f *faulty) cutOff() {
 		f.t.Errorf("node %d is cut off, and still counts as the leader", node)
 	}
 	f.refused(fmt.Sprintf("/move-leader?topic=orders&to=%d", node), "is cut-off")
+
+	// The node itself knows neither the leaders nor the new topic, so the command must prefer the others.
+	f.Must("topic", "create", "unseen", "--partitions", "1", "--bootstrap", f.Node(1+node%3).Kafka)
+	f.Eventually(time.Minute, "health names the cause", func() error {
+		out, _ := f.CLI("health", "--admin", f.Node(node).Admin)
+		named := strings.Contains(out, fmt.Sprintf("node %d runs, but reaches no other node", node))
+		if !named || !strings.Contains(out, "unseen-0") || strings.Contains(out, "without a leader") {
+			return errors.New(out)
+		}
+		return nil
+	})
 	f.dev("cut-off --clients", node)
 	if f.ping(node, 100*time.Millisecond) == nil {
 		f.t.Error("a node that is cut off from its clients has answered")

@@ -6,7 +6,7 @@ import { ago, brief, bytes, count, counted, dateAndClock, duration, milliseconds
 import { useHistory } from "../history";
 import { Icon } from "../icon";
 import { Badge, type Column, Failure, Meter, Pending, Section, Stat, Stats, Table, type Tone } from "../parts";
-import type { CatchingUp, GroupLag, History, Level, NodeHistory, NodeOverview, NodeState, Overview, ShortProblem } from "../types";
+import type { BrokenLink, CatchingUp, GroupLag, History, Level, NodeHistory, NodeOverview, NodeState, Overview, ShortProblem, Zone } from "../types";
 import { TopicsPage } from "./topics";
 import { TransferTable } from "./transfers";
 
@@ -20,8 +20,9 @@ export function OverviewPage(props: { overview: Loaded<Overview> }) {
       <Verdict overview={data} />
       <Traffic overview={data} />
       <Section title="Nodes">
-        <Table label="Nodes" columns={nodeColumns} rows={data.nodes} rowKey={(n) => n.node} rowTone={(n) => (n.state === "unreachable" ? "bad" : undefined)} empty="No node is registered." />
+        <Table label="Nodes" columns={data.survival?.zones ? [...nodeColumns, zoneColumn] : nodeColumns} rows={data.nodes} rowKey={(n) => n.node} rowTone={(n) => (n.state === "unreachable" ? "bad" : undefined)} empty="No node is registered." />
       </Section>
+      <Survival overview={data} />
       <ReturningReplicas returning={data.returning} nodes={items(data.nodes).filter((n) => n.return)} />
       <div class="columns">
         <Lags lag={items(data.lag)} />
@@ -102,8 +103,33 @@ const nodeColumns: Column<NodeOverview>[] = [
   { title: "Kafka address", cell: (n) => n.kafka, width: "name" },
 ];
 
+const zoneColumn: Column<NodeOverview> = { title: "Zone", cell: (n) => visible(n.rack || "–"), order: (n) => n.rack ?? "" };
+
+const zoneColumns: Column<Zone>[] = [
+  { title: "Zone", cell: (z) => <strong>{visible(z.name)}</strong>, width: "name" },
+  { title: "Nodes", cell: (z) => items(z.nodes).join(", ") },
+  { title: "Partitions that its loss stops", cell: (z) => count(z.would_stop), number: true },
+];
+
+const linkColumns: Column<BrokenLink>[] = [
+  { title: "Broken link", cell: (l) => `Node ${l.from} to node ${l.to}`, width: "name" },
+  { title: "Last error", cell: (l) => visible(l.error || "–") },
+];
+
+/** The same facts as in 'chronik status'. */
+function Survival({ overview: { survival, broken_links: links } }: { overview: Overview }) {
+  if (!survival) return null;
+  return (
+    <Section title="Fault tolerance">
+      <p>{visible(survival.text.charAt(0).toUpperCase() + survival.text.slice(1))}.</p>
+      {survival.zones && <Table label="Zones" columns={zoneColumns} rows={survival.zones} rowKey={(z) => z.name} empty="No node has a zone." />}
+      {links && <Table label="Broken links" columns={linkColumns} rows={links} rowKey={(l) => `${l.from} ${l.to}`} rowTone={() => "bad"} empty="All links work." />}
+    </Section>
+  );
+}
+
 function NodeBadge({ node }: { node: NodeOverview }) {
-  const [tone, name] = states[node.state] ?? states.unknown;
+  const [tone, name]: [Tone, string] = node.isolated ? ["bad", "isolated"] : (states[node.state] ?? states.unknown);
   return (
     <>
       <Badge tone={tone}>{name}</Badge> {node.draining && <Badge tone="warning">draining</Badge>}{" "}

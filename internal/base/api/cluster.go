@@ -44,6 +44,8 @@ type Node struct {
 	Admin       string `json:"admin"`
 	Rack        string `json:"rack,omitempty"`
 	Alive       bool   `json:"alive"`
+	// Listeners has the advertised addresses of its further listeners for Kafka clients, by name.
+	Listeners map[string]string `json:"listeners,omitempty"`
 	// Maintenance is nil unless an operator keeps the leaderships away from it.
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// Draining: its replicas move to other nodes, and it gets no new ones.

@@ -16,6 +16,10 @@ type Health struct {
 	Problems []Problem `json:"problems"`
 	// Nodes are all nodes of the cluster.
 	Nodes []NodeHealth `json:"nodes"`
+	// BrokenLinks are the pairs of running nodes that are not connected.
+	BrokenLinks []BrokenLink `json:"broken_links,omitempty"`
+	// Survival is absent up to release 0.7.0.
+	Survival *Survival `json:"survival,omitempty"`
 	// Backup is absent up to release 0.6.0.
 	Backup BackupState `json:"backup,omitzero"`
 }
@@ -120,6 +124,8 @@ type NodeHealth struct {
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// Draining: its replicas move to other nodes.
 	Draining bool `json:"draining,omitempty"`
+	// Isolated: it runs, but reaches no other node.
+	Isolated bool `json:"isolated,omitempty"`
 	// Sickness is nil unless its disk, its network or its process is in trouble.
 	Sickness *Sickness `json:"sickness,omitempty"`
 	// Leaders is the number of partitions that the node leads, without internal ones. Replicas is the number of

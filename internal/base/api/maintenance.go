@@ -28,7 +28,7 @@ type StopCheck struct {
 
 // StopRisk has the partitions that a stop would harm in the same way.
 type StopRisk struct {
-	// Kind is no_majority, min_insync_replicas or unknown.
+	// Kind is no_majority, min_insync_replicas, slow or unknown.
 	Kind       string   `json:"kind"`
 	Text       string   `json:"text"`
 	RaftGroups []string `json:"groups"`
@@ -40,5 +40,6 @@ type StopRisk struct {
 const (
 	RiskNoMajority = "no_majority"         // the partitions would stop
 	RiskMinInsync  = "min_insync_replicas" // they would refuse records with acks=all
+	RiskSlow       = "slow"                // their producers would wait for a node that is demoted
 	RiskUnknown    = "unknown"             // no leader says which of their replicas are in sync
 )

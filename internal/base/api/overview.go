@@ -15,6 +15,9 @@ type Overview struct {
 	Topics     int            `json:"topics"`
 	Partitions int            `json:"partitions"`
 	CatchingUp CatchingUp     `json:"returning"`
+	// BrokenLinks and Survival are those of /v1/health.
+	BrokenLinks []BrokenLink `json:"broken_links,omitempty"`
+	Survival    *Survival    `json:"survival,omitempty"`
 	// Lag has the consumer groups that lag: those whose lag grows first, then the highest lag.
 	Lag []GroupLag `json:"lag"`
 	// BackupState is the verdict of /v1/health about the backup.

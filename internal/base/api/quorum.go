@@ -40,11 +40,18 @@ type MissingVoter struct {
 	ReplicaID   uint64 `json:"replica_id"`
 	Node        int32  `json:"node"`
 	DirectoryID string `json:"store"`
-	// State is unreachable or replaced. Replaced means that the node has another data directory now.
+	// State is unreachable, stalled or replaced. Replaced means that the node has another data directory now.
 	State string `json:"state"`
 	// CurrentDirectoryID is the id of the data directory that the node of a replaced voter has now.
 	CurrentDirectoryID string `json:"current_store,omitempty"`
 }
+
+// States of a MissingVoter.
+const (
+	VoterUnreachable = "unreachable"
+	VoterStalled     = "stalled"
+	VoterReplaced    = "replaced"
+)
 
 // PartitionNotReadyError means that a node serves clients, but one of its partitions waits for a leader.
 type PartitionNotReadyError struct{ Reason string }

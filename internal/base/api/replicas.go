@@ -10,6 +10,8 @@ type Replicas struct {
 	Retired  []Replica `json:"retired"`
 	// WithoutQuorum has the Raft groups without a majority, in the view of this node.
 	WithoutQuorum []MissingQuorum `json:"without_quorum"`
+	// Peers are the connections to the other nodes. They are absent up to release 0.7.0.
+	Peers []Peer `json:"peers,omitempty"`
 	// Disk is the disk of the answering node. It is nil while the node starts, and in the answers of old releases.
 	Disk *Disk `json:"disk,omitempty"`
 	// Damage describes damaged data that the node found on its disk recently. It is empty if there was none.

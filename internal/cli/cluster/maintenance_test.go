@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,4 +54,28 @@ func TestAwaitSafe(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAwaitSafeEndsAtAnOldRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		_, err := awaitSafe(t.Context(), io.Discard, time.Minute, func() (api.StopCheck, error) {
+			return api.StopCheck{}, &adminapi.Error{Code: adminapi.UnknownRoute}
+		})
+		if err == nil || time.Since(began) > 0 {
+			t.Errorf("%v after %v", err, time.Since(began))
+		}
+	})
+}
+
+func TestStopOfAZone(t *testing.T) {
+	cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Rack: "a"}, {ID: 2, Rack: "b"}, {ID: 3, Rack: "a"}, {ID: 4}}}
+	if nodes, err := withZones([]string{"4"}, []string{"a"}, cl); err != nil || strings.Join(nodes, " ") != "4 1 3" {
+		t.Errorf("%v, %v", nodes, err)
+	}
+	for _, zone := range []string{"A", ""} {
+		if _, err := withZones(nil, []string{zone}, cl); err == nil || !strings.Contains(err.Error(), "zones are a, b") {
+			t.Errorf("zone %q: %v", zone, err)
+		}
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -21,25 +22,29 @@ import (
 )
 
 const mayStopLong = "Print whether these nodes may stop together now. The exit code is 1 if a partition would lose " +
-	"its majority or fall below its `min.insync.replicas`, and also if that is not known.\n\n" +
+	"its majority, fall below its `min.insync.replicas` or depend on a slow node, and also if that is not known.\n\n" +
 	"Replicas count as missing if they lag or are damaged, or if their node is away, returning, stalled or full. " +
-	"The command changes nothing, and reserves nothing."
+	"The remaining replicas must reach each other. The command changes nothing, and reserves nothing."
 
 func newMayStop() *cobra.Command {
 	var t target
 	var l ui.Listing
 	var req adminapi.CheckStop
 	var self bool
+	var zones []string
 	var wait time.Duration
 	c := &cobra.Command{
 		Use: "may-stop [NODE...]", Short: "print whether nodes may stop now; exit code 1 if they may not",
 		Long: mayStopLong, Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) (err error) {
-			if req.Nodes, err = nodesToStop(args, self); err != nil {
+			if req.Nodes, err = nodesToStop(args, self, len(zones) > 0); err != nil {
 				return err
 			}
 			cl, err := t.outline(c.Context())
 			if err != nil {
+				return err
+			}
+			if req.Nodes, err = withZones(req.Nodes, zones, cl); err != nil {
 				return err
 			}
 			check, err := awaitSafe(c.Context(), c.ErrOrStderr(), wait, func() (api.StopCheck, error) {
@@ -54,13 +59,14 @@ func newMayStop() *cobra.Command {
 	t.register(c)
 	l.Register(c)
 	c.Flags().BoolVar(&self, "self", false, "ask for the node in CHRONIK_NODE_ID, as in its container")
+	c.Flags().StringArrayVar(&zones, "zone", nil, "ask for all nodes with this node.rack; may be repeated")
 	c.Flags().BoolVar(&req.AllowFragile, "allow-fragile", false,
 		"accept the harm to partitions that can never spare a replica, such as those with only one or two")
 	ui.DurationVar(c.Flags(), &wait, "wait", 0, "how long to wait until the nodes may stop")
 	return c
 }
 
-func nodesToStop(args []string, self bool) ([]string, error) {
+func nodesToStop(args []string, self, hasZones bool) ([]string, error) {
 	if self {
 		id, err := config.Plain(os.Getenv("CHRONIK_NODE_ID"))
 		if id == "" || err != nil {
@@ -68,14 +74,35 @@ func nodesToStop(args []string, self bool) ([]string, error) {
 		}
 		args = append(args, id)
 	}
-	if len(args) == 0 {
-		return nil, ui.Usagef("name the nodes that shall stop")
+	if len(args) == 0 && !hasZones {
+		return nil, ui.Usagef("name the nodes that shall stop, or their zone with --zone")
 	}
 	nodes := config.List(strings.Join(args, ","))
 	for _, node := range nodes {
 		if _, err := nodeArg(node); err != nil {
 			return nil, err
 		}
+	}
+	return nodes, nil
+}
+
+// withZones adds the nodes of the zones.
+func withZones(nodes, zones []string, cl *api.Cluster) ([]string, error) {
+	members := map[string][]string{}
+	for _, n := range cl.Nodes {
+		if n.Rack != "" {
+			members[n.Rack] = append(members[n.Rack], fmt.Sprint(n.ID))
+		}
+	}
+	for _, zone := range zones {
+		switch {
+		case len(members) == 0:
+			return nil, fmt.Errorf("no node is in the zone %q, because none has a node.rack", zone)
+		case members[zone] == nil:
+			return nil, fmt.Errorf("no node is in the zone %q: the zones are %s", zone,
+				strings.Join(slices.Sorted(maps.Keys(members)), ", "))
+		}
+		nodes = append(nodes, members[zone]...)
 	}
 	return nodes, nil
 }
@@ -87,8 +114,9 @@ func awaitSafe(
 	for end, shown := time.Now().Add(wait), time.Now(); ; {
 		asked := time.Now()
 		check, err := ask()
-		final := check.Safe || isFragile(check) || adminapi.CodeOf(err) == adminapi.Conflict
-		if final || time.Until(end) <= 0 {
+		// Releases before 0.7.0 do not have the route.
+		refused := slices.Contains([]adminapi.Code{adminapi.Conflict, adminapi.UnknownRoute}, adminapi.CodeOf(err))
+		if check.Safe || isFragile(check) || refused || time.Until(end) <= 0 {
 			return check, err
 		}
 		if time.Since(shown) >= progressEvery {

@@ -20,8 +20,8 @@ import (
 	"chronik/internal/server/health"
 )
 
-const statusLong = "Show whether the cluster is healthy, and what helps if it is not. Then show the nodes and the " +
-	"transfers of snapshots.\n\n" +
+const statusLong = "Show whether the cluster is healthy, and what helps if it is not. Then show which loss it " +
+	"survives, the nodes, their zones, broken links, and the transfers of snapshots.\n\n" +
 	"`-o wide` also lists every replica, `--json` has everything. `chronik health` prints only the verdict, for " +
 	"scripts."
 

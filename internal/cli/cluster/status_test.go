@@ -111,6 +111,25 @@ func TestStatusText(t *testing.T) {
 	if n := strings.Count(wide.String(), "old leader"); n != 1 || strings.Count(wide.String(), "  leader") != 1 {
 		t.Errorf("%s", wide.String())
 	}
+
+	cl.Nodes[0].Rack, cl.Nodes[1].Rack = "east", "west"
+	if got := statusWords(t, health.Look(cl, answers)); !strings.Contains(got, "not survive the loss of node 1 or 2") ||
+		!strings.HasSuffix(got, "LOSS STOPS east 1 1 west 2 1") {
+		t.Error(got)
+	}
+	answers[1].State.Replicas.Peers = []api.Peer{{Node: 1, Error: "i/o timeout"}}
+	if got := statusWords(t, health.Look(cl, answers)); !strings.HasSuffix(got, "LAST ERROR 2 to 1 i/o timeout") {
+		t.Error(got)
+	}
+}
+
+func statusWords(t *testing.T, v *health.View) string {
+	t.Helper()
+	var out bytes.Buffer
+	if err := printStatus(&out, &ui.Listing{}, v); err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(strings.Fields(out.String()), " ")
 }
 
 // TestRecoverySummary: the summary speaks of empty groups only if there are any.

@@ -40,8 +40,12 @@ func printStatus(w io.Writer, l *ui.Listing, v *health.View) error {
 		return ui.PrintJSON(w, v)
 	}
 	PrintHealth(w, &v.Health)
-	ui.Printf(w, "\ncluster %s\n%s\n\n", clusterTitle(v.Cluster), BackupLine(v.Backup, time.Now()))
-	if err := printNodes(w, l, v); err != nil {
+	ui.Printf(w, "\ncluster %s\n%s\n", clusterTitle(v.Cluster), BackupLine(v.Backup, time.Now()))
+	if v.Survival != nil {
+		ui.Printf(w, "%s\n", v.Survival.Text)
+	}
+	fmt.Fprintln(w)
+	if err := cmp.Or(printNodes(w, l, v), printZones(w, v.Survival), printLinks(w, l, v.BrokenLinks)); err != nil {
 		return err
 	}
 	if l.Wide() {
@@ -129,6 +133,9 @@ func printNodes(w io.Writer, l *ui.Listing, v *health.View) error {
 		if s := h.Sickness; s != nil && s.Demoted {
 			row[1] = ui.Either(s.RecoverySeconds > 0, "recovering", "demoted")
 		}
+		if h.Isolated {
+			row[1] = "isolated"
+		}
 		if health.Awaited(h) {
 			row[1] = "not-joined"
 		}
@@ -136,6 +143,32 @@ func printNodes(w io.Writer, l *ui.Listing, v *health.View) error {
 	}
 	return l.Table(w, []string{"NODE", "STATE", "VERSION", "DISK USED", "LEADERS", "REPLICAS", "KAFKA", "ADMIN"},
 		[]string{"RACK", "STORE"}, rows)
+}
+
+// printZones lists the zones, and the harm that the loss of each would do.
+func printZones(w io.Writer, s *api.Survival) error {
+	if s == nil || len(s.Zones) == 0 {
+		return nil
+	}
+	var rows [][]string
+	for _, z := range s.Zones {
+		rows = append(rows, []string{z.Name, ui.NodeList(z.Nodes), fmt.Sprint(z.WouldStop)})
+	}
+	fmt.Fprintln(w)
+	return ui.Table(w, []string{"ZONE", "NODES", "PARTITIONS THAT ITS LOSS STOPS"}, rows)
+}
+
+// printLinks lists the pairs of running nodes that are not connected.
+func printLinks(w io.Writer, l *ui.Listing, broken []api.BrokenLink) error {
+	if len(broken) == 0 {
+		return nil
+	}
+	var rows [][]string
+	for _, link := range broken {
+		rows = append(rows, []string{fmt.Sprintf("%d to %d", link.From, link.To), ui.OrDash(link.Error)})
+	}
+	fmt.Fprintln(w)
+	return shortTable(w, l, []string{"BROKEN LINK", "LAST ERROR"}, rows)
 }
 
 // diskText describes a disk as df does: bytes that are reserved for the system are neither used nor free. Nodes up to
@@ -179,7 +212,7 @@ func printWithoutQuorum(w io.Writer, v *health.View) error {
 	for _, f := range v.WithoutQuorum {
 		var why []string
 		for _, m := range f.Missing {
-			if m.State == "replaced" {
+			if m.State == api.VoterReplaced {
 				why = append(why,
 					fmt.Sprintf("node %d: another disk (directory id %.8s, it was %.8s)", m.Node,
 						m.CurrentDirectoryID, m.DirectoryID))

@@ -45,7 +45,7 @@ func AddTopics(ctx context.Context, cl *api.Cluster) error {
 // its Raft groups.
 func Verdict(ctx context.Context, cl *api.Cluster, allGroups bool) (*health.View, error) {
 	if cl.OmittedPartitions == 0 {
-		return ViewOf(ctx, cl), nil
+		return majorityView(ctx, cl), nil
 	}
 	var best *health.View
 	var errs []error
@@ -68,6 +68,29 @@ func Verdict(ctx context.Context, cl *api.Cluster, allGroups bool) (*health.View
 	findRunning(ctx, cl, best)
 	findStarting(ctx, cl, best)
 	return best, nil
+}
+
+// majorityView is ViewOf with the metadata of the majority. A node that is cut off knows neither new topics nor new
+// leaders.
+func majorityView(ctx context.Context, cl *api.Cluster) *health.View {
+	v := ViewOf(ctx, cl)
+	better := v.BetterInformed()
+	if better == nil {
+		return v
+	}
+	theirs, err := Ask(ctx, *better, adminapi.GetCluster{})
+	if err != nil {
+		return v // it names the broken links, too
+	}
+
+	addressNodes(&theirs)
+	for i := range theirs.Nodes {
+		n := &theirs.Nodes[i]
+		if known := cl.NodeByID(n.ID); known != nil { // it has the addresses that work from here
+			n.Admin, n.Outside = known.Admin, known.Outside
+		}
+	}
+	return ViewOf(ctx, &theirs)
 }
 
 // findRunning corrects the verdict about nodes that seem to be down, but answer this command.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -61,9 +62,9 @@ type nodeSet map[ident.NodeID]bool
 // the network is repaired, followPreferred returns it. A dead node changes nothing, because no node reaches it. If no
 // node reaches all members, the one that reaches most of them leads.
 func (l *leaderships) watchReach(ctx context.Context) {
-	tried, most := leaders.HandOvers{}, reachFirst
+	tried, most, dead := leaders.HandOvers{}, reachFirst, nodeSet{}
 	for range task.Every(ctx, reachEvery) {
-		theirs := l.askAboutAway(ctx)
+		theirs := l.askAboutAway(ctx, dead)
 		if theirs == nil {
 			clear(tried)
 			most = reachFirst
@@ -85,8 +86,8 @@ func (l *leaderships) watchReach(ctx context.Context) {
 }
 
 // askAboutAway returns the nodes that each peer reaches. It returns nil if no peer reaches a node that has been out of
-// reach here for reachAfter. So a dead node costs no look at the groups.
-func (l *leaderships) askAboutAway(ctx context.Context) map[ident.NodeID]nodeSet {
+// reach here for reachAfter. So a dead node costs no look at the groups. It keeps dead up to date.
+func (l *leaderships) askAboutAway(ctx context.Context, dead nodeSet) map[ident.NodeID]nodeSet {
 	var away []ident.NodeID
 	for _, p := range l.connections.Peers() {
 		away = append(away, p.Node)
@@ -96,15 +97,32 @@ func (l *leaderships) askAboutAway(ctx context.Context) map[ident.NodeID]nodeSet
 	}
 	away = slices.DeleteFunc(away, func(n ident.NodeID) bool { return l.away.since(n) < reachAfter })
 	if len(away) == 0 {
+		clear(dead)
 		return nil
 	}
 	theirs := l.askPeers(ctx, methodReached)
-	for _, reached := range theirs {
-		if slices.ContainsFunc(away, func(n ident.NodeID) bool { return reached[n] }) {
-			return theirs
-		}
+	if !dead.discountRestarts(away, theirs) {
+		return nil
 	}
-	return nil
+	return theirs
+}
+
+// discountRestarts takes the nodes out of theirs that no peer had reached in the last round. Such a node has just
+// started, and connects with each node at another moment. The receiver has these nodes, and is renewed for the next
+// round. The result says whether a peer reaches one of the other nodes that are away.
+func (dead nodeSet) discountRestarts(away []ident.NodeID, theirs map[ident.NodeID]nodeSet) (othersReach bool) {
+	wasDead := maps.Clone(dead)
+	clear(dead)
+	for _, node := range slices.Compact(slices.Sorted(slices.Values(away))) {
+		reached := false
+		for _, set := range theirs {
+			reached = reached || set[node]
+			set[node] = set[node] && !wasDead[node]
+		}
+		dead[node] = !reached
+		othersReach = othersReach || reached && !wasDead[node]
+	}
+	return othersReach
 }
 
 // ledWithAway lists the replicas that lead a group with a member whose node has been out of reach for reachAfter.

@@ -116,3 +116,17 @@ func FuzzReached(f *testing.F) {
 		}
 	})
 }
+
+// TestRestartIsNoBrokenLink: node 3 is dead, and then connects with node 2 a moment before it connects with this one.
+func TestRestartIsNoBrokenLink(t *testing.T) {
+	dead := nodeSet{}
+	for round, c := range []struct{ reached, moves bool }{{false, false}, {true, false}, {true, true}} {
+		theirs := map[ident.NodeID]nodeSet{2: {2: true, 3: c.reached}}
+		if got := dead.discountRestarts([]ident.NodeID{3, 3}, theirs); got != c.moves || theirs[2][3] != c.moves {
+			t.Errorf("round %d: leaderships move: %v, want %v", round, got, c.moves)
+		}
+	}
+	if !(nodeSet{}).discountRestarts([]ident.NodeID{3}, map[ident.NodeID]nodeSet{2: {3: true}}) {
+		t.Error("a link that breaks must count in the first round")
+	}
+}

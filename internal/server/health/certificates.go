@@ -125,7 +125,8 @@ func owners(refused []api.RefusedCertificate) []int32 {
 func correctAdvice(problems []api.Problem, refused []api.RefusedCertificate) {
 	for i := range problems {
 		p := &problems[i]
-		wrong := p.Kind == NodeDown || strings.HasPrefix(p.Advice, api.AwayHint)
+		wrong := p.Kind == NodeDown || p.Kind == BrokenLink || p.Kind == NodeIsolated ||
+			strings.HasPrefix(p.Advice, api.AwayHint)
 		runs := slices.ContainsFunc(refused, func(r api.RefusedCertificate) bool {
 			return slices.Contains(p.Nodes, r.Node) || slices.Contains(p.Nodes, r.By)
 		})

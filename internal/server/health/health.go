@@ -66,19 +66,22 @@ const (
 // some hundred for a moment.
 const behindEntries = 1000
 
-// judge returns the health of the cluster.
-func judge(v *View, answers []Answer) api.Health {
-	h := api.Health{Healthy: true, Problems: []api.Problem{}, Nodes: v.nodes(answers)}
+// judge adds the verdict to a View that has the states of its nodes.
+func judge(v *View, answers []Answer) {
+	h := &v.Health
+	h.Problems = []api.Problem{}
 	add := func(p ...api.Problem) { h.Problems = append(h.Problems, p...) }
 	add(v.withoutMajority()...)
 	add(v.withoutLeader(answers)...)
 	add(v.refusedWrites()...)
 	add(v.txnProblems()...)
 	add(notJoined(h.Nodes)...)
+	add(v.sharedAddresses()...)
 	add(v.sickNodes()...)
+	add(v.linkProblems()...)
 	add(nodeProblems(h.Nodes, answers)...)
 	add(v.replicaProblems(answers)...)
-	add(returnNotes(&h, answers)...)
+	add(returnNotes(h, answers)...)
 	add(speedUpNote(answers)...)
 	add(backlogNotes(h.Problems, answers)...)
 	add(v.moveProblems()...)
@@ -97,19 +100,21 @@ func judge(v *View, answers []Answer) api.Health {
 	add(limitNotes(answers)...)
 	add(clientProblems(answers)...)
 	add(groupSettingNotes(answers)...)
-	add(versionNote(h.Nodes)...)
+	add(versionNote(h.Nodes, v.Cluster.UpgradeHold != nil)...)
 	add(upgradeNote(v.Cluster.UpgradeHold)...)
 	add(adminNote(v.Cluster)...)
 	add(complaintProblems(answers)...)
 	add(variableNotes(answers)...)
-	h.Problems = blameSickNodes(h.Problems, h.Nodes)
+	h.Problems = blameSickNodes(v.blameLinks(h.Problems), h.Nodes)
 	h.Problems = v.withHold(h.Problems)
 	h.Problems = withCertificates(h.Problems, v.Cluster.Nodes, answers)
 	h.Summary = fmt.Sprintf("healthy: %s, %s, all replicas are up to date", count(len(h.Nodes), "node"),
 		count(len(v.groups)-len(v.Cluster.Internal), "partition"))
-	conclude(&h)
+	conclude(h)
 	h.Backup = v.backup(answers, h.Problems)
-	return h
+
+	v.buildModel() // now it is known which nodes rejoin
+	h.Survival = v.survival()
 }
 
 // conclude puts the worst problems first, and decides whether the cluster is healthy.
@@ -156,11 +161,6 @@ func names[T any](all []T) string {
 
 func isInternal(topic string) bool { return topic == "" || strings.HasPrefix(topic, "__") }
 
-func (v *View) lacksMajority(group string) bool {
-	_, short := v.missingQuorums[group]
-	return short
-}
-
 // nodes returns the state of every node.
 func (v *View) nodes(answers []Answer) []api.NodeHealth {
 	led := map[int32]int{}
@@ -181,7 +181,7 @@ func (v *View) nodes(answers []Answer) []api.NodeHealth {
 			}
 		case slices.Contains(awaited, n.ID):
 			h.State, h.Reason = api.NodeUnreachable, reasonNotJoined
-		case n.Alive:
+		case !v.isDown(n.ID):
 			h.State, h.Reason = api.NodeUnknown, errorText(answers[i].Err)
 		default:
 			h.State, h.Reason = api.NodeUnreachable, errorText(answers[i].Err)
@@ -198,89 +198,10 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// withoutMajority reports Raft groups without a majority: first those whose disks are lost.
-func (v *View) withoutMajority() (out []api.Problem) {
-	for _, lost := range []bool{true, false} {
-		p := api.Problem{Kind: NoMajority, Level: api.LevelError}
-		replaced := map[int32]bool{}
-		for _, f := range v.WithoutQuorum {
-			if f.Lost != lost {
-				continue
-			}
-			p.RaftGroups = append(p.RaftGroups, f.RaftGroup)
-			for _, m := range f.Missing {
-				replaced[m.Node] = replaced[m.Node] || lost || m.CurrentDirectoryID != ""
-			}
-		}
-		if len(p.RaftGroups) == 0 {
-			continue
-		}
-		p.Nodes = slices.Sorted(maps.Keys(replaced))
-		p.Text = fmt.Sprintf("%s stopped, because a majority of the replicas is missing: %s: %s",
-			count(len(p.RaftGroups), "partition"), missingText(p.Nodes, replaced), names(p.RaftGroups))
-		switch {
-		case lost:
-			p.Advice = api.MissingQuorumHint(v.WithoutQuorum)
-		case slices.ContainsFunc(p.Nodes, func(n int32) bool { return replaced[n] }):
-			p.Advice = "start the nodes that are away with their disks, and wipe none: a node with a new disk has no " +
-				"vote here yet; if another disk is lost for good, see docs/emergencies.md"
-		case slices.ContainsFunc(v.WithoutQuorum, func(f api.MissingQuorum) bool { return f.Voters < 3 }):
-			p.Advice = api.AwayHint + "; that does not bring back partitions with one or two replicas, so see " +
-				"docs/emergencies.md first"
-		default:
-			p.Advice = api.AwayHint
-		}
-		out = append(out, p)
-	}
-	return out
-}
-
-// missingText says which nodes are away, and which have lost their disks.
-func missingText(nodes []int32, replaced map[int32]bool) string {
-	var parts []string
-	say := func(ofReplaced bool, one, several string) {
-		some := slices.DeleteFunc(slices.Clone(nodes), func(n int32) bool { return replaced[n] != ofReplaced })
-		switch {
-		case len(some) == 1:
-			parts = append(parts, nodesText(some)+one)
-		case len(some) > 1:
-			parts = append(parts, nodesText(some)+several)
-		}
-	}
-	say(false, " is away", " are away")
-	say(true, " has another disk than before", " have other disks than before")
-	return strings.Join(parts, ", and ")
-}
-
-// withoutLeader reports Raft groups that have a majority and no leader.
-func (v *View) withoutLeader(answers []Answer) []api.Problem {
-	var groups []string
-	for _, p := range v.groups {
-		_, led := v.led[p.RaftGroup]
-		resigned := !led && !slices.Contains(v.Missing, p.Leader) // the last known leader says that it does not lead
-		if (resigned || v.isDown(p.Leader)) && !v.lacksMajority(p.RaftGroup) {
-			groups = append(groups, p.RaftGroup)
-		}
-	}
-	if len(groups) == 0 {
-		return nil
-	}
-	advice := "an election takes about a second; if it takes longer, see the logs of the nodes"
-	waits := func(a Answer) bool { return a.State != nil && a.State.Replicas.Backlog.Waiting > 0 }
-	if slices.ContainsFunc(answers, waits) {
-		advice = "wait; the elections take turns, and partitions with clients come first"
-	}
-	return []api.Problem{{
-		Kind: NoLeader, Level: api.LevelError, RaftGroups: groups,
-		Text:   fmt.Sprintf("%s without a leader: %s", count(len(groups), "partition"), names(groups)),
-		Advice: advice,
-	}}
-}
-
 // isDown reports whether the node is out of reach for everyone. Node 0 is an unknown leader.
 func (v *View) isDown(node int32) bool {
 	n := v.Cluster.NodeByID(node)
-	return n == nil || !n.Alive && slices.Contains(v.Missing, node)
+	return n == nil || !n.Alive && !v.links.reached[node] && slices.Contains(v.Missing, node)
 }
 
 // ErrRefuses is the error in the Answer of a node that refuses the connections of the node that judges.
@@ -356,26 +277,8 @@ func (v *View) Starts(node int32, step string) {
 	}
 }
 
-// Runs corrects the verdict about a node that runs, although the node that has judged does not reach it.
-func (v *View) Runs(node int32) {
-	reason := fmt.Sprintf("node %d does not reach it", v.Cluster.Node)
-	for i := range v.Nodes {
-		if n := &v.Nodes[i]; n.Node == node && !Awaited(*n) {
-			n.State = api.NodeUnknown
-			n.Reason = reason
-		}
-	}
-	for i := range v.Problems {
-		if p := &v.Problems[i]; p.Kind == NodeDown && slices.Contains(p.Nodes, node) {
-			p.Kind = NodeUnknown
-			p.Text = fmt.Sprintf("node %d runs, but its state is unknown: %s", node, reason)
-			p.Advice = "check the network between them, and whether they are short of processor time"
-		}
-	}
-}
-
 // versionNote reports nodes with different versions. Nodes up to release 0.4.0 do not send theirs.
-func versionNote(nodes []api.NodeHealth) []api.Problem {
+func versionNote(nodes []api.NodeHealth, held bool) []api.Problem {
 	by := map[string][]int32{}
 	var versions []string
 	for _, n := range nodes {
@@ -396,9 +299,13 @@ func versionNote(nodes []api.NodeHealth) []api.Problem {
 	for _, version := range versions {
 		text = append(text, fmt.Sprintf("%s on %s", version, names(by[version])))
 	}
+	advice := "finish the upgrade"
+	if held {
+		advice = "finish the upgrade or the downgrade"
+	}
 	return []api.Problem{{
 		Kind: DifferentVersions, Level: api.LevelNote, Text: "the nodes have different versions: " +
-			strings.Join(text, "; "), Advice: "finish the upgrade",
+			strings.Join(text, "; "), Advice: advice,
 	}}
 }
 

@@ -136,27 +136,6 @@ func (v *View) received(p *api.Partition, node int32, size int64, transfers []*a
 	return 0, 0
 }
 
-// missingQuorumText describes an element of WithoutQuorum.
-func (v *View) missingQuorumText(at int) string {
-	f := &v.WithoutQuorum[at]
-	var nodes []int32
-	for _, m := range f.Missing {
-		nodes = append(nodes, m.Node)
-	}
-	slices.Sort(nodes)
-	away := "is away"
-	if f.Lost {
-		away = "has another disk than before"
-	}
-	if f.Voters == 1 {
-		return fmt.Sprintf("%s has a single replica, and %s %s", f.RaftGroup, nodesText(nodes), away)
-	}
-	if len(nodes) > 1 {
-		away = map[bool]string{false: "are away", true: "have other disks than before"}[f.Lost]
-	}
-	return fmt.Sprintf("%s has no majority: %s %s", f.RaftGroup, nodesText(nodes), away)
-}
-
 // draining returns the replicas and leaderships that a node still has, without its replica of the metadata.
 func (v *View) draining(node int32) api.Draining {
 	out := api.Draining{Node: node, Blocked: []api.Blocked{}}

@@ -1,11 +1,14 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 )
 
 // Stop is the question whether nodes may stop together, with the facts that a View lacks.
@@ -29,6 +32,7 @@ type harm struct {
 var harmTexts = map[string]string{
 	api.RiskNoMajority: "would have no majority",
 	api.RiskMinInsync:  "would fall below min.insync.replicas",
+	api.RiskSlow:       "would depend on a slow node",
 	api.RiskUnknown:    "cannot be judged, because no leader answers",
 }
 
@@ -36,21 +40,27 @@ var harmTexts = map[string]string{
 type stopCheck struct {
 	Stop
 	view *View
-	// absent has the reason for each node whose replicas do not count.
-	absent map[int32]string
+	// after is the cluster without the nodes.
+	after availability.Cluster
+	// troubles has the reason for each node that is not healthy.
+	troubles map[int32]string
 }
 
 // MayStop judges the partitions that have a voter on one of the nodes. A replica counts only if it is known to be in
 // sync.
 func (v *View) MayStop(s Stop) api.StopCheck {
-	c := stopCheck{Stop: s, view: v, absent: map[int32]string{}}
-	for _, n := range v.Nodes {
-		c.absent[n.Node] = absence(n)
+	c := stopCheck{Stop: s, view: v, after: v.model, troubles: map[int32]string{}}
+	for _, node := range s.Nodes {
+		c.after = c.after.Without(ident.NodeID(node))
 	}
+	for _, n := range v.Nodes {
+		_, c.troubles[n.Node] = conditionOf(n)
+	}
+
 	var harms []harm
 	groups := map[harm][]string{}
 	for _, p := range v.groups {
-		h := c.harmTo(p, func(r api.PartitionReplica) bool { return !r.Joining && !r.Learner })
+		h := c.harmTo(p, votes)
 		if m := p.Move; h.kind == "" && m != nil && m.Begun && !m.Cancelled { // the voters may change at any moment
 			h = c.harmTo(p, func(r api.PartitionReplica) bool { return !r.Lost && slices.Contains(m.Nodes, r.Node) })
 		}
@@ -71,69 +81,68 @@ func (v *View) MayStop(s Stop) api.StopCheck {
 	return out
 }
 
-// absence returns why no replica on a node counts, "" if they may.
-func absence(n api.NodeHealth) string {
-	switch {
-	case n.State == api.NodeStarting:
-		return "does not serve clients"
-	case n.State != api.NodeUp:
-		return "does not answer"
-	case n.Sickness.Stalled():
-		return "has stalled"
-	case n.Return != nil:
-		return "is returning"
-	case n.Disk != nil && n.Disk.State == api.DiskFull:
-		return "has a full disk"
-	}
-	return ""
-}
-
 // harmTo judges a partition with the given voters.
 func (c *stopCheck) harmTo(p *api.Partition, votes func(api.PartitionReplica) bool) harm {
-	var missing []string
-	voters, stopped := 0, 0
-	for _, r := range p.Replicas {
-		if !votes(r) {
-			continue
-		}
-		voters++
-		if slices.Contains(c.Nodes, r.Node) {
-			stopped++
-		} else if why := c.whyMissing(p, r); why != "" {
-			missing = append(missing, fmt.Sprintf("; node %d %s", r.Node, why))
-		}
-	}
-	majority := voters/2 + 1
-	if stopped == 0 || c.AllowFragile && majority == voters {
+	voters, reasons, affected := c.votersOf(p, votes)
+	needsAll := availability.Majority(len(voters)) == len(voters)
+	if !affected || c.AllowFragile && needsAll {
 		return harm{}
 	}
-	inSync := min(c.MinInsync(p.RaftGroupID), voters)
+	inSync := min(c.MinInsync(p.RaftGroupID), len(voters))
 	if c.AllowFragile {
-		inSync = min(inSync, voters-1)
+		inSync = min(inSync, len(voters)-1)
 	}
-	slices.Sort(missing)
+
+	// A partition that depends on slow nodes already must not keep them from being repaired.
+	isFast := func(cl availability.Cluster) bool { return cl.Replicates(voters, availability.Healthy, inSync) }
 	_, led := c.view.led[p.RaftGroup]
-	switch left, others := voters-stopped-len(missing), strings.Join(missing, ""); {
-	case left < majority:
-		return harm{api.RiskNoMajority, majority == voters, others}
-	case left < inSync:
-		return harm{api.RiskMinInsync, inSync == voters, others}
+	switch {
+	case !c.after.HasQuorum(voters, availability.Slow):
+		return harm{api.RiskNoMajority, needsAll, reasons}
+	case !c.after.Replicates(voters, availability.Slow, inSync):
+		return harm{api.RiskMinInsync, inSync == len(voters), reasons}
+	case !isFast(c.after) && isFast(c.view.model):
+		return harm{kind: api.RiskSlow, missing: reasons}
 	case !led:
 		return harm{kind: api.RiskUnknown}
 	}
 	return harm{}
 }
 
-// whyMissing returns why a replica does not count, as the words after its node. It returns "" if it counts.
-func (c *stopCheck) whyMissing(p *api.Partition, r api.PartitionReplica) string {
-	if why := c.absent[r.Node]; why != "" || r.Joining { // a joining replica gets its vote after it has caught up
-		return why
+// votersOf returns the voters of a partition, the troubles of those that shall not stop, and whether any shall stop.
+func (c *stopCheck) votersOf(
+	p *api.Partition, votes func(api.PartitionReplica) bool,
+) (voters []availability.Voter, reasons string, affected bool) {
+	var troubles []string
+	var remaining []int32
+	for _, r := range p.Replicas {
+		if !votes(r) {
+			continue
+		}
+		voter, why := c.view.voterOf(r)
+		if why == "" && !r.Joining && c.Lags(p.RaftGroupID, r.Node) {
+			voter.Condition, why = availability.Behind, "has not caught up"
+		}
+		voters = append(voters, voter)
+		if slices.Contains(c.Nodes, r.Node) {
+			affected = true
+			continue
+		}
+
+		if why = cmp.Or(c.troubles[r.Node], why); why != "" {
+			troubles = append(troubles, fmt.Sprintf("; node %d %s", r.Node, why))
+		}
+		if c.after.Condition(voter.Node) == availability.Down {
+			continue
+		}
+		for _, other := range remaining {
+			if c.after.Broken(voter.Node, ident.NodeID(other)) {
+				troubles = append(troubles,
+					fmt.Sprintf("; node %d does not reach node %d", min(r.Node, other), max(r.Node, other)))
+			}
+		}
+		remaining = append(remaining, r.Node)
 	}
-	switch kind := c.view.replicaKind(r, c.view.rows[r.ReplicaID]); {
-	case kind == Damaged:
-		return "has a damaged replica"
-	case kind != "" || c.Lags(p.RaftGroupID, r.Node):
-		return "has not caught up"
-	}
-	return ""
+	slices.Sort(troubles)
+	return voters, strings.Join(troubles, ""), affected
 }

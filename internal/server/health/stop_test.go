@@ -14,6 +14,7 @@ func TestMayStop(t *testing.T) {
 	var p *api.Partition
 	var s Stop
 	third := func() *api.Replicas { return &answers[2].State.Replicas }
+	slow := &api.Sickness{Cause: api.DiskSlow, Demoted: true}
 	all := func(uint64) int { return 5 }
 	for i, c := range []struct {
 		change  func()
@@ -34,6 +35,11 @@ func TestMayStop(t *testing.T) {
 		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskStalled} }, want: "node 3 has stalled"},
 		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskStalled, RecoverySeconds: 9} }},
 		{change: func() { cl.Nodes[2].Sickness = &api.Sickness{Cause: api.DiskSlow} }},
+		{change: func() { cl.Nodes[2].Sickness = slow }, want: "would depend on a slow node: t-0; node 3 is slow"},
+		{change: func() { cl.Nodes[1].Sickness, cl.Nodes[2].Sickness = slow, slow }},
+		{change: func() { third().Peers = []api.Peer{{Node: 1}} }, want: "majority: t-0; node 1 does not reach node 3"},
+		{change: func() { third().Peers = []api.Peer{{Node: 1, Connected: true, Silent: true}} }, want: "no majority"},
+		{change: func() { third().Peers = []api.Peer{{Node: 2}} }},
 		{change: func() { answers[0].State.Replicas.Replicas[0].Role = "follower" }, want: "cannot be judged"},
 		{change: func() { s.MinInsync = all }, want: "min.insync.replicas", fragile: true},
 		{change: func() { s.MinInsync, s.AllowFragile = all, true }},

@@ -2,6 +2,8 @@ package health
 
 import (
 	"fmt"
+	"maps"
+	"net"
 	"slices"
 
 	"chronik/internal/base/api"
@@ -11,9 +13,40 @@ import (
 const (
 	KafkaAddress   = "kafka_address"   // addresses that 'chronik health' does not reach
 	ProbeComplains = "probe_complains" // addresses that 'chronik probe' does not reach
+	SharedAddress  = "shared_address"  // an address that several nodes advertise
 )
 
 var addressAdvice = sicknessAdvice[api.ClientsCutOff]
+
+// sharedAddresses reports running nodes that advertise one address. Clients then send requests to the wrong node, even
+// if a load balancer is there.
+func (v *View) sharedAddresses() (all []api.Problem) {
+	users := map[string][]int32{}
+	for _, n := range v.Cluster.Nodes {
+		if v.isDown(n.ID) {
+			continue
+		}
+		// Each node may have a further listener for the tools on its own machine.
+		addrs := append(slices.DeleteFunc(slices.Collect(maps.Values(n.Listeners)), isLoopback), n.Kafka)
+		for _, addr := range slices.Compact(slices.Sorted(slices.Values(addrs))) {
+			if _, _, err := net.SplitHostPort(addr); err == nil { // a node that has not registered has no address
+				users[addr] = append(users[addr], n.ID)
+			}
+		}
+	}
+	for _, addr := range slices.Sorted(maps.Keys(users)) {
+		if nodes := users[addr]; len(nodes) > 1 {
+			all = append(all, api.Problem{
+				Kind: SharedAddress, Level: api.LevelError, Nodes: nodes,
+				Text: fmt.Sprintf("%s advertise the same address, %s: clients cannot reach the leaders of partitions",
+					nodesText(nodes), addr),
+				Advice: "give each node an address of its own, in kafka.advertised and for each further listener; a " +
+					"load balancer can serve only as the bootstrap address",
+			})
+		}
+	}
+	return all
+}
 
 // complaintProblems reports the complaints of probes. One probe alone cannot make the cluster unhealthy.
 func complaintProblems(answers []Answer) (all []api.Problem) {
@@ -47,7 +80,8 @@ type Attempt struct {
 // the clients are, and that is only a note.
 func (v *View) AddAttempts(all []Attempt) {
 	failed := slices.DeleteFunc(slices.Clone(all), func(a Attempt) bool { return a.Err == nil })
-	if len(failed) == 0 {
+	shared := slices.ContainsFunc(v.Problems, func(p api.Problem) bool { return p.Kind == SharedAddress })
+	if len(failed) == 0 || shared { // then it is chance which node answers
 		return
 	}
 	if len(failed) == len(all) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/api"
+	"chronik/internal/cluster/availability"
 )
 
 // Answer is the answer of one node.
@@ -40,6 +41,8 @@ type View struct {
 	led            map[string]leadership   // by Raft group
 	leaders        map[string]*api.Replica // the leaders among Replicas, by Raft group
 	missingQuorums map[string]int          // index in WithoutQuorum by Raft group
+	links          links
+	model          availability.Cluster
 }
 
 // Look combines the answers. answers[i] is that of cl.Nodes[i].
@@ -75,6 +78,10 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 		}
 		v.HangingTransactions = append(v.HangingTransactions, st.Replicas.HangingTransactions...)
 	}
+	v.links = linksOf(cl.Nodes, answers)
+	v.Nodes = v.nodes(answers)
+	v.BrokenLinks = v.brokenLinks(answers)
+	v.buildModel()
 	v.addMissingQuorums(answers)
 	for _, a := range answers {
 		if a.State == nil {
@@ -89,45 +96,8 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 	v.addProgress()
 	v.leaders = v.detailedLeaders()
 	v.Moves = v.moves()
-	v.Health = judge(v, answers)
+	judge(v, answers)
 	return v
-}
-
-// addMissingQuorums adds the Raft groups without a majority. If several nodes report one, the report of a lost disk
-// counts: a node that has just started may not have seen that disk's successor yet. A node that is cut off reports Raft
-// groups that go on without it. They have a leader that does not report them.
-func (v *View) addMissingQuorums(answers []Answer) {
-	type key struct {
-		node  int32
-		group string
-	}
-	reported := map[key]bool{}
-	for i, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		for _, f := range a.State.Replicas.WithoutQuorum {
-			reported[key{v.Cluster.Nodes[i].ID, f.RaftGroup}] = true
-		}
-	}
-	for _, a := range answers {
-		if a.State == nil {
-			continue
-		}
-		for _, f := range a.State.Replicas.WithoutQuorum {
-			if l, ok := v.led[f.RaftGroup]; ok && !reported[key{l.node, f.RaftGroup}] {
-				continue
-			}
-			at, known := v.missingQuorums[f.RaftGroup]
-			switch {
-			case !known:
-				v.missingQuorums[f.RaftGroup] = len(v.WithoutQuorum)
-				v.WithoutQuorum = append(v.WithoutQuorum, f)
-			case f.Lost && !v.WithoutQuorum[at].Lost:
-				v.WithoutQuorum[at] = f
-			}
-		}
-	}
 }
 
 // groupsOf returns all Raft groups of the metadata.

@@ -34,8 +34,8 @@ func (v *View) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, lost := range []bool{false, true} {
 		metric.Gauge(ch, "chronik_broker_groups_without_quorum{lost}",
-			"Groups without a reachable majority of voters, as this node sees them. lost is true if the disk of a "+
-				"voter is lost.", short[lost], strconv.FormatBool(lost))
+			"Groups without a majority of voters that this node reaches and that have not stalled. lost is true if "+
+				"the disk of a voter is lost.", short[lost], strconv.FormatBool(lost))
 	}
 }
 

@@ -83,7 +83,7 @@ func (v *View) overviewOf(s *survey) api.Overview {
 	out := api.Overview{
 		ClusterID: cl.ClusterID, Node: v.Node(), Healthy: h.Healthy, Summary: h.Summary,
 		Problems: []api.ShortProblem{}, Topics: len(cl.Topics), CatchingUp: returning(h), BackupState: h.Backup,
-		Time: v.opt.Wall().UTC(), Lag: []api.GroupLag{},
+		Time: v.opt.Wall().UTC(), Lag: []api.GroupLag{}, BrokenLinks: h.BrokenLinks, Survival: h.Survival,
 	}
 	for _, t := range cl.Topics {
 		out.Partitions += len(t.Partitions)

@@ -11,67 +11,105 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/raft/raftgroup"
 )
 
-// States of a voter that does not take part.
-const (
-	voterUnreachable = "unreachable"
-	voterReplaced    = "replaced"
-)
+// presence is the cluster as this node sees it. It does not know the links between other nodes, so a node that it does
+// not reach counts as down. Package health combines the views of all nodes.
+type presence struct {
+	// nodes has this node, and those that it is connected with.
+	nodes map[ident.NodeID]presentNode
+	model availability.Cluster
+}
 
-// presence returns the data directory with which a node is connected now, zero if it is not connected.
-type presence func(ident.NodeID) ident.DirectoryID
+type presentNode struct {
+	directory ident.DirectoryID
+	stalled   bool
+}
+
+func presenceOf(nodes map[ident.NodeID]presentNode) presence {
+	var all []availability.Node
+	for id, n := range nodes {
+		condition := availability.Healthy
+		if n.stalled {
+			condition = availability.Stalled
+		}
+		all = append(all, availability.Node{ID: id, Condition: condition})
+	}
+	return presence{nodes, availability.New(all)}
+}
+
+func (v *View) presence() presence {
+	stalled := func(node ident.NodeID) bool { return v.opt.Sickness(node).Stalled() }
+	nodes := map[ident.NodeID]presentNode{v.opt.Node: {v.opt.DataDir.ID(), stalled(v.opt.Node)}}
+	for _, p := range v.opt.Transport.Peers() {
+		if p.Up {
+			nodes[p.Node] = presentNode{p.Info.DirectoryID, stalled(p.Node)}
+		}
+	}
+	return presenceOf(nodes)
+}
+
+// stateOf returns why a voter does not take part, "" if it does. Another data directory is another disk, and the voter
+// cannot come back with it.
+func (at presence) stateOf(m raftgroup.Member) string {
+	switch n, connected := at.nodes[m.Node]; {
+	case !connected:
+		return api.VoterUnreachable
+	case n.directory != m.DirectoryID:
+		return api.VoterReplaced
+	case n.stalled:
+		return api.VoterStalled
+	}
+	return ""
+}
 
 // shortfallOf returns the voters that a group lacks for a majority, nil if it has one. The caller adds the group's
-// name. A voter counts while its node is connected with the voter's data directory. Another data directory is another
-// disk, and the voter cannot come back with it.
-func shortfallOf(voters []raftgroup.Member, at presence) *api.MissingQuorum {
-	present := 0
-	for _, v := range voters {
-		if at(v.Node) == v.DirectoryID {
-			present++
+// name.
+func shortfallOf(members []raftgroup.Member, at presence) *api.MissingQuorum {
+	voters, replaced := make([]availability.Voter, 0, 8), 0
+	for _, m := range members {
+		voter := availability.Voter{Node: m.Node}
+		if at.stateOf(m) == api.VoterReplaced {
+			voter.Condition = availability.Down
+			replaced++
 		}
+		voters = append(voters, voter)
 	}
-	majority := len(voters)/2 + 1
-	if len(voters) == 0 || present >= majority {
+	if len(voters) == 0 || at.model.HasQuorum(voters, availability.Full) {
 		return nil
 	}
-	f := &api.MissingQuorum{Voters: len(voters), Present: present, Missing: []api.MissingVoter{}}
-	gone := 0
-	for _, v := range voters {
-		now := at(v.Node)
-		if now == v.DirectoryID {
+
+	f := &api.MissingQuorum{
+		Voters: len(voters), Missing: []api.MissingVoter{},
+		Lost: len(voters)-replaced < availability.Majority(len(voters)),
+	}
+	for _, m := range members {
+		state := at.stateOf(m)
+		if state == "" {
+			f.Present++
 			continue
 		}
-		m := api.MissingVoter{
-			ReplicaID: uint64(v.Replica), Node: int32(v.Node), DirectoryID: v.DirectoryID.String(),
-			State: voterUnreachable,
+		missing := api.MissingVoter{
+			ReplicaID: uint64(m.Replica), Node: int32(m.Node), DirectoryID: m.DirectoryID.String(), State: state,
 		}
-		if !now.IsZero() {
-			m.State, m.CurrentDirectoryID = voterReplaced, now.String()
-			gone++
+		if state == api.VoterReplaced {
+			missing.CurrentDirectoryID = at.nodes[m.Node].directory.String()
 		}
-		f.Missing = append(f.Missing, m)
+		f.Missing = append(f.Missing, missing)
 	}
-	f.Lost = f.Voters-gone < majority
 	return f
 }
 
-// presence returns the data directories that are connected now, and this node's own.
-func (v *View) presence() presence {
-	dirIDs := v.connected()
-	return func(n ident.NodeID) ident.DirectoryID { return dirIDs[n] }
-}
-
-func (v *View) connected() map[ident.NodeID]ident.DirectoryID {
-	dirIDs := map[ident.NodeID]ident.DirectoryID{v.opt.Node: v.opt.DataDir.ID()}
+// peers returns the state of the connections to the other nodes.
+func (v *View) peers() (all []api.Peer) {
 	for _, p := range v.opt.Transport.Peers() {
-		if p.Up {
-			dirIDs[p.Node] = p.Info.DirectoryID
-		}
+		all = append(all, api.Peer{
+			Node: int32(p.Node), Connected: p.Up, Silent: p.Up && v.opt.Host.Silent(p.Node), Error: p.LastError,
+		})
 	}
-	return dirIDs
+	return all
 }
 
 // missingQuorums lists the groups without a majority as this node sees them. For groups with a replica here, it uses
@@ -139,10 +177,14 @@ func shortfallText(fs []api.MissingQuorum, names int) string {
 			if why[m.Node] == "" {
 				nodes = append(nodes, m.Node)
 			}
-			if m.State == voterReplaced {
+			switch {
+			case m.State == api.VoterReplaced:
 				why[m.Node] = fmt.Sprintf("node %d is back with another disk (directory id %.8s, it was %.8s)", m.Node,
 					m.CurrentDirectoryID, m.DirectoryID)
-			} else if why[m.Node] == "" {
+			case why[m.Node] != "":
+			case m.State == api.VoterStalled:
+				why[m.Node] = fmt.Sprintf("node %d has stalled", m.Node)
+			default:
 				why[m.Node] = fmt.Sprintf("node %d is out of reach", m.Node)
 			}
 		}
@@ -167,6 +209,10 @@ func (v *View) adviceOn(fs []api.MissingQuorum) string {
 	}
 	if text := v.refusedText(); text != "" {
 		return text
+	}
+	stalled := func(m api.MissingVoter) bool { return m.State == api.VoterStalled }
+	if slices.ContainsFunc(fs, func(f api.MissingQuorum) bool { return slices.ContainsFunc(f.Missing, stalled) }) {
+		return "'chronik health' names the cause of the stall; wipe no node"
 	}
 	return api.MissingQuorumHint(fs)
 }
@@ -198,10 +244,10 @@ const (
 // nodes come and go at a start.
 func (v *View) watchQuorum(ctx context.Context) {
 	var w quorumWatch
-	var connected map[ident.NodeID]ident.DirectoryID
+	var connected map[ident.NodeID]presentNode
 	var due time.Time
 	for task.Sleep(ctx, quorumEvery) { // after a freeze, two ticks of a ticker can follow each other at once
-		began, now := time.Now(), v.connected()
+		began, now := time.Now(), v.presence().nodes
 		if maps.Equal(now, connected) && began.Before(due) && w.seen == w.said {
 			continue
 		}

@@ -50,10 +50,15 @@ func TestShortfall(t *testing.T) {
 			"node 1 is out of reach",
 		},
 		{"one of two replaced", three[:2], stores{1: dirID(1), 2: dirID(9)}, true, true, 1, "node 2"},
+		{"two stalled", three, stores{1: dirID(1), 2: dirID(2), 3: dirID(3)}, true, false, 1, "node 3 has stalled"},
 		{"alone", three[:1], stores{1: dirID(1)}, false, false, 0, ""},
 		{"nobody known", nil, stores{1: dirID(1)}, false, false, 0, ""},
 	} {
-		f := shortfallOf(tc.voters, func(n ident.NodeID) ident.DirectoryID { return tc.at[n] })
+		nodes := map[ident.NodeID]presentNode{}
+		for id, directory := range tc.at {
+			nodes[id] = presentNode{directory, id != 1 && strings.Contains(tc.name, "stalled")}
+		}
+		f := shortfallOf(tc.voters, presenceOf(nodes))
 		if f == nil != !tc.short {
 			t.Errorf("%s: %+v", tc.name, f)
 			continue

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"slices"
 	"strconv"
 	"time"
@@ -109,6 +110,7 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 			Raft:        b.RaftAddr,
 			Admin:       b.AdminAddr,
 			Rack:        b.Rack,
+			Listeners:   listenersOf(b),
 			Maintenance: v.maintenanceOf(b),
 			Alive:       v.opt.Controller.Alive(b.Node),
 			Draining:    b.Draining,
@@ -138,6 +140,17 @@ func (v *View) ClusterUpTo(partitions int) api.Cluster {
 		c.Topics = append(c.Topics, at)
 	}
 	return c
+}
+
+func listenersOf(b *metadata.Broker) map[string]string {
+	if len(b.Listeners) == 0 {
+		return nil
+	}
+	addrs := map[string]string{}
+	for _, l := range b.Listeners {
+		addrs[l.Name] = net.JoinHostPort(l.Host, fmt.Sprint(l.Port))
+	}
+	return addrs
 }
 
 func (v *View) partitionView(p *metadata.Partition) api.Partition {
@@ -186,6 +199,7 @@ func (v *View) replicasHead() api.Replicas {
 		Replicas:            []api.Replica{},
 		Retired:             []api.Replica{},
 		WithoutQuorum:       v.missingQuorums(),
+		Peers:               v.peers(),
 		Disk:                v.opt.Disk.Report(),
 		ObjectStore:         v.opt.Backup.ObjectStore(),
 		Tiers:               v.opt.Tiers.Report(),

@@ -270,7 +270,8 @@ const waitTimeout = 40 * time.Second
 // watch checks that a follower in StateSnapshot has a running transfer, or a watchdog that ends the state.
 func (c *checker) watch(row api.Replica, f api.Follower) {
 	key := fmt.Sprintf("%d of %d in term %d", f.ReplicaID, row.ReplicaID, row.Term)
-	if f.State != "StateSnapshot" || !f.Alive || f.Node == c.atRisk.Load() || c.w.overload != nil {
+	excused := f.Node == c.atRisk.Load() || c.w.overload != nil || c.w.layout != nil
+	if f.State != "StateSnapshot" || !f.Alive || excused {
 		delete(c.stuck, key)
 		return
 	}

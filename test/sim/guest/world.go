@@ -58,7 +58,9 @@ type world struct {
 	// overload has the many partitions; nil: the run has few.
 	overload *overload
 	// sick has the long fault of one node; nil: the run has none.
-	sick    *sick
+	sick *sick
+	// layout has the random zones and links; nil: the run has none.
+	layout  *layoutRun
 	budgets budgets
 
 	mu        sync.Mutex
@@ -94,7 +96,7 @@ func newWorld(opt options) *world {
 		streams: map[string]*rand.Rand{},
 		counts: map[string]int64{
 			placedBytes: 0, misplacedBytes: 0, remoteSegments: 0, clonesDone: 0, risksSeen: 0, lettersRead: 0,
-			roundsDone: 0, nodesCured: 0,
+			roundsDone: 0, nodesCured: 0, stopsAllowed: 0, stopsHalted: 0,
 		},
 	}
 	w.net = newNetwork(w)
@@ -104,6 +106,10 @@ func newWorld(opt options) *world {
 	}
 	w.budgets = newBudgets(w)
 	w.say(fmt.Sprintf("budgets %+v", w.budgets))
+	if opt.hasLayout() {
+		w.layout = newLayout(w)
+		return w
+	}
 	if opt.hasSick() {
 		w.sick = newSick(w)
 		return w
@@ -209,7 +215,14 @@ func (w *world) run() {
 	for _, n := range w.nodes {
 		n.start()
 	}
-	if !w.await("the cluster is founded", convergence, w.ready) || !w.load.prepare() {
+	if !w.await("the cluster is founded", convergence, w.ready) {
+		return
+	}
+	if w.layout != nil {
+		w.layout.run()
+		return
+	}
+	if !w.load.prepare() {
 		return
 	}
 	w.load.start()
@@ -383,6 +396,9 @@ func (w *world) faults() []string {
 	}
 	if w.sick != nil {
 		out = append(out, w.sick.kind, w.sick.second)
+	}
+	if w.layout != nil {
+		out = append(out, slices.Repeat([]string{"round"}, layoutRounds)...)
 	}
 	if w.site != nil {
 		for _, round := range w.site.plan {

@@ -36,6 +36,9 @@ var changes = []change{
 	// There is one thread. No other one preempts goroutines, and none takes over while packages are initialized.
 	{"proc.go", `const haveSysmon = GOARCH != "wasm"`, "const haveSysmon = false"},
 	{"proc.go", "getg().m.lockedInt++\n\tdolockOSThread()", "getg().m.lockedInt++"},
+	// Before each step of the clock, the runtime looks for a deadlock among all goroutines. With twelve nodes, that
+	// took most of the time. It still reports a deadlock when no timer is left.
+	{"proc.go", "grunning := 0\n\tforEachG(", "grunning := 1\n\t_ = ("},
 	// At its limit of processor time, a program prints the stacks of its goroutines.
 	{"sigtab_linux_generic.go", `{_SigNotify, "SIGXCPU:`, `{_SigNotify + _SigThrow, "SIGXCPU:`},
 	{

@@ -1,0 +1,236 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
+)
+
+// Kinds of problems with the network between nodes.
+const (
+	BrokenLink   = "broken_link"   // running nodes that are not connected
+	NodeIsolated = "node_isolated" // a running node that is connected with no other
+)
+
+const linkAdvice = "check the firewall and the routes between them, raft.listen, and the addresses in cluster.peers; " +
+	"ask 'chronik cluster may-stop' before you stop a node"
+
+// links is what the nodes report about their connections. Nodes up to release 0.7.0 report none, so a link between two
+// of them counts as working.
+type links struct {
+	// reached has the nodes that some answering node reaches.
+	reached map[int32]bool
+	// reaches is the number of peers that each answering node reaches.
+	reaches map[int32]int
+	// unusable has each link that an end calls closed or silent.
+	unusable []availability.Link
+}
+
+func linksOf(nodes []api.Node, answers []Answer) links {
+	l := links{reached: map[int32]bool{}, reaches: map[int32]int{}}
+	for i, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, p := range a.State.Replicas.Peers {
+			if p.Connected && !p.Silent {
+				l.reached[p.Node] = true
+				l.reaches[nodes[i].ID]++
+			} else {
+				l.unusable = append(l.unusable, between(nodes[i].ID, p.Node))
+			}
+		}
+	}
+	return l
+}
+
+func between(a, b int32) availability.Link {
+	return availability.Between(ident.NodeID(a), ident.NodeID(b))
+}
+
+// BetterInformed returns a node on the majority's side of a network partition, if the metadata of the View comes from
+// the other side. Otherwise it returns nil.
+func (v *View) BetterInformed() *api.Node {
+	inMajority := func(node int32) bool { return v.links.reaches[node]+1 >= availability.Majority(len(v.Nodes)) }
+	if len(v.BrokenLinks) == 0 || inMajority(v.Cluster.Node) {
+		return nil
+	}
+	for i, n := range v.Cluster.Nodes {
+		if inMajority(n.ID) {
+			return &v.Cluster.Nodes[i]
+		}
+	}
+	return nil
+}
+
+// brokenLinks returns the links for which the network is to blame. A silent link is not among them, because a node
+// that is short of CPU is silent, too. If the network is the cause, the connection ends seconds later.
+func (v *View) brokenLinks(answers []Answer) (all []api.BrokenLink) {
+	states := map[int32]string{}
+	for _, n := range v.Nodes {
+		states[n.Node] = n.State
+	}
+	at := map[availability.Link]int{}
+	for i, a := range answers {
+		from := v.Nodes[i]
+		if a.State == nil || from.Reason == Stopping {
+			continue
+		}
+		for _, p := range a.State.Replicas.Peers {
+			// A node that starts may not listen yet, and may not have dialed yet.
+			peerListens := states[p.Node] == api.NodeUp || states[p.Node] == api.NodeUnknown
+			hasDialed := from.State == api.NodeUp || p.Error != ""
+			if p.Connected || !peerListens || !hasDialed {
+				continue
+			}
+			link, report := between(from.Node, p.Node), api.BrokenLink{From: from.Node, To: p.Node, Error: p.Error}
+			if j, known := at[link]; !known {
+				at[link], all = len(all), append(all, report)
+			} else if all[j].Error == "" && p.Error != "" {
+				all[j] = report
+			}
+		}
+	}
+	return all
+}
+
+// cut is a set of nodes of which none is connected with any node of a second set.
+type cut struct{ near, far []int32 }
+
+func (c cut) String() string {
+	verb := " does not reach "
+	if len(c.near) > 1 {
+		verb = " do not reach "
+	}
+	return nodesText(c.near) + verb + nodesText(c.far)
+}
+
+// cutsOf describes broken links by few cuts, so that a network partition is one problem.
+func cutsOf(broken []api.BrokenLink) (cuts []cut) {
+	for rest := slices.Clone(broken); len(rest) > 0; {
+		lost := map[int32][]int32{}
+		for _, l := range rest {
+			lost[l.From], lost[l.To] = append(lost[l.From], l.To), append(lost[l.To], l.From)
+		}
+		var c cut
+		for _, node := range slices.Sorted(maps.Keys(lost)) {
+			slices.Sort(lost[node])
+			switch {
+			case len(lost[node]) > len(c.far):
+				c = cut{near: []int32{node}, far: lost[node]}
+			case slices.Equal(lost[node], c.far):
+				c.near = append(c.near, node)
+			}
+		}
+		cuts = append(cuts, c)
+		rest = slices.DeleteFunc(rest, func(l api.BrokenLink) bool { return touches(l, c.near) })
+	}
+	return cuts
+}
+
+func touches(l api.BrokenLink, nodes []int32) bool {
+	return slices.Contains(nodes, l.From) || slices.Contains(nodes, l.To)
+}
+
+// linksAt returns the broken links with an end on one of the nodes.
+func (v *View) linksAt(nodes ...int32) []api.BrokenLink {
+	return slices.DeleteFunc(slices.Clone(v.BrokenLinks), func(l api.BrokenLink) bool { return !touches(l, nodes) })
+}
+
+// linksText describes broken links in one clause.
+func linksText(broken []api.BrokenLink) string {
+	var parts []string
+	for _, c := range cutsOf(broken) {
+		parts = append(parts, c.String())
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// linkProblems reports isolated nodes, and marks them in their state. Then it reports the other broken links.
+func (v *View) linkProblems() (all []api.Problem) {
+	var isolated []int32
+	for i, n := range v.Nodes {
+		if own := v.linksAt(n.Node); len(own) > 0 && v.model.Isolated(ident.NodeID(n.Node)) {
+			v.Nodes[i].Isolated = true
+			isolated = append(isolated, n.Node)
+			all = append(all, isolatedProblem(n.Node, firstError(own)))
+		}
+	}
+
+	rest := slices.DeleteFunc(slices.Clone(v.BrokenLinks), func(l api.BrokenLink) bool { return touches(l, isolated) })
+	for _, c := range cutsOf(rest) {
+		own := slices.DeleteFunc(v.linksAt(c.near...), func(l api.BrokenLink) bool { return !touches(l, c.far) })
+		all = append(all, api.Problem{
+			Kind: BrokenLink, Level: api.LevelWarning, Nodes: slices.Sorted(slices.Values(slices.Concat(c.near, c.far))),
+			Text: c.String() + ", although they run" + firstError(own), Advice: linkAdvice,
+		})
+	}
+	return all
+}
+
+func isolatedProblem(node int32, detail string) api.Problem {
+	return api.Problem{
+		Kind: NodeIsolated, Level: api.LevelWarning, Nodes: []int32{node},
+		Text: fmt.Sprintf("node %d runs, but reaches no other node%s", node, detail),
+		Advice: "check its firewall and routes, its raft.listen, and the addresses in cluster.peers; " +
+			"stop no other node meanwhile",
+	}
+}
+
+func firstError(broken []api.BrokenLink) string {
+	for _, l := range broken {
+		if l.Error != "" {
+			return fmt.Sprintf(": from node %d to node %d: %s", l.From, l.To, l.Error)
+		}
+	}
+	return ""
+}
+
+// blameLinks corrects the problems that follow from broken links. To wait does not help there.
+func (v *View) blameLinks(problems []api.Problem) []api.Problem {
+	linked := func(node int32) bool { return len(v.linksAt(node)) == 0 }
+	// The node that judges gets no report over its own broken links.
+	problems = slices.DeleteFunc(problems, func(p api.Problem) bool {
+		return p.Kind == NodeUnknown && slices.ContainsFunc(v.linksAt(p.Nodes...), func(l api.BrokenLink) bool {
+			return touches(l, []int32{v.Cluster.Node}) && p.Nodes[0] != v.Cluster.Node
+		})
+	})
+	for i := range problems {
+		p := &problems[i]
+		waits := p.Kind == Behind || p.Kind == Receiving || p.Kind == NodeStarting
+		if waits && len(p.Nodes) > 0 && !slices.ContainsFunc(p.Nodes, linked) {
+			p.Advice = "repair the network first: " + linksText(v.linksAt(p.Nodes...))
+		}
+	}
+	return problems
+}
+
+// Runs corrects a node's verdict about another node that seems to be down, but answers the caller.
+func (v *View) Runs(node int32) {
+	i := slices.IndexFunc(v.Nodes, func(n api.NodeHealth) bool { return n.Node == node && !Awaited(n) })
+	if i < 0 {
+		return
+	}
+	n := &v.Nodes[i]
+	n.State, n.Reason = api.NodeUnknown, fmt.Sprintf("node %d does not reach it", v.Cluster.Node)
+	// A release that reports the survival has asked all nodes whether they reach it.
+	n.Isolated = v.Survival != nil && 2*len(v.Missing) < len(v.Nodes)
+
+	for i := range v.Problems {
+		switch p := &v.Problems[i]; {
+		case p.Kind != NodeDown || !slices.Contains(p.Nodes, node):
+		case n.Isolated:
+			*p = isolatedProblem(node, "")
+			p.Advice += "; if it has just started, wait a moment"
+		default:
+			p.Kind = NodeUnknown
+			p.Text = fmt.Sprintf("node %d runs, but its state is unknown: %s", node, n.Reason)
+			p.Advice = "check the network between them, and whether they are short of CPU"
+		}
+	}
+}

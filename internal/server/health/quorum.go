@@ -1,0 +1,229 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
+)
+
+// addMissingQuorums adds the Raft groups without a majority. Each node reports those of which it does not reach one.
+// It takes the voters from its logs, which may be ahead of the metadata, and it sees which disks were replaced.
+//
+// If several nodes report a group, the report of a lost disk counts: a node that has just started may not have seen
+// that disk's successor yet.
+func (v *View) addMissingQuorums(answers []Answer) {
+	type key struct {
+		node  int32
+		group string
+	}
+	reported := map[key]bool{}
+	for i, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		for _, f := range a.State.Replicas.WithoutQuorum {
+			reported[key{v.Cluster.Nodes[i].ID, f.RaftGroup}] = true
+		}
+	}
+	electable := v.electableGroups(len(reported) > 0)
+
+	for i, a := range answers {
+		if a.State == nil {
+			continue
+		}
+		cutOff := len(v.linksAt(v.Cluster.Nodes[i].ID)) > 0
+		for _, f := range a.State.Replicas.WithoutQuorum {
+			// A node with broken links also reports the groups that go on without it.
+			if l, ok := v.led[f.RaftGroup]; ok && !reported[key{l.node, f.RaftGroup}] {
+				continue
+			}
+			if cutOff && electable[f.RaftGroup] && !slices.ContainsFunc(f.Missing, isReplaced) {
+				continue
+			}
+			at, known := v.missingQuorums[f.RaftGroup]
+			switch {
+			case !known:
+				v.missingQuorums[f.RaftGroup] = len(v.WithoutQuorum)
+				v.WithoutQuorum = append(v.WithoutQuorum, f)
+			case f.Lost && !v.WithoutQuorum[at].Lost:
+				v.WithoutQuorum[at] = f
+			}
+		}
+	}
+}
+
+func isReplaced(m api.MissingVoter) bool { return m.CurrentDirectoryID != "" }
+
+// electableGroups returns the Raft groups in which some voter reaches a majority in spite of the broken links. It saves
+// that work unless it is needed.
+func (v *View) electableGroups(needed bool) map[string]bool {
+	if !needed || len(v.BrokenLinks) == 0 {
+		return nil
+	}
+	electable := map[string]bool{}
+	var voters []availability.Voter
+	for _, p := range v.groups {
+		voters = v.appendVoters(voters[:0], p)
+		electable[p.RaftGroup] = !v.model.Stopped(voters, availability.Full)
+	}
+	return electable
+}
+
+func (v *View) lacksMajority(group string) bool {
+	_, short := v.missingQuorums[group]
+	return short
+}
+
+// absence is the reason why a voter does not take part. A higher one takes precedence.
+type absence int
+
+const (
+	nodeAway absence = iota + 1
+	linkBroken
+	nodeStalled
+	diskReplaced
+)
+
+// absences has the reason for each node with missing voters.
+type absences map[int32]absence
+
+func (v *View) addAbsences(all absences, f *api.MissingQuorum) {
+	for _, m := range f.Missing {
+		why := nodeAway
+		switch {
+		case f.Lost || isReplaced(m):
+			why = diskReplaced
+		case m.State == api.VoterStalled || v.model.Condition(ident.NodeID(m.Node)) == availability.Stalled:
+			why = nodeStalled
+		case slices.ContainsFunc(v.BrokenLinks, func(l api.BrokenLink) bool { return l.From == m.Node || l.To == m.Node }):
+			why = linkBroken
+		}
+		all[m.Node] = max(all[m.Node], why)
+	}
+}
+
+func (all absences) nodes(why absence) []int32 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(n int32) bool { return all[n] != why })
+}
+
+func (v *View) absenceText(all absences) string {
+	var parts []string
+	say := func(why absence, one, several string) {
+		switch some := all.nodes(why); {
+		case len(some) == 1:
+			parts = append(parts, nodesText(some)+one)
+		case len(some) > 1:
+			parts = append(parts, nodesText(some)+several)
+		}
+	}
+	say(nodeAway, " is away", " are away")
+	say(nodeStalled, " has stalled", " have stalled")
+	say(diskReplaced, " has another disk than before", " have other disks than before")
+	if cutOff := all.nodes(linkBroken); len(cutOff) > 0 {
+		parts = append(parts, linksText(v.linksAt(cutOff...)))
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// withoutMajority reports Raft groups without a majority: first those whose disks are lost.
+func (v *View) withoutMajority() (out []api.Problem) {
+	for _, lost := range []bool{true, false} {
+		p, absent := api.Problem{Kind: NoMajority, Level: api.LevelError}, absences{}
+		for i, f := range v.WithoutQuorum {
+			if f.Lost == lost {
+				p.RaftGroups = append(p.RaftGroups, f.RaftGroup)
+				v.addAbsences(absent, &v.WithoutQuorum[i])
+			}
+		}
+		if len(p.RaftGroups) == 0 {
+			continue
+		}
+
+		p.Nodes = slices.Sorted(maps.Keys(absent))
+		p.Text = fmt.Sprintf("%s stopped, because a majority of the replicas is missing: %s: %s",
+			count(len(p.RaftGroups), "partition"), v.absenceText(absent), names(p.RaftGroups))
+		p.Advice = api.MissingQuorumHint(v.WithoutQuorum)
+		if !lost {
+			p.Advice = v.absenceAdvice(absent)
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// absenceAdvice returns the advice for groups that can get their majority back. Advice about empty disks is only for
+// nodes that are known to be down.
+func (v *View) absenceAdvice(absent absences) string {
+	var steps []string
+	if len(absent.nodes(linkBroken)) > 0 {
+		steps = append(steps, "repair the network between the nodes")
+	}
+	if stalled := absent.nodes(nodeStalled); len(stalled) > 0 {
+		steps = append(steps, "repair the disk or the network of "+nodesText(stalled))
+	}
+	away, replaced := len(absent.nodes(nodeAway)) > 0, len(absent.nodes(diskReplaced)) > 0
+	switch {
+	case len(steps) > 0 && away:
+		return strings.Join(steps, ", ") + ", or start the nodes that are away; wipe no node"
+	case len(steps) > 0:
+		return strings.Join(steps, ", or ") + "; wipe no node"
+	case replaced:
+		return "start the nodes that are away with their disks, and wipe none: a node with a new disk has no " +
+			"vote here yet; if another disk is lost for good, see docs/emergencies.md"
+	case slices.ContainsFunc(v.WithoutQuorum, func(f api.MissingQuorum) bool { return f.Voters < 3 }):
+		return api.AwayHint + "; that does not bring back partitions with one or two replicas, so see " +
+			"docs/emergencies.md first"
+	case len(v.Nodes) > 2 && len(v.Missing) == len(v.Nodes)-1:
+		return api.AwayHint + fmt.Sprintf("; if they run, node %d is cut off from them: ask another node",
+			v.Cluster.Node)
+	}
+	return api.AwayHint
+}
+
+// missingQuorumText describes an element of WithoutQuorum.
+func (v *View) missingQuorumText(at int) string {
+	f, absent := &v.WithoutQuorum[at], absences{}
+	v.addAbsences(absent, f)
+	if f.Voters == 1 {
+		return fmt.Sprintf("%s has a single replica, and %s", f.RaftGroup, v.absenceText(absent))
+	}
+	return fmt.Sprintf("%s has no majority: %s", f.RaftGroup, v.absenceText(absent))
+}
+
+// withoutLeader reports Raft groups that have a majority and no leader.
+func (v *View) withoutLeader(answers []Answer) []api.Problem {
+	var groups []string
+	blocked := false // broken links may prevent an election
+	judgeIsCutOff := len(v.linksAt(v.Cluster.Node)) > 0
+	for _, p := range v.groups {
+		_, led := v.led[p.RaftGroup]
+		resigned := !led && !slices.Contains(v.Missing, p.Leader) // the last known leader says that it does not lead
+		if led && judgeIsCutOff || !resigned && !v.isDown(p.Leader) || v.lacksMajority(p.RaftGroup) {
+			continue
+		}
+		groups = append(groups, p.RaftGroup)
+		blocked = blocked || len(v.BrokenLinks) > 0 && !v.model.HasQuorum(v.appendVoters(nil, p), availability.Full)
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+
+	advice := "an election takes about a second; if it takes longer, see the logs of the nodes"
+	waits := func(a Answer) bool { return a.State != nil && a.State.Replicas.Backlog.Waiting > 0 }
+	switch {
+	case blocked:
+		advice = "repair the network, which can prevent an election: " + linksText(v.BrokenLinks)
+	case slices.ContainsFunc(answers, waits):
+		advice = "wait; the elections take turns, and partitions with clients come first"
+	}
+	return []api.Problem{{
+		Kind: NoLeader, Level: api.LevelError, RaftGroups: groups,
+		Text:   fmt.Sprintf("%s without a leader: %s", count(len(groups), "partition"), names(groups)),
+		Advice: advice,
+	}}
+}

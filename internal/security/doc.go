@@ -7,4 +7,5 @@
 //	quota          limits of users and client ids
 //	audit          the record of refusals and changes
 //	clientconfig   the settings with which Chronik itself connects to a cluster as a client
+//	awsprofile     the profiles in Amazon's shared files, for MSK and S3
 package security

@@ -245,12 +245,14 @@ func FuzzRead(f *testing.F) {
 	f.Add([]byte(profiles))
 	f.Add([]byte("a\\\n\\u00e4:\\"))
 	path := filepath.Join(f.TempDir(), "client.properties")
+	f.Setenv("AWS_SHARED_CREDENTIALS_FILE", path)
+	f.Setenv("AWS_CONFIG_FILE", path)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if keys, err := parseProfile(b, "default"); err == nil && keys.SecretKey == "" {
+		if keys, err := readProfile("default"); err == nil && keys.SecretKey == "" {
 			t.Fatalf("a profile without a secret key: %+v", keys)
 		}
 		got, err := Read(path)

@@ -7,14 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl/aws"
 
 	"chronik/internal/base/hint"
-	"chronik/internal/base/textfile"
+	"chronik/internal/security/awsprofile"
 )
 
 const awsAdvice = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or write the keys to ~/.aws/credentials; " +
@@ -49,7 +47,7 @@ func (f *File) awsKeys(context.Context) (aws.Auth, error) {
 		}
 		return keys, nil
 	}
-	keys, err := readProfile(cmp.Or(f.AWSProfile, os.Getenv("AWS_PROFILE"), "default"))
+	keys, err := readProfile(cmp.Or(f.AWSProfile, awsprofile.Selected()))
 	if err != nil {
 		return aws.Auth{}, hint.With(fmt.Errorf("no keys for %s: %w", AWSMSKIAM, err), awsAdvice)
 	}
@@ -57,60 +55,22 @@ func (f *File) awsKeys(context.Context) (aws.Auth, error) {
 }
 
 // readProfile reads the keys of a profile from the shared credentials file.
-func readProfile(profile string) (aws.Auth, error) {
-	path := os.Getenv("AWS_SHARED_CREDENTIALS_FILE")
-	if path == "" {
-		home, err := os.UserHomeDir()
-		if err != nil {
-			return aws.Auth{}, err
-		}
-		path = filepath.Join(home, ".aws", "credentials")
+func readProfile(name string) (aws.Auth, error) {
+	if awsprofile.Settings(name).AssumesRole() {
+		return aws.Auth{}, fmt.Errorf("the profile %s has role_arn, which chronik does not support", name)
 	}
-	data, err := os.ReadFile(path)
+	profile, err := awsprofile.Credentials(name)
 	if err != nil {
 		return aws.Auth{}, err
 	}
-	keys, err := parseProfile(data, profile)
-	if err != nil {
-		return aws.Auth{}, fmt.Errorf("%s: %w", path, err)
-	}
-	return keys, nil
-}
 
-// parseProfile finds the keys of a profile in a shared credentials file. Errors do not contain its text.
-func parseProfile(data []byte, profile string) (aws.Auth, error) {
-	text, err := textfile.Decode(data)
-	if err != nil {
-		return aws.Auth{}, err
-	}
-	values := map[string]string{}
-	found, inside := false, false
-	for line := range strings.Lines(string(text)) {
-		line = strings.TrimSpace(line)
-		if header, ok := strings.CutPrefix(line, "["); ok {
-			name, _, _ := strings.Cut(header, "]")
-			inside = strings.TrimSpace(name) == profile
-			found = found || inside
-			continue
-		}
-		// A line of comment gives a name that begins with # or ;, and so it has no effect.
-		name, value, _ := strings.Cut(line, "=")
-		if words := strings.Fields(value); inside && len(words) > 0 {
-			values[strings.ToLower(strings.TrimSpace(name))] = words[0] // keys have no blanks, and a comment may follow
-		}
-	}
 	keys := aws.Auth{
-		AccessKey:    values["aws_access_key_id"],
-		SecretKey:    values["aws_secret_access_key"],
-		SessionToken: values["aws_session_token"],
+		AccessKey:    profile["aws_access_key_id"],
+		SecretKey:    profile["aws_secret_access_key"],
+		SessionToken: profile["aws_session_token"],
 	}
-	switch {
-	case !found:
-		return aws.Auth{}, fmt.Errorf("there is no profile %s", profile)
-	case values["role_arn"] != "":
-		return aws.Auth{}, fmt.Errorf("the profile %s has role_arn, which chronik does not support", profile)
-	case keys.AccessKey == "" || keys.SecretKey == "":
-		return aws.Auth{}, fmt.Errorf("the profile %s needs aws_access_key_id and aws_secret_access_key", profile)
+	if keys.AccessKey == "" || keys.SecretKey == "" {
+		return aws.Auth{}, fmt.Errorf("the profile %s needs aws_access_key_id and aws_secret_access_key", name)
 	}
 	return keys, nil
 }

@@ -42,6 +42,7 @@ func newHome(t *testing.T) string {
 	t.Helper()
 	for _, name := range []string{
 		"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_PROFILE", "AWS_SHARED_CREDENTIALS_FILE",
+		"AWS_CONFIG_FILE",
 	} {
 		t.Setenv(name, "")
 	}
@@ -74,6 +75,7 @@ func TestMSKKeys(t *testing.T) {
 	const keys = "AWS_ACCESS_KEY_ID=ENV AWS_SECRET_ACCESS_KEY=geheim AWS_SESSION_TOKEN=t"
 	t.Chdir(t.TempDir())
 	write(t, "other", "\ufeff"+strings.NewReplacer("USUAL", "OTHER", "\n", "\r\n").Replace(profiles))
+	write(t, "config", "[profile billing]\nrole_arn = arn:aws:iam::1:role/billing\n")
 	for _, c := range []struct{ option, env, want, err string }{
 		{want: "USUAL"},
 		{env: keys, want: "ENV t"},
@@ -83,6 +85,8 @@ func TestMSKKeys(t *testing.T) {
 		{option: "awsProfileName=none", env: keys, err: "credentials: there is no profile none"},
 		{option: "awsProfileName=half", err: "needs aws_access_key_id"},
 		{option: "awsProfileName=role", err: "has role_arn"},
+		{env: "AWS_CONFIG_FILE=config AWS_PROFILE=billing", err: "has role_arn"},
+		{env: "AWS_CONFIG_FILE=config", want: "USUAL"},
 		{env: "AWS_SECRET_ACCESS_KEY=geheim", err: "only one of"},
 		{env: "AWS_SHARED_CREDENTIALS_FILE=none", err: "no such file"},
 	} {

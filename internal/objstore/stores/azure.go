@@ -63,15 +63,19 @@ func openAzure(u *url.URL, opt Options) (*azureBucket, error) {
 		return nil, errors.New("want azure://account/container/prefix, with the names of both in lower case")
 	}
 	q, err := url.ParseQuery(u.RawQuery)
-	if err != nil || len(q) > 1 || len(q["endpoint"]) != len(q) {
+	if err != nil || len(q) > 1 || len(q["endpoint"]) != len(q) || q.Has("endpoint") && q.Get("endpoint") == "" {
 		return nil, errors.New("its only parameter is endpoint; a SAS belongs into AZURE_STORAGE_SAS_TOKEN")
 	}
-	a := &azureBucket{transport: newTransport(opt), container: container, url: u.String()}
+	a := &azureBucket{container: container, url: u.String()}
+	a.transport, err = newTransport(opt, azureBundle)
+	if err != nil {
+		return nil, err
+	}
 	a.prefix, err = prefixOf(rest)
 	if err != nil {
 		return nil, err
 	}
-	a.login, err = newAzureLogin(u.Host, opt)
+	a.login, err = newAzureLogin(u.Host, a.transport, opt)
 	if err != nil {
 		return nil, err
 	}
@@ -192,8 +196,7 @@ func (a *azureBucket) ReadAt(ctx context.Context, name string, p []byte, off int
 		method: http.MethodGet, name: name,
 		header: map[string]string{"X-Ms-Range": fmt.Sprintf("bytes=%d-%d", off, off+int64(len(p))-1)},
 		read: func(resp *http.Response) (err error) {
-			fromOff := strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", off))
-			if size := resp.ContentLength; size < 0 || size > int64(len(p)) || off > 0 && !fromOff {
+			if size := resp.ContentLength; size < 0 || size > int64(len(p)) || !beginsAt(resp.Header, off) {
 				return refusal{status: resp.StatusCode, message: "the server ignores ranges"}
 			}
 			n, err = io.ReadFull(resp.Body, p[:resp.ContentLength])

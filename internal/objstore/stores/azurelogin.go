@@ -26,11 +26,11 @@ type azureLogin struct {
 	endpoint string
 	key      []byte
 	sas      url.Values
-	tokens   *azureTokens
+	tokens   *renewer[string]
 }
 
 // newAzureLogin takes the first credentials that the environment has. The variables are those of Microsoft's programs.
-func newAzureLogin(account string, opt Options) (*azureLogin, error) {
+func newAzureLogin(account string, remote http.RoundTripper, opt Options) (*azureLogin, error) {
 	const ofString = "AZURE_STORAGE_CONNECTION_STRING"
 	fields := map[string]string{}
 	for field := range strings.SplitSeq(os.Getenv(ofString), ";") {
@@ -61,7 +61,7 @@ func newAzureLogin(account string, opt Options) (*azureLogin, error) {
 			return nil, errors.New("the SAS in the environment is not the part of a URL with sv=… and sig=…")
 		}
 	default:
-		l.tokens, err = newAzureTokens(opt)
+		l.tokens, err = newAzureTokens(remote, opt)
 	}
 	return l, err
 }

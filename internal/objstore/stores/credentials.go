@@ -1,111 +1,143 @@
 package stores
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"os"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
-)
+	"gopkg.in/ini.v1"
 
-// askTimeout limits each request for credentials to an address of the machine.
-const askTimeout = 2 * time.Second
+	"chronik/internal/security/awsprofile"
+)
 
 // taskHost gives the tasks of Amazon's ECS and Fargate their credentials. Their environment names only the path. Tests
 // replace it with a server of their own.
 var taskHost = credentials.DefaultECSRoleEndpoint
 
-// keys finds the credentials of requests. It implements credentials.Provider, whose callers hold a lock.
+// keys finds the credentials of requests. It implements credentials.Provider.
 //
 // It asks the sources in their order and takes the first credentials that it gets. Only the environment decides which
 // sources there are. So a node never looks for a cloud on its own: where there is none, each request would wait for an
-// answer. An error of a source ends the search, because requests without credentials would only be denied for another
-// reason.
+// answer. An error of a source ends the search, because the next source has another identity.
 type keys struct {
-	sources []source
-	// current is the source of the last credentials. It is nil if there were none: then the next request looks again.
-	current *source
-	// anonymous is true while requests have no credentials.
-	anonymous atomic.Bool
+	renewer[credentials.Value]
+	sources []keySource
 }
 
-type source struct {
-	credentials.Provider
+// keySource is a source of credentials for S3.
+type keySource struct {
 	name string
+	// retrieve returns no key and no error if the source has no credentials.
+	retrieve  func(*credentials.CredContext) (credentials.Value, error)
+	transport http.RoundTripper
 }
 
-// newKeys returns the sources that the environment names. The variables are those of Amazon's own programs.
-func newKeys(endpoint *url.URL, region string, stall time.Duration) *keys {
-	k := &keys{sources: []source{{&credentials.EnvAWS{}, "environment"}}}
-	if file := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"); file != "" {
-		role := &credentials.IAM{Endpoint: os.Getenv("AWS_ENDPOINT_URL_STS"), Region: region}
-		if role.Endpoint == "" && !s3utils.IsAmazonEndpoint(*endpoint) {
-			// other servers answer such requests there, and Amazon does not know their roles
-			role.Endpoint = endpoint.String()
-		}
-		k.sources = append(k.sources, source{role, "role of AWS_WEB_IDENTITY_TOKEN_FILE"})
+// newKeys returns the sources that the environment names. The variables are those of Amazon's own programs. remote
+// sends the requests to other machines.
+func newKeys(endpoint *url.URL, region string, remote http.RoundTripper, opt Options) (*keys, error) {
+	if _, err := keyInEnvironment(nil); err != nil {
+		return nil, err
 	}
-	k.sources = append(k.sources, source{&files{}, "shared credentials file"})
-	near := directClient(min(askTimeout, stall))
-	const ofTask = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"
-	if at := os.Getenv(ofTask); at != "" {
-		role := &credentials.IAM{Endpoint: taskHost + "/" + strings.TrimPrefix(at, "/"), Client: near}
-		k.sources = append(k.sources, source{role, "role of " + ofTask})
-	}
-	for _, name := range []string{"AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_EC2_METADATA_SERVICE_ENDPOINT"} {
-		if at := os.Getenv(name); at != "" {
-			k.sources = append(k.sources, source{&credentials.IAM{Endpoint: at, Client: near}, "role of " + name})
+	k := &keys{sources: []keySource{{"environment", keyInEnvironment, remote}}}
+	k.fetch = k.search
+	addRole := func(variable, at string, transport http.RoundTripper) {
+		if os.Getenv(variable) != "" {
+			k.sources = append(k.sources, keySource{"role of " + variable, keyOfRole(at, region), transport})
 		}
 	}
-	return k
+
+	sts := os.Getenv("AWS_ENDPOINT_URL_STS")
+	if sts == "" && !s3utils.IsAmazonEndpoint(*endpoint) {
+		// other servers answer such requests there, and Amazon does not know their roles
+		sts = endpoint.String()
+	}
+	addRole("AWS_WEB_IDENTITY_TOKEN_FILE", sts, remote)
+
+	k.sources = append(k.sources, keySource{"shared credentials file", keyOfProfile, remote})
+
+	const (
+		ofTask     = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"
+		ofPod      = "AWS_CONTAINER_CREDENTIALS_FULL_URI"
+		ofInstance = "AWS_EC2_METADATA_SERVICE_ENDPOINT"
+	)
+	local := newLocalTransport(opt)
+	addRole(ofTask, taskHost+"/"+strings.TrimPrefix(os.Getenv(ofTask), "/"), local)
+	addRole(ofPod, os.Getenv(ofPod), local)
+	addRole(ofInstance, strings.TrimSuffix(os.Getenv(ofInstance), "/"), local)
+	return k, nil
 }
 
-// directClient returns a client that uses no proxy, because the address belongs to this machine.
-func directClient(timeout time.Duration) *http.Client {
-	tr := http.DefaultTransport.(*http.Transport).Clone()
-	tr.Proxy, tr.DisableKeepAlives = nil, true
-	return &http.Client{Transport: tr, Timeout: timeout}
-}
+// search returns the credentials of the first source that has any.
+func (k *keys) search(ctx context.Context) (credentials.Value, time.Time, error) {
+	for _, s := range k.sources {
+		transport := &identityTransport{next: s.transport, source: identitySource{
+			lack: "no credentials from the " + s.name, service: "STS, or the endpoint that gives them their role",
+		}}
+		client := &http.Client{
+			Transport:     transport,
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}
 
-// RetrieveWithCredContext implements credentials.Provider.
-func (k *keys) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	k.current = nil
-	for i := range k.sources {
-		s := &k.sources[i]
-		v, err := s.RetrieveWithCredContext(cc)
+		v, err := s.retrieve(&credentials.CredContext{Client: client, Context: ctx})
 		if err != nil {
-			return credentials.Value{}, fmt.Errorf("no credentials from the %s: %w", s.name, err)
+			return credentials.Value{}, time.Time{}, transport.errorOr(ctx, err.Error())
 		}
-		if v.AccessKeyID != "" && v.SecretAccessKey != "" {
-			k.current = s
-			k.anonymous.Store(false)
-			return v, nil
+		if isComplete(v) {
+			return v, v.Expiration, nil
 		}
 	}
-	k.anonymous.Store(true)
-	return credentials.Value{SignerType: credentials.SignatureAnonymous}, nil
+	return credentials.Value{SignerType: credentials.SignatureAnonymous}, time.Time{}, nil
 }
 
-// Retrieve implements credentials.Provider.
-func (k *keys) Retrieve() (credentials.Value, error) { return k.RetrieveWithCredContext(nil) }
+func isComplete(v credentials.Value) bool { return v.AccessKeyID != "" && v.SecretAccessKey != "" }
 
-// IsExpired implements credentials.Provider.
-func (k *keys) IsExpired() bool { return k.current == nil || k.current.IsExpired() }
+func keyInEnvironment(cc *credentials.CredContext) (credentials.Value, error) {
+	v, err := new(credentials.EnvAWS).RetrieveWithCredContext(cc)
+	for _, part := range []*string{&v.AccessKeyID, &v.SecretAccessKey, &v.SessionToken} {
+		*part = strings.TrimSpace(*part) // a secret that was made from a file ends in a newline
+	}
+	if (v.AccessKeyID == "") != (v.SecretAccessKey == "") {
+		return v, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set")
+	}
+	return v, err
+}
 
-// files reads the shared credentials file. Keys without an end always count as expired, so they are read again for each
-// request, and new ones hold at once.
-type files struct{ credentials.FileAWSCredentials }
+// keyOfRole returns a source that asks an endpoint. minio-go chooses the protocol by the environment.
+func keyOfRole(endpoint, region string) func(*credentials.CredContext) (credentials.Value, error) {
+	return func(cc *credentials.CredContext) (credentials.Value, error) {
+		v, err := (&credentials.IAM{Endpoint: endpoint, Region: region}).RetrieveWithCredContext(cc)
+		if err == nil && !isComplete(v) {
+			err = errors.New("the answer has no valid key")
+		}
+		return v, err
+	}
+}
 
-// RetrieveWithCredContext implements credentials.Provider.
-func (f *files) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	v, err := f.FileAWSCredentials.RetrieveWithCredContext(cc)
-	if err != nil && !filesWanted() {
-		return credentials.Value{}, nil // the user may have no such file, or one for other purposes
+// keyOfProfile reads Amazon's shared files. Their keys have no expiry, so new ones hold at once.
+func keyOfProfile(cc *credentials.CredContext) (none credentials.Value, _ error) {
+	name := awsprofile.Selected()
+	profile := awsprofile.Settings(name)
+	if profile.AssumesRole() { // minio-go would ignore the role
+		return none, fmt.Errorf("the profile %s has role_arn, which chronik does not support; set AWS_PROFILE to a "+
+			"profile with keys or a credential_process", name)
+	}
+
+	v, err := new(credentials.FileAWSCredentials).RetrieveWithCredContext(cc)
+	_, malformed := errors.AsType[ini.ErrDelimiterNotFound](err)
+	switch {
+	case !profile.NamesIdentity() && !filesWanted():
+		return v, nil // the user may have no such file, or one for other purposes
+	case malformed: // the text of err has the line, which may be a secret
+		return none, errors.New("a line is neither NAME = VALUE nor [PROFILE]")
+	case err == nil && profile.NamesIdentity() && !isComplete(v):
+		return none, fmt.Errorf("the profile %s gives no valid key", name)
 	}
 	return v, err
 }
@@ -114,3 +146,21 @@ func (f *files) RetrieveWithCredContext(cc *credentials.CredContext) (credential
 func filesWanted() bool {
 	return os.Getenv("AWS_SHARED_CREDENTIALS_FILE")+os.Getenv("AWS_CONFIG_FILE")+os.Getenv("AWS_PROFILE") != ""
 }
+
+// anonymous reports whether requests have no credentials.
+func (k *keys) anonymous() bool {
+	v, err := k.latest()
+	return err == nil && !isComplete(v)
+}
+
+// Retrieve implements credentials.Provider. It does not wait, because minio-go holds a mutex meanwhile, which would
+// keep other calls beyond the end of their contexts. s3Bucket.do has waited before.
+func (k *keys) Retrieve() (credentials.Value, error) { return k.latest() }
+
+// RetrieveWithCredContext implements credentials.Provider.
+func (k *keys) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return k.latest()
+}
+
+// IsExpired implements credentials.Provider. It turns the cache of minio-go off.
+func (k *keys) IsExpired() bool { return true }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/base/testkit"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/stores"
 )
@@ -168,6 +169,7 @@ func TestCredentials(t *testing.T) {
 		set  []map[string]string
 	}{
 		{"key", []map[string]string{keys, web, shared, pod, instance}},
+		{"key", []map[string]string{keys, {"AWS_ACCESS_KEY_ID": "key\n"}}},
 		{"web", []map[string]string{web, shared, pod, instance}},
 		{"web", []map[string]string{web, {"AWS_ENDPOINT_URL_STS": c.URL}}},
 		{"file", []map[string]string{shared, pod, instance}},
@@ -242,8 +244,7 @@ func TestNoCredentials(t *testing.T) {
 	c := newCloud(t)
 	refused := func(want string) {
 		t.Helper()
-		err := open(t, "s3://bkt?endpoint="+c.URL, stores.Options{Stall: time.Second / 4}).Put(t.Context(), "x",
-			[]byte("x"))
+		err := open(t, "s3://bkt?endpoint="+c.URL, stores.Options{}).Put(t.Context(), "x", []byte("x"))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
@@ -256,23 +257,51 @@ func TestNoCredentials(t *testing.T) {
 		}
 		return true
 	})
-	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter,
-		r *http.Request,
-	) {
-		<-r.Context().Done()
-	}))
-	defer silent.Close()
 	for _, test := range []struct{ name, value, want string }{
 		{"AWS_SHARED_CREDENTIALS_FILE", "/no/such/file", "shared credentials file"},
 		{"AWS_PROFILE", "nobody", "shared credentials file"},
 		{"AWS_WEB_IDENTITY_TOKEN_FILE", "/no/such/file", "role of AWS_WEB_IDENTITY_TOKEN_FILE"},
 		{"AWS_CONTAINER_CREDENTIALS_FULL_URI", c.URL + "/other", "role of AWS_CONTAINER_CREDENTIALS_FULL_URI"},
-		// Like the address of a cloud on a machine that is in none.
-		{"AWS_EC2_METADATA_SERVICE_ENDPOINT", silent.URL, "role of AWS_EC2_METADATA_SERVICE_ENDPOINT"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Setenv(test.name, test.value)
 			refused("no credentials from the " + test.want)
+		})
+	}
+}
+
+// A profile whose identity cannot be used is an error. Requests take neither its keys nor the role of the instance.
+func TestProfiles(t *testing.T) {
+	const role = "role_arn = arn:aws:iam::1:role/writer\nsource_profile = other\n"
+	for _, test := range []struct{ profile, credentials, config, want string }{
+		{"role", profiles, "[profile role]\n" + role, "the profile role has role_arn"},
+		{"other", profiles, "[profile other]\n" + role, "the profile other has role_arn"},
+		{"other", profiles + role, "", "the profile other has role_arn"},
+		{"", profiles, "[default]\n" + role, "the profile default has role_arn"},
+		{"", "", "[profile default]\nrole_arn: writer", "the profile default has role_arn"},
+		{"", "[default]\naws_secret_access_key = hunter2", "", "partial static credentials"},
+		{"", "", "[default]\nsso_session = work", "SSO"},
+		{"", "[default]\naws_access_key_id = a\naws_secret_access_key hunter2\n", "", "a line is neither"},
+		{"", profiles, "[profile role]\n" + role, "signed by file"},
+		{"", "", "[default]\nregion = eu-west-1", "signed by instance"},
+		{"", "for other purposes", "", "signed by instance"},
+	} {
+		t.Run(test.want, func(t *testing.T) {
+			c, home := newCloud(t), t.TempDir()
+			testkit.NoErr(t, os.Mkdir(filepath.Join(home, ".aws"), 0o700))
+			write(t, filepath.Join(home, ".aws", "credentials"), test.credentials)
+			write(t, filepath.Join(home, ".aws", "config"), test.config)
+			t.Setenv("HOME", home)
+			t.Setenv("AWS_PROFILE", test.profile)
+			t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", c.URL)
+
+			got := fmt.Sprint(open(t, "s3://bkt?endpoint="+c.URL, stores.Options{}).Put(t.Context(), "x", []byte("x")))
+			if len(c.keys) > 0 {
+				got = "signed by " + c.keys[0]
+			}
+			if !strings.Contains(got, test.want) || strings.Contains(got, "hunter2") {
+				t.Error(got)
+			}
 		})
 	}
 }

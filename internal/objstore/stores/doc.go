@@ -1,7 +1,7 @@
 // Package stores opens a bucket.Bucket by its URL: a directory, an S3 bucket, or a container of Azure Blob Storage.
 //
 //	file:///dir                                     a directory; only Create makes it
-//	s3://bucket/prefix?endpoint=http://h:p&region=r an S3 bucket; without endpoint, Amazon's
+//	s3://bucket/prefix?endpoint=http://h:p&region=r an S3 bucket; without endpoint, the environment's or Amazon's
 //	azure://account/container/prefix?endpoint=URL   a container; without endpoint, in Azure's public cloud
 //
 // With &style=host, S3 requests have the bucket in front of the endpoint's name, and with &style=path in their path.
@@ -56,6 +56,10 @@
 // credentials.go finds them for S3, and azurelogin.go for Azure. No request goes to a cloud's metadata address unless
 // the environment names that address, or the path of an ECS task there, or tells azidentity to detect its region.
 // No error contains a secret.
+//
+// renewal.go serves both: it renews credentials in the background, uses the old ones until they expire, and tells the
+// temporary errors of an identity service from refusals. An identity that the environment names and that cannot be used
+// is an error. Requests then neither take the next source nor go without credentials.
 //
 // # Non-goals
 //

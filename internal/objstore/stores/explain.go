@@ -43,17 +43,20 @@ const maxAnswer = 200
 // Codes with which servers refuse a write for lack of space.
 var fullCodes = []string{"XMinioStorageFull", "XMinioAdminBucketQuotaExceeded", "QuotaExceeded"}
 
+// Codes with which S3 refuses credentials, although the status is 400.
+var deniedCodes = []string{"ExpiredToken", "InvalidToken"}
+
 // Explain returns the cause of a failed call in short words, and the remedy. Neither names an object, so all calls that
 // fail for one cause get the same texts. An error that is not of a store keeps its text, and has no remedy.
 func Explain(err error) (reason, advice string) {
 	e, ofStore := errors.AsType[*bucket.Error](err)
-	token, noToken := errors.AsType[*tokenError](err)
+	ofIdentity, noCredentials := errors.AsType[*credentialError](err)
 	_, interrupted := errors.AsType[*interruptedError](err)
 	switch {
 	case err == nil:
 		return "", ""
-	case noToken:
-		return token.explain()
+	case noCredentials:
+		return ofIdentity.explain()
 	case errors.Is(err, bucket.ErrStalled), errors.Is(err, context.DeadlineExceeded) && !interrupted:
 		return "the object store does not answer", "check the object store, and the network on the way to it"
 	case errors.Is(err, bucket.ErrArchived):
@@ -75,7 +78,7 @@ func Explain(err error) (reason, advice string) {
 			"use a container without an immutability policy or a legal hold"
 	case strings.HasPrefix(e.Store, "azure:") && isDenied(r):
 		return "the object store refuses access: " + answer, azurePermissions
-	case r.status == http.StatusForbidden:
+	case isDenied(r):
 		return "the object store refuses access: " + answer,
 			"the nodes need a valid key with the permissions GetObject, PutObject, DeleteObject and ListBucket"
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
@@ -84,6 +87,10 @@ func Explain(err error) (reason, advice string) {
 		return "the object store " + e.Store + " fails: " + answer, "make its directory, or mount its disk"
 	case isBusy(err):
 		return "the object store is overloaded: " + answer, "raise the store's limit for requests, or lower its load"
+	case isUntrusted(err):
+		return "the certificate of the object store is not trusted: " + answer,
+			"check the certificate, or name the file of its CA in " + s3Bundle + " for S3, or " + azureBundle +
+				" for Azure"
 	case unreached:
 		return "the object store cannot be reached: " + networkFailure(e.Err),
 			"check that the object store runs, and that the nodes reach it at object_store.url"
@@ -100,7 +107,8 @@ func isFull(err error, r refusal) bool {
 }
 
 func isDenied(r refusal) bool {
-	return r.status == http.StatusUnauthorized || r.status == http.StatusForbidden
+	return r.status == http.StatusUnauthorized || r.status == http.StatusForbidden ||
+		slices.Contains(deniedCodes, r.code)
 }
 
 // networkFailure describes a request that got no answer. The text of minio-go for a closed connection has the URL.

@@ -43,8 +43,8 @@ var (
 
 // IsTemporary reports whether a call that has failed may succeed later without an operator.
 func IsTemporary(err error) bool {
-	if token, ok := errors.AsType[*tokenError](err); ok {
-		return token.temporary
+	if noCredentials, ok := errors.AsType[*credentialError](err); ok {
+		return noCredentials.temporary
 	}
 	r := refusalOf(err)
 	switch {
@@ -69,13 +69,18 @@ func isBusy(err error) bool {
 
 // isDisconnect reports whether a request has got no answer, or only a part of one.
 func isDisconnect(err error) bool {
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	if untrusted || errors.Is(err, context.Canceled) {
+	if isUntrusted(err) || errors.Is(err, context.Canceled) || errors.Is(err, errWebPage) {
 		return false
 	}
 	_, unanswered := errors.AsType[*url.Error](err)
 	_, broken := errors.AsType[*net.OpError](err)
 	return unanswered || broken || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// isUntrusted reports whether the certificate of a server was refused.
+func isUntrusted(err error) bool {
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return untrusted
 }
 
 // retrier repeats the calls to one server.

@@ -2,12 +2,10 @@ package stores_test
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -127,83 +125,16 @@ func TestDeadConnectionIsNotUsedAgain(t *testing.T) {
 	testkit.NoErr(t, b.Delete(t.Context(), "a"))
 }
 
-// withTokens returns a bucket whose requests for tokens go to h.
-func withTokens(t *testing.T, h http.HandlerFunc) bucket.Bucket {
-	return onAzure(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Host == "127.0.0.1:2" {
-			h(w, r)
-		}
-		w.Header().Set("X-Ms-Request-Id", "1")
-	})
-}
-
-func TestAzureTokenIsAskedForAgain(t *testing.T) {
-	const managed, principal = "IDENTITY_ENDPOINT=http://127.0.0.1:2", application + "AZURE_CLIENT_SECRET=secret"
-	for status, env := range map[int]string{
-		429: principal, 503: principal, stores.StatusNoAnswer: principal, 404: managed, 410: managed,
-	} {
-		t.Run(fmt.Sprint(status), func(t *testing.T) {
-			setEnv(t, env)
-			if env == managed { // azidentity has one cache of these tokens for the whole process
-				t.Setenv("AZURE_CLIENT_ID", rand.Text())
-			}
-			synctest.Test(t, func(t *testing.T) {
-				until := time.Now().Add(30 * time.Second)
-				b := withTokens(t, func(w http.ResponseWriter, r *http.Request) {
-					if time.Now().Before(until) {
-						w.WriteHeader(status)
-						return
-					}
-					identities(w, r)
-				})
-				reason, _ := stores.Explain(b.Put(t.Context(), "a", nil))
-				if !strings.HasPrefix(reason, "the identity service of the object store fails: no token for") {
-					t.Error(reason)
-				}
-				testkit.NoErr(t, b.Put(t.Context(), "a", nil))
-			})
+// The endpoint of a managed identity answers 404 or 410 while it is updated.
+func TestManagedIdentityIsUpdated(t *testing.T) {
+	t.Setenv("IDENTITY_ENDPOINT", "http://"+identityHost)
+	for _, status := range []int{http.StatusNotFound, http.StatusGone} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &identityService{status: status}
+			time.AfterFunc(15*time.Second, func() { s.fail(0, "") })
+			testkit.NoErr(t, open(t, azureURL, stores.ServedBy(s)).Put(t.Context(), "a", nil))
 		})
 	}
-}
-
-func TestAzureErrorQuotesNoToken(t *testing.T) {
-	setEnv(t, application+"AZURE_CLIENT_SECRET=secret")
-	b := withTokens(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodPost {
-			identities(w, r)
-			return
-		}
-		_, _ = fmt.Fprint(w, `{"access_token":"hunter2","expires_in":"soon"}`)
-	})
-	err := b.Put(t.Context(), "a", nil)
-	if err == nil || stores.IsTemporary(err) || strings.Contains(err.Error(), "hunter2") {
-		t.Error(err)
-	}
-}
-
-func TestAzureRenewalDelaysNobody(t *testing.T) {
-	setEnv(t, application+"AZURE_CLIENT_SECRET=secret")
-	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Int32
-		b := withTokens(t, func(w http.ResponseWriter, r *http.Request) {
-			if r.Method == http.MethodPost && asked.Add(1) > 1 {
-				<-r.Context().Done()
-				return
-			}
-			identities(w, r)
-		})
-		testkit.NoErr(t, b.Put(t.Context(), "a", nil))
-		time.Sleep(40 * time.Minute)
-		began := time.Now()
-		for range 3 {
-			testkit.NoErr(t, b.Put(t.Context(), "a", nil))
-		}
-		took := time.Since(began)
-		time.Sleep(time.Minute)
-		if took != 0 || asked.Load() != 2 {
-			t.Errorf("the calls took %v, with %d requests for tokens", took, asked.Load())
-		}
-	})
 }
 
 // An account with a hierarchical namespace lists its directories among the blobs.

@@ -48,54 +48,107 @@ type s3Bucket struct {
 // openS3 reads s3://bucket/prefix?endpoint=URL&region=R&style=S. Without credentials (see keys), requests are
 // anonymous.
 func openS3(u *url.URL, opt Options) (bucket.Bucket, error) {
-	endpoint, region, style := defaultEndpoint, os.Getenv("AWS_REGION"), ""
-	for key, vs := range u.Query() {
+	q, err := url.ParseQuery(u.RawQuery)
+	if err != nil { // err may quote a secret
+		return nil, fmt.Errorf("object store %s: its parameters are malformed", shown(u))
+	}
+	for key, vs := range q {
 		if len(vs) != 1 || vs[0] == "" {
 			return nil, fmt.Errorf("object store %s: parameter %s wants one value", shown(u), key)
 		}
-		switch key {
-		case "endpoint":
-			endpoint = vs[0]
-		case "region":
-			region = vs[0]
-		case "style":
-			style = vs[0]
-		default:
+		if !slices.Contains([]string{"endpoint", "region", "style"}, key) {
 			return nil, fmt.Errorf("object store %s: unknown parameter %q: want endpoint, region or style", shown(u),
 				key)
 		}
 	}
-	e, err := url.Parse(endpoint)
-	if err != nil || !isEndpoint(e) {
-		return nil, fmt.Errorf("object store %s: its endpoint is not http://host:port or https://host", shown(u))
+	e, err := s3Endpoint(q.Get("endpoint"))
+	if err != nil {
+		return nil, fmt.Errorf("object store %s: %w", shown(u), err)
 	}
 	if err := s3utils.CheckValidBucketName(u.Host); err != nil {
 		return nil, fmt.Errorf("object store s3://%s: %w", u.Host, err)
 	}
-	region = cmp.Or(region, s3utils.GetRegionFromURL(*e), defaultRegion)
-	s := &s3Bucket{
-		bucket: u.Host,
-		url:    u.String(),
-		region: region,
-		keys:   newKeys(e, region, opt.Stall),
-	}
+
+	region := cmp.Or(q.Get("region"), os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*e),
+		os.Getenv("AWS_DEFAULT_REGION"), defaultRegion)
+	s := &s3Bucket{bucket: u.Host, url: u.String(), region: region}
 	s.prefix, err = prefixOf(u.Path)
 	if err != nil {
 		return nil, fmt.Errorf("object store s3://%s: %w", u.Host, err)
 	}
-	lookup, err := lookupOf(style, e)
-	if err != nil {
+	if err := s.makeClient(e, q.Get("style"), opt); err != nil {
 		return nil, fmt.Errorf("object store %s: %w", shown(u), err)
 	}
-	client, err := minio.New(e.Host, &minio.Options{
-		Creds: credentials.New(s.keys), Secure: e.Scheme == "https", Region: region, BucketLookup: lookup,
-		Transport: newTransport(opt), MaxRetries: tries,
-	})
-	if err != nil {
-		return nil, fmt.Errorf("object store %s: %w", shown(u), err)
-	}
-	s.core = minio.Core{Client: client}
 	return s, nil
+}
+
+// s3Endpoint returns the endpoint that the store's URL names, or else that of the environment, or else Amazon's.
+func s3Endpoint(inURL string) (*url.URL, error) {
+	endpoint, origin := inURL, "its endpoint"
+	ignored := strings.EqualFold(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true")
+	for _, variable := range []string{"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"} {
+		if endpoint == "" && !ignored {
+			endpoint, origin = os.Getenv(variable), variable
+		}
+	}
+
+	e, err := url.Parse(cmp.Or(endpoint, defaultEndpoint))
+	if err != nil || !isEndpoint(e) {
+		return nil, errors.New(origin + " is not http://host:port or https://host")
+	}
+	return e, nil
+}
+
+func (s *s3Bucket) makeClient(endpoint *url.URL, style string, opt Options) error {
+	lookup, err := lookupOf(style, endpoint)
+	if err != nil {
+		return err
+	}
+	transport, err := newTransport(opt, s3Bundle)
+	if err != nil {
+		return err
+	}
+	s.keys, err = newKeys(endpoint, s.region, transport, opt)
+	if err != nil {
+		return err
+	}
+	s.core.Client, err = minio.New(endpoint.Host, &minio.Options{
+		Creds: credentials.New(s.keys), Secure: endpoint.Scheme == "https", Region: s.region, BucketLookup: lookup,
+		Transport: webPageFilter{transport}, MaxRetries: tries,
+	})
+	return err
+}
+
+var errWebPage = errors.New("the answer is a web page, and not one of S3")
+
+// webPageFilter refuses a web page with the status of a success, such as the login page of a proxy. minio-go would take
+// it for a stored object or an empty listing. No header tells the two apart with all S3 servers.
+type webPageFilter struct{ next http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (f webPageFilter) RoundTrip(req *http.Request) (*http.Response, error) {
+	const sniffBytes = 512
+	resp, err := f.next.RoundTrip(req)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		return resp, err
+	}
+	if req.Header.Get("Range") != "" && resp.Header.Get("Last-Modified") != "" {
+		return resp, nil // an object, which may have any content
+	}
+
+	head, err := io.ReadAll(io.LimitReader(resp.Body, sniffBytes))
+	if err == nil && strings.HasPrefix(http.DetectContentType(head), "text/html") {
+		err = errWebPage
+	}
+	if err != nil {
+		_ = resp.Body.Close() // only read
+		return nil, err
+	}
+	resp.Body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(bytes.NewReader(head), resp.Body), resp.Body}
+	return resp, nil
 }
 
 // lookupOf returns whether requests have the bucket in their path, or in front of the host's name. Most servers know
@@ -124,6 +177,16 @@ func isEndpoint(u *url.URL) bool {
 // String implements bucket.Bucket.
 func (s *s3Bucket) String() string { return s.url }
 
+// do sends a request with valid credentials until it succeeds, or until another attempt is of no use.
+func (s *s3Bucket) do(ctx context.Context, send func() error) error {
+	return s.repeat(ctx, func() error {
+		if _, err := s.keys.get(ctx); err != nil {
+			return err
+		}
+		return send()
+	})
+}
+
 // wrap wraps ErrNotFound or ErrExists if the error of the server means that. ctx is that of the call.
 func (s *s3Bucket) wrap(ctx context.Context, op, name string, err error) error {
 	if err == nil {
@@ -151,7 +214,7 @@ func (s *s3Bucket) wrap(ctx context.Context, op, name string, err error) error {
 // advice explains refusals whose reason is the configuration of the node.
 func (s *s3Bucket) advice(r minio.ErrorResponse) string {
 	switch {
-	case r.Code == minio.AccessDenied && s.keys.anonymous.Load():
+	case r.Code == minio.AccessDenied && s.keys.anonymous():
 		return "the request had no credentials, because the environment of this process names none: "
 	case r.Region != "" && r.Region != s.region &&
 		slices.Contains([]string{minio.AuthorizationHeaderMalformed, minio.InvalidRegion, permanentRedirect}, r.Code):
@@ -179,7 +242,7 @@ func (s *s3Bucket) ReadAt(ctx context.Context, name string, p []byte, off int64)
 		return 0, opError("read", s, name, err)
 	}
 	var n int
-	err := s.repeat(ctx, func() (err error) {
+	err := s.do(ctx, func() (err error) {
 		n, err = newObject(s.core.GetObject(ctx, s.bucket, s.prefix+name, opt)).read(p, off)
 		return err
 	})
@@ -207,7 +270,7 @@ func (o object) read(p []byte, off int64) (int, error) {
 		return 0, o.err
 	}
 	defer func() { _ = o.body.Close() }() // only read
-	if o.header.Get("Content-Range") == "" && (off > 0 || o.info.Size > int64(len(p))) {
+	if o.info.Size > int64(len(p)) || !beginsAt(o.header, off) {
 		return 0, errors.New("the server ignores ranges")
 	}
 	n, err := io.ReadFull(o.body, p)
@@ -239,7 +302,7 @@ func (s *s3Bucket) put(ctx context.Context, name string, data []byte, opt minio.
 	opt.ContentType = "application/octet-stream"
 	ctx, cancel := call(ctx)
 	defer cancel(nil)
-	return s.wrap(ctx, "write", name, s.repeat(ctx, func() error {
+	return s.wrap(ctx, "write", name, s.do(ctx, func() error {
 		_, err := s.core.Client.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), opt)
 		return err
 	}))
@@ -252,11 +315,11 @@ func (s *s3Bucket) Delete(ctx context.Context, name string) error {
 	}
 	ctx, cancel := call(ctx)
 	defer cancel(nil)
-	err := s.repeat(ctx, func() error {
+	err := s.do(ctx, func() error {
 		return s.core.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
 	})
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
-		return nil
+	if err := s.wrap(ctx, "delete", name, err); !errors.Is(err, bucket.ErrNotFound) {
+		return err
 	}
-	return s.wrap(ctx, "delete", name, err)
+	return nil
 }

@@ -136,6 +136,8 @@ func TestExplain(t *testing.T) {
 	for want, err := range map[string]error{
 		"cannot be reached: it closes the connection; check":       closed,
 		"refuses access: InvalidAccessKeyId: no; the nodes need a": answer(403, "InvalidAccessKeyId"),
+		"refuses access: ExpiredToken: no; the nodes need a":       answer(400, "ExpiredToken"),
+		"refuses access: Unauthorized: no; the nodes need a":       answer(401, "Unauthorized"),
 		"is full: XMinioStorageFull: no; give":                     answer(507, "XMinioStorageFull"),
 		"fails: Odd: no; check":                                    answer(400, "Odd"),
 		"does not answer; check":                                   failed(bucket.ErrStalled),

@@ -27,7 +27,7 @@ func (s *s3Bucket) Copy(ctx context.Context, from, to string) error {
 	request, cancel := call(ctx)
 	defer cancel(nil)
 	var made minio.UploadInfo
-	err := s.repeat(request, func() (err error) {
+	err := s.do(request, func() (err error) {
 		made, err = s.core.Client.CopyObject(request, minio.CopyDestOptions{Bucket: s.bucket, Object: s.prefix + to},
 			minio.CopySrcOptions{Bucket: s.bucket, Object: s.prefix + from})
 		return err

@@ -81,7 +81,7 @@ func (s *s3Bucket) list(
 	var err error
 	for again := true; again; {
 		before := opt.StartAfter
-		err = s.repeat(ctx, pages)
+		err = s.do(ctx, pages)
 		// Each interruption of a long listing gets the whole time.
 		again = opt.StartAfter != before && ctx.Err() == nil && IsTemporary(err)
 		if errors.Is(err, errAskForThawed) {

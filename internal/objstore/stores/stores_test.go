@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-var ofClouds = regexp.MustCompile(`^(AWS_|AZURE_|IDENTITY_|IMDS_|MSAL_|MSI_|HOME$)`)
+var ofClouds = regexp.MustCompile(`^(AWS_|AZURE_|IDENTITY_|IMDS_|MSAL_|MSI_|REQUESTS_CA_BUNDLE$|HOME$)`)
 
 // dialed has the addresses to which the tests of this package have connected.
 var dialed sync.Map
@@ -221,14 +221,15 @@ func TestGivenUpIsNotWritten(t *testing.T) {
 
 func TestURLs(t *testing.T) {
 	for url, want := range map[string]string{
-		"file://relative":                 "want file:///directory",
-		"file:///d?x=1":                   "takes no parameters",
-		"gs://b":                          "want file:///directory",
-		"s3://bkt?endpoint=127.0.0.1":     "endpoint",
-		"s3://bkt?endpoint=http://h/path": "endpoint",
-		"s3://bkt?regoin=x":               `unknown parameter "regoin"`,
-		"s3://bkt?style=dns":              "want path or host",
-		"s3://b":                          "shorter than 3",
+		"file://relative":                          "want file:///directory",
+		"file:///d?x=1":                            "takes no parameters",
+		"gs://b":                                   "want file:///directory",
+		"s3://bkt?endpoint=127.0.0.1":              "endpoint",
+		"s3://bkt?endpoint=http://h/path":          "endpoint",
+		"s3://bkt?regoin=x":                        `unknown parameter "regoin"`,
+		"s3://bkt?endpoint=http://h;":              "malformed",
+		"s3://bkt?style=dns":                       "want path or host",
+		"s3://b":                                   "shorter than 3",
 		"s3://bkt/" + strings.Repeat("long/", 181): "a prefix of 904 bytes: there is room for 900",
 		"s3://bkt?region=":                         "wants one value",
 		"s3://bkt/a//../.x":                        "prefix",

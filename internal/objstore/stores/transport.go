@@ -3,10 +3,14 @@ package stores
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"strings"
 	"time"
 
 	"chronik/internal/objstore/bucket"
@@ -19,7 +23,15 @@ const (
 	idleConnections = 64 // remote reads run side by side, and each new connection costs a handshake
 )
 
-func newTransport(opt Options) *stallTransport {
+// These environment variables name a file with further CA certificates, as for Amazon's and Microsoft's programs.
+const (
+	s3Bundle    = "AWS_CA_BUNDLE"
+	azureBundle = "REQUESTS_CA_BUNDLE"
+)
+
+// newTransport returns the transport to a store and its identity service. It trusts the system's CAs, and those in the
+// file that the environment variable names.
+func newTransport(opt Options, bundleVariable string) (http.RoundTripper, error) {
 	tr := http.DefaultTransport.(*http.Transport).Clone()
 	tr.ResponseHeaderTimeout = 0 // the stall timer does it, and knows the progress of uploads
 	tr.DisableCompression = true // a range must stay a range
@@ -27,10 +39,44 @@ func newTransport(opt Options) *stallTransport {
 	// With HTTP/2, the end of a stalled request would leave its dead connection to the next ones.
 	tr.Protocols = &http.Protocols{}
 	tr.Protocols.SetHTTP1(true)
-	if tr.TLSClientConfig != nil {
-		tr.TLSClientConfig.NextProtos = nil
+	tr.TLSClientConfig = cmp.Or(tr.TLSClientConfig, &tls.Config{MinVersion: tls.VersionTLS12})
+	tr.TLSClientConfig.NextProtos = nil
+
+	if file := os.Getenv(bundleVariable); file != "" {
+		roots, err := systemRootsWith(file)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", bundleVariable, err)
+		}
+		tr.TLSClientConfig.RootCAs = roots
 	}
+	return &stallTransport{next: cmp.Or[http.RoundTripper](opt.transport, tr), stall: opt.Stall}, nil
+}
+
+func systemRootsWith(file string) (*x509.CertPool, error) {
+	bundle, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	if !roots.AppendCertsFromPEM(bundle) {
+		return nil, fmt.Errorf("%s has no certificate in PEM format", file)
+	}
+	return roots, nil
+}
+
+// newLocalTransport returns a transport that uses no proxy, because its addresses belong to this machine.
+func newLocalTransport(opt Options) http.RoundTripper {
+	tr := http.DefaultTransport.(*http.Transport).Clone()
+	tr.Proxy, tr.DisableKeepAlives = nil, true
 	return &stallTransport{next: cmp.Or[http.RoundTripper](opt.transport, tr), stall: opt.Stall}
+}
+
+// beginsAt reports whether the answer to a read has the bytes from off on. Without a range, it has the whole object.
+func beginsAt(answer http.Header, off int64) bool {
+	return strings.HasPrefix(cmp.Or(answer.Get("Content-Range"), "bytes 0-"), fmt.Sprintf("bytes %d-", off))
 }
 
 // callKey is the key of a call's cancel function in the context of its requests.

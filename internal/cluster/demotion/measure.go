@@ -22,7 +22,8 @@ const (
 	// freshFor is how long the figures of a report count.
 	freshFor    = 1500 * time.Millisecond
 	pingTimeout = time.Second
-	// probeName is the file that a disk is measured with. It loses this name at once, so no copy of the directory has it.
+	// probeName is the file that a disk is measured with. It keeps this name while it is open, because ZFS does not
+	// sync a file without a name.
 	probeName = "probe.tmp"
 )
 
@@ -78,12 +79,12 @@ type probeFile struct {
 
 func (p *probeFile) write() error {
 	if p.file == nil {
+		_ = p.fs.Remove(p.name) // a crash may have left one, also of another user
 		f, err := p.fs.Create(p.name)
 		if err != nil {
 			return err
 		}
 		p.file = f
-		_ = p.fs.Remove(p.name) // otherwise the next start replaces it
 	}
 	p.block[0]++ // some file systems skip a write that changes nothing
 	if _, err := p.file.WriteAt(p.block, 0); err != nil {
@@ -94,7 +95,8 @@ func (p *probeFile) write() error {
 
 func (p *probeFile) close() {
 	if p.file != nil {
-		_ = p.file.Close() // nobody needs its bytes
+		_ = p.file.Close()      // nobody needs its bytes
+		_ = p.fs.Remove(p.name) // otherwise the next start replaces it
 	}
 }
 

@@ -89,6 +89,11 @@ var Table = []Setting{
 		Doc: "The subject for the validation of keys: TOPIC-key, the full name of the key's type, or TOPIC-NAME.",
 	},
 	{
+		Name: "confluent.schema.validation.context.name", Type: kmsg.ConfigTypeString, Default: "default",
+		Unstored: true, allowed: oneOf("default", "."), Ignored: true,
+		Doc: "Accepted for clients that set it, but not stored: schema validation always uses the default context.",
+	},
+	{
 		Name: ValidateValues, Type: kmsg.ConfigTypeBoolean, Default: "false", allowed: oneOf("true", "false"),
 		Doc: "Whether each value that is not null needs the id of a schema that is registered under its subject.",
 	},

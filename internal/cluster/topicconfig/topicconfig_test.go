@@ -147,6 +147,8 @@ func TestNormalize(t *testing.T) {
 		{"local.retention.ms", "-2", "-2"},
 		{"local.retention.ms", "-3", refused},
 		{"max.decompressed.message.bytes", "131072", "131072"},
+		{"confluent.schema.validation.context.name", "default", "default"},
+		{"confluent.schema.validation.context.name", "staging", refused},
 		{"max.decompressed.message.bytes", "2147483639", "2147483639"},
 		{"max.decompressed.message.bytes", "0", refused},
 		{"max.message.bytes", "104857600", "104857600"},

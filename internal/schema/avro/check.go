@@ -11,14 +11,18 @@ import (
 	"chronik/internal/schema/walk"
 )
 
-// AppendName implements walk.Checker. A value of a union has the name of its branch.
+// AppendName implements walk.Checker. A value of a union has the name of its branch. A primitive, an
+// array and a map are named after their kind, such as "string".
 func (s *parsedSchema) AppendName(to, payload []byte) []byte {
 	t := s.root
 	if n, size := binary.Varint(payload); size > 0 && uint64(n) < uint64(len(t.branches)) {
 		t = t.branches[n]
 	}
-	if !t.kind.named() {
+	if t.kind == kindUnion { // the payload names no branch
 		return to
+	}
+	if !t.kind.named() {
+		return append(to, t.kind.String()...)
 	}
 	if t.name.space != "" {
 		to = append(append(to, t.name.space...), '.')

@@ -1,6 +1,7 @@
 package protobuf
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,6 +22,21 @@ func (s *parsedSchema) AppendName(to, payload []byte) []byte {
 		return to
 	}
 	return append(to, m.FullName()...)
+}
+
+// OtherReading implements walk.Ambiguous. The index of a nested message depends on whether the maps before it count.
+func (s *parsedSchema) OtherReading(payload []byte) []byte {
+	if levels, _ := binary.Varint(payload); levels < 2 { // a file has no maps of its own
+		return nil
+	}
+	other, fields, err := followIndexes(s.recordFile(), payload, declaredMessageAt)
+	if err != nil {
+		return nil
+	}
+	if usual, _, _ := messageOf(s.recordFile(), payload); usual == other {
+		return nil
+	}
+	return append(indexesOf(other), fields...)
 }
 
 // Check implements walk.Checker. Unknown fields pass, because programs hand them on. A known field with another wire

@@ -73,6 +73,13 @@ func (s *parsedSchema) Aliases() map[string][]string {
 
 // messageOf reads the positions at the beginning of a payload: their number, and an index for each level.
 func messageOf(file protoreflect.FileDescriptor, payload []byte) (protoreflect.MessageDescriptor, []byte, error) {
+	return followIndexes(file, payload, messageAt)
+}
+
+// followIndexes is messageOf with one way to count the messages of a level.
+func followIndexes(file protoreflect.FileDescriptor, payload []byte,
+	at func(protoreflect.MessageDescriptors, int64) protoreflect.MessageDescriptor,
+) (protoreflect.MessageDescriptor, []byte, error) {
 	count, n := binary.Varint(payload)
 	if n <= 0 || count < 0 || count > int64(len(payload)-n) {
 		return nil, nil, errors.New("the value does not begin with the indexes of its message")
@@ -88,7 +95,7 @@ func messageOf(file protoreflect.FileDescriptor, payload []byte) (protoreflect.M
 			}
 			payload = payload[n:]
 		}
-		if m = messageAt(messages, index); m == nil {
+		if m = at(messages, index); m == nil {
 			return nil, nil, fmt.Errorf("%s has no message with the index %d", scope, index)
 		}
 		scope, messages = string(m.FullName()), m.Messages()
@@ -105,9 +112,20 @@ func messageAt(messages protoreflect.MessageDescriptors, index int64) protorefle
 	if m := messages.Get(int(index)); !m.IsMapEntry() {
 		return m
 	}
-	visible := slices.DeleteFunc(elementsOf(messages), protoreflect.MessageDescriptor.IsMapEntry)
-	if index < int64(len(visible)) {
-		return visible[index]
+	return declaredMessageAt(messages, index)
+}
+
+// declaredMessageAt is messageAt for a serializer that does not count the entries of maps, such as Java's.
+func declaredMessageAt(messages protoreflect.MessageDescriptors, index int64) protoreflect.MessageDescriptor {
+	for i := range messages.Len() {
+		m := messages.Get(i)
+		if m.IsMapEntry() {
+			continue
+		}
+		if index == 0 {
+			return m
+		}
+		index--
 	}
 	return nil
 }

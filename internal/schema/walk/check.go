@@ -10,6 +10,13 @@ type Checker interface {
 	AppendName(to, payload []byte) []byte
 }
 
+// Ambiguous is a Checker whose payloads name their types in a way on which serializers disagree.
+type Ambiguous interface {
+	// OtherReading returns a copy of the payload that names the other type that its serializer may have meant. It
+	// returns nil if there is none.
+	OtherReading(payload []byte) []byte
+}
+
 // Violation is an error of Check with its place. Field and Rule have only names from the schema, so they may be shown
 // to those who must not read the payload. Err may quote it.
 type Violation struct {

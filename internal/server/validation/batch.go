@@ -150,7 +150,25 @@ func (b *Batch) checkPart(p *part, r *record.View, data []byte) (known bool, _ *
 	if !b.rules.Content {
 		return true, nil
 	}
-	return true, b.checkContent(p, last.answer, b.payloadFor(last.answer, &e))
+
+	payload := b.payloadFor(last.answer, &e)
+	f := b.checkContent(p, last.answer, payload)
+	if f == nil {
+		return true, nil
+	}
+	if other := otherReading(last.answer, payload); other != nil && b.checkContent(p, last.answer, other) == nil {
+		return true, nil
+	}
+	return true, f
+}
+
+// otherReading returns the payload with the other type that its serializer may have meant, or nil. A record is refused
+// only if it is invalid as both.
+func otherReading(schema *answer, payload []byte) []byte {
+	if ambiguous, ok := schema.checker.(walk.Ambiguous); ok {
+		return ambiguous.OtherReading(payload)
+	}
+	return nil
 }
 
 // checkByName is checkPart for a subject with the name of the record's type. Only the schema tells that name.
@@ -161,20 +179,61 @@ func (b *Batch) checkByName(p *part, id schemaID, e *encoded) (known bool, _ *fa
 	if !p.byID.passes() {
 		return p.byID.refusal(p)
 	}
-	schema := p.byID.answer
-	payload := b.payloadFor(schema, e)
-	b.name = schema.checker.AppendName(b.name[:0], payload)
+
+	first := b.payloadFor(p.byID.answer, e)
+	second := otherReading(p.byID.answer, first)
+	if second == nil {
+		return b.checkReading(p, first)
+	}
+
+	// A subject that lacks the schema costs a lookup for each request (rule 1), so begin with one that has it.
+	if !b.isCachedAsRegistered(p, first) && b.isCachedAsRegistered(p, second) {
+		first, second = second, first
+	}
+	known, f := b.checkReading(p, first)
+	if f == nil {
+		return known, nil
+	}
+	if known, ofSecond := b.checkReading(p, second); ofSecond == nil {
+		return known, nil
+	}
+	return true, f
+}
+
+// nameType puts the name of a payload's type into b.name.
+func (b *Batch) nameType(p *part, payload []byte) {
+	b.name = p.byID.answer.checker.AppendName(b.name[:0], payload)
 	b.name = b.name[:min(len(b.name), maxName)]
+}
+
+// questionByName asks for the subject of the type in b.name.
+func (b *Batch) questionByName(p *part) question {
+	q := question{id: p.byID.id, name: string(b.name)}
+	if p.strategy == topicconfig.TopicRecordName {
+		q.prefix = b.topic + "-"
+	}
+	return q
+}
+
+func (b *Batch) isCachedAsRegistered(p *part, payload []byte) bool {
+	b.nameType(p, payload)
+	if len(b.name) == 0 {
+		return false
+	}
+	a := b.v.cached(b.questionByName(p))
+	return a != nil && a.Holds()
+}
+
+// checkReading checks the subject and the content of a payload whose schema is in p.byID.
+func (b *Batch) checkReading(p *part, payload []byte) (known bool, _ *fault) {
+	b.nameType(p, payload)
 	if len(b.name) == 0 {
 		return true, p.fault(noName, p.byID.question, nil)
 	}
+
 	last := &p.bySubject
-	if !last.set || last.id != id || last.name != string(b.name) {
-		q := question{id: id, name: string(b.name)}
-		if p.strategy == topicconfig.TopicRecordName {
-			q.prefix = b.topic + "-"
-		}
-		b.find(last, q)
+	if !last.set || last.id != p.byID.id || last.name != string(b.name) {
+		b.find(last, b.questionByName(p))
 	}
 	if !last.passes() {
 		return last.refusal(p)
@@ -182,7 +241,7 @@ func (b *Batch) checkByName(p *part, id schemaID, e *encoded) (known bool, _ *fa
 	if !b.rules.Content {
 		return true, nil
 	}
-	return true, b.checkContent(p, schema, payload)
+	return true, b.checkContent(p, p.byID.answer, payload)
 }
 
 func (r *recent) passes() bool {

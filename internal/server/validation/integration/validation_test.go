@@ -125,7 +125,7 @@ func TestStrategies(t *testing.T) {
 	const proto = `syntax = "proto3"; package shop; message A { int32 n = 1; } message B { string s = 1; }`
 	withSite(t, func(s *site) {
 		s.create("any", values, content, strategy+"RecordNameStrategy")
-		s.create("own", values, strategy+"TopicRecordNameStrategy")
+		s.create("own", values, strategy+"TopicRecordNameStrategy", "confluent.schema.validation.context.name=default")
 		avro := value(s.register("shop.Order", orderSchema), order)
 		json := value(s.register("Note", `{"title":"Note"}`, `"schemaType":"JSON"`), "{}")
 		id := s.register("shop.B", proto, `"schemaType":"PROTOBUF"`)
@@ -134,10 +134,46 @@ func TestStrategies(t *testing.T) {
 		s.expect("any", accepted, avro, json, b, inHeader)
 		s.expect("any", `subject "shop.A"`, b, value(id, "\x00\x08\x01"))
 		s.expect("any", "B.s: want the wire type 2", value(id, "\x02\x02\x08\x01"))
-		s.expect("any", "without a name", value(s.register("any-value", `"string"`), order))
+		s.expect("any", "without a name", value(s.register("any-value", `{}`, `"schemaType":"JSON"`), "{}"))
+		s.expect("any", accepted, value(s.register("string", `"string"`), "\x02x"))
+		s.expect("own", accepted, value(s.register("own-array", `{"type":"array","items":"int"}`), "\x00"))
+		s.expect("any", `subject "long"`, value(s.register("number", `"long"`), "\x02"))
 		s.expect("own", `subject "own-shop.Order"`, avro)
 		s.register("own-shop.Order", orderSchema)
 		s.expect("own", accepted, avro)
+	})
+}
+
+// Java's serializer does not count the map, so its index 1 means B. Others mean A.
+func TestNestedMessageBehindAMap(t *testing.T) {
+	const (
+		proto = `syntax = "proto3"; message M { map<string, string> tags = 1;
+			message A { int32 n = 1; } message B { string s = 1; } }`
+		protobuf          = `"schemaType":"PROTOBUF"`
+		second, third     = "\x04\x00\x02", "\x04\x00\x04"
+		ofA, ofB, neither = "\x08\x01", "\x0a\x01x", "\x0dabcd"
+	)
+	withSite(t, func(s *site) {
+		s.create("topic", values, content)
+		id := s.register("topic-value", proto, protobuf)
+		inHeader := withHeader("__value_schema_id", string(value(id, second).Value), ofB)
+		s.expect("topic", accepted, value(id, second+ofA), value(id, second+ofB), value(id, third+ofB), inHeader)
+		s.expect("topic", "A.n: want the wire type 0", value(id, second+neither))
+		s.expect("topic", "B.s: want the wire type 2", value(id, third+ofA))
+
+		s.create("named", values, content, strategy+"RecordNameStrategy")
+		s.register("M.B", proto, protobuf)
+		s.expect("named", accepted, value(id, second+ofB), inHeader)
+		began := time.Now()
+		for range 100 {
+			s.expect("named", accepted, value(id, second+ofB))
+		}
+		if took := time.Since(began); took >= 900*time.Millisecond {
+			s.t.Errorf("100 requests took %v, so each has waited for a lookup", took)
+		}
+		s.expect("named", "B.s: want the wire type 2", value(id, second+ofA)) // the subject of A lacks the schema
+		s.register("M.A", proto, protobuf)
+		s.expect("named", accepted, value(id, second+ofA), value(id, second+ofB))
 	})
 }
 

@@ -102,7 +102,8 @@ var settings = slices.Concat([]setting{
 	boolSetting("raft.quiesce", "true", "Whether idle partitions send no heartbeats.",
 		func(c *Config) *bool { return &c.Raft.Quiesce }),
 	sizeSetting("raft.max_inflight_bytes", "16MiB", 64<<10, 1<<30,
-		"The most bytes that the leader of a partition sends to one follower without an answer.",
+		"The most bytes that the leader of a partition sends to one follower without an answer. "+
+			"Values below 1MiB count as 1MiB, the size of one Raft message.",
 		func(c *Config) *Size { return &c.Raft.MaxInflightBytes }),
 
 	enumSetting("raft.tls", "off",

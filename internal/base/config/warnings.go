@@ -12,7 +12,9 @@ import (
 // Each has advice.
 func (c *Config) Warnings() []*hint.Error {
 	all := slices.Clone(c.ignored)
-	for _, check := range []func() *hint.Error{c.warnAdmin, c.warnRaft, c.warnGuessed, c.warnReplicas, c.warnRate} {
+	for _, check := range []func() *hint.Error{
+		c.warnAdmin, c.warnRaft, c.warnGuessed, c.warnReplicas, c.warnRate, c.warnInflight,
+	} {
 		if w := check(); w != nil {
 			all = append(all, w)
 		}
@@ -51,6 +53,20 @@ func (c *Config) warnRate() *hint.Error {
 		Msg: fmt.Sprintf("%s is only %d bytes a second: a node that needs a snapshot may never catch up",
 			c.at("snapshot.max_bytes_per_second"), int64(rate)),
 		Hint: "add a unit, for example 50MiB",
+	}
+}
+
+// LeastInflightBytes is the lowest raft.max_inflight_bytes that has an effect: the size of one Raft message.
+const LeastInflightBytes = 1 << 20
+
+// warnInflight finds a limit that the node has to raise.
+func (c *Config) warnInflight() *hint.Error {
+	if c.Raft.MaxInflightBytes >= LeastInflightBytes {
+		return nil
+	}
+	return &hint.Error{
+		Msg:  c.at("raft.max_inflight_bytes") + " is below 1MiB, the size of one Raft message: the node uses 1MiB",
+		Hint: "set it to 1MiB or more",
 	}
 }
 

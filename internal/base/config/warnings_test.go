@@ -19,6 +19,8 @@ func TestWarnings(t *testing.T) {
 		{set: nil},
 		{set: map[string]string{"snapshot.max_bytes_per_second": "20"}, want: "is only 20 bytes a second"},
 		{set: map[string]string{"snapshot.max_bytes_per_second": "20MB"}},
+		{set: map[string]string{"raft.max_inflight_bytes": "64KiB"}, want: "the node uses 1MiB"},
+		{set: map[string]string{"raft.max_inflight_bytes": "1MiB"}},
 		{set: map[string]string{"cluster.peers": near}},
 		{set: map[string]string{"cluster.peers": far}, want: admin},
 		{set: map[string]string{"cluster.peers": far, "admin.listen": "10.0.0.1:9292"}},

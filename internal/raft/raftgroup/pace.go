@@ -13,7 +13,8 @@ import (
 
 // This file keeps a replica within the quotas of its node. Raft has no call to pause a follower or the applying, so:
 //
-//   - The storage returns no entries while there is no room for them. Raft asks again later.
+//   - The storage returns no entries while there is no room for them. Raft asks again later. The library does not
+//     document that, so TestRaftAsksAgainForWithheldEntries checks it.
 //   - The newest entries do not come from the storage. Their appends are left out. When the follower's turn comes, raft
 //     is set back to the follower's last acknowledgement, and the entries that are on their way are not sent again.
 //

@@ -190,6 +190,18 @@ func TestChartExamples(t *testing.T) {
 	}
 }
 
+// TestChartOnOpenShift checks that the pods can leave their ids to the platform, and still do not run as root.
+func TestChartOnOpenShift(t *testing.T) {
+	k := newTools(t)
+	fixed := regexp.MustCompile(`\b(runAsUser|runAsGroup|fsGroup):`)
+	for value, want := range map[string]int{"null": 3, "false": 3, "true": 0} {
+		out := k.run("helm", slices.Concat(template, k.examples(), []string{"--set=platformAssignsUser=" + value})...)
+		if got := fixed.FindAllString(out, -1); len(got) != want || !strings.Contains(out, "runAsNonRoot: true") {
+			t.Errorf("with platformAssignsUser=%s, the pods have %v, or may run as root", value, got)
+		}
+	}
+}
+
 func TestChartRefuses(t *testing.T) {
 	k := newTools(t)
 	const one = "replicas=1,outside.addresses[0].host=a,outside.addresses[0].port=1"

@@ -156,6 +156,11 @@ func TestDashboard(t *testing.T) {
 			for _, w := range wrongWith(tg.Expr, all) {
 				t.Errorf("%s: %s: %s", p.Title, tg.Expr, w)
 			}
+			// Two releases of the chart may have the same job.
+			const selected = `{namespace=~"$namespace",job=~"$job",`
+			if strings.Count(tg.Expr, selected) != len(metricName.FindAllString(tg.Expr, -1)) {
+				t.Errorf("%s: %s: a metric is not limited to the selected cluster", p.Title, tg.Expr)
+			}
 		}
 	}
 	if exprs < 20 {

@@ -3,6 +3,7 @@ image: {tag: "1.0", pullSecrets: [registry]}
 cpu: 0.5
 memory: 1500Mi
 oneNodePerMachine: false
+platformAssignsUser: true
 disruptionBudget: false
 outside:
   type: LoadBalancer

@@ -28,6 +28,8 @@ storage:
 
 # Two nodes on one machine would fail together. To try Chronik on a single machine, set this to false.
 oneNodePerMachine: true
+# For OpenShift: the pods name no runAsUser, runAsGroup and fsGroup, because the platform chooses them.
+platformAssignsUser: false
 # Lets Kubernetes evict only one node at a time.
 disruptionBudget: true
 # RollingUpdate restarts the pods one by one. With OnDelete, a pod gets new values only when you delete it.

@@ -10,13 +10,22 @@ import pytest
 from . import ChronikError, Cluster
 
 _SHARED = pytest.StashKey[Cluster]()
+_NODES_HELP = "the number of Chronik's nodes"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addini("chronik_nodes", "the number of Chronik's nodes", default="3")
+    parser.addini("chronik_nodes", _NODES_HELP, default="3")
     parser.addini("chronik_apply", "a file with topics, schemas and sample records for Chronik")
     parser.addini("chronik_settings", "settings of Chronik's nodes, one KEY=VALUE on each line", type="linelist")
     parser.addini("chronik_secure", "whether Chronik uses TLS, logins and ACLs", type="bool", default=False)
+
+
+def pytest_load_initial_conftests(early_config: pytest.Config, parser: pytest.Parser) -> None:
+    """Lets chronik_nodes be a string or a number. In TOML, pytest 9 accepts only the type that an option declares."""
+    try:
+        early_config.getini("chronik_nodes")
+    except (TypeError, pytest.UsageError):
+        parser.addini("chronik_nodes", _NODES_HELP, type="int")
 
 
 def pytest_configure(config: pytest.Config) -> None:

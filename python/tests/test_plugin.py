@@ -79,6 +79,17 @@ def test_bad_options(pytester, option, message):
     result.stdout.fnmatch_lines([f"chronik_*{message}"])
 
 
+@pytest.mark.parametrize("table", ["tool.pytest", "tool.pytest.ini_options"])
+@pytest.mark.parametrize("nodes", ["1", '"1"'])
+def test_nodes_in_toml(pytester, table, nodes):
+    pytester.makepyprojecttoml(f"[{table}]\nchronik_nodes = {nodes}")
+    pytester.makepyfile("""
+        def test_one(chronik):
+            assert len(chronik.nodes) == 1
+    """)
+    pytester.runpytest().assert_outcomes(passed=1)
+
+
 def test_each_worker_has_its_own_cluster(pytester):
     pytester.makepyfile("""
         def test_one(chronik, worker_id):

@@ -21,6 +21,7 @@ import (
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/devnode"
 	"chronik/internal/cli/ui"
+	"chronik/internal/objstore/stores"
 	"chronik/internal/server/broker"
 )
 
@@ -64,7 +65,7 @@ func Start(version string) *cobra.Command {
 
 // warningsHere returns the warnings about a configuration on this machine.
 func warningsHere(cfg *config.Config) []*hint.Error {
-	all := cfg.Warnings()
+	all := append(cfg.Warnings(), stores.Warnings(cfg.ObjectStore.URL)...)
 	if have := int64(memoryLimit(os.ReadFile)); have > 0 && int64(cfg.Node.Memory) > have+have/10 {
 		all = append(all, &hint.Error{
 			Msg:  fmt.Sprintf("node.memory is %s, but this process can use only %d MiB", cfg.Node.Memory, have>>20),

@@ -66,11 +66,7 @@ func openAzure(u *url.URL, opt Options) (*azureBucket, error) {
 	if err != nil || len(q) > 1 || len(q["endpoint"]) != len(q) || q.Has("endpoint") && q.Get("endpoint") == "" {
 		return nil, errors.New("its only parameter is endpoint; a SAS belongs into AZURE_STORAGE_SAS_TOKEN")
 	}
-	a := &azureBucket{container: container, url: u.String()}
-	a.transport, err = newTransport(opt, azureBundle)
-	if err != nil {
-		return nil, err
-	}
+	a := &azureBucket{transport: newTransport(opt, azureBundle), container: container, url: u.String()}
 	a.prefix, err = prefixOf(rest)
 	if err != nil {
 		return nil, err

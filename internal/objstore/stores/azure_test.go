@@ -280,7 +280,6 @@ func TestWrongSettings(t *testing.T) {
 		{"azure://account/box?endpoint=https://h?sig=hunter2", "", "its endpoint"},
 		{"azure://account/box?endpoint=h", "", "its endpoint"},
 		{"azure://account/box?endpoint=", "", "only parameter is endpoint"},
-		{azureURL, "AZURE_CLIENT_CERTIFICATE_PATH=a IDENTITY_ENDPOINT=http://127.0.0.1:1", "does not support"},
 		{azureURL, "AZURE_STORAGE_KEY=hunter2", "not base64"},
 		{azureURL, "AZURE_STORAGE_SAS_TOKEN=https://h/box?sv=1&sig=hunter2", "sv=… and sig=…"},
 		{azureURL, connection + "hunter2", "neither AccountKey nor"},
@@ -288,8 +287,6 @@ func TestWrongSettings(t *testing.T) {
 		{azureURL, connection + "BlobEndpoint=https://other.blob.core.windows.net;AccountKey=a2V5", "another account"},
 		{azureURL, "AZURE_CLIENT_SECRET=hunter2", "needs AZURE_TENANT_ID"},
 		{"azure://account/box?endpoint=http://127.0.0.1:1", "IDENTITY_ENDPOINT=http://127.0.0.1:1", "https://"},
-		{s3URL, "AWS_SECRET_ACCESS_KEY=hunter2", "only one of"},
-		{"s3://bkt", "AWS_ENDPOINT_URL=http://key:hunter2@127.0.0.1:1", "AWS_ENDPOINT_URL is not"},
 	} {
 		t.Run(c[2], func(t *testing.T) {
 			setEnv(t, c[1])

@@ -20,8 +20,6 @@ const (
 	workloadSource = "AZURE_FEDERATED_TOKEN_FILE"
 	secretSource   = "AZURE_CLIENT_SECRET"
 	managedSource  = "IDENTITY_ENDPOINT"
-	// certificateSource names a service principal with a certificate, which is not supported.
-	certificateSource = "AZURE_CLIENT_CERTIFICATE_PATH"
 )
 
 // newAzureTokens returns the tokens of an identity in Microsoft Entra ID, or nil if the environment names none. remote
@@ -37,10 +35,7 @@ func newAzureTokens(remote http.RoundTripper, opt Options) (*renewer[string], er
 		return &renewer[string]{fetch: azureIdentity{variable, remote}.fetch}, nil
 	}
 
-	switch {
-	case os.Getenv(certificateSource) != "": // otherwise requests would have another identity, or none
-		return nil, errors.New("chronik does not support " + certificateSource + "; set " + secretSource + " instead")
-	case os.Getenv(managedSource) != "":
+	if os.Getenv(managedSource) != "" {
 		return &renewer[string]{fetch: azureIdentity{managedSource, newLocalTransport(opt)}.fetch}, nil
 	}
 	return nil, nil

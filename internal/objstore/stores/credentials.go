@@ -41,10 +41,7 @@ type keySource struct {
 
 // newKeys returns the sources that the environment names. The variables are those of Amazon's own programs. remote
 // sends the requests to other machines.
-func newKeys(endpoint *url.URL, region string, remote http.RoundTripper, opt Options) (*keys, error) {
-	if _, err := keyInEnvironment(nil); err != nil {
-		return nil, err
-	}
+func newKeys(endpoint *url.URL, region string, remote http.RoundTripper, opt Options) *keys {
 	k := &keys{sources: []keySource{{"environment", keyInEnvironment, remote}}}
 	k.fetch = k.search
 	addRole := func(variable, at string, transport http.RoundTripper) {
@@ -71,7 +68,7 @@ func newKeys(endpoint *url.URL, region string, remote http.RoundTripper, opt Opt
 	addRole(ofTask, taskHost+"/"+strings.TrimPrefix(os.Getenv(ofTask), "/"), local)
 	addRole(ofPod, os.Getenv(ofPod), local)
 	addRole(ofInstance, strings.TrimSuffix(os.Getenv(ofInstance), "/"), local)
-	return k, nil
+	return k
 }
 
 // search returns the credentials of the first source that has any.
@@ -102,9 +99,6 @@ func keyInEnvironment(cc *credentials.CredContext) (credentials.Value, error) {
 	v, err := new(credentials.EnvAWS).RetrieveWithCredContext(cc)
 	for _, part := range []*string{&v.AccessKeyID, &v.SecretAccessKey, &v.SessionToken} {
 		*part = strings.TrimSpace(*part) // a secret that was made from a file ends in a newline
-	}
-	if (v.AccessKeyID == "") != (v.SecretAccessKey == "") {
-		return v, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set")
 	}
 	return v, err
 }

@@ -1,7 +1,7 @@
 // Package stores opens a bucket.Bucket by its URL: a directory, an S3 bucket, or a container of Azure Blob Storage.
 //
 //	file:///dir                                     a directory; only Create makes it
-//	s3://bucket/prefix?endpoint=http://h:p&region=r an S3 bucket; without endpoint, the environment's or Amazon's
+//	s3://bucket/prefix?endpoint=http://h:p&region=r an S3 bucket; without endpoint, Amazon's
 //	azure://account/container/prefix?endpoint=URL   a container; without endpoint, in Azure's public cloud
 //
 // With &style=host, S3 requests have the bucket in front of the endpoint's name, and with &style=path in their path.

@@ -33,26 +33,28 @@ func TestRegion(t *testing.T) {
 	}
 }
 
-// TestEndpointAndRegionInTheEnvironment sends no request.
-func TestEndpointAndRegionInTheEnvironment(t *testing.T) {
-	const all, ofS3 = "AWS_ENDPOINT_URL=http://127.0.0.1:1 ", "AWS_ENDPOINT_URL_S3=http://127.0.0.1:2 "
-	for _, c := range []struct{ query, env, want string }{
-		{"", all, "127.0.0.1:1 us-east-1"},
-		{"", all + ofS3, "127.0.0.1:2 us-east-1"},
-		{"endpoint=http://127.0.0.1:3", all + ofS3, "127.0.0.1:3 us-east-1"},
-		{"", all + "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true", "s3.amazonaws.com us-east-1"},
-		{"", all + "AWS_DEFAULT_REGION=a", "127.0.0.1:1 a"},
-		{"", all + "AWS_DEFAULT_REGION=a AWS_REGION=b", "127.0.0.1:1 b"},
-		{"endpoint=https://s3.eu-west-1.amazonaws.com", "AWS_DEFAULT_REGION=a", "s3.eu-west-1.amazonaws.com eu-west-1"},
+// TestIgnoredVariables: they are named, and do not move the store. It sends no request.
+func TestIgnoredVariables(t *testing.T) {
+	for _, c := range []struct{ url, env, warns string }{
+		{"s3://bkt", "AWS_ENDPOINT_URL=http://127.0.0.1:1", "AWS_ENDPOINT_URL has"},
+		{"s3://bkt", "AWS_ENDPOINT_URL_S3=http://127.0.0.1:1", "AWS_ENDPOINT_URL_S3 has"},
+		{"s3://bkt?endpoint=https://s3.amazonaws.com", "AWS_ENDPOINT_URL=http://127.0.0.1:1", ""},
+		{"s3://bkt", "AWS_DEFAULT_REGION=a", "AWS_DEFAULT_REGION has"},
+		{"s3://bkt", "AWS_DEFAULT_REGION=a AWS_REGION=us-east-1", ""},
+		{"s3://bkt", "AWS_SECRET_ACCESS_KEY=a", "set AWS_ACCESS_KEY_ID"},
+		{"azure://account/box", "AZURE_CLIENT_CERTIFICATE_PATH=a AWS_DEFAULT_REGION=a", "AZURE_CLIENT_SECRET"},
 	} {
 		t.Run("", func(t *testing.T) {
 			for variable := range strings.FieldsSeq(c.env) {
 				name, value, _ := strings.Cut(variable, "=")
 				t.Setenv(name, value)
 			}
-			s := testkit.Must(Open("s3://bkt?"+c.query, Options{})).(*s3Bucket)
-			if got := s.core.EndpointURL().Host + " " + s.region; got != c.want {
-				t.Errorf("%+v: %s", c, got)
+			if got := ignoredText(c.url); !strings.Contains(got, c.warns) || (got == "") != (c.warns == "") {
+				t.Errorf("%+v: %q", c, got)
+			}
+			s, isS3 := testkit.Must(Open(c.url, Options{})).(*s3Bucket)
+			if isS3 && (s.core.EndpointURL().Host != "s3.amazonaws.com" || s.region != "us-east-1") {
+				t.Errorf("%+v: the store is at %s in %s", c, s.core.EndpointURL(), s.region)
 			}
 		})
 	}

@@ -278,8 +278,8 @@ func TestCABundles(t *testing.T) {
 			testkit.NoErr(t, open(t, url, stores.Options{}).Put(t.Context(), "a", nil))
 
 			t.Setenv(variable, file(t, "no certificate"))
-			if _, err := stores.Open(url, stores.Options{}); err == nil || !strings.Contains(err.Error(), variable) {
-				t.Error(err)
+			if w := stores.Warnings(url); len(w) != 1 || !strings.Contains(w[0].Msg, variable) {
+				t.Error(w)
 			}
 		})
 	}

@@ -61,16 +61,15 @@ func openS3(u *url.URL, opt Options) (bucket.Bucket, error) {
 				key)
 		}
 	}
-	e, err := s3Endpoint(q.Get("endpoint"))
-	if err != nil {
-		return nil, fmt.Errorf("object store %s: %w", shown(u), err)
+	e, err := url.Parse(cmp.Or(q.Get("endpoint"), defaultEndpoint))
+	if err != nil || !isEndpoint(e) {
+		return nil, fmt.Errorf("object store %s: its endpoint is not http://host:port or https://host", shown(u))
 	}
 	if err := s3utils.CheckValidBucketName(u.Host); err != nil {
 		return nil, fmt.Errorf("object store s3://%s: %w", u.Host, err)
 	}
 
-	region := cmp.Or(q.Get("region"), os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*e),
-		os.Getenv("AWS_DEFAULT_REGION"), defaultRegion)
+	region := cmp.Or(q.Get("region"), os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*e), defaultRegion)
 	s := &s3Bucket{bucket: u.Host, url: u.String(), region: region}
 	s.prefix, err = prefixOf(u.Path)
 	if err != nil {
@@ -82,36 +81,13 @@ func openS3(u *url.URL, opt Options) (bucket.Bucket, error) {
 	return s, nil
 }
 
-// s3Endpoint returns the endpoint that the store's URL names, or else that of the environment, or else Amazon's.
-func s3Endpoint(inURL string) (*url.URL, error) {
-	endpoint, origin := inURL, "its endpoint"
-	ignored := strings.EqualFold(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true")
-	for _, variable := range []string{"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"} {
-		if endpoint == "" && !ignored {
-			endpoint, origin = os.Getenv(variable), variable
-		}
-	}
-
-	e, err := url.Parse(cmp.Or(endpoint, defaultEndpoint))
-	if err != nil || !isEndpoint(e) {
-		return nil, errors.New(origin + " is not http://host:port or https://host")
-	}
-	return e, nil
-}
-
 func (s *s3Bucket) makeClient(endpoint *url.URL, style string, opt Options) error {
 	lookup, err := lookupOf(style, endpoint)
 	if err != nil {
 		return err
 	}
-	transport, err := newTransport(opt, s3Bundle)
-	if err != nil {
-		return err
-	}
-	s.keys, err = newKeys(endpoint, s.region, transport, opt)
-	if err != nil {
-		return err
-	}
+	transport := newTransport(opt, s3Bundle)
+	s.keys = newKeys(endpoint, s.region, transport, opt)
 	s.core.Client, err = minio.New(endpoint.Host, &minio.Options{
 		Creds: credentials.New(s.keys), Secure: endpoint.Scheme == "https", Region: s.region, BucketLookup: lookup,
 		Transport: webPageFilter{transport}, MaxRetries: tries,
@@ -206,7 +182,7 @@ func (s *s3Bucket) wrap(ctx context.Context, op, name string, err error) error {
 	case r.Code == minio.PreconditionFailed || r.StatusCode == http.StatusPreconditionFailed:
 		err = fmt.Errorf("%w: %w", bucket.ErrExists, err)
 	case r.Code != "":
-		err = fmt.Errorf("%s: %s%w", r.Code, s.advice(r), err)
+		err = fmt.Errorf("%s: %s%s%w", r.Code, ignoredText(s.url), s.advice(r), err)
 	}
 	return opError(op, s, name, err)
 }

@@ -31,7 +31,7 @@ const (
 
 // newTransport returns the transport to a store and its identity service. It trusts the system's CAs, and those in the
 // file that the environment variable names.
-func newTransport(opt Options, bundleVariable string) (http.RoundTripper, error) {
+func newTransport(opt Options, bundleVariable string) http.RoundTripper {
 	tr := http.DefaultTransport.(*http.Transport).Clone()
 	tr.ResponseHeaderTimeout = 0 // the stall timer does it, and knows the progress of uploads
 	tr.DisableCompression = true // a range must stay a range
@@ -43,13 +43,9 @@ func newTransport(opt Options, bundleVariable string) (http.RoundTripper, error)
 	tr.TLSClientConfig.NextProtos = nil
 
 	if file := os.Getenv(bundleVariable); file != "" {
-		roots, err := systemRootsWith(file)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", bundleVariable, err)
-		}
-		tr.TLSClientConfig.RootCAs = roots
+		tr.TLSClientConfig.RootCAs, _ = systemRootsWith(file) // nil means the system's; Warnings reports the error
 	}
-	return &stallTransport{next: cmp.Or[http.RoundTripper](opt.transport, tr), stall: opt.Stall}, nil
+	return &stallTransport{next: cmp.Or[http.RoundTripper](opt.transport, tr), stall: opt.Stall}
 }
 
 func systemRootsWith(file string) (*x509.CertPool, error) {

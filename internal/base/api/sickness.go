@@ -2,7 +2,8 @@ package api
 
 // Sickness is the trouble of a node that still runs.
 type Sickness struct {
-	// Cause is disk_stalled, disk_slow, network_stalled, network_slow, process_slow or clients_cut_off.
+	// Cause is disk_stalled, disk_slow, network_stalled, network_slow, process_slow, clients_cut_off or flapping.
+	// A flapping node has had repeated outages. It is not demoted, but its leaderships return late.
 	Cause string `json:"cause"`
 	// Text has the evidence, such as "its disk has not finished a write for 12 s".
 	Text string `json:"text"`
@@ -27,15 +28,16 @@ const (
 	NetworkSlow    = "network_slow"
 	ProcessSlow    = "process_slow"
 	ClientsCutOff  = "clients_cut_off"
+	Flapping       = "flapping"
 )
 
-// SicknessCauses has all values of Sickness.Cause.
+// SicknessCauses has the values of Sickness.Cause for which a node is demoted.
 var SicknessCauses = []string{DiskStalled, DiskSlow, NetworkStalled, NetworkSlow, ProcessSlow, ClientsCutOff}
 
 // Values of Sickness.KeptBecause.
 const (
 	KeptLikeOthers        = "like_others"   // no majority of the nodes is much better
-	KeptBusy              = "busy"          // it works much more than the others
+	KeptBusy              = "busy"          // it works much more than the others, or for a rejoin
 	KeptWithoutComparison = "no_comparison" // too few other nodes report
 	KeptByLimit           = "limit"         // other nodes are demoted, and half of the nodes never are
 	KeptBySetting         = "setting"       // cluster.demote_sick_nodes is off

@@ -78,6 +78,8 @@ type Options struct {
 	// Renewing returns the partitions in which share groups renew locks or keep an order. Balancing leaves their
 	// leaders alone.
 	Renewing func() map[ident.RaftGroupID]bool
+	// Flapping reports whether a node has had repeated outages, so that no leadership returns to it yet.
+	Flapping func(ident.NodeID) bool
 	// ReplaceAfter is the time after which other nodes get the replicas of a node that is away; 0: never.
 	ReplaceAfter time.Duration
 	// ReplicaLimit returns how many replicas of topics a node takes.
@@ -139,7 +141,7 @@ func New(opt Options) *Controller {
 	}
 	c.leaderships = &leaderships{
 		view: v, peers: c, balance: opt.BalanceLeaders, renewing: opt.Renewing, sources: opt.Broker,
-		replacing: c.changes.many,
+		replacing: c.changes.many, flapping: opt.Flapping,
 	}
 	c.replicas = &replicas{
 		view: v, work: w, commands: c, broker: opt.Broker, dataDir: opt.DataDir, raftlog: opt.Log, host: opt.Host,

@@ -24,8 +24,8 @@ const (
 	returnLeast  = 50
 	returnFirst  = 200
 	returnRounds = 8
-	// settleAfter is how long a node must be connected before leaderships return to it. A node that keeps restarting
-	// gets none.
+	// settleAfter is how long a node must be connected before leaderships return to it. After repeated outages it
+	// waits longer: see Options.Flapping.
 	settleAfter = 5 * time.Second
 	// handOversAtOnce bounds the leaderships that a node hands over at the same time. They share the syncs of the
 	// disks, so a hundred take little longer than one. In small steps each of them would delay clients again: a produce
@@ -48,6 +48,7 @@ type leaderships struct {
 	peers
 	balance   bool                              // Options.BalanceLeaders
 	renewing  func() map[ident.RaftGroupID]bool // Options.Renewing
+	flapping  func(ident.NodeID) bool           // Options.Flapping
 	replacing func() bool                       // many replacements are on their way
 	sources   interface {
 		CutOff(ident.RaftGroupID, ident.NodeID) bool
@@ -182,7 +183,7 @@ func (l *leaderships) hasBetterLeader(p *metadata.Partition) bool {
 
 // mayReturn reports whether a node may get the leadership of a group back.
 func (l *leaderships) mayReturn(group ident.RaftGroupID, node ident.NodeID) bool {
-	return l.away.connectedFor(node) >= settleAfter && !l.sources.CutOff(group, node)
+	return l.away.connectedFor(node) >= settleAfter && !l.flapping(node) && !l.sources.CutOff(group, node)
 }
 
 // preferredLeader returns the node that should lead the group.

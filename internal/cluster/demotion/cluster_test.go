@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
@@ -38,7 +39,10 @@ type fault struct {
 	// writes is the number of bytes that it writes in a second.
 	writes            int64
 	dead, unreachable bool
-	since             time.Time
+	rejoins           bool
+	// deafTo is a node from which no frame arrives here.
+	deafTo ident.NodeID
+	since  time.Time
 }
 
 // cluster is a set of Judges in virtual time.
@@ -61,7 +65,7 @@ func (host) Connected(ident.NodeID) bool { return true }
 func (h host) Send(to ident.NodeID, class transport.Class, bufs ...[]byte) bool {
 	there := h.c.fault(to)
 	lost := len(bufs[0]) > 1400 && slices.Contains(there.largeLostFrom, h.id)
-	if !lost && !there.dead && !h.c.fault(h.id).dead {
+	if !lost && there.deafTo != h.id && !there.dead && !h.c.fault(h.id).dead {
 		h.c.judges[to].Saw(h.id, class, len(bufs[0]))
 		testkit.NoErr(h.c.t, h.c.judges[to].Frame(h.id, bufs[0]))
 	}
@@ -112,6 +116,7 @@ func (h host) options(ctx context.Context) Options {
 			f := h.c.fault(h.id)
 			return Work{DiskBytes: f.writes * int64(time.Since(f.since).Seconds())}
 		},
+		Rejoining:   func() bool { return h.c.fault(h.id).rejoins },
 		Unreachable: func() string { return map[bool]string{true: "no client"}[h.c.fault(h.id).unreachable] },
 	}
 }
@@ -174,6 +179,8 @@ func (c *cluster) seen() string {
 	for n := range ident.NodeID(len(c.judges)) {
 		switch s := c.judges[1].Sickness(n + 1); {
 		case s == nil:
+		case s.Cause == api.Flapping:
+			all = append(all, fmt.Sprint(n+1, " flaps"))
 		case s.RecoverySeconds > 0:
 			all = append(all, fmt.Sprint(n+1, " recovers"))
 		case s.Demoted:

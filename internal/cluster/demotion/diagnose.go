@@ -20,6 +20,9 @@ const (
 	// A busy node does one and a half times the work of the others, and this much more in a second (rule U3).
 	busyBytes     = 8 << 20
 	busyProcessor = 250 * time.Millisecond
+	// rejoinSlowFrom takes the place of slowFrom while another node rejoins. A rejoin can take hours, so it must not
+	// hide every slow node.
+	rejoinSlowFrom = 500 * time.Millisecond
 )
 
 // comparison has the fresh reports of the nodes, with that of this node.
@@ -37,6 +40,8 @@ type finding struct {
 	// excuse says why the node is not sick all the same: a value of api.Sickness.KeptBecause.
 	excuse  string
 	notable bool
+	// byRejoin: only a rejoin excuses it.
+	byRejoin bool
 }
 
 // symptom is one kind of trouble.
@@ -145,7 +150,24 @@ func (c *comparison) check(s *symptom) finding {
 	case s.busy(c) && (!stall || own < 2*stallFrom):
 		f.excuse = api.KeptBusy
 	}
+	if f.excuse == "" && c.rejoinExplains(own, stall) {
+		f.excuse, f.byRejoin = api.KeptBusy, true
+	}
 	return f
+}
+
+// rejoinExplains reports whether a rejoin accounts for a delay of this node (rule U3). Its work need not show in the
+// load: small replicas cost mainly syncs and round trips, on the node that rejoins and on the leaders that send to it.
+func (c *comparison) rejoinExplains(own time.Duration, stall bool) bool {
+	if c.reports[c.self].Rejoining {
+		return !stall || own < 2*stallFrom
+	}
+	for _, r := range c.reports {
+		if r.Rejoining {
+			return own < rejoinSlowFrom
+		}
+	}
+	return false
 }
 
 func timeText(d time.Duration) string {

@@ -21,8 +21,28 @@ const (
 	forgetAfter = time.Hour
 )
 
+// probation is the time without trouble that a node needs before it leads again (rule U5).
+type probation struct {
+	// troubleAt is when the wait last began anew.
+	troubleAt   time.Time
+	wait        time.Duration
+	recoveredAt time.Time
+}
+
+// begin sets the wait for new trouble. It doubles after a relapse.
+func (p *probation) begin() {
+	if time.Since(p.recoveredAt) >= forgetAfter {
+		p.wait = 0
+	}
+	p.wait = backoff.Next(p.wait, firstWait, longestWait)
+}
+
+// left returns the rest of the wait. It is not positive if the wait is over.
+func (p *probation) left() time.Duration { return p.wait - time.Since(p.troubleAt) }
+
 // history turns the findings of single moments into a steady judgement.
 type history struct {
+	probation
 	// These count the findings in a row that were sick, worse than slow, and notable.
 	sickRun, severeRun, notableRun int
 	last                           finding
@@ -30,10 +50,6 @@ type history struct {
 	// sick is the last finding that has counted, and sickAt is its time. sick is zero after the node has recovered.
 	sick   finding
 	sickAt time.Time
-	// troubleAt is when the wait last began anew.
-	troubleAt   time.Time
-	wait        time.Duration
-	recoveredAt time.Time
 }
 
 func countIf(run *int, goesOn bool) {
@@ -47,9 +63,9 @@ func countIf(run *int, goesOn bool) {
 // add takes the present finding.
 func (h *history) add(f finding) {
 	now, wasSick := time.Now(), h.sick.cause != ""
-	// Trouble that has counted goes on while other nodes are away. A stall does so whatever happens to them.
+	// Trouble that has counted goes on while nodes are away or rejoin. A stall does so whatever happens to them.
 	same := f.cause == h.sick.cause && now.Sub(h.sickAt) < symptomLasts
-	goesOn := same && (f.fitness == raftgroup.Stalled || f.excuse == api.KeptWithoutComparison)
+	goesOn := same && (f.fitness == raftgroup.Stalled || f.excuse == api.KeptWithoutComparison || f.byRejoin)
 	sick := f.cause != "" && f.excuse == "" || goesOn
 	h.last = f
 	countIf(&h.sickRun, sick)
@@ -61,14 +77,11 @@ func (h *history) add(f finding) {
 	}
 	switch confirmed := h.severeRun >= confirmStall || h.sickRun >= confirmSlow; {
 	case confirmed && !wasSick:
-		if now.Sub(h.recoveredAt) >= forgetAfter {
-			h.wait = 0
-		}
-		h.wait = backoff.Next(h.wait, firstWait, longestWait)
+		h.begin()
 		h.sick, h.sickAt = f, now
 	case confirmed && f.fitness >= h.claim():
 		h.sick, h.sickAt = f, now
-	case wasSick && now.Sub(h.troubleAt) >= h.wait:
+	case wasSick && h.left() <= 0:
 		h.endWait()
 	}
 }
@@ -97,7 +110,7 @@ func (h *history) claim() raftgroup.Fitness {
 func (h *history) sickness() *api.Sickness {
 	switch claim := h.claim(); {
 	case claim == raftgroup.Recovering:
-		left := math.Ceil((h.wait - time.Since(h.troubleAt)).Seconds())
+		left := math.Ceil(h.left().Seconds())
 		return &api.Sickness{Cause: h.sick.cause, Text: h.sick.text, RecoverySeconds: max(1, int(left))}
 	case claim != raftgroup.Fit:
 		return &api.Sickness{Cause: h.sick.cause, Text: h.sick.text}

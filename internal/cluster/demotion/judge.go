@@ -37,6 +37,8 @@ type Options struct {
 	LogWriting func() time.Duration
 	// Work returns the node's work since its start.
 	Work func() Work
+	// Rejoining reports whether the node catches up after an absence, and makes progress.
+	Rejoining func() bool
 	// Unreachable returns the evidence that clients cannot reach this node, or "". It may be nil.
 	Unreachable func() string
 	// Applies reports whether a connected node applies this generation of entries.
@@ -51,14 +53,18 @@ type Judge struct {
 	demoted   atomic.Pointer[map[ident.NodeID]raftgroup.Fitness]
 	changed   task.Signal
 	demotions atomic.Int64
-	// load belongs to the goroutine that reports.
-	load loadMeter
+	// flapping has the nodes that wait after rule U7.
+	flapping atomic.Pointer[[]ident.NodeID]
+	// These belong to the goroutine that reports.
+	load   loadMeter
+	rejoin rejoinEcho
 
 	mu                  sync.Mutex
 	dataDisk, logDisk   disk
 	dataStall, logStall peak
 	wakeUps             window
 	history             history
+	stopping            bool
 	own                 *report
 	peers               map[ident.NodeID]*peer
 }
@@ -67,6 +73,7 @@ type Judge struct {
 func New(opt Options) *Judge {
 	j := &Judge{opt: opt, started: time.Now().UnixNano(), own: &report{}, peers: map[ident.NodeID]*peer{}}
 	j.demoted.Store(new(map[ident.NodeID]raftgroup.Fitness))
+	j.flapping.Store(new([]ident.NodeID))
 	return j
 }
 
@@ -95,8 +102,16 @@ func (j *Judge) Changed() <-chan struct{} { return j.changed.Wait() }
 func (j *Judge) Sickness(node ident.NodeID) *api.Sickness {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	r := j.reports(claimLasts)[node]
-	if r == nil || r.Sickness == nil {
+	reports := j.reports(claimLasts)
+	if reports[node] == nil {
+		return nil
+	}
+	return cmp.Or(j.reportedSickness(node, reports[node]), agreedFlapping(reports, node).sickness())
+}
+
+// reportedSickness returns the trouble that a node has found itself, or nil.
+func (j *Judge) reportedSickness(node ident.NodeID, r *report) *api.Sickness {
+	if r.Sickness == nil {
 		return nil
 	}
 	s := *r.Sickness
@@ -139,7 +154,7 @@ func (j *Judge) Frame(from ident.NodeID, frame []byte) error {
 	defer j.mu.Unlock()
 	p := j.peers[from]
 	if p == nil || p.report.Started != r.Started {
-		p = &peer{report: &report{}}
+		p = p.restarted()
 		j.peers[from] = p
 	}
 	if time.Since(p.received) > windowSeconds*time.Second {
@@ -148,6 +163,9 @@ func (j *Judge) Frame(from ident.NodeID, frame []byte) error {
 	before := p.report.Claim
 	p.report, p.received = r, time.Now()
 	p.withoutLarge++
+	if r.Stopping {
+		p.outages = outages{} // the operator's way to end the wait
+	}
 	if r.Claim != before {
 		j.limit()
 	}
@@ -207,6 +225,7 @@ func (j *Judge) beginPing(node ident.NodeID) *peer {
 // judge makes this node's next report. late is how late the process has woken up for it.
 func (j *Judge) judge(late time.Duration) *report {
 	nodes, load := j.opt.Nodes(), j.load.read(j.opt.Work)
+	rejoining := j.rejoin.add(j.opt.Rejoining())
 	unreachable := ""
 	if j.opt.Unreachable != nil {
 		unreachable = j.opt.Unreachable()
@@ -216,7 +235,7 @@ func (j *Judge) judge(late time.Duration) *report {
 	maps.DeleteFunc(j.peers, func(node ident.NodeID, _ *peer) bool { return !slices.Contains(nodes, node) })
 	j.wakeUps.add(late)
 	j.own = j.measured()
-	j.own.Load = load
+	j.own.Load, j.own.Rejoining, j.own.Stopping = load, rejoining, j.stopping
 
 	c := comparison{self: j.opt.Node, reports: j.reports(freshFor), nodes: len(nodes)}
 	f := c.diagnose()
@@ -234,8 +253,10 @@ func (j *Judge) judge(late time.Duration) *report {
 	j.own.Sickness = j.history.sickness()
 	if j.opt.Demote {
 		j.own.Claim = j.history.claim()
+		j.own.Flapping = j.countOutages(len(c.reports) > c.nodes/2)
 	}
 	j.limit()
+	j.publishFlapping(nodes)
 	return j.own
 }
 

@@ -25,6 +25,7 @@ func TestSickNodeIsDemotedAndRecovers(t *testing.T) {
 		"log disk hangs":     {fault{log: hangs}, api.DiskStalled, 3},
 		"one write hangs":    {fault{logHangs: true}, api.DiskStalled, 3},
 		"busy disk hangs":    {fault{data: hangs, writes: 1 << 30}, api.DiskStalled, 5},
+		"hangs in a rejoin":  {fault{data: hangs, rejoins: true}, api.DiskStalled, 5},
 		"slow data disk":     {fault{data: slow}, api.DiskSlow, 8},
 		"slow log disk":      {fault{log: slow}, api.DiskSlow, 8},
 		"large packets lost": {fault{largeLostFrom: []ident.NodeID{1, 3}}, api.NetworkStalled, 3.5},
@@ -60,13 +61,15 @@ func TestNoDemotion(t *testing.T) {
 		"two disks hang": {
 			[]fault{{}, {data: hangs}, {data: hangs}}, "[2 disk_stalled like_others 3 disk_stalled like_others]",
 		},
-		"busy":            {[]fault{{}, {data: slow, writes: 1 << 30}, {}}, "[2 disk_slow busy]"},
-		"a little slower": {[]fault{{}, {data: slow / 10}, {}}, "[]"},
-		"far away":        {[]fault{{}, {distance: slow}, {}}, "[]"},
-		"one bad link":    {[]fault{{}, {largeLostFrom: []ident.NodeID{3}}, {}}, "[]"},
-		"two nodes":       {[]fault{{}, {data: slow}}, "[2 disk_slow no_comparison]"},
-		"single node":     {[]fault{{data: hangs}}, "[1 disk_stalled no_comparison]"},
-		"another is dead": {[]fault{{}, {data: slow}, {dead: true}}, "[2 disk_slow no_comparison]"},
+		"busy":               {[]fault{{}, {data: slow, writes: 1 << 30}, {}}, "[2 disk_slow busy]"},
+		"rejoins":            {[]fault{{}, {data: 9 * slow, rejoins: true}, {}}, "[2 disk_slow busy]"},
+		"sends for a rejoin": {[]fault{{}, {data: slow}, {rejoins: true}}, "[2 disk_slow busy]"},
+		"a little slower":    {[]fault{{}, {data: slow / 10}, {}}, "[]"},
+		"far away":           {[]fault{{}, {distance: slow}, {}}, "[]"},
+		"one bad link":       {[]fault{{}, {largeLostFrom: []ident.NodeID{3}}, {}}, "[]"},
+		"two nodes":          {[]fault{{}, {data: slow}}, "[2 disk_slow no_comparison]"},
+		"single node":        {[]fault{{data: hangs}}, "[1 disk_stalled no_comparison]"},
+		"another is dead":    {[]fault{{}, {data: slow}, {dead: true}}, "[2 disk_slow no_comparison]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, len(tc.faults), true, func(c *cluster) {
@@ -83,6 +86,32 @@ func TestNoDemotion(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRejoinOfAnotherNodeHidesNoFault(t *testing.T) {
+	inCluster(t, 3, true, func(c *cluster) {
+		c.set(3, fault{rejoins: true})
+		c.set(2, fault{data: hangs})
+		c.await("[2 disk_stalled demoted]", 3)
+	})
+	inCluster(t, 3, true, func(c *cluster) {
+		c.set(3, fault{rejoins: true})
+		c.set(2, fault{data: 2 * rejoinSlowFrom})
+		c.await("[2 disk_slow demoted]", 10)
+	})
+	inCluster(t, 3, true, func(c *cluster) {
+		c.set(2, fault{data: slow})
+		c.await("[2 disk_slow demoted]", 8)
+		c.set(3, fault{rejoins: true})
+		time.Sleep(2 * firstWait)
+		c.await("[2 disk_slow demoted]", 0)
+	})
+	inCluster(t, 3, true, func(c *cluster) {
+		c.set(2, fault{data: slow, rejoins: true})
+		time.Sleep(time.Minute)
+		c.set(2, fault{data: slow})
+		c.await("[2 disk_slow demoted]", windowSeconds+3)
+	})
 }
 
 func TestPausesAndAbsencesAreNoSickness(t *testing.T) {

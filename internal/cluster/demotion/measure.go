@@ -98,13 +98,14 @@ func (p *probeFile) close() {
 	}
 }
 
-// peer has what this node knows of another one since that one's start. Judge.mu guards it.
+// peer has what this node knows of another one since that one's start, and its outages. Judge.mu guards it.
 type peer struct {
 	report   *report
 	received time.Time
 	// withoutLarge counts its reports since its last large frame. Unlike a time, the count stands still while either
 	// process does, or while they are not connected.
 	withoutLarge int
+	outages      outages
 
 	pinging bool
 	pings   window
@@ -125,6 +126,15 @@ func (p *peer) addPing(took time.Duration) {
 	}
 	p.fastest[0] = min(p.fastest[0], took)
 	p.pings.add(max(0, took-2*min(p.fastest[0], p.fastest[1])))
+}
+
+// restarted returns the peer for a new start of its node. p may be nil.
+func (p *peer) restarted() *peer {
+	next := &peer{report: &report{}}
+	if p != nil {
+		next.outages = p.outages
+	}
+	return next
 }
 
 func (p *peer) link() device {

@@ -39,6 +39,12 @@ type report struct {
 	Links map[ident.NodeID]device `json:"links,omitempty"`
 	// Load is the node's work in one second.
 	Load Work `json:"load,omitzero"`
+	// Rejoining: the node catches up after an absence, or the measurements still have that time.
+	Rejoining bool `json:"rejoining,omitempty"`
+	// Stopping: the node stops on request.
+	Stopping bool `json:"stopping,omitempty"`
+	// Flapping has the peers that have to wait after repeated outages, as this node has seen them.
+	Flapping map[ident.NodeID]flapping `json:"flapping,omitempty"`
 	// Claim is the node's judgement of itself, before rule U4.
 	Claim    raftgroup.Fitness `json:"claim,omitempty"`
 	Sickness *api.Sickness     `json:"sickness,omitempty"`

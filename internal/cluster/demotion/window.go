@@ -86,3 +86,17 @@ func (m *loadMeter) read(total func() Work) Work {
 	}
 	return m.rate
 }
+
+// rejoinEcho knows for how long the windows still have delays from a rejoin.
+type rejoinEcho struct{ left time.Duration }
+
+// add takes one round, and reports whether it counts as a part of a rejoin. A short rejoin fills too few seconds of a
+// window to matter, so the echo grows with the rejoin.
+func (e *rejoinEcho) add(rejoining bool) bool {
+	if rejoining {
+		e.left = min(e.left+2*interval, windowSeconds*time.Second)
+	} else {
+		e.left = max(e.left-interval, 0)
+	}
+	return e.left > 0
+}

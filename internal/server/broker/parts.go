@@ -211,7 +211,7 @@ func (s *session) makeRooms() {
 		BalanceLeaders: s.cfg.Cluster.BalanceLeaders, ReplaceAfter: s.cfg.Cluster.ReplaceAfter,
 		Waits: s.b.traffic.RecoveryWaits(), YieldPartitionsPerSecond: s.cfg.Snapshot.YieldPartitionsPerSecond,
 		Replication: s.cfg.Cluster.ReplicationFactor, Renewing: s.shares.Renewing, Logger: s.log,
-		ReplicaLimit: s.replicaLimit, Jobs: s.self.Jobs,
+		ReplicaLimit: s.replicaLimit, Jobs: s.self.Jobs, Flapping: s.judge.Flapping,
 	})
 	s.member = membership.New(membership.Options{
 		Node: s.node, Config: s.cfg, Log: s.log, DataDir: s.dataDir, Memory: s.memory, Metadata: s.meta, Host: s.host,

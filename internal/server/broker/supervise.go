@@ -83,6 +83,9 @@ func (b *Broker) supervise(ctx context.Context, s *session) {
 	defer b.cancel() // the certificates are not read any more
 	for {
 		err := s.run(ctx)
+		if ctx.Err() != nil { // a node that keeps ending with an error is flapping
+			s.judge.AnnounceStop()
+		}
 		stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		s.stop(stopCtx)
 		cancel()

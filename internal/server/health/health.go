@@ -76,6 +76,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(v.txnProblems()...)
 	add(notJoined(h.Nodes)...)
 	add(v.sickNodes()...)
+	add(v.flappingNotes()...)
 	add(nodeProblems(h.Nodes, answers)...)
 	add(v.replicaProblems(answers)...)
 	add(returnNotes(&h, answers)...)

@@ -21,7 +21,7 @@ var sicknessAdvice = map[string]string{
 
 var keptTexts = map[string]string{
 	api.KeptLikeOthers:        "the other nodes are not much better",
-	api.KeptBusy:              "it works much more than the other nodes",
+	api.KeptBusy:              "it works for a rejoin, or much more than the other nodes",
 	api.KeptWithoutComparison: "too few other nodes can be compared with it",
 	api.KeptByLimit:           "more than half of the nodes must go on leading",
 	api.KeptBySetting:         "cluster.demote_sick_nodes is off",
@@ -31,7 +31,7 @@ var keptTexts = map[string]string{
 func (v *View) sickNodes() (all []api.Problem) {
 	for _, n := range v.Cluster.Nodes {
 		s := n.Sickness
-		if s == nil {
+		if s == nil || s.Cause == api.Flapping {
 			continue
 		}
 		p := api.Problem{Kind: NodeSick, Level: api.LevelWarning, Nodes: []int32{n.ID}, Advice: sicknessAdvice[s.Cause]}
@@ -47,6 +47,9 @@ func (v *View) sickNodes() (all []api.Problem) {
 		default:
 			p.Level = levelIfKept(s)
 			p.Text = fmt.Sprintf("node %d: %s; no leadership moves, because %s", n.ID, s.Text, keptTexts[s.KeptBecause])
+			if s.KeptBecause == api.KeptBusy {
+				p.Advice = "wait until that work has ended; if the delay stays, " + p.Advice
+			}
 		}
 		if s.Stalled() && n.ID == v.Cluster.Node {
 			p.Advice += "; this answer comes from that node, and may lack new topics"

@@ -94,6 +94,12 @@ func (v *View) watchReturn(ctx context.Context) {
 	}
 }
 
+// Rejoining reports whether this node catches up after an absence, and makes progress.
+func (v *View) Rejoining() bool {
+	r := v.returning.Load()
+	return r != nil && r.StalledSeconds == 0
+}
+
 // isAway reports whether this node starts, or has no contact with any other one.
 func (v *View) isAway() bool {
 	others := v.opt.Others()

@@ -290,7 +290,9 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topic string, plan *plan,
 	printer *records.Printer,
 ) error {
-	cl, err := f.b.Client(c.Context(), plan.opts...)
+	watch, stopWatch := f.b.WatchAdvertised(c)
+	defer stopWatch()
+	cl, err := f.b.Client(c.Context(), append(plan.opts, watch)...)
 	if err != nil {
 		return err
 	}

@@ -237,7 +237,10 @@ func (f *produceFlags) run(c *cobra.Command, topic string, opts []kgo.Opt) error
 		f.b.Watch = p.refusals.watch
 	}
 	var retries connect.RetryReason
-	closeClients, err := f.connect(c.Context(), p, append(opts, kgo.DefaultProduceTopic(topic), kgo.WithLogger(&retries)))
+	watch, stopWatch := f.b.WatchAdvertised(c)
+	defer stopWatch()
+	opts = append(opts, kgo.DefaultProduceTopic(topic), kgo.WithLogger(&retries), watch)
+	closeClients, err := f.connect(c.Context(), p, opts)
 	if err != nil {
 		return err
 	}

@@ -103,12 +103,14 @@ var (
 	ErrHTTP = errors.New("beginning of an HTTP response")
 	// ErrNoTLS is the answer of a node's port without TLS to a handshake.
 	ErrNoTLS = errors.New("tls: handshake failure")
+	// ErrConnectionDied means that a connection has ended before its answer, or that the client has given it up.
+	ErrConnectionDied = errors.New("the broker connection has died")
 )
 
 // Typed lets an error of the Kafka client match those above. franz-go and crypto/tls export no types for them, so it
 // reads the text. err may be nil.
 func Typed(err error) error {
-	for _, known := range []error{ErrTooOld, ErrHTTP, ErrNoTLS} {
+	for _, known := range []error{ErrTooOld, ErrHTTP, ErrNoTLS, ErrConnectionDied} {
 		if err != nil && strings.Contains(err.Error(), known.Error()) {
 			return api.Mark(err, known)
 		}

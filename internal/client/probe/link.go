@@ -23,6 +23,9 @@ const (
 	paddingBytes = 10 << 10
 )
 
+// ErrOtherNode means that the address of a node leads to another node, perhaps of another cluster.
+var ErrOtherNode = errors.New("another node answers there")
+
 // Nodes returns all nodes with their addresses for the listener at which it asks. Kafka's Metadata would leave out
 // those that are down or sick.
 func Nodes(ctx context.Context, broker kmsg.Requestor) ([]api.Node, error) {
@@ -96,7 +99,7 @@ func (l *link) reach(ctx context.Context, n api.Node, timeout time.Duration) err
 			return err
 		}
 		if resp.ErrorCode == kerr.RebootstrapRequired.Code {
-			return errors.New("another node answers there")
+			return ErrOtherNode
 		}
 		return kerr.ErrorForCode(resp.ErrorCode)
 	})

@@ -436,10 +436,13 @@ func (r *recoverer) reportMeta(l *salvage.Loaded) {
 
 // noteDeleted notes groups on the disk that the metadata does not name.
 func (r *recoverer) noteDeleted() {
+	var deleted []string
 	for id, ms := range r.remains {
 		if r.img.Partition(id) == nil {
-			r.rep.note("left out: %s (replica %d), whose topic was deleted", ms[0].Spec.Name, ms[0].Spec.Replica)
+			deleted = append(deleted, fmt.Sprintf("%s (replica %d)", ms[0].Spec.Name, ms[0].Spec.Replica))
 		}
 	}
+	slices.Sort(deleted)
+	r.rep.noteLeftOut(deleted, "its topic was deleted")
 	slices.Sort(r.rep.Notes)
 }

@@ -3,6 +3,7 @@ package restore
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -144,4 +145,18 @@ func (r *Report) Count(o Outcome) int {
 		}
 	}
 	return n
+}
+
+// noteLeftOut notes the partitions that are left out for one reason. Thousands of deleted topics must not bury the
+// other notes, so many partitions share one.
+func (r *Report) noteLeftOut(partitions []string, why string) {
+	const shown = 5
+	if len(partitions) > shown {
+		r.note("left out: %s and %d more partitions; for each: %s", strings.Join(partitions[:shown], ", "),
+			len(partitions)-shown, why)
+		return
+	}
+	for _, p := range partitions {
+		r.note("left out: %s: %s", p, why)
+	}
 }

@@ -392,13 +392,18 @@ func (r *restorer) withFound(ctx context.Context, img *metadata.Image) (*metadat
 	for p := range whole.RaftGroups() {
 		r.added[p.RaftGroup] = img.Partition(p.RaftGroup) == nil
 	}
+	byReason := map[string][]string{}
 	for _, g := range slices.Sorted(maps.Keys(left)) {
 		m := r.newest[g]
 		why := left[g]
 		if whole.Topic(m.Topic) != nil {
 			why += "; a later topic of this name is restored"
 		}
-		r.rep.note("left out: %s up to offset %d: %s", cmp.Or(m.Name, fmt.Sprintf("group %d", g)), m.NextOffset, why)
+		name := cmp.Or(m.Name, fmt.Sprintf("group %d", g))
+		byReason[why] = append(byReason[why], fmt.Sprintf("%s up to offset %d", name, m.NextOffset))
+	}
+	for _, why := range slices.Sorted(maps.Keys(byReason)) {
+		r.rep.noteLeftOut(byReason[why], why)
 	}
 	if len(left) > 0 {
 		r.rep.note("deleted topics can be restored when the new cluster "+

@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 )
 
 // Topic describes a topic whose partitions have backups, so that it can be made again after it was deleted.
@@ -26,6 +27,9 @@ type Topic struct {
 
 // maxTopicBytes limits the description of a topic.
 const maxTopicBytes = 1 << 20
+
+// usualTopicBytes is the size of the first read of a description. The limit for each of thousands would cost seconds.
+const usualTopicBytes = 8 << 10
 
 func (c *Cluster) topicObject(id string) string { return c.id + "/" + TopicsDir + id }
 
@@ -51,6 +55,10 @@ func (c *Cluster) PutDescription(ctx context.Context, t *Topic) error {
 	return nil
 }
 
+// topicReaders is the number of requests that Topics has in flight. The store also has all deleted topics, so there may
+// be thousands.
+const topicReaders = 16
+
 // StoredTopic is a topic whose partitions have backups.
 type StoredTopic struct {
 	Topic
@@ -66,16 +74,24 @@ func (c *Cluster) Topics(ctx context.Context) ([]StoredTopic, error) {
 	if err != nil {
 		return nil, err
 	}
-	topics := map[string]*StoredTopic{}
-	for _, g := range groups {
-		m, err := c.Newest(ctx, g, nil)
+	newest := make([]Info, len(groups))
+	err = task.Each(len(groups), topicReaders, func(i int) error {
+		m, err := c.Newest(ctx, groups[i], nil)
+		if err == nil {
+			newest[i] = m.Info
+		}
 		if errors.Is(err, ErrNoBackup) {
-			continue
+			return nil
 		}
-		if err != nil {
-			return nil, err
-		}
-		if m.Kind != ident.KindPartition {
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	topics := map[string]*StoredTopic{}
+	for _, m := range newest {
+		if m.Kind != ident.KindPartition { // or it has no backup
 			continue
 		}
 		t := topics[m.TopicID]
@@ -83,16 +99,18 @@ func (c *Cluster) Topics(ctx context.Context) ([]StoredTopic, error) {
 			t = &StoredTopic{Topic: Topic{ID: m.TopicID, Name: m.Topic}}
 			topics[m.TopicID] = t
 		}
-		t.Parts = append(t.Parts, m.Info)
+		t.Parts = append(t.Parts, m)
 		t.Partitions = max(t.Partitions, m.Partition+1)
 	}
+
 	var out []StoredTopic
 	for _, t := range topics {
-		if err := c.readDescription(ctx, t); err != nil {
-			return nil, err
-		}
 		slices.SortFunc(t.Parts, func(a, b Info) int { return cmp.Compare(a.Partition, b.Partition) })
 		out = append(out, *t)
+	}
+	err = task.Each(len(out), topicReaders, func(i int) error { return c.readDescription(ctx, &out[i]) })
+	if err != nil {
+		return nil, err
 	}
 	slices.SortFunc(out, func(a, b StoredTopic) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
@@ -102,8 +120,12 @@ func (c *Cluster) Topics(ctx context.Context) ([]StoredTopic, error) {
 
 // readDescription fills t from the description of the topic, if the store has one.
 func (c *Cluster) readDescription(ctx context.Context, t *StoredTopic) error {
-	b := make([]byte, maxTopicBytes)
+	b := make([]byte, usualTopicBytes)
 	n, err := c.b.ReadAt(ctx, c.topicObject(t.ID), b, 0)
+	if err == nil && n == len(b) {
+		b = make([]byte, maxTopicBytes)
+		n, err = c.b.ReadAt(ctx, c.topicObject(t.ID), b, 0)
+	}
 	if isUnreadable(err) {
 		return nil
 	}

@@ -92,6 +92,9 @@ func newConfigCheck() *cobra.Command {
 				warnings = append(warnings, map[string]string{"message": w.Msg, "hint": w.Hint})
 			}
 			if try {
+				if err := currentUser().checkFiles(cfg); err != nil {
+					return err
+				}
 				if err := tryConfig(c.Context(), cfg, net.DefaultResolver.LookupHost); err != nil {
 					return err
 				}
@@ -102,7 +105,7 @@ func newConfigCheck() *cobra.Command {
 	s.Register(c)
 	r.Register(c)
 	c.Flags().BoolVar(&try, "try", false, "also try them here, while the node does not run: write to the data "+
-		"directory, listen on the ports, look up the peers")
+		"directory, check the permissions of its files, listen on the ports, look up the peers")
 	return c
 }
 

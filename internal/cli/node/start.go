@@ -54,7 +54,7 @@ func Start(version string) *cobra.Command {
 			if flushed := queue.Flush(); !flushed && err != nil {
 				return &ui.ExitError{Code: 1} // the message would hang, too, and nobody would restart the node
 			}
-			return err
+			return currentUser().explainDenied(err, cfg)
 		},
 	}
 	s.Register(c)
@@ -64,7 +64,7 @@ func Start(version string) *cobra.Command {
 
 // warningsHere returns the warnings about a configuration on this machine.
 func warningsHere(cfg *config.Config) []*hint.Error {
-	all := cfg.Warnings()
+	all := append(cfg.Warnings(), currentUser().rootWarnings(cfg)...)
 	if have := int64(memoryLimit(os.ReadFile)); have > 0 && int64(cfg.Node.Memory) > have+have/10 {
 		all = append(all, &hint.Error{
 			Msg:  fmt.Sprintf("node.memory is %s, but this process can use only %d MiB", cfg.Node.Memory, have>>20),

@@ -37,8 +37,8 @@ func explainPermission(name string, err error) error {
 	}
 	uid := os.Getuid()
 	text := fmt.Sprintf("the user %s of this process may not read %s: %s has the mode %#o and belongs to %s",
-		userName(uid), name, closed, info.Mode().Perm(), userName(inode.User))
-	owner, advice := userName(uid), ""
+		UserName(uid), name, closed, info.Mode().Perm(), UserName(inode.User))
+	owner, advice := UserName(uid), ""
 	if uid >= firstDynamic && uid <= lastDynamic {
 		owner, advice = "chronik",
 			"as root: useradd --system chronik; the service uses this user from its next start. Then "
@@ -52,8 +52,8 @@ func explainPermission(name string, err error) error {
 	return &hint.Error{Msg: text, Hint: advice, Err: err}
 }
 
-// userName returns the name of a user, or the id if it has none.
-func userName(uid int) string {
+// UserName returns the name of a user, or the id if it has none.
+func UserName(uid int) string {
 	id := strconv.Itoa(uid)
 	if u, err := user.LookupId(id); err == nil {
 		return u.Username

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"net"
+	"slices"
 	"time"
 
 	"chronik/internal/base/hint"
@@ -324,4 +325,10 @@ func trimBrackets(host string) string {
 		return host[1 : len(host)-1]
 	}
 	return host
+}
+
+// HasPeers reports whether cluster.peers names another node. Without one, a node with a new data directory founds a
+// cluster of its own.
+func (c *Config) HasPeers() bool {
+	return slices.ContainsFunc(c.Cluster.Peers, func(p Peer) bool { return p.ID != c.Node.ID })
 }

@@ -68,7 +68,7 @@ func (l *loader) parse(s *setting, text string) error {
 		// Version 0.4.0 took the quotes for a part of the path. A node must not start without its data.
 		if _, err := os.Stat(text); err == nil && text != "" {
 			return fmt.Errorf("there is a directory with the name %s, with its blanks or quotes: rename it to %s, or "+
-				"remove it if it has no data", text, plain)
+				"to any other name if the node shall not use it", text, plain)
 		}
 	}
 	if s.name != "node.data_dir" && !utf8.ValidString(plain) { // a path may have any bytes

@@ -178,7 +178,7 @@ func lostSource(s *api.TopicStorage, got *api.Cloned) error {
 		if p.Cloning != nil && p.Cloning.Lost {
 			return hint.With(fmt.Errorf("the restore of %s-%d is incomplete: %s", got.Topic, p.Partition,
 				p.Cloning.Problem), fmt.Sprintf("'chronik backup verify %s --all' finds the sound backups; to take "+
-				"one of them, delete %s and restore it with --at", got.Source, got.Topic))
+				"one of them, restore it with --at, and with --as under another name", got.Source))
 		}
 	}
 	return nil

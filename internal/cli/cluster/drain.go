@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
@@ -204,11 +205,11 @@ func newRemoveNode() *cobra.Command {
 				return ui.PrintJSON(c.OutOrStdout(),
 					map[string]any{"node": node, "removed": true, "process_ended": ended, "changes": moved})
 			}
-			next := "its process has ended, and its data directory may be deleted"
+			next := "its process has ended, and " + hint.Drained("its data directory")
 			if !ended {
-				next = "its process still runs: stop it, then its data directory may be deleted"
+				next = "its process still runs: stop it, then " + hint.Drained("its data directory")
 			} else if !runs {
-				next = "do not start it again with its old data directory, which may be deleted"
+				next = "do not start it again with its old data directory, " + hint.Drained("which")
 			}
 			fmt.Fprintf(c.OutOrStdout(), "removed node %d: %s\n", node, next)
 			return nil

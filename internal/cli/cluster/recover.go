@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
@@ -186,8 +187,8 @@ func printNext(w io.Writer, rep *restore.Report) {
 	if len(rep.Nodes) > 0 {
 		others = "nodes " + strings.ReplaceAll(ui.NodeList(rep.Nodes), ",", ", ")
 	}
-	ui.Printf(w, "then: empty the data directories of %s and start them: they join and receive their replicas\n",
-		others)
+	ui.Printf(w, "then: on %s, %s and start them: they join and receive their replicas\n", others,
+		hint.MoveAside("the contents of the data directories"))
 	fmt.Fprintln(w, "last: when the old records are read, 'chronik cluster release' lets retention go on; until then "+
 		"the disks fill")
 	if !rep.BackupAt.IsZero() {

@@ -84,7 +84,7 @@ func (t *Temporary) openKept() (err error) {
 	}
 	if _, err = os.Stat(t.File()); err == nil { // its nodes would dial their old ports, which others may have now
 		err = hint.With(fmt.Errorf("%s has the data of an earlier cluster", t.dir),
-			"a cluster on free ports begins empty: remove the directory, or choose another --data-dir")
+			"a cluster on free ports begins empty: choose another --data-dir")
 	} else if err = t.UnmarkEphemeral(); err == nil {
 		t.Guard, err = t.StartGuard(false)
 	}

@@ -167,7 +167,8 @@ func decideFounding(s Situation) Action {
 		case h.JoinOnly:
 			return wait([]ident.NodeID{n}, "node %d was in a cluster before: waiting for a member of it", n)
 		case taken:
-			return wait([]ident.NodeID{n}, "nodes %d and %d have copies of one data directory: remove one", twin, n)
+			return wait([]ident.NodeID{n}, "nodes %d and %d have copies of one data directory: give one of them "+
+				"a new node.data_dir", twin, n)
 		}
 	}
 	if s.Node != lowest {

@@ -90,9 +90,10 @@ func (s *DataDir) findLog(c *content, now logPlace) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		owner = &content{}
+	case errors.Is(err, ErrCorrupt):
+		return err // the advice depends on whether the node has peers
 	case err != nil:
-		return hint.With(err, "the node must be able to read the file. If it is damaged, empty "+to+
-			": the node then comes back from its peers")
+		return hint.With(err, hint.KeepData(to))
 	case owner.DirectoryID != c.DirectoryID:
 		return foreignLog(to, owner)
 	}
@@ -131,8 +132,9 @@ func misplaced(what string, was logPlace, to string) error {
 		last = fmt.Sprintf("in %s, on the disk that was mounted at %s", was.Dir, was.Mount)
 	}
 	return &hint.Error{
-		Msg:  what + "; at the last start, the log was " + last,
-		Hint: "check raftlog.dir and mount its disk. Only if the log is lost, make " + to + " an empty directory",
+		Msg: what + "; at the last start, the log was " + last,
+		Hint: "check raftlog.dir and mount its disk. Only if the log is lost, create the directory " + to +
+			"; if it exists, " + hint.MoveAside("its contents"),
 	}
 }
 
@@ -143,8 +145,8 @@ func checkNotMoved(fsys vfs.FS, log string) error {
 	}
 	return &hint.Error{
 		Msg: "the raftlog was moved away from " + log,
-		Hint: "set raftlog.dir to its new place and start the node. Only if the log is lost, remove " + log +
-			movedSuffix,
+		Hint: "set raftlog.dir to its new place and start the node. Only if the log is lost, " +
+			hint.MoveAside(log+movedSuffix),
 	}
 }
 
@@ -180,7 +182,7 @@ func foreignLog(dir string, owner *content) error {
 	return &hint.Error{
 		Msg: fmt.Sprintf("%s has the raftlog of another data directory: node %d, cluster %q, directory id %s", dir,
 			owner.Node, owner.Cluster, owner.DirectoryID),
-		Hint: "check raftlog.dir and its disk. If no node needs that log any more, remove it",
+		Hint: "check raftlog.dir and its disk. Only if both are right, " + hint.MoveAside("the other log"),
 	}
 }
 

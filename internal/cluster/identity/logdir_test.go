@@ -211,7 +211,7 @@ func TestOneDiskIsLostOrOld(t *testing.T) {
 	t.Run("the log is lost, and gets another place", func(t *testing.T) {
 		m := newMachine(t, "/mnt/a")
 		testkit.NoErr(t, m.RemoveAll("/mnt"))
-		m.refused("", "make /data/raftlog an empty directory")
+		m.refused("", "create the directory /data/raftlog;")
 		testkit.Mkdirs(t, m, "/data/raftlog")
 		m.renewed("", "is missing")
 	})

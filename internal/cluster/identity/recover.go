@@ -172,6 +172,6 @@ func checkNoRestore(fsys vfs.FS, dir string) error {
 	return &hint.Error{
 		Msg: "the restore into " + dir + " is not finished",
 		Hint: "run 'chronik backup restore' again for this directory; to give the restore up and start without its " +
-			"data, remove " + path.Join(dir, "*"+RecoveredSuffix),
+			"data, " + hint.MoveAside(path.Join(dir, "*"+RecoveredSuffix)),
 	}
 }

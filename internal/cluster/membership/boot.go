@@ -268,7 +268,7 @@ func (b *bootstrapper) ensureMeta() error {
 	if g == nil || b.opt.DataDir.Founded() {
 		return &hint.Error{
 			Msg:  "the metadata replica of this member is lost",
-			Hint: "remove the data directory: the node comes back from its peers",
+			Hint: hint.Rebuild(b.opt.Config.Node.DataDir, b.opt.Config.HasPeers()),
 		}
 	}
 	i := slices.IndexFunc(g.Members, func(m identity.GenesisMember) bool { return m.DirectoryID == b.opt.DataDir.ID() })

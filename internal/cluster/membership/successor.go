@@ -122,7 +122,7 @@ func (m *Member) replacedError(source string, dirID ident.DirectoryID) error {
 func (m *Member) removedError() error {
 	return &hint.Error{
 		Msg:  fmt.Sprintf("node %d was removed from the cluster", m.opt.Node),
-		Hint: "start it with an empty data directory to add it again",
+		Hint: "to add it again, " + hint.MoveAside("its files") + " and start it with an empty data directory",
 	}
 }
 

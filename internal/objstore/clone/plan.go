@@ -262,7 +262,8 @@ func (p *plan) nameTaken(have *metadata.Topic, req api.CloneRequest) error {
 		again += "-- " + p.topic.ID.String() + "'"
 	}
 	if have.ID == p.topic.ID {
-		return hint.With(exists(have.Name), beside+"; to undo changes of the topic, delete it and then restore it")
+		return hint.With(exists(have.Name), beside+"; to undo changes of the topic, check its backup with "+
+			"'chronik backup verify', and only if that succeeds, delete it and then restore it")
 	}
 	advice := "a producer or a consumer creates a missing topic, so stop them first; then delete the new topic, and " +
 		again + "; " + p.recordsIn(have) + ", which then need their own restore: 'chronik topic restore --at last " +

@@ -34,7 +34,8 @@ func (p *plan) checkTaken(have *metadata.Topic) error {
 	case have.Name != p.topic.Name:
 		return exists(have.Name)
 	case have.ID == p.topic.ID:
-		return hint.With(exists(have.Name), beside+"; to put the topic itself back, delete it and then restore it")
+		return hint.With(exists(have.Name), beside+"; to put the topic itself back, check its backup with "+
+			"'chronik backup verify', and only if that succeeds, delete it and then restore it")
 	case !have.OnDemand() || p.out.Cluster != p.here.ClusterID:
 		return hint.With(api.Errorf(api.ErrRefused, "topic %s already exists: it is another topic with this name, and "+
 			"may have been created on purpose", have.Name), beside+"; or delete that topic, and then run 'chronik "+

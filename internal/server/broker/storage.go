@@ -34,7 +34,7 @@ func openDataDir(fs vfs.FS, cfg *config.Config) (*identity.DataDir, error) {
 	case errors.Is(err, codec.ErrNewer):
 		advice = "the data directory stays as it is"
 	case errors.Is(err, identity.ErrCorrupt):
-		advice = "if the cluster has other nodes, remove the data directory: this node comes back from them"
+		advice = hint.Rebuild(cfg.Node.DataDir, cfg.HasPeers())
 	default:
 		msg += " " + cfg.Node.DataDir
 		advice = "node.data_dir must be a writable directory on a disk with space"
@@ -94,11 +94,7 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 		l, err = raftlog.Open(opts)
 	}
 	if err != nil {
-		advice := "if the disk lost data, remove the data directory: the node comes back from its peers"
-		if errors.Is(err, codec.ErrNewer) { // nothing is lost
-			advice = "the data directory stays as it is"
-		}
-		return nil, &hint.Error{Msg: "cannot open the raftlog in " + opts.Dir, Err: err, Hint: advice}
+		return nil, &hint.Error{Msg: "cannot open the raftlog in " + opts.Dir, Err: err, Hint: raftlogAdvice(err, s.cfg)}
 	}
 	rec := l.Recovery()
 	s.log.Info("opened raftlog", "files", rec.Files, "scanned", rec.Scanned, "lsn", rec.LastLSN, "took", rec.Took)
@@ -106,6 +102,17 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 		s.log.Info("converted the raftlog to version 1, because raftlog.write_once_bytes is 0")
 	}
 	return l, nil
+}
+
+// raftlogAdvice returns the advice for an error of raftlog.Open.
+func raftlogAdvice(err error, cfg *config.Config) string {
+	switch {
+	case errors.Is(err, codec.ErrNewer): // nothing is lost
+		return "the data directory stays as it is"
+	case errors.Is(err, raftlog.ErrCorrupt):
+		return hint.Rebuild(cfg.Node.DataDir, cfg.HasPeers())
+	}
+	return hint.KeepData(cfg.Node.DataDir)
 }
 
 // logParent returns the directory that has the directory of the raftlog.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/hint"
 )
 
 // reasonNotJoined is the reason why a node of a restored or recovered cluster has no address and no state.
@@ -35,6 +36,6 @@ func notJoined(nodes []api.NodeHealth) []api.Problem {
 		Kind: NotJoined, Level: api.LevelWarning, Nodes: ids,
 		Text: fmt.Sprintf("%s %s not joined since this cluster was restored or recovered", nodesText(ids), verb),
 		Advice: "start " + which + " with an empty data directory, and with the addresses of this cluster in " +
-			"cluster.peers; for a drill that only reads, one node is enough",
+			"cluster.peers; " + hint.MoveAside("old files") + "; for a drill that only reads, one node is enough",
 	}}
 }

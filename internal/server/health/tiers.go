@@ -138,7 +138,7 @@ func (v *View) tierProblems() (all []caused) {
 }
 
 const lostSourceAdvice = "put the objects of the source back; or find a sound point in time with 'chronik backup " +
-	"verify --all', delete the new topic, and restore it with --at"
+	"verify --all', and restore it with --at, and with --as under another name"
 
 // lostSource returns the problem of a partition that is copied from a damaged or missing backup of a topic, or "".
 func (v *View) lostSource(group string) string {

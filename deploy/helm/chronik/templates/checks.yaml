@@ -30,7 +30,7 @@
 {{- range $v.removedNodes }}
 {{- $removed = append $removed (int .) }}
 {{- if le (int .) $replicas }}
-{{- fail (printf "removedNodes has node %v, but replicas is %d: lower replicas, or delete the volume of that node and take it off the list" . $replicas) }}
+{{- fail (printf "removedNodes has node %v, but replicas is %d: lower replicas. To add the node again after 'chronik cluster remove-node' has succeeded, delete its volume and take it off the list" . $replicas) }}
 {{- end }}
 {{- end }}
 {{- if and $v.zones.enabled $v.zones.asRacks (semverCompare "<1.34.0-0" .Capabilities.KubeVersion.Version) }}
@@ -156,6 +156,6 @@
 {{- if eq .name "restore" }}{{ $restores = true }}{{ end }}
 {{- end }}
 {{- if and $v.restore.cluster (not $restores) }}
-{{- fail "restore.cluster would have no effect on nodes that exist: uninstall the release, delete its volumes, and install it again" }}
+{{- fail "restore.cluster would have no effect on nodes that exist: restore into a new release, or see docs/kubernetes.md#restore-into-empty-volumes" }}
 {{- end }}
 {{- end }}

@@ -174,7 +174,8 @@ var settings = slices.Concat([]setting{
 		"`kafka-leader-election`."+sameOnEveryNode,
 		func(c *Config) *bool { return &c.Cluster.BalanceLeaders }),
 	boolSetting("cluster.demote_sick_nodes", "true", "Whether a node gives up its leaderships while its disk, its "+
-		"network or its process is much worse than those of the others. If not, `chronik health` only reports it.",
+		"network or its process is much worse than those of the others. If not, `chronik health` only reports it. "+
+		"The node then also counts no outages of a flapping peer.",
 		func(c *Config) *bool { return &c.Cluster.DemoteSickNodes }),
 	durationSetting("cluster.replace_after", "0s", 0, maxDuration, "The time after which the cluster gives the "+
 		"replicas of a node that is away to other nodes, for example `30m`. It is at least 10s, because a restart "+

@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -55,7 +56,7 @@ func Start(version string) *cobra.Command {
 			if flushed := queue.Flush(); !flushed && err != nil {
 				return &ui.ExitError{Code: 1} // the message would hang, too, and nobody would restart the node
 			}
-			return err
+			return currentUser().explainDenied(err, cfg)
 		},
 	}
 	s.Register(c)
@@ -65,7 +66,7 @@ func Start(version string) *cobra.Command {
 
 // warningsHere returns the warnings about a configuration on this machine.
 func warningsHere(cfg *config.Config) []*hint.Error {
-	all := append(cfg.Warnings(), stores.Warnings(cfg.ObjectStore.URL)...)
+	all := slices.Concat(cfg.Warnings(), currentUser().rootWarnings(cfg), stores.Warnings(cfg.ObjectStore.URL))
 	if have := int64(memoryLimit(os.ReadFile)); have > 0 && int64(cfg.Node.Memory) > have+have/10 {
 		all = append(all, &hint.Error{
 			Msg:  fmt.Sprintf("node.memory is %s, but this process can use only %d MiB", cfg.Node.Memory, have>>20),

@@ -93,6 +93,7 @@ func judge(v *View, answers []Answer) {
 	add(groupProblems(answers)...)
 	add(v.storeProblems(answers)...)
 	add(jobProblems(h.Problems, answers)...)
+	add(v.flappingNotes()...)
 	add(v.retentionNotes()...)
 	add(wrongClocks(answers)...)
 	add(v.clockProblems(answers)...)

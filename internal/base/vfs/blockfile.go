@@ -33,7 +33,7 @@ func OpenBlockFile(fs FS, name string, cached bool) (*BlockFile, error) {
 		return nil, err
 	}
 	b := &BlockFile{File: f}
-	if !cached && fs == Default && ordersWrites(f) {
+	if !cached && isOS(fs) && ordersWrites(f) {
 		b.direct = OpenDirect(fs, name)
 	}
 	return b, nil

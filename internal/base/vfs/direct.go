@@ -13,7 +13,10 @@ const BlockBytes = 4096
 var ErrNotDirect = errors.New("no direct writes here")
 
 // Direct is a handle for writes past the page cache. See OpenDirect.
-type Direct struct{ f *os.File }
+type Direct struct {
+	f     *os.File
+	guard *Guard // may be nil
+}
 
 // Close closes the handle.
 func (d *Direct) Close() error { return d.f.Close() }

@@ -17,14 +17,15 @@ import (
 // of a write are multiples of BlockBytes (Blocks makes such a slice). Other handles read the bytes after the
 // write has returned.
 func OpenDirect(fs FS, name string) *Direct {
-	if fs != Default {
+	if !isOS(fs) {
 		return nil
 	}
 	f, err := openDirect(name, os.O_WRONLY)
 	if err != nil {
 		return nil
 	}
-	return &Direct{f}
+	guard, _ := fs.(*Guard)
+	return &Direct{f, guard}
 }
 
 // WriteAt writes whole blocks. After ErrNotDirect nothing is written, and the caller must write through the page cache.
@@ -33,7 +34,7 @@ func (d *Direct) WriteAt(b []byte, off int64) (int, error) {
 	if n == 0 && errors.Is(err, unix.EINVAL) {
 		err = errors.Join(ErrNotDirect, err)
 	}
-	return n, err
+	return n, d.guard.observe(err)
 }
 
 func openDirect(name string, flag int) (*os.File, error) {

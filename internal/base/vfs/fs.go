@@ -77,4 +77,14 @@ type Inode struct {
 // DiskUsage describes a disk. Used and available bytes may be fewer than the total: the rest is reserved for root.
 type DiskUsage struct {
 	AvailBytes, TotalBytes, UsedBytes uint64
+	// TotalInodes is 0 if the number of files has no limit of its own, as on btrfs.
+	FreeInodes, TotalInodes uint64
+	// ID is equal for the directories of one file system.
+	ID DiskID
+	// Speculates: the file system allocates blocks behind the ends of growing files, and takes them back when it is
+	// full. They count as used.
+	Speculates bool
 }
+
+// DiskID identifies a file system.
+type DiskID [2]int32

@@ -25,3 +25,25 @@ func (f *osFile) Prefetch(off, n int64) error {
 func withShortName(dir *os.File, use func(string) error) error {
 	return use(fmt.Sprint("/proc/self/fd/", dir.Fd()))
 }
+
+// noCopyOnWrite is FS_NOCOW_FL, which 'chattr +C' sets.
+const noCopyOnWrite = 0x00800000
+
+// WriteInPlace asks btrfs to overwrite the blocks of f instead of copying them, so that its preallocated room lasts on
+// a full disk. That is possible only while f is empty, and turns off the checksums of btrfs for it. WriteInPlace
+// returns false if btrfs goes on copying the blocks.
+func WriteInPlace(f File) bool {
+	var st unix.Statfs_t
+	fd := int(f.Fd())
+	if f.Fd() == InvalidFd || unix.Fstatfs(fd, &st) != nil || uint32(st.Type) != unix.BTRFS_SUPER_MAGIC {
+		return true
+	}
+
+	flags, err := unix.IoctlGetUint32(fd, unix.FS_IOC_GETFLAGS)
+	if err == nil && flags&noCopyOnWrite == 0 {
+		// For a file with bytes, the call succeeds and has no effect.
+		_ = unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, int(flags|noCopyOnWrite))
+		flags, err = unix.IoctlGetUint32(fd, unix.FS_IOC_GETFLAGS)
+	}
+	return err == nil && flags&noCopyOnWrite != 0
+}

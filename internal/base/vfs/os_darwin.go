@@ -28,3 +28,5 @@ func flushDrive(fd uintptr) error {
 	_, err := unix.FcntlInt(fd, unix.F_FULLFSYNC, 0)
 	return os.NewSyscallError("F_FULLFSYNC", err)
 }
+
+func speculates(*unix.Statfs_t) bool { return false }

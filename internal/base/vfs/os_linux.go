@@ -11,3 +11,5 @@ func blockUnit(st *unix.Statfs_t) uint64 { return uint64(st.Frsize) }
 
 // flushDrive has nothing to do, because every sync of Linux flushes the cache of the drive.
 func flushDrive(uintptr) error { return nil }
+
+func speculates(st *unix.Statfs_t) bool { return st.Type == unix.XFS_SUPER_MAGIC }

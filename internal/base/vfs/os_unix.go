@@ -31,5 +31,6 @@ func diskUsage(name string) (DiskUsage, error) {
 	unit := blockUnit(&st)
 	return DiskUsage{
 		AvailBytes: st.Bavail * unit, TotalBytes: st.Blocks * unit, UsedBytes: (st.Blocks - st.Bfree) * unit,
+		FreeInodes: st.Ffree, TotalInodes: st.Files, ID: st.Fsid.Val, Speculates: speculates(&st),
 	}, nil
 }

@@ -52,6 +52,12 @@ func ordersWrites(File) bool { return false }
 // removeSlowly removes a file at once: only on Linux is it known that nobody reads the file any more.
 func removeSlowly(name string) error { return os.Remove(name) }
 
+// LimitRemoved does nothing, because no removed file stays open.
+func LimitRemoved(int) {}
+
+// WriteInPlace does nothing: only Linux has btrfs.
+func WriteInPlace(File) bool { return true }
+
 // StartWriteBack does nothing: only Linux can start a write without waiting for its end.
 func StartWriteBack(File, int64, int64) {}
 

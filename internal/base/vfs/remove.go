@@ -11,7 +11,7 @@ import (
 //
 // A caller that needs the space at once calls Remove.
 func RemoveLarge(fs FS, name string) error {
-	if fs == Default {
+	if isOS(fs) {
 		return removeSlowly(name)
 	}
 	return fs.Remove(name)
@@ -20,7 +20,7 @@ func RemoveLarge(fs FS, name string) error {
 // RemoveLargeDir removes a directory and everything in it, and each file as RemoveLarge does. It is no error if there
 // is no dir.
 func RemoveLargeDir(fsys FS, dir string) error {
-	if fsys == Default {
+	if isOS(fsys) {
 		_ = filepath.WalkDir(dir, func(name string, e fs.DirEntry, err error) error {
 			if err == nil && e.Type().IsRegular() {
 				_ = removeSlowly(name)

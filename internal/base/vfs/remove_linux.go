@@ -3,6 +3,7 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"sync"
@@ -52,12 +53,20 @@ type freer struct {
 	mu      sync.Mutex
 	files   []*os.File
 	running bool // there is a goroutine that frees them
+	limit   int  // of files; 0: mostRemoved
+}
+
+// LimitRemoved bounds the removed files that the process keeps open to free their space in steps.
+func LimitRemoved(files int) {
+	removed.mu.Lock()
+	defer removed.mu.Unlock()
+	removed.limit = min(max(files, 1), mostRemoved)
 }
 
 // add hands over a file whose name is gone.
 func (r *freer) add(f *os.File) {
 	r.mu.Lock()
-	full := len(r.files) >= mostRemoved
+	full := len(r.files) >= cmp.Or(r.limit, mostRemoved)
 	if !full {
 		r.files = append(r.files, f)
 		if !r.running {

@@ -18,7 +18,7 @@ const uncachedStep = 1 << 20
 
 // OpenUncached returns nil if fs is not the operating system's, or if the file system has no such reads.
 func OpenUncached(fs FS, name string) *Uncached {
-	if fs != Default {
+	if !isOS(fs) {
 		return nil
 	}
 	f, err := openDirect(name, os.O_RDONLY)

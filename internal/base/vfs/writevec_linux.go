@@ -26,7 +26,7 @@ func WriteVec(f File, bufs [][]byte, off int64) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("pwritev: %w", err)
+			return fmt.Errorf("pwritev: %w", guardOf(f).observe(err))
 		}
 		left := Skip(bufs, n)
 		if n == 0 && len(left) > 0 {

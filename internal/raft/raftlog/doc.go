@@ -55,7 +55,8 @@
 //     voids others comes after them.
 //   - A live record in the oldest file is written again at the head (relocate) and synced; only then is the file freed
 //     (rule 7). Relocate records where entries are; it never truncates.
-//   - A failed write or sync is final. It is not retried, because the kernel may have dropped the dirty pages.
+//   - A failed write or sync is final. It is not retried, because the kernel may have dropped the dirty pages. Only a
+//     write that a full disk has refused is repeated, whole and before its sync, until there is room (nospace.go).
 //   - fdatasync follows direct writes too, because they do not flush the device's cache.
 //   - The last block of the previous batch is written again: its durable bytes unchanged, the new ones behind them, and
 //     zeros up to the end. So a torn write leaves the same in that block as a torn write of the page cache.

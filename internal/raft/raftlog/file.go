@@ -157,7 +157,8 @@ func newEpoch() uint64 {
 }
 
 // makeFile creates the file h describes, from spare (a path) unless that is "".
-// When it returns, the file is durable under its name; before, there is none of that name.
+// When it returns, the file is durable under its name; before, there is none of that name. After errNoRoom,
+// the caller may try again.
 func makeFile(fs vfs.FS, dir string, h fileHeader, spare string) (*logFile, error) {
 	path := fs.PathJoin(dir, fileName(h.number, logSuffix))
 	tmp := spare
@@ -176,15 +177,12 @@ func makeFile(fs vfs.FS, dir string, h fileHeader, spare string) (*logFile, erro
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("raftlog: make %s: %w", path, err)
+		return nil, fmt.Errorf("raftlog: make %s: %w", path, repeatable(err))
 	}
 	if err := layOut(f, h); err != nil {
-		err = errors.Join(fmt.Errorf("raftlog: make %s: %w", path, err), f.Close())
+		err = errors.Join(fmt.Errorf("raftlog: make %s: %w", path, repeatable(err)), f.Close())
 		if spare == "" { // it may have taken a part of the room
 			err = errors.Join(err, fs.Remove(tmp))
-		}
-		if vfs.IsNoSpace(err) {
-			err = errors.Join(err, errNoRoom)
 		}
 		return nil, err
 	}
@@ -199,12 +197,10 @@ func makeFile(fs vfs.FS, dir string, h fileHeader, spare string) (*logFile, erro
 	return lf, nil
 }
 
-// errNoRoom means that the disk had no room for a file. The unfinished file is removed. No sync has
-// failed, so the log may try again.
-var errNoRoom = errors.New("no room for the next file")
-
 // layOut takes the room for a file and writes its header.
 func layOut(f vfs.File, h fileHeader) error {
+	vfs.WriteInPlace(f) // if that fails, the log waits on a full disk
+
 	// A file system without preallocation only costs speed.
 	if err := f.Preallocate(0, h.size); vfs.IsNoSpace(err) {
 		return err
@@ -221,7 +217,7 @@ func nameFile(fs vfs.FS, dir string, f vfs.File, tmp, path string) error {
 	}
 	invariant.Point("raftlog/file-header-synced")
 	if err := fs.Rename(tmp, path); err != nil {
-		return err
+		return repeatable(err)
 	}
 	invariant.Point("raftlog/file-named")
 	if err := vfs.SyncDir(fs, dir); err != nil {

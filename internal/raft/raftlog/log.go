@@ -378,7 +378,8 @@ func (l *Log) Close() error {
 
 var processStart = time.Now()
 
-// Writing returns for how long the log has been waiting for the disk to write and sync one batch, or 0.
+// Writing returns for how long the log has been waiting for the disk to write and sync one batch, or for room.
+// It returns 0 if the log does not wait.
 func (l *Log) Writing() time.Duration {
 	began := l.writing.Load()
 	if began == 0 {

@@ -89,17 +89,18 @@ func (l *Log) freeFile(f *logFile) error {
 	invariant.Point("raftlog/free-before")
 	useful := f.size == l.opts.FileBytes && (!w.savesSpace() || len(w.spare) < savedSpares)
 	hasRoom := w.total()+int64(len(w.spare)+1)*l.opts.FileBytes <= l.opts.MaxBytes
-	keep := useful && hasRoom && f.users.Load() == 1
+	// On btrfs, a file of release 0.7.0 or older reserves no room.
+	keep := useful && hasRoom && f.users.Load() == 1 && vfs.WriteInPlace(f.f)
 	if err := f.release(); err != nil {
 		return err
 	}
 	if keep {
 		path := l.fs.PathJoin(l.opts.Dir, fileName(f.number, freeSuffix))
-		if err := l.fs.Rename(f.path, path); err != nil {
+		if err := l.rename(f.path, path); err != nil {
 			return err
 		}
 		w.spare = append(w.spare, path)
-	} else if err := l.fs.Remove(f.path); err != nil {
+	} else if err := l.remove(f.path); err != nil {
 		return err
 	}
 	invariant.Point("raftlog/free-renamed")
@@ -114,7 +115,7 @@ const (
 	// savesFor is how long a call of FreeSpace has an effect.
 	savesFor = 5 * time.Second
 	// savedSpares is the number of files that the log keeps for reuse meanwhile. Other programs may take all the space
-	// that it gives back, and without room for the next file the node would end.
+	// that it gives back, and without room for the next file the log would wait.
 	savedSpares = 1
 )
 
@@ -127,7 +128,7 @@ func (l *Log) removeSpares() {
 	w := &l.w
 	for len(w.spare) > savedSpares {
 		path := w.spare[len(w.spare)-1]
-		if err := l.fs.Remove(path); err != nil {
+		if err := l.remove(path); err != nil {
 			l.fail("remove "+path, err)
 			return
 		}

@@ -37,6 +37,8 @@ type writer struct {
 	pressedAt [2]uint64
 	// savesUntil is the end of the last FreeSpace.
 	savesUntil time.Time
+	// mayWait: Open has succeeded, so a full disk makes the loop wait (awaitRoom).
+	mayWait bool
 }
 
 // completion is called after the batch, with the batch's error if err is nil.
@@ -308,16 +310,12 @@ func (l *Log) flush() {
 	w.batch.next()
 }
 
-// write writes and syncs the batch. A failure is final: which pages reached the
-// disk, and whether the kernel still holds them as dirty, is unknown.
+// write writes and syncs the batch. It waits while the disk has no room for the write. Any other failure is final:
+// which pages reached the disk, and whether the kernel still holds them as dirty, is unknown.
 func (l *Log) write() {
 	w := &l.w
 	invariant.Point("raftlog/batch-encoded")
-	if err := w.active.writeBlocks(w.batch.blocks(), w.active.end-int64(w.batch.lead)); err != nil {
-		l.fail("write "+w.active.path, err)
-		return
-	}
-	if err := l.zeroAhead(); err != nil {
+	if err := l.awaitRoom(l.writeBatch); err != nil {
 		l.fail("write "+w.active.path, err)
 		return
 	}
@@ -330,6 +328,20 @@ func (l *Log) write() {
 	took := time.Since(start)
 	invariant.Point("raftlog/batch-synced")
 	l.count(took)
+}
+
+// writeBatch writes all blocks of the batch. A further attempt writes the same bytes to the same place.
+func (l *Log) writeBatch() error {
+	w := &l.w
+	if err := w.active.writeBlocks(w.batch.blocks(), w.active.end-int64(w.batch.lead)); err != nil {
+		return repeatable(err)
+	}
+
+	err := l.zeroAhead()
+	if vfs.IsNoSpace(err) {
+		w.active.written = w.active.size // the zeros only bring speed, so the next attempt does without them
+	}
+	return repeatable(err)
 }
 
 const (
@@ -403,22 +415,11 @@ func (l *Log) roll(size int64) {
 	if n := len(w.files); n > 0 {
 		h.number = w.files[n-1].number + 1
 	}
-	spare := ""
-	need := dataOffset + size + 2*maxFooterRecord
-	if need > h.size {
-		h.size = (need + 4095) &^ 4095
-	} else if n := len(w.spare); n > 0 {
-		spare = w.spare[n-1]
-		w.spare = w.spare[:n-1]
-	}
-	f, err := makeFile(l.fs, l.opts.Dir, h, spare)
-	if errors.Is(err, errNoRoom) {
-		f, err = l.makeFromReserve(h, err)
-	}
-	for errors.Is(err, errNoRoom) && h.size/2 >= max(need, minFileBytes) { // a smaller file may find room
-		h.size = h.size / 2 &^ 4095
-		f, err = makeFile(l.fs, l.opts.Dir, h, "")
-	}
+	var f *logFile
+	err := l.awaitRoom(func() (err error) {
+		f, err = l.nextFile(h, dataOffset+size+2*maxFooterRecord)
+		return err
+	})
 	if err != nil {
 		l.fail("begin file", err)
 		return
@@ -430,10 +431,36 @@ func (l *Log) roll(size int64) {
 	w.foot.reset()
 	l.statsMu.Lock()
 	l.stats.Rolls++
-	if spare != "" {
-		l.stats.Recycled++
-	}
 	l.statsMu.Unlock()
+}
+
+// nextFile makes the file that h describes, with at least need bytes. It takes the first that the disk has room for: a
+// spare file, a new one, the reserve, or a smaller one.
+func (l *Log) nextFile(h fileHeader, need int64) (*logFile, error) {
+	w := &l.w
+	spare := ""
+	if need > h.size {
+		h.size = (need + 4095) &^ 4095
+	} else if n := len(w.spare); n > 0 {
+		spare = w.spare[n-1]
+	}
+
+	f, err := makeFile(l.fs, l.opts.Dir, h, spare)
+	if err == nil && spare != "" {
+		w.spare = w.spare[:len(w.spare)-1]
+		l.statsMu.Lock()
+		l.stats.Recycled++
+		l.statsMu.Unlock()
+	}
+
+	if errors.Is(err, errNoRoom) {
+		f, err = l.makeFromReserve(h, err)
+	}
+	for errors.Is(err, errNoRoom) && h.size/2 >= max(need, minFileBytes) {
+		h.size = h.size / 2 &^ 4095
+		f, err = makeFile(l.fs, l.opts.Dir, h, "")
+	}
+	return f, err
 }
 
 // makeFromReserve makes the file from the one that Options.UseReserve provides. Without one it returns why.
@@ -461,12 +488,16 @@ func (l *Log) seal() error {
 		epoch: f.epoch, footerOff: f.end, footerLen: int64(len(l.w.foot.buf)),
 		lastLSN: l.durable.Load(), footerCRC: crc.Sum(l.w.foot.buf),
 	}
-	if len(l.w.foot.buf) > 0 {
-		if _, err := f.f.WriteAt(l.w.foot.buf, f.end); err != nil {
-			return err
+	err := l.awaitRoom(func() (err error) {
+		if len(l.w.foot.buf) > 0 {
+			_, err = f.f.WriteAt(l.w.foot.buf, f.end)
 		}
-	}
-	if _, err := f.f.WriteAt(s.encode(), sealOffset); err != nil {
+		if err == nil {
+			_, err = f.f.WriteAt(s.encode(), sealOffset)
+		}
+		return repeatable(err)
+	})
+	if err != nil {
 		return err
 	}
 	invariant.Point("raftlog/seal-written")

@@ -68,6 +68,9 @@ func (l *Log) extent(f source, s *segment, p *published, index []entry, q Query)
 	if !isFile || file.Fd() == vfs.InvalidFd || min(p.size-first.pos, int64(q.MaxBytes)) < leastExtent {
 		return nil, nil
 	}
+	if !l.handles.mayKeepOpen() { // slow clients keep their extents for long
+		return nil, nil
+	}
 	h, err := l.open(s)
 	if err != nil {
 		return nil, err

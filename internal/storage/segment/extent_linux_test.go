@@ -351,3 +351,20 @@ func TestOldPagesStayWhileTheyAreUsed(t *testing.T) {
 		t.Errorf("%v are dropped, want %v", drop, want)
 	}
 }
+
+// Responses that wait for slow clients keep no more files open than the readers' share. Further ones are copied.
+func TestExtentsStayWithinTheShareOfReaders(t *testing.T) {
+	first := newFileLog(t, 20)
+	first.handles.LimitReaders(1)
+	second := &fileLog{t: t, Log: mustOpen(t, Options{FS: vfs.Default, Dir: t.TempDir(), Handles: first.handles})}
+	defer closeLog(t, second.Log)
+	mustAppend(t, second.Log, build(t, 200, 1000, 1), 1)
+
+	for i, l := range []*fileLog{first, second} {
+		b := testkit.Must(l.inFile(0, 1<<20))
+		defer b.Release()
+		if b.Len() < leastExtent || (b.Extent != nil) != (i == 0) {
+			t.Errorf("read %d has %d bytes, and the extent %v", i, b.Len(), b.Extent)
+		}
+	}
+}

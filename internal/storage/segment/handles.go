@@ -21,9 +21,11 @@ type Handles struct {
 	old       oldPages
 	writers   writers
 
-	mu   sync.Mutex
-	max  int
-	open map[*segment]*handle
+	mu  sync.Mutex
+	max int
+	// share bounds the files that extents keep open beyond max. 0: no bound.
+	share int
+	open  map[*segment]*handle
 	// head and tail of the list by use, most recent first. A handle is in it as
 	// long as it is in open.
 	head, tail *handle
@@ -54,6 +56,34 @@ func NewHandles(limit int) *Handles {
 	return &Handles{max: limit, open: make(map[*segment]*handle), writeBack: make(chan struct{}, writeBackSlots)}
 }
 
+// LimitReaders sets how many files may be open for reading, and closes those beyond it that are not in use. The cache
+// keeps at most defaultHandles of them. Only the reads that are running may exceed the limit.
+func (c *Handles) LimitReaders(limit int) {
+	c.mu.Lock()
+	c.share = max(limit, 1)
+	c.max = min(c.share, defaultHandles)
+	idle := c.evict(c.max)
+	c.mu.Unlock()
+	closeAll(idle)
+}
+
+// mayKeepOpen reports whether a reader may keep its file open after its read.
+func (c *Handles) mayKeepOpen() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.share == 0 || len(c.open) <= c.share
+}
+
+// CloseIdle frees file descriptors, and reports whether it has freed any. It closes all files for reading that are not
+// in use. If there are none, it syncs and closes a file for writing. Any goroutine may call it, also inside an open.
+func (c *Handles) CloseIdle() bool {
+	c.mu.Lock()
+	idle := c.evict(0)
+	c.mu.Unlock()
+	closeAll(idle)
+	return len(idle) > 0 || c.writers.closeOne(anyNumber)
+}
+
 // Len is how many files are cached.
 func (c *Handles) Len() int {
 	c.mu.Lock()
@@ -72,7 +102,7 @@ func (c *Handles) acquire(fs vfs.FS, seg *segment) (*handle, error) {
 		c.open[seg] = h
 		c.pushFront(h)
 		h.refs++
-		evicted = c.evict()
+		evicted = c.evict(c.max)
 	} else {
 		h.refs++
 		if c.head != h {
@@ -121,8 +151,8 @@ func (c *Handles) forget(seg *segment, h *handle) {
 
 // evict uncaches handles beyond the limit, least recently used first, and
 // returns those without a user. mu is held.
-func (c *Handles) evict() (idle []*handle) {
-	for h := c.tail; h != nil && len(c.open) > c.max; {
+func (c *Handles) evict(limit int) (idle []*handle) {
+	for h := c.tail; h != nil && len(c.open) > limit; {
 		prev := h.prev
 		if h.refs == 0 {
 			c.uncache(h)

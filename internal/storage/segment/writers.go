@@ -1,9 +1,13 @@
 package segment
 
 import (
+	"cmp"
 	"container/list"
 	"fmt"
+	"math"
 	"sync"
+
+	"chronik/internal/base/vfs"
 )
 
 // writers bounds the segment files that a node has open for writing. Each replica that gets records needs one, and a
@@ -32,8 +36,36 @@ func (c *Handles) LimitWriters(limit int) {
 	}
 }
 
+// BytesBeyondEnds returns the disk space that the files for writing have behind their last blocks.
+func (c *Handles) BytesBeyondEnds() (sum uint64) {
+	for _, w := range c.writers.acquireAll() {
+		if info, err := w.Stat(); err == nil {
+			inode, _ := vfs.InodeOf(info) // without one, it has no bytes
+			sum += uint64(max(0, inode.DiskBytes-info.Size()) &^ (vfs.BlockBytes - 1))
+		}
+		w.release()
+	}
+	return sum
+}
+
+// acquireAll returns the open files. The caller releases them.
+func (ws *writers) acquireAll() []*refFile {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	files := make([]*refFile, 0, ws.open.Len())
+	for e := ws.open.Front(); e != nil; e = e.Next() {
+		if w := e.Value.(writing).seg.w.Load(); w != nil && w.acquire() {
+			files = append(files, w)
+		}
+	}
+	return files
+}
+
 // closeTries bounds the files in use that closeOne passes over.
 const closeTries = 8
+
+// anyNumber is more files than any limit has room for.
+const anyNumber = math.MaxInt32
 
 // closeOne closes a file unless there is room for so many more. It reports whether it did.
 func (ws *writers) closeOne(more int) bool {
@@ -53,7 +85,7 @@ func (ws *writers) closeOne(more int) bool {
 func (ws *writers) nextToClose(more int) (w writing, isFull bool) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if ws.limit == 0 || ws.open.Len()+more <= ws.limit {
+	if ws.open.Len() == 0 || more <= cmp.Or(ws.limit, anyNumber-1)-ws.open.Len() {
 		return w, false
 	}
 	for range ws.open.Len() {

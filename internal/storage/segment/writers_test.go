@@ -106,3 +106,32 @@ func TestFileThatGrowsDuringItsSyncStaysOpen(t *testing.T) {
 		t.Error("a file with unsynced bytes is closed")
 	}
 }
+
+// A node that is out of open files closes those of readers first, because they need no sync.
+func TestReadHandlesAreBoundedAndEvicted(t *testing.T) {
+	open := 0
+	logs := logsWithLimit(t, 10, 2, func(op testkit.Op) error {
+		switch op.Kind {
+		case testkit.OpOpen:
+			open++
+		case testkit.OpClose:
+			open--
+		}
+		return nil
+	})
+	handles := logs[0].handles
+	handles.LimitReaders(3)
+	for _, l := range logs {
+		mustAppend(t, l, build(t, 1, 10, 1), 1)
+		testkit.Must(offsets(l, 0))
+	}
+
+	for _, want := range []int{3 + 2, 2, 1, 0} {
+		if open != want {
+			t.Fatalf("%d files are open, want %d", open, want)
+		}
+		if handles.CloseIdle() != (want > 0) {
+			t.Errorf("wrong result with %d files", want)
+		}
+	}
+}

@@ -1,5 +1,6 @@
-// Package diskguard keeps a node alive whose disk is full. disk.go decides which writes are refused, space.go frees
-// space, and remote.go removes the files of segments that are in the object store.
+// Package diskguard keeps a node alive whose disk is full. disk.go decides which writes are refused, volume.go and
+// speculative.go find out how much room there is, space.go frees space, and remote.go removes the files of segments
+// that are in the object store.
 package diskguard
 
 import (
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,8 +25,8 @@ import (
 	"chronik/internal/raft/raftlog"
 )
 
-// Disk watches the free space below the data directory (correctness rule 31). The raftlog must always find room,
-// because a failed write ends the node. Its active file has its room already. For the next file there is a ballast
+// Disk watches the free space below the data directory (correctness rule 31). The raftlog should always find room,
+// because all groups wait for it. Its active file has its room already. For the next file there is a ballast
 // file, which the log has removed when the disk is full. Other uses of the disk wait meanwhile:
 //
 //	free ≥ reserve + in flight  records are accepted
@@ -39,6 +41,8 @@ import (
 //
 // In flight is twice the size of the requests that were accepted and not answered: they will be written to the log
 // and to a segment. A timer reads the free space, and Full and Tight do, at most every fullEvery.
+//
+// Free is volume.room, which also covers the inodes, and limits that only a failed write shows.
 //
 // If the raftlog has a disk of its own, its ballast lies there, and the disk with less free space counts.
 type Disk struct {
@@ -56,26 +60,13 @@ type Disk struct {
 	memory interface{ Used() int64 }
 	// OnSpace is called when there is space again. It is set before others use the Disk.
 	OnSpace func()
-	mu      sync.Mutex
+	// WriteFailed reports whether a write has found no space since the last call. It is set before others use the Disk.
+	WriteFailed func() bool
+
+	mu sync.Mutex
 	// ballast is for the raftlog's next file. For checkpoints there is a smaller one: the files of removed records are
 	// deleted only after a checkpoint, which needs some room itself.
 	ballast, forCheckpoints ballast
-}
-
-// volume has the last known sizes of the file system of a directory.
-type volume struct {
-	dir               string
-	free, total, used atomic.Uint64
-}
-
-func (v *volume) read(fs vfs.FS) error {
-	u, err := fs.GetDiskUsage(v.dir)
-	if err == nil {
-		v.free.Store(u.AvailBytes)
-		v.total.Store(u.TotalBytes)
-		v.used.Store(u.UsedBytes)
-	}
-	return err
 }
 
 // ballast is a file that keeps disk space free until it is needed. disk.mu guards has.
@@ -101,10 +92,11 @@ const (
 // logDir is raftlog.dir, or dir again.
 func New(fs vfs.FS, dir, logDir string, memory interface{ Used() int64 }, logFileBytes int64, log *slog.Logger) *Disk {
 	d := &Disk{fs: fs, memory: memory, OnSpace: func() {}, reserve: 2 * uint64(logFileBytes), log: log}
-	d.data = &volume{dir: dir}
+	d.WriteFailed = func() bool { return false }
+	d.data = &volume{dir: dir, reserve: d.reserve}
 	d.raftlog = d.data
 	if logDir != dir {
-		d.raftlog = &volume{dir: logDir}
+		d.raftlog = &volume{dir: logDir, reserve: d.reserve}
 		_ = fs.Remove(path.Join(dir, ballastName)) // one from before the log was moved only takes space
 	}
 	d.ballast = ballast{on: d.raftlog, name: ballastName, bytes: uint64(logFileBytes + logFileBytes/16)}
@@ -122,7 +114,7 @@ func (d *Disk) ballasts() []*ballast { return []*ballast{&d.ballast, &d.forCheck
 
 // fullest returns the volume with the least free space.
 func (d *Disk) fullest() *volume {
-	if d.raftlog.free.Load() < d.data.free.Load() {
+	if d.raftlog.room() < d.data.room() {
 		return d.raftlog
 	}
 	return d.data
@@ -138,12 +130,12 @@ func (d *Disk) Full() bool {
 }
 
 // Short reports whether the node should free space that it does not need.
-func (d *Disk) Short() bool { return d.fullest().free.Load() < 2*d.reserve }
+func (d *Disk) Short() bool { return d.fullest().room() < 2*d.reserve }
 
 // StaysFull reports whether clients' records will be refused until someone frees space. Requests in flight may fill the
 // disk for a moment only.
 func (d *Disk) StaysFull() bool {
-	return d.full.Load() && (d.fullest().free.Load() < d.reserve ||
+	return d.full.Load() && (d.fullest().room() < d.reserve ||
 		time.Now().UnixNano()-d.fullAt.Load() >= int64(staysFullAfter))
 }
 
@@ -170,11 +162,11 @@ func (d *Disk) update() error {
 		return err
 	}
 	v := d.fullest()
-	free, slack := v.free.Load(), d.reserve/8
+	free, slack := v.room(), d.reserve/8
 	switch {
 	case free < d.reserve/2 && d.tight.CompareAndSwap(false, true):
-		d.log.Error("disk tight: nothing is taken from leaders and nothing applied", "bytes", free, "reserve",
-			d.reserve, "dir", v.dir)
+		d.log.Error("disk tight: nothing is taken from leaders and nothing applied", "cause", string(v.cause()),
+			"bytes", v.free.Load(), "reserve", d.reserve, "dir", v.dir)
 	case free >= d.reserve+slack && d.tight.CompareAndSwap(true, false):
 		d.log.Info("disk has space again: leaders are followed", "bytes", free)
 		d.OnSpace()
@@ -184,7 +176,8 @@ func (d *Disk) update() error {
 	case free < need && !d.full.Load():
 		d.fullAt.Store(time.Now().UnixNano()) // before StaysFull reads it
 		if d.full.CompareAndSwap(false, true) {
-			d.log.Error("disk full: records are refused", "bytes", free, "reserve", need, "dir", v.dir)
+			d.log.Error("disk full: records are refused", "cause", string(v.cause()), "bytes", v.free.Load(),
+				"reserve", need, "dir", v.dir)
 		}
 	case free >= need+slack && d.full.CompareAndSwap(true, false):
 		d.log.Info("disk has space again: records are accepted", "bytes", free)
@@ -202,9 +195,6 @@ func (d *Disk) Size() (total, free int64) {
 	return int64(u.TotalBytes), int64(u.AvailBytes)
 }
 
-// nearlyFull is the part of the disk below which the free space is reported: a twentieth.
-const nearlyFull = 20
-
 // Report describes the disk for operators. The sizes are those of the data directory.
 func (d *Disk) Report() *api.Disk {
 	full := d.Full()
@@ -212,30 +202,41 @@ func (d *Disk) Report() *api.Disk {
 		SizeBytes: int64(d.data.total.Load()), FreeBytes: int64(d.data.free.Load()),
 		UsedBytes: int64(d.data.used.Load()), State: api.DiskOK,
 	}
+
 	v := d.fullest()
-	if !full && d.isNearlyFull(d.data) {
+	if !full && d.data.isNearlyFull() {
 		v = d.data
 	} else if !full {
 		v = d.raftlog
 	}
-	disk, remedy := "the disk", "free space, lower the topics' retention.ms, or delete a topic"
+	disk := "the disk"
 	if v != d.data {
-		disk, remedy = "the disk of the raftlog", "remove other files from it, or enlarge it"
+		disk = "the disk of the raftlog"
 	}
-	room := fmt.Sprintf("%d of %d MiB are free below %s", v.free.Load()>>20, v.total.Load()>>20, v.dir)
+
+	left, limit := v.describe()
 	switch {
 	case full:
 		r.State = api.DiskFull
-		r.Problem = disk + " is full, and records are refused: " + room + "; " + remedy
-	case d.isNearlyFull(v):
+		r.Problem = disk + " is full, and records are refused: " + left + "; " + d.remedy(v)
+	case v.isNearlyFull():
 		r.State = api.DiskNearlyFull
-		r.Problem = fmt.Sprintf("%s is nearly full: %s; records are refused below %d MiB", disk, room, d.reserve>>20)
+		r.Problem = fmt.Sprintf("%s is nearly full: %s; records are refused below %s", disk, left, limit)
 	}
 	return r
 }
 
-func (d *Disk) isNearlyFull(v *volume) bool {
-	return v.free.Load() < max(2*d.reserve, v.total.Load()/nearlyFull)
+// remedy says what helps a full volume.
+func (d *Disk) remedy(v *volume) string {
+	switch cause := v.cause(); {
+	case cause == causeQuota:
+		return "raise the quota of bytes or inodes, or remove other files that count against it"
+	case cause == causeRefusal:
+		return "check the file system, for example the space for metadata on btrfs, or enlarge it"
+	case cause == causeInodes || v != d.data:
+		return "remove other files from it, or enlarge it"
+	}
+	return "free space, lower the topics' retention.ms, or delete a topic"
 }
 
 // Job returns the job that looks at the disk.
@@ -253,14 +254,28 @@ func (d *Disk) Look() (failed error) {
 	if err := d.update(); err != nil {
 		return fmt.Errorf("disk usage unknown: %w", err)
 	}
+	failed = d.probe()
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, b := range d.ballasts() {
-		if !b.has && b.on.free.Load() >= d.reserve+2*b.bytes {
+		if !b.has && b.on.room() >= d.reserve+2*b.bytes {
 			failed = errors.Join(failed, d.make(b))
 		}
 	}
 	return failed
+}
+
+// probe tests the volumes after a failed write, and for as long as they refuse. One failure alone proves little: it may
+// be that of a large snapshot.
+func (d *Disk) probe() (err error) {
+	suspected := d.WriteFailed()
+	for _, v := range slices.Compact([]*volume{d.data, d.raftlog}) {
+		if suspected || v.refusal.Load() != nil {
+			err = errors.Join(err, v.probe(d.fs), d.update())
+		}
+	}
+	return err
 }
 
 // make allocates a ballast's blocks; existing ones stay. The file's size would not show missing blocks, so an
@@ -269,6 +284,7 @@ func (d *Disk) make(b *ballast) error {
 	name := path.Join(b.on.dir, b.name)
 	f, err := d.fs.OpenReadWrite(name)
 	if err == nil {
+		vfs.WriteInPlace(f) // it may become a file of the raftlog
 		err = errors.Join(allocate(f, int64(b.bytes)), f.Close())
 		if err != nil {
 			err = errors.Join(err, d.fs.Remove(name))
@@ -304,9 +320,14 @@ func (d *Disk) MoveBallast(to string) bool {
 
 // makeRoomForCheckpoint removes the other ballast if a checkpoint finds no room without it.
 func (d *Disk) makeRoomForCheckpoint() {
-	if u, err := d.fs.GetDiskUsage(d.data.dir); err == nil && u.AvailBytes < d.forCheckpoints.bytes {
+	if d.data.read(d.fs) == nil && d.data.room() < d.forCheckpoints.bytes {
 		d.giveUp(&d.forCheckpoints, d.fs.Remove)
 	}
+}
+
+// MakeRoomForStart removes the smaller ballast of a data directory. It returns false if there is none.
+func MakeRoomForStart(fs vfs.FS, dir string) bool {
+	return fs.Remove(path.Join(dir, checkpointsBallastName)) == nil
 }
 
 // giveUp calls release with the path of a ballast, if there is one.

@@ -51,6 +51,14 @@ func (c *Config) Budget() Budget {
 	}
 }
 
+// DecompressedBytes is the memory that the records of one batch may take when they are decompressed.
+const DecompressedBytes = 64 << 20
+
+// Decompressions returns how many batches the node may have decompressed at a time for one purpose: to recompress them,
+// or to inspect large records. Each purpose gets a sixteenth of the budget, from the quarter that has no shares, but at
+// least one batch.
+func (b Budget) Decompressions() int { return int(max(b.Total/16/DecompressedBytes, 1)) }
+
 // FoundMemory gives node.memory the bytes that the process may use, unless it is set. 0 means that they are unknown.
 func (c *Config) FoundMemory(bytes int64) {
 	if c.Node.Memory != 0 || bytes == 0 {

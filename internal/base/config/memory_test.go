@@ -17,6 +17,11 @@ func TestSharesFitTheBudget(t *testing.T) {
 		if b.Total < max(found, leastMemory) || sum > b.Total/4*3 {
 			t.Errorf("with %d bytes, the shares have %d of %d", found, sum, b.Total)
 		}
+
+		// Recompressions and inspections take at most half of the last quarter, unless one batch is more.
+		if n := int64(b.Decompressions()); n < 1 || n > 1 && 2*n*DecompressedBytes > b.Total/8 {
+			t.Errorf("with %d bytes, %d batches are decompressed at a time", found, n)
+		}
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // This file is the way of a batch into its partition. Produce and the node's own writes share it, so it knows nothing
 // of requests and connections.
 
-// maxRecompressions is the number of batches that the node recompresses at the same time. Each needs memory for its
+// maxRecompressions bounds the batches that the node recompresses at the same time. Each needs memory for its
 // records, at most 64 MiB, and for the new batch.
 const maxRecompressions = 8
 

@@ -43,8 +43,15 @@ type Options struct {
 	Yield func(ctx context.Context, n int) error
 	// SessionBytes bounds the memory of all fetch sessions; 0: maxSessionsBytes.
 	SessionBytes int64
+	// Decompressions lowers maxRecompressions and maxLargeInspections to fit the memory of the node; 0: they stay.
+	Decompressions int
 	// Validator checks the records of topics with schema validation or delivery times. Only such topics need it.
 	Validator *validation.Validator
+}
+
+// decompressionSlots returns a semaphore for at most so many decompressed batches.
+func (o *Options) decompressionSlots(most int) chan struct{} {
+	return make(chan struct{}, min(cmp.Or(o.Decompressions, most), most))
 }
 
 // Handler answers Kafka requests. It implements wire.Handler.
@@ -96,7 +103,7 @@ func NewHandler(opt Options) *Handler {
 	late := &latecomers{log: log}
 	sessions := newFetchSessions(config.MaxFetchSessions, cmp.Or(opt.SessionBytes, maxSessionsBytes), opt.Metrics)
 	shared := &shareSessions{all: map[shareMember]*shareSession{}}
-	recompressions, reads := make(chan struct{}, maxRecompressions), make(chan struct{}, maxReads)
+	recompressions, reads := opt.decompressionSlots(maxRecompressions), make(chan struct{}, maxReads)
 	topics := topicRequests{rights, codes, view, settings, limits, sender, cluster, &config, &noRoom{}}
 	streams := &streamsProblems{topics: &topics, coordinators: shards, groups: map[string]*troubled{}}
 	return &Handler{
@@ -110,7 +117,7 @@ func NewHandler(opt Options) *Handler {
 			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime,
 			expiredBatches{},
 			pendingRetries{},
-			recompressions, newInspections(opt.Validator),
+			recompressions, inspections{opt.Validator, opt.decompressionSlots(maxLargeInspections)},
 		},
 		fetch: fetchRequests{
 			rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, opt.Yield,

@@ -27,10 +27,6 @@ type inspections struct {
 	large chan struct{}
 }
 
-func newInspections(v *validation.Validator) inspections {
-	return inspections{v, make(chan struct{}, maxLargeInspections)}
-}
-
 // checked returns a batch that the topic accepts, or that is the retry of a stored one. A retry may break rules that
 // the batch once met, because it has aged or the settings have changed. An error would tell its producer that it is not
 // stored, and the application would write it again.

@@ -12,6 +12,8 @@ type Replicas struct {
 	WithoutQuorum []MissingQuorum `json:"without_quorum"`
 	// Disk is the disk of the answering node. It is nil while the node starts, and in the answers of old releases.
 	Disk *Disk `json:"disk,omitempty"`
+	// OpenFiles describes a lack of file descriptors in the last seconds. It is empty if there was none.
+	OpenFiles string `json:"open_files,omitempty"`
 	// Damage describes damaged data that the node found on its disk recently. It is empty if there was none.
 	Damage string `json:"damage,omitempty"`
 	// ObjectStore is nil if the node has none.

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/cluster/metadata"
@@ -113,7 +114,22 @@ func (b *bootstrapper) becomeMember(ctx context.Context) error {
 	if before != identity.Member {
 		b.announceFounding()
 	}
-	return b.ensureMeta()
+	return b.retryOnFullDisk(ctx, b.ensureMeta)
+}
+
+// retryOnFullDisk repeats a step of the start until the disk has room for it, or ctx ends (correctness rule 31).
+func (b *bootstrapper) retryOnFullDisk(ctx context.Context, step func() error) error {
+	err := step()
+	if vfs.IsNoSpace(err) {
+		b.opt.Log.Error("the start waits for disk space", "err", err)
+		b.opt.Phase("waiting for disk space: " + err.Error())
+	}
+	for ; vfs.IsNoSpace(err); err = step() {
+		if !task.Sleep(ctx, bootRetry) {
+			return ctx.Err()
+		}
+	}
+	return err
 }
 
 // announceFounding commits the genesis on the other founders. The proposer does that too. But it may

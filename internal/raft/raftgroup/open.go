@@ -62,7 +62,7 @@ func specOf(c raftlog.Creation) (Spec, error) {
 }
 
 // open makes a created replica known. If its state cannot be read, it is quarantined. An error is returned only if it
-// is known already, the host stops or the disk is full.
+// is known already, the host stops, the disk is full, or the process is out of open files.
 func (h *Host) open(c raftlog.Creation) error {
 	spec, err := specOf(c)
 	if err != nil {
@@ -80,7 +80,7 @@ func (h *Host) open(c raftlog.Creation) error {
 	if err == nil {
 		err = r.load(c)
 	}
-	if vfs.IsNoSpace(err) {
+	if vfs.IsNoSpace(err) || vfs.IsOutOfFiles(err) {
 		return fmt.Errorf("raftgroup: open %s: %w", spec.Name, err)
 	}
 	if err != nil {

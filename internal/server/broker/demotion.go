@@ -11,7 +11,7 @@ import (
 func (s *session) makeJudge() {
 	s.complaints = complaints.New(s.self, s.wire.Heard)
 	s.judge = demotion.New(demotion.Options{
-		Self: s.self, Demote: s.cfg.Cluster.DemoteSickNodes, FS: s.b.fs, DataDir: s.cfg.Node.DataDir,
+		Self: s.self, Demote: s.cfg.Cluster.DemoteSickNodes, FS: s.fs, DataDir: s.cfg.Node.DataDir,
 		LogDir: s.cfg.Raftlog.Dir, LogWriting: s.rlog.Writing, Work: s.work, Unreachable: s.complaints.Unreachable,
 		Applies: s.applies,
 	})

@@ -77,13 +77,13 @@ func (s *session) makeTransport() (err error) {
 // makeTransfers makes both ends of the snapshots that travel between nodes.
 func (s *session) makeTransfers() {
 	s.server = snapshot.NewServer(snapshot.ServerOptions{
-		FS: s.b.fs, MaxConcurrent: s.cfg.Snapshot.MaxConcurrent,
+		FS: s.fs, MaxConcurrent: s.cfg.Snapshot.MaxConcurrent,
 		MaxBytesPerSecond: int64(s.cfg.Snapshot.MaxBytesPerSecond), Throttle: s.throttle(topicconfig.SendRate),
 		Waits: s.b.traffic.RecoveryWaits(), YieldBytesPerSecond: int64(s.cfg.Snapshot.YieldBytesPerSecond),
 		Produced: s.b.traffic.BytesIn, Logger: s.log,
 	})
 	s.receiver = snapshot.NewReceiver(snapshot.ReceiverOptions{
-		FS: s.b.fs, MaxConcurrent: s.cfg.Snapshot.MaxConcurrent, Throttle: s.throttle(topicconfig.ReceiveRate),
+		FS: s.fs, MaxConcurrent: s.cfg.Snapshot.MaxConcurrent, Throttle: s.throttle(topicconfig.ReceiveRate),
 		SameRack: s.sameRack, Logger: s.log,
 	})
 }
@@ -103,7 +103,7 @@ func (s *session) makeHost() error {
 		keep = -1 // raftgroup uses its default for 0
 	}
 	opt := raftgroup.Options{
-		Node: s.node, DirectoryID: s.dataDir.ID(), FS: s.b.fs, Dir: s.replicasDir(), Log: s.rlog,
+		Node: s.node, DirectoryID: s.dataDir.ID(), FS: s.waitingFS, Dir: s.replicasDir(), Log: s.rlog,
 		Sender: s.b.opt.Net.send(s.tr), Server: s.server, Receiver: s.receiver, Events: s, OnDamage: s.b.damage.Add,
 		Logger: s.log, ElectionTimeout: s.cfg.Raft.ElectionTimeout, HeartbeatInterval: s.cfg.Raft.HeartbeatInterval,
 		Workers: runtime.GOMAXPROCS(0), MaxInflightBytes: int64(s.cfg.Raft.MaxInflightBytes),
@@ -234,7 +234,7 @@ func (s *session) makeRooms() {
 		backups = nil
 	}
 	s.backup = backup.New(backup.Options{
-		Self: s.self, Config: s.cfg, FS: s.b.fs, Bucket: backups, DataDir: s.dataDir, Host: s.host,
+		Self: s.self, Config: s.cfg, FS: s.fs, Bucket: backups, DataDir: s.dataDir, Host: s.host,
 		Partitions: &s.served.partitions, Server: s.server, Transport: s.tr, DiskShort: s.disk.Short,
 		Phase: func() string { return s.phase.Load().(string) },
 	})
@@ -250,7 +250,7 @@ func (s *session) makeRooms() {
 		Log: s.log, Disk: s.disk, Raftlog: s.rlog, Host: s.host, Partitions: &s.served.partitions, Transport: s.tr,
 	}
 	s.upkeep = cleaner.New(cleaner.Options{
-		Self: s.self, Config: s.cfg, FS: s.b.fs, ReplicasDir: s.replicasDir(), Raftlog: s.rlog,
+		Self: s.self, Config: s.cfg, FS: s.fs, ReplicasDir: s.replicasDir(), Raftlog: s.rlog,
 		Partitions: &s.served.partitions, Damage: s.b.damage, DiskTight: s.disk.Tight,
 		SourceStart: s.mirrors.SourceStart, DropOffsets: s.served.dropOffsets, HeldOffsets: s.served.heldOffsets,
 		Yield: func() *snapshot.Yield {
@@ -271,6 +271,6 @@ func (s *session) makeRooms() {
 			s.lag.Problems, s.shareView.Problems, s.kafka.ExpiredOnArrival, s.kafka.Panics,
 		},
 		UnknownVariables: s.cfg.Ignored(), ClockAhead: s.clock.Ahead, Sickness: s.judge.Sickness,
-		SpeedUpLeft: s.b.traffic.SpeedUpLeft,
+		SpeedUpLeft: s.b.traffic.SpeedUpLeft, OpenFiles: s.files.problem,
 	})
 }

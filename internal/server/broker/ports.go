@@ -172,8 +172,7 @@ func (ls *listeners) close() {
 // fewFiles is the limit of open files below which a node with many replicas or clients may run out of them.
 const fewFiles = 4096
 
-// maxConns is the limit of concurrent Kafka connections. A raftlog that cannot open its next file stops the node, so
-// clients get only a share of the files.
+// maxConns is the limit of concurrent Kafka connections. Clients get only a share of the open files (fileShares).
 func (s *session) maxConns() int {
 	files := openFiles()
 	n := s.cfg.MaxConnections(files)

@@ -57,8 +57,8 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		txnOptions: s.txnOptions,
 	}
 	s.limitOldPages()
-	s.limitWriters()
 	s.life, s.cancel = context.WithCancel(context.Background())
+	s.guardLimits()
 	s.setPhase("opening the data directory")
 	s.leaders, s.lagging = leaders.New(s.node), leaders.NewLagging()
 	if s.bucket, err = backup.OpenBucket(cfg.ObjectStore.URL, b.fs); err != nil {
@@ -71,7 +71,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		s.requests = bucket.Counted(s.bucket)
 		s.bucket = s.requests
 	}
-	if s.dataDir, err = openDataDir(b.fs, cfg); err != nil {
+	if s.dataDir, err = s.lockDataDir(); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -80,8 +80,9 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		}
 	}()
 	maxLog := s.maxLogBytes()
-	s.disk = diskguard.New(b.fs, cfg.Node.DataDir, s.logParent(), s.quota,
+	s.disk = diskguard.New(s.fs, cfg.Node.DataDir, s.logParent(), s.quota,
 		raftlog.FileBytes(maxLog, int64(cfg.Raftlog.FileBytes)), s.log)
+	s.disk.WriteFailed = func() bool { return s.noSpace.Swap(false) }
 	if s.rlog, err = s.openLog(maxLog); err != nil {
 		return nil, err
 	}
@@ -120,6 +121,7 @@ func (s *session) makeKafka() {
 		CoordinatorLimits: s.coordinatorLimits(),
 		Yield:             snapshot.NewEagerYield(s.b.traffic.Waits(), int64(s.cfg.Kafka.YieldBytesPerSecond)).Wait,
 		SessionBytes:      budget.Sessions,
+		Decompressions:    budget.Decompressions(),
 		LeaseExpired:      s.accessLease.Expired,
 	})
 	s.meter = s.b.traffic.Measure(s.kafka, s.node, s.meta)
@@ -138,10 +140,11 @@ func (s *session) makeKafka() {
 func (s *session) run(parent context.Context) error {
 	ctx, cancel := context.WithCancel(parent)
 	context.AfterFunc(s.life, cancel)
+	s.files.mayWait.Store(true)
 	s.tasks.Go(func() { s.self.Jobs.Run(ctx, s.disk.Job()) })
 	s.tasks.Go(func() { s.self.Jobs.Run(ctx, s.validator.Job()) })
 	s.tasks.Go(func() { s.space.Run(ctx) })
-	s.tasks.Go(func() { s.shareFiles(ctx) })
+	s.tasks.Go(func() { s.watchFiles(ctx) })
 	s.tasks.Go(func() { s.history.Run(ctx) })
 	s.tasks.Go(func() { s.lag.Run(ctx) })
 	stopWatch := s.meta.Watch(func(_, _ *metadata.Image) {
@@ -244,6 +247,7 @@ func (s *session) stop(ctx context.Context) {
 	s.setPhase(health.Stopping)
 	s.serving.Store(false)
 	s.warnOfHangingStop()
+	defer context.AfterFunc(ctx, s.endWaits)()
 	s.shares.Stopping()
 	short, cancel := context.WithTimeout(ctx, 2*time.Second)
 	_ = s.inside.Close()

@@ -56,6 +56,8 @@ import (
 
 // storage has the parts of a session that use the node's disk.
 type storage struct {
+	hostLimits
+
 	dataDir *identity.DataDir
 	rlog    *raftlog.Log
 	memory  *membership.Memory

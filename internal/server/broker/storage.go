@@ -77,7 +77,7 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 		s.log.Error("the node has a new identity, and waits for its cluster", "err", why)
 	}
 	opts := raftlog.Options{
-		FS: s.b.fs, Dir: s.dataDir.LogDir(), Root: s.cfg.Node.DataDir,
+		FS: s.waitingFS, StopWaiting: s.waits.Done(), Dir: s.dataDir.LogDir(), Root: s.cfg.Node.DataDir,
 		DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
 		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true,

@@ -95,6 +95,7 @@ func judge(v *View, answers []Answer) api.Health {
 	add(v.clockProblems(answers)...)
 	add(damageNotes(answers)...)
 	add(limitNotes(answers)...)
+	add(openFileProblems(answers)...)
 	add(clientProblems(answers)...)
 	add(groupSettingNotes(answers)...)
 	add(versionNote(h.Nodes)...)

@@ -91,6 +91,8 @@ type Options struct {
 	Starting func() string
 	// Unreached returns the addresses about which probes complain.
 	Unreached func() []api.UnreachedAddress
+	// OpenFiles describes a recent lack of file descriptors, or returns "".
+	OpenFiles func() string
 	// UnknownVariables has the warnings about the environment of the node.
 	UnknownVariables []string
 	// SpeedUpLeft returns how long the recovery of replicas will not slow down for producers.

@@ -75,6 +75,9 @@ func (v *View) findWarnings() (warnings []string) {
 	if d := v.opt.Disk.Report(); d.State != api.DiskOK {
 		warnings = append(warnings, d.Problem)
 	}
+	if problem := v.opt.OpenFiles(); problem != "" {
+		warnings = append(warnings, problem)
+	}
 	if short, _ := v.ownShortfalls(v.presence()); len(short) > 0 {
 		warnings = append(warnings, v.quorumText(short))
 	}
@@ -187,6 +190,7 @@ func (v *View) replicasHead() api.Replicas {
 		Retired:             []api.Replica{},
 		WithoutQuorum:       v.missingQuorums(),
 		Disk:                v.opt.Disk.Report(),
+		OpenFiles:           v.opt.OpenFiles(),
 		ObjectStore:         v.opt.Backup.ObjectStore(),
 		Tiers:               v.opt.Tiers.Report(),
 		MirrorProblems:      v.opt.Mirrors.Problems(),

@@ -5,6 +5,7 @@
 //	config              the settings of a node
 //	param, rawjson      positions, times and settings as users write them; the JSON in their records
 //	vfs, textfile       files, with a twin in memory that loses unsynced data; text files as editors save them
+//	cgroup              the control groups that limit the process
 //	codec, crc          the reader of binary formats; their checksum
 //	hint, invariant     errors with advice; checks that always run, and the points at which tests cut the power
 //	task, bytepool      tools for goroutines; reused buffers

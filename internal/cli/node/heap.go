@@ -9,6 +9,8 @@ import (
 	"runtime/metrics"
 	"strconv"
 	"strings"
+
+	"chronik/internal/base/cgroup"
 )
 
 const (
@@ -95,45 +97,27 @@ func setGrowth(memory int64) {
 }
 
 // memoryLimit returns the memory of the machine, or of the container or service if that is less; 0 if it is unknown.
-func memoryLimit(read func(string) ([]byte, error)) uint64 {
-	least := uint64(0)
-	if b, err := read("/proc/meminfo"); err == nil {
-		for line := range strings.Lines(string(b)) {
-			if f := strings.Fields(line); len(f) > 1 && f[0] == "MemTotal:" {
-				kib, _ := strconv.ParseUint(f[1], 10, 54)
-				least = kib << 10
+func memoryLimit(read func(string) ([]byte, error)) (least uint64) {
+	// lower takes the number that follows key in a line of a file. A missing file or the word "max" is no limit.
+	lower := func(name, key string, unit uint64) {
+		text, _ := read(name)
+		for line := range strings.Lines(string(text)) {
+			rest, found := strings.CutPrefix(line, key)
+			number, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
+			n, err := strconv.ParseUint(number, 10, 64)
+			if found && err == nil && n > 0 && n <= math.MaxInt64/unit && (least == 0 || n*unit < least) {
+				least = n * unit
 			}
 		}
 	}
-	for _, name := range limitFiles(read) {
-		b, err := read(name)
-		if err != nil {
-			continue
-		}
-		if n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64); err == nil && n > 0 &&
-			(least == 0 || n < least) {
-			least = n
-		}
+
+	lower("/proc/meminfo", "MemTotal:", 1<<10)
+	for _, dir := range cgroup.Dirs(read, "memory") {
+		lower(path.Join(dir, "memory.max"), "", 1)
+		lower(path.Join(dir, "memory.high"), "", 1) // above it, the kernel throttles the process
+		lower(path.Join(dir, "memory.limit_in_bytes"), "", 1)
+		// Version 1 shows here the limits of parents that a container cannot see.
+		lower(path.Join(dir, "memory.stat"), "hierarchical_memory_limit ", 1)
 	}
 	return least
-}
-
-// limitFiles returns the files that may have a memory limit, in both versions of cgroups. A container sees its own
-// group as the root. A service of systemd has its limit in a group below it, or in a parent of that group.
-func limitFiles(read func(string) ([]byte, error)) (names []string) {
-	own, _ := read("/proc/self/cgroup") // without it, only the root counts
-	for line := range strings.Lines("0::/\n" + string(own)) {
-		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(f) != 3 || f[1] != "" && f[1] != "memory" {
-			continue
-		}
-		for group := path.Join("/", f[2]); ; group = path.Dir(group) {
-			names = append(names, path.Join("/sys/fs/cgroup", group, "memory.max"),
-				path.Join("/sys/fs/cgroup/memory", group, "memory.limit_in_bytes"))
-			if group == "/" {
-				break
-			}
-		}
-	}
-	return names
 }

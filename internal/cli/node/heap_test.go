@@ -102,6 +102,20 @@ func TestMemoryLimit(t *testing.T) {
 				"/sys/fs/cgroup/system.slice/memory.max": "128000\n",
 			}, 128000,
 		},
+		{
+			"MemoryHigh of systemd", map[string]string{
+				"/proc/self/cgroup":                  "0::/a.slice\n",
+				"/sys/fs/cgroup/a.slice/memory.max":  "256000\n",
+				"/sys/fs/cgroup/a.slice/memory.high": "128000\n",
+				"/sys/fs/cgroup/a.slice/memory.stat": "anon 4096\n",
+			}, 128000,
+		},
+		{
+			"a parent that an old container cannot see", map[string]string{
+				"/sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",
+				"/sys/fs/cgroup/memory/memory.stat":           "cache 7\nhierarchical_memory_limit 64000\n",
+			}, 64000,
+		},
 		{"another system", nil, 0},
 	} {
 		got := memoryLimit(func(name string) ([]byte, error) {

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chronik/internal/base/cgroup"
 	"chronik/internal/base/redact"
 	"chronik/internal/cluster/topicconfig"
 )
@@ -78,9 +79,27 @@ var kernelFiles = []string{
 	"/proc/sys/kernel/osrelease", "/proc/uptime", "/proc/loadavg", "/proc/meminfo", "/proc/diskstats",
 	"/proc/pressure/cpu", "/proc/pressure/io", "/proc/pressure/memory", "/proc/net/dev", "/proc/net/snmp",
 	"/proc/net/sockstat", "/proc/self/status", "/proc/self/limits", "/proc/self/io", "/proc/sys/vm/dirty_ratio",
-	"/proc/sys/vm/dirty_background_ratio", "/proc/sys/vm/swappiness", "/sys/fs/cgroup/cpu.max",
-	"/sys/fs/cgroup/cpu.stat", "/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory.events",
+	"/proc/sys/vm/dirty_background_ratio", "/proc/sys/vm/swappiness", "/proc/sys/fs/file-nr",
 	"/sys/devices/system/clocksource/clocksource0/current_clocksource",
+}
+
+// cgroupFiles have the limits of a control group, and how often it has met them. Each version of cgroups has some.
+var cgroupFiles = []string{
+	"cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us", "cpu.stat",
+	"memory.max", "memory.high", "memory.events", "memory.limit_in_bytes", "memory.failcnt", "memory.stat",
+}
+
+// cgroupLimits returns the cgroupFiles that exist, of the groups of the process and of their parents.
+func cgroupLimits(read func(string) ([]byte, error)) (all []byte) {
+	for _, file := range cgroupFiles {
+		controller, _, _ := strings.Cut(file, ".")
+		for _, dir := range cgroup.Dirs(read, controller) {
+			if text, err := read(dir + "/" + file); err == nil {
+				all = fmt.Appendf(all, "== %s/%s\n%s\n", dir, file, text)
+			}
+		}
+	}
+	return all
 }
 
 // hostFile has what Linux says about the host, the disks and the process.
@@ -99,7 +118,7 @@ func (s *Service) hostFile() []byte {
 		}
 		fmt.Fprintf(&b, "== %s\n%s\n", name, text)
 	}
-	return b.Bytes()
+	return append(b.Bytes(), cgroupLimits(os.ReadFile)...)
 }
 
 // realPath returns the absolute path without links, as far as it can be found.

@@ -2,6 +2,7 @@ package diagnostics
 
 import (
 	"fmt"
+	"io/fs"
 	"testing"
 )
 
@@ -22,5 +23,33 @@ func TestUnknownSettingsAreHidden(t *testing.T) {
 	got := fmt.Sprint(shareable(map[string]string{"cleanup.policy": "compact", "new": "secret", "rate": "7"}))
 	if got != "map[cleanup.policy:compact new:(hidden) rate:7]" {
 		t.Error(got)
+	}
+}
+
+// A service has its limits below the root group, and each controller of version 1 has its own tree.
+func TestCgroupLimitsOfAService(t *testing.T) {
+	files := map[string]string{
+		"/proc/self/cgroup":                            "3:cpu,cpuacct:/old\n0::/a.slice/b.service\n",
+		"/sys/fs/cgroup/cpu/old/cpu.stat":              "nr_throttled 7",
+		"/sys/fs/cgroup/a.slice/memory.max":            "2000",
+		"/sys/fs/cgroup/a.slice/b.service/memory.high": "1000",
+		"/sys/fs/cgroup/other.slice/memory.max":        "5",
+	}
+	got := cgroupLimits(func(name string) ([]byte, error) {
+		if text, ok := files[name]; ok {
+			return []byte(text), nil
+		}
+		return nil, fs.ErrNotExist
+	})
+
+	const want = `== /sys/fs/cgroup/cpu/old/cpu.stat
+nr_throttled 7
+== /sys/fs/cgroup/a.slice/memory.max
+2000
+== /sys/fs/cgroup/a.slice/b.service/memory.high
+1000
+`
+	if string(got) != want {
+		t.Errorf("%s", got)
 	}
 }

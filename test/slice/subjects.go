@@ -38,6 +38,7 @@ var subjects = []subject{
 	{"test/cli", ".*", "cli client /cmd"},
 
 	{"test/cluster/clients", "FullDisk", "storage/diskguard"},
+	{"test/cluster/clients", "HostLimits", "storage/diskguard storage/segment raft/raftlog base/vfs"},
 	{"test/cluster/clients", ".*Transaction.*|Move.*", "coordinator/txn storage/txnmarker server/producerids"},
 	{"test/cluster/clients", ".*", "server/kafka server/wire storage/record coordinator/share"},
 	{"test/cluster/mirror", ".*", "mirror"},

@@ -3,6 +3,7 @@ package hosts
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -49,11 +50,38 @@ func NewDisk(dir string, size int64) (*Disk, error) {
 	if d.group, err = ownCgroup("/sys/fs/cgroup", string(groups)); err != nil {
 		return nil, err
 	}
-	if err := d.mount(size); err != nil {
+	if err := d.mount(size, d.hold, "ext4", "-m", "0", "-T", "largefile", "-N", "20000",
+		"-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0"); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	if err := d.Limit(Limits{}); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: the cgroup takes no limits: %w", ErrMissing, err), d.Close())
+	}
+	return d, nil
+}
+
+// MountFileSystem mounts a new file system of a kind, such as "xfs", at dir, which must not exist. options are those of
+// its mkfs. It has no faults, so it needs no cgroup.
+func MountFileSystem(dir string, size int64, kind string, options ...string) (io.Closer, error) {
+	if err := need("file systems on loop devices", "mkfs."+kind, "umount"); err != nil {
+		return nil, err
+	}
+
+	d := &Disk{dir: dir}
+	hold := func() error {
+		root, err := os.Open(dir)
+		if err != nil {
+			return err
+		}
+		d.undo = append(d.undo, root.Close)
+		unmount, err := guard(`if [ "$1" -ef /proc/self/fd/3 ]; then umount -l "$1"; fi`, []*os.File{root}, dir)
+		if err == nil {
+			d.undo = append(d.undo, unmount)
+		}
+		return err
+	}
+	if err := d.mount(size, hold, kind, options...); err != nil {
+		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil
 }

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-func (d *Disk) mount(size int64) error {
+// mount makes a file system of a kind with the options of its mkfs, mounts it, and calls hold.
+func (d *Disk) mount(size int64, hold func() error, kind string, options ...string) error {
 	if err := os.Mkdir(d.dir, 0o755); err != nil {
 		return err
 	}
@@ -18,14 +20,13 @@ func (d *Disk) mount(size int64) error {
 	if err != nil {
 		return err
 	}
-	if _, err := run("mkfs.ext4", "-q", "-m", "0", "-T", "largefile", "-N", "20000",
-		"-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", path); err != nil {
+	if _, err := run(slices.Concat([]string{"mkfs." + kind, "-q"}, options, []string{path})...); err != nil {
 		return err
 	}
-	if err := unix.Mount(path, d.dir, "ext4", 0, ""); err != nil {
+	if err := unix.Mount(path, d.dir, kind, 0, ""); err != nil {
 		return fmt.Errorf("%w: mount %s: %w", ErrMissing, path, err)
 	}
-	if err := d.hold(); err != nil {
+	if err := hold(); err != nil {
 		return errors.Join(err, unix.Unmount(d.dir, unix.MNT_DETACH))
 	}
 	return nil

@@ -99,6 +99,7 @@ func judge(v *View, answers []Answer) {
 	add(v.clockProblems(answers)...)
 	add(damageNotes(answers)...)
 	add(limitNotes(answers)...)
+	add(openFileProblems(answers)...)
 	add(clientProblems(answers)...)
 	add(groupSettingNotes(answers)...)
 	add(versionNote(h.Nodes, v.Cluster.UpgradeHold != nil)...)

@@ -76,6 +76,9 @@ func (v *View) findWarnings() (warnings []string) {
 	if d := v.opt.Disk.Report(); d.State != api.DiskOK {
 		warnings = append(warnings, d.Problem)
 	}
+	if problem := v.opt.OpenFiles(); problem != "" {
+		warnings = append(warnings, problem)
+	}
 	if short, _ := v.ownShortfalls(v.presence()); len(short) > 0 {
 		warnings = append(warnings, v.quorumText(short))
 	}
@@ -201,6 +204,7 @@ func (v *View) replicasHead() api.Replicas {
 		WithoutQuorum:       v.missingQuorums(),
 		Peers:               v.peers(),
 		Disk:                v.opt.Disk.Report(),
+		OpenFiles:           v.opt.OpenFiles(),
 		ObjectStore:         v.opt.Backup.ObjectStore(),
 		Tiers:               v.opt.Tiers.Report(),
 		MirrorProblems:      v.opt.Mirrors.Problems(),

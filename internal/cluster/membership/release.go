@@ -1,9 +1,11 @@
 package membership
 
 import (
+	"slices"
 	"sync"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/raft/raftgroup"
 )
@@ -39,17 +41,9 @@ func (g *releaseGate) shut() {
 func (g *releaseGate) allows(members []raftgroup.Member) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	voters, greeted := 0, 0
-	for _, m := range members {
-		if m.Learner {
-			continue
-		}
-		voters++
-		if g.greeted[m.Node] {
-			greeted++
-		}
-	}
-	return !g.restored && (voters == 0 || greeted >= voters/2+1)
+	voters := slices.DeleteFunc(slices.Clone(members), func(m raftgroup.Member) bool { return m.Learner })
+	greeted := func(m raftgroup.Member) bool { return g.greeted[m.Node] }
+	return !g.restored && (len(voters) == 0 || availability.MajorityOf(voters, greeted))
 }
 
 // ReleaseAll releases every replica that the gate allows.

@@ -14,7 +14,7 @@
 //     encoding of the Image (docs/internals/formats/metadata.md). commands.go lists all commands
 //   - pure functions of an Image that return the next steps: Plan for the leader of a group
 //     (membership), CreateLocal for a node (its replicas), PlanMetaSwap for the leader of
-//     the metadata group (dead voters)
+//     the metadata group (dead voters; package rebalance spreads the living ones over the racks)
 //
 // # Ownership
 //

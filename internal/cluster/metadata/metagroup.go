@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 )
 
 // MetaVoters is how many of n members vote in the metadata group: the largest
@@ -38,6 +39,9 @@ func (w *work) ensureMetaReplica(b *Broker) Replica {
 // members: learners of the lowest nodes become voters, or voters of the highest nodes
 // become learners. A seat is a voter, lost or not, or a replica that joins without
 // replacing one.
+//
+// This runs in apply, so it must not look at racks: all releases must choose the same nodes. The leader corrects the
+// spread afterwards with SwapMetaVoter.
 func (w *work) balanceMeta() {
 	p := w.img.Meta.clone()
 	nodes := map[ident.NodeID]bool{}
@@ -140,8 +144,9 @@ func (p *Partition) idleLearner(except ident.NodeID) *Replica {
 	return best
 }
 
-// SwapMetaVoter gives the seat of a dead metadata voter to a learner (correctness rule
-// 23). The leader of the metadata group decides it, because this needs a clock. Result: nil.
+// SwapMetaVoter gives the seat of a metadata voter to a learner (correctness rule 23). The voter is dead, drains or is
+// in a crowded rack. Unless it is lost, it becomes a learner. The proposer decides, because this needs a clock.
+// Result: nil.
 type SwapMetaVoter struct {
 	Generation uint64          `json:"generation"`
 	Dead       ident.ReplicaID `json:"dead"`
@@ -191,11 +196,27 @@ func PlanMetaSwap(img *Image, away func(ident.NodeID) time.Duration) *SwapMetaVo
 		if !r.Lost && away(r.Node) < MetaVoterDeadAfter {
 			continue
 		}
-		for _, l := range p.Replicas {
-			if l.Learner && !l.Lost && away(l.Node) == 0 {
-				return &SwapMetaVoter{Generation: p.Generation, Dead: r.ID, With: l.ID}
-			}
+		if l := img.bestLearner(r, away); l != nil {
+			return &SwapMetaVoter{Generation: p.Generation, Dead: r.ID, With: l.ID}
 		}
 	}
 	return nil
+}
+
+// bestLearner returns the connected learner that spreads the metadata's voters best in the place of one, or nil.
+func (i *Image) bestLearner(leaving Replica, away func(ident.NodeID) time.Duration) (best *Replica) {
+	var others []ident.NodeID // the voters after the swaps that are under way
+	for _, r := range i.Meta.Replicas {
+		if r.ID != leaving.ID && !r.Learner && i.Meta.Successor(r.ID) == nil {
+			others = append(others, r.Node)
+		}
+	}
+	crowding := func(r *Replica) int { return availability.InZone(others, i.RackOf, i.RackOf(r.Node)) }
+	for k := range i.Meta.Replicas {
+		l := &i.Meta.Replicas[k]
+		if l.Learner && !l.Lost && away(l.Node) == 0 && (best == nil || crowding(l) < crowding(best)) {
+			best = l
+		}
+	}
+	return best
 }

@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 )
 
 // placer chooses nodes for new replicas. Without successions it is used while a command is applied. So it is a pure
 // function of the Image and its earlier choices, and a change of these rules needs a higher Image.Level.
-// It balances the number of replicas and of preferred leaders (the first replicas). It uses
-// each rack once before it uses one twice. Of equal nodes it chooses another one each time, so that
-// the same nodes do not always share partitions.
+// It balances the number of replicas and of preferred leaders (the first replicas). It spreads each group over the
+// racks. Of equal nodes it chooses another one each time, so that the same nodes do not always share partitions.
 type placer struct {
 	nodes []placeNode // by id
 	turn  int         // number of partitions placed; decides between equal nodes
@@ -55,7 +55,7 @@ func newPlacer(img *Image, avoid []ident.NodeID) *placer {
 // place chooses n distinct nodes, preferred leader first. n is at most len(p.nodes).
 func (p *placer) place(n int) []*placeNode {
 	chosen := make([]*placeNode, 0, n)
-	used := map[string]bool{}
+	used := map[string]bool{} // only for apply: see rank
 	for len(chosen) < n {
 		var best *placeNode
 		var bestRank [5]int
@@ -91,7 +91,12 @@ func (p *placer) rank(c *placeNode, i int, chosen []*placeNode, used map[string]
 	if c.avoid {
 		rank[0] = 1
 	}
-	if p.racks > 0 && used[c.rack] {
+	switch {
+	case p.successions != nil:
+		rank[1] = availability.InZone(chosen, func(n *placeNode) string { return n.rack }, c.rack)
+	case p.racks > 0 && used[c.rack]:
+		// Apply keeps the rule of all releases. It can crowd a rack once a small one has no node left, which the mover
+		// then repairs.
 		rank[1] = 1
 	}
 	switch {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 )
 
 // CatchUpEntries is how many entries a learner may lack, up to the commit index, when it
@@ -144,13 +145,10 @@ func (pl *planner) mustReport() bool {
 // proposed (correctness rule 21). A replica that is marked lost but answers, because its
 // disk came back, counts as left.
 func (pl *planner) majorityLost() bool {
-	sound := 0
-	for _, id := range pl.st.Voters {
-		if r := pl.p.Replica(id); r == nil || !r.Lost || pl.st.Progress[id].Active {
-			sound++
-		}
-	}
-	return sound < len(pl.st.Voters)/2+1
+	return !availability.MajorityOf(pl.st.Voters, func(id ident.ReplicaID) bool {
+		r := pl.p.Replica(id)
+		return r == nil || !r.Lost || pl.st.Progress[id].Active
+	})
 }
 
 // caughtUp reports whether a learner has enough of the log to become a voter.

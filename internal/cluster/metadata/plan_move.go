@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 )
 
 // arriving returns the new replicas of the move under way.
@@ -90,17 +91,8 @@ func (pl *planner) leaving() []ident.ReplicaID {
 // quorumAfter reports whether a majority of the voters after s is alive and has caught up. Otherwise the group could
 // not commit anything after the change.
 func (pl *planner) quorumAfter(s Step) bool {
-	voters, ready := 0, 0
-	for _, id := range append(ids(s.Add), pl.st.Voters...) {
-		if slices.Contains(s.Remove, id) {
-			continue
-		}
-		voters++
-		if pl.caughtUp(id) {
-			ready++
-		}
-	}
-	return ready > voters/2
+	leaves := func(id ident.ReplicaID) bool { return slices.Contains(s.Remove, id) }
+	return availability.MajorityOf(slices.DeleteFunc(append(ids(s.Add), pl.st.Voters...), leaves), pl.caughtUp)
 }
 
 func ids(rs []Replica) []ident.ReplicaID {

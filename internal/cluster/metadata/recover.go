@@ -11,6 +11,9 @@ import (
 // ids that the old cluster gave, and their producers may still write.
 const producerIDGap = 1 << 20
 
+// ReasonRestore is the reason of the moves with which the node of a Recovery returns the seats of other nodes.
+const ReasonRestore = "restore"
+
 // Recovery describes a new cluster that is made from the metadata of an old one. Only one
 // node of the old cluster is left.
 type Recovery struct {
@@ -44,7 +47,8 @@ func (i *Image) RecoveredIDs(least ident.ReplicaID) (map[ident.RaftGroupID]ident
 // Recovered returns the Image of the new cluster. Topics, settings and group ids stay. In
 // each group only the node's fresh replica (RecoveredIDs) exists. The replicas of other nodes
 // are listed as lost, so that each is replaced when its node registers with another data directory.
-// The metadata group lists none of them: each node that registers gets a learner there.
+// Where the node had no seat, it borrows one, and a stored move returns that.
+// The metadata group lists no other node: each node that registers gets a learner there.
 // No node keeps its addresses, because the old cluster may still run at them.
 func (i *Image) Recovered(r Recovery) *Image {
 	w := newWork(i)
@@ -65,17 +69,21 @@ func (i *Image) Recovered(r Recovery) *Image {
 	for p := range i.RaftGroups() {
 		n := p.clone()
 		own := Replica{ID: ids[p.RaftGroup], Node: r.Node, DirectoryID: r.DirectoryID, CreatedAt: r.Index}
-		n.Replicas, n.Removing, n.Move = p.recoveredSeats(own), nil, nil
+		n.Replicas, n.Removing, n.Move = p.recoveredSeats(own, i.RackOf), nil, nil
+		if former := p.ReplicaNodes(); p.Kind != ident.KindMetadata && len(former) > 0 &&
+			!slices.Contains(former, r.Node) {
+			n.Move = &Move{Nodes: former, Reason: ReasonRestore}
+		}
 		n.Generation = max(p.Generation, r.Generations[p.RaftGroup]) + 1
 		w.setPartition(n)
 	}
 	return w.done()
 }
 
-// recoveredSeats gives own the seat of its node or, if that has none, the first one; the
-// others are lost. Replicas that were joining are forgotten: the replica that each would have
-// replaced is lost as well, and will be replaced on its own node.
-func (p *Partition) recoveredSeats(own Replica) []Replica {
+// recoveredSeats gives own the seat of its node; the others are lost. If the node has none, it takes one in its rack,
+// which keeps the spread, or else the first one. Replicas that were joining are forgotten: the replica that each would
+// have replaced is lost as well, and will be replaced on its own node.
+func (p *Partition) recoveredSeats(own Replica, rackOf func(ident.NodeID) string) []Replica {
 	if p.Kind == ident.KindMetadata {
 		return []Replica{own}
 	}
@@ -94,7 +102,7 @@ func (p *Partition) recoveredSeats(own Replica) []Replica {
 	case len(seats) == 0:
 		return []Replica{own}
 	case mine < 0:
-		mine = 0
+		mine = max(0, slices.IndexFunc(seats, func(r Replica) bool { return rackOf(r.Node) == rackOf(own.Node) }))
 	}
 	seats[mine] = own
 	return seats

@@ -45,6 +45,7 @@
 - cluster.replication_factor
 - cluster.min_insync_replicas
 - cluster.balance_leaders
+- cluster.balance_racks
 - cluster.demote_sick_nodes
 - cluster.replace_after
 - snapshot.threshold_entries

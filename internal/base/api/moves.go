@@ -11,6 +11,8 @@ type Rebalance struct {
 	Planned []Move `json:"planned"`
 	// Unreachable has nodes that do not answer. Their replicas do not move, and they get none.
 	Unreachable []int32 `json:"unreachable_nodes"`
+	// Stalled has the nodes that get no replicas, because their disk or network stands still.
+	Stalled []int32 `json:"stalled_nodes,omitempty"`
 	// Leaders has the partitions that get another preferred leader.
 	Leaders []LeaderMove `json:"leaders,omitempty"`
 	// Reordered is the number of partitions whose replicas get another order. They keep their leader, but other nodes
@@ -29,7 +31,7 @@ type LeaderImbalance struct {
 	Lost int32 `json:"lost_node,omitempty"`
 }
 
-// Move takes a replica from one node to another.
+// Move takes a replica from one node to another. Each node has a replica of `__meta`, so only its vote moves.
 type Move struct {
 	RaftGroup   string `json:"group"`
 	RaftGroupID uint64 `json:"group_id"`
@@ -51,6 +53,8 @@ type Plan struct {
 	Changes []Change `json:"changes"`
 	// Blocked has the partitions that cannot be changed.
 	Blocked []Blocked `json:"blocked"`
+	// Stalled has the nodes that get no replicas, because their disk or network stands still.
+	Stalled []int32 `json:"stalled_nodes,omitempty"`
 }
 
 // Change is the planned assignment of a partition.

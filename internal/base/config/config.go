@@ -126,6 +126,7 @@ type Cluster struct {
 	ReplicationFactor int
 	MinInsyncReplicas int
 	BalanceLeaders    bool
+	BalanceRacks      bool
 	DemoteSickNodes   bool
 	ReplaceAfter      time.Duration // 0: never
 }

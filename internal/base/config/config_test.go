@@ -60,10 +60,12 @@ func TestDefaults(t *testing.T) {
 			TLS:               "off",
 			Names:             []string{},
 		},
-		Auth:    Auth{Principal: "DEFAULT"},
-		OAuth:   OAuth{Principal: "sub"},
-		Admin:   Admin{Listen: "127.0.0.1:9292", Security: "open"},
-		Cluster: Cluster{ReplicationFactor: 3, MinInsyncReplicas: 2, BalanceLeaders: true, DemoteSickNodes: true},
+		Auth:  Auth{Principal: "DEFAULT"},
+		OAuth: OAuth{Principal: "sub"},
+		Admin: Admin{Listen: "127.0.0.1:9292", Security: "open"},
+		Cluster: Cluster{
+			ReplicationFactor: 3, MinInsyncReplicas: 2, BalanceLeaders: true, BalanceRacks: true, DemoteSickNodes: true,
+		},
 		Snapshot: Snapshot{
 			ThresholdEntries:    10000,
 			ThresholdBytes:      64 << 20,

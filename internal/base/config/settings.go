@@ -173,6 +173,10 @@ var settings = slices.Concat([]setting{
 		"that they lead equal. If not, a restarted node leads again only after `chronik cluster rebalance` or "+
 		"`kafka-leader-election`."+sameOnEveryNode,
 		func(c *Config) *bool { return &c.Cluster.BalanceLeaders }),
+	boolSetting("cluster.balance_racks", "true", "Whether the cluster moves replicas and the voters of the metadata "+
+		"until they are spread evenly over the values of `node.rack`. If not, `chronik health` has a note, and "+
+		"`chronik cluster rebalance` moves them."+sameOnEveryNode,
+		func(c *Config) *bool { return &c.Cluster.BalanceRacks }),
 	boolSetting("cluster.demote_sick_nodes", "true", "Whether a node gives up its leaderships while its disk, its "+
 		"network or its process is much worse than those of the others. If not, `chronik health` only reports it.",
 		func(c *Config) *bool { return &c.Cluster.DemoteSickNodes }),

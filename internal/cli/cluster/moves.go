@@ -161,6 +161,7 @@ func (w *workload) text(moves []api.MoveProgress, now time.Time) string {
 // ShowPlan prints a plan, as JSON only for a dry run. It returns an error with the advice if some partitions cannot be
 // changed.
 func ShowPlan(w, errw io.Writer, plan *api.Plan, asJSON, dry bool, advice string) error {
+	printStalled(errw, plan.Stalled)
 	err := error(nil)
 	switch {
 	case asJSON && dry:

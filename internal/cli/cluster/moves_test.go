@@ -190,6 +190,30 @@ func TestBlocked(t *testing.T) {
 	}
 }
 
+func TestPlanNamesStalledNodes(t *testing.T) {
+	var out, errs strings.Builder
+	err := ShowPlan(&out, &errs, &api.Plan{Stalled: []int32{2}}, false, false, "")
+	if want := "chronik: node 2 has stalled: it gets no replicas\n"; err != nil || errs.String() != want {
+		t.Errorf("%v, %q", err, errs.String())
+	}
+}
+
+// waitingVote is a node of a cluster in which a vote of the metadata does not arrive.
+type waitingVote struct{ drainedNode }
+
+func (*waitingVote) Rebalance(context.Context, bool) (api.Rebalance, error) {
+	return api.Rebalance{UnderWay: []api.Move{{RaftGroup: "__meta", From: 3, To: 4}}}, nil
+}
+
+func TestRebalanceLimitsTheWaitForAVote(t *testing.T) {
+	f := &waitingVote{drainedNode{fakeNode: fakeNode{id: 1}, moves: []api.Moves{{}}}}
+	cl := &api.Cluster{Nodes: []api.Node{{ID: 1, Admin: serveNode(t, f)}}}
+	_, err := rebalance(t.Context(), t.Output(), cl, &api.Rebalance{}, time.Nanosecond)
+	if err == nil || !strings.Contains(err.Error(), "node 4 has not got its vote") {
+		t.Error(err)
+	}
+}
+
 // TestAskLast: another node is asked to remove a node, because the removed one may end before it answers.
 func TestAskLast(t *testing.T) {
 	cl := &api.Cluster{Nodes: []api.Node{{ID: 1}, {ID: 2}, {ID: 3}}}

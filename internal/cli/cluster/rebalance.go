@@ -15,12 +15,14 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/cluster/metadata"
 )
 
 const rebalanceLong = "Move replicas and leaderships so that all nodes have equally many, for example after a node " +
 	"was added. The leaderships stay even if a node dies.\n\n" +
-	"The command makes as few moves as possible and respects racks. A replica serves until its successor on the " +
-	"other node has caught up. Nodes that do not answer are left out."
+	"The command makes as few moves as possible. It spreads each partition and the voters of the metadata over the " +
+	"racks. A replica serves until its successor on the other node has caught up. Nodes that do not answer are " +
+	"left out."
 
 func newRebalance() *cobra.Command {
 	var b connect.Bootstrap
@@ -42,6 +44,7 @@ func newRebalance() *cobra.Command {
 			for _, n := range plan.Unreachable {
 				fmt.Fprintf(errw, "chronik: node %d does not answer: it is left out\n", n)
 			}
+			printStalled(errw, plan.Stalled)
 			switch {
 			case f.Dry && l.AsJSON():
 				return ui.PrintJSON(w, plan)
@@ -73,6 +76,13 @@ func newRebalance() *cobra.Command {
 	l.Register(c)
 	f.Register(c)
 	return c
+}
+
+// printStalled names the nodes that a plan leaves out because they have stalled.
+func printStalled(errw io.Writer, nodes []int32) {
+	for _, n := range nodes {
+		fmt.Fprintf(errw, "chronik: node %d has stalled: it gets no replicas\n", n)
+	}
 }
 
 // nothingToMove is the message if the plan is empty.
@@ -148,6 +158,7 @@ func rebalance(
 	moved := append([]api.Move{}, slices.Concat(plan.UnderWay, plan.Planned)...)
 	f := NewFollower(cl, errw, limit, movesGoOn)
 	f.Left = movesLeft
+	began := time.Now()
 	var leadersSince time.Time // only leaderships are left since then
 	for {
 		got, err := askRebalance(ctx, cl, false)
@@ -177,11 +188,18 @@ func rebalance(
 		if err := f.Wait(ctx); err != nil {
 			return moved, err
 		}
+		// The follower does not see a vote of the metadata that moves.
+		if i := slices.IndexFunc(got.UnderWay, movesVote); i >= 0 && limit > 0 && time.Since(began) > limit {
+			return moved, hint.With(fmt.Errorf("not done within %v: node %d has not got its vote in %s", limit,
+				got.UnderWay[i].To, metadata.MetaTopic), movesGoOn)
+		}
 		if !task.Sleep(ctx, rebalanceEvery) {
 			return moved, ctx.Err()
 		}
 	}
 }
+
+func movesVote(m api.Move) bool { return m.RaftGroup == metadata.MetaTopic }
 
 // movesLeft implements Follower.Left for all moves of the cluster.
 func movesLeft(all *api.Moves) (string, []api.MoveProgress, error) {

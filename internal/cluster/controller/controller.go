@@ -58,7 +58,7 @@ type Broker interface {
 	PersistCreations() error
 }
 
-// Options of a Controller. All but BalanceLeaders and ReplaceAfter are needed.
+// Options of a Controller. All but BalanceLeaders, BalanceRacks and ReplaceAfter are needed.
 type Options struct {
 	Node      ident.NodeID
 	Broker    Broker
@@ -75,6 +75,8 @@ type Options struct {
 	Coordinators int32
 	// BalanceLeaders: preferred leaders are kept even, and leaderships follow them (cluster.balance_leaders).
 	BalanceLeaders bool
+	// BalanceRacks: the mover keeps the voters of each group spread over the racks (cluster.balance_racks).
+	BalanceRacks bool
 	// Renewing returns the partitions in which share groups renew locks or keep an order. Balancing leaves their
 	// leaders alone.
 	Renewing func() map[ident.RaftGroupID]bool
@@ -147,9 +149,10 @@ func New(opt Options) *Controller {
 	}
 	p := &planner{
 		view: v, commands: c, broker: opt.Broker, known: &c.known, askLoads: c.askLoads,
-		replaceAfter: opt.ReplaceAfter, replication: opt.Replication,
+		replaceAfter: opt.ReplaceAfter, replication: opt.Replication, limit: opt.ReplicaLimit,
+		balanceRacks: opt.BalanceRacks,
 	}
-	c.requests = &requests{planner: p, leaderships: c.leaderships, limit: opt.ReplicaLimit}
+	c.requests = &requests{planner: p, leaderships: c.leaderships}
 	c.mover = &mover{planner: p, traffic: &c.traffic, balance: opt.BalanceLeaders, jobs: opt.Jobs}
 	return c
 }

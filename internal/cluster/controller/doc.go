@@ -13,6 +13,7 @@
 //	mover.go      moves of replicas to other nodes, also those of a dead node: only the node that leads the metadata
 //	              group begins them
 //	moves.go      requests to move replicas, and moves of leaderships away from a replica that moves
+//	racks.go      moves of replicas, and of votes in the metadata group, that restore the spread over the racks
 //	loads.go      sizes and loads of the groups, for plans
 //	relieve.go    moves of leaderships away from a node that has led too much load for minutes
 //	reach.go      the nodes that this node reaches; moves of leaderships to a node that reaches more of a group

@@ -158,11 +158,15 @@ func (cs *changes) forget(g ident.RaftGroupID) {
 }
 
 // unfitToVote returns for how long each node has been away, for metadata.PlanMetaSwap. A node that drains counts as
-// away for long. So its vote in the metadata group goes to a node without one, and the node can be removed.
+// away for long. So its vote in the metadata group goes to a node without one, and the node can be removed. A stalled
+// node counts as away for a moment, so it gets no vote.
 func (v *view) unfitToVote(img *metadata.Image) func(ident.NodeID) time.Duration {
 	return func(node ident.NodeID) time.Duration {
 		if drains(img, node) {
 			return max(metadata.MetaVoterDeadAfter, v.away.since(node))
+		}
+		if v.groups.Fitness(node) == raftgroup.Stalled {
+			return max(time.Nanosecond, v.away.since(node))
 		}
 		return v.away.since(node)
 	}

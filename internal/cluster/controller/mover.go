@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,15 +11,18 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
+	"chronik/internal/raft/raftgroup"
 )
 
-// Reasons of assignments that the controller makes. The metadata stores them with a move. Moves for the first two end
-// when their reason does: see outdated.
+// Reasons of assignments that the controller makes. The metadata stores them with a move. Moves for the first three
+// end when their reason does: see outdated and uselessForRacks.
 const (
 	ReasonDrain       = metadata.ReasonDrain
 	ReasonAway        = metadata.ReasonAway
+	ReasonRacks       = "rack awareness"
 	ReasonRebalance   = "rebalance"
 	ReasonReplication = "replication factor"
 	ReasonEnded       = "the reason to move has ended"
@@ -35,7 +39,8 @@ const (
 	// one.
 	moveEvery = 5 * time.Second
 	movePause = 200 * time.Millisecond
-	// planAgainAfter is how long a node must be away before its moves get other nodes. A restart is shorter.
+	// planAgainAfter is how long a node must be away or stalled before its moves get other nodes. A restart is
+	// shorter.
 	planAgainAfter = time.Minute
 	// leadersEvery is the time between two looks at the preferred leaders.
 	leadersEvery = 20 * time.Second
@@ -55,8 +60,10 @@ type planner struct {
 	}
 	known        *knownLoads
 	askLoads     func(ctx context.Context, sizes bool)
-	replaceAfter time.Duration // Options.ReplaceAfter
-	replication  int           // Options.Replication
+	replaceAfter time.Duration  // Options.ReplaceAfter
+	replication  int            // Options.Replication
+	limit        metadata.Limit // Options.ReplicaLimit
+	balanceRacks bool           // Options.BalanceRacks
 }
 
 // mover carries out moves. The mover on the next node needs nothing of its state.
@@ -72,6 +79,9 @@ type mover struct {
 	even     *metadata.Image // the last one for which the leaders were planned
 	calm     bool            // situation.calm at that time
 	rest     time.Duration   // the time before the next pass: see restAfter
+
+	racksSeen    time.Time                  // when the racks of all groups were looked at last
+	stalledSince map[ident.NodeID]time.Time // since when each pass has found a node stalled
 
 	overloaded map[ident.NodeID]time.Time // since when each look has found a relief for a node: see relieve
 	relieved   atomic.Uint64              // leaderships that were moved for their load
@@ -102,6 +112,7 @@ func (m *mover) pass(ctx context.Context) error {
 	}
 	if !m.mayMove() {
 		clear(m.overloaded)
+		clear(m.stalledSince)
 		return nil
 	}
 	img := m.metadata.Image()
@@ -109,6 +120,8 @@ func (m *mover) pass(ctx context.Context) error {
 	if !m.view.overloaded() && m.leadersDue(ctx, img, s.calm()) {
 		s.State, s.balance = m.state(img), true
 	}
+	s.spread = !m.view.overloaded() && m.racksDue()
+	s.stuck = m.stalledForLong(s.Stalled())
 	next := s.next()
 	next.begin = beginNow(next.begin, s.atOnce())
 	if err := m.carryOut(ctx, next); err != nil {
@@ -118,6 +131,17 @@ func (m *mover) pass(ctx context.Context) error {
 		return m.relieve(ctx, s)
 	}
 	return nil
+}
+
+// stalledForLong returns those of the stalled nodes that each pass within planAgainAfter has found stalled.
+func (m *mover) stalledForLong(stalled []ident.NodeID) nodeSet {
+	before, long := m.stalledSince, nodeSet{}
+	m.stalledSince = map[ident.NodeID]time.Time{}
+	for _, n := range stalled {
+		m.stalledSince[n] = cmp.Or(before[n], time.Now())
+		long[n] = time.Since(m.stalledSince[n]) >= planAgainAfter
+	}
+	return long
 }
 
 // leadersDue reports whether the leaders are to be planned now. While all groups are idle, their number decides, and
@@ -150,37 +174,57 @@ func (m *mover) mayMove() bool {
 type situation struct {
 	rebalance.State
 	away         func(ident.NodeID) time.Duration // how long a node has been out of reach; 0: it is connected
-	replaceAfter time.Duration                    // Options.ReplaceAfter
-	replication  int                              // Options.Replication
-	balance      bool                             // leaders are to be made even now
+	connectedFor func(ident.NodeID) time.Duration // the opposite of away
+	stuck        nodeSet                          // the nodes that have been stalled for planAgainAfter
+	metaLeader   ident.NodeID
+	replaceAfter time.Duration  // Options.ReplaceAfter
+	replication  int            // Options.Replication
+	limit        metadata.Limit // Options.ReplicaLimit
+	balanceRacks bool           // Options.BalanceRacks
+	balance      bool           // leaders are to be made even now
+	spread       bool           // the racks of all groups are to be looked at now
 }
 
 func (p *planner) situation(img *metadata.Image) situation {
 	return situation{
-		State: p.state(img), away: p.away.since, replaceAfter: p.replaceAfter, replication: p.replication,
+		State: p.state(img), away: p.away.since, connectedFor: p.away.connectedFor,
+		metaLeader: p.leaders.Get(ident.MetaRaftGroup).Node, replaceAfter: p.replaceAfter, replication: p.replication,
+		limit: p.limit, balanceRacks: p.balanceRacks,
 	}
 }
 
 // state returns the planner's arguments. They do not change while a plan is made.
 func (p *planner) state(img *metadata.Image) rebalance.State {
-	alive, full, loads := nodeSet{}, nodeSet{}, p.known.now()
-	for _, b := range img.Brokers() {
-		alive[b.Node], full[b.Node] = p.Alive(b.Node), p.groups.Full(b.Node)
-	}
+	loads := p.known.now()
 	return rebalance.State{
-		Image: img,
-		Alive: func(n ident.NodeID) bool { return alive[n] },
-		Full:  func(n ident.NodeID) bool { return full[n] },
-		Size:  func(g ident.RaftGroupID) int64 { return loads[g].size },
-		Load:  func(g ident.RaftGroupID) int64 { return loads[g].rate },
+		Image:   img,
+		Cluster: img.Cluster(p.conditionOf),
+		Size:    func(g ident.RaftGroupID) int64 { return loads[g].size },
+		Load:    func(g ident.RaftGroupID) int64 { return loads[g].rate },
 	}
+}
+
+// conditionOf returns the condition of a node as this one sees it. A node that it does not reach is down.
+func (p *planner) conditionOf(node ident.NodeID) availability.Condition {
+	switch fitness := p.groups.Fitness(node); {
+	case !p.Alive(node):
+		return availability.Down
+	case fitness == raftgroup.Stalled:
+		return availability.Stalled
+	case p.groups.Full(node):
+		return availability.Full
+	case fitness == raftgroup.Slow:
+		return availability.Slow
+	}
+	return availability.Healthy
 }
 
 // steps are the results of one pass of the mover.
 type steps struct {
 	assign []metadata.NewAssignment
 	begin  []ident.RaftGroupID // stored moves
-	notes  []string            // reasons why replicas cannot move
+	swap   *metadata.SwapMetaVoter
+	notes  []string // reasons why replicas cannot move
 }
 
 // next returns the next steps. It is a pure function.
@@ -198,11 +242,11 @@ func (s situation) next() steps {
 	moving := false
 	for p := range s.Image.RaftGroups() {
 		moving = moving || p.Move != nil
-		if s.outdated(p) {
+		if s.outdated(p) || s.uselessForRacks(p) {
 			add(ReasonEnded, []rebalance.Change{{Partition: p}})
 		}
 	}
-	dead := func(n ident.NodeID) bool { return s.away(n) >= planAgainAfter }
+	dead := func(n ident.NodeID) bool { return s.away(n) >= planAgainAfter || s.stuck[n] }
 	if moving && slices.ContainsFunc(s.Image.Brokers(), func(b *metadata.Broker) bool { return dead(b.Node) }) {
 		for _, c := range s.Repair(dead) {
 			add(c.Partition.Move.Reason, []rebalance.Change{c})
@@ -219,6 +263,8 @@ func (s situation) next() steps {
 		out.note(nodes, blocked)
 	}
 	add(ReasonReplication, s.coordinators())
+	add(ReasonRacks, s.rackMoves())
+	out.swap = s.metaSwap()
 	switch {
 	case !s.balance || len(out.assign) > 0:
 	case s.calm():
@@ -301,7 +347,7 @@ func (s situation) replaced(notes *[]string) []ident.NodeID {
 			out = append(out, b.Node)
 		}
 	}
-	if len(out) > 0 && 2*away >= len(all) {
+	if len(out) > 0 && len(all)-away < availability.Majority(len(all)) {
 		*notes = append(*notes,
 			fmt.Sprintf("%d of %d nodes are away: none is replaced, because the network is the likelier cause", away,
 				len(all)))
@@ -326,13 +372,22 @@ func (s situation) drained(nodes ...ident.NodeID) ([]rebalance.Change, []rebalan
 	for _, b := range blocked {
 		left := slices.DeleteFunc(b.Partition.ReplicaNodes(),
 			func(n ident.NodeID) bool { return slices.Contains(nodes, n) })
-		if b.Partition.Kind.IsCoordinator() && slices.ContainsFunc(left, s.Alive) {
+		if b.Partition.Kind.IsCoordinator() && s.haveQuorum(left) {
 			changes = append(changes, rebalance.Change{Partition: b.Partition, Nodes: left})
 		} else {
 			rest = append(rest, b)
 		}
 	}
 	return changes, rest
+}
+
+// haveQuorum reports whether a group with voters on these nodes could commit.
+func (s situation) haveQuorum(nodes []ident.NodeID) bool {
+	voters := make([]availability.Voter, len(nodes))
+	for i, n := range nodes {
+		voters[i].Node = n
+	}
+	return s.Cluster.HasQuorum(voters, availability.Full)
 }
 
 // coordinators returns more replicas for the coordinators' groups if there are nodes for them. A cluster that grows
@@ -373,6 +428,9 @@ func (m *mover) carryOut(ctx context.Context, s steps) error {
 	err := m.assign(ctx, s.assign, func(i int) { groups[s.assign[i].Reason]++ })
 	for reason, n := range groups {
 		m.log.Info("assigned replicas to nodes", "groups", n, "reason", reason)
+	}
+	if err == nil && s.swap != nil {
+		_, err = m.swap(ctx, s.swap)
 	}
 	m.rest = 0
 	if err == nil && len(s.begin) > 0 {

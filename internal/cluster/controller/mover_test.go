@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,8 +9,8 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/cluster/rebalance"
 	"chronik/internal/raft/raftgroup"
 )
 
@@ -23,6 +24,10 @@ type model struct {
 	situation
 	down  map[ident.NodeID]time.Duration // nodes that are away, and for how long
 	moved int                            // the most groups that moved at the same time
+	// Without an entry, a node that is not away is healthy, has been connected for long, and has no rack.
+	conditions map[ident.NodeID]availability.Condition
+	connected  map[ident.NodeID]time.Duration
+	racks      map[ident.NodeID]string
 }
 
 // newModel returns a cluster with nodes 1 to n. Its coordinators have a replica on node 1 only.
@@ -48,7 +53,7 @@ func newModel(t testing.TB, n int) *model {
 	}
 	m.situation = situation{
 		away: func(n ident.NodeID) time.Duration { return m.down[n] }, replication: 3,
-		State: rebalance.State{Alive: func(n ident.NodeID) bool { return m.down[n] == 0 }},
+		connectedFor: func(n ident.NodeID) time.Duration { return cmp.Or(m.connected[n], time.Hour) },
 	}
 	return m
 }
@@ -57,7 +62,7 @@ func (m *model) join(node int) {
 	m.t.Helper()
 	m.do(&metadata.RegisterBroker{
 		Node: ident.NodeID(node), DirectoryID: ident.DirectoryID{byte(node)}, KafkaHost: "h",
-		KafkaPort: 9092, RaftAddr: "r",
+		KafkaPort: 9092, RaftAddr: "r", Rack: m.racks[ident.NodeID(node)],
 	})
 }
 
@@ -89,11 +94,25 @@ func (m *model) topic(name string, partitions int32, replication int16) {
 	}}})
 }
 
+// refresh brings the situation up to date.
+func (m *model) refresh() {
+	m.Image = m.img()
+	m.Cluster = m.Image.Cluster(func(n ident.NodeID) availability.Condition {
+		if m.down[n] > 0 {
+			return availability.Down
+		}
+		return m.conditions[n]
+	})
+}
+
 // pass is one pass of the mover. It reports whether there was anything to do.
 func (m *model) pass() (steps, bool) {
 	m.t.Helper()
-	m.Image = m.img()
+	m.refresh()
 	s := m.next()
+	if s.swap != nil {
+		m.do(s.swap)
+	}
 	if len(s.assign) > 0 {
 		for i, err := range m.do(&metadata.AssignReplicas{
 			RaftGroups: s.assign,
@@ -106,12 +125,13 @@ func (m *model) pass() (steps, bool) {
 	if len(s.begin) > 0 {
 		m.do(&metadata.BeginMoves{RaftGroups: s.begin})
 	}
-	return s, len(s.assign)+len(s.begin) > 0
+	return s, len(s.assign)+len(s.begin) > 0 || s.swap != nil
 }
 
 // carry lets the leaders of the groups complete the moves under way.
 func (m *model) carry() {
 	m.t.Helper()
+	m.carryVotes()
 	under := 0
 	for p := range m.img().RaftGroups() {
 		if p.Move == nil || !p.Move.Begun {
@@ -123,7 +143,7 @@ func (m *model) carry() {
 		for _, r := range p.Replicas {
 			if p.Move.Cancelled && r.Voter() || !p.Move.Cancelled && slices.Contains(p.Move.Nodes, r.Node) {
 				voters = append(voters, r.ID)
-				ready = ready && (r.Voter() || m.Alive(r.Node))
+				ready = ready && (r.Voter() || m.Takes(r.Node))
 			}
 		}
 		if ready {
@@ -131,6 +151,22 @@ func (m *model) carry() {
 		}
 	}
 	m.moved = max(m.moved, under)
+}
+
+// carryVotes lets the leader of the metadata complete the changes of its own voters.
+func (m *model) carryVotes() {
+	m.t.Helper()
+	meta := m.img().Meta
+	if !slices.ContainsFunc(meta.Replicas, func(r metadata.Replica) bool { return r.Joining }) {
+		return
+	}
+	report := &metadata.ReportMembership{RaftGroup: meta.RaftGroup, Generation: meta.Generation}
+	for _, r := range meta.Replicas {
+		if !r.Learner && meta.Successor(r.ID) == nil {
+			report.Voters = append(report.Voters, r.ID)
+		}
+	}
+	m.do(report)
 }
 
 // settle repeats passes until there is nothing to do. It returns the last notes.

@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
 	"chronik/internal/raft/raftgroup"
@@ -62,6 +63,8 @@ type Moves struct {
 	LeaderImbalance *rebalance.LeaderImbalance
 	// Unreachable nodes take no part.
 	Unreachable []ident.NodeID
+	// Stalled nodes get no replicas.
+	Stalled []ident.NodeID
 }
 
 // Plan has the changes that a request makes.
@@ -69,18 +72,19 @@ type Plan struct {
 	Changes []rebalance.Change
 	// Blocked cannot be changed. A request with such groups is refused, and changes nothing.
 	Blocked []rebalance.Blocked
+	// Stalled nodes get no replicas.
+	Stalled []ident.NodeID
 }
 
 // requests carries out the requests of administrators.
 type requests struct {
 	*planner
 	leaderships *leaderships
-	limit       metadata.Limit
 }
 
 // Rebalance stores the assignments that spread the replicas and the leaderships evenly, unless it is a dry run. The
 // mover carries them out. After another call, those that the metadata refused because their groups had just changed are
-// stored, too.
+// stored, too. It also spreads the voters of the metadata over the racks.
 func (r *requests) Rebalance(ctx context.Context, dryRun bool) (Moves, error) {
 	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
 	defer cancel()
@@ -100,11 +104,20 @@ func (r *requests) Rebalance(ctx context.Context, dryRun bool) (Moves, error) {
 		if err != nil {
 			return out, err
 		}
+		swapped, err := r.swapAll(ctx)
+		out.Begun = append(out.Begun, swapped...)
+		if err != nil {
+			return out, err
+		}
 		img = r.metadata.Image()
 		r.leaderships.lead(ctx, r.misled(r.state(img), nil))
 	}
 	out.UnderWay, out.Planned = r.known.stored(img)
 	s := r.state(img)
+	out.Stalled = s.Stalled()
+	for _, sw := range s.MetaSwaps(r.leaders.Get(ident.MetaRaftGroup).Node) {
+		out.Planned = append(out.Planned, swapMove(img, sw))
+	}
 	planned := map[ident.RaftGroupID][]ident.NodeID{}
 	for _, change := range s.Even() {
 		out.Planned = append(out.Planned, r.known.movesOf(change)...)
@@ -250,7 +263,7 @@ func (r *requests) SetReplication(ctx context.Context, topic string, n int, dryR
 			return Plan{}, refuse("'chronik topic list' shows the topics", "there is no topic %s", topic)
 		}
 		changes, blocked := s.Replication(t.Partitions, n)
-		return Plan{changes, blocked}, r.checkLimit(s.Image, changes)
+		return Plan{changes, blocked, s.Stalled()}, r.checkLimit(s.Image, changes)
 	})
 }
 
@@ -310,6 +323,7 @@ func (r *requests) Drain(ctx context.Context, node ident.NodeID, on, dryRun bool
 	var plan Plan
 	if on {
 		plan.Changes, plan.Blocked = s.drained(node)
+		plan.Stalled = s.Stalled()
 	} else {
 		plan.Changes = s.stays(node)
 	}
@@ -346,24 +360,28 @@ func (s situation) mayLeave(node ident.NodeID, leaves bool) error {
 	if err := s.Image.CheckLeaving(node); err != nil {
 		return refuse("'chronik cluster maintenance NODE --cancel' ends a maintenance", "%s", err.Message)
 	}
-	others, alive, away := 0, 0, []string(nil)
+	var others []ident.NodeID
+	var away []string
 	for _, b := range s.Image.Brokers() {
-		switch {
-		case b.Node == node:
+		if b.Node == node {
 			continue
-		case s.Alive(b.Node):
-			alive++
-		default:
+		}
+		others = append(others, b.Node)
+		if s.Cluster.Condition(b.Node) >= availability.Stalled {
 			away = append(away, b.Node.String())
 		}
-		others++
 	}
 	switch {
-	case others == 0:
+	case len(others) == 0:
 		return refuse("add another node first", "node %d is the only node of the cluster", node)
-	case alive <= others/2:
-		return refuse(fmt.Sprintf("start node %s, or remove it first if it is lost", strings.Join(away, " and node ")),
-			"without node %d, only %d of the other %d nodes would run, which is no majority", node, alive, others)
+	case !s.haveQuorum(others):
+		verb := "start"
+		if slices.ContainsFunc(s.Stalled(), func(n ident.NodeID) bool { return n != node }) {
+			verb = "repair"
+		}
+		return refuse(fmt.Sprintf("%s node %s, or remove it first if it is lost", verb, strings.Join(away, " and node ")),
+			"without node %d, only %d of the other %d nodes would run, which is no majority", node,
+			len(others)-len(away), len(others))
 	}
 	return nil
 }
@@ -397,12 +415,26 @@ func (r *requests) RemoveNodeBy(ctx context.Context, retire metadata.Command, no
 		func(img *metadata.Image) bool { return !onlyVoter(img, node) }); err != nil {
 		return fmt.Errorf("no other node has got a vote in %s yet: %w", metadata.MetaTopic, err)
 	}
+	r.awaitRedirected(ctx, node)
 	_, err := r.Submit(ctx, retire)
 	// since the check
 	if inUse := (*metadata.Error)(nil); errors.Is(err, metadata.ErrBrokerInUse) && errors.As(err, &inUse) {
 		return refuse(drain, "%s", inUse.Message)
 	}
 	return err
+}
+
+// redirectTimeout is the time that the mover has to give other targets to the moves to a node that drains.
+const redirectTimeout = 5 * time.Second
+
+// awaitRedirected waits a while until no move leads to a node that drains. After a restore, a node that never starts
+// again can have such moves and no replica, so its drain is over before the mover has seen it.
+func (r *requests) awaitRedirected(ctx context.Context, node ident.NodeID) {
+	ctx, cancel := context.WithTimeout(ctx, redirectTimeout)
+	defer cancel()
+	_, _ = r.metadata.WaitUntil(ctx, func(img *metadata.Image) bool { // RetireBroker names a move that is left
+		return !drains(img, node) || !r.situation(img).wanted([]ident.NodeID{node})
+	})
 }
 
 // heldBy lists the groups that have a replica on a node, except the metadata group.
@@ -439,14 +471,14 @@ func keepLeader(p *metadata.Partition, step metadata.Step, st metadata.RaftGroup
 	return step
 }
 
-// handOverLeadership transfers the leadership if step removes r, which leads. Without that, the group would wait an
-// election timeout for a new leader. The new leader takes the step. It returns false if there is nothing to transfer or
-// no voter is close enough to the end of the log.
+// handOverLeadership transfers the leadership if step removes r, which leads, or makes it a learner. Without that, the
+// group would wait an election timeout for a new leader. The new leader takes the step. It returns false if there is
+// nothing to transfer or no voter is close enough to the end of the log.
 func (c *Controller) handOverLeadership(
 	r *raftgroup.Replica, p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus,
 ) bool {
 	target := transferTarget(p, step, st, c.groups.Fitness)
-	if target == 0 || r.Group() == ident.MetaRaftGroup {
+	if target == 0 || r.Group() == ident.MetaRaftGroup && slices.Contains(step.Remove, st.Leader) {
 		return false
 	}
 	r.TransferLeadership(target)
@@ -455,13 +487,14 @@ func (c *Controller) handOverLeadership(
 	return true
 }
 
-// transferTarget returns the voter that should lead when step removes the leader, 0 if there is none. Of the fittest,
-// it is the first in the order that the group will have, so that the leadership need not move again soon.
+// transferTarget returns the voter that should lead when step takes the leader's vote, 0 if there is none. Of the
+// fittest, it is the first in the order that the group will have, so that the leadership need not move again soon.
 func transferTarget(
 	p *metadata.Partition, step metadata.Step, st metadata.RaftGroupStatus,
 	fitnessOf func(ident.NodeID) raftgroup.Fitness,
 ) ident.ReplicaID {
-	if step.Kind != metadata.StepChangeVoters || !slices.Contains(step.Remove, st.Leader) {
+	leaving := slices.Concat(step.Remove, step.Demote)
+	if step.Kind != metadata.StepChangeVoters || !slices.Contains(leaving, st.Leader) {
 		return 0
 	}
 	order := successors(p)
@@ -471,7 +504,7 @@ func transferTarget(
 	for _, r := range order {
 		pr := st.Progress[r.ID]
 		near := pr.Active && !pr.Halted && pr.Match+metadata.CatchUpEntries >= st.Commit
-		if near && slices.Contains(st.Voters, r.ID) && !slices.Contains(step.Remove, r.ID) {
+		if near && slices.Contains(st.Voters, r.ID) && !slices.Contains(leaving, r.ID) {
 			return r.ID
 		}
 	}

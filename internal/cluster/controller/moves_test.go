@@ -50,7 +50,10 @@ func TestTransferTarget(t *testing.T) {
 		want   ident.ReplicaID
 	}{
 		"the next in the order": {1, out, st, 3},
-		"another goes":          {2, out, st, 0},
+		"it becomes a learner": {
+			1, metadata.Step{Kind: metadata.StepChangeVoters, Demote: []ident.ReplicaID{1}}, st, 3,
+		},
+		"another goes": {2, out, st, 0},
 		"only a learner goes": {
 			1, metadata.Step{Kind: metadata.StepRemoveLearner, Remove: []ident.ReplicaID{1}}, st, 0,
 		},
@@ -97,10 +100,10 @@ func TestMayLeave(t *testing.T) {
 		},
 	} {
 		m := newModel(t, c.nodes)
-		m.Image = m.img()
 		for _, n := range c.down {
 			m.down[ident.NodeID(n)] = time.Minute
 		}
+		m.refresh()
 		err := m.mayLeave(ident.NodeID(c.node), true)
 		if c.want == "" && err == nil {
 			continue

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -18,7 +19,7 @@ type Blocked struct {
 
 // Evacuate returns assignments after which the given nodes have no replicas. They may be dead. New nodes are chosen
 // like those of new partitions: by racks, then by the number of replicas, then by bytes. A group is blocked if too few
-// other nodes are alive, or if it has no living majority.
+// other nodes can store it, or if it has no quorum.
 func (s State) Evacuate(nodes ...ident.NodeID) ([]Change, []Blocked) {
 	pl := newPlan(s)
 	for i := range pl.nodes {
@@ -30,7 +31,7 @@ func (s State) Evacuate(nodes ...ident.NodeID) ([]Change, []Blocked) {
 		g := &pl.groups[i]
 		switch {
 		case !slices.ContainsFunc(g.seats, leaving):
-		case !s.hasMajority(g.p):
+		case !s.hasQuorum(g.p):
 			blocked = append(blocked, s.noMajority(g.p))
 		case !pl.replace(i, leaving):
 			blocked = append(blocked, Blocked{g.p, pl.tooFewNodes(len(g.seats))})
@@ -55,7 +56,7 @@ func (s State) Replication(groups []*metadata.Partition, n int) ([]Change, []Blo
 		case !wanted[g.p.RaftGroup] || len(g.seats) == n:
 		case n < 1:
 			blocked = append(blocked, Blocked{g.p, "a partition needs at least one replica"})
-		case !s.hasMajority(g.p):
+		case !s.hasQuorum(g.p):
 			blocked = append(blocked, s.noMajority(g.p))
 		case !pl.resize(i, n):
 			blocked = append(blocked, Blocked{g.p, pl.tooFewNodes(n)})
@@ -66,15 +67,23 @@ func (s State) Replication(groups []*metadata.Partition, n int) ([]Change, []Blo
 
 // Repair plans moves again that cannot end, because a node that shall get a replica is dead. Another node takes its
 // place. If there is none, a move that has begun is undone: the group keeps its voters. One that waits goes on waiting.
+//
+// After a restore, a seat waits for its node however late that starts. Only the node's drain gives it to another one.
 func (s State) Repair(dead func(ident.NodeID) bool) []Change {
-	alive := s.Alive
-	s.Alive = func(n ident.NodeID) bool { return alive(n) && !dead(n) }
+	for _, b := range s.Image.Brokers() {
+		if dead(b.Node) {
+			s.Cluster = s.Cluster.Without(b.Node)
+		}
+	}
 	pl := newPlan(s)
 	for i := range pl.groups {
 		g := &pl.groups[i]
 		present := g.p.ReplicaNodes()
 		missing := func(n int) bool { return dead(pl.nodes[n].id) && !slices.Contains(present, pl.nodes[n].id) }
-		if g.p.Move == nil || !slices.ContainsFunc(g.seats, missing) || pl.replace(i, missing) {
+		if g.p.Move == nil || g.p.Move.Reason == metadata.ReasonRestore {
+			continue
+		}
+		if !slices.ContainsFunc(g.seats, missing) || pl.replace(i, missing) {
 			continue
 		}
 		if g.p.Move.Begun {
@@ -163,7 +172,7 @@ func (pl *plan) newSeat(others []int, except int) (int, bool) {
 		if !n.takes() || t == except || slices.Contains(others, t) {
 			continue
 		}
-		rank := []int64{int64(pl.inRack(others, n.rack)), int64(n.seats), n.bytes}
+		rank := []int64{int64(availability.InZone(others, pl.rackOf, n.rack)), int64(n.seats), n.bytes}
 		if bestRank == nil || slices.Compare(rank, bestRank) < 0 {
 			best, bestRank = t, rank
 		}
@@ -176,11 +185,13 @@ func (pl *plan) leastUseful(seats []int, present []ident.NodeID) int {
 	worst, worstRank := 0, []int64(nil)
 	for k, i := range seats {
 		n := &pl.nodes[i]
-		rank := []int64{0, int64(pl.inRack(seats, n.rack)), int64(n.seats), n.bytes}
+		rank := []int64{0, int64(availability.InZone(seats, pl.rackOf, n.rack)), int64(n.seats), n.bytes}
 		switch {
 		case !n.alive:
+			rank[0] = 4
+		case n.condition == availability.Stalled:
 			rank[0] = 3
-		case n.drain || n.full:
+		case !n.takes():
 			rank[0] = 2
 		case !slices.Contains(present, n.id):
 			rank[0] = 1
@@ -192,45 +203,51 @@ func (pl *plan) leastUseful(seats []int, present []ident.NodeID) int {
 	return worst
 }
 
-// inRack counts the seats in a rack.
-func (pl *plan) inRack(seats []int, rack string) int {
-	count := 0
-	for _, n := range seats {
-		if pl.nodes[n].rack == rack {
-			count++
-		}
-	}
-	return count
-}
-
 // tooFewNodes is the reason why a group cannot have n replicas.
 func (pl *plan) tooFewNodes(n int) string {
 	available := 0
-	var away []string
+	var missing absentees
 	for i := range pl.nodes {
 		switch nd := &pl.nodes[i]; {
 		case nd.takes():
 			available++
-		case !nd.drain && !nd.full:
-			away = append(away, nd.id.String())
+		case !nd.drain:
+			missing.add(nd.id, nd.condition)
 		}
 	}
-	help := "add a node"
-	if len(away) > 0 {
-		help = "start node " + strings.Join(away, " or ") + " again, add a node"
-	}
+	help := strings.Join(append(missing.remedies(), "add a node"), ", ")
 	return fmt.Sprintf("%d replicas need %d nodes, and only %d can have one: %s, or choose a lower replication factor",
 		n, n, available, help)
 }
 
-// noMajority is the group whose membership cannot change because too many of its nodes are away.
+// noMajority is the group whose membership cannot change because too many of its nodes are away or stalled.
 func (s State) noMajority(p *metadata.Partition) Blocked {
-	var away []string
-	for _, r := range p.Replicas {
-		if r.Voter() && (r.Lost || !s.Alive(r.Node)) {
-			away = append(away, r.Node.String())
-		}
+	var missing absentees
+	for _, v := range p.AppendVoters(nil) {
+		missing.add(v.Node, max(v.Condition, s.Cluster.Condition(v.Node)))
 	}
-	return Blocked{p, fmt.Sprintf("no majority of its replicas runs: start node %s again; if its disk is lost, "+
-		"'Only some partitions are lost' in docs/emergencies.md helps", strings.Join(away, " or "))}
+	return Blocked{p, fmt.Sprintf("no majority of its replicas runs: %s; if its disk is lost, "+
+		"'Only some partitions are lost' in docs/emergencies.md helps", strings.Join(missing.remedies(), ", or "))}
+}
+
+// absentees are the nodes that an operator can bring back.
+type absentees struct{ down, stalled []string }
+
+func (a *absentees) add(node ident.NodeID, c availability.Condition) {
+	if c == availability.Down {
+		a.down = append(a.down, node.String())
+	}
+	if c == availability.Stalled {
+		a.stalled = append(a.stalled, node.String())
+	}
+}
+
+func (a *absentees) remedies() (all []string) {
+	if len(a.down) > 0 {
+		all = append(all, "start node "+strings.Join(a.down, " or ")+" again")
+	}
+	if len(a.stalled) > 0 {
+		all = append(all, "repair the stalled node "+strings.Join(a.stalled, " or "))
+	}
+	return all
 }

@@ -67,7 +67,7 @@ func TestEvacuate(t *testing.T) {
 		for _, b := range blocked {
 			nodes := b.Partition.ReplicaNodes()
 			enough := len(nodes) <= len(l.available(gone...))
-			if s.hasMajority(b.Partition) && enough || b.Reason == "" {
+			if s.hasQuorum(b.Partition) && enough || b.Reason == "" {
 				rt.Fatalf("%v cannot leave %v: %s", gone, nodes, b.Reason)
 			}
 		}
@@ -96,7 +96,7 @@ func TestEvacuateEvenly(t *testing.T) {
 		parts = append(parts, nodes[:3])
 	}
 	m.create("a", parts...)
-	s := State{Image: m.Image(), Alive: everyone}
+	s := State{Image: m.Image(), Cluster: healthy(m.Image())}
 	m.must(&metadata.DrainBroker{Node: 2, Draining: true})
 	plan, blocked := s.Evacuate(2)
 	m.store(plan)
@@ -146,7 +146,7 @@ func TestReplication(t *testing.T) {
 			rt.Fatalf("%d planned and %d blocked of %d partitions", len(plan), len(blocked), len(groups))
 		}
 		for _, b := range blocked {
-			if n > 0 && s.hasMajority(b.Partition) && n <= len(l.available()) {
+			if n > 0 && s.hasQuorum(b.Partition) && n <= len(l.available()) {
 				rt.Fatalf("%v cannot have %d replicas: %s", b.Partition.ReplicaNodes(), n, b.Reason)
 			}
 		}
@@ -215,7 +215,7 @@ func TestRepair(t *testing.T) {
 	m.must(&metadata.BeginMoves{RaftGroups: []ident.RaftGroupID{parts[0].RaftGroup}})
 	m.must(&metadata.DrainBroker{Node: 1, Draining: true})
 	dead := func(n ident.NodeID) bool { return n == 4 }
-	s := State{Image: m.Image(), Alive: everyone}
+	s := State{Image: m.Image(), Cluster: healthy(m.Image())}
 	if plan := s.Repair(func(ident.NodeID) bool { return false }); len(plan) > 0 {
 		t.Errorf("%d changes without a dead node", len(plan))
 	}
@@ -224,7 +224,7 @@ func TestRepair(t *testing.T) {
 		t.Fatalf("node 4 is dead, no other is free: %+v", plan)
 	}
 	m.must(registration(5))
-	s.Image = m.Image()
+	s.Image, s.Cluster = m.Image(), healthy(m.Image())
 	plan = s.Repair(dead)
 	if len(plan) != 2 || !slices.Contains(plan[0].Nodes, 5) || slices.Contains(plan[1].Nodes, 4) {
 		t.Fatalf("node 4 is dead, node 5 is free: %+v", plan)
@@ -245,7 +245,7 @@ func TestRepairWithoutNode(t *testing.T) {
 	parts := m.Image().Topic("a").Partitions
 	m.store([]Change{{Partition: parts[0], Nodes: four}, {Partition: parts[1], Nodes: four}})
 	m.must(&metadata.BeginMoves{RaftGroups: []ident.RaftGroupID{parts[0].RaftGroup}})
-	s := State{Image: m.Image(), Alive: everyone}
+	s := State{Image: m.Image(), Cluster: healthy(m.Image())}
 	plan := s.Repair(func(n ident.NodeID) bool { return n == 4 })
 	if len(plan) != 1 || plan[0].Partition.RaftGroup != parts[0].RaftGroup || len(plan[0].New()) > 0 ||
 		len(plan[0].Nodes) != 3 {
@@ -259,7 +259,7 @@ func TestEvacuateKeepsLeaders(t *testing.T) {
 	t.Parallel()
 	m := newCluster(t, 5)
 	m.topic("orders", 300, 3)
-	changes, _ := (State{Image: m.Image(), Alive: everyone}).Evacuate(1)
+	changes, _ := (State{Image: m.Image(), Cluster: healthy(m.Image())}).Evacuate(1)
 	again := 0
 	for _, c := range changes {
 		if slices.Contains(c.New(), c.Nodes[0]) ||

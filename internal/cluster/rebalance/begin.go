@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -12,15 +13,15 @@ import (
 type candidate struct {
 	group   ident.RaftGroupID
 	to      []ident.NodeID // the new nodes
-	missing int            // voters that are not alive
+	missing int            // voters that are away or stalled
 }
 
 // MayBegin returns the groups whose stored moves may begin now, so that at most atOnce groups move. Groups that lack a
 // living replica come first. The others are chosen so that different nodes receive replicas.
 //
-// A move waits while its group replaces a lost replica, has no living majority, or would get a replica on a node that
-// is not alive or has a full disk. A move to such a node that has begun does not count: it costs nothing, and it would
-// block the others.
+// A move waits while its group replaces a lost replica, has no quorum, or would get a replica on a node that is away,
+// stalled or full. A move to such a node that has begun does not count: it costs nothing, and it would block the
+// others.
 func (s State) MayBegin(atOnce int) []ident.RaftGroupID {
 	receives := map[ident.NodeID]int{} // moves under way to a node
 	var waiting []candidate
@@ -28,7 +29,7 @@ func (s State) MayBegin(atOnce int) []ident.RaftGroupID {
 		switch to := arriving(p); {
 		case p.Kind == ident.KindMetadata: // it has small replicas, on all nodes
 		case len(to) > 0 || p.Move != nil && p.Move.Begun:
-			if !slices.ContainsFunc(to, func(n ident.NodeID) bool { return !s.takes(n) }) {
+			if !slices.ContainsFunc(to, func(n ident.NodeID) bool { return !s.Takes(n) }) {
 				atOnce--
 				count(receives, to)
 			}
@@ -66,15 +67,15 @@ func arriving(p *metadata.Partition) []ident.NodeID {
 
 // ready reports whether the group's stored move can begin and end.
 func (s State) ready(p *metadata.Partition) bool {
-	return !p.Move.Cancelled && p.Settled() && s.hasMajority(p) &&
-		!slices.ContainsFunc(newNodes(p, p.Move.Nodes), func(n ident.NodeID) bool { return !s.takes(n) })
+	return !p.Move.Cancelled && p.Settled() && s.hasQuorum(p) &&
+		!slices.ContainsFunc(newNodes(p, p.Move.Nodes), func(n ident.NodeID) bool { return !s.Takes(n) })
 }
 
-// missing returns how many voters of the group are not alive.
+// missing returns how many voters of the group are away or stalled.
 func (s State) missing(p *metadata.Partition) int {
 	missing := 0
 	for _, r := range p.Replicas {
-		if r.Voter() && !s.Alive(r.Node) {
+		if r.Voter() && s.Cluster.Condition(r.Node) >= availability.Stalled {
 			missing++
 		}
 	}

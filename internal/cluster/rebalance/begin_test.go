@@ -59,7 +59,7 @@ func TestCarriedOut(t *testing.T) {
 		for n := range rapid.IntRange(0, 3).Draw(rt, "more") {
 			m.must(registration(nodes + n + 1))
 		}
-		state := func() State { return State{Image: m.Image(), Alive: everyone} }
+		state := func() State { return State{Image: m.Image(), Cluster: healthy(m.Image())} }
 		m.store(state().Even())
 		atOnce := rapid.IntRange(1, 5).Draw(rt, "at once")
 		for {
@@ -103,7 +103,7 @@ func TestMayBegin(t *testing.T) {
 	}
 	toFour, alsoToFour, toFive := assign(0, 1, 2, 4), assign(1, 1, 2, 4), assign(2, 1, 2, 5)
 	urgent, toDead, fewer := assign(3, 1, 2, 4), assign(4, 1, 2, 6), assign(5, 1, 2)
-	s := State{Image: m.Image(), Alive: func(n ident.NodeID) bool { return n != 6 }}
+	s := State{Image: m.Image(), Cluster: healthy(m.Image()).Without(6)}
 	if got, want := s.MayBegin(10),
 		[]ident.RaftGroupID{urgent, toFive, fewer, toFour, alsoToFour}; !slices.Equal(got, want) {
 		t.Errorf("%v may begin, want %v", got, want)
@@ -116,7 +116,7 @@ func TestMayBegin(t *testing.T) {
 	if got, want := s.MayBegin(2), []ident.RaftGroupID{urgent}; !slices.Equal(got, want) {
 		t.Errorf("beside a move to node 4 and one to a dead node %v may begin, want %v", got, want)
 	}
-	s.Alive = func(n ident.NodeID) bool { return n > 2 }
+	s.Cluster = healthy(m.Image()).Without(1, 2)
 	if got := s.MayBegin(10); len(got) > 0 {
 		t.Errorf("%v may begin without a living majority", got)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 )
 
 // TestFullNode: a node with a full disk gives replicas to others and gets none. Moves to it wait until it has room.
@@ -12,14 +13,14 @@ func TestFullNode(t *testing.T) {
 	t.Parallel()
 	m := newCluster(t, 3)
 	m.topic("t", 30, 1)
-	s := State{Image: m.Image(), Alive: everyone, Full: func(n ident.NodeID) bool { return n == 3 }}
+	s := State{Image: m.Image(), Cluster: nodesOf(m.Image(), availability.Full, 3)}
 	changes, blocked := s.Evacuate(1)
 	if len(changes) != 10 || len(blocked) != 0 ||
 		slices.ContainsFunc(changes, func(c Change) bool { return c.Nodes[0] != 2 }) {
 		t.Errorf("%+v, blocked %+v: all should go to node 2", changes, blocked)
 	}
 	m.must(registration(4))
-	s.Image = m.Image()
+	s.Image, s.Cluster = m.Image(), nodesOf(m.Image(), availability.Full, 3)
 	if changes = s.Even(); len(changes) == 0 ||
 		slices.ContainsFunc(changes, func(c Change) bool { return c.Nodes[0] != 4 }) {
 		t.Errorf("%+v: some should go to the new node 4", changes)
@@ -32,7 +33,7 @@ func TestFullNode(t *testing.T) {
 	if begin := s.MayBegin(5); len(begin) != 0 {
 		t.Errorf("%v moves to the full node", begin)
 	}
-	s.Full = nil
+	s.Cluster = healthy(s.Image)
 	if begin := s.MayBegin(5); len(begin) != 1 {
 		t.Errorf("%v moves when there is room", begin)
 	}
@@ -41,8 +42,8 @@ func TestFullNode(t *testing.T) {
 func TestFullNodeStaysPreferred(t *testing.T) {
 	m := newCluster(t, 3)
 	m.topic("t", 12, 3)
-	m.store(State{Image: m.Image(), Alive: everyone}.Leaders())
-	s := State{Image: m.Image(), Alive: everyone, Full: func(n ident.NodeID) bool { return n == 3 }}
+	m.store(State{Image: m.Image(), Cluster: healthy(m.Image())}.Leaders())
+	s := State{Image: m.Image(), Cluster: nodesOf(m.Image(), availability.Full, 3)}
 	if changes := append(s.Leaders(), s.Even()...); len(changes) > 0 {
 		t.Errorf("new orders because of a full disk: %v", changes)
 	}

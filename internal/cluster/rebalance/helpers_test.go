@@ -3,11 +3,13 @@ package rebalance
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 )
@@ -89,6 +91,18 @@ func (m *cluster) createTopic(n metadata.NewTopic) {
 }
 
 func everyone(ident.NodeID) bool { return true }
+
+func healthy(img *metadata.Image) availability.Cluster { return nodesOf(img, availability.Healthy) }
+
+// nodesOf describes a cluster in which some nodes have a condition, and the others are healthy.
+func nodesOf(img *metadata.Image, c availability.Condition, some ...ident.NodeID) availability.Cluster {
+	return img.Cluster(func(n ident.NodeID) availability.Condition {
+		if slices.Contains(some, n) {
+			return c
+		}
+		return availability.Healthy
+	})
+}
 
 // held counts the replicas on each node, without those of the metadata group.
 func held(img *metadata.Image) map[ident.NodeID]int {

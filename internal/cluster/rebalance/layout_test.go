@@ -37,10 +37,10 @@ func (l layout) state(t testing.TB) State {
 		m.must(&metadata.DrainBroker{Node: l.drain, Draining: true})
 	}
 	return State{
-		Image: m.Image(),
-		Alive: func(n ident.NodeID) bool { return n != l.dead },
-		Size:  func(g ident.RaftGroupID) int64 { return l.size[g] },
-		Load:  func(g ident.RaftGroupID) int64 { return l.load[g] },
+		Image:   m.Image(),
+		Cluster: healthy(m.Image()).Without(l.dead),
+		Size:    func(g ident.RaftGroupID) int64 { return l.size[g] },
+		Load:    func(g ident.RaftGroupID) int64 { return l.load[g] },
 	}
 }
 

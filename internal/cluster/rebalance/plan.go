@@ -5,6 +5,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -23,12 +24,13 @@ type node struct {
 	rack  string
 	alive bool
 	drain bool
-	full  bool
-	seats int
-	bytes int64
-	on    [][]int // indexes in plan.groups of the groups that have a seat on this node, by topic
-	leads int     // groups whose preferred leader it is
-	load  int64   // of the groups that it leads
+	// condition decides whether it receives replicas. Leaders are planned only by alive.
+	condition availability.Condition
+	seats     int
+	bytes     int64
+	on        [][]int // indexes in plan.groups of the groups that have a seat on this node, by topic
+	leads     int     // groups whose preferred leader it is
+	load      int64   // of the groups that it leads
 	// keepsLoad is set if the node passes on no leadership because of its load.
 	keepsLoad bool
 }
@@ -37,7 +39,7 @@ type node struct {
 func (n *node) gets() bool { return n.alive && !n.drain }
 
 // takes reports whether the node may receive replicas.
-func (n *node) takes() bool { return n.gets() && !n.full }
+func (n *node) takes() bool { return n.gets() && stores(n.condition) }
 
 // group is a Raft group. A seat is the place of one voter: its value is an index in plan.nodes. The first seat is the
 // preferred leader's.
@@ -48,7 +50,9 @@ type group struct {
 	load  int64
 	was   []int // the seats before the plan
 	seats []int
-	fixed bool // it moves already, or cannot move
+	fixed bool // it takes no part in the balance
+	// spreads is set unless it moves already, or cannot move. With keepsLeader, only followers move for the racks.
+	spreads, keepsLeader bool
 	// prefers is nil unless the leader shall be in certain racks.
 	prefers *preference
 }
@@ -58,8 +62,9 @@ func newPlan(s State) *plan {
 	at := map[ident.NodeID]int{}
 	for _, b := range s.Image.Brokers() {
 		at[b.Node] = len(pl.nodes)
-		pl.nodes = append(pl.nodes,
-			node{id: b.Node, rack: b.Rack, alive: s.Alive(b.Node), drain: b.Draining, full: s.full(b.Node)})
+		pl.nodes = append(pl.nodes, node{
+			id: b.Node, rack: b.Rack, alive: s.Alive(b.Node), drain: b.Draining, condition: s.Cluster.Condition(b.Node),
+		})
 		pl.racks = pl.racks || b.Rack != ""
 	}
 	topics, prefs := map[string]int{}, preferences{}
@@ -73,18 +78,20 @@ func newPlan(s State) *plan {
 			topics[p.Topic] = topic
 		}
 		g := group{p: p, topic: topic, size: valueOf(s.Size, p.RaftGroup), load: valueOf(s.Load,
-			p.RaftGroup), fixed: moves(p), prefers: prefs.of(s.Image, p)}
+			p.RaftGroup), prefers: prefs.of(s.Image, p)}
 		for _, id := range targets(p) {
 			n, ok := at[id]
 			if !ok { // a node without registration
 				n = len(pl.nodes)
 				at[id] = n
-				pl.nodes = append(pl.nodes, node{id: id})
+				pl.nodes = append(pl.nodes, node{id: id, condition: availability.Down})
 			}
 			g.was = append(g.was, n)
 		}
 		g.seats = slices.Clone(g.was)
-		g.fixed = g.fixed || !s.hasMajority(p) || p.Topic == api.ProbeTopic // the probe places its partitions itself
+		g.spreads = !moves(p) && s.hasQuorum(p)
+		g.keepsLeader = p.Topic == api.ProbeTopic // the probe needs a leader on each node, and would undo the balance
+		g.fixed = !g.spreads || g.keepsLeader
 		pl.groups = append(pl.groups, g)
 	}
 	pl.searches = make([]search, len(pl.nodes)*len(pl.nodes))
@@ -133,20 +140,6 @@ func targets(p *metadata.Partition) []ident.NodeID {
 // moves reports whether the group's replicas are on their way to other nodes, or wait for it.
 func moves(p *metadata.Partition) bool {
 	return p.Move != nil || len(arriving(p)) > 0
-}
-
-// hasMajority reports whether a majority of the group's voters is alive. Without it the group can change nothing.
-func (s State) hasMajority(p *metadata.Partition) bool {
-	voters, there := 0, 0
-	for _, r := range p.Replicas {
-		if r.Voter() {
-			voters++
-			if !r.Lost && s.Alive(r.Node) {
-				there++
-			}
-		}
-	}
-	return there > voters/2
 }
 
 // enter counts a seat of group g on node n.
@@ -198,24 +191,12 @@ func (pl *plan) mayMove(g, f, t int) bool {
 	if gr.fixed || slices.Contains(gr.seats, t) || pl.keep && slices.Contains(gr.was, f) {
 		return false
 	}
-	return !pl.nodes[t].full && pl.rackGain(gr, f, t) >= 0 && !pl.losesRack(gr, f, t)
+	return stores(pl.nodes[t].condition) && pl.spreadGain(gr, f, t) >= 0 && !pl.losesRack(gr, f, t)
 }
 
-// rackGain is positive if a move from node f to node t makes the racks of a group more even, 0 if they stay as even,
-// and negative if they become less even.
-func (pl *plan) rackGain(g *group, f, t int) int {
-	from, to := pl.nodes[f].rack, pl.nodes[t].rack
-	if !pl.racks || from == to {
-		return 0
-	}
-	gain := -1
-	for _, n := range g.seats {
-		switch pl.nodes[n].rack {
-		case from:
-			gain++
-		case to:
-			gain--
-		}
-	}
-	return gain
+// spreadGain is availability.SpreadGain for a move of a group's seat from node f to node t.
+func (pl *plan) spreadGain(g *group, f, t int) int {
+	return availability.SpreadGain(g.seats, pl.rackOf, pl.rackOf(f), pl.rackOf(t))
 }
+
+func (pl *plan) rackOf(n int) string { return pl.nodes[n].rack }

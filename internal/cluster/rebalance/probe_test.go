@@ -13,7 +13,7 @@ func TestProbeKeepsItsPartitions(t *testing.T) {
 	m := newCluster(t, 3)
 	m.topic(api.ProbeTopic, 3, 3)
 	m.must(registration(4))
-	s := State{Image: m.Image(), Alive: everyone}
+	s := State{Image: m.Image(), Cluster: healthy(m.Image())}
 	if changes := slices.Concat(s.Even(), s.Leaders()); len(changes) > 0 {
 		t.Errorf("for the balance: %+v", changes)
 	}

@@ -44,7 +44,7 @@ func TestLeadersInRacks(t *testing.T) {
 		m.create("exempt", slices.Repeat([][]ident.NodeID{{1, 2, 3}}, 6)...)
 		m.prefer("", value)
 		m.prefer("exempt", "")
-		s := State{Image: m.Image(), Alive: everyone, Load: func(ident.RaftGroupID) int64 { return 1 << 25 }}
+		s := State{Image: m.Image(), Cluster: healthy(m.Image()), Load: func(ident.RaftGroupID) int64 { return 1 << 25 }}
 		m.store(s.Leaders())
 		s.Image = m.Image()
 		places := func(topic string) (n [2][3]int) {
@@ -73,7 +73,7 @@ func TestEvenKeepsPreferredRacks(t *testing.T) {
 			m.prefer(topic.Name, rapid.SampledFrom([]string{"", "a", "b,a", "a+b,c"}).Draw(rt, "value"))
 		}
 		before := m.Image()
-		m.store(State{Image: before, Alive: everyone}.Even())
+		m.store(State{Image: before, Cluster: healthy(before)}.Even())
 		for topic := range before.Topics() {
 			wanted := topicconfig.ParseRacks(before.LeaderRacks(topic.Configs))
 			for _, p := range topic.Partitions {
@@ -85,7 +85,7 @@ func TestEvenKeepsPreferredRacks(t *testing.T) {
 				}
 			}
 		}
-		if again := (State{Image: m.Image(), Alive: everyone}).Even(); len(again) > 0 {
+		if again := (State{Image: m.Image(), Cluster: healthy(m.Image())}).Even(); len(again) > 0 {
 			rt.Fatalf("a second plan: %v", again)
 		}
 	})

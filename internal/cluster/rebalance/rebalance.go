@@ -1,5 +1,6 @@
 // Package rebalance plans on which nodes the replicas of groups shall be. It contains pure functions of the metadata,
-// of the nodes that are alive, and of sizes and loads: each call with the same arguments returns the same changes.
+// of the nodes' conditions, and of sizes and loads: each call with the same arguments returns the same changes.
+// Package availability decides whether a group has a quorum, and how well it is spread over the racks.
 //
 // A Change is data. The metadata stores it (metadata.AssignReplicas), and the controller carries it out step by step.
 // So the plan survives each process, and other tools can make, see and cancel the same changes.
@@ -17,26 +18,44 @@ import (
 	"slices"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/metadata"
 )
 
 // State is the state of the cluster from which the planner starts.
 type State struct {
 	Image *metadata.Image
-	Alive func(ident.NodeID) bool
-	// Full reports whether the disk of a node is full. Such a node gets no replicas. It may be nil.
-	Full func(ident.NodeID) bool
+	// Cluster has the conditions of the nodes: see metadata.Image.Cluster.
+	Cluster availability.Cluster
 	// Size is the number of bytes of one replica, 0 if it is unknown. It may be nil.
 	Size func(ident.RaftGroupID) int64
 	// Load is the number of bytes a second that clients write and read, 0 if it is unknown. It may be nil.
 	Load func(ident.RaftGroupID) int64
 }
 
-// full reports whether a node has no room for replicas.
-func (s State) full(n ident.NodeID) bool { return s.Full != nil && s.Full(n) }
+// Alive reports whether a node answers. It may be full or stalled.
+func (s State) Alive(n ident.NodeID) bool { return s.Cluster.Condition(n) != availability.Down }
 
-// takes reports whether a node can receive a replica now.
-func (s State) takes(n ident.NodeID) bool { return s.Alive(n) && !s.full(n) }
+// Takes reports whether a node can store a new replica now.
+func (s State) Takes(n ident.NodeID) bool { return stores(s.Cluster.Condition(n)) }
+
+func stores(c availability.Condition) bool { return c < availability.Full }
+
+// Stalled lists the nodes that answer, but get no replicas because they have stalled.
+func (s State) Stalled() (nodes []ident.NodeID) {
+	for _, b := range s.Image.Brokers() {
+		if s.Cluster.Condition(b.Node) == availability.Stalled {
+			nodes = append(nodes, b.Node)
+		}
+	}
+	return nodes
+}
+
+// hasQuorum reports whether a group can commit a change of its members. A full disk still stores that.
+func (s State) hasQuorum(p *metadata.Partition) bool {
+	var buf [8]availability.Voter
+	return s.Cluster.HasQuorum(p.AppendVoters(buf[:0]), availability.Full)
+}
 
 // Change is a planned assignment of one group.
 type Change struct {
@@ -68,9 +87,9 @@ func (c Change) New() []ident.NodeID { return newNodes(c.Partition, c.Nodes) }
 //   - After the death of any single node, no other leads a quarter more than the mean. Replicas change places for this
 //     only if the order of voters does not suffice.
 //
-// Draining nodes receive no replicas. Nodes that are not alive neither give nor receive any. A difference stays if only
-// moves could remove it that make the racks of a group less even. The replicas of the metadata group stay, and so do
-// those of groups that move already or have no living majority.
+// Draining, full and stalled nodes receive no replicas. Nodes that are not alive neither give nor receive any. A
+// difference stays if only moves could remove it that make the racks of a group less even. The replicas of groups that
+// move already or have no quorum stay. For the metadata group, see MetaSwaps.
 func (s State) Even() []Change {
 	p := newPlan(s)
 	for p.evenReplicas() || p.evenLeaders() || p.mixSeats() { // each can make room for one before it

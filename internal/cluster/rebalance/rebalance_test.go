@@ -22,7 +22,7 @@ func TestEven(t *testing.T) {
 		next := l.after(plan)
 		for _, c := range plan {
 			before := c.Partition.ReplicaNodes()
-			if !s.hasMajority(c.Partition) {
+			if !s.hasQuorum(c.Partition) {
 				rt.Fatalf("%s has no majority without node %d, and is on %v", c.Partition.Name(), l.dead, before)
 			}
 			if len(c.Nodes) != len(before) ||
@@ -86,7 +86,7 @@ func TestEvenKeepsLeaders(t *testing.T) {
 	for n := 4; n <= 5; n++ {
 		m.must(registration(n))
 	}
-	for _, c := range (State{Image: m.Image(), Alive: everyone}).Even() {
+	for _, c := range (State{Image: m.Image(), Cluster: healthy(m.Image())}).Even() {
 		if before := c.Partition.ReplicaNodes(); !slices.Contains(c.Nodes, before[0]) {
 			t.Errorf("%s moves from %v to %v", c.Partition.Name(), before, c.Nodes)
 		}
@@ -232,7 +232,7 @@ func TestLeaders(t *testing.T) {
 		for p := range next.Image.RaftGroups() {
 			nodes := p.ReplicaNodes()
 			other := slices.ContainsFunc(nodes, func(n ident.NodeID) bool { return n != l.drain && n != l.dead })
-			if p.Kind == ident.KindPartition && nodes[0] == l.drain && other && next.hasMajority(p) {
+			if p.Kind == ident.KindPartition && nodes[0] == l.drain && other && next.hasQuorum(p) {
 				rt.Fatalf("%s on %v: node %d drains", p.Name(), nodes, l.drain)
 			}
 		}
@@ -418,7 +418,7 @@ func benchmarkCluster(b *testing.B, used, topics int) State {
 		m.must(registration(n))
 	}
 	size := func(g ident.RaftGroupID) int64 { return int64(g%100) << 26 }
-	return State{Image: m.Image(), Alive: everyone, Size: size, Load: size}
+	return State{Image: m.Image(), Cluster: healthy(m.Image()), Size: size, Load: size}
 }
 
 // BenchmarkEven measures the plan for a cluster of 20 nodes of which some have just joined.

@@ -10,32 +10,39 @@ import (
 func (pl *plan) spreadRacks() bool {
 	moved := false
 	for g := range pl.groups {
-		for pl.racks && !pl.groups[g].fixed {
-			f, t, ok := pl.betterRack(g)
-			if !ok {
-				break
-			}
-			pl.move(g, f, t)
-			moved = true
+		moved = pl.racks && pl.spreadGroup(g, func(int) bool { return true }) || moved
+	}
+	return moved
+}
+
+// spreadGroup is spreadRacks for one group, whose seats go only to the allowed nodes.
+func (pl *plan) spreadGroup(g int, allowed func(n int) bool) bool {
+	moved := false
+	for pl.groups[g].spreads {
+		f, t, ok := pl.betterRack(g, allowed)
+		if !ok {
+			break
 		}
+		pl.move(g, f, t)
+		moved = true
 	}
 	return moved
 }
 
 // betterRack returns the move of group g that makes its racks most even. Of equal moves it takes the one from the node
 // with the most seats to the one with the fewest.
-func (pl *plan) betterRack(g int) (f, t int, ok bool) {
+func (pl *plan) betterRack(g int, allowed func(n int) bool) (f, t int, ok bool) {
 	gr := &pl.groups[g]
 	best, bestDiff := 0, 0
-	for _, from := range gr.seats {
-		if !pl.nodes[from].alive {
+	for k, from := range gr.seats {
+		if !pl.nodes[from].alive || k == 0 && gr.keepsLeader {
 			continue
 		}
 		for to := range pl.nodes {
-			if !pl.nodes[to].takes() || slices.Contains(gr.seats, to) {
+			if !pl.nodes[to].takes() || slices.Contains(gr.seats, to) || !allowed(to) {
 				continue
 			}
-			gain, diff := pl.rackGain(gr, from, to), pl.nodes[from].seats-pl.nodes[to].seats
+			gain, diff := pl.spreadGain(gr, from, to), pl.nodes[from].seats-pl.nodes[to].seats
 			if gain > best || ok && gain == best && diff > bestDiff {
 				f = from
 				t = to

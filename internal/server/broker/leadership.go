@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/metadata"
 )
@@ -101,7 +102,7 @@ func (c cluster) complete() bool {
 				lost++
 			}
 		}
-		if lost > 0 && 2*lost < len(p.ReplicaNodes()) {
+		if voters := len(p.ReplicaNodes()); lost > 0 && voters-lost >= availability.Majority(voters) {
 			return false
 		}
 	}

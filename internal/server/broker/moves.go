@@ -53,7 +53,7 @@ func (v view) SetReplication(ctx context.Context, topic string, factor int, dryR
 }
 
 func planView(plan controller.Plan, err error) (api.Plan, error) {
-	out := api.Plan{Changes: []api.Change{}, Blocked: []api.Blocked{}}
+	out := api.Plan{Changes: []api.Change{}, Blocked: []api.Blocked{}, Stalled: observe.NodeIDs(plan.Stalled)}
 	for _, c := range plan.Changes {
 		out.Changes = append(out.Changes, api.Change{
 			RaftGroup:   c.Partition.Name(),
@@ -90,6 +90,7 @@ func (v view) Rebalance(ctx context.Context, dryRun bool) (api.Rebalance, error)
 		UnderWay:    moveViews(moves.UnderWay),
 		Planned:     moveViews(moves.Planned),
 		Unreachable: observe.NodeIDs(moves.Unreachable),
+		Stalled:     observe.NodeIDs(moves.Stalled),
 		Reordered:   moves.InterimLeaders,
 	}
 	if e := moves.LeaderImbalance; e != nil {

@@ -212,6 +212,7 @@ func (s *session) makeRooms() {
 		Waits: s.b.traffic.RecoveryWaits(), YieldPartitionsPerSecond: s.cfg.Snapshot.YieldPartitionsPerSecond,
 		Replication: s.cfg.Cluster.ReplicationFactor, Renewing: s.shares.Renewing, Logger: s.log,
 		ReplicaLimit: s.replicaLimit, Jobs: s.self.Jobs,
+		BalanceRacks: s.cfg.Cluster.BalanceRacks,
 	})
 	s.member = membership.New(membership.Options{
 		Node: s.node, Config: s.cfg, Log: s.log, DataDir: s.dataDir, Memory: s.memory, Metadata: s.meta, Host: s.host,

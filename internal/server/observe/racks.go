@@ -7,19 +7,51 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/server/health"
 )
 
-// kindLeaderRacks is the kind of the notes that rackNotes returns.
-const kindLeaderRacks = "leader_racks"
+// The kinds of the notes that rackNotes returns.
+const (
+	kindLeaderRacks = "leader_racks"
+	kindRackSpread  = "rack_spread"
+)
 
-// rackNotes reports the partitions for which leader.racks cannot be followed. All nodes would find the same, so only
-// the leader of the metadata looks.
-func (v *View) rackNotes() (all []api.GroupProblem) {
+// rackNotes reports where replicas or leaders are not in the racks in which they should be. All nodes would find the
+// same, so only the leader of the metadata looks.
+func (v *View) rackNotes() []api.GroupProblem {
 	if !v.opt.LeadsMetadata() {
 		return nil
 	}
+	return append(spreadNotes(v.opt.Controller.RackSpread()), v.leaderRackNotes()...)
+}
+
+// spreadNotes reports the groups that are not spread over the racks, and who repairs that.
+func spreadNotes(spread controller.RackSpread) []api.GroupProblem {
+	if len(spread.Crowded) == 0 {
+		return nil
+	}
+	p := api.Problem{Kind: kindRackSpread, Level: api.LevelNote}
+	for _, g := range spread.Crowded {
+		p.RaftGroups = append(p.RaftGroups, g.Name())
+	}
+	p.Text = "some partitions are not spread evenly over the zones: " + health.Ranges(p.RaftGroups)
+
+	switch {
+	case !spread.Automatic:
+		p.Advice = "'chronik cluster rebalance' spreads them; cluster.balance_racks is off"
+	case spread.Obstacle != "":
+		p.Advice = "the repair waits, because " + spread.Obstacle +
+			"; 'chronik cluster rebalance' makes the moves that are possible now"
+	default:
+		p.Advice = "the repair is under way"
+	}
+	return []api.GroupProblem{{Problem: p}}
+}
+
+// leaderRackNotes reports the partitions for which leader.racks cannot be followed.
+func (v *View) leaderRackNotes() (all []api.GroupProblem) {
 	img, groups := v.opt.Metadata.Image(), map[string][]string{} // by value of the setting
 	for t := range img.Topics() {
 		value := img.LeaderRacks(t.Configs)

@@ -8,6 +8,7 @@
 //	tier           a tiered topic while the store, the nodes and the disks fail
 //	clone          the commands that clone and restore topics
 //	s3             all this against an S3 server program, which 'make compat WHAT=s3' builds (versitygw)
+//	zones          nine nodes lose each zone in turn, also after a restore
 //	manual         the commands of the manual, word for word
 package objstore
 

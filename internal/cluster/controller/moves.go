@@ -379,8 +379,8 @@ func (s situation) mayLeave(node ident.NodeID, leaves bool) error {
 		if slices.ContainsFunc(s.Stalled(), func(n ident.NodeID) bool { return n != node }) {
 			verb = "repair"
 		}
-		return refuse(fmt.Sprintf("%s node %s, or remove it first if it is lost", verb, strings.Join(away, " and node ")),
-			"without node %d, only %d of the other %d nodes would run, which is no majority", node,
+		advice := fmt.Sprintf("%s node %s, or remove it first if it is lost", verb, strings.Join(away, " and node "))
+		return refuse(advice, "without node %d, only %d of the other %d nodes would run, which is no majority", node,
 			len(others)-len(away), len(others))
 	}
 	return nil

@@ -92,12 +92,12 @@ func TestSpreadOfRandomLayouts(t *testing.T) {
 			}
 		}
 		if left := m.Crowded(); len(left) > 0 || !slices.Contains(m.Image.Meta.ReplicaNodes(), m.metaLeader) {
-			rt.Fatalf("%d groups are crowded; the voters of the metadata are %v", len(left), m.Image.Meta.ReplicaNodes())
+			rt.Fatalf("%d groups are crowded; the metadata is on %v", len(left), m.Image.Meta.ReplicaNodes())
 		}
 		for i, p := range m.Image.Topic("t").Partitions {
 			after := p.ReplicaNodes()
 			for _, n := range before[i] {
-				count := func(nodes []ident.NodeID) int { return availability.InZone(nodes, m.Image.RackOf, m.racks[n]) }
+				count := func(on []ident.NodeID) int { return availability.InZone(on, m.Image.RackOf, m.racks[n]) }
 				if !slices.Contains(after, n) && count(after) >= count(before[i]) || after[0] != before[i][0] {
 					rt.Fatalf("%s moved from %v to %v", p.Name(), before[i], after)
 				}
@@ -123,11 +123,13 @@ func TestSpreadWaits(t *testing.T) {
 			func(m *model) { m.connected = map[ident.NodeID]time.Duration{4: spreadAfter - 1} },
 			"node 4 has only just connected",
 		},
-		"no rack":     {func(m *model) { m.join(6) }, "node 6 has no node.rack"},
-		"maintenance": {func(m *model) { m.do(&metadata.SetMaintenance{Node: 4, Since: 1}) }, "node 4 is in maintenance"},
-		"slow":        {condition(availability.Slow), "node 5 is degraded"},
-		"stalled":     {condition(availability.Stalled), "node 5 is degraded"},
-		"full":        {condition(availability.Full), "the disk of node 5 is full"},
+		"no rack": {func(m *model) { m.join(6) }, "node 6 has no node.rack"},
+		"maintenance": {
+			func(m *model) { m.do(&metadata.SetMaintenance{Node: 4, Since: 1}) }, "node 4 is in maintenance",
+		},
+		"slow":    {condition(availability.Slow), "node 5 is degraded"},
+		"stalled": {condition(availability.Stalled), "node 5 is degraded"},
+		"full":    {condition(availability.Full), "the disk of node 5 is full"},
 		"limit": {
 			func(m *model) {
 				m.create("u", []ident.NodeID{5}, []ident.NodeID{5})
@@ -265,6 +267,7 @@ func TestRestoreReturnsSeats(t *testing.T) {
 	m.settle()
 	old := m.img()
 
+	m.index++
 	var checkpoint bytes.Buffer
 	testkit.Must(old.Recovered(metadata.Recovery{
 		ClusterID: "new", Index: m.index, Node: 1, DirectoryID: ident.DirectoryID{1},
@@ -274,7 +277,9 @@ func TestRestoreReturnsSeats(t *testing.T) {
 	for n := ident.NodeID(2); n <= 6; n++ {
 		m.down[n] = time.Hour
 	}
-	m.settle()
+	if m.settle(); m.on(1) != old.RaftGroupCount()-1 {
+		t.Fatalf("the restored node has only %d replicas", m.on(1))
+	}
 
 	clear(m.down)
 	for n := ident.NodeID(2); n <= 6; n++ {

@@ -44,7 +44,8 @@ func TestLeadersInRacks(t *testing.T) {
 		m.create("exempt", slices.Repeat([][]ident.NodeID{{1, 2, 3}}, 6)...)
 		m.prefer("", value)
 		m.prefer("exempt", "")
-		s := State{Image: m.Image(), Cluster: healthy(m.Image()), Load: func(ident.RaftGroupID) int64 { return 1 << 25 }}
+		s := State{Image: m.Image(), Cluster: healthy(m.Image())}
+		s.Load = func(ident.RaftGroupID) int64 { return 1 << 25 }
 		m.store(s.Leaders())
 		s.Image = m.Image()
 		places := func(topic string) (n [2][3]int) {

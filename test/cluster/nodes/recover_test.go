@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -242,7 +243,7 @@ func oldDiskIsRefused(t *testing.T, c *harness.Cluster, disk string) {
 }
 
 // TestPartitionsElsewhere keeps one of four nodes. Partitions without a replica on it are
-// named, start empty, and get their replicas like the others.
+// named, start empty, and get their replicas on their former nodes.
 func TestPartitionsElsewhere(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 4, Threshold: 50})
@@ -289,18 +290,21 @@ func TestPartitionsElsewhere(t *testing.T) {
 	produceRange(t, cl, "mixed", 1, 70, 80)
 	expect(t, c, "mixed", 0, 10)
 	expect(t, c, "mixed", 1, 80)
+	c.Eventually(30*time.Second, "node 1 has returned the seat of node 2", func() error {
+		var now api.Cluster
+		noErr(t, c.Get(1, "/v1/cluster", &now))
+		for i, want := range [][]int32{{2, 3, 4}, {1, 2, 3}} {
+			var got []int32
+			for _, r := range now.Topic("mixed").Partitions[i].Replicas {
+				got = append(got, r.Node)
+			}
+			if slices.Sort(got); !slices.Equal(got, want) {
+				return fmt.Errorf("mixed-%d is on nodes %v, want %v", i, got, want)
+			}
+		}
+		return nil
+	})
 	_ = testkit.Must(c.CLI("verify", "mixed"))
-	var now api.Cluster
-	noErr(t, c.Get(1, "/v1/cluster", &now))
-	for i, want := range [][]int32{{1, 3, 4}, {1, 2, 3}} {
-		var got []int32
-		for _, r := range now.Topic("mixed").Partitions[i].Replicas {
-			got = append(got, r.Node)
-		}
-		if fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("mixed-%d is on nodes %v, want %v", i, got, want)
-		}
-	}
 }
 
 // largeTopic has one partition, whose batches are so large that the nodes write their blocks only to the segments.

@@ -127,6 +127,7 @@ type Cluster struct {
 	ReplicationFactor int
 	MinInsyncReplicas int
 	BalanceLeaders    bool
+	BalanceRacks      bool
 	DemoteSickNodes   bool
 	ReplaceAfter      time.Duration // 0: never
 }

@@ -135,6 +135,15 @@ export interface Blocked {
   reason: string;
 }
 
+/** BrokenLink is a pair of running nodes that are not connected. */
+export interface BrokenLink {
+  /** `from` is a node that reports it. */
+  from: number;
+  to: number;
+  /** `error` is that of its last attempt to connect. */
+  error?: string;
+}
+
 /** CatchingUp describes the replicas that are not up to date. */
 export interface CatchingUp {
   /** `replicas` receive a snapshot or lack many entries. `lag_bytes` is the estimated size of these entries. */
@@ -941,6 +950,10 @@ export interface Health {
   problems: Problem[] | null;
   /** `nodes` are all nodes of the cluster. */
   nodes: NodeHealth[] | null;
+  /** `broken_links` are the pairs of running nodes that are not connected. */
+  broken_links?: BrokenLink[];
+  /** `survival` is absent up to release 0.7.0. */
+  survival?: Survival;
   /** `backup` is absent up to release 0.6.0. */
   backup?: BackupState;
 }
@@ -1302,13 +1315,13 @@ export interface MissingVoter {
   replica_id: number;
   node: number;
   store: string;
-  /** `state` is unreachable or replaced. Replaced means that the node has another data directory now. */
+  /** `state` is unreachable, stalled or replaced. Replaced means that the node has another data directory now. */
   state: string;
   /** `current_store` is the id of the data directory that the node of a replaced voter has now. */
   current_store?: string;
 }
 
-/** Move takes a replica from one node to another. */
+/** Move takes a replica from one node to another. Each node has a replica of `__meta`, so only its vote moves. */
 export interface Move {
   group: string;
   group_id: number;
@@ -1360,6 +1373,8 @@ export interface Node {
   admin: string;
   rack?: string;
   alive: boolean;
+  /** `listeners` has the advertised addresses of its further listeners for `kafka` clients, by name. */
+  listeners?: Record<string, string>;
   /** `maintenance` is absent unless an operator keeps the leaderships away from it. */
   maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes, and it gets no new ones. */
@@ -1381,6 +1396,8 @@ export interface NodeHealth {
   maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes. */
   draining?: boolean;
+  /** `isolated`: it runs, but reaches no other node. */
+  isolated?: boolean;
   /** `sickness` is absent unless its disk, its network or its process is in trouble. */
   sickness?: Sickness;
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
@@ -1411,6 +1428,8 @@ export interface NodeOverview {
   maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes. */
   draining?: boolean;
+  /** `isolated`: it runs, but reaches no other node. */
+  isolated?: boolean;
   /** `sickness` is absent unless its disk, its network or its process is in trouble. */
   sickness?: Sickness;
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
@@ -1485,6 +1504,9 @@ export interface Overview {
   topics: number;
   partitions: number;
   returning: CatchingUp;
+  /** `broken_links` and `survival` are those of /v1/health. */
+  broken_links?: BrokenLink[];
+  survival?: Survival;
   /** `lag` has the consumer groups that lag: those whose lag grows first, then the highest lag. */
   lag: GroupLag[] | null;
   /** `backup_state` is the verdict of /v1/health about the backup. */
@@ -1568,6 +1590,16 @@ export interface PartitionStorage {
   advice?: string;
 }
 
+/** Peer is the connection of the answering node to another node. */
+export interface Peer {
+  node: number;
+  connected: boolean;
+  /** `silent` is set if the connection is open, but the heartbeats of the peer have stopped. */
+  silent?: boolean;
+  /** `error` is that of the last attempt to connect. */
+  error?: string;
+}
+
 /** PendingGroups names the consumer groups in the open transaction of a producer. */
 export interface PendingGroups {
   /** `consumer_groups` are the consumer groups for which the producer's open transaction has offsets, of those that the node coordinates. */
@@ -1585,6 +1617,8 @@ export interface Plan {
   changes: Change[] | null;
   /** `blocked` has the partitions that cannot be changed. */
   blocked: Blocked[] | null;
+  /** `stalled_nodes` has the nodes that get no replicas, because their disk or network stands still. */
+  stalled_nodes?: number[];
 }
 
 /** PlannedGroup is a consumer group of the source that reads planned topics, or that the source does not describe. */
@@ -1664,6 +1698,8 @@ export interface Rebalance {
   planned: Move[] | null;
   /** `unreachable_nodes` has nodes that do not answer. Their replicas do not move, and they get none. */
   unreachable_nodes: number[] | null;
+  /** `stalled_nodes` has the nodes that get no replicas, because their disk or network stands still. */
+  stalled_nodes?: number[];
   /** `leaders` has the partitions that get another preferred leader. */
   leaders?: LeaderMove[];
   /** `reordered` is the number of partitions whose replicas get another order. They keep their leader, but other nodes will lead them when its node dies. */
@@ -1864,8 +1900,12 @@ export interface Replicas {
   retired: Replica[] | null;
   /** `without_quorum` has the Raft groups without a majority, in the view of this node. */
   without_quorum: MissingQuorum[] | null;
+  /** `peers` are the connections to the other nodes. They are absent up to release 0.7.0. */
+  peers?: Peer[];
   /** `disk` is the disk of the answering node. It is absent while the node starts, and in the answers of old releases. */
   disk?: Disk;
+  /** `open_files` describes a lack of file descriptors in the last seconds. It is empty if there was none. */
+  open_files?: string;
   /** `damage` describes damaged data that the node found on its disk recently. It is empty if there was none. */
   damage?: string;
   /** `object_store` is absent if the node has none. */
@@ -2092,7 +2132,7 @@ export interface ShortProblem {
 
 /** Sickness is the trouble of a node that still runs. */
 export interface Sickness {
-  /** `cause` is disk_stalled, disk_slow, network_stalled, network_slow, process_slow or clients_cut_off. */
+  /** `cause` is disk_stalled, disk_slow, network_stalled, network_slow, process_slow, clients_cut_off or flapping. A flapping node has had repeated outages. It is not demoted, but its leaderships return late. */
   cause: string;
   /** `text` has the evidence, such as "its disk has not finished a write for 12 s". */
   text: string;
@@ -2181,7 +2221,7 @@ export interface StopCheck {
 
 /** StopRisk has the partitions that a stop would harm in the same way. */
 export interface StopRisk {
-  /** `kind` is no_majority, min_insync_replicas or unknown. */
+  /** `kind` is no_majority, min_insync_replicas, slow or unknown. */
   kind: string;
   text: string;
   groups: string[] | null;
@@ -2233,6 +2273,19 @@ export interface Stuck {
   /** `offset` is that of the waiting record. If that is not known, it is the committed one. */
   offset: number;
   seconds: number;
+}
+
+/** Survival says after which further loss every partition would still have a majority. Only replicas that are in sync count. */
+export interface Survival {
+  /** `text` is a sentence for people. */
+  text: string;
+  /** `any_node` is true if the cluster survives the loss of any one node. */
+  any_node: boolean;
+  /** `any_zone` is true if it also has zones, and survives the loss of any one. */
+  any_zone: boolean;
+  /** `critical_nodes` are those whose loss would stop a partition. */
+  critical_nodes?: number[];
+  zones?: Zone[];
 }
 
 /** TakenCheckpoints are the checkpoints that all nodes have written on request. */
@@ -2559,6 +2612,14 @@ export interface WhereError {
   length: number;
   /** `example` is a right search of the same kind. */
   example: string;
+}
+
+/** Zone has the nodes with one value of node.rack. */
+export interface Zone {
+  name: string;
+  nodes: number[] | null;
+  /** `would_stop` is the number of partitions that its loss would stop, with the metadata and the coordinators. */
+  would_stop: number;
 }
 
 /** Queries has the parameters of each operation. A number may be the text of an input. */

@@ -3583,6 +3583,19 @@ components:
       properties:
         group: {type: string}
         reason: {type: string}
+    BrokenLink:
+      description: BrokenLink is a pair of running nodes that are not connected.
+      type: object
+      required: [from, to]
+      properties:
+        from:
+          description: '`from` is a node that reports it.'
+          type: integer
+          format: int32
+        to: {type: integer, format: int32}
+        error:
+          description: '`error` is that of its last attempt to connect.'
+          type: string
     CatchingUp:
       description: CatchingUp describes the replicas that are not up to date.
       type: object
@@ -4729,6 +4742,13 @@ components:
           description: '`nodes` are all nodes of the cluster.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/NodeHealth'}
+        broken_links:
+          description: '`broken_links` are the pairs of running nodes that are not connected.'
+          type: array
+          items: {$ref: '#/components/schemas/BrokenLink'}
+        survival:
+          description: '`survival` is absent up to release 0.7.0.'
+          $ref: '#/components/schemas/Survival'
         backup:
           description: '`backup` is absent up to release 0.6.0.'
           $ref: '#/components/schemas/BackupState'
@@ -5223,13 +5243,13 @@ components:
         node: {type: integer, format: int32}
         store: {type: string}
         state:
-          description: '`state` is unreachable or replaced. Replaced means that the node has another data directory now.'
+          description: '`state` is unreachable, stalled or replaced. Replaced means that the node has another data directory now.'
           type: string
         current_store:
           description: '`current_store` is the id of the data directory that the node of a replaced voter has now.'
           type: string
     Move:
-      description: Move takes a replica from one node to another.
+      description: Move takes a replica from one node to another. Each node has a replica of `__meta`, so only its vote moves.
       type: object
       required: [group, group_id, replica_id, from_node, to_node, bytes]
       properties:
@@ -5350,6 +5370,10 @@ components:
         admin: {type: string}
         rack: {type: string}
         alive: {type: boolean}
+        listeners:
+          description: '`listeners` has the advertised addresses of its further listeners for `kafka` clients, by name.'
+          type: object
+          additionalProperties: {type: string}
         maintenance:
           description: '`maintenance` is absent unless an operator keeps the leaderships away from it.'
           $ref: '#/components/schemas/Maintenance'
@@ -5378,6 +5402,9 @@ components:
           $ref: '#/components/schemas/Maintenance'
         draining:
           description: '`draining`: its replicas move to other nodes.'
+          type: boolean
+        isolated:
+          description: '`isolated`: it runs, but reaches no other node.'
           type: boolean
         sickness:
           description: '`sickness` is absent unless its disk, its network or its process is in trouble.'
@@ -5419,6 +5446,9 @@ components:
           $ref: '#/components/schemas/Maintenance'
         draining:
           description: '`draining`: its replicas move to other nodes.'
+          type: boolean
+        isolated:
+          description: '`isolated`: it runs, but reaches no other node.'
           type: boolean
         sickness:
           description: '`sickness` is absent unless its disk, its network or its process is in trouble.'
@@ -5529,6 +5559,11 @@ components:
         topics: {type: integer, format: int64}
         partitions: {type: integer, format: int64}
         returning: {$ref: '#/components/schemas/CatchingUp'}
+        broken_links:
+          description: '`broken_links` and `survival` are those of /v1/health.'
+          type: array
+          items: {$ref: '#/components/schemas/BrokenLink'}
+        survival: {$ref: '#/components/schemas/Survival'}
         lag:
           description: '`lag` has the consumer groups that lag: those whose lag grows first, then the highest lag.'
           type: [array, "null"]
@@ -5647,6 +5682,19 @@ components:
     Pattern:
       type: string
       enum: [Literal, Prefixed]
+    Peer:
+      description: Peer is the connection of the answering node to another node.
+      type: object
+      required: [node, connected]
+      properties:
+        node: {type: integer, format: int32}
+        connected: {type: boolean}
+        silent:
+          description: '`silent` is set if the connection is open, but the heartbeats of the peer have stopped.'
+          type: boolean
+        error:
+          description: '`error` is that of the last attempt to connect.'
+          type: string
     PendingGroups:
       description: PendingGroups names the consumer groups in the open transaction of a producer.
       type: object
@@ -5678,6 +5726,10 @@ components:
           description: '`blocked` has the partitions that cannot be changed.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/Blocked'}
+        stalled_nodes:
+          description: '`stalled_nodes` has the nodes that get no replicas, because their disk or network stands still.'
+          type: array
+          items: {type: integer, format: int32}
     PlannedGroup:
       description: PlannedGroup is a consumer group of the source that reads planned topics, or that the source does not describe.
       type: object
@@ -5793,6 +5845,10 @@ components:
         unreachable_nodes:
           description: '`unreachable_nodes` has nodes that do not answer. Their replicas do not move, and they get none.'
           type: [array, "null"]
+          items: {type: integer, format: int32}
+        stalled_nodes:
+          description: '`stalled_nodes` has the nodes that get no replicas, because their disk or network stands still.'
+          type: array
           items: {type: integer, format: int32}
         leaders:
           description: '`leaders` has the partitions that get another preferred leader.'
@@ -6079,9 +6135,16 @@ components:
           description: '`without_quorum` has the Raft groups without a majority, in the view of this node.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/MissingQuorum'}
+        peers:
+          description: '`peers` are the connections to the other nodes. They are absent up to release 0.7.0.'
+          type: array
+          items: {$ref: '#/components/schemas/Peer'}
         disk:
           description: '`disk` is the disk of the answering node. It is absent while the node starts, and in the answers of old releases.'
           $ref: '#/components/schemas/Disk'
+        open_files:
+          description: '`open_files` describes a lack of file descriptors in the last seconds. It is empty if there was none.'
+          type: string
         damage:
           description: '`damage` describes damaged data that the node found on its disk recently. It is empty if there was none.'
           type: string
@@ -6411,7 +6474,7 @@ components:
       required: [cause, text, demoted]
       properties:
         cause:
-          description: '`cause` is disk_stalled, disk_slow, network_stalled, network_slow, process_slow or clients_cut_off.'
+          description: '`cause` is disk_stalled, disk_slow, network_stalled, network_slow, process_slow, clients_cut_off or flapping. A flapping node has had repeated outages. It is not demoted, but its leaderships return late.'
           type: string
         text:
           description: '`text` has the evidence, such as "its disk has not finished a write for 12 s".'
@@ -6534,7 +6597,7 @@ components:
       required: [kind, text, groups]
       properties:
         kind:
-          description: '`kind` is no_majority, min_insync_replicas or unknown.'
+          description: '`kind` is no_majority, min_insync_replicas, slow or unknown.'
           type: string
         text: {type: string}
         groups: {type: [array, "null"], items: {type: string}}
@@ -6603,6 +6666,25 @@ components:
           type: integer
           format: int64
         seconds: {type: integer, format: int64}
+    Survival:
+      description: Survival says after which further loss every partition would still have a majority. Only replicas that are in sync count.
+      type: object
+      required: [text, any_node, any_zone]
+      properties:
+        text:
+          description: '`text` is a sentence for people.'
+          type: string
+        any_node:
+          description: '`any_node` is true if the cluster survives the loss of any one node.'
+          type: boolean
+        any_zone:
+          description: '`any_zone` is true if it also has zones, and survives the loss of any one.'
+          type: boolean
+        critical_nodes:
+          description: '`critical_nodes` are those whose loss would stop a partition.'
+          type: array
+          items: {type: integer, format: int32}
+        zones: {type: array, items: {$ref: '#/components/schemas/Zone'}}
     TakenCheckpoints:
       description: TakenCheckpoints are the checkpoints that all nodes have written on request.
       type: object
@@ -7058,3 +7140,14 @@ components:
         example:
           description: '`example` is a right search of the same kind.'
           type: string
+    Zone:
+      description: Zone has the nodes with one value of node.rack.
+      type: object
+      required: [name, nodes, would_stop]
+      properties:
+        name: {type: string}
+        nodes: {type: [array, "null"], items: {type: integer, format: int32}}
+        would_stop:
+          description: '`would_stop` is the number of partitions that its loss would stop, with the metadata and the coordinators.'
+          type: integer
+          format: int64

@@ -38,9 +38,6 @@ type Link struct{ low, high ident.NodeID }
 // Between returns the link between two nodes, in any order.
 func Between(a, b ident.NodeID) Link { return Link{min(a, b), max(a, b)} }
 
-// Ends returns the nodes of the link, the lower id first.
-func (l Link) Ends() (low, high ident.NodeID) { return l.low, l.high }
-
 // Cluster is an immutable description of nodes and their links. A node that it lacks is Down.
 type Cluster struct {
 	nodes  map[ident.NodeID]Node

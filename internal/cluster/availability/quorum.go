@@ -30,9 +30,9 @@ func (c Cluster) Replicates(voters []Voter, worst Condition, copies int) bool {
 	return c.elects(c.usable(buf[:0], voters, worst), max(Majority(len(voters)), copies))
 }
 
-// CanLead reports whether the voter on a node has links to a majority. If it leads already, it goes on committing even
+// canLead reports whether the voter on a node has links to a majority. If it leads already, it goes on committing even
 // without HasQuorum.
-func (c Cluster) CanLead(node ident.NodeID, voters []Voter, worst Condition) bool {
+func (c Cluster) canLead(node ident.NodeID, voters []Voter, worst Condition) bool {
 	var buf [usualVoters]Node
 	usable := c.usable(buf[:0], voters, worst)
 	votes := slices.ContainsFunc(usable, func(n Node) bool { return n.ID == node })
@@ -41,7 +41,7 @@ func (c Cluster) CanLead(node ident.NodeID, voters []Voter, worst Condition) boo
 
 // Stopped reports whether a group certainly cannot commit, because no voter can lead it.
 func (c Cluster) Stopped(voters []Voter, worst Condition) bool {
-	return !slices.ContainsFunc(voters, func(v Voter) bool { return c.CanLead(v.Node, voters, worst) })
+	return !slices.ContainsFunc(voters, func(v Voter) bool { return c.canLead(v.Node, voters, worst) })
 }
 
 // usable appends the nodes of the voters that count.

@@ -76,8 +76,11 @@ func TestCauses(t *testing.T) {
 	}{
 		{"all links work", func(network) {}, nil, ""},
 		{"a silent link is not blamed", func(n network) { n.peer(2, 3).Silent = true }, nil, ""},
-		{"a broken link", func(n network) { n.cut(2, 3) }, []string{BrokenLink},
-			"node 2 does not reach node 3, although they run: from node 2 to node 3: no route to host"},
+		{
+			"a broken link", func(n network) { n.cut(2, 3) },
+			[]string{BrokenLink},
+			"node 2 does not reach node 3, although they run: from node 2 to node 3: no route to host",
+		},
 		{"the judge is one end", func(n network) {
 			n.cut(1, 3)
 			n.answers[2] = Answer{Err: errors.New("not connected")}
@@ -101,10 +104,16 @@ func TestCauses(t *testing.T) {
 			n.isolateLeader()
 			n.kill(3)
 		}, []string{NoMajority, BrokenLink, NodeDown}, "node 3 is away, and node 1 does not reach node 2: t-0 repair"},
-		{"two stalled nodes", func(n network) { n.reportsNoQuorum(1, api.VoterStalled) }, []string{NoMajority},
-			"nodes 2, 3 have stalled: t-0 repair the disk or the network of nodes 2, 3; wipe no node"},
-		{"one address", func(n network) { n.cl.Nodes[0].Kafka, n.cl.Nodes[2].Kafka = "10.0.0.9:9092", "10.0.0.9:9092" },
-			[]string{SharedAddress}, "nodes 1, 3 advertise the same address, 10.0.0.9:9092"},
+		{
+			"two stalled nodes", func(n network) { n.reportsNoQuorum(1, api.VoterStalled) },
+			[]string{NoMajority},
+			"nodes 2, 3 have stalled: t-0 repair the disk or the network of nodes 2, 3; wipe no node",
+		},
+		{
+			"one address", func(n network) { n.cl.Nodes[0].Kafka, n.cl.Nodes[2].Kafka = "10.0.0.9:9092", "10.0.0.9:9092" },
+			[]string{SharedAddress},
+			"nodes 1, 3 advertise the same address, 10.0.0.9:9092",
+		},
 		{"one address of a further listener", func(n network) {
 			for i := range n.cl.Nodes {
 				n.cl.Nodes[i].Listeners = map[string]string{"outside": "10.0.0.9:9094", "tools": "localhost:9095"}

@@ -117,7 +117,8 @@ func NewHandler(opt Options) *Handler {
 			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime,
 			expiredBatches{},
 			pendingRetries{},
-			recompressions, inspections{opt.Validator, opt.decompressionSlots(maxLargeInspections)},
+			recompressions,
+			inspections{opt.Validator, opt.decompressionSlots(maxLargeInspections)},
 		},
 		fetch: fetchRequests{
 			rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, opt.Yield,

@@ -129,6 +129,7 @@ func fakeCoordinator(
 			return resp
 		case *kmsg.InitProducerIDRequest:
 			return abort()
+		case *kmsg.DescribeClusterRequest: // a command that has lost a connection checks the advertised addresses
 		default:
 			t.Errorf("an unexpected request: %T", req)
 		}

@@ -228,7 +228,7 @@ func TestVerdictOfTheMajority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = "node 1 runs, but its state is unknown: node 2 does not reach it"
+	const want = "node 1 runs, but reaches no other node"
 	if v.Healthy || len(v.Problems) != 1 || v.Problems[0].Text != want {
 		t.Errorf("%+v", v.Health)
 	}

@@ -19,12 +19,12 @@ func TestPermissionIsExplained(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := explainPermission(file, &fs.PathError{Op: "open", Path: file, Err: fs.ErrPermission})
-	for _, want := range []string{"may not read " + file, "has the mode 0600 and belongs to " + userName(os.Getuid())} {
+	for _, want := range []string{"may not read " + file, "has the mode 0600 and belongs to " + UserName(os.Getuid())} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
-	if want := fmt.Sprintf("as root: chown %s %s", userName(os.Getuid()), file); !strings.Contains(hint.Of(err), want) {
+	if want := fmt.Sprintf("as root: chown %s %s", UserName(os.Getuid()), file); !strings.Contains(hint.Of(err), want) {
 		t.Errorf("hint %q, want %q", hint.Of(err), want)
 	}
 	if other := explainPermission(file, fs.ErrNotExist); !errors.Is(other, fs.ErrNotExist) || hint.Of(other) != "" {

@@ -268,12 +268,11 @@ func startProblem(node int32, step string) api.Problem {
 func (v *View) Starts(node int32, step string) {
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Node == node && n.State == api.NodeUnknown {
-			n.State = api.NodeStarting
-			n.Reason = step
+			n.State, n.Reason, n.Isolated = api.NodeStarting, step, false
 		}
 	}
 	for i, p := range v.Problems {
-		if p.Kind == NodeUnknown && slices.Contains(p.Nodes, node) {
+		if (p.Kind == NodeUnknown || p.Kind == NodeIsolated) && slices.Contains(p.Nodes, node) {
 			v.Problems[i] = startProblem(node, step)
 		}
 	}

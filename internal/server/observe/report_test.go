@@ -28,7 +28,7 @@ func troubled(partitions int) *report {
 		})
 		r.State.Replicas.WithoutQuorum = append(r.State.Replicas.WithoutQuorum, api.MissingQuorum{
 			RaftGroup: name, Voters: 2, Present: 1, Lost: true,
-			Missing: []api.MissingVoter{{ReplicaID: 9, Node: 3, State: voterReplaced, DirectoryID: "old"}},
+			Missing: []api.MissingVoter{{ReplicaID: 9, Node: 3, State: api.VoterReplaced, DirectoryID: "old"}},
 		})
 	}
 	return r

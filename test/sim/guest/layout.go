@@ -147,7 +147,7 @@ func (n *node) mayStop(nodes []int32) (api.StopCheck, error) {
 // round begins some faults, checks the verdicts, and then stops a node or a zone.
 func (l *layoutRun) round(rng *rand.Rand) {
 	l.w.count("fault round", 1)
-	defer l.disturb(rng)()
+	endFaults := l.disturb(rng)
 	l.pass(noticedWithin)
 	verdicts := task.Map(l.w.nodes, func(n *node) api.Health {
 		h, _ := n.verdict()
@@ -160,7 +160,9 @@ func (l *layoutRun) round(rng *rand.Rand) {
 
 	stop, promise := l.chooseStop(rng)
 	l.w.say("nodes stop", "nodes", stop, "promise", promise)
-	defer l.stop(stop, rng.IntN(2) == 0)()
+	restart := l.stop(stop, rng.IntN(2) == 0)
+	defer restart()
+	defer endFaults() // first, because no node starts on a hanging disk
 	l.pass(time.Second)
 	after := l.halted()
 	maps.DeleteFunc(after, func(group string, _ error) bool { return halted[group] != nil })

@@ -333,6 +333,8 @@ func TestFailureIsFinal(t *testing.T) {
 	}{
 		{"sync", func(fs *syncFS) { fs.syncErr = boom }, boom, 10},
 		{"write", func(fs *syncFS) { fs.wrErr = boom }, boom, 10},
+		{"disk full", func(fs *syncFS) { fs.wrErr = syscall.ENOSPC }, ErrNoSpace, 10},
+		{"no room for a file", func(fs *syncFS) { fs.mkErr = syscall.ENOSPC }, ErrNoSpace, testFile - 20000},
 		{"a sync finds the disk full", func(fs *syncFS) { fs.syncErr = syscall.ENOSPC }, ErrNoSpace, 10},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -378,9 +380,6 @@ func TestReserveIsUsed(t *testing.T) {
 		mem := vfs.NewCrashableMem()
 		fs := &syncFS{FS: mem}
 		o := testOptions(fs)
-		stopped := make(chan struct{})
-		close(stopped)
-		o.StopWaiting = stopped
 		asked := 0
 		o.UseReserve = func(path string) bool {
 			asked++

@@ -23,6 +23,14 @@ func refusing(mem vfs.FS, full *atomic.Bool, err error, matches func(testkit.Op)
 	})
 }
 
+// openWaiting opens a log that waits for disk space.
+func openWaiting(t *testing.T, fs vfs.FS) *Log {
+	t.Helper()
+	o := testOptions(fs)
+	o.StopWaiting = make(chan struct{})
+	return openWith(t, o)
+}
+
 func ofKind(kind string) func(testkit.Op) bool {
 	return func(op testkit.Op) bool { return op.Kind == kind }
 }
@@ -50,7 +58,7 @@ func TestFullDiskMakesAppendsWait(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mem := vfs.NewCrashableMem()
 				var full atomic.Bool
-				l := open(t, refusing(mem, &full, c.err, c.matches))
+				l := openWaiting(t, refusing(mem, &full, c.err, c.matches))
 				check(t, l.Create([]Creation{voter(5)}))
 				first, second := run(5, 2, 1, 2, 20000), run(5, 3, 1, 2, c.entry)
 				check(t, add(l, 5, HardState{2, 0, 1}, first))
@@ -102,7 +110,7 @@ func TestWaitForRoomEnds(t *testing.T) {
 func TestFullDiskAtTheSyncOfANewFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
-		l := open(t, refusing(vfs.NewCrashableMem(), &full, syscall.ENOSPC, ofKind(testkit.OpSync)))
+		l := openWaiting(t, refusing(vfs.NewCrashableMem(), &full, syscall.ENOSPC, ofKind(testkit.OpSync)))
 		check(t, l.Create([]Creation{voter(5)}))
 		check(t, add(l, 5, HardState{2, 0, 1}, run(5, 2, 1, 2, 20000)))
 

@@ -21,8 +21,8 @@ var (
 	ErrCorrupt = errors.New("raftlog: corrupt")
 	// ErrFailed: a write or sync failed. The log accepts no more records and the node must stop.
 	ErrFailed = errors.New("raftlog: failed")
-	// ErrNoSpace: an ErrFailed whose reason is a full disk or quota. An open log waits for room instead, so it is the
-	// error of a sync, of Open, or of a wait that was ended.
+	// ErrNoSpace: an ErrFailed whose reason is a full disk or quota. With Options.StopWaiting, it is only the error
+	// of a sync, of Open, or of a wait that was ended.
 	ErrNoSpace = errors.New("raftlog: no space left")
 	// ErrClosed: the log was closed.
 	ErrClosed = errors.New("raftlog: closed")
@@ -92,7 +92,8 @@ type Options struct {
 	// allocated to path, or returns false if there is none. The log uses the file itself, because another program
 	// could take any space that is freed. It is called on the sync loop.
 	UseReserve func(path string) bool
-	// StopWaiting, if set, is closed when the log should fail instead of waiting for disk space. Close does the same.
+	// StopWaiting, if set, makes the log wait for disk space until it is closed, or until Close. Without it, a full
+	// disk is an error at once, which is what a command such as a restore needs.
 	StopWaiting <-chan struct{}
 	// WriteOnce lets the log use Append.Places. Without it, all new entries are stored whole, in files of version 1.
 	WriteOnce bool

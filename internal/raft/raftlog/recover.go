@@ -54,7 +54,7 @@ func Open(opts Options) (*Log, error) {
 	if l.w.err != nil {
 		return nil, l.w.err
 	}
-	l.w.mayWait = true
+	l.w.mayWait = opts.StopWaiting != nil
 	go l.data.run()
 	go l.syncLoop()
 	return l, nil

@@ -37,7 +37,7 @@ type writer struct {
 	pressedAt [2]uint64
 	// savesUntil is the end of the last FreeSpace.
 	savesUntil time.Time
-	// mayWait: Open has succeeded, so a full disk makes the loop wait (awaitRoom).
+	// mayWait: Open has succeeded and the wait can be ended, so a full disk makes the loop wait (awaitRoom).
 	mayWait bool
 }
 

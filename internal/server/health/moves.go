@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/availability"
 )
 
 const (
@@ -47,7 +49,7 @@ func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgr
 	if len(m.To) == 0 {
 		m.To = m.From // it is cancelled
 	}
-	var away, receiving []int32
+	var away, stalled, receiving []int32
 	for _, node := range m.To {
 		if slices.Contains(m.From, node) {
 			continue
@@ -56,9 +58,12 @@ func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgr
 		m.BytesTotal += size
 		m.BytesDone += done
 		m.BytesPerSecond += rate
-		if v.isDown(node) {
+		switch {
+		case v.isDown(node):
 			away = append(away, node)
-		} else if rate > 0 || done < size {
+		case v.model.Condition(ident.NodeID(node)) == availability.Stalled:
+			stalled = append(stalled, node)
+		case rate > 0 || done < size:
 			receiving = append(receiving, node)
 		}
 	}
@@ -82,6 +87,8 @@ func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgr
 		m.WaitsFor, m.Stalled = v.missingQuorumText(at), true
 	case len(away) > 0 && !p.Move.Cancelled:
 		m.WaitsFor, m.Stalled = fmt.Sprintf("%s moves to %s, which does not answer", p.RaftGroup, nodesText(away)), true
+	case len(stalled) > 0 && !p.Move.Cancelled:
+		m.WaitsFor, m.Stalled = fmt.Sprintf("%s moves to %s, which has stalled", p.RaftGroup, nodesText(stalled)), true
 	}
 	return m
 }

@@ -65,6 +65,9 @@ func TestMoves(t *testing.T) {
 		{name: "the new node is away", change: func(s state) {
 			s.cl.Nodes[3].Alive, s.answers[3].State = false, nil
 		}, state: api.MoveUnderWay, waits: "t-0 moves to node 4, which does not answer", stalled: true},
+		{name: "the new node has stalled", change: func(s state) {
+			s.cl.Nodes[3].Sickness = &api.Sickness{Cause: api.DiskStalled}
+		}, state: api.MoveUnderWay, done: 300, waits: "t-0 moves to node 4, which has stalled", stalled: true},
 		{
 			name:   "it is cancelled",
 			change: func(s state) { move(s).Cancelled = true },

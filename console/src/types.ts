@@ -1900,6 +1900,8 @@ export interface Replicas {
   retired: Replica[] | null;
   /** `without_quorum` has the Raft groups without a majority, in the view of this node. */
   without_quorum: MissingQuorum[] | null;
+  /** `sickness` is absent unless the answering node is in trouble. */
+  sickness?: Sickness;
   /** `peers` are the connections to the other nodes. They are absent up to release 0.7.0. */
   peers?: Peer[];
   /** `disk` is the disk of the answering node. It is absent while the node starts, and in the answers of old releases. */

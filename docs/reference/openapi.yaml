@@ -6135,6 +6135,9 @@ components:
           description: '`without_quorum` has the Raft groups without a majority, in the view of this node.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/MissingQuorum'}
+        sickness:
+          description: '`sickness` is absent unless the answering node is in trouble.'
+          $ref: '#/components/schemas/Sickness'
         peers:
           description: '`peers` are the connections to the other nodes. They are absent up to release 0.7.0.'
           type: array

@@ -10,6 +10,8 @@ type Replicas struct {
 	Retired  []Replica `json:"retired"`
 	// WithoutQuorum has the Raft groups without a majority, in the view of this node.
 	WithoutQuorum []MissingQuorum `json:"without_quorum"`
+	// Sickness is nil unless the answering node is in trouble.
+	Sickness *Sickness `json:"sickness,omitempty"`
 	// Peers are the connections to the other nodes. They are absent up to release 0.7.0.
 	Peers []Peer `json:"peers,omitempty"`
 	// Disk is the disk of the answering node. It is nil while the node starts, and in the answers of old releases.

@@ -73,6 +73,9 @@ func TestStopOfAZone(t *testing.T) {
 	if nodes, err := withZones([]string{"4"}, []string{"a"}, cl); err != nil || strings.Join(nodes, " ") != "4 1 3" {
 		t.Errorf("%v, %v", nodes, err)
 	}
+	if nodes, err := nodesToStop(nil, false, true); err != nil || len(nodes) > 0 {
+		t.Errorf("a zone alone: %q, %v", nodes, err)
+	}
 	for _, zone := range []string{"A", ""} {
 		if _, err := withZones(nil, []string{zone}, cl); err == nil || !strings.Contains(err.Error(), "zones are a, b") {
 			t.Errorf("zone %q: %v", zone, err)

@@ -74,7 +74,10 @@ func nodesToStop(args []string, self, hasZones bool) ([]string, error) {
 		}
 		args = append(args, id)
 	}
-	if len(args) == 0 && !hasZones {
+	if len(args) == 0 && hasZones {
+		return nil, nil
+	}
+	if len(args) == 0 {
 		return nil, ui.Usagef("name the nodes that shall stop, or their zone with --zone")
 	}
 	nodes := config.List(strings.Join(args, ","))

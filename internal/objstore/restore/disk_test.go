@@ -49,10 +49,8 @@ func failing(disk vfs.FS, n int) (vfs.FS, *int) {
 // TestFailedAttemptTakesNoSpace: the files of a failed attempt are removed when the disk allows it.
 func TestFailedAttemptTakesNoSpace(t *testing.T) {
 	disk, _ := survivor(t, false)
-	failed := false
 	fsys := testkit.Watch(disk, func(op testkit.Op) error {
-		if strings.Contains(op.Path, "raftlog.recovered") && op.Kind == testkit.OpCreate && !failed {
-			failed = true
+		if strings.Contains(op.Path, "raftlog.recovered") && op.Kind == testkit.OpCreate {
 			return syscall.ENOSPC
 		}
 		return nil

@@ -144,3 +144,29 @@ func TestMayStop(t *testing.T) {
 		c.awaitAnswer(path+"1", "status 503")
 	})
 }
+
+// TestBrokenLinkHasOneVerdict: both ends of a broken link judge like the node that reaches them.
+func TestBrokenLinkHasOneVerdict(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		c.env.Net.Cut(c.Host(2), c.RaftAddr(3))
+		c.env.Net.Cut(c.Host(3), c.RaftAddr(2))
+		time.Sleep(20 * time.Second)
+
+		for asked := 1; asked <= 3; asked++ {
+			var h api.Health
+			testkit.NoErr(t, c.Get(asked, "/v1/health", &h))
+			if h.Healthy || len(h.BrokenLinks) != 1 || !slices.Equal(h.Survival.CriticalNodes, []int32{1}) {
+				t.Errorf("node %d: %+v, %+v", asked, h, h.Survival)
+			}
+			for node, safe := range map[string]bool{"1": false, "2": true, "3": true} {
+				var got api.StopCheck
+				testkit.NoErr(t, c.Get(asked, "/v1/cluster/may-stop?node="+node, &got))
+				if got.Safe != safe {
+					t.Errorf("node %d about node %s: %+v", asked, node, got)
+				}
+			}
+		}
+	})
+}

@@ -55,6 +55,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			{"admin.state", "", `{"replicas":{"node":1,"version":"test",`},
 			{"admin.brief", "", `{"state":{"replicas":{"node":1,"version":"test",`},
 			{"admin.report", "", "\x01"},
+			{"admin.relayed_report", "1", "\x01"},
 			{"admin.storage", `"AQAAAAAAAAAAAAAAAAAAAA"`, `{"object_store":false,"disk_bytes":0,"requests":{"get":0,`},
 			{"debug.file", `"node.json"`, `{"build":`},
 			{"debug.log_level", `{"level":"debug","seconds":1}`, "error: this node runs inside another command"},

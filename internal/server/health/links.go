@@ -165,10 +165,17 @@ func (v *View) linkProblems() (all []api.Problem) {
 	rest := slices.DeleteFunc(slices.Clone(v.BrokenLinks), func(l api.BrokenLink) bool { return touches(l, isolated) })
 	for _, c := range cutsOf(rest) {
 		own := slices.DeleteFunc(v.linksAt(c.near...), func(l api.BrokenLink) bool { return !touches(l, c.far) })
-		all = append(all, api.Problem{
+		p := api.Problem{
 			Kind: BrokenLink, Level: api.LevelWarning, Nodes: slices.Sorted(slices.Values(slices.Concat(c.near, c.far))),
 			Text: c.String() + ", although they run" + firstError(own), Advice: linkAdvice,
-		})
+		}
+		// A node names only those leaders to its clients that it reaches.
+		leads := func(n api.NodeHealth) bool { return n.Leaders > 0 && slices.Contains(p.Nodes, n.Node) }
+		if slices.ContainsFunc(v.Nodes, leads) {
+			p.Level = api.LevelError
+			p.Text += "; clients that ask one side find no leader for the partitions that the other side leads"
+		}
+		all = append(all, p)
 	}
 	return all
 }

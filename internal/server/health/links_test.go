@@ -84,7 +84,11 @@ func TestCauses(t *testing.T) {
 		{"the judge is one end", func(n network) {
 			n.cut(1, 3)
 			n.answers[2] = Answer{Err: errors.New("not connected")}
-		}, []string{BrokenLink}, "node 1 does not reach node 3"},
+		}, []string{BrokenLink}, "no route to host; clients that ask one side find no leader"},
+		{"a node that the judge does not reach reports its own sickness", func(n network) {
+			n.cut(1, 3)
+			n.of(3).Sickness = &api.Sickness{Cause: api.DiskStalled, Text: "its disk hangs", Demoted: true}
+		}, []string{BrokenLink, NodeSick}, "node 3: its disk hangs"},
 		{"a dead node has no links", func(n network) { n.kill(3) }, []string{NodeDown, TooFewReplicas}, "start it"},
 		{"a node that starts has not dialed yet", func(n network) {
 			n.cut(2, 3)
@@ -167,9 +171,13 @@ func TestSurvival(t *testing.T) {
 		"survives the loss of any one node":                    inZones(),
 		"survives the loss of any one zone":                    inZones("a", "b", "c"),
 		"survives the loss of any one node, but not of zone b": inZones("a", "b", "b"),
-		"does not survive the loss of node 1":                  func(n network) { n.cut(2, 3) },
-		"does not survive the loss of node 1 or 2":             func(n network) { n.kill(3) },
-		"does not survive the loss of node 1 or 3":             func(n network) { n.of(2).Replicas[0].State = "halted" },
+		"survives the loss of any one node; the zone of node 2 is not known, because node.rack is empty": inZones(
+			"a", "", "c"),
+		`survives the loss of any one node; the zones "A" and "a" may be the same: check node.rack`: inZones(
+			"a", "A", "c"),
+		"does not survive the loss of node 1":      func(n network) { n.cut(2, 3) },
+		"does not survive the loss of node 1 or 2": func(n network) { n.kill(3) },
+		"does not survive the loss of node 1 or 3": func(n network) { n.of(2).Replicas[0].State = "halted" },
 		"survives no further loss: 1 partition without a majority that is in sync": func(n network) {
 			n.cut(1, 2)
 			n.kill(3)

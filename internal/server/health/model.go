@@ -93,7 +93,8 @@ func (v *View) survival() *api.Survival {
 		s.Zones = append(s.Zones, api.Zone{Name: name, Nodes: int32s(zones[name]), WouldStop: exposure.Zones[name]})
 	}
 	s.AnyNode = len(v.groups) > 0 && exposure.Stopped == 0 && len(exposure.Nodes) == 0
-	s.AnyZone = s.AnyNode && len(zones) > 0 && len(exposure.Zones) == 0
+	doubt := v.doubtAboutZones(s.Zones)
+	s.AnyZone = s.AnyNode && len(zones) > 0 && len(exposure.Zones) == 0 && doubt == ""
 
 	switch {
 	case len(v.groups) == 0:
@@ -105,13 +106,36 @@ func (v *View) survival() *api.Survival {
 		s.Text = "the cluster does not survive the loss of node " + alternatives(s.CriticalNodes)
 	case s.AnyZone:
 		s.Text = "the cluster survives the loss of any one zone"
-	case len(zones) == 0:
+	case len(exposure.Zones) == 0:
 		s.Text = "the cluster survives the loss of any one node"
 	default:
 		s.Text = "the cluster survives the loss of any one node, but not of zone " +
 			alternatives(slices.Sorted(maps.Keys(exposure.Zones)))
 	}
+	s.Text += doubt
 	return s
+}
+
+// doubtAboutZones returns a clause if the settings suggest that the real zones differ from the known ones.
+func (v *View) doubtAboutZones(zones []api.Zone) string {
+	var without []int32
+	for _, n := range v.Cluster.Nodes {
+		if n.Rack == "" {
+			without = append(without, n.ID)
+		}
+	}
+	if len(zones) > 0 && len(without) > 0 {
+		return fmt.Sprintf("; the zone of %s is not known, because node.rack is empty", nodesText(without))
+	}
+
+	for i, z := range zones {
+		for _, other := range zones[:i] {
+			if strings.EqualFold(z.Name, other.Name) {
+				return fmt.Sprintf("; the zones %q and %q may be the same: check node.rack", other.Name, z.Name)
+			}
+		}
+	}
+	return ""
 }
 
 func int32s(nodes []ident.NodeID) (ids []int32) {

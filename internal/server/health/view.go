@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 
 	"chronik/internal/base/api"
@@ -56,6 +57,9 @@ func Look(cl *api.Cluster, answers []Answer) *View {
 	for i, a := range answers {
 		if a.State == nil {
 			continue
+		}
+		if n := &cl.Nodes[i]; !n.Alive { // the source of the metadata hears nothing from it
+			n.Sickness = cmp.Or(a.State.Replicas.Sickness, n.Sickness)
 		}
 		rows += len(a.State.Replicas.Replicas)
 		if a.Figures == nil {

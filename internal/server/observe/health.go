@@ -35,6 +35,9 @@ func (v *View) AddMethods(m peers.Methods) {
 		return state(v.ownState()), nil
 	})
 	methodReport.Handle(m, func(context.Context, struct{}) ([]byte, error) { return v.ownReport().encode() })
+	methodRelayedReport.Handle(m, func(ctx context.Context, node ident.NodeID) ([]byte, error) {
+		return methodReport.Ask(ctx, v.opt.Self, node, struct{}{})
+	})
 	methodBrief.Handle(m, v.serveBrief)
 	methodStorage.Handle(m, v.serveStorage)
 	methodQuorum.Handle(m, v.serveQuorum)
@@ -94,7 +97,7 @@ func (v *View) survey() *survey {
 	s := &survey{reports: map[int32]*report{}}
 	errs := map[int32]error{}
 	var newest ident.ReplicaID
-	for _, r := range v.askReports(v.opt.Life, append(v.opt.Others(), v.opt.Node)) {
+	for _, r := range v.relayReports(v.opt.Life, v.askReports(v.opt.Life, append(v.opt.Others(), v.opt.Node))) {
 		errs[int32(r.Node)] = r.Err
 		if r.Err == nil {
 			s.reports[int32(r.Node)] = r.Answer

@@ -3,6 +3,7 @@ package observe
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"chronik/internal/base/api"
@@ -16,6 +17,9 @@ import (
 
 // methodReport asks a node for its encoded report. Nodes up to release 0.6.1 do not know it.
 var methodReport = peers.Method[struct{}, []byte]{Name: "admin.report", Timeout: maxPatience}
+
+// methodRelayedReport asks a node for the encoded report of another one. Nodes up to release 0.7.0 do not know it.
+var methodRelayedReport = peers.Method[ident.NodeID, []byte]{Name: "admin.relayed_report", Timeout: maxPatience}
 
 // report is the state of a node for a verdict. It takes a few bytes for each replica, also if all of them lag, receive
 // a snapshot or have no leader.
@@ -101,6 +105,32 @@ func (v *View) askReports(ctx context.Context, nodes []ident.NodeID) []peers.Rep
 	return task.Map(nodes, func(node ident.NodeID) peers.Reply[*report] {
 		r, err := v.askReport(ctx, node)
 		return peers.Reply[*report]{Node: node, Answer: r, Err: err}
+	})
+}
+
+// relayReports asks again for the reports of nodes that are not connected with this one, through a node that reaches
+// them. So both ends of a broken link get the verdict of the others. A dead node costs no further request.
+func (v *View) relayReports(ctx context.Context, replies []peers.Reply[*report]) []peers.Reply[*report] {
+	ctx, cancel := context.WithTimeout(ctx, v.patience())
+	defer cancel()
+	return task.Map(replies, func(missing peers.Reply[*report]) peers.Reply[*report] {
+		if !errors.Is(missing.Err, peers.ErrNotConnected) {
+			return missing
+		}
+		isWanted := func(p api.Peer) bool { return p.Node == int32(missing.Node) && p.Connected && !p.Silent }
+		via := slices.IndexFunc(replies, func(r peers.Reply[*report]) bool {
+			return r.Err == nil && slices.ContainsFunc(r.Answer.State.Replicas.Peers, isWanted)
+		})
+		if via < 0 {
+			return missing
+		}
+
+		b, err := methodRelayedReport.Ask(ctx, v.opt.Self, replies[via].Node, missing.Node)
+		if err != nil {
+			return missing
+		}
+		r, err := decodeReport(b)
+		return peers.Reply[*report]{Node: missing.Node, Answer: r, Err: err}
 	})
 }
 

@@ -202,6 +202,7 @@ func (v *View) replicasHead() api.Replicas {
 		Replicas:            []api.Replica{},
 		Retired:             []api.Replica{},
 		WithoutQuorum:       v.missingQuorums(),
+		Sickness:            v.opt.Sickness(v.opt.Node),
 		Peers:               v.peers(),
 		Disk:                v.opt.Disk.Report(),
 		OpenFiles:           v.opt.OpenFiles(),

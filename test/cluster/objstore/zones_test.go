@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -74,8 +75,12 @@ func (l *zoneLoad) loseEachZone() [][]int32 {
 	defer l.member.Close()
 	l.round(nil)
 
-	for _, zone := range zoneNodes {
+	for i, zone := range zoneNodes {
 		l.awaitSpread()
+		l.c.Must("cluster", "may-stop", "--zone", fmt.Sprint("zone-", i), "--wait", "30s")
+		if out := l.c.Must("status"); !strings.Contains(out, "survives the loss of any one zone") {
+			l.t.Error(out)
+		}
 		l.round(zone)
 		for _, id := range zone {
 			l.c.Restart(id)

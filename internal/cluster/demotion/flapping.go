@@ -46,6 +46,15 @@ func (o *outages) addStaleRound() {
 	o.troubleAt = time.Now()
 }
 
+// addCrash takes a restart without a clean stop. It counts even if it was too quick for a silence.
+func (o *outages) addCrash() {
+	if o.staleRounds < confirmOutage {
+		o.addOutage()
+		o.troubleAt = time.Now()
+	}
+	o.staleRounds = 0
+}
+
 // addOutage doubles the wait only after a relapse. An outage during the wait harms no client, and only restarts it.
 func (o *outages) addOutage() {
 	if o.left() > 0 {

@@ -81,12 +81,13 @@ func TestWaitHasACapAndIsForgotten(t *testing.T) {
 func TestCrashesCountAndCleanRestartsDoNot(t *testing.T) {
 	inCluster(t, 3, true, func(c *cluster) {
 		j := c.judges[2]
+		down := 5 * time.Second
 		restart := func(clean bool) {
 			if clean {
 				j.AnnounceStop()
 			}
 			c.set(2, fault{dead: true})
-			time.Sleep(5 * time.Second)
+			time.Sleep(down)
 			j.mu.Lock()
 			j.started, j.stopping, j.own = j.started+1, false, &report{}
 			j.mu.Unlock()
@@ -94,16 +95,19 @@ func TestCrashesCountAndCleanRestartsDoNot(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		time.Sleep(time.Second)
-		for range 2 * flappingFrom {
+		for _, down = range []time.Duration{down, 300 * time.Millisecond} { // a supervisor can be that fast
+			for range 2 * flappingFrom {
+				restart(true)
+				c.expectFlapping(0)
+			}
+			for range flappingFrom {
+				c.expectFlapping(0)
+				restart(false)
+			}
+			c.expectFlapping(2)
 			restart(true)
 			c.expectFlapping(0)
 		}
-		for range flappingFrom {
-			restart(false)
-		}
-		c.expectFlapping(2)
-		restart(true)
-		c.expectFlapping(0)
 	})
 }
 

@@ -133,8 +133,13 @@ func (p *peer) addPing(took time.Duration) {
 // restarted returns the peer for a new start of its node. p may be nil.
 func (p *peer) restarted() *peer {
 	next := &peer{report: &report{}}
-	if p != nil {
-		next.outages = p.outages
+	if p == nil {
+		return next
+	}
+
+	next.outages = p.outages
+	if !p.report.Stopping {
+		next.outages.addCrash()
 	}
 	return next
 }

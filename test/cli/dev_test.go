@@ -105,7 +105,7 @@ func failedRestart(t *testing.T, c *harness.Cluster) {
 	}
 	r := runCLI(t, c, nil, "dev", "restart", "2", "--data-dir", c.Dir)
 	if r.code != 1 || !strings.Contains(r.errs, "node 2 ended at start: cannot open the data directory") ||
-		!strings.Contains(r.errs, "chronik: hint: if the cluster") {
+		!strings.Contains(r.errs, "chronik: hint: first verify that the other nodes have all data") {
 		t.Errorf("restart of a node with a damaged directory: exit code %d, %s%s", r.code, r.out, r.errs)
 	}
 	if err := os.Rename(id+".away", id); err != nil {

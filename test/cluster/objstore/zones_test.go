@@ -6,9 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -65,11 +67,14 @@ type zoneLoad struct {
 // loseEachZone uses the same clients throughout. It returns the nodes of each partition of the topic.
 func (l *zoneLoad) loseEachZone() [][]int32 {
 	l.awaitSpread()
-	toOrders := []kgo.Opt{kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner())}
+	toOrders := []kgo.Opt{
+		kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.Dialer(dialRetriably),
+	}
 	l.producer = l.c.Client(toOrders...)
 	l.txn = l.c.Client(append(toOrders, kgo.TransactionalID("writer"), kgo.TransactionTimeout(2*time.Minute))...)
 	l.member = l.c.Client(kgo.ConsumerGroup("readers"), kgo.ConsumeTopics("orders"), kgo.InstanceID("reader"),
-		kgo.DisableAutoCommit(), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(200*time.Millisecond))
+		kgo.DisableAutoCommit(), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(200*time.Millisecond),
+		kgo.Dialer(dialRetriably))
 	defer l.producer.Close()
 	defer l.txn.Close()
 	defer l.member.Close()
@@ -87,6 +92,17 @@ func (l *zoneLoad) loseEachZone() [][]int32 {
 		}
 	}
 	return l.awaitSpread()
+}
+
+// dialRetriably lets franz-go retry after a refused connection. Without it, a request to a coordinator fails when two
+// consecutive FindCoordinator requests go to dead nodes. The client chooses these nodes, so no broker can prevent that.
+// The limit of 20 retries stays, so a cluster that names a dead coordinator for a second still fails the test.
+func dialRetriably(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: 2 * time.Second}).DialContext(ctx, network, addr)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		err = &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s refuses: %w", addr, net.ErrClosed)}
+	}
+	return conn, err
 }
 
 // round has each client do its work once, in each partition. The nodes die while a transaction is open.

@@ -23,7 +23,7 @@ import (
 func roleOfTheDocs(tb testing.TB) string {
 	tb.Helper()
 	text, err := os.ReadFile("../../docs/security.md")
-	found := regexp.MustCompile("(?s)### A user who only reads.*?```sh\n(.*?)\n```").FindSubmatch(text)
+	found := regexp.MustCompile("(?s)### A read-only user.*?```sh\n(.*?)\n```").FindSubmatch(text)
 	if found == nil {
 		tb.Fatalf("docs/security.md has no commands for a user who only reads: %v", err)
 	}

@@ -21,6 +21,9 @@ import (
 // newCluster is the section of docs/security.md for nodes that have not started yet.
 const newCluster = "Secure a new cluster"
 
+// mutualTLS is the section that TestManualOfMutualTLS follows.
+const mutualTLS = "mTLS with ACLs"
+
 // ownPorts gives a local cluster free ports.
 const ownPorts = `[ "$1" = dev ] && set -- "$@" --base-port %d`
 
@@ -35,7 +38,7 @@ func TestManual(t *testing.T) {
 	}
 	stop()
 	for id := 1; id <= 3; id++ {
-		if log := read(t, filepath.Join(m.dir, "data", "dev", fmt.Sprintf("node-%d.log", id))); strings.Contains(log,
+		if log := read(t, filepath.Join(m.dir, "data", "secure", fmt.Sprintf("node-%d.log", id))); strings.Contains(log,
 			"login failed") {
 			t.Errorf("a login failed on node %d:\n%s", id, log)
 		}
@@ -60,18 +63,40 @@ func TestManual(t *testing.T) {
 		t.Errorf("the cluster is not secure:\n%s", out)
 	}
 	m.setUp = "export CHRONIK_CLIENT=admin.properties"
-	m.run(m.next("Connect a program"))
+	m.run(m.next("Connect an application"))
 	m.run("chronik topic create orders\necho paid | chronik produce orders --client billing.properties")
 	m.output("chronik consume orders --group reports --max 1 --client billing.properties")
-	if out := m.run(m.next("Connect a program")); !strings.Contains(out, "reports") {
+	if out := m.run(m.next("Connect an application")); !strings.Contains(out, "reports") {
 		t.Errorf("the refusal is not listed:\n%s", out)
 	}
-	m.run(m.next("Users and permissions")) // test/console tries them
-	m.run(m.next("The admin address"))
+	m.run(m.next("Users and ACLs")) // test/console tries them
+	m.run(m.next("Admin API and metrics"))
 	for section, left := range m.blocks {
-		if len(left) > 0 && section != running {
+		if len(left) > 0 && section != running && section != mutualTLS {
 			t.Errorf("no test runs %d blocks of commands of %q", len(left), section)
 		}
+	}
+}
+
+// TestManualOfMutualTLS runs the commands for a node whose clients authenticate only with certificates.
+func TestManualOfMutualTLS(t *testing.T) {
+	harness.Slot(t)
+	m := newManual(t, "")
+	kafka := testkit.Addr(t)
+	m.write(filepath.Join(m.dir, "node-1.toml"), m.toml[mutualTLS]+fmt.Sprintf(
+		"kafka.listen = %q\nraft.listen = %q\nadmin.listen = %q\n", kafka, testkit.Addr(t), testkit.Addr(t)))
+
+	m.run(strings.ReplaceAll(m.next(mutualTLS), "127.0.0.1:9092", kafka))
+	defer m.start(strings.TrimSpace(m.next(mutualTLS)), "serving Kafka clients")()
+	m.run(m.next(mutualTLS))
+	if left := len(m.blocks[mutualTLS]); left > 0 {
+		t.Errorf("no test runs %d blocks of commands", left)
+	}
+
+	m.run("chronik security check --client admin.properties\nchronik topic create payments --client admin.properties")
+	out := m.output("echo paid | chronik produce payments --client shop.properties")
+	if !strings.Contains(out, "TOPIC_AUTHORIZATION_FAILED") {
+		t.Errorf("the application may write to another topic:\n%s", out)
 	}
 }
 
@@ -103,7 +128,7 @@ var (
 
 func (m *manual) readBlocks() {
 	m.t.Helper()
-	text := []byte(read(m.t, filepath.Join("..", "..", "docs", "security.md")))
+	text := []byte(read(m.t, filepath.Join("..", "..", "docs", "operate", "security.md")))
 	places := heading.FindAllSubmatchIndex(text, -1)
 	for i, at := range places {
 		end := len(text)

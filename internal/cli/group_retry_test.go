@@ -257,23 +257,31 @@ func TestRetryOfScatteredLetters(t *testing.T) {
 	o.shows("group describe jobs.retried", "dlq.jobs 0 12000 12000 0")
 }
 
-// TestManualOfQueues runs the commands of docs/queues.md in their order.
+// TestManualOfQueues runs the commands of the guide to queues in their order, and then those of its reference page.
+// A Go client stands in for the guide's Python worker.
 func TestManualOfQueues(t *testing.T) {
 	o := newOperator(t)
-	page := strings.ReplaceAll(string(testkit.Must(os.ReadFile("../../docs/queues.md"))), "\\\n", "")
-	command := regexp.MustCompile(`(?m)^(?:printf '(.*)' \| )?chronik (.*)$`)
-	for _, m := range command.FindAllStringSubmatch(page, -1) {
-		switch m[2] {
-		case "group describe workers":
-			o.workIn("workers", "jobs", 3, kgo.AckRelease)
-		case "group dead-letters workers":
-			o.workIn("workers", "jobs", 3, kgo.AckReject)
-			o.awaitText(m[2], "third")
-		}
-		if out, code := o.run(m[2], strings.ReplaceAll(m[1], `\n`, "\n")); code != 0 {
-			t.Fatalf("chronik %s: %s", m[2], out)
+	guide := string(testkit.Must(os.ReadFile("../../docs/develop/queues.md")))
+	reference := string(testkit.Must(os.ReadFile("../../docs/reference/share-groups.md")))
+	pages := strings.ReplaceAll(guide+reference, "\\\n", "")
+
+	command := regexp.MustCompile(`(?m)^ *(?:(?:printf '(.*)' \| )?chronik|\.venv/bin/python) (.*)$`)
+	for _, m := range command.FindAllStringSubmatch(pages, -1) {
+		switch input, line := strings.ReplaceAll(m[1], `\n`, "\n"), m[2]; line {
+		case "worker.py REJECT":
+			o.workIn("mailers", "emails", 3, kgo.AckReject)
+			for _, value := range []string{"first", "second", "third"} {
+				o.awaitText("group dead-letters mailers", value)
+			}
+		case "worker.py ACCEPT":
+			o.workIn("mailers", "emails", 2, kgo.AckAccept)
+		default:
+			if out, code := o.run(line, input); code != 0 {
+				t.Fatalf("chronik %s: %s", line, out)
+			}
 		}
 	}
-	o.shows("consume jobs --from-beginning --exit-at-end", "first\nsecond\nthird\nfirst\n")
-	o.shows("group dead-letters workers --topic dlq.jobs", "VALUE\n0:2 waiting")
+
+	o.shows("consume emails --from-beginning --exit-at-end", "first\nsecond\nthird\nfirst\nthird\n")
+	o.shows("group dead-letters mailers --topic dlq.emails --handled", "0:0 retried", "0:1 dismissed", "0:2 retried")
 }

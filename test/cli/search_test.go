@@ -48,21 +48,19 @@ func TestNewestFirstWaitsForLeader(t *testing.T) {
 	}
 }
 
-// searchExamples runs the commands of docs/search.md, and each search of its table. admin is the address of a node.
+// searchExamples runs the commands of the guide to records and of its reference page, and each search of the table
+// there. admin is the address of a node.
 func searchExamples(t *testing.T, term *terminal, admin string) {
-	page := string(testkit.Must(os.ReadFile(filepath.Join("..", "..", "docs", "search.md"))))
-	page = strings.ReplaceAll(page, "127.0.0.1:9292", admin)
-	blocks := regexp.MustCompile("(?ms)^```sh\n(.*?)^```\n\n```text\n(.*?)^```$").FindAllStringSubmatch(page, -1)
-	rows := regexp.MustCompile("(?m)^\\| `(.*?)` \\| (c-.*?) \\|").FindAllStringSubmatch(page, -1)
-	if len(blocks) != strings.Count(page, "```sh") || len(rows) < 10 {
-		t.Fatalf("the test finds %d blocks of commands and %d searches", len(blocks), len(rows))
+	guide := string(testkit.Must(os.ReadFile(filepath.Join("..", "..", "docs", "develop", "records.md"))))
+	reference := string(testkit.Must(os.ReadFile(filepath.Join("..", "..", "docs", "reference", "record-formats.md"))))
+	guide, _, _ = strings.Cut(guide, "\n## Skip a record") // that section needs a stuck consumer
+	pages := strings.ReplaceAll(guide+reference, "127.0.0.1:9292", admin)
+	steps := pageSteps(pages)
+	rows := regexp.MustCompile("(?m)^\\| `(.*?)` \\| (c-.*?) \\|").FindAllStringSubmatch(reference, -1)
+	if len(steps) != strings.Count(pages, "```sh") || len(rows) < 10 {
+		t.Fatalf("the test finds %d blocks of commands and %d searches", len(steps), len(rows))
 	}
-	for _, block := range blocks {
-		if strings.Contains(block[1], "--csv") {
-			block[2] = strings.ReplaceAll(block[2], "\n", "\r\n")
-		}
-		term.run(block[1], 0, strings.Split(block[2], "…")...)
-	}
+	term.followSteps(steps)
 	for _, row := range rows {
 		term.run("echo found $(chronik consume sales --newest-first --format %k --where '"+row[1]+"').", 0,
 			"found "+row[2]+".")

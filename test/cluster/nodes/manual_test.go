@@ -16,8 +16,8 @@ import (
 	"chronik/test/harness"
 )
 
-// ssh stands in for the ssh of docs/operating.md: 'ssh node-2 systemctl restart chronik' restarts node 2 of the cluster
-// in DIR, gracefully.
+// ssh stands in for the ssh of docs/operate/maintenance.md: 'ssh node-2 systemctl restart chronik' restarts node 2 of
+// the cluster in DIR, gracefully.
 const ssh = `#!/bin/sh -e
 [ "$2 $3 $4" = "systemctl restart chronik" ] || [ "$2" = reboot ] ||
   { echo "no such command in this test: $*" >&2; exit 1; }
@@ -28,10 +28,13 @@ while kill -0 "$pid" 2>/dev/null; do sleep 0.05; done
 chronik dev restart "$id" --data-dir "$DIR" --wait=0s
 `
 
-// hangs is the section of docs/emergencies.md about transactions.
-const hangs = "A transaction hangs"
+// The sections of other pages that TestManual also runs.
+const (
+	checkHealth = "Check cluster health" // docs/operate/monitoring.md
+	hangs       = "A transaction hangs"  // docs/operate/runbooks.md
+)
 
-// TestManual runs the commands of the task sections of docs/operating.md in the order in which a cluster may need
+// TestManual runs the commands of docs/operate/maintenance.md in the order in which a cluster may need
 // them, word for word, while clients write.
 func TestManual(t *testing.T) {
 	t.Parallel()
@@ -40,29 +43,29 @@ func TestManual(t *testing.T) {
 	run(t, m.c, "topic", "create", topic, "--partitions", "12", "--replication-factor", "1")
 	l := loadTopic(t, m.c, 12, 240, []int{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11})
 
-	m.do("Check the health")
+	m.do(checkHealth)
 	m.do("Change the replication factor")
 	for _, p := range view(t, m.c).Topic(topic).Partitions {
 		if len(p.Replicas) != 3 {
 			t.Errorf("%s has the replicas %+v", p.RaftGroup, p.Replicas)
 		}
 	}
-	m.do("Restart the nodes one by one")
-	m.do("Maintain a node")
+	m.do("Rolling restart")
+	m.do("Maintenance mode")
 	even(t, m.c, time.Minute, 1, 2, 3)
 
 	run(t, m.c, "cluster", "may-stop", "2", "--wait", "1m")
-	m.do("May I stop these nodes?")
+	m.do("Check before you stop a node")
 
 	m.c.Join()
-	m.do("Balance")
+	m.do("Rebalance partitions")
 	even(t, m.c, time.Minute, 1, 2, 3, 4)
 
 	m.do("Drain a node")
 	if replicas, _ := held(view(t, m.c)); replicas[4] > 0 {
 		t.Errorf("the drained node has %d replicas", replicas[4])
 	}
-	m.do("Remove a node")
+	m.do("Decommission a node")
 	m.c.Eventually(20*time.Second, "the removed node ends", func() error {
 		if m.c.Node(4).Alive() {
 			return fmt.Errorf("it runs")
@@ -76,13 +79,15 @@ func TestManual(t *testing.T) {
 	m.do("Replace a node")
 	even(t, m.c, time.Minute, 1, 2, 3)
 
-	m.do("Change the settings of a topic")
-	m.do("Compacted topics")
-	m.do("Keep leaders in a zone")
+	m.do("Change topic settings")
+	m.do("Compact a topic")
+	m.do("Rack awareness")
 
 	// These come last, because coordinators count when leaderships are spread, and even does not see them.
 	run(t, m.c, "consume", topic, "--group", "billing", "--from-beginning", "--max", "1")
-	m.do("Manage groups")
+	m.do("Check consumer lag")
+	m.do("Reset consumer offsets")
+	m.do("Change group settings")
 	dieInTransaction(t, m.c)
 	m.do(hangs)
 	t.Logf("all the time: %v", l.look())
@@ -117,7 +122,7 @@ func dieInTransaction(t *testing.T, c *harness.Cluster) {
 	_ = cmd.Wait() // killed
 }
 
-// manual has the commands of docs/operating.md, and those for a transaction that hangs.
+// manual has the commands of docs/operate/maintenance.md, and those of the sections checkHealth and hangs.
 type manual struct {
 	t *testing.T
 	c *harness.Cluster
@@ -131,10 +136,10 @@ var (
 	block   = regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$")
 )
 
-// commandsOf returns the blocks of commands in each section of a page.
+// commandsOf returns the blocks of commands in each section of a page in docs/operate.
 func commandsOf(t *testing.T, page string) map[string][]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", page))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "operate", page))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,13 +160,14 @@ func commandsOf(t *testing.T, page string) map[string][]string {
 
 func readManual(t *testing.T) *manual {
 	t.Helper()
-	m := &manual{t: t, sections: commandsOf(t, "operating.md"), done: map[string]bool{}}
-	// The test of docs/backups.md runs the other commands of this page.
-	m.sections[hangs] = commandsOf(t, "emergencies.md")[hangs]
+	m := &manual{t: t, sections: commandsOf(t, "maintenance.md"), done: map[string]bool{}}
+	m.sections[checkHealth] = commandsOf(t, "monitoring.md")[checkHealth]
+	// The manual test in test/cluster/objstore runs the other commands of this page.
+	m.sections[hangs] = commandsOf(t, "runbooks.md")[hangs]
 	t.Cleanup(func() {
 		for name := range m.sections {
 			if !m.done[name] && !t.Failed() {
-				t.Errorf("no test runs the commands of %q in docs/operating.md", name)
+				t.Errorf("no test runs the commands of %q in docs/operate/maintenance.md", name)
 			}
 		}
 	})

@@ -15,7 +15,7 @@ import (
 // look up a name that the code computes.
 func TestJobsAreExplained(t *testing.T) {
 	t.Chdir(root)
-	manual, err := os.ReadFile("docs/emergencies.md")
+	manual, err := os.ReadFile("docs/reference/node-recovery.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestJobsAreExplained(t *testing.T) {
 			}
 			name, err := strconv.Unquote(job["Name"])
 			if err == nil && !strings.Contains(string(manual), "`"+name+"`") {
-				t.Errorf("%s: the job %q has no row in the table of jobs in docs/emergencies.md", file, name)
+				t.Errorf("%s: the job %q has no row in docs/reference/node-recovery.md", file, name)
 			}
 		}
 	})

@@ -20,12 +20,12 @@ import (
 	"chronik/test/harness/apache"
 )
 
-// TestManual runs docs/migrating.md and docs/rollback.md word for word, against Kafka with logins and ACLs.
+// TestManual runs docs/migrate/from-kafka.md word for word, against Kafka with authentication and ACLs.
 func TestManual(t *testing.T) {
 	needKafka(t)
 	t.Parallel()
 	tools := apache.ToolsClassPath(t)
-	m := newManual(t, "migrating.md", "rollback.md", "mirrors.md")
+	m := newManual(t, "migrate/from-kafka.md", "reference/mirrors.md")
 	k := startKafka(t, apache.Options{Nodes: 1, Users: map[string]string{"mirror": "secret", "billing": "old"}})
 	fillSource(k)
 	clients := t.TempDir()
@@ -37,19 +37,19 @@ func TestManual(t *testing.T) {
 		"' org.apache.kafka.tools.AclCommand")
 	m.write("kafka-admin.properties", clientFile(apache.Admin, apache.AdminPassword))
 
-	m.next("1. Let Chronik log in")
+	m.next("1. Give the mirror credentials")
 	m.grantAsPrinted(old, k)
-	m.next("1. Let Chronik log in")
+	m.next("1. Give the mirror credentials")
 	old.awaitPlan(k, "chronik quota set")
-	if plan := m.next("2. Read the plan", "would copy 2 topics"); strings.Contains(plan, "warning") {
-		t.Error("the rights of the manual are not enough")
+	if plan := m.next("2. Review the plan", "would copy 2 topics"); strings.Contains(plan, "warning") {
+		t.Error("the ACLs of the manual are not enough")
 	}
-	m.next("3. Create users and permissions")
+	m.next("3. Create users and ACLs")
 	m.run("chronik quota list", "billing")
-	m.next("4. Copy and compare", "created mirror old")
+	m.next("4. Copy and verify", "created mirror old")
 	old.await(api.MirrorStateMirroring)
-	m.next("4. Copy and compare", "no difference in 5 records")
-	m.next("4. Copy and compare", "ready")
+	m.next("4. Copy and verify", "no difference in 5 records")
+	m.next("4. Copy and verify", "ready")
 	if out := m.next("5. Move the consumers"); !strings.HasPrefix(out, "paid-3\npaid-4\n") {
 		t.Error("the group has not gone on at its offset")
 	}
@@ -64,14 +64,14 @@ func TestManual(t *testing.T) {
 	m.next("6. Move the producers")
 	m.next("6. Move the producers", "promoted 1 topic: orders")
 	m.run("chronik consume orders --group billing --exit-at-end --client billing.properties", "forwarded\npromoted\n")
-	m.next("Roll back a topic", "rollback until", "reverted 1 topic: orders")
+	m.next("Roll back after the cutover", "rollback until", "reverted 1 topic: orders")
 	there := k.read(kgo.ReadUncommitted(), "orders")[part{"orders", 0}]
 	offsets, err := k.committed("billing")
 	if len(there) != 7 || string(there[6].Value) != "promoted" || offsets[part{"orders", 0}] != 7 {
 		t.Errorf("the source has %d records and the offsets %v, %v", len(there), offsets, err)
 	}
 	m.run("! echo refused | chronik produce orders --client billing.properties", "a reverted one")
-	m.next("Roll back a topic", "copying again 1 topic")
+	m.next("Roll back after the cutover", "copying again 1 topic")
 	m.next("7. Clean up", "2 promoted", "deleted mirror old")
 }
 
@@ -131,16 +131,16 @@ func TestManualOfSecondSite(t *testing.T) {
 		t.Skip("runs with the rest of the manual: make compat WHAT=migrating")
 	}
 	t.Parallel()
-	m := newManual(t, "failover.md")
+	m := newManual(t, "migrate/disaster-recovery.md")
 	east, west := startChronik(t, harness.Options{Nodes: 1}), startChronik(t, harness.Options{Nodes: 1})
 	m.replace = strings.NewReplacer("east1:9092", east.bootstrap(), "west1:9092", west.bootstrap())
 	east.create("orders", 1)
 	testkit.NoErr(t, east.write("orders", "east-", 2))
-	m.next("Set up the second site")
+	m.next("Set up the standby")
 	(&mirror{west, "east"}).await(api.MirrorStateMirroring)
 	m.run("chronik consume orders --from-beginning --max 2 --bootstrap west1:9092")
 	east.Kill(1)
-	m.next("When the first site is lost", "failed over 1 topic")
+	m.next("Fail over", "failed over 1 topic")
 	testkit.NoErr(t, west.write("orders", "west-", 1))
 	east.revive(1)
 	testkit.NoErr(t, east.write("orders", "late-", 1))
@@ -153,8 +153,8 @@ func TestManualOfSecondSite(t *testing.T) {
 		return nil
 	})
 	m.run(command, "late-0\n")
-	m.next("Fail back to the first site")
-	m.next("Fail back to the first site", "promoted 1 topic")
+	m.next("Fail back")
+	m.next("Fail back", "promoted 1 topic")
 	m.run("echo back | chronik produce orders --bootstrap east1:9092")
 	m.run("chronik consume orders --from-beginning --exit-at-end --bootstrap east1:9092",
 		"east-0\neast-1\nwest-0\nback\n")
@@ -169,7 +169,7 @@ type manual struct {
 	env     []string
 }
 
-var commandBlock = regexp.MustCompile("(?ms)^```sh\n(.*?)^```$")
+var commandBlock = regexp.MustCompile("(?ms)^ *```sh\n(.*?)^ *```$")
 
 // newManual reads some pages of docs. The test fails unless it runs all of their blocks.
 func newManual(t *testing.T, pages ...string) *manual {

@@ -26,7 +26,7 @@ import (
 // drillCommands returns the arguments of the drills in the manual.
 func drillCommands(t *testing.T) (plain, keep []string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "backups.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "operate", "backups.md"))
 	found := regexp.MustCompile("(?m)^```sh\nchronik (backup drill.*)\n```$").FindAllStringSubmatch(string(page), -1)
 	if err != nil || len(found) != 2 {
 		t.Fatalf("the manual has the drills %q, %v", found, err)

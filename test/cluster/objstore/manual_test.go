@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -26,11 +27,14 @@ import (
 	"chronik/test/harness"
 )
 
-// manualCommands returns the commands of the pages about the object store and emergencies. Those for transactions run
-// in the test of docs/operating.md, and those for drills in drill_test.go.
+// manualCommands returns the commands of the pages about the object store and the runbooks. Those for transactions run
+// in test/cluster/nodes, and those for drills in drill_test.go.
 func manualCommands(t *testing.T) (lines []string) {
 	t.Helper()
-	for _, name := range []string{"backups.md", "stores.md", "restoring.md", "tiers.md", "emergencies.md"} {
+	for _, name := range []string{
+		"operate/backups.md", "operate/object-stores.md", "operate/runbooks.md",
+		"reference/backups.md", "reference/node-recovery.md",
+	} {
 		page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", name))
 		if err != nil {
 			t.Fatal(err)
@@ -44,6 +48,11 @@ func manualCommands(t *testing.T) (lines []string) {
 	return slices.DeleteFunc(lines, func(line string) bool {
 		return strings.HasPrefix(line, "txn ") || strings.HasPrefix(line, "backup drill")
 	})
+}
+
+// isPointInTime reports whether a command belongs to the section "Point-in-time recovery", which has its own test.
+func isPointInTime(line string) bool {
+	return strings.Contains(line, " prices") || strings.HasPrefix(line, "dev run ") || strings.HasPrefix(line, "sleep ")
 }
 
 // awaitRestorePoint returns a complete restore point that is later than the call.
@@ -110,7 +119,7 @@ func (m *manual) await(command, want string) {
 // TestManual runs the commands of the manual for backups, tiers, clones, restores and a recovery.
 func TestManual(t *testing.T) {
 	t.Parallel()
-	m := &manual{store: filepath.Join(t.TempDir(), "store"), left: manualCommands(t)}
+	m := &manual{store: filepath.Join(t.TempDir(), "store"), left: slices.DeleteFunc(manualCommands(t), isPointInTime)}
 	url := "file://" + m.store
 	c := harness.Start(t, harness.Options{Set: []string{"object_store.url=" + url, "object_store.upload_interval=1s"}})
 	m.operator = operator{c, t}
@@ -121,7 +130,8 @@ func TestManual(t *testing.T) {
 	var cl api.Cluster
 	testkit.NoErr(t, c.Get(1, "/v1/cluster", &cl))
 	m.first = cl.ClusterID
-	m.actual = strings.NewReplacer("14:45", layout.RestorePointText(awaitRestorePoint(t, c)),
+	at := layout.RestorePointText(awaitRestorePoint(t, c))
+	m.actual = strings.NewReplacer("14:45", at,
 		"file:///mnt/backups/chronik", url, "kafka-1.example.com:9292", c.Node(1).Admin,
 		"/var/lib/chronik", c.Node(1).Dir, "Y3WDi-i6wKumcbLpvu18Eg", m.first)
 	slices.SortStableFunc(m.left, func(a, b string) int { return len(a) - len(b) })
@@ -135,7 +145,7 @@ func TestManual(t *testing.T) {
 	m.run("topic alter")
 	m.run("topic describe", "remote.storage.enable=true")
 	m.run("topic clone", "100 records")
-	m.run("backup restore orders --at", "100 records", "the restore of orders-1445 is complete")
+	m.prints("backup restore orders --as orders-1445 --at "+at, "100 records", "the restore of orders-1445 is complete")
 	m.refuses("backup restore orders --as x --at 2020-01-01T10:30:00Z",
 		"no backup of "+layout.LocalText(time.Date(2020, 1, 1, 10, 30, 0, 0, time.UTC)))
 	m.refuses("backup verify nothing", "has no backup of a topic nothing")
@@ -148,6 +158,56 @@ func TestManual(t *testing.T) {
 	m.run("cluster recover", "is now node 1")
 	if len(m.left) > 0 {
 		t.Errorf("no test runs these commands of the manual: %q", m.left)
+	}
+}
+
+// TestManualPointInTime follows the section "Point-in-time recovery", with the records of its local exercise.
+func TestManualPointInTime(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{
+		Set: []string{"object_store.url=file://" + t.TempDir(), "object_store.upload_interval=1s"},
+	})
+	m := &manual{operator: operator{c, t}, actual: strings.NewReplacer()}
+	m.left = slices.DeleteFunc(manualCommands(t), func(line string) bool { return !isPointInTime(line) })
+	slices.SortStableFunc(m.left, func(a, b string) int { return len(a) - len(b) })
+
+	// The exercise gets its cluster from 'dev run'. The other steps run on that of the harness.
+	m.shell("chronik " + strings.Replace(m.take("dev run"), "-- bash", "-- chronik backup now", 1))
+	m.run("topic create")
+	m.shell(m.take("seq 100"))
+
+	// A loaded machine can take longer than the exercise sleeps, so wait for the recovery point instead.
+	m.take("sleep")
+	m.actual = strings.NewReplacer("14:45", awaitRestorePoint(t, c).Local().Format(time.TimeOnly))
+	m.shell(m.take("echo bad"))
+
+	m.run("--as prices-before", "100 records", "the restore of prices-before is complete")
+	good := m.prints(m.take("consume prices-before"), "\n100\n")
+	m.run("backup verify", "good")
+	m.run("topic delete prices", "deleted prices")
+	m.run("backup restore prices", "100 records", "the restore of prices is complete")
+	if got := m.prints("consume prices --from-beginning --exit-at-end"); got != good || strings.Contains(got, "bad") {
+		t.Errorf("the recovered topic has:\n%s\nits copy has:\n%s", got, good)
+	}
+
+	m.run("cluster release", "released 1 topic")
+	m.run("topic delete prices-before", "deleted prices-before")
+	if len(m.left) > 0 {
+		t.Errorf("no test runs these commands of the manual: %q", m.left)
+	}
+}
+
+// shell runs a line of the manual that needs a shell.
+func (m *manual) shell(line string) {
+	m.t.Helper()
+	bin := m.t.TempDir()
+	testkit.NoErr(m.t, os.Symlink(m.Exe, filepath.Join(bin, "chronik")))
+
+	cmd := exec.CommandContext(m.t.Context(), "sh", "-e", "-c", line)
+	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+m.t.TempDir(),
+		"CHRONIK_BOOTSTRAP="+m.Bootstrap()[0])
+	if out, err := cmd.CombinedOutput(); err != nil {
+		m.t.Fatalf("%s: %v\n%s", line, err, out)
 	}
 }
 
@@ -189,7 +249,7 @@ func (s *shop) awaitMore(c *harness.Cluster) (from int) {
 	return before + 1 // one record may have been on its way
 }
 
-// restoreDeletedTopic follows the section "A deleted topic" while a producer runs.
+// restoreDeletedTopic follows the section "Restore a deleted topic" while a producer runs.
 func (m *manual) restoreDeletedTopic() {
 	var s shop
 	var running sync.WaitGroup
@@ -220,7 +280,7 @@ func (m *manual) restoreDeletedTopic() {
 	m.run("cluster release orders", "released 1 topic")
 }
 
-// loseAllDisks follows the section "All disks are lost".
+// loseAllDisks follows the section "Restore a whole cluster".
 func (m *manual) loseAllDisks() {
 	const consume = "consume orders --from-beginning --exit-at-end"
 	before := m.prints(consume)
@@ -268,5 +328,5 @@ func (m *manual) forget() {
 		m.t.Errorf("the folder of the old cluster is still there: %v", err)
 	}
 	m.prints("backup verify", "orders")
-	m.prints("consume test --from-beginning --exit-at-end", records(1, 100))
+	m.prints("consume orders-test --from-beginning --exit-at-end", records(1, 100))
 }

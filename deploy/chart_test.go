@@ -65,7 +65,12 @@ func (k *tools) refused(cause, name string, args ...string) {
 	}
 }
 
-func manual() string { return string(testkit.Must(os.ReadFile("../docs/kubernetes.md"))) }
+// manual returns the guide to Kubernetes, and the last part of the reference of platforms, which continues it.
+func manual() string {
+	platforms := string(testkit.Must(os.ReadFile("../docs/reference/platforms.md")))
+	_, details, _ := strings.Cut(platforms, "\n## Kubernetes\n")
+	return string(testkit.Must(os.ReadFile("../docs/operate/kubernetes.md"))) + details
+}
 
 // examples returns Helm's flags for the blocks of the manual that begin with these keys. Without keys it takes all.
 func (k *tools) examples(keys ...string) (flags []string) {

@@ -15,11 +15,22 @@ block() { # block SECTION KIND N: prints the Nth block of code of a kind in a se
     END { exit !found }' "$page" || fail "the section \"$1\" has no block $3 of the kind $2"
 }
 
-shown() { # shown FILE: prints the block of code that follows the link to the file
-  awk -v link="](../$1):" '
-    index($0, link) { linked = 1 }
-    linked && /^```/ { if (found) exit; found = 1; next }
-    found { print }' "$page"
+# excerpts FILE...: the page must link to each file. If a colon follows the link, the lines of the next block of code must
+# be in the file, in this order. Indentation and lines with only an ellipsis do not count.
+excerpts() {
+  local file
+  for file; do
+    grep -qF "](../../$file)" "$page" || fail "$page has no link to $file"
+    awk -v link="](../../$file):" '
+      { line = $0; sub(/^[ \t]+/, "", line) }
+      FILENAME == ARGV[1] { code[++lines] = line; next }
+      index($0, link) { linked = 1 }
+      linked && /^```/ { if (inside) exit; inside = 1; next }
+      inside && line != "…" {
+        while (++at <= lines && code[at] != line) continue
+        if (at > lines) { print; exit 1 }
+      }' "$file" "$page" || fail "this line of the page is not in $file"
+  done
 }
 
 available() { # available LANGUAGE: reports whether its tools are there

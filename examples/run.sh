@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Tests docs/getting-started.md. The code on the page must equal the files here. Then the commands of the page run as
-# they are written, against clusters on free ports. examples/testing.sh does the same for docs/testing.md.
+# Tests docs/start/quick-start.md. The code on the page must be in the files here. Then the commands of the page run as
+# they are written, among the files of a release archive, against clusters on free ports. examples/testing.sh does the
+# same for docs/develop/testing.md.
 #
 # usage: examples/run.sh [Python|Java|Go|JavaScript]...
 #
@@ -10,8 +11,8 @@ set -euo pipefail
 set -m # each background job has its own process group, and gets SIGINT as from a terminal
 cd "$(dirname "$0")/.."
 . examples/page.sh
-page=$PWD/docs/getting-started.md
-secure='Connect with TLS and a login'
+page=$PWD/docs/start/quick-start.md
+secure='Connect with TLS and SASL'
 languages=("$@")
 [ $# -gt 0 ] || languages=(Python Java Go JavaScript)
 work=$(mktemp -d)
@@ -37,7 +38,7 @@ cluster() {
   local port
   for _ in 1 2 3 4 5; do
     port=$((${BASE_PORT:-21000} + RANDOM % 600))
-    (cd "$work" && eval "exec $1 --base-port $port") >"$work/dev-$port.out" 2>&1 &
+    (eval "exec $1 --base-port $port") >"$work/dev-$port.out" 2>&1 &
     if await $! "$work/dev-$port.out" 'Ctrl-C stops'; then
       export CHRONIK_BOOTSTRAP=127.0.0.1:$port
       return
@@ -51,38 +52,35 @@ cluster() {
 # output also shows that the consumer before has committed its offsets.
 exchange() {
   local out=$work/$1-$sent.out consumer
-  (cd "$2" && timeout --foreground 240 bash -ec "$(block "$1" sh 2)") >"$out" || fail "$1: the producer has failed"
-  block 'Connect a program' text 2 | awk -v sent=$sent '{ $NF += sent; print }' | diff - "$out" ||
+  (cd "$2" && timeout --foreground 240 bash -ec "$(block "$1" sh 2 | sed -n 1p)") >"$out" || fail "$1: the producer has failed"
+  block 'Connect a client' text 2 | awk -v sent=$sent '{ $NF += sent; print }' | diff - "$out" ||
     fail "$1: the producer prints something else than the page"
   # A script that was started in the background ignores SIGINT, and the consumer would inherit that.
-  (cd "$2" && exec env --default-signal=INT bash -ec "$(block "$1" sh 3)") >"$out" &
+  (cd "$2" && exec env --default-signal=INT bash -ec "$(block "$1" sh 2 | sed -n 2p)") >"$out" &
   consumer=$!
   await $consumer "$out" 'order 3' || fail "$1: the consumer has not printed the last record"
   stop $consumer
-  block 'Connect a program' text 3 | diff - "$out" || fail "$1: the consumer prints something else than the page"
+  block 'Connect a client' text 3 | diff - "$out" || fail "$1: the consumer prints something else than the page"
   sent=$((sent + 3))
   chronik group describe billing >"$out"
   grep -q ' 0 members' "$out" && grep -Eq "^orders +2 +$sent " "$out" ||
     fail "$1: the consumer has not committed its offsets and left the group: $(cat "$out")"
 }
 
-# with_login LANGUAGE: copies the programs into the directory of the clusters, and adds the lines for TLS and the login.
-with_login() {
-  local dir=$work/examples/${1,,} file
-  mkdir -p "$dir"
-  ln -s "$PWD/examples/${1,,}"/{.venv,target} "$dir"
+# add_credentials LANGUAGE: adds the page's lines for TLS and SASL to the examples.
+add_credentials() {
+  local file
   block "$secure" "${1,,}" 1 >"$work/lines"
   for file in "examples/${1,,}"/*er.*; do
     case $1 in
-    Python) sed "/^}$/r $work/lines" "$file" ;;
-    Java) sed "$(grep -n 'config\.put' "$file" | tail -n 1 | cut -d : -f 1)r $work/lines" "$file" ;;
-    esac >"$work/$file"
+    Python) sed -i "/^}$/r $work/lines" "$file" ;;
+    Java) sed -i "$(grep -n 'config\.put' "$file" | tail -n 1 | cut -d : -f 1)r $work/lines" "$file" ;;
+    esac
   done
 }
 
-for file in examples/*/*er.* examples/go/*/main.go; do
-  shown "$file" | diff - "$file" || fail "the code on the page differs from $file"
-done
+mapfile -t files < <(git ls-files examples/{python,java,go,javascript})
+excerpts "${files[@]}"
 
 if [ -n "${CHRONIK:-}" ]; then ln -s "$(realpath "$CHRONIK")" "$work/chronik"; else go build -o "$work" ./cmd/chronik; fi
 export PATH=$work:$PATH
@@ -91,10 +89,18 @@ unset CHRONIK_CLIENT
 
 CHRONIK=$work/chronik examples/testing.sh "${languages[@]}"
 
-cluster "$(block 'Start a cluster' sh 2)"
-bash -ec "$(block 'Connect a program' sh 1)" | diff <(block 'Connect a program' text 1) - || fail "no topic"
+deploy/package/manual.sh "$work/archive"
+cd "$work/archive"
+cluster "$(block 'Start a local cluster' sh 1)"
+records='Produce and consume records'
+bash -ec "$(block "$records" sh 1)"
+bash -ec "$(block "$records" sh 2)" | diff <(block "$records" text 1) - || fail "other records than on the page"
+bash -ec "$(block 'Kill a node' sh 1)" >"$work/kill.out"
+grep -q '^not healthy' "$work/kill.out" || fail "the status misses the killed node: $(cat "$work/kill.out")"
+bash -ec "$(block 'Kill a node' sh 2)" | tail -n 1 | diff <(block 'Kill a node' text 2 | tail -n 1) - || fail "no recovery"
+bash -ec "$(block 'Connect a client' sh 1)" | diff <(block 'Connect a client' text 1) - || fail "no topic"
 sent=0
-logins=()
+with_tls=()
 for language in "${languages[@]}"; do
   if ! available "$language"; then
     echo "SKIP examples: the tools for $language are not installed"
@@ -103,18 +109,18 @@ for language in "${languages[@]}"; do
   bash -ec "$(block "$language" sh 1)" >"$work/install.out" 2>&1 || fail "$language: $(cat "$work/install.out")"
   exchange "$language" "examples/${language,,}"
   echo "ok   examples: $language"
-  [[ $language != @(Python|Java) ]] || logins+=("$language")
+  [[ $language != @(Python|Java) ]] || with_tls+=("$language")
 done
 
-[ ${#logins[@]} -gt 0 ] || exit 0
+[ ${#with_tls[@]} -gt 0 ] || exit 0
 cluster "$(block "$secure" sh 1)"
 unset CHRONIK_BOOTSTRAP # the files of the users have the addresses
-cd "$work"
 eval "$(block "$secure" sh 2)" >/dev/null
-cd "$OLDPWD"
+[ -z "${CHRONIK_CLIENT:-}" ] && [ ! -e data/dev/secure ] || fail "the section on TLS breaks the other guides"
+export CHRONIK_CLIENT=$PWD/data/quick-start-tls/secure/admin.properties # for the checks of the consumer group
 sent=0
-for language in "${logins[@]}"; do
-  with_login "$language"
-  exchange "$language" "$work/examples/${language,,}"
-  echo "ok   examples: $language with TLS and a login"
+for language in "${with_tls[@]}"; do
+  add_credentials "$language"
+  exchange "$language" "examples/${language,,}"
+  echo "ok   examples: $language with TLS and SASL"
 done

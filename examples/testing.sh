@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Tests docs/testing.md. The code on the page must equal the files in examples/testing. Then the commands of the page
-# run as they are written, in empty directories outside the checkout, with the program from the wheel. For Python, the
-# tests of the fixture and mypy run too.
+# Tests docs/develop/testing.md and docs/reference/dev-cluster.md. The code on the page must be in the files in
+# examples/testing. Then the commands run as they are written, in empty directories outside the checkout, with the binary
+# from the wheel. For Python, the tests of the fixture and mypy run too.
 #
 # usage: CHRONIK=PROGRAM examples/testing.sh [Python|Java|Go|JavaScript]...
 #        DIST=DIRECTORY  examples/testing.sh [Python|Java|Go|JavaScript]...
@@ -11,7 +11,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . examples/page.sh
 root=$PWD
-page=$root/docs/testing.md
+page=$root/docs/develop/testing.md
+reference=$root/docs/reference/dev-cluster.md
 tools=(mypy==2.5.0 pytest-xdist==3.9.0)
 languages=("$@")
 [ $# -gt 0 ] || languages=(Python Java Go JavaScript)
@@ -35,15 +36,15 @@ prints() { # prints SECTION N: runs the Nth block of commands. Its output must e
 general() {
   prints 'Run any test command' 1
   prints 'Topics and sample records' 1
-  prints Faults 1
-  follow Faults 2
+  prints 'Inject faults' 1
+  page=$reference follow 'Fault API' 1
 }
 
 python_section() {
   follow Python 1
-  block Python ini 1 >pytest.ini
-  block Python python 2 >test_options.py
-  block Python python 3 >script.py
+  page=$reference block 'Python API' ini 1 >pytest.ini
+  page=$reference block 'Python API' python 1 >test_options.py
+  page=$reference block 'Python API' python 2 >script.py
   pytest test_options.py
   python script.py
   pip install -q "${tools[@]}"
@@ -61,12 +62,11 @@ begin() { # begin NAME COMMAND...: runs a command beside the others, in a new di
   jobs[$1]=$!
 }
 
-while read -r file; do
-  shown "$file" | diff - "$file" || fail "the code on the page differs from $file"
-done < <(find examples/testing -type f)
+mapfile -t files < <(git ls-files examples/testing)
+excerpts "${files[@]}"
 
 if ! available Python; then
-  echo "SKIP examples: Test with Chronik needs Python to install the wheel"
+  echo "SKIP examples: Testing needs Python to install the wheel"
   exit 0
 fi
 if [ -n "${DIST:-}" ]; then
@@ -81,8 +81,8 @@ cd "$work"
 commands=$(block Install sh 1)
 eval "$commands" >install.out
 [ "$(command -v chronik)" = "$work/.venv/bin/chronik" ] || fail "the wheel has not put chronik on the PATH"
-[[ $(block 'In a container' sh 1) == *" chronik:$(chronik version | cut -d ' ' -f 2))"* ]] ||
-  fail "the page names the image of another version"
+grep -qF " chronik:$(chronik version | cut -d ' ' -f 2))" "$root/docs/reference/platforms.md" ||
+  fail "docs/reference/platforms.md names the image of another version"
 
 begin commands general
 for language in "${languages[@]}"; do
@@ -97,10 +97,10 @@ done
 failed=()
 for name in "${!jobs[@]}"; do
   if wait "${jobs[$name]}"; then
-    echo "ok   examples: Test with Chronik, $name"
+    echo "ok   examples: Testing, $name"
   else
     tail -n 150 "$name.out"
     failed+=("$name")
   fi
 done
-[ ${#failed[@]} -eq 0 ] || fail "Test with Chronik: ${failed[*]}"
+[ ${#failed[@]} -eq 0 ] || fail "Testing: ${failed[*]}"

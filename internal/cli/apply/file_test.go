@@ -119,10 +119,11 @@ func TestMistakesHaveLineAndCause(t *testing.T) {
 }
 
 func TestExamplesOfTheManual(t *testing.T) {
-	blocks := strings.Split(string(testkit.Must(os.ReadFile("../../../docs/apply.md"))), "```yaml\n")[1:]
-	for _, block := range blocks {
+	guide := testkit.Must(os.ReadFile("../../../docs/develop/cluster-as-code.md"))
+	reference := testkit.Must(os.ReadFile("../../../docs/reference/apply-file.md"))
+	for _, block := range strings.Split(string(guide)+string(reference), "```yaml\n")[1:] {
 		text, _, _ := strings.Cut(block, "```")
-		_, err := parse("apply.md", []byte(text), true, func(name string) ([]byte, error) {
+		_, err := parse("example.yaml", []byte(text), true, func(name string) ([]byte, error) {
 			return []byte(ui.Either(strings.HasSuffix(name, ".proto"), "message A {}", `{"type":"fixed","name":"`+
 				strings.TrimSuffix(filepath.Base(name), ".avsc")+`","size":1}`)), nil
 		})

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestPackageReadme: the README in the packages begins with the commands of an installed program, and does not explain
+// TestPackageReadme: the README in the packages begins with the commands of an installed binary, and does not explain
 // how to build it.
 func TestPackageReadme(t *testing.T) {
 	out, err := exec.Command("package/readme.sh").Output()
@@ -19,7 +19,7 @@ func TestPackageReadme(t *testing.T) {
 		t.Errorf("the first command is %q", first)
 	}
 	for _, part := range []string{
-		"# Chronik\n", "\n## Start\n", "\n## Status\n", "\n## Documentation\n", "(docs/deploy.md#start-a-cluster)",
+		"# Chronik\n", "\n## Start\n", "\n## Documentation\n", "(docs/operate/deploy.md#start-a-cluster)",
 	} {
 		if strings.Count(text, part) != 1 {
 			t.Errorf("%d times %q", strings.Count(text, part), part)

@@ -85,14 +85,11 @@ for target in $targets; do
   system=${target%-*} arch=${target#*-}
   name=chronik-$version-$target
   files=$work/$name
-  mkdir -p "$files/deploy"
+  deploy/package/manual.sh "$files"
   ldflags='-s -w -buildid='
   # New versions of macOS refuse a program without a UUID. Go makes it from the build id, which is a hash of the inputs.
   [ "$system" != darwin ] || ldflags='-s -w'
   GOOS=$system GOARCH=$arch go build -ldflags "$ldflags" -o "$files/" ./cmd/chronik
-  deploy/package/readme.sh >"$files/README.md"
-  cp -R CHANGELOG.md LICENSE SECURITY.md docs "$files/"
-  cp -RL deploy/{chronik.toml,chronik.service,grafana.json,alerts.yaml,compose*.yaml,kubernetes.yaml,helm} "$files/deploy/"
   if [ "$system" = windows ]; then
     pack "$name" "$name.zip"
     continue

@@ -11,7 +11,6 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -78,23 +77,7 @@ func buildTwice(t *testing.T) string {
 func checkArchive(t *testing.T, archive string) {
 	t.Helper()
 	files := unpack(t, archive)
-	for _, want := range []string{
-		"chronik", "LICENSE", "README.md", "CHANGELOG.md", "deploy/chronik.toml", "deploy/chronik.service",
-		"deploy/grafana.json", "deploy/alerts.yaml", "deploy/compose.yaml", "deploy/kubernetes.yaml", "SECURITY.md",
-		"docs/operating.md", "docs/reference/node-settings.md", "docs/reference/commands.md",
-		"deploy/compose-cluster.yaml", "deploy/helm/chronik/Chart.yaml",
-	} {
-		if len(files[want]) == 0 {
-			t.Errorf("no %s in the archive", want)
-		}
-	}
-	for _, link := range regexp.MustCompile(`\]\((docs/[a-z/]+(\.md)?)`).FindAllSubmatch(files["README.md"], -1) {
-		if !slices.ContainsFunc(slices.Collect(maps.Keys(files)), func(name string) bool {
-			return strings.HasPrefix(name, string(link[1]))
-		}) {
-			t.Errorf("README.md links to %s, which is not in the archive", link[1])
-		}
-	}
+	checkManual(t, files)
 	bin, err := elf.NewFile(bytes.NewReader(files["chronik"]))
 	if err != nil {
 		t.Fatal(err)

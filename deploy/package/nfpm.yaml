@@ -39,8 +39,10 @@ contents:
   - {src: "${EXTRA}/completion/zsh", dst: /usr/share/zsh/site-functions/_chronik, packager: rpm, expand: true}
 
   - {src: "${FILES}/LICENSE", dst: /usr/share/doc/chronik/copyright, expand: true}
+  - {src: "${FILES}/LICENSE", dst: /usr/share/doc/chronik/LICENSE, expand: true} # the README links to it
   - {src: "${FILES}/README.md", dst: /usr/share/doc/chronik/README.md, expand: true}
   - {src: "${FILES}/CHANGELOG.md", dst: /usr/share/doc/chronik/CHANGELOG.md, expand: true}
   - {src: "${FILES}/SECURITY.md", dst: /usr/share/doc/chronik/SECURITY.md, expand: true}
   - {src: "${FILES}/docs", dst: /usr/share/doc/chronik/docs, type: tree, expand: true}
+  - {src: "${FILES}/examples", dst: /usr/share/doc/chronik/examples, type: tree, expand: true}
   - {src: "${FILES}/deploy", dst: /usr/share/doc/chronik/deploy, type: tree, expand: true}

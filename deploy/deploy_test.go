@@ -216,7 +216,7 @@ func TestAlerts(t *testing.T) {
 
 var (
 	commandIn = regexp.MustCompile(`'chronik ([a-z]+( [a-z]+)?)`)
-	sectionIn = regexp.MustCompile(`(docs/[a-z]+\.md)#([a-z0-9-]+)`)
+	sectionIn = regexp.MustCompile(`(docs/[a-z/-]+\.md)#([a-z0-9-]+)`)
 )
 
 // helps returns an error if an alert's action names neither a command nor a section of the manual, or one that does not

@@ -180,7 +180,7 @@ compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
 compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka|kubernetes|latency|migrating|mirror|queues|registry|s3|schemas|streams)
 	$(call variant,clients)
 
-examples: ## run the programs of Getting started and of Test with Chronik (python3, java, mvn, npm)
+examples: ## run the examples of the quick start and of the guide to testing (python3, java, mvn, npm)
 	examples/run.sh
 
 console: ## the types of the web console, and whether the program has its newest build (npm)

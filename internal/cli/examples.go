@@ -36,6 +36,8 @@ chronik topic compact prices --wait
 chronik topic alter orders --partitions 6 --config retention.ms=7d
 chronik topic alter orders --replication-factor 3
 chronik verify orders
+chronik cluster status
+chronik cluster health --wait 1m
 chronik status
 chronik status -o wide
 chronik health --wait 1m
@@ -53,19 +55,20 @@ chronik group delete --match 'job-*' --dry-run
 chronik group alter jobs --config share.auto.offset.reset=earliest
 chronik group settings jobs
 chronik group dead-letters jobs
-chronik group retry jobs 0:17 0:18
-chronik group retry jobs --all --dry-run
+chronik group redrive jobs 0:17 0:18
+chronik group redrive jobs --all --dry-run
 chronik group dismiss jobs 0:19
 chronik txn list
 chronik txn describe payments
 chronik txn abort payments
 chronik acl mode audit
-chronik acl add --user billing --consume orders --group billing
-chronik acl add --user shop --produce shop- --prefix
+chronik acl create --user billing --consume orders --group billing
+chronik acl create --user shop --produce shop- --prefix
+chronik acl create --user auditor --operation Describe --topic '*'
 chronik acl list --user billing
 chronik acl explain --user billing --produce orders
 chronik acl denied
-chronik acl remove --user billing --consume orders
+chronik acl delete --user billing --consume orders
 chronik clients --sort in --watch
 chronik clients --topic orders
 chronik clients --request OffsetCommit --limit 3 --details
@@ -73,7 +76,7 @@ chronik quota set --user billing --consume 10MB
 chronik quota set --client-id '*' --produce 50MB
 chronik quota set --ip 10.0.0.7 --connections 20
 chronik quota list
-chronik quota remove --user billing
+chronik quota delete --user billing
 chronik backup status
 chronik backup list
 chronik backup list orders --from file:///backup/chronik
@@ -90,7 +93,7 @@ chronik snapshot list orders
 chronik snapshot forget orders
 chronik backup drill
 chronik backup drill --at 14:45 --keep
-chronik snapshot show orders-0 --from file:///backup/chronik
+chronik snapshot describe orders-0 --from file:///backup/chronik
 chronik snapshot verify --from file:///backup/chronik
 chronik snapshot download orders-0 --from file:///backup/chronik --to orders-0
 chronik cluster rebalance --dry-run
@@ -115,9 +118,10 @@ chronik cluster maintenance 2 --cancel
 chronik cluster may-stop 2 --wait 10m
 chronik cluster drain 4 --dry-run
 chronik cluster drain 4
-chronik cluster remove-node 4
+chronik cluster decommission 4 --dry-run
+chronik cluster decommission 4
 chronik cluster recover --data-dir /var/lib/chronik --dry-run
-chronik cluster release --dry-run
+chronik cluster resume-retention --dry-run
 chronik cluster upgrade hold
 chronik cluster upgrade status
 chronik cluster upgrade finalize --dry-run
@@ -150,10 +154,10 @@ chronik schema register orders-value order.avsc
 chronik schema register invoices-value invoice.proto --reference shop/money.proto=money:1
 chronik schema check orders-value order.avsc
 chronik schema list --registry http://127.0.0.1:8081
-chronik schema show orders-value --version 1 --text
-chronik schema show 7
-chronik schema level
-chronik schema level orders-value --set FULL_TRANSITIVE
+chronik schema describe orders-value --version 1 --text
+chronik schema describe 7
+chronik schema compatibility
+chronik schema compatibility orders-value --set FULL_TRANSITIVE
 chronik schema mode --set READONLY
 chronik schema delete orders-value --version 2
 chronik schema verify --against http://old:8081
@@ -167,7 +171,7 @@ chronik export --only topics,schemas
 chronik cert ca --out ca
 chronik cert node --ca ca --node-id 1 --advertised-addr kafka-1.example.com --out node-1
 chronik cert client billing --ca ca --out billing
-chronik cert show node-1/node.crt
+chronik cert describe node-1/node.crt
 chronik cert revoke billing/client.pem
 chronik start --data-dir data --kafka-addr 127.0.0.1:9092
 chronik start --kafka-addr 127.0.0.1:0 --raft-addr 127.0.0.1:0 --admin-addr 127.0.0.1:0
@@ -189,12 +193,36 @@ chronik debug snapshot checkpoint
 source <(chronik completion bash)
 chronik version`
 
-// addExamples adds each example to the help of the command that it runs.
+// rootExample is a first session.
+const rootExample = `  chronik dev
+  echo hello | chronik produce greetings
+  chronik consume greetings --from-beginning --exit-at-end
+  chronik status`
+
+// nounExamples is the number of commands that lend their first example to their noun.
+const nounExamples = 3
+
+// addExamples adds each example to the help of the command that it runs. A command may also bring its own.
 func addExamples(root *cobra.Command) {
+	root.Example = rootExample
 	for line := range strings.SplitSeq(examples, "\n") {
 		_, args, _ := strings.Cut(line, "chronik ")
 		if c, _, err := root.Find(strings.Fields(args)); err == nil {
 			c.Example = strings.TrimPrefix(c.Example+"\n  "+line, "\n")
 		}
+	}
+	addNounExamples(root)
+}
+
+func addNounExamples(c *cobra.Command) {
+	var lines []string
+	for _, sub := range visible(c) {
+		addNounExamples(sub)
+		if line, _, _ := strings.Cut(sub.Example, "\n"); len(lines) < nounExamples {
+			lines = append(lines, line)
+		}
+	}
+	if c.Example == "" {
+		c.Example = strings.Join(lines, "\n")
 	}
 }

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"errors"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,27 +19,46 @@ func words(line string) []string {
 	return out
 }
 
-// TestExamples checks that every command has an example with valid flags and arguments. test/cli runs them.
+// exampleArgs returns the arguments of the first call of chronik in a line for a shell.
+func exampleArgs(line string) []string {
+	_, call, _ := strings.Cut(line, "chronik ")
+	args := words(strings.TrimRight(call, ")\n"))
+	if end := slices.IndexFunc(args, func(arg string) bool { return strings.ContainsAny(arg[:1], "|<>#") }); end >= 0 {
+		return args[:end]
+	}
+	return args
+}
+
+// TestExamples checks that every command has a description, and examples with its current name and with valid flags
+// and arguments. test/cli runs them.
 func TestExamples(t *testing.T) {
-	visit(newRoot(), func(c *cobra.Command) {
-		if c.Example == "" {
-			t.Errorf("%s has no example in examples.go", c.CommandPath())
+	walk(newRoot(), func(c *cobra.Command) {
+		if !c.Hidden && (c.Short == "" || strings.TrimSpace(c.Example) == "") {
+			t.Errorf("%s lacks a description, or an example in examples.go", c.CommandPath())
+		}
+		for line := range strings.Lines(c.Example) {
+			if !strings.HasPrefix(line, "  ") || !strings.Contains(line, c.CommandPath()) {
+				t.Errorf("%s: the example %q is not indented, or has another name", c.CommandPath(), line)
+			}
+			if err := parseExample(line); err != nil {
+				t.Errorf("%s: %v", line, err)
+			}
 		}
 	})
-	for line := range strings.Lines(examples) {
-		at := strings.Index(line, "chronik ")
-		root := newRoot()
-		c, rest, err := root.Find(words(strings.TrimRight(line[at+len("chronik "):], ")\n")))
-		if err == nil {
-			err = c.ParseFlags(rest)
-		}
-		if err == nil {
-			err = c.ValidateArgs(c.Flags().Args())
-		}
-		if err != nil || c.HasSubCommands() && c.Name() != "dev" {
-			t.Errorf("%s: %v", line, err)
-		}
+}
+
+func parseExample(line string) error {
+	c, rest, err := newRoot().Find(exampleArgs(line))
+	if err != nil {
+		return err
 	}
+	if isNoun(c) {
+		return errors.New("no such command")
+	}
+	if err := c.ParseFlags(rest); err != nil {
+		return err
+	}
+	return c.ValidateArgs(c.Flags().Args())
 }
 
 // TestCompletion checks that each kind of value is completed.
@@ -51,6 +72,13 @@ func TestCompletion(t *testing.T) {
 		"__complete topic alter t --config cleanup.policy=": "cleanup.policy=compact\n",
 		"__complete topic alter t --delete-config ":         "retention.ms\n",
 		"__complete completion f":                           "fish\n",
+		"__complete topic create t -o ":                     "json\n:4",
+		"__complete produce t --input ":                     "csv\n",
+		"__complete group alter g --delete-config ":         "share.auto.offset.reset\n",
+		"__complete group alter g --config ":                "share.auto.offset.reset=\n",
+		"__complete mirror forward old ":                    "on\noff\n",
+		"__complete acl mode ":                              "audit\n",
+		"__complete cert revoke a.pem ":                     ":0\n",
 		"completion bash":                                   "__start_chronik",
 		"completion zsh --no-descriptions":                  "#compdef chronik",
 		"--version":                                         "chronik " + version + " go",
@@ -67,7 +95,7 @@ func TestCompletion(t *testing.T) {
 
 // visit calls f with every visible command. It leaves out commands that only group others.
 func visit(c *cobra.Command, f func(*cobra.Command)) {
-	if !c.HasSubCommands() || c.Name() == "dev" {
+	if !isNoun(c) {
 		f(c)
 	}
 	for _, sub := range visible(c) {

@@ -1,11 +1,9 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,7 +20,8 @@ const referenceIntro = `# Commands
 This page has every command with its flags and an example. 'chronik COMMAND --help' prints the same for one command.
 
 The exit code is 0 after success, 1 after an error, and 2 after a wrong command line. An error goes to standard error,
-usually with a hint in the next line. You may write 'ls' for 'list', and 'rm' for 'delete'.
+usually with a hint in the next line. You may write 'ls' for 'list', 'show' for 'describe', and 'rm' for 'delete'.
+'-o json' is the same as '--json', and '-o wide' adds columns to many tables.
 `
 
 // newReference returns the command that prints docs/reference/commands.md.
@@ -42,33 +41,54 @@ func newReference() *cobra.Command {
 			for _, noun := range visible(c.Root()) {
 				writeCommand(w, noun, "##", shared.LocalFlags())
 			}
+			writeHidden(w)
 		},
 	}
 }
 
-// visible returns the commands below c that its help lists.
-func visible(c *cobra.Command) []*cobra.Command {
-	return slices.DeleteFunc(slices.Clone(c.Commands()), func(c *cobra.Command) bool { return !c.IsAvailableCommand() })
+// writeContents writes a table for each group of the commands below c, with links to them.
+func writeContents(w io.Writer, c *cobra.Command) {
+	for _, s := range sectionsOf(c) {
+		fmt.Fprintf(w, "\n| %s | purpose |\n|---|---|\n", strings.ToLower(s.title))
+		for _, sub := range s.commands {
+			fmt.Fprintf(w, "| %s | %s |\n", commandLink(pathOf(sub)), markdown(sub.Short))
+		}
+	}
 }
 
-// writeContents writes a table with links to the commands below c.
-func writeContents(w io.Writer, c *cobra.Command) {
-	for i, sub := range visible(c) {
-		path := sub.CommandPath()
-		fmt.Fprintf(w, "%s| [`%s`](#%s) | %s |\n", ui.Either(i == 0, "\n| command | purpose |\n|---|---|\n", ""),
-			strings.TrimPrefix(path, "chronik "), strings.ReplaceAll(path, " ", "-"), markdown(sub.Short))
+func commandLink(path string) string {
+	return fmt.Sprintf("[`%s`](#chronik-%s)", path, strings.ReplaceAll(path, " ", "-"))
+}
+
+// writeHidden writes the section about the commands that the help does not list.
+func writeHidden(w io.Writer) {
+	fmt.Fprint(w, "\n## Hidden and renamed commands\n\nThese commands work, and `--help` describes their flags.\n")
+	fmt.Fprint(w, "\n| command | use instead |\n|---|---|\n")
+	for _, h := range hiddenCommands {
+		if h.replacement != "" {
+			fmt.Fprintf(w, "| `%s` | `%s` |\n", h.path, h.replacement)
+		}
+	}
+	for _, r := range renamed {
+		fmt.Fprintf(w, "| `%s %s` | %s |\n", r.noun, r.old, commandLink(r.noun+" "+r.name))
+	}
+
+	fmt.Fprint(w, "\n| command | called by |\n|---|---|\n")
+	for _, h := range hiddenCommands {
+		if h.caller != "" {
+			fmt.Fprintf(w, "| `%s` | %s |\n", h.path, h.caller)
+		}
 	}
 }
 
 // writeCommand writes the sections of c and of the commands below it.
 func writeCommand(w io.Writer, c *cobra.Command, heading string, shared *pflag.FlagSet) {
-	text := cmp.Or(c.Long, strings.ToUpper(c.Short[:1])+c.Short[1:]+".")
-	fmt.Fprintf(w, "\n%s %s\n\n%s\n", heading, c.CommandPath(), markdown(text))
+	fmt.Fprintf(w, "\n%s %s\n\n%s\n", heading, c.CommandPath(), markdown(description(c)))
 	writeContents(w, c)
-	if c.Example != "" {
+	if !isNoun(c) {
 		fmt.Fprintf(w, "\nUsage: `%s`\n\n```sh%s\n```\n", c.UseLine(), strings.ReplaceAll("\n"+c.Example, "\n  ", "\n"))
 	}
-	if others := writeFlags(w, c, shared); c.Example != "" && len(others) > 0 {
+	if others := writeFlags(w, c, shared); !isNoun(c) && len(others) > 0 {
 		fmt.Fprintf(w, "\nShared flags: %s.\n", strings.Join(others, ", "))
 	}
 	for _, sub := range visible(c) {
@@ -82,7 +102,7 @@ func writeFlags(w io.Writer, c *cobra.Command, shared *pflag.FlagSet) (others []
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		switch same := shared.Lookup(f.Name); {
 		case f.Hidden || f.Name == "help":
-		case same != nil && same.Usage == f.Usage:
+		case same != nil && (same.Usage == f.Usage || f.Name == "output"):
 			others = append(others, "`--"+f.Name+"`")
 		case local.Lookup(f.Name) == nil:
 			noun := c.Parent().CommandPath()

@@ -1,13 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"runtime"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -67,7 +67,7 @@ func Run(ctx context.Context, args []string, in io.Reader, w, errw io.Writer) in
 	}
 	err = connect.ExplainAdvertised(c, err)
 	_, wrong := errors.AsType[*ui.UsageError](err)
-	advice := connect.HintOf(err)
+	advice := cmp.Or(flagHint(c, args, err), connect.HintOf(err))
 	if advice == "" {
 		_, advice = connect.Refusal(connect.ClientFileOf(c.Context()), err)
 	}
@@ -119,17 +119,26 @@ func newRoot() *cobra.Command {
 	)
 	root.AddCommand(user.Command(), security.Command(), mirror.Command(), schema.Command(), backup.Command())
 	root.AddCommand(apply.Command(), apply.Export(), cluster.Probe())
+	prepare(root)
+	return root
+}
+
+// prepare adds to the finished tree what all commands share.
+func prepare(root *cobra.Command) {
+	applyNames(root)
+	walk(root, ui.AddOutputFlag)
 	addExamples(root)
-	completeAll(root)
+	root.SetHelpFunc(printHelp)
+	walk(root, addCompletions)
 	wrapUsage(root)
 	refuseOn(runtime.GOOS, root)
-	return root
 }
 
 // wrapUsage prepares c and all commands below it. Errors of Args and PreRunE, which check the command
 // line, become usage errors. A command that only groups others prints its help, and refuses unknown names.
 func wrapUsage(c *cobra.Command) {
 	if !c.Runnable() {
+		c.Args = cobra.NoArgs
 		c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
 	}
 	if check := c.PreRunE; check != nil {
@@ -149,26 +158,10 @@ func wrapUsage(c *cobra.Command) {
 			case c.HasSubCommands():
 				return unknownCommand(c, args[0])
 			}
-			return ui.Usagef("want '%s', got %s", strings.TrimSuffix(c.UseLine(), " [flags]"),
-				ui.Counted(len(args), "argument"))
+			return ui.Usagef("want '%s', got %s", usageOf(c), ui.Counted(len(args), "argument"))
 		}
-	}
-	if alias := aliases[c.Name()]; alias != "" {
-		c.Aliases = append(c.Aliases, alias)
 	}
 	for _, sub := range c.Commands() {
 		wrapUsage(sub)
 	}
-}
-
-// aliases are the usual other names of commands.
-var aliases = map[string]string{"list": "ls", "delete": "rm"}
-
-func unknownCommand(c *cobra.Command, name string) error {
-	msg := fmt.Sprintf("%s has no command %q", c.CommandPath(), name)
-	c.SuggestionsMinimumDistance = 2
-	if near := c.SuggestionsFor(name); len(near) > 0 {
-		msg += "; did you mean " + strings.Join(near, " or ") + "?"
-	}
-	return ui.Usagef("%s", msg)
 }

@@ -36,18 +36,22 @@ type devFlags struct {
 // dirVariable names the directory of the cluster on which the commands below 'chronik dev' act.
 const dirVariable = "CHRONIK_DEV_DIR"
 
+const devLong = "Run a local cluster for development and tests: three nodes as separate processes, with a schema " +
+	"registry. Clients connect to 127.0.0.1:9092. Ctrl-C stops the cluster, and its data stays in `--data-dir`.\n\n" +
+	"From another terminal, the commands below inject faults into the running cluster, and undo them."
+
 // Command returns 'chronik dev' with the commands below it.
 func Command() *cobra.Command {
 	f := devFlags{Options: devcluster.Options{Registry: true}}
 	c := &cobra.Command{
-		Use: "dev", Short: "run a local cluster; Ctrl-C stops it", Args: cobra.NoArgs,
+		Use: "dev", Short: "run a local cluster; Ctrl-C stops it", Long: devLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return f.serve(c) },
 	}
 	c.PersistentFlags().StringVar(&f.Dir, "data-dir", "data/dev",
 		"directory for the data of the nodes; commands that act on a running cluster also take it from "+dirVariable)
 	c.PersistentPreRunE = func(sub *cobra.Command, args []string) error {
-		if sub != c && !sub.Flags().Changed("data-dir") {
-			f.Dir = cmp.Or(os.Getenv(dirVariable), f.Dir)
+		if sub != c {
+			f.Dir = f.runningDir(sub)
 		}
 		return connect.ReadClientFile(sub, args)
 	}
@@ -68,10 +72,19 @@ func Command() *cobra.Command {
 	return c
 }
 
+// runningDir returns the directory of the cluster on which a command below 'chronik dev' acts.
+func (f *devFlags) runningDir(c *cobra.Command) string {
+	if c.Flags().Changed("data-dir") {
+		return f.Dir
+	}
+	return cmp.Or(os.Getenv(dirVariable), f.Dir)
+}
+
 // register adds the flags that 'dev' and 'dev run' share.
 func (f *devFlags) register(c *cobra.Command) {
 	c.Flags().IntVar(&f.Nodes, "nodes", 3, "number of nodes")
-	c.Flags().BoolVar(&f.secure, "secure", false, "use TLS, logins and ACLs; a cluster that was secure once stays so")
+	c.Flags().BoolVar(&f.secure, "secure", false,
+		"enable TLS, authentication and ACLs; this changes the cluster in --data-dir permanently")
 	c.Flags().StringArrayVar(&f.Set, "set", nil, "any setting of the nodes as key=value, repeatable")
 	c.Flags().StringArrayVar(&f.apply, "apply", nil,
 		"a file of 'chronik apply', which is applied with its sample records before the cluster is ready; repeatable")

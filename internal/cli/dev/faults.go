@@ -53,6 +53,7 @@ func actionCommand(f *devFlags, a devcluster.Action) *cobra.Command {
 	instead := ""
 	if slices.Contains(a.Params, "node") {
 		c.Use, c.Args, instead = a.Name+" [N]", cobra.MaximumNArgs(1), "instead of N, "
+		c.ValidArgsFunction = f.completeNode
 	}
 	if a.Name == "restart" {
 		c.Aliases = []string{"start"}
@@ -61,9 +62,9 @@ func actionCommand(f *devFlags, a devcluster.Action) *cobra.Command {
 	all.String("topic", "", instead+"the leader of a partition of this topic")
 	all.Int32("partition", 0, "the partition of --topic (default 0)")
 	all.String("group", "", instead+"the coordinator of this group")
-	all.Int32("to", 0, "the node that takes over; default: the next one with a replica")
-	all.Bool("clients", false, "cut the node off from its clients, too")
-	all.Duration("delay", devcluster.DefaultDelay, "how much later everything arrives")
+	all.Int32("to", 0, "the new leader or coordinator; default: the next one with a replica")
+	all.Bool("clients", false, "also make the node unreachable for clients")
+	all.Duration("delay", devcluster.DefaultDelay, "the latency to add")
 	all.Duration("wait", devcluster.DefaultWait, "how long to wait until the node is ready (0s: do not wait)")
 	for _, name := range a.Params {
 		if flag := all.Lookup(name); flag != nil {
@@ -72,6 +73,18 @@ func actionCommand(f *devFlags, a devcluster.Action) *cobra.Command {
 	}
 	r.Register(c)
 	return c
+}
+
+// completeNode completes the id of a node of the dev cluster.
+func (f *devFlags) completeNode(
+	c *cobra.Command, args []string, _ string,
+) (ids []cobra.Completion, _ cobra.ShellCompDirective) {
+	if dc, err := devcluster.Load(f.runningDir(c)); err == nil && len(args) == 0 {
+		for _, n := range dc.Nodes {
+			ids = append(ids, strconv.Itoa(n.ID))
+		}
+	}
+	return ids, cobra.ShellCompDirectiveNoFileComp
 }
 
 func psCommand(f *devFlags) *cobra.Command {

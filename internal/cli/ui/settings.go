@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chronik/internal/base/config"
+	"chronik/internal/base/hint"
 )
 
 // RegisterDir adds only the flags that select a data directory.
@@ -78,6 +79,12 @@ func (s *NodeSettings) Load(c *cobra.Command) (*config.Config, error) {
 	}
 	if fe := (*config.FlagError)(nil); errors.As(err, &fe) {
 		return nil, Usagef("%w", err)
+	}
+	// For a topic, --config takes key=value.
+	if err != nil && strings.Contains(s.File, "=") && c.Flag("set") != nil {
+		if _, statErr := os.Stat(s.File); errors.Is(statErr, os.ErrNotExist) {
+			return nil, hint.With(err, "--config names a TOML file here; for one setting, use --set key=value")
+		}
 	}
 	return cfg, err
 }

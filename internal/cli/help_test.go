@@ -1,0 +1,227 @@
+package cli
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+// TestHelpGroups checks that the table of groups and the tree have the same commands.
+func TestHelpGroups(t *testing.T) {
+	const mostUngrouped = 7
+	walk(newRoot(), func(c *cobra.Command) {
+		var grouped, listed []string
+		for _, g := range helpGroups[pathOf(c)] {
+			grouped = append(grouped, strings.Fields(g.names)...)
+		}
+		for _, sub := range visible(c) {
+			listed = append(listed, sub.Name())
+		}
+		if (grouped != nil || len(listed) > mostUngrouped) && !slices.Equal(grouped, listed) {
+			t.Errorf("%s has the commands %v, but helpGroups has %v", c.CommandPath(), listed, grouped)
+		}
+	})
+
+	_, out, _ := chronik(t, "--help")
+	if !strings.Contains(out, "\nGet started:\n  dev ") || !strings.Contains(out, "\nExamples:\n") ||
+		strings.Contains(out, "advertise") {
+		t.Errorf("the help of the root:\n%s", out)
+	}
+	if _, out, _ := chronik(t, "help", "topic", "restore"); !strings.Contains(out, "Prefer 'chronik backup restore") {
+		t.Errorf("the help of a duplicate:\n%s", out)
+	}
+}
+
+// TestNames checks that released names and the usual synonyms lead to their commands, and that none is ambiguous.
+func TestNames(t *testing.T) {
+	root := newRoot()
+	for _, c := range [][3]string{
+		{"acl", "add", "create"},
+		{"acl", "remove", "delete"},
+		{"acl", "rm", "delete"},
+		{"cert", "show", "describe"},
+		{"cluster", "health", "health"},
+		{"cluster", "release", "resume-retention"},
+		{"cluster", "remove-node", "decommission"},
+		{"cluster", "status", "status"},
+		{"dev", "start", "restart"},
+		{"group", "retry", "redrive"},
+		{"mirror", "list", "status"},
+		{"quota", "remove", "delete"},
+		{"schema", "level", "compatibility"},
+		{"schema", "show", "describe"},
+		{"snapshot", "show", "describe"},
+		{"topic", "ls", "list"},
+		{"topic", "restore", "restore"},
+	} {
+		if found, _, err := root.Find(c[:2]); err != nil || pathOf(found) != c[0]+" "+c[2] {
+			t.Errorf("%v leads to %q: %v", c, pathOf(found), err)
+		}
+	}
+	walk(root, func(c *cobra.Command) {
+		for _, alias := range c.Aliases {
+			others := slices.DeleteFunc(slices.Clone(c.Parent().Commands()), func(other *cobra.Command) bool {
+				return other == c || other.Name() != alias && !other.HasAlias(alias)
+			})
+			if len(others) > 0 {
+				t.Errorf("%s shares the name %s with %s", c.CommandPath(), alias, others[0].Name())
+			}
+		}
+	})
+}
+
+// TestReferenceListsHiddenCommandsOnce checks that a duplicate has a row with its replacement, and no section.
+func TestReferenceListsHiddenCommandsOnce(t *testing.T) {
+	_, out, _ := chronik(t, "reference")
+	for _, h := range hiddenCommands {
+		if strings.Count(out, "\n| `"+h.path+"` | ") != 1 || strings.Contains(out, "# chronik "+h.path+"\n") {
+			t.Errorf("%s: want one row and no section", h.path)
+		}
+	}
+	if strings.Index(out, "## chronik dev\n") > strings.Index(out, "## chronik acl\n") {
+		t.Error("the sections do not follow the groups")
+	}
+}
+
+// TestOutputJSON checks that -o json works in every command that has the switch --json.
+func TestOutputJSON(t *testing.T) {
+	walk(newRoot(), func(c *cobra.Command) {
+		json := c.Flag("json")
+		if json == nil || json.Value.Type() != "bool" {
+			return
+		}
+		if err := c.ParseFlags([]string{"-o", "json"}); err != nil {
+			t.Errorf("%s: %v", c.CommandPath(), err)
+			return
+		}
+		isListing := strings.Contains(c.Flag("output").Usage, "wide") // ui.Listing reads -o itself
+		if !isListing && (!json.Changed || json.Value.String() != "true") {
+			t.Errorf("%s: -o json does not set --json", c.CommandPath())
+		}
+	})
+	for _, command := range []string{"version", "config check", "config print"} {
+		_, want, _ := chronik(t, strings.Fields(command+" --json")...)
+		if code, got, errs := chronik(t, strings.Fields(command+" -o json")...); code != 0 || got != want {
+			t.Errorf("%s -o json: exit code %d, %.100q, %s", command, code, got, errs)
+		}
+	}
+}
+
+// TestHabits checks the hints for misspelled flags, and for the command lines of other tools.
+func TestHabits(t *testing.T) {
+	for line, want := range map[string]string{
+		"topic create t --partitons 3":        "did you mean --partitions?",
+		"topic list --bootstarp x":            "did you mean --bootstrap?",
+		"topic delete t --dry":                "did you mean --dry-run?",
+		"topic delete t -dry-run":             "did you mean --dry-run?",
+		"consume t --isolation-level x":       "did you mean --isolation?",
+		"topic list --nonsense":               "see 'chronik topic list --help'",
+		"consume --topic t":                   "the topic is an argument: 'chronik consume TOPIC",
+		"group describe --group g":            "the group is an argument: 'chronik group describe GROUP'",
+		"topic --topic t --describe":          "the action is a command: 'chronik topic describe TOPIC'",
+		"acl --add --allow-principal User:a":  "'chronik acl create'",
+		"group --reset-offsets --execute":     "'chronik group reset GROUP",
+		"group reset g --topic t --execute":   "unless you add --dry-run",
+		"group reset g --to-earliest":         "--to takes earliest",
+		"topic list --command-config f":       "use --client",
+		"produce t -X acks=1":                 "client properties",
+		"-L":                                  "'chronik status'",
+		"-t t -C":                             "'chronik consume TOPIC'",
+		"-P -t t":                             "'chronik produce TOPIC'",
+		"consume t -o beginning":              "--from sets the start",
+		"consume t --max-messages 3":          "use --max",
+		"topic consume t -n 3":                "'chronik consume TOPIC",
+		"topic add-partitions t":              "'chronik topic alter TOPIC --partitions N'",
+		"topic create t --replicas 3":         "use --replication-factor",
+		"produce t --replication-factor 3":    "'chronik topic alter TOPIC --replication-factor N'",
+		"topic list --format json":            "use -o json",
+		"topic create t --set retention.ms=1": "--config key=value",
+		"dev --config a=b":                    "use --set key=value",
+		"decommission 4":                      "'chronik cluster decommission NODE'",
+		"user foo":                            "see 'chronik user --help'",
+		"health --wait":                       "--wait needs a duration",
+		"health --wait --json":                "--wait needs a duration",
+		"topic compact t --wait 1m":           "--wait takes no duration",
+		"topic compact t --wait=1m":           "--wait takes no duration",
+		"backup restore t --wait":             "unless you add --no-wait",
+	} {
+		code, out, errs := chronik(t, strings.Fields(line)...)
+		_, advice, _ := strings.Cut(errs, "chronik: hint: ")
+		if code != 2 || out != "" || !strings.Contains(advice, want) {
+			t.Errorf("chronik %s: exit code %d, stderr %q; want 2 and the hint %q", line, code, errs, want)
+		}
+	}
+	if code, _, errs := chronik(t, "config", "check", "--config", "node.id=2"); code != 1 ||
+		!strings.Contains(errs, "use --set key=value") {
+		t.Errorf("a setting in place of a file: exit code %d, %s", code, errs)
+	}
+}
+
+// TestHabitsNameRealCommands checks that each row of the tables applies to a command, and advises what exists.
+func TestHabitsNameRealCommands(t *testing.T) {
+	root := newRoot()
+	advice := []string{consumeStartAdvice}
+	for _, h := range flagHabits {
+		applies := false
+		walk(root, func(c *cobra.Command) { applies = applies || h.appliesTo(c) })
+		if !applies {
+			t.Errorf("%s: no command has %s", h.flags, h.where)
+		}
+		advice = append(advice, h.advice)
+	}
+	for _, text := range commandHabits {
+		advice = append(advice, text)
+	}
+	for _, h := range hiddenCommands {
+		advice = append(advice, "'chronik "+h.replacement+"'")
+	}
+
+	quoted := regexp.MustCompile(`'chronik ([a-z][a-z -]*?)( [A-Z-][^']*)?'`)
+	for _, m := range quoted.FindAllStringSubmatch(strings.Join(advice, "\n"), -1) {
+		c := lookup(root, m[1])
+		if c == nil {
+			t.Errorf("%s: no such command", m[0])
+			continue
+		}
+		for word := range strings.FieldsSeq(m[2]) {
+			if name, ok := strings.CutPrefix(word, "--"); ok && c.Flag(name) == nil {
+				t.Errorf("%s: no flag %s", m[0], word)
+			}
+		}
+	}
+}
+
+// TestCompletionAsksTheCluster checks that each argument gets the names of its own kind.
+func TestCompletionAsksTheCluster(t *testing.T) {
+	o, settings := &operator{t: t}, map[string]string{}
+	o.kafka, _ = startNodeWith(t, settings)
+	source, _ := startNode(t)
+	o.shows("health --wait 30s")
+	o.shows("health --wait 30s --bootstrap " + source)
+	o.shows("topic create plain")
+	o.shows("user create alice --superuser --local " + settings["node.data_dir"])
+	o.shows("mirror create old --exclude __* --from " + source)
+
+	for _, c := range []struct{ command, rest, want string }{
+		{"mirror promote", "", "old\n"},
+		{"mirror promote", "old", "plain\n"},
+		{"mirror create", "", ""},
+		{"topic clone", "plain", ""},
+		{"user delete", "", "alice\n"},
+		{"acl list", "--user", "alice\n"},
+		{"cluster decommission", "", "1\n"},
+	} {
+		target := " --bootstrap " + o.kafka
+		if c.want == "alice\n" { // only a superuser may list users
+			target = " --local " + settings["node.data_dir"]
+		}
+		args := strings.Fields("__complete " + c.command + target + " " + c.rest)
+		_, out, _ := chronik(t, append(args, "")...)
+		if names := strings.TrimSuffix(out, ":4\n"); !strings.Contains(names, c.want) || c.want == "" && names != "" {
+			t.Errorf("%s %s: %q, want %q", c.command, c.rest, out, c.want)
+		}
+	}
+}

@@ -35,7 +35,7 @@ func TestFinalStepsAskAtATerminal(t *testing.T) {
 		"group delete billing":                           "delete billing with all offsets? yes/no",
 		"txn abort pay":                                  "abort the transaction of pay, open for",
 		"user delete anna":                               "delete the user anna with its password? yes/no",
-		"cert revoke 1f":                                 "revoke 1f for good? yes/no",
+		"cert revoke 1f":                                 "revoke 1f permanently? yes/no",
 	} {
 		o.answering("no", line, 1, question)
 	}
@@ -49,7 +49,7 @@ func TestFinalStepsAskAtATerminal(t *testing.T) {
 
 func TestPartitionsAndNodesAskAtATerminal(t *testing.T) {
 	o := newOperator(t)
-	o.answering("no", "cluster remove-node 1", 1, "remove node 1 for good? yes/no")
+	o.answering("no", "cluster remove-node 1", 1, "decommission node 1 permanently? yes/no")
 	o.answering("no", "topic alter orders --partitions 3", 1, "give orders 3 partitions? yes/no")
 	o.answering("no", "topic alter orders --partitions 3 --yes", 0, "altered orders")
 }

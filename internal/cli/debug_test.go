@@ -38,10 +38,10 @@ func TestDebug(t *testing.T) {
 	o.check("debug log-level loud"+at, 2, []string{"is none of debug"})
 	o.check("debug log-level debug --for 2d"+at, 2, []string{"1s to 24h"})
 
-	o.shows("cluster speed-up --for 5m"+at, "1 does not slow down for 5m", "2 does not")
+	o.shows("cluster speed-up --for 5m"+at, "1 does not throttle for 5m", "2 does not")
 	o.awaitText("status"+at, "does not slow down for producers for another")
 	o.shows("cluster speed-up --for 1m -o json"+at, `"seconds": 60`)
-	o.shows("cluster speed-up --cancel"+at, "2 slows down for producers")
+	o.shows("cluster speed-up --cancel"+at, "2 throttles for producers")
 	o.check("cluster speed-up --for 2d"+at, 2, []string{"1s to 24h"})
 	o.check("cluster speed-up --for 1m --cancel"+at, 2, []string{"not both"})
 
@@ -61,5 +61,5 @@ func TestDebug(t *testing.T) {
 
 	c.Stop(2) // and with it the majority
 	o.refuses("debug log-level warn"+at, "1 warn to info in", "node 2")
-	o.refuses("cluster speed-up"+at, "1 does not slow down for 1h", "node 2")
+	o.refuses("cluster speed-up"+at, "1 does not throttle for 1h", "node 2")
 }

@@ -26,8 +26,8 @@ func refuseOn(system string, c *cobra.Command) {
 	var err error
 	switch {
 	case system == "windows" && slices.ContainsFunc(notOnWindows, covers):
-		err = hint.With(fmt.Errorf("'%s' does not run on Windows: run the program for Linux in WSL", c.CommandPath()),
-			"'wsl --install' installs WSL; the client commands of this program reach the nodes there at localhost")
+		err = hint.With(fmt.Errorf("'%s' does not run on Windows: run the Linux binary in WSL", c.CommandPath()),
+			"'wsl --install' installs WSL; the client commands of this binary reach the nodes there at localhost")
 	case system == "darwin" && slices.ContainsFunc(notOnMacOS, covers):
 		err = fmt.Errorf("'%s' needs Linux, because only Linux drops files from its page cache", c.CommandPath())
 	}

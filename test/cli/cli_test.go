@@ -488,7 +488,7 @@ func damage(t *testing.T, c *harness.Cluster) {
 		hurt, err = flipOne(c.Node(3).Dir, "precious")
 		return err
 	})
-	fails(t, c, "hurt-0: node 3 has damaged records", "verify", "hurt")
+	fails(t, c, "hurt-0: node 3 has corrupt records", "verify", "hurt")
 	c.Eventually(20*time.Second, "the replica is repaired", func() error {
 		if r := runCLI(t, c, nil, "verify", "hurt"); r.code != 0 || strings.Contains(r.out, "false") {
 			return fmt.Errorf("%s%s", r.out, r.errs)

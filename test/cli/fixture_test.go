@@ -221,7 +221,7 @@ func TestDevRun(t *testing.T) {
 			"CHRONIK_CLIENT=none CHRONIK_BOOTSTRAP=, CHRONIK_REGISTRY=, CHRONIK_DEV_DIR=none " +
 				"CHRONIK_OBJECT_STORE_URL=none " + one + `-- sh -c 'chronik topic list >list && chronik schema list >list &&
 				chronik dev restart 1 >list && echo "store=$CHRONIK_OBJECT_STORE_URL"'`,
-			0, "store=\n", "a fixture ignores the variable CHRONIK_OBJECT_STORE_URL",
+			0, "store=\n", "a fixture ignores the environment variable CHRONIK_OBJECT_STORE_URL",
 		},
 		{"CHRONIK_VERSION=1 " + one + "-- printenv CHRONIK_VERSION", 0, "1\n", "CHRONIK_VERSION is no setting"},
 		{one + `-- sh -c 'grep -c unsynced "$CHRONIK_DEV_DIR/dev.json"'`, 0, "1\n", ""},

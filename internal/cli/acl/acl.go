@@ -17,14 +17,15 @@ import (
 
 const long = "An access control list (ACL) allows or denies one operation on topics, groups, transactional ids or " +
 	"the cluster. Without an ACL that allows it, a request is refused while the ACL mode is `on`. An ACL that denies " +
-	"is stronger than all that allow.\n\n" +
+	"takes precedence over all that allow.\n\n" +
 	"The commands change the whole cluster. Kafka's tools see the same ACLs."
 
 // Command returns 'chronik acl' with the commands below it.
 func Command() *cobra.Command {
 	var b connect.Bootstrap
 	c := &cobra.Command{
-		Use: "acl", Short: "control which users may read, write and administer", Long: long, Args: cobra.NoArgs,
+		Use: "acl", Short: "manage authorization: which users may read, write and administer", Long: long,
+		Args: cobra.NoArgs,
 	}
 	b.RegisterLocal(c)
 	c.AddCommand(newAdd(&b), newRemove(&b), newList(&b), newMode(&b), newExplain(&b), newDenied(&b))
@@ -43,16 +44,16 @@ func printACLs(c *cobra.Command, r *ui.Result, what string, acls []acl.ACL) erro
 }
 
 const aclAddLong = "Create ACLs that allow the named access, or deny it with `--deny`.\n\n" +
-	"`--produce` allows to write to a topic, `--consume` to read from it. `--group` and `--transactional-id` add the " +
+	"`--produce` allows writes to a topic, and `--consume` reads from it. `--group` and `--transactional-id` add the " +
 	"permissions that consumers in a group and transactional producers need. Other permissions have Kafka's names: " +
 	"`--operation` with `--topic`, `--group`, `--transactional-id` or `--cluster`.\n\n" +
-	"The name `*` matches every name. With `--prefix`, the names are beginnings of names."
+	"The name `*` matches every name. With `--prefix`, the names are prefixes."
 
 func newAdd(b *connect.Bootstrap) *cobra.Command {
 	var f accessFlags
 	var r ui.Result
 	c := &cobra.Command{
-		Use: "add", Short: "allow or deny access", Long: aclAddLong, Args: cobra.NoArgs,
+		Use: "add", Short: "create ACLs that allow or deny access", Long: aclAddLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			acls, err := f.acls()
 			if err != nil {
@@ -70,15 +71,15 @@ func newAdd(b *connect.Bootstrap) *cobra.Command {
 	return c
 }
 
-const aclRemoveLong = "Remove the ACLs that match all flags. `chronik acl list` with the same flags shows them " +
+const aclRemoveLong = "Delete the ACLs that match all flags. `chronik acl list` with the same flags shows them " +
 	"before.\n\n" +
-	"With `--user` alone, all ACLs of the user are removed."
+	"With `--user` alone, all ACLs of the user are deleted."
 
 func newRemove(b *connect.Bootstrap) *cobra.Command {
 	var f accessFlags
 	var r ui.Result
 	c := &cobra.Command{
-		Use: "remove", Short: "remove ACLs", Long: aclRemoveLong, Args: cobra.NoArgs,
+		Use: "remove", Short: "delete ACLs", Long: aclRemoveLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			filters, err := f.filters()
 			if err != nil {

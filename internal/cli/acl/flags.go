@@ -25,7 +25,7 @@ type accessFlags struct {
 func (f *accessFlags) register(c *cobra.Command) {
 	fs := c.Flags()
 	fs.StringArrayVar(&f.users, "user", nil,
-		"a user, repeatable; '*' is every user, ANONYMOUS every client without a login")
+		"a user, repeatable; '*' is every user, ANONYMOUS every unauthenticated client")
 	fs.StringArrayVar(&f.produce, "produce", nil, "write to this topic, repeatable")
 	fs.StringArrayVar(&f.consume, "consume", nil, "read from this topic, repeatable")
 	fs.StringArrayVar(&f.ops, "operation", nil, "one of Kafka's operations on the named resources, repeatable")
@@ -33,7 +33,7 @@ func (f *accessFlags) register(c *cobra.Command) {
 	fs.StringArrayVar(&f.groups, "group", nil, "a consumer group, for --consume or --operation")
 	fs.StringArrayVar(&f.txns, "transactional-id", nil, "a transactional id, for --produce or --operation")
 	fs.BoolVar(&f.cluster, "cluster", false, "the cluster, for --operation")
-	fs.BoolVar(&f.prefix, "prefix", false, "the names are beginnings of names")
+	fs.BoolVar(&f.prefix, "prefix", false, "the names are prefixes")
 	fs.BoolVar(&f.star, "literal", false, "allow '*' as an ordinary character inside a name")
 	fs.BoolVar(&f.not, "deny", false, "deny the access")
 	fs.StringVar(&f.host, "host", "", "only for clients at this IP address")

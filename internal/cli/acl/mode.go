@@ -17,7 +17,7 @@ const aclModeLong = "Show or set the ACL mode of the whole cluster:\n\n" +
 	"- `off`: ACLs are not checked. This is the default.\n" +
 	"- `audit`: ACLs are checked, and refusals are only recorded. `chronik acl denied` lists them.\n" +
 	"- `on`: refusals take effect.\n\n" +
-	"The mode `on` needs the login of a superuser, so that at least one superuser can log in afterwards."
+	"To set the mode `on`, you must authenticate as a superuser. This proves that one has access afterwards."
 
 func newMode(b *connect.Bootstrap) *cobra.Command {
 	var r ui.Result
@@ -50,13 +50,13 @@ func printACLMode(c *cobra.Command, r *ui.Result, mode string) error {
 
 func setMode(ctx context.Context, b *connect.Bootstrap, cl *operate.Cluster, mode string) error {
 	if mode == "on" && b.Local != "" {
-		return hint.With(ui.Usagef("--local does not show that a superuser can log in"),
-			"'chronik user create NAME --superuser' creates one; then log in with --client FILE")
+		return hint.With(ui.Usagef("--local does not show that a superuser can authenticate"),
+			"'chronik user create NAME --superuser' creates one; then authenticate with --client FILE")
 	}
 	err := cl.AlterSetting(ctx, kadm.SetConfig, operate.ACLMode, mode)
 	if err == nil {
 		return nil
 	}
-	return hint.With(err, "log in as a superuser with --client FILE, or connect to the node on this machine with "+
+	return hint.With(err, "authenticate as a superuser with --client FILE, or connect to the local node with "+
 		"--local DIR")
 }

@@ -158,7 +158,7 @@ func TestVerifyNamesWhatItHasNotRead(t *testing.T) {
 	for _, r := range testkit.Must(s.folder.Backups(t.Context(), s.first.RaftGroup)) {
 		testkit.NoErr(t, s.store.Delete(t.Context(), r.Object))
 	}
-	s.want("backup verify --from "+s.store.String(), 1, "incomplete.*newest point in time is missing")
+	s.want("backup verify --from "+s.store.String(), 1, "incomplete.*newest recovery point is missing")
 }
 
 func TestIncompletePointsInTimeAreAWarning(t *testing.T) {

@@ -140,7 +140,7 @@ func (f *compactFlags) run(ctx context.Context, out, progress io.Writer) error {
 
 func compactTable(all []compactResult) string {
 	var b strings.Builder
-	b.WriteString("| MB | records | MB left | read and check, s | pass, s | pass / read | processor to read, s | for " +
+	b.WriteString("| MB | records | MB left | read and check, s | pass, s | pass / read | CPU to read, s | for " +
 		"the pass, s | memory, MB | produce p99 before, ms | during, ms |\n")
 	b.WriteString("|" + strings.Repeat("---:|", 11) + "\n")
 	for _, r := range all {

@@ -25,7 +25,7 @@ type loopResult struct {
 	FsyncP50Micros float64 `json:"fdatasync_p50_us"`
 	FsyncP99Micros float64 `json:"fdatasync_p99_us"`
 	Rounds         int     `json:"rounds"`
-	// CPU is the processor time of both writes, in seconds per GB.
+	// CPU is the CPU time of both writes, in seconds per GB.
 	CPU float64 `json:"cpu_seconds_per_gb"`
 }
 
@@ -40,7 +40,7 @@ type limitResult struct {
 	LoopbackTCP float64 `json:"loopback_tcp_bytes_per_second,omitempty"`
 	CRC32C      float64 `json:"crc32c_bytes_per_second,omitempty"`
 	MemoryCopy  float64 `json:"memory_copy_bytes_per_second,omitempty"`
-	// The processor time of the same, in seconds per GB. Other load on the machine changes it little.
+	// The CPU time of the same, in seconds per GB. Other load on the machine changes it little.
 	LoopbackTCPCPU float64 `json:"loopback_tcp_cpu_seconds_per_gb,omitempty"`
 	CRC32CCPU      float64 `json:"crc32c_cpu_seconds_per_gb,omitempty"`
 	MemoryCopyCPU  float64 `json:"memory_copy_cpu_seconds_per_gb,omitempty"`
@@ -81,7 +81,7 @@ Several processes do the same at the same time:
 - crc: compute CRC-32C of memory that is larger than the caches
 - copy: copy such memory
 
-The bytes are random and do not compress. s/GB is processor time. --json prints an array with one element per process; the figures of the loop are its outer fields.`,
+The bytes are random and do not compress. s/GB is CPU time. --json prints an array with one element per process; the figures of the loop are its outer fields.`,
 		PreRunE: func(*cobra.Command, []string) error { return f.check() },
 		RunE: func(c *cobra.Command, _ []string) error {
 			rs, err := f.run(c.Context())

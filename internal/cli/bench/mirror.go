@@ -23,7 +23,7 @@ import (
 const mirrorLong = "Measure a mirror: the speed of a first copy beside that of `chronik bench produce` with the " +
 	"same batches, and the time from the source's acknowledgement until a consumer has the record here.\n\n" +
 	"The command creates a topic in both clusters and fills it at full speed, so do not use a source in production. " +
-	"It deletes the topics and its mirror at the end. The source must need neither TLS nor a login."
+	"It deletes the topics and its mirror at the end. The source must need neither TLS nor authentication."
 
 // newMirror returns the command 'chronik bench mirror'.
 func newMirror() *cobra.Command {

@@ -185,7 +185,7 @@ func (p *progress) watch(cl *kgo.Client) (stop func()) {
 func (p *progress) lastReason() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return cmp.Or(p.reason, "the brokers do not answer")
+	return cmp.Or(p.reason, "the brokers do not respond")
 }
 
 // load produces until end and returns the latency of every record.

@@ -60,7 +60,7 @@ Tables go to stdout, progress to stderr. The parts are:
 - stall: how long a capture delays apply, with a million group offsets and with ten thousand partitions
 - sizes: creation, transfer and install of snapshots of different sizes
 - yield: latency of producers while snapshots are taken and sent
-- rejoin: a node that returns with many partitions
+- rejoin: a node that rejoins with many partitions
 - thresholds: different values of snapshot.threshold_entries, with advice`,
 		PreRunE: func(*cobra.Command, []string) error { return f.check() },
 		RunE:    func(c *cobra.Command, _ []string) error { return f.run(c) },

@@ -95,7 +95,7 @@ func newCA() *cobra.Command {
 		},
 	}
 	f.register(c, certs.CALifetime)
-	c.Flags().StringVar(&name, "name", "", "the name of the CA; default: Chronik CA and the date")
+	c.Flags().StringVar(&name, "name", "", "the name of the CA; default: Chronik CA and today's date")
 	return c
 }
 

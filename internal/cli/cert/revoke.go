@@ -47,7 +47,7 @@ func newRevoke() *cobra.Command {
 				return nil
 			})
 			if err == nil {
-				err = q.Get(c, "revoke "+strings.Join(serials, ", ")+" for good")
+				err = q.Get(c, "revoke "+strings.Join(serials, ", ")+" permanently")
 			}
 			if err != nil {
 				return err

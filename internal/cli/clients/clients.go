@@ -19,7 +19,8 @@ import (
 	"chronik/internal/client/adminapi"
 )
 
-const long = "A row is the sum of all connections with one user, address and client id, on all nodes. It stays for " +
+const long = "Show the clients of the cluster, with their topics, rates and errors.\n\n" +
+	"A row is the sum of all connections with one user, address and client id, on all nodes. It stays for " +
 	"ten minutes after the last one has closed. Rates are those of about the last ten seconds. Many client ids " +
 	"that differ only in numbers share a row, such as `producer-*`.\n\n" +
 	"`-o wide` adds groups, totals and the last error. `--details` shows each kind of request, each topic, and the " +
@@ -44,13 +45,13 @@ type command struct {
 func Command() *cobra.Command {
 	var o command
 	c := &cobra.Command{
-		Use: "clients", Short: "show who uses the cluster: clients with their topics, rates and errors", Long: long,
+		Use: "clients", Short: "show the clients of the cluster, with their topics, rates and errors", Long: long,
 		Args: cobra.NoArgs, RunE: o.run,
 	}
 	o.b.Register(c)
 	o.l.Register(c)
 	f, r := c.Flags(), &o.request
-	f.StringVar(&r.User, "user", "", "only this user; ANONYMOUS for clients without a login")
+	f.StringVar(&r.User, "user", "", "only this user; ANONYMOUS for unauthenticated clients")
 	f.StringVar(&r.Address, "address", "", "only this IP address")
 	f.StringVar(&r.ClientID, "client-id", "", "only client ids that contain this text")
 	f.StringVar(&r.Topic, "topic", "", "only writers and readers of this topic, with their bytes in it")

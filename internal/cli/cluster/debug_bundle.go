@@ -24,7 +24,7 @@ import (
 const bundleLong = "Pack what a bug report needs from all nodes into a ZIP file: versions, settings, health, the " +
 	"state of all replicas, recent log lines, metrics, profiles, clocks, facts of the hosts, topics and groups.\n\n" +
 	"The bundle has no passwords, keys or records. It has addresses, and the names of topics, groups and users. The " +
-	"command needs no majority. It lists what it cannot get, and still succeeds. With logins, it needs a " +
+	"command needs no majority. It lists what it cannot get, and still succeeds. With authentication, it needs a " +
 	"superuser.\n\n" +
 	"FILE must not exist. Its default is chronik-bundle-TIME.zip, and - is the standard output."
 
@@ -56,9 +56,9 @@ func Bundle(version string) *cobra.Command {
 		},
 	}
 	t.register(c)
-	ui.DurationVar(c.Flags(), &opt.Timeout, "timeout", 20*time.Second, "how long a node has for each answer")
+	ui.DurationVar(c.Flags(), &opt.Timeout, "timeout", 20*time.Second, "how long a node has for each response")
 	ui.DurationVar(c.Flags(), &opt.Profile, "cpu-profile", 5*time.Second,
-		"the length of the profile of the processor; 0s leaves it out")
+		"the duration of the CPU profile; 0s leaves it out")
 	return c
 }
 

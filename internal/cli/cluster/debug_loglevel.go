@@ -22,7 +22,7 @@ import (
 const logLevelLong = "Show the log level of each node, or change it without a restart. LEVEL is debug, info, warn, " +
 	"error or reset.\n\n" +
 	"A node goes back to its setting log.level after the time of --for, with reset, and when it restarts. The " +
-	"command needs no majority. If a node does not answer, the others still change, and the exit code is 1."
+	"command needs no majority. If a node does not respond, the others still change, and the exit code is 1."
 
 var logLevels = []string{"debug", "info", "warn", "error", "reset"}
 
@@ -49,7 +49,7 @@ func LogLevel() *cobra.Command {
 			case len(args) == 0 && c.Flags().Changed("for"):
 				return ui.Usagef("--for needs a level")
 			case lasts < time.Second || lasts > 24*time.Hour:
-				return ui.Usagef("--for %v: want 1s to 24h. The setting log.level changes the level for good", lasts)
+				return ui.Usagef("--for %v: want 1s to 24h. The setting log.level changes it permanently", lasts)
 			}
 			cl, err := t.nodesToDebug(c.Context())
 			if err != nil {
@@ -78,7 +78,7 @@ func LogLevel() *cobra.Command {
 	return c
 }
 
-// askLevel asks a node. If its admin address does not answer, it asks through the node that has sent cl.
+// askLevel asks a node. If its admin address does not respond, it asks through the node that has sent cl.
 func askLevel(ctx context.Context, cl *api.Cluster, n api.Node, req adminapi.Request[adminapi.LogLevel]) nodeLevel {
 	ask := func(at api.Node) (adminapi.LogLevel, error) {
 		ctx, cancel := context.WithTimeout(ctx, connect.ConnectTimeout)

@@ -165,7 +165,7 @@ func (d *drain) cancel() error {
 	return nil
 }
 
-const removeNodeLong = "Remove a node from the cluster for good.\n\n" +
+const removeNodeLong = "Decommission a node. It leaves the cluster permanently.\n\n" +
 	"The node may run, or it may be lost with its disk. Its replicas are first given to the other nodes, as by " +
 	"`chronik cluster drain`. A node that runs ends when it is removed. With an empty directory, a node with the " +
 	"same id may join again. " + ui.ConsentLong
@@ -176,7 +176,7 @@ func newRemoveNode() *cobra.Command {
 	var f WaitFlags
 	var q ui.Consent
 	c := &cobra.Command{
-		Use: "remove-node NODE", Short: "remove a node from the cluster for good", Long: removeNodeLong,
+		Use: "remove-node NODE", Short: "remove a node from the cluster, after draining it", Long: removeNodeLong,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			node, err := nodeArg(args[0])
@@ -188,7 +188,7 @@ func newRemoveNode() *cobra.Command {
 				return err
 			}
 			if !f.Dry {
-				if err := q.Get(c, fmt.Sprintf("remove node %d for good", node)); err != nil {
+				if err := q.Get(c, fmt.Sprintf("decommission node %d permanently", node)); err != nil {
 					return err
 				}
 			}

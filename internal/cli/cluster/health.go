@@ -16,7 +16,7 @@ import (
 
 const healthLong = "Print whether the cluster is healthy, and what helps if it is not. The exit code is 1 if it is " +
 	"not healthy. With `--wait`, the progress goes to the standard error every 5 seconds.\n\n" +
-	"It also tries the Kafka address of each node from here. If it reaches only some, the cluster is not healthy."
+	"It also connects to the Kafka address of each node. If some are unreachable, the cluster is not healthy."
 
 const progressEvery = 5 * time.Second
 

@@ -22,8 +22,8 @@ import (
 )
 
 const mayStopLong = "Print whether these nodes may stop together now. The exit code is 1 if a partition would lose " +
-	"its majority, fall below its `min.insync.replicas` or depend on a slow node, and also if that is not known.\n\n" +
-	"Replicas count as missing if they lag or are damaged, or if their node is away, returning, stalled or full. " +
+	"its majority, fall below its `min.insync.replicas` or depend on a degraded node, or if that is unknown.\n\n" +
+	"Replicas count as missing if they lag or are corrupt, or if their node is down, rejoining, stalled or full. " +
 	"The remaining replicas must reach each other. The command changes nothing, and reserves nothing."
 
 func newMayStop() *cobra.Command {
@@ -34,7 +34,7 @@ func newMayStop() *cobra.Command {
 	var zones []string
 	var wait time.Duration
 	c := &cobra.Command{
-		Use: "may-stop [NODE...]", Short: "print whether nodes may stop now; exit code 1 if they may not",
+		Use: "may-stop [NODE...]", Short: "check that nodes may stop, as in a rolling restart; exit code 1 if not",
 		Long: mayStopLong, Args: cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if req.Nodes, err = nodesToStop(args, self, len(zones) > 0); err != nil {
@@ -70,7 +70,7 @@ func nodesToStop(args []string, self, hasZones bool) ([]string, error) {
 	if self {
 		id, err := config.Plain(os.Getenv("CHRONIK_NODE_ID"))
 		if id == "" || err != nil {
-			return nil, ui.Usagef("--self needs the id of a node in the variable CHRONIK_NODE_ID")
+			return nil, ui.Usagef("--self needs the id of a node in the environment variable CHRONIK_NODE_ID")
 		}
 		args = append(args, id)
 	}

@@ -18,10 +18,10 @@ import (
 	"chronik/internal/cluster/metadata"
 )
 
-const rebalanceLong = "Move replicas and leaderships so that all nodes have equally many, for example after a node " +
+const rebalanceLong = "Move replicas and leaderships until they are spread evenly, for example after a node " +
 	"was added. The leaderships stay even if a node dies.\n\n" +
 	"The command makes as few moves as possible. It spreads each partition and the voters of the metadata over the " +
-	"racks. A replica serves until its successor on the other node has caught up. Nodes that do not answer are " +
+	"racks. A replica serves until its successor on the other node has caught up. Nodes that do not respond are " +
 	"left out."
 
 func newRebalance() *cobra.Command {
@@ -29,7 +29,7 @@ func newRebalance() *cobra.Command {
 	var l ui.Listing
 	var f WaitFlags
 	c := &cobra.Command{
-		Use: "rebalance", Short: "move replicas and leaderships so that all nodes have equally many",
+		Use: "rebalance", Short: "move replicas and leaderships until they are spread evenly",
 		Long: rebalanceLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cl, err := b.Cluster(c.Context())

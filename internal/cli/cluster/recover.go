@@ -22,7 +22,7 @@ const recoverLong = "Make a new cluster from the data directory of one node, whe
 	"The node must be stopped. The directory becomes a new cluster of this one node. Topics, their settings, records " +
 	"and committed offsets remain. The other nodes then join with empty directories. The old files remain as " +
 	"`*.before-recovery-<store>`. If the command is interrupted, run it again.\n\n" +
-	"All topics keep their records and committed offsets, whatever their age, until `chronik cluster release`."
+	"Retention is paused for all topics and committed offsets until `chronik cluster resume-retention`."
 
 func newRecover() *cobra.Command {
 	var l ui.Listing
@@ -134,9 +134,9 @@ func printGroups(w io.Writer, l *ui.Listing, rep *restore.Report) {
 		ui.Printf(w, "%s\n", n)
 	}
 	lost, damaged := rep.Count(restore.Lost), rep.Count(restore.Damaged)
-	ui.Printf(w, "%s kept, %d lost, %d damaged", ui.Counted(rep.Count(restore.Kept), "Raft group"), lost, damaged)
+	ui.Printf(w, "%s kept, %d lost, %d corrupt", ui.Counted(rep.Count(restore.Kept), "Raft group"), lost, damaged)
 	if lost+damaged > 0 {
-		fmt.Fprint(w, "; the lost and damaged ones start again, empty")
+		fmt.Fprint(w, "; the lost and corrupt ones start again, empty")
 	}
 	fmt.Fprintln(w)
 }
@@ -148,11 +148,11 @@ func printKept(w io.Writer, rep *restore.Report, now time.Time) {
 			ageText(now.Sub(rep.BackupAt)))
 	}
 	if len(rep.Behind) > 0 {
-		ui.Printf(w, "but the newest point in time lacks %s, whose state may be as old as the table shows: %s\n",
+		ui.Printf(w, "but the newest recovery point lacks %s, whose state may be as old as the table shows: %s\n",
 			ui.Counted(len(rep.Behind), "partition"), ui.SomeOf(rep.Behind))
-		fmt.Fprintln(w, "possible causes: they had no leader, damaged records blocked their uploads, or their leaders "+
+		fmt.Fprintln(w, "possible causes: they had no leader, corrupt records blocked their uploads, or their leaders "+
 			"were late, could not reach this object store or wrote to another one")
-		ui.Printf(w, "'chronik backup list --cluster %s' shows the complete points in time\n", rep.OldCluster)
+		ui.Printf(w, "'chronik backup list --cluster %s' shows the complete recovery points\n", rep.OldCluster)
 	}
 	if len(rep.Held) == 0 {
 		return
@@ -189,11 +189,11 @@ func printNext(w io.Writer, rep *restore.Report) {
 	}
 	ui.Printf(w, "then: on %s, %s and start them: they join and receive their replicas\n", others,
 		hint.MoveAside("the contents of the data directories"))
-	fmt.Fprintln(w, "last: when the old records are read, 'chronik cluster release' lets retention go on; until then "+
+	fmt.Fprintln(w, "last: when the old records are read, run 'chronik cluster resume-retention'; until then "+
 		"the disks fill")
 	if !rep.BackupAt.IsZero() {
 		ui.Printf(w,
-			"the backups of the old cluster have all earlier points in time and deleted topics, and stay until you "+
+			"the backups of the old cluster have all earlier recovery points and deleted topics, and stay until you "+
 				"forget them: 'chronik backup list --cluster %s' shows them\n", rep.OldCluster)
 	}
 }

@@ -12,19 +12,19 @@ import (
 	"chronik/internal/client/adminapi"
 )
 
-const releaseLong = "Let retention go on after the restore of a cluster, or after `chronik cluster recover`.\n\n" +
-	"These commands hold all topics that they bring back. A held topic loses no records by age or size and is not " +
-	"compacted, and the committed offsets in it do not expire. This command ends the hold of the named topics, or of " +
-	"all. It shows how many records and offsets go because of it. To keep them, raise the retention of the topic " +
-	"first. At a terminal the command asks before it changes anything."
+const releaseLong = "Resume retention after a restore, or after `chronik cluster recover`.\n\n" +
+	"These commands pause retention for all topics that they bring back. Such a topic loses no records by age or " +
+	"size and is not compacted, and the committed offsets in it do not expire. This command resumes retention for " +
+	"the named topics, or for all. It shows how many records and offsets that removes. To keep them, raise the " +
+	"retention of the topic first. " + ui.ConsentLong
 
 func newRelease() *cobra.Command {
 	var b connect.Bootstrap
 	var l ui.Listing
 	var dry bool
-	consent := ui.Consent{Verb: "released"}
+	var consent ui.Consent
 	c := &cobra.Command{
-		Use: "release [TOPIC...]", Short: "let retention go on after a restore or recovery", Long: releaseLong,
+		Use: "release [TOPIC...]", Short: "resume retention after a restore or recovery", Long: releaseLong,
 		RunE: func(c *cobra.Command, topics []string) error {
 			cl, err := b.Cluster(c.Context())
 			if err != nil {
@@ -52,7 +52,7 @@ func newRelease() *cobra.Command {
 	}
 	b.Register(c)
 	l.Register(c)
-	c.Flags().BoolVar(&dry, "dry-run", false, "only show the records and offsets that would go")
+	c.Flags().BoolVar(&dry, "dry-run", false, "only show the records and offsets that retention would remove")
 	consent.Register(c)
 	return c
 }
@@ -64,7 +64,8 @@ func confirmRelease(c *cobra.Command, consent *ui.Consent, plan api.Release) err
 	if err := printSurplus(c.ErrOrStderr(), plan); err != nil {
 		return err
 	}
-	question := fmt.Sprintf("release %s, and remove %s", ui.Counted(len(plan.Topics), "topic"), surplusText(plan))
+	question := fmt.Sprintf("resume retention for %s, which removes %s",
+		ui.Counted(len(plan.Topics), "topic"), surplusText(plan))
 	return consent.Get(c, question)
 }
 
@@ -73,15 +74,15 @@ func printRelease(w io.Writer, l *ui.Listing, r api.Release) error {
 		return ui.PrintJSON(w, r)
 	}
 	if len(r.Topics) == 0 {
-		fmt.Fprintln(w, "nothing to release: retention is not paused")
+		fmt.Fprintln(w, "nothing to resume: retention is not paused")
 		return nil
 	}
 	err := printSurplus(w, r)
 	topics := ui.Counted(len(r.Topics), "topic")
 	if r.DryRun {
-		fmt.Fprintf(w, "nothing was changed; the release of %s would remove %s\n", topics, surplusText(r))
+		fmt.Fprintf(w, "nothing was changed; retention of %s would remove %s\n", topics, surplusText(r))
 	} else {
-		fmt.Fprintf(w, "released %s; retention now removes %s\n", topics, surplusText(r))
+		fmt.Fprintf(w, "resumed retention for %s; it now removes %s\n", topics, surplusText(r))
 	}
 	return err
 }

@@ -17,12 +17,12 @@ import (
 
 // RestoreLong is the help for the restore of a whole cluster.
 const RestoreLong = "The command fills an empty data directory. Start the node on it as usual; the other nodes then " +
-	"join with empty directories. Offsets and transactions are those of the newest complete point in time, or of " +
+	"join with empty directories. Offsets and transactions are those of the newest complete recovery point, or of " +
 	"a later `chronik backup now`. A partition without later transactions gets its newest backup. The command first " +
-	"prints what is known to be lost. If it fails, run it again: it keeps its downloads. All topics keep " +
-	"their records and committed offsets, whatever their age, until `chronik cluster release`.\n\n" +
+	"prints what is known to be lost. If it fails, run it again: it keeps its downloads. Retention is paused " +
+	"for all topics and committed offsets until `chronik cluster resume-retention`.\n\n" +
 	"With --at, the cluster comes back as it was at that time: topics, settings, records and committed offsets. " +
-	"Users, ACLs and quotas are the newest ones. The time goes back to the nearest point in time that " +
+	"Users, ACLs and quotas are the newest ones. The time goes back to the nearest recovery point that " +
 	"`chronik backup list --cluster ID` shows."
 
 // Restore returns the command 'chronik restore'.
@@ -30,7 +30,7 @@ func Restore() *cobra.Command {
 	var l ui.Listing
 	var r Restoring
 	c := &cobra.Command{
-		Use: "restore --from URL", Short: "make a new cluster from backups; see also 'chronik backup restore'",
+		Use: "restore --from URL", Short: "make a new cluster from backups",
 		Long: "Make a new cluster from the backups in an object store, when all disks of the old cluster are lost. " +
 			"`chronik backup restore --data-dir DIR` does the same, and shows the result by topic.\n\n" + RestoreLong,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -43,7 +43,7 @@ func Restore() *cobra.Command {
 	}
 	r.Register(c)
 	c.Flags().String("from", "", "the object store: "+stores.URLForms)
-	c.Flags().String("cluster", "", "the lost cluster's id, if the object store holds more than one")
+	c.Flags().String("cluster", "", "the lost cluster's id, if the object store has more than one")
 	c.Flags().String("at", "", "the time whose state comes back: '2026-12-22 14:29' (local), "+
 		"2026-12-22T13:29:00Z, 14:29 (the last one), or a duration before now such as 2h")
 	c.Flags().Bool("dry-run", false, "read and check the backups, and write nothing")
@@ -66,9 +66,9 @@ func (r *Restoring) Register(c *cobra.Command) {
 	r.settings.Values["node-id"] = c.Flags().String("node-id", "",
 		"the node that will use the data directory (node.id)")
 	c.Flags().BoolVar(&r.allowOlder, "allow-older", false,
-		"with --at and a data directory: take older backups of the partitions that the point in time lacks")
+		"with --at and a data directory: take older backups of the partitions that the recovery point lacks")
 	c.Flags().BoolVar(&r.newest, "newest", false, "with a data directory: take the newest backup of each partition "+
-		"and of the offsets, although that may split transactions and make programs skip records")
+		"and of the offsets, although that may split transactions and make applications skip records")
 	c.Flags().BoolVar(&r.ifEmpty, "if-empty", false, "for a step before each start of a node: restore only on the "+
 		"first node of cluster.peers, and only if none of them belongs to a cluster. It waits for the others, and "+
 		"asks them at the port of admin.listen")
@@ -118,7 +118,7 @@ func (r *Restoring) Run(c *cobra.Command, l *ui.Listing, table ReportTable) (err
 	}
 	if r.newest {
 		ui.Warn(c.ErrOrStderr(), "with --newest, the partitions are of different times: transactions may be split, "+
-			"and programs may skip or repeat records")
+			"and applications may skip or repeat records")
 	}
 	rep, err := restore.Restore(c.Context(), o)
 	if err != nil && stores.IsTemporary(err) && !o.DryRun && hint.Of(err) == "" {

@@ -12,12 +12,13 @@ import (
 	"chronik/internal/client/kafkaerr"
 )
 
-const speedUpLong = "Let a node return, or replicas move, without slowing down for producers. Producers wait longer " +
-	"meanwhile, on busy nodes for seconds. snapshot.max_bytes_per_second and Kafka's throttles still hold.\n\n" +
-	"A node slows down again after the time of --for, with --cancel, and when it restarts. The command does not " +
+const speedUpLong = "Lift the throttle that protects producers while a node catches up or replicas move. The latency " +
+	"of producers rises meanwhile, on busy nodes to seconds. snapshot.max_bytes_per_second and Kafka's throttles " +
+	"still apply.\n\n" +
+	"A node throttles again after the time of --for, with --cancel, and when it restarts. The command does not " +
 	"wait for the replicas. 'chronik health' shows whether it is in effect.\n\n" +
-	"If a node does not answer, the others still change, and the exit code is 1. A wiped node does not need the " +
-	"change, because only the leaders slow down."
+	"If a node does not respond, the others still change, and the exit code is 1. A wiped node does not need the " +
+	"change, because only the leaders throttle."
 
 func newSpeedUp() *cobra.Command {
 	var t target
@@ -25,15 +26,15 @@ func newSpeedUp() *cobra.Command {
 	var lasts time.Duration
 	var cancel bool
 	c := &cobra.Command{
-		Use: "speed-up", Short: "let replicas recover without slowing down for producers, for a while",
+		Use: "speed-up", Short: "let replicas catch up unthrottled for a while, at the cost of latency",
 		Long: speedUpLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			seconds, state := int32(lasts/time.Second), fmt.Sprintf("does not slow down for %v", lasts)
+			seconds, state := int32(lasts/time.Second), fmt.Sprintf("does not throttle for %v", lasts)
 			switch {
 			case cancel && c.Flags().Changed("for"):
 				return ui.Usagef("give --for or --cancel, not both")
 			case cancel:
-				seconds, state = 0, "slows down for producers"
+				seconds, state = 0, "throttles for producers"
 			case lasts < time.Second || lasts > 24*time.Hour:
 				return ui.Usagef("--for %v: want 1s to 24h", lasts)
 			}
@@ -63,7 +64,7 @@ func newSpeedUp() *cobra.Command {
 	}
 	t.register(c)
 	l.Register(c)
-	ui.DurationVar(c.Flags(), &lasts, "for", time.Hour, "the time after which the nodes slow down again, at most 24h")
-	c.Flags().BoolVar(&cancel, "cancel", false, "slow down for producers again")
+	ui.DurationVar(c.Flags(), &lasts, "for", time.Hour, "the time after which the nodes throttle again, at most 24h")
+	c.Flags().BoolVar(&cancel, "cancel", false, "restore the throttle")
 	return c
 }

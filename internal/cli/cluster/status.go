@@ -32,7 +32,7 @@ func Status() *cobra.Command {
 	var watch bool
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "show whether the cluster is healthy, its nodes and transfers; with -o wide every replica",
+		Short: "show the cluster's health, nodes and transfers; with -o wide every replica",
 		Long:  statusLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			for {

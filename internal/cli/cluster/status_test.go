@@ -141,7 +141,7 @@ func TestRecoverySummary(t *testing.T) {
 	printGroups(&lost, &ui.Listing{}, rep)
 	if strings.Contains(kept.String(), "empty") ||
 		!strings.Contains(lost.String(),
-			"1 Raft group kept, 1 lost, 0 damaged; the lost and damaged ones start again, empty") {
+			"1 Raft group kept, 1 lost, 0 corrupt; the lost and corrupt ones start again, empty") {
 		t.Errorf("%s%s", kept.String(), lost.String())
 	}
 }

@@ -17,10 +17,10 @@ import (
 
 const (
 	holdLong = "Keep the cluster at the formats of its present release, so that you can undo the next upgrade. Run " +
-		"it before you upgrade the first node. For a cluster of 0.6.1, run it with the new program.\n\n" +
-		"Until `chronik cluster upgrade finalize`, features that need a new format are refused. All nodes must answer."
+		"it before you upgrade the first node. For a cluster of 0.6.1, run it with the new binary.\n\n" +
+		"Until `chronik cluster upgrade finalize`, features that need a new format are refused. All nodes must respond."
 	finalizeLong = "End the hold of an upgrade. The nodes may then write new formats, and cannot go back to the " +
-		"earlier release. All nodes must answer, and be upgraded.\n\n" + ui.ConsentLong
+		"earlier release. All nodes must respond, and be upgraded.\n\n" + ui.ConsentLong
 )
 
 // upgradeCommand has the flags of a command below 'chronik cluster upgrade'.
@@ -43,7 +43,7 @@ func newUpgrade() *cobra.Command {
 	finalize := &cobra.Command{
 		Use: "finalize", Short: "end the hold, and allow the new formats", Long: finalizeLong, RunE: u.finalize,
 	}
-	c := &cobra.Command{Use: "upgrade", Short: "make an upgrade that can be undone", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "upgrade", Short: "make a rolling upgrade that can be rolled back", Args: cobra.NoArgs}
 	for _, one := range []*cobra.Command{hold, status, finalize} {
 		one.Args = cobra.NoArgs
 		u.bootstrap.Register(one)

@@ -29,7 +29,8 @@ func Verify() *cobra.Command {
 	var l ui.Listing
 	c := &cobra.Command{
 		Use:   "verify [TOPIC...]",
-		Short: "check that all replicas of topics have the same bytes; without a name, of all topics",
+		Short: "check that all replicas of a topic are identical",
+		Long:  "Check that all replicas of the named topics have the same bytes. Without a name, check all topics.",
 		RunE:  func(c *cobra.Command, args []string) error { return verify(c, &b, &l, args) },
 	}
 	b.Register(c)
@@ -140,7 +141,7 @@ func (v *verification) verdict() error {
 	}
 	if len(v.damaged) > 0 {
 		found = append(found, v.damage())
-		advice = append(advice, "the nodes repair the records that have a sound copy, and 'chronik health' names "+
+		advice = append(advice, "the nodes repair the records that have an intact copy, and 'chronik health' names "+
 			"the others; check the disk, and verify again")
 	}
 	if len(v.missed) > 0 {
@@ -159,7 +160,7 @@ func (v *verification) damage() error {
 		return v.damaged[0]
 	}
 	topics := slices.Compact(slices.Clone(v.damagedTopics))
-	return fmt.Errorf("%d replicas have damaged records, in %s", len(v.damaged), strings.Join(topics, ", "))
+	return fmt.Errorf("%d replicas have corrupt records, in %s", len(v.damaged), strings.Join(topics, ", "))
 }
 
 // firstErrors joins the first errors, and counts the others.
@@ -362,7 +363,7 @@ func RowOf(partition, node int32, d *api.Digest) VerifyRow {
 }
 
 // errDamaged continues a sentence about a node.
-var errDamaged = errors.New("has damaged records")
+var errDamaged = errors.New("has corrupt records")
 
 // DigestOf asks a node for the digest of its replica. If from is negative, the digest covers all records.
 func DigestOf(

@@ -54,8 +54,8 @@ func TestVerifySaysWhatItHasCompared(t *testing.T) {
 		"the first differs": {
 			[]fakeReplica{{records: "aXcd"}, whole, whole}, "1:0-4:false 2:0-4:true 3:0-4:true", "differ from offset 1",
 		},
-		"damage":        {[]fakeReplica{whole, damaged}, "1:0-4:-", "node 2 has damaged records"},
-		"more damage":   {[]fakeReplica{whole, damaged, damaged}, "1:0-4:-", "2 replicas have damaged records, in t"},
+		"damage":        {[]fakeReplica{whole, damaged}, "1:0-4:-", "node 2 has corrupt records"},
+		"more damage":   {[]fakeReplica{whole, damaged, damaged}, "1:0-4:-", "2 replicas have corrupt records, in t"},
 		"remote damage": {[]fakeReplica{remote}, "", "node 1: the records cannot be read from the object store"},
 	} {
 		t.Run(name, func(t *testing.T) {

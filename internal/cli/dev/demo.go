@@ -207,9 +207,9 @@ func (d *demo) steps(ctx context.Context) error {
 // time in which the node caught up.
 func (d *demo) killAndRestart(ctx context.Context, wipe bool) (from, to time.Time, err error) {
 	ret := demoReturn{Disk: "intact"}
-	title := "node 3 dies and returns with its disk"
+	title := "node 3 dies and rejoins with its disk"
 	if wipe {
-		ret.Disk, title = "wiped", "node 3 dies and returns without its disk"
+		ret.Disk, title = "wiped", "node 3 dies and rejoins without its disk"
 	}
 	d.view.title(title)
 	d.step = title
@@ -222,7 +222,7 @@ func (d *demo) killAndRestart(ctx context.Context, wipe bool) (from, to time.Tim
 	if err := n.Kill(); err != nil {
 		return from, to, err
 	}
-	d.view.say("kill -9 of node 3, which holds replica %d up to index %d", before.ReplicaID, before.LastIndex)
+	d.view.say("kill -9 of node 3, which has replica %d up to index %d", before.ReplicaID, before.LastIndex)
 	was := d.load.acked()
 	if err := d.load.write(ctx, 4, demoAway/demoRecord, demoRecord, demoTimeout); err != nil {
 		return from, to, err

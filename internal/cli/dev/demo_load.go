@@ -255,7 +255,7 @@ func (rd *demoReading) check(offset int64, value []byte) {
 	case offset != rd.next:
 		rd.fail("offset %d where %d is next", offset, rd.next)
 	case ok && sum != shortSum(value):
-		rd.fail("offset %d holds other bytes than were acknowledged", offset)
+		rd.fail("offset %d has other bytes than were acknowledged", offset)
 	case ok:
 		rd.found++
 	}

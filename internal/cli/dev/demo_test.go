@@ -29,10 +29,10 @@ func TestReading(t *testing.T) {
 		"lost":   {[]rec{{0, "a"}}, 1, "orders-0: 1 of 2 acknowledged records are there"},
 		"a hole": {[]rec{{0, "a"}, {2, "c"}}, 1, "orders-0: offset 2 where 1 is next"},
 		"overwritten": {
-			[]rec{{0, "a"}, {1, "b"}, {2, "d"}}, 1, "orders-0: offset 2 holds other bytes than were acknowledged",
+			[]rec{{0, "a"}, {1, "b"}, {2, "d"}}, 1, "orders-0: offset 2 has other bytes than were acknowledged",
 		},
 		"exchanged": {
-			[]rec{{0, "c"}, {1, "b"}, {2, "a"}}, 0, "orders-0: offset 0 holds other bytes than were acknowledged",
+			[]rec{{0, "c"}, {1, "b"}, {2, "a"}}, 0, "orders-0: offset 0 has other bytes than were acknowledged",
 		},
 		"not from 0": {[]rec{{1, "b"}, {2, "c"}}, 1, "orders-0: offset 1 where 0 is next"},
 	} {

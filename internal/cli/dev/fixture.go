@@ -41,7 +41,7 @@ func (f *devFlags) withFixture(ctx context.Context, c *cobra.Command, out io.Wri
 	for _, v := range os.Environ() {
 		if config.IsSetting(v) {
 			name, _, _ := strings.Cut(v, "=")
-			warn(c.ErrOrStderr(), "a fixture ignores the variable %s; --set changes a setting", name)
+			warn(c.ErrOrStderr(), "a fixture ignores the environment variable %s; --set changes a setting", name)
 		}
 	}
 	o := f.Options

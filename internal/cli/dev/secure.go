@@ -67,7 +67,7 @@ func setACLMode(ctx context.Context, mode string) error {
 // writeSecureSteps prints the first commands for a cluster with logins.
 func writeSecureSteps(out io.Writer, program, clientFile string) {
 	clientFile = shortPath(clientFile)
-	fmt.Fprintln(out, "Log in as the administrator, and create a topic and a user in another terminal:")
+	fmt.Fprintln(out, "Authenticate as the administrator, and create a topic and a user in another terminal:")
 	fmt.Fprintf(out, "  export CHRONIK_CLIENT=%s\n", clientFile)
 	fmt.Fprintf(out, "  %s topic create orders\n", program)
 	fmt.Fprintf(out, "  %s user create billing --print java >billing.properties\n", program)

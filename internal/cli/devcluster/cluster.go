@@ -136,7 +136,7 @@ func describe(o Options, portsOf func(id int) ports) (*Cluster, error) {
 func (c *Cluster) CheckPorts() error {
 	for i := range c.Nodes {
 		if err := c.Nodes[i].checkPorts(); err != nil {
-			return hint.With(err, "another program uses this port: stop it, or choose another --base-port")
+			return hint.With(err, "another process uses this port: stop it, or choose another --base-port")
 		}
 	}
 	return nil

@@ -34,7 +34,7 @@ var Actions = []Action{
 	{"restart", "start node N again, without faults; kill it first if it runs", ofNode("wait"), (*request).restart},
 	{"wipe", "remove the data of node N, which must not run", ofNode(), (*request).wipe},
 	{"freeze", "stop the process of node N; its connections stay open", ofNode(), (*request).freeze},
-	{"cut-off", "cut node N off from the other nodes", ofNode("clients"), (*request).cutOff},
+	{"cut-off", "isolate node N from the others: a network partition", ofNode("clients"), (*request).cutOff},
 	{"slow-down", "delay all that clients and other nodes send to node N", ofNode("delay"), (*request).slowDown},
 	{"heal", "undo freeze, cut-off and slow-down of node N, or of all nodes", ofNode(), (*request).heal},
 	{"reset", "heal all nodes, start the dead ones, and wait until all are ready", nil, (*request).reset},

@@ -93,7 +93,7 @@ func Restart(dir string, id int) (Node, error) {
 		}
 	}
 	if err := n.checkPorts(); err != nil { // another program would answer instead of the node
-		return Node{}, hint.With(err, "another program uses this port: stop it")
+		return Node{}, hint.With(err, "another process uses this port: stop it")
 	}
 	n.Notice = n.dropBlockedRegistry()
 	for i := range c.Nodes {

@@ -10,7 +10,7 @@ import (
 
 // supported returns an error, because nodes do not run on Windows. So the other functions have nothing to do.
 func supported() error {
-	return hint.With(errors.New("nodes do not run on Windows"), "run the program for Linux in WSL")
+	return hint.With(errors.New("nodes do not run on Windows"), "run the Linux binary in WSL")
 }
 
 func send(int, syscall.Signal) error          { return supported() }

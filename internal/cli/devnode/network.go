@@ -26,7 +26,7 @@ const (
 	maxHeld = 64 << 20
 )
 
-var errCutOff = errors.New("the node is cut off by 'chronik dev'")
+var errCutOff = errors.New("the node is isolated by 'chronik dev'")
 
 // network has the faults that all connections of a node obey.
 type network struct{ faults atomic.Pointer[Faults] }

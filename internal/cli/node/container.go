@@ -32,7 +32,7 @@ func Ready() *cobra.Command {
 	c := &cobra.Command{
 		Use: "ready", Short: "print whether the node on this machine serves clients; exit code 1 if it does not",
 		Long: "Print whether the node on this machine serves clients. This is the health check of the container " +
-			"image. It needs no login. The node stays ready while a minority of the other nodes is away.",
+			"image. It needs no credentials. The node stays ready while a minority of the other nodes is down.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			n.adminAddr, _ = config.Plain(os.Getenv("CHRONIK_ADMIN_LISTEN")) // no node starts with a wrong value
@@ -49,7 +49,7 @@ func Advertise() *cobra.Command {
 	var adminAddr string
 	c := &cobra.Command{
 		Use: "advertise HOST:PORT", Short: "tell the node in this container the address of its published port",
-		Long: "Tell the node in this container by which address clients reach its port for Kafka. It holds until the " +
+		Long: "Tell the node in this container by which address clients reach its port for Kafka. It lasts until the " +
 			"node stops. Only a single node without kafka.advertised accepts it. The command waits until the node " +
 			"is ready. An address may be the output of 'docker port': 0.0.0.0 and [::] mean 127.0.0.1.",
 		Args: cobra.MinimumNArgs(1),

@@ -32,7 +32,7 @@ func Start(version string) *cobra.Command {
 	needsRack := false
 	c := &cobra.Command{
 		Use:   "start",
-		Short: "run one node; without settings it is a cluster of its own on 127.0.0.1:9092 with data in ./data",
+		Short: "run one node",
 		Long: "Run one node. Without settings it is a cluster of its own on 127.0.0.1:9092 with data in ./data. An " +
 			"address with port 0 gets a free port. The node then prints its addresses as one line of JSON.",
 		Args: cobra.NoArgs,

@@ -17,7 +17,7 @@ import (
 
 const long = "A quota limits the bytes that a user or a client id may send and receive a second, the time for " +
 	"which a node works on its requests, and the partitions that it creates and deletes. For IP addresses, it limits " +
-	"new connections. Each node applies it to its own clients. A client above its quota has to pause; its requests " +
+	"new connections. Each node applies it to its own clients. A client above its quota is throttled; its requests " +
 	"do not fail, except those that create and delete topics.\n\n" +
 	"The most specific quota counts: one for a user and a client id comes before one for a user, and that before one " +
 	"for a client id."
@@ -44,8 +44,8 @@ var Limits = []struct{ Name, Flag, header, help string }{
 		"bytes that consumers may receive a second from each node, such as 10MB",
 	},
 	{
-		quota.Requests, "processor", "PROCESSOR %",
-		"working time of each node for requests, in percent of one core, such as 50",
+		quota.Requests, "processor", "CPU %",
+		"CPU time of each node for requests, in percent of one core, such as 50",
 	},
 	{quota.Mutations, "partitions", "PARTITIONS/S", "partitions that clients may create and delete a second"},
 	{
@@ -116,7 +116,7 @@ func newRemove(b *connect.Bootstrap) *cobra.Command {
 	var q quotaFlags
 	var r ui.Result
 	c := &cobra.Command{
-		Use: "remove", Short: "remove a quota", Args: cobra.NoArgs,
+		Use: "remove", Short: "delete a quota", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var limits []string
 			for _, l := range Limits {

@@ -14,7 +14,7 @@ const fewBytes = 1000
 // warningsOf returns the effects of a new quota that its author may not expect.
 func warningsOf(q *api.Quota) (all []string) {
 	if q.IP != "" {
-		all = append(all, "this limits all programs at that address, also this command. If it locks you out, run "+
+		all = append(all, "this limits all clients at that address, also this command. If it locks you out, run "+
 			"'chronik quota remove' on another host, or on a node with --local DIR")
 	}
 	for _, name := range []string{q.User, q.ClientID} {

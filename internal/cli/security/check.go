@@ -22,14 +22,14 @@ import (
 // Command returns 'chronik security' with the commands below it.
 func Command() *cobra.Command {
 	var b connect.Bootstrap
-	c := &cobra.Command{Use: "security", Short: "check how the cluster is protected"}
+	c := &cobra.Command{Use: "security", Short: "audit the encryption and authentication of a cluster"}
 	b.Register(c)
 	c.AddCommand(newCheck(&b))
 	return c
 }
 
 const securityCheckLong = "List the listeners and certificates of all nodes, and each way to the data that needs no " +
-	"TLS or no login.\n\n" +
+	"TLS or no authentication.\n\n" +
 	"It also lists the clients that connected without TLS or without a user: they fail when a cluster requires both. " +
 	"A node remembers them since its start. The exit code is 1 if a way is open, if there are such clients, or if a " +
 	"node does not answer."
@@ -68,7 +68,7 @@ func newCheck(b *connect.Bootstrap) *cobra.Command {
 
 // securityReport is the output of 'security check'.
 type securityReport struct {
-	// Unprotected has the ways to the data that need no TLS or no login, and other problems, with their nodes.
+	// Unprotected has the ways to the data that need no TLS or no authentication, and other problems, with their nodes.
 	Unprotected []finding `json:"unprotected"`
 	// Ending has the certificates and CAs that end within 30 days.
 	Ending []finding      `json:"ending_certificates"`
@@ -184,7 +184,7 @@ func (r *securityReport) print(w io.Writer, now time.Time) error {
 		ui.Printf(w, "- node %s: %s\n", ui.NodeList(f.Nodes), f.Text)
 	}
 	if len(r.Unprotected)+len(clients) == 0 {
-		fmt.Fprintln(w, "\nEvery way to the data needs TLS and a login.")
+		fmt.Fprintln(w, "\nEvery way to the data needs TLS and authentication.")
 	}
 	if len(r.Ending) > 0 {
 		fmt.Fprintln(w, "\nReplace these certificates. New connections fail when they end:")

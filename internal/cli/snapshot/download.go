@@ -65,7 +65,7 @@ func downloadBackup(
 	ctx := c.Context()
 	if index == 0 {
 		return cl.DownloadNewest(ctx, g, vfs.Default, dir, func(r layout.Ref, err error) {
-			fmt.Fprintf(c.ErrOrStderr(), "chronik: the backup at index %d is damaged, trying the one before it: %v\n",
+			fmt.Fprintf(c.ErrOrStderr(), "chronik: the backup at index %d is corrupt, trying the one before it: %v\n",
 				r.Index, err)
 		})
 	}

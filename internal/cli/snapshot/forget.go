@@ -14,7 +14,7 @@ import (
 )
 
 const forgetLong = "Remove the past of a topic from the object store at once.\n\n" +
-	"Of a deleted topic, everything goes. Of an existing one, the present records stay, and they are uploaded anew. " +
+	"Of a deleted topic, everything goes. Of an existing one, the present records stay, and they are uploaded again. " +
 	"Its earlier states cannot be restored any more. An id in place of the name chooses one of several topics. At a " +
 	"terminal the command asks first. It names the folders of other clusters that still have the topic, such as " +
 	"those of a restore, and removes nothing there. `chronik backup forget` reaches those, too."

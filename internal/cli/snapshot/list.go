@@ -53,9 +53,9 @@ func newList() *cobra.Command {
 	var onlyRestorePoints bool
 	c := &cobra.Command{
 		Use:   "list [TOPIC]",
-		Short: "list the checkpoints on the nodes, the backups in the object store, and the restore points",
-		Long: "List the checkpoints on the nodes, the backups in the object store, and the restore points.\n\n" +
-			"`chronik backup list` shows clusters, topics and points in time.",
+		Short: "list the checkpoints on the nodes, the backups in the object store, and the recovery points",
+		Long: "List the checkpoints on the nodes, the backups in the object store, and the recovery points.\n\n" +
+			"`chronik backup list` shows clusters, topics and recovery points.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if onlyRestorePoints {
@@ -81,7 +81,7 @@ func newList() *cobra.Command {
 	}
 	s.Register(c)
 	l.Register(c)
-	c.Flags().BoolVar(&onlyRestorePoints, "moments", false, "list only the restore points, which is much faster")
+	c.Flags().BoolVar(&onlyRestorePoints, "moments", false, "list only the recovery points, which is much faster")
 	return c
 }
 
@@ -232,7 +232,7 @@ func listStore(ctx context.Context, s *StoreFlags) ([]listedSnapshot, error) {
 	return rows, nil
 }
 
-// listRestorePoints returns the restore points in the object store of --from, or in that of the running cluster.
+// listRestorePoints returns the recovery points in the object store of --from, or in that of the running cluster.
 func listRestorePoints(ctx context.Context, s *StoreFlags) (ms api.RestorePoints, _ error) {
 	if s.From != "" {
 		_, cl, err := s.Open(ctx)
@@ -266,12 +266,12 @@ func restorePointRows(ms api.RestorePoints) (rows [][]string) {
 	return rows
 }
 
-// printRestorePointsAside prints the restore points after the list of backups. They go to w, the standard error,
+// printRestorePointsAside prints the recovery points after the list of backups. They go to w, the standard error,
 // because scripts expect only backups in the standard output.
 func printRestorePointsAside(w io.Writer, ms api.RestorePoints) error {
 	if len(ms.RestorePoints) == 0 {
 		return nil
 	}
-	fmt.Fprintln(w, "\nRestore points for --at:")
+	fmt.Fprintln(w, "\nRecovery points for --at:")
 	return ui.Table(w, restorePointColumns, restorePointRows(ms))
 }

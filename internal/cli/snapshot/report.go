@@ -30,7 +30,7 @@ func ReportFaults(
 		return "the nodes have no copy of remote records, so a new backup does not repair them; put these objects " +
 			"back from a copy or an earlier version"
 	case told:
-		return "the nodes now upload these bytes again, except those of deleted topics and earlier points in time; " +
+		return "the nodes now upload these bytes again, except those of deleted topics and earlier recovery points; " +
 			"'chronik backup status' shows when that is done"
 	case s.Running == nil:
 		return "if the cluster runs, repeat the command without --from; the nodes then upload these bytes again"

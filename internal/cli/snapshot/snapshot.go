@@ -28,7 +28,7 @@ import (
 // Command returns 'chronik snapshot' with the commands below it.
 func Command() *cobra.Command {
 	c := &cobra.Command{
-		Use: "snapshot", Short: "manage checkpoints and the backups of single Raft groups; see also 'chronik backup'",
+		Use: "snapshot", Short: "inspect the checkpoints and backups of single Raft groups",
 		Args: cobra.NoArgs,
 	}
 	c.AddCommand(newList(), newCreate(), newShow(), newVerify(), newDownload(),

@@ -69,7 +69,7 @@ func newVerify() *cobra.Command {
 			}
 			var errs []error
 			if len(bad) > 0 {
-				errs = append(errs, fmt.Errorf("damaged backups: %w", kafkaerr.Join(bad)))
+				errs = append(errs, fmt.Errorf("corrupt backups: %w", kafkaerr.Join(bad)))
 			}
 			var missing []uint64
 			if s.Running != nil && len(args) == 0 {
@@ -147,7 +147,7 @@ func Verify(ctx context.Context, cl *layout.Cluster, ids []ident.RaftGroupID, c 
 		}
 		if index := c.Point[g]; index > 0 && (len(refs) == 0 || refs[0].Index < index) {
 			rows = append(rows, Verified{RaftGroupID: uint64(g), Index: uint64(index), Errors: []string{
-				fmt.Sprintf("the backup of group %d at the newest point in time is missing", g),
+				fmt.Sprintf("the backup of group %d at the newest recovery point is missing", g),
 			}})
 		}
 		files, remote := layout.NewVerifier(cl), remoteVerdicts{}

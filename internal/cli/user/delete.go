@@ -15,7 +15,7 @@ import (
 )
 
 const userDeleteLong = "Delete a user and close its connections on all nodes. " + ui.ConsentLong + "\n\n" +
-	"The ACLs of the user stay: `chronik acl remove --user NAME` removes them."
+	"The ACLs of the user stay: `chronik acl delete --user NAME` removes them."
 
 func newDelete(b *connect.Bootstrap) *cobra.Command {
 	var out ui.Result

@@ -17,7 +17,7 @@ import (
 	"chronik/internal/mirror/kraft"
 )
 
-const userImportLong = "Import the SCRAM users of Apache Kafka, so that they log in with their old passwords.\n\n" +
+const userImportLong = "Import the SCRAM users of Apache Kafka, so that they keep their old passwords.\n\n" +
 	"PATH is the directory `__cluster_metadata-0` of a KRaft controller, the directory above it, or a copy. " +
 	"A single snapshot (`*.checkpoint`) is possible too, but it lacks all later changes. " +
 	"Users that exist here are skipped, and no user becomes a superuser."

@@ -73,7 +73,7 @@ func plainPassword(data []byte) (string, error) {
 	case strings.ContainsFunc(line, func(r rune) bool { return r < ' ' || r == 0x7f }):
 		return "", errors.New("the password has several lines or control characters")
 	case strings.TrimSpace(line) != line:
-		return "", errors.New("the password begins or ends with a blank, which many clients ignore")
+		return "", errors.New("the password begins or ends with whitespace, which many clients ignore")
 	}
 	return line, nil
 }

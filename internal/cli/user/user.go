@@ -16,7 +16,7 @@ import (
 // Command returns 'chronik user' with the commands below it.
 func Command() *cobra.Command {
 	var b connect.Bootstrap
-	c := &cobra.Command{Use: "user", Short: "create, import, list and delete users, and change their passwords"}
+	c := &cobra.Command{Use: "user", Short: "manage users and their credentials for SASL authentication"}
 	b.RegisterLocal(c)
 	c.AddCommand(newCreate(&b), newList(&b), newPassword(&b), newAlter(&b), newDelete(&b),
 		newDisconnect(&b), newImport(&b))

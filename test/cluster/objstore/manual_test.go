@@ -217,7 +217,7 @@ func (m *manual) restoreDeletedTopic() {
 		}
 	}
 	m.prints("group describe billing", " 40 ")
-	m.run("cluster release orders", "released 1 topic")
+	m.run("cluster release orders", "resumed retention for 1 topic")
 }
 
 // loseAllDisks follows the section "All disks are lost".
@@ -245,8 +245,8 @@ func (m *manual) loseAllDisks() {
 	}
 	m.prints("group describe billing", " 40 ")
 	m.run("cluster release --dry-run", "would remove 0 of ")
-	m.run("cluster release orders", "released 1 topic")
-	m.run("cluster release", "released")
+	m.run("cluster release orders", "resumed retention for 1 topic")
+	m.run("cluster release", "resumed retention")
 }
 
 // forget removes a topic from both clusters in the store, and then the old cluster.

@@ -59,15 +59,15 @@ func releaseRestored(t *testing.T) (dir string) {
 		}
 	}
 	says([]string{"restore", "--from", s.url(), "--node-id", "1", "--data-dir", dir},
-		"the backup is of 20", "retention is paused for 1 topic with 200 records", "chronik cluster release")
+		"the backup is of 20", "retention is paused for 1 topic with 200 records", "chronik cluster resume-retention")
 	p := start(t, dir, roomyLog...)
 	defer p.Kill()
 	on := func(args ...string) []string { return append(args, "--bootstrap", p.Kafka) }
 	says(on("health", "--wait", "1m"), "healthy")
 	says(on("cluster", "release", "--dry-run"), "would remove 0 of 200 records")
 	says(on("status"), "retention is paused for 1 topic", savedTopic, "chronik cluster release")
-	says(on("cluster", "release"), "released 1 topic")
-	says(on("cluster", "release", savedTopic), "nothing to release")
+	says(on("cluster", "release"), "resumed retention for 1 topic")
+	says(on("cluster", "release", savedTopic), "nothing to resume")
 	p.checkRecords(t, savedTopic, savedRecords, savedValue)
 	says(on("snapshot", "create"), "__meta")
 	return dir

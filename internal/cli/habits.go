@@ -17,16 +17,11 @@ type flagHabit struct {
 	advice string
 }
 
-const (
-	propertiesAdvice   = "put client properties, such as those for TLS and SASL, in a file, and pass it with --client"
-	consumeStartAdvice = "--from sets the start: earliest, latest, an offset or a time. --last N prints the last " +
-		"N records, and -o is the output format"
-)
+const propertiesAdvice = "put client properties, such as those for TLS and SASL, in a file, and pass it with --client"
 
 // flagHabits is searched from the top, so the flags that select an action come first.
 var flagHabits = []flagHabit{
 	{"-L", "", "'chronik status' lists the brokers, and 'chronik topic describe TOPIC' the partitions"},
-	{"-G", "--group", ""},
 	{"-G", "", "use 'chronik consume TOPIC --group GROUP'"},
 	{"-C", "", "use 'chronik consume TOPIC'"},
 	{"-P", "", "use 'chronik produce TOPIC'"},
@@ -49,8 +44,8 @@ var flagHabits = []flagHabit{
 	},
 
 	// Connections.
-	{"-b --bootstrap-server --brokers --broker-list --bootstrap-controller --zookeeper", "--bootstrap", ""},
-	{"-F --command-config --consumer.config --producer.config", "--client", ""},
+	{"--broker-list --bootstrap-controller --zookeeper", "--bootstrap", ""},
+	{"-F --consumer.config --producer.config", "--client", ""},
 	{"--property --formatter --formatter-property", "consume", "--format selects the fields, as in --format '%k %v'"},
 	{"--property --reader-property", "produce", "--key-separator splits each line into a key and a value"},
 	{"-X --consumer-property --producer-property --command-property", "--client", propertiesAdvice},
@@ -69,13 +64,9 @@ var flagHabits = []flagHabit{
 
 	// Records.
 	{"-p --partitions", "--partition", ""},
-	{"-n -c --num --max-messages", "--max", ""},
-	{"-e --timeout-ms", "--exit-at-end", ""},
+	{"--timeout-ms", "--exit-at-end", ""},
 	{"-f", "--format", ""},
 	{"-s -r --use-schema-registry", "--decode", ""},
-	{"--read-committed", "--isolation", "use --isolation read_committed"},
-	{"-K", "consume", "use --format '%k %v'"},
-	{"-K", "--key-separator", ""},
 	{"-k", "--key", ""},
 	{"-H", "--header", ""},
 	{"-z --compression-codec", "--compression", ""},
@@ -91,11 +82,7 @@ var flagHabits = []flagHabit{
 	{"--config --override", "--set", "use --set key=value"},
 	{"--cpu", "--processor", ""},
 
-	// Offsets and ACLs.
-	{
-		"--to-earliest --to-latest --to-offset --to-datetime --by-duration", "group reset",
-		"--to takes earliest, latest, an offset, a time, or a duration before now",
-	},
+	// ACLs.
 	{"--allow-principal --principal", "--user", "use --user NAME"},
 	{"--deny-principal --deny-host", "--deny", "use --deny with --user or --host"},
 	{"--allow-host", "--host", ""},

@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"net"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"chronik/internal/base/testkit"
 )
 
 // TestHelpGroups checks that the table of groups and the tree have the same commands.
@@ -97,8 +100,9 @@ func TestOutputJSON(t *testing.T) {
 			t.Errorf("%s: %v", c.CommandPath(), err)
 			return
 		}
-		isListing := strings.Contains(c.Flag("output").Usage, "wide") // ui.Listing reads -o itself
-		if !isListing && (!json.Changed || json.Value.String() != "true") {
+		// ui.Listing reads -o itself. So does consume, where it is also the offset.
+		readsItself := strings.Contains(c.Flag("output").Usage, "wide") || pathOf(c) == "consume"
+		if !readsItself && (!json.Changed || json.Value.String() != "true") {
 			t.Errorf("%s: -o json does not set --json", c.CommandPath())
 		}
 	})
@@ -112,27 +116,29 @@ func TestOutputJSON(t *testing.T) {
 
 // TestHabits checks the hints for misspelled flags, and for the command lines of other tools.
 func TestHabits(t *testing.T) {
+	// If a later change makes one of these lines valid, it must not reach a real cluster.
+	l := testkit.Must(net.Listen("tcp", "127.0.0.1:0"))
+	defer func() { _ = l.Close() }()
+	t.Setenv("CHRONIK_BOOTSTRAP", l.Addr().String())
+
 	for line, want := range map[string]string{
 		"topic create t --partitons 3":        "did you mean --partitions?",
 		"topic list --bootstarp x":            "did you mean --bootstrap?",
 		"topic delete t --dry":                "did you mean --dry-run?",
 		"topic delete t -dry-run":             "did you mean --dry-run?",
-		"consume t --isolation-level x":       "did you mean --isolation?",
+		"topic delete t --dry-run-only":       "did you mean --dry-run?",
 		"topic list --nonsense":               "see 'chronik topic list --help'",
-		"consume --topic t":                   "the topic is an argument: 'chronik consume TOPIC",
+		"topic describe --topic t":            "the topic is an argument: 'chronik topic describe TOPIC'",
 		"group describe --group g":            "the group is an argument: 'chronik group describe GROUP'",
 		"topic --topic t --describe":          "the action is a command: 'chronik topic describe TOPIC'",
 		"acl --add --allow-principal User:a":  "'chronik acl create'",
 		"group --reset-offsets --execute":     "'chronik group reset GROUP",
-		"group reset g --topic t --execute":   "unless you add --dry-run",
-		"group reset g --to-earliest":         "--to takes earliest",
-		"topic list --command-config f":       "use --client",
+		"cluster rebalance --execute":         "unless you add --dry-run",
+		"topic list --consumer.config f":      "use --client",
 		"produce t -X acks=1":                 "client properties",
 		"-L":                                  "'chronik status'",
 		"-t t -C":                             "'chronik consume TOPIC'",
 		"-P -t t":                             "'chronik produce TOPIC'",
-		"consume t -o beginning":              "--from sets the start",
-		"consume t --max-messages 3":          "use --max",
 		"topic consume t -n 3":                "'chronik consume TOPIC",
 		"topic add-partitions t":              "'chronik topic alter TOPIC --partitions N'",
 		"topic create t --replicas 3":         "use --replication-factor",
@@ -148,10 +154,11 @@ func TestHabits(t *testing.T) {
 		"topic compact t --wait=1m":           "--wait takes no duration",
 		"backup restore t --wait":             "unless you add --no-wait",
 	} {
-		code, out, errs := chronik(t, strings.Fields(line)...)
-		_, advice, _ := strings.Cut(errs, "chronik: hint: ")
-		if code != 2 || out != "" || !strings.Contains(advice, want) {
-			t.Errorf("chronik %s: exit code %d, stderr %q; want 2 and the hint %q", line, code, errs, want)
+		var out, errs strings.Builder
+		code := Run(t.Context(), strings.Fields(line), strings.NewReader(""), &out, &errs)
+		_, advice, _ := strings.Cut(errs.String(), "chronik: hint: ")
+		if code != 2 || out.Len() > 0 || !strings.Contains(advice, want) {
+			t.Errorf("chronik %s: exit code %d, stderr %q; want 2 and the hint %q", line, code, &errs, want)
 		}
 	}
 	if code, _, errs := chronik(t, "config", "check", "--config", "node.id=2"); code != 1 ||
@@ -163,7 +170,7 @@ func TestHabits(t *testing.T) {
 // TestHabitsNameRealCommands checks that each row of the tables applies to a command, and advises what exists.
 func TestHabitsNameRealCommands(t *testing.T) {
 	root := newRoot()
-	advice := []string{consumeStartAdvice}
+	var advice []string
 	for _, h := range flagHabits {
 		applies := false
 		walk(root, func(c *cobra.Command) { applies = applies || h.appliesTo(c) })

@@ -48,30 +48,28 @@ func flagHint(c *cobra.Command, args []string, err error) string {
 		return unknownFlagHint(c, args, unknown)
 	}
 	if missing, ok := errors.AsType[*pflag.ValueRequiredError](err); ok {
-		return valueHint(c, missing.GetFlag())
+		return valueHint(missing.GetFlag())
 	}
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-		return valueHint(c, invalid.GetFlag())
+		return valueHint(invalid.GetFlag())
 	}
 
 	// After a --wait that takes no value, a duration counts as an argument.
 	if i := slices.Index(args, "--wait"); i >= 0 && i+1 < len(args) && slices.Contains(c.Flags().Args(), args[i+1]) {
 		if _, err := config.ParseDuration(args[i+1]); err == nil && ui.FlagValue(c, "wait") == "true" {
-			return valueHint(c, c.Flag("wait"))
+			return valueHint(c.Flag("wait"))
 		}
 	}
 	return ""
 }
 
 // valueHint returns the advice for a flag whose value is missing or invalid, or "".
-func valueHint(c *cobra.Command, f *pflag.Flag) string {
+func valueHint(f *pflag.Flag) string {
 	switch {
 	case f.Value.Type() == "duration":
 		return fmt.Sprintf("--%s needs a duration, as in --%[1]s 5m", f.Name)
 	case f.Name == "wait":
 		return "--wait takes no duration here: the command waits until the work is done"
-	case f.Name == "output" && pathOf(c) == "consume": // in kcat and rpk, -o is the offset
-		return consumeStartAdvice
 	}
 	return ""
 }

@@ -10,7 +10,10 @@ import (
 // AddOutputFlag makes -o json a synonym of --json, if c has that switch and no -o of its own.
 func AddOutputFlag(c *cobra.Command) {
 	flags := c.Flags()
-	if f := flags.Lookup("json"); f == nil || f.Value.Type() != "bool" || flags.Lookup("output") != nil {
+	if f := flags.Lookup("json"); f == nil || f.Value.Type() != "bool" {
+		return
+	}
+	if flags.Lookup("output") != nil || flags.ShorthandLookup("o") != nil {
 		return
 	}
 	flags.VarP(&jsonOutput{flags: flags}, "output", "o", "json: the same as --json")

@@ -88,6 +88,7 @@ if [ -n "${CHRONIK:-}" ]; then ln -s "$(realpath "$CHRONIK")" "$work/chronik"; e
 export PATH=$work:$PATH
 export JAVA_TOOL_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' # a JVM starts faster
 unset CHRONIK_CLIENT
+export CHRONIK_PROFILE= # the current profile may lead to another cluster
 
 CHRONIK=$work/chronik examples/testing.sh "${languages[@]}"
 

@@ -25,6 +25,7 @@ import (
 	"chronik/internal/cli/group"
 	"chronik/internal/cli/mirror"
 	"chronik/internal/cli/node"
+	"chronik/internal/cli/profile"
 	"chronik/internal/cli/quota"
 	"chronik/internal/cli/records"
 	"chronik/internal/cli/schema"
@@ -115,7 +116,7 @@ func newRoot() *cobra.Command {
 		snapshot.Command(), cluster.Command(), cluster.Restore(), node.Config(), debug, bench.Command(),
 		newVersion(), newReference(),
 		newCompletion(),
-		cert.Command(), node.Ready(), node.Advertise(),
+		cert.Command(), node.Ready(), node.Advertise(), profile.Command(),
 	)
 	root.AddCommand(user.Command(), security.Command(), mirror.Command(), schema.Command(), backup.Command())
 	root.AddCommand(apply.Command(), apply.Export(), cluster.Probe())

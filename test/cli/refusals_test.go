@@ -45,11 +45,11 @@ func TestRefusals(t *testing.T) {
 		},
 		{
 			save("password.properties", strings.Replace(bob, `password="`, `password="x`, 1)), "status",
-			`refuses the login of the user "bob"`, "is the password in",
+			`authentication failed for the user "bob"`, "is the password in",
 		},
 		{
 			save("tls.properties", strings.Replace(bob, "SASL_SSL", "SASL_PLAINTEXT", 1)), "health",
-			"closes the connection without an answer", "does it want TLS?",
+			"closes the connection without a response", "does it require TLS?",
 		},
 	} {
 		got := as(r.file, "x\n", strings.Fields(r.command)...)

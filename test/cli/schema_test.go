@@ -85,8 +85,9 @@ func TestSchemas(t *testing.T) {
 	term.run("chronik schema verify --against $OLD", 1, "orders-value version 2 is missing at https://")
 	term.run("chronik user create reader --print java >reader.properties\n"+
 		"chronik schema import --from $OLD --dry-run --client reader.properties", 1, "AlterConfigs")
-	term.run("chronik schema import --from $OLD --dry-run", 0, "would copy 4 versions, 1 soft deletion and 2 levels")
-	term.run("chronik schema import --from $OLD", 0, "copied 4 versions, 1 soft deletion and 2 levels")
+	term.run("chronik schema import --from $OLD --dry-run", 0,
+		"would copy 4 versions, 1 soft deletion and 2 compatibility levels")
+	term.run("chronik schema import --from $OLD", 0, "copied 4 versions, 1 soft deletion and 2 compatibility levels")
 	term.run("chronik schema import --from $OLD", 0, "4 versions here already")
 	term.run("chronik schema verify --against $OLD", 0, "0 findings", "0 differences")
 	const register = `echo '"long"' | chronik schema register counts-value - --format avro`

@@ -38,7 +38,7 @@ func logsIn(t *testing.T, c *harness.Cluster, user string, bits int, password st
 
 func staysOut(t *testing.T, c *harness.Cluster, user string, bits int, password string) {
 	t.Helper()
-	refused(t, c, "refuses the login", loginFile(t, c, user, bits, password), "", "topic", "list")
+	refused(t, c, "authentication failed", loginFile(t, c, user, bits, password), "", "topic", "list")
 }
 
 // imports runs 'user import', whose output must end with want.

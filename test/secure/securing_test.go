@@ -72,7 +72,7 @@ func TestSecuring(t *testing.T) {
 	}
 	moved.more(30)
 	moved.stop()
-	refused(t, c, "does it want TLS?", "", "", "topic", "list")
+	refused(t, c, "does it require TLS?", "", "", "topic", "list")
 	want := before.sent.Load() + moved.sent.Load()
 	if got := strings.Count(must(t, c, admin, "", "consume", topic, "--from-beginning", "--exit-at-end"),
 		"\n"); int64(got) < want {

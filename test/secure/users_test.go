@@ -104,13 +104,13 @@ func TestUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	must(t, c, admin, "correct horse\n", "user", "password", "billing", "--password-file", "-")
-	refused(t, c, `refuses the login of the user "billing"`, billing, "", "topic", "list")
+	refused(t, c, `authentication failed for the user "billing"`, billing, "", "topic", "list")
 	at := strings.Index(string(old), `password="`) + len(`password="`)
 	end := at + strings.IndexByte(string(old)[at:], '"')
 	must(t, c, save(t, "new.properties", string(old)[:at]+"correct horse"+string(old)[end:]), "", "topic", "list")
 
 	must(t, c, admin, "", "user", "delete", "billing")
-	refused(t, c, "refuses the login", billing, "", "topic", "list")
+	refused(t, c, "authentication failed", billing, "", "topic", "list")
 }
 
 // TestWrongClients checks that each usual mistake gives a message with its cause.
@@ -123,12 +123,12 @@ func TestWrongClients(t *testing.T) {
 	}
 	foreign := save(t, "ca.crt", foreignCA)
 	for want, file := range map[string]string{
-		"does it want TLS?": "",
+		"does it require TLS?": "",
 		"the client does not know the CA of the node's certificate": save(t, "foreign.properties",
 			strings.ReplaceAll(string(good), filepath.Join(c.Dir, "secure", "ca.crt"), foreign)),
-		"the node refuses the login of the user": save(t, "password.properties",
+		"authentication failed for the user": save(t, "password.properties",
 			strings.Replace(string(good), `password="`, `password="x`, 1)),
-		"the node refuses the login": save(t, "user.properties",
+		"authentication failed": save(t, "user.properties",
 			strings.Replace(string(good), `username="admin"`, `username="root"`, 1)),
 		"does not accept this mechanism": save(t, "plain.properties",
 			strings.Replace(string(good), "SCRAM-SHA-512", "PLAIN", 1)),

@@ -12,7 +12,7 @@ import (
 // harness starts inherit them. CHRONIK_TEST_* is ignored too.
 var otherEnv = []string{
 	"CHRONIK_BOOTSTRAP", "CHRONIK_CLIENT", "CHRONIK_REGISTRY", "CHRONIK_DEV_URL", "CHRONIK_DEV_DIR",
-	"CHRONIK_FULL", "CHRONIK_ROUNDS", "CHRONIK_SEED",
+	"CHRONIK_PROFILE", "CHRONIK_FULL", "CHRONIK_ROUNDS", "CHRONIK_SEED",
 }
 
 // serviceEnv matches the variables that Kubernetes adds to every container if there is a service with the name chronik

@@ -22,7 +22,7 @@ import (
 
 const applyLong = "Give the cluster the topics, settings, schemas, ACLs and quotas of a YAML file. docs/apply.md " +
 	"describes the file, and `chronik export` prints that of a cluster.\n\n" +
-	"The command first checks the whole file against the cluster. After a mistake it changes nothing. Then it " +
+	"The command first checks the whole file against the cluster. After an error it changes nothing. Then it " +
 	"prints the differences, and makes the changes. It removes nothing without `--prune`.\n\n" +
 	"At a terminal, it asks before it removes anything, and before a change with a warning, such as a lower retention."
 

@@ -241,12 +241,13 @@ func TestTheDiffShowsWhatChangesInASchema(t *testing.T) {
 	s.apply("schemas: {a: {compatibility: NONE, schema: "+avro(fieldA)+"}}", "--dry-run",
 		`- schema.fields.b.type: "int"`, "not !")
 	s.apply("schemas: {a: {compatibility: NONE, schema: "+avro(fieldA+", {name: b, type: string}")+"}}", "",
-		`~ schema.fields.b.type: "int" -> "string"`, "not fields.a", "! the schema does not fit the level BACKWARD")
+		`~ schema.fields.b.type: "int" -> "string"`, "not fields.a",
+		"! the schema does not fit the current compatibility level")
 
 	client := testkit.Must(schemacli.OpenAt(t.Context(), s.registry, s.Addr(1)))
 	defer client.Close()
 	testkit.NoErr(t, client.Set(t.Context(), schemaclient.Mode, "a", "READONLY"))
-	s.refuses("schemas: {a: {compatibility: FULL, schema: "+avro(fieldB)+"}}", "", "1 mistake", "mode READONLY")
+	s.refuses("schemas: {a: {compatibility: FULL, schema: "+avro(fieldB)+"}}", "", "1 error", "mode READONLY")
 }
 
 func avro(fields string) string { return "{type: record, name: A, fields: [" + fields + "]}" }
@@ -271,8 +272,8 @@ schemas:
 quotas:
   - {user: a, produce: 1MB}
   - {ip: db, connections: 5}
-`, "", "7 mistakes", ":3: topic old has 2 partitions", ":4: create topic lag", ":6: subject a does not accept",
-		":7: subject b does not accept", ":8: subject c does not accept the schema at the level FORWARD",
+`, "", "7 errors", ":3: topic old has 2 partitions", ":4: create topic lag", ":6: subject a does not accept",
+		":7: subject b does not accept", ":8: subject c does not accept the schema at compatibility level FORWARD",
 		":9: subject d: the reference M", ":13: quota")
 	if after := s.export(""); after != before {
 		t.Errorf("the cluster has changed:\n%s", after)
@@ -348,7 +349,7 @@ schemas:
 	from.want(exported, "'no':", "'007':", "'1e3':", "'null':", "user: 'true'", "min.insync.replicas: 2", "A: a:1",
 		"schema: |", "not replicas: 1")
 	from.apply(exported, "--prune", "nothing to change")
-	to.apply(exported, "", "! the versions do not fit the level BACKWARD")
+	to.apply(exported, "", "! the versions do not fit compatibility level BACKWARD")
 	if again := to.export(""); again != exported {
 		t.Errorf("first:\n%s\nsecond:\n%s", exported, again)
 	}
@@ -399,7 +400,7 @@ func TestRights(t *testing.T) {
 	admin.want(fmt.Sprint(testkit.Must(cluster.Settings(t.Context()))), "not "+operate.ACLMode)
 	testkit.NoErr(t, cluster.AlterSetting(t.Context(), kadm.SetConfig, operate.ACLMode, "on"))
 
-	ci.refuses("topics:\n  ci-a: {}\n  other: {}\nquotas: [{user: u, produce: 1}]\n", "", "2 mistakes",
+	ci.refuses("topics:\n  ci-a: {}\n  other: {}\nquotas: [{user: u, produce: 1}]\n", "", "2 errors",
 		":3: create topic other: this needs the operation Create",
 		":4: quota: this needs the operation AlterConfigs on")
 	admin.apply("acls:\n- user: [ci, biling, '*']\n  allow: Read\n  topic: a, b\nquotas: [{user: shp, produce: 1}]",

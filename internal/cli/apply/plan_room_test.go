@@ -8,6 +8,6 @@ func TestFileBeyondTheLimitChangesNothing(t *testing.T) {
 	s.apply("topics: {a: {partitions: 1}}", "")
 	for _, flags := range []string{"--dry-run", "--yes"} {
 		s.refuses("topics: {b: {partitions: 5}}", flags, "node 1 would have 6 replicas")
-		s.refuses("topics: {a: {partitions: 4}, b: {partitions: 3}}", flags, "need 6 more replicas", "room for 4")
+		s.refuses("topics: {a: {partitions: 4}, b: {partitions: 3}}", flags, "need 6 more replicas", "capacity for 4")
 	}
 }

@@ -192,9 +192,10 @@ func (s *subjectPlan) checkVersions(ctx context.Context, own string, numbers []i
 			return "", err
 		case len(reasons) == 0:
 		case len(numbers) == 0 && i > 0:
-			history = cmp.Or(history, fmt.Sprintf("the versions do not fit the level %s: %s", level, reasons[0]))
+			history = cmp.Or(history,
+				fmt.Sprintf("the versions do not fit compatibility level %s: %s", level, reasons[0]))
 		default:
-			s.mistakes.add(v.line, "subject %s does not accept the schema at the level %s: %s", s.name, level,
+			s.mistakes.add(v.line, "subject %s does not accept the schema at compatibility level %s: %s", s.name, level,
 				schemaclient.Printable(strings.Join(reasons, "; ")))
 		}
 	}

@@ -35,7 +35,7 @@ func (s *subjectPlan) describe(ctx context.Context, c *change, v *version, numbe
 	}
 	reasons, err := s.conflicts(ctx, v, now, numbers, before)
 	if len(reasons) > 0 {
-		c.Warnings = []string{fmt.Sprintf("the schema does not fit the level %s, which the subject has so far: %s", now,
+		c.Warnings = []string{fmt.Sprintf("the schema does not fit the current compatibility level %s: %s", now,
 			schemaclient.Printable(reasons[0]))}
 	}
 	return err

@@ -122,7 +122,7 @@ func (p *plan) noteUnknownUsers(ctx context.Context) error {
 	}
 	if passwords && len(unknown) > 0 {
 		slices.Sort(unknown)
-		p.note("these users do not exist, unless they log in with a certificate or a token: %s",
+		p.note("these users do not exist, unless they authenticate with a certificate or a token: %s",
 			ui.SomeOf(slices.Compact(unknown)))
 	}
 	return err
@@ -227,5 +227,5 @@ func lockOutText(user string, q acl.Question) string {
 	if user == "" {
 		return text + "; that may be the user of this command, so use 'chronik acl' for this change"
 	}
-	return text + "; keep an ACL that allows it, or log in as another user"
+	return text + "; keep an ACL that allows it, or authenticate as another user"
 }

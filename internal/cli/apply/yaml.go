@@ -58,7 +58,7 @@ func (m *mistakes) err() error {
 		return nil
 	}
 	return printable.MultilineError(fmt.Sprintf("nothing was changed, because of %s:\n%s",
-		ui.Counted(len(lines), "mistake"), strings.Join(lines, "\n")))
+		ui.Counted(len(lines), "error"), strings.Join(lines, "\n")))
 }
 
 // reader reads the nodes of YAML. After a mistake, a method returns a zero value, so that the others are found, too.
@@ -151,7 +151,7 @@ func (r *reader) syntax(text string, err error) {
 	cause := "this is not valid YAML: " + syntaxError.FindStringSubmatch(err.Error())[2]
 	switch {
 	case tabIndent.MatchString(lines[low]):
-		cause = "the line is indented with a tab, and YAML allows only blanks"
+		cause = "the line is indented with a tab, and YAML allows only spaces"
 	case strings.HasPrefix(lines[low], "```"):
 		cause = "the line is a code fence of Markdown, which does not belong to the file"
 	case strings.Contains(lines[low], "\u00a0"):
@@ -187,7 +187,7 @@ func (r *reader) pairs(n *yaml.Node, what string) (all []pair) {
 		return nil
 	}
 	if strings.Contains(n.Value, "\u00a0") {
-		r.add(n.Line, "%s: a no-break space is in the place of a blank", what)
+		r.add(n.Line, "%s: a no-break space is in the place of a space", what)
 		return nil
 	}
 	if n.Kind != yaml.MappingNode {

@@ -140,7 +140,7 @@ func (d *drillCommand) readFlags(c *cobra.Command) (err error) {
 // open finds the store, the backup in it, and the running cluster if the backup is its own.
 func (d *drillCommand) open(ctx context.Context, c *cobra.Command) (err error) {
 	s := &d.store
-	if s.From != "" && (c.Flags().Changed("bootstrap") || c.Flags().Changed("client")) {
+	if s.From != "" && (c.Flags().Changed("bootstrap") || c.Flags().Changed("client") || c.Flags().Changed("profile")) {
 		if s.Running, err = s.Bootstrap.Cluster(ctx); err != nil {
 			return err
 		}

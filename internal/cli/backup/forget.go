@@ -69,6 +69,7 @@ func newForget() *cobra.Command {
 				return err
 			}
 			if all := f.describe(); len(all) > 0 && !f.DryRun {
+				consent.NoCluster = f.flags.From != ""
 				if err := consent.Get(c, "remove for good "+strings.Join(all, ", and ")); err != nil {
 					return err
 				}

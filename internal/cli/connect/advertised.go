@@ -29,8 +29,12 @@ const advertisedHint = "after the bootstrap address, clients connect to the addr
 	"forward the advertised address"
 
 // ExplainAdvertised replaces the connection error of a command with its cause, if the bootstrap address answers and the
-// advertised addresses are wrong. That is usual behind a tunnel, NAT or a container's published port.
+// advertised addresses are wrong. That is usual behind a tunnel, NAT or a container's published port. It also says
+// what answers at a bootstrap address that is not a broker's.
 func ExplainAdvertised(c *cobra.Command, err error) error {
+	if wrongPort := explainWrongPort(c.Context(), err); wrongPort != nil {
+		return wrongPort
+	}
 	bootstrap := c.Flag("bootstrap")
 	if bootstrap == nil || !mayBeMisdirected(err) {
 		return err

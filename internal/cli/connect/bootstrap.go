@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"time"
 
@@ -17,12 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
-	"chronik/internal/security/clientconfig"
 )
 
 // AdminTimeout limits administrative requests, because a cluster without a majority never answers them.
@@ -40,47 +39,25 @@ type Bootstrap struct {
 // DefaultBootstrap is the address of a node with the default settings.
 const DefaultBootstrap = "127.0.0.1:9092"
 
-// Register adds --bootstrap and --client to c and to the commands below it.
-func (b *Bootstrap) Register(c *cobra.Command) {
-	c.PersistentFlags().StringVar(&b.Addrs, "bootstrap", "",
-		"addresses of one or more brokers, host:port,host:port; default: those of the client file, then "+
-			"CHRONIK_BOOTSTRAP, then "+DefaultBootstrap)
-	c.PersistentFlags().StringVar(&b.file, "client", "",
-		"a client file of Java or librdkafka with the settings for TLS and the login; default: CHRONIK_CLIENT")
-}
-
-// RegisterLocal also registers --local, for commands that need no leader of a partition: only one node answers.
-func (b *Bootstrap) RegisterLocal(c *cobra.Command) {
-	b.Register(c)
-	c.PersistentFlags().StringVar(&b.Local, "local", "",
-		"connect as a superuser to the node on this machine with this data directory")
-}
-
-// Seeds returns the addresses of the flag, else of the environment, else the default.
+// Seeds returns the addresses of the brokers. It knows the command's Target only after Options or Client.
 func (b *Bootstrap) Seeds() ([]string, error) {
-	b.Addrs = cmp.Or(b.Addrs, os.Getenv("CHRONIK_BOOTSTRAP"), DefaultBootstrap)
-	var seeds []string
-	addrs, err := config.Plain(b.Addrs)
-	if err != nil {
+	if b.Addrs == "" {
+		b.Addrs, _ = bootstrapOf(nil)
+	}
+	if _, err := config.Plain(b.Addrs); err != nil {
 		return nil, ui.Usagef("--bootstrap or CHRONIK_BOOTSTRAP: %w", err)
 	}
-	for _, s := range config.List(clientconfig.WithoutProtocols(addrs)) {
-		if s != "" {
-			seeds = append(seeds, s)
-		}
-	}
+	seeds := seedsOf(b.Addrs)
 	if len(seeds) == 0 {
 		return nil, ui.Usagef("--bootstrap %q names no broker", b.Addrs)
 	}
 	return seeds, nil
 }
 
-// Options returns the first addresses of a client, and its options for TLS and the login.
+// Options returns the first addresses of a client, and its options for TLS and authentication.
 func (b *Bootstrap) Options(ctx context.Context) ([]string, []kgo.Opt, error) {
 	f := ClientFileOf(ctx)
-	if b.Addrs == "" && f != nil {
-		b.Addrs = f.Bootstrap
-	}
+	b.Addrs = cmp.Or(b.Addrs, TargetOf(ctx).Bootstrap)
 	seeds, err := b.Seeds()
 	if err != nil {
 		return nil, nil, err
@@ -126,7 +103,7 @@ func (b *Bootstrap) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, e
 		return answering(ctx, append(slices.Clone(base), kgo.SeedBrokers(seeds[i])))
 	}, (*kgo.Client).Close)
 	if found == nil {
-		return nil, b.noBroker(f, seeds, errs)
+		return nil, b.bootstrapError(f, seeds, errs)
 	}
 	if len(opts) == 0 {
 		return found, nil
@@ -180,7 +157,7 @@ func (b *Bootstrap) WithClient(c *cobra.Command, f func(context.Context, *kgo.Cl
 	}
 	defer cl.Close()
 	if err = f(ctx, cl); err != nil && c.Context().Err() == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("no answer within %v: %w", AdminTimeout, errors.Join(err, context.DeadlineExceeded))
+		return fmt.Errorf("no response within %v: %w", AdminTimeout, api.Mark(err, context.DeadlineExceeded))
 	}
 	return err
 }

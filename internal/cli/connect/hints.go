@@ -36,7 +36,7 @@ var hints = []struct {
 			"message.timestamp.after.max.ms limit the times of records",
 	},
 	{kerr.MessageTooLarge, "'chronik topic alter TOPIC --config max.message.bytes=N' allows more"},
-	{kerr.GroupIDNotFound, "'chronik group list' shows the groups"},
+	{kerr.GroupIDNotFound, "'chronik group list' shows the consumer groups and share groups"},
 	{kerr.TransactionalIDNotFound, "'chronik txn list --all' shows the transactional ids"},
 	{kerr.NonEmptyGroup, "stop the group's consumers first; 'chronik group describe' shows them"},
 	{kerr.UnknownMemberID, "stop the group's consumers first; 'chronik group describe' shows them"},

@@ -8,12 +8,10 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 
-	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,7 +19,6 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/vfs"
-	"chronik/internal/cli/ui"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/clientconfig"
 	"chronik/internal/server/auth"
@@ -40,30 +37,6 @@ func WithClientFile(ctx context.Context, f *clientconfig.File) context.Context {
 func ClientFileOf(ctx context.Context) *clientconfig.File {
 	f, _ := ctx.Value(clientFileKey{}).(*clientconfig.File)
 	return f
-}
-
-// ReadClientFile reads the file that --client or CHRONIK_CLIENT names, before a command that has the flag runs.
-func ReadClientFile(c *cobra.Command, _ []string) error {
-	flag, local := c.Flag("client"), c.Flag("local")
-	if flag == nil {
-		return nil
-	}
-	if local != nil && local.Value.String() != "" {
-		if flag.Changed || c.Flag("bootstrap").Changed {
-			return ui.Usagef("--local connects to the node on this machine: --client and --bootstrap are not possible")
-		}
-		return nil
-	}
-	path := cmp.Or(flag.Value.String(), os.Getenv("CHRONIK_CLIENT"))
-	if path == "" {
-		return nil
-	}
-	f, err := clientconfig.Read(path)
-	if err != nil {
-		return err
-	}
-	c.SetContext(WithClientFile(c.Context(), f))
-	return nil
 }
 
 // localOptions makes a client send all requests to the socket in a data directory, also those for other nodes.
@@ -108,7 +81,19 @@ func (e *NoBrokerError) Advice() string {
 		return "the node may be stopping, or a quota for this address refuses connections. Its log has the reason. " +
 			"On a node, --local DIR is never refused"
 	}
-	return "is a node running there? 'chronik dev' starts a local cluster; --bootstrap selects another cluster"
+	return "is a node running there? 'chronik dev' starts a local cluster; --bootstrap or --profile selects " +
+		"another cluster"
+}
+
+// bootstrapError is noBroker for the first connections of a client.
+func (b *Bootstrap) bootstrapError(f *clientconfig.File, seeds []string, errs []error) error {
+	failure := &bootstrapError{error: b.noBroker(f, seeds, errs)}
+	for i, err := range errs {
+		if b.Local == "" && mayBeOtherProtocol(err) {
+			failure.listening = append(failure.listening, seeds[i])
+		}
+	}
+	return failure
 }
 
 // noBroker describes why no broker has answered. errs[i] is the error of seeds[i]. A refusal counts more than silence.
@@ -141,11 +126,11 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 	path := pathOf(f)
 	switch err := kafkaerr.Typed(err); {
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		return fmt.Sprintf("the node refuses the login of the user %q", userOf(f)), loginHint(f)
+		return fmt.Sprintf("authentication failed for the user %q", userOf(f)), loginHint(f)
 	case errors.Is(err, kerr.IllegalSaslState):
-		return "the node accepts no login at this address", "with TLS, " + path + " needs " + example +
-			" and the CA; without TLS and a login, it needs security.protocol=PLAINTEXT. " +
-			"If a listener of kafka.listeners takes the logins, use its port"
+		return "the node does not accept SASL authentication at this address", "with TLS, " + path + " needs " +
+			example + " and the CA; without TLS and SASL, it needs security.protocol=PLAINTEXT. " +
+			"If a listener of kafka.listeners authenticates clients, use its port"
 	case errors.Is(err, kafkaerr.ErrHTTP):
 		return "an HTTP server answers at this address", "is it the admin address? Commands need the address for " +
 			"Kafka clients, usually with port 9092"
@@ -160,7 +145,7 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 			" have the CA of this cluster? If it does, the file of tls.cert on the node lacks an intermediate CA"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Sprintf("the certificate %s has expired, or is not valid yet", invalid.Cert.Subject),
-			"check the date of this machine, and see docs/emergencies.md#a-certificate-has-expired"
+			"check the clock of this machine, and see docs/emergencies.md#a-certificate-has-expired"
 	case errors.As(err, &host):
 		return "the node's certificate is for other names", "connect to one of the certificate's names, or make a " +
 			"certificate that has this one"
@@ -168,10 +153,11 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 		return "the node does not use TLS at this address", "is the port right? Without TLS, " + path +
 			" needs security.protocol=PLAINTEXT"
 	case errors.As(err, &eof) && (f == nil || f.TLS == nil):
-		return "the node closes the connection without an answer", "does it want TLS? --client FILE or " +
-			"CHRONIK_CLIENT names a file with " + example + ". Or does it limit connections? Its log has the reason"
+		return "the node closes the connection without a response", "does it require TLS? --client FILE, " +
+			"CHRONIK_CLIENT or a profile names a file with " + example + ". Or does it limit connections? " +
+			"Its log has the reason"
 	case errors.As(err, &eof) && f.SASL() == nil && len(f.TLS.Certificates) == 0:
-		return "the node closes connections without a login", path + " needs " + example + ", a user and a password"
+		return "the node closes unauthenticated connections", path + " needs " + example + ", a user and a password"
 	}
 	return "", ""
 }
@@ -183,7 +169,7 @@ func loginHint(f *clientconfig.File) string {
 
 func pathOf(f *clientconfig.File) string {
 	if f == nil {
-		return "the client file"
+		return "the client properties file"
 	}
 	return f.Path
 }

@@ -74,7 +74,7 @@ func noAdmin(ctx context.Context, errs []error, advice string) error {
 		case code == adminapi.LoginRequired && f != nil:
 			return hint.With(err, loginHint(f))
 		case code == adminapi.LoginRequired, code == adminapi.Forbidden:
-			return hint.With(err, "--client FILE names a file with TLS and a login")
+			return hint.With(err, "--client FILE or --profile NAME supplies TLS settings and credentials")
 		}
 		if cause, advice := Refusal(f, err); cause != "" {
 			return hint.With(fmt.Errorf("%s: %w", cause, err), advice)

@@ -159,7 +159,7 @@ func (f *devFlags) writeReady(out io.Writer, dc *running, took time.Duration) {
 // writeFirstSteps prints commands that send and read a first message.
 func writeFirstSteps(out io.Writer, program, broker string) {
 	flag := ""
-	if broker != connect.DefaultBootstrap || os.Getenv("CHRONIK_BOOTSTRAP") != "" {
+	if broker != connect.DefaultBootstrap || os.Getenv("CHRONIK_BOOTSTRAP") != "" || connect.MayUseProfile() {
 		flag = " --bootstrap " + broker
 	}
 	fmt.Fprintln(out, "Send and read a first message in another terminal:")

@@ -181,7 +181,7 @@ func (cl *running) describe() description {
 	d.Env = map[string]string{
 		"KAFKA_BOOTSTRAP_SERVERS": d.Bootstrap, "SCHEMA_REGISTRY_URL": d.Registry,
 		"CHRONIK_BOOTSTRAP": d.Bootstrap, "CHRONIK_REGISTRY": cl.RegistryURLs(), "CHRONIK_CLIENT": d.ClientFile,
-		"CHRONIK_DEV_URL": d.Control, dirVariable: d.Dir,
+		"CHRONIK_DEV_URL": d.Control, dirVariable: d.Dir, "CHRONIK_PROFILE": "",
 	}
 	return d
 }

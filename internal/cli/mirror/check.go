@@ -17,7 +17,7 @@ import (
 	"chronik/internal/client/adminapi"
 )
 
-const checkLong = "Say for each topic and each step of a takeover whether it is ready, and if not, why and what " +
+const checkLong = "Say for each topic and each step of a cutover whether it is ready, and if not, why and what " +
 	"to do. Without topics, it checks all. It changes nothing.\n\n" +
 	"It checks the permissions on both sides, the sizes and the disk space. It looks where consumer groups read, and " +
 	"which producers still write to the source. It names the settings that change. What it cannot check is " +
@@ -29,7 +29,7 @@ func newCheck(b *connect.Bootstrap) *cobra.Command {
 	var steps []string
 	var abort bool
 	c := &cobra.Command{
-		Use: "check MIRROR [TOPIC...]", Short: "say whether topics are ready for a takeover", Long: checkLong,
+		Use: "check MIRROR [TOPIC...]", Short: "say whether topics are ready for a cutover", Long: checkLong,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			for _, step := range steps {

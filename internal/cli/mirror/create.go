@@ -24,8 +24,8 @@ import (
 
 const mirrorCreateLong = "Create a mirror, and begin to copy the topics of its source. Topics that the source gets " +
 	"later follow. Those whose names begin with `__` are never copied.\n\n" +
-	"Every node tries the source first. If one fails, nothing changes. For TLS and a login, each node needs a client " +
-	"file MIRROR.properties in the directory of its setting mirror.clients.\n\n" +
+	"Every node first connects to the source. If one fails, nothing changes. For TLS and authentication, each node " +
+	"needs a client properties file MIRROR.properties in the directory of its setting mirror.clients.\n\n" +
 	"`--dry-run` also lists the topics and the consumer groups, and prints the source's ACLs and quotas as " +
 	"commands. Read them before you run them."
 
@@ -70,7 +70,8 @@ func newCreate(b *connect.Bootstrap) *cobra.Command {
 	f.register(c)
 	out.Register(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and show the topics, problems, ACLs and quotas")
-	c.Flags().BoolVar(&open, "open", false, "let all clients read the mirrored topics, although the source has a login")
+	c.Flags().BoolVar(&open, "open", false,
+		"let all clients read the mirrored topics, although the source authenticates")
 	c.Flags().BoolVar(&replace, "replace", false,
 		"delete topics of the same names here, with their records; stop their consumers first")
 	consent.Register(c)
@@ -110,8 +111,8 @@ func planError(plan *api.MirrorPlan) error {
 	case slices.ContainsFunc(plan.Nodes, func(a api.MirrorAttempt) bool { return a.Unusable }):
 		return hint.With(err, "a tool such as MirrorMaker 2 can copy the records, with new offsets")
 	case slices.ContainsFunc(plan.Nodes, func(a api.MirrorAttempt) bool { return a.Error != "" }):
-		return hint.With(err, "for TLS and a login, each node needs "+plan.Mirror+".properties in the directory of "+
-			"its setting mirror.clients; --resolve helps if a broker's name is unknown to the nodes")
+		return hint.With(err, "for TLS and authentication, each node needs "+plan.Mirror+".properties in the "+
+			"directory of its setting mirror.clients; --resolve helps if a broker's name is unknown to the nodes")
 	}
 	return err
 }
@@ -123,7 +124,7 @@ func attemptsText(plan *api.MirrorPlan) string {
 			ui.Printf(&w, "node %d: %s\n", a.Node, a.Error)
 			continue
 		}
-		ui.Printf(&w, "node %d: reaches %s of cluster %s, %s a client file\n", a.Node,
+		ui.Printf(&w, "node %d: reaches %s of cluster %s, %s a client properties file\n", a.Node,
 			ui.Counted(a.Brokers, "broker"),
 			a.Cluster, ui.Either(a.Login, "with", "without"))
 	}
@@ -184,7 +185,7 @@ func grantsText(grants []string) string {
 	if len(grants) == 0 {
 		return ""
 	}
-	return "\n# The mirror's user lacks these permissions in the source. For a login, add --command-config.\n" +
+	return "\n# The mirror's user lacks these permissions in the source. To authenticate, add --command-config.\n" +
 		strings.Join(grants, "\n") + "\n"
 }
 
@@ -204,7 +205,7 @@ func printPermissions(w io.Writer, plan *api.MirrorPlan) {
 			}
 		}
 		names := strings.Join(slices.Sorted(maps.Keys(users)), " ")
-		fmt.Fprintln(w, "\n# The ACLs of the source. Those for '*' and for prefixes also hold for other topics here.")
+		fmt.Fprintln(w, "\n# The ACLs of the source. Those for '*' and for prefixes also apply to other topics here.")
 		ui.Printf(w, "# Their users need 'chronik user create': %s\n", ui.OrDash(names))
 	}
 	var commands []string

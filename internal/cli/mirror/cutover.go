@@ -31,7 +31,7 @@ const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n"
 	"At a terminal the command shows `chronik mirror check` and its warnings, and asks " +
 	"first. `--dry-run` only shows them. With `--if-ready`, nothing changes unless the check says that all the " +
 	"topics are ready.\n\n" +
-	"The cluster goes on if the command is interrupted. `chronik mirror resume` cancels a promotion that still waits."
+	"The cluster continues if the command is interrupted. `chronik mirror resume` cancels a promotion that still waits."
 
 func newPromote(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
@@ -166,7 +166,7 @@ func (m *Mirror) cutOverTopics(
 		line.Show("waiting: " + text)
 		if !task.Sleep(c.Context(), cutoverPoll) {
 			return nil, hint.With(ui.ErrInterrupted,
-				"the cluster goes on; 'chronik mirror status "+m.name+"' shows how far it is")
+				"the cluster continues; 'chronik mirror status "+m.name+"' shows how far it is")
 		}
 	}
 	return topics, cmp.Or(err, context.DeadlineExceeded)
@@ -227,7 +227,7 @@ func promotionError(mirror string, topics []api.MirrorTopic) error {
 		return nil
 	}
 	return hint.With(kafkaerr.Join(errs), "'chronik mirror status "+mirror+"' shows more; "+
-		"the same command goes on; --abort-open ends a transaction that hangs in the source")
+		"the same command continues; --abort-open ends a transaction that hangs in the source")
 }
 
 const failoverLong = "Make this cluster the owner of topics at once, without asking the source.\n\n" +

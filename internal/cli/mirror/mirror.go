@@ -131,7 +131,7 @@ func newPause(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
 	return a.command("pause", "stop copying topics for a while",
 		"Stop copying topics until `chronik mirror resume`. Consumers read the records that are here.\n\n"+
-			"A compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
+			"A compacted topic may not resume after a pause that is longer than its delete.retention.ms.",
 		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
 			return a.send(c, m, adminapi.PauseMirror{MirrorTopics: chosen}, "paused")
 		})
@@ -139,11 +139,11 @@ func newPause(b *connect.Bootstrap) *cobra.Command {
 
 func newResume(b *connect.Bootstrap) *cobra.Command {
 	a := &topicsAction{b: b}
-	return a.command("resume", "go on with paused or stopped topics, or cancel a promotion or a revert",
-		"Go on copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is "+
-			"too old goes on if it is named: then keys that the source has deleted may stay here.\n\n"+
+	return a.command("resume", "resume paused or stopped topics, or cancel a promotion or a revert",
+		"Resume copying paused and stopped topics. A topic stops again if the cause is still there. A topic that is "+
+			"too old resumes if it is named: then keys that the source has deleted may stay here.\n\n"+
 			"The command also cancels a promotion or a revert that still waits. If late records have stopped a "+
-			"rollback copy, it goes on if the topic is named. Then only the source has these records. "+
+			"rollback copy, it resumes if the topic is named. Then only the source has these records. "+
 			"The exit code is 1 if a rollback copy stays stopped.",
 		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
 			changed, err := ask(c.Context(), m, adminapi.ResumeMirror{MirrorTopics: chosen})
@@ -154,7 +154,7 @@ func newResume(b *connect.Bootstrap) *cobra.Command {
 			stopped, err := m.stoppedRollbacks(c.Context(), changed)
 			if len(stopped) > 0 {
 				err = hint.With(fmt.Errorf("the rollback copy stays stopped for %s", ui.SomeOf(stopped)),
-					"'chronik mirror status "+m.name+"' shows how to go on; only the name of a topic accepts its "+
+					"'chronik mirror status "+m.name+"' shows how to continue; only the name of a topic accepts its "+
 						"late records")
 			}
 			changed.Topics = slices.DeleteFunc(changed.Topics, func(topic string) bool {
@@ -253,7 +253,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 }
 
 const forwardLong = "Let producers write to this cluster before their topic is promoted.\n\n" +
-	"The leader sends each batch to the source, and answers when it is mirrored. So producers can move one by one. " +
+	"The leader sends each batch to the source, and responds when it is mirrored. So producers can move gradually. " +
 	"Transactions are not forwarded. The mirror's user needs the permission to write in the source: " +
 	"if it may write to no topic there, forwarding stays off."
 
@@ -281,8 +281,8 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 	c := &cobra.Command{
 		Use: "alter MIRROR", Short: "change the settings of a mirror", Args: cobra.ExactArgs(1),
 		Long: "Change the settings of a mirror. A list replaces the one before, and '' empties it.\n\n" +
-			"Every node tries new addresses first. The patterns select new topics only: a topic that is copied " +
-			"already goes on.",
+			"Every node checks new addresses first. The patterns select new topics only: a topic that is copied " +
+			"already continues.",
 		RunE: func(c *cobra.Command, args []string) error {
 			from, settings, err := f.settings(c)
 			if err != nil {

@@ -24,7 +24,7 @@ const revertLong = "Give promoted topics back to the source, without a loss.\n\n
 	"no position.\n\n" +
 	"After `chronik mirror promote --keep-source` this takes seconds. Without it, all records since the cutover are " +
 	"copied first, and a source that was closed is opened.\n\n" +
-	"If the command does not succeed within `--timeout`, the topics take writes here again. The cluster goes on if " +
+	"If the command does not succeed within `--timeout`, the topics take writes here again. The cluster continues if " +
 	"the command is interrupted. `chronik mirror resume` cancels it."
 
 func newRevert(b *connect.Bootstrap) *cobra.Command {
@@ -100,9 +100,9 @@ func localMinute(t time.Time) string { return t.Local().Format("2006-01-02 15:04
 
 // rollbackAdvice has the commands that go on after a rollback has stopped, by the reason.
 var rollbackAdvice = map[string]string{
-	"late records": "stop that producer; then 'mirror resume' leaves these records only in the source, and goes on" +
+	"late records": "stop that producer; then 'mirror resume' leaves these records only in the source, and continues" +
 		"; if the clients have gone back to the source, follow \"If Chronik returns\" in docs/rollback.md",
-	"refused": "it goes on when the source takes the writes",
+	"refused": "it continues when the source takes the writes",
 }
 
 // rollbackNotes describes the rollback of a topic.
@@ -116,7 +116,7 @@ func rollbackNotes(t *api.MirrorTopic) (notes []string) {
 	case b.Step == api.WayBackEnded:
 		return []string{"no rollback: " + cmp.Or(b.Failure, "it has ended on "+until)}
 	case t.State == api.MirrorStateReverted:
-		notes = append(notes, "the source owns it, and 'mirror recopy' begins another takeover")
+		notes = append(notes, "the source owns it, and 'mirror recopy' begins another migration")
 	case b.Reason != "":
 		advice := cmp.Or(rollbackAdvice[b.Reason], "'mirror promote --keep-source 0' gives it up")
 		notes = append(notes, "the rollback copy has stopped: "+b.Problem, advice)

@@ -138,8 +138,8 @@ func stateLines(m *api.Mirror, topics []api.MirrorTopic) (lines []string) {
 // stopAdvice has the commands that go on after a stop, by its reason.
 var stopAdvice = map[string]string{
 	"deleted": "'mirror failover' keeps it as a topic of this cluster",
-	"refused": "give the permissions in the source; then 'mirror resume' goes on",
-	"damaged": "'mirror resume' goes on when the source has repaired or removed the batch",
+	"refused": "give the permissions in the source; then 'mirror resume' continues",
+	"damaged": "'mirror resume' continues when the source has repaired or removed the batch",
 }
 
 // topicNote returns the facts about a topic that its state does not show.
@@ -154,7 +154,7 @@ func topicNote(m *api.Mirror, t *api.MirrorTopic) string {
 		notes = append(notes, ui.Either(t.Reason != "", t.Reason+": ", "")+t.Problem)
 	}
 	if t.Reason != "" {
-		notes = append(notes, cmp.Or(stopAdvice[t.Reason], "'mirror recopy' or 'mirror failover' go on"))
+		notes = append(notes, cmp.Or(stopAdvice[t.Reason], "'mirror recopy' or 'mirror failover' continues"))
 	}
 	if t.Failure != "" {
 		notes = append(notes, "the last promotion gave up, because "+t.Failure)
@@ -278,7 +278,7 @@ func lateCommand(m *api.Mirror, t *api.MirrorTopic, partition int32, from int64)
 func printLateCommands(w io.Writer, m *api.Mirror, records string, commands []string) {
 	if len(commands) > 0 {
 		fmt.Fprintf(w, "\nThese commands read %s from the source:\n%s", records, strings.Join(commands, ""))
-		fmt.Fprintf(w, "--client names the client file for the source, or %s if it needs none. The nodes look for "+
-			"%s.properties in the directory of their setting mirror.clients.\n", os.DevNull, m.Name)
+		fmt.Fprintf(w, "--client names the client properties file for the source, or %s if it needs none. The "+
+			"nodes look for %s.properties in the directory of their setting mirror.clients.\n", os.DevNull, m.Name)
 	}
 }

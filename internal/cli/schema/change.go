@@ -41,7 +41,7 @@ func newDelete(f *registryFlags) *cobra.Command {
 					return err
 				}
 				doomed := fmt.Sprintf("%s %s %s", p.Subject, ui.Either(len(versions) == 1, "version", "versions"),
-					ui.Ranges(versions)) + ui.Either(permanent, " for good", "")
+					ui.Ranges(versions)) + ui.Either(permanent, " permanently", "")
 				value := map[string]any{"subject": p.Subject, "versions": versions, "permanent": permanent}
 				if dry {
 					value["dry_run"] = true
@@ -59,7 +59,7 @@ func newDelete(f *registryFlags) *cobra.Command {
 	}
 	out.Register(c)
 	c.Flags().StringVar(&version, "version", "", "delete only this version: a number or latest")
-	c.Flags().BoolVar(&permanent, "permanent", false, "delete for good, also after a soft deletion")
+	c.Flags().BoolVar(&permanent, "permanent", false, "delete permanently, also after a soft deletion")
 	consent.Register(c)
 	c.Flags().BoolVar(&dry, "dry-run", false, "only name the versions, and delete nothing")
 	return c
@@ -76,7 +76,7 @@ func doomedVersions(ctx context.Context, cl *schemaclient.Client, p *schemaclien
 			return nil, err
 		}
 		if s.Version < 1 { // Delete would take it for the whole subject
-			return nil, errors.New("the answer of the registry has no version")
+			return nil, errors.New("the response of the registry has no version")
 		}
 		p.Version = s.Version
 		return []int32{p.Version}, nil
@@ -107,7 +107,7 @@ func newLevel(f *registryFlags) *cobra.Command {
 		"- `BACKWARD`: a new schema must read the data of the latest version. This is the default.\n"+
 			"- `FORWARD`: the latest version must read the data of a new schema.\n"+
 			"- `FULL`: both.\n"+
-			"- With `_TRANSITIVE`, this holds for all versions that are not deleted.\n"+
+			"- With `_TRANSITIVE`, this applies to all versions that are not deleted.\n"+
 			"- `NONE`: nothing is checked.")
 }
 
@@ -179,6 +179,6 @@ func (sc *settingCommand) run(c *cobra.Command, cl *schemaclient.Client, subject
 		return err
 	}
 	return sc.out.Print(c.OutOrStdout(), map[string]any{"subject": subject, sc.name: value, "inherited": inherited},
-		"the %s of %s is %s%s", sc.name, cmp.Or(subject, "the registry"), value, ui.Either(inherited, " (inherited)",
-			""))
+		"the %s of %s is %s%s", ui.Either(sc.setting == schemaclient.Level, "compatibility level", sc.name),
+		cmp.Or(subject, "the registry"), value, ui.Either(inherited, " (inherited)", ""))
 }

@@ -100,7 +100,7 @@ func warnOfWrongFile(errs io.Writer, name, text string) {
 	var fields map[string]json.RawMessage
 	_ = json.Unmarshal([]byte(text), &fields) // the registry names the mistake in a text that is not JSON
 	if bytes.HasPrefix(fields["schema"], []byte(`"`)) {
-		what = `looks like an answer of a registry, with the schema in its field "schema"`
+		what = `looks like a response of a registry, with the schema in its field "schema"`
 		advice = "'chronik schema show SUBJECT --text' prints only the schema"
 		delete(fields, "format")        // 'schema show --json' has this field, and it is also a keyword
 		rest, _ := json.Marshal(fields) // they were read from JSON

@@ -24,7 +24,8 @@ type otherRegistry struct {
 
 func (o *otherRegistry) register(c *cobra.Command, usage string) {
 	c.Flags().StringVar(&o.urls, o.flag, "", usage)
-	c.Flags().StringVar(&o.file, o.flag+"-client", "", "a client file with TLS and the login for --"+o.flag)
+	c.Flags().StringVar(&o.file, o.flag+"-client", "",
+		"a client properties file with TLS and credentials for --"+o.flag)
 }
 
 func (o *otherRegistry) open() (cl *schemaclient.Client, err error) {
@@ -50,8 +51,8 @@ func (o *otherRegistry) contents(ctx context.Context, cl *schemaclient.Client) (
 
 const schemaVerifyLong = "Check the records of the topic _schemas: ids with two schemas, missing references, unknown " +
 	"settings, and texts that do not parse.\n\n" +
-	"With `--against`, also compare all versions, ids, references, soft deletions and levels with another registry. " +
-	"The layout of a text does not count. Only the subjects that you may read are compared."
+	"With `--against`, also compare all versions, ids, references, soft deletions and compatibility levels with " +
+	"another registry. The layout of a text does not count. Only the subjects that you may read are compared."
 
 // verdict is the result of 'schema verify'.
 type verdict struct {
@@ -165,9 +166,10 @@ func newTakeover(f *registryFlags) *cobra.Command {
 	}
 	out.Register(c)
 	c.Flags().BoolVar(&undo, "undo", false, "let producers, such as the old registry, write the topic again")
-	c.Flags().Int32Var(&highestID, "highest-id", 0, "go on after a loss of schemas, and give only ids above this one")
+	c.Flags().Int32Var(&highestID, "highest-id", 0,
+		"continue after a loss of schemas, and give only ids above this one")
 	consent.Register(c)
-	c.Flag("yes").Usage = "do not ask, and go on after findings"
+	c.Flag("yes").Usage = "do not ask, and continue despite findings"
 	return c
 }
 
@@ -188,7 +190,7 @@ func confirmWriter(c *cobra.Command, state *schemaclient.State, undo bool, conse
 }
 
 const importLong = "Copy another registry through its API, for example if its topic cannot be copied. Ids, versions, " +
-	"references, soft-deleted versions, levels and contexts stay as they are. The command names the " +
+	"references, soft-deleted versions, compatibility levels and contexts stay as they are. The command names the " +
 	"properties that it does not copy, such as modes. The source is only read.\n\n" +
 	"If an id or a version means another schema here, nothing is changed. During the copy, the registry has the mode " +
 	"IMPORT and refuses the new schemas of producers. It gets the mode READWRITE when the copy is complete.\n\n" +
@@ -248,7 +250,7 @@ func runImport(c *cobra.Command, im *schemaclient.Import, out *ui.Result, dry bo
 		err = out.Print(c.OutOrStdout(), im, "%s %s, %s and %s; %s here already\n%snot copied:\n%s",
 			ui.Either(dry, "would copy", "copied"), ui.Counted(im.Copied, "version"),
 			ui.Counted(im.Deleted, "soft deletion"),
-			ui.Counted(im.Levels, "level"), ui.Counted(im.Present, "version"),
+			ui.Counted(im.Levels, "compatibility level"), ui.Counted(im.Present, "version"),
 			ui.Lines(bullets(im.Problems)), ui.Lines(bullets(im.Dropped)))
 	}
 	if err == nil && len(im.Problems) > 0 {

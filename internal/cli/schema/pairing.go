@@ -7,12 +7,10 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
 )
 
@@ -35,17 +33,19 @@ const nameItHint = "name the registry with --registry URL; it may then belong to
 
 // OpenFor returns the registry that c uses together with the cluster b. c must have the flag --registry.
 //
-// A schema id has a meaning only in its registry. So unless the flag names the registry, OpenFor compares its cluster
-// id with that of b.
+// A schema id has a meaning only in its registry. So unless the flag or the brokers name the registry, OpenFor compares
+// its cluster id with that of b.
 func OpenFor(c *cobra.Command, b *connect.Bootstrap, use Use) (*schemaclient.Client, error) {
-	registry, err := (&registryFlags{URLs: ui.FlagValue(c, "registry")}).open(c, b.Addrs)
-	if err != nil || c.Flag("registry").Changed {
+	// Discovery would cost each producer of plain bytes a request that its ACLs usually deny.
+	found, err := selectRegistry(c, b, use != WarnOnly)
+	registry := found.Client
+	if err != nil || found.discovered || c.Flag("registry").Changed {
 		return registry, err
 	}
 
 	if use == ManageSchemas {
 		err = checkOwnRegistry(c, b, registry)
-	} else if !pairedInClientFile(c) {
+	} else if !found.source.Paired {
 		err = checkUsableRegistry(c, b, registry, use)
 	}
 	if err != nil {
@@ -53,13 +53,6 @@ func OpenFor(c *cobra.Command, b *connect.Bootstrap, use Use) (*schemaclient.Cli
 		return nil, err
 	}
 	return registry, nil
-}
-
-// pairedInClientFile reports whether one file names both the cluster and the registry, which is a deliberate choice.
-func pairedInClientFile(c *cobra.Command) bool {
-	file := connect.ClientFileOf(c.Context())
-	urls, _ := file.RegistryURL() // open has reported an error
-	return urls != "" && file.Bootstrap != "" && !c.Flag("bootstrap").Changed
 }
 
 // checkOwnRegistry refuses each registry that may belong to another cluster.
@@ -104,19 +97,17 @@ func checkUsableRegistry(c *cobra.Command, b *connect.Bootstrap, registry *schem
 		return foreignRegistry(registry, "does not", b)
 	}
 	warn("the registry at %s belongs to the cluster %s, and not to that at %s; if this is intended, name it with "+
-		"--registry, or in the client file beside bootstrap.servers", registry, id, b.Addrs)
+		"--registry, or in the client properties file beside bootstrap.servers", registry, id, b.Addrs)
 	return nil
 }
 
 func foreignRegistry(registry *schemaclient.Client, verb string, b *connect.Bootstrap) error {
-	return hint.With(fmt.Errorf("the registry at %s %s belong to the cluster at %s", registry, verb, b.Addrs), nameItHint)
+	err := fmt.Errorf("the registry at %s %s belong to the cluster at %s", registry, verb, b.Addrs)
+	return hint.With(err, nameItHint)
 }
 
-func clusterID(c *cobra.Command, b *connect.Bootstrap) (id string, err error) {
-	err = b.WithClient(c, func(ctx context.Context, cl *kgo.Client) error {
-		nodes, err := operate.New(cl, nil).Nodes(ctx)
-		id = nodes.Cluster
-		return err
-	})
-	return id, err
+func clusterID(c *cobra.Command, b *connect.Bootstrap) (string, error) {
+	ctx, cancel := context.WithTimeout(c.Context(), connect.AdminTimeout)
+	defer cancel()
+	return b.ClusterID(ctx)
 }

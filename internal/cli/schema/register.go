@@ -81,7 +81,7 @@ func newCheck(f *registryFlags) *cobra.Command {
 		Use: "check SUBJECT FILE", Short: "check whether a subject accepts a schema; exit code 1 if it does not",
 		Long: "Check whether `chronik schema register` would succeed, and change nothing. If not, the command prints " +
 			"the reasons and has the exit code 1. It does not need or check the permission to write. " +
-			"Another registry than Chronik's only compares the schema at the compatibility level." + schemaFileLong,
+			"A registry other than Chronik's only compares the schema at the compatibility level." + schemaFileLong,
 	}, f, fc.runCheck)
 }
 
@@ -98,12 +98,12 @@ func (fc *fileCommand) runCheck(c *cobra.Command, cl *schemaclient.Client, s sch
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("the schema is compatible with %s at the level %s", s.Subject, level)
+	text := fmt.Sprintf("the schema is compatible with %s at compatibility level %s", s.Subject, level)
 	switch {
 	case len(reasons) > 0:
 		text, err = bullets(reasons), fmt.Errorf("%s does not accept the schema", s.Subject)
 		if len(versions) > 0 {
-			err = hint.With(fmt.Errorf("%w at the level %s", err, level),
+			err = hint.With(fmt.Errorf("%w at compatibility level %s", err, level),
 				fmt.Sprintf("'chronik schema show %s' shows the latest version", s.Subject))
 		}
 	case len(versions) == 0: // a misspelled subject passes, too, so the user must see this

@@ -2,14 +2,13 @@
 package schema
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -25,69 +24,64 @@ import (
 
 const long = "Work with the schema registry. Except for `takeover` and the findings of `verify`, the " +
 	"commands also work with other registries that have Confluent's API.\n\n" +
-	"The client file can have schema.registry.url, basic.auth.user.info, bearer.auth.token and " +
-	"schema.registry.ssl.*. Its login for Kafka is sent only over TLS to the host of one of its bootstrap servers, " +
+	"Unless a flag, a profile or the environment names a registry, the commands ask the brokers for theirs. That " +
+	"needs the operation DescribeConfigs on the cluster.\n\n" +
+	"The client properties file can have schema.registry.url, basic.auth.user.info, bearer.auth.token and " +
+	"schema.registry.ssl.*. Its credentials for Kafka are sent only over TLS to the host of a broker, " +
 	"or with basic.auth.credentials.source=SASL_INHERIT."
-
-// defaultRegistry is the registry of the node at DefaultBootstrap.
-const defaultRegistry = "127.0.0.1:8081"
 
 // registryFlags select the registry of the schema commands.
 type registryFlags struct {
-	URLs string
-	file string // ReadClientFile reads it
+	bootstrap connect.Bootstrap
 }
 
 // Command returns 'chronik schema' with the commands below it.
 func Command() *cobra.Command {
 	var f registryFlags
 	c := &cobra.Command{Use: "schema", Short: "work with the schema registry", Long: long, Args: cobra.NoArgs}
-	c.PersistentFlags().StringVar(&f.URLs, "registry", "", "URLs of the registry, separated by commas; default: "+
-		"those of the client file, then CHRONIK_REGISTRY, then "+defaultRegistry)
-	c.PersistentFlags().StringVar(&f.file, "client", "",
-		"a client file with the settings for TLS and the login; default: CHRONIK_CLIENT")
+	f.bootstrap.Register(c)
+	c.PersistentFlags().String("registry", "", "URLs of the registry, separated by commas; default: the client "+
+		"properties file, CHRONIK_REGISTRY, the profile, then the cluster's own")
 	c.AddCommand(newList(&f), newShow(&f), newRegister(&f), newCheck(&f), newDelete(&f),
 		newLevel(&f), newMode(&f), newVerify(&f), newTakeover(&f), newImport(&f))
 	return c
 }
 
-// brokersOf returns the addresses of the cluster that the commands would connect to. flag is the value of --bootstrap.
-func brokersOf(file *clientconfig.File, flag string) []string {
-	if flag == "" && file != nil {
-		flag = file.Bootstrap
-	}
-	seeds, _ := (&connect.Bootstrap{Addrs: flag}).Seeds() // after an error, no host counts as a broker
+// brokersOf returns the addresses of the cluster b.
+func brokersOf(ctx context.Context, b *connect.Bootstrap) []string {
+	// After an error, no host counts as a broker.
+	seeds, _ := (&connect.Bootstrap{Addrs: cmp.Or(b.Addrs, connect.TargetOf(ctx).Bootstrap)}).Seeds()
 	return seeds
 }
 
-// open returns a client of the selected registry. bootstrap is the flag of a command that also talks to brokers.
-func (f *registryFlags) open(c *cobra.Command, bootstrap string) (*schemaclient.Client, error) {
-	file := connect.ClientFileOf(c.Context())
-	brokers := brokersOf(file, bootstrap)
-	if c.Flag("registry").Changed {
-		return openRegistry("--registry", f.URLs, file, brokers)
+// open returns a client of the selected registry. A registry from another source must belong to --bootstrap.
+func (f *registryFlags) open(c *cobra.Command) (*schemaclient.Client, error) {
+	if c.Flag("bootstrap").Changed {
+		return OpenFor(c, &f.bootstrap, ManageSchemas)
 	}
-	switch urls, err := file.RegistryURL(); {
-	case err != nil:
-		return nil, err
-	case urls != "":
-		return openRegistry(file.Path+": schema.registry.url", urls, file, brokers)
-	}
-	if urls := os.Getenv("CHRONIK_REGISTRY"); urls != "" {
-		return openRegistry("CHRONIK_REGISTRY", urls, file, brokers)
-	}
-	// With another cluster, the default would change the schemas of the wrong one.
-	if !slices.Contains(brokers, connect.DefaultBootstrap) && !slices.Contains(brokers, "localhost:9092") {
-		return nil, hint.With(ui.Usagef("the registry of the cluster at %s is not known", strings.Join(brokers, ",")),
-			"name it with --registry URL, with schema.registry.url in the client file, or with CHRONIK_REGISTRY")
-	}
-	return openRegistry("the default", defaultRegistry, file, brokers)
+	registry, err := selectRegistry(c, &f.bootstrap, true)
+	return registry.Client, err
+}
+
+// CheckURLs returns an error unless text is a valid value of --registry.
+func CheckURLs(text string) error {
+	_, err := schemaclient.ParseURLs(withSchemes(text, nil))
+	return err
+}
+
+// describe names a registry above a question.
+func describe(ctx context.Context, cl *schemaclient.Client, profile string) string {
+	ctx, cancel := context.WithTimeout(ctx, connect.ConnectTimeout)
+	defer cancel()
+	id, _ := cl.ClusterID(ctx) // some registries do not show it
+	return fmt.Sprintf("registry: %s%s, cluster id %s", ui.Either(profile == "", "", "profile "+profile+" at "), cl,
+		cmp.Or(id, "unknown"))
 }
 
 // OpenAt returns a client of the registry at URLs, which belongs to the cluster with these brokers.
 func OpenAt(ctx context.Context, urls, brokers string) (*schemaclient.Client, error) {
-	file := connect.ClientFileOf(ctx)
-	return openRegistry("the registry", urls, file, brokersOf(file, brokers))
+	b := &connect.Bootstrap{Addrs: brokers}
+	return openRegistry("the registry", urls, connect.ClientFileOf(ctx), brokersOf(ctx, b))
 }
 
 // openRegistry returns a client with the settings of the file, which may be nil. origin names the place of the URLs.
@@ -130,21 +124,29 @@ func withSchemes(urls string, file *clientconfig.File) string {
 // add' for the permission that do needs.
 func (f *registryFlags) with(c *cobra.Command, access string, do func(context.Context, *schemaclient.Client) error,
 ) error {
-	cl, err := f.open(c, "")
+	cl, err := f.open(c)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
+	source, _ := connect.NamedRegistry(c) // open has reported an error
+	profile := ui.Either(source.External, "", connect.TargetOf(c.Context()).Profile)
+	c.SetContext(ui.WithTarget(c.Context(), func(ctx context.Context) string { return describe(ctx, cl, profile) }))
+
 	err = withRegistryGrant(c.Context(), cl, do(c.Context(), cl), access)
-	if err == nil || hint.Of(err) != "" {
+	switch status := schemaclient.StatusOf(err); {
+	case err == nil || hint.Of(err) != "":
 		return err
+	case strings.HasSuffix(cl.String(), adminRegistryPath) && status == http.StatusMethodNotAllowed:
+		return hint.With(err, "this change needs the registry's own address: "+unknownRegistryHint)
 	}
 	return hint.With(err, registryHint(err, cl.LogsIn()))
 }
 
 // loginRule is the advice for a request that has arrived without a login.
-const loginRule = "a login needs an https URL and --client FILE; if the registry's host is not among the file's " +
-	"bootstrap servers, add basic.auth.credentials.source=SASL_INHERIT or basic.auth.user.info=USER:PASSWORD"
+const loginRule = "authentication needs an https URL, and --client FILE or --profile NAME; if the registry's " +
+	"host is not among the bootstrap servers, add " +
+	"basic.auth.credentials.source=SASL_INHERIT or basic.auth.user.info=USER:PASSWORD"
 
 const listHint = "'chronik schema list --deleted' shows the subjects and versions that you may read"
 
@@ -154,7 +156,7 @@ func withRegistryGrant(ctx context.Context, cl *schemaclient.Client, err error, 
 		return err
 	}
 	if file := connect.ClientFileOf(ctx); file != nil && file.Mechanism != "" && !cl.LogsIn() {
-		return hint.With(err, "the request had no login: "+loginRule)
+		return hint.With(err, "the request had no credentials: "+loginRule)
 	}
 	return hint.With(err, connect.GrantHint(ctx, access))
 }
@@ -181,8 +183,8 @@ func registryHint(err error, loggedIn bool) string {
 	)
 	switch status := schemaclient.StatusOf(err); {
 	case errors.As(err, &certificate):
-		return "the URL needs a name that the registry's certificate has, and the client file needs its CA in " +
-			"ssl.truststore.location or schema.registry.ssl.truststore.location"
+		return "the URL needs a name that the registry's certificate has, and the client properties file needs its " +
+			"CA in ssl.truststore.location or schema.registry.ssl.truststore.location"
 	case clientconfig.NotTLS(err):
 		return "the registry does not use TLS at this address: its URL begins with http://"
 	case status == http.StatusUnauthorized:
@@ -196,7 +198,7 @@ func registryHint(err error, loggedIn bool) string {
 	case schemaclient.HasCode(err, schemaclient.CodeNoSubject, schemaclient.CodeNoVersion, schemaclient.CodeNoSchema):
 		return listHint
 	case schemaclient.HasCode(err, schemaclient.CodeSubjectDeleted, schemaclient.CodeVersionDeleted):
-		return "--permanent deletes it for good"
+		return "--permanent deletes it permanently"
 	case schemaclient.HasCode(err, 0), errors.Is(err, schemaclient.ErrNotChronik):
 		return "is the URL right? The registry of a node is at the address of its setting registry.listen"
 	}
@@ -219,13 +221,14 @@ func CompleteSubjects(c *cobra.Command, args []string, _ string) ([]cobra.Comple
 	if len(args) > 0 || connect.ReadClientFile(c, nil) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	cl, err := (&registryFlags{URLs: ui.FlagValue(c, "registry")}).open(c, "")
+	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)
+	defer cancel()
+	c.SetContext(ctx)
+	cl, err := (&registryFlags{connect.Bootstrap{Addrs: ui.FlagValue(c, "bootstrap")}}).open(c)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)
-	defer cancel()
 	names, _ := cl.Subjects(ctx, false) // an error gives no names
 	return ui.Completions(names), cobra.ShellCompDirectiveNoFileComp
 }

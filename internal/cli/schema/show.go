@@ -19,7 +19,7 @@ func newList(f *registryFlags) *cobra.Command {
 	var l ui.Listing
 	var deleted bool
 	c := &cobra.Command{
-		Use: "list", Short: "list the subjects with their levels and versions", Args: cobra.NoArgs,
+		Use: "list", Short: "list the subjects with their compatibility levels and versions", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return f.with(c, "", func(ctx context.Context, cl *schemaclient.Client) error {
 				list, err := cl.List(ctx, deleted)

@@ -22,6 +22,16 @@ type Consent struct {
 	Verb string
 	// InputIsData: the command has read its standard input, so a pipe there does not show that a script runs it.
 	InputIsData bool
+	// NoCluster: the step does not act on the command's cluster, so the question does not name that.
+	NoCluster bool
+}
+
+type targetKey struct{}
+
+// WithTarget returns a context in which each question follows the line that describe returns, which names the cluster.
+// describe runs only if a person is asked.
+func WithTarget(ctx context.Context, describe func(context.Context) string) context.Context {
+	return context.WithValue(ctx, targetKey{}, describe)
 }
 
 // ConsentLong is the sentence in the help of a command that asks.
@@ -62,6 +72,9 @@ func IsTerminalInput(r io.Reader) bool {
 
 // ask asks a question. It returns an error unless the answer is yes.
 func (q *Consent) ask(ctx context.Context, r io.Reader, w io.Writer, question string) error {
+	if describe, ok := ctx.Value(targetKey{}).(func(context.Context) string); ok && !q.NoCluster {
+		Printf(w, "%s\n", describe(ctx))
+	}
 	Printf(w, "%s? yes/no: ", question)
 	answers := make(chan string, 1)
 	go func() {

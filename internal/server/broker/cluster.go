@@ -272,6 +272,7 @@ func (c cluster) Config() kafka.Config {
 			"log.cleaner.threads":              strconv.Itoa(cfg.Log.Cleaner.Threads),
 			operate.StoreSetting:               strconv.FormatBool(c.s.bucket != nil),
 			operate.LoginSetting:               loginListener(cfg),
+			"registry.listen":                  cfg.Registry.Listen,
 			"tls.ca":                           absolute(cfg.TLS.CA),
 			"offsets.retention.minutes":        strconv.Itoa(int(cfg.Group.OffsetsRetention.Minutes())),
 		},

@@ -55,7 +55,7 @@ func TestRetryKeepsNewerValues(t *testing.T) {
 
 	// Compaction removes the job of ada, and may remove its tombstone later.
 	o.shows("topic alter prices --config min.compaction.lag.ms=0")
-	o.shows("topic compact prices")
+	o.shows("topic compact prices --wait")
 	o.refuses("group retry jobs 0:1", "the record has been removed")
 
 	o.shows("group retry jobs 0:1 --overwrite", "sent back", "prices is compacted")

@@ -25,7 +25,7 @@ type Stream struct {
 	// Rejoins is told each error after which the client joins its group again.
 	Rejoins func(error)
 
-	reported map[int32]bool // the unreadable partitions, until their next record
+	reported map[string]bool // the unreadable partitions, until their next record
 }
 
 // Poll waits for records until ctx ends. The client goes on by itself after most errors. Poll returns the others.
@@ -56,11 +56,12 @@ var errDamagedBatch = errors.New("the next batch is damaged; 'chronik health' sa
 func (s *Stream) onlyRetries(fetches kgo.Fetches) bool {
 	only := true
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		name := PartitionName(p.Topic, p.Partition)
 		if len(p.Records) > 0 {
-			delete(s.reported, p.Partition)
+			delete(s.reported, name)
 		}
 		switch {
-		case s.reported[p.Partition]:
+		case s.reported[name]:
 		case errors.Is(p.Err, kerr.KafkaStorageError):
 			s.report(p, kafkaerr.ExplainFetch(p.Err))
 		case errors.Is(p.Err, kerr.CorruptMessage):
@@ -73,9 +74,9 @@ func (s *Stream) onlyRetries(fetches kgo.Fetches) bool {
 
 func (s *Stream) report(p kgo.FetchTopicPartition, cause error) {
 	if s.reported == nil {
-		s.reported = map[int32]bool{}
+		s.reported = map[string]bool{}
 	}
-	s.reported[p.Partition] = true
+	s.reported[PartitionName(p.Topic, p.Partition)] = true
 	s.Unreadable(fmt.Errorf("%s-%d: %w", p.Topic, p.Partition, cause))
 }
 

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,7 +31,9 @@ type consumeFlags struct {
 	exitAtEnd     bool
 	group         string
 	partition     int32
-	offset        int64
+	offset        int64 // -1 unless --offset names a single one
+	offsetTexts   []string
+	last          int64
 	exactOffset   bool
 	isolation     string
 	format        string
@@ -46,17 +50,25 @@ type consumeFlags struct {
 	// awaitsOffset: the next record must be the one at --offset.
 	awaitsOffset bool
 	// blocked has the partitions in which --exit-at-end stops before an open transaction.
-	blocked []int32
+	blocked []topicPartition
 }
 
-// Consume returns the command 'chronik consume'.
-func Consume() *cobra.Command {
-	var f consumeFlags
-	c := &cobra.Command{
-		Use: "consume TOPIC", Short: "print records, one per line", Args: cobra.ExactArgs(1),
-		Long: `Print records, one per line.
+type topicPartition struct {
+	topic     string
+	partition int32
+}
 
-Without other flags, the command prints new records only, until Ctrl-C. If no broker answers, it reports that on stderr, waits, and goes on.
+const consumeLong = `Print records, one per line.
+
+Without other flags, the command prints new records only, until Ctrl-C. If no broker responds, it reports that on
+stderr, waits, and continues.
+
+--from-beginning, --from and --last choose an earlier start. --last N prints the last N records of each partition,
+oldest first, and then follows the topic unless --exit-at-end is given. --before ends the range, and the command stops
+there. Conditions such as --where select among the records of the range.
+
+The usual flags of kcat, rpk and kafka-console-consumer work, too: -o -5, -o beginning, -o 10:20, -t, -c, -G, -J, -K,
+-f and --max-messages.
 
 At a terminal, control characters in records are escaped, such as \x1b. A pipe or a file gets the bytes as they are.
 
@@ -84,41 +96,61 @@ field or header that no record has. --max counts only the printed records, and a
 Without --isolation read_committed, the command also prints the records of aborted and of open transactions. With
 --json they have the field transaction: aborted, open, or unknown if the outcome cannot be found. Without --json
 there is a warning. With --isolation read_committed, --exit-at-end stops before the first open transaction of a
-partition. A warning counts the offsets from there on, which may also have committed records.`,
+partition. A warning counts the offsets from there on, which may also have committed records.`
+
+// Consume returns the command 'chronik consume'.
+func Consume() *cobra.Command {
+	f := consumeFlags{offset: -1}
+	c := &cobra.Command{
+		Use: "consume TOPIC...", Short: "print records, one per line", Long: consumeLong,
+		Args: withTopicFlag(cobra.MinimumNArgs(1)),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := f.check(c); err != nil {
+			topics := slices.Compact(slices.Sorted(slices.Values(topicsOf(c, args))))
+			t := &translation{c: c}
+			if err := f.translate(t); err != nil {
 				return err
 			}
-			access := "--consume " + args[0]
+			if err := cmp.Or(f.checkRange(c, len(topics)), f.check(c)); err != nil {
+				return t.explain(err)
+			}
+			access := "--consume " + strings.Join(topics, " --consume ")
 			if f.group != "" {
 				access += " --group " + f.group
 			}
-			return connect.WithGrant(c.Context(), f.run(c, args[0]), access)
+			return connect.WithGrant(c.Context(), f.run(c, topics), access)
 		},
 	}
 	f.b.Register(c)
 	f.only.register(c)
 	c.Flags().BoolVar(&f.fromBeginning, "from-beginning", false, "start at the first readable record")
-	c.Flags().BoolVar(&f.exitAtEnd, "exit-at-end", false,
+	c.Flags().BoolVarP(&f.exitAtEnd, "exit-at-end", "e", false,
 		"stop at the end that the partitions had when the command started")
-	c.Flags().StringVar(&f.group, "group", "", "consume as a member of this group, and commit offsets")
-	c.Flags().Int32Var(&f.partition, "partition", -1, "read only this partition")
-	c.Flags().Int64Var(&f.offset, "offset", -1, "start at this offset (needs --partition)")
+	c.Flags().StringVarP(&f.group, "group", "g", "", "consume as a member of this consumer group, and commit offsets")
+	c.Flags().Int32VarP(&f.partition, "partition", "p", -1, "read only this partition")
+	c.Flags().Int64Var(&f.last, "last", -1, "start with the last N records of each partition")
+	c.Flags().StringArrayVarP(&f.offsetTexts, "offset", "o", nil, "start at this `offset` (needs --partition); also "+
+		"-N for --last, FIRST:END for --from and --before, beginning, end, and json for --json")
 	c.Flags().BoolVar(&f.exactOffset, "exact-offset", false,
 		"fail if there is no record at --offset; otherwise the command warns and starts with the next one")
 	c.Flags().StringVar(&f.isolation, "isolation", "read_uncommitted", "read_uncommitted or read_committed")
 	c.Flags().StringVar(&f.format, "format", "%v",
-		`the format of a record: %v value, %k key, %t topic, %p partition, %o offset, %d timestamp, \t tab (franz-go's layout)`)
+		`json, or a layout: %v value, %k key, %t topic, %p partition, %o offset, %d timestamp, \t tab (franz-go's layout)`)
 	c.Flags().BoolVar(&f.json, "json", false, "print each record as a JSON object; a key or value that is no text is "+
 		"in key_base64 or value_base64, and a tombstone has tombstone: true")
 	c.Flags().BoolVar(&f.csv, "csv", false, "print CSV for a spreadsheet, with a line of names")
 	c.Flags().StringArrayVar(&f.columns, "column", nil, "a column of --csv, such as key or customer.name; repeatable "+
 		"(default partition, offset, time, key and value)")
 	c.Flags().BoolVar(&f.newestFirst, "newest-first", false, "print the stored records from the newest to the oldest")
-	c.Flags().Int64Var(&f.max, "max", 0, "stop after this many records (0: no limit)")
+	c.Flags().Int64VarP(&f.max, "max", "n", 0, "stop after this many records (0: no limit)")
 	c.Flags().String("registry", "", "decode keys and values with the schema registry at these URLs")
 	c.Flags().BoolVar(&f.decode, "decode", false,
 		"decode keys and values with the schema registry that the schema commands use")
+	registerAliases(c, consumeAliases)
+	c.Flag("last").DefValue = "0" // the help shows no default
+	for name, short := range map[string]string{"output": "", "format-string": "f", "key-delimiter": "K"} {
+		c.Flags().StringP(name, short, "", "")
+		c.Flag(name).Hidden = true
+	}
 	return c
 }
 
@@ -131,37 +163,59 @@ func (f *consumeFlags) check(c *cobra.Command) error {
 		return ui.Usagef("--group is empty")
 	case given("group") && given("partition"):
 		return ui.Usagef("--group and --partition exclude each other")
-	case given("offset") && !given("partition"):
-		return ui.Usagef("--offset needs --partition")
-	case f.exactOffset && !given("offset"):
-		return ui.Usagef("--exact-offset needs --offset")
-	case given("offset") && f.fromBeginning:
-		return ui.Usagef("--offset and --from-beginning exclude each other")
 	case given("partition") && f.partition < 0:
 		return ui.Usagef("--partition %d: want 0 or higher", f.partition)
-	case given("offset") && f.offset < 0:
-		return ui.Usagef("--offset %d: want 0 or higher", f.offset)
-	case f.json && given("format"):
+	case f.json && given("format") && f.format != "json":
 		return ui.Usagef("--json and --format exclude each other")
 	case f.csv && (f.json || given("format")):
 		return ui.Usagef("--csv excludes --json and --format")
 	case given("column") && !f.csv:
 		return ui.Usagef("--column needs --csv")
-	case f.newestFirst && (given("group") || given("offset")):
-		return ui.Usagef("--newest-first excludes --group and --offset: --before gives it a beginning")
-	case f.newestFirst && f.only.fromText == "latest":
-		return ui.Usagef("--newest-first stops at --from, so --from latest would print nothing")
-	case given("before") && !f.newestFirst:
-		return ui.Usagef("--before needs --newest-first")
 	case f.max < 0:
 		return ui.Usagef("--max %d: want 0 or higher", f.max)
 	}
-	return f.only.check(c)
+	if err := f.only.check(c); err != nil {
+		return err
+	}
+	f.exitAtEnd = f.exitAtEnd || f.only.before != nil
+	return f.checkFormat()
+}
+
+// checkRange checks the flags that choose the first and the last record.
+func (f *consumeFlags) checkRange(c *cobra.Command, topics int) error {
+	given, exact := c.Flags().Changed, f.offset >= 0
+	switch {
+	case exact && !given("partition"):
+		return hint.With(ui.Usagef("--offset needs --partition"),
+			fmt.Sprintf("--from %d starts each partition at this offset", f.offset))
+	case f.exactOffset && !exact:
+		return ui.Usagef("--exact-offset needs --offset")
+	case exact && f.fromBeginning:
+		return ui.Usagef("--offset and --from-beginning exclude each other")
+	case exact && given("from"):
+		return ui.Usagef("--from and --offset exclude each other")
+	case f.newestFirst && (given("group") || exact):
+		return ui.Usagef("--newest-first excludes --group and --offset: --before gives it a beginning")
+	case f.newestFirst && f.only.fromText == "latest":
+		return ui.Usagef("--newest-first stops at --from, so --from latest would print nothing")
+	case given("last") && f.last < 0:
+		return ui.Usagef("--last %d: want 0 or higher", f.last)
+	case given("last") && f.newestFirst:
+		return ui.Usagef("--last and --newest-first exclude each other; --max limits the newest records of a topic")
+	case given("last") && (exact || f.fromBeginning || given("from") || given("group")):
+		return ui.Usagef("--last excludes --offset, --from, --from-beginning and --group")
+	case given("before") && given("group"):
+		return ui.Usagef("--before and --group exclude each other")
+	case topics > 1 && (exact || f.newestFirst || f.csv):
+		return ui.Usagef("--offset with a single offset, --newest-first and --csv take only one topic")
+	}
+	return nil
 }
 
 // readsOld reports whether the command may start before the end of a partition.
 func (f *consumeFlags) readsOld() bool {
-	return f.fromBeginning || f.group != "" || f.offset >= 0 || f.only.fromText != ""
+	return f.fromBeginning || f.group != "" || f.offset >= 0 || f.only.fromText != "" || f.last >= 0 ||
+		f.only.before != nil
 }
 
 // span is a range of offsets of a partition. It does not include to.
@@ -211,7 +265,7 @@ func (f *consumeFlags) committed(ctx context.Context, adm *kadm.Client) (kadm.Of
 
 // options returns the client options for the partitions to read. left has the ranges that --exit-at-end waits for, or
 // nil.
-func (f *consumeFlags) options(topic string, all, left map[int32]span) []kgo.Opt {
+func (f *consumeFlags) options(topics []string, all, left map[topicPartition]span) []kgo.Opt {
 	start := kgo.NewOffset().AtEnd()
 	if f.readsOld() {
 		start = kgo.NewOffset().AtStart()
@@ -231,19 +285,22 @@ func (f *consumeFlags) options(topic string, all, left map[int32]span) []kgo.Opt
 	}
 	switch {
 	case f.group != "":
-		return append(opts, kgo.ConsumerGroup(f.group), kgo.ConsumeTopics(topic), kgo.AutoCommitMarks(),
+		return append(opts, kgo.ConsumerGroup(f.group), kgo.ConsumeTopics(topics...), kgo.AutoCommitMarks(),
 			kgo.AutoCommitInterval(time.Second))
 	case exact != nil:
-		at := map[int32]kgo.Offset{}
+		at := map[string]map[int32]kgo.Offset{}
 		for p, s := range exact {
-			at[p] = kgo.NewOffset().At(s.from)
+			if at[p.topic] == nil {
+				at[p.topic] = map[int32]kgo.Offset{}
+			}
+			at[p.topic][p.partition] = kgo.NewOffset().At(s.from)
 		}
-		return append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: at}))
+		return append(opts, kgo.ConsumePartitions(at))
 	}
-	return append(opts, kgo.ConsumeTopics(topic))
+	return append(opts, kgo.ConsumeTopics(topics...))
 }
 
-func (f *consumeFlags) run(c *cobra.Command, topic string) error {
+func (f *consumeFlags) run(c *cobra.Command, topics []string) error {
 	out := ui.Raw(c.OutOrStdout()) // the printer escapes, and only at a terminal
 	f.atTerminal = ui.IsScreen(out)
 	printer, err := f.newPrinter(c.ErrOrStderr())
@@ -254,7 +311,7 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	if err != nil {
 		return err
 	}
-	plan, err := f.plan(c, topic)
+	plan, err := f.plan(c, topics)
 	if err != nil {
 		return err
 	}
@@ -265,7 +322,7 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	}
 	if registry != nil {
 		defer registry.Close()
-		f.only.decoder = search.NewDecoder(registry, topic)
+		f.only.decoder = search.NewDecoder(registry, topics[0])
 		printer.Decoder = f.only.decoder
 	}
 	if f.csv {
@@ -277,17 +334,17 @@ func (f *consumeFlags) run(c *cobra.Command, topic string) error {
 	defer f.only.explain(true)
 	switch {
 	case f.newestFirst:
-		if err := f.printNewest(ctx, topic, printer, out); !errors.Is(err, context.Canceled) {
+		if err := f.printNewest(ctx, topics[0], printer, out); !errors.Is(err, context.Canceled) {
 			return err
 		}
 	case !f.exitAtEnd || len(plan.left) > 0:
-		return f.printOldest(ctx, c, topic, plan, printer)
+		return f.printOldest(ctx, c, topics, plan, printer)
 	}
 	return nil
 }
 
 // printOldest prints the records in the order in which a consumer gets them.
-func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topic string, plan *plan,
+func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topics []string, plan *plan,
 	printer *records.Printer,
 ) error {
 	watch, stopWatch := f.b.WatchAdvertised(c)
@@ -297,13 +354,13 @@ func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topic 
 		return err
 	}
 	defer cl.Close()
-	marks, closeMarks, err := f.openUncommitted(ctx, topic, c.Flags().Changed("isolation"), f.only.warnings)
+	marks, closeMarks, err := f.openUncommitted(ctx, topics, c.Flags().Changed("isolation"), f.only.warnings)
 	if err != nil {
 		return err
 	}
 	defer closeMarks()
 	r := &reading{
-		consumeFlags: f, topic: topic, cl: cl, adm: kadm.NewClient(cl), left: plan.left,
+		consumeFlags: f, topics: topics, cl: cl, adm: kadm.NewClient(cl), left: plan.left,
 		printer: printer, out: bufio.NewWriterSize(ui.Raw(c.OutOrStdout()), 1<<16),
 		waiting: waiting{w: c.ErrOrStderr()}, uncommitted: marks,
 	}
@@ -322,21 +379,23 @@ func (f *consumeFlags) printOldest(ctx context.Context, c *cobra.Command, topic 
 // plan holds the client options and the ranges of a consume command.
 type plan struct {
 	opts []kgo.Opt
-	left map[int32]span // nil without --exit-at-end
+	left map[topicPartition]span // nil without --exit-at-end
 }
 
-func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
+func (f *consumeFlags) plan(c *cobra.Command, topics []string) (*plan, error) {
 	cl, err := f.b.Client(c.Context())
 	if err != nil {
 		return nil, err
 	}
 	defer cl.Close()
-	n, err := connect.AwaitTopic(c.Context(), cl, topic, false)
-	if err != nil {
-		return nil, err
-	}
-	if int(f.partition) >= n {
-		return nil, fmt.Errorf("topic %s has no partition %d: it has %d", topic, f.partition, n)
+	for _, topic := range topics {
+		n, err := connect.AwaitTopic(c.Context(), cl, topic, false)
+		if err != nil {
+			return nil, err
+		}
+		if int(f.partition) >= n {
+			return nil, fmt.Errorf("topic %s has no partition %d: it has %d", topic, f.partition, n)
+		}
 	}
 	if f.newestFirst {
 		return &plan{}, nil
@@ -352,13 +411,39 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 		return nil, hint.With(fmt.Errorf("group %s is a Streams group, which this command cannot join", f.group),
 			"without --group, --partition P --offset N reads from an offset of 'chronik group describe'")
 	}
-	f.checkGroupStart(c.Context(), kadm.NewClient(cl), topic)
+	f.checkGroupStart(c.Context(), kadm.NewClient(cl), topics)
 	p := &plan{}
-	if !f.exitAtEnd && f.partition < 0 && f.only.fromText == "" {
-		p.opts = f.options(topic, nil, nil)
+	if !f.exitAtEnd && f.partition < 0 && f.only.fromText == "" && f.last < 0 {
+		p.opts = f.options(topics, nil, nil)
 		return p, nil
 	}
-	all, err := f.spans(c.Context(), kadm.NewClient(cl), topic)
+
+	all := map[topicPartition]span{}
+	for _, topic := range topics {
+		ranges, err := f.ranges(c.Context(), cl, topic)
+		if err != nil {
+			return nil, err
+		}
+		for partition, s := range ranges {
+			all[topicPartition{topic, partition}] = s
+		}
+	}
+	if f.exitAtEnd {
+		p.left = maps.Clone(all)
+		maps.DeleteFunc(p.left, func(_ topicPartition, s span) bool { return s.from >= s.to })
+	}
+	if f.exitAtEnd && (!f.readsOld() || f.only.from.Name == "latest") {
+		fmt.Fprintln(c.ErrOrStderr(),
+			"chronik: hint: consume begins at the end of the topic; --from-beginning reads the stored records")
+	}
+	p.opts = f.options(topics, all, p.left)
+	return p, nil
+}
+
+// ranges returns the spans of a topic, narrowed by --before and --last.
+func (f *consumeFlags) ranges(ctx context.Context, cl *kgo.Client, topic string) (map[int32]span, error) {
+	adm := kadm.NewClient(cl)
+	all, err := f.spans(ctx, adm, topic)
 	if err != nil {
 		return nil, err
 	}
@@ -367,28 +452,22 @@ func (f *consumeFlags) plan(c *cobra.Command, topic string) (*plan, error) {
 			return nil, err
 		}
 	}
-	if f.exitAtEnd {
-		p.left = maps.Clone(all)
-		maps.DeleteFunc(p.left, func(_ int32, s span) bool { return s.from >= s.to })
+	if err := f.only.stopBefore(ctx, adm, topic, all); err != nil {
+		return nil, err
 	}
-	if f.exitAtEnd && (!f.readsOld() || f.only.from.Name == "latest") {
-		fmt.Fprintln(c.ErrOrStderr(),
-			"chronik: hint: consume begins at the end of the topic; --from-beginning reads the stored records")
-	}
-	p.opts = f.options(topic, all, p.left)
-	return p, nil
+	return all, f.startAtLast(ctx, cl, topic, all)
 }
 
 // checkGroupStart warns if the offsets of the group replace --from-beginning.
-func (f *consumeFlags) checkGroupStart(ctx context.Context, adm *kadm.Client, topic string) {
+func (f *consumeFlags) checkGroupStart(ctx context.Context, adm *kadm.Client, topics []string) {
 	if !f.fromBeginning {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 	defer cancel()
 	committed, _ := f.committed(ctx, adm) // the consumer reports the same error, or waits until it passes
-	for _, offset := range committed[topic] {
-		if offset.At > 0 {
+	for _, offset := range committed.Sorted() {
+		if offset.At > 0 && slices.Contains(topics, offset.Topic) {
 			f.only.warnings.once(fmt.Sprintf("--from-beginning has no effect where group %s has committed offsets: "+
 				"'chronik group reset' changes them", f.group))
 		}
@@ -398,10 +477,11 @@ func (f *consumeFlags) checkGroupStart(ctx context.Context, adm *kadm.Client, to
 // reading is the state of a running consume command.
 type reading struct {
 	*consumeFlags
-	topic   string
+	topics  []string
+	topic   string // of the last record
 	cl      *kgo.Client
 	adm     *kadm.Client
-	left    map[int32]span
+	left    map[topicPartition]span
 	printer *records.Printer
 	out     *bufio.Writer
 	shown   []*kgo.Record // printed to out, which may not be flushed yet, and markers and unwanted records
@@ -465,8 +545,21 @@ func (r *reading) loop(ctx context.Context) error {
 		if err := r.dropAborted(ctx, fetches); err != nil {
 			return err
 		}
+		r.pauseFinished(fetches)
 	}
 	return nil
+}
+
+// pauseFinished stops fetching the partitions that have reached --before. They may have many more records.
+func (r *reading) pauseFinished(fetches kgo.Fetches) {
+	if r.only.before == nil {
+		return
+	}
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		if _, open := r.left[topicPartition{p.Topic, p.Partition}]; !open && len(p.Records) > 0 {
+			r.cl.PauseFetchPartitions(map[string][]int32{p.Topic: {p.Partition}})
+		}
+	})
 }
 
 // poll waits for records for a limited time.
@@ -492,7 +585,7 @@ func (r *reading) poll(ctx context.Context) (kgo.Fetches, error) {
 
 // explainSilence reports an obstacle if there is one. Without one, there are just no new records.
 func (r *reading) explainSilence(ctx context.Context) {
-	switch err := obstacle(ctx, r.cl, r.topic); {
+	switch err := obstacle(ctx, r.cl, r.topics...); {
 	case ctx.Err() != nil:
 	case err != nil:
 		r.waiting.stopped(err)
@@ -506,17 +599,17 @@ func (r *reading) explainSilence(ctx context.Context) {
 func (r *reading) dropUnavailable(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 	defer cancel()
-	starts, err := r.adm.ListStartOffsets(ctx, r.topic)
+	starts, err := r.adm.ListStartOffsets(ctx, r.topics...)
 	if err := cmp.Or(err, starts.Error()); err != nil {
-		return fmt.Errorf("topic %s: %w", r.topic, err)
+		return fmt.Errorf("topic %s: %w", strings.Join(r.topics, ", "), err)
 	}
 	committed, err := r.committed(ctx, r.adm)
 	if err != nil {
 		return err
 	}
 	for p, s := range r.left {
-		start, ok := starts.Lookup(r.topic, p)
-		cm, hasCommit := committed.Lookup(r.topic, p)
+		start, ok := starts.Lookup(p.topic, p.partition)
+		cm, hasCommit := committed.Lookup(p.topic, p.partition)
 		if ok && start.Offset >= s.to || hasCommit && cm.At >= s.to {
 			delete(r.left, p)
 		} else {
@@ -532,17 +625,22 @@ func (r *reading) print(ctx context.Context, fetches kgo.Fetches) (enough bool, 
 	r.uncommitted.polled(fetches)
 	for iter := fetches.RecordIter(); !iter.Done(); {
 		rec := iter.Next()
-		if err := r.checkFirst(r.topic, rec); err != nil {
+		if rec.Topic != r.topic {
+			r.topic = rec.Topic
+			r.only.decoder.SetTopic(rec.Topic)
+		}
+		if err := r.checkFirst(rec.Topic, rec); err != nil {
 			return false, err
 		}
 		if r.left != nil {
-			s, wanted := r.left[rec.Partition]
+			p := topicPartition{rec.Topic, rec.Partition}
+			s, wanted := r.left[p]
 			if !wanted || rec.Offset >= s.to {
-				delete(r.left, rec.Partition)
+				delete(r.left, p)
 				continue
 			}
 			if rec.Offset+1 == s.to {
-				delete(r.left, rec.Partition)
+				delete(r.left, p)
 			}
 		}
 		wanted := !rec.Attrs.IsControl()

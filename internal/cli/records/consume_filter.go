@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -60,7 +59,8 @@ func (f *singleFlag) Set(text string) error {
 func (s *selection) register(c *cobra.Command) {
 	c.Flags().StringVar(&s.fromText, "from", "", "start in each partition at earliest, latest, an offset, a time such "+
 		"as 2026-12-24T18:00:00Z, or an age such as 2h; --newest-first stops there")
-	c.Flags().StringVar(&s.beforeText, "before", "", "with --newest-first, start before this offset, time or age")
+	c.Flags().StringVar(&s.beforeText, "before", "", "stop in each partition before this offset, time or age; "+
+		"--newest-first starts there")
 	c.Flags().StringVar(&s.conditions.Where, "where", "", "print only records with this text, or that meet "+
 		"conditions such as 'status = PAID and total > 990'")
 	c.Flags().StringVar(&s.keyText, "key", "", "print only records with this key: its text, its integer, or with "+
@@ -92,24 +92,22 @@ func (s *selection) check(c *cobra.Command) (err error) {
 		return ui.Usagef("%w", err)
 	}
 	if given("before") {
-		before, err := param.ParsePosition(s.beforeText, time.Now())
+		before, err := parsePosition("before", s.beforeText)
 		if err != nil {
-			return ui.Usagef("--before %w", err)
+			return err
 		}
 		s.before = &before
 	}
 	if !given("from") {
 		return nil
 	}
-	for _, other := range []string{"from-beginning", "offset", "group"} {
+	for _, other := range []string{"from-beginning", "group"} {
 		if given(other) {
 			return ui.Usagef("--from and --%s exclude each other", other)
 		}
 	}
-	if s.from, err = param.ParsePosition(s.fromText, time.Now()); err != nil {
-		return ui.Usagef("--from %w", err)
-	}
-	return nil
+	s.from, err = parsePosition("from", s.fromText)
+	return err
 }
 
 // start moves the beginning of each range to the position of --from. The ranges begin at the first readable records.

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/hint"
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/records"
@@ -19,12 +22,30 @@ import (
 const maxDecodeWarnings = 10
 
 // openRegistry returns a client of the registry that decodes the records, or nil if the user has not asked for that.
-// A registry in the client file is not enough: scripts that use such a file expect the bytes.
+// A registry in the client properties file is not enough: scripts that use such a file expect the bytes.
 func (f *consumeFlags) openRegistry(c *cobra.Command) (*schemaclient.Client, error) {
 	if !f.decode && !c.Flags().Changed("registry") {
 		return nil, nil
 	}
 	return schema.OpenFor(c, &f.b, schema.ConvertRecords)
+}
+
+// formatName matches a format that is meant as the name of one, such as csv or avro.
+var formatName = regexp.MustCompile(`^[A-Za-z][\w-]+$`)
+
+// checkFormat checks that the format prints a part of each record. Otherwise a consumer group would commit records that
+// nobody has seen.
+func (f *consumeFlags) checkFormat() error {
+	const advice = "%v prints the value and %k the key; --json and --csv print whole records"
+	switch layout := strings.NewReplacer("%%", "", "%{", "", "%}", "").Replace(f.format); {
+	case f.json || strings.Contains(layout, "%"):
+	case formatName.MatchString(f.format):
+		return hint.With(ui.Usagef("--format %s: want json, or a layout with placeholders", f.format), advice)
+	default:
+		f.only.warnings.once("--format has no placeholder, so no part of a record is printed" +
+			ui.Either(f.group != "", ", but group "+f.group+" commits the records", "") + ": " + advice)
+	}
+	return nil
 }
 
 // newPrinter returns the printer for the format that the flags choose. errs gets its warnings.
@@ -37,7 +58,8 @@ func (f *consumeFlags) newPrinter(errs io.Writer) (_ *records.Printer, err error
 		}
 	case !f.json:
 		if err := p.SetLayout(f.format); err != nil {
-			return nil, ui.Usagef("--format: %w", err)
+			return nil, hint.With(ui.Usagef("--format: %w", err),
+				"%v is the value, %k the key, %t the topic, %p the partition, %o the offset and %d the timestamp")
 		}
 	}
 	return p, nil

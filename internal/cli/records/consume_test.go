@@ -20,7 +20,8 @@ func TestConsumeAMarkerAtTheEnd(t *testing.T) {
 	printer := testkit.Must((&consumeFlags{format: "%v"}).newPrinter(io.Discard))
 	var out strings.Builder
 	r := &reading{
-		consumeFlags: &consumeFlags{}, printer: printer, out: bufio.NewWriter(&out), left: map[int32]span{0: {0, 3}},
+		consumeFlags: &consumeFlags{}, printer: printer, out: bufio.NewWriter(&out),
+		left: map[topicPartition]span{{}: {0, 3}},
 	}
 	marker := &kgo.Record{
 		Offset: 2,
@@ -76,9 +77,13 @@ func TestExitAtEndStops(t *testing.T) {
 		{map[int32]span{0: {0, 3}}, 0, "", 0}, // retention has deleted all records before the end
 		{nil, 1, "a\n", 0},
 	} {
+		var left map[topicPartition]span
+		for p, s := range c.left {
+			left = map[topicPartition]span{{partition: p}: s}
+		}
 		var b bytes.Buffer
 		r := &reading{
-			consumeFlags: &consumeFlags{max: c.max}, left: c.left, printer: printer, out: bufio.NewWriter(&b),
+			consumeFlags: &consumeFlags{max: c.max}, left: left, printer: printer, out: bufio.NewWriter(&b),
 		}
 		if _, err := r.print(t.Context(), fetch); err != nil || r.flush() != nil || b.String() != c.want ||
 			len(r.left) != c.open {

@@ -33,7 +33,7 @@ func (f *consumeFlags) ends(ctx context.Context, adm *kadm.Client, topic string)
 	var hidden []string
 	for p, end := range ends[topic] {
 		if n := end.Offset - stable[topic][p].Offset; n > 0 && (f.partition < 0 || f.partition == p) {
-			f.blocked = append(f.blocked, p)
+			f.blocked = append(f.blocked, topicPartition{topic, p})
 			hidden = append(hidden, fmt.Sprintf("%d of %s-%d", n, topic, p))
 		}
 	}
@@ -53,8 +53,9 @@ func (f *consumeFlags) ends(ctx context.Context, adm *kadm.Client, topic string)
 // these, and their marker does not arrive until that transaction ends. It asks the leaders after an empty poll.
 func (r *reading) dropAborted(ctx context.Context, printed kgo.Fetches) error {
 	printed.EachPartition(func(p kgo.FetchTopicPartition) {
-		if s, ok := r.left[p.Partition]; ok && len(p.Records) > 0 {
-			r.left[p.Partition] = span{p.Records[len(p.Records)-1].Offset + 1, s.to}
+		key := topicPartition{p.Topic, p.Partition}
+		if s, ok := r.left[key]; ok && len(p.Records) > 0 {
+			r.left[key] = span{p.Records[len(p.Records)-1].Offset + 1, s.to}
 		}
 	})
 	if len(r.blocked) == 0 || printed.NumRecords() > 0 {
@@ -64,15 +65,18 @@ func (r *reading) dropAborted(ctx context.Context, printed kgo.Fetches) error {
 	defer cancel()
 	// After an error, the next empty poll asks again.
 	client := records.New(r.cl, nil)
-	topic, _ := client.Topic(ctx, r.topic)
+	var topic kadm.TopicDetail
 	for _, p := range r.blocked {
 		s, ok := r.left[p]
 		if !ok {
 			continue
 		}
-		if next, err := client.WaitingAt(ctx, topic, p, s.from); err == nil && next.Offset >= s.to {
+		if topic.Topic != p.topic {
+			topic, _ = client.Topic(ctx, p.topic)
+		}
+		if next, err := client.WaitingAt(ctx, topic, p.partition, s.from); err == nil && next.Offset >= s.to {
 			delete(r.left, p)
-			if err := r.checkFirst(r.topic, &kgo.Record{Offset: next.Offset}); err != nil {
+			if err := r.checkFirst(p.topic, &kgo.Record{Offset: next.Offset}); err != nil {
 				return err
 			}
 		}
@@ -83,23 +87,32 @@ func (r *reading) dropAborted(ctx context.Context, printed kgo.Fetches) error {
 // uncommitted finds the records of aborted and of open transactions among those that consume prints. A nil one finds
 // none.
 type uncommitted struct {
-	// outcomes is nil if the output has no place for the outcome. Then there are only warnings.
-	outcomes *records.Outcomes
+	// outcomes is by topic. It is nil if the output has no place for the outcome. Then there are only warnings.
+	outcomes map[string]*records.Outcomes
 	warnings *warnings
 	// txns has the transactions of the records of the last poll.
 	txns map[*kgo.Record]*records.Txn
 	// printed has the transactions with printed records whose markers have not arrived, by partition and producer.
-	printed map[[2]int64]*records.Txn
+	printed map[partitionProducer]*records.Txn
+}
+
+type partitionProducer struct {
+	topicPartition
+	producer int64
+}
+
+func producerOf(rec *kgo.Record) partitionProducer {
+	return partitionProducer{topicPartition{rec.Topic, rec.Partition}, rec.ProducerID}
 }
 
 // openUncommitted returns nil if the command prints only committed records, or if the user has asked for the others
 // and the output has no place for a mark.
-func (f *consumeFlags) openUncommitted(ctx context.Context, topic string, chosen bool, w *warnings,
+func (f *consumeFlags) openUncommitted(ctx context.Context, topics []string, chosen bool, w *warnings,
 ) (u *uncommitted, closeClient func(), err error) {
 	if f.isolation == "read_committed" || chosen && !f.json {
 		return nil, func() {}, nil
 	}
-	u = &uncommitted{warnings: w, printed: map[[2]int64]*records.Txn{}}
+	u = &uncommitted{warnings: w, printed: map[partitionProducer]*records.Txn{}}
 	if !f.json {
 		return u, func() {}, nil
 	}
@@ -107,8 +120,16 @@ func (f *consumeFlags) openUncommitted(ctx context.Context, topic string, chosen
 	if err != nil {
 		return nil, nil, err
 	}
-	u.outcomes = records.New(cl, nil).Outcomes(topic)
+	u.outcomes = outcomesOf(cl, topics)
 	return u, cl.Close, nil
+}
+
+func outcomesOf(cl *kgo.Client, topics []string) map[string]*records.Outcomes {
+	byTopic := map[string]*records.Outcomes{}
+	for _, topic := range topics {
+		byTopic[topic] = records.New(cl, nil).Outcomes(topic)
+	}
+	return byTopic
 }
 
 // polled assigns records to their transactions. Most of these have their markers in the same response.
@@ -124,7 +145,7 @@ func (u *uncommitted) ended(marker *kgo.Record) {
 	if u == nil {
 		return
 	}
-	producer := [2]int64{int64(marker.Partition), marker.ProducerID}
+	producer := producerOf(marker)
 	if u.printed[producer] != nil && !records.IsCommit(marker) {
 		warnOfOutcome(u.warnings, records.OutcomeAborted)
 	}
@@ -151,9 +172,9 @@ func (r *reading) warnOfUnended(ctx context.Context) {
 		return
 	}
 	defer cl.Close()
-	outcomes := records.New(cl, nil).Outcomes(r.topic)
-	for _, t := range u.printed {
-		if outcome := outcomes.Await(ctx, t, outcomeTimeout); outcome != records.OutcomeCommitted {
+	outcomes := outcomesOf(cl, r.topics)
+	for p, t := range u.printed {
+		if outcome := outcomes[p.topic].Await(ctx, t, outcomeTimeout); outcome != records.OutcomeCommitted {
 			warnOfOutcome(u.warnings, outcome)
 		}
 	}
@@ -165,10 +186,10 @@ func (u *uncommitted) outcomeOf(ctx context.Context, rec *kgo.Record) (records.O
 		return records.OutcomeCommitted, nil
 	}
 	if u.outcomes == nil {
-		if producer := [2]int64{int64(rec.Partition), rec.ProducerID}; u.printed[producer] == nil {
+		if producer := producerOf(rec); u.printed[producer] == nil {
 			u.printed[producer] = records.Txns{}.Of(rec.Partition, rec.ProducerID, rec.Offset)
 		}
 		return records.OutcomeCommitted, nil
 	}
-	return u.outcomes.Await(ctx, u.txns[rec], outcomeTimeout), ctx.Err()
+	return u.outcomes[rec.Topic].Await(ctx, u.txns[rec], outcomeTimeout), ctx.Err()
 }

@@ -47,7 +47,9 @@ type produceFlags struct {
 
 const produceLong = `Send each line of stdin or a file as a record.
 
-Text from Windows programs is recognized: a byte-order mark at the beginning is left out, and UTF-16 becomes UTF-8. If the first line is
+--key gives all records the same key. With --key-separator, each line has its own.
+
+Text from Windows applications is recognized: a byte-order mark at the beginning is left out, and UTF-16 becomes UTF-8. If the first line is
 text and ends with CR LF, every CR LF is the end of a line. All other bytes are sent as they are, and with --encoding binary every byte.
 The last line needs no newline.
 
@@ -90,18 +92,23 @@ Ctrl-C or an error aborts the transaction of --transactional-id.`
 func Produce() *cobra.Command {
 	var f produceFlags
 	c := &cobra.Command{
-		Use: "produce TOPIC", Short: "send each line of stdin or a file as a record", Args: cobra.ExactArgs(1),
-		Long: produceLong,
+		Use: "produce TOPIC", Short: "send each line of stdin or a file as a record", Long: produceLong,
+		Args: withTopicFlag(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, args []string) error {
-			opts, err := f.options(c)
-			if err != nil {
+			t := &translation{c: c}
+			if err := t.applyAliases(produceAliases); err != nil {
 				return err
 			}
-			access := "--produce " + args[0]
+			opts, err := f.options(c)
+			if err != nil {
+				return t.explain(err)
+			}
+			topic := topicsOf(c, args)[0]
+			access := "--produce " + topic
 			if f.txn.id != "" {
 				access += " --transactional-id " + f.txn.id
 			}
-			return connect.WithGrant(c.Context(), f.run(c, args[0], opts), access)
+			return connect.WithGrant(c.Context(), f.run(c, topic, opts), access)
 		},
 	}
 	f.b.Register(c)
@@ -110,7 +117,7 @@ func Produce() *cobra.Command {
 	ui.DurationVar(c.Flags(), &f.linger, "linger", 5*time.Millisecond, "how long a batch waits for more records")
 	c.Flags().IntVar(&f.batchRecords, "batch-records", 0,
 		"send this many records at a time and wait for their acknowledgement (0: depends on size and --linger)")
-	c.Flags().StringVar(&f.keySeparator, "key-separator", "",
+	c.Flags().StringVarP(&f.keySeparator, "key-separator", "K", "",
 		`a line is a key and a value with this text between them; \t is a tab, as in consume --format`)
 	c.Flags().BoolVar(&f.requireKey, "require-key", false,
 		"stop at a line without the key separator; otherwise its record has no key, and a warning follows at the end")
@@ -118,15 +125,16 @@ func Produce() *cobra.Command {
 	f.encode.register(c)
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false,
 		"check the input, its schemas and the permission to write, and send nothing")
-	c.Flags().StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
+	c.Flags().StringVarP(&f.compression, "compression", "z", "none", "none, gzip, snappy, lz4 or zstd")
 	c.Flags().StringVar(&f.encoding, "encoding", "auto",
 		"encoding of the input: "+strings.Join(textfile.Encodings(), ", ")+"; utf-8 means auto")
 	c.Flags().BoolVar(&f.idempotent, "idempotent", true,
 		"have the broker drop duplicates from retries (needs --acks all)")
 	f.txn.register(c)
 	c.Flags().String("registry", "", "the URLs of the schema registry that checks and encodes records")
-	c.Flags().BoolVar(&f.quiet, "quiet", false, "print neither progress nor a summary")
+	c.Flags().BoolVarP(&f.quiet, "quiet", "q", false, "print neither progress nor a summary")
 	c.Flags().BoolVar(&f.json, "json", false, "print the summary to stdout as JSON")
+	registerAliases(c, produceAliases)
 	return c
 }
 
@@ -168,7 +176,8 @@ func (f *produceFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 		return nil, err
 	}
 	f.codecs = codecsOf(f.compression, c.Flags().Changed("compression"), f.fields.isJSON())
-	hasKeys := f.fields.isJSON() || f.keySeparator != "" || len(f.fields.csv.opt.KeyColumns) > 0
+	hasKeys := f.fields.isJSON() || f.keySeparator != "" || f.fields.fixed.Key != nil ||
+		len(f.fields.csv.opt.KeyColumns) > 0
 	if f.fields.encoding, err = f.encode.encoding(c, hasKeys); err != nil {
 		return nil, err
 	}

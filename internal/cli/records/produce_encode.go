@@ -64,7 +64,7 @@ func (f *encodeFlags) encoding(c *cobra.Command, hasKeys bool) (records.Encoding
 		case given("schema-id") && choice.ID < 1:
 			return e, ui.Usagef("--%s-schema-id must be 1 or higher", part)
 		case e[i] != nil && part == "key" && !hasKeys:
-			return e, ui.Usagef("--encode key needs --key-separator, --key-column or --input json")
+			return e, ui.Usagef("--encode key needs --key-separator, --key, --key-column or --input json")
 		case e[i] != nil:
 			e[i] = choice
 		}

@@ -18,6 +18,7 @@ import (
 // fieldFlags are the flags of produce for the fields of records besides the key and the value.
 type fieldFlags struct {
 	input          string // inputLines, inputJSON or inputCSV
+	key            string
 	nullMarker     string
 	headers        []string
 	time           string
@@ -44,15 +45,16 @@ func (f *fieldFlags) register(c *cobra.Command) {
 	c.Flags().StringVar(&f.input, "input", inputLines,
 		"lines: each line is a record; json: objects as 'chronik consume --json' prints them; csv: a table")
 	f.csv.register(c)
+	c.Flags().StringVarP(&f.key, "key", "k", "", "the key of all records")
 	c.Flags().StringVar(&f.deliverAt, "deliver-at", "",
 		"share groups get the records at this time, as in --timestamp, or after a duration such as 10m")
 	c.Flags().StringVar(&f.nullMarker, "null-marker", "",
 		`a key or a value that equals this text is null; "" makes empty ones null. A null value deletes its key from a compacted topic`)
-	c.Flags().StringArrayVar(&f.headers, "header", nil,
+	c.Flags().StringArrayVarP(&f.headers, "header", "H", nil,
 		"add this header to each record, name=value, repeatable; without = its value is null")
 	c.Flags().StringVar(&f.time, "timestamp", "", "the time of all records: 2026-12-24T18:00:00Z, in local time "+
 		"2026-12-24T18:00, the milliseconds since 1970, or now")
-	c.Flags().Int32Var(&f.partition, "partition", -1, "send all records to this partition")
+	c.Flags().Int32VarP(&f.partition, "partition", "p", -1, "send all records to this partition")
 	c.Flags().BoolVar(&f.keepPartitions, "keep-partitions", false,
 		"send each record to the partition that its JSON object names")
 	c.Flags().BoolVar(&f.uncommitted, "uncommitted", false,
@@ -80,6 +82,8 @@ func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 	case f.isJSON() && (given("key-separator") || f.hasNull):
 		return nil, ui.Usagef("--input json has keys and null of its own: --key-separator and --null-marker are not " +
 			"possible")
+	case given("key") && (f.isJSON() || given("key-separator") || given("key-column")):
+		return nil, ui.Usagef("--key excludes --key-separator, --key-column and --input json, which read the keys")
 	case f.keepPartitions && !f.isJSON():
 		return nil, ui.Usagef("--keep-partitions needs --input json")
 	case f.uncommitted && !f.isJSON():
@@ -96,6 +100,9 @@ func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 	if f.hasNull {
 		f.csv.opt.Null = &f.nullMarker
 	}
+	if given("key") {
+		f.fixed.Key = f.orNull(append([]byte{}, f.key...))
+	}
 	if given("deliver-at") {
 		if f.delivery, err = parseDelivery(f.deliverAt); err != nil {
 			return nil, err
@@ -106,6 +113,8 @@ func (f *fieldFlags) options(c *cobra.Command) ([]kgo.Opt, error) {
 		header := kgo.RecordHeader{Key: name}
 		if hasValue {
 			header.Value = []byte(value)
+		} else if strings.Contains(h, ":") { // rpk separates the value with a colon
+			ui.Warn(c.ErrOrStderr(), fmt.Sprintf("--header %q is a name with a null value: a value follows =", h))
 		}
 		f.fixed.Headers = append(f.fixed.Headers, header)
 	}
@@ -144,6 +153,9 @@ func (f *fieldFlags) orNull(b []byte) []byte {
 func (f *fieldFlags) apply(rec *kgo.Record, topic string, partitions int) error {
 	if f == nil {
 		return nil
+	}
+	if f.fixed.Key != nil {
+		rec.Key = f.fixed.Key
 	}
 	rec.Headers = slices.Concat(rec.Headers, f.fixed.Headers)
 	if f.delivery != nil {

@@ -46,8 +46,17 @@ func (w *waiting) goesOn() {
 	w.last = time.Time{}
 }
 
-// obstacle returns the reason why no records of the topic can be read or written at present, or nil.
-func obstacle(ctx context.Context, cl *kgo.Client, topic string) error {
+// obstacle returns the reason why records of the topics cannot be read or written at present, or nil.
+func obstacle(ctx context.Context, cl *kgo.Client, topics ...string) error {
+	for _, topic := range topics {
+		if err := topicObstacle(ctx, cl, topic); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func topicObstacle(ctx context.Context, cl *kgo.Client, topic string) error {
 	ctx, cancel := context.WithTimeout(ctx, connect.AskTimeout)
 	defer cancel()
 	resp, err := connect.MetadataRequest(topic).RequestWith(ctx, cl)

@@ -115,7 +115,7 @@ func (b *Service) findElsewhere(ctx context.Context, own *layout.Cluster, t *api
 
 // findForgettable returns the one existing or deleted topic with this name or id.
 func findForgettable(ctx context.Context, c *layout.Cluster, img *metadata.Image, topic string) (forgettable, error) {
-	byID, err := topicsNamed(ctx, c, img, topic)
+	byID, err := topicsNamed(ctx, c, img, ident.TopicRef(topic))
 	if err != nil {
 		return forgettable{}, err
 	}

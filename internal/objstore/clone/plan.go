@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
@@ -93,6 +94,7 @@ func (o *Options) plan(ctx context.Context, client *acl.Client, req api.CloneReq
 	}
 	p := &plan{opt: o, client: client, here: o.Metadata.Image()}
 	req.Cluster = cmp.Or(req.Cluster, p.here.ClusterID)
+	req.Source = ident.TopicRef(req.Source)
 	if err := p.checkRequest(req); err != nil {
 		return nil, err
 	}

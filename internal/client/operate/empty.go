@@ -37,6 +37,11 @@ type EmptiedPartition struct {
 
 // EmptyTopic removes the records that a topic has now. Its settings and offsets stay.
 func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*Emptied, error) {
+	return c.removeRecords(ctx, topic, allRecords, dryRun)
+}
+
+// removeRecords advances the log start offsets of a topic.
+func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dryRun bool) (*Emptied, error) {
 	t, err := c.Records.Topic(ctx, topic)
 	if err != nil {
 		return nil, err
@@ -48,34 +53,43 @@ func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*E
 		return nil, hint.With(api.Errorf(api.ErrConflict, "topic %s has the schemas of the registry, and records "+
 			"cannot be decoded without them", topic), "'chronik schema delete' deletes a subject")
 	}
-	if err := c.checkRemoval(ctx, "empty", topic, false); err != nil {
+	if err := c.checkRemoval(ctx, r.action, topic, false); err != nil {
+		return nil, err
+	}
+	partitions, err := r.chosen(t)
+	if err != nil {
 		return nil, err
 	}
 	sizes, _ := c.Records.Sizes(ctx, topic) // without those of silent leaders
 	out := &Emptied{Topic: topic, DryRun: dryRun}
 	var trial, ends kadm.Offsets
-	for _, p := range t.Partitions.Sorted() {
-		size, ok := sizes.Of(topic, p.Partition)
+	for _, p := range partitions {
+		size, ok := sizes.Of(topic, p)
 		if !ok {
-			return nil, fmt.Errorf("nothing was removed: %s: %w", records.PartitionName(topic, p.Partition), records.ErrNoLeader)
+			return nil, fmt.Errorf("nothing was removed: %s: %w", records.PartitionName(topic, p), records.ErrNoLeader)
 		}
-		out.Partitions = append(out.Partitions, EmptiedPartition{p.Partition, size.Start, size.End})
-		out.Records += size.End - size.Start
-		trial.AddOffset(topic, p.Partition, 0, -1)
-		ends.AddOffset(topic, p.Partition, size.End, -1)
+		start, err := r.newStart(p, size)
+		if err != nil {
+			return nil, err
+		}
+		out.Partitions = append(out.Partitions, EmptiedPartition{p, size.Start, start})
+		out.Records += start - size.Start
+		trial.AddOffset(topic, p, 0, -1)
+		ends.AddOffset(topic, p, start, -1)
 	}
 	// No record lies before the offset 0, so the first request only checks the topic and its leaders.
 	_, err = c.deleteRecords(ctx, trial)
 	if errors.Is(err, kerr.PolicyViolation) {
 		return nil, hint.With(api.Errorf(err, "topic %s is only compacted, so it keeps the last record of each key. "+
-			"To empty it, set its cleanup.policy to compact,delete first", topic),
+			"To delete records, set its cleanup.policy to compact,delete first", topic),
 			"chronik topic alter "+topic+" --config cleanup.policy=compact,delete; afterwards set it back to compact")
 	}
 	if err != nil || dryRun {
-		return out, topicError("empty", topic, acl.Delete, err, "")
+		return out, topicError(r.action, topic, acl.Delete, err, "")
 	}
 	if failed, err := c.deleteRecords(ctx, ends); err != nil {
-		return nil, fmt.Errorf("empty topic %s: the partitions %v may still have their records: %w", topic, failed, err)
+		return nil, fmt.Errorf("%s topic %s: the partitions %v may still have their records: %w", r.action, topic,
+			failed, err)
 	}
 	return out, nil
 }

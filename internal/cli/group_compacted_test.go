@@ -44,8 +44,8 @@ func TestRetryKeepsNewerValues(t *testing.T) {
 		"0:1 prices 0 1 the topic is compacted, and a copy restores the key that the tombstone at offset 5 has deleted",
 	}
 	o.check("group retry jobs --all --dry-run", 1, append(refused, "0:2 prices 0 2 would be", "0:3 prices 0 3 would be"))
-	o.check("group retry jobs --all", 1, append(refused, "0:2 prices 0 2 sent back", "0:3 prices 0 3 sent back"))
-	o.shows("group retry jobs 0:2 --again", "sent back") // its own copy is no newer value
+	o.check("group retry jobs --all", 1, append(refused, "0:2 prices 0 2 redriven", "0:3 prices 0 3 redriven"))
+	o.shows("group retry jobs 0:2 --again", "redriven") // its own copy is no newer value
 
 	var done operate.Retried
 	o.post("/v1/groups/retry?group=jobs&id=0:0", &done)
@@ -58,7 +58,7 @@ func TestRetryKeepsNewerValues(t *testing.T) {
 	o.shows("topic compact prices")
 	o.refuses("group retry jobs 0:1", "the record has been removed")
 
-	o.shows("group retry jobs 0:1 --overwrite", "sent back", "prices is compacted")
+	o.shows("group retry jobs 0:1 --overwrite", "redriven", "prices is compacted")
 	o.post("/v1/groups/retry?group=jobs&id=0:0&overwrite=true", &done)
 	if got := o.waiting(); got != "" {
 		t.Errorf("these wait: %s", got)
@@ -73,7 +73,7 @@ func TestRetryWarnsIfCompactionIsUnknown(t *testing.T) {
 	allow("read --group jobs.retried --topic dlq.jobs")
 	allow("read --topic prices")
 	allow("write --topic prices")
-	o.shows("group retry jobs 0:0 --dry-run", "would be sent back", "If topic prices is compacted", "DescribeConfigs")
+	o.shows("group retry jobs 0:0 --dry-run", "would be redriven", "If topic prices is compacted", "DescribeConfigs")
 	allow("describe-configs --topic prices")
 	o.refuses("group retry jobs 0:0", "overwrites the newer value")
 }

@@ -122,7 +122,8 @@ func TestShareGroup(t *testing.T) {
 	o.shows("group list -o wide", "jobs Empty 1 share share")
 	o.refuses("consume orders --group jobs", "jobs is a share group")
 
-	o.shows("group describe jobs", "jobs: waiting 5, in work 0, retried 0, given up 0, unwritten dead letters 0, old",
+	o.shows("group describe jobs",
+		"records: waiting 5, in work 0, retried 0, failed 0, unwritten dead-letter records 0, old",
 		"orders 1 0 0 0 0 0 0 0 0 0 - 0\n")
 
 	cl := o.client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100*time.Millisecond),
@@ -134,7 +135,7 @@ func TestShareGroup(t *testing.T) {
 		t.Fatalf("the member gets %d records, want the batch of 5", len(records))
 	}
 	t.Log(o.shows("group describe jobs", "waiting 0, in work 5,",
-		"OFFSETS TRY HELD LEFT CLIENT HOST MEMBER\norders 0 0-4 1 ",
+		"OFFSETS ATTEMPT HELD LEFT CLIENT HOST MEMBER\norders 0 0-4 1 ",
 		"s worker /127.0.0.1 "))
 	o.shows("group describe jobs --json", `"in_work": 5`, `"last_offset": 4`, `"client_id": "worker"`, `"members": 1`)
 	cl.MarkAcks(kgo.AckAccept, records[0], records[1])
@@ -144,7 +145,7 @@ func TestShareGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.shows("group describe jobs", "1 member,", "kind share", "START END LAG MEMBERS WAITING",
-		"orders 0 2 5 2 1 ", "retried 2, given up 1,")
+		"orders 0 2 5 2 1 ", "retried 2, failed 1,")
 	o.shows("group describe jobs --members -o wide", " orders:0-1 share ")
 	if got := o.lags(); got["jobs share"] != 2 {
 		t.Errorf("the list has the lags %v", got)

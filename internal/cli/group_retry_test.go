@@ -28,7 +28,7 @@ func withDeadLetters(t *testing.T) *operator {
 	o.shows("topic create dlq.jobs --partitions 1 --config errors.deadletterqueue.group.enable=true")
 	o.shows("group alter jobs --config errors.deadletterqueue.topic.name=dlq.jobs " +
 		"--config errors.deadletterqueue.copy.record.enable=true")
-	o.shows("group dead-letters jobs", "no dead letters of jobs wait in dlq.jobs")
+	o.shows("group dead-letters jobs", "no dead-letter records of jobs wait in dlq.jobs")
 	return o
 }
 
@@ -96,14 +96,14 @@ func TestRetry(t *testing.T) {
 	o.awaitText("group dead-letters jobs", "0:5 waiting")
 	o.shows("group dead-letters jobs", "orders 0 1 rejected 1 b\n", `\x1b[2J\x1b[2J`)
 
-	o.shows("group retry jobs --all --dry-run", "0:5 orders 0 5 would be sent back\n")
-	o.shows("group retry jobs --all --topic orders", "no dead letters")
+	o.shows("group retry jobs --all --dry-run", "0:5 orders 0 5 would be redriven\n")
+	o.shows("group retry jobs --all --topic orders", "no dead-letter records")
 	o.refuses("group describe jobs.retried", "GROUP_ID_NOT_FOUND")
 	o.refuses("group retry jobs 0:1,0:2", "is not the id of a dead letter")
 	o.refuses("group retry jobs 0:1 0:9", `dead letter "0:9" in dlq.jobs: the group has no such letter`)
 	o.check("group retry jobs", 2, []string{"either the ids"})
-	o.shows("group retry jobs 0:5 0:1 0:1", "0:1 orders 0 1 sent back as offset 6",
-		"0:5 orders 0 5 sent back as offset 7")
+	o.shows("group retry jobs 0:5 0:1 0:1", "0:1 orders 0 1 redriven as offset 6",
+		"0:5 orders 0 5 redriven as offset 7")
 	o.shows("group dismiss jobs 0:3", "0:3 orders 0 3 dismissed")
 	if got := o.waiting(); got != "0:0 0:2 0:4" {
 		t.Errorf("these wait: %s", got)
@@ -125,7 +125,7 @@ func TestRetry(t *testing.T) {
 
 	o.refuses("group retry jobs 0:1", "was already retried", "--again")
 	o.refuses("group retry jobs 0:3", "was already dismissed")
-	o.shows("group retry jobs 0:1 --again", "sent back as offset 8")
+	o.shows("group retry jobs 0:1 --again", "redriven as offset 8")
 	var done operate.Retried
 	if status := o.post("/v1/groups/retry?group=jobs", nil); status != http.StatusBadRequest {
 		t.Errorf("without letters: status %d", status)
@@ -134,7 +134,7 @@ func TestRetry(t *testing.T) {
 	if len(done.Letters) != 3 || done.Letters[2].NewOffset != 11 || o.waiting() != "" {
 		t.Errorf("the rest: %+v", done)
 	}
-	o.shows("group retry jobs --all", "no dead letters of jobs wait")
+	o.shows("group retry jobs --all", "no dead-letter records of jobs wait")
 	o.shows("group dead-letters jobs --handled", "STATE WRITTEN", "0:2 retried", "0:3 dismissed", "0:4 retried")
 	o.shows("group retry jobs 0:3 --again")
 	o.shows("group dead-letters jobs --handled", "0:3 retried")
@@ -170,9 +170,9 @@ func TestRetryOfUnusualLetters(t *testing.T) {
 	if got := o.waiting(); got != "0:0 0:4 0:5 0:6" {
 		t.Errorf("these wait: %s", got)
 	}
-	o.refuses("group retry jobs --all", "0:0 orders 0 3 sent back as offset 6", "0:4 orders 0 0 sent back as offset 5",
+	o.refuses("group retry jobs --all", "0:0 orders 0 3 redriven as offset 6", "0:4 orders 0 0 redriven as offset 5",
 		"0:5 orders 0 1 the queue does not have the job", "0:6 payments 0 0 the group does not read this partition",
-		"but no headers", "2 jobs cannot be sent back")
+		"but no headers", "2 records cannot be redriven")
 	if got := o.waiting(); got != "0:5 0:6" {
 		t.Errorf("afterwards, these wait: %s", got)
 	}
@@ -196,7 +196,7 @@ func TestRetryOfACopyKeepsSchemaIDs(t *testing.T) {
 	o.awaitText("group dead-letters jobs", "0:0 waiting")
 	o.shows("topic empty orders")
 
-	o.shows("group retry jobs 0:0", "sent back as offset 6", "not in their queue any more")
+	o.shows("group retry jobs 0:0", "redriven as offset 6", "not in their queue any more")
 	got := o.work(1, kgo.AckAccept)[0].Headers
 	if len(got) != 5 || fmt.Sprint(got[:2]) != fmt.Sprint(ids) {
 		t.Errorf("the job has the headers %q", got)
@@ -216,7 +216,7 @@ func TestRightsOfARetry(t *testing.T) {
 		o.refuses("group retry jobs --all", `needs the operations Read and Write on the topic "orders"`)
 		allow(operation + " --topic orders")
 	}
-	o.shows("group retry jobs --all", "sent back as offset 5")
+	o.shows("group retry jobs --all", "redriven as offset 5")
 }
 
 // A new topic of the same name has another record at the letter's offset.
@@ -229,7 +229,7 @@ func TestRetryAfterTheQueueWasReplaced(t *testing.T) {
 	o.produce(&kgo.Record{Topic: "orders", Value: []byte("new")})
 	o.awaitText("group describe jobs", "0 members")
 	o.shows("group reset jobs --topic orders")
-	o.shows("group retry jobs 0:0", "sent back as offset 1")
+	o.shows("group retry jobs 0:0", "redriven as offset 1")
 	o.shows("consume orders --from-beginning --exit-at-end", "new\na\n")
 }
 
@@ -247,13 +247,13 @@ func TestRetryOfScatteredLetters(t *testing.T) {
 	o.produce(letters...)
 	o.refuses("group retry jobs "+strings.Join(odd, " "), "too many single letters")
 	o.shows("group retry jobs "+strings.Join(odd[5000:], " "),
-		"0:11999 orders 0 11999 sent back as offset 1004")
+		"0:11999 orders 0 11999 redriven as offset 1004")
 	var list operate.DeadLetters
 	o.get("/v1/groups/dead-letters?group=jobs&limit=7", &list)
 	if len(list.Letters) != 7 || !list.More {
 		t.Errorf("with a limit: %d letters, more: %t", len(list.Letters), list.More)
 	}
-	o.shows("group retry jobs --all", "0:11998 orders 0 11998 sent back as offset 12004")
+	o.shows("group retry jobs --all", "0:11998 orders 0 11998 redriven as offset 12004")
 	o.shows("group describe jobs.retried", "dlq.jobs 0 12000 12000 0")
 }
 

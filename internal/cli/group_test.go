@@ -150,7 +150,7 @@ func TestGroupSettings(t *testing.T) {
 	o.shows("group alter jobs --config share.auto.offset.reset=latest")
 	o.shows("group reset jobs --topic orders --create --share --json", `"kind": "share"`)
 	o.shows("group alter jobs --config share.auto.offset.reset=earliest", "'chronik group reset' moves it")
-	o.shows("group reset old --topic orders --create", "a queue needs --create --share")
+	o.shows("group reset old --topic orders --create", "a share group needs --create --share")
 	o.shows("group alter old --config "+lock+"=1m", "has no effect while old is of the kind classic")
 	o.shows("group list -o wide", "old Empty 1 - classic")
 	o.refuses("group reset old --topic orders --share", "is not a share group")

@@ -83,7 +83,7 @@ func TestChangesThatHarmJobsAsk(t *testing.T) {
 
 	// A script gets the warning, and goes on.
 	o.shows(group+"--config share.delivery.order=none", "warning: "+reminderJobs, "altered workers")
-	o.lacks(topic+"--partitions 2", "warning")
+	o.lacks(topic+"--partitions 2", "share group")
 	o.answering("no", group+"--config share.delivery.delay.ms=1h --yes", 0, "altered workers")
 	o.shows(topic+"--delete-config share.deliver.at.enable", `warning: share group "workers"`, "altered reminders")
 }
@@ -98,7 +98,7 @@ func TestChangesThatHarmFailedJobsAsk(t *testing.T) {
 	o.work(5, kgo.AckRelease)
 	o.produce(&kgo.Record{Topic: "orders"})
 	o.work(1, kgo.AckReject)
-	o.awaitText("group describe jobs", "retried 5, given up 1, unwritten dead letters 1")
+	o.awaitText("group describe jobs", "retried 5, failed 1, unwritten dead-letter records 1")
 
 	for change, want := range map[string]string{
 		"--delete-config share.release.backoff.mode":        "5 retried jobs in orders: with less backoff",

@@ -95,7 +95,7 @@ func (m manager) emptyTopic() {
 	m.await("document.querySelector('dialog button.primary').disabled")
 	m.fill("Type the name to confirm", "bills")
 	m.agree("Empty", "The topic is empty.")
-	m.prints("chronik topic empty bills --dry-run", "would remove 0 records")
+	m.prints("chronik topic empty bills --dry-run", "nothing to remove")
 }
 
 // registerSchemas makes a subject and a second version, and follows the links between the topic and its schemas.

@@ -1,5 +1,5 @@
 // Package backup has the commands for the backups in the object store. Their output uses five words: backup, restore,
-// point in time, tiered and clone. It names topics rather than Raft groups, and shows local times.
+// recovery point, tiered and clone. It names topics rather than Raft groups, and shows local times.
 package backup
 
 import (
@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/cli/topic"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/layout"
 )
@@ -20,6 +21,7 @@ func Command() *cobra.Command {
 	c.AddCommand(newStatus(), newList(), newNow(), newVerify(), withClusterForm(newRestore()), newDrill(), newForget())
 	for _, sub := range c.Commands() {
 		withLocalTimes(sub)
+		topic.AcceptIDs(sub)
 	}
 	return c
 }
@@ -31,8 +33,8 @@ const readsStore = "The command reads the object store directly, so this machine
 // theRest is the name of the row for all that belongs to no topic.
 const theRest = "(settings and groups)"
 
-func isInternal(topic string) bool {
-	return topic == "" || topic == metadata.MetaTopic || topic == metadata.OffsetsTopic || topic == metadata.TxnTopic
+func isInternal(name string) bool {
+	return name == "" || name == metadata.MetaTopic || name == metadata.OffsetsTopic || name == metadata.TxnTopic
 }
 
 // withLocalTimes changes the times in the errors of c. The nodes write them in UTC, because they do not know the zone

@@ -29,7 +29,7 @@ import (
 const drillLong = "Prove the backup. The command restores it into a temporary directory, reads every record and the " +
 	"offsets of all groups, and compares the records with the running cluster. It prints what would be lost, and how " +
 	"long the restore took. It changes neither the object store, nor the topics and groups of the cluster.\n\n" +
-	"The exit code is 1 if the backup is damaged, incomplete, too old, or differs from the cluster. The nodes keep " +
+	"The exit code is 1 if the backup is corrupt, incomplete, too old, or differs from the cluster. The nodes keep " +
 	"the result for `chronik backup status` and their metrics, except that of a drill with --at.\n\n" +
 	"With --from, the command needs no cluster. It then compares only if you also give --bootstrap or --client."
 
@@ -52,9 +52,9 @@ func newDrill() *cobra.Command {
 	d.store.RegisterStore(c)
 	d.out.Register(c)
 	c.Flags().StringVar(&d.at, "at", "",
-		"a point in time, such as 14:45, 'yesterday 14:45' or 10m; default: what a restore takes")
+		"a recovery point, such as 14:45, 'yesterday 14:45' or 10m; default: what a restore takes")
 	c.Flags().BoolVar(&d.opt.AllowOlder, "allow-older", false,
-		"with --at: take older backups of the partitions that the point in time lacks, and show what they have")
+		"with --at: take older backups of the partitions that the recovery point lacks, and show what they have")
 	c.Flags().StringVar(&d.opt.Dir, "dir", "", "where to make the temporary directory; default: TMPDIR, then /tmp")
 	c.Flags().BoolVar(&d.keep, "keep", false, "serve the restored cluster, read-only and only to you, until Ctrl-C")
 	ui.DurationVar(c.Flags(), &d.opt.MaxAge, "max-age", 2*time.Hour,

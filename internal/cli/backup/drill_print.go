@@ -46,7 +46,7 @@ func (d *drillCommand) print(c *cobra.Command, r *drill.Report, run *drill.Drill
 	writeDrill(&text, r)
 	if d.keep {
 		value.Kept = &keptCluster{run.Bootstrap, run.Admin, run.Dir}
-		fmt.Fprintf(&text, "\nThe restored cluster is read-only, and accepts only your programs on this machine:\n"+
+		fmt.Fprintf(&text, "\nThe restored cluster is read-only, and accepts only your clients on this machine:\n"+
 			"  %schronik consume TOPIC --from-beginning --bootstrap %s\n  http://%s\nCtrl-C ends it, and removes %s.\n",
 			ui.Either(os.Getenv("CHRONIK_CLIENT") != "", "CHRONIK_CLIENT= ", ""), run.Bootstrap, run.Admin, run.Dir)
 	}

@@ -22,7 +22,7 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-const forgetLong = "Remove backups from the object store for good. " + ui.ConsentLong + "\n\n" +
+const forgetLong = "Remove backups from the object store permanently. " + ui.ConsentLong + "\n\n" +
 	"With a topic, its past goes: in this cluster, and in the old clusters and drills that have it. Of a deleted " +
 	"topic, everything goes. An existing one keeps its present records. An id in place of the name chooses one of " +
 	"several topics. With --cluster, all backups of an old cluster go, or only those of the topic.\n\n" +
@@ -69,7 +69,7 @@ func newForget() *cobra.Command {
 				return err
 			}
 			if all := f.describe(); len(all) > 0 && !f.DryRun {
-				if err := consent.Get(c, "remove for good "+strings.Join(all, ", and ")); err != nil {
+				if err := consent.Get(c, "permanently remove "+strings.Join(all, ", and ")); err != nil {
 					return err
 				}
 				f.run(c.Context())
@@ -235,6 +235,9 @@ func (f *forgetting) run(ctx context.Context) {
 func (f *forgetting) text() (text string) {
 	for _, what := range f.describe() {
 		text += ui.Either(f.DryRun, "would remove ", "removed ") + what + "\n"
+	}
+	if f.Topic != nil && !f.DryRun && f.Topic.FreedBytes == 0 {
+		text += "this freed no bytes in the backups of the running cluster\n"
 	}
 	return text
 }

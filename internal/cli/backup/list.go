@@ -19,14 +19,14 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-const listLong = "List the clusters in the object store. With a topic or --cluster, list the topics and the points " +
-	"in time of one cluster.\n\n" + readsStore
+const listLong = "List the clusters in the object store. With a topic or --cluster, list the topics and the " +
+	"recovery points of one cluster.\n\n" + readsStore
 
 func newList() *cobra.Command {
 	var s snapshot.StoreFlags
 	var l ui.Listing
 	c := &cobra.Command{
-		Use: "list [TOPIC]", Short: "list the clusters in the object store, or their topics and points in time",
+		Use: "list [TOPIC]", Short: "list the clusters in the object store, or their topics and recovery points",
 		Long: listLong, Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 && s.ClusterID == "" {
@@ -222,6 +222,6 @@ func (c *content) print(w io.Writer) error {
 		})
 	}
 	err := ui.Table(w, []string{"TOPIC", "PARTITIONS", "RECORDS", "NEWEST BACKUP", "STATE", "ID"}, topics)
-	fmt.Fprintf(w, "\npoints in time of cluster %s:\n", c.Cluster)
+	fmt.Fprintf(w, "\nrecovery points of cluster %s:\n", c.Cluster)
 	return cmp.Or(err, ui.Table(w, []string{"FROM", "TO", "EVERY", "STATE"}, points))
 }

@@ -15,7 +15,7 @@ import (
 
 const nowLong = "Back up the cluster or one topic now, with the offsets of the groups, and wait until the object " +
 	"store has it.\n\n" +
-	"The nodes also do this by themselves at each point in time. The command makes none that --at could choose: a " +
+	"The nodes also do this by themselves at each recovery point. The command makes none that --at could choose: a " +
 	"restore without --at takes this backup while it is the newest.\n\n" +
 	"In a cluster with groups or transactions, the backup of one topic also uploads the changes of the others, for " +
 	"up to 30 s. So no offset is ahead of its output."

@@ -47,7 +47,7 @@ func TestVerifySumsUpATopic(t *testing.T) {
 		{RaftGroupID: 5, Bytes: 100, Errors: []string{"damage"}},
 		{RaftGroupID: 6, Bytes: 4},
 	})
-	if orders.Good || orders.Bytes != 7 || fmt.Sprint(orders.Errors) != "[at an earlier point in time: damage]" {
+	if orders.Good || orders.Bytes != 7 || fmt.Sprint(orders.Errors) != "[at an earlier recovery point: damage]" {
 		t.Errorf("got %+v", orders)
 	}
 	rest.add([]snapshot.Verified{{RaftGroupID: 2}})

@@ -18,9 +18,10 @@ import (
 	"chronik/internal/cli/topic"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/objstore/layout"
 )
 
-const restoreLong = "Bring back a topic from its backup, with its offsets, the committed offsets of its groups, its " +
+const restoreLong = "Restore a topic from its backup, with its offsets, the committed offsets of its groups, its " +
 	"settings and its replication factor. Without `--at`, the topic comes back as it was last. `--as` only gives it " +
 	"another name.\n\n" +
 	"The topic can be used at once. The nodes then bring its records back to the disks, unless it was tiered, and " +
@@ -46,14 +47,14 @@ type restoreFlags struct {
 func newRestore() *cobra.Command {
 	var f restoreFlags
 	c := &cobra.Command{
-		Use: "restore [TOPIC]", Short: "bring back a deleted topic, or a topic as it was at a point in time",
+		Use: "restore [TOPIC]", Short: "restore a deleted topic, or a topic as it was at a recovery point",
 		Long: restoreLong, Args: cobra.MaximumNArgs(1), RunE: f.run,
 	}
 	f.store.Bootstrap.Register(c)
 	f.store.RegisterStore(c)
 	f.l.Register(c)
 	c.Flags().StringVar(&f.at, "at", "",
-		"a point in time: 14:45, 'yesterday 14:45', '2026-12-24 18:00', or a duration before now such as 10m")
+		"a recovery point: 14:45, 'yesterday 14:45', '2026-12-24 18:00', or a duration before now such as 10m")
 	c.Flags().StringVar(&f.as, "as", "", "another name for the topic")
 	c.Flags().BoolVar(&f.dry, "dry-run", false, "check all but the records, describe the restore, and change nothing")
 	c.Flags().BoolVar(&f.noWait, "no-wait", false, "end as soon as the topic can be used")
@@ -79,7 +80,7 @@ func (f *restoreFlags) request(c *cobra.Command, args []string) (adminapi.Reques
 		if err != nil {
 			return nil, err
 		}
-		at = t.UTC().Format(time.RFC3339)
+		at = layout.RestorePointText(t)
 	}
 	return adminapi.RestoreTopicExactly{At: at, TopicRestore: adminapi.TopicRestore{
 		Topic: args[0], As: f.as, Cluster: f.store.ClusterID, DryRun: f.dry,
@@ -159,7 +160,7 @@ func awaitRecords(ctx context.Context, cl *api.Cluster, got *api.Cloned, w io.Wr
 		case answered && refusal.Status < http.StatusInternalServerError:
 			return fmt.Errorf("the progress of the restore is unknown: %w", err)
 		case err != nil:
-			line.Show("no node answers: " + err.Error())
+			line.Show("no node responds: " + err.Error())
 		case s.Origin == nil:
 			return nil
 		default:
@@ -177,7 +178,7 @@ func lostSource(s *api.TopicStorage, got *api.Cloned) error {
 	for _, p := range s.Partitions {
 		if p.Cloning != nil && p.Cloning.Lost {
 			return hint.With(fmt.Errorf("the restore of %s-%d is incomplete: %s", got.Topic, p.Partition,
-				p.Cloning.Problem), fmt.Sprintf("'chronik backup verify %s --all' finds the sound backups; to take "+
+				p.Cloning.Problem), fmt.Sprintf("'chronik backup verify %s --all' finds the intact backups; to take "+
 				"one of them, restore it with --at, and with --as under another name", got.Source))
 		}
 	}

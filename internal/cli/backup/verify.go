@@ -18,9 +18,9 @@ import (
 	"chronik/internal/objstore/restore"
 )
 
-const verifyLong = "Read all bytes of the newest backup and of the newest complete point in time. Check them by " +
+const verifyLong = "Read all bytes of the newest backup and of the newest complete recovery point. Check them by " +
 	"their hashes, and check each batch. This includes the old records of tiered topics.\n\n" +
-	"The exit code is 1 if something is damaged or missing. Without --from, the command then tells the nodes, " +
+	"The exit code is 1 if something is corrupt or missing. Without --from, the command then tells the nodes, " +
 	"which upload these bytes again.\n\n" + readsStore
 
 // verifiedTopic is a row of 'chronik backup verify'. The row for the rest of the cluster has no topic.
@@ -47,7 +47,7 @@ func newVerify() *cobra.Command {
 	}
 	s.Register(c)
 	l.Register(c)
-	c.Flags().BoolVar(&all, "all", false, "also check the backups of earlier points in time")
+	c.Flags().BoolVar(&all, "all", false, "also check the backups of earlier recovery points")
 	return c
 }
 
@@ -173,7 +173,7 @@ func (t *verifiedTopic) add(backups []snapshot.Verified) {
 			t.Bytes += b.Bytes + b.RemoteBytes
 		}
 		for _, text := range b.Errors {
-			t.Errors = append(t.Errors, ui.Either(newest, "", "at an earlier point in time: ")+text)
+			t.Errors = append(t.Errors, ui.Either(newest, "", "at an earlier recovery point: ")+text)
 		}
 	}
 	if t.Topic == "" && (len(backups) == 0 || backups[0].RaftGroupID != uint64(ident.MetaRaftGroup)) {
@@ -189,7 +189,7 @@ func printVerified(c *cobra.Command, l *ui.Listing, rows []verifiedTopic) (faile
 	for i, r := range rows {
 		name, result := ui.Either(r.Topic == "", theRest, r.Topic), "good"
 		if len(r.Errors) > 0 {
-			result = "damaged"
+			result = "corrupt"
 		} else if r.Unsaved > 0 {
 			result = "incomplete"
 		}

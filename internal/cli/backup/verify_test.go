@@ -104,7 +104,7 @@ func TestVerifyHasABatchRepaired(t *testing.T) {
 	time.Sleep(20 * time.Millisecond) // the dates of files are coarse
 	claim := testkit.Must(s.folder.Claim(t.Context(), s.first.RaftGroup, s.first.LeaderTerm, 1, layout.WriteOptions{}))
 	testkit.Must(claim.Upload(t.Context(), s.first.Info, files, s))
-	s.want("backup verify", 1, "damaged.*CRC.*the nodes now upload")
+	s.want("backup verify", 1, "corrupt.*CRC.*the nodes now upload")
 	s.Eventually(time.Minute, "the repair", func() error { return s.try("backup status", 0, "uploaded again") })
 	s.want("backup verify --all", 0, "good")
 }
@@ -120,9 +120,9 @@ func TestDamagedPointInTime(t *testing.T) {
 	b[30] ^= 1
 	testkit.NoErr(t, s.store.Put(t.Context(), s.object(), b))
 	s.want("produce orders --partition 0", 0, "")
-	s.want("backup verify", 1, "damaged")
+	s.want("backup verify", 1, "corrupt")
 	s.want("backup now orders", 0, "")
-	s.want("backup verify", 1, "orders: at an earlier point in time")
+	s.want("backup verify", 1, "orders: at an earlier recovery point")
 	s.want("backup list orders", 0, " incomplete\n")
 	s.want("health", 1, "the backup of orders-0 may be damaged")
 	s.want("backup status", 1, "^backup at risk, and not complete")

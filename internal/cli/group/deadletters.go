@@ -20,7 +20,7 @@ import (
 	"chronik/internal/client/search"
 )
 
-const topicUsage = "the dead-letter topic, if it is not the group's present one"
+const topicUsage = "the dead-letter topic, if it is not the group's current one"
 
 func newDeadLetters(b *connect.Bootstrap) *cobra.Command {
 	var l ui.Listing
@@ -28,16 +28,17 @@ func newDeadLetters(b *connect.Bootstrap) *cobra.Command {
 	var where string
 	var decode bool
 	c := &cobra.Command{
-		Use: "dead-letters GROUP", Short: "list the jobs that a share group has given up", Args: cobra.ExactArgs(1),
-		Long: `List the jobs that a share group has given up, the oldest first.
+		Use: "dead-letters GROUP", Short: "list the dead-letter records of a share group", Args: cobra.ExactArgs(1),
+		Long: `List the dead-letter records of a share group, oldest first.
 
-A member has rejected them, or they have used up their tries. The group needs a dead-letter topic for this:
+A member has rejected these records, or they have used up their delivery attempts. The group needs a dead-letter topic:
 
     chronik topic create dlq.jobs --config errors.deadletterqueue.group.enable=true
     chronik group alter GROUP --config errors.deadletterqueue.topic.name=dlq.jobs \
       --config errors.deadletterqueue.copy.record.enable=true
 
-'chronik group retry' sends their jobs back, and 'chronik group dismiss' takes letters off the list.`,
+'chronik group redrive' produces them to their source topic again, and 'chronik group dismiss' takes them off the
+list.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			q.Group = args[0]
 			filter, err := search.ParseConditions(search.Conditions{Where: where})
@@ -61,13 +62,14 @@ A member has rejected them, or they have used up their tries. The group needs a 
 				case found.Topic == "":
 					return operate.ErrNoDeadLetterTopic(q.Group)
 				case found.More:
-					found.Warnings = append(found.Warnings, "These are only the oldest letters.")
+					found.Warnings = append(found.Warnings, "These are only the oldest dead-letter records.")
 				}
 				ui.Warn(c.ErrOrStderr(), found.Warnings...)
 				warnOfUndecoded(c.ErrOrStderr(), found.Letters)
 				if filter != nil && len(found.Letters) == 0 && !l.AsJSON() {
 					advice := ui.Either(by.Schemas == nil, "; values with a schema need --decode", "")
-					_, err := fmt.Fprintf(c.OutOrStdout(), "the search finds no dead letter in %s%s\n", found.Topic, advice)
+					_, err := fmt.Fprintf(c.OutOrStdout(), "the search finds no dead-letter record in %s%s\n",
+						found.Topic, advice)
 					return err
 				}
 				return printLetters(c.OutOrStdout(), &l, found)
@@ -76,8 +78,8 @@ A member has rejected them, or they have used up their tries. The group needs a 
 	}
 	l.Register(c)
 	c.Flags().StringVar(&q.Topic, "topic", "", topicUsage)
-	c.Flags().BoolVar(&q.Handled, "handled", false, "also list the letters that were sent back or dismissed")
-	c.Flags().StringVar(&where, "where", "", "list only letters with this text, or that meet conditions such as "+
+	c.Flags().BoolVar(&q.Handled, "handled", false, "also list the records that were redriven or dismissed")
+	c.Flags().StringVar(&where, "where", "", "list only records with this text, or that meet conditions such as "+
 		"'status = PAID and total > 990'; values with a schema need --decode")
 	c.Flags().String("registry", "", "decode keys and values with the schema registry at these URLs")
 	c.Flags().BoolVar(&decode, "decode", false,
@@ -89,7 +91,7 @@ A member has rejected them, or they have used up their tries. The group needs a 
 func warnOfUndecoded(w io.Writer, letters []operate.DeadLetter) {
 	for i := range letters {
 		if d := letters[i].ValueDecoded; d != nil && d.Error != "" {
-			ui.Warn(w, fmt.Sprintf("the value of letter %s cannot be decoded: %s", letters[i].ID, d.Error))
+			ui.Warn(w, fmt.Sprintf("the value of dead-letter record %s cannot be decoded: %s", letters[i].ID, d.Error))
 			return
 		}
 	}
@@ -97,14 +99,14 @@ func warnOfUndecoded(w io.Writer, letters []operate.DeadLetter) {
 
 func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error {
 	if len(found.Letters) == 0 && !l.AsJSON() {
-		_, err := io.WriteString(w, ui.Sprintf("no dead letters of %s wait in %s%s\n", found.Group, found.Topic,
+		_, err := io.WriteString(w, ui.Sprintf("no dead-letter records of %s wait in %s%s\n", found.Group, found.Topic,
 			ui.Either(found.Unwritten > 0, fmt.Sprintf(", but %d could not be written yet", found.Unwritten), "")))
 		return err
 	}
 	var rows [][]string
 	for i := range found.Letters {
 		one := &found.Letters[i]
-		reason := ui.Either(one.Rejected, "rejected", "out of tries")
+		reason := ui.Either(one.Rejected, "rejected", "out of attempts")
 		if one.Transaction != records.OutcomeCommitted {
 			reason += fmt.Sprintf(" (transaction %s)", one.Transaction)
 		}
@@ -116,7 +118,7 @@ func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error 
 			preview(readable(one.Value, one.ValueDecoded)), preview(readable(one.Key, one.KeyDecoded)),
 		})
 	}
-	header := []string{"ID", "STATE", "WRITTEN", "TOPIC", "PARTITION", "OFFSET", "REASON", "TRIES", "VALUE"}
+	header := []string{"ID", "STATE", "WRITTEN", "TOPIC", "PARTITION", "OFFSET", "REASON", "ATTEMPTS", "VALUE"}
 	return l.PrintWide(w, found, header, []string{"KEY"}, rows)
 }
 
@@ -149,28 +151,28 @@ type retryFlags struct {
 
 func newRetry(b *connect.Bootstrap) *cobra.Command {
 	f := &retryFlags{}
-	c := f.command(b, "retry", "send the jobs of dead letters back to their queue",
-		`Send the jobs of dead letters back to their queue. 'chronik group dead-letters' shows the ids.
+	c := f.command(b, "retry", "redrive dead-letter records to their source topic",
+		`Redrive dead-letter records to their source topic. 'chronik group dead-letters' shows the ids.
 
-Each job becomes a new record at the end of its partition, with its key, value and headers. So each group that reads
-the topic gets it again. The group GROUP.retried notes the letters that are handled. The command can be repeated
-after a failure, and sends no job twice.
+Each one becomes a new record at the end of its partition, with its key, value and headers. So every group that reads
+the topic gets it again. The consumer group GROUP.retried tracks the handled records. The command can be repeated
+after a failure, and redrives no record twice.
 
-In a compacted topic, a job is sent only if it is still the current value of its key, or with --overwrite.`)
+In a compacted topic, a record is redriven only if it is still the current value of its key, or with --overwrite.`)
 	c.Flags().BoolVar(&f.Overwrite, "overwrite", false,
-		"in a compacted topic, also send jobs that overwrite a newer value or a tombstone of their key")
+		"in a compacted topic, also redrive records that overwrite a newer value or a tombstone of their key")
 	c.Flags().BoolVar(&f.Uncommitted, "uncommitted", false,
-		"also send jobs whose transaction is aborted or open; they then count as committed")
-	c.Flags().BoolVar(&f.Handled, "again", false, "allow the ids of letters that were sent back or dismissed")
+		"also redrive records whose transaction is aborted or open; they then count as committed")
+	c.Flags().BoolVar(&f.Handled, "again", false, "allow the ids of records that were redriven or dismissed")
 	return c
 }
 
 func newDismiss(b *connect.Bootstrap) *cobra.Command {
 	f := &retryFlags{Retry: operate.Retry{Dismiss: true}}
-	return f.command(b, "dismiss", "take dead letters off the list, without sending their jobs",
-		`Take dead letters off the list, without sending their jobs. 'chronik group dead-letters' shows the ids.
+	return f.command(b, "dismiss", "take dead-letter records off the list, without redriving them",
+		`Take dead-letter records off the list, without redriving them. 'chronik group dead-letters' shows the ids.
 
-The letters stay in their topic. 'chronik group retry --again' can still send their jobs.`)
+The records stay in the dead-letter topic. 'chronik group redrive --again' can still redrive them.`)
 }
 
 func (f *retryFlags) command(b *connect.Bootstrap, name, short, long string) *cobra.Command {
@@ -181,11 +183,11 @@ func (f *retryFlags) command(b *connect.Bootstrap, name, short, long string) *co
 			f.Group, f.IDs = args[0], args[1:]
 			switch {
 			case f.all == (len(f.IDs) > 0):
-				return ui.Usagef("give either the ids of letters, such as 0:17, or --all")
+				return ui.Usagef("give either the ids of dead-letter records, such as 0:17, or --all")
 			case f.all && f.Handled:
-				return ui.Usagef("--again needs the ids of letters")
+				return ui.Usagef("--again needs the ids of dead-letter records")
 			case f.all && !f.DryRun:
-				if err := f.consent.Get(c, name+" all dead letters of "+f.Group); err != nil {
+				if err := f.consent.Get(c, c.Name()+" all dead-letter records of "+f.Group); err != nil {
 					return err
 				}
 			}
@@ -195,8 +197,8 @@ func (f *retryFlags) command(b *connect.Bootstrap, name, short, long string) *co
 	f.Listing.Register(c)
 	f.consent.Register(c)
 	c.Flags().StringVar(&f.Topic, "topic", "", topicUsage)
-	c.Flags().BoolVar(&f.all, "all", false, "choose all letters that wait")
-	c.Flags().BoolVar(&f.DryRun, "dry-run", false, "print the letters and change nothing")
+	c.Flags().BoolVar(&f.all, "all", false, "choose all waiting dead-letter records")
+	c.Flags().BoolVar(&f.DryRun, "dry-run", false, "print the records and change nothing")
 	return c
 }
 
@@ -212,14 +214,15 @@ func (f *retryFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 		return err
 	}
 	if done.More {
-		done.Warnings = append(done.Warnings, "These are only the oldest letters. Repeat the command for the others.")
+		done.Warnings = append(done.Warnings,
+			"These are only the oldest dead-letter records. Repeat the command for the others.")
 	}
 	ui.Warn(c.ErrOrStderr(), done.Warnings...)
 	return cmp.Or(err, f.report(c.OutOrStdout(), done), failedLetters(done))
 }
 
 func (f *retryFlags) report(w io.Writer, done *operate.Retried) error {
-	did := ui.Either(f.Dismiss, "dismissed", "sent back")
+	did := ui.Either(f.Dismiss, "dismissed", "redriven")
 	if f.DryRun {
 		did = "would be " + did
 	}
@@ -233,7 +236,7 @@ func (f *retryFlags) report(w io.Writer, done *operate.Retried) error {
 		rows = append(rows, []string{one.ID, one.Topic, fmt.Sprint(one.Partition), fmt.Sprint(one.Offset), result})
 	}
 	if len(rows) == 0 && !f.AsJSON() {
-		_, err := io.WriteString(w, ui.Sprintf("no dead letters of %s wait in its dead-letter topic\n", f.Group))
+		_, err := io.WriteString(w, ui.Sprintf("no dead-letter records of %s wait in its dead-letter topic\n", f.Group))
 		return err
 	}
 	return f.Print(w, done, []string{"ID", "TOPIC", "PARTITION", "OFFSET", "RESULT"}, rows)
@@ -249,6 +252,6 @@ func failedLetters(done *operate.Retried) error {
 	if failed == 0 {
 		return nil
 	}
-	return hint.With(fmt.Errorf("%s cannot be sent back", ui.Counted(failed, "job")),
-		"their letters keep waiting. 'chronik group dismiss' takes them off the list")
+	return hint.With(fmt.Errorf("%s cannot be redriven", ui.Counted(failed, "record")),
+		"they stay in the list of dead-letter records. 'chronik group dismiss' removes them")
 }

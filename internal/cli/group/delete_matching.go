@@ -73,6 +73,9 @@ func printMatching(c *cobra.Command, r *ui.Result, done []operate.Deleted, dry b
 	if failure != nil {
 		failure = fmt.Errorf("%s not deleted; the first: %w", ui.Counted(len(done)-len(deleted), "group"), failure)
 	}
+	if len(done) == 0 {
+		return r.Print(c.OutOrStdout(), rows, "nothing to delete: the pattern matches no group without members")
+	}
 	verb := ui.Either(dry, "would delete", "deleted")
 	return cmp.Or(r.Print(c.OutOrStdout(), rows, "%s %s\n", verb, someGroups(deleted)), failure)
 }

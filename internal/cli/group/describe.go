@@ -36,15 +36,15 @@ A Streams group also shows its problems, and the active and standby tasks of eac
 0 to 3 of subtopology 1.
 
 A share group has start offsets instead: all records before them are finished. Its lag counts the records that are not
-finished. Each record is a job:
+finished. The other columns count records by their state:
 
-- WAITING: no member has the job, and it is not delayed
+- WAITING: no member has the record, and it is not delayed
 - IN-WORK: a member has it. A second table shows which member, for how long, and when the lock ends
 - RETRIED: it is not finished, and a delivery has failed
-- GIVEN-UP: it was rejected or has used up its tries, since the last reset
-- UNWRITTEN: it is given up, and not in the dead-letter topic yet
-- OLDEST: the age of the first job that waits or is in work, since its timestamp or the end of its delay
-- DELAYED: its time has not come, or it pauses between two tries
+- FAILED: it was rejected or has used up its delivery attempts, since the last reset
+- UNWRITTEN: it has failed, and is not in the dead-letter topic yet
+- OLDEST: the age of the first record that waits or is in work, since its timestamp or the end of its delay
+- DELAYED: its time has not come, or it is in the backoff between two attempts
 
 An unknown number is ? in the table and -1 in JSON. The reason follows the table.`,
 		RunE: func(c *cobra.Command, args []string) error {

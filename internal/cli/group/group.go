@@ -73,32 +73,32 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 			if match != "" {
 				return deleteMatching(c, b, &r, &q, match, dry)
 			}
-			if dry {
-				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-					var would []operate.Deleted
-					for _, name := range args {
+			var would []operate.Deleted
+			err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				for _, name := range args {
+					if KindOf(ctx, cl, name) == operate.KindStreams {
+						ui.Warn(c.ErrOrStderr(), "group "+name+": "+streamsStateStays)
+					}
+					if dry {
 						_, err := cl.DeleteGroup(ctx, name, true)
 						would = append(would, operate.Deleted{Name: name, Err: err})
 					}
-					return connect.PrintDeleted(c.OutOrStdout(), &r, "group", would, true)
-				})
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+			if dry {
+				return connect.PrintDeleted(c.OutOrStdout(), &r, "group", would, true)
 			}
 			if err := q.Get(c, "delete "+strings.Join(args, ", ")+" with all offsets"); err != nil {
 				return err
 			}
 			return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
-				kinds := map[string]string{}
-				for _, name := range args {
-					kinds[name] = KindOf(ctx, cl, name)
-				}
 				done, err := cl.DeleteGroups(ctx, args...)
 				if err != nil {
 					return err
-				}
-				for _, d := range done {
-					if d.Err == nil && kinds[d.Name] == operate.KindStreams {
-						ui.Warn(c.ErrOrStderr(), "group "+d.Name+": "+streamsStateStays)
-					}
 				}
 				return connect.PrintDeleted(c.OutOrStdout(), &r, "group", done, false)
 			})
@@ -113,7 +113,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 }
 
 const streamsStateStays = "the Streams application keeps its internal topics and its local state, so input that it " +
-	"reads again counts twice; to begin anew, run kafka-streams-application-reset and delete each state.dir"
+	"reads again counts twice; to start over, run kafka-streams-application-reset and delete each state.dir"
 
 // kindTimeout limits the question for the kind of a group.
 const kindTimeout = 5 * time.Second

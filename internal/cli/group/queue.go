@@ -18,8 +18,8 @@ const shownLocks = 20
 func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	if g.Queue != nil {
 		n := queueCells(g.Queue, "unknown")
-		ui.Printf(w, "jobs: waiting %s, in work %s, retried %s, given up %s, unwritten dead letters %s, oldest %s, "+
-			"delayed %s\n", n[0], n[1], n[2], n[3], n[4], n[5], n[6])
+		ui.Printf(w, "records: waiting %s, in work %s, retried %s, failed %s, unwritten dead-letter records %s, "+
+			"oldest %s, delayed %s\n", n[0], n[1], n[2], n[3], n[4], n[5], n[6])
 	}
 	var rows [][]string
 	unknown := map[string][]string{}
@@ -31,7 +31,7 @@ func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	}
 	if err := ui.Table(w, []string{
 		"TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS",
-		"WAITING", "IN-WORK", "RETRIED", "GIVEN-UP", "UNWRITTEN", "OLDEST", "DELAYED",
+		"WAITING", "IN-WORK", "RETRIED", "FAILED", "UNWRITTEN", "OLDEST", "DELAYED",
 	}, rows); err != nil {
 		return err
 	}
@@ -75,10 +75,10 @@ func describeLocks(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 		return nil
 	}
 	fmt.Fprintln(w, "\nin work, the longest first:")
-	header := []string{"TOPIC", "PARTITION", "OFFSETS", "TRY", "HELD", "LEFT", "CLIENT", "HOST", "MEMBER"}
+	header := []string{"TOPIC", "PARTITION", "OFFSETS", "ATTEMPT", "HELD", "LEFT", "CLIENT", "HOST", "MEMBER"}
 	err := ui.Table(w, header, rows)
 	if unlisted > 0 {
-		ui.Printf(w, "the list is cut: it lacks %s%s\n", ui.Counted(unlisted, "job"),
+		ui.Printf(w, "the list is cut: it lacks %s%s\n", ui.Counted(unlisted, "record"),
 			ui.Either(len(rows) < len(g.Locks), "; -o wide shows more", ""))
 	}
 	return err

@@ -22,11 +22,12 @@ func TestQueueTellsWhatIsUnknownOrCut(t *testing.T) {
 	}
 	for format, texts := range map[*ui.Listing][]string{
 		{}: {
-			"waiting unknown, in work unknown, retried unknown, given up 4, unwritten dead letters 0, oldest unknown",
+			"waiting unknown, in work unknown, retried unknown, failed 4, unwritten dead-letter records 0, " +
+				"oldest unknown",
 			"work 0 7 - - 0 ? ? ? 4 0 ? ? work 1 - 0 - 0 - - - - - - - ? in work-0: the partition has no leader",
-			"the list is cut: it lacks 106 jobs; -o wide shows more",
+			"the list is cut: it lacks 106 records; -o wide shows more",
 		},
-		{Output: "wide"}: {"it lacks 100 jobs"},
+		{Output: "wide"}: {"it lacks 100 records"},
 		{Output: "json"}: {`"unlisted_jobs": 100`, `"waiting": -1`, `"queue_unknown": "the partition has no leader"`},
 	} {
 		var out strings.Builder

@@ -24,6 +24,8 @@ type resetFlags struct {
 	shiftBy    int64
 	partitions string
 	consent    ui.Consent
+	// byDefault: no flag names the new offsets.
+	byDefault bool
 }
 
 func newReset(b *connect.Bootstrap) *cobra.Command {
@@ -40,6 +42,9 @@ The group must exist and have no members. --to accepts:
 - a time: the first record since then. 2026-12-24T18:00:00Z, or in local time 2026-12-24T18:00 and 2026-12-24
 - a duration: the records of the last 30m, 2h or 7d
 
+Without --to and --shift-by, the command warns and resets to earliest. Kafka's --to-earliest, --to-latest, --to-offset
+and --to-datetime work, too. As in Kafka, these are a dry run unless --execute is given.
+
 An offset whose record was deleted becomes that of the first readable record.
 
 A share group gets new start offsets. It delivers all records from there on again, also those that it has finished.
@@ -49,6 +54,10 @@ At a terminal the command shows the new offsets and asks first.`,
 			f.Group = args[0]
 			if err := f.check(c); err != nil {
 				return err
+			}
+			if f.byDefault {
+				ui.Warn(c.ErrOrStderr(), "without --to, the offsets are reset to earliest, so "+f.Group+
+					" consumes all records again; give --to earliest, latest, an offset or a time")
 			}
 			if err := f.askFirst(c, b); err != nil {
 				return err
@@ -67,6 +76,7 @@ At a terminal the command shows the new offsets and asks first.`,
 	c.Flags().BoolVar(&f.DryRun, "dry-run", false, "print the new offsets and change nothing")
 	c.Flags().BoolVar(&f.Create, "create", false, "create the group if it does not exist")
 	c.Flags().BoolVar(&f.Share, "share", false, "with --create: a new group is a share group")
+	registerKafkaFlags(c)
 	return c
 }
 
@@ -80,7 +90,7 @@ func (f *resetFlags) run(c *cobra.Command, b *connect.Bootstrap, w io.Writer) er
 			ui.Warn(c.ErrOrStderr(), streamsStateStays)
 		}
 		if f.Create && done.Kind == operate.KindClassic {
-			ui.Printf(c.ErrOrStderr(), "chronik: hint: %s is a consumer group; a queue needs --create --share\n",
+			ui.Printf(c.ErrOrStderr(), "chronik: hint: %s is a consumer group; a share group needs --create --share\n",
 				f.Group)
 		}
 		return f.report(w, done)
@@ -97,13 +107,17 @@ func (f *resetFlags) askFirst(c *cobra.Command, b *connect.Bootstrap) error {
 	if err := dry.run(c, b, c.ErrOrStderr()); err != nil {
 		return err
 	}
-	return f.consent.Get(c, "reset these offsets")
+	return f.consent.Get(c, "reset these offsets"+ui.Either(f.byDefault, " to earliest, because --to is missing", ""))
 }
 
 func (f *resetFlags) check(c *cobra.Command) (err error) {
+	if err := f.applyKafkaFlags(c); err != nil {
+		return err
+	}
 	if c.Flags().Changed("shift-by") {
 		f.Shift = &f.shiftBy
 	}
+	f.byDefault = f.Shift == nil && !c.Flags().Changed("to")
 	switch {
 	case f.AllTopics && (f.Topic != "" || c.Flags().Changed("partition") || f.Create):
 		return ui.Usagef("--all-topics excludes --topic, --partition and --create")
@@ -129,14 +143,17 @@ func (f *resetFlags) check(c *cobra.Command) (err error) {
 // report prints the changed offsets.
 func (f *resetFlags) report(w io.Writer, done *operate.ResetResult) error {
 	var rows [][]string
+	changes := done.Kind == operate.KindShare // it also forgets the finished records beyond its start offsets
 	for _, p := range done.Partitions {
+		changes = changes || p.Before != p.After
 		rows = append(rows, []string{
 			p.Topic, fmt.Sprint(p.Partition), ui.OffsetText(p.Before), fmt.Sprint(p.After), fmt.Sprint(p.End),
 		})
 	}
 	did := ui.Either(f.DryRun, "would reset", "reset")
 	if !f.AsJSON() {
-		ui.Printf(w, "%s %s on %s to %s\n", did, f.Group, cmp.Or(f.Topic, "all its topics"), f.target())
+		ui.Printf(w, "%s %s on %s to %s%s\n", did, f.Group, cmp.Or(f.Topic, "all its topics"), f.target(),
+			ui.Either(changes, "", ": no offset changes, because the group is already there"))
 	}
 	return f.Print(w, done, []string{"TOPIC", "PARTITION", "BEFORE", "AFTER", "END"}, rows)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
@@ -16,7 +17,7 @@ import (
 	"chronik/internal/client/operate"
 )
 
-const groupSettingsText = "Settings that begin with `consumer.` hold for groups of the kind consumer, those with " +
+const groupSettingsText = "Settings that begin with `consumer.` apply to groups of the kind consumer, those with " +
 	"`share.` and `errors.` for share groups, and those with `streams.` for Streams groups. Classic groups use none. " +
 	"A group can get settings before it exists, and keeps them when it is deleted. The settings of the nodes have " +
 	"the defaults and the bounds."
@@ -46,8 +47,8 @@ func newSettings(b *connect.Bootstrap) *cobra.Command {
 }
 
 const alterLong = "Change the settings of a group.\n\n" + groupSettingsText + "\n\n" +
-	"If the change delivers unfinished jobs of a share group early or out of order, or discards them, the command " +
-	"warns and counts them. At a terminal it then asks first."
+	"If the change delivers unfinished records of a share group early or out of order, or discards them, the " +
+	"command warns and counts them. At a terminal it then asks first."
 
 // groupChange has the flags of 'chronik group alter'.
 type groupChange struct {
@@ -55,6 +56,8 @@ type groupChange struct {
 	dryRun   bool
 	out      ui.Result
 	consent  ui.Consent
+	// noEffect: the group has the settings already.
+	noEffect bool
 }
 
 func newAlter(b *connect.Bootstrap) *cobra.Command {
@@ -67,7 +70,7 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 	f.consent.Register(c)
 	c.Flags().StringArrayVar(&f.set, "config", nil,
 		"set this setting, key=value, repeatable; a time may be written as share.record.lock.duration.ms=1m")
-	c.Flags().StringArrayVar(&f.del, "delete-config", nil, "return this setting to its default, repeatable")
+	c.Flags().StringArrayVar(&f.del, "delete-config", nil, "reset this setting to its default, repeatable")
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "print the new values and the warnings, and change nothing")
 	return c
 }
@@ -85,6 +88,8 @@ func (f *groupChange) run(c *cobra.Command, b *connect.Bootstrap, group string) 
 	err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
 		if would.Configs, err = cl.AlterGroup(ctx, group, changes, true); err == nil {
 			would.JobWarnings, err = cl.GroupWarnings(ctx, group, would.Configs)
+			f.noEffect = cl.KeepsSettings(ctx, kmsg.ConfigResourceTypeGroupConfig, group, changes, would.Configs)
+			noteEffects(ctx, c.ErrOrStderr(), cl, group, changes)
 		}
 		return err
 	})
@@ -107,15 +112,16 @@ func (f *groupChange) run(c *cobra.Command, b *connect.Bootstrap, group string) 
 			return err
 		}
 		ui.Warn(c.ErrOrStderr(), operate.SettingWarnings(done)...)
-		noteEffects(ctx, c.ErrOrStderr(), cl, group, changes)
-		value := map[string]any{"group": group, "altered": true, "configs": done}
-		return f.out.Print(c.OutOrStdout(), value, "altered %s", group)
+		value := map[string]any{"group": group, "altered": !f.noEffect, "configs": done}
+		return f.out.Print(c.OutOrStdout(), value, ui.Either(f.noEffect, unaltered, "altered %s"), group)
 	})
 }
 
+const unaltered = "nothing to alter: %s already has these settings"
+
 func (f *groupChange) printPreview(c *cobra.Command, group string, would *api.Altered) error {
 	ui.Warn(c.ErrOrStderr(), operate.SettingWarnings(would.Configs)...)
-	lines := []string{ui.Sprintf("would alter %s", group)}
+	lines := []string{ui.Sprintf(ui.Either(f.noEffect, unaltered, "would alter %s"), group)}
 	for _, one := range would.Configs {
 		lines = append(lines, ui.Sprintf("  %s: %s -> %s", one.Name, one.Before, one.After))
 	}
@@ -132,7 +138,7 @@ func noteEffects(ctx context.Context, w io.Writer, cl *operate.Cluster, group st
 	defer cancel()
 	g, err := cl.Group(ctx, group)
 	if errors.Is(err, kerr.GroupIDNotFound) {
-		note("there is no group %s yet; the settings hold once its first member has joined", group)
+		note("there is no group %s yet; the settings apply once its first member has joined", group)
 	}
 	if g == nil {
 		return

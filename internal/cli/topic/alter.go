@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/cluster"
@@ -15,12 +16,13 @@ import (
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
+	"chronik/internal/cluster/topicconfig"
 )
 
 const alterLong = "Change the settings of a topic, add partitions, or change the number of replicas.\n\n" +
 	"With `--replication-factor`, the command waits until every partition has that many replicas.\n\n" +
 	"If new settings remove records, the command warns and estimates their number. It also warns if the " +
-	"change deletes unfinished jobs of share groups, or delivers them early or out of order. At a terminal it then " +
+	"change deletes unfinished records of share groups, or delivers them early or out of order. At a terminal it then " +
 	"asks first, and also before it adds partitions."
 
 // topicChange has the flags of 'chronik topic alter'.
@@ -31,6 +33,8 @@ type topicChange struct {
 	wait       cluster.WaitFlags
 	out        ui.Result
 	consent    ui.Consent
+	// noEffect: the topic has the settings already, and gets no partitions.
+	noEffect bool
 }
 
 func newAlter(b *connect.Bootstrap) *cobra.Command {
@@ -43,7 +47,7 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 	f.out.Register(c)
 	c.Flags().StringArrayVar(&f.set, "config", nil,
 		"set this setting, key=value, repeatable; a time may be written as retention.ms=7d")
-	c.Flags().StringArrayVar(&f.del, "delete-config", nil, "return this setting to its default, repeatable")
+	c.Flags().StringArrayVar(&f.del, "delete-config", nil, "reset this setting to its default, repeatable")
 	c.Flags().IntVarP(&f.partitions, "partitions", "p", 0, "increase the number of partitions to this")
 	c.Flags().IntVarP(&f.replicas, "replication-factor", "r", 0,
 		"change the number of replicas of each partition to this")
@@ -75,6 +79,12 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 		return err
 	}
 	ui.Warn(c.ErrOrStderr(), operate.ReplicaWarnings(f.replicas)...)
+	for _, name := range f.del {
+		if topicconfig.Find(name) == nil { // the cluster ignores the name
+			ui.Warn(c.ErrOrStderr(), "--delete-config "+name+" has no effect: topics have no such setting")
+		}
+	}
+	f.noEffect = f.partitions == 0
 	if len(changes) > 0 || f.partitions > 0 {
 		would, err := f.preview(c, b, topic, changes)
 		if err != nil {
@@ -100,16 +110,19 @@ func (f *topicChange) run(c *cobra.Command, b *connect.Bootstrap, topic string) 
 			return err
 		}
 	}
-	value := map[string]any{"topic": topic, "altered": true}
+	value := map[string]any{"topic": topic, "altered": !f.noEffect}
 	if f.replicas > 0 {
 		plan, err := f.replicate(c, b, topic)
 		if err != nil || f.wait.Dry {
 			return err
 		}
-		value["changes"] = plan.Changes
+		f.noEffect = f.noEffect && len(plan.Changes) == 0
+		value["changes"], value["altered"] = plan.Changes, !f.noEffect
 	}
-	return f.out.Print(c.OutOrStdout(), value, "altered %s", topic)
+	return f.out.Print(c.OutOrStdout(), value, ui.Either(f.noEffect, unaltered, "altered %s"), topic)
 }
+
+const unaltered = "nothing to alter: %s already has these settings"
 
 // preview checks the changes, and prints their warnings.
 func (f *topicChange) preview(
@@ -124,17 +137,20 @@ func (f *topicChange) preview(
 			if would.Losses, would.JobWarnings, err = cl.TopicLosses(ctx, topic, would.Configs); err != nil {
 				return err
 			}
+			f.noEffect = f.noEffect && cl.KeepsSettings(ctx, kmsg.ConfigResourceTypeTopic, topic, changes, would.Configs)
 			ui.Warn(c.ErrOrStderr(), operate.SettingWarnings(would.Configs)...)
 			ui.Warn(c.ErrOrStderr(), would.Losses...)
 		}
 		if f.partitions > 0 {
+			if err := cl.CheckPartitions(ctx, topic, f.partitions); err != nil {
+				return err
+			}
+			ui.Warn(c.ErrOrStderr(),
+				"with more partitions, keys map to other partitions, and the number cannot be lowered")
 			ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, false, topic)...)
 			would.JobWarnings = append(would.JobWarnings, cl.PartitionWarnings(ctx, topic)[topic]...)
 		}
 		ui.Warn(c.ErrOrStderr(), would.JobWarnings...)
-		if f.partitions > 0 && f.wait.Dry {
-			return cl.CheckPartitions(ctx, topic, f.partitions)
-		}
 		return nil
 	})
 }
@@ -143,8 +159,7 @@ func (f *topicChange) preview(
 func (f *topicChange) confirm(c *cobra.Command, would *api.AlteredTopic) error {
 	var steps []string
 	if f.partitions > 0 {
-		steps = append(steps, "keys will go to other partitions, and the number cannot be lowered: give "+
-			would.Topic+" "+ui.Counted(f.partitions, "partition"))
+		steps = append(steps, "give "+would.Topic+" "+ui.Counted(f.partitions, "partition"))
 	}
 	if len(would.Losses) > 0 {
 		steps = append(steps, "let "+would.Topic+" lose these records")
@@ -182,6 +197,9 @@ func (f *topicChange) printPreview(c *cobra.Command, b *connect.Bootstrap, would
 			return err
 		}
 		value["changes"] = plan.Changes
+	}
+	if f.noEffect && len(plan.Changes) == 0 {
+		lines[0] = fmt.Sprintf(unaltered, would.Topic)
 	}
 	return cmp.Or(f.out.Print(c.OutOrStdout(), value, "%s", strings.Join(lines, "\n")),
 		cluster.ShowPlan(c.OutOrStdout(), c.ErrOrStderr(), &plan, f.out.JSON, false, cluster.ReasonsAbove))

@@ -25,7 +25,7 @@ const topicCloneLong = "Make a clone: a writable copy of a topic, with the same 
 	"offsets of its groups. The cluster needs an object store.\n\n" +
 	"The clone takes records almost at once. The nodes copy its older records within the object store, also after " +
 	"the command has ended. It is a tiered topic that keeps all records. Open transactions are aborted in it.\n\n" +
-	"The records of a compacted topic are written anew: from offset 0, and without the offsets of groups. " +
+	"The records of a compacted topic are written again: from offset 0, and without the offsets of groups. " +
 	"The command does that itself, so this machine needs the object store."
 
 // cloneFlags are the flags that 'chronik topic clone' and 'chronik topic restore' share.
@@ -142,7 +142,7 @@ func (f *cloneFlags) rewriteCompacted(
 		return err
 	}
 	got.Records, got.SegmentsCopied = k.total, !f.dry
-	fmt.Fprintln(w, got.Source, "is compacted, so its records are written anew: from offset 0, without the offsets "+
+	fmt.Fprintln(w, got.Source, "is compacted, so its records are written again: from offset 0, without the offsets "+
 		"of groups")
 	k.summary(w, t, ui.Either(action == "clone", "cloned", "restored"))
 	return nil

@@ -18,7 +18,7 @@ const deleteLong = "Delete topics and their records.\n\n" +
 	"All named topics are deleted, or none if a name is wrong. The command prints their sizes. At a terminal it asks " +
 	"first.\n\n" +
 	"With an object store, the cluster first uploads the last records and the offsets of the groups, for up to 10 " +
-	"seconds. `chronik backup restore` brings them back. The command warns if the backup is incomplete, for example " +
+	"seconds. `chronik backup restore` restores them. The command warns if the backup is incomplete, for example " +
 	"because the store has failed."
 
 func newDelete(b *connect.Bootstrap) *cobra.Command {
@@ -40,6 +40,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 				}
 				addRemoteBytes(ctx, b, topics)
 				ui.Warn(c.ErrOrStderr(), cl.StreamsWarnings(ctx, true, names...)...)
+				ui.Warn(c.ErrOrStderr(), cl.DeadLetterTopicWarnings(ctx, names...)...)
 				return listDoomed(c.ErrOrStderr(), topics)
 			})
 			if err != nil {

@@ -12,7 +12,8 @@ import (
 
 const emptyLong = "Remove all records of a topic. It keeps its partitions, its settings and its schemas.\n\n" +
 	"New records continue with the next offsets. A consumer that has not read all records loses them, and continues " +
-	"as its auto.offset.reset says.\n\n" +
+	"as its auto.offset.reset says. The command warns of such groups. `chronik topic delete-records` deletes only " +
+	"the records before an offset or a time.\n\n" +
 	"A topic with cleanup.policy=compact cannot be emptied. Set compact,delete first, and compact afterwards.\n\n" +
 	ui.ConsentLong
 
@@ -26,23 +27,30 @@ func newEmpty(b *connect.Bootstrap) *cobra.Command {
 			var done *operate.Emptied
 			empty := func(dry bool) error {
 				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
-					done, err = cl.EmptyTopic(ctx, args[0], dry)
+					if done, err = cl.EmptyTopic(ctx, args[0], dry); err == nil && dry {
+						ui.Warn(c.ErrOrStderr(), cl.UnreadWarnings(ctx, done)...)
+					}
 					return err
 				})
 			}
 			what := func() string { return ui.Counted(int(done.Records), "record") + " of " + args[0] }
-			if !dryRun && consent.Needed(c) {
-				if err := empty(true); err != nil {
-					return err
-				}
-				if err := consent.Get(c, "remove "+what()); err != nil {
-					return err
-				}
-			}
-			if err := empty(dryRun); err != nil {
+			if err := empty(true); err != nil {
 				return err
 			}
-			return out.Print(c.OutOrStdout(), done, "%s %s", ui.Either(dryRun, "would remove", "removed"), what())
+			if done.Records == 0 {
+				done.DryRun = dryRun
+				return out.Print(c.OutOrStdout(), done, "nothing to remove: %s has no records", args[0])
+			}
+			if dryRun {
+				return out.Print(c.OutOrStdout(), done, "would remove %s", what())
+			}
+			if err := consent.Get(c, "remove "+what()); err != nil {
+				return err
+			}
+			if err := empty(false); err != nil {
+				return err
+			}
+			return out.Print(c.OutOrStdout(), done, "removed %s", what())
 		},
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "count the records and remove nothing")

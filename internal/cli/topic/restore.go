@@ -23,14 +23,14 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-const topicRestoreLong = "Bring back a topic from the object store.\n\n" +
+const topicRestoreLong = "Restore a topic from the object store.\n\n" +
 	"With `--at TIME`, the topic comes back as it was at that minute: with its offsets, and with the committed " +
 	"offsets of its groups. `--at last` takes the last state of a deleted topic. Without `--as`, the topic gets its " +
 	"old name, and `--at last` is the default. It is a tiered topic that keeps all records. The nodes copy them in " +
 	"the background.\n\n" +
 	"Stop the producers and consumers of a deleted topic first, because they may create it again. To restore it " +
 	"beside such a topic, use `--at last --as NEW`.\n\n" +
-	"With `--as` and without `--at`, and for compacted topics, the command writes the records anew. Then the offsets " +
+	"With `--as` and without `--at`, and for compacted topics, the command writes the records again. Then the offsets " +
 	"begin at 0, committed offsets of groups are not restored, and this machine needs the object store. If the " +
 	"command is interrupted, run it again.\n\n" +
 	"The command names the records that the backup lacks, and the properties that the new topic does not keep. " +
@@ -47,7 +47,7 @@ func newRestore(b *connect.Bootstrap) *cobra.Command {
 	var f topicRestore
 	c := &cobra.Command{
 		Use:   "restore [TOPIC]",
-		Short: "bring back a deleted topic, or a topic as it was at a time, from the object store",
+		Short: "restore a deleted topic, or a topic as it was at a time, from the object store",
 		Long:  topicRestoreLong, Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			f.store.Bootstrap = *b
@@ -149,7 +149,7 @@ func (f *topicRestore) writeAnew(
 		return nil
 	}
 	k.summary(w, t, "restored")
-	fmt.Fprint(w, "the records are written anew: from offset 0, without the offsets of groups")
+	fmt.Fprint(w, "the records are written again: from offset 0, without the offsets of groups")
 	if f.store.Running != nil && !strings.Contains(t.Configs["cleanup.policy"], "compact") {
 		fmt.Fprint(w, "; '--at last --as NEW' keeps both")
 	}

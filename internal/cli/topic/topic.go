@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/cli/connect"
 	"chronik/internal/client/operate"
 )
@@ -19,7 +20,19 @@ func Command() *cobra.Command {
 	}
 	b.Register(c)
 	c.AddCommand(newCreate(&b), newList(&b), newDescribe(&b), newAlter(&b), newCompact(&b),
-		newClone(&b), newEmpty(&b), newDelete(&b), newRestore(&b))
+		AcceptIDs(newClone(&b)), newEmpty(&b), newDeleteRecords(&b), newDelete(&b), AcceptIDs(newRestore(&b)))
+	return c
+}
+
+// AcceptIDs lets the first argument of c be the id of a topic in each form that a command prints. It returns c.
+func AcceptIDs(c *cobra.Command) *cobra.Command {
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			args[0] = ident.TopicRef(args[0])
+		}
+		return run(c, args)
+	}
 	return c
 }
 

@@ -92,8 +92,8 @@ func (d *damageProblems) problems() (out []api.Problem) {
 		"the cluster cannot replace so many replicas; keep the data directories, and "+seeDamage)
 	add(d.noCopy, DamagedRecords, api.LevelError, stand, names(d.offsets),
 		"bring back each node or store that has not answered; if no copy is left, move the groups past these "+
-			"offsets with 'chronik group reset', and later delete them with kafka-delete-records, which also "+
-			"deletes all earlier records, so copy those first; until then, the partition gets no new replica, so "+
+			"offsets with 'chronik group reset', and later delete them with 'chronik topic delete-records', which "+
+			"also deletes all earlier records, so copy those first; until then, the partition gets no new replica, so "+
 			"empty no disk; "+seeDamage)
 	add(d.failed, DamagedRecords, api.LevelError, stand, "",
 		"no sound replica can take over; check the disk, start the nodes that are away, and "+seeDamage)

@@ -295,7 +295,7 @@ func TestNoSoundCopy(t *testing.T) {
 					_, _ = s.Read("t", 0)
 					time.Sleep(time.Second)
 				}
-				s.awaitError("t-0", "offsets 5 to 6", "kafka-delete-records")
+				s.awaitError("t-0", "offsets 5 to 6", "chronik topic delete-records")
 				if elections := s.term() - term; elections > 3 {
 					t.Errorf("%d elections", elections)
 				}

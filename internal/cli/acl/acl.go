@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -34,10 +35,10 @@ func Command() *cobra.Command {
 var aclHeader = []string{"PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "NAME", "PATTERN", "HOST"}
 
 // printACLs prints the ACLs that a command has changed.
-func printACLs(c *cobra.Command, r *ui.Result, what string, acls []acl.ACL) error {
+func printACLs(c *cobra.Command, r *ui.Result, what string, acls []acl.ACL, existing ...acl.ACL) error {
 	var text strings.Builder
 	for i := range acls {
-		ui.Printf(&text, "%s: %s\n", what, acls[i].String())
+		ui.Printf(&text, "%s: %s\n", ui.Either(slices.Contains(existing, acls[i]), "exists", what), acls[i].String())
 	}
 	return r.Print(c.OutOrStdout(), operate.ACLRows(acls), "%s", text.String())
 }
@@ -58,11 +59,15 @@ func newAdd(b *connect.Bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error { return cl.CreateACLs(ctx, acls) })
+			var existing []acl.ACL
+			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				existing, _ = cl.ACLs(ctx) // only for the text
+				return cl.CreateACLs(ctx, acls)
+			})
 			if err != nil {
 				return err
 			}
-			return printACLs(c, &r, "added", acls)
+			return printACLs(c, &r, "added", acls, existing...)
 		},
 	}
 	f.register(c)

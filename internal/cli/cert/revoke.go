@@ -52,14 +52,18 @@ func newRevoke() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			var before []string
 			err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+				settings, _ := cl.Settings(ctx) // only for the text
+				before = strings.Split(settings["revoked.certificates"], ",")
 				return cl.AlterSetting(ctx, kadm.AppendConfig, "revoked.certificates", strings.Join(serials, ","))
 			})
 			if err != nil {
 				return err
 			}
-			return r.Print(c.OutOrStdout(), map[string]any{"revoked": serials}, "revoked %s",
-				strings.Join(serials, ", "))
+			isNew := slices.ContainsFunc(serials, func(s string) bool { return !slices.Contains(before, s) })
+			return r.Print(c.OutOrStdout(), map[string]any{"revoked": serials},
+				ui.Either(isNew, "revoked %s", "already revoked: %s"), strings.Join(serials, ", "))
 		},
 	}
 	b.Register(c)

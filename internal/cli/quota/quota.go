@@ -137,14 +137,20 @@ func (q *quotaFlags) alter(c *cobra.Command, b *connect.Bootstrap, r *ui.Result,
 	if err := q.check(); err != nil {
 		return err
 	}
+	absent := false
 	err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
+		absent = len(remove) > 0 && cl.LacksQuota(ctx, &q.Quota)
 		return cl.SetQuota(ctx, &q.Quota, remove...)
 	})
 	if err != nil {
 		return err
 	}
-	return r.Print(c.OutOrStdout(), map[string]any{"user": q.User, "client_id": q.ClientID, "ip": q.IP, "quota": what},
-		"%s the quota of %s", what, Clients(&q.Quota))
+	value := map[string]any{"user": q.User, "client_id": q.ClientID, "ip": q.IP, "quota": what}
+	if absent {
+		value["absent"] = true
+		return r.Print(c.OutOrStdout(), value, "nothing to remove: %s has no quota", Clients(&q.Quota))
+	}
+	return r.Print(c.OutOrStdout(), value, "%s the quota of %s", what, Clients(&q.Quota))
 }
 
 // Clients names the clients of a quota.

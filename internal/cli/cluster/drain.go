@@ -156,6 +156,9 @@ func (d *drain) cancel() error {
 		return ui.PrintJSON(w, plan)
 	case d.l.AsJSON():
 		return ui.PrintJSON(w, map[string]any{"node": d.node, "drained": false, "changes": plan.Changes})
+	case len(plan.Changes) == 0 && d.cl.NodeByID(d.node) != nil && !d.cl.NodeByID(d.node).Draining:
+		fmt.Fprintf(w, "nothing to cancel: node %d is not draining\n", d.node)
+		return nil
 	case d.f.Dry:
 		fmt.Fprintf(w, "%s would stay on node %d\n", ui.Counted(len(plan.Changes), "partition"), d.node)
 		return nil

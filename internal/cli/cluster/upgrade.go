@@ -114,6 +114,7 @@ func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
 	if got, err = u.ask(c, adminapi.FinalizeUpgrade{}, (*upgrade.State).Finalize); err != nil {
 		return err
 	}
+	ui.Warn(c.ErrOrStderr(), "the nodes cannot be downgraded any more")
 	return u.print(c.OutOrStdout(), got, "finalized the upgrade: all features are available")
 }
 

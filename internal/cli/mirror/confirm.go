@@ -82,6 +82,9 @@ func (m *Mirror) confirm(
 	return consent.Get(c, question(topics))
 }
 
+// sourceStops is the warning of cutoverQuestion, for a command that does not ask.
+const sourceStops = "the source gets no new records after the cutover"
+
 // cutoverQuestion returns the question before topics cut over.
 func cutoverQuestion(verb, more string) func([]string) string {
 	return func(topics []string) string {

@@ -59,6 +59,9 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 					return err
 				}
 			}
+			if keep == 0 && (dry || !consent.Needed(c)) {
+				m.warn(c.ErrOrStderr(), []string{sourceStops})
+			}
 			if dry {
 				would, err := m.dryRun(c.Context(), action, chosen)
 				m.warn(c.ErrOrStderr(), would.Warnings)
@@ -240,8 +243,15 @@ func newFailover(b *connect.Bootstrap) *cobra.Command {
 	var consent ui.Consent
 	c := a.command("failover", "take topics over from a source that is lost", failoverLong,
 		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
+			if !consent.Needed(c) {
+				m.warn(c.ErrOrStderr(), []string{sourceStops})
+			}
 			if err := m.confirm(c, &consent, failover, chosen, cutoverQuestion("fail over", "")); err != nil {
 				return err
+			}
+			if before := m.topicsIn(c.Context(), chosen, api.MirrorStateFailedOver); len(before) > 0 {
+				m.warn(c.ErrOrStderr(), []string{"nothing changes for the topics that have failed over before: " +
+					ui.SomeOf(before)})
 			}
 			topics, err := m.cutOverTopics(c, failover, cutoverGrace, chosen)
 			if topics == nil {

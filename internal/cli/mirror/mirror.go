@@ -88,6 +88,8 @@ type topicsAction struct {
 	b   *connect.Bootstrap
 	all bool
 	out ui.Result
+	// unchanged has the topics that were in the wanted state before the request.
+	unchanged []string
 }
 
 // command returns the command. run gets the topics that its arguments choose.
@@ -123,8 +125,11 @@ func (a *topicsAction) send(c *cobra.Command, m *Mirror, req change, done string
 }
 
 func (a *topicsAction) print(c *cobra.Command, done string, changed api.MirrorChanged) error {
-	return a.out.Print(c.OutOrStdout(), changed, "%s %s%s", done, ui.Counted(len(changed.Topics), "topic"),
-		ui.Either(len(changed.Topics) > 0, ": "+ui.SomeOf(changed.Topics), ""))
+	isUnchanged := func(topic string) bool { return slices.Contains(a.unchanged, topic) }
+	topics := slices.DeleteFunc(slices.Clone(changed.Topics), isUnchanged)
+	return a.out.Print(c.OutOrStdout(), changed, "%s %s%s%s", done, ui.Counted(len(topics), "topic"),
+		ui.Either(len(topics) > 0, ": "+ui.SomeOf(topics), ""),
+		ui.Either(len(a.unchanged) > 0, "; already in this state: "+ui.SomeOf(a.unchanged), ""))
 }
 
 func newPause(b *connect.Bootstrap) *cobra.Command {
@@ -133,6 +138,7 @@ func newPause(b *connect.Bootstrap) *cobra.Command {
 		"Stop copying topics until `chronik mirror resume`. Consumers read the records that are here.\n\n"+
 			"A compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
 		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
+			a.unchanged = m.topicsIn(c.Context(), chosen, api.MirrorStatePaused)
 			return a.send(c, m, adminapi.PauseMirror{MirrorTopics: chosen}, "paused")
 		})
 }
@@ -146,6 +152,7 @@ func newResume(b *connect.Bootstrap) *cobra.Command {
 			"rollback copy, it goes on if the topic is named. Then only the source has these records. "+
 			"The exit code is 1 if a rollback copy stays stopped.",
 		func(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) error {
+			a.unchanged = m.topicsIn(c.Context(), chosen, api.MirrorStateCopying, api.MirrorStateMirroring)
 			changed, err := ask(c.Context(), m, adminapi.ResumeMirror{MirrorTopics: chosen})
 			if err != nil {
 				return err
@@ -304,6 +311,9 @@ func alterMirror(c *cobra.Command, b *connect.Bootstrap, out *ui.Result, req adm
 	m, err := Open(c.Context(), b, req.Mirror)
 	if err != nil {
 		return err
+	}
+	if req.Forward == nil && m.hasSettings(c.Context(), &req) { // the text about forwarding names the state
+		done = "nothing to alter: mirror " + m.name + " already has these settings"
 	}
 	plan, err := ask(c.Context(), m, req)
 	if err != nil {

@@ -62,7 +62,7 @@ func TestForgetAsksAtATerminal(t *testing.T) {
 	testkit.NoErr(t, os.Chtimes(mark, time.Time{}, time.Now().Add(-time.Hour)))
 	line := "backup forget --cluster old --from file://" + store
 	o.answering("yes", line, 1, "add --last-backup")
-	o.answering("no", line+" --last-backup", 1, "permanently remove all backups of cluster old")
+	o.answering("no", line+" --last-backup", 1, "remove for good all backups of cluster old")
 	o.answering("yes", line+" --last-backup --dry-run", 0, "would remove")
 	testkit.Must(os.Stat(mark))
 	o.answering("yes", line+" --last-backup", 0, "removed all backups")

@@ -69,7 +69,7 @@ func newForget() *cobra.Command {
 				return err
 			}
 			if all := f.describe(); len(all) > 0 && !f.DryRun {
-				if err := consent.Get(c, "permanently remove "+strings.Join(all, ", and ")); err != nil {
+				if err := consent.Get(c, "remove for good "+strings.Join(all, ", and ")); err != nil {
 					return err
 				}
 				f.run(c.Context())

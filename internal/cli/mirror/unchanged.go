@@ -3,10 +3,8 @@ package mirror
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/config"
 	"chronik/internal/client/adminapi"
 )
 
@@ -31,8 +29,9 @@ func (m *Mirror) hasSettings(ctx context.Context, req *adminapi.AlterMirror) boo
 }
 
 func keepsSettings(req *adminapi.AlterMirror, now *api.Mirror) bool {
-	same := func(wanted, current []string) bool { // a list of the flags ends with an empty text
-		return wanted == nil || slices.Equal(config.List(strings.Join(wanted, ",")), current)
+	same := func(wanted, current []string) bool {
+		isEmpty := func(value string) bool { return value == "" } // it only marks a list as given
+		return wanted == nil || slices.Equal(slices.DeleteFunc(slices.Clone(wanted), isEmpty), current)
 	}
 	return same(req.From, now.From) && same(req.Topics, now.Include) && same(req.Exclude, now.Exclude) &&
 		same(req.Groups, now.IncludeGroups) && req.Resolve == nil && isNilOr(req.MaxRate, now.MaxRate) &&

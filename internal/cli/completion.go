@@ -236,7 +236,7 @@ type nameSource func(context.Context, *connect.Bootstrap, *kadm.Client) []string
 func completeNames(names nameSource) cobra.CompletionFunc {
 	return func(c *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		b := connect.Bootstrap{Addrs: ui.FlagValue(c, "bootstrap"), Local: ui.FlagValue(c, "local")}
-		if err := connect.ReadClientFile(c, nil); err != nil {
+		if err := connect.ResolveTarget(c, nil); err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)

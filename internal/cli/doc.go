@@ -5,7 +5,7 @@
 // and habits.go the hints for the flags and commands of other tools.
 //
 //	topic, group, txn, schema, mirror              the commands with these names
-//	backup, snapshot, clients                      the commands with these names
+//	backup, snapshot, clients, profile             the commands with these names
 //	user, acl, quota, cert, security, bench        the commands with these names
 //	records                                        produce and consume
 //	apply                                          apply and export

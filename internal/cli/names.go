@@ -54,15 +54,12 @@ var hiddenCommands = []hiddenCommand{
 	{path: "config reference", caller: "the build, for the reference of node settings"},
 }
 
-// applyNames gives the commands below root their names and aliases, and hides the duplicates.
+// applyNames gives the commands below root their aliases, and hides the duplicates.
 func applyNames(root *cobra.Command) {
 	lookup(root, "cluster").AddCommand(cluster.Status(), cluster.Health()) // where rpk has them
 
 	for _, r := range renamed {
-		if c := lookup(root, r.noun+" "+r.old); c != nil {
-			c.Use = r.name + strings.TrimPrefix(c.Use, c.Name())
-			addAliases(c, r.old)
-		}
+		addAliases(lookup(root, r.noun+" "+r.name), r.old)
 	}
 	walk(root, func(c *cobra.Command) {
 		addAliases(c, aliases[c.Name()]...)

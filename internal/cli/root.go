@@ -98,7 +98,7 @@ func newRoot() *cobra.Command {
 		SilenceErrors: true,
 		Args:          cobra.NoArgs,
 
-		PersistentPreRunE: connect.ReadClientFile,
+		PersistentPreRunE: connect.ResolveTarget,
 	}
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if args := c.Flags().Args(); c.HasSubCommands() && len(args) > 0 {

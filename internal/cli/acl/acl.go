@@ -54,7 +54,7 @@ func newAdd(b *connect.Bootstrap) *cobra.Command {
 	var f accessFlags
 	var r ui.Result
 	c := &cobra.Command{
-		Use: "add", Short: "create ACLs that allow or deny access", Long: aclAddLong, Args: cobra.NoArgs,
+		Use: "create", Short: "create ACLs that allow or deny access", Long: aclAddLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			acls, err := f.acls()
 			if err != nil {
@@ -84,7 +84,7 @@ func newRemove(b *connect.Bootstrap) *cobra.Command {
 	var f accessFlags
 	var r ui.Result
 	c := &cobra.Command{
-		Use: "remove", Short: "delete ACLs", Long: aclRemoveLong, Args: cobra.NoArgs,
+		Use: "delete", Short: "delete ACLs", Long: aclRemoveLong, Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			filters, err := f.filters()
 			if err != nil {

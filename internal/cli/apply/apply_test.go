@@ -58,7 +58,7 @@ func startSite(t *testing.T, nodes int, settings map[string]string) *site {
 }
 
 func (s *site) command(in, line string) *cobra.Command {
-	root := &cobra.Command{PersistentPreRunE: connect.ReadClientFile, SilenceUsage: true}
+	root := &cobra.Command{PersistentPreRunE: connect.ResolveTarget, SilenceUsage: true}
 	root.AddCommand(Command(), Export())
 	if s.registry != "" {
 		line += " --registry " + s.registry

@@ -35,7 +35,7 @@ func newShow() *cobra.Command {
 	var b connect.Bootstrap
 	var l ui.Listing
 	c := &cobra.Command{
-		Use: "show [FILE...]", Short: "show the certificates in files, or those that the nodes present to clients",
+		Use: "describe [FILE...]", Short: "show the certificates in files, or those that the nodes present to clients",
 		RunE: func(c *cobra.Command, args []string) error {
 			rows := []shownCert{}
 			for _, name := range args {

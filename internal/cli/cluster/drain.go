@@ -179,7 +179,7 @@ func newRemoveNode() *cobra.Command {
 	var f WaitFlags
 	var q ui.Consent
 	c := &cobra.Command{
-		Use: "remove-node NODE", Short: "remove a node from the cluster, after draining it", Long: removeNodeLong,
+		Use: "decommission NODE", Short: "remove a node from the cluster, after draining it", Long: removeNodeLong,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			node, err := nodeArg(args[0])

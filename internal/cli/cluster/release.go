@@ -24,7 +24,7 @@ func newRelease() *cobra.Command {
 	var dry bool
 	var consent ui.Consent
 	c := &cobra.Command{
-		Use: "release [TOPIC...]", Short: "resume retention after a restore or recovery", Long: releaseLong,
+		Use: "resume-retention [TOPIC...]", Short: "resume retention after a restore or recovery", Long: releaseLong,
 		RunE: func(c *cobra.Command, topics []string) error {
 			cl, err := b.Cluster(c.Context())
 			if err != nil {

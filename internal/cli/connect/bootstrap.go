@@ -30,7 +30,7 @@ const AdminTimeout = 30 * time.Second
 // Bootstrap is the flags of all client commands that select the cluster.
 type Bootstrap struct {
 	Addrs string
-	file  string // ReadClientFile reads it
+	file  string // ResolveTarget reads it
 	Local string // a data directory
 	// Watch, unless nil, wraps each connection of a client. It sees the bytes without TLS.
 	Watch func(net.Conn) net.Conn

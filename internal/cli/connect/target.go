@@ -56,9 +56,9 @@ func TargetOf(ctx context.Context) *Target {
 	return t
 }
 
-// ReadClientFile resolves the Target of a client command before it runs, and reads its client properties file. It warns
+// ResolveTarget resolves the Target of a client command before it runs, and reads its client properties file. It warns
 // of sources that contradict each other.
-func ReadClientFile(c *cobra.Command, _ []string) error {
+func ResolveTarget(c *cobra.Command, _ []string) error {
 	if c.Flag("client") == nil {
 		return nil
 	}

@@ -47,7 +47,7 @@ func resolved(t *testing.T, line string) (target, warnings string) {
 	c.SetContext(t.Context())
 	c.SetErr(&errs)
 	testkit.NoErr(t, c.ParseFlags(args))
-	if err := ReadClientFile(c, nil); err != nil {
+	if err := ResolveTarget(c, nil); err != nil {
 		return "error", err.Error()
 	}
 	seeds, _, err := b.Options(c.Context())

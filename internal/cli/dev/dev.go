@@ -53,7 +53,7 @@ func Command() *cobra.Command {
 		if sub != c {
 			f.Dir = f.runningDir(sub)
 		}
-		return connect.ReadClientFile(sub, args)
+		return connect.ResolveTarget(sub, args)
 	}
 	f.register(c)
 	c.Flags().IntVar(&f.BasePort, "base-port", devcluster.DefaultBasePort,

@@ -151,7 +151,7 @@ type retryFlags struct {
 
 func newRetry(b *connect.Bootstrap) *cobra.Command {
 	f := &retryFlags{}
-	c := f.command(b, "retry", "redrive dead-letter records to their source topic",
+	c := f.command(b, "redrive", "redrive dead-letter records to their source topic",
 		`Redrive dead-letter records to their source topic. 'chronik group dead-letters' shows the ids.
 
 Each one becomes a new record at the end of its partition, with its key, value and headers. So every group that reads

@@ -116,7 +116,7 @@ func newRemove(b *connect.Bootstrap) *cobra.Command {
 	var q quotaFlags
 	var r ui.Result
 	c := &cobra.Command{
-		Use: "remove", Short: "delete a quota", Args: cobra.NoArgs,
+		Use: "delete", Short: "delete a quota", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var limits []string
 			for _, l := range Limits {

@@ -103,7 +103,7 @@ func newLevel(f *registryFlags) *cobra.Command {
 	sc := &settingCommand{name: "level", setting: schemaclient.Level, values: []string{
 		"BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE",
 	}}
-	return sc.command(f, "show or set the compatibility level of a subject or of the registry",
+	return sc.command(f, "compatibility", "show or set the compatibility level of a subject or of the registry",
 		"- `BACKWARD`: a new schema must read the data of the latest version. This is the default.\n"+
 			"- `FORWARD`: the latest version must read the data of a new schema.\n"+
 			"- `FULL`: both.\n"+
@@ -115,14 +115,14 @@ func newMode(f *registryFlags) *cobra.Command {
 	sc := &settingCommand{name: "mode", setting: schemaclient.Mode, values: []string{
 		schemaclient.ModeReadWrite, schemaclient.ModeReadOnly, schemaclient.ModeImport,
 	}}
-	return sc.command(f, "show or set whether a subject or the registry accepts changes",
+	return sc.command(f, "mode", "show or set whether a subject or the registry accepts changes",
 		"- `READWRITE`: the default.\n- `READONLY`: changes are refused.\n"+
 			"- `IMPORT`: only schemas with their own ids are accepted. `chronik schema import` uses this mode.")
 }
 
-func (sc *settingCommand) command(f *registryFlags, short, values string) *cobra.Command {
+func (sc *settingCommand) command(f *registryFlags, name, short, values string) *cobra.Command {
 	c := &cobra.Command{
-		Use: sc.name + " [SUBJECT]", Short: short, Args: cobra.MaximumNArgs(1), PreRunE: sc.check,
+		Use: name + " [SUBJECT]", Short: short, Args: cobra.MaximumNArgs(1), PreRunE: sc.check,
 		Long: fmt.Sprintf("Show or set the %[1]s of a subject. Without a subject it is the %[1]s of the registry, "+
 			"which counts for all subjects that have none of their own. A context has its own, "+
 			"at the subject :.CONTEXT:.\n\n%s", sc.name, values),

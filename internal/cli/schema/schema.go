@@ -218,7 +218,7 @@ func CompleteSubjects(c *cobra.Command, args []string, _ string) ([]cobra.Comple
 	if len(args) == 1 && strings.Contains(c.Use, "FILE") {
 		return nil, cobra.ShellCompDirectiveDefault
 	}
-	if len(args) > 0 || connect.ReadClientFile(c, nil) != nil {
+	if len(args) > 0 || connect.ResolveTarget(c, nil) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	ctx, cancel := context.WithTimeout(c.Context(), 2*time.Second)

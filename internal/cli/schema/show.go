@@ -77,7 +77,7 @@ func newShow(f *registryFlags) *cobra.Command {
 	var onlyText bool
 	var shape shapeFlags
 	c := &cobra.Command{
-		Use: "show SUBJECT|ID", Short: "show a schema with its references", Args: cobra.ExactArgs(1),
+		Use: "describe SUBJECT|ID", Short: "show a schema with its references", Args: cobra.ExactArgs(1),
 		Long:    "Show a schema with its references. A number is the id of a schema, unless `--version` is given.",
 		PreRunE: checkSubject,
 		RunE: func(c *cobra.Command, args []string) error {

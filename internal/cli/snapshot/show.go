@@ -44,7 +44,7 @@ func newShow() *cobra.Command {
 	var l ui.Listing
 	var index uint64
 	c := &cobra.Command{
-		Use: "show GROUP", Short: "show the content of a backup in the object store", Args: cobra.ExactArgs(1),
+		Use: "describe GROUP", Short: "show the content of a backup in the object store", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			_, cl, err := s.Open(c.Context())
 			if err != nil {

@@ -263,6 +263,13 @@ func (c *Conn) refuseTLS() {
 	}
 }
 
+// proxyHeader is the reason for closing a connection that a load balancer begins with the PROXY protocol.
+const proxyHeader = "a PROXY protocol header on the Kafka port; Chronik does not support it, so turn it off in the " +
+	"load balancer"
+
+// isProxyHeader reports whether head is the first four bytes of version 1 or 2 of the PROXY protocol.
+func isProxyHeader(head []byte) bool { return string(head) == "PROX" || string(head) == "\r\n\r\n" }
+
 // badSize explains an impossible length. Mostly the client speaks another protocol.
 func badSize(head [4]byte, size int32, maxFrame int) error {
 	switch string(head[:]) {
@@ -270,6 +277,9 @@ func badSize(head [4]byte, size int32, maxFrame int) error {
 		return breach("an HTTP request on the Kafka port (%q); the admin API has its own port, admin.listen", head)
 	case "SSH-":
 		return breach("an SSH client on the Kafka port")
+	}
+	if isProxyHeader(head[:]) {
+		return breach(proxyHeader)
 	}
 	if isTLS(head) {
 		return breach("a TLS handshake on a plaintext port; the client's security.protocol must be PLAINTEXT")

@@ -34,8 +34,15 @@ func (c *Conn) secure() error {
 	case c.listener.Plaintext:
 		return nil
 	}
+
+	head, _ := c.br.Peek(min(4, c.br.Buffered())) // it cannot fail, because these bytes are in the buffer
+	proxied := isProxyHeader(head)
+
 	// A TLS alert would look like a response of 352 MB to the client. Clients understand a connection that ends.
 	c.awaitEnd()
+	if proxied {
+		return breach(proxyHeader)
+	}
 	return breach("a connection without TLS on listener %s, which needs it; the client's security.protocol must be "+
 		"SSL or SASL_SSL", c.listener.Name)
 }

@@ -288,3 +288,26 @@ func TestCloseEndsTLS(t *testing.T) {
 	}
 	half.expectClosed()
 }
+
+// The headers of the PROXY protocol. That of version 2 has the command LOCAL, as in a health check.
+const (
+	proxyV1 = "PROXY TCP4 127.0.0.1 127.0.0.1 5000 9092\r\n"
+	proxyV2 = "\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00"
+)
+
+// The header comes before the TLS handshake, so the log must not blame the client's security.protocol.
+func TestProxyHeaderBeforeTLS(t *testing.T) {
+	conf := newTestTLS(t)
+	for _, header := range []string{proxyV1, proxyV2} {
+		r := start(t, Options{}, nil)
+		r.listen(&Listener{Name: "outside", TLS: conf.server}, nil)
+
+		c := r.dial()
+		if _, err := c.Write([]byte(header)); err != nil {
+			t.Fatal(err)
+		}
+		c.expectClosed()
+		_ = c.Close()
+		r.awaitLog("a PROXY protocol header")
+	}
+}

@@ -131,6 +131,8 @@ func TestHostileInput(t *testing.T) {
 	}{
 		{"http", "HTTP request on the Kafka port", []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n")},
 		{"ssh", "SSH client", []byte("SSH-2.0-OpenSSH_9\r\n")},
+		{"proxy protocol 1", "a PROXY protocol header", []byte(proxyV1)},
+		{"proxy protocol 2", "a PROXY protocol header", []byte(proxyV2)},
 		{"negative length", "negative frame length -1", []byte{0xff, 0xff, 0xff, 0xff}},
 		{"zero length", "frame of 0 bytes", []byte{0, 0, 0, 0}},
 		{"short", "frame of 7 bytes", []byte{0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0}},

@@ -1,4 +1,4 @@
-# Three Chronik nodes for development, without TLS and logins. `make release` builds the image.
+# Three Chronik nodes for development, without TLS and authentication. `make release` builds the image.
 #
 #   docker load -i dist/chronik-0.8.0-image-amd64.tar
 #   docker compose -f deploy/compose-cluster.yaml up --wait
@@ -11,7 +11,7 @@ name: chronik-cluster
 
 x-node: &node
   image: chronik:0.8.0
-  # The image is in no registry. One of the same name there would be another program.
+  # The image is in no registry. One of the same name there would be other software.
   pull_policy: never
   # Other services wait for this with "depends_on: {chronik-1: {condition: service_healthy}}".
   healthcheck:
@@ -26,7 +26,7 @@ x-settings: &settings
   # For commands in a container: docker compose -f deploy/compose-cluster.yaml exec chronik-1 /chronik status
   CHRONIK_BOOTSTRAP: "chronik-1:19092,chronik-2:19092,chronik-3:19092"
 
-# Only this machine reaches the published ports, because they need no login. The admin port of a node has the same
+# Only this machine reaches the published ports, because they have no authentication. The admin port of a node has the same
 # number in the container and on this machine, so that commands find it from both sides.
 services:
   chronik-1:

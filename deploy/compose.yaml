@@ -1,21 +1,21 @@
-# One Chronik node for development, without TLS and logins. `make release` builds the image.
+# One Chronik node for development, without TLS and authentication. `make release` builds the image.
 #
 #   docker load -i dist/chronik-0.8.0-image-amd64.tar
 #   docker compose -f deploy/compose.yaml up --wait
 #
-# Programs on this machine connect to 127.0.0.1:9092, and other services of this file to chronik:19092.
+# Clients on this machine connect to 127.0.0.1:9092, and other services of this file to chronik:19092.
 # The schema registry has port 8081 for both. The web console is at http://127.0.0.1:9292.
 name: chronik
 services:
   chronik:
     image: chronik:0.8.0
-    # The image is in no registry. One of the same name there would be another program.
+    # The image is in no registry. One of the same name there would be other software.
     pull_policy: never
     environment:
       CHRONIK_KAFKA_ADVERTISED: "127.0.0.1:9092"
       CHRONIK_KAFKA_LISTENERS: "services=plaintext://0.0.0.0:19092?advertised=chronik:19092"
       CHRONIK_REGISTRY_LISTEN: "0.0.0.0:8081"
-    # Only this machine reaches the ports, because they need no login.
+    # Only this machine reaches the ports, because they have no authentication.
     ports:
       - "127.0.0.1:9092:9092"
       - "127.0.0.1:8081:8081"

@@ -74,7 +74,7 @@ spec:
       # The wait of preStop, and a minute in which the node hands over its leaderships.
       terminationGracePeriodSeconds: 240
       automountServiceAccountToken: false
-      # Else Kubernetes would set variables such as CHRONIK_PORT, which are no settings.
+      # Else Kubernetes would set environment variables such as CHRONIK_PORT, which are no settings.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true

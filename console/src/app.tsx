@@ -92,7 +92,7 @@ function Pages({ login, onLogin }: { login: Login; onLogin: (state: LoginState) 
     }
     first.current = false;
   }, [path]);
-  const account: Page = { name: "login", title: "Login", icon: "user", show: () => <AccountPage login={login} onChange={onLogin} /> };
+  const account: Page = { name: "login", title: "Account", icon: "user", show: () => <AccountPage login={login} onChange={onLogin} /> };
   const page = [...pages, account].find((p) => p.name === route[0]);
   const title = [...route.slice(1).map(visible), page?.title ?? "Not found"].join(" · ");
   useEffect(() => {
@@ -147,7 +147,7 @@ function Bar(props: { current?: Page; overview: Loaded<Overview>; login: Login }
             <p id="operator-pages">Cluster</p>
             {operatorPages.map(link)}
             {user && (
-              <a class="user" href="#/login" aria-label={`Logged in as ${visible(user)}`}>
+              <a class="user" href="#/login" aria-label={`Signed in as ${visible(user)}`}>
                 <Icon name="user" /> <span>{visible(user)}</span>
               </a>
             )}
@@ -186,7 +186,7 @@ function More(props: { current: boolean; children: preact.ComponentChildren }) {
 /** Without the right to see the health of the cluster, a user may still use other pages. */
 function healthOf({ data, error }: Loaded<Overview>): [Tone, IconName, string] | undefined {
   if (error?.status === 403) return ["plain", "security", "Health not visible"];
-  if (error) return ["bad", "alert", error.status === 0 ? "No answer" : "Error"];
+  if (error) return ["bad", "alert", error.status === 0 ? "No response" : "Error"];
   if (!data) return undefined;
   return data.healthy ? ["good", "good", "Healthy"] : ["bad", "alert", "Not healthy"];
 }

@@ -51,8 +51,8 @@ function LoginForm(props: { onLogin: (login: Login) => void }) {
   const submit = async (form: HTMLFormElement) => {
     const field = (name: string) => String(new FormData(form).get(name) ?? "");
     const token = field("token").trim();
-    if (field("user").includes(":")) return setError(new Error("A name with a colon cannot log in with a password here."));
-    if (/[^!-~]/.test(token)) return setError(new Error("A token has no blanks, and only ASCII characters."));
+    if (field("user").includes(":")) return setError(new Error("A name with a colon cannot sign in with a password here."));
+    if (/[^!-~]/.test(token)) return setError(new Error("A token has no whitespace, and only ASCII characters."));
     setRuns(true);
     setError(undefined);
     try {
@@ -60,7 +60,7 @@ function LoginForm(props: { onLogin: (login: Login) => void }) {
       await ask("/v1/login", "POST", undefined, undefined, { authorization });
       form.reset();
       const login = await ask<Login>("/v1/login").catch(() => undefined);
-      if (!login) throw new Error("The browser does not send the cookie of the login. Allow cookies for this address.");
+      if (!login) throw new Error("The browser does not send the session cookie. Allow cookies for this address.");
       if (!login.session) throw new Error(`The browser still sends the password of ${visible(login.user ?? "")}. It forgets that when you close it.`);
       props.onLogin(login);
     } catch (cause) {
@@ -89,7 +89,7 @@ function LoginForm(props: { onLogin: (login: Login) => void }) {
       )}
       <Failure error={error} />
       <button class="primary" aria-disabled={runs}>
-        Log in
+        Sign in
       </button>
       <button type="button" class="link" onClick={() => (setWithToken(!withToken), setError(undefined))}>
         {withToken ? "Use a password" : "Use a token"}
@@ -101,21 +101,21 @@ function LoginForm(props: { onLogin: (login: Login) => void }) {
 /** Replaces all pages while the node wants a login. The address stays, so its page follows the login. */
 export function LoginPage(props: { state: LoginState; onLogin: (login: Login) => void }) {
   useEffect(() => {
-    document.title = "Log in – Chronik";
+    document.title = "Sign in – Chronik";
     document.querySelector("input")?.focus();
   }, []);
   return (
     <main class="login">
       <h1>
-        <img src="icon.svg" alt="" width="44" height="44" /> Log in to Chronik
+        <img src="icon.svg" alt="" width="44" height="44" /> Sign in to Chronik
       </h1>
       <section>
-        {props.state.ended && <p role="status">Your login has ended.</p>}
+        {props.state.ended && <p role="status">Your session has ended.</p>}
         {location.protocol === "https:" ? (
           <LoginForm onLogin={props.onLogin} />
         ) : (
           <p>
-            A login needs TLS. <a href={`https://${location.host}${location.pathname}${location.hash}`}>Continue with https://</a>
+            Authentication needs TLS. <a href={`https://${location.host}${location.pathname}${location.hash}`}>Continue with https://</a>
           </p>
         )}
       </section>
@@ -139,16 +139,16 @@ export function AccountPage(props: { login: Login; onChange: (state: LoginState)
   if (!required) {
     return (
       <>
-        <h1>No login</h1>
-        <p>This address has no logins. You have the permissions of a Kafka client without a login.</p>
+        <h1>No authentication</h1>
+        <p>This address requires no authentication. You have the permissions of an unauthenticated Kafka client.</p>
       </>
     );
   }
   return (
     <>
-      <h1>Logged in as {visible(user)}</h1>
+      <h1>Signed in as {visible(user)}</h1>
       <Failure error={error} />
-      <Section title="Your login" aside={session && <button onClick={logOut}>Log out</button>}>
+      <Section title="Your session" aside={session && <button onClick={logOut}>Sign out</button>}>
         <dl>
           <dt>Permissions</dt>
           <dd>{superuser ? "superuser: no ACL is checked" : "those that the ACLs give this user"}</dd>
@@ -157,7 +157,7 @@ export function AccountPage(props: { login: Login; onChange: (state: LoginState)
         </dl>
       </Section>
       {!session && (
-        <Section title="Log in as another user">
+        <Section title="Sign in as another user">
           <LoginForm onLogin={(login) => props.onChange({ login })} />
         </Section>
       )}

@@ -84,7 +84,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "new:1", dir: /data, kind: log}
             exp_annotations:
-              summary: "new:1 found damaged data (log) in /data and replaces the replica"
+              summary: "new:1 found corrupt data (log) in /data and replaces the replica"
               action: "Check that disk: 'chronik status' and the node's log name the error. 'chronik verify TOPIC' compares the replicas."
       - {eval_time: 80m, alertname: ChronikReplicaQuarantined}
       - {eval_time: 90m, alertname: ChronikRecordsDamaged}
@@ -93,7 +93,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "old:1", dir: /data, kind: scrub}
             exp_annotations:
-              summary: "old:1 found damaged records in /data and repairs them"
+              summary: "old:1 found corrupt records in /data and repairs them"
               action: "Check that disk: 'chronik status' and the node's log name the file. 'chronik verify TOPIC' compares the replicas."
       - {eval_time: 170m, alertname: ChronikRecordsDamaged}
 
@@ -133,7 +133,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "a:1"}
             exp_annotations:
-              summary: "60 logins failed at a:1 in 10 minutes"
+              summary: "60 authentications failed at a:1 in 10 minutes"
               action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/security.md#users-and-permissions"
 
   - name: a group that stands still, one that catches up, and one that is busy
@@ -186,7 +186,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "a:1"}
             exp_annotations:
-              summary: "a:1 cannot write the dead letters of a share group, and its queue will stop"
+              summary: "a:1 cannot write the dead-letter records of a share group, and its queue will stop"
               action: "'chronik status' shows the group, the cause and the remedy."
 
   - name: a queue with an old job whose coordinator moves, and one that meets an old record for a moment
@@ -201,7 +201,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: x, group: stuck, topic: t}
             exp_annotations:
-              summary: "The oldest job of the share group stuck in t is 1h 10m 0s old"
+              summary: "The oldest record of the share group stuck in t is 1h 10m 0s old"
               action: "'chronik group describe stuck' shows who has it. Restart a worker that hangs, start more workers, or delete a group that is not used."
 
   - name: a mirror that lags for a moment, one that has stopped, and a forgotten producer
@@ -238,7 +238,7 @@ tests:
           - exp_labels: {severity: warning, job: x, instance: "a:1", mirror: old, reason: deleted}
             exp_annotations:
               summary: "The mirror old has stopped some partitions: deleted"
-              action: "'chronik mirror status' shows the topics, and the commands that go on."
+              action: "'chronik mirror status' shows the topics, and the next commands."
       - eval_time: 25m
         alertname: ChronikMirrorLateWrites
         exp_alerts:
@@ -278,8 +278,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "a:1"}
             exp_annotations:
-              summary: "a:1 is short of processor time"
-              action: "Give it more processors, or less work. Do not restart it, see docs/emergencies.md#the-cluster-is-overloaded"
+              summary: "a:1 is short of CPU"
+              action: "Give it more CPUs, or less work. Do not restart it, see docs/emergencies.md#the-cluster-is-overloaded"
       - eval_time: 25m
         alertname: ChronikReturnStalled
         exp_alerts:

@@ -66,5 +66,5 @@ func TestForgetAsksAtATerminal(t *testing.T) {
 	o.answering("yes", line+" --last-backup --dry-run", 0, "would remove")
 	testkit.Must(os.Stat(mark))
 	o.answering("yes", line+" --last-backup", 0, "removed all backups")
-	o.answering("yes", line, 1, "holds no backups")
+	o.answering("yes", line, 1, "contains no backups")
 }

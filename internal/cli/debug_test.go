@@ -39,7 +39,7 @@ func TestDebug(t *testing.T) {
 	o.check("debug log-level debug --for 2d"+at, 2, []string{"1s to 24h"})
 
 	o.shows("cluster speed-up --for 5m"+at, "1 does not slow down for 5m", "2 does not")
-	o.awaitText("status"+at, "does not slow down for producers for another")
+	o.awaitText("status"+at, "is not throttled for producers for another")
 	o.shows("cluster speed-up --for 1m -o json"+at, `"seconds": 60`)
 	o.shows("cluster speed-up --cancel"+at, "2 slows down for producers")
 	o.check("cluster speed-up --for 2d"+at, 2, []string{"1s to 24h"})

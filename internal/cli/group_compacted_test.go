@@ -99,7 +99,7 @@ func TestSendAgainWarnsOfNewerValues(t *testing.T) {
 
 func TestCompactWarnsOfWaitingJobs(t *testing.T) {
 	o := withStalePrices(t)
-	o.shows("topic compact prices --dry-run", `share group "jobs" has`, "compaction deletes a waiting job")
+	o.shows("topic compact prices --dry-run", `share group "jobs" has`, "compaction deletes a waiting record")
 }
 
 func TestRemovedDeadLettersAreNamed(t *testing.T) {

@@ -99,8 +99,8 @@ func TestRetry(t *testing.T) {
 	o.shows("group retry jobs --all --dry-run", "0:5 orders 0 5 would be sent back\n")
 	o.shows("group retry jobs --all --topic orders", "no dead letters")
 	o.refuses("group describe jobs.retried", "GROUP_ID_NOT_FOUND")
-	o.refuses("group retry jobs 0:1,0:2", "is not the id of a dead letter")
-	o.refuses("group retry jobs 0:1 0:9", `dead letter "0:9" in dlq.jobs: the group has no such letter`)
+	o.refuses("group retry jobs 0:1,0:2", "is not the id of a dead-letter record")
+	o.refuses("group retry jobs 0:1 0:9", `dead-letter record "0:9" in dlq.jobs: the group has no such record`)
 	o.check("group retry jobs", 2, []string{"either the ids"})
 	o.shows("group retry jobs 0:5 0:1 0:1", "0:1 orders 0 1 sent back as offset 6",
 		"0:5 orders 0 5 sent back as offset 7")
@@ -145,16 +145,17 @@ func TestRetry(t *testing.T) {
 
 func TestCommandsNameBlockedLetters(t *testing.T) {
 	o := withDeadLetters(t)
-	const cause, use = "dlq.plain does not allow dead letters", " --config errors.deadletterqueue.topic.name=dlq.plain"
-	o.shows("group alter jobs"+use, "warning: dead letters cannot be written: the topic dlq.plain does not exist")
+	const cause = "dlq.plain does not allow dead-letter records"
+	const use = " --config errors.deadletterqueue.topic.name=dlq.plain"
+	o.shows("group alter jobs"+use, "warning: dead-letter records cannot be written: the topic dlq.plain does not exist")
 	o.shows("topic create dlq.plain")
 	o.work(5, kgo.AckReject)
-	o.awaitText("group describe jobs", "problem: Dead letters cannot be written: the topic "+cause)
+	o.awaitText("group describe jobs", "problem: Dead-letter records cannot be written: the topic "+cause)
 	o.shows("group dead-letters jobs", "but 5 could not be written yet", cause, "'chronik topic alter dlq.plain")
 	o.shows("group retry jobs --all", cause)
 	o.awaitText("group describe jobs", "0 members")
-	o.refuses("group delete jobs", "it has unwritten dead letters", cause, "--delete-config")
-	o.refuses("group reset jobs --topic orders", "it has unwritten dead letters")
+	o.refuses("group delete jobs", "it has unwritten dead-letter records", cause, "--delete-config")
+	o.refuses("group reset jobs --topic orders", "it has unwritten dead-letter records")
 }
 
 func TestRetryOfUnusualLetters(t *testing.T) {
@@ -171,7 +172,7 @@ func TestRetryOfUnusualLetters(t *testing.T) {
 		t.Errorf("these wait: %s", got)
 	}
 	o.refuses("group retry jobs --all", "0:0 orders 0 3 sent back as offset 6", "0:4 orders 0 0 sent back as offset 5",
-		"0:5 orders 0 1 the queue does not have the job", "0:6 payments 0 0 the group does not read this partition",
+		"0:5 orders 0 1 the queue no longer has the", "0:6 payments 0 0 the group does not read this partition",
 		"but no headers", "2 jobs cannot be sent back")
 	if got := o.waiting(); got != "0:5 0:6" {
 		t.Errorf("afterwards, these wait: %s", got)
@@ -196,7 +197,7 @@ func TestRetryOfACopyKeepsSchemaIDs(t *testing.T) {
 	o.awaitText("group dead-letters jobs", "0:0 waiting")
 	o.shows("topic empty orders")
 
-	o.shows("group retry jobs 0:0", "sent back as offset 6", "not in their queue any more")
+	o.shows("group retry jobs 0:0", "sent back as offset 6", "no longer in their queue")
 	got := o.work(1, kgo.AckAccept)[0].Headers
 	if len(got) != 5 || fmt.Sprint(got[:2]) != fmt.Sprint(ids) {
 		t.Errorf("the job has the headers %q", got)
@@ -245,7 +246,7 @@ func TestRetryOfScatteredLetters(t *testing.T) {
 		}
 	}
 	o.produce(letters...)
-	o.refuses("group retry jobs "+strings.Join(odd, " "), "too many single letters")
+	o.refuses("group retry jobs "+strings.Join(odd, " "), "too many single dead-letter records")
 	o.shows("group retry jobs "+strings.Join(odd[5000:], " "),
 		"0:11999 orders 0 11999 sent back as offset 1004")
 	var list operate.DeadLetters

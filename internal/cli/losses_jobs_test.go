@@ -11,7 +11,7 @@ import (
 	"chronik/internal/base/testkit"
 )
 
-const reminderJobs = `share group "workers" has 3 unfinished jobs (3 delayed) in reminders: `
+const reminderJobs = `share group "workers" has 3 unfinished records (3 delayed) in reminders: `
 
 // withDelayedJobs returns an operator whose ordered group workers has three jobs in reminders that are due in 20 days.
 func withDelayedJobs(t *testing.T) *operator {
@@ -23,7 +23,7 @@ func withDelayedJobs(t *testing.T) *operator {
 		t.Fatal(text)
 	}
 	o.answering("no", "topic alter reminders --delete-config share.deliver.at.enable", 1,
-		"reminders has 3 records that may be delayed jobs")
+		"reminders has 3 records that may be waiting for their delivery time")
 
 	o.shows("group alter workers --config share.delivery.order=key --config share.delivery.delay.ms=1h " +
 		"--config share.isolation.level=read_committed")
@@ -47,14 +47,14 @@ func TestChangesThatHarmJobsAsk(t *testing.T) {
 		{topic + "--delete-config share.deliver.at.enable", reminderJobs + "without share.deliver.at.enable"},
 		{topic + "--config share.deliver.at.enable=false", reminderJobs + "without share.deliver.at.enable"},
 		{topic + "--partitions 4", reminderJobs + "with more partitions"},
-		{topic + "--config retention.ms=1d", reminderJobs + "retention deletes jobs that are older than 1d"},
+		{topic + "--config retention.ms=1d", reminderJobs + "retention deletes records that are older than 1d"},
 		{topic + "--config retention.ms=30m", "after 30m, before its delay of 1h has passed"},
-		{topic + "--config retention.bytes=1000000", reminderJobs + "retention deletes the oldest jobs"},
+		{topic + "--config retention.bytes=1000000", reminderJobs + "retention deletes the oldest records"},
 		{topic + "--config cleanup.policy=compact", reminderJobs + "compaction deletes"},
-		{group + "--config share.delivery.delay.ms=15m", reminderJobs + "jobs are delivered up to 45m earlier"},
+		{group + "--config share.delivery.delay.ms=15m", reminderJobs + "records are delivered up to 45m earlier"},
 		{group + "--config share.delivery.delay.ms=40d", "after 30d, before its delay of 40d has passed"},
-		{group + "--delete-config share.delivery.order", reminderJobs + "the jobs of a key can run concurrently"},
-		{group + "--delete-config share.isolation.level", reminderJobs + "jobs of open and aborted transactions"},
+		{group + "--delete-config share.delivery.order", reminderJobs + "the records of a key can be processed"},
+		{group + "--delete-config share.isolation.level", reminderJobs + "records of open and aborted transactions"},
 	} {
 		o.answering("no", c[0], 1, c[1])
 		o.answering("no", c[0]+" --dry-run", 0, c[1])
@@ -101,11 +101,11 @@ func TestChangesThatHarmFailedJobsAsk(t *testing.T) {
 	o.awaitText("group describe jobs", "retried 5, given up 1, unwritten dead letters 1")
 
 	for change, want := range map[string]string{
-		"--delete-config share.release.backoff.mode":        "5 retried jobs in orders: with less backoff",
-		"--config share.release.backoff.mode=fixed":         "5 retried jobs in orders: with less backoff",
-		"--config share.release.backoff.ms=1s":              "5 retried jobs in orders: with less backoff",
-		"--config share.release.backoff.max.ms=1h":          "5 retried jobs in orders: with less backoff",
-		"--config share.delivery.count.limit=2":             "5 retried jobs in orders: they fail for good after 2",
+		"--delete-config share.release.backoff.mode":        "5 retried records in orders: with less backoff",
+		"--config share.release.backoff.mode=fixed":         "5 retried records in orders: with less backoff",
+		"--config share.release.backoff.ms=1s":              "5 retried records in orders: with less backoff",
+		"--config share.release.backoff.max.ms=1h":          "5 retried records in orders: with less backoff",
+		"--config share.delivery.count.limit=2":             "5 retried records in orders: they fail for good after 2",
 		"--delete-config errors.deadletterqueue.topic.name": "1 unwritten dead-letter record in orders",
 	} {
 		o.answering("no", alter+change, 1, want)
@@ -120,7 +120,7 @@ func TestApplyWarnsOfJobs(t *testing.T) {
 		"topics: {reminders: {settings: {retention.ms: 30d}}}": "without share.deliver.at.enable",
 		"topics: {reminders: {partitions: 2, " + kept + "}}":   "with more partitions",
 		"settings: {log.cleanup.policy: compact}":              "compaction deletes",
-		"groups: {workers: {settings: {}}}":                    "jobs are delivered up to 1h earlier",
+		"groups: {workers: {settings: {}}}":                    "records are delivered up to 1h earlier",
 	} {
 		testkit.NoErr(t, os.WriteFile(file, []byte(text+"\n...\n"), 0o600))
 		o.answering("no", "apply --prune=settings -f "+file, 1, "! "+reminderJobs+want)

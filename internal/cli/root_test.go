@@ -290,7 +290,7 @@ func TestChooseStored(t *testing.T) {
 
 func TestConfigCheckWarnsOfTooLittleMemory(t *testing.T) {
 	_, _, errs := chronik(t, "config", "check", "--set", "node.memory=512MiB", "--set", "node.max_replicas=100000")
-	if !strings.Contains(errs, "room for at most 8192 idle replicas") {
+	if !strings.Contains(errs, "enough for at most 8192 idle replicas") {
 		t.Errorf("too many replicas: %s", errs)
 	}
 	_, _, errs = chronik(t, "config", "check", "--set", "node.memory=512000GiB")

@@ -31,8 +31,8 @@ func (o *operator) Allows(c *acl.Client) error {
 		return nil
 	}
 	if c.User == "" {
-		return errors.New("only superusers may change mirrors, and this address has no login: set admin.security " +
-			"to users")
+		return errors.New("only superusers may change mirrors, and this address has no authentication: set " +
+			"admin.security to users")
 	}
 	return fmt.Errorf("%s is no superuser", c.Principal())
 }

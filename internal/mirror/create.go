@@ -64,8 +64,8 @@ func sameSettings(a, b *metadata.Mirror) bool {
 // checkOpen refuses mirrored topics that all clients could read, although the source needs a login (rule M18).
 func (o *operator) checkOpen(m *metadata.Mirror, open bool, plan *api.MirrorPlan) {
 	if m.Login && !open && o.opt.Metadata.Image().Security().Mode != metadata.ACLOn {
-		plan.Errors = append(plan.Errors, "the source has a login, and here every client could read the copies: run "+
-			"'chronik acl mode on' first, or accept this with --open")
+		plan.Errors = append(plan.Errors, "the source requires authentication, and here every client could read the "+
+			"copies: run 'chronik acl mode on' first, or accept this with --open")
 	}
 }
 

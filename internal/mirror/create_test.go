@@ -58,11 +58,11 @@ func TestCreateNamesAnUnusableSource(t *testing.T) {
 		})
 		secured := r.Kafka("secured", kafkamodel.Options{Users: map[string]string{"mirror": "secret"}})
 		for text, from := range map[string][]string{
-			"nowhere:9092":           {"nowhere:9092"},
-			"this cluster itself":    s.Addrs(),
-			"ListOffsets only up to": ancient.Addrs(),
-			"does it want a login":   secured.Addrs(),
-			"has the cluster id":     {old.Addr(1), other.Addr(1)},
+			"nowhere:9092":                   {"nowhere:9092"},
+			"this cluster itself":            s.Addrs(),
+			"ListOffsets only up to":         ancient.Addrs(),
+			"does it require authentication": secured.Addrs(),
+			"has the cluster id":             {old.Addr(1), other.Addr(1)},
 		} {
 			plan := s.plan(from)
 			mentions(t, plan, text)

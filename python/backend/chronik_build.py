@@ -1,6 +1,6 @@
 """The build backend (PEP 517) with which pip installs Chronik from its sources.
 
-It builds the program with Go, and packs it with deploy/wheel, as a release does. pip calls it in the checkout's root.
+It builds the binary with Go, and packs it with deploy/wheel, as a release does. pip calls it in the checkout's root.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def build_wheel(
         sys.exit("Chronik's Python package needs Python 3.10 or later.")
     if shutil.which("go") is None:
         sys.exit(
-            "Chronik is built with Go, but the program go is not on the PATH. "
+            "Chronik is built with Go, but the go command is not on the PATH. "
             "Install Go from https://go.dev/dl/ and try again, or install the wheel of a release."
         )
     with tempfile.TemporaryDirectory() as work:

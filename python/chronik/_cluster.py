@@ -44,10 +44,10 @@ class Cluster:
     dir: Path
     """The directory with the data and the logs of the nodes."""
     client_file: Path | None
-    """In a secure cluster, the file with the administrator's login."""
+    """In a secure cluster, the client properties file with the administrator's credentials."""
     nodes: tuple[Node, ...]
     env: dict[str, str]
-    """The variables that "chronik dev run" gives to its command."""
+    """The environment variables that "chronik dev run" gives to its command."""
 
     def __init__(
         self,
@@ -61,7 +61,7 @@ class Cluster:
         """Starts the cluster, and waits until it is ready.
 
         apply is a file with topics, schemas and sample records. settings are those of the nodes. secure turns on TLS,
-        logins and ACLs. program replaces the one of the wheel.
+        authentication and ACLs. program is a binary to run in place of the one in the wheel.
         """
         command = [os.fspath(program or installed_program()), "dev", "--base-port=0", "--json", f"--nodes={nodes}"]
         if apply is not None:
@@ -103,7 +103,7 @@ class Cluster:
         return "\n".join(f"{name}: {line}" for name, text in texts.items() for line in text.splitlines()[-lines:])
 
     def warnings(self) -> list[str]:
-        """Returns the warnings so far, such as one about an ignored variable, or a node that has ended by itself."""
+        """Returns the warnings so far, such as one about an ignored environment variable, or a node that has exited."""
         return [line for line in self._process.messages().splitlines() if line.startswith("chronik: warning: ")]
 
     def kill(
@@ -205,7 +205,7 @@ class Cluster:
                 response = connection.getresponse()
                 answer = json.load(response)
         except (OSError, ValueError, http.client.HTTPException) as error:
-            raise ChronikError(f"{action}: no answer from chronik dev: {error}") from error
+            raise ChronikError(f"{action}: no response from chronik dev: {error}") from error
         if response.status >= 400:
             raise ChronikError(f"{action}: {answer['error']}\n{answer.get('hint', '')}".strip())
         return answer

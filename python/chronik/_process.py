@@ -1,4 +1,4 @@
-"""Finds the program, and runs "chronik dev" as a child process."""
+"""Finds the binary, and runs "chronik dev" as a child process."""
 
 import json
 import os
@@ -17,7 +17,7 @@ class ChronikError(Exception):
 
 
 def installed_program() -> Path:
-    """Returns the program of this wheel. It need not be on the PATH, where another version may come first."""
+    """Returns the binary of this wheel. It need not be on the PATH, where another version may come first."""
     try:
         files = metadata.files("chronik") or []
     except metadata.PackageNotFoundError:
@@ -28,7 +28,7 @@ def installed_program() -> Path:
     for place in places:
         if place.is_file():
             return place.resolve()
-    raise ChronikError("the program chronik is missing: install the wheel again")
+    raise ChronikError("the chronik binary is missing: install the wheel again")
 
 
 class Process:

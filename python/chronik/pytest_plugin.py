@@ -17,7 +17,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini("chronik_nodes", _NODES_HELP, default="3")
     parser.addini("chronik_apply", "a file with topics, schemas and sample records for Chronik")
     parser.addini("chronik_settings", "settings of Chronik's nodes, one KEY=VALUE on each line", type="linelist")
-    parser.addini("chronik_secure", "whether Chronik uses TLS, logins and ACLs", type="bool", default=False)
+    parser.addini("chronik_secure", "whether Chronik uses TLS, authentication and ACLs", type="bool", default=False)
 
 
 def pytest_load_initial_conftests(early_config: pytest.Config, parser: pytest.Parser) -> None:

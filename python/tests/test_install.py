@@ -26,5 +26,5 @@ def test_pip_builds_the_program(tmp_path: Path) -> None:
 def test_the_error_says_that_go_is_missing(tmp_path: Path) -> None:
     result = install(tmp_path, PATH=str(tmp_path))
     assert result.returncode != 0
-    assert "the program go is not on the PATH" in result.stderr
+    assert "the go command is not on the PATH" in result.stderr
     assert "Traceback" not in result.stderr

@@ -77,7 +77,7 @@ func readsAll(c *harness.Cluster) error {
 func repaired(t *testing.T, c *harness.Cluster, leader int) {
 	t.Helper()
 	c.Eventually(30*time.Second, "all replicas are whole and equal", func() error {
-		if !strings.Contains(c.NodeLog(leader), "found damage") {
+		if !strings.Contains(c.NodeLog(leader), "found corruption") {
 			return errors.New("nothing found yet")
 		}
 		return errors.Join(whole(c), c.DigestsEqual("orders", 0, damagedRecords))

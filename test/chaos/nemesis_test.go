@@ -146,7 +146,7 @@ func killOne(e *env) string {
 
 // noMajority is part of the error that a node logs when a majority has been away for two seconds. On a busy machine a
 // restart takes that long.
-const noMajority = "cannot go on without a majority"
+const noMajority = "are unavailable without a majority"
 
 func killTwo(e *env) string {
 	e.allowed = append(e.allowed, noMajority)

@@ -500,7 +500,7 @@ func damage(t *testing.T, c *harness.Cluster) {
 		t.Error("the metrics of node 3 have no damage")
 	}
 	if out := must(t, c, "", "status"); !strings.Contains(out,
-		"node 3 found damaged data on its disk, once since its start") {
+		"node 3 found corrupt data on its disk, once since its start") {
 		t.Errorf("status: %s", out)
 	}
 	if !strings.Contains(c.NodeLog(3), hurt+": byte ") {

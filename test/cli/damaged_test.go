@@ -43,7 +43,7 @@ func TestConsumeNamesDamage(t *testing.T) {
 	line, err := messages.ReadString('\n')
 	cancel()
 	_ = consume.Wait() // it reports the signal
-	if !strings.Contains(line, "waiting: orders-") || !strings.Contains(line, "damaged") {
+	if !strings.Contains(line, "waiting: orders-") || !strings.Contains(line, "corrupt") {
 		t.Errorf("the command says %q: %v", line, err)
 	}
 }

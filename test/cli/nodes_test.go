@@ -170,7 +170,7 @@ func TestFrozenNode(t *testing.T) {
 		began := time.Now()
 		out := must(t, c, "c\n", strings.Fields(command)...)
 		harness.AtMost(t, command, time.Since(began), 10*time.Second)
-		if command == "status" && !strings.Contains(out, "node 1 is down or out of reach") {
+		if command == "status" && !strings.Contains(out, "node 1 is down or unreachable") {
 			t.Errorf("%s", out)
 		}
 	}

@@ -165,10 +165,10 @@ func (p *page) logIn(address, user, password string) {
 
 func (p *page) fillLogin(user, password string) {
 	p.tb.Helper()
-	p.waitFor("Log in to Chronik")
+	p.waitFor("Sign in to Chronik")
 	p.fill("User", user)
 	p.fill("Password", password)
-	p.click("Log in")
+	p.click("Sign in")
 }
 
 // takeProblems returns the problems since the last call.

@@ -54,12 +54,12 @@ func TestManage(t *testing.T) {
 		t.Errorf("scripts of the page can read %s", kept)
 	}
 	m.click(admin.User)
-	m.waitFor("Logged in as "+admin.User, "superuser")
+	m.waitFor("Signed in as "+admin.User, "superuser")
 	m.inAllLooks("account")
 	var before struct{ Cookies []map[string]any }
 	m.call(m.session, "Network.getCookies", nil, &before)
-	m.click("Log out")
-	m.waitFor("Log in to Chronik")
+	m.click("Sign out")
+	m.waitFor("Sign in to Chronik")
 	m.do("Network.setCookie", map[string]any{ // as if somebody had copied it
 		"name": before.Cookies[0]["name"], "value": before.Cookies[0]["value"], "url": m.value("location.origin"),
 		"secure": true, "path": "/",

@@ -202,7 +202,7 @@ func TestMirrorTroubles(t *testing.T) {
 	p.waitFor("Kafka "+shown, "84 MB/s", "sent to the source", "no answer from "+shown, "it has old messages "+shown,
 		"5,001 mirroring", "3 stopped", "100 of 5,007 shown", "100 of 5,002 shown", "1,234,567", "61 %, 2 h 0 min left",
 		"Stopped (deleted): it is gone "+shown, "chronik mirror failover old carts", "chronik mirror recopy old stock",
-		"chronik mirror resume old wages", "The promotion waits: a transaction is open", "gave up: the time was up",
+		"chronik mirror resume old wages", "The promotion waits: a transaction is open", "failed: the time was up",
 		"2 late records", "1 here, 5,001 in the source", "because it has members in the source", "Both sides work")
 	p.waitFor("hidden is "+shown, "To do: give the right")
 	if text := p.text(); strings.Contains(text, "recopy old carts") || strings.ContainsAny(text, "\x1b\u202e") {

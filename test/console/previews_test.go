@@ -32,7 +32,7 @@ func TestPreviewsWarn(t *testing.T) {
 	c.Must(strings.Fields("group alter workers --config share.delivery.order=key")...)
 	c.Must(strings.Fields("group reset workers --topic jobs --create --share --to earliest")...)
 
-	const jobs = `Share group "workers" has 2 unfinished jobs`
+	const jobs = `Share group "workers" has 2 unfinished records`
 	p := b.open("http://" + c.Node(1).Admin + "/#/topics/jobs/settings?setting=share.deliver.at.enable")
 	p.waitFor("Back to the default")
 	p.tick("Back to the default")

@@ -35,7 +35,7 @@ func TestTieredTopic(t *testing.T) {
 	p.waitFor("3 MB (0 B on disk)")
 	c.Must("backup", "now")
 	p.goTo("snapshots")
-	p.waitFor("Backup complete up to ", "Last good drill", "Newest backup", "Points in time")
+	p.waitFor("Backup complete up to ", "Last good drill", "Newest backup", "Recovery points")
 	noProblems(t, b)
 	for topic, want := range map[string]string{
 		"orders": `(?s)LOCAL START.*\n0 +4 +0 B +3.0 MB .*only in the object store: 3.0 MB, less than \$0.0001 a month`,

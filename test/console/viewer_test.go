@@ -57,15 +57,15 @@ func (m manager) onlyReads(password string) {
 	m.changesNothing(password)
 	m.shell("chronik user disconnect viewer")
 	m.goTo("groups")
-	m.waitFor("Your login has ended.")
+	m.waitFor("Your session has ended.")
 	m.fillLogin("viewer", password)
 	m.waitFor("Consumer groups")
 	m.shell("chronik user password viewer")
 	m.goTo("topics")
-	m.waitFor("Your login has ended.")
+	m.waitFor("Your session has ended.")
 	m.click("Use a token")
 	m.fill("Token", "a.b.c")
-	m.click("Log in")
+	m.click("Sign in")
 	m.waitFor("no tokens are accepted")
 }
 

@@ -79,7 +79,7 @@ func (o *operator) restoreCluster() error {
 	if rep.Ahead != nil && !rep.Ahead.Momentary && len(rep.Split) == 0 {
 		return fmt.Errorf("the restore of a complete backup warns: %v", rep.Ahead)
 	}
-	explained := strings.Contains(strings.Join(rep.Notes, " "), "is passed over")
+	explained := strings.Contains(strings.Join(rep.Notes, " "), "is skipped")
 	if rep.BackupAt.Before(promised) && !explained {
 		return fmt.Errorf("a point in time after %s is complete, but the restore is of %s", promised.Format(clock),
 			rep.BackupAt.Format(clock))

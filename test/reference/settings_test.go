@@ -30,7 +30,7 @@ altered orders
 ´´´
 
 The change needs no restart. ´chronik topic describe orders´ shows the settings that the topic has of its own.
-´--delete-config retention.ms´ returns one to its default.
+´--delete-config retention.ms´ resets one to its default.
 
 A setting that ends in ´.ms´ is a number of milliseconds. The command ´chronik´ also accepts a duration such as ´3d´.
 In the tables, *max* is 9223372036854775807.
@@ -134,7 +134,7 @@ A setting that ends in ´.ms´ is a number of milliseconds. The command ´chroni
 ## Defaults and bounds
 
 The defaults and the bounds of numbers are [settings of the nodes](node-settings.md#group). The tables below have the
-values that hold if the nodes set nothing. For example, these are the settings for ´share.record.lock.duration.ms´:
+values that apply if the nodes set nothing. For example, these are the settings for ´share.record.lock.duration.ms´:
 
 | setting of a node | meaning |
 |---|---|
@@ -147,15 +147,15 @@ group ´share.record.lock.duration.ms=10m´.
 
 - A value outside the bounds is refused with INVALID_CONFIG. The error names the setting that moves the bound.
 - A session timeout must be longer than the heartbeat interval.
-- If you narrow a bound later, a group keeps its value, but the bound holds instead. ´chronik status´ names the group.
+- If you narrow a bound later, a group keeps its value, but the bound applies instead. ´chronik status´ names it.
 - Give all nodes the same values. Each node uses its own for the groups that it coordinates and the partitions that it
   leads. ´chronik status´ names the settings that differ.
-- While a node has release 0.6, the bounds in the tables below hold for changes. The settings of renewals, dead letters
+- While a node has release 0.6, the bounds in the tables below apply to changes. The settings of renewals, DLQs
   and Streams groups are refused then, too.
 
 ## Consumer groups
 
-These settings hold for groups that use the consumer protocol (KIP-848). A classic group has no settings, because each
+These settings apply to groups that use the consumer protocol (KIP-848). A classic group has no settings, because each
 member brings its own timeouts.
 
 | setting | default | values | meaning |
@@ -168,7 +168,7 @@ member brings its own timeouts.
 %s
 ## Streams groups
 
-These settings hold for applications of Kafka Streams with ´group.protocol=streams´.
+These settings apply to applications of Kafka Streams with ´group.protocol=streams´.
 
 | setting | default | values | meaning |
 |---|---|---|---|

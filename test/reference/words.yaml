@@ -18,22 +18,22 @@ start:
       unless you set it. For a list, repeat the parameter. A POST request is refused with 400, and changes nothing, if it
       has a parameter that its route lacks, two values for a parameter that is no list, or parameters in its body.
 
-      An empty list in an answer can be `null`. Later releases may add fields, so ignore those that you do not know.
+      An empty list in a response can be `null`. Later releases may add fields, so ignore those that you do not know.
 
-      ## Logins and permissions
+      ## Authentication and authorization
 
-      With `admin.security = "open"`, which is the default, no route asks for a login. The routes that need the permissions
-      of a Kafka client then have those of a Kafka client without a login. If Kafka clients must log in, these routes
-      answer 403.
+      With `admin.security = "open"`, which is the default, no route requires authentication. The routes that need the
+      permissions of a Kafka client then have those of an unauthenticated one. If Kafka clients must authenticate, these
+      routes respond with 403.
 
-      With `admin.security = "users"`, a request needs TLS and a login: a password, a token, a client certificate or a
+      With `admin.security = "users"`, a request needs TLS and credentials: a password, a token, a client certificate or a
       session. TLS uses the same port. Each route names the permission that the user needs. docs/security.md explains users
       and ACLs.
 
       ## Errors
 
       An error is plain text. If there is advice, it follows on a line that begins with `hint: `. The header
-      `Chronik-Error-Code` names the error for programs. Nodes up to release 0.6.1 do not send it, and the schema
+      `Chronik-Error-Code` names the error for scripts. Nodes up to release 0.6.1 do not send it, and the schema
       registry has its own codes. Later releases may add codes, so use the status if you do not know one.
 
       | status | code | meaning |
@@ -42,7 +42,7 @@ start:
 
       ## Which node answers
 
-      Each answer has the id of the node in the header `Chronik-Node`, and that of its cluster in `Chronik-Cluster`.
+      Each response has the id of the node in the header `Chronik-Node`, and that of its cluster in `Chronik-Cluster`.
       Send these headers in a request to make sure that no other node carries it out.
 
       ## The schema registry
@@ -84,7 +84,7 @@ components:
       headers: {Chronik-Error-Code: {$ref: "#/components/headers/ErrorCode"}}
       content: {text/plain: {schema: {type: string}}}
     NoLogin:
-      description: The login is missing or wrong.
+      description: The credentials are missing or wrong.
       headers: {Chronik-Error-Code: {$ref: "#/components/headers/ErrorCode"}}
       content: {text/plain: {schema: {type: string}}}
     NoPermission:
@@ -102,12 +102,12 @@ components:
 
 permissions:
   none: none. The route also works without TLS.
-  login: any login.
+  login: any authenticated user.
   describe: Describe on the cluster.
   read-topic: Describe on the cluster, and Read on the topic.
   alter: Alter on the cluster.
   superuser: a superuser.
-  administrator: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+  administrator: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
 
 # These texts are for fields without a comment.
 parameters:
@@ -123,11 +123,11 @@ parameters:
   topic: The name of the topic.
   group: The name of the consumer group or share group.
   config: A setting and its new value, as `NAME=VALUE`.
-  delete_config: The name of a setting that returns to its default.
+  delete_config: The name of a setting to reset to its default.
   to: >-
     The new position. It is `earliest`, `latest`, an offset, a time such as `2026-12-24T18:00:00Z`, or a duration before
     now such as `2h`.
-  wait: Answer only when all segments are copied. The topic can be used before that.
+  wait: Respond only when all segments are copied. The topic can be used before that.
   uncommitted: Send the record even if its original belongs to an aborted or open transaction.
 
 sections:
@@ -154,16 +154,16 @@ sections:
     description: Find and end the transactions for which consumers wait.
   - name: Clients
     file: clients.go
-    description: See who uses the cluster, and slow a client down.
+    description: See who uses the cluster, and throttle a client with a quota.
   - name: Backups
     file: backups.go
     description: Checkpoints on the disks of the nodes, and backups in the object store. The paths and the JSON call both snapshots.
   - name: Mirrors
     file: mirrors.go
-    description: Copy the topics of another cluster, the source, and take them over. docs/migrating.md has the steps.
+    description: Copy the topics of another cluster, the source, and cut over to them. docs/migrating.md has the steps.
   - name: Security
     file: security.go
-    description: Logins, users, ACLs and quotas. Until the ACL mode is `on`, only superusers can change users and ACLs.
+    description: Authentication, users, ACLs and quotas. Until the ACL mode is `on`, only superusers can change users and ACLs.
   - name: Debugging
     file: debug.go
     description: The parts of a debug bundle, and the log level. docs/troubleshooting.md has the commands.
@@ -192,12 +192,12 @@ extras:
     body: records.givenRecord
   ReadRegistry:
     responses:
-      "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+      "200": {description: The response of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
       4XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
       5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
   WriteRegistry:
     responses:
-      "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+      "200": {description: The response of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
       4XX:
         description: An error of the registry, or the status 409 and a text without `registry.listen`.
         content: {application/vnd.schemaregistry.v1+json: {}, text/plain: {}}

@@ -38,7 +38,7 @@ func TestMirrorOfASecuredCluster(t *testing.T) {
 		}
 	}
 	save(strings.Replace(string(login), `password="`, `password="wrong`, 1))
-	refused(t, c, "the login of "+logins, here, "", create...)
+	refused(t, c, "authentication at "+logins, here, "", create...)
 	save(string(login))
 
 	operator := filepath.Join(t.TempDir(), "operator.properties")
@@ -75,7 +75,7 @@ func TestMirrorNeedsASuperuser(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 1, Secure: true})
 	for accepts, text := range map[string]string{
-		"sasl_ssl": "Kafka clients need a login here", "plaintext+sasl_ssl": "only superusers may change mirrors",
+		"sasl_ssl": "Kafka clients must authenticate here", "plaintext+sasl_ssl": "only superusers may change mirrors",
 	} {
 		c.Stop(1)
 		c.Set(1, "admin.security=open", "kafka.security="+accepts)

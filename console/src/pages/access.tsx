@@ -144,7 +144,7 @@ export function CreateAcls(props: { users: string[]; onDone: () => void }) {
           label="Add"
           disabled={!access.user || (named && !name.trim())}
           title={`${access.deny ? "Deny" : "Allow"} this access for ${visible(access.user)}?`}
-          text="The ACLs hold at once, also for open connections. An ACL that denies is stronger than all that allow."
+          text="The ACLs apply at once, also for open connections. An ACL that denies is stronger than all that allow."
           path={withQuery<"CreateACLs">("/v1/acls", queryOf(access))}
           command={access.grants.map((g) => command(["acl", "add"], [], flagsOf(access, g))).join("\n")}
           preview={preview}
@@ -168,7 +168,7 @@ export function removal(a: ACL, command: ReturnType<typeof useCommand>): ActionP
   return {
     label: "Remove",
     title: `Remove this ACL of ${visible(user)}?`,
-    text: "The change holds at once, also for open connections.",
+    text: "The change applies at once, also for open connections.",
     path: withQuery<"RemoveACLs">("/v1/acls/remove", queryOf(access)),
     command: command(["acl", "remove"], [], flagsOf(access, grant)),
     preview,

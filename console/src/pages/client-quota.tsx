@@ -21,7 +21,7 @@ function targetsOf({ user, client_id, address, pattern }: KafkaClient): Target[]
     hasID && { title: "this client id", names: { client_id } },
     hasUser && { title: "all clients of this user", names: { user } },
     { title: "all clients at this address", names: { ip: address } },
-    user === "ANONYMOUS" && { title: "all clients without a login", names: { user } },
+    user === "ANONYMOUS" && { title: "all unauthenticated clients", names: { user } },
   ];
   return all.filter((target) => !!target);
 }
@@ -48,7 +48,7 @@ export function QuotaQuestion({ client, close }: { client: KafkaClient; close: (
     <Question
       label="Set the quota"
       title={`Limit ${idOf(client)}?`}
-      text={`It is user ${visible(client.user)} at ${client.address}. Each node applies the limits by itself, and a client above one has to pause. An empty field changes nothing.`}
+      text={`It is user ${visible(client.user)} at ${client.address}. Each node applies the limits by itself, and a client above one is throttled. An empty field changes nothing.`}
       path={withQuery<"SetQuota">("/v1/quotas", values)}
       command={command(["quota", "set"], [], flags)}
       disabled={limits.length === 0}

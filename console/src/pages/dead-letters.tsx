@@ -20,7 +20,7 @@ const Job = ({ of }: { of: DeadLetter }) => (
 /** Opens the whole letter, with its headers. */
 function Open({ topic, id }: { topic: string; id: string }) {
   const [partition = 0, offset = 0] = id.split(":").map(Number);
-  return <a href={recordLink(topic, partition, offset)} aria-label={`Open the letter ${id}`} children="Open" />;
+  return <a href={recordLink(topic, partition, offset)} aria-label={`Open the dead-letter record ${id}`} children="Open" />;
 }
 
 /** The dead letters of a share group, with the same search as the records of a topic. */
@@ -33,10 +33,10 @@ export function DeadLetterList(props: { group: string; onDone: () => void }) {
   const { data, error, reload } = useLoaded<DeadLetters>(withQuery<"ListDeadLetters">("/v1/groups/dead-letters", { group, where, decode: true }), where ? 0 : 15);
   const fields = useFields(undefined, items(data?.letters));
   const [fault, faultID] = [faultOf(error), useId()];
-  if (data && !data.topic) return <Section title="Dead letters" children={<NoTopic group={group} />} />;
-  if (error?.status === 403) return <Section title="Dead letters" children={<p class="quiet">{visible(error.message)}</p>} />;
+  if (data && !data.topic) return <Section title="Dead-letter records" children={<NoTopic group={group} />} />;
+  if (error?.status === 403) return <Section title="Dead-letter records" children={<p class="quiet">{visible(error.message)}</p>} />;
   return (
-    <Section title="Dead letters" aside={data && <a href={topicLink(data.topic)}>{visible(data.topic)}</a>}>
+    <Section title="Dead-letter records" aside={data && <a href={topicLink(data.topic)}>{visible(data.topic)}</a>}>
       <SearchField text={text} set={setText} fields={fields} fault={fault && faultID} onSearch={(next) => (next === where ? reload() : filterBy("where", next))} />
       {fault ? <SearchFault id={faultID} text={where} fault={fault} /> : <Failure error={error} />}
       {!data && !error && <Pending />}
@@ -60,7 +60,7 @@ function Letters({ data, searched, onDone }: { data: DeadLetters; searched: bool
   const mark = (id: string, on: boolean) => setMarked((old) => (on ? [...old, id] : old.filter((other) => other !== id)));
   const columns: Column<DeadLetter>[] = [
     {
-      title: "Letter",
+      title: "Id",
       cell: (one) => (
         <label>
           <input type="checkbox" checked={chosen.includes(one.id)} onChange={(e) => mark(one.id, e.currentTarget.checked)} /> {one.id}
@@ -68,9 +68,9 @@ function Letters({ data, searched, onDone }: { data: DeadLetters; searched: bool
       ),
     },
     { title: "Written", cell: (one) => dateAndClock(new Date(one.time)), order: (one) => Date.parse(one.time) },
-    { title: "Job", cell: (one) => <Job of={one} />, width: "name" },
-    { title: "Reason", cell: (one) => (one.rejected ? "rejected" : "out of tries") + (one.transaction ? ` (transaction ${one.transaction})` : ""), order: (one) => Number(one.rejected) },
-    { title: "Tries", cell: (one) => one.tries, number: true },
+    { title: "Original record", cell: (one) => <Job of={one} />, width: "name" },
+    { title: "Reason", cell: (one) => (one.rejected ? "rejected" : "out of attempts") + (one.transaction ? ` (transaction ${one.transaction})` : ""), order: (one) => Number(one.rejected) },
+    { title: "Attempts", cell: (one) => one.tries, number: true },
     { title: "Key", cell: (one) => (one.key === null ? "–" : <OneLine content={one.key} length={one.key_bytes} decoded={one.key_decoded} view="automatic" />) },
     { title: "Value", cell: (one) => (one.value === null ? "–" : <OneLine content={one.value} length={one.value_bytes} decoded={one.value_decoded} view="automatic" />), width: "rest" },
     { title: "Record", cell: (one) => <Open topic={data.topic} id={one.id} /> },
@@ -81,25 +81,25 @@ function Letters({ data, searched, onDone }: { data: DeadLetters; searched: bool
       needs={{ operation: "RetryDeadLetters", group, topic: verb === "retry" ? queueOf(ids) : undefined }}
       label={label}
       disabled={(ids ?? letters).length === 0}
-      title={`${verb === "retry" ? "Send back" : "Dismiss"} ${ids ? counted(ids.length, "dead letter") : "all dead letters"}?`}
-      text={verb === "retry" ? "Each job becomes a new record in its partition. Each group that reads the topic gets it again." : "The letters leave this list, and their jobs are not sent."}
+      title={`${verb === "retry" ? "Redrive" : "Dismiss"} ${ids ? counted(ids.length, "dead-letter record") : "all dead-letter records"}?`}
+      text={verb === "retry" ? "Each one becomes a new record in its original partition. Each group that reads the topic gets it again." : "The records leave this list, and are not redriven."}
       path={withQuery<"RetryDeadLetters">("/v1/groups/retry", { group, id: ids, all: ids ? undefined : true, dismiss: verb === "dismiss" || undefined })}
       command={command(["group", verb], [group, ...(ids ?? [])], ids ? [] : ["--all"])}
       preview={(plan) => <Outcome of={plan} />}
       result={(done) => <Outcome of={done} />}
-      done={(done) => `${count(items(done.letters).filter((one) => !one.error).length)} of ${counted(items(done.letters).length, "letter")} handled.`}
+      done={(done) => `${count(items(done.letters).filter((one) => !one.error).length)} of ${counted(items(done.letters).length, "record")} handled.`}
       onDone={onDone}
     />
   );
   return (
     <div class="letters">
-      <Notes of={data} more={searched ? "The search has stopped at its limit, so later letters may be missing." : "These are only the oldest letters."} />
-      <Table label="Dead letters" columns={cut ? columns.map((c) => ({ ...c, order: undefined })) : columns} rows={cut ? letters.slice(0, firstLetters) : letters} rowKey={(one) => one.id} empty={searched ? "The search finds no dead letter." : "No dead letters wait."} />
+      <Notes of={data} more={searched ? "The search has stopped at its limit, so later records may be missing." : "These are only the oldest records."} />
+      <Table label="Dead-letter records" columns={cut ? columns.map((c) => ({ ...c, order: undefined })) : columns} rows={cut ? letters.slice(0, firstLetters) : letters} rowKey={(one) => one.id} empty={searched ? "The search finds no dead-letter record." : "No dead-letter records are pending."} />
       <div class="fields">
         {cut && <button onClick={() => setAll(true)}>Show all {count(letters.length)}</button>}
-        {action("Send back", "retry", chosen)}
+        {action("Redrive", "retry", chosen)}
         {action("Dismiss", "dismiss", chosen)}
-        {searched ? action("Send the found ones back", "retry", letters.map((one) => one.id)) : action("Send all back", "retry")}
+        {searched ? action("Redrive the matches", "retry", letters.map((one) => one.id)) : action("Redrive all", "retry")}
       </div>
     </div>
   );
@@ -111,7 +111,7 @@ function NoTopic({ group }: { group: string }) {
   const setting = (text: string) => ["--config", `errors.deadletterqueue.${text}`];
   return (
     <>
-      <p>The group has no dead-letter topic, so the jobs that it gives up are only counted. These commands give it one:</p>
+      <p>The group has no dead-letter topic, so its failed records are only counted. These commands give it one:</p>
       <Command line={command(["topic", "create"], [topic], setting("group.enable=true"))} />
       <Command line={command(["group", "alter"], [group], [...setting(`topic.name=${topic}`), ...setting("copy.record.enable=true")])} />
     </>
@@ -127,14 +127,14 @@ const Notes = ({ of, more }: { of: DeadLetters | Retried; more: string }) => (
 );
 
 const outcomeColumns: Column<RetriedLetter>[] = [
-  { title: "Letter", cell: (one) => one.id },
-  { title: "Job", cell: (one) => `${visible(one.topic)}-${one.partition}, offset ${count(one.offset)}`, width: "name" },
+  { title: "Id", cell: (one) => one.id },
+  { title: "Original record", cell: (one) => `${visible(one.topic)}-${one.partition}, offset ${count(one.offset)}`, width: "name" },
   { title: "Result", cell: (one) => (one.error ? <strong>{visible(one.error)}</strong> : one.new_offset >= 0 ? `new offset ${count(one.new_offset)}` : "–"), width: "name" },
 ];
 
 const Outcome = ({ of }: { of: Retried }) => (
   <>
-    <Notes of={of} more="These are only the oldest letters. Repeat the action for the others." />
-    <Table label="Chosen letters" columns={outcomeColumns} rows={of.letters} rowKey={(one) => one.id} empty="No dead letters wait." />
+    <Notes of={of} more="These are only the oldest records. Repeat the action for the others." />
+    <Table label="Chosen records" columns={outcomeColumns} rows={of.letters} rowKey={(one) => one.id} empty="No dead-letter records are pending." />
   </>
 );

@@ -27,7 +27,7 @@ const pause: Kind = {
   question: "Pause",
   text:
     "No more records are copied until you resume, and a promotion that still waits is called off. Consumers read the records that are here. " +
-    "The mirroring of a compacted topic may not go on after a pause that is longer than its delete.retention.ms.",
+    "The mirroring of a compacted topic may not continue after a pause that is longer than its delete.retention.ms.",
   states: ["copying", "mirroring"],
   done: (topics) => `Paused ${topics}.`,
 };
@@ -36,21 +36,21 @@ const resume: Kind = {
   verb: "resume",
   label: "Resume",
   question: "Resume",
-  text: "Paused and stopped topics go on, and a promotion that still waits is called off. A topic stops again if the cause is still there.",
+  text: "Paused and stopped topics continue, and a promotion that still waits is called off. A topic stops again if the cause is still there.",
   states: ["paused", "stopped"],
   done: (topics) => `Resumed ${topics}.`,
 };
 
 const resumeTooOld: Kind = {
   ...resume,
-  text: "Mirroring goes on, although it was behind for too long. Keys that the source has deleted meanwhile may stay here. 'chronik mirror verify' finds them.",
+  text: "Mirroring continues, although it was behind for too long. Keys that the source has deleted meanwhile may stay here. 'chronik mirror verify' finds them.",
 };
 
 const callOff: Kind = {
   verb: "resume",
   label: "Call off",
   question: "Call off the promotion of",
-  text: "The topic stays a mirror of the source. If its cutover has begun, it is too late, and the promotion goes on.",
+  text: "The topic stays a mirror of the source. If its cutover has begun, it is too late, and the promotion continues.",
   states: ["promoting"],
   done: () => "The promotion is called off, unless the cutover had begun.",
 };

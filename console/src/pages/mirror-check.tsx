@@ -70,7 +70,7 @@ export function Checklist(props: { mirror: string; topic?: string; states?: stri
     return () => end.abort();
   }, [mirror, topic, states, round]);
   const { check, error, at } = answer;
-  if (error?.status === 403) return <p class="quiet">Only superusers can check a takeover.</p>;
+  if (error?.status === 403) return <p class="quiet">Only superusers can check a migration.</p>;
   const row = topic ? items(check?.topics)[0] : undefined;
   return (
     <div class="checklist">

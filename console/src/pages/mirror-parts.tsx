@@ -47,7 +47,7 @@ export function MirrorNote(props: { topic: string }) {
 }
 
 const ways = {
-  resume: "When the cause is removed in the source, this goes on:",
+  resume: "When the cause is removed in the source, this resumes the mirroring:",
   recopy: "This deletes the records here, and copies the topic again:",
   revert: "This stops the writes here, and gives the topic back to the source:",
   failover: "This ends the mirroring at once, and keeps the topic in this cluster. Records that were not copied are missing:",
@@ -81,7 +81,7 @@ export function notesOf(t: MirrorTopic): string[] {
   const notes: string[] = [];
   if (t.problem || t.reason) notes.push(sentence(t.reason ? `Stopped (${visible(t.reason)})` : "Problem", t.problem ?? "no details"));
   else if (t.closing) notes.push("The source still takes writes.");
-  if (t.failure) notes.push(sentence("The last promotion gave up", t.failure));
+  if (t.failure) notes.push(sentence("The last promotion failed", t.failure));
   if (t.late_records > 0) notes.push(`${counted(t.late_records, "late record")} only in the source.`);
   const waits = t.state === "reverting" ? "The revert waits" : "The promotion waits";
   return [...notes, ...wayBackNotes(t), ...(t.obstacles ?? []).map((text) => sentence(waits, text))];
@@ -93,7 +93,7 @@ function wayBackNotes({ way_back: back, state }: MirrorTopic): string[] {
   if (back.step === "ended") return [sentence("There is no rollback copy", back.failure ?? "its time is over")];
   const notes = [`A rollback is possible until ${new Date(back.until).toLocaleString()}. The source is ${back.lag_seconds.toFixed(1)} s behind.`];
   if (back.problem) notes.push(sentence(back.reason ? "The rollback copy has stopped" : "The rollback copy waits", back.problem));
-  if (back.failure) notes.push(sentence("The last revert gave up", back.failure));
+  if (back.failure) notes.push(sentence("The last revert failed", back.failure));
   return notes;
 }
 

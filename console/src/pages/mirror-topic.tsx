@@ -70,7 +70,7 @@ function TopicView({ mirror, topic: t, choose }: { mirror: Mirror; topic: Mirror
       </Section>
       {t.late_records > 0 && <LateRecords mirror={mirror} topic={t} />}
       {t.state !== "failed over" && t.state !== "reverted" && (
-        <Section title="Takeover">
+        <Section title="Migration">
           <Checklist mirror={mirror.name} topic={t.topic} states={t.state} />
         </Section>
       )}
@@ -96,7 +96,7 @@ function LateRecords({ mirror, topic: t }: { mirror: Mirror; topic: MirrorTopic 
   ];
   return (
     <Section title="Late records">
-      <p>The source has these records beyond the cutover. They are never copied. The commands read them there. Their --client names the client file for the source, or /dev/null if it needs none.</p>
+      <p>The source has these records beyond the cutover. They are never copied. The commands read them there. Their --client names the client properties file for the source, or /dev/null if it needs none.</p>
       <Table label="Late records" columns={columns} rows={(t.details ?? []).filter((p) => p.source_end > lateFrom(p))} rowKey={(p) => p.partition} empty="" />
     </Section>
   );

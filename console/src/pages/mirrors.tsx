@@ -58,7 +58,7 @@ function MirrorView({ mirror, choose }: { mirror: Mirror; choose: Choose }) {
         )}
         {items(mirror.topics).some((t) => !t.switched) && (
           <>
-            <h3>Takeover</h3>
+            <h3>Migration</h3>
             <Checklist mirror={mirror.name} states={mirrorStates.filter((state) => items(mirror.topics).some((t) => t.state === state)).join()} />
           </>
         )}

@@ -144,7 +144,7 @@ function SicknessBadge({ node: { sickness } }: { node: NodeOverview }) {
   if (sickness.recovery_seconds) return <Badge tone="info">recovering</Badge>;
   return (
     <>
-      {sickness.demoted ? <Badge tone="bad">demoted</Badge> : <Badge tone="warning">in trouble</Badge>}
+      {sickness.demoted ? <Badge tone="bad">demoted</Badge> : <Badge tone="warning">degraded</Badge>}
       <div class="quiet">{visible(sickness.text)}</div>
     </>
   );

@@ -17,8 +17,8 @@ const numbers: [title: string, field: keyof Queue][] = [
   ["Running", "in_work"],
   ["Retried", "retried"],
   ["Failed", "given_up"],
-  ["Unwritten dead letters", "unwritten_dead_letters"],
-  ["Oldest job", "oldest_seconds"],
+  ["Unwritten dead-letter records", "unwritten_dead_letters"],
+  ["Oldest record", "oldest_seconds"],
 ];
 
 const text = (q: Queue, field: keyof Queue) => (field === "oldest_seconds" ? oldest(q) : known(q[field]));
@@ -28,7 +28,7 @@ const Totals = ({ of: q, members }: { of: Queue; members: number }) => (
     <Stat label="Waiting" note="due, and not running">
       {known(q.waiting)}
     </Stat>
-    <Stat label="Delayed" note="not due, or between tries">
+    <Stat label="Delayed" note="not due, or in backoff">
       {known(q.delayed)}
     </Stat>
     <Stat label="Running" note={counted(members, "member")}>
@@ -37,7 +37,7 @@ const Totals = ({ of: q, members }: { of: Queue; members: number }) => (
     <Stat label="Failed" tone={q.given_up > 0 ? "warning" : undefined} note="since the last reset">
       {known(q.given_up)}
     </Stat>
-    <Stat label="Oldest job" note={q.retried > 0 && `${counted(q.retried, "job")} with a failed try`}>
+    <Stat label="Oldest record" note={q.retried > 0 && `${counted(q.retried, "record")} with a failed attempt`}>
       {oldest(q)}
     </Stat>
   </Stats>
@@ -76,8 +76,8 @@ const lockColumns: Column<GroupLock>[] = [
   { title: "Topic", cell: (l) => <a href={topicLink(l.topic)}>{visible(l.topic)}</a>, order: (l) => l.topic, width: "name" },
   { title: "Partition", cell: (l) => l.partition, order: (l) => l.partition },
   { title: "Offsets", cell: (l) => count(l.first_offset) + (l.last_offset > l.first_offset ? `–${count(l.last_offset)}` : ""), order: (l) => l.first_offset, number: true },
-  { title: "Try", cell: (l) => l.try, order: (l) => l.try, number: true },
-  { title: "Held for", cell: (l) => duration(l.held_seconds), order: (l) => l.held_seconds, number: true },
+  { title: "Attempt", cell: (l) => l.try, order: (l) => l.try, number: true },
+  { title: "Locked for", cell: (l) => duration(l.held_seconds), order: (l) => l.held_seconds, number: true },
   { title: "Time left", cell: (l) => duration(l.left_seconds), order: (l) => l.left_seconds, number: true },
   { title: "Client", cell: (l) => visible(l.client_id) || "–", order: (l) => l.client_id, width: "name" },
   { title: "Address", cell: (l) => visible(l.host) || "–", order: (l) => l.host, width: "name" },
@@ -89,8 +89,8 @@ export function Locks({ group }: { group: GroupDetail }) {
   const unknown = (group.queue?.in_work ?? 0) < 0;
   return (
     <Section title="Running">
-      <Table label="Running" columns={lockColumns} rows={items(group.locks)} rowKey={(l) => `${l.topic}/${l.partition}/${l.first_offset}`} search={(l) => `${l.topic} ${l.client_id} ${l.host} ${l.member}`} empty={unknown ? "No running job is known." : "No member has a job."} />
-      {!!group.unlisted_jobs && <p class="quiet">The list is cut: it lacks {counted(group.unlisted_jobs, "job")}.</p>}
+      <Table label="Running" columns={lockColumns} rows={items(group.locks)} rowKey={(l) => `${l.topic}/${l.partition}/${l.first_offset}`} search={(l) => `${l.topic} ${l.client_id} ${l.host} ${l.member}`} empty={unknown ? "No record is known to be in flight." : "No member has acquired a record."} />
+      {!!group.unlisted_jobs && <p class="quiet">The list is cut: it lacks {counted(group.unlisted_jobs, "record")}.</p>}
     </Section>
   );
 }

@@ -58,7 +58,7 @@ export function SecurityPage() {
       <Protection security={data} />
       {noLogins ? (
         <Section title="Users and ACLs">
-          <p>The cluster checks no permissions. The documentation describes how to turn logins and ACLs on.</p>
+          <p>The cluster checks no permissions. The documentation describes how to turn on authentication and ACLs.</p>
         </Section>
       ) : (
         <UsersAndAcls />
@@ -111,7 +111,7 @@ function UsersAndAcls() {
   const userColumns: Column<User>[] = [
     { title: "User", cell: (u) => visible(u.user), order: (u) => u.user, width: "name" },
     { title: "Role", cell: (u) => (u.superuser ? <Badge tone="warning">superuser</Badge> : "permissions by ACLs"), order: (u) => (u.superuser ? 0 : 1) },
-    { title: "Login", cell: (u) => items(u.mechanisms).join(", ") || "–" },
+    { title: "Mechanisms", cell: (u) => items(u.mechanisms).join(", ") || "–" },
     {
       title: "Action",
       cell: (u) => (

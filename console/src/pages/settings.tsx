@@ -160,7 +160,7 @@ function ChangeDialog(props: Props & { config: Config }) {
       label="Change"
       disabled={!resets && value === config.value}
       title={`Change ${name} of ${visible(owner.name)}?`}
-      text={resets ? `The ${owner.kind} then has no value of its own. It follows the default, also when that changes.` : ofTopic ? "The new value holds at once, for all partitions of the topic." : "The new value holds for all members of the group."}
+      text={resets ? `The ${owner.kind} then has no value of its own. It follows the default, also when that changes.` : ofTopic ? "The new value applies at once, to all partitions of the topic." : "The new value applies to all members of the group."}
       path={ofTopic ? withQuery<"AlterTopic">(`/v1/topics/${encodeURIComponent(owner.name)}/settings`, query) : withQuery<"AlterGroup">("/v1/groups/settings", { group: owner.name, ...query })}
       command={command([owner.kind, "alter"], [owner.name], resets ? ["--delete-config", name] : ["--config", `${name}=${value}`])}
       risk={name === "retention.ms" && !resets ? forgottenUnit(value.trim()) : undefined}

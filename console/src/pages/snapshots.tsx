@@ -34,8 +34,8 @@ const pointColumns: Column<RestorePointRange>[] = [
 function PointsInTime() {
   const { data, error } = useLoaded<RestorePoints>("/v1/snapshots/moments", 0);
   return (
-    <Section title="Points in time">
-      {data ? <Table label="Points in time" columns={pointColumns} rows={data.moments} rowKey={(r) => r.from} empty="There is no point in time yet." /> : <Pending error={error} />}
+    <Section title="Recovery points">
+      {data ? <Table label="Recovery points" columns={pointColumns} rows={data.moments} rowKey={(r) => r.from} empty="There is no recovery point yet." /> : <Pending error={error} />}
     </Section>
   );
 }

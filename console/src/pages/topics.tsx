@@ -55,7 +55,7 @@ const Name = ({ topic: t }: { topic: Topic }) => (
   <>
     <a href={topicLink(t.topic)}>{visible(t.topic)}</a> {t.internal && <Badge tone="plain">internal</Badge>}
     {t.error && <div class="quiet">{visible(t.error)}</div>}
-    {!!t.silent_partitions && <Badge tone="warning">no answer from {counted(t.silent_partitions, "partition")}</Badge>}
+    {!!t.silent_partitions && <Badge tone="warning">no response from {counted(t.silent_partitions, "partition")}</Badge>}
   </>
 );
 

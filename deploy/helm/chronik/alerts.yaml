@@ -45,8 +45,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is short of processor time"
-          action: "Give it more processors, or less work. Do not restart it, see docs/emergencies.md#the-cluster-is-overloaded"
+          summary: "{{ $labels.instance }} is short of CPU"
+          action: "Give it more CPUs, or less work. Do not restart it, see docs/emergencies.md#the-cluster-is-overloaded"
 
       - alert: ChronikReturnStalled
         expr: chronik_broker_return_stalled_seconds > 300
@@ -61,7 +61,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has given up its leaderships: {{ $labels.cause }}"
+          summary: "{{ $labels.instance }} is degraded and has handed over its leaderships: {{ $labels.cause }}"
           action: "Run 'chronik health', and repair the node before a second one fails, see docs/sick-nodes.md"
 
       - alert: ChronikNodeSick
@@ -69,7 +69,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is in trouble and still leads: {{ $labels.cause }}"
+          summary: "{{ $labels.instance }} is degraded and still leads: {{ $labels.cause }}"
           action: "Run 'chronik health', which says why, see docs/sick-nodes.md#when-nothing-moves"
 
       - alert: ChronikMaintenanceForgotten
@@ -135,7 +135,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions lack an up-to-date replica: another loss may stop them"
-          action: "'chronik status' shows the replicas that are away, lag or receive a snapshot"
+          action: "'chronik status' shows the replicas that are down, lag or receive a snapshot"
 
       - alert: ChronikReplicaBroken
         expr: |
@@ -145,18 +145,18 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged and were not repaired or replaced"
+          summary: "{{ $value }} replicas of {{ $labels.instance }} are corrupt and were not repaired or replaced"
           action: "Check the disk and the node's log. 'chronik status' shows the reason."
 
       - alert: ChronikReplicaQuarantined
-        # Damage that is found at the start is in the first value that Prometheus sees, so it is no increase.
+        # Corruption that is found at the start is in the first value that Prometheus sees, so it is no increase.
         expr: |
           increase(chronik_broker_damage_total{kind=~"log|checkpoint|files"}[1h]) > 0
           or chronik_broker_damage_total{kind=~"log|checkpoint|files"} > 0
             and on (job, instance) time() - process_start_time_seconds < 3600
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} found damaged data ({{ $labels.kind }}) in {{ $labels.dir }} and replaces the replica"
+          summary: "{{ $labels.instance }} found corrupt data ({{ $labels.kind }}) in {{ $labels.dir }} and replaces the replica"
           action: "Check that disk: 'chronik status' and the node's log name the error. 'chronik verify TOPIC' compares the replicas."
 
       - alert: ChronikRecordsDamaged
@@ -166,7 +166,7 @@ groups:
             and on (job, instance) time() - process_start_time_seconds < 3600
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} found damaged records in {{ $labels.dir }} and repairs them"
+          summary: "{{ $labels.instance }} found corrupt records in {{ $labels.dir }} and repairs them"
           action: "Check that disk: 'chronik status' and the node's log name the file. 'chronik verify TOPIC' compares the replicas."
 
       - alert: ChronikCertificateExpires
@@ -185,17 +185,17 @@ groups:
           summary: "The certificate or CA in {{ $labels.setting }} of {{ $labels.instance }} cannot be used, or expires soon"
           action: "The node's log has the reason. 'chronik cert show' shows the files, see docs/security.md#certificates"
 
-      # A person who mistypes a password fails a few times. A program with a wrong password goes on.
+      # A person who mistypes a password fails a few times. An application with a wrong password keeps failing.
       - alert: ChronikLoginsFail
         expr: sum by (job, namespace, instance) (increase(chronik_auth_logins_total{result="failed"}[10m])) > 30
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} logins failed at {{ $labels.instance }} in 10 minutes"
+          summary: "{{ $value | humanize }} authentications failed at {{ $labels.instance }} in 10 minutes"
           action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/security.md#users-and-permissions"
 
       # The lag did not fall below 10,000 records in 15 minutes, and it does not shrink. Choose a limit that suits your topics.
-      # The lag of a queue includes its delayed jobs, which are not late.
+      # The lag of a queue includes its delayed records, which are not late.
       - alert: ChronikConsumersLag
         expr: |
           sum by (job, namespace, group, topic) (min_over_time(
@@ -233,7 +233,7 @@ groups:
         expr: increase(chronik_share_removed_jobs_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has removed jobs that a share group had not finished"
+          summary: "{{ $labels.instance }} has removed records that a share group had not finished"
           action: "'chronik health' names the group and the topic. Raise the retention, or start more workers."
 
       # The number moves with the group's coordinator, and falls at a reset. A new queue may begin above 0.
@@ -244,8 +244,8 @@ groups:
             unless max by (job, namespace, group, topic) (max_over_time(chronik_share_given_up_jobs[1h] offset 15m)))
         labels: {severity: warning}
         annotations:
-          summary: "The share group {{ $labels.group }} has given up jobs of {{ $labels.topic }}"
-          action: "'chronik group describe {{ $labels.group }}' counts them. Repair the cause, and retry the dead letters."
+          summary: "Records of {{ $labels.topic }} have failed in the share group {{ $labels.group }}"
+          action: "'chronik group describe {{ $labels.group }}' counts them. Repair the cause, and redrive the dead-letter records."
 
       - alert: ChronikSeriesDropped
         expr: chronik_broker_dropped_series > 0
@@ -300,7 +300,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses connections of clients"
-          action: "'chronik health' names a client that holds many. Otherwise raise kafka.max_connections and ulimit -n, see docs/emergencies.md#what-happens-when"
+          action: "'chronik health' names a client that has many. Otherwise raise kafka.max_connections and ulimit -n, see docs/emergencies.md#what-happens-when"
 
       - alert: ChronikBackupAtRisk
         expr: chronik_archive_at_risk == 1
@@ -308,7 +308,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The uploads of {{ $labels.instance }} fail or fall behind, or its backup cannot be read"
-          action: "'chronik status' has the answer of the object store, and how far the backup reaches."
+          action: "'chronik status' has the response of the object store, and how far the backup reaches."
 
       # A node that was down has missed the result of a drill, so the newest result of all nodes counts.
       - alert: ChronikDrillFailed
@@ -365,16 +365,16 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot write the dead letters of a share group, and its queue will stop"
+          summary: "{{ $labels.instance }} cannot write the dead-letter records of a share group, and its queue will stop"
           action: "'chronik status' shows the group, the cause and the remedy."
 
-      # A job has waited or been in work for more than an hour. Choose a limit that suits your queues.
+      # A record has waited or been in flight for more than an hour. Choose a limit that suits your queues.
       - alert: ChronikJobsAreOld
         expr: max by (job, namespace, group, topic) (chronik_share_oldest_job_seconds) > 3600
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The oldest job of the share group {{ $labels.group }} in {{ $labels.topic }} is {{ $value | humanizeDuration }} old"
+          summary: "The oldest record of the share group {{ $labels.group }} in {{ $labels.topic }} is {{ $value | humanizeDuration }} old"
           action: "'chronik group describe {{ $labels.group }}' shows who has it. Restart a worker that hangs, start more workers, or delete a group that is not used."
 
       - alert: ChronikMirrorStopped
@@ -383,7 +383,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The mirror {{ $labels.mirror }} has stopped some partitions: {{ $labels.reason }}"
-          action: "'chronik mirror status' shows the topics, and the commands that go on."
+          action: "'chronik mirror status' shows the topics, and the next commands."
 
       - alert: ChronikMirrorBehind
         expr: chronik_mirror_lag_seconds > 300

@@ -7,7 +7,7 @@ image:
   repository: ""
   # Empty means the version of the chart.
   tag: ""
-  # The names of secrets with the login for the registry.
+  # The names of secrets with the credentials for the registry.
   pullSecrets: []
 
 # The number of nodes: 1, or at least 3.
@@ -15,7 +15,7 @@ replicas: 3
 # Before you lower replicas, run 'chronik cluster remove-node' for each node that goes, and list its id here.
 removedNodes: []
 
-# The processors that each node requests. It may use more.
+# The CPUs that each node requests. It may use more.
 cpu: 1
 # The request and the limit of each node, in Mi or Gi. The least is 256Mi.
 memory: 2Gi
@@ -32,7 +32,7 @@ oneNodePerMachine: true
 platformAssignsUser: false
 # Lets Kubernetes evict only one node at a time.
 disruptionBudget: true
-# RollingUpdate restarts the pods one by one. With OnDelete, a pod gets new values only when you delete it.
+# RollingUpdate does a rolling restart. With OnDelete, a pod gets new values only when you delete it.
 updateStrategy: RollingUpdate
 # A pod that shall stop keeps running for up to this time while partitions cannot spare it. 0 turns the check off.
 stopWaitSeconds: 180
@@ -54,14 +54,14 @@ tls:
     name: ""
     kind: Issuer
     group: cert-manager.io
-  # Also accepts connections without TLS and without a login, while you secure a running cluster.
+  # Also accepts connections without TLS and without authentication, while you secure a running cluster.
   keepPlaintext: false
 
 logins:
-  # A secret with the keys first-user and client.properties. Clients must then log in. This needs TLS.
+  # A secret with the keys first-user and client.properties. Clients must then authenticate. This needs TLS.
   secret: ""
 
-# Access from outside of Kubernetes, with a service for each node. This needs logins.
+# Access from outside of Kubernetes, with a service for each node. This needs logins.secret.
 outside:
   # One entry for each node, in the order of the ids: the host and the port at which clients reach it. An entry may also
   # have annotations for its service.
@@ -78,7 +78,7 @@ outside:
 objectStore:
   # The setting object_store.url: s3://bucket/prefix?region=eu-1 or azure://account/container/prefix.
   url: ""
-  # A secret whose keys become variables, such as AWS_ACCESS_KEY_ID. For an identity, use serviceAccount.
+  # A secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID. For an identity, use serviceAccount.
   secret: ""
 
 # Restores a backup if the volumes of all nodes are empty. Otherwise it does nothing.
@@ -87,11 +87,11 @@ restore:
   cluster: ""
   # The object store with the backup. Empty means objectStore.url.
   from: ""
-  # A point in time, such as 2026-12-24T18:00:00Z. Empty means the newest complete one.
+  # A recovery point, such as 2026-12-24T18:00:00Z. Empty means the newest complete one.
   at: ""
-  # Also restores the records after the newest complete point in time. Groups may then be ahead of their output.
+  # Also restores the records after the newest complete recovery point. Groups may then be ahead of their output.
   newest: false
-  # With at: takes older backups of the partitions that the point in time lacks.
+  # With at: takes older backups of the partitions that the recovery point lacks.
   allowOlder: false
   # Restores although the store has a cluster that was restored from this one.
   again: false
@@ -109,7 +109,7 @@ monitoring:
   alerts: false
   # The labels by which your Prometheus selects both.
   labels: {}
-  # With logins: a secret with the username and the password of Prometheus.
+  # With logins.secret: a secret with the username and the password of Prometheus.
   secret: ""
 
 # Further settings of the nodes, such as topic.auto_create: false. See docs/reference/node-settings.md.

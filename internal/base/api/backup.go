@@ -71,7 +71,7 @@ type StoredBackup struct {
 
 // BackupProgress describes the backup of the Raft groups that a node leads.
 type BackupProgress struct {
-	// CompleteUpTo is the date up to which the store has all of them. It is absent if the node leads none, or if
+	// CompleteUpTo is the time up to which the store has all of them. It is absent if the node leads none, or if
 	// Pending is not 0.
 	CompleteUpTo time.Time `json:"complete_up_to,omitzero"`
 	// Pending is the number of Raft groups without such a date.
@@ -87,13 +87,13 @@ type BackupProgress struct {
 	Loss string `json:"loss,omitempty"`
 	// Cleaning is the reason why old backups are not removed.
 	Cleaning string `json:"cleaning_problem,omitempty"`
-	// Marks has the dates of the nodes' marks in the store. It is absent if the node has not listed them lately.
+	// Marks has the times of the nodes' marks in the store. It is absent if the node has not listed them lately.
 	Marks map[int32]time.Time `json:"marks,omitempty"`
 	// OwnMark is a date of this node's mark. Each node with the same store has it in Marks, or a later one.
 	OwnMark time.Time `json:"own_mark,omitzero"`
 }
 
-// DamageReport is the answer to the report of a fault in the backup.
+// DamageReport is the response to the report of a fault in the backup.
 type DamageReport struct {
 	// Suspect has the Raft groups whose backups wait for a repair.
 	Suspect []string `json:"suspect_groups"`
@@ -116,7 +116,7 @@ const (
 // BackupState sums up the backup of a cluster.
 type BackupState struct {
 	State string `json:"state"`
-	// CompleteUpTo is the date up to which the store has all partitions. It is absent if that is not known.
+	// CompleteUpTo is the time up to which the store has all partitions. It is absent if that is not known.
 	CompleteUpTo time.Time `json:"complete_up_to,omitzero"`
 	// Drills is absent if no drill has reported its result.
 	Drills Drills `json:"drills,omitzero"`
@@ -161,7 +161,7 @@ type Forgotten struct {
 	Topic   string `json:"topic"`
 	TopicID string `json:"topic_id"`
 	Deleted bool   `json:"deleted"`
-	// LastBackup is the date of the newest backup of a deleted topic.
+	// LastBackup is the time of the newest backup of a deleted topic.
 	LastBackup time.Time `json:"last_snapshot,omitzero"`
 	FreedBytes int64     `json:"freed_bytes"`
 	// StoredBytes is the size of the topic in the object store. Only a dry run measures it.

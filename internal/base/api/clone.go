@@ -12,7 +12,7 @@ type CloneRequest struct {
 	// is uploaded now.
 	At   time.Time
 	Last bool
-	// DryRun makes all checks, and creates nothing. Wait delays the answer until all segments are copied.
+	// DryRun makes all checks, and creates nothing. Wait delays the response until all segments are copied.
 	DryRun, Wait bool
 	// Exact keeps the settings of the source, and brings its records back to the disks. The new topic gets a hold. It
 	// replaces a topic that a client has created on demand since the source was deleted.
@@ -40,7 +40,7 @@ type Cloned struct {
 	// MissingRecords is the number of offsets that it is known to lack.
 	Gaps           []string `json:"gaps,omitempty"`
 	MissingRecords int64    `json:"missing_records,omitempty"`
-	// Compacted means that no topic was created: the client must write the records of these backups anew.
+	// Compacted means that no topic was created: the client must write the records of these backups again.
 	Compacted  bool              `json:"compacted"`
 	Partitions []ClonedPartition `json:"partitions"`
 	ClonedCounts
@@ -49,7 +49,7 @@ type Cloned struct {
 	LeftOut []LeftOutGroup `json:"left_out_groups,omitempty"`
 	// SegmentsCopied is set if the request has waited until all segments were copied.
 	SegmentsCopied bool `json:"copied"`
-	// Held is set if the new topic has the retention of its source, which is paused until the topic is released.
+	// Held is set if the new topic has the retention of its source, which is paused until an operator resumes it.
 	Held bool `json:"held,omitempty"`
 	// DiskBytes go back to the disks. Each byte counts once, not for each replica.
 	DiskBytes int64 `json:"disk_bytes,omitempty"`
@@ -107,7 +107,7 @@ type CloneProgress struct {
 	LeftBytes int64 `json:"left_bytes"`
 	// Problem is the error of the last attempt, if that failed.
 	Problem string `json:"problem,omitempty"`
-	// Lost is set if the problem is a damaged or missing backup, so that waiting does not help.
+	// Lost is set if the problem is a corrupt or missing backup, so that waiting does not help.
 	Lost bool `json:"lost,omitempty"`
 }
 

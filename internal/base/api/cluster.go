@@ -25,9 +25,9 @@ type Cluster struct {
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
 	// Ancestors are the clusters from whose folders in the object store this one still copies remote segments.
 	Ancestors []string `json:"ancestors,omitempty"`
-	// RestoreInfo is nil unless topics are held after a restore or a recovery.
+	// RestoreInfo is nil unless retention is paused after a restore or a recovery.
 	RestoreInfo *RestoreInfo `json:"rescue,omitempty"`
-	// RestoredTopics are the topics that are held after their own restore, until they are released.
+	// RestoredTopics are the topics whose retention is paused after their own restore.
 	RestoredTopics []string `json:"restored_topics,omitempty"`
 	// UpgradeHold is nil unless an operator holds the upgrade.
 	UpgradeHold *UpgradeHold `json:"upgrade_hold,omitempty"`
@@ -50,7 +50,7 @@ type Node struct {
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// Draining: its replicas move to other nodes, and it gets no new ones.
 	Draining bool `json:"draining,omitempty"`
-	// Sickness is nil unless its disk, its network or its process is in trouble.
+	// Sickness is nil unless its disk, its network or its process is degraded.
 	Sickness *Sickness `json:"sickness,omitempty"`
 	// Cluster is the id of the cluster that a command expects at the node's addresses.
 	Cluster string `json:"-"`

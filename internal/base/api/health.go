@@ -36,7 +36,7 @@ const (
 
 // Problem is something that an operator should know, with advice.
 type Problem struct {
-	Kind   string `json:"kind"` // a fixed name for programs
+	Kind   string `json:"kind"` // a fixed name for scripts
 	Level  string `json:"level"`
 	Text   string `json:"text"`
 	Advice string `json:"advice,omitempty"`
@@ -126,13 +126,13 @@ type NodeHealth struct {
 	Draining bool `json:"draining,omitempty"`
 	// Isolated: it runs, but reaches no other node.
 	Isolated bool `json:"isolated,omitempty"`
-	// Sickness is nil unless its disk, its network or its process is in trouble.
+	// Sickness is nil unless its disk, its network or its process is degraded.
 	Sickness *Sickness `json:"sickness,omitempty"`
 	// Leaders is the number of partitions that the node leads, without internal ones. Replicas is the number of
 	// all its replicas.
 	Leaders  int `json:"leaders"`
 	Replicas int `json:"replicas"`
-	// Return is nil unless the node catches up after an absence.
+	// Return is nil unless the node catches up after an outage.
 	Return *Return `json:"return,omitempty"`
 }
 

@@ -31,14 +31,14 @@ type MirrorSettings struct {
 // NewMirror is a request to create a mirror.
 type NewMirror struct {
 	MirrorSettings
-	// Open: the mirrored topics may be read by all clients, although the source has a login.
+	// Open: the mirrored topics may be read by all clients, although the source requires authentication.
 	Open bool
 	// Replace: topics of the same names here are deleted.
 	Replace bool
 	DryRun  bool
 }
 
-// MirrorPlan is the answer to a request that creates or alters a mirror.
+// MirrorPlan is the response to a request that creates or alters a mirror.
 type MirrorPlan struct {
 	Mirror string `json:"mirror"`
 	// Done is false after a dry run, and if there are Errors.
@@ -66,7 +66,7 @@ type MirrorAttempt struct {
 	Error   string `json:"error,omitempty"`
 	Cluster string `json:"cluster,omitempty"`
 	Brokers int    `json:"brokers"`
-	// Login is true if the node has a client file for the mirror.
+	// Login is true if the node has a client properties file for the mirror.
 	Login bool `json:"login"`
 	// Unusable is true if the source has answered, and lacks requests that a mirror needs.
 	Unusable bool `json:"unusable,omitempty"`
@@ -130,7 +130,7 @@ type Mirror struct {
 	MaxRate          int64             `json:"max_rate"`
 	GroupWaitSeconds float64           `json:"group_wait_seconds"`
 	Forward          bool              `json:"forward"`
-	// Login is true if the nodes connect to the source with a client file.
+	// Login is true if the nodes connect to the source with a client properties file.
 	Login bool `json:"login,omitempty"`
 	// Problems are those of the whole mirror, such as a source that does not answer.
 	Problems       []string       `json:"problems,omitempty"`
@@ -155,7 +155,7 @@ type MirrorTopic struct {
 	// Percent and SecondsLeft are estimates for the state "copying". SecondsLeft is 0 if it is unknown.
 	Percent     float64 `json:"percent"`
 	SecondsLeft float64 `json:"seconds_left,omitempty"`
-	// Obstacles are the events for which a promotion waits. Failure is why the last one has given up.
+	// Obstacles are the events for which a promotion waits. Failure is why the last one has failed.
 	Obstacles []string `json:"obstacles,omitempty"`
 	Failure   string   `json:"failure,omitempty"`
 	// CutOver is true when all partitions take the writes of clients. Closing: the source still takes them, too.
@@ -214,7 +214,7 @@ type WayBack struct {
 	// Reason says in a word or two why a partition has stopped. Problem is the text for that, or for why it waits.
 	Reason  string `json:"reason,omitempty"`
 	Problem string `json:"problem,omitempty"`
-	// Failure is why the last revert has given up, or why the rollback has ended early.
+	// Failure is why the last revert has failed, or why the rollback has ended early.
 	Failure string `json:"failure,omitempty"`
 }
 
@@ -240,7 +240,7 @@ type MirrorGroup struct {
 	Here         bool `json:"here"`
 	MembersHere  int  `json:"members_here"`
 	MembersThere int  `json:"members_there"`
-	// Waiting is the reason why consumers that want to join here are held.
+	// Waiting is the reason why consumers that want to join here have to wait.
 	Waiting string   `json:"waiting,omitempty"`
 	Problem string   `json:"problem,omitempty"`
 	Topics  []string `json:"topics"`

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// The steps of a takeover.
+// The steps of a migration.
 const (
 	StepCopy        = "copy"
 	StepConsumers   = "consumers"
@@ -12,10 +12,10 @@ const (
 	StepWayBack     = "way-back"
 )
 
-// MirrorSteps are the steps of a takeover in their order.
+// MirrorSteps are the steps of a migration in their order.
 var MirrorSteps = []string{StepCopy, StepConsumers, StepForward, StepPromote, StepCloseSource, StepWayBack}
 
-// UsualSteps are the steps that every takeover has.
+// UsualSteps are the steps that every migration has.
 var UsualSteps = []string{StepCopy, StepConsumers, StepPromote}
 
 // The results of a check.
@@ -29,7 +29,7 @@ const (
 // CheckResults has the results of a check, the worst first.
 var CheckResults = []string{CheckNotReady, CheckUnknown, CheckReady, CheckDone}
 
-// MirrorCheckRequest asks whether topics of a mirror are ready for a takeover.
+// MirrorCheckRequest asks whether topics of a mirror are ready for a migration.
 type MirrorCheckRequest struct {
 	// Topics is empty for all that have not failed over.
 	Topics []string
@@ -39,7 +39,7 @@ type MirrorCheckRequest struct {
 	AbortOpen bool
 }
 
-// MirrorCheck says whether topics of a mirror are ready for the steps of a takeover.
+// MirrorCheck says whether topics of a mirror are ready for the steps of a migration.
 type MirrorCheck struct {
 	Mirror string `json:"mirror"`
 	// Result is the worst result of the needed steps. It is never "done".
@@ -48,7 +48,7 @@ type MirrorCheck struct {
 	Topics []CheckedTopic `json:"topics"`
 }
 
-// CheckedStep is a step of a takeover, for all checked topics together.
+// CheckedStep is a step of a migration, for all checked topics together.
 type CheckedStep struct {
 	Step string `json:"step"`
 	// Needed is true if the step counts for the result of the check.

@@ -20,7 +20,7 @@ type Complaint struct {
 	Reached int `json:"reached"`
 }
 
-// ComplaintReceipt is the answer to a Complaint.
+// ComplaintReceipt is the response to a Complaint.
 type ComplaintReceipt struct {
 	// Delivered is false if the node did not take it, for example because it is down.
 	Delivered bool `json:"delivered"`

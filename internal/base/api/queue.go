@@ -10,22 +10,22 @@ package api
 //   - StreamsGroupDescribe: a group that has a problem has sentences about it there, one on each line.
 const DetailTag = 10_000
 
-// Queue counts the jobs of a share group. A job is a record. Each number is -1 if it is unknown.
+// Queue counts the records of a share group. Each number is -1 if it is unknown.
 type Queue struct {
-	// Waiting is the number of jobs that are not finished or delayed, and that no member has.
+	// Waiting is the number of records that are not finished or delayed, and that no member has.
 	Waiting int64 `json:"waiting"`
-	// InWork is the number of jobs that members have.
+	// InWork is the number of records in flight: members have acquired them.
 	InWork int64 `json:"in_work"`
-	// Retried is the number of jobs, waiting, delayed or in work, of which a delivery has failed.
+	// Retried is the number of records, waiting, delayed or in flight, of which a delivery attempt has failed.
 	Retried int64 `json:"retried"`
-	// GivenUp is the number of jobs that were rejected or have used up their tries, since the last reset.
+	// GivenUp is the number of failed records since the last reset: they were rejected or are out of delivery attempts.
 	GivenUp int64 `json:"given_up"`
 	// UnwrittenDeadLetters is the number of those that are not in the dead-letter topic yet.
 	UnwrittenDeadLetters int64 `json:"unwritten_dead_letters"`
-	// OldestSeconds is the age of the first job that waits or is in work, since its timestamp or the end of its delay.
-	// It is 0 if there is none.
+	// OldestSeconds is the age of the first record that waits or is in flight, since its timestamp or the end of its
+	// delay. It is 0 if there is none.
 	OldestSeconds float64 `json:"oldest_seconds"`
-	// Delayed is the number of jobs whose time has not come, or that pause between two tries.
+	// Delayed is the number of records whose time has not come, or that are in their backoff.
 	Delayed int64 `json:"delayed"`
 }
 
@@ -54,20 +54,20 @@ func (q *Queue) Add(other Queue) {
 	}
 }
 
-// PartitionQueue has the jobs of a share group in one partition.
+// PartitionQueue has the records of a share group in one partition.
 type PartitionQueue struct {
 	Queue
-	// Locks has the jobs in work, the longest first. If there are very many, the later ones are left out.
+	// Locks has the records in flight, the longest first. If there are very many, the later ones are left out.
 	Locks []Lock `json:"locks,omitempty"`
 	// Unknown is the reason why numbers are unknown.
 	Unknown string `json:"unknown,omitempty"`
-	// Blocked is the reason why dead letters cannot be written, with a remedy.
+	// Blocked is the reason why dead-letter records cannot be written, with a remedy.
 	Blocked string `json:"blocked,omitempty"`
-	// Note is a sentence about jobs that are held back or may be lost, for example because a limit is reached.
+	// Note is a sentence about records that are blocked or may be lost, for example because a limit is reached.
 	Note string `json:"note,omitempty"`
 }
 
-// Lock has neighbouring jobs that a member has got at the same time.
+// Lock has consecutive records that a member has acquired at the same time.
 type Lock struct {
 	FirstOffset int64  `json:"first_offset"`
 	LastOffset  int64  `json:"last_offset"`
@@ -77,7 +77,7 @@ type Lock struct {
 	Host     string `json:"host"`
 	// Try is 1 at the first delivery.
 	Try int `json:"try"`
-	// HeldSeconds is the time since the member has got the jobs.
+	// HeldSeconds is the time since the member acquired the records.
 	HeldSeconds float64 `json:"held_seconds"`
 	// LeftSeconds is the time until the lock ends, unless the member renews it.
 	LeftSeconds float64 `json:"left_seconds"`

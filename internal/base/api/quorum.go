@@ -2,13 +2,13 @@ package api
 
 // Advice about Raft groups without a majority.
 const (
-	AwayHint = "start the nodes that are away; if a disk is lost for good, start its node with an empty data directory"
+	AwayHint = "start the nodes that are down; if a disk is lost for good, start its node with an empty data directory"
 	LostHint = "start those nodes with their old disks; if these are lost for good, stop this node, then 'chronik " +
 		"cluster recover --dry-run' says what it can save"
 	// PartlyLostHint is for a cluster whose metadata has a majority. A recovery would give up the data of all other
 	// nodes.
-	PartlyLostHint = "start those nodes with their old disks; if these are lost for good, see 'Only some partitions " +
-		"are lost' in docs/emergencies.md"
+	PartlyLostHint = "start those nodes with their old disks; if these are lost for good, see " +
+		"docs/emergencies.md#only-some-partitions-are-lost"
 )
 
 // MissingQuorumHint returns the advice about Raft groups without a majority.

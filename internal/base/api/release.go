@@ -7,13 +7,13 @@ type RestoreInfo struct {
 	// From is the id of the old cluster.
 	From string    `json:"from"`
 	At   time.Time `json:"at"`
-	// BackupAt is the date of the restored state. A recovery from a disk has none.
+	// BackupAt is the time of the restored state. A recovery from a disk has none.
 	BackupAt time.Time `json:"backup_at,omitzero"`
-	// Held are the topics whose records and committed offsets stay until they are released.
+	// Held are the topics whose records and committed offsets stay until an operator resumes their retention.
 	Held []string `json:"held_topics"`
 }
 
-// Release has the topics whose retention goes on after a restore or recovery.
+// Release has the topics whose retention resumes after a restore or recovery.
 type Release struct {
 	DryRun bool            `json:"dry_run"`
 	Topics []ReleasedTopic `json:"topics"`
@@ -22,10 +22,10 @@ type Release struct {
 	Uncounted []string `json:"uncounted,omitempty"`
 }
 
-// ReleasedTopic is a held topic with the data that its release removes.
+// ReleasedTopic is a topic with paused retention, and the data that is removed when it resumes.
 type ReleasedTopic struct {
 	Topic string `json:"topic"`
-	// Compacted: compaction goes on, too. The numbers do not have the records that it will remove.
+	// Compacted: compaction resumes, too. The numbers do not have the records that it will remove.
 	Compacted bool `json:"compacted"`
 	Surplus
 }

@@ -10,15 +10,15 @@ type Replicas struct {
 	Retired  []Replica `json:"retired"`
 	// WithoutQuorum has the Raft groups without a majority, in the view of this node.
 	WithoutQuorum []MissingQuorum `json:"without_quorum"`
-	// Sickness is nil unless the answering node is in trouble.
+	// Sickness is nil unless the answering node is degraded.
 	Sickness *Sickness `json:"sickness,omitempty"`
 	// Peers are the connections to the other nodes. They are absent up to release 0.7.0.
 	Peers []Peer `json:"peers,omitempty"`
-	// Disk is the disk of the answering node. It is nil while the node starts, and in the answers of old releases.
+	// Disk is the disk of the answering node. It is nil while the node starts, and in the responses of old releases.
 	Disk *Disk `json:"disk,omitempty"`
 	// OpenFiles describes a lack of file descriptors in the last seconds. It is empty if there was none.
 	OpenFiles string `json:"open_files,omitempty"`
-	// Damage describes damaged data that the node found on its disk recently. It is empty if there was none.
+	// Damage describes corrupt data that the node found on its disk recently. It is empty if there was none.
 	Damage string `json:"damage,omitempty"`
 	// ObjectStore is nil if the node has none.
 	ObjectStore *ObjectStore `json:"object_store,omitempty"`
@@ -44,15 +44,15 @@ type Replicas struct {
 	TopicReplicas int `json:"topic_replicas,omitempty"`
 	// MaxReplicas is that limit.
 	MaxReplicas int `json:"max_replicas,omitempty"`
-	// UnknownVariables has a sentence for each variable of the node that looks like a setting and is none.
+	// UnknownVariables has a sentence for each environment variable of the node that looks like a setting and is none.
 	UnknownVariables []string `json:"unknown_variables,omitempty"`
 	// ClockAheadSeconds is the node's clock minus that of the other nodes. It is absent below 10 seconds.
 	ClockAheadSeconds int64 `json:"clock_ahead_seconds,omitempty"`
-	// Return is nil unless the node catches up after an absence.
+	// Return is nil unless the node catches up after an outage.
 	Return *Return `json:"return,omitempty"`
-	// YieldsToProducers is set while the node slows down the replacement of replicas for its producers.
+	// YieldsToProducers is set while the node throttles the replacement of replicas for its producers.
 	YieldsToProducers bool `json:"yields_to_producers,omitempty"`
-	// SpeedUpSeconds is the time for which the node will not slow down the recovery of replicas for its producers.
+	// SpeedUpSeconds is the time for which the node will not throttle the recovery of replicas for its producers.
 	SpeedUpSeconds float64 `json:"speed_up_seconds,omitempty"`
 	// Backlog is absent if the node is on time and no work waits.
 	Backlog Backlog `json:"backlog,omitzero"`
@@ -81,7 +81,7 @@ type Replica struct {
 	LastStableOffset      int64     `json:"last_stable_offset"`
 	SizeBytes             int64     `json:"size_bytes"` // of the records on the disk
 	State                 string    `json:"state"`
-	Reason                string    `json:"reason,omitempty"` // the reason if it is halted, quarantined or damaged
+	Reason                string    `json:"reason,omitempty"` // the reason if it is halted, quarantined or corrupt
 	Idle                  bool      `json:"resting"`          // the Raft group is idle and sends no heartbeats
 	CheckpointsCreated    uint64    `json:"snapshots_created"`
 	SnapshotsInstalled    uint64    `json:"snapshots_installed"`
@@ -89,7 +89,7 @@ type Replica struct {
 	SnapshotBytesReused   uint64    `json:"snapshot_bytes_reused"`
 	EntriesReplayed       uint64    `json:"entries_replayed"`
 	Transfer              *Transfer `json:"transfer"`
-	// OldestTransaction is open and holds the last stable offset. Only the leader has it.
+	// OldestTransaction is open and blocks the last stable offset. Only the leader has it.
 	OldestTransaction *OpenTransaction `json:"oldest_transaction,omitempty"`
 	Compaction        *Compaction      `json:"compaction,omitempty"`
 	// RefusesWrites is set on a leader whose majority needs a halted replica with a full Raft log.

@@ -48,22 +48,25 @@ func (s *Security) Unprotected() []string {
 			switch {
 			case protocol == "plaintext":
 				all = append(all,
-					fmt.Sprintf("listener %s accepts clients without TLS and without a login (%s)", l.Name, l.Accepts))
+					fmt.Sprintf("listener %s accepts clients without TLS and without authentication (%s)",
+						l.Name, l.Accepts))
 			case protocol == "sasl_plaintext":
 				all = append(all, fmt.Sprintf("listener %s accepts clients without TLS (%s)", l.Name, l.Accepts))
 			case protocol == "ssl" && l.ClientCert != "required":
 				all = append(all,
-					fmt.Sprintf("listener %s accepts clients without a login (%s, and kafka.client_cert is %s)", l.Name,
+					fmt.Sprintf("listener %s accepts clients without authentication (%s, and kafka.client_cert is %s)",
+						l.Name,
 						l.Accepts, l.ClientCert))
 			}
 		}
 	}
 	if s.RaftTLS != "required" {
-		all = append(all, fmt.Sprintf("raft.tls is %s: each program that reaches raft.listen can read and write "+
-			"everything", s.RaftTLS))
+		all = append(all, fmt.Sprintf("raft.tls is %s: any process that reaches raft.listen can read "+
+			"and write everything", s.RaftTLS))
 	}
 	if s.AdminSecurity != "users" {
-		all = append(all, fmt.Sprintf("admin.security is %s: the admin port needs no login", s.AdminSecurity))
+		all = append(all, fmt.Sprintf("admin.security is %s: the admin port requires no authentication",
+			s.AdminSecurity))
 	}
 	if s.ACLMode != "on" {
 		all = append(all, fmt.Sprintf("the ACL mode is %s: ACLs refuse nothing", s.ACLMode))
@@ -99,7 +102,7 @@ type ChangedACLs struct {
 // CreatedUser is a new user.
 type CreatedUser struct {
 	User string `json:"user"`
-	// Password is generated, and no later answer has it. It is empty after a dry run.
+	// Password is generated, and no later response has it. It is empty after a dry run.
 	Password  string `json:"password,omitempty"`
 	Superuser bool   `json:"superuser"`
 	DryRun    bool   `json:"dry_run"`

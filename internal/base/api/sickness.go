@@ -1,17 +1,17 @@
 package api
 
-// Sickness is the trouble of a node that still runs.
+// Sickness describes a degraded node: one that has a gray failure and still runs.
 type Sickness struct {
 	// Cause is disk_stalled, disk_slow, network_stalled, network_slow, process_slow, clients_cut_off or flapping.
-	// A flapping node has had repeated outages. It is not demoted, but its leaderships return late.
+	// A flapping node has had repeated outages. It is not demoted, but it gets its leaderships back late.
 	Cause string `json:"cause"`
 	// Text has the evidence, such as "its disk has not finished a write for 12 s".
 	Text string `json:"text"`
-	// Demoted: the node gives up its leaderships.
+	// Demoted: the node hands over its leaderships.
 	Demoted bool `json:"demoted"`
 	// KeptBecause says why it does not: like_others, busy, no_comparison, limit or setting.
 	KeptBecause string `json:"kept_because,omitempty"`
-	// RecoverySeconds is set after the trouble has ended. It is the time until the node may lead again.
+	// RecoverySeconds is set after the degradation has ended. It is the time until the node may lead again.
 	RecoverySeconds int `json:"recovery_seconds,omitempty"`
 }
 

@@ -11,7 +11,7 @@ type Status struct {
 	Compacting []Replica `json:"compacting"`
 }
 
-// Return is the progress of a node that catches up after an absence, or after the loss of its disk.
+// Return is the progress of a node that catches up after an outage, or after the loss of its disk.
 type Return struct {
 	// ReplicasDone of the node's ReplicasTotal replicas are up to date.
 	ReplicasDone  int `json:"replicas_done"`
@@ -27,7 +27,7 @@ type Return struct {
 
 // Backlog is the work that a node has not done yet.
 type Backlog struct {
-	// Waiting is the number of elections, wake-ups and hand-overs that wait for their turn. Running have begun.
+	// Waiting is the number of elections, wake-ups and hand-overs that are queued. Running have begun.
 	Waiting int `json:"waiting"`
 	Running int `json:"running"`
 	// LateSeconds is how late the node has recently done its work.

@@ -17,7 +17,7 @@ type ReplicaTier struct {
 	Waiting *Waiting `json:"waiting,omitempty"`
 	// Cloning is set while segments are copied from another topic or cluster. Only the leader reports it.
 	Cloning *CloneProgress `json:"copying,omitempty"`
-	// Lost describes a remote segment that is missing, damaged or in an archive class.
+	// Lost describes a remote segment that is missing, corrupt or in an archive class.
 	Lost string `json:"lost,omitempty"`
 	// Stalled is the reason why readers of remote records stand still, if the store fails.
 	Stalled string `json:"stalled,omitempty"`

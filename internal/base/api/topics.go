@@ -13,7 +13,7 @@ type ExtendedTopic struct {
 	Topic      string `json:"topic"`
 	Partitions int32  `json:"partitions"`
 	DryRun     bool   `json:"dry_run"`
-	// JobWarnings has sentences about the ordered jobs that new ones can overtake. Only a dry run looks for them.
+	// JobWarnings has sentences about the ordered records that new ones can overtake. Only a dry run looks for them.
 	JobWarnings []string `json:"job_warnings,omitempty"`
 }
 
@@ -35,7 +35,7 @@ type AlteredGroup struct {
 type Altered struct {
 	Configs []ConfigChange `json:"configs"`
 	DryRun  bool           `json:"dry_run"`
-	// JobWarnings has sentences about the unfinished jobs of share groups that the change delivers early or out of
+	// JobWarnings has sentences about the unfinished records of share groups that the change delivers early or out of
 	// order, or deletes. Only a dry run looks for them.
 	JobWarnings []string `json:"job_warnings,omitempty"`
 }

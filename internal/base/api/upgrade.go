@@ -30,7 +30,7 @@ type Upgrade struct {
 type NodeRelease struct {
 	Node    int32  `json:"node"`
 	Version string `json:"version,omitempty"`
-	// Generation is a number that rises with each release that has new formats. It is 0 before release 0.6.1.
+	// Generation is the node's cluster version. It rises with each release that has new formats, and is 0 before 0.6.1.
 	Generation int `json:"generation"`
 	// Error is the reason why the node has not answered.
 	Error string `json:"error,omitempty"`

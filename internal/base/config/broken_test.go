@@ -57,7 +57,7 @@ func TestBroken(t *testing.T) {
 		{
 			toml: "[node]\nid\u00a0= 1\n",
 			msg:  "chronik.toml:2: not TOML: expected '=' after key",
-			hint: "type the blanks again",
+			hint: "type the spaces again",
 		},
 		{
 			toml: "[node]\nrack = “r”\n",

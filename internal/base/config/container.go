@@ -58,7 +58,7 @@ func (c *Config) noteOtherImages(env []string) {
 	}
 	if c.Node.Container && len(names) > 0 {
 		c.ignored = append(c.ignored, &hint.Error{
-			Msg:  "variables of other Kafka images have no effect: " + strings.Join(names, ", "),
+			Msg:  "environment variables of other Kafka images have no effect: " + strings.Join(names, ", "),
 			Hint: "use Chronik's own, such as CHRONIK_KAFKA_ADVERTISED; 'chronik config print -o wide' lists them",
 		})
 	}

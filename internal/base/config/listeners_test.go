@@ -178,12 +178,12 @@ func TestWrongSecurity(t *testing.T) {
 		},
 		{
 			"kafka.mechanisms=;kafka.security=sasl_plaintext",
-			`kafka.security (flag --set) accepts logins with SASL, but kafka.mechanisms (flag --set) is empty`,
+			`kafka.security (flag --set) accepts SASL authentication, but kafka.mechanisms (flag --set) is empty`,
 			"SCRAM-SHA-256,SCRAM-SHA-512",
 		},
 		{
 			"kafka.mechanisms=PLAIN;kafka.security=sasl_plaintext",
-			`kafka.security (flag --set) accepts logins without TLS, but kafka.mechanisms (flag --set) has only PLAIN, which needs TLS`, "sasl_ssl",
+			`kafka.security (flag --set) accepts SASL authentication without TLS, but kafka.mechanisms (flag --set) has only PLAIN, which needs TLS`, "sasl_ssl",
 		},
 		{
 			"kafka.mechanisms=OAUTHBEARER", `kafka.mechanisms (flag --set) has OAUTHBEARER, but oauth.keys is empty`,

@@ -247,7 +247,7 @@ func (d *document) syntax(data []byte, err error) error {
 func syntaxAdvice(line string) string {
 	switch {
 	case strings.ContainsFunc(line, func(r rune) bool { return r > unicode.MaxASCII && trimBlanks(string(r)) == "" }):
-		return "the line has a blank that is not the ordinary one, as in text from web pages: type the blanks again"
+		return "the line has a non-ASCII space, as in text copied from a web page: type the spaces again"
 	case strings.ContainsAny(line, "“”„‘’«»"):
 		return `the line has typographic quotes: type " instead`
 	case strings.Contains(line, `\`):

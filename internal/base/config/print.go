@@ -104,7 +104,7 @@ The last source in this list that has a value wins:
 1. The default.
 2. The TOML file that ´--config FILE´ names. It is UTF-8 or UTF-16.
 3. The environment. Write ´CHRONIK_´ and the name in capitals, with underscores for dots: ´CHRONIK_NODE_ID´ sets
-   ´node.id´. A variable that begins with ´CHRONIK_´ and is no setting has no effect. The log of the node,
+   ´node.id´. An environment variable that begins with ´CHRONIK_´ and is no setting has no effect. The node's log,
    ´chronik config check´ and ´chronik status´ name it, with the most similar setting.
 4. The flags of ´chronik start´. ´--set name=value´ sets any setting.
 
@@ -118,7 +118,7 @@ listen = "0.0.0.0:9092"
 advertised = "broker-1.example.com:9092"
 
 [admin]
-listen = "10.0.0.1:9292" # an address in a private network, unless admin.security asks for logins
+listen = "10.0.0.1:9292" # an address in a private network, unless admin.security requires authentication
 
 [cluster]
 peers = ["1@broker-1.example.com:9192", "2@broker-2.example.com:9192", "3@broker-3.example.com:9192"]
@@ -129,7 +129,7 @@ peers = ["1@broker-1.example.com:9192", "2@broker-2.example.com:9192", "3@broker
 - A size is a whole number with B, KiB, MiB, GiB, TiB, KB, MB, GB or TB. Without a unit it means bytes.
 - A duration looks like 100ms, 10s, 5m, 1h or 7d.
 - A list has commas between its members. In the file it can also be an array.
-- The node ignores blanks and a pair of quotes around a value, because ´docker run --env-file´ passes them on.
+- The node ignores whitespace and a pair of quotes around a value, because ´docker run --env-file´ passes them on.
 `
 
 // Reference returns the text of docs/reference/node-settings.md.

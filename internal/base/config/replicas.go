@@ -28,7 +28,7 @@ func (c *Config) warnReplicas() *hint.Error {
 		return nil
 	}
 	return &hint.Error{
-		Msg: fmt.Sprintf("%s is %d, but %s of memory have room for at most %d idle replicas",
+		Msg: fmt.Sprintf("%s is %d, but %s of memory are enough for at most %d idle replicas",
 			c.at("node.max_replicas"), c.Node.MaxReplicas, c.Node.Memory, fit),
 		Hint: "give the node more memory, or lower node.max_replicas",
 	}

@@ -31,10 +31,10 @@ func (c *Config) checkMechanisms() error {
 		case !l.Accepts.SASL(true) && !l.Accepts.SASL(false):
 		case len(m) == 0:
 			return c.errorf("set it to "+strings.Join(mechanisms[:2], ","),
-				"%s accepts logins with SASL, but %s is empty", where, c.at("kafka.mechanisms"))
+				"%s accepts SASL authentication, but %s is empty", where, c.at("kafka.mechanisms"))
 		case l.Accepts.SASL(false) && !slices.ContainsFunc(m, func(one string) bool { return one != "PLAIN" }):
 			return c.errorf("use sasl_ssl, or add SCRAM-SHA-512 to kafka.mechanisms",
-				"%s accepts logins without TLS, but %s has only PLAIN, which needs TLS", where,
+				"%s accepts SASL authentication without TLS, but %s has only PLAIN, which needs TLS", where,
 				c.at("kafka.mechanisms"))
 		}
 	}

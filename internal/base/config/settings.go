@@ -34,7 +34,8 @@ var settings = slices.Concat([]setting{
 		func(c *Config) intPtr { return ref(&c.Node.ID) }).withFlag("node-id"),
 	textSetting("node.data_dir", "data", "The directory for all data of this node. Two nodes cannot share one.",
 		func(c *Config) *string { return &c.Node.DataDir }).withFlag("data-dir").check(notEmpty),
-	textSetting("node.rack", "", "The failure domain of this node. Replicas of a partition are spread over the racks.",
+	textSetting("node.rack", "",
+		"The failure domain of this node. With rack awareness, the replicas of a partition are spread over the racks.",
 		func(c *Config) *string { return &c.Node.Rack }),
 	memorySetting(),
 	maxReplicasSetting(),
@@ -68,8 +69,8 @@ var settings = slices.Concat([]setting{
 		"which use at most 64 MiB. Further consumers name all their partitions in each request. 0 means no sessions.",
 		func(c *Config) intPtr { return ref(&c.Kafka.MaxFetchSessions) }),
 	sizeSetting("kafka.yield_bytes_per_second", "64MiB", 0, 1<<50, "While producers wait longer than usual, a node "+
-		"sends old records to consumers more slowly, but not below this rate. With 0, it slows them most. From 8GiB "+
-		"on, it never slows them.",
+		"throttles consumers of old records, but not below this rate. With 0, it throttles them most. From 8GiB on, "+
+		"it never throttles them.",
 		func(c *Config) *Size { return &c.Kafka.YieldBytesPerSecond }),
 
 	protocolsSetting("kafka.security", "plaintext", "What `kafka.listen` accepts: `plaintext`, `ssl`, "+
@@ -79,14 +80,14 @@ var settings = slices.Concat([]setting{
 		"`outside=sasl_ssl://0.0.0.0:9094?advertised=kafka-1.example.com:30094`. `&cert=FILE&key=FILE` gives one its "+
 		"own certificate. Clients get the addresses of all nodes for the listener that they use.",
 		func(c *Config) *[]Listener { return &c.Kafka.Listeners }),
-	enumSetting("kafka.client_cert", "none", "Whether clients present a certificate that `tls.client_ca` has signed. "+
-		"It names the user, unless the client logs in with SASL.",
+	enumSetting("kafka.client_cert", "none", "Whether clients authenticate with a certificate that `tls.client_ca` "+
+		"has signed (mTLS). It names the user, unless the client also authenticates with SASL.",
 		func(c *Config) *string { return &c.Kafka.ClientCert }, "none", "optional", "required"),
 	mechanismsSetting("kafka.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512",
-		"The ways to log in: `SCRAM-SHA-256`, `SCRAM-SHA-512`, `PLAIN` (only with TLS) and `OAUTHBEARER`.",
+		"The SASL mechanisms: `SCRAM-SHA-256`, `SCRAM-SHA-512`, `PLAIN` (only with TLS) and `OAUTHBEARER`.",
 		func(c *Config) *[]string { return &c.Kafka.Mechanisms }),
-	durationSetting("kafka.reauth", "0s", 0, maxDuration, "The longest duration of a login. Then the client must log "+
-		"in again. `0s` means as long as its token or certificate is valid.",
+	durationSetting("kafka.reauth", "0s", 0, maxDuration, "The longest lifetime of an authenticated session. Then "+
+		"the client must re-authenticate. `0s` means as long as its token or certificate is valid.",
 		func(c *Config) *time.Duration { return &c.Kafka.Reauth }),
 
 	addrSetting("raft.listen", "", "The address for other nodes. Empty means the address of this node in "+
@@ -102,8 +103,8 @@ var settings = slices.Concat([]setting{
 	boolSetting("raft.quiesce", "true", "Whether idle partitions send no heartbeats.",
 		func(c *Config) *bool { return &c.Raft.Quiesce }),
 	sizeSetting("raft.max_inflight_bytes", "16MiB", 64<<10, 1<<30,
-		"The most bytes that the leader of a partition sends to one follower without an answer. "+
-			"Values below 1MiB count as 1MiB, the size of one Raft message.",
+		"The most bytes that the leader of a partition sends to one follower without an acknowledgement. Values "+
+			"below 1MiB count as 1MiB, the size of one Raft message.",
 		func(c *Config) *Size { return &c.Raft.MaxInflightBytes }),
 
 	enumSetting("raft.tls", "off",
@@ -115,15 +116,15 @@ var settings = slices.Concat([]setting{
 
 	addrSetting("admin.listen", "127.0.0.1:9292",
 		"The address of the web console, the metrics and the [admin API](openapi.yaml). `admin.security` decides "+
-			"whether it asks for a login.",
+			"whether it requires authentication.",
 		func(c *Config) *string { return &c.Admin.Listen }).withFlag("admin-addr").check(checkListen),
 	addrSetting("admin.advertised", "", "The address at which commands like `chronik status` reach this node: "+
 		"`host:port`, or a host, which gets the port of `admin.listen`. Empty means `admin.listen`.",
 		func(c *Config) *string { return &c.Admin.Advertised }),
 
 	enumSetting("admin.security", "open",
-		"Who may use the admin address. With `open`, it asks for no login. With `users`, a request needs TLS and "+
-			"the password, token or certificate of a user.",
+		"Who may use the admin address. With `open`, it requires no authentication. With `users`, a request needs "+
+			"TLS and the password, token or certificate of a user.",
 		func(c *Config) *string { return &c.Admin.Security }, "open", "users"),
 
 	addrSetting("registry.listen", "",
@@ -148,7 +149,7 @@ var settings = slices.Concat([]setting{
 		"How the name in a certificate becomes a user name. Kafka calls this `ssl.principal.mapping.rules`.",
 		func(c *Config) *string { return &c.Auth.Principal }),
 
-	textSetting("oauth.issuer", "", "The issuer of the tokens that are accepted.",
+	textSetting("oauth.issuer", "", "The OAuth or OIDC issuer of the tokens that are accepted.",
 		func(c *Config) *string { return &c.OAuth.Issuer }),
 	textSetting("oauth.audience", "", "The audience that a token must name.",
 		func(c *Config) *string { return &c.OAuth.Audience }),
@@ -168,7 +169,7 @@ var settings = slices.Concat([]setting{
 		"Automatically created topics have at most one on each running node.",
 		func(c *Config) intPtr { return ref(&c.Cluster.ReplicationFactor) }),
 	intSetting("cluster.min_insync_replicas", "2", 1, 1000, "The number of replicas that must have a record on disk "+
-		"before a producer with acks=all gets the answer. It is at most the replication factor.",
+		"before a producer with acks=all gets its acknowledgement. It is at most the replication factor.",
 		func(c *Config) intPtr { return ref(&c.Cluster.MinInsyncReplicas) }),
 	boolSetting("cluster.balance_leaders", "true", "Whether the nodes keep the number and the load of the partitions "+
 		"that they lead equal. If not, a restarted node leads again only after `chronik cluster rebalance` or "+
@@ -178,13 +179,13 @@ var settings = slices.Concat([]setting{
 		"until they are spread evenly over the values of `node.rack`. If not, `chronik health` has a note, and "+
 		"`chronik cluster rebalance` moves them."+sameOnEveryNode,
 		func(c *Config) *bool { return &c.Cluster.BalanceRacks }),
-	boolSetting("cluster.demote_sick_nodes", "true", "Whether a node gives up its leaderships while its disk, its "+
-		"network or its process is much worse than those of the others. If not, `chronik health` only reports it. "+
-		"The node then also counts no outages of a flapping peer.",
+	boolSetting("cluster.demote_sick_nodes", "true", "Whether a node hands over its leaderships while it is "+
+		"degraded: while its disk, its network or its process is much worse than those of the others. If not, "+
+		"`chronik health` only reports it. The node then also counts no outages of a flapping peer.",
 		func(c *Config) *bool { return &c.Cluster.DemoteSickNodes }),
 	durationSetting("cluster.replace_after", "0s", 0, maxDuration, "The time after which the cluster gives the "+
-		"replicas of a node that is away to other nodes, for example `30m`. It is at least 10s, because a restart "+
-		"takes some seconds. `0s` means never. Nothing is replaced while half of the nodes or more are away."+
+		"replicas of a node that is down to other nodes, for example `30m`. It is at least 10s, because a restart "+
+		"takes some seconds. `0s` means never. Nothing is replaced while half of the nodes or more are down."+
 		sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.Cluster.ReplaceAfter }).check(longerThanRestart),
 
@@ -220,9 +221,9 @@ var settings = slices.Concat([]setting{
 		"compaction and remote reads without a break, it doubles every ten minutes.",
 		func(c *Config) *Size { return &c.Snapshot.YieldBytesPerSecond }),
 	intSetting("snapshot.yield_partitions_per_second", "10", 1, 5000, "While producers wait longer than usual, a "+
-		"node brings back the lost replicas of fewer partitions each second, but not of fewer than this. Each node "+
-		"counts the partitions that it leads. A higher value shortens the return of a wiped node, and producers wait "+
-		"longer meanwhile. `chronik cluster speed-up` ends the slowing down for a while, without a restart.",
+		"node throttles the rebuild of lost replicas, but not below this number of partitions each second. Each node "+
+		"counts the partitions that it leads. A higher value rebuilds a wiped node sooner, and producers wait longer "+
+		"meanwhile. `chronik cluster speed-up` lifts the throttle for a while, without a restart.",
 		func(c *Config) intPtr { return ref(&c.Snapshot.YieldPartitionsPerSecond) }),
 	intSetting("snapshot.retention_count", "3", 1, 1_000_000,
 		"The number of backups of each partition that are kept in the object store, however old they are. "+
@@ -240,8 +241,8 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }).
 		zeroIsAuto(func(c *Config) *time.Duration { return &c.ObjectStore.UploadInterval }),
 	durationSetting("object_store.keep", "1d", time.Hour, 10*365*24*time.Hour,
-		"How far back `chronik backup restore --at` reaches. Backups and removed records stay in the object store for "+
-			"this time and one more day."+sameOnEveryNode,
+		"How far back a point-in-time recovery (`chronik backup restore --at`) reaches. Backups and removed records "+
+			"stay in the object store for this time and one more day."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.ObjectStore.Keep }),
 	durationSetting("object_store.grace", "1h", time.Minute, 365*24*time.Hour,
 		"The shortest time for which unused data stays in the object store. An upload may take at most half of "+
@@ -316,8 +317,8 @@ var settings = slices.Concat([]setting{
 		"producer compressed it. `message.max.bytes` and `max.message.bytes` take precedence."+sameOnEveryNode,
 		func(c *Config) *Size { return &c.Topic.MaxMessageBytes }),
 
-	textSetting("mirror.clients", "", "A directory with the client file of each mirror whose source needs TLS or a "+
-		"login: `NAME.properties` for the mirror NAME. The node reads a file for each new connection.",
+	textSetting("mirror.clients", "", "A directory with the client properties file of each mirror whose source needs "+
+		"TLS or authentication: `NAME.properties` for the mirror NAME. The node reads a file for each new connection.",
 		func(c *Config) *string { return &c.Mirror.Clients }),
 
 	enumSetting("log.level", "info", "The lowest level of log messages. `chronik debug log-level` changes it for a "+

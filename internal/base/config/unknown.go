@@ -29,9 +29,9 @@ func UnknownVariables(env []string) []*hint.Error {
 			continue
 		}
 		all = append(all, &hint.Error{
-			Msg: "the variable " + name + " is no setting and has no effect" + nearestVariable(name),
-			Hint: "a variable is CHRONIK_ and a setting with underscores for dots; 'chronik config print -o wide' " +
-				"lists them",
+			Msg: "the environment variable " + name + " is no setting and has no effect" + nearestVariable(name),
+			Hint: "an environment variable is CHRONIK_ and a setting with underscores for dots; 'chronik config " +
+				"print -o wide' lists them",
 		})
 	}
 	return all

@@ -19,7 +19,7 @@ func TestUnknownVariables(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		want := "the variable " + name + " is no setting and has no effect"
+		want := "the environment variable " + name + " is no setting and has no effect"
 		if near != "" {
 			want += "; did you mean " + near + "?"
 		}

@@ -67,8 +67,8 @@ func (l *loader) parse(s *setting, text string) error {
 	if s.name == "node.data_dir" && plain != text {
 		// Version 0.4.0 took the quotes for a part of the path. A node must not start without its data.
 		if _, err := os.Stat(text); err == nil && text != "" {
-			return fmt.Errorf("there is a directory with the name %s, with its blanks or quotes: rename it to %s, or "+
-				"to any other name if the node shall not use it", text, plain)
+			return fmt.Errorf("there is a directory with the name %s, with its whitespace or quotes: rename it to "+
+				"%s, or to any other name if the node shall not use it", text, plain)
 		}
 	}
 	if s.name != "node.data_dir" && !utf8.ValidString(plain) { // a path may have any bytes

@@ -104,7 +104,7 @@ func ParseOffsets(text string) (Offsets, error) {
 		p, partitionErr := strconv.ParseUint(partition, 10, 31)
 		at, offsetErr := strconv.ParseUint(offset, 10, 63)
 		if partitionErr != nil || offsetErr != nil {
-			return nil, api.Errorf(api.ErrInput, "next=%q: want the value of an earlier answer", text)
+			return nil, api.Errorf(api.ErrInput, "next=%q: want the value of an earlier response", text)
 		}
 		out[int32(p)] = int64(at)
 	}

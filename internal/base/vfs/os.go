@@ -48,7 +48,7 @@ func (osFS) OpenReadWrite(name string) (File, error) {
 
 func (osFS) OpenDir(name string) (File, error) {
 	if runtime.GOOS == "windows" {
-		return nil, fmt.Errorf("Windows cannot make the directory %s durable: run the program for Linux in WSL", name)
+		return nil, fmt.Errorf("Windows cannot make the directory %s durable: run the Linux binary in WSL", name)
 	}
 	return openFile(name, os.O_RDONLY)
 }

@@ -426,7 +426,7 @@ func TestRights(t *testing.T) {
 	ci.refuses("quotas: []", "", "quotas: this needs the operation DescribeConfigs on the cluster")
 	_, err := ci.run("", "export --only topics")
 	ci.want(fmt.Sprint(err, hint.Of(err)), "this needs the operation DescribeConfigs on the cluster", "not --only")
-	ci.refuses("schemas: {a: {schema: '\"int\"'}}", "", ":1: subject a: this registry needs a login")
+	ci.refuses("schemas: {a: {schema: '\"int\"'}}", "", ":1: subject a: this registry requires authentication")
 }
 
 func TestRequestsHaveLimits(t *testing.T) {

@@ -124,7 +124,7 @@ func TestDamagedPointInTime(t *testing.T) {
 	s.want("backup now orders", 0, "")
 	s.want("backup verify", 1, "orders: at an earlier point in time")
 	s.want("backup list orders", 0, " incomplete\n")
-	s.want("health", 1, "the backup of orders-0 may be damaged")
+	s.want("health", 1, "the backup of orders-0 may be corrupt")
 	s.want("backup status", 1, "^backup at risk, and not complete")
 	s.notePoint()
 	s.Eventually(time.Minute, "the repair", func() error { return s.try("backup status", 0, "") })
@@ -172,7 +172,7 @@ func TestIncompletePointsInTimeAreAWarning(t *testing.T) {
 		}))
 	}
 	for _, line := range []string{"backup verify", "backup drill --dir " + t.TempDir()} {
-		s.want(line, 0, "warning: no point in time after .* for all topics")
+		s.want(line, 0, "warning: no recovery point after .* for all topics")
 	}
 }
 

@@ -89,7 +89,7 @@ type Login struct {
 	Required  bool   `json:"required"`
 	User      string `json:"user,omitempty"`
 	Superuser bool   `json:"superuser,omitempty"`
-	// Session is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token.
+	// Session is set if POST /v1/logout ends the session. Otherwise each request has a certificate, password or token.
 	Session bool      `json:"session,omitempty"`
 	Until   time.Time `json:"until,omitzero"`
 	// ClusterName is the setting cluster.name of the node.

@@ -6,10 +6,10 @@ import "chronik/internal/base/api"
 type ListCheckpoints struct {
 	Op[api.CheckpointList] `route:"GET /v1/snapshots" needs:"describe"`
 
-	Archived string `query:"archived"` // With `false`, the answer leaves out the backups.
+	Archived string `query:"archived"` // With `false`, the response leaves out the backups.
 }
 
-// TakeCheckpoints writes checkpoints now. The answer comes when they are durable. It is a TakenCheckpoints with
+// TakeCheckpoints writes checkpoints now. The response comes when they are durable. It is a TakenCheckpoints with
 // `nodes=all`.
 type TakeCheckpoints struct {
 	Op[NewCheckpoints] `route:"POST /v1/snapshots" needs:"alter"`
@@ -50,7 +50,7 @@ type ReportDrill struct {
 }
 
 // ReportDamage reports a fault in the backup to this node. The command `chronik backup verify` sends it to each node.
-// The backup is then at risk, until the leaders have read it back and have uploaded the damaged bytes again.
+// The backup is then at risk, until the leaders have read it back and have uploaded the corrupt bytes again.
 type ReportDamage struct {
 	Op[api.DamageReport] `route:"POST /v1/backup/damage" needs:"alter"`
 
@@ -92,7 +92,7 @@ type TopicRestore struct {
 }
 
 // RestoreTopicExactly restores a topic as it was. The topic keeps its offsets, groups, settings and replication factor,
-// and is held until it is released. The path may also have its id. A topic of this name that a client has created on
+// and its retention is paused. The path may also have its id. A topic of this name that a client has created on
 // demand is replaced, and another topic gets its records.
 // Permission: The same as for `POST /v1/topics/{topic}/restore`. To replace a topic, the user also needs Read and
 // Delete on it.

@@ -7,7 +7,7 @@ import "chronik/internal/base/api"
 type ListClients struct {
 	Op[ClientList] `route:"GET /v1/clients" needs:"describe"`
 
-	User     string `query:"user"`      // Only this user. Clients without a login have the user `ANONYMOUS`.
+	User     string `query:"user"`      // Only this user. Unauthenticated clients have the user `ANONYMOUS`.
 	Address  string `query:"address"`   // Only this IP address.
 	ClientID string `query:"client_id"` // Only client ids that contain this text.
 	Topic    string `query:"topic"`     // Only writers and readers of this topic. Bytes are those of the topic.
@@ -17,7 +17,7 @@ type ListClients struct {
 	Request string `query:"request"`
 	// The order: `requests` (the default), `in`, `out`, `errors`, `connections`, `new` or `name`.
 	Sort  string `query:"sort"`
-	Limit int32  `query:"limit" min:"1" max:"10000" default:"100"` // The highest number of clients in the answer.
+	Limit int32  `query:"limit" min:"1" max:"10000" default:"100"` // The highest number of clients in the response.
 }
 
 // ClientOrders are the values of ListClients.Sort.
@@ -100,7 +100,7 @@ type KafkaClient struct {
 	Requests    Count `json:"requests"`
 	// Errors counts the responses with at least one error.
 	Errors Count `json:"errors"`
-	// Throttled counts the responses after which the client had to pause for a quota.
+	// Throttled counts the responses after which the client was throttled by a quota.
 	Throttled Count `json:"throttled"`
 	// Kinds has the requests by kind, the most frequent first.
 	Kinds  []ClientRequests `json:"kinds,omitempty"`

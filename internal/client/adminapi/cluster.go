@@ -50,7 +50,7 @@ type Rebalance struct {
 	DryRun bool `query:"dry_run"`
 }
 
-// DrainNode gives the replicas of a node to other nodes. The answer is the plan. `GET /v1/cluster/moves` shows its
+// DrainNode gives the replicas of a node to other nodes. The response is the plan. `GET /v1/cluster/moves` shows its
 // progress.
 type DrainNode struct {
 	Op[api.Plan] `route:"POST /v1/cluster/nodes/{node}/drain" needs:"alter" repeatable:"true"`
@@ -60,30 +60,30 @@ type DrainNode struct {
 	DryRun bool  `query:"dry_run"`
 }
 
-// SpeedUp tells all nodes not to slow down the recovery of replicas for producers, for a time. It needs no majority.
+// SpeedUp tells all nodes not to throttle the recovery of replicas for producers, for a time. It needs no majority.
 // A node forgets it when it restarts.
 type SpeedUp struct {
 	Op[SpeedUpResult] `route:"POST /v1/cluster/speed-up" needs:"alter" repeatable:"true"`
 
-	// The time after which the nodes slow down again. With 0, they do so at once.
+	// The time after which the nodes throttle it again. With 0, they do so at once.
 	Seconds *int32 `query:"seconds" min:"0" max:"86400" default:"3600"`
 }
 
-// SpeedUpResult has the answers of all nodes.
+// SpeedUpResult has the responses of all nodes.
 type SpeedUpResult struct {
-	// Seconds is the time for which the nodes do not slow down. It is 0 after a cancellation.
+	// Seconds is the time for which the nodes do not throttle the recovery. It is 0 after a cancellation.
 	Seconds int32         `json:"seconds"`
 	Nodes   []SpeedUpNode `json:"nodes"`
 }
 
-// SpeedUpNode is the answer of one node.
+// SpeedUpNode is the response of one node.
 type SpeedUpNode struct {
 	Node int32 `json:"node"`
 	// Error is the reason why the node has not confirmed the change.
 	Error string `json:"error,omitempty"`
 }
 
-// SetMaintenance moves all leaderships away from a node, which keeps its replicas. The answer does not wait for that.
+// SetMaintenance moves all leaderships away from a node, which keeps its replicas. The response does not wait for that.
 // A GET request to the same path shows the progress.
 type SetMaintenance struct {
 	Op[api.Leaderships] `route:"POST /v1/cluster/nodes/{node}/maintenance" needs:"alter" repeatable:"true"`
@@ -100,7 +100,7 @@ type GetMaintenance struct {
 	Node int32 `path:"node" min:"1"`
 }
 
-// CheckStop says whether some nodes may stop together now. Only an answer in which `safe` is true means yes.
+// CheckStop says whether some nodes may stop together now. Only a response in which `safe` is true means yes.
 type CheckStop struct {
 	Op[api.StopCheck] `route:"GET /v1/cluster/may-stop" needs:"describe"`
 
@@ -120,7 +120,7 @@ type RemoveNode struct {
 type ReleaseTopics struct {
 	Op[api.Release] `route:"POST /v1/cluster/release" needs:"alter" repeatable:"true"`
 
-	Topics []string `query:"topic"` // The name of a held topic.
-	All    bool     `query:"all"`   // Release all held topics.
+	Topics []string `query:"topic"` // The name of a topic whose retention is paused.
+	All    bool     `query:"all"`   // Resume the retention of all such topics.
 	DryRun bool     `query:"dry_run"`
 }

@@ -16,7 +16,7 @@ type GetProfile struct {
 	Op[Raw] `route:"GET /debug/pprof/" needs:"superuser"`
 }
 
-// RecordProfile records a profile of the processor. It takes 30 seconds. `?seconds=N` sets another time.
+// RecordProfile records a CPU profile. It takes 30 seconds. `?seconds=N` sets another time.
 type RecordProfile struct {
 	Op[Raw] `route:"GET /debug/pprof/profile" needs:"superuser"`
 }

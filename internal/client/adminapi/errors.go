@@ -40,7 +40,7 @@ var Codes = []struct {
 	Meaning string
 }{
 	{400, InvalidRequest, "A parameter or the body is wrong."},
-	{401, LoginRequired, "The login is missing or wrong."},
+	{401, LoginRequired, "The credentials are missing or wrong."},
 	{403, Forbidden, "The user lacks the permission, or the request lacks TLS, or a page of another origin sent it."},
 	{404, NotFound, "The thing that the request names does not exist."},
 	{404, NoObjectStore, "The request needs an object store, and the node has none."},
@@ -50,7 +50,7 @@ var Codes = []struct {
 	{409, TopicExists, "`POST /v1/topics` names a topic that exists."},
 	{421, WrongNode, "The request names another node or another cluster."},
 	{500, Internal, "The node has failed in another way."},
-	{500, DamagedReplica, "The files of the replica on this node are damaged or cannot be read."},
+	{500, DamagedReplica, "The files of the replica on this node are corrupt or cannot be read."},
 	{503, Unavailable, "The node or the cluster cannot answer now. Try again later."},
 }
 

@@ -31,7 +31,7 @@ type GetGroup struct {
 type GetLagHistory struct {
 	Op[api.LagHistory] `route:"GET /v1/groups/history" needs:"acls"`
 
-	// Return the last hour of this group. Without it, the answer has the last five minutes of all groups.
+	// Return the last hour of this group. Without it, the response has the last five minutes of all groups.
 	Group *string `query:"group"`
 }
 
@@ -53,7 +53,7 @@ type AlterGroup struct {
 	DryRun bool `query:"dry_run"`
 }
 
-// ListDeadLetters lists the dead letters of a share group, the oldest first.
+// ListDeadLetters lists the dead-letter records of a share group, the oldest first.
 // Permission: Describe and DescribeConfigs on the group, Describe on the group `GROUP.retried`, and Read on the
 // dead-letter topic.
 type ListDeadLetters struct {
@@ -62,9 +62,9 @@ type ListDeadLetters struct {
 	Group *string `query:"group" required:"group is needed"`
 	// The dead-letter topic, if it is not the group's present one.
 	Topic string `query:"topic"`
-	// Also list the letters that were sent back or dismissed.
+	// Also list the records that were redriven or dismissed.
 	Handled bool `query:"handled"`
-	// The highest number of letters in the answer.
+	// The highest number of records in the response.
 	Limit *int `query:"limit" min:"1" max:"100000" default:"1000"`
 	// Add the JSON of keys and values that have a schema.
 	Decode bool `query:"decode"`
@@ -72,8 +72,8 @@ type ListDeadLetters struct {
 	Where string `query:"where"`
 }
 
-// RetryDeadLetters sends the jobs of dead letters back to their queue, or dismisses the letters. The request needs `id`
-// or `all`. Each group that reads the queue's topic gets the jobs again.
+// RetryDeadLetters redrives dead-letter records to their queue, or dismisses them. The request needs `id`
+// or `all`. Each group that reads the queue's topic gets the records again.
 // Permission: Those for the list, Read on the group `GROUP.retried`, and Read and Write on the queue's topic.
 type RetryDeadLetters struct {
 	Op[*operate.Retried] `route:"POST /v1/groups/retry" needs:"acls"`
@@ -81,18 +81,18 @@ type RetryDeadLetters struct {
 	Group *string `query:"group" required:"group is needed"`
 	// The dead-letter topic, if it is not the group's present one.
 	Topic string `query:"topic"`
-	// The id of a letter, such as `0:17`.
+	// The id of a dead-letter record, such as `0:17`.
 	IDs []string `query:"id"`
-	// Allow the ids of letters that were sent back or dismissed.
+	// Allow the ids of records that were redriven or dismissed.
 	Handled bool `query:"handled"`
-	// Choose all letters that wait.
+	// Choose all pending dead-letter records.
 	All bool `query:"all"`
-	// Send nothing, and only note the letters as handled.
+	// Send nothing, and only mark the records as handled.
 	Dismiss bool `query:"dismiss"`
 	DryRun  bool `query:"dry_run"`
-	// Also send jobs whose transaction is aborted or open. They then count as committed.
+	// Also send records whose transaction is aborted or open. They then count as committed.
 	Uncommitted bool `query:"uncommitted"`
-	// In a compacted topic, also send jobs that overwrite a newer value or a tombstone of their key.
+	// In a compacted topic, also send records that overwrite a newer value or a tombstone of their key.
 	Overwrite bool `query:"overwrite"`
 }
 

@@ -16,7 +16,7 @@ type GetMirror struct {
 	Details bool     `query:"details"` // Add the partitions of each topic.
 }
 
-// CreateMirror creates a mirror. The mirror exists only if the answer has `done`. Otherwise `errors` has the reasons.
+// CreateMirror creates a mirror. The mirror exists only if the response has `done`. Otherwise `errors` has the reasons.
 type CreateMirror struct {
 	Op[api.MirrorPlan] `route:"POST /v1/mirrors/{mirror}" needs:"administrator"`
 
@@ -24,7 +24,7 @@ type CreateMirror struct {
 	// The address of a broker of the source, as `host:port`.
 	From []string `query:"from" required:""`
 	MirrorSettings
-	// Let all clients read the mirrored topics, although the source has a login.
+	// Let all clients read the mirrored topics, although the source requires authentication.
 	Open bool `query:"open"`
 	// Delete the topics of the same names here, with their records.
 	Replace bool `query:"replace"`
@@ -49,7 +49,7 @@ type MirrorSettings struct {
 	Forward *bool `query:"forward"`
 }
 
-// CheckMirror checks whether topics are ready for the steps of a takeover. It changes nothing. It asks the source as
+// CheckMirror checks whether topics are ready for the steps of a migration. It changes nothing. It asks the source as
 // the mirror's user, so only superusers may send it.
 type CheckMirror struct {
 	Op[api.MirrorCheck] `route:"POST /v1/mirrors/{mirror}/check" needs:"administrator" audit:"none"`

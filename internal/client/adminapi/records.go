@@ -9,8 +9,8 @@ import (
 )
 
 // SearchRecords reads or searches the records of a topic. A record must meet all conditions: `where`, `key`,
-// `contains`, `regex`, `field` and `header`. One request reads a limited amount. To go on, repeat it with `next` until
-// the answer has `end`.
+// `contains`, `regex`, `field` and `header`. One request reads a limited amount. To continue, repeat it with `next`
+// until the response has `end`.
 // Permission: Read on the topic.
 type SearchRecords struct {
 	Op[*records.Records] `route:"GET /v1/topics/{topic}/records" needs:"acls"`
@@ -22,9 +22,9 @@ type SearchRecords struct {
 	// before now such as `2h`. `latest` returns the newest records. The default is `earliest` with a condition, and
 	// `latest` without one. With `order=newest`, it is where the search stops.
 	From string `query:"from"`
-	// The field `next` of the previous answer.
+	// The field `next` of the previous response.
 	Next string `query:"next"`
-	// The highest number of records in the answer.
+	// The highest number of records in the response.
 	Limit *int `query:"limit" min:"1" max:"500" default:"50"`
 	// Cut keys and values after so many bytes. It is at most 1000000, or 64 MiB with `limit=1`.
 	MaxBytes json.Number `query:"max_bytes" default:"1000"`
@@ -47,8 +47,8 @@ type SearchRecords struct {
 	Order string `query:"order"`
 	// With `order=newest`, begin before this offset, time or duration in place of the end.
 	Before string `query:"before"`
-	// `csv` or `jsonl`. The answer has the whole records in `text`, as `chronik consume --decode` prints them with
-	// `--csv` or `--json`. Only the answer without `next` has the first line of CSV.
+	// `csv` or `jsonl`. The response has the whole records in `text`, as `chronik consume --decode` prints them with
+	// `--csv` or `--json`. Only the response without `next` has the first line of CSV.
 	Export string `query:"export"`
 	// A field of a value that is JSON or has a schema, as `customer.name=Ada`. A path alone means that it exists.
 	Fields []string `query:"field"`
@@ -76,7 +76,7 @@ type SendRecord struct {
 	Body        io.Reader `body:"true"`
 }
 
-// SendRecordAgain sends a stored record once more. In a compacted topic, the answer has a warning if the copy
+// SendRecordAgain sends a stored record once more. In a compacted topic, the response has a warning if the copy
 // overwrites a newer value or a tombstone of its key. So has that of a dry run.
 // Permission: Read on the topic, and Write on the topic that gets the copy.
 type SendRecordAgain struct {

@@ -5,7 +5,7 @@ import (
 	"chronik/internal/security/audit"
 )
 
-// GetLogin finds out as which user the request is logged in.
+// GetLogin finds out as which user the request is authenticated.
 type GetLogin struct {
 	Op[Login] `route:"GET /v1/login" needs:"login"`
 }
@@ -21,8 +21,8 @@ type GetPermissions struct {
 	TransactionalID string `query:"transactional_id"` // The id whose transaction would be aborted.
 }
 
-// LogIn exchanges a password or a token for a session. The answer sets the cookie of the session. The status is 409 if
-// the admin address has no logins.
+// LogIn exchanges a password or a token for a session. The response sets the cookie of the session. The status is 409
+// if the admin address has no authentication.
 // Permission: any password or token. The request needs TLS.
 type LogIn struct {
 	Op[Login] `route:"POST /v1/login" needs:"none" audit:"none"`
@@ -49,7 +49,7 @@ type ListUsers struct {
 	Op[UserList] `route:"GET /v1/users" needs:"acls"`
 }
 
-// CreateUser creates a user with a generated password. The request needs TLS, because the answer has the password.
+// CreateUser creates a user with a generated password. The request needs TLS, because the response has the password.
 // Permission: Alter and DescribeConfigs on the cluster. Only a superuser can create a superuser.
 type CreateUser struct {
 	Op[api.CreatedUser] `route:"POST /v1/users" needs:"acls"`
@@ -91,7 +91,7 @@ type ACLs struct {
 	Permissions []string `query:"right" required:""`
 	// The IP address of the client. The default is `*`, which means all addresses.
 	Host string `query:"host"`
-	// The ACLs hold for all names that begin with the given ones.
+	// The ACLs apply to all names that begin with the given ones.
 	Prefix bool `query:"prefix"`
 }
 

@@ -69,7 +69,7 @@ type AddPartitions struct {
 	DryRun     bool  `query:"dry_run"`
 }
 
-// SetReplication changes the number of replicas of a topic. The answer is the plan. `GET /v1/cluster/moves` shows its
+// SetReplication changes the number of replicas of a topic. The response is the plan. `GET /v1/cluster/moves` shows its
 // progress.
 type SetReplication struct {
 	Op[api.Plan] `route:"POST /v1/topics/{topic}/replication" needs:"alter" repeatable:"true"`
@@ -86,7 +86,7 @@ type CompactTopic struct {
 
 	Topic     string `path:"topic"`
 	Partition *int32 `query:"partition" default:"-1"` // Compact only this partition.
-	Wait      bool   `query:"wait"`                   // Answer only when the compaction has ended.
+	Wait      bool   `query:"wait"`                   // Respond only when the compaction has ended.
 }
 
 // ExplainTopicSettings explains the settings that a topic can have.

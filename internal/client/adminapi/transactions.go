@@ -26,8 +26,8 @@ type AbortTransaction struct {
 	Since string `query:"since"`
 }
 
-// ListPendingGroups lists the consumer groups that have offsets in an open transaction. The answer has only the groups
-// that this node coordinates.
+// ListPendingGroups lists the consumer groups that have offsets in an open transaction. The response has only the
+// groups that this node coordinates.
 type ListPendingGroups struct {
 	Op[api.PendingGroups] `route:"GET /v1/pending-groups" needs:"describe"`
 

@@ -165,7 +165,7 @@ func (r *Reader) checkText(f *field) error {
 	case strings.ContainsRune(cell, 'Ã') && convertedTwice.MatchString(cell):
 		r.warn(column, "letters such as Ã¶: the file may be UTF-8, and need no --encoding")
 	case cell != strings.TrimSpace(cell):
-		r.warn(column, "blanks around its text, and they are sent")
+		r.warn(column, "whitespace around its text, which is sent")
 	}
 	return r.checkExportedText(f)
 }

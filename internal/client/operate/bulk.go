@@ -88,7 +88,7 @@ func (c *Cluster) SettingLayers(
 		for _, name := range some {
 			req.Resources = append(req.Resources,
 				kmsg.DescribeConfigsRequestResource{ResourceType: typ, ResourceName: name})
-			all[name] = &SettingLayers{Err: errors.New("the answer lacks the settings")}
+			all[name] = &SettingLayers{Err: errors.New("the response lacks the settings")}
 		}
 		resp, err := req.RequestWith(ctx, c.client)
 		if err != nil {

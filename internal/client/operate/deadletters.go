@@ -58,41 +58,41 @@ type LetterSearch struct {
 	Pace *records.Pace
 }
 
-// DeadLetters has the dead letters of a share group.
+// DeadLetters has the dead-letter records of a share group.
 type DeadLetters struct {
 	Group string `json:"group"`
 	// Topic is the dead-letter topic. It is empty if the group has none.
 	Topic string `json:"topic"`
-	// Letters has the oldest letter first.
+	// Letters has the oldest record first.
 	Letters []DeadLetter `json:"letters"`
-	// More: the list has reached a limit, and later letters are missing.
+	// More: the list has reached a limit, and later records are missing.
 	More bool `json:"more"`
-	// Unwritten counts the letters that are not in the topic yet. A warning has the reason.
+	// Unwritten counts the records that are not in the topic yet. A warning has the reason.
 	Unwritten int64    `json:"unwritten"`
 	Warnings  []string `json:"warnings,omitempty"`
 }
 
-// DeadLetter stands for a job that a share group has given up.
+// DeadLetter is a dead-letter record: it stands for a record that has failed in a share group.
 type DeadLetter struct {
-	// ID is the partition and the offset of the letter in the dead-letter topic, such as 0:17.
+	// ID is the partition and the offset of the record in the dead-letter topic, such as 0:17.
 	ID string `json:"id"`
-	// Time is when the letter was written.
+	// Time is when the dead-letter record was written.
 	Time time.Time `json:"time"`
-	// Topic, Partition and Offset are the place of the job.
+	// Topic, Partition and Offset are the place of the original record.
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 	Tries     int    `json:"tries"`
-	// Rejected: a member has rejected the job. Otherwise it has used up its tries.
+	// Rejected: a member has rejected the record. Otherwise it has used up its delivery attempts.
 	Rejected bool `json:"rejected"`
-	// Handled: the job was sent back, or the letter was dismissed.
+	// Handled: the record was redriven or dismissed.
 	Handled bool `json:"handled"`
-	// Outcome is retried or dismissed. It is empty if the letter waits, or if that is not known any more.
+	// Outcome is retried or dismissed. It is empty if the record is pending, or if that is not known any more.
 	Outcome string `json:"outcome,omitempty"`
-	// Transaction is aborted, open or unknown if the job's transaction is not committed. A list has it only if the user
-	// may read the queue, and as far as the jobs can be read in 3 seconds.
+	// Transaction is aborted, open or unknown if the original's transaction is not committed. A list has it only if the
+	// user may read the queue, and as far as the originals can be read in 3 seconds.
 	Transaction records.Outcome `json:"transaction,omitempty"`
-	// Key and Value have the first bytes of the letter's copy of the job. They are null without a copy.
+	// Key and Value have the first bytes of the copy of the original record. They are null without a copy.
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
 	// KeyBytes and ValueBytes are their full lengths.
@@ -257,7 +257,7 @@ func (c *Cluster) scanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 	for l.More = true; l.More && len(l.Letters) < limit && !late(); {
 		found, err := c.Records.Search(ctx, page)
 		if err != nil {
-			err = fmt.Errorf("dead letters of %s: %w", q.Group, err)
+			err = fmt.Errorf("dead-letter records of %s: %w", q.Group, err)
 			return nil, hint.With(err, cmp.Or(strings.Join(l.Warnings, " "), hint.Of(err)))
 		}
 		if len(found.Errors) > 0 {
@@ -292,8 +292,8 @@ func (c *Cluster) warnOfRemoved(ctx context.Context, l *letterScan) {
 		removed += max(0, size.Start-done.handled.firstMissing())
 	}
 	if removed > 0 {
-		l.warn(fmt.Sprintf("Topic %s has lost up to %s without a retry or a dismissal. Check its retention.", l.Topic,
-			amountOf(removed, "dead-letter record")))
+		l.warn(fmt.Sprintf("Topic %s has lost up to %s that were neither redriven nor dismissed. Check its retention.",
+			l.Topic, amountOf(removed, "dead-letter record")))
 	}
 }
 
@@ -370,8 +370,8 @@ func (l *letterScan) addPage(from param.Offsets, page *records.Records, jobs map
 func (l *letterScan) warnOfUnfinished() {
 	for i := range l.Letters {
 		if t, err := l.notes.ticket(l.Letters[i].queue()); err == nil && t.producer != noProducer {
-			l.Warnings = append(l.Warnings, "A retry has not finished, so some waiting jobs may have been sent. The "+
-				"next retry finds these, and does not send them again.")
+			l.Warnings = append(l.Warnings, "A redrive has not finished, so some pending records may have been sent. "+
+				"The next redrive finds these, and does not send them again.")
 			return
 		}
 	}

@@ -89,8 +89,8 @@ func (s *retryRun) topicOf(ctx context.Context, batch sentBatch) (string, error)
 			continue
 		}
 		if !slices.Contains(t.AuthorizedOperations, kadm.OpRead) {
-			return "", api.Errorf(kerr.TopicAuthorizationFailed, "finishing an earlier retry needs the operation Read "+
-				"on the topic %q", name)
+			return "", api.Errorf(kerr.TopicAuthorizationFailed,
+				"finishing an earlier redrive needs the operation Read on the topic %q", name)
 		}
 		return name, nil
 	}
@@ -178,7 +178,7 @@ func (s *retryRun) stillWaiting(n *storedNotes, jobs []unsentJob) (waiting []uns
 		case s.left[one.at[0]] == nil:
 		case !one.Handled && notes.has(one.at[0]):
 			delete(s.left, one.at[0])
-			s.warn("Another command has handled some of the letters meanwhile. They are left out here.")
+			s.warn("Another command has handled some of the dead-letter records meanwhile. They are left out here.")
 		default:
 			waiting = append(waiting, jobs[i])
 			places = append(places, one.at...)
@@ -263,9 +263,9 @@ func (s *retryRun) settle(ctx context.Context, t ticket, used bool) error {
 }
 
 func errUnknownJobs(sent string, queue topicPartition) error {
-	return hint.With(api.Errorf(api.ErrConflict, "some jobs %s by a retry that did not finish, and the records that "+
-		"would name them have been removed from %s", sent, records.PartitionName(queue.topic, queue.number)),
-		"dismiss the letters whose jobs have run, and repeat the command for the others")
+	return hint.With(api.Errorf(api.ErrConflict, "some records %s by a redrive that did not finish, and the records "+
+		"that would identify them have been removed from %s", sent, records.PartitionName(queue.topic, queue.number)),
+		"dismiss the dead-letter records that were processed, and repeat the command for the others")
 }
 
 // sentBatch has the letters whose jobs are in a batch. The zero value is no batch.

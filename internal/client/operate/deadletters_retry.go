@@ -63,17 +63,17 @@ type Retried struct {
 	Group   string          `json:"group"`
 	DryRun  bool            `json:"dry_run"`
 	Letters []RetriedLetter `json:"letters"`
-	// More: the request has reached a limit. It must be repeated for the letters that are missing here.
+	// More: the request has reached a limit. It must be repeated for the records that are missing here.
 	More     bool     `json:"more"`
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// RetriedLetter says what has become of a letter.
+// RetriedLetter says what has become of a dead-letter record.
 type RetriedLetter struct {
 	DeadLetter
-	// NewOffset is the offset of the new job in the same partition; -1 if nothing was sent.
+	// NewOffset is the offset of the redriven record in the same partition; -1 if nothing was sent.
 	NewOffset int64 `json:"new_offset"`
-	// Error is the reason why the job cannot be sent. Its letter keeps waiting.
+	// Error is the reason why the record cannot be redriven. It stays pending.
 	Error string `json:"error,omitempty"`
 }
 
@@ -82,8 +82,9 @@ type RetriedLetter struct {
 func (c *Cluster) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 	for _, id := range r.IDs {
 		if !letterID.MatchString(id) {
-			return nil, hint.With(api.Errorf(api.ErrInput, "%q is not the id of a dead letter, such as 0:17", id),
-				"'chronik group dead-letters GROUP' shows the ids. Put blanks between them")
+			return nil, hint.With(api.Errorf(api.ErrInput, "%q is not the id of a dead-letter record, such as 0:17",
+				id),
+				"'chronik group dead-letters GROUP' shows the ids. Separate them with spaces")
 		}
 	}
 	var l *letterScan
@@ -122,8 +123,8 @@ func (c *Cluster) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 		err = errors.New("interrupted")
 	}
 	if err != nil {
-		err = fmt.Errorf("stopped after %d of %d letters: %w", len(s.out.Letters), len(chosen), err)
-		err = hint.With(err, cmp.Or(hint.Of(err), "repeat the command: it sends no job twice"))
+		err = fmt.Errorf("stopped after %d of %d dead-letter records: %w", len(s.out.Letters), len(chosen), err)
+		err = hint.With(err, cmp.Or(hint.Of(err), "repeat the command: it sends no record twice"))
 	}
 	return &s.out, err
 }
@@ -146,12 +147,12 @@ func (l *letterScan) choose(ids []string) ([]DeadLetter, error) {
 	for _, id := range ids {
 		i, ok := index[id]
 		if !ok {
-			cause := "the group has no such letter"
+			cause := "the group has no such record"
 			if l.More {
-				cause = "it is not among the oldest letters that wait; handle those first"
+				cause = "it is not among the oldest pending records; handle those first"
 			}
-			return nil, &notWaiting{id, hint.With(api.Errorf(api.ErrNotFound, "dead letter %q in %s: %s", id, l.Topic,
-				cause), "'chronik group dead-letters GROUP' shows the ids")}
+			return nil, &notWaiting{id, hint.With(api.Errorf(api.ErrNotFound, "dead-letter record %q in %s: %s",
+				id, l.Topic, cause), "'chronik group dead-letters GROUP' shows the ids")}
 		}
 		wanted = append(wanted, i)
 	}
@@ -176,8 +177,9 @@ func (c *Cluster) whyNotWaiting(ctx context.Context, q LetterQuery, missing *not
 	q.Handled = true
 	if l, err := c.readLetters(ctx, q); err == nil {
 		if found, _ := l.choose([]string{missing.id}); len(found) > 0 && found[0].Handled {
-			return hint.With(api.Errorf(api.ErrNotFound, "dead letter %q in %s was already %s", missing.id, l.Topic,
-				cmp.Or(found[0].Outcome, "handled")), "'chronik group retry --again' sends its job anyway")
+			return hint.With(api.Errorf(api.ErrNotFound, "dead-letter record %q in %s was already %s",
+				missing.id, l.Topic,
+				cmp.Or(found[0].Outcome, "handled")), "'chronik group retry --again' redrives it anyway")
 		}
 	}
 	return missing
@@ -192,7 +194,7 @@ func (c *Cluster) checkNotes(ctx context.Context, l *letterScan, chosen []DeadLe
 	trial.Add(kadm.Offset{Topic: l.Topic, Partition: -1, LeaderEpoch: -1})
 	notes := l.notes.group
 	err := c.setOffsets(ctx, notes, classicKind, trial)
-	return needsRight(err, "to note handled dead letters needs the operation Read", notes)
+	return needsRight(err, "marking dead-letter records as handled needs the operation Read", notes)
 }
 
 // retryRun is the state of a Retry while it sends.
@@ -298,7 +300,7 @@ func (s *retryRun) sendAll(ctx context.Context, chosen []DeadLetter) error {
 
 // obstacle returns the reason why no job can be sent to a partition, or "".
 func (s *retryRun) obstacle(ctx context.Context, p topicPartition) (string, error) {
-	needs := fmt.Sprintf("a retry needs the operations Read and Write on the topic %q", p.topic)
+	needs := fmt.Sprintf("a redrive needs the operations Read and Write on the topic %q", p.topic)
 	t, err := s.c.Records.Topic(kadm.WithAuthorizedOps(ctx), p.topic)
 	may := func(op kadm.ACLOperation) bool { return slices.Contains(t.AuthorizedOperations, op) }
 	switch _, reads := s.of.queues[p]; {
@@ -348,9 +350,10 @@ func (s *retryRun) sendPartition(ctx context.Context, all []*DeadLetter) error {
 		case err != nil:
 			return errors.Join(err, s.flush(ctx))
 		case r == nil:
-			s.finish(*one, -1, "the queue does not have the job any more, and the letter has no copy")
+			s.finish(*one, -1,
+				"the queue no longer has the original record, and the dead-letter record has no copy of it")
 		case one.Transaction != records.OutcomeCommitted && !s.uncommitted:
-			s.finish(*one, -1, "the job belongs to "+one.Transaction.Describe()+", and would count as committed; "+
+			s.finish(*one, -1, "the record belongs to "+one.Transaction.Describe()+", and would count as committed; "+
 				"'chronik group retry --uncommitted' sends it anyway")
 		default:
 			s.add(unsentJob{*one, *r, fromCopy})
@@ -377,8 +380,8 @@ func (s *retryRun) copyIn(ctx context.Context, reader **records.Reader, at lette
 	if r == nil {
 		return nil, err
 	}
-	s.warn("Some jobs are not in their queue any more. Their letters have the key and the value, but no headers " +
-		"except schema ids, and do not show whether a transaction was aborted.")
+	s.warn("Some original records are no longer in their queue. Their dead-letter records have the key and the " +
+		"value, but no headers except schema ids, and do not show whether a transaction was aborted.")
 	schemaIDs := slices.DeleteFunc(r.Headers, func(h record.HeaderField) bool {
 		return !slices.Contains(search.IDHeaders[:], h.Key)
 	})

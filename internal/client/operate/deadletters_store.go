@@ -25,7 +25,7 @@ import (
 // maxConflicts limits the attempts at one step while other commands come first.
 const maxConflicts = 100
 
-var errConflicts = api.Errorf(api.ErrConflict, "other commands keep changing the notes about these dead letters")
+var errConflicts = api.Errorf(api.ErrConflict, "other commands keep changing the state of these dead-letter records")
 
 // storedNotes has the offsets of the group GROUP.retried at one moment, and the changes that a command has made since.
 type storedNotes struct {
@@ -42,14 +42,14 @@ func (c *Cluster) readNotes(ctx context.Context, queue string) (*storedNotes, er
 		a.err = cmp.Or(a.err, at.err)
 	}
 	if a.err != nil && !errors.Is(a.err, kerr.GroupIDNotFound) {
-		return nil, needsRight(groupError(group, a.err), "dead letters need the operation Describe", group)
+		return nil, needsRight(groupError(group, a.err), "dead-letter records need the operation Describe", group)
 	}
 	return &storedNotes{group, a.value, groupOffsets{}}, nil
 }
 
 func (n *storedNotes) errForeign() error {
-	return api.Errorf(api.ErrConflict, "the group %s has offsets of another program. Chronik needs it to note the "+
-		"dead letters that were sent back", n.group)
+	return api.Errorf(api.ErrConflict, "the group %s has offsets of another application. Chronik needs it to track "+
+		"the dead-letter records that were redriven", n.group)
 }
 
 // about returns the stored notes about a dead-letter topic.
@@ -80,8 +80,9 @@ func (n *storedNotes) mark(topic string, known topicNotes, letters []letterPlace
 	}
 	for partition, note := range all {
 		if note.room() < 0 {
-			return hint.With(api.Errorf(api.ErrConflict, "too many single letters wait between the handled ones in %s",
-				records.PartitionName(topic, partition)), "first retry or dismiss the oldest letters")
+			return hint.With(api.Errorf(api.ErrConflict,
+				"too many single dead-letter records are pending between the handled ones in %s",
+				records.PartitionName(topic, partition)), "first redrive or dismiss the oldest dead-letter records")
 		}
 		offset, metadata := note.asCommit()
 		n.changed[topicPartition{topic, partition}] = place{offset: offset, metadata: metadata}
@@ -173,7 +174,8 @@ func (at groupOffsets) refuseNotes(group string) error {
 
 func errNotes(group string) error {
 	queue := strings.TrimSuffix(group, letternotes.Suffix)
-	return hint.With(api.Errorf(api.ErrConflict, "group %s notes which dead letters of %s are handled. Only a retry "+
-		"or a dismissal changes these notes, and they are deleted with their dead-letter topic", group, queue),
-		"'chronik group dead-letters "+queue+"' shows the letters that wait")
+	return hint.With(api.Errorf(api.ErrConflict, "group %s tracks which dead-letter records of %s are handled. Only "+
+		"a redrive or a dismissal changes its offsets, and they are deleted with "+
+		"their dead-letter topic", group, queue),
+		"'chronik group dead-letters "+queue+"' shows the pending records")
 }

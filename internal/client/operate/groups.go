@@ -183,13 +183,14 @@ type GroupDetail struct {
 	Lag        int64       `json:"lag"` // of all partitions whose lag is known
 	Members    []Member    `json:"members"`
 	Partitions []Committed `json:"partitions"`
-	// Queue has the jobs of a share group in all partitions with a start offset. It is nil without one.
+	// Queue has the records of a share group in all partitions with a start offset. It is nil without one.
 	Queue *api.Queue `json:"queue,omitempty"`
 	// Locks has up to 1,000 locks of a share group, the longest first.
 	Locks []GroupLock `json:"locks,omitempty"`
-	// UnlistedJobs is the number of jobs in work that are not in Locks, because the list is cut.
+	// UnlistedJobs is the number of records in flight that are not in Locks, because the list is cut.
 	UnlistedJobs int64 `json:"unlisted_jobs,omitempty"`
-	// Problems tell what is wrong with a Streams group or with the dead letters of a share group, and what to do.
+	// Problems tell what is wrong with a Streams group or with the dead-letter records of a share group, and what to
+	// do.
 	Problems []string `json:"problems,omitempty"`
 	// Events is nil if the coordinator does not tell them.
 	Events *api.GroupEvents `json:"events,omitempty"`
@@ -251,7 +252,7 @@ type Committed struct {
 	Member   string `json:"member"`
 	ClientID string `json:"client_id"`
 	Host     string `json:"host"`
-	// Queue has the jobs of a share group. It is nil without a start offset.
+	// Queue has the records of a share group. It is nil without a start offset.
 	Queue *api.Queue `json:"queue,omitempty"`
 	// QueueUnknown is the reason why numbers of Queue are unknown.
 	QueueUnknown string `json:"queue_unknown,omitempty"`

@@ -19,7 +19,7 @@ import (
 // maxLocks bounds GroupDetail.Locks.
 const maxLocks = 1000
 
-// GroupLock has jobs that a member has in a partition.
+// GroupLock has records that a member has acquired in a partition.
 type GroupLock struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -52,7 +52,7 @@ func (p place) queue() *api.PartitionQueue {
 		if err == nil {
 			return &q
 		}
-		unknown.Unknown = "the coordinator's answer is malformed: " + err.Error()
+		unknown.Unknown = "the coordinator's response is malformed: " + err.Error()
 	}
 	return unknown
 }
@@ -63,12 +63,13 @@ func (at groupOffsets) unwritten() (letters int64, reasons []string) {
 		if q := p.queue(); q != nil && q.UnwrittenDeadLetters > 0 {
 			letters += q.UnwrittenDeadLetters
 			if q.Blocked != "" {
-				reasons = append(reasons, "Dead letters cannot be written: "+q.Blocked+".")
+				reasons = append(reasons, "Dead-letter records cannot be written: "+q.Blocked+".")
 			}
 		}
 	}
 	if letters > 0 && len(reasons) == 0 {
-		return letters, []string{"Dead letters are not written yet. If that lasts, 'chronik status' has the reason."}
+		return letters, []string{"Dead-letter records are not written yet. If that lasts, 'chronik " +
+			"status' has the reason."}
 	}
 	slices.Sort(reasons)
 	return letters, slices.Compact(reasons)
@@ -85,7 +86,7 @@ func (c *Cluster) explainKept(ctx context.Context, action, group string, err err
 		return hint.With(err, "stop all instances of the application, and wait until 'chronik group describe' shows "+
 			"the state Empty. After a kill, that takes 45 s by default")
 	case g.Kind == KindShare && len(g.Members) == 0 && g.Queue != nil && g.Queue.UnwrittenDeadLetters > 0:
-		return hint.With(api.Errorf(err, "%s group %s: it has unwritten dead letters (%s)", action, group,
+		return hint.With(api.Errorf(err, "%s group %s: it has unwritten dead-letter records (%s)", action, group,
 			kerr.NonEmptyGroup.Message), fmt.Sprintf("%s 'chronik group alter %s --delete-config "+
 			"errors.deadletterqueue.topic.name' discards them", strings.Join(g.Problems, " "), group))
 	}

@@ -85,29 +85,31 @@ func (q *queueChange) hazards() (all []hazard) {
 	topic, from, to := q.topic, q.group.Before, q.group.After
 
 	add(topic.Before.DeliverAt && !topic.After.DeliverAt, unfinishedJobs,
-		"without "+topicconfig.DeliverAt+", jobs are delivered before the time in their header")
+		"without "+topicconfig.DeliverAt+", records are delivered before the time in their header")
 	add(to.Delay < from.Delay, unfinishedJobs,
-		"jobs are delivered up to "+timeWithUnits((from.Delay-to.Delay).Milliseconds())+" earlier")
+		"records are delivered up to "+timeWithUnits((from.Delay-to.Delay).Milliseconds())+" earlier")
 	add(shortensBackoff(&from, &to), retriedJobs, "with less backoff, they use up their delivery attempts sooner")
 	add(to.DeliveryLimit < from.DeliveryLimit, retriedJobs,
 		fmt.Sprintf("they fail for good after %d delivery attempts, including those so far", to.DeliveryLimit))
 
-	add(from.OrderByKey && !to.OrderByKey, unfinishedJobs, "the jobs of a key can run concurrently and out of order")
+	add(from.OrderByKey && !to.OrderByKey, unfinishedJobs,
+		"the records of a key can be processed concurrently and out of order")
 	add(topic.AddsPartitions && to.OrderByKey, unfinishedJobs,
-		"with more partitions, new jobs of a key can overtake its unfinished ones")
-	add(from.ReadCommitted && !to.ReadCommitted, unfinishedJobs, "jobs of open and aborted transactions are delivered")
+		"with more partitions, new records of a key can overtake its unfinished ones")
+	add(from.ReadCommitted && !to.ReadCommitted, unfinishedJobs,
+		"records of open and aborted transactions are delivered")
 
 	retention := timeWithUnits(topic.After.RetentionMs)
 	expires := expiresBeforeDue(&topic.After, &to) && !expiresBeforeDue(&topic.Before, &from)
-	add(expires, futureJobs, fmt.Sprintf("retention can delete each job after %s, before its delay of %s has passed",
+	add(expires, futureJobs, fmt.Sprintf("retention can delete each record after %s, before its delay of %s has passed",
 		retention, timeWithUnits(to.Delay.Milliseconds())))
 	add(topic.lowersAge() && !expires, unfinishedJobs,
-		"retention deletes jobs that are older than "+retention+", also if they are not due yet")
-	add(topic.lowersSize(), unfinishedJobs, fmt.Sprintf("retention deletes the oldest jobs of partitions that are "+
-		"larger than %v", config.Size(topic.After.RetentionBytes)))
+		"retention deletes records that are older than "+retention+", also if they are not due yet")
+	add(topic.lowersSize(), unfinishedJobs, fmt.Sprintf("retention deletes the oldest records of partitions that "+
+		"are larger than %v", config.Size(topic.After.RetentionBytes)))
 	compactsSooner := !topic.Before.Compact || topic.After.MinCompactionLagMs < topic.Before.MinCompactionLagMs
 	add(topic.After.Compact && (compactsSooner || defersJobs(&to) && !defersJobs(&from)), unfinishedJobs,
-		"compaction deletes a waiting job if a later record has its key")
+		"compaction deletes a waiting record if a later one has its key")
 
 	add(from.DeadLetterTopic != "" && to.DeadLetterTopic == "", unwrittenDeadLetters,
 		"without a dead-letter topic, they are discarded")
@@ -139,10 +141,10 @@ func defersJobs(s *groupconfig.Settings) bool {
 // warnings returns a sentence for each hazard that concerns some of the jobs.
 func (q *queueChange) warnings(group, topic string, jobs api.Queue) (all []string) {
 	for _, h := range q.hazards() {
-		n, noun := jobs.Waiting+jobs.Delayed+jobs.InWork, "unfinished job"
+		n, noun := jobs.Waiting+jobs.Delayed+jobs.InWork, "unfinished record"
 		switch {
 		case h.jobs == retriedJobs:
-			n, noun = jobs.Retried, "retried job"
+			n, noun = jobs.Retried, "retried record"
 		case h.jobs == unwrittenDeadLetters:
 			n, noun = jobs.UnwrittenDeadLetters, "unwritten dead-letter record"
 		case min(jobs.Waiting, jobs.Delayed, jobs.InWork) < 0:
@@ -177,7 +179,7 @@ func amountOf(n int64, noun string) string {
 // uncounted returns the warnings of a change whose queues are not known.
 func (q *queueChange) uncounted(cause error) (all []string) {
 	for _, h := range q.hazards() {
-		all = append(all, fmt.Sprintf("the jobs could not be counted (%s), and %s", kafkaerr.Text(cause), h.effect))
+		all = append(all, fmt.Sprintf("the records could not be counted (%s), and %s", kafkaerr.Text(cause), h.effect))
 	}
 	return all
 }
@@ -226,7 +228,7 @@ func (c *Cluster) TopicJobWarnings(ctx context.Context, changes map[string]Setti
 
 		all[topic] = limitWarnings(all[topic])
 		if incomplete {
-			all[topic] = append(all[topic], "some share groups could not be checked for unfinished jobs in "+topic)
+			all[topic] = append(all[topic], "some share groups could not be checked for unfinished records in "+topic)
 		}
 		if !hasReader && change.Before.DeliverAt {
 			all[topic] = append(all[topic], c.unreadJobWarnings(ctx, topic, change)...)
@@ -271,8 +273,8 @@ func (c *Cluster) unreadJobWarnings(ctx context.Context, topic string, change Se
 		return nil
 	}
 	for _, h := range (&queueChange{topic: change}).hazards() {
-		all = append(all, fmt.Sprintf("topic %s has %s that may be delayed jobs: %s", topic, amountOf(n, "record"),
-			h.effect))
+		all = append(all, fmt.Sprintf("topic %s has %s that may be waiting for their delivery time: %s",
+			topic, amountOf(n, "record"), h.effect))
 	}
 	return all
 }

@@ -51,7 +51,7 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
 	}
 	if kind == shareKind {
 		return nil, hint.With(api.Errorf(api.ErrConflict, "%s is a share group, and one record cannot block it",
-			s.Group), "it gives a job up after share.delivery.count.limit tries")
+			s.Group), "a record fails after share.delivery.count.limit delivery attempts")
 	}
 	out := &Skipped{Group: s.Group, Topic: s.Topic, Partition: s.Partition, Members: g.Members, DryRun: s.DryRun}
 	commit := func(partition int32) error {

@@ -242,7 +242,8 @@ func (s *retryRun) trackerOf(ctx context.Context, p topicPartition) (*keyTracker
 	case warning != "":
 		s.warn(warning)
 	case compacted && s.overwrite:
-		s.warn(fmt.Sprintf("Topic %s is compacted, so each job becomes the current value of its key.", p.topic))
+		s.warn(fmt.Sprintf("Topic %s is compacted, so each redriven record becomes the current value of its key.",
+			p.topic))
 	case compacted:
 		var offsets []int64
 		for _, one := range s.left {

@@ -120,7 +120,7 @@ type Partition struct {
 	SizeBytes *int64 `json:"size_bytes,omitempty"`
 	// RemoteBytes are only in the object store, and not part of SizeBytes.
 	RemoteBytes int64 `json:"cold_bytes,omitempty"`
-	// OpenTransaction holds the last stable offset. Only 'chronik topic describe' looks for it.
+	// OpenTransaction blocks the last stable offset. Only 'chronik topic describe' looks for it.
 	OpenTransaction *OpenTransaction `json:"open_transaction,omitempty"`
 }
 
@@ -191,7 +191,7 @@ func (c *Cluster) topicConfigs(ctx context.Context, topic string) ([]Config, err
 	return list, err
 }
 
-// OpenTransaction is the transaction that holds the last stable offset of a partition.
+// OpenTransaction is the transaction that blocks the last stable offset of a partition.
 type OpenTransaction struct {
 	ID         string `json:"transactional_id"` // empty if no coordinator knows the producer
 	ProducerID int64  `json:"producer_id"`

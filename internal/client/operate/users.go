@@ -82,9 +82,9 @@ func CheckUserName(name string) error {
 	case name == "" || strings.TrimSpace(name) != name ||
 		strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }):
 		return api.Errorf(api.ErrInput,
-			"user %q: want a name without blanks at its ends and without control characters", name)
+			"user %q: want a name without leading or trailing whitespace and without control characters", name)
 	case name == "ANONYMOUS":
-		return api.Errorf(api.ErrInput, "ANONYMOUS is the name of clients that do not log in")
+		return api.Errorf(api.ErrInput, "ANONYMOUS is the name of unauthenticated clients")
 	}
 	return nil
 }

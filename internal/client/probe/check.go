@@ -94,7 +94,7 @@ func (l *link) writeAndRead(ctx context.Context, r Result, timeout time.Duration
 	return r
 }
 
-var errIncomplete = errors.New("the answer lacks the topic " + api.ProbeTopic)
+var errIncomplete = errors.New("the response lacks the topic " + api.ProbeTopic)
 
 // describe returns the probe's topic as the node sees it.
 func (l *link) describe(ctx context.Context) (*kmsg.MetadataResponseTopic, error) {

@@ -111,7 +111,7 @@ func within(ctx context.Context, limit time.Duration, f func(context.Context) er
 	defer cancel()
 	err := f(ctx)
 	if ctx.Err() != nil && errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("no answer within %v", limit)
+		return fmt.Errorf("no response within %v", limit)
 	}
 	return err
 }

@@ -137,7 +137,8 @@ func (s *scan) firstAfter(ctx context.Context, ms int64) map[int32]kmsg.ListOffs
 		}
 	}
 	if err != nil {
-		s.out.Warnings = append(s.out.Warnings, "It is not known whether late records hide newer ones: "+kafkaerr.Text(err))
+		s.out.Warnings = append(s.out.Warnings,
+			"It is not known whether out-of-order records hide newer ones: "+kafkaerr.Text(err))
 	}
 	return found
 }

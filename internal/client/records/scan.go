@@ -64,7 +64,7 @@ type Query struct {
 // selects reports whether only some records are wanted.
 func (q *Query) selects() bool { return q.Filter != nil }
 
-// Records is the answer of a search.
+// Records is the result of a search.
 type Records struct {
 	// Records are in the order of their time; order=newest and the latest position have the newest first.
 	Records []Record `json:"records"`
@@ -90,7 +90,7 @@ type Records struct {
 	// Doubts count the records that the filter could not check in full.
 	Doubts []search.Doubt `json:"doubts,omitempty"`
 	// Absent has a sentence for each part of the conditions that none of the scanned records has. A sentence holds for
-	// several answers together if each of them has it.
+	// several responses together if each of them has it.
 	Absent []string `json:"absent,omitempty"`
 	// Schemas: a key or value that was read has a schema.
 	Schemas bool `json:"schemas,omitempty"`

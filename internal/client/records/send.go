@@ -178,7 +178,7 @@ func (c *Client) produce(ctx context.Context, t kadm.TopicDetail, to Destination
 	}}
 	resp, err := req.RequestWith(ctx, c.client.Broker(int(leader)))
 	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
-		err = errors.New("the answer is not about this partition")
+		err = errors.New("the response is not about this partition")
 	}
 	if err != nil {
 		return -1, fmt.Errorf("%s: the record may have been written or not: %w", name, err)

@@ -198,7 +198,7 @@ func caseAdvice(text, remedy string) string {
 	if strings.ToLower(text) == strings.ToUpper(text) || strings.Contains(text, "(?i") {
 		return ""
 	}
-	return " The case of letters counts: " + remedy + " ignores it."
+	return " The comparison is case-sensitive: " + remedy + " ignores it."
 }
 
 func (c *fieldCondition) absent(who string) []string  { return c.lacks(who, "field") }

@@ -127,12 +127,12 @@ func TestReasonsForNothing(t *testing.T) {
 // TestAdviceForNothing: the reason for an empty result helps to correct the condition.
 func TestAdviceForNothing(t *testing.T) {
 	for want, c := range map[string]Conditions{
-		`value "10:00Z" in the field "at". One record has "10:00.000Z".`:                        {Fields: []string{"at=10:00Z"}},
-		`value "2" in the field "a.n". One record has "1".`:                                     {Fields: []string{"a.n=2"}},
-		`text "ada.". The case of letters counts: the regular expression (?i)ada\. ignores it.`: {Contains: "ada."},
+		`value "10:00Z" in the field "at". One record has "10:00.000Z".`:                              {Fields: []string{"at=10:00Z"}},
+		`value "2" in the field "a.n". One record has "1".`:                                           {Fields: []string{"a.n=2"}},
+		`text "ada.". The comparison is case-sensitive: the regular expression (?i)ada\. ignores it.`: {Contains: "ada."},
 		`has the text "77".`: {Contains: "77"},
-		`The case of letters counts: (?i) at the beginning ignores it.`: {Contains: "Ada", Regex: "ada"},
-		`matches the regular expression.`:                               {Regex: "(?i)bob"},
+		`The comparison is case-sensitive: (?i) at the beginning ignores it.`: {Contains: "Ada", Regex: "ada"},
+		`matches the regular expression.`:                                     {Regex: "(?i)bob"},
 	} {
 		f := testkit.Must(ParseConditions(c))
 		for _, value := range []string{`{"at":null}`, `{"at": "10:00.000Z","a":{"n": 1},"name":"Ada."}`} {

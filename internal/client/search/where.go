@@ -34,7 +34,7 @@ type WhereError struct {
 	Position int `json:"position"`
 	// Length is the number of code points that are wrong.
 	Length int `json:"length"`
-	// Example is a right search of the same kind.
+	// Example is a valid search of the same kind.
 	Example string `json:"example"`
 }
 
@@ -130,7 +130,7 @@ func (p *parser) unexpected() {
 		p.fail(p.at, p.at+1, "(a = 1 or b = 2) and c = 3", "this bracket was not opened")
 		return
 	}
-	p.failHere(quoteExample+" and total > 990", `"and" or "or" is missing, or a value with blanks lacks its quotes`)
+	p.failHere(quoteExample+" and total > 990", `"and" or "or" is missing, or a value with spaces lacks its quotes`)
 }
 
 // endOf returns the place of the next character that ends something, or the end of the text.

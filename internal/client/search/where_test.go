@@ -155,7 +155,7 @@ func TestWhereExplains(t *testing.T) {
 		"paid = true and status = NEW": `No record that meets the other conditions meets the condition status = NEW. One`,
 		"id = 1 or id = 2":             "No record meets the condition id = 1 or id = 2.",
 		"header.trace = ABC":           `No record meets the condition header.trace = ABC. One record has "abc".`,
-		"paid.":                        `No record has the text "paid.". The case of letters counts: value matches "(?i)paid\."`,
+		"paid.":                        `No record has the text "paid.". The comparison is case-sensitive: value matches "(?i)paid\."`,
 		"key = inner":                  "In a condition, key means the record's key or a part of it. For the field",
 		"status: PAID":                 "The search has no operator",
 		"status PAID and total 5":      "The search has no operator",

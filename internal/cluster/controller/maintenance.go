@@ -85,7 +85,7 @@ func whyUnfit(img *metadata.Image, node ident.NodeID, f raftgroup.Fitness) strin
 	case f == raftgroup.Full:
 		return fmt.Sprintf("the disk of node %d is full", node)
 	case f.Demoted():
-		return fmt.Sprintf("node %d is sick, or was a short time ago", node)
+		return fmt.Sprintf("node %d is degraded, or was a short time ago", node)
 	case drains(img, node):
 		return fmt.Sprintf("node %d is being drained", node)
 	}

@@ -349,7 +349,8 @@ func (s situation) replaced(notes *[]string) []ident.NodeID {
 	}
 	if len(out) > 0 && len(all)-away < availability.Majority(len(all)) {
 		*notes = append(*notes,
-			fmt.Sprintf("%d of %d nodes are away: none is replaced, because the network is the likelier cause", away,
+			fmt.Sprintf("%d of %d nodes are unreachable: none is replaced, because the network is the likelier cause",
+				away,
 				len(all)))
 		return nil
 	}

@@ -278,7 +278,8 @@ func TestReplaceAfter(t *testing.T) {
 		t.Error("replaced too early")
 	}
 	m.down[1], m.down[2], m.down[4] = time.Hour, time.Second, time.Hour
-	if notes := m.settle(); m.on(4) != held || len(notes) != 1 || !strings.Contains(notes[0], "3 of 5 nodes are away") {
+	notes := m.settle()
+	if m.on(4) != held || len(notes) != 1 || !strings.Contains(notes[0], "3 of 5 nodes are unreachable") {
 		t.Errorf("most nodes are away: %q", notes)
 	}
 	delete(m.down, 1)

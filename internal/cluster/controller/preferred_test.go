@@ -94,7 +94,7 @@ func TestUnfit(t *testing.T) {
 		) {
 			k.theirs = nil
 		},
-		"the replica on node 2 is damaged and waits to be replaced": func(f *raftgroup.Follower,
+		"the replica on node 2 is corrupt and waits to be replaced": func(f *raftgroup.Follower,
 			_ *fitness,
 		) {
 			f.Halted = true

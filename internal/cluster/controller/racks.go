@@ -85,7 +85,7 @@ func (s situation) unsettled(connected time.Duration) string {
 		case b.Rack == "":
 			return fmt.Sprintf("node %d has no node.rack", b.Node)
 		case !s.Alive(b.Node) && s.away(b.Node) < goneAfter:
-			return fmt.Sprintf("node %d is away", b.Node)
+			return fmt.Sprintf("node %d is down", b.Node)
 		case b.MaintenanceSince != 0:
 			return fmt.Sprintf("node %d is in maintenance", b.Node)
 		case s.Alive(b.Node) && s.connectedFor(b.Node) < connected:
@@ -137,14 +137,14 @@ func (s situation) spreadObstacle() string {
 		return why
 	}
 	if _, evacuating := s.storedMoves(); evacuating {
-		return "a node is being emptied"
+		return "a node is being drained"
 	}
 	limited := s.Image.LimitedReplicas()
 	for _, b := range s.Image.Brokers() {
 		switch condition := s.Cluster.Condition(b.Node); {
 		case b.Draining:
 		case condition == availability.Down:
-			return fmt.Sprintf("node %d is away", b.Node)
+			return fmt.Sprintf("node %d is down", b.Node)
 		case condition == availability.Full:
 			return fmt.Sprintf("the disk of node %d is full", b.Node)
 		case condition != availability.Healthy:

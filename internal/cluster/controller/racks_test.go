@@ -116,9 +116,9 @@ func TestSpreadWaits(t *testing.T) {
 		obstacle string
 	}{
 		"off":        {func(m *model) { m.balanceRacks, m.spread = false, false }, ""},
-		"restart":    {func(m *model) { m.down[4] = time.Minute }, "node 4 is away"},
-		"zone gone":  {func(m *model) { m.down[5] = time.Hour }, "node 5 is away"},
-		"voter gone": {func(m *model) { m.down[3] = time.Hour }, "node 3 is away"},
+		"restart":    {func(m *model) { m.down[4] = time.Minute }, "node 4 is down"},
+		"zone gone":  {func(m *model) { m.down[5] = time.Hour }, "node 5 is down"},
+		"voter gone": {func(m *model) { m.down[3] = time.Hour }, "node 3 is down"},
 		"just come": {
 			func(m *model) { m.connected = map[ident.NodeID]time.Duration{4: spreadAfter - 1} },
 			"node 4 has only just connected",

@@ -237,7 +237,7 @@ func encodeReached(nodes []ident.NodeID) []byte {
 
 func decodeReached(b []byte) ([]ident.NodeID, error) {
 	if len(b)%4 != 0 || len(b) > 4*maxReached {
-		return nil, fmt.Errorf("%s: answer of %d bytes", methodReached, len(b))
+		return nil, fmt.Errorf("%s: response of %d bytes", methodReached, len(b))
 	}
 	nodes := make([]ident.NodeID, 0, len(b)/4)
 	for at := 0; at < len(b); at += 4 {

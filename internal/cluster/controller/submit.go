@@ -137,7 +137,7 @@ func (c *Controller) forward(
 		return nil, err
 	}
 	if len(b) == 0 {
-		return nil, fmt.Errorf("node %d: empty answer to %s", node, methodSubmit)
+		return nil, fmt.Errorf("node %d: empty response to %s", node, methodSubmit)
 	}
 	switch b[0] {
 	case submitReply:

@@ -69,7 +69,7 @@ var symptoms = []symptom{
 		onMostLinks(func(d device) delay { return d.Stall }), func(*comparison) bool { return false },
 	},
 	{
-		api.ProcessSlow, raftgroup.Slow, "its process waits %s for a processor",
+		api.ProcessSlow, raftgroup.Slow, "its process waits %s for a CPU",
 		inReport(func(r *report) delay { return r.Process }), (*comparison).processorIsBusy,
 	},
 	{

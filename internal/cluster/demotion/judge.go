@@ -294,7 +294,7 @@ func (j *Judge) logChange(demoted bool, own *report) {
 		return
 	}
 	j.demotions.Add(1)
-	j.opt.Log.Warn("this node is sick and gives up its leaderships", "cause", own.Sickness.Cause, "evidence",
+	j.opt.Log.Warn("this node is degraded and hands over its leaderships", "cause", own.Sickness.Cause, "evidence",
 		own.Sickness.Text)
 }
 
@@ -302,13 +302,15 @@ func (j *Judge) logChange(demoted bool, own *report) {
 func (j *Judge) Collect(ch chan<- prometheus.Metric) {
 	s := cmp.Or(j.Sickness(j.opt.Node), &api.Sickness{})
 	for _, cause := range api.SicknessCauses {
-		metric.Gauge(ch, "chronik_broker_sick{cause}", "1 while this node has this trouble, even if it still leads.",
+		metric.Gauge(ch, "chronik_broker_sick{cause}",
+			"1 while this node is degraded for this cause, even if it still leads.",
 			metric.Bool(s.Cause == cause && s.RecoverySeconds == 0), cause)
-		metric.Gauge(ch, "chronik_broker_demoted{cause}", "1 while this node gives up its leaderships for this cause.",
+		metric.Gauge(ch, "chronik_broker_demoted{cause}",
+			"1 while this node hands over its leaderships for this cause.",
 			metric.Bool(s.Cause == cause && s.Demoted), cause)
 	}
-	metric.Counter(ch, "chronik_broker_demotions_total", "Times that this node was sick and gave up its leaderships.",
-		j.demotions.Load())
+	metric.Counter(ch, "chronik_broker_demotions_total",
+		"Times that this node was degraded and handed over its leaderships.", j.demotions.Load())
 	j.mu.Lock()
 	own := j.own
 	j.mu.Unlock()

@@ -238,7 +238,7 @@ func TestLateProcess(t *testing.T) {
 		c := comparison{self: 1, nodes: 3, reports: map[ident.NodeID]*report{
 			1: {Process: late, Data: device{Slow: late}, Load: Work{Processor: used}}, 2: {}, 3: {},
 		}}
-		if f := c.diagnose(); f.text != "its process waits 100 ms for a processor" || f.excuse != excuse {
+		if f := c.diagnose(); f.text != "its process waits 100 ms for a CPU" || f.excuse != excuse {
 			t.Errorf("with %v of processor time: %+v", used, f)
 		}
 	}

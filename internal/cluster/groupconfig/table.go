@@ -54,13 +54,13 @@ var Table = []Setting{
 	{
 		Name: "errors.deadletterqueue.copy.record.enable", Type: kmsg.ConfigTypeBoolean, Default: "false",
 		read: boolean(func(s *Settings) *bool { return &s.DeadLetterCopy }),
-		Doc: "With true, a dead letter has the key and the value of its record. " +
-			"With false, it has only headers that name the record.",
+		Doc: "With true, a dead-letter record has the key and the value of the original record. With false, it has " +
+			"only headers that name the original.",
 	},
 	{
 		Name: DeadLetterTopic, Type: kmsg.ConfigTypeString, read: readDeadLetterTopic,
-		Doc: "The topic that gets a dead letter for each record that is rejected or has used up its deliveries. " +
-			"Empty means none.",
+		Doc: "The topic that gets a dead-letter record for each record that is rejected or has used up its delivery " +
+			"attempts. Empty means none.",
 	},
 	millis("share.assignment.interval.ms", func(s *Settings) *time.Duration { return &s.ShareAssignmentInterval }),
 	offload("share"),
@@ -78,7 +78,7 @@ var Table = []Setting{
 	{
 		Name: orderSetting, Type: kmsg.ConfigTypeString, Default: "none", read: readOrder,
 		Doc: "With key, a record is delivered only after the earlier records with its key in its partition are " +
-			"accepted or given up. With none, there is no order.",
+			"accepted or have failed. With none, there is no order.",
 	},
 	chosen("share.heartbeat.interval.ms", func(s *Settings) *time.Duration { return &s.ShareHeartbeat }),
 	{
@@ -91,16 +91,18 @@ var Table = []Setting{
 	{
 		Name: "share.release.backoff.max.ms", Type: kmsg.ConfigTypeInt, Default: "60000",
 		read: duration(day, func(s *Settings) *time.Duration { return &s.MaxBackoff }),
-		Doc:  "The pause between two deliveries of a record does not grow beyond this time. At most one day.",
+		Doc:  "The backoff between two delivery attempts of a record does not grow beyond this time. At most one day.",
 	},
 	{
 		Name: "share.release.backoff.mode", Type: kmsg.ConfigTypeString, Default: "off", read: readBackoffMode,
-		Doc: "The pause after a failed delivery of a record: off, fixed, or exponential, which doubles it each time.",
+		Doc: "The backoff after a failed delivery attempt of a record: off, fixed, or exponential, which " +
+			"doubles it each time.",
 	},
 	{
 		Name: "share.release.backoff.ms", Type: kmsg.ConfigTypeInt, Default: "2000",
 		read: duration(day, func(s *Settings) *time.Duration { return &s.Backoff }),
-		Doc:  "The pause after the first failed delivery of a record, unless the mode is off. At most one day.",
+		Doc: "The backoff after the first failed delivery attempt of a record, unless the mode is " +
+			"off. At most one day.",
 	},
 	{
 		Name: renewSetting, Type: kmsg.ConfigTypeBoolean, Default: "true",

@@ -181,7 +181,7 @@ func decideFounding(s Situation) Action {
 			continue
 		}
 		if h.Genesis.Proposer != s.Me.DirectoryID {
-			return wait([]ident.NodeID{n}, "waiting for node %d to give up an older proposal", n)
+			return wait([]ident.NodeID{n}, "waiting for node %d to withdraw an older proposal", n)
 		}
 		late = late || s.Me.State == Prepared && !h.Genesis.Equal(s.Me.Genesis) && h.Genesis.Round >= s.Me.Genesis.Round
 	}
@@ -189,7 +189,7 @@ func decideFounding(s Situation) Action {
 		return Action{Kind: ActPropose, Why: "proposing a cluster"}
 	}
 	if late {
-		return Action{Kind: ActPropose, Why: "a founder holds an older proposal that came late: proposing anew"}
+		return Action{Kind: ActPropose, Why: "a founder has an older proposal that came late: proposing again"}
 	}
 	held := make([]ident.NodeID, 0, len(s.Me.Genesis.Members))
 	for _, m := range s.Me.Genesis.Members {
@@ -198,7 +198,7 @@ func decideFounding(s Situation) Action {
 		}
 	}
 	if !slices.Equal(held, nodes) || len(s.Me.Genesis.Members) != len(nodes) {
-		return Action{Kind: ActPropose, Why: "a founder's data directory is gone: proposing anew"}
+		return Action{Kind: ActPropose, Why: "a founder's data directory is gone: proposing again"}
 	}
 	return Action{Kind: ActResume, Why: "proposing the cluster again"}
 }

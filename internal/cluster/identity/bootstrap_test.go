@@ -129,14 +129,14 @@ func TestDecide(t *testing.T) {
 		{
 			"a founder was wiped", all, hello(1, s1, Prepared),
 			[]Hello{hello(2, s2, Prepared), blank(3, s9)},
-			"propose", "proposing anew",
+			"propose", "proposing again",
 		},
 		{
 			"the list grew",
 			[]ident.NodeID{1, 2, 3, 4},
 			hello(1, s1, Prepared),
 			[]Hello{hello(2, s2, Prepared), blank(3, s3), blank(4, s9)},
-			"propose", "proposing anew",
+			"propose", "proposing again",
 		},
 		{
 			"the list shrank",
@@ -144,7 +144,7 @@ func TestDecide(t *testing.T) {
 			hello(1, s1, Prepared),
 			[]Hello{hello(2, s2, Prepared)},
 			"propose",
-			"proposing anew",
+			"proposing again",
 		},
 		{
 			"proposer no longer in the list",
@@ -179,7 +179,7 @@ func TestDecide(t *testing.T) {
 		{
 			"new proposer, old agreement around", all, blank(1, s9),
 			[]Hello{hello(2, s2, Prepared), blank(3, s3)},
-			"wait for [2]", "give up",
+			"wait for [2]", "withdraw",
 		},
 
 		{"prepared sees a member", all, hello(2, s2, Prepared), []Hello{hello(3, s3, Member)}, "commit", ""},

@@ -23,13 +23,13 @@ func Hindrance(f raftgroup.Follower) string {
 	case f.Waits:
 		return fmt.Sprintf("the replica on node %d waits for a file from another replica", f.Node)
 	case f.Halted:
-		return fmt.Sprintf("the replica on node %d is damaged and waits to be replaced", f.Node)
+		return fmt.Sprintf("the replica on node %d is corrupt and waits to be replaced", f.Node)
 	case f.Damaged:
-		return fmt.Sprintf("the replica on node %d is damaged and is being repaired", f.Node)
+		return fmt.Sprintf("the replica on node %d is corrupt and is being repaired", f.Node)
 	case f.Full:
 		return fmt.Sprintf("the disk of node %d is full", f.Node)
 	case f.Fitness.Demoted():
-		return fmt.Sprintf("node %d is sick, or was a short time ago", f.Node)
+		return fmt.Sprintf("node %d is degraded, or was a short time ago", f.Node)
 	case f.State != "StateReplicate" || f.Lag > metadata.CatchUpEntries:
 		return fmt.Sprintf("node %d has not caught up: it lacks %d entries", f.Node, f.Lag)
 	}

@@ -149,7 +149,7 @@ func (b *bootstrapper) announceFounding() {
 			defer cancel()
 			if _, err := methodCommit.Call(ctx, b.opt.Transport, m.Node, []byte(g.ClusterID)); err != nil &&
 				b.opt.Transport.Connected(m.Node) {
-				b.opt.Log.Info("a founder did not hear of the founding from here: saying Hello anew", "peer",
+				b.opt.Log.Info("a founder did not hear of the founding from here: saying Hello again", "peer",
 					int32(m.Node), "err", err)
 				b.opt.Transport.Rehello()
 			}

@@ -113,7 +113,7 @@ func (m *Member) CheckForeignCluster() error {
 	}
 	return &hint.Error{
 		Msg: fmt.Sprintf("every peer refuses this node: %s", last),
-		Hint: fmt.Sprintf("%s holds the data of another cluster, or cluster.peers names another cluster's nodes",
+		Hint: fmt.Sprintf("%s contains the data of another cluster, or cluster.peers names another cluster's nodes",
 			m.opt.Config.Node.DataDir),
 	}
 }

@@ -42,7 +42,7 @@ func (b *bootstrapper) join(ctx context.Context, via ident.NodeID) error {
 	}
 	res, ok := reply.Result.(*metadata.RegisterResult)
 	if !ok || res.Founder {
-		return fmt.Errorf("joining through node %d: unexpected answer %T", via, reply.Result)
+		return fmt.Errorf("joining through node %d: unexpected response %T", via, reply.Result)
 	}
 	for _, m := range res.Members {
 		if m.RaftAddr != "" && m.Node != b.opt.Node {

@@ -66,7 +66,7 @@ func (m *Member) MetadataWait() string {
 		case st.LeaderNode == 0:
 			why = "no leader of it is heard"
 		case st.LeaderNode != m.opt.Node && !m.opt.Transport.Connected(st.LeaderNode):
-			why = fmt.Sprintf("its leader, node %d, is out of reach", st.LeaderNode)
+			why = fmt.Sprintf("its leader, node %d, is unreachable", st.LeaderNode)
 		default:
 			why = fmt.Sprintf("its leader, node %d, is heard", st.LeaderNode)
 		}
@@ -78,7 +78,7 @@ func (m *Member) MetadataWait() string {
 			missed = append(missed, p.Node)
 		}
 	}
-	return joinText(fmt.Sprintf("%s; in reach: nodes %v, out of reach: nodes %v", why, reached[1:], missed),
+	return joinText(fmt.Sprintf("%s; reachable: nodes %v, unreachable: nodes %v", why, reached[1:], missed),
 		m.OneWay())
 }
 

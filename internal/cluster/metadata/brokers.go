@@ -227,7 +227,7 @@ func (w *work) retire(c *RetireBroker) *Error {
 	}
 	for p := range w.img.PartitionsOn(c.Node) {
 		if p.Kind != ident.KindMetadata {
-			return ErrBrokerInUse.with("node %d still holds %s", c.Node, p.Name())
+			return ErrBrokerInUse.with("node %d still has %s", c.Node, p.Name())
 		}
 	}
 	for p := range w.img.RaftGroups() {

@@ -290,8 +290,8 @@ func (w *work) morePartitions(m *MorePartitions, pl *lazyPlacer) *Error {
 	case m.FirstTerm == 0 && t.Mirroring.Live():
 		return t.mirrored()
 	case t.Mirroring.CopiesBack() || t.Mirroring.RefusesWrites():
-		return ErrMirrored.with("%s has a way back to the source of the mirror %s, which lacks new partitions", m.Name,
-			t.Mirroring.Mirror)
+		return ErrMirrored.with("%s has a rollback copy to the source of the mirror %s, which lacks new partitions",
+			m.Name, t.Mirroring.Mirror)
 	case m.FirstTerm != 0 && m.Revision != t.Revision():
 		return ErrStaleGeneration.with("topic %s has changed meanwhile", m.Name)
 	case m.Count <= have:

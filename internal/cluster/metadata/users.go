@@ -249,7 +249,7 @@ func (c *UserChange) result(old *User) (*User, *Error) {
 	case next.Superuser || len(next.Verifiers) > 0:
 		return next, nil
 	case old == nil:
-		return nil, ErrInvalidRequest.with("user %s needs a password or the rights of a superuser", c.Name)
+		return nil, ErrInvalidRequest.with("user %s needs a password or must be a superuser", c.Name)
 	default:
 		return nil, nil
 	}

@@ -69,7 +69,8 @@ func (c *Mirroring) LateFrom() []int64 {
 
 // Returned returns the error for a client of a topic that a revert has closed.
 func (t *Topic) Returned() error {
-	return ErrMirrored.with("%s has returned to the source of the mirror %s; use it there", t.Name, t.Mirroring.Mirror)
+	return ErrMirrored.with("%s was rolled back to the source of the mirror %s; use it there",
+		t.Name, t.Mirroring.Mirror)
 }
 
 // hasWayBack reports whether only nodes with WayBackEntries know all fields.

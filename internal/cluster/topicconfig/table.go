@@ -112,8 +112,8 @@ var Table = []Setting{
 	},
 	{
 		Name: DeadLetters, Type: kmsg.ConfigTypeBoolean, Default: "false", allowed: oneOf("true", "false"),
-		Doc: "Whether share groups may write their dead letters to the topic. The value false is stored only in " +
-			"place of true.",
+		Doc: "Whether share groups may write their dead-letter records to the topic. The value false is stored " +
+			"only in place of true.",
 	},
 	{
 		Name: "file.delete.delay.ms", Type: kmsg.ConfigTypeLong, Default: "60000",

@@ -69,7 +69,8 @@ func (s Service) store(ctx context.Context, c metadata.QuotaChange) error {
 		return api.Mark(err, api.ErrUnavailable)
 	}
 	if altered, ok := res.(*metadata.AlterQuotasResult); ok && altered.Errs[0] != nil {
-		return api.Errorf(api.ErrRefused, "the hold needs the room of one quota: %v", altered.Errs[0])
+		return api.Errorf(api.ErrRefused, "the hold is stored as a quota, and there is no capacity for one: %v",
+			altered.Errs[0])
 	}
 	// A node that does not answer learns of the change like of any other one.
 	methodRelease.AskAll(ctx, s.Self, releaseRequest{Index: s.Metadata.Image().Index})

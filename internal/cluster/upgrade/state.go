@@ -116,23 +116,24 @@ func (s *State) Describe() api.Upgrade {
 	switch {
 	case s.Hold != nil && s.Hold.Entries >= membership.KnownEntries && !s.Hold.Late:
 		u.CanGoBackTo = u.Hold.Release
-		u.Text = fmt.Sprintf("the hold is for the next upgrade, after which the nodes can go back to %s. It does not "+
-			"let them go back to %s", u.Hold.Release, previous)
+		u.Text = fmt.Sprintf("the hold is for the next upgrade, after which the nodes can be downgraded to %s. It "+
+			"does not allow a downgrade to %s", u.Hold.Release, previous)
 	case s.NewestFormat:
-		u.Text = fmt.Sprintf("the nodes cannot go back to %s now, because the metadata has a newer format. See %s",
-			previous, conditions)
+		u.Text = fmt.Sprintf("the nodes cannot be downgraded to %s now, because the metadata has a "+
+			"newer format. See %s", previous, conditions)
 	case s.Hold == nil && len(s.below(membership.KnownEntries)) > 0:
 		u.Text = "new formats begin by themselves when the last node is upgraded. 'chronik cluster upgrade hold' " +
 			"prevents that. If all nodes were upgraded before, new formats may exist already: see " + conditions
 	case s.Hold == nil:
-		u.Text = fmt.Sprintf("new formats may have been written. The nodes can go back to %s only under %s", previous,
-			conditions)
+		u.Text = fmt.Sprintf("new formats may have been written. The nodes can be downgraded to %s only under %s",
+			previous, conditions)
 	case s.Hold.Late:
-		u.Text = fmt.Sprintf("the hold began after the upgrade of a node. The nodes can go back to %s if a node of "+
-			"that release was connected all the time until then. Otherwise see %s", u.Hold.Release, conditions)
+		u.Text = fmt.Sprintf("the hold began after the upgrade of a node. The nodes can be downgraded to %s if a "+
+			"node of that release was connected all the time until then. Otherwise see %s", u.Hold.Release, conditions)
 	default:
 		u.CanGoBackTo = u.Hold.Release
-		u.Text = fmt.Sprintf("each node can go back to %s until 'chronik cluster upgrade finalize'", u.Hold.Release)
+		u.Text = fmt.Sprintf("each node can be downgraded to %s until 'chronik cluster upgrade finalize'",
+			u.Hold.Release)
 	}
 	return u
 }

@@ -35,9 +35,9 @@ func TestDecisions(t *testing.T) {
 		stores     bool
 		back, says string
 	}{
-		"in time":             {stateOf(nil, 13, 13), begin, true, "0.6.1", "each node can go back to 0.6.1"},
+		"in time":             {stateOf(nil, 13, 13), begin, true, "0.6.1", "each node can be downgraded to 0.6.1"},
 		"after one node":      {stateOf(nil, 14, 13), begin, true, "", "began after the upgrade of a node"},
-		"after all nodes":     {stateOf(nil, 14, 14), begin, true, "0.7", "does not let them go back to 0.6.1"},
+		"after all nodes":     {stateOf(nil, 14, 14), begin, true, "0.7", "does not allow a downgrade to 0.6.1"},
 		"repeated when mixed": {stateOf(inTime, 14, 13), begin, false, "0.6.1", ""},
 		"repeated at the end": {stateOf(inTime, 14, 14), begin, false, "0.6.1", ""},
 		"late stays late":     {stateOf(late, 14, 14), begin, false, "", ""},
@@ -48,7 +48,7 @@ func TestDecisions(t *testing.T) {
 		"no nodes":            {stateOf(nil), begin, false, "", "not known yet"},
 		"finalized":           {stateOf(inTime, 14, 14), finalize, true, "", "may have been written"},
 		"finalized again":     {stateOf(nil, 14, 14), finalize, false, "", "may have been written"},
-		"held, one silent":    {stateOf(inTime, 14, silent), begin, false, "0.6.1", "each node can go back"},
+		"held, one silent":    {stateOf(inTime, 14, silent), begin, false, "0.6.1", "each node can be downgraded"},
 		"ended, one silent":   {stateOf(nil, 14, silent), finalize, false, "", "may have been written"},
 		"one older":           {stateOf(inTime, 14, 13), finalize, false, "", "nodes [2] run an older"},
 		"all older":           {stateOf(inTime, 13, 13), finalize, false, "", "nodes [1 2] run an older"},
@@ -56,7 +56,7 @@ func TestDecisions(t *testing.T) {
 		"end, one silent":     {stateOf(inTime, 14, silent), finalize, false, "", "node 2 is not known"},
 		"status, one silent":  {stateOf(inTime, 14, silent), keep, false, "0.6.1", ""},
 		"automatic":           {stateOf(nil, 14, 13), keep, false, "", "begin by themselves"},
-		"newer metadata":      {&State{Hold: inTime, NewestFormat: true}, keep, false, "", "cannot go back to 0.6.1"},
+		"newer metadata":      {&State{Hold: inTime, NewestFormat: true}, keep, false, "", "not be downgraded to 0.6.1"},
 	} {
 		for _, dryRun := range []bool{true, false} {
 			state, stored := *c.state, false

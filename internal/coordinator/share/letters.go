@@ -128,8 +128,8 @@ func (q *queue) failed(err error) {
 	l.err = err
 	if !l.logged && l.isBlocked() {
 		l.logged = true
-		q.all.opt.Log.Warn("dead letters of a share group wait", "share_group", q.group, "group", q.of.Name(), "err",
-			err)
+		q.all.opt.Log.Warn("dead-letter records of a share group wait to be written",
+			"share_group", q.group, "group", q.of.Name(), "err", err)
 	}
 }
 
@@ -178,7 +178,8 @@ func (qs *Queues) Problems() (all []api.GroupProblem) {
 		if _, err := q.blockedLetters(); err != nil {
 			p = &api.Problem{
 				Kind: api.DeadLettersWait, Level: api.LevelWarning,
-				Text: fmt.Sprintf("dead letters from %s wait, and can stop this queue: %v", q.of.Topic, err),
+				Text: fmt.Sprintf("dead-letter records from %s wait to be written, and can stop this queue: %v",
+					q.of.Topic, err),
 				Advice: cmp.Or(hint.Of(err), "see the other problems") + ". Then they are written. " +
 					"To discard them, remove errors.deadletterqueue.topic.name from the group",
 			}

@@ -36,16 +36,16 @@ func noteAbout(topic, kind, text, advice string) api.Problem {
 func (r risks) problems(topic string) (all []api.Problem) {
 	if r.delayExpires {
 		all = append(all, noteAbout(topic, api.JobsRemoved,
-			"retention can remove delayed jobs of %s before they are due", "raise the topic's retention.ms"))
+			"retention can remove delayed records of %s before they are due", "raise the topic's retention.ms"))
 	}
 	if r.backoffExpires {
 		all = append(all, noteAbout(topic, api.JobsRemoved,
-			"retention can remove jobs of %s during their retry backoff",
+			"retention can remove records of %s during their retry backoff",
 			"raise the topic's retention.ms, or shorten the group's backoff"))
 	}
 	if r.compacted {
 		all = append(all, noteAbout(topic, api.JobsRemoved,
-			"compaction removes a waiting job of %s if a later record has its key",
+			"compaction removes a waiting record of %s if a later one has its key",
 			"set the topic's cleanup.policy to delete, unless you want that"))
 	}
 	return all
@@ -84,7 +84,7 @@ func (q *queue) jobProblems() []api.Problem {
 	all := append(q.scheduleProblems(), risks.problems(q.of.Topic)...)
 	if q.reportsRemoval() {
 		all = append(all, noteAbout(q.of.Topic, api.JobsRemoved,
-			"unfinished jobs were removed from %s within the last hour",
+			"unfinished records were removed from %s within the last hour",
 			"the leader's log has their number. Check the topic's retention.ms, retention.bytes and cleanup.policy"))
 	}
 	return all
@@ -98,7 +98,7 @@ func (q *queue) scheduleProblems() (all []api.Problem) {
 	if s.err != nil && q.all.now()-s.failingSince >= int64(blockedAfter) {
 		all = append(all, api.Problem{
 			Kind: api.JobsHeldBack, Level: api.LevelWarning, Advice: "see the other problems. The leader tries again",
-			Text: fmt.Sprintf("further jobs of %s cannot be read: %v", q.of.Topic, s.err),
+			Text: fmt.Sprintf("further records of %s cannot be read: %v", q.of.Topic, s.err),
 		})
 	}
 
@@ -106,8 +106,9 @@ func (q *queue) scheduleProblems() (all []api.Problem) {
 	const margin = maxScheduleBytes / 16
 	if size.Ready == 0 && scanRoom(size, q.all.scheduleBytes.Load()+margin) == 0 && q.needsScan() {
 		all = append(all, noteAbout(q.of.Topic, api.JobsHeldBack,
-			"the leader's memory for waiting jobs is full, so later jobs of %s can be late",
-			"spread the jobs over more partitions and nodes, or give long delays and slow keys a topic of their own"))
+			"the leader's memory for waiting records is full, so later records of %s can be delivered late",
+			"spread the records over more partitions and nodes, or give long delays and slow keys a "+
+				"topic of their own"))
 	}
 	return all
 }
@@ -117,7 +118,7 @@ func (q *queue) note() string {
 	texts := sentences(q.jobProblems())
 	s := &q.scheduling
 	if q.isScheduled() && s.OrderByKey && s.hold.Until > q.all.time().Elapsed {
-		texts = append(texts, fmt.Sprintf("The leader has changed, so older jobs with a key count as delayed for "+
+		texts = append(texts, fmt.Sprintf("The leader has changed, so older records with a key count as delayed for "+
 			"%v. Workers of the last leader may still have them. This ends by itself.", s.lock))
 	}
 	return strings.Join(texts, " ")

@@ -221,8 +221,8 @@ func (qs *Queues) check() {
 		if l.records == 0 {
 			continue
 		}
-		qs.opt.Log.Warn("records of a share group were rejected or tried too often", "share_group", l.in.group,
-			"group", l.in.of.Name(), "records", l.records, "offsets", string(l.offsets))
+		qs.opt.Log.Warn("records of a share group were rejected or have used up their delivery attempts",
+			"share_group", l.in.group, "group", l.in.of.Name(), "records", l.records, "offsets", string(l.offsets))
 	}
 }
 
@@ -234,12 +234,13 @@ func (qs *Queues) Collect(ch chan<- prometheus.Metric) {
 		inFlight, blocked = inFlight+q.inFlight(), blocked+n
 	}
 	metric.Gauge(ch, "chronik_share_blocked_dead_letters",
-		"Dead letters that this leader has been unable to write for 10 s or more. 'chronik status' has the reason.",
+		"Dead-letter records that this leader has been unable to write for 10 s or more. 'chronik "+
+			"status' has the reason.",
 		blocked)
 	metric.Gauge(ch, "chronik_share_records_in_work",
 		"Records of this leader that share groups have received and not finished.", inFlight)
 	metric.Gauge(ch, "chronik_share_schedule_bytes",
-		"Memory of this leader for jobs that wait for a time or for their key. The limit is 128 MiB.",
+		"Memory of this leader for records that wait for a time or for their key. The limit is 128 MiB.",
 		qs.scheduleBytes.Load())
 	metric.Counter(ch, "chronik_share_removed_jobs_total",
 		"Records of this leader that were removed while they waited for a share group. Its log names the group.",
@@ -252,7 +253,7 @@ func (qs *Queues) Collect(ch chan<- prometheus.Metric) {
 		"Records that a member has not acknowledged within share.record.lock.duration.ms.", qs.expired.Load())
 	for i, name := range []string{"accepted", "released", "rejected", "exhausted"} {
 		metric.Counter(ch, "chronik_share_outcomes_total{outcome}",
-			"Ends of deliveries: accepted, released, rejected, or exhausted if the last try has failed.",
+			"Ends of deliveries: accepted, released, rejected, or exhausted if the last delivery attempt has failed.",
 			qs.acknowledged[int(sharestate.Accept)+i].Load(), name)
 	}
 }

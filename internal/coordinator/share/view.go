@@ -82,7 +82,7 @@ func (qs *Queues) Attend(s Source, stored *sharestate.State) (note string) {
 		qs.Remind(s)
 	}
 	if rules.IsOn() && stored.Lag(s.Replica.LogStartOffset(), s.Replica.HighWatermark()) > 0 {
-		return "The leader has not read the jobs yet, so delayed ones count as waiting."
+		return "The leader has not read the records yet, so delayed ones count as waiting."
 	}
 	return strings.Join(sentences(risks.problems(s.Of.Topic)), " ")
 }

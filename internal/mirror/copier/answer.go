@@ -121,9 +121,9 @@ func (f *fetchedPartition) startToCopy() (start int64, ok bool) {
 	case f.topic.Hold == nil || own >= f.next:
 		return f.start, true
 	case f.start > f.next:
-		f.wait(fmt.Errorf("partition %d begins at offset %d in the source, after its end here, and its restored "+
-			"records are held: 'chronik cluster release %s' removes them and lets the copy go on", f.key.Partition,
-			f.start, f.key.Topic))
+		f.wait(fmt.Errorf("partition %d begins at offset %d in the source, after its end here, and retention is "+
+			"paused for its restored records: 'chronik cluster release %s' removes them and "+
+			"lets the copy continue", f.key.Partition, f.start, f.key.Topic))
 		return 0, false
 	}
 	return min(own, f.start), true

@@ -102,7 +102,7 @@ func (pr *Promoter) repairClosed(ctx context.Context) time.Duration {
 	for name, err := range errs {
 		if err == nil {
 			delete(errs, name)
-			l.Log.Warn("topic closed anew in the source, where max.message.bytes=1 made transactions hang; restart "+
+			l.Log.Warn("topic closed again in the source, where max.message.bytes=1 made transactions hang; restart "+
 				"its brokers if some still hang", "topic", name)
 		}
 	}

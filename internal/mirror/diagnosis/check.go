@@ -147,7 +147,7 @@ func (c *checker) result(names []string) api.MirrorCheck {
 // checkRollbacks adds the reasons why the source cannot get the new records of promoted topics.
 func (c *checker) checkRollbacks(names []string) {
 	for _, name := range names {
-		t, advice := c.states[name], "'chronik mirror status "+c.Name+"' shows the commands that go on"
+		t, advice := c.states[name], "'chronik mirror status "+c.Name+"' shows the next commands"
 		switch impossible := judgeRollback(c.img.Topic(name), &c.status.reports); {
 		case len(impossible) > 0:
 			c.addAll(api.StepWayBack, impossible)
@@ -206,7 +206,7 @@ func (c *checker) command(verb string, words ...string) string {
 
 // checkStates adds what the mirror's status knows.
 func (c *checker) checkStates(names []string) {
-	details := "'" + c.command("status", "TOPIC") + "' shows how far it is, and the commands that go on"
+	details := "'" + c.command("status", "TOPIC") + "' shows how far it is, and the next commands"
 	for _, name := range link.Filter(names, c.isLive) {
 		t := c.states[name]
 		if !c.caughtUp(name) {
@@ -230,7 +230,7 @@ func (c *checker) checkStates(names []string) {
 	}
 	if len(names) == 0 {
 		for _, step := range api.MirrorSteps {
-			c.add(step, notReady("the mirror has no topic to take over",
+			c.add(step, notReady("the mirror has no topic to cut over",
 				"'"+c.command("alter", "--topics")+"' adds some; 'mirror recopy' copies a reverted one again, and "+
 					"'mirror create --replace' one whose name exists here"))
 		}
@@ -293,7 +293,7 @@ func (c *checker) checkNodes(ctx context.Context) {
 	for _, a := range plan.Nodes {
 		if a.Error != "" {
 			c.add(api.StepCopy, notReady(fmt.Sprintf("node %d cannot use the source: %s", a.Node, a.Error),
-				"start all brokers of the source, and look at the node's network and its client file"))
+				"start all brokers of the source, and look at the node's network and its client properties file"))
 		}
 	}
 }

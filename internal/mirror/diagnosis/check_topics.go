@@ -74,7 +74,7 @@ func (c *checker) checkDisks(ctx context.Context, s planner, sizes map[source.Ke
 		_, known := sizes[source.Key{Topic: name}]
 		grows := !c.caughtUp(name) && !t.Tiered()
 		if grows && !known {
-			c.add(api.StepCopy, unknown("the source does not show the whole size of topics that need room here",
+			c.add(api.StepCopy, unknown("the source does not show the whole size of topics that need disk space here",
 				"wait until they are copied. The sizes of local records need the permission Describe on the cluster",
 				c.user.clusterGrant("Describe")))
 		}

@@ -98,7 +98,8 @@ func (in *Inspector) TryAll(ctx context.Context, m *metadata.Mirror, plan *api.M
 	absent := in.opt.Absent(img)
 	nodes := slices.DeleteFunc(in.opt.Nodes(), func(n ident.NodeID) bool { return slices.Contains(absent, n) })
 	if len(absent) > 0 {
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the nodes %v are away, and have not tried it", absent))
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("the nodes %v are unreachable, and have not tried it",
+			absent))
 	}
 	for _, r := range methodTry.AskEach(ctx, in.opt.Self, nodes, *m) {
 		if r.Err != nil {

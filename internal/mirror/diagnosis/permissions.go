@@ -19,7 +19,7 @@ import (
 
 // This file judges what the source allows the mirror's user to do.
 
-const grantAdvice = "give the permission in the source. For a login there, add --command-config"
+const grantAdvice = "give the permission in the source. To authenticate there, add --command-config"
 
 // account is the mirror's user in the source.
 type account struct {
@@ -80,7 +80,7 @@ func (a account) lacks(op acl.Operation, topics ...string) link.Findings {
 	f := notReady("the mirror's user may not "+purposes[op]+" these topics in the source", grantAdvice,
 		a.grants("--operation "+op.String(), "--topic", topics)...)
 	f.Topics = topics
-	advice := "give the right: " + f.Commands[0]
+	advice := "grant the permission: " + f.Commands[0]
 	if op == acl.AlterConfigs {
 		advice = "leave out --close-source, or " + advice
 	}
@@ -154,7 +154,7 @@ func (a account) judgeClosing(ctx context.Context, l *link.Link, names []string)
 		case err == nil || source.Forbidden(err):
 		case source.Refused(err):
 			f := notReady("the source refuses to close the topic: "+err.Error(),
-				"leave out --close-source, and take the right to write from the producers there")
+				"leave out --close-source, and revoke the producers' Write permission there")
 			f.Topics = []string{name}
 			f.Refusal = Conflict(f.Advice, "nothing was changed: the source refuses to close %s: %v", name, err)
 			all = append(all, f)

@@ -50,8 +50,8 @@ func DescribePlan(
 		}
 	}
 	if slices.ContainsFunc(s.Create, func(t metadata.NewTopic) bool { return t.Mirroring.SourceID.IsZero() }) {
-		warn(plan, fact("the source has no topic ids: if a topic is deleted there and created anew, the copy may "+
-			"not notice it"))
+		warn(plan, fact("the source has no topic ids: if a topic is deleted there and created again, the "+
+			"copy may not notice it"))
 	}
 	s.warnOfTombstones(plan)
 	s.checkTopicPermissions(ctx, layout, plan)
@@ -178,7 +178,8 @@ func (s planner) warnOfTombstones(plan *api.MirrorPlan) {
 // checkTopicPermissions names the permissions on topics that the mirror's user lacks: for the copy, and for the later
 // steps.
 func (s planner) checkTopicPermissions(ctx context.Context, layout source.Layout, plan *api.MirrorPlan) {
-	plan.Errors = append(plan.Errors, naming(s.Unreadable, "the mirror's user lacks rights in the source for %s")...)
+	plan.Errors = append(plan.Errors, naming(s.Unreadable,
+		"the mirror's user lacks permissions in the source for %s")...)
 	plan.Grants = append(plan.Grants,
 		s.user.grants("--operation Read --operation DescribeConfigs", "--topic", s.Unreadable)...)
 	if s.NoEpochs { // the source answers OffsetForLeaderEpoch only for brokers

@@ -140,7 +140,7 @@ func (in *Inspector) WarnOfFailover(ctx context.Context, name string, names []st
 	return append(warnings, warnOfOffsets(img.MirroredTopics(name), names, &leaders)...)
 }
 
-const maySkip = "a program may skip input whose output is missing here, because "
+const maySkip = "an application may skip input whose output is missing here, because "
 
 // warnOfOffsets names the offsets that are old after a failover of the named topics, or may be ahead of their output
 // (rule M35). It also does so if the command is repeated.
@@ -245,7 +245,7 @@ func (in *Inspector) WarnOfDeletion(ctx context.Context, name string, live []str
 			lacking))
 	}
 	return slices.Concat(warnings,
-		naming(reverted, "these topics have returned to the source, and take writes here again: %s"),
+		naming(reverted, "these topics were rolled back to the source, and take writes here again: %s"),
 		naming(open, "these topics are not closed in the source yet: %s"))
 }
 
@@ -285,7 +285,7 @@ func judgeRollback(t *metadata.Topic, leaders *link.Reports) link.Findings {
 	}
 	f := notReady("the topic cannot have a rollback copy: "+why, "leave this topic out")
 	f.Refusal = Conflict("'chronik mirror status "+t.Mirroring.Mirror+" "+t.Name+"' shows its state",
-		"nothing was changed: topic %s has no way back: %s", t.Name, why)
+		"nothing was changed: topic %s has no rollback copy: %s", t.Name, why)
 	return about([]string{t.Name}, f)
 }
 
@@ -325,8 +325,8 @@ func (in *Inspector) CheckRollback(
 	for _, topic := range names {
 		c := l.MirroringOf(img, topic)
 		if err := link.CheckIdentity(cmp.Or(c, &metadata.Mirroring{}), layout.Topics[topic]); err != nil {
-			return nil, Conflict("leave this topic out", "nothing was changed: topic %s has no way back: %v", topic,
-				err)
+			return nil, Conflict("leave this topic out", "nothing was changed: topic %s has no rollback copy: %v",
+				topic, err)
 		}
 	}
 	writing, err := accountOf(in.opt, l.Settings()).judgeTopics(layout, acl.Write, names).Warnings()
@@ -351,13 +351,13 @@ func checkRevert(
 	switch {
 	case back == nil:
 		if ends := l.EndsInSource(ctx, t); ends != nil && !slices.Equal(ends, t.Mirroring.Ends) {
-			advice := "stop their producer; then 'chronik mirror promote " + words + " --keep-source 7d' begins " +
-				"the way back, and its status says how to go on"
+			advice := "stop their producer; then 'chronik mirror promote " + words + " --keep-source 7d' begins the " +
+				"rollback copy, and its status says how to continue"
 			return nil, Conflict(advice, "nothing was changed: the source has late records of %s", t.Name)
 		}
 	case back.Reason != "":
-		return nil, Conflict("'chronik mirror status "+words+"' shows how to go on",
-			"nothing was changed: the way back of %s has stopped: %s", t.Name, back.Problem)
+		return nil, Conflict("'chronik mirror status "+words+"' shows how to continue",
+			"nothing was changed: the rollback copy of %s has stopped: %s", t.Name, back.Problem)
 	case back.LateRecords > 0:
 		warnings = append(warnings,
 			fmt.Sprintf("%s: consumer groups that have passed its %d late records do not get them "+
@@ -380,6 +380,6 @@ func warnOfOutputs(topics []*metadata.Topic, names []string) []string {
 		c := t.Mirroring
 		return !c.Live() && !c.CopiesBack() && c.Step() != metadata.Reverted && !slices.Contains(names, t.Name)
 	})
-	return naming(staying, "these topics have no rollback copy: %s. A program that writes to them goes on in the "+
-		"source without that output")
+	return naming(staying, "these topics have no rollback copy: %s. An application that writes to them continues in "+
+		"the source without that output")
 }

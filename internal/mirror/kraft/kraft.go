@@ -199,7 +199,7 @@ func (m *metadata) decodeSnapshot(in io.Reader) error {
 	case !begun:
 		return fmt.Errorf("%w: %w", errNoSnapshot, err)
 	case err == nil && !ended:
-		return errors.New("the snapshot is cut off: its footer is missing")
+		return errors.New("the snapshot is truncated: its footer is missing")
 	}
 	return err
 }
@@ -224,7 +224,7 @@ func decodeBatches(in io.Reader, fn func(record.Batch) error) error {
 		case errors.Is(err, io.EOF) && buf.Len() == 0:
 			return nil
 		case errors.Is(err, io.EOF):
-			err = errors.New("the file is cut off inside a batch")
+			err = errors.New("the file is truncated inside a batch")
 		}
 		if err != nil {
 			return fmt.Errorf("at byte %d: %w", at, err)

@@ -76,14 +76,14 @@ func (c *Conn) handshake(ctx context.Context, addr string, login *clientconfig.F
 	}
 	if login != nil && login.SASL() != nil {
 		if err := c.logIn(ctx, addr, login.SASL()); err != nil {
-			return fmt.Errorf("the login of %s: %w", login.Path, err)
+			return fmt.Errorf("authentication at %s: %w", login.Path, err)
 		}
 	}
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{}
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
-		return fmt.Errorf("%w; does it want a login?", err)
+		return fmt.Errorf("%w; does it require authentication?", err)
 	}
 	if resp.ClusterID == nil || *resp.ClusterID == "" {
 		return errors.New("the broker has no cluster id")
@@ -201,7 +201,7 @@ func (c *Conn) exchange(req kmsg.Request) (kmsg.Response, error) {
 	}
 	resp, r := req.ResponseKind(), kbin.Reader{Src: c.in}
 	if got := r.Int32(); got != c.count {
-		return nil, fmt.Errorf("the answer has the number %d, the request %d", got, c.count)
+		return nil, fmt.Errorf("the response has the number %d, the request %d", got, c.count)
 	}
 	if resp.IsFlexible() {
 		kmsg.SkipTags(&r)
@@ -228,7 +228,7 @@ func (c *Conn) readFrame() error {
 	}
 	size := int(binary.BigEndian.Uint32(c.in))
 	if size > maxAnswer {
-		return fmt.Errorf("the answer has %d bytes, at most %d are possible", size, maxAnswer)
+		return fmt.Errorf("the response has %d bytes, at most %d are possible", size, maxAnswer)
 	}
 	for c.in = c.in[:0]; len(c.in) < size; {
 		if err := c.read(min(size-len(c.in), readStep)); err != nil {

@@ -152,7 +152,7 @@ func (b *Service) conclude(ctx context.Context, t *metadata.Topic, last *lastSta
 	}
 	var gaps []string
 	if slices.ContainsFunc(groupsOf(t), func(g ident.RaftGroupID) bool { return !last.reports[g].at.IsZero() }) {
-		gaps = append(gaps, "may be damaged")
+		gaps = append(gaps, "may be corrupt")
 	}
 	switch missing, known := b.missingRecords(ctx, t, last); {
 	case !known:

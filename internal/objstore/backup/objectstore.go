@@ -124,7 +124,7 @@ func progressView(p scheduler.Progress) *api.BackupProgress {
 	switch {
 	case !p.AtRisk():
 	case p.Err == nil:
-		out.Problem = "the uploads hang, or take longer than the distance of two points in time"
+		out.Problem = "the uploads hang, or take longer than the interval between two recovery points"
 		out.Advice = "check the object store; if it is only slow, raise snapshot.max_concurrent, " +
 			"snapshot.max_bytes_per_second or object_store.upload_interval"
 	case errors.Is(p.Err, layout.ErrReplicaDamaged):

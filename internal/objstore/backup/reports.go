@@ -81,8 +81,8 @@ func (b *Service) showReports(p *api.BackupProgress) {
 	p.CompleteUpTo = time.Time{}
 	p.Pending = max(p.Pending, len(r.Reports))
 	if p.Problem == "" {
-		p.Advice = "the leaders read these backups, and upload the damaged bytes again; this problem ends when a " +
-			"point in time or 'chronik backup now' has the repair"
+		p.Advice = "the leaders read these backups, and upload the corrupt bytes again; this problem ends when a " +
+			"recovery point or 'chronik backup now' has the repair"
 	}
 	text := r.Cause
 	if obstacle := b.obstacle.Load(); obstacle != nil && *obstacle != "" {

@@ -32,18 +32,18 @@ func Choose(ctx context.Context, s *layout.Store, id string) (*layout.Cluster, e
 		id = ids[0]
 	case len(ids) == 0:
 		return nil, &hint.Error{
-			Msg:  fmt.Sprintf("%s holds no backups", s),
+			Msg:  fmt.Sprintf("%s contains no backups", s),
 			Hint: "is it the object_store.url of the cluster, and does this machine reach the same store?",
 		}
 	case id == "":
 		return nil, &hint.Error{
-			Err: printable.MultilineError(fmt.Sprintf("%s holds %d clusters:\n%s", s, len(ids), Table(ctx, s, ids))),
+			Err: printable.MultilineError(fmt.Sprintf("%s contains %d clusters:\n%s", s, len(ids), Table(ctx, s, ids))),
 			Hint: "--cluster says which. A cluster that was restored for a drill may have the newest backup, but " +
 				"only old records",
 		}
 	case !slices.Contains(ids, id):
 		return nil, &hint.Error{
-			Err: printable.MultilineError(fmt.Sprintf("%s holds no cluster %s, but these:\n%s", s, id,
+			Err: printable.MultilineError(fmt.Sprintf("%s contains no cluster %s, but these:\n%s", s, id,
 				Table(ctx, s, ids))),
 			Hint: "--cluster says which",
 		}

@@ -56,9 +56,10 @@ func (p *plan) checkRoom(ctx context.Context, cmd metadata.Command) error {
 	}
 	for _, r := range methodRoom.AskAll(ctx, p.opt.Self, struct{}{}) {
 		if r.Err == nil && need[r.Node] > r.Answer {
-			return hint.With(api.Errorf(api.ErrRefused, "node %d needs %d MiB for %s, and its disk has room for %d MiB",
-				r.Node, need[r.Node]>>20+1, p.wanted.Name, r.Answer>>20), "free space or add a node; unless the topic "+
-				"is compacted, 'chronik topic restore' brings it back as a tiered one, which needs no room")
+			return hint.With(api.Errorf(api.ErrRefused,
+				"node %d needs %d MiB for %s, and its disk has %d MiB available",
+				r.Node, need[r.Node]>>20+1, p.wanted.Name, r.Answer>>20), "free space or add a node; unless the "+
+				"topic is compacted, 'chronik topic restore' brings it back as a tiered one, which needs no disk space")
 		}
 	}
 	return nil
@@ -112,7 +113,8 @@ func (j *job) load(i segment.Info) error {
 		return err
 	}
 	if j.opt.Room() < i.Size {
-		return fmt.Errorf("the disk of node %d has no room for the records from offset %d on", j.opt.Node, i.BaseOffset)
+		return fmt.Errorf("the disk of node %d has no free space for the records from offset %d on",
+			j.opt.Node, i.BaseOffset)
 	}
 	return partition.Load(j.ctx, j.p, i, own.OpenSegment(j.ctx, j.mp.RaftGroup, i), j.opt.Yield)
 }

@@ -284,9 +284,9 @@ func (p *plan) recordsIn(t *metadata.Topic) string {
 		}
 	}
 	if records < 2 {
-		return "the new topic may hold acknowledged records"
+		return "the new topic may contain acknowledged records"
 	}
-	return fmt.Sprintf("the new topic holds at least %d acknowledged records", records)
+	return fmt.Sprintf("the new topic contains at least %d acknowledged records", records)
 }
 
 // mayRead applies rule K4 to the source. live is nil unless it is a topic of this cluster.

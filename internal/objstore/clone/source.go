@@ -144,7 +144,7 @@ func atRestorePoint(ctx context.Context, folder *layout.Cluster, name string, at
 	case uncovered || errors.Is(err, layout.ErrNoRestorePoints):
 		return nil, hint.With(api.Errorf(api.ErrRefused, "%v", err),
 			cmp.Or(folder.EarlierFolder(ctx, at),
-				"'chronik backup list' shows the points in time; --at last takes the newest backups of the topic"))
+				"'chronik backup list' shows the recovery points; --at last takes the newest backups of the topic"))
 	}
 	return s, err
 }

@@ -60,7 +60,7 @@ func (p *plan) newTopic() (metadata.NewTopic, error) {
 		t.Origin.Backups = append(t.Origin.Backups, s)
 	}
 	if highest > math.MaxInt32-2*termsAhead {
-		return t, api.Errorf(api.ErrRefused, "the leader epoch %d of %s leaves no room for higher ones", highest,
+		return t, api.Errorf(api.ErrRefused, "the leader epoch %d of %s is too high to be increased", highest,
 			p.topic.Name)
 	}
 	t.FirstTerm = highest + termsAhead

@@ -283,7 +283,7 @@ func (d *decoder) file(m *Manifest) File {
 	size := d.U64("file size")
 	// A hash for every chunk must follow: that bounds the size.
 	if size > uint64(d.Len())/sha256.Size*snapshot.ChunkBytes {
-		d.Fail(at, "file %s: no room for the hashes of %d bytes", f.Name, size)
+		d.Fail(at, "file %s: no space for the hashes of %d bytes", f.Name, size)
 	}
 	if d.Failed() {
 		return f

@@ -118,7 +118,7 @@ func TestManifestRefuses(t *testing.T) {
 		"extent of 501 bytes at 400 of object": change(func(m *Manifest) { m.Files[1].Extents[0].Len = 501 }),
 		"at 0 of object 2":                     change(func(m *Manifest) { m.Files[1].Extents[1].Object = 2 }),
 		"extent of 0 bytes":                    change(func(m *Manifest) { m.Files[1].Extents[1].Len = 0 }),
-		"no room for the hashes":               change(func(m *Manifest) { m.Files[1].Size = 1 << 40 }),
+		"no space for the hashes":              change(func(m *Manifest) { m.Files[1].Size = 1 << 40 }),
 		"at 4294967295 of object 1":            change(func(m *Manifest) { m.Files[1].Extents[1].Off = 1<<32 - 1 }),
 	} {
 		_, err := DecodeManifest(b)

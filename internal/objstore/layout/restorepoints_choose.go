@@ -10,7 +10,7 @@ import (
 )
 
 // ErrNoRestorePoints reports that a cluster's folder has no note of a restore point.
-var ErrNoRestorePoints = errors.New("no points in time")
+var ErrNoRestorePoints = errors.New("no recovery points")
 
 // RestorePointText returns a time in a form that --at reads.
 func RestorePointText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
@@ -42,7 +42,7 @@ const maxNamed = 10
 
 // Error implements error.
 func (e *UncoveredError) Error() string {
-	text := fmt.Sprintf("the object store has no backup of %s: its points in time are from %s to %s",
+	text := fmt.Sprintf("the object store has no backup of %s: its recovery points are from %s to %s",
 		RestorePointText(e.Asked),
 		RestorePointText(e.First), RestorePointText(e.Last))
 	if e.Cover != nil {
@@ -54,13 +54,13 @@ func (e *UncoveredError) Error() string {
 	}
 	switch {
 	case e.Before.IsZero() && e.After.IsZero():
-		return text + "; no complete point in time was found"
+		return text + "; no complete recovery point was found"
 	case e.After.IsZero():
-		return text + "; the nearest complete point in time is " + RestorePointText(e.Before)
+		return text + "; the nearest complete recovery point is " + RestorePointText(e.Before)
 	case e.Before.IsZero():
-		return text + "; the nearest complete point in time is " + RestorePointText(e.After)
+		return text + "; the nearest complete recovery point is " + RestorePointText(e.After)
 	}
-	return text + "; the nearest complete points in time are " + RestorePointText(e.Before) + " and " +
+	return text + "; the nearest complete recovery points are " + RestorePointText(e.Before) + " and " +
 		RestorePointText(e.After)
 }
 

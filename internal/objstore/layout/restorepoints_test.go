@@ -140,13 +140,13 @@ func TestUncoveredRestorePointIsRefused(t *testing.T) {
 		testkit.Must(p.choose(4*time.Minute, 1))
 		p.b.Flip(p.b.Names(fmt.Sprintf("%s%d-2-", p.c.restorePointsDir(), p.start.Add(9*time.Minute).UnixMilli()))[0],
 			20)
-		const ends = ": its points in time are from 00:01:00Z to 00:10:00Z; the nearest complete point"
+		const ends = ": its recovery points are from 00:01:00Z to 00:10:00Z; the nearest complete recovery point"
 		for at, want := range map[time.Duration]string{
-			0:                 "has no backup of 00:00:00Z" + ends + " in time is 00:01:00Z",
-			250 * time.Second: "of 00:04:00Z for g2; the nearest complete points in time are 00:02:00Z and 00:05:00Z",
-			6 * time.Minute:   "has no backup of 00:06:00Z" + ends + "s in time are 00:05:00Z and 00:10:00Z",
-			9 * time.Minute:   "of 00:09:00Z for g2; the nearest complete points in time are 00:05:00Z and 00:10:00Z",
-			601 * time.Second: "has no backup of 00:10:01Z" + ends + " in time is 00:10:00Z",
+			0:                 "has no backup of 00:00:00Z" + ends + " is 00:01:00Z",
+			250 * time.Second: "of 00:04:00Z for g2; the nearest complete recovery points are 00:02:00Z and 00:05:00Z",
+			6 * time.Minute:   "has no backup of 00:06:00Z" + ends + "s are 00:05:00Z and 00:10:00Z",
+			9 * time.Minute:   "of 00:09:00Z for g2; the nearest complete recovery points are 00:05:00Z and 00:10:00Z",
+			601 * time.Second: "has no backup of 00:10:01Z" + ends + " is 00:10:00Z",
 		} {
 			_, err := p.choose(at, 1, 2)
 			if got := strings.ReplaceAll(fmt.Sprint(err), "2000-01-01T", ""); !strings.HasSuffix(got, want) {

@@ -31,7 +31,7 @@ var (
 	// ErrReleased reports that a capture has ended (rule P8).
 	ErrReleased = errors.New("the capture has ended")
 	// ErrReplicaDamaged ends an upload that has met a damaged batch on the disk (rule D1).
-	ErrReplicaDamaged = errors.New("the leader's replica is damaged, and damaged records are not uploaded")
+	ErrReplicaDamaged = errors.New("the leader's replica is corrupt, and corrupt records are not uploaded")
 	// ErrSlow ends an upload that takes too long.
 	ErrSlow = errors.New("upload took longer than half the grace time")
 	// ErrLocal marks the errors of this node and its replica. The store may be well.

@@ -41,13 +41,13 @@ func findBadBatches(ctx context.Context, l *salvage.Loaded) (badBatches, error) 
 // keepDamage reports the damage of a state that is kept.
 func (b *builder) keepDamage(g *RaftGroup, bad badBatches) {
 	if bad.cause != nil {
-		g.note("kept with damage: %v", bad.cause)
+		g.note("kept with corruption: %v", bad.cause)
 	}
 	for _, o := range bad.lost {
 		b.agreement.reach[g.id] = time.Time{} // rule P12: they may be the output of any offset
 		b.rep.Losses = append(b.rep.Losses, Loss{
 			RaftGroup: g.RaftGroup, FromOffset: o.From, NextOffset: o.To,
-			Cause: "they are damaged; readers stop there, and the partition gets no further replicas and no backups " +
+			Cause: "they are corrupt; readers stop there, and the partition gets no further replicas and no backups " +
 				"until they are deleted",
 		})
 	}

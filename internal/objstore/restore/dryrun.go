@@ -42,7 +42,7 @@ func (b *builder) checkRoom() error {
 	return &hint.Error{
 		Msg: fmt.Sprintf("%s needs at least %d bytes, and its disk has %d free", b.d.path, b.target.needed,
 			usage.AvailBytes),
-		Hint: "make room, or use a larger disk",
+		Hint: "free some space, or use a larger disk",
 	}
 }
 

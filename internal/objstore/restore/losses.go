@@ -50,8 +50,8 @@ type Ahead struct {
 
 // String names all groups, and the first partitions.
 func (a *Ahead) String() string {
-	return fmt.Sprintf("the offsets of these groups may be ahead of their output: %s; if their programs write to %s, "+
-		"set the groups back with 'chronik group reset', or they skip records", strings.Join(a.Groups, ", "),
+	return fmt.Sprintf("the offsets of these groups may be ahead of their output: %s; if their applications write to "+
+		"%s, set the groups back with 'chronik group reset', or they skip records", strings.Join(a.Groups, ", "),
 		firstOf(a.Partitions))
 }
 
@@ -107,12 +107,12 @@ func (r *restorer) findLosses() {
 		case g.Outcome == Damaged:
 			loss.Cause = "no backup of it can be used"
 		case lacks && !g.HeldBack:
-			loss.Cause = "its later backups are damaged or missing"
+			loss.Cause = "its later backups are corrupt or missing"
 		case lacks && isPartition:
-			loss.Cause = "their transactions are newer than the point in time; --newest restores them"
+			loss.Cause = "their transactions are newer than the recovery point; --newest restores them"
 		case slices.Contains(r.rep.Behind, g.RaftGroup) && isPartition,
 			r.restorePoint != nil && !r.restorePoint.Covers(g.id):
-			loss.Cause = "it has missed a point in time"
+			loss.Cause = "it has missed a recovery point"
 		default:
 			continue
 		}
@@ -136,7 +136,7 @@ func (r *recoverer) findLoss(g *RaftGroup, withoutLog bool) {
 	case g.Outcome != Kept:
 		loss.Cause = "this disk has no replica of it that can be used"
 	case withoutLog || g.cut:
-		loss.Cause = "the end of its Raft log is damaged or missing"
+		loss.Cause = "the end of its Raft log is corrupt or missing"
 	}
 	if loss.Cause != "" {
 		r.rep.Losses = append(r.rep.Losses, loss)

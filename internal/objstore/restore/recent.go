@@ -39,7 +39,7 @@ func (r *restorer) readRecent(ctx context.Context) (err error) {
 		return err
 	}
 	// The backups need no notes.
-	r.rep.note("some partitions may be older than the rest, because the points in time cannot be read: %v", err)
+	r.rep.note("some partitions may be older than the rest, because the recovery points cannot be read: %v", err)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (r *restorer) chooseRecent(ctx context.Context) error {
 		return nil
 	}
 	if best != first {
-		r.rep.note("the point in time %s is passed over, because its offsets may not fit its records",
+		r.rep.note("the recovery point %s is skipped, because its offsets may not fit its records",
 			layout.RestorePointText(first.point.At))
 	}
 	r.base, r.heldBack = best.point, best.heldBack
@@ -98,7 +98,7 @@ func (r *restorer) noteYoungGroups(ctx context.Context, chosen *agreement) error
 		}
 	}
 	if len(young) > 0 {
-		r.rep.note("these groups had no offsets at the point in time, and begin like new ones, perhaps at the end "+
+		r.rep.note("these groups had no offsets at the recovery point, and begin like new ones, perhaps at the end "+
 			"of their topics: %s", strings.Join(sortedSet(young), ", "))
 	}
 	return nil

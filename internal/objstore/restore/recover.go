@@ -349,7 +349,7 @@ func (r *recoverer) openMeta() (*salvage.Loaded, error) {
 			r.plan(img, l)
 			return l, nil
 		}
-		errs = append(errs, errors.Join(fmt.Errorf("replica %d holds no metadata", m.Spec.Replica), l.Close()))
+		errs = append(errs, errors.Join(fmt.Errorf("replica %d contains no metadata", m.Spec.Replica), l.Close()))
 	}
 	return nil, &hint.Error{
 		Msg: "the metadata in " + r.o.Dir + " cannot be read", Err: errors.Join(errs...),
@@ -378,7 +378,7 @@ func (r *recoverer) recoverGroup(p *metadata.Partition, g *RaftGroup) error {
 			r.limitOffsets(g, l)
 			bad, err := findBadBatches(context.Background(), l)
 			if err != nil {
-				r.rep.harm(g, "it has damaged records, whose offsets are unknown: "+err.Error())
+				r.rep.harm(g, "it has corrupt records, whose offsets are unknown: "+err.Error())
 			}
 			r.keepDamage(g, bad)
 			return r.save(spec, g, l)
@@ -393,7 +393,7 @@ func (r *recoverer) recoverGroup(p *metadata.Partition, g *RaftGroup) error {
 		}
 	}
 	if g.Outcome == Lost {
-		g.note("no replica here: what it held is lost")
+		g.note("no replica here: its data is lost")
 	}
 	return r.fresh(spec, g, term)
 }

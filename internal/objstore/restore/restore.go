@@ -132,9 +132,9 @@ func (r *restorer) empty() error {
 	for _, name := range names {
 		if name != "LOCK" && name != "lost+found" && !strings.Contains(name, identity.RecoveredSuffix) {
 			return &hint.Error{
-				Msg: fmt.Sprintf("%s is not empty: it holds %s", r.o.Dir, name),
+				Msg: fmt.Sprintf("%s is not empty: it contains %s", r.o.Dir, name),
 				Hint: "a restore makes a new data directory; if this one is a survivor's, 'chronik cluster recover " +
-					"--dry-run' says what it holds",
+					"--dry-run' says what it contains",
 			}
 		}
 	}
@@ -467,7 +467,7 @@ func (r *restorer) restoreGroup(ctx context.Context, p *metadata.Partition, g *R
 		g.Outcome = Damaged
 		g.note("no backup of it can be used")
 	case m == nil:
-		g.remark("no backup of it: what it held is lost")
+		g.remark("no backup of it: its data is lost")
 	}
 	if m == nil {
 		return r.startEmpty(p, g, r.terms[p.RaftGroup])

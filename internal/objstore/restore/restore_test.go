@@ -408,7 +408,7 @@ func TestRestoreRefuses(t *testing.T) {
 		from string
 		want string
 	}{
-		{"an empty archive", buckettest.NewMem(), nil, 1, "", "holds no backups"},
+		{"an empty archive", buckettest.NewMem(), nil, 1, "", "contains no backups"},
 		{"no metadata", noMeta, nil, 1, "", "has no metadata"},
 		{"two clusters", two, nil, 1, "", "holds 2 clusters"},
 		{"a cluster that is not there", full, nil, 1, "absent", "no cluster absent"},

@@ -32,7 +32,7 @@ func (r *restorer) describeAtRestorePoint(g *RaftGroup, kept *layout.Manifest) {
 	date := layout.RestorePointText(kept.CreatedAt)
 	switch index, named := r.restorePoint.RaftGroups[g.id]; {
 	case !named || kept.Index < index:
-		g.note("the point in time lacks it; it has the older state of %s", date)
+		g.note("the recovery point lacks it; it has the older state of %s", date)
 	case kept.Index > index && kept.CreatedAt.After(r.restorePoint.At):
 		g.remark("its past was removed from the store; it has the later state of %s", date)
 		r.rep.harm(g, g.Notes[len(g.Notes)-1])
@@ -67,12 +67,12 @@ func (r *restorer) backupOrSuccessor(
 // exact reports whether each group must have the state of the restore point.
 func (r *restorer) exact() bool { return r.restorePoint != nil && !r.o.AllowOlder }
 
-const olderHint = "choose another point in time; or --allow-older takes the older backups of these partitions, " +
+const olderHint = "choose another recovery point; or --allow-older takes the older backups of these partitions, " +
 	"which may split transactions"
 
 // damagedRestorePoint is the error for damage that only the download has found.
 func damagedRestorePoint(err error) error {
-	return &hint.Error{Msg: "the backup of this point in time cannot be used", Err: err, Hint: olderHint}
+	return &hint.Error{Msg: "the backup of this recovery point cannot be used", Err: err, Hint: olderHint}
 }
 
 // chooseRestorePoint finds the restore point of Options.At, and chooses its backups.
@@ -86,7 +86,7 @@ func (r *restorer) chooseRestorePoint(ctx context.Context, newest *metadata.Imag
 			"without --at, the command restores the last state"))
 	case uncovered != nil && uncovered.Cover == nil:
 		return hint.With(err, cmp.Or(r.from.EarlierFolder(ctx, r.o.At),
-			"'chronik backup list --cluster "+r.from.ID()+"' shows all points in time"))
+			"'chronik backup list --cluster "+r.from.ID()+"' shows all recovery points"))
 	case uncovered != nil && !r.o.AllowOlder:
 		return hint.With(err, olderHint)
 	case uncovered != nil:
@@ -241,7 +241,7 @@ func (r *restorer) noteRestorePoint() {
 		}
 	}
 	if len(later) > 0 {
-		r.rep.note("left out, because they were created after the point in time: topics or partitions of %s",
+		r.rep.note("left out, because they were created after the recovery point: topics or partitions of %s",
 			strings.Join(slices.Sorted(maps.Keys(later)), ", "))
 	}
 	for _, m := range r.img.Mirrors() {

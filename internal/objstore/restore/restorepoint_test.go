@@ -119,12 +119,12 @@ func TestRestoreOfAnUncoveredRestorePoint(t *testing.T) {
 		object := fmt.Sprintf("%s/groups/%d/objects/%s", s.old.ID(), ms[2].RaftGroup, checkpoint)
 		s.store.Flip(object, 3)
 		_, err := s.try(restore.Options{At: at[0]})
-		s.mentions(err, "orders-0: the backup of this point in time cannot be used")
+		s.mentions(err, "orders-0: the backup of this recovery point cannot be used")
 		s.store.Flip(object, 3)
 
 		s.store.Lose(refs[1].Object)
 		_, err = s.try(restore.Options{At: at[1]})
-		s.mentions(err, "for orders-0; the nearest complete points in time are "+layout.RestorePointText(at[0])+" and "+
+		s.mentions(err, "for orders-0; the nearest complete recovery points are "+layout.RestorePointText(at[0])+" and "+
 			layout.RestorePointText(at[2]))
 		s.mentions(hint.Of(err), "--allow-older")
 

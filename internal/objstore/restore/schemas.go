@@ -43,11 +43,11 @@ func (r *restorer) reserveSchemaIDs(
 		return err
 	}
 	if !ids.Owned(hex.EncodeToString(p.TopicID[:])) {
-		r.rep.note("Chronik was not the schema registry at that point in time, so ids of later schemas will be "+
-			"given again: %s", schemaAdvice)
+		r.rep.note("Chronik was not the schema registry at that recovery point, so ids of later schemas will "+
+			"be given again: %s", schemaAdvice)
 		return nil
 	}
-	r.rep.note("schemas that were registered after that point in time are gone; their ids are not given again")
+	r.rep.note("schemas that were registered after that recovery point are gone; their ids are not given again")
 	index, term := l.Point()
 	return l.SM.(*partition.StateMachine).AppendOffline(index, term, batch)
 }

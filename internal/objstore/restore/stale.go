@@ -15,11 +15,11 @@ func StaleWarning(ctx context.Context, from *layout.Cluster) (string, error) {
 	points, err := from.RecentRestorePoints(ctx, 1)
 	switch i := slices.IndexFunc(points, func(p layout.Recent) bool { return p.Complete }); {
 	case i > 1:
-		return fmt.Sprintf("no point in time after %s is complete, so a restore of the cluster takes the offsets and "+
-			"transactions of that time for all topics; %s", layout.LocalText(points[i].At), cause), nil
+		return fmt.Sprintf("no recovery point after %s is complete, so a restore of the cluster takes the offsets "+
+			"and transactions of that time for all topics; %s", layout.LocalText(points[i].At), cause), nil
 	case i < 0 && len(points) > 1:
-		return "no point in time is complete, so a restore of the cluster may split transactions, and programs may " +
-			"skip records; " + cause, nil
+		return "no recovery point is complete, so a restore of the cluster may split transactions, and applications " +
+			"may skip records; " + cause, nil
 	}
 	return "", err
 }

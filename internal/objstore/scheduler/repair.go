@@ -17,7 +17,7 @@ import (
 //	read it back → upload the bytes that have not passed → read the remote segments → wait for a restore point
 
 // ErrDamaged is the cause of a repair whose objects exist, and have wrong bytes.
-var ErrDamaged = errors.New("objects of the newest backups are damaged in the object store")
+var ErrDamaged = errors.New("objects of the newest backups are corrupt in the object store")
 
 // repair is a leader's work on the reports about its group. Scheduler.mu guards it.
 type repair struct {
@@ -171,15 +171,15 @@ func (s *Scheduler) readBack(ctx context.Context, g *group) (*reading, error) {
 
 // replaceDamaged has the bytes uploaded again that have not passed the checks.
 func (s *Scheduler) replaceDamaged(ctx context.Context, g *group, found layout.Findings) {
-	s.opt.Logger.Warn("a part of the newest snapshot is damaged or missing, and is uploaded again", "group", g.led.Name,
+	s.opt.Logger.Warn("a part of the newest snapshot is corrupt or missing, and is uploaded again", "group", g.led.Name,
 		"err", found.Damage[0])
 	err := s.marks.checkWritable(ctx)
 	if err == nil {
 		err = s.opt.Cluster.MarkDamaged(ctx, g.led.RaftGroup, found.Damage)
 	}
 	if err != nil {
-		s.opt.Logger.Warn("earlier points in time with this damage are still listed as complete", "group", g.led.Name,
-			"err", err)
+		s.opt.Logger.Warn("earlier recovery points with this corruption are still listed as complete",
+			"group", g.led.Name, "err", err)
 	}
 	// Readers prefer the later of two manifests with the same index, and the dates of a store have whole seconds.
 	task.Sleep(ctx, time.Second)

@@ -165,7 +165,7 @@ func (a *azureBucket) send(ctx context.Context, r azureRequest) error {
 	return nil
 }
 
-const notAzure = "the answer is not one of Azure Blob Storage"
+const notAzure = "the response is not from Azure Blob Storage"
 
 // refusalIn reads the error in an answer. It takes only the first line of the message: the others have a request id and
 // a time, and the details may quote credentials.

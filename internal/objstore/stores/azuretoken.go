@@ -67,7 +67,7 @@ func (i azureIdentity) fetch(ctx context.Context) (string, time.Time, error) {
 	token, err := credential.GetToken(ctx, request)
 	if err != nil {
 		// The text of err is left out, because it may quote an answer with a token.
-		return "", time.Time{}, client.errorOr(ctx, "the answer has no valid token")
+		return "", time.Time{}, client.errorOr(ctx, "the response has no valid token")
 	}
 	return token.Token, token.ExpiresOn, nil
 }

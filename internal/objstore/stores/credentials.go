@@ -108,7 +108,7 @@ func keyOfRole(endpoint, region string) func(*credentials.CredContext) (credenti
 	return func(cc *credentials.CredContext) (credentials.Value, error) {
 		v, err := (&credentials.IAM{Endpoint: endpoint, Region: region}).RetrieveWithCredContext(cc)
 		if err == nil && !isComplete(v) {
-			err = errors.New("the answer has no valid key")
+			err = errors.New("the response has no valid key")
 		}
 		return v, err
 	}

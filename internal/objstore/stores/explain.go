@@ -95,7 +95,7 @@ func Explain(err error) (reason, advice string) {
 		return "the object store cannot be reached: " + networkFailure(e.Err),
 			"check that the object store runs, and that the nodes reach it at object_store.url"
 	}
-	return "the object store fails: " + answer, "check the object store; the logs of the nodes have its whole answer"
+	return "the object store fails: " + answer, "check the object store; the logs of the nodes have its whole response"
 }
 
 const azurePermissions = "the nodes need a valid account key, a SAS that may read, write, delete and list, or " +

@@ -68,7 +68,7 @@ func prefixOf(urlPath string) (string, error) {
 		return "", nil
 	}
 	if len(prefix) > bucket.MaxPrefixBytes {
-		return "", fmt.Errorf("a prefix of %d bytes: there is room for %d", len(prefix), bucket.MaxPrefixBytes)
+		return "", fmt.Errorf("a prefix of %d bytes: the limit is %d", len(prefix), bucket.MaxPrefixBytes)
 	}
 	if err := bucket.CheckName(prefix); err != nil {
 		return "", fmt.Errorf("prefix: %w", err)

@@ -95,7 +95,7 @@ func (s *s3Bucket) makeClient(endpoint *url.URL, style string, opt Options) erro
 	return err
 }
 
-var errWebPage = errors.New("the answer is a web page, and not one of S3")
+var errWebPage = errors.New("the response is a web page, and not from S3")
 
 // webPageFilter refuses a web page with the status of a success, such as the login page of a proxy. minio-go would take
 // it for a stored object or an empty listing. No header tells the two apart with all S3 servers.

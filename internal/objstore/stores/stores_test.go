@@ -230,7 +230,7 @@ func TestURLs(t *testing.T) {
 		"s3://bkt?endpoint=http://h;":              "malformed",
 		"s3://bkt?style=dns":                       "want path or host",
 		"s3://b":                                   "shorter than 3",
-		"s3://bkt/" + strings.Repeat("long/", 181): "a prefix of 904 bytes: there is room for 900",
+		"s3://bkt/" + strings.Repeat("long/", 181): "a prefix of 904 bytes: the limit is 900",
 		"s3://bkt?region=":                         "wants one value",
 		"s3://bkt/a//../.x":                        "prefix",
 		"s3://key:secret@bkt":                      "environment",

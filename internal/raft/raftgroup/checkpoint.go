@@ -328,7 +328,7 @@ func (a *applySide) checkpointFor(need ident.Index, done func(ident.Index, error
 func (r *shared) renewCheckpoint(why error) {
 	r.onApplyWorker(func(a *applySide) {
 		if a.ckpt.has {
-			a.log.Warn("checkpoint is written anew", "err", why)
+			a.log.Warn("checkpoint is written again", "err", why)
 			a.ckpt.renew = true
 			a.checkpointNow("damage", nil)
 		}

@@ -58,7 +58,8 @@ func (r *raftDriver) recallReaders() {
 		if q.draining {
 			return
 		}
-		r.log.Debug("beginning a new term: consumers were sent to a node that is away", "term", uint64(r.hs.Term))
+		r.log.Debug("beginning a new term: consumers were sent to a node that is unreachable",
+			"term", uint64(r.hs.Term))
 		r.nextTerm()
 	}
 }

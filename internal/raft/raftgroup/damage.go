@@ -14,7 +14,7 @@ import (
 )
 
 // errSentDamage: a snapshot arrived as it was sent, but the sender's files have changed since they were written.
-var errSentDamage = errors.New("the sender's files are damaged")
+var errSentDamage = errors.New("the sender's files are corrupt")
 
 // ownDamage is the damage found in a replica's own stored data.
 type ownDamage struct {
@@ -46,7 +46,7 @@ func (r *shared) standBack(err error) bool {
 	if r.damagedOrHalted.Swap(true) {
 		return false
 	}
-	r.log.Error("found damage", "err", err)
+	r.log.Error("found corruption", "err", err)
 	r.onRaftWorker(func(r *raftSide, _ *outbox) {
 		if r.ended() || r.stateless {
 			return

@@ -85,7 +85,7 @@ func (r *raftCore) storedWithoutHalted(index ident.Index) bool {
 // onNotNeeded is the end of step 3.
 func (r *raftSide) onNotNeeded(it *item) {
 	if r.damage.logFull && it.term == r.hs.Term {
-		r.quarantine(fmt.Errorf("the log needs room: %w", r.reason))
+		r.quarantine(fmt.Errorf("the log needs disk space: %w", r.reason))
 	}
 }
 

@@ -335,7 +335,7 @@ type prepared struct {
 	err error
 }
 
-var errAsked = errors.New("no answer yet")
+var errAsked = errors.New("no response yet")
 
 // askToPrepare asks a follower until it has the file, or has failed too often.
 func (r *Replica) askToPrepare(ctx context.Context, p *preparation, f Follower) {

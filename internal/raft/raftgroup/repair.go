@@ -29,7 +29,7 @@ var ErrNoSoundCopy = errors.New("found no sound copy")
 // ErrRepairFailed wraps any other error of a repair in the reason of a running replica.
 var ErrRepairFailed = errors.New("the repair has failed")
 
-var errFoundNothing = errors.New("damage is reported again and again, but a check of all files finds none")
+var errFoundNothing = errors.New("corruption is reported repeatedly, but a check of all files finds none")
 
 const (
 	// The pause after a repair that has left damage doubles from firstRepairPause to longestRepairPause.
@@ -117,7 +117,7 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 		rp.nextSearch = nextSearch
 	}
 	if r.reason == nil || r.reason.Error() != err.Error() {
-		r.log.Error("replica stays damaged", "err", err)
+		r.log.Error("replica stays corrupt", "err", err)
 	}
 	r.reason = err
 	r.handleDamage()

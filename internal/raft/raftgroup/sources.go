@@ -18,7 +18,7 @@ const backupTimeout = 10 * time.Second
 
 var (
 	// errNotServing means that this node cannot give the bytes of a group now.
-	errNotServing = errors.New("no sound replica of the group here")
+	errNotServing = errors.New("no intact replica of the Raft group here")
 	// errNoReplica means that this node has no bytes of a group. Peers connect only after all replicas were opened.
 	errNoReplica = fmt.Errorf("%w: %w", errNotServing, os.ErrNotExist)
 )

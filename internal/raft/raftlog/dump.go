@@ -120,7 +120,7 @@ func (p *printer) frame(fr *frame, dropped bool) {
 		p.f(" blob %d bytes", len(fr.blob))
 	}
 	if fr.flags&hasDamage != 0 {
-		p.f(" damage %q", fr.damage)
+		p.f(" corruption %q", fr.damage)
 	}
 	if fr.n > 0 {
 		p.f(" entries %d-%d terms", fr.first, uint64(fr.first)+uint64(fr.n)-1)

@@ -320,7 +320,7 @@ func (l *Log) moveReplica(r *replica, f *logFile, budget int64) (done bool, used
 // foundDamage quarantines r, whose entries from first on cannot be read or written. If they were in the log, the record
 // of the damage follows.
 func (l *Log) foundDamage(r *replica, first ident.Index, err error) {
-	l.log.Error("raftlog entries damaged, replica quarantined", "replica", r.id, "index", first, "err", err)
+	l.log.Error("raftlog entries corrupt, replica quarantined", "replica", r.id, "index", first, "err", err)
 	r.mu.Lock()
 	r.damage, r.top = damageError(err.Error()), r.last()
 	r.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 )
 
 // errNoRoom marks the error of a step that a full disk has refused before any sync. Such a step can be repeated.
-var errNoRoom = errors.New("no room on the disk")
+var errNoRoom = errors.New("no free space on the disk")
 
 // repeatable marks err with errNoRoom if it means a full disk. It is never given the error of a sync.
 func repeatable(err error) error {

@@ -33,7 +33,7 @@ func (l *Log) encodeWhole(id ident.ReplicaID, from ident.Index) error {
 	l.flush() // the index must have all earlier appends
 	for ps := r.view.Places(from, math.MaxUint64); len(ps) > 0; {
 		if l.opts.Crowded() {
-			return fmt.Errorf("raftlog: no room for the whole entries of replica %d: %w", id, syscall.ENOSPC)
+			return fmt.Errorf("raftlog: no space for the whole entries of replica %d: %w", id, syscall.ENOSPC)
 		}
 		n := 1
 		for n < len(ps) && ps[n].Index == ps[0].Index+ident.Index(n) {

@@ -149,7 +149,7 @@ func (c *rewound) Read(b []byte) (int, error) {
 // logForeign logs a connection that does not come from a chronik node, at most one line a second.
 func (t *Transport) logForeign(from net.Addr, err error) {
 	t.foreignLines.Do(func() {
-		t.log.Warn("turned away a connection that is not a chronik node's", "remote", from.String(), "err", err)
+		t.log.Warn("refused a connection that is not a chronik node's", "remote", from.String(), "err", err)
 	})
 }
 

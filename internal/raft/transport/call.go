@@ -182,7 +182,7 @@ func (o *openCalls) lost() {
 // receive reads an answer of n bytes.
 func (o *openCalls) receive(kind byte, id uint64, r *frameReader, n int) error {
 	if kind > kindError {
-		return fmt.Errorf("%w: an answer of kind %d", errMessage, kind)
+		return fmt.Errorf("%w: a response of kind %d", errMessage, kind)
 	}
 	c := o.take(id)
 	if c == nil { // it was given up

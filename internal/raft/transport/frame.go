@@ -129,7 +129,7 @@ func decodePreamble(b []byte) (preamble, error) {
 	}
 	p := preamble{version: b[4], class: Class(b[5])}
 	if p.version != protocolVersion {
-		return p, fmt.Errorf("node-to-node protocol version %d, this program speaks %d: upgrade the older one",
+		return p, fmt.Errorf("node-to-node protocol version %d, this binary speaks %d: upgrade the older one",
 			p.version, protocolVersion)
 	}
 	p.from = ident.NodeID(binary.BigEndian.Uint32(b[6:]))

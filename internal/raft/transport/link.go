@@ -123,7 +123,7 @@ func (l *link) session(addr string, older bool) (accepted bool, err error) {
 		s.calls = talkTo{talk, &l.p.open}
 	}
 	if !l.p.setOut(l.class, s) {
-		return false, errors.New("connection given up")
+		return false, errors.New("connection abandoned")
 	}
 	if l.class >= calls {
 		_ = talk.listen(l.p.open.receive) // the error ends the stream, and the next one begins

@@ -74,7 +74,7 @@ func (m Method[Request, Answer]) Call(
 	}
 	err = decodePart(b, &answer)
 	if err != nil {
-		err = fmt.Errorf("node %d: %s: malformed answer: %w", node, m, err)
+		err = fmt.Errorf("node %d: %s: malformed response: %w", node, m, err)
 	}
 	return answer, err
 }

@@ -280,7 +280,7 @@ func (l *link) olderSession(addr string) (accepted bool, err error) {
 	}
 	s := &outStream{info: info, end: cancel, older: true, calls: olderConn{cc}}
 	if !timer.Stop() || !l.p.setOut(l.class, s) {
-		return false, errors.New("connection given up")
+		return false, errors.New("connection abandoned")
 	}
 	if l.class == Control {
 		box := l.p.boxes[Control]

@@ -52,7 +52,7 @@ func (l *link) greet(conn net.Conn) (PeerInfo, error) {
 	case err != nil:
 		return PeerInfo{}, noAnswer(err)
 	case len(b) == 0 || b[0] > helloRefused:
-		return PeerInfo{}, fmt.Errorf("%w: answer of %d bytes", errMessage, len(b))
+		return PeerInfo{}, fmt.Errorf("%w: response of %d bytes", errMessage, len(b))
 	case b[0] == helloRefused:
 		var code [1]byte // stays 0 if the peer only closes the connection, as nodes up to release 0.4.0 do
 		_, _ = io.ReadFull(conn, code[:])
@@ -265,6 +265,6 @@ func noAnswer(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return errors.New("no hello in time")
 	}
-	return fmt.Errorf("no chronik node answers at this port: the node may be stopping or cut off; or it requires TLS "+
-		"(raft.tls); or cluster.peers needs the port of raft.listen, not of kafka.listen or admin.listen (%w)", err)
+	return fmt.Errorf("no chronik node answers at this port: the node may be stopping or unreachable; or it requires "+
+		"TLS (raft.tls); or cluster.peers needs the port of raft.listen, not of kafka.listen or admin.listen (%w)", err)
 }

@@ -51,7 +51,8 @@ func (c *call) compare(d *draft, v *version, direction string, lenient bool) (re
 	}
 	old, err := c.parseVersion(v)
 	if invalidSchema.in(err) {
-		return []string{fmt.Sprintf("only the level NONE allows a schema after version %d: %v", v.number, err)}, nil
+		return []string{fmt.Sprintf("only the compatibility level NONE allows a schema after version %d: %v",
+			v.number, err)}, nil
 	}
 	if err != nil {
 		return nil, err

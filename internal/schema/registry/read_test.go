@@ -70,7 +70,7 @@ func TestDamagedTopicIsRead(t *testing.T) { // rule G5
 		}
 		s.takeOver()
 		s.expect(post("old", old), id(1))
-		s.expect(post("old", recordText("new")), "409 only the level NONE")
+		s.expect(post("old", recordText("new")), "409 only the compatibility level NONE")
 		s.expect(post("third", `"long"`), id(4))                  // clients would get "int" for the id 2
 		s.expect(post("first", `"long"`), "42205 defaultRuleSet") // rule G15
 	})

@@ -72,7 +72,7 @@ func (e *conflictError) Unwrap() error { return e.answer }
 func (c *call) errConflict(reasons []string) error {
 	text := strings.Join(reasons, "; ")
 	if c.flag("force") {
-		text = "force=true does not skip the check in this registry, only the level NONE does; " + text
+		text = "force=true does not skip the check in this registry, only the compatibility level NONE does; " + text
 	}
 	return &conflictError{reasons: reasons, answer: incompatible.Errorf("Schema being registered is incompatible "+
 		"with an earlier schema for subject %q: %s", c.subject, text)}

@@ -158,7 +158,7 @@ func (c *Client) getSchema(ctx context.Context, path string) (*Schema, error) {
 		return nil, err
 	}
 	if s.Text == "" && s.ID == 0 {
-		return nil, fmt.Errorf("%s does not answer like a schema registry: the answer has no schema", c)
+		return nil, fmt.Errorf("%s does not answer like a schema registry: the response has no schema", c)
 	}
 	return &s, nil
 }

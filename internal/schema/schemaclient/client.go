@@ -176,7 +176,7 @@ func (c *Client) send(ctx context.Context, i int, method, path string, body any)
 		return refusal.StatusCode, refusal.Raw, nil
 	}
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return 0, nil, fmt.Errorf("%s: the answer is larger than %d MiB", s.base(), maxAnswerBytes>>20)
+		return 0, nil, fmt.Errorf("%s: the response is larger than %d MiB", s.base(), maxAnswerBytes>>20)
 	}
 	if request, ok := errors.AsType[*url.Error](err); ok {
 		err = request

@@ -82,7 +82,7 @@ func TestBadAnswers(t *testing.T) {
 		body, want string
 	}{
 		{200, "<html>", "does not answer like a schema registry"},
-		{200, "{}", "the answer has no schema"},
+		{200, "{}", "the response has no schema"},
 		{200, `{"references":[{}` + strings.Repeat(",{}", 5000) + "]}", "more objects"},
 		{200, strings.Repeat(" ", maxAnswerBytes+1), "larger than 32 MiB"},
 		{404, "<html>", "answers HTTP 404 Not Found"},
@@ -104,10 +104,10 @@ func TestFailuresWithoutAnAnswer(t *testing.T) {
 	noToken := testkit.Must(ParseURLs(dead))
 	noToken[0].Authorize = func(*http.Request) error { return fmt.Errorf("no token: %w", io.EOF) }
 	for want, c := range map[string]*Client{
-		dead + ": dial tcp":                          clientOf(t, dead),
-		large + ": the answer is larger than 32 MiB": clientOf(t, large),
-		short + ": unexpected EOF":                   clientOf(t, short),
-		"no token: EOF":                              New(noToken),
+		dead + ": dial tcp":                            clientOf(t, dead),
+		large + ": the response is larger than 32 MiB": clientOf(t, large),
+		short + ": unexpected EOF":                     clientOf(t, short),
+		"no token: EOF":                                New(noToken),
 	} {
 		_, err := c.ByID(t.Context(), 1, "")
 		if !strings.HasPrefix(fmt.Sprint(err), "the schema registry is not available: "+want) {

@@ -21,7 +21,7 @@ var refusals = []struct{ alert, cause string }{
 	},
 	{
 		"expired certificate",
-		"the other end takes this node's certificate as expired: compare the dates of both machines",
+		"the other end takes this node's certificate as expired: compare the clocks of both machines",
 	},
 	{"revoked certificate", "the other end takes this node's certificate as revoked"},
 	{

@@ -28,14 +28,14 @@ type relativeName []attribute
 func Name(c *x509.Certificate) (string, error) {
 	var sequence asn1.RawValue
 	if _, err := asn1.Unmarshal(c.RawSubject, &sequence); err != nil {
-		return "", fmt.Errorf("the certificate's subject is damaged: %w", err)
+		return "", fmt.Errorf("the certificate's subject is malformed: %w", err)
 	}
 	var parts []string
 	for rest := sequence.Bytes; len(rest) > 0; {
 		var one relativeName
 		var err error
 		if rest, err = asn1.UnmarshalWithParams(rest, &one, "set"); err != nil {
-			return "", fmt.Errorf("the certificate's subject is damaged: %w", err)
+			return "", fmt.Errorf("the certificate's subject is malformed: %w", err)
 		}
 		var attributes []string
 		for _, a := range one {

@@ -72,7 +72,7 @@ func parseKey(data []byte) (crypto.Signer, error) {
 		}
 		return nil, errors.New("the key is of a kind that cannot sign")
 	}
-	return nil, errors.New("the private key is damaged, or of an unknown kind")
+	return nil, errors.New("the private key is corrupt, or of an unknown kind")
 }
 
 // parseBlocks returns the blocks of a PEM file, at least one. Lines may be indented, as in texts from YAML files.

@@ -147,7 +147,7 @@ func TestUnusableFiles(t *testing.T) {
 		{key, key, "has no certificate, only: private key"},
 		{cert, cert, "has no private key, only: certificate"},
 		{cert, locked, "has a password"},
-		{cert, damaged, "damaged"},
+		{cert, damaged, "corrupt"},
 		{write("empty", nil), key, "is empty"},
 		{write("text", []byte("hello")), key, "no PEM file"},
 		{write("jks", []byte("\xfe\xed\xfe\xed\x00\x00")), key, "Java keystore"},

@@ -65,7 +65,8 @@ type File struct {
 func Read(path string) (*File, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, hint.With(fmt.Errorf("cannot read the client file: %w", err), "--client or CHRONIK_CLIENT names it")
+		return nil, hint.With(fmt.Errorf("cannot read the client properties file: %w",
+			err), "--client or CHRONIK_CLIENT names it")
 	}
 	found, err := parseFile(path, data)
 	if err != nil {
@@ -185,9 +186,9 @@ func (r *reader) readLogin() error {
 	case mechanism == AWSMSKIAM:
 		return r.readMSK(l)
 	case strings.EqualFold(l.options["tokenauth"], "true"):
-		return r.errorf("sasl.jaas.config", "log in as a user", "chronik does not support delegation tokens")
+		return r.errorf("sasl.jaas.config", "authenticate as a user", "chronik does not support delegation tokens")
 	case r.f.Password == "" && r.found[handler].value != "":
-		return r.errorf(handler, "put the login into sasl.jaas.config", "chronik cannot run a class of Java")
+		return r.errorf(handler, "put the credentials into sasl.jaas.config", "chronik cannot run a class of Java")
 	case r.f.User == "":
 		return r.errorf("sasl.jaas.config",
 			`it is org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…"; or set sasl.username and sasl.password`,

@@ -211,7 +211,10 @@ func TestReadErrors(t *testing.T) {
 			"security.protocol=SASL_SSL\nsasl.jaas.config=X required username=a password=geheim==;",
 			"an option has no value", "",
 		},
-		{"security.protocol=SSL\nssl.truststore.location=none.crt", "none.crt: no such file", "beside the client file"},
+		{
+			"security.protocol=SSL\nssl.truststore.location=none.crt", "none.crt: no such file",
+			"beside the client properties file",
+		},
 		{
 			"security.protocol=SSL\nssl.truststore.location=store.jks",
 			":2: ssl.truststore.location: cannot read the store", "keytool",

@@ -87,7 +87,7 @@ func (f *File) Authorize(r *http.Request) error {
 		r.Header.Set("Authorization", "Bearer "+token)
 		return err
 	case AWSMSKIAM:
-		return fmt.Errorf("%s: %s is a login for Amazon MSK, not for an admin address", f.Path, AWSMSKIAM)
+		return fmt.Errorf("%s: %s authenticates at Amazon MSK, not at an admin address", f.Path, AWSMSKIAM)
 	}
 	r.SetBasicAuth(f.User, f.Password)
 	return nil

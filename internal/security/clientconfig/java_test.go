@@ -89,7 +89,7 @@ group.id=${vault:not:needed}
 		}
 	}
 	for text, want := range map[string]string{
-		"${env:APP_NONE}": ":10: sasl.jaas.config: ${env:APP_NONE}: the variable is not set",
+		"${env:APP_NONE}": ":10: sasl.jaas.config: ${env:APP_NONE}: the environment variable is not set",
 		"${env:PATH}":     "allowlist.pattern", "${dir:..:pw}": "allowed.paths", "${dir:.:../pw}": "name of a file",
 		"${f:secrets:x}": "no such property", "${vault:a:b}": "does not support the class VaultProvider",
 		"${file:secrets:pw}": "config.providers does not name",

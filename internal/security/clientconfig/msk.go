@@ -24,7 +24,8 @@ func (r *reader) readMSK(l login) error {
 	for _, option := range slices.Sorted(maps.Keys(l.options)) {
 		if option != "awsProfileName" {
 			return r.errorf("sasl.jaas.config",
-				"remove it; for a role, write its temporary keys to ~/.aws/credentials, which is read at each login",
+				"remove it; for a role, write its temporary keys to ~/.aws/credentials, which is read for "+
+					"each authentication",
 				"chronik does not support the option %s of %s, only awsProfileName", option, AWSMSKIAM)
 		}
 	}

@@ -52,7 +52,7 @@ func (r *reader) provide(provider, path, key string) (string, error) {
 	switch class[strings.LastIndexByte(class, '.')+1:] {
 	case "EnvVarConfigProvider":
 		if path != "" {
-			return "", errors.New("a variable has no path and no default")
+			return "", errors.New("an environment variable has no path and no default")
 		}
 		return variable(key, r.f.found[prefix+".param.allowlist.pattern"].value)
 	case "FileConfigProvider":
@@ -77,9 +77,9 @@ func variable(name, pattern string) (string, error) {
 	case err != nil:
 		return "", fmt.Errorf("the provider's allowlist.pattern: %w", err)
 	case !allowed && pattern != "":
-		return "", errors.New("the provider's allowlist.pattern excludes the variable")
+		return "", errors.New("the provider's allowlist.pattern excludes the environment variable")
 	case !set:
-		return "", errors.New("the variable is not set")
+		return "", errors.New("the environment variable is not set")
 	}
 	return value, nil
 }

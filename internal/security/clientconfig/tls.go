@@ -132,7 +132,7 @@ func (r *reader) pem(inline, files []string) (data []byte, name string, err erro
 	if data, err = os.ReadFile(path); err != nil {
 		if errors.Is(err, os.ErrNotExist) {
 			return nil, name, r.errorf(name,
-				"a relative path begins in the working directory or beside the client file", "%w", err)
+				"a relative path begins in the working directory or beside the client properties file", "%w", err)
 		}
 		return nil, name, r.errorf(name, "", "%w", err)
 	}

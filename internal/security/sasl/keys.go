@@ -124,7 +124,7 @@ func (k *Keys) open(ctx context.Context) (io.ReadCloser, error) {
 	}
 	if resp.StatusCode != http.StatusOK {
 		_ = resp.Body.Close()
-		return nil, fmt.Errorf("the answer is %s", resp.Status)
+		return nil, fmt.Errorf("the response is %s", resp.Status)
 	}
 	return resp.Body, nil
 }

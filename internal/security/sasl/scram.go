@@ -24,7 +24,7 @@ const (
 var (
 	errWrongPassword = errors.New("wrong password")
 	errUnknownUser   = errors.New("unknown user")
-	errExchangeOver  = errors.New("a token after the end of the login")
+	errExchangeOver  = errors.New("a token after the end of the authentication")
 )
 
 // scram is the server's side of SCRAM (RFC 5802), without channel binding.

@@ -48,9 +48,10 @@ type Credentials struct {
 }
 
 // ErrNoLogin is the error of Access.Login without any credentials.
-var ErrNoLogin = errors.New("this port needs a login: a client certificate, a user with password, or a bearer token")
+var ErrNoLogin = errors.New("this port requires authentication: a client certificate, a user with " +
+	"password, or a bearer token")
 
-const needsTLS = "admin.security is users: use https://, because a login needs TLS"
+const needsTLS = "admin.security is users: use https://, because authentication needs TLS"
 
 // guard refuses requests without the permission.
 type guard struct {

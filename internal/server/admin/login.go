@@ -30,7 +30,7 @@ func (s *Server) loginOf(c *acl.Client, session bool) adminapi.Login {
 func (s *Server) logIn(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case s.opt.Access == nil:
-		refuse(w, "this address has no logins: admin.security is not users", http.StatusConflict)
+		refuse(w, "this address has no authentication: admin.security is not users", http.StatusConflict)
 		return
 	case r.TLS == nil:
 		refuse(w, needsTLS, http.StatusForbidden)

@@ -31,7 +31,7 @@ func TestLogin(t *testing.T) {
 		{"GET " + here + "/v1/login", root, `200 {"required":true,"user":"root","superuser":true}`},
 		{"GET https://localhost:9293/v1/login", cookie, "401 Basic"},
 		{"GET " + here + "/v1/cluster", cookie, "403 User:anna needs"},
-		{"GET " + here + "/v1/cluster", console, "401 this port needs a login"},
+		{"GET " + here + "/v1/cluster", console, "401 this port requires authentication"},
 		{"GET " + here + "/v1/cluster", "Sec-Fetch-Site: none\nSec-Fetch-Dest: document", "401 Basic"},
 		{"POST " + here + "/v1/topics?topic=t", cookie + "\nSec-Fetch-Site: same-site", "403 a web page"},
 		{"POST " + here + "/v1/logout", cookie, "200 __Host-chronik9292=; Path=/; Max-Age=0" + flags},
@@ -54,7 +54,7 @@ func TestLogin(t *testing.T) {
 
 func TestWithoutLogins(t *testing.T) {
 	for method, want := range map[string]string{
-		http.MethodGet: `{"required":false}`, http.MethodPost: "this address has no logins",
+		http.MethodGet: `{"required":false}`, http.MethodPost: "this address has no authentication",
 	} {
 		w := httptest.NewRecorder()
 		newServer(&fake{t}).http.Handler.ServeHTTP(w, httptest.NewRequest(method, "https://localhost/v1/login", nil))

@@ -57,7 +57,7 @@ func (g *guard) optionalLogin(r *http.Request) (c *acl.Client, status int, reaso
 	if reason := otherOrigin(g.names, r); reason != "" {
 		return nil, http.StatusForbidden, reason
 	}
-	err := errors.New("this registry needs a login, and a login needs TLS: use https://")
+	err := errors.New("this registry requires authentication, which needs TLS: use https://")
 	if r.TLS != nil {
 		if c, err = g.access.Login(r.Context(), g.credentials(r)); err == nil {
 			return c, http.StatusOK, ""

@@ -7,7 +7,7 @@ import (
 	"chronik/internal/base/api"
 )
 
-// TestUnprotected checks which settings leave a way without TLS or without a login.
+// TestUnprotected checks which settings leave a way without TLS or without authentication.
 func TestUnprotected(t *testing.T) {
 	safe := api.Security{
 		Listeners: []api.Listener{
@@ -21,13 +21,13 @@ func TestUnprotected(t *testing.T) {
 		t.Errorf("a protected node: %q", got)
 	}
 	for want, change := range map[string]func(*api.Security){
-		"listener main accepts clients without TLS and without a login (plaintext+sasl_ssl)": func(s *api.Security) {
+		"listener main accepts clients without TLS and without authentication (plaintext+sasl_ssl)": func(s *api.Security) {
 			s.Listeners = []api.Listener{{Name: "main", Accepts: "plaintext+sasl_ssl"}}
 		},
 		"listener main accepts clients without TLS (sasl_plaintext)": func(s *api.Security) {
 			s.Listeners = []api.Listener{{Name: "main", Accepts: "sasl_plaintext"}}
 		},
-		"listener main accepts clients without a login": func(s *api.Security) {
+		"listener main accepts clients without authentication": func(s *api.Security) {
 			s.Listeners = []api.Listener{{Name: "main", Accepts: "ssl", ClientCert: "optional"}}
 		},
 		"raft.tls is optional":   func(s *api.Security) { s.RaftTLS = "optional" },

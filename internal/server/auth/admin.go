@@ -29,7 +29,8 @@ func AdmitUnauthenticated(cfg *config.Config, from netip.Addr, tls bool) error {
 			return nil
 		}
 	}
-	return errors.New("Kafka clients need a login here, and this address has none: set admin.security to users")
+	return errors.New("Kafka clients must authenticate here, and this address has no authentication: set " +
+		"admin.security to users")
 }
 
 func hostOf(addr string) string {

@@ -38,7 +38,8 @@ var _ wire.Logins = (*Logins)(nil)
 // NewLoginCounts registers counters that begin at 0, so that the first failed login is an increase.
 func NewLoginCounts(reg *prometheus.Registry) *prometheus.CounterVec {
 	counts := prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "chronik_auth_logins_total", Help: "Logins of clients by SASL mechanism and result (ok, failed).",
+		Name: "chronik_auth_logins_total", Help: "Authentications of clients by SASL mechanism and " +
+			"result (ok, failed).",
 	}, []string{"mechanism", "result"})
 	for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512, sasl.Plain, sasl.OAuthBearer} {
 		counts.WithLabelValues(mechanism, "ok")

@@ -22,7 +22,7 @@ const (
 	maxSessions       = 10_000
 )
 
-var errSessionOver = errors.New("the session has ended: log in again")
+var errSessionOver = errors.New("the session has ended: authenticate again")
 
 // session is a login at the web console. The browser keeps its random key instead of the password.
 type session struct {

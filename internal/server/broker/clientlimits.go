@@ -20,7 +20,7 @@ func (s *session) coordinatorLimits() kafka.CoordinatorLimits {
 		Members: s.usage.Tracker(usage.Kind{
 			Name: "members", Noun: "members", Named: "in group", Rate: 50, Burst: 20_000,
 			Advice: func(usage.Holder) string {
-				return "make the program keep its consumer; see docs/client-limits.md#groups"
+				return "make the application keep its consumer; see docs/client-limits.md#groups"
 			},
 		}),
 		TransactionalIDs: s.usage.Tracker(usage.Kind{
@@ -28,7 +28,7 @@ func (s *session) coordinatorLimits() kafka.CoordinatorLimits {
 			Rate: 50, Burst: 10_000,
 			Use: func() (int64, int64) { return bytesOfShards(&s.served.txnCoordinators), s.cfg.TxnMemory() },
 			Advice: func(usage.Holder) string {
-				return "give each instance of the program one fixed transactional.id; a lower txn.id_retention " +
+				return "give each instance of the application one fixed transactional.id; a lower txn.id_retention " +
 					"removes unused ids sooner; see docs/client-limits.md#transactional-ids"
 			},
 		}),
@@ -47,6 +47,7 @@ func groupAdvice(h usage.Holder) string {
 	if !ok {
 		pattern = "PATTERN"
 	}
-	return fmt.Sprintf("give the program a fixed group.id, and delete unused groups (chronik group delete --match "+
-		"'%s' --dry-run); if they are needed, raise group.max_memory; see docs/client-limits.md#groups", pattern)
+	return fmt.Sprintf("give the application a fixed group.id, and delete unused groups (chronik group delete "+
+		"--match '%s' --dry-run); if they are needed, raise group.max_memory; see "+
+		"docs/client-limits.md#groups", pattern)
 }

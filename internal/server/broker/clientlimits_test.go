@@ -150,8 +150,8 @@ func TestWrongLoginsGiveOneLineAndANote(t *testing.T) {
 			testkit.Must(c.Request(1, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"}))
 			time.Sleep(500 * time.Millisecond)
 		}
-		c.awaitClientProblem("SASL at an address without logins")
-		if n := strings.Count(c.env.Logs(), "wants to log in"); n != 1 {
+		c.awaitClientProblem("SASL at an address without authentication")
+		if n := strings.Count(c.env.Logs(), "wants to authenticate"); n != 1 {
 			t.Errorf("%d lines", n)
 		}
 	})

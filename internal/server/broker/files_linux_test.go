@@ -97,7 +97,7 @@ func TestLongDamageDuringAResponse(t *testing.T) {
 	time.Sleep(1100 * time.Millisecond) // the bytes are looked at once a second
 	_, err := f.WriteAt([]byte("other bytes"), 300_000)
 	testkit.NoErr(t, errors.Join(err, f.Close()))
-	if _, _, err := res.Extent.File(); err == nil || c.logged("found damage") != 1 {
+	if _, _, err := res.Extent.File(); err == nil || c.logged("found corruption") != 1 {
 		t.Errorf("the error is %v, or the node does not report it", err)
 	}
 }

@@ -18,7 +18,7 @@ func TestUnreadableOAuthKeysAreAProblem(t *testing.T) {
 		c.config(2).OAuth.Keys = file
 		c.Start(1, 2)
 		c.serving(1, 2)
-		if h := c.verdict("the job read-oauth-keys has been failing on node 2 for "); h.Healthy {
+		if h := c.verdict("the background job read-oauth-keys has been failing on node 2 for "); h.Healthy {
 			t.Error("the cluster is healthy")
 		}
 		c.verdict(file)
@@ -42,7 +42,7 @@ func TestJobIsNotBlamedForALostMajority(t *testing.T) {
 			Name: "submit", Every: time.Second, Needs: jobs.Majority,
 			Do: func(context.Context) error { return context.DeadlineExceeded },
 		})
-		c.verdict("the job submit has been failing")
+		c.verdict("the background job submit has been failing")
 		c.Crash(2)
 		c.Crash(3)
 		time.Sleep(time.Minute)

@@ -136,7 +136,7 @@ func TestReturnShowsProgress(t *testing.T) {
 				c.Node(3).Disk = vfs.NewCrashableMem()
 			}
 			c.Start(3)
-			c.verdict("node 3 is returning")
+			c.verdict("node 3 is catching up")
 			time.Sleep(20 * time.Second)
 			r := c.verdict(" of 24 MB, about ").Nodes[2].Return
 			estimated := time.Now()
@@ -145,7 +145,7 @@ func TestReturnShowsProgress(t *testing.T) {
 				t.Errorf("it took %.0f s after %+v", took, r)
 			}
 			time.Sleep(5 * time.Second)
-			if c.logged("this node is returning") == 0 || c.logged("this node has caught up") != 1 {
+			if c.logged("this node is catching up") == 0 || c.logged("this node has caught up") != 1 {
 				t.Error("the log lacks the return")
 			}
 		})
@@ -195,6 +195,6 @@ func TestVerdictNamesARefusal(t *testing.T) {
 		c.Configure(func(cfg *config.Config) { cfg.Cluster.Peers = cfg.Cluster.Peers[2:] })
 		c.Start(3)
 		c.verdict(`it refuses the connection: "another cluster`)
-		c.verdict("A node refuses the others")
+		c.verdict("#a-node-refuses-the-others")
 	})
 }

@@ -668,8 +668,8 @@ func TestLeadershipGoesToWhoReachesAll(t *testing.T) {
 		s := c.session(away)
 		eventually(t, "it says what it waits for", func() error {
 			err := c.broker(away).Source().Ready()
-			if err == nil || !strings.Contains(err.Error(), "no leader of it is heard; in reach: nodes ["+
-				ident.NodeID(third).String()+"], out of reach: nodes ["+leader.String()+"]") {
+			if err == nil || !strings.Contains(err.Error(), "no leader of it is heard; reachable: nodes ["+
+				ident.NodeID(third).String()+"], unreachable: nodes ["+leader.String()+"]") {
 				return errors.Join(errors.New("not yet"), err)
 			}
 			return nil

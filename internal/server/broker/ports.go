@@ -155,7 +155,7 @@ func (b *Broker) listenAgain() (*listeners, error) {
 func listenError(setting, addr string, err error) error {
 	advice := fmt.Sprintf("is %s an address of this machine? %s says where to listen", addr, setting)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		advice = fmt.Sprintf("another program, perhaps another node, listens there; choose another %s", setting)
+		advice = fmt.Sprintf("another process, perhaps another node, listens there; choose another %s", setting)
 	}
 	return &hint.Error{Msg: fmt.Sprintf("cannot listen on %s (%s)", addr, setting), Hint: advice, Err: err}
 }

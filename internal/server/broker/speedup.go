@@ -15,9 +15,9 @@ func (s *session) speedUp(_ context.Context, seconds int32) (struct{}, error) {
 	d := time.Duration(seconds) * time.Second
 	s.b.traffic.SpeedUp(d)
 	if d > 0 {
-		s.log.Info("the recovery of replicas does not slow down for producers", "for", d)
+		s.log.Info("the recovery of replicas is not throttled for producers", "for", d)
 	} else {
-		s.log.Info("the recovery of replicas slows down for producers")
+		s.log.Info("the recovery of replicas is throttled for producers")
 	}
 	return struct{}{}, nil
 }

@@ -37,7 +37,7 @@ func TestOffsetAheadFailsTheDrill(t *testing.T) {
 	}), true)
 
 	code, out, errs := run(t.Context(), "", "backup restore --dry-run --node-id 1 --data-dir "+s.dir+" --from "+s.url())
-	for _, want := range []string{"ahead of their output: copier; if their programs write to out-0,", "INCOMPLETE"} {
+	for _, want := range []string{"ahead of their output: copier; if their applications write to out-0,", "INCOMPLETE"} {
 		if code != 0 || !strings.HasPrefix(out, "LOSS: out-0 lacks any records from offset 1") ||
 			!strings.Contains(out, want) {
 			t.Errorf("exit code %d, want %q in\n%s%s", code, want, out, errs)

@@ -72,7 +72,7 @@ func (v *View) unusedStores(answers []Answer) []caused {
 	c.Nodes = slices.Compact(c.Nodes)
 	c.Text = "the backup in the object store is not complete, because of " + nodesText(c.Nodes)
 	if c.Advice != "" { // the store is to blame
-		c.Text = fmt.Sprintf("the backup stands still on %s", nodesText(c.Nodes))
+		c.Text = fmt.Sprintf("the backup makes no progress on %s", nodesText(c.Nodes))
 	}
 	c.reason = cmp.Or(c.reason, "they do not use the object store of the others")
 	c.Advice = cmp.Or(c.Advice, "set the same object_store.url on every node, and check that all of them reach it")
@@ -154,7 +154,7 @@ func (v *View) suspectBackups(answers []Answer) []caused {
 	case len(c.RaftGroups) > 0:
 		slices.Sort(c.RaftGroups)
 		c.RaftGroups = slices.Compact(c.RaftGroups)
-		c.Text = fmt.Sprintf("the backup of %s may be damaged", names(c.RaftGroups))
+		c.Text = fmt.Sprintf("the backup of %s may be corrupt", names(c.RaftGroups))
 		return []caused{c}
 	case drills.LastFailed.After(drills.LastGood):
 		return []caused{{reason: drills.Problem, Problem: api.Problem{
@@ -190,7 +190,7 @@ func (v *View) lateBackups(answers []Answer) []caused {
 	if len(c.RaftGroups) == 0 {
 		c.Text = fmt.Sprintf("%s cannot write or read the backup", nodesText(c.Nodes))
 	} else {
-		c.effect = "meanwhile no new point in time is complete, so a restore of the cluster takes old offsets and " +
+		c.effect = "meanwhile no new recovery point is complete, so a restore of the cluster takes old offsets and " +
 			"transactions for all topics"
 	}
 	return []caused{c}
@@ -207,16 +207,17 @@ func (v *View) backupNotes(answers []Answer) (all []caused) {
 	if loss != "" {
 		all = append(all, caused{reason: loss, Problem: api.Problem{
 			Kind: BackupRepaired, Level: api.LevelNote,
-			Text: "parts of the backup had to be uploaded again within the last day, and earlier points in time " +
-				"may lack them",
+			Text: "parts of the backup had to be uploaded again within the last day, and earlier recovery " +
+				"points may lack them",
 			Advice: "no lifecycle rule of the bucket may archive or expire objects; 'chronik backup verify --all' " +
-				"checks the earlier points in time",
+				"checks the earlier recovery points",
 		}})
 	}
 	if cleaning != "" {
 		all = append(all, caused{reason: cleaning, Problem: api.Problem{
 			Kind: api.BackupUncleaned, Level: api.LevelNote, Text: "old backups are not removed from the object store",
-			Advice: "the nodes need the permission DeleteObject; their logs have the whole answer of the object store",
+			Advice: "the nodes need the permission DeleteObject; their logs have the whole response " +
+				"of the object store",
 		}})
 	}
 	return all

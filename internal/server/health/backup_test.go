@@ -31,7 +31,7 @@ func TestBackup(t *testing.T) {
 				b.Late, b.Problem, b.Advice = []string{"t-0"}, "it is full", "give it space"
 			},
 			api.BackupAtRisk, true,
-			"warning backup: the backup of t-0 is not up to date: it is full; meanwhile no new point in time is " +
+			"warning backup: the backup of t-0 is not up to date: it is full; meanwhile no new recovery point is " +
 				"complete, so a restore of the cluster takes old offsets and transactions for all topics; " +
 				"give it space\n",
 		},
@@ -48,8 +48,8 @@ func TestBackup(t *testing.T) {
 				n[0].Replicas[0].Tier = &api.ReplicaTier{Stalled: "it is down", Advice: "start it"}
 			},
 			api.BackupAtRisk, true,
-			"error cold_stalled: readers of remote records of t-0 stand still: it is down; start it\n" +
-				"warning object_store: the backup stands still on nodes 1, 2, 3, for the same reason; \n",
+			"error cold_stalled: readers of remote records of t-0 are blocked: it is down; start it\n" +
+				"warning object_store: the backup makes no progress on nodes 1, 2, 3, for the same reason; \n",
 		},
 	} {
 		cl, answers := healthy()

@@ -19,7 +19,7 @@ const (
 	WritesRefused   = "writes_refused"   // partitions whose majority needs a halted replica with a full Raft log
 )
 
-const seeDamage = "see 'Records are damaged' in docs/emergencies.md"
+const seeDamage = "see docs/emergencies.md#records-are-damaged"
 
 // damageProblems collects the partitions whose replicas have damaged records, or have stopped because of damage.
 type damageProblems struct {
@@ -87,8 +87,8 @@ func (d *damageProblems) problems() (out []api.Problem) {
 			Text: fmt.Sprintf("%s %s on %s: %s", count(len(a.groups), "partition"), what, nodesText(a.nodes), details),
 		})
 	}
-	const stand = "whose consumers stand at damaged records"
-	add(d.stopped, DamagedMajority, api.LevelError, "stopped by damaged replicas", "",
+	const stand = "whose consumers are blocked by corrupt records"
+	add(d.stopped, DamagedMajority, api.LevelError, "stopped by corrupt replicas", "",
 		"the cluster cannot replace so many replicas; keep the data directories, and "+seeDamage)
 	add(d.noCopy, DamagedRecords, api.LevelError, stand, names(d.offsets),
 		"bring back each node or store that has not answered; if no copy is left, move the groups past these "+
@@ -96,10 +96,10 @@ func (d *damageProblems) problems() (out []api.Problem) {
 			"deletes all earlier records, so copy those first; until then, the partition gets no new replica, so "+
 			"empty no disk; "+seeDamage)
 	add(d.failed, DamagedRecords, api.LevelError, stand, "",
-		"no sound replica can take over; check the disk, start the nodes that are away, and "+seeDamage)
+		"no intact replica can take over; check the disk, start the nodes that are down, and "+seeDamage)
 	add(d.leads, DamagedRecords, api.LevelError, stand, "",
 		"the node repairs them from other replicas or the backup; check the disk")
-	add(d.follows, DamagedRecords, api.LevelWarning, "with damaged records", "",
+	add(d.follows, DamagedRecords, api.LevelWarning, "with corrupt records", "",
 		"another replica serves while this one is repaired; stop no other node until then, and check the disk")
 	return out
 }
@@ -120,8 +120,8 @@ func (v *View) refusedWrites() []api.Problem {
 		Kind: WritesRefused, Level: api.LevelError, RaftGroups: groups,
 		Text: fmt.Sprintf("writes to %s are refused, because the majority needs a halted replica whose Raft log is "+
 			"full: %s", count(len(groups), "partition"), names(groups)),
-		Advice: "start the node that is away, or repair the disk of the halted replica and restart its node; " +
-			"empty no disk",
+		Advice: "start the node that is down, or repair the disk of the halted replica and restart its " +
+			"node; empty no disk",
 	}}
 }
 
@@ -151,7 +151,7 @@ func damageNotes(answers []Answer) []api.Problem {
 		node := a.State.Replicas.Node
 		out = append(out, api.Problem{
 			Kind: DiskDamage, Level: api.LevelNote, Nodes: []int32{node},
-			Text:   fmt.Sprintf("node %d found damaged data on its disk, %s", node, a.State.Replicas.Damage),
+			Text:   fmt.Sprintf("node %d found corrupt data on its disk, %s", node, a.State.Replicas.Damage),
 			Advice: "check the disk; 'chronik verify' compares the replicas",
 		})
 	}

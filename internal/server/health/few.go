@@ -112,7 +112,7 @@ func (s *shortage) problem(kind string, nodes, away int) api.Problem {
 func (s *shortage) advice(nodes, away int) string {
 	switch {
 	case nodes < 3 && nodes+away >= 3:
-		return "start the nodes that are away; then these partitions can have more replicas"
+		return "start the nodes that are down; then these partitions can have more replicas"
 	case nodes < 3:
 		return "add nodes: with three of them, each partition can have three replicas, and one node may fail"
 	case len(s.topics) == 0:

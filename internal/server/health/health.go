@@ -195,7 +195,7 @@ func (v *View) nodes(answers []Answer) []api.NodeHealth {
 
 func errorText(err error) string {
 	if err == nil {
-		return "no answer"
+		return "no response"
 	}
 	return err.Error()
 }
@@ -219,10 +219,10 @@ func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 		p := api.Problem{Level: api.LevelWarning, Nodes: []int32{n.Node}}
 		switch n.State {
 		case api.NodeUnreachable:
-			p.Kind, p.Text = NodeDown, fmt.Sprintf("node %d is down or out of reach: %s", n.Node, n.Reason)
+			p.Kind, p.Text = NodeDown, fmt.Sprintf("node %d is down or unreachable: %s", n.Node, n.Reason)
 			p.Advice = "start it; the end of its log has the reason if it stopped by itself"
 			if errors.Is(answers[i].Err, ErrRefuses) {
-				p.Advice = "a process answers at its address; see 'A node refuses the others' in docs/emergencies.md"
+				p.Advice = "a process answers at its address; see docs/emergencies.md#a-node-refuses-the-others"
 			}
 		case api.NodeUnknown:
 			p.Kind, p.Text = NodeUnknown, fmt.Sprintf("node %d runs, but its state is unknown: %s", n.Node, n.Reason)

@@ -101,7 +101,7 @@ func TestVerdict(t *testing.T) {
 			name:   "a node is down",
 			change: func(s state) { kill(s, 2) },
 			kinds:  []string{NodeDown, TooFewReplicas},
-			text:   "node 3 is down or out of reach: connection refused",
+			text:   "node 3 is down or unreachable: connection refused",
 			advice: "start it",
 		},
 		{
@@ -124,8 +124,8 @@ func TestVerdict(t *testing.T) {
 				s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
 					{RaftGroup: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 				}
-			}, kinds: []string{NoMajority, NodeDown, NodeDown}, text: "nodes 2, 3 are away",
-			advice: "start the nodes that are away",
+			}, kinds: []string{NoMajority, NodeDown, NodeDown}, text: "nodes 2, 3 are unreachable",
+			advice: "start the nodes that are down",
 		},
 		{
 			name: "a node dies while a wiped one returns", change: func(s state) {
@@ -136,7 +136,7 @@ func TestVerdict(t *testing.T) {
 						{Node: 2}, {Node: 3, CurrentDirectoryID: "a"},
 					}},
 				}
-			}, kinds: []string{NoMajority, NodeDown}, text: "node 2 is away, and node 3 has another disk",
+			}, kinds: []string{NoMajority, NodeDown}, text: "node 2 is unreachable, and node 3 has another disk",
 			advice: "wipe none",
 		},
 		{name: "other disks", change: func(s state) {
@@ -153,7 +153,7 @@ func TestVerdict(t *testing.T) {
 			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
 				{RaftGroup: "t-0", Voters: 1, Lost: true, Missing: []api.MissingVoter{{Node: 2}}},
 			}
-		}, kinds: []string{NoMajority}, text: "node 2 has another disk", advice: "Only some partitions are lost"},
+		}, kinds: []string{NoMajority}, text: "node 2 has another disk", advice: "#only-some-partitions-are-lost"},
 		{name: "a snapshot is on its way", change: func(s state) {
 			row(s, 2).State = "receiving-snapshot"
 			s.answers[2].State.Transfers = []api.Transfer{

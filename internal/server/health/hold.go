@@ -32,9 +32,9 @@ func (v *View) withHold(problems []api.Problem) []api.Problem {
 			if p.Advice != "" {
 				p.Advice += ". "
 			}
-			p.Advice += fmt.Sprintf("Retention is paused for %s: 'chronik cluster release --dry-run' shows the "+
-				"space that a release frees. A retention.bytes or retention.ms that you lower on a topic applies "+
-				"at once", count(len(held), "topic"))
+			p.Advice += fmt.Sprintf("Retention is paused for %s: 'chronik cluster release --dry-run' shows the space "+
+				"that resuming it frees. A retention.bytes or retention.ms that you lower on a "+
+				"topic applies at once", count(len(held), "topic"))
 		}
 	}
 	return append(problems, api.Problem{

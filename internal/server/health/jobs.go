@@ -35,8 +35,8 @@ func jobProblems(known []api.Problem, answers []Answer) (all []api.Problem) {
 		if job.Minor {
 			p.Level = api.LevelNote
 		}
-		p.Text = fmt.Sprintf("%s: the job %s has been failing on %s for %s", job.Text, name, nodesText(p.Nodes),
-			roughly(float64(job.Seconds)))
+		p.Text = fmt.Sprintf("%s: the background job %s has been failing on %s for %s",
+			job.Text, name, nodesText(p.Nodes), roughly(float64(job.Seconds)))
 		if other, named := firstWith[job.Cause]; named {
 			p.Text += ", for the same reason as " + other
 		} else {

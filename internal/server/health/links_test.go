@@ -107,7 +107,7 @@ func TestCauses(t *testing.T) {
 		{"a broken link and a dead node", func(n network) {
 			n.isolateLeader()
 			n.kill(3)
-		}, []string{NoMajority, BrokenLink, NodeDown}, "node 3 is away, and node 1 does not reach node 2: t-0 repair"},
+		}, []string{NoMajority, BrokenLink, NodeDown}, "node 3 is unreachable, and node 1 does not reach node 2: t-0 repair"},
 		{
 			"two stalled nodes", func(n network) { n.reportsNoQuorum(1, api.VoterStalled) },
 			[]string{NoMajority},

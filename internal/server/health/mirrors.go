@@ -23,7 +23,7 @@ func (v *View) mirrorProblems() (all []api.Problem) {
 		all = append(all, api.Problem{
 			Kind: MirrorStopped, Level: api.LevelWarning,
 			Text:   fmt.Sprintf("the mirroring of %s has stopped: %s", names(stopped), first.Stopped),
-			Advice: "'chronik mirror status " + first.Mirror + "' shows the reasons and the commands that go on",
+			Advice: "'chronik mirror status " + first.Mirror + "' shows the reasons and the next commands",
 		})
 	}
 	reasons := map[string]string{}
@@ -37,7 +37,7 @@ func (v *View) mirrorProblems() (all []api.Problem) {
 		all = append(all, api.Problem{
 			Kind: MirrorWaits, Level: api.LevelWarning, RaftGroups: waiting,
 			Text:   fmt.Sprintf("the mirroring of %s waits: %s", names(waiting), reasons[waiting[0]]),
-			Advice: "it goes on by itself; if the source is lost, 'chronik mirror failover' lets clients write here",
+			Advice: "it continues by itself; if the source is lost, 'chronik mirror failover' lets clients write here",
 		})
 	}
 	return all
@@ -52,9 +52,9 @@ var mirrorAdvice = map[string]string{
 		"'chronik mirror alter --groups' leaves groups out",
 	api.MirrorLate: "move the producers that still write there; 'chronik mirror status' counts these records. " +
 		"This warning ends ten minutes after the last one",
-	api.MirrorWayBack: "a revert may fail until this is solved; 'chronik mirror status' shows the commands " +
-		"that go on, and 'chronik mirror promote --keep-source 0' gives the rollback copy up. If the clients have " +
-		"gone back to the source, follow \"If Chronik returns\" in docs/rollback.md",
+	api.MirrorWayBack: "a revert may fail until this is solved; 'chronik mirror status' shows the next commands, and " +
+		"'chronik mirror promote --keep-source 0' ends the rollback copy. If the clients have moved back to the " +
+		"source, follow docs/rollback.md#if-chronik-returns",
 	api.MirrorSource: "docs/migrating.md lists the permissions in the source; 'chronik mirror alter' leaves topics " +
 		"and groups out",
 }

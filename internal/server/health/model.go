@@ -38,7 +38,7 @@ func conditionOf(n api.NodeHealth) (availability.Condition, string) {
 	case n.State != api.NodeUp:
 		return availability.Behind, "does not answer"
 	case n.Return != nil:
-		return availability.Behind, "is returning"
+		return availability.Behind, "is catching up"
 	case s != nil && s.Demoted && s.RecoverySeconds == 0 && s.Cause != api.ClientsCutOff:
 		return availability.Slow, "is slow"
 	}
@@ -58,7 +58,7 @@ func (v *View) voterOf(r api.PartitionReplica) (availability.Voter, string) {
 	case kind == "":
 		why = ""
 	case kind == Damaged: // a halted replica still votes
-		voter.Condition, why = availability.Behind, "has a damaged replica"
+		voter.Condition, why = availability.Behind, "has a corrupt replica"
 	case r.Lost:
 		voter.Condition = availability.Down
 	default:

@@ -71,7 +71,7 @@ func (v *View) moveOf(p *api.Partition, transfers []*api.Transfer) api.MoveProgr
 	switch {
 	case p.Move.Cancelled:
 		m.State = api.MoveCancelling
-		m.WaitsFor = fmt.Sprintf("%s gives up its new replicas", p.RaftGroup)
+		m.WaitsFor = fmt.Sprintf("%s discards its new replicas", p.RaftGroup)
 	case p.Move.Begun:
 		m.State = api.MoveUnderWay
 		m.WaitsFor = fmt.Sprintf("the replicas of %s change places", p.RaftGroup)
@@ -203,7 +203,7 @@ func (v *View) moveProblems() []api.Problem {
 	}
 	for _, d := range v.Moves.Draining {
 		p := api.Problem{Kind: Draining, Level: api.LevelNote, Nodes: []int32{d.Node}}
-		p.Text = fmt.Sprintf("node %d is being emptied: %s and %s are left", d.Node, count(d.Replicas, "replica"),
+		p.Text = fmt.Sprintf("node %d is being drained: %s and %s are left", d.Node, count(d.Replicas, "replica"),
 			count(d.Leaders, "leadership"))
 		p.Advice = fmt.Sprintf("'chronik cluster drain %d' shows the progress, and with --cancel the node takes "+
 			"replicas again", d.Node)
@@ -235,7 +235,8 @@ func (v *View) moveProblems() []api.Problem {
 	}
 	if n := len(stalled.RaftGroups); n > 0 {
 		stalled.Text = fmt.Sprintf("%s with replicas that cannot move: %s", count(n, "partition"), stalled.Text)
-		stalled.Advice = "GET /v1/cluster/moves has the reason for each; the moves go on by themselves when it is gone"
+		stalled.Advice = "GET /v1/cluster/moves has the reason for each; the moves continue by " +
+			"themselves when it is gone"
 		out = append(out, stalled)
 	}
 	return out

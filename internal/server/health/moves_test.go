@@ -73,13 +73,13 @@ func TestMoves(t *testing.T) {
 			change: func(s state) { move(s).Cancelled = true },
 			state:  api.MoveCancelling,
 			done:   300,
-			waits:  "t-0 gives up its new replicas",
+			waits:  "t-0 discards its new replicas",
 		},
 		{name: "no majority", change: func(s state) {
 			s.answers[0].State.Replicas.WithoutQuorum = []api.MissingQuorum{
 				{RaftGroup: "t-0", Voters: 3, Present: 1, Missing: []api.MissingVoter{{Node: 3}, {Node: 2}}},
 			}
-		}, state: api.MoveUnderWay, done: 300, waits: "t-0 has no majority: nodes 2, 3 are away", stalled: true},
+		}, state: api.MoveUnderWay, done: 300, waits: "t-0 has no majority: nodes 2, 3 are unreachable", stalled: true},
 	} {
 		cl, answers := moving()
 		tc.change(state{cl, answers})
@@ -208,7 +208,7 @@ func TestFewReplicas(t *testing.T) {
 			topic:  [][]int32{{1}},
 			away:   []int32{2, 3},
 			text:   "1 partition with a single replica",
-			tip:    "start the nodes that are away",
+			tip:    "start the nodes that are down",
 		},
 		{name: "replicas are on their way", nodes: 3, factor: 3, topic: [][]int32{{1}}, move: []int32{1, 2, 3}},
 		{

@@ -121,7 +121,7 @@ func (v *View) absenceText(all absences) string {
 			parts = append(parts, nodesText(some)+several)
 		}
 	}
-	say(nodeAway, " is away", " are away")
+	say(nodeAway, " is unreachable", " are unreachable")
 	say(nodeStalled, " has stalled", " have stalled")
 	say(diskReplaced, " has another disk than before", " have other disks than before")
 	if cutOff := all.nodes(linkBroken); len(cutOff) > 0 {
@@ -169,18 +169,18 @@ func (v *View) absenceAdvice(absent absences) string {
 	away, replaced := len(absent.nodes(nodeAway)) > 0, len(absent.nodes(diskReplaced)) > 0
 	switch {
 	case len(steps) > 0 && away:
-		return strings.Join(steps, ", ") + ", or start the nodes that are away; wipe no node"
+		return strings.Join(steps, ", ") + ", or start the nodes that are down; wipe no node"
 	case len(steps) > 0:
 		return strings.Join(steps, ", or ") + "; wipe no node"
 	case replaced:
-		return "start the nodes that are away with their disks, and wipe none: a node with a new disk has no " +
-			"vote here yet; if another disk is lost for good, see docs/emergencies.md"
+		return "start the nodes that are down with their disks, and wipe none: a node with a new disk has no vote " +
+			"here yet; if another disk is lost for good, see docs/emergencies.md"
 	case slices.ContainsFunc(v.WithoutQuorum, func(f api.MissingQuorum) bool { return f.Voters < 3 }):
 		return api.AwayHint + "; that does not bring back partitions with one or two replicas, so see " +
 			"docs/emergencies.md first"
 	case len(v.Nodes) > 2 && len(v.Missing) == len(v.Nodes)-1:
-		return api.AwayHint + fmt.Sprintf("; if they run, node %d is cut off from them: ask another node",
-			v.Cluster.Node)
+		return api.AwayHint + fmt.Sprintf("; if they run, a network partition separates node %d from "+
+			"them: ask another node", v.Cluster.Node)
 	}
 	return api.AwayHint
 }
@@ -219,7 +219,7 @@ func (v *View) withoutLeader(answers []Answer) []api.Problem {
 	case blocked:
 		advice = "repair the network, which can prevent an election: " + linksText(v.BrokenLinks)
 	case slices.ContainsFunc(answers, waits):
-		advice = "wait; the elections take turns, and partitions with clients come first"
+		advice = "wait; the elections are queued, and partitions with clients come first"
 	}
 	return []api.Problem{{
 		Kind: NoLeader, Level: api.LevelError, RaftGroups: groups,

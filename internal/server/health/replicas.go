@@ -100,7 +100,7 @@ func (v *View) replicaProblem(kind string, a *affected, answers []Answer) api.Pr
 	partitions, on := count(len(a.groups), "partition"), nodesText(a.nodes)
 	switch kind {
 	case Damaged:
-		p.Text = fmt.Sprintf("%s with a damaged replica on %s: %s: %s", partitions, on, names(a.groups), a.reason)
+		p.Text = fmt.Sprintf("%s with a corrupt replica on %s: %s: %s", partitions, on, names(a.groups), a.reason)
 		p.Advice = damagedAdvice(raftgroup.ParseReason(a.reason))
 	case TooFewReplicas:
 		p.Text = fmt.Sprintf("%s with too few replicas, missing on %s: %s", partitions, on, names(a.groups))

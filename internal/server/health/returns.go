@@ -37,13 +37,13 @@ func returnNotes(h *api.Health, answers []Answer) (notes []api.Problem) {
 		n.Return = a.State.Replicas.Return
 		p := api.Problem{
 			Kind: Returning, Level: api.LevelNote, Nodes: []int32{n.Node},
-			Text: fmt.Sprintf("node %d is returning: %s", n.Node, ReturnText(n.Return)),
+			Text: fmt.Sprintf("node %d is catching up: %s", n.Node, ReturnText(n.Return)),
 		}
 		if n.Return.StalledSeconds > 0 {
-			p.Advice = "see the log of that node, and 'Watch a return' in docs/emergencies.md"
+			p.Advice = "see the log of that node, and docs/emergencies.md#watch-a-return"
 		} else if slices.ContainsFunc(answers, yieldsToProducers) {
-			p.Advice = "the leaders slow it down so that producers wait little; " +
-				"'chronik cluster speed-up' ends that for a while"
+			p.Advice = "the leaders throttle it so that producers wait little; 'chronik cluster speed-up' lifts the " +
+				"throttle for a while"
 		}
 		notes = append(notes, p)
 	}
@@ -69,7 +69,7 @@ func speedUpNote(answers []Answer) []api.Problem {
 	}
 	return []api.Problem{{
 		Kind: SpeedUp, Level: api.LevelNote, Nodes: nodes,
-		Text: fmt.Sprintf("on %s, the recovery of replicas does not slow down for producers for another %s",
+		Text: fmt.Sprintf("on %s, the recovery of replicas is not throttled for producers for another %s",
 			nodesText(nodes), roughly(max(left, 1))),
 		Advice: "'chronik cluster speed-up --cancel' ends that",
 	}}
@@ -113,14 +113,14 @@ func backlogNotes(problems []api.Problem, answers []Answer) (notes []api.Problem
 		if b.LateSeconds >= veryLateSeconds || b.LateSeconds >= lateSeconds && unhealthy {
 			notes = append(notes, api.Problem{
 				Kind: Overloaded, Level: api.LevelNote, Nodes: []int32{node},
-				Text:   fmt.Sprintf("node %d is short of processor time: its work is %.1f s late", node, b.LateSeconds),
-				Advice: "do not restart it; if this lasts, see 'The cluster is overloaded' in docs/emergencies.md",
+				Text:   fmt.Sprintf("node %d is short of CPU: its work is %.1f s late", node, b.LateSeconds),
+				Advice: "do not restart it; if this lasts, see docs/emergencies.md#the-cluster-is-overloaded",
 			})
 		}
 		if b.Waiting > 0 && unhealthy {
 			notes = append(notes, api.Problem{
 				Kind: WorkWaits, Level: api.LevelNote, Nodes: []int32{node},
-				Text: fmt.Sprintf("on node %d, elections and wake-ups take turns: %s waiting, %s under way", node,
+				Text: fmt.Sprintf("on node %d, elections and wake-ups are queued: %s waiting, %s under way", node,
 					thousands(b.Waiting), thousands(b.Running)),
 			})
 		}

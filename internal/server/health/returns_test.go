@@ -39,7 +39,7 @@ func TestReturnAndBacklog(t *testing.T) {
 		t.Fatalf("%+v", h)
 	}
 	got := h.Problems[1].Text
-	if got != "node 3 is returning: 12,400 of 20,000 replicas, 3.1 of 10.0 GB, about 40 s left" {
+	if got != "node 3 is catching up: 12,400 of 20,000 replicas, 3.1 of 10.0 GB, about 40 s left" {
 		t.Error(got)
 	}
 	answers[0].State.Replicas.YieldsToProducers = true

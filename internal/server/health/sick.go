@@ -15,7 +15,7 @@ var sicknessAdvice = map[string]string{
 	api.DiskSlow:       "check its volume's limits and what else uses it; replace the disk if it stays slow",
 	api.NetworkStalled: "check its network for a wrong MTU, and for many lost packets",
 	api.NetworkSlow:    "check its network for lost packets and for limits of bandwidth",
-	api.ProcessSlow:    "check its limit of processor time, swapping, and what else runs on its host",
+	api.ProcessSlow:    "check its CPU limit, swapping, and what else runs on its host",
 	api.ClientsCutOff:  "check its advertised address, and the firewalls and load balancers before it",
 }
 
@@ -23,7 +23,7 @@ var keptTexts = map[string]string{
 	api.KeptLikeOthers:        "the other nodes are not much better",
 	api.KeptBusy:              "it works for a rejoin, or much more than the other nodes",
 	api.KeptWithoutComparison: "too few other nodes can be compared with it",
-	api.KeptByLimit:           "more than half of the nodes must go on leading",
+	api.KeptByLimit:           "more than half of the nodes must keep leading",
 	api.KeptBySetting:         "cluster.demote_sick_nodes is off",
 }
 
@@ -38,8 +38,8 @@ func (v *View) sickNodes() (all []api.Problem) {
 		switch {
 		case s.RecoverySeconds > 0:
 			p.Level = api.LevelNote
-			p.Text = fmt.Sprintf("node %d was sick, and leads again after %s without trouble; its last report was: %s",
-				n.ID, roughly(float64(s.RecoverySeconds)), s.Text)
+			p.Text = fmt.Sprintf("node %d was degraded, and leads again after %s without symptoms; its "+
+				"last report was: %s", n.ID, roughly(float64(s.RecoverySeconds)), s.Text)
 			p.Advice = "wait; if it happens again, " + p.Advice
 		case s.Demoted:
 			p.Text = fmt.Sprintf("node %d: %s; %s", n.ID, s.Text, v.stillLeads(n.ID))
@@ -105,7 +105,7 @@ func blameSickNodes(problems []api.Problem, nodes []api.NodeHealth) (kept []api.
 			p.Text = nodesText(p.Nodes) + " is stopping, and waits for its disk"
 			p.Advice = "it is safe to kill the process, or to switch the machine off"
 		case (p.Kind == Behind || p.Kind == NodeUnknown) && all(isSick):
-			p.Advice = "this follows from the trouble of " + nodesText(p.Nodes)
+			p.Advice = "this follows from the degradation of " + nodesText(p.Nodes)
 		}
 		kept = append(kept, p)
 	}

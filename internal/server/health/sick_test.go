@@ -15,11 +15,11 @@ func TestSickNode(t *testing.T) {
 	}{
 		{2, api.Sickness{Cause: api.DiskStalled, Demoted: true}, "warning node 2: X; it leads nothing now"},
 		{1, api.Sickness{Cause: api.DiskSlow, Demoted: true}, "warning node 1: X; it still leads "},
-		{2, api.Sickness{Cause: api.DiskSlow, Demoted: true, RecoverySeconds: 20}, "note node 2 was sick"},
+		{2, api.Sickness{Cause: api.DiskSlow, Demoted: true, RecoverySeconds: 20}, "note node 2 was degraded"},
 		{
 			2,
 			api.Sickness{Cause: api.Flapping, RecoverySeconds: 20},
-			"note node 2 is flapping: X; its leaderships return in 20 s",
+			"note node 2 is flapping: X; it gets its leaderships back in 20 s",
 		},
 		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptLikeOthers}, "note node 2: X; no leadership moves"},
 		{2, api.Sickness{Cause: api.DiskSlow, KeptBecause: api.KeptByLimit}, "warning node 2: X; no leadership"},

@@ -122,7 +122,7 @@ func (v *View) tierProblems() (all []caused) {
 	if len(stalled.groups) > 0 {
 		all = append(all, caused{reason: stalled.reason, Problem: api.Problem{
 			Kind: RemoteStalled, Level: api.LevelError, RaftGroups: stalled.groups, Advice: stalled.advice,
-			Text: fmt.Sprintf("readers of remote records of %s stand still", names(stalled.groups)),
+			Text: fmt.Sprintf("readers of remote records of %s are blocked", names(stalled.groups)),
 		}})
 	}
 	if len(overdue.groups) > 0 {
@@ -131,13 +131,13 @@ func (v *View) tierProblems() (all []caused) {
 			Kind: Overdue, Level: api.LevelWarning, RaftGroups: overdue.groups,
 			Text: fmt.Sprintf("%s of %s should be in the object store already", sizeText(overdue.bytes),
 				names(overdue.groups)),
-			Advice: "the nodes go on trying; meanwhile these records stay on their disks",
+			Advice: "the nodes keep trying; meanwhile these records stay on their disks",
 		}})
 	}
 	return append(all, v.cloneProblems(cloning)...)
 }
 
-const lostSourceAdvice = "put the objects of the source back; or find a sound point in time with 'chronik backup " +
+const lostSourceAdvice = "put the objects of the source back; or find an intact recovery point with 'chronik backup " +
 	"verify --all', and restore it with --at, and with --as under another name"
 
 // lostSource returns the problem of a partition that is copied from a damaged or missing backup of a topic, or "".
@@ -162,7 +162,7 @@ func (v *View) cloneProblems(t troubled) []caused {
 	p := api.Problem{
 		Kind: Cloning, Level: api.LevelNote, RaftGroups: t.groups,
 		Text:   fmt.Sprintf("%s of %s are left to copy from their backup", sizeText(t.bytes), names(t.groups)),
-		Advice: "the copying goes on by itself, and readers of old records may have to wait",
+		Advice: "the copying continues by itself, and readers of old records may have to wait",
 	}
 	if len(t.groups) == 0 {
 		p.Text = "the copying of the remote segments from the old cluster has not ended yet"
@@ -172,7 +172,7 @@ func (v *View) cloneProblems(t troubled) []caused {
 	}
 	if len(ancestors) > 0 {
 		p.Advice = "keep the folder " + strings.Join(ancestors, " and the folder ") +
-			" in the object store at least as long as this is reported. Only there are the points in time and the " +
+			" in the object store at least as long as this is reported. Only there are the recovery points and the " +
 			"deleted topics from before the restore"
 	}
 	if t.reason != "" {

@@ -70,7 +70,7 @@ func (v *View) txnProblems() []api.Problem {
 		report(lost, fmt.Sprintf("consumers with read_committed wait in %s for transactions whose coordinator has "+
 			"stopped: %s",
 			names(sorted(lost.groups)), names(coordinators)),
-			"they go on when the coordinator has a majority and a leader again")
+			"they continue when the coordinator has a majority and a leader again")
 	}
 	return out
 }

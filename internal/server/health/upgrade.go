@@ -19,7 +19,7 @@ func upgradeNote(h *api.UpgradeHold) []api.Problem {
 	}
 	p := api.Problem{
 		Kind: UpgradeHeld, Level: api.LevelNote, Text: "the upgrade is held at the formats of " + h.Release,
-		Advice: "'chronik cluster upgrade status' says whether the nodes can go back",
+		Advice: "'chronik cluster upgrade status' says whether the nodes can be downgraded",
 	}
 	if days := h.Seconds / (24 * 60 * 60); days >= remindAfterDays {
 		p.Text += fmt.Sprintf(", and has not been finalized for %d days", days)

@@ -289,7 +289,7 @@ func (r *resource) checkOp(op *metadata.ConfigAlterOp) error {
 			"%s has no effect: a node has one data directory, so no replica moves between directories", op.Name)
 	case s == nil && r.node:
 		return failf(kerr.InvalidRequest, "%q of a single node cannot be altered by request, only %s and %s. Other "+
-			"settings are in the node's configuration, or hold for the whole cluster",
+			"settings are in the node's configuration, or apply to the whole cluster",
 			op.Name, topicconfig.SendRate, topicconfig.ReceiveRate)
 	case s == nil && r.typ == metadata.ResourceBroker && groupconfig.DefaultNode.Has(op.Name):
 		return failf(kerr.InvalidConfig, "%s cannot be altered by request: set it in the configuration of each node",

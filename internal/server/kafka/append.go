@@ -28,7 +28,7 @@ type checkedBatch struct {
 // checkDisk returns an error if the node takes no records now.
 func (h *produceRequests) checkDisk() error {
 	if h.cluster.Full() {
-		return failf(kerr.KafkaStorageError, "the disk of node %d has no room for more records", h.cluster.Self())
+		return failf(kerr.KafkaStorageError, "the disk of node %d has no free space for more records", h.cluster.Self())
 	}
 	return nil
 }

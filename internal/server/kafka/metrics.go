@@ -43,7 +43,7 @@ func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 		}),
 		evicted: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "chronik_kafka_fetch_sessions_evicted_total",
-			Help: "Fetch sessions removed to make room, after two minutes without use.",
+			Help: "Fetch sessions evicted for new ones, after two minutes without use.",
 		}),
 		followerBytes: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "chronik_kafka_follower_fetch_bytes_total",

@@ -132,7 +132,7 @@ func (q *quotas) mutates(r *wire.Request, partitions int) error {
 func (q *quotas) chargeMutations(c *acl.Client, clientID string, partitions int, strict bool) error {
 	if strict {
 		if d := q.charge(c, clientID, quota.Mutations, 0); d > 0 {
-			return failf(kerr.ThrottlingQuotaExceeded, "the client is above its quota %s; it can go on in %v",
+			return failf(kerr.ThrottlingQuotaExceeded, "the client is above its quota %s; it can continue in %v",
 				quota.Mutations, d.Round(time.Millisecond))
 		}
 	}

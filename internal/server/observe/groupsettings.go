@@ -13,7 +13,7 @@ func outOfBounds(img *metadata.Image) (all []api.GroupProblem) {
 	for id := range img.ConfiguredGroups() {
 		for _, text := range img.GroupNode().OutOfBounds(img.GroupConfigs(id)) {
 			all = append(all, api.GroupProblem{Group: id, Problem: api.Problem{
-				Kind: kindOutOfBounds, Level: api.LevelNote, Text: "a bound holds in place of its value: " + text,
+				Kind: kindOutOfBounds, Level: api.LevelNote, Text: "a bound applies in place of its value: " + text,
 				Advice: "move the bound on all nodes, or correct the value with 'chronik group alter'",
 			}})
 		}

@@ -34,8 +34,8 @@ func (v *View) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, lost := range []bool{false, true} {
 		metric.Gauge(ch, "chronik_broker_groups_without_quorum{lost}",
-			"Groups without a majority of voters that this node reaches and that have not stalled. lost is true if "+
-				"the disk of a voter is lost.", short[lost], strconv.FormatBool(lost))
+			"Raft groups without a majority of voters that this node reaches and that have not stalled. lost is true "+
+				"if the disk of a voter is lost.", short[lost], strconv.FormatBool(lost))
 	}
 }
 
@@ -106,9 +106,9 @@ func (v *View) collectReplicas(ch chan<- prometheus.Metric) {
 	total.collect(ch)
 	metric.Gauge(ch, "chronik_raftgroup_resting_replicas", "Replicas of idle Raft groups on this node.", resting)
 	metric.Gauge(ch, "chronik_raftgroup_under_replicated",
-		"Raft groups led here in which a replica is away, halted, receives a snapshot or lags.", under)
+		"Raft groups led here in which a replica is down, halted, receives a snapshot or lags.", under)
 	metric.Gauge(ch, "chronik_raftgroup_damaged_replicas",
-		"Replicas on this node that run with damaged records, which are not repaired yet.", damaged)
+		"Replicas on this node that run with corrupt records, which are not repaired yet.", damaged)
 	for k, n := range count {
 		metric.Gauge(ch, "chronik_raftgroup_replicas{role,state}", "Replicas on this node by role and state.", n,
 			k.role, k.state)
@@ -159,29 +159,29 @@ func (s *sums) collect(ch chan<- prometheus.Metric) {
 func (v *View) collectBacklog(ch chan<- prometheus.Metric) {
 	r := v.opt.Host.Recovery()
 	metric.Gauge(ch, "chronik_raftgroup_recovery_waiting",
-		"Elections, wake-ups and hand-overs that wait for their turn on this node.", r.Waiting)
+		"Elections, wake-ups and hand-overs that are queued on this node.", r.Waiting)
 	metric.Gauge(ch, "chronik_raftgroup_recovery_running",
 		"Elections, wake-ups and hand-overs that this node has begun.", r.Running)
 	metric.Gauge(ch, "chronik_raftgroup_awake_replicas", "Replicas on this node whose Raft timers run.", r.Awake)
 	metric.Gauge(ch, "chronik_broker_late_seconds",
-		"How late this node's timers were in the last seconds. It is 0 with enough processor time.", r.Late.Seconds())
+		"How late this node's timers were in the last seconds. It is 0 with enough CPU.", r.Late.Seconds())
 }
 
 // collectReturn writes the progress of this node's return. All values are 0 if there is none.
 func (v *View) collectReturn(ch chan<- prometheus.Metric) {
 	r := cmp.Or(v.returning.Load(), &api.Return{})
 	metric.Gauge(ch, "chronik_broker_return_replicas",
-		"Replicas of this node while it returns after an absence, and otherwise 0.", r.ReplicasTotal)
-	metric.Gauge(ch, "chronik_broker_return_done_replicas", "Replicas of this returning node that are up to date.",
+		"Replicas of this node while it catches up after an outage, and otherwise 0.", r.ReplicasTotal)
+	metric.Gauge(ch, "chronik_broker_return_done_replicas", "Replicas that are up to date, while this node catches up.",
 		r.ReplicasDone)
 	metric.Gauge(ch, "chronik_broker_return_size_bytes",
-		"Size of the replicas of this returning node that had to catch up.", r.BytesTotal)
+		"Size of the replicas that had to catch up, while this node catches up.", r.BytesTotal)
 	metric.Gauge(ch, "chronik_broker_return_done_bytes",
 		"The part of chronik_broker_return_size_bytes that this node has.", r.BytesDone)
 	metric.Gauge(ch, "chronik_broker_return_left_seconds",
-		"Estimated time until this node has returned, 0 if it is unknown.", r.SecondsLeft)
+		"Estimated time until this node has caught up, 0 if it is unknown.", r.SecondsLeft)
 	metric.Gauge(ch, "chronik_broker_return_stalled_seconds",
-		"Time for which the return of this node has made no progress, 0 below 30 seconds.", r.StalledSeconds)
+		"Time for which this node has made no progress in catching up, 0 below 30 seconds.", r.StalledSeconds)
 }
 
 // collectTimings writes how long the work of all replicas takes.

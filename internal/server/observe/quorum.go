@@ -185,7 +185,7 @@ func shortfallText(fs []api.MissingQuorum, names int) string {
 			case m.State == api.VoterStalled:
 				why[m.Node] = fmt.Sprintf("node %d has stalled", m.Node)
 			default:
-				why[m.Node] = fmt.Sprintf("node %d is out of reach", m.Node)
+				why[m.Node] = fmt.Sprintf("node %d is unreachable", m.Node)
 			}
 		}
 	}
@@ -261,9 +261,9 @@ func (v *View) watchQuorum(ctx context.Context) {
 		switch w.look(text) {
 		case quorumNothing:
 		case quorumShort:
-			v.opt.Log.Error("groups cannot go on "+text, "groups", len(fs), "hint", v.adviceOn(fs))
+			v.opt.Log.Error("Raft groups are unavailable "+text, "groups", len(fs), "hint", v.adviceOn(fs))
 		case quorumBack:
-			v.opt.Log.Info("every group has a majority again")
+			v.opt.Log.Info("every Raft group has a majority again")
 		}
 	}
 }

@@ -30,12 +30,12 @@ func TestShortfall(t *testing.T) {
 		{"all there", three, stores{1: dirID(1), 2: dirID(2), 3: dirID(3)}, false, false, 0, ""},
 		{"one away", three, stores{1: dirID(1), 3: dirID(3)}, false, false, 0, ""},
 		{"one replaced", three, stores{1: dirID(1), 2: dirID(9), 3: dirID(3)}, false, false, 0, ""},
-		{"two away", three, stores{1: dirID(1)}, true, false, 1, "node 2 is out of reach, node 3 is out of reach"},
+		{"two away", three, stores{1: dirID(1)}, true, false, 1, "node 2 is unreachable, node 3 is unreachable"},
 		{
 			"one away, one replaced", three,
 			stores{1: dirID(1), 2: dirID(9)},
 			true, false, 1,
-			"node 2 is back with another disk (directory id 09000000, it was 02000000), node 3 is out of reach",
+			"node 2 is back with another disk (directory id 09000000, it was 02000000), node 3 is unreachable",
 		},
 		{
 			"two replaced", three,
@@ -47,7 +47,7 @@ func TestShortfall(t *testing.T) {
 			"two replaced, the third away", three,
 			stores{2: dirID(9), 3: dirID(8)},
 			true, true, 0,
-			"node 1 is out of reach",
+			"node 1 is unreachable",
 		},
 		{"one of two replaced", three[:2], stores{1: dirID(1), 2: dirID(9)}, true, true, 1, "node 2"},
 		{"two stalled", three, stores{1: dirID(1), 2: dirID(2), 3: dirID(3)}, true, false, 1, "node 3 has stalled"},

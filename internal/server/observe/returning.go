@@ -125,10 +125,10 @@ func (v *View) logReturn(c *comeback, r *api.Return) {
 		c.logged = time.Time{}
 	case r == nil || min(time.Since(c.began), time.Since(c.logged)) < logReturnEvery:
 	case r.StalledSeconds > 0:
-		v.opt.Log.Warn("the return of this node makes no progress", "progress", health.ReturnText(r))
+		v.opt.Log.Warn("this node makes no progress in catching up", "progress", health.ReturnText(r))
 		c.logged = time.Now()
 	default:
-		v.opt.Log.Info("this node is returning", "progress", health.ReturnText(r))
+		v.opt.Log.Info("this node is catching up", "progress", health.ReturnText(r))
 		c.logged = time.Now()
 	}
 }

@@ -54,7 +54,7 @@ func (v *View) ready() error {
 		case st.LeaderNode == 0:
 			reason = st.Name + " has no leader"
 		case st.LeaderNode != v.opt.Node && !v.opt.Transport.Connected(st.LeaderNode):
-			reason = fmt.Sprintf("%s: leader node %d is out of reach", st.Name, st.LeaderNode)
+			reason = fmt.Sprintf("%s: leader node %d is unreachable", st.Name, st.LeaderNode)
 		case st.LeaderNode == v.opt.Node && !st.Serving:
 			reason = st.Name + ": leadership is new"
 		default:

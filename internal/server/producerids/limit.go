@@ -100,8 +100,8 @@ func New(opt Options) *Limit {
 		Use:  func() (int64, int64) { return l.Used.Load(), opt.Max },
 		Rate: floodRate, Burst: floodBurst,
 		Advice: func(usage.Holder) string {
-			return "a program should keep one producer, and not make one for each request. If all these producers " +
-				"are needed, lower producer.id.expiration.ms or raise " + setting
+			return "an application should keep one producer, and not make one for each request. If all these " +
+				"producers are needed, lower producer.id.expiration.ms or raise " + setting
 		},
 	})
 	return l

@@ -91,7 +91,7 @@ func (c *Tracker) Admit(client Client, name string, size int64) (time.Duration, 
 	var err error
 	switch {
 	case used+size > limit:
-		err = fmt.Errorf("the node has no room for more %s (%s)", c.kind.Noun, c.kind.Setting)
+		err = fmt.Errorf("the node has no capacity for more %s (%s)", c.kind.Noun, c.kind.Setting)
 	case blamed >= 0:
 		programs[blamed].refusedAt = time.Now()
 		err = fmt.Errorf("this client has created too many %s (%s)", c.kind.Noun, c.kind.Setting)

@@ -95,7 +95,7 @@ func (v *Validator) verdicts(ctx context.Context, questions []question) (all []r
 	}
 	err = v.request(ctx, &registry.Request{Method: http.MethodPost, Path: registry.ClaimsPath, Body: body}, &all)
 	if err == nil && len(all) != len(claims) {
-		err = fmt.Errorf("the schema registry has answered %d of %d questions", len(all), len(claims))
+		err = fmt.Errorf("the schema registry has answered %d of %d requests", len(all), len(claims))
 	}
 	return all, err
 }

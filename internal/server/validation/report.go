@@ -226,7 +226,7 @@ func (v *Validator) Collect(ch chan<- prometheus.Metric) {
 	metric.Counter(ch, invalid, help, v.report.refused.Load(), "refused")
 	metric.Counter(ch, invalid, help, v.report.counted.Load(), "counted")
 	metric.Counter(ch, "chronik_validation_unchecked_records_total",
-		"Records that topics in the mode count have taken without an answer of the schema registry.",
+		"Records that topics in the mode count have taken without a response from the schema registry.",
 		v.report.unchecked.Load())
 	metric.Counter(ch, "chronik_validation_lookups_total",
 		"Requests with which this node has asked the schema registry about the ids in records.", v.lookups.Load())

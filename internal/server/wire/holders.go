@@ -13,7 +13,7 @@ import (
 	"chronik/internal/server/usage"
 )
 
-const leakAdvice = "stop the program, or make it close its clients; kafka.max_connections_per_ip limits each " +
+const leakAdvice = "stop the application, or make it close its clients; kafka.max_connections_per_ip limits each " +
 	"address; if the connections are needed, raise the limit; see docs/client-limits.md#connections"
 
 func newAdmission() admission {
@@ -84,7 +84,7 @@ func (s *Server) largestHolders(only netip.Addr) string {
 	for i, h := range counter.Largest(3) {
 		isLarge := h.Held >= int64(len(all)/10)
 		if i == 0 || isLarge && !h.Mixed {
-			fmt.Fprintf(&text, "; %s holds %d", h, h.Held)
+			fmt.Fprintf(&text, "; %s has %d", h, h.Held)
 		}
 	}
 	return text.String()

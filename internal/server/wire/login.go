@@ -94,13 +94,13 @@ func (c *Conn) admit(key int16) error {
 		return nil
 	}
 	if c.needsLogin() {
-		return breach("%s without a login: this address needs a user, so the client's security.protocol must be "+
-			"SASL_PLAINTEXT or SASL_SSL", kmsg.NameForKey(key))
+		return breach("%s without authentication: this address needs a user, so the client's security.protocol must "+
+			"be SASL_PLAINTEXT or SASL_SSL", kmsg.NameForKey(key))
 	}
 	if until := c.client.Load().Until; !until.IsZero() && !time.Now().Before(until) {
 		c.srv.expired.Add(1)
 		c.srv.log.Debug("closed connection", "peer", c.remote, "reason",
-			"the login has ended, and the client did not log in again")
+			"the session has expired, and the client did not re-authenticate")
 		c.Drain() // the requests before this one get their answers
 		return errLoginEnded
 	}
@@ -108,7 +108,7 @@ func (c *Conn) admit(key int16) error {
 }
 
 // errLoginEnded ends the reader of a draining connection.
-var errLoginEnded = errors.New("the login has ended")
+var errLoginEnded = errors.New("the session has expired")
 
 // BeginLogin begins a login. With bare, the client sends its tokens without a request header. It returns the mechanisms
 // that the client may use.

@@ -51,13 +51,14 @@ func (s *pendingLogins) add(c *Conn, limit int) {
 	s.of[c] = &pendingLogin{
 		place: s.oldest.PushBack(c), until: time.Now().Add(loginTime),
 		timer: time.AfterFunc(loginTime, func() {
-			c.srv.log.Debug("closed connection", "peer", c.remote, "reason", "no login in time", "took", loginTime)
+			c.srv.log.Debug("closed connection", "peer", c.remote, "reason", "no authentication in time",
+				"took", loginTime)
 			c.Close()
 		}),
 	}
 	s.mu.Unlock()
 	if last != nil {
-		last.srv.log.Debug("closed connection", "peer", last.remote, "reason", "too many connections without a login",
+		last.srv.log.Debug("closed connection", "peer", last.remote, "reason", "too many unauthenticated connections",
 			"limit", limit)
 		last.Close()
 	}

@@ -175,7 +175,7 @@ func TestBeforeLogin(t *testing.T) {
 	c := r.dial()
 	c.send(1, metadata(1, "x"))
 	c.expectClosed()
-	if !strings.Contains(r.logs.String(), "Metadata without a login") {
+	if !strings.Contains(r.logs.String(), "Metadata without authentication") {
 		t.Errorf("the log does not name the cause:\n%s", r.logs)
 	}
 	c = r.dial()

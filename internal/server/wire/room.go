@@ -80,7 +80,7 @@ func (q *Budget) share(want int64) (n int64, short bool) {
 func (s *Server) closeStalledReceivers(now time.Time) {
 	s.closeStalled(now, &s.receiversChecked, func(c *Conn) int64 { return c.writing.Load() },
 		"closed connections that take no response",
-		"no room for other responses", s.opt.Responses)
+		"no memory for other responses", s.opt.Responses)
 }
 
 // closeStalledSenders closes connections whose clients do not send the rest of a request. It is called while others

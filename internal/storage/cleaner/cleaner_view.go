@@ -52,8 +52,8 @@ func (c *Cleaner) View(group ident.RaftGroupID) *api.Compaction {
 	case p.err != nil:
 		v.State, v.Reason, v.RetrySeconds = api.CompactionFailed, p.err.Error(), max(0, p.retry.Sub(now).Seconds())
 	case p.held && !p.asked && p.last == nil:
-		v.State, v.Reason = api.CompactionWaiting, "the topic is held until 'chronik cluster release', and until its "+
-			"restore has ended"
+		v.State, v.Reason = api.CompactionWaiting,
+			"compaction is paused until 'chronik cluster release', and until the topic's restore has ended"
 	case p.asked || d.Bytes > 0:
 		v.State = api.CompactionDirty
 	}

@@ -37,8 +37,8 @@ func NewDamage(reg *prometheus.Registry, dir string, wall func() time.Time) *Dam
 	d := &Damage{wall: wall, found: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name:        "chronik_broker_damage_total",
 		ConstLabels: prometheus.Labels{"dir": dir},
-		Help: "Damaged data that the node found in its data directory. kind: log, checkpoint or files of a " +
-			"replica; records, found by the regular check (scrub), by a read, or in a transfer to another node.",
+		Help: "Corrupt data that the node found in its data directory. kind: log, checkpoint or files of a replica; " +
+			"records, found by the regular check (scrub), by a read, or in a transfer to another node.",
 	}, []string{"kind"}), read: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "chronik_broker_scrubbed_bytes_total", Help: "Bytes that the regular check of all records has read.",
 	})}

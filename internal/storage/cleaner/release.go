@@ -57,7 +57,7 @@ func (u *Upkeep) Release(ctx context.Context, names []string, dryRun bool) (api.
 		return out, fmt.Errorf("%w: %w", api.ErrUnavailable, err)
 	}
 	for _, t := range out.Topics {
-		u.opt.Log.Info("released a topic: its retention goes on", "topic", t.Topic, "removed_records", t.RemovedRecords,
+		u.opt.Log.Info("resumed the retention of a topic", "topic", t.Topic, "removed_records", t.RemovedRecords,
 			"expired_offsets", t.ExpiredOffsets)
 	}
 	return out, nil
@@ -68,7 +68,7 @@ func chooseHeld(img *metadata.Image, names []string) ([]*metadata.Topic, error) 
 	for _, name := range names {
 		if img.Topic(name) == nil {
 			return nil, hint.With(fmt.Errorf("%w: topic %q does not exist", api.ErrRefused, name),
-				"'chronik cluster release --dry-run' lists the held topics")
+				"'chronik cluster release --dry-run' lists the topics whose retention is paused")
 		}
 	}
 	return slices.DeleteFunc(img.Held(), func(t *metadata.Topic) bool {

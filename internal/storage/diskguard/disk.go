@@ -338,11 +338,11 @@ func (d *Disk) giveUp(b *ballast, release func(file string) error) bool {
 		return false
 	}
 	if err := release(path.Join(b.on.dir, b.name)); err != nil {
-		d.log.Warn("ballast not given up", "file", b.name, "err", err)
+		d.log.Warn("ballast not freed", "file", b.name, "err", err)
 		return false
 	}
 	b.has = false
-	d.log.Warn("gave up the ballast", "file", b.name, "bytes", b.bytes)
+	d.log.Warn("freed the ballast", "file", b.name, "bytes", b.bytes)
 	return true
 }
 

@@ -76,7 +76,7 @@ func (s *Space) freeOffloadedBy(ctx context.Context, peer ident.NodeID) {
 		byGroup[c.RaftGroup] = append(byGroup[c.RaftGroup], c.info())
 	}
 	for group, remote := range byGroup {
-		s.freeInPartition(group, "removed remote segments ahead of their turn: the disk has no room",
+		s.freeInPartition(group, "removed remote segments early: the disk has no free space",
 			func(sm *partition.StateMachine) bool { return sm.OffloadAhead(remote...) })
 	}
 }

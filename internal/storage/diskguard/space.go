@@ -109,7 +109,7 @@ func (s *Space) freeBefore(b []byte) error {
 		if start >= p.HighWatermark() { // only a snapshot can remove these records, and it needs a little room itself
 			s.Disk.makeRoomForCheckpoint()
 		}
-		s.freeInPartition(group, "removed records ahead of their turn: the disk has no room",
+		s.freeInPartition(group, "removed records early: the disk has no free space",
 			func(sm *partition.StateMachine) bool { return sm.FreeBefore(start) })
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 
 // errCrowded is the error for records when only the raftlog's reserve is left on the disk. The
 // engine treats it like a full disk.
-var errCrowded = fmt.Errorf("the room left is the raftlog's: %w", syscall.ENOSPC)
+var errCrowded = fmt.Errorf("the remaining free space is reserved for the raftlog: %w", syscall.ENOSPC)
 
 // outcome is the Result of an entry. Waiters may keep it.
 type outcome struct {

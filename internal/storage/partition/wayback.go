@@ -50,7 +50,7 @@ const maxAnchors = 512
 
 var (
 	// errReverting is the error for a batch while a revert runs. It may be cancelled, so clients try again.
-	errReverting = fmt.Errorf("the topic returns to the source of its mirror: %w", ErrBusy)
+	errReverting = fmt.Errorf("the topic is being rolled back to the source of its mirror: %w", ErrBusy)
 	// errWayBackChanged is the error for a change that is based on an older state.
 	errWayBackChanged = errors.New("the rollback has changed meanwhile")
 )

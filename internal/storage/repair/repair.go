@@ -108,7 +108,7 @@ func (s *Service) Repair(ctx context.Context, r *raftgroup.Replica, onlyKnown bo
 	case older: // such a node can only send a snapshot
 		return done.Batches, fmt.Errorf("a node with an older release cannot send its copy of %s", offsets)
 	case len(silent) > 0:
-		offsets += " (no answer from " + strings.Join(silent, ", ") + ")"
+		offsets += " (no response from " + strings.Join(silent, ", ") + ")"
 	}
 	return done.Batches, fmt.Errorf("%w of %s", raftgroup.ErrNoSoundCopy, offsets)
 }

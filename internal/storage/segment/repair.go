@@ -367,7 +367,7 @@ func (m *mender) checkIndex(at boundary, b record.Batch) error {
 		return nil
 	}
 	if !m.s.pub.Load().indexOnDisk {
-		return corrupt(m.s.path, at.pos, errors.New("the index in memory was built from this damaged header"))
+		return corrupt(m.s.path, at.pos, errors.New("the index in memory was built from this corrupt header"))
 	}
 	m.wrongIndex = true
 	return m.syncNames()

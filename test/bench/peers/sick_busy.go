@@ -29,7 +29,7 @@ const (
 	compactedTopic = "compacted"
 	// busyCycle is the time in which one node loses its disks and returns.
 	busyCycle    = 3 * time.Minute
-	demotionLine = "this node is sick and gives up its leaderships"
+	demotionLine = "this node is degraded and hands over its leaderships"
 
 	demotionsMetric = "chronik_broker_demotions_total"
 	passesMetric    = "chronik_compaction_passes_total"

@@ -39,7 +39,7 @@ func TestNodesWithDifferentBounds(t *testing.T) {
 		out = strings.Join(strings.Fields(out), " ")
 		for _, note := range []string{
 			bound + ` is "60000" on nodes 2, 3, and "600000" on node 1`,
-			`group "jobs": a bound holds in place of its value: share.record.lock.duration.ms: 600000 is more than 60000`,
+			`group "jobs": a bound applies in place of its value: share.record.lock.duration.ms: 600000 is more than 60000`,
 		} {
 			if !strings.Contains(out, note) {
 				return fmt.Errorf("%q is not in %s", note, out)

@@ -141,7 +141,7 @@ func TestTwoOfThreeDisksLost(t *testing.T) {
 	}
 	c.Eventually(20*time.Second, "the survivor says which disks are gone", func() error { return waits(c) })
 	// once for each of what it saw on the way
-	if n := strings.Count(c.NodeLog(1), "groups cannot go on"); n < 1 || n > 3 {
+	if n := strings.Count(c.NodeLog(1), "groups are unavailable"); n < 1 || n > 3 {
 		t.Errorf("logged %d times", n)
 	}
 	out := testkit.Must(c.CLI("status", "-o", "wide", "--admin", c.Node(1).Admin))
@@ -201,7 +201,7 @@ func waits(c *harness.Cluster) error {
 		groups[f.RaftGroup] = true
 	}
 	log := c.NodeLog(1)
-	at := strings.LastIndex(log, "groups cannot go on")
+	at := strings.LastIndex(log, "groups are unavailable")
 	if !groups["__meta"] || !groups["orders-0"] || !groups["orders-1"] || at < 0 {
 		return fmt.Errorf("named %v, logged at %d", groups, at)
 	}

@@ -231,8 +231,8 @@ func (m *manual) loseAllDisks() {
 	}
 	m.run("backup list --from", m.first, "clicks, orders")
 	restore := m.take("--node-id 1 --data-dir /var/lib/chronik")
-	m.refuses(restore+" --cluster other", "holds no cluster other")
-	m.refuses(restore+" --at 2020-01-01", "no backup of 2020-01-01 00:00: its points in time are from")
+	m.refuses(restore+" --cluster other", "contains no cluster other")
+	m.refuses(restore+" --at 2020-01-01", "no backup of 2020-01-01 00:00: its recovery points are from")
 	m.run("/var/lib/chronik --at", "retention is paused for 2 topics with 100 records")
 	m.run("--node-id 1 --data-dir /var/lib/chronik --dry-run", "orders-1445", "nothing was changed")
 	m.t.Log(m.prints(restore, "is now node 1"))

@@ -238,7 +238,7 @@ func (s *backedUp) judgeRandom(l *load, from time.Time, pauses []time.Time, n in
 		case !s.complete(m) && refused < n:
 			refused++
 			_, err := s.restore("--at=" + layout.RestorePointText(m.At))
-			if err == nil || !strings.Contains(err.Error(), "the nearest complete point") {
+			if err == nil || !strings.Contains(err.Error(), "the nearest complete recovery point") {
 				s.t.Fatalf("restore of %v, which lacks groups: %v", m.At, err)
 			}
 		case s.complete(m) && restored < n:

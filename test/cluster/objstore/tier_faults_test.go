@@ -109,7 +109,7 @@ func TestNightlyStoreStaysDown(t *testing.T) {
 	s.write(1000)
 	s.awaitStorageError(0)
 	tail.await(s.end)
-	s.awaitStatus("records of " + group + " stand still: the object store cannot be reached")
+	s.awaitStatus("records of " + group + " are blocked: the object store cannot be reached")
 	s.store.Mend()
 	old.await(s.end)
 	s.awaitOffloaded(topic)

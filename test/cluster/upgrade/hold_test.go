@@ -75,7 +75,11 @@ func heldUpgrade(t *testing.T, from release) {
 	}
 	before.useFeatures("first", source)
 
-	after.await("can go back to "+from.heldAt(), "cluster upgrade hold")
+	// The sentence comes from a node of the release, or from the command if that node does not know the request.
+	after.until("cluster upgrade hold", func(out string, err error) bool {
+		out = strings.ReplaceAll(out, "can go back", "can be downgraded")
+		return err == nil && strings.Contains(out, "can be downgraded to "+from.heldAt())
+	})
 	if out := after.do("export --only quotas"); strings.Contains(out, "upgrade") {
 		t.Errorf("the hold is exported:\n%s", out)
 	}
@@ -127,7 +131,7 @@ func heldUpgrade(t *testing.T, from release) {
 	for _, line := range unknown {
 		after.await("", line)
 	}
-	after.await("cannot go back to", "cluster upgrade status")
+	after.await("cannot be downgraded to", "cluster upgrade status")
 	after.checkFeatures("first", "second", "third")
 	consumers.upgraded()
 	w.finish()
@@ -141,7 +145,7 @@ func checkHeldBackup(old operator, backups site, from release) {
 		p := startBuild(t, old.exe, dir, backups.settings()...)
 		old.bootstrap, old.dir = p.Kafka, dir
 		old.checkFeatures("first", "second")
-		p.awaitOutput(t, "can go back to "+from.heldAt(), "cluster", "upgrade", "status")
+		p.awaitOutput(t, `"can_go_back_to": "`+from.heldAt()+`"`, "cluster", "upgrade", "status", "--json")
 		p.Kill()
 	}
 }

@@ -93,7 +93,7 @@
 
 {{- with $v.monitoring }}
 {{- if and .serviceMonitor $v.logins.secret (not .secret) }}
-{{- fail "with logins, Prometheus needs a user: set monitoring.secret" }}
+{{- fail "with logins.secret, Prometheus needs a user: set monitoring.secret" }}
 {{- end }}
 {{- if and .alerts (not .serviceMonitor) }}
 {{- fail "monitoring.alerts needs monitoring.serviceMonitor, by whose labels the rules find the nodes of this release" }}

@@ -43,7 +43,7 @@ spec:
       {{- if or $v.serviceAccount.name $v.serviceAccount.annotations }}
       serviceAccountName: {{ $v.serviceAccount.name | default $name | quote }}
       {{- end }}
-      # Else Kubernetes would set variables such as CHRONIK_PORT, which are no settings.
+      # Else Kubernetes would set environment variables such as CHRONIK_PORT, which are no settings.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true

@@ -332,11 +332,11 @@ func (q *queue) administerNotes() {
 	ctx, end := t.Context(), kadm.OffsetsList{{Topic: "dlq.jobs", At: 3}}.Offsets()
 	for _, dry := range []bool{true, false} {
 		_, err := c.Skip(ctx, &operate.Skip{Group: notes, Topic: "dlq.jobs", DryRun: dry})
-		expectError(t, "dead letters", err)
+		expectError(t, "dead-letter records", err)
 		_, err = c.Reset(ctx, &operate.Reset{Group: notes, AllTopics: true, DryRun: dry})
-		expectError(t, "dead letters", err)
+		expectError(t, "dead-letter records", err)
 		_, err = c.DeleteGroup(ctx, notes, dry)
-		expectError(t, "dead letters", err)
+		expectError(t, "dead-letter records", err)
 	}
 	expectError(t, kerr.PolicyViolation.Message, q.adm.CommitAllOffsets(ctx, notes, end))
 	deleted, err := q.adm.DeleteOffsets(ctx, notes, end.TopicsSet())

@@ -97,7 +97,8 @@ func (l *Lag) ask(ctx context.Context, partitions []ident.RaftGroupID) {
 		}
 		told, err := decodeSpans(r.Answer)
 		if err != nil {
-			l.opt.Log.Warn("malformed answer of a peer", "peer", int32(r.Node), "method", methodSpans.Name, "err", err)
+			l.opt.Log.Warn("malformed response of a peer",
+				"peer", int32(r.Node), "method", methodSpans.Name, "err", err)
 			continue
 		}
 		l.spans.put(told)

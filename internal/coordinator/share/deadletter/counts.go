@@ -47,7 +47,7 @@ func (c *counts) forgetOld() {
 
 func (w *Writer) discard(job *Job) {
 	n := (&sharestate.State{Runs: sharestate.RunsOf(job.Letters...)}).WaitingLetters()
-	w.opt.Log.Warn("dead letters are discarded, because their share group has no dead-letter topic any more",
+	w.opt.Log.Warn("dead-letter records are discarded, because their share group has no dead-letter topic any more",
 		"share_group", job.Group, "group", job.Of.Name(), "records", n, "first_offset", job.Letters[0].First)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -66,8 +66,9 @@ func (c *counts) withoutCopies() (all []api.GroupProblem) {
 		}
 		all = append(all, api.GroupProblem{Group: o.group, Problem: api.Problem{
 			Kind: api.DeadLettersNoCopy, Level: api.LevelNote,
-			Text: fmt.Sprintf("dead letters in %s have no key and value, because their records %s", o.topic, cause),
-			Advice: fmt.Sprintf("%s. These letters have the header %s. This note ends after an hour", advice,
+			Text: fmt.Sprintf("dead-letter records in %s have no key and value, because their originals %s",
+				o.topic, cause),
+			Advice: fmt.Sprintf("%s. These records have the header %s. This note ends after an hour", advice,
 				HeaderOmitted),
 		}})
 	}
@@ -84,7 +85,7 @@ func (c *counts) Collect(ch chan<- prometheus.Metric) {
 		"written": written[""], "too_large": written[tooLarge], "removed": written[removed], "discarded": discarded,
 	} {
 		metric.Counter(ch, "chronik_share_dead_letters_total{outcome}",
-			"Dead letters of this leader: written; written without the copy, because the record was too_large or "+
-				"removed; or discarded, because the group has no dead-letter topic any more.", n, outcome)
+			"Dead-letter records of this leader: written; written without the copy, because the original was "+
+				"too_large or removed; or discarded, because the group has no dead-letter topic any more.", n, outcome)
 	}
 }

@@ -103,7 +103,7 @@ func (w *Writer) Check(group, source string) *api.Problem {
 		return nil
 	}
 	return &api.Problem{
-		Kind: api.DeadLettersWait, Level: api.LevelNote, Text: "dead letters cannot be written: " + err.Error(),
+		Kind: api.DeadLettersWait, Level: api.LevelNote, Text: "dead-letter records cannot be written: " + err.Error(),
 		Advice: hint.Of(err),
 	}
 }
@@ -122,9 +122,9 @@ func (w *Writer) Problems() (all []api.GroupProblem) {
 		} else if t := img.Topic(name); t != nil && w.opt.Settings(img, t).Compact {
 			all = append(all, api.GroupProblem{Group: group, Problem: api.Problem{
 				Kind: api.DeadLettersCompacted, Level: api.LevelNote,
-				Text: fmt.Sprintf("the dead-letter topic %s is compacted, so it keeps only the last letter of each "+
-					"key, and refuses letters without a key", name),
-				Advice: fmt.Sprintf("'chronik topic alter %s --config cleanup.policy=delete' keeps all letters", name),
+				Text: fmt.Sprintf("the dead-letter topic %s is compacted, so it keeps only the last record of each "+
+					"key, and refuses records without a key", name),
+				Advice: fmt.Sprintf("'chronik topic alter %s --config cleanup.policy=delete' keeps all records", name),
 			}})
 		}
 	}
@@ -149,7 +149,7 @@ func (w *Writer) check(img *metadata.Image, s *groupconfig.Settings, source stri
 		return refuse("does not exist",
 			fmt.Sprintf("'chronik topic create %s --config %s=true' creates it", name, topicconfig.DeadLetters))
 	case t != nil && !w.opt.Settings(img, t).DeadLetters:
-		return refuse("does not allow dead letters",
+		return refuse("does not allow dead-letter records",
 			fmt.Sprintf("'chronik topic alter %s --config %s=true' allows them", name, topicconfig.DeadLetters))
 	}
 	return nil

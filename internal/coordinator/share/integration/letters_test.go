@@ -177,21 +177,21 @@ func TestLettersWaitUntilTheirTopicIsRepaired(t *testing.T) {
 		s.createForLetters("dlq.off", allowed, "false")
 		s.createForLetters("dlq.compacted", "cleanup.policy", "compact")
 		s.createForLetters("dlq.tiny", "max.message.bytes", "100")
-		s.expectProblem(`note: group "jobs": dead letters cannot be written: the topic dlq.missing does not exist`)
+		s.expectProblem(`note: group "jobs": dead-letter records cannot be written: the topic dlq.missing does not exist`)
 		s.set("jobs", letterTopic, "work")
 		s.join("early").gets("")
-		s.expectProblem(`note: group "jobs": dead letters cannot be written: the topic work is the queue itself`)
+		s.expectProblem(`note: group "jobs": dead-letter records cannot be written: the topic work is the queue itself`)
 		s.heartbeat("early", -1)
 		s.produce(s.client, 0, "a", "b")
 		s.reject(1)
-		s.expectProblem(`warning: group "jobs": dead letters from work wait`)
+		s.expectProblem(`warning: group "jobs": dead-letter records from work wait`)
 		for _, c := range [][2]string{
 			{"dlq.missing", "does not exist; 'chronik topic create dlq.missing --config " + allowed + "=true'"},
 			{"other", `the topic other lacks the prefix "dlq."`},
 			{"work", "the topic work is the queue itself"},
 			{"dlq.compacted", "a compacted topic takes only records with a key"},
 			{"dlq.tiny", "dlq.tiny-0 does not take them"},
-			{"dlq.off", "does not allow dead letters; 'chronik topic alter dlq.off --config " + allowed + "=true'"},
+			{"dlq.off", "does not allow dead-letter records; 'chronik topic alter dlq.off --config " + allowed + "=true'"},
 		} {
 			s.set("jobs", letterTopic, c[0])
 			s.expectProblem(c[1])
@@ -221,7 +221,7 @@ func TestLettersOfATopicThatChanges(t *testing.T) {
 		s.expectProblem(`note: group "jobs": the dead-letter topic dlq.work is compacted`)
 		testkit.Must(s.admin.DeleteTopic(s.t.Context(), "dlq.work"))
 		a.gets("", ackOf(1, 1, sharestate.Reject))
-		s.expectProblem("wait, and can stop this queue: the topic dlq.work does not exist")
+		s.expectProblem("wait to be written, and can stop this queue: the topic dlq.work does not exist")
 		s.createForLetters("dlq.work")
 		s.expectStart(2, 0)
 		s.expectLetters("dlq.work", "1:b")
@@ -293,7 +293,7 @@ func TestWaitingLettersKeepTheirGroup(t *testing.T) {
 		s.set("jobs", letterTopic, "")
 		s.expectStart(1, 0)
 		testkit.NoErr(s.t, remove())
-		if !strings.Contains(s.r.Logs(), "dead letters are discarded") {
+		if !strings.Contains(s.r.Logs(), "dead-letter records are discarded") {
 			s.t.Error("the log does not name the discarded letters")
 		}
 	})
@@ -401,7 +401,7 @@ func TestNextLeaderWritesTheLetters(t *testing.T) {
 			s.Start(node)
 			s.AwaitReady()
 		}
-		s.expectProblem("does not allow dead letters")
+		s.expectProblem("does not allow dead-letter records")
 		s.set("dlq.work", allowed, "true")
 		s.Crash(testkit.Must(s.Leader("dlq.work", 0)))
 		s.expectStart(2, 0)

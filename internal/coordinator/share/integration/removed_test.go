@@ -20,7 +20,7 @@ func TestRemovalOfDelayedJobsIsReported(t *testing.T) {
 		s.send(jobIn(48*time.Hour), jobIn(48*time.Hour))
 		s.join("a").gets("")
 		s.set("work", "retention.ms", "86400000")
-		s.expectProblem("retention can remove delayed jobs of work")
+		s.expectProblem("retention can remove delayed records of work")
 		testkit.Must(s.admin.DeleteRecords(s.t.Context(), kadm.Offsets{"work": {0: {Topic: "work", At: 2}}}))
 		s.expectRemoved(2)
 	})
@@ -37,7 +37,7 @@ func (s *site) expectRemoved(jobs int) {
 		s.t.Errorf("the metric counts %s removed jobs, want %d", got, jobs)
 	}
 	for _, text := range []string{s.problems(), fmt.Sprint(s.describe().Problems)} {
-		if strings.Contains(text, "jobs were removed from work") != (jobs > 0) {
+		if strings.Contains(text, "records were removed from work") != (jobs > 0) {
 			s.t.Errorf("%d jobs were removed, and the notes are %q", jobs, text)
 		}
 	}
@@ -65,7 +65,7 @@ func TestCompactionOfWaitingJobsIsReported(t *testing.T) {
 					a.gets("", ackOf(1, 1, sharestate.Release))
 
 					s.set("work", "cleanup.policy", "compact")
-					s.expectProblem("compaction removes a waiting job of work")
+					s.expectProblem("compaction removes a waiting record of work")
 					time.Sleep(5 * time.Minute)
 					if restarts {
 						s.Stop(1)
@@ -145,7 +145,7 @@ func TestRetentionOfJobsWithoutAScheduleIsReported(t *testing.T) {
 		s.set("work", "retention.ms", "60000")
 		s.set("jobs", "share.release.backoff.mode", "fixed")
 		s.set("jobs", "share.release.backoff.ms", "20000")
-		s.expectProblem("retention can remove jobs of work during their retry backoff")
+		s.expectProblem("retention can remove records of work during their retry backoff")
 	})
 }
 
@@ -157,6 +157,6 @@ func TestCompactionOfADelayedJobFreesItsKey(t *testing.T) {
 		if got := s.work(6 * time.Minute); len(got) != len("y@1 z@3 x@4") || !strings.Contains(got, "x@4") {
 			s.t.Fatalf("the worker gets %q", got)
 		}
-		s.expectProblem("unfinished jobs were removed from work")
+		s.expectProblem("unfinished records were removed from work")
 	})
 }

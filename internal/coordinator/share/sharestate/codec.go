@@ -44,7 +44,7 @@ func ReadState(r *codec.Reader) *State {
 	readEachRun(r, r.CountUvarint(3, "runs"), p.Start, runs.add)
 	p.Runs = runs.build()
 	if p.Number == 0 || counts && p.GivenUp == 0 || p.WaitingLetters() > p.GivenUp {
-		r.Fail(at, "a state with the number %d and %d given-up records", p.Number, p.GivenUp)
+		r.Fail(at, "a state with the number %d and %d failed records", p.Number, p.GivenUp)
 	}
 	if c := p.Runs.chunks; len(c) > 0 && c[0].first.First == p.Start && c[0].first.FailedDeliveries == Finished {
 		r.Fail(at, "the start offset %d is finished", p.Start)
@@ -170,7 +170,7 @@ func ReadAnswers(r *codec.Reader, n int) []Answer {
 			a.State = ReadState(r)
 		}
 		if a.Code > NoShareGroup {
-			r.Fail(at, "an answer with the code %d", a.Code)
+			r.Fail(at, "a response with the code %d", a.Code)
 		}
 	}
 	return answers

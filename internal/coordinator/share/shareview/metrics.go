@@ -70,8 +70,8 @@ func (v *Viewer) Problems() []api.GroupProblem {
 	}
 	return []api.GroupProblem{{Problem: api.Problem{
 		Kind: api.SeriesDropped, Level: api.LevelNote,
-		Text: fmt.Sprintf("the metrics of node %d leave out the jobs of %d of its share groups, first of those "+
-			"without members", v.opt.Node, dropped),
+		Text: fmt.Sprintf("the metrics of node %d leave out the queues of %d of its share groups, first of "+
+			"those without members", v.opt.Node, dropped),
 		Advice: "'chronik group list' shows the groups; delete those that are not used any more",
 	}}}
 }
@@ -97,19 +97,20 @@ func (v *Viewer) Collect(ch chan<- prometheus.Metric) {
 			"Records that a share group has not finished, and that no member has. The group's coordinator asks for "+
 				"the numbers of its queue every 10 s, and leaves out those that are unknown.", float64(q.Waiting))
 		gauge("chronik_share_delayed_jobs{group,topic}",
-			"Records of a share group whose time has not come, or that pause between two deliveries. They do not "+
-				"count as waiting.", float64(q.Delayed))
+			"Records of a share group whose time has not come, or that are in their backoff. They do "+
+				"not count as waiting.", float64(q.Delayed))
 		gauge("chronik_share_jobs_in_work{group,topic}", "Records that members of a share group have.",
 			float64(q.InWork))
 		gauge("chronik_share_retried_jobs{group,topic}",
 			"Unfinished records of a share group of which a delivery has failed.", float64(q.Retried))
 		gauge("chronik_share_given_up_jobs{group,topic}",
-			"Records that a share group has rejected or tried too often, since its last reset.", float64(q.GivenUp))
+			"Failed records of a share group since its last reset: they were rejected or have used up their "+
+				"delivery attempts.", float64(q.GivenUp))
 		gauge("chronik_share_unwritten_dead_letters{group,topic}",
-			"Given-up records of a share group that are not in its dead-letter topic yet.",
+			"Failed records of a share group that are not in its dead-letter topic yet.",
 			float64(q.UnwrittenDeadLetters))
 		gauge("chronik_share_oldest_job_seconds{group,topic}",
-			"Age of the oldest record that waits for a share group or is in work, since its timestamp or the end "+
+			"Age of the oldest record that waits for a share group or is in flight, since its timestamp or the end "+
 				"of its delay; 0 without one.",
 			q.OldestSeconds)
 	}

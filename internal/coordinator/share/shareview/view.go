@@ -126,7 +126,7 @@ func (v *Viewer) askLeader(ctx context.Context, leader ident.NodeID, all []quest
 		err = errMessage
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the leader, node %d, gives no answer: %w", leader, err)
+		return nil, fmt.Errorf("the leader, node %d, does not respond: %w", leader, err)
 	}
 	return answers, nil
 }
@@ -176,7 +176,7 @@ func (v *Viewer) answer(q question, stored *sharestate.State) api.PartitionQueue
 	case err == nil:
 		a.OldestSeconds = float64(max(0, v.opt.Wall().UnixMilli()-at)) / 1000
 	case !errors.Is(err, errNoJob):
-		a.OldestSeconds, a.Unknown = -1, fmt.Sprintf("the time of the oldest job is unknown: %v", err)
+		a.OldestSeconds, a.Unknown = -1, fmt.Sprintf("the time of the oldest record is unknown: %v", err)
 	}
 	return a
 }

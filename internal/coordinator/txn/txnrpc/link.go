@@ -180,7 +180,7 @@ func (l *Link) ask(coordinator ident.RaftGroupID, requests []markRequest) {
 		if leader != l.opt.Node {
 			l.opt.Send(leader, []byte{FrameOpen}, frame)
 		} else if err := l.serveOpenTxns(frame); err != nil {
-			l.opt.Log.Error("question about open transactions", "err", err)
+			l.opt.Log.Error("request about open transactions", "err", err)
 		}
 	}
 }

@@ -26,7 +26,7 @@ const (
 )
 
 // errNoAnswer is the result of a question that was lost, or whose answer was lost or late.
-var errNoAnswer = errors.New("no answer from the node")
+var errNoAnswer = errors.New("no response from the node")
 
 // errQuestion is wrapped by the errors of malformed questions and answers.
 var errQuestion = errors.New("malformed message about transactions")

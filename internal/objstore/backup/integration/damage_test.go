@@ -122,7 +122,7 @@ func TestDamagedLeaderKeepsTheBackup(t *testing.T) {
 		s.Start(leader)
 		s.AwaitReady()
 		sleepUntil(10)
-		s.awaitBackup(api.BackupComplete, "found damaged data")
+		s.awaitBackup(api.BackupComplete, "found corrupt data")
 		if m := s.newest(); m.NextOffset != 4 || !bytes.HasPrefix(s.stored(m), good) {
 			r.T.Errorf("the backup has other records, up to offset %d", m.NextOffset)
 		}
@@ -141,7 +141,7 @@ func TestDamageBlocksTheUpload(t *testing.T) {
 				if err := s.backUp(); err == nil {
 					r.T.Error("the damage is uploaded")
 				}
-				testkit.NoErr(r.T, s.isBackup(api.BackupAtRisk, "replica is damaged"))
+				testkit.NoErr(r.T, s.isBackup(api.BackupAtRisk, "replica is corrupt"))
 			})
 		})
 	}

@@ -164,7 +164,7 @@ func TestFailuresAfterADeletionAreInHealth(t *testing.T) {
 			refuse(refused)
 			s.produce(10)
 			testkit.NoErr(r.T, s.deleteAt(1))
-			s.awaitBackup(api.BackupComplete, "the job "+job+" has been failing on node 1")
+			s.awaitBackup(api.BackupComplete, "the background job "+job+" has been failing on node 1")
 			refuse("")
 			s.awaitBackup(api.BackupAtRisk, "")
 			if s.isBackup(api.BackupAtRisk, job) == nil {

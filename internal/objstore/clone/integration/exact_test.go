@@ -259,7 +259,7 @@ func TestRestoreNeedsRoom(t *testing.T) {
 		s.restore("orders", "")
 		setFree(short)
 		s.store.Fault(nil)
-		s.awaitStatus("the disk of node 1 has no room for the records from offset 0 on")
+		s.awaitStatus("the disk of node 1 has no free space for the records from offset 0 on")
 		setFree(1 << 40)
 		s.awaitCopied("orders")
 		s.lose(s.folder("orders", 0) + "segments/")

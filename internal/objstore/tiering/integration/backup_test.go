@@ -182,6 +182,6 @@ func TestRefusedRestoreHasAdvice(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		s.must(s.c.Post(1, "/v1/topics/t/restore?at=last&dry_run=true", nil))
 		create(3)
-		refuses("", "holds at least 3 acknowledged records")
+		refuses("", "contains at least 3 acknowledged records")
 	})
 }

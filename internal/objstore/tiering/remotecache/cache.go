@@ -204,9 +204,9 @@ func (c *Cache) Collect(ch chan<- prometheus.Metric) {
 		c.fetchedBytes.Load())
 	for cause, name := range causeNames {
 		metric.Counter(ch, "chronik_tier_errors_total{cause}",
-			"Failed reads of remote segments, by cause: store, lost (missing or in an archive class) or damaged.",
+			"Failed reads of remote segments, by cause: `store`, `lost` (missing or in an archive class) or `damaged`.",
 			errors[cause], name)
 	}
 	metric.Gauge(ch, "chronik_tier_cache_bytes", "Used memory of object_store.cache_bytes.", used)
-	metric.Gauge(ch, "chronik_tier_queued_readers", "Remote readers that wait for room in the cache.", waiting)
+	metric.Gauge(ch, "chronik_tier_queued_readers", "Remote readers that wait for free space in the cache.", waiting)
 }

@@ -60,7 +60,7 @@ func New(opt Options) *Link {
 	l.empty = registry.Empty(l.RegistryOptions())
 	l.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "chronik_registry_requests_total",
-		Help: "Requests to the schema registry at this node. The code is 200 or the error_code of the answer.",
+		Help: "Requests to the schema registry at this node. The code is 200 or the error_code of the response.",
 	}, []string{"route", "code"})
 	return l
 }

@@ -52,7 +52,7 @@ func TestVariablesOfOtherImages(t *testing.T) {
 		"KAFKA_PORT_9092_TCP_ADDR=a", "KAFKA_UI_SERVICE_PORT=a", "MY_KAFKA_HOME=a",
 	}
 	foreign := []string{"KAFKA_CFG_NODE_ID=a secret", "KAFKA_ADVERTISED_LISTENERS=a secret"}
-	const want = "variables of other Kafka images have no effect: KAFKA_ADVERTISED_LISTENERS, KAFKA_CFG_NODE_ID"
+	const want = "environment variables of other Kafka images have no effect: KAFKA_ADVERTISED_LISTENERS, KAFKA_CFG_NODE_ID"
 	for _, c := range []struct {
 		env             []string
 		container, want string

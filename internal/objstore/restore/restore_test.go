@@ -410,10 +410,10 @@ func TestRestoreRefuses(t *testing.T) {
 	}{
 		{"an empty archive", buckettest.NewMem(), nil, 1, "", "contains no backups"},
 		{"no metadata", noMeta, nil, 1, "", "has no metadata"},
-		{"two clusters", two, nil, 1, "", "holds 2 clusters"},
+		{"two clusters", two, nil, 1, "", "contains 2 clusters"},
 		{"a cluster that is not there", full, nil, 1, "absent", "no cluster absent"},
 		{"no node id", full, nil, 0, "", "whose data directory"},
-		{"a directory in use", full, used, 1, "", "holds photos"},
+		{"a directory in use", full, used, 1, "", "contains photos"},
 		{"a store that does not answer", down, nil, 1, "", "no route to host"},
 	} {
 		for _, dry := range []bool{true, false} {

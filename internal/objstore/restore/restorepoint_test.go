@@ -254,7 +254,7 @@ func TestFolderOfTheOldClusterIsNamed(t *testing.T) {
 			Node: 1,
 		}
 		_, err := restore.Restore(s.ctx, o)
-		s.mentions(strings.Join(strings.Fields(err.Error()), " "), "holds 2 clusters",
+		s.mentions(strings.Join(strings.Fields(err.Error()), " "), "contains 2 clusters",
 			restored+" "+layout.LocalText(second)+" 2: later, orders "+s.old.ID()+" as of "+
 				layout.LocalText(first)+
 				" "+s.old.ID()+" "+layout.LocalText(first)+" 1: orders -")

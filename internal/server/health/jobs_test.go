@@ -20,7 +20,8 @@ func TestJobsNameEachCauseOnce(t *testing.T) {
 	}
 	const want = "[{job_fails warning no A: the background job a has been failing on nodes 1, 3 for 2 min: denied " +
 		"allow it [1 3] []} " +
-		"{job_fails note no B: the job b has been failing on node 1 for 40 s, for the same reason as a  [1] []}]"
+		"{job_fails note no B: the background job b has been failing on node 1 for 40 s, " +
+		"for the same reason as a  [1] []}]"
 	if got := fmt.Sprint(jobProblems([]api.Problem{{Kind: api.BackupUncleaned}}, answers)); got != want {
 		t.Error(got)
 	}

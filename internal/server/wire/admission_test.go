@@ -79,7 +79,7 @@ func (s limitedServer) reports(text string) {
 func TestLeakLocksOutNobodyElse(t *testing.T) {
 	withLimits(t, Options{MaxConns: 200}, func(s limitedServer) {
 		s.leak(7, "producer-*", 220, 180)
-		s.reports(`refused; client "producer-*" (such as "producer-179") at 127.0.0.7 holds 180 `)
+		s.reports(`refused; client "producer-*" (such as "producer-179") at 127.0.0.7 has 180 `)
 		s.leak(7, "billing", 8, 8)
 		s.leak(8, "producer-*", 8, 8)
 		s.leak(9, "shipping", 8, 4)
@@ -110,7 +110,7 @@ func TestLimitOfAnAddress(t *testing.T) {
 		s.leak(7, "b", 9, 5)
 		s.leak(7, operatorID, 1, 1)
 		s.leak(7, "chronik-probe", 1, 1)
-		s.reports(`from 127.0.0.7 are refused (kafka.max_connections_per_ip); client "b" at 127.0.0.7 holds 5`)
+		s.reports(`from 127.0.0.7 are refused (kafka.max_connections_per_ip); client "b" at 127.0.0.7 has 5`)
 		time.Sleep(time.Minute)
 		s.reports("[] []")
 	})

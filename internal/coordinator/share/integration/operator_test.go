@@ -74,7 +74,7 @@ func TestInterruptedRetryNotesWhatItHasSent(t *testing.T) {
 		}))), nil)
 		all := &operate.Retry{LetterQuery: operate.LetterQuery{Group: "jobs"}}
 		_, err := letters.Retry(ctx, all)
-		if fmt.Sprint(err) != "stopped after 2 of 3 letters: interrupted" {
+		if fmt.Sprint(err) != "stopped after 2 of 3 dead-letter records: interrupted" {
 			s.t.Errorf("the error is %v", err)
 		}
 		if rest := testkit.Must(letters.Retry(s.t.Context(), all)).Letters; len(rest) != 1 || rest[0].NewOffset != 5 {

@@ -156,7 +156,7 @@ compat.streams = test/compat/run.sh --install streams && CHRONIK_FULL=1 CHRONIK_
 # The same requests to Apache Kafka get the same answers.
 compat.kafka = $(KAFKA) -p 1 ./test/compat/peers ./test/harness/apache && \
 	$(KAFKA) ./test/secure -run '^TestImportFromKafka$$'
-# The commands of docs/migrating.md against Apache Kafka.
+# The commands of docs/migrate/from-kafka.md against Apache Kafka.
 compat.migrating = $(KAFKA) -vet=off ./test/cluster/mirror -run '^TestManual'
 # Takeovers of Apache Kafka 2.2, 3.9 and 4.4 and of Chronik under load, with many clients, and the way back.
 compat.mirror = test/compat/run.sh --install java kafka-python confluent-kafka && \

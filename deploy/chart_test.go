@@ -93,7 +93,7 @@ func (k *tools) render(flags ...string) map[string]object {
 	return objectsOf(k.t, k.run("helm", slices.Concat(template, flags)...))
 }
 
-const manifestHead = `# A Chronik cluster of three nodes on Kubernetes 1.28 or later. See docs/kubernetes.md.
+const manifestHead = `# A Chronik cluster of three nodes on Kubernetes 1.28 or later. See docs/operate/kubernetes.md.
 # 'make chart WHAT=write' makes this file from the Helm chart in deploy/helm/chronik.
 #
 #   kubectl apply -f kubernetes.yaml
@@ -103,7 +103,7 @@ const manifestHead = `# A Chronik cluster of three nodes on Kubernetes 1.28 or l
 # name below. The storage class is the default of your cluster: local SSDs are best.
 #
 # For more nodes, raise replicas, and run 'chronik cluster rebalance'. Leave CHRONIK_CLUSTER_PEERS as it is. Before you
-# lower replicas, remove the node with the highest number: chronik cluster remove-node 5.
+# lower replicas, remove the node with the highest number: chronik cluster decommission 5.
 `
 
 // generated compares a file with the content that it must have. With CHRONIK_TEST_UPDATE it writes the file.

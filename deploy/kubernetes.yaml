@@ -1,4 +1,4 @@
-# A Chronik cluster of three nodes on Kubernetes 1.28 or later. See docs/kubernetes.md.
+# A Chronik cluster of three nodes on Kubernetes 1.28 or later. See docs/operate/kubernetes.md.
 # 'make chart WHAT=write' makes this file from the Helm chart in deploy/helm/chronik.
 #
 #   kubectl apply -f kubernetes.yaml
@@ -8,7 +8,7 @@
 # name below. The storage class is the default of your cluster: local SSDs are best.
 #
 # For more nodes, raise replicas, and run 'chronik cluster rebalance'. Leave CHRONIK_CLUSTER_PEERS as it is. Before you
-# lower replicas, remove the node with the highest number: chronik cluster remove-node 5.
+# lower replicas, remove the node with the highest number: chronik cluster decommission 5.
 ---
 # Two of three nodes are a majority, so Kubernetes may evict only one at a time.
 apiVersion: policy/v1

@@ -18,7 +18,7 @@ tests:
           - exp_labels: {severity: critical, job: kafka, instance: "a:9292"}
             exp_annotations:
               summary: "a:9292 does not answer"
-              action: "Start the node again, see docs/emergencies.md#what-happens-when. 'chronik status' shows the others."
+              action: "Start the node again, see docs/operate/runbooks.md#common-failures. 'chronik status' shows the others."
 
   - name: a node of the job "chronik" that never answered
     interval: 1m
@@ -31,7 +31,7 @@ tests:
           - exp_labels: {severity: critical, job: chronik, instance: "a:9292"}
             exp_annotations:
               summary: "a:9292 does not answer"
-              action: "Start the node again, see docs/emergencies.md#what-happens-when. 'chronik status' shows the others."
+              action: "Start the node again, see docs/operate/runbooks.md#common-failures. 'chronik status' shows the others."
 
   - name: a pod is lost, and is no target any more
     interval: 1m
@@ -53,7 +53,7 @@ tests:
           - exp_labels: {severity: critical, job: kubernetes-pods, namespace: east, peer: "3"}
             exp_annotations:
               summary: "Node 3 does not answer"
-              action: "Start the node again, see docs/emergencies.md#what-happens-when. 'chronik status' shows the others."
+              action: "Start the node again, see docs/operate/runbooks.md#common-failures. 'chronik status' shows the others."
 
   - name: no node is scraped
     interval: 1m
@@ -68,7 +68,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: "Prometheus gets no metrics of Chronik: all nodes are down, or it does not scrape their admin addresses"
-              action: "'chronik status' shows whether the nodes run, see docs/operating.md#monitor"
+              action: "'chronik status' shows whether the nodes run, see docs/operate/monitoring.md#metrics-and-alerts"
 
   - name: damage that was found at the start, before the first scrape, and damage that is found later
     interval: 1m
@@ -111,7 +111,7 @@ tests:
           - exp_labels: {severity: warning, job: x, instance: "a:1", setting: tls.cert}
             exp_annotations:
               summary: "The certificate in tls.cert of a:1 expires in 29d 17h 0m 0s"
-              action: "Replace it with 'chronik cert node' before that, see docs/security.md#certificates"
+              action: "Replace it with 'chronik cert node' before that, see docs/operate/security.md#rotate-certificates"
       - {eval_time: 9h, alertname: ChronikCertificateProblem}
       - eval_time: 12h
         alertname: ChronikCertificateProblem
@@ -119,7 +119,7 @@ tests:
           - exp_labels: {severity: warning, job: x, instance: "a:1", setting: tls.ca}
             exp_annotations:
               summary: "The certificate or CA in tls.ca of a:1 cannot be used, or expires soon"
-              action: "The node's log has the reason. 'chronik cert show' shows the files, see docs/security.md#certificates"
+              action: "The node's log has the reason. 'chronik cert describe' shows the files, see docs/operate/security.md#rotate-certificates"
 
   - name: a program with a wrong password, and a person who types one
     interval: 1m
@@ -134,7 +134,7 @@ tests:
           - exp_labels: {severity: warning, job: x, instance: "a:1"}
             exp_annotations:
               summary: "60 authentications failed at a:1 in 10 minutes"
-              action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/security.md#users-and-permissions"
+              action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/operate/security.md#users-and-acls"
 
   - name: a group that stands still, one that catches up, and one that is busy
     interval: 1m
@@ -171,7 +171,7 @@ tests:
           - exp_labels: {severity: warning, job: x, namespace: "n"}
             exp_annotations:
               summary: "2 transactions should have ended: consumers with read_committed wait for them"
-              action: "'chronik status' names them, see docs/emergencies.md#a-transaction-hangs"
+              action: "'chronik status' names them, see docs/operate/runbooks.md#a-transaction-hangs"
 
   - name: dead letters that are blocked for a moment, and then for long
     interval: 1m
@@ -272,21 +272,21 @@ tests:
           - exp_labels: {severity: critical, job: x, instance: "a:1"}
             exp_annotations:
               summary: "7 replicas of a:1 know no leader"
-              action: "'chronik health' shows the reason. If elections wait, see docs/emergencies.md#the-cluster-is-overloaded"
+              action: "'chronik health' shows the reason. If elections wait, see docs/operate/runbooks.md#the-cluster-is-overloaded"
       - eval_time: 25m
         alertname: ChronikNodeOverloaded
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "a:1"}
             exp_annotations:
               summary: "a:1 is short of CPU"
-              action: "Give it more CPUs, or less work. Do not restart it, see docs/emergencies.md#the-cluster-is-overloaded"
+              action: "Give it more CPUs, or less work. Do not restart it, see docs/operate/runbooks.md#the-cluster-is-overloaded"
       - eval_time: 25m
         alertname: ChronikReturnStalled
         exp_alerts:
           - exp_labels: {severity: warning, job: x, instance: "a:1"}
             exp_annotations:
               summary: "a:1 has replicas to catch up, and makes no progress"
-              action: "'chronik status' and the node's log show the reason, see docs/emergencies.md#watch-a-return"
+              action: "'chronik status' and the node's log show the reason, see docs/operate/runbooks.md#watch-a-node-rejoin"
 
   - interval: 1m
     input_series:
@@ -301,7 +301,7 @@ tests:
           - exp_labels: {severity: warning, job: x, instance: "a:1", name: scrub}
             exp_annotations:
               summary: "The background job scrub keeps failing on a:1"
-              action: "'chronik health' shows the cause, see docs/emergencies.md#a-background-job-fails"
+              action: "'chronik health' shows the cause, see docs/operate/runbooks.md#a-background-job-fails"
 
   - name: a poll timeout every five minutes, and a rolling restart
     interval: 1m

@@ -1,4 +1,4 @@
-# The values that the examples in docs/kubernetes.md leave out.
+# The values that the examples in docs/operate/kubernetes.md leave out.
 image: {tag: "1.0", pullSecrets: [registry]}
 cpu: 0.5
 memory: 1500Mi

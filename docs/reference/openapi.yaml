@@ -26,7 +26,7 @@ info:
     answer 403.
 
     With `admin.security = "users"`, a request needs TLS and a login: a password, a token, a client certificate or a
-    session. TLS uses the same port. Each route names the permission that the user needs. docs/security.md explains users
+    session. TLS uses the same port. Each route names the permission that the user needs. docs/operate/security.md explains users
     and ACLs.
 
     ## Errors
@@ -58,7 +58,7 @@ info:
 
     ## The schema registry
 
-    The schema registry has its own address, `registry.listen`, and Confluent's API. docs/schemas.md describes it.
+    The schema registry has its own address, `registry.listen`, and Confluent's API. docs/develop/schemas.md describes it.
 servers:
   - url: "{scheme}://{address}"
     variables:
@@ -71,7 +71,7 @@ tags:
   - name: Cluster
     description: Nodes, replicas, and the moves between them.
   - name: Upgrades
-    description: Keep the present formats, so that an upgrade can be undone. docs/upgrading.md has the steps.
+    description: Keep the present formats, so that an upgrade can be undone. docs/operate/upgrades.md has the steps.
   - name: Topics
     description: docs/reference/topic-settings.md lists their settings.
   - name: Records
@@ -85,11 +85,11 @@ tags:
   - name: Backups
     description: Checkpoints on the disks of the nodes, and backups in the object store. The paths and the JSON call both snapshots.
   - name: Mirrors
-    description: Copy the topics of another cluster, the source, and take them over. docs/migrating.md has the steps.
+    description: Copy the topics of another cluster, the source, and take them over. docs/migrate/from-kafka.md has the steps.
   - name: Security
     description: Logins, users, ACLs and quotas. Until the ACL mode is `on`, only superusers can change users and ACLs.
   - name: Debugging
-    description: The parts of a debug bundle, and the log level. docs/troubleshooting.md has the commands.
+    description: The parts of a debug bundle, and the log level. docs/operate/troubleshooting.md has the commands.
   - name: Console and profiles
     description: Pages for people.
 paths:
@@ -1046,7 +1046,7 @@ paths:
           schema: {type: string}
         - name: where
           in: query
-          description: Plain text, or conditions such as `status = PAID and total > 990`. docs/search.md describes them.
+          description: Plain text, or conditions such as `status = PAID and total > 990`. docs/reference/record-formats.md#search-syntax describes them.
           schema: {type: string}
       responses:
         "200":
@@ -1233,7 +1233,7 @@ paths:
       operationId: getRegistryPath
       summary: Reads from the schema registry
       description: |-
-        The node answers any GET request of Confluent's API here, also without `registry.listen`. An example is `/v1/registry/subjects`. docs/schemas.md describes that API.
+        The node answers any GET request of Confluent's API here, also without `registry.listen`. An example is `/v1/registry/subjects`. docs/develop/schemas.md describes that API.
 
         Permission: The same as at the address of the registry.
       parameters:
@@ -1436,7 +1436,7 @@ paths:
           schema: {type: string}
         - name: where
           in: query
-          description: Plain text, or conditions such as `status = PAID and total > 990`. docs/search.md describes them.
+          description: Plain text, or conditions such as `status = PAID and total > 990`. docs/reference/record-formats.md#search-syntax describes them.
           schema: {type: string}
       responses:
         "200":

@@ -112,7 +112,7 @@ func TestStreamsGroup(t *testing.T) {
 	o.refuses("group describe app", "GROUP_ID_NOT_FOUND")
 }
 
-// TestRightsOfAStreamsApplication gives the permissions of docs/security.md. Without any of them, no task runs.
+// TestRightsOfAStreamsApplication gives the permissions of docs/operate/security.md. Without any of them, no task runs.
 func TestRightsOfAStreamsApplication(t *testing.T) {
 	o := newOperator(t)
 	o.shows("topic create stock")

@@ -150,8 +150,8 @@ func TestSchemaFileWithoutConstraints(t *testing.T) {
 	_, shown, _ := chronik(t, words("schema show o-value --json")...)
 	for _, c := range []struct{ text, flags, warning string }{
 		{`{"id":"A7","total":70}`, "", "accepts every document"},
-		{shown, "", "chronik schema show SUBJECT --text"},
-		{`{"subject":"a","version":1,"id":1,"schema":"\"int\""}`, "", "chronik schema show SUBJECT --text"},
+		{shown, "", "chronik schema describe SUBJECT --text"},
+		{`{"subject":"a","version":1,"id":1,"schema":"\"int\""}`, "", "chronik schema describe SUBJECT --text"},
 		{`{}`, " --format json", ""},
 		{`{"required":["id"]}`, "", ""},
 		{`{"schema":"draft-07","type":"object"}`, "", ""},

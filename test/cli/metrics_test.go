@@ -183,7 +183,7 @@ chronik_broker_disk_size_bytes 2.70553174016e+11
 
 Each node reports only its own part, so let Prometheus ask all nodes. A counter starts at 0 with the process. The
 answer also has the usual metrics of the Go runtime (´go_*´) and of the process (´process_*´).
-[Operating](../operating.md) says which metrics to watch.
+[Monitoring](../operate/monitoring.md) says which metrics to watch.
 `
 
 // metricSections has the headings of the reference, each with the words that may follow chronik_ in a name.

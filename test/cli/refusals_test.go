@@ -34,14 +34,14 @@ func TestRefusals(t *testing.T) {
 	for _, r := range []struct {
 		file, command, want, hint string
 	}{
-		{file, "produce orders", "may not write to topic orders", "'chronik acl add --user bob --produce orders'"},
+		{file, "produce orders", "may not write to topic orders", "'chronik acl create --user bob --produce orders'"},
 		{
 			file, "consume orders --group g --max 1", "GROUP_AUTHORIZATION_FAILED",
-			"'chronik acl add --user bob --consume orders --group g'",
+			"'chronik acl create --user bob --consume orders --group g'",
 		},
 		{
 			file, "status", "lacks the permission to see the state of the cluster",
-			"'chronik acl add --user bob --cluster --operation Describe --operation DescribeConfigs'",
+			"'chronik acl create --user bob --cluster --operation Describe --operation DescribeConfigs'",
 		},
 		{
 			save("password.properties", strings.Replace(bob, `password="`, `password="x`, 1)), "status",

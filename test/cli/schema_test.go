@@ -92,7 +92,7 @@ func TestSchemas(t *testing.T) {
 	}
 	term.followSteps(pageSteps(versionOne))
 	checkEncoding(term)
-	term.run("chronik schema show shipments-value", 0, `"name": "Shipment"`)
+	term.run("chronik schema describe shipments-value", 0, `"name": "Shipment"`)
 	term.run("chronik schema check shipments-value shipment.avsc", 0, "is compatible with shipments-value")
 	term.run("chronik schema register shipments-value shipment.avsc", 0,
 		"the schema exists as shipments-value version 1")
@@ -127,12 +127,12 @@ func TestSchemas(t *testing.T) {
 	term.run("chronik schema takeover --undo\n"+register, 1, "producers write the topic", "takeover")
 	term.run("chronik schema takeover\nchronik user create billing --print java >billing.properties", 0)
 	term.run(register+" --client billing.properties", 1, "acl add --user billing --topic counts --operation Write")
-	term.run("chronik acl add --user billing --topic counts --operation Write\n"+register+
+	term.run("chronik acl create --user billing --topic counts --operation Write\n"+register+
 		" --client billing.properties", 0, "with the id 5") // the old registry has used the id 4
 	const dryRun = "echo 1 | chronik produce counts --dry-run --encode value --client "
 	term.run(dryRun+"billing.properties\nchronik topic create counts\n"+dryRun+"billing.properties", 0, "checked 1")
 	term.run("echo 1 | chronik produce counts --dry-run --client reader.properties", 1, "--produce counts")
-	term.run("chronik acl add --user reader --topic counts --operation Read\n"+dryRun+"reader.properties", 1,
+	term.run("chronik acl create --user reader --topic counts --operation Read\n"+dryRun+"reader.properties", 1,
 		"the user may not write to topic counts")
 }
 
@@ -161,6 +161,6 @@ func checkEncoding(term *terminal) {
 		chronik consume copy --from-beginning --exit-at-end --decode --json`, 0,
 		`"key_decoded":{"id":1},"value_schema_id":1,"value_decoded":{"id":2}`,
 		`"tombstone":true,"key_schema_id":1,"key_decoded":{"id":3}`)
-	term.run("chronik schema show shipments-value --fields", 0, "id     int   yes")
+	term.run("chronik schema describe shipments-value --fields", 0, "id     int   yes")
 	term.run("chronik produce shipments --value-version 1", 2, "need --encode value")
 }

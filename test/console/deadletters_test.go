@@ -64,7 +64,7 @@ func TestDeadLetters(t *testing.T) {
 		p.waitFor("1 of 1 record handled.")
 		p.click("Close")
 	}
-	handle("0:2", "Redrive", "chronik group retry jobs 0:2")
+	handle("0:2", "Redrive", "chronik group redrive jobs 0:2")
 	c.Eventually(time.Minute, "the letter leaves the page", func() error {
 		if text := p.text(); strings.Contains(text, "third") {
 			return errors.New(text)
@@ -119,7 +119,7 @@ func TestSearchDeadLetters(t *testing.T) {
 	p.size(1280, 900)
 	p.goTo("groups/jobs?where=total>9")
 	p.waitFor("order-11")
-	p.ask("Redrive the matches", "chronik group retry jobs 0:", "offset 10", "offset 11")
+	p.ask("Redrive the matches", "chronik group redrive jobs 0:", "offset 10", "offset 11")
 	p.agree("Redrive the matches", "2 of 2 records handled.")
 	p.waitFor("The search finds no dead-letter record.")
 	if out := c.Must("group", "dead-letters", "jobs"); strings.Count(out, "waiting") != 10 {

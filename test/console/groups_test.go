@@ -106,7 +106,7 @@ func TestNightlyLag(t *testing.T) {
 	m.c.CreateTopic("orders", 1)
 	m.shell(`for g in billing secret; do chronik group reset $g --topic orders --create; done
 		chronik user create guest --password-file - <<<'a long password'
-		chronik acl add --user guest --operation Describe --topic orders --group billing`)
+		chronik acl create --user guest --operation Describe --topic orders --group billing`)
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	cl := m.c.Client()

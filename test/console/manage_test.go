@@ -245,7 +245,7 @@ func (m manager) schemas() {
 	m.waitFor("From version 3 to version 2", "4 lines added, 1 line removed")
 }
 
-// createViewer creates a user with the role of docs/security.md, and returns its password.
+// createViewer creates a user with the role of docs/operate/security.md, and returns its password.
 func (m manager) createViewer() string {
 	m.goTo("security")
 	m.waitFor("Create a user", "There are no ACLs")

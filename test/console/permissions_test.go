@@ -29,9 +29,9 @@ func TestButtonsFollowPermissions(t *testing.T) {
 		c.Must("group", "reset", name, "--topic", name, "--create")
 	}
 	m.shell(`chronik user create team --password-file - <<<'a long password'
-		chronik acl add --user team --operation Describe --operation DescribeConfigs --topic '*' --group '*' --cluster
-		chronik acl add --user team --operation Read --topic other
-		chronik acl add --user team --operation All --topic own --group own --prefix`)
+		chronik acl create --user team --operation Describe --operation DescribeConfigs --topic '*' --group '*' --cluster
+		chronik acl create --user team --operation Read --topic other
+		chronik acl create --user team --operation All --topic own --group own --prefix`)
 	m.logIn("https://"+c.Node(1).Admin+"/console/#/topics/other", "team", "a long password")
 	m.refusesButton("Send a record", "User:team needs the operation Write on the topic other")
 	m.await(`document.title.startsWith('<b>shop</b> east: other') && ` +

@@ -22,10 +22,10 @@ import (
 // roleOfTheDocs returns the commands that let the user viewer only read.
 func roleOfTheDocs(tb testing.TB) string {
 	tb.Helper()
-	text, err := os.ReadFile("../../docs/security.md")
+	text, err := os.ReadFile("../../docs/operate/security.md")
 	found := regexp.MustCompile("(?s)### A read-only user.*?```sh\n(.*?)\n```").FindSubmatch(text)
 	if found == nil {
-		tb.Fatalf("docs/security.md has no commands for a user who only reads: %v", err)
+		tb.Fatalf("docs/operate/security.md has no commands for a user who only reads: %v", err)
 	}
 	return string(found[1])
 }

@@ -53,7 +53,7 @@ func (o *operator) verify() error {
 
 func (o *operator) drill() error { return o.disturbed(o.step("backup drill", o.Commands.Drill)) }
 
-// restoreCluster follows "All disks are lost".
+// restoreCluster follows "Restore a whole cluster".
 func (o *operator) restoreCluster() error {
 	m, err := o.describe()
 	if err != nil {

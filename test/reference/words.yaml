@@ -27,7 +27,7 @@ start:
       routes respond with 403.
 
       With `admin.security = "users"`, a request needs TLS and credentials: a password, a token, a client certificate or a
-      session. TLS uses the same port. Each route names the permission that the user needs. docs/security.md explains users
+      session. TLS uses the same port. Each route names the permission that the user needs. docs/operate/security.md explains users
       and ACLs.
 
       ## Errors
@@ -47,7 +47,7 @@ start:
 
       ## The schema registry
 
-      The schema registry has its own address, `registry.listen`, and Confluent's API. docs/schemas.md describes it.
+      The schema registry has its own address, `registry.listen`, and Confluent's API. docs/develop/schemas.md describes it.
   servers:
     - url: "{scheme}://{address}"
       variables:
@@ -139,7 +139,7 @@ sections:
     description: Nodes, replicas, and the moves between them.
   - name: Upgrades
     file: upgrade.go
-    description: Keep the present formats, so that an upgrade can be undone. docs/upgrading.md has the steps.
+    description: Keep the present formats, so that an upgrade can be undone. docs/operate/upgrades.md has the steps.
   - name: Topics
     file: topics.go
     description: docs/reference/topic-settings.md lists their settings.
@@ -160,13 +160,13 @@ sections:
     description: Checkpoints on the disks of the nodes, and backups in the object store. The paths and the JSON call both snapshots.
   - name: Mirrors
     file: mirrors.go
-    description: Copy the topics of another cluster, the source, and cut over to them. docs/migrating.md has the steps.
+    description: Copy the topics of another cluster, the source, and cut over to them. docs/migrate/from-kafka.md has the steps.
   - name: Security
     file: security.go
     description: Authentication, users, ACLs and quotas. Until the ACL mode is `on`, only superusers can change users and ACLs.
   - name: Debugging
     file: debug.go
-    description: The parts of a debug bundle, and the log level. docs/troubleshooting.md has the commands.
+    description: The parts of a debug bundle, and the log level. docs/operate/troubleshooting.md has the commands.
   - name: Console and profiles
     file: console.go
     description: Pages for people.

@@ -18,7 +18,7 @@ import (
 // TestMain, and would miss changed files.
 const root = "../.."
 
-// areas are the folders of internal, from the lowest to the highest. docs/architecture.md has a drawing.
+// areas are the folders of internal, from the lowest to the highest. docs/internals/architecture.md has a drawing.
 var areas = []string{
 	"base", "security", "raft", "cluster", "storage", "coordinator", "schema", "client", "objstore", "mirror",
 	"server", "cli",

@@ -14,6 +14,9 @@ var (
 	link    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 	command = regexp.MustCompile("`[^`\n]*\\b(deploy/[a-z./-]+[a-z])[^`\n]*`")
+
+	sourceFile = regexp.MustCompile(`\.(go|yaml|toml|py|tsx?)$`)
+	manualPath = regexp.MustCompile(`\bdocs/[a-z0-9/-]+\.md(#[a-z0-9-]+)?`)
 )
 
 // TestLinks checks that the files and headings to which the documentation links exist.
@@ -43,6 +46,25 @@ func TestLinks(t *testing.T) {
 	})
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// TestPathsOfTheManual checks the pages and sections that messages, alerts and comments name.
+func TestPathsOfTheManual(t *testing.T) {
+	t.Chdir(root)
+	for _, dir := range []string{"internal", "deploy", "python", "console/src"} {
+		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+			if err != nil || d.IsDir() || !sourceFile.MatchString(path) {
+				return err
+			}
+			for _, page := range manualPath.FindAllString(read(t, path), -1) {
+				checkLink(t, path, strings.Repeat("../", strings.Count(filepath.ToSlash(path), "/"))+page)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 	"chronik/test/harness"
 )
 
-// newCluster is the section of docs/security.md for nodes that have not started yet.
+// newCluster is the section of docs/operate/security.md for nodes that have not started yet.
 const newCluster = "Secure a new cluster"
 
 // mutualTLS is the section that TestManualOfMutualTLS follows.
@@ -27,7 +27,7 @@ const mutualTLS = "mTLS with ACLs"
 // ownPorts gives a local cluster free ports.
 const ownPorts = `[ "$1" = dev ] && set -- "$@" --base-port %d`
 
-// TestManual runs the commands of docs/security.md word for word: a local cluster, and the first node of a new one.
+// TestManual runs the commands of docs/operate/security.md word for word: a local cluster, and the first node of a new one.
 func TestManual(t *testing.T) {
 	harness.Slot(t)
 	m := newManual(t, fmt.Sprintf(ownPorts, harness.FreeBase(t, 3)))
@@ -150,7 +150,7 @@ func (m *manual) readBlocks() {
 func (m *manual) next(section string) string {
 	m.t.Helper()
 	if len(m.blocks[section]) == 0 {
-		m.t.Fatalf("docs/security.md has no further commands in a section %q", section)
+		m.t.Fatalf("docs/operate/security.md has no further commands in a section %q", section)
 	}
 	first := m.blocks[section][0]
 	m.blocks[section] = m.blocks[section][1:]

@@ -49,7 +49,7 @@ func TestMirrorOfASecuredCluster(t *testing.T) {
 	must(t, c, here, "", "acl", "add", "--user", "operator", "--operation", "All", "--cluster")
 	refused(t, c, "is no superuser", operator, "", create...)
 
-	const command = `chronik acl add --user 'it'\''s me' --operation Read --topic sal --prefix`
+	const command = `chronik acl create --user 'it'\''s me' --operation Read --topic sal --prefix`
 	if out := must(t, c, here, "", append(create, "--dry-run")...); !strings.Contains(out, command) {
 		t.Errorf("the dry run lacks the source's ACL:\n%s", out)
 	}

@@ -22,7 +22,7 @@ import (
 const topic = "orders"
 
 // TestSecuring takes a running plaintext cluster to TLS, logins and ACLs with the commands and settings of
-// docs/security.md, under load. No request fails and no record is lost. A node is killed while half of the cluster uses
+// docs/operate/security.md, under load. No request fails and no record is lost. A node is killed while half of the cluster uses
 // TLS.
 func TestSecuring(t *testing.T) {
 	c := harness.Start(t, harness.Options{})
@@ -83,7 +83,7 @@ func TestSecuring(t *testing.T) {
 	}
 }
 
-// running is the section of docs/security.md that TestSecuring follows.
+// running is the section of docs/operate/security.md that TestSecuring follows.
 const running = "Secure a running cluster"
 
 var setting = regexp.MustCompile(`(?m)^ *([a-z_.]+) = "(.*)"$`)

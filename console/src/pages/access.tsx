@@ -65,13 +65,13 @@ const operations = {
 };
 type Resource = keyof typeof operations;
 
-/** Each operation on each resource, which is what one command 'chronik acl add' gives. */
+/** Each operation on each resource, which is what one command 'chronik acl create' gives. */
 interface Grant {
   operations: string[];
   on: [Resource, string][];
 }
 
-/** The role of docs/security.md. It lacks Read on groups, because that allows to commit offsets. */
+/** The role of docs/operate/security.md. It lacks Read on groups, because that allows to commit offsets. */
 const readOnly: Grant[] = [
   { operations: ["Describe", "DescribeConfigs"], on: [["Cluster", ""], ["Topic", "*"], ["Group", "*"]] },
   { operations: ["Describe"], on: [["TransactionalId", "*"]] },

@@ -14,7 +14,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ if $labels.peer }}Node {{ $labels.peer }}{{ else }}{{ $labels.instance }}{{ end }} does not answer"
-          action: "Start the node again, see docs/emergencies.md#what-happens-when. 'chronik status' shows the others."
+          action: "Start the node again, see docs/operate/runbooks.md#common-failures. 'chronik status' shows the others."
 
       - alert: ChronikNotMonitored
         expr: absent(chronik_build_info)
@@ -22,7 +22,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus gets no metrics of Chronik: all nodes are down, or it does not scrape their admin addresses"
-          action: "'chronik status' shows whether the nodes run, see docs/operating.md#monitor"
+          action: "'chronik status' shows whether the nodes run, see docs/operate/monitoring.md#metrics-and-alerts"
 
       - alert: ChronikNoMajority
         expr: max by (job, namespace) (chronik_broker_groups_without_quorum) > 0
@@ -30,7 +30,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have no majority, so they serve nobody"
-          action: "'chronik status' names the missing nodes. Start them. If their disks are lost: docs/emergencies.md#a-majority-of-the-disks-is-lost"
+          action: "'chronik status' names the missing nodes. Start them. If their disks are lost: docs/operate/runbooks.md#a-majority-of-the-disks-is-lost"
 
       - alert: ChronikNoLeader
         expr: chronik_raftgroup_leaderless_replicas > 0
@@ -38,7 +38,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} replicas of {{ $labels.instance }} know no leader"
-          action: "'chronik health' shows the reason. If elections wait, see docs/emergencies.md#the-cluster-is-overloaded"
+          action: "'chronik health' shows the reason. If elections wait, see docs/operate/runbooks.md#the-cluster-is-overloaded"
 
       - alert: ChronikNodeOverloaded
         expr: quantile_over_time(0.5, chronik_broker_late_seconds[5m]) > 0.05
@@ -46,7 +46,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is short of CPU"
-          action: "Give it more CPUs, or less work. Do not restart it, see docs/emergencies.md#the-cluster-is-overloaded"
+          action: "Give it more CPUs, or less work. Do not restart it, see docs/operate/runbooks.md#the-cluster-is-overloaded"
 
       - alert: ChronikReturnStalled
         expr: chronik_broker_return_stalled_seconds > 300
@@ -54,7 +54,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has replicas to catch up, and makes no progress"
-          action: "'chronik status' and the node's log show the reason, see docs/emergencies.md#watch-a-return"
+          action: "'chronik status' and the node's log show the reason, see docs/operate/runbooks.md#watch-a-node-rejoin"
 
       - alert: ChronikNodeDemoted
         expr: chronik_broker_demoted == 1
@@ -62,7 +62,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is degraded and has handed over its leaderships: {{ $labels.cause }}"
-          action: "Run 'chronik health', and repair the node before a second one fails, see docs/sick-nodes.md"
+          action: "Run 'chronik health', and repair the node before a second one fails, see docs/operate/monitoring.md#degraded-nodes"
 
       - alert: ChronikNodeSick
         expr: chronik_broker_sick == 1 unless chronik_broker_demoted == 1
@@ -70,7 +70,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is degraded and still leads: {{ $labels.cause }}"
-          action: "Run 'chronik health', which says why, see docs/sick-nodes.md#when-nothing-moves"
+          action: "Run 'chronik health', which says why, see docs/reference/health.md#when-a-node-is-not-demoted"
 
       - alert: ChronikMaintenanceForgotten
         expr: chronik_broker_maintenance_seconds > 86400
@@ -78,7 +78,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has been in maintenance for more than a day"
-          action: "Run 'chronik cluster maintenance NODE --cancel', see docs/operating.md#maintain-a-node"
+          action: "Run 'chronik cluster maintenance NODE --cancel', see docs/operate/maintenance.md#maintenance-mode"
 
       - alert: ChronikDiskFull
         expr: chronik_broker_disk_full == 1
@@ -86,7 +86,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is full: the node refuses records"
-          action: "Free space or lower the retention, see docs/emergencies.md#a-disk-is-full"
+          action: "Free space or lower the retention, see docs/operate/runbooks.md#a-disk-is-full"
 
       - alert: ChronikDiskNearlyFull
         expr: chronik_broker_disk_free_bytes / chronik_broker_disk_size_bytes < 0.1
@@ -94,7 +94,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
-          action: "Enlarge the disk or lower the retention before it is full, see docs/emergencies.md#a-disk-is-full"
+          action: "Enlarge the disk or lower the retention before it is full, see docs/operate/runbooks.md#a-disk-is-full"
 
       - alert: ChronikRaftlogDiskNearlyFull
         expr: >-
@@ -104,7 +104,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the disk of its Raft log left"
-          action: "Remove other files from that disk or enlarge it, see docs/emergencies.md#a-disk-is-full"
+          action: "Remove other files from that disk or enlarge it, see docs/operate/runbooks.md#a-disk-is-full"
 
       - alert: ChronikTransactionHangs
         expr: sum by (job, namespace) (chronik_txn_hanging) > 0
@@ -112,7 +112,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} transactions should have ended: consumers with read_committed wait for them"
-          action: "'chronik status' names them, see docs/emergencies.md#a-transaction-hangs"
+          action: "'chronik status' names them, see docs/operate/runbooks.md#a-transaction-hangs"
 
       - alert: ChronikCompactionFails
         expr: chronik_compaction_failing_partitions > 0
@@ -127,7 +127,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The background job {{ $labels.name }} keeps failing on {{ $labels.instance }}"
-          action: "'chronik health' shows the cause, see docs/emergencies.md#a-background-job-fails"
+          action: "'chronik health' shows the cause, see docs/operate/runbooks.md#a-background-job-fails"
 
       - alert: ChronikUnderReplicated
         expr: sum by (job, namespace) (chronik_raftgroup_under_replicated) > 0
@@ -175,7 +175,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate in {{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          action: "Replace it with 'chronik cert node' before that, see docs/security.md#certificates"
+          action: "Replace it with 'chronik cert node' before that, see docs/operate/security.md#rotate-certificates"
 
       - alert: ChronikCertificateProblem
         expr: chronik_broker_certificate_problem == 1
@@ -183,7 +183,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate or CA in {{ $labels.setting }} of {{ $labels.instance }} cannot be used, or expires soon"
-          action: "The node's log has the reason. 'chronik cert show' shows the files, see docs/security.md#certificates"
+          action: "The node's log has the reason. 'chronik cert describe' shows the files, see docs/operate/security.md#rotate-certificates"
 
       # A person who mistypes a password fails a few times. An application with a wrong password keeps failing.
       - alert: ChronikLoginsFail
@@ -192,7 +192,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} authentications failed at {{ $labels.instance }} in 10 minutes"
-          action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/security.md#users-and-permissions"
+          action: "The node's log names the users and their addresses. 'chronik user password' sets a new password, see docs/operate/security.md#users-and-acls"
 
       # The lag did not fall below 10,000 records in 15 minutes, and it does not shrink. Choose a limit that suits your topics.
       # The lag of a queue includes its delayed records, which are not late.
@@ -216,7 +216,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The group {{ $labels.group }} rebalances again and again"
-          action: "'chronik group describe {{ $labels.group }}' shows the reasons, see docs/operating.md#why-a-group-rebalances"
+          action: "'chronik group describe {{ $labels.group }}' shows the reasons, see docs/reference/health.md#rebalance-reasons"
 
       # The series appears with the first removed records, which increase() does not see.
       - alert: ChronikRecordsRemovedUnread
@@ -227,7 +227,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Records of {{ $labels.topic }} were removed before the group {{ $labels.group }} read them"
-          action: "Raise the retention, or delete a group that is not used, see docs/operating.md#records-that-a-group-has-missed"
+          action: "Raise the retention, or delete a group that is not used, see docs/reference/health.md#records-deleted-before-they-were-consumed"
 
       - alert: ChronikJobsRemoved
         expr: increase(chronik_share_removed_jobs_total[15m]) > 0
@@ -253,7 +253,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} leaves out series of the kind {{ $labels.kind }}, so other alerts may not fire"
-          action: "Delete groups or topics that are not used, see docs/operating.md#monitor"
+          action: "Delete groups or topics that are not used, see docs/reference/limits.md#metric-series"
 
       - alert: ChronikClientFloods
         expr: chronik_broker_client_flood > 0
@@ -261,7 +261,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A client piles up {{ $labels.kind }} on {{ $labels.instance }}"
-          action: "'chronik health' names the client, see docs/client-limits.md"
+          action: "'chronik health' names the client, see docs/reference/admission-control.md"
 
       # At the limit of producer ids, a node forgets old ones and refuses nothing.
       - alert: ChronikClientLimitNear
@@ -270,21 +270,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is near its limit of {{ $labels.kind }}, at which it refuses new ones"
-          action: "'chronik health' shows the limit, see docs/client-limits.md"
+          action: "'chronik health' shows the limit, see docs/reference/admission-control.md"
 
       - alert: ChronikRecordsRefused
         expr: increase(chronik_validation_invalid_records_total{action="refused"}[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses records that do not fit their schema or have an invalid delivery time"
-          action: "'chronik health' names the topic and the client, see docs/validation.md"
+          action: "'chronik health' names the topic and the client, see docs/develop/schemas.md#schema-validation"
 
       - alert: ChronikUpgradeNotFinalized
         expr: max by (job, namespace) (chronik_broker_upgrade_hold_seconds) > 7 * 86400
         labels: {severity: warning}
         annotations:
           summary: "The version of the cluster has been held for a week, so new features stay off"
-          action: "'chronik cluster upgrade status' shows the next step, see docs/upgrading.md#hold-the-upgrade"
+          action: "'chronik cluster upgrade status' shows the next step, see docs/operate/upgrades.md#hold-the-upgrade"
 
       - alert: ChronikPeerUnreachable
         expr: chronik_transport_peer_up == 0
@@ -300,7 +300,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses connections of clients"
-          action: "'chronik health' names a client that has many. Otherwise raise kafka.max_connections and ulimit -n, see docs/emergencies.md#what-happens-when"
+          action: "'chronik health' names a client that has many. Otherwise raise kafka.max_connections and ulimit -n, see docs/operate/runbooks.md#common-failures"
 
       - alert: ChronikBackupAtRisk
         expr: chronik_archive_at_risk == 1
@@ -319,7 +319,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The last drill of the backup has failed"
-          action: "'chronik status --json' has the cause, see docs/backups.md#rehearse-a-restore"
+          action: "'chronik status --json' has the cause, see docs/operate/backups.md#run-a-restore-drill"
 
       - alert: ChronikDrillOld
         expr: time() - (max by (job, namespace) (chronik_archive_last_good_drill_timestamp_seconds) > 0) > 8 * 86400
@@ -327,7 +327,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The last good drill of the backup is older than 8 days"
-          action: "Check the job that runs the drills, see docs/backups.md#rehearse-a-restore"
+          action: "Check the job that runs the drills, see docs/operate/backups.md#run-a-restore-drill"
 
       - alert: ChronikBackupOld
         expr: chronik_archive_groups_behind > 0 and time() - chronik_archive_last_success_timestamp_seconds > 3600
@@ -343,7 +343,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uploads nothing: the nodes do not use the same object store"
-          action: "Set the same object_store.url on all nodes, see docs/backups.md#set-up-backups"
+          action: "Set the same object_store.url on all nodes, see docs/operate/backups.md#set-up-backups"
 
       - alert: ChronikTierBehind
         expr: min_over_time(chronik_tier_waiting_bytes[30m]) > 0 and delta(chronik_tier_waiting_bytes[30m]) >= 0
@@ -358,7 +358,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} misses old records in the object store"
-          action: "'chronik status' names them, see docs/tiers.md#if-the-store-fails"
+          action: "'chronik status' names them, see docs/operate/object-stores.md#if-the-object-store-fails"
 
       - alert: ChronikDeadLettersBlocked
         expr: chronik_share_blocked_dead_letters > 0

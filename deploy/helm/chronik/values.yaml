@@ -1,4 +1,4 @@
-# The values of the chart. docs/kubernetes.md has an example for each part.
+# The values of the chart. docs/operate/kubernetes.md has an example for each part.
 # All objects get the name of the release.
 
 image:
@@ -12,7 +12,7 @@ image:
 
 # The number of nodes: 1, or at least 3.
 replicas: 3
-# Before you lower replicas, run 'chronik cluster remove-node' for each node that goes, and list its id here.
+# Before you lower replicas, run 'chronik cluster decommission' for each node that goes, and list its id here.
 removedNodes: []
 
 # The CPUs that each node requests. It may use more.

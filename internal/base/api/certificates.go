@@ -72,7 +72,7 @@ func RefusedText(all []RefusedCertificate) (text, advice string) {
 	}
 	return strings.Join(parts, "; "), "these nodes run, and no disk is lost: correct the files of tls.cert on " +
 		nodeNames(owners) +
-		", or tls.ca at the other end; 'chronik cert show FILE' shows who signed a certificate"
+		", or tls.ca at the other end; 'chronik cert describe FILE' shows who signed a certificate"
 }
 
 func nodeNames(ids []int32) string {

@@ -8,7 +8,7 @@ const (
 	// PartlyLostHint is for a cluster whose metadata has a majority. A recovery would give up the data of all other
 	// nodes.
 	PartlyLostHint = "start those nodes with their old disks; if these are lost for good, see " +
-		"docs/emergencies.md#only-some-partitions-are-lost"
+		"docs/operate/runbooks.md#only-some-partitions-are-lost"
 )
 
 // MissingQuorumHint returns the advice about Raft groups without a majority.

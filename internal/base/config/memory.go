@@ -87,7 +87,7 @@ func (c *Config) deriveBuffers() {
 const followsMemory = " Unless it is set, it is at most a sixteenth of `node.memory`."
 
 func memorySetting() setting {
-	doc := fmt.Sprintf("The [budget of memory](../production.md#memory) of this node. `auto` takes the limit of its "+
+	doc := fmt.Sprintf("The [budget of memory](tuning.md#memory-budget) of this node. `auto` takes the limit of its "+
 		"container or service, ten ninths of `GOMEMLIMIT`, or the memory of the machine, whichever is least. If none "+
 		"is known, it means %s.", Size(assumedMemory))
 	s := sizeSetting("node.memory", "auto", leastMemory, 1<<50, doc, func(c *Config) *Size { return &c.Node.Memory })

@@ -12,7 +12,7 @@ func (c *Config) MaxProducerIDs() int64 {
 }
 
 func maxProducerIDsSetting() setting {
-	const doc = "The [limit of producer ids](../client-limits.md#producer-ids) on this node. An id counts once for " +
+	const doc = "The [limit of producer ids](admission-control.md#producer-ids) on this node. An id counts once for " +
 		"each replica that has it. 0 means as many as fit into a sixteenth of `node.memory`."
 	return intSetting("node.max_producer_ids", "0", 0, 1<<31-1, doc,
 		func(c *Config) intPtr { return ref(&c.Node.MaxProducerIDs) })

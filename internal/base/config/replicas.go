@@ -35,7 +35,7 @@ func (c *Config) warnReplicas() *hint.Error {
 }
 
 func maxReplicasSetting() setting {
-	doc := fmt.Sprintf("The [limit of replicas](../production.md#partitions) on this node. Partitions beyond it are "+
+	doc := fmt.Sprintf("The [limit of replicas](../operate/sizing.md#partitions) on this node. Partitions beyond it are "+
 		"refused. 0 means that it follows from `node.memory`, and is at most %d.", testedReplicas)
 	return intSetting("node.max_replicas", "0", 0, 1<<31-1, doc,
 		func(c *Config) intPtr { return ref(&c.Node.MaxReplicas) })

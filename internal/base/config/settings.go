@@ -44,7 +44,7 @@ var settings = slices.Concat([]setting{
 		"In this time, the node reads and checks all its records once. `0s` means never.",
 		func(c *Config) *time.Duration { return &c.Node.ScrubInterval }),
 	boolSetting("node.container", "false", "The container image sets this. A node without `kafka.advertised` and "+
-		"`cluster.peers` then runs as a [single node for tests](../deploy.md#a-container-for-tests).",
+		"`cluster.peers` then runs as a [single node for tests](platforms.md#a-container-for-tests).",
 		func(c *Config) *bool { return &c.Node.Container }),
 
 	addrSetting("kafka.listen", "127.0.0.1:9092", "The address for Kafka clients. In this and the other "+
@@ -57,7 +57,7 @@ var settings = slices.Concat([]setting{
 		withAlias("CHRONIK_ADVERTISED_ADDR"),
 	intSetting("kafka.max_connections", "0", 0, 1<<31-1, "The highest number of open Kafka connections. Others are "+
 		"refused. 0 means three quarters of the process's limit of open files, or fewer if "+
-		"[`node.memory` is small](../client-limits.md#connections).",
+		"[`node.memory` is small](admission-control.md#connections).",
 		func(c *Config) intPtr { return ref(&c.Kafka.MaxConnections) }),
 	intSetting("kafka.max_connections_per_ip", "0", 0, 1<<31-1, "The highest number of open Kafka connections from "+
 		"one IP address. 0 means no such limit. Kafka calls this `max.connections.per.ip`.",
@@ -128,7 +128,7 @@ var settings = slices.Concat([]setting{
 		func(c *Config) *string { return &c.Admin.Security }, "open", "users"),
 
 	addrSetting("registry.listen", "",
-		"The address of the [schema registry](../schemas.md), usually `0.0.0.0:8081`. Empty means none.",
+		"The address of the [schema registry](../develop/schemas.md), usually `0.0.0.0:8081`. Empty means none.",
 		func(c *Config) *string { return &c.Registry.Listen }),
 
 	fileSetting("tls.cert", "A PEM file with the certificate of this node and those between it and the CA. The node "+
@@ -277,7 +277,7 @@ var settings = slices.Concat([]setting{
 			"`offsets.retention.minutes`."+sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.Group.OffsetsRetention }),
 	sizeSetting("group.max_memory", "0", 0, 1<<50, "The memory for groups, with their members and offsets. Beyond it, "+
-		"[new groups are refused](../client-limits.md#groups). 0 means a sixteenth of `node.memory`.",
+		"[new groups are refused](admission-control.md#groups). 0 means a sixteenth of `node.memory`.",
 		func(c *Config) *Size { return &c.Group.MaxMemory }),
 	durationSetting("group.initial_rebalance_delay", "500ms", 0, time.Minute, "How long the first rebalance of an "+
 		"empty classic group waits for more members. Kafka calls this `group.initial.rebalance.delay.ms`.",
@@ -295,7 +295,7 @@ var settings = slices.Concat([]setting{
 			sameOnEveryNode,
 		func(c *Config) *time.Duration { return &c.Txn.IDRetention }),
 	sizeSetting("txn.max_memory", "0", 0, 1<<50, "The memory for transactional ids. Beyond it, "+
-		"[new ids are refused](../client-limits.md#transactional-ids). 0 means a sixteenth of `node.memory`.",
+		"[new ids are refused](admission-control.md#transactional-ids). 0 means a sixteenth of `node.memory`.",
 		func(c *Config) *Size { return &c.Txn.MaxMemory }),
 
 	boolSetting("topic.auto_create", "true", "Whether a topic is created when a client asks for an unknown topic.",

@@ -3,7 +3,7 @@ package hint
 // This file has all advice to give up the files of a node. An operator follows a hint literally, so the advice depends
 // on what is known about another copy. TestNoHintDestroysData in test/repo refuses such advice elsewhere.
 
-const rebuildSection = "docs/emergencies.md#a-node-cannot-open-its-data"
+const rebuildSection = "docs/operate/runbooks.md#a-node-cannot-open-its-data"
 
 // KeepData is the advice after an error that does not prove corruption or loss. The data in dir is probably intact.
 func KeepData(dir string) string {

@@ -107,7 +107,7 @@ func explainAccess(c *cobra.Command, r *ui.Result, rules *acl.Rules, mode string
 	if refused > 0 {
 		return hint.With(fmt.Errorf("%d of %s of access %s refused", refused, ui.Counted(len(asked), "kind"),
 			ui.Either(refused == 1, "is", "are")),
-			"'chronik acl add' with the same flags allows them")
+			"'chronik acl create' with the same flags allows them")
 	}
 	return nil
 }

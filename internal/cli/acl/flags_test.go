@@ -11,7 +11,7 @@ import (
 	"chronik/internal/security/acl"
 )
 
-// accessOf parses the flags of 'chronik acl add'.
+// accessOf parses the flags of 'chronik acl create'.
 func accessOf(t *testing.T, args ...string) *accessFlags {
 	t.Helper()
 	f := &accessFlags{}

@@ -20,7 +20,7 @@ import (
 	"chronik/internal/security/acl"
 )
 
-const applyLong = "Give the cluster the topics, settings, schemas, ACLs and quotas of a YAML file. docs/apply.md " +
+const applyLong = "Give the cluster the topics, settings, schemas, ACLs and quotas of a YAML file. docs/reference/apply-file.md " +
 	"describes the file, and `chronik export` prints that of a cluster.\n\n" +
 	"The command first checks the whole file against the cluster. After an error it changes nothing. Then it " +
 	"prints the differences, and makes the changes. It removes nothing without `--prune`.\n\n" +

@@ -115,7 +115,7 @@ func parse(path string, data []byte, samples bool, open func(string) ([]byte, er
 		pairs := r.pairs(top, "the file")
 		if slices.ContainsFunc(pairs, func(p pair) bool { return slices.Contains(foreignKeys, p.name) }) {
 			r.add(top.Line, "this looks like a file of Strimzi or topicctl, and Chronik has its own form, which "+
-				"docs/apply.md describes")
+				"docs/reference/apply-file.md describes")
 			break
 		}
 		for _, p := range pairs {

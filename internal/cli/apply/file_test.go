@@ -108,7 +108,7 @@ func TestMistakesHaveLineAndCause(t *testing.T) {
 		{setting + "log.retention.hours: 1\n", "did you mean retention.ms?"},
 		{"settings: {log.retention.hours: 1}\n", "did you mean log.retention.ms?"},
 		{"apiVersion: v1\nkind: KafkaTopic\nspec: {}\n", "1 error:\nf:1: this looks like a file of Strimzi"},
-		{"meta: {name: a}\nspec: {}\n", "docs/apply.md"},
+		{"meta: {name: a}\nspec: {}\n", "docs/reference/apply-file.md"},
 		{"x-a: &a [*a]\n", "nested too deeply"},
 		{bomb, "aliases repeat too much"},
 	} {

@@ -25,7 +25,7 @@ const restoreLong = "Restore a topic from its backup, with its offsets, the comm
 	"settings and its replication factor. Without `--at`, the topic comes back as it was last. `--as` only gives it " +
 	"another name.\n\n" +
 	"The topic can be used at once. The nodes then bring its records back to the disks, unless it was tiered, and " +
-	"the command waits for that. Its retention and its compaction are paused until `chronik cluster release`.\n\n" +
+	"the command waits for that. Its retention and its compaction are paused until `chronik cluster resume-retention`.\n\n" +
 	"Producers may keep running. If one has created the deleted topic again, that topic is replaced, and its " +
 	"records go to the topic TOPIC-recreated. Stop the consumers first."
 
@@ -145,7 +145,7 @@ func printRestored(w io.Writer, got *api.Cloned) {
 	}
 	harm := ui.Either(got.MissingRecords > 0 || got.LostSegments > 0, " with the loss named above", "")
 	fmt.Fprintf(w, "restored topic %s%s, which can be used now; %s\n", got.Topic, harm, place)
-	fmt.Fprintf(w, "its retention is paused; when the consumers have caught up: chronik cluster release %s\n",
+	fmt.Fprintf(w, "its retention is paused; when the consumers have caught up: chronik cluster resume-retention %s\n",
 		got.Topic)
 }
 

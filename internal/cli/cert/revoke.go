@@ -91,7 +91,7 @@ func warnInUse(c *cobra.Command, cl *operate.Cluster, serials []string) {
 var serialNumber = regexp.MustCompile(`^[0-9A-Fa-f]+(:[0-9A-Fa-f]+)*$`)
 
 // serialOf returns the serial number of the first certificate in a file. If there is no such file, the argument is the
-// serial number itself, as 'chronik cert show' or openssl prints it.
+// serial number itself, as 'chronik cert describe' or openssl prints it.
 func serialOf(arg string) (string, error) {
 	data, err := os.ReadFile(arg)
 	if errors.Is(err, fs.ErrNotExist) && serialNumber.MatchString(arg) {
@@ -100,7 +100,7 @@ func serialOf(arg string) (string, error) {
 	}
 	if err != nil {
 		return "", hint.With(err,
-			"name a file with a certificate, or the serial number that 'chronik cert show' prints")
+			"name a file with a certificate, or the serial number that 'chronik cert describe' prints")
 	}
 	all, err := certs.Parse(data)
 	if err != nil {

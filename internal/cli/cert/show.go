@@ -19,7 +19,7 @@ import (
 	"chronik/internal/security/certs"
 )
 
-// shownCert is a row of 'chronik cert show'.
+// shownCert is a row of 'chronik cert describe'.
 type shownCert struct {
 	Source  string    `json:"source"`
 	Subject string    `json:"subject"`

@@ -51,7 +51,7 @@ func newDrain() *cobra.Command {
 			if l.AsJSON() {
 				return ui.PrintJSON(c.OutOrStdout(), map[string]any{"node": node, "drained": true, "changes": moved})
 			}
-			fmt.Fprintf(c.OutOrStdout(), "node %d is empty. 'chronik cluster remove-node %d' removes it. After "+
+			fmt.Fprintf(c.OutOrStdout(), "node %d is empty. 'chronik cluster decommission %d' removes it. After "+
 				"'chronik cluster drain %d --cancel' it takes replicas again.\n", node, node, node)
 			return nil
 		},
@@ -94,7 +94,7 @@ func (d *drain) run(outcome string) ([]api.Change, error) {
 	advice := ReasonsAbove
 	if n := d.cl.NodeByID(d.node); n != nil && !n.Alive {
 		advice += fmt.Sprintf(
-			"; if node %d is lost for good, see 'Only some partitions are lost' in docs/emergencies.md",
+			"; if node %d is lost for good, see 'Only some partitions are lost' in docs/operate/runbooks.md",
 			d.node)
 	}
 	if err := ShowPlan(w, errw, &plan, d.l.AsJSON(), d.f.Dry, advice); err != nil {

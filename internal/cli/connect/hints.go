@@ -15,7 +15,7 @@ import (
 
 // deniedHint is the advice on missing permissions. Kafka's errors do not name the operation.
 const deniedHint = "an administrator sees the missing permission with 'chronik acl denied', and gives it " +
-	"with 'chronik acl add'"
+	"with 'chronik acl create'"
 
 // hints is the advice on errors from brokers.
 var hints = []struct {

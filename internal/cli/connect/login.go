@@ -145,7 +145,7 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 			" have the CA of this cluster? If it does, the file of tls.cert on the node lacks an intermediate CA"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Sprintf("the certificate %s has expired, or is not valid yet", invalid.Cert.Subject),
-			"check the clock of this machine, and see docs/emergencies.md#a-certificate-has-expired"
+			"check the clock of this machine, and see docs/operate/runbooks.md#a-certificate-has-expired"
 	case errors.As(err, &host):
 		return "the node's certificate is for other names", "connect to one of the certificate's names, or make a " +
 			"certificate that has this one"

@@ -25,7 +25,7 @@ func GrantHint(ctx context.Context, access string) string {
 	case f != nil && (f.Mechanism != "" || f.TLS != nil && len(f.TLS.Certificates) > 0):
 		user = "USER" // the certificate or the token names it
 	}
-	return fmt.Sprintf("an administrator can allow it: 'chronik acl add --user %s %s'", user, access)
+	return fmt.Sprintf("an administrator can allow it: 'chronik acl create --user %s %s'", user, access)
 }
 
 // WithGrant adds the command that gives the missing permission, if err is because of one.
@@ -59,7 +59,7 @@ func PermissionsOn(ctx context.Context, cl *kgo.Client, topic string) permission
 
 func (r permissions) Has(op kmsg.ACLOperation) bool { return r&(1<<op) != 0 }
 
-// lookPermissions are the flags of 'chronik acl add' for the state of the cluster.
+// lookPermissions are the flags of 'chronik acl create' for the state of the cluster.
 const lookPermissions = "--cluster --operation Describe --operation DescribeConfigs"
 
 // noAdmin describes why no admin address has answered. A refusal counts more than silence.

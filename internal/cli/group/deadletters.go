@@ -141,7 +141,7 @@ func preview(b []byte) string {
 	return ui.OrDash(string(text))
 }
 
-// retryFlags are the flags of 'chronik group retry' and 'chronik group dismiss'.
+// retryFlags are the flags of 'chronik group redrive' and 'chronik group dismiss'.
 type retryFlags struct {
 	ui.Listing
 	operate.Retry

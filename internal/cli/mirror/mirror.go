@@ -27,7 +27,7 @@ const long = "Copy the topics of a running Kafka or Chronik cluster with the sam
 	"A mirror is a named connection to that cluster, the source. Consumers can move at any time. `promote` moves the " +
 	"producers of a topic without a loss, and `failover` does so if the source is lost. `revert` gives a " +
 	"topic back. " +
-	"docs/migrating.md has the steps."
+	"docs/migrate/from-kafka.md has the steps."
 
 // Command returns 'chronik mirror' with the commands below it.
 func Command() *cobra.Command {

@@ -101,7 +101,7 @@ func localMinute(t time.Time) string { return t.Local().Format("2006-01-02 15:04
 // rollbackAdvice has the commands that go on after a rollback has stopped, by the reason.
 var rollbackAdvice = map[string]string{
 	"late records": "stop that producer; then 'mirror resume' leaves these records only in the source, and continues" +
-		"; if the clients have gone back to the source, follow \"If Chronik returns\" in docs/rollback.md",
+		"; if the clients have gone back to the source, see docs/migrate/from-kafka.md#if-chronik-comes-back",
 	"refused": "it continues when the source takes the writes",
 }
 

@@ -77,7 +77,7 @@ func newConfigCheck() *cobra.Command {
 			all := warningsHere(cfg)
 			if doubt != "" {
 				all = append(all, &hint.Error{
-					Msg: "tls.cert: " + doubt, Hint: "'chronik cert show FILE' shows who signed a certificate",
+					Msg: "tls.cert: " + doubt, Hint: "'chronik cert describe FILE' shows who signed a certificate",
 				})
 			}
 			if err := auth.CheckFirstUser(cfg.Auth.FirstUser); err != nil {

@@ -45,7 +45,7 @@ func Start(version string) *cobra.Command {
 				return &hint.Error{
 					Msg: "node.rack is empty, but --require-rack is given",
 					Hint: "on Kubernetes, the pod lacks the label topology.kubernetes.io/zone: see " +
-						"docs/kubernetes.md#zones",
+						"docs/operate/kubernetes.md#zones",
 				}
 			}
 			if cfg.Cluster.Name == "" && devcluster.IsNode() {

@@ -15,7 +15,7 @@ const fewBytes = 1000
 func warningsOf(q *api.Quota) (all []string) {
 	if q.IP != "" {
 		all = append(all, "this limits all clients at that address, also this command. If it locks you out, run "+
-			"'chronik quota remove' on another host, or on a node with --local DIR")
+			"'chronik quota delete' on another host, or on a node with --local DIR")
 	}
 	for _, name := range []string{q.User, q.ClientID} {
 		if name != "*" && strings.Contains(name, "*") {

@@ -101,8 +101,8 @@ func warnOfWrongFile(errs io.Writer, name, text string) {
 	_ = json.Unmarshal([]byte(text), &fields) // the registry names the mistake in a text that is not JSON
 	if bytes.HasPrefix(fields["schema"], []byte(`"`)) {
 		what = `looks like a response of a registry, with the schema in its field "schema"`
-		advice = "'chronik schema show SUBJECT --text' prints only the schema"
-		delete(fields, "format")        // 'schema show --json' has this field, and it is also a keyword
+		advice = "'chronik schema describe SUBJECT --text' prints only the schema"
+		delete(fields, "format")        // 'schema describe --json' has this field, and it is also a keyword
 		rest, _ := json.Marshal(fields) // they were read from JSON
 		text = string(rest)
 	}

@@ -104,7 +104,7 @@ func (fc *fileCommand) runCheck(c *cobra.Command, cl *schemaclient.Client, s sch
 		text, err = bullets(reasons), fmt.Errorf("%s does not accept the schema", s.Subject)
 		if len(versions) > 0 {
 			err = hint.With(fmt.Errorf("%w at compatibility level %s", err, level),
-				fmt.Sprintf("'chronik schema show %s' shows the latest version", s.Subject))
+				fmt.Sprintf("'chronik schema describe %s' shows the latest version", s.Subject))
 		}
 	case len(versions) == 0: // a misspelled subject passes, too, so the user must see this
 		text = fmt.Sprintf("the schema is valid, and %s is a new subject", s.Subject)

@@ -161,7 +161,7 @@ func withRegistryGrant(ctx context.Context, cl *schemaclient.Client, err error, 
 	return hint.With(err, connect.GrantHint(ctx, access))
 }
 
-// topicRight returns the flags of 'chronik acl add' for an operation on the topic of a subject. For the registry or a
+// topicRight returns the flags of 'chronik acl create' for an operation on the topic of a subject. For the registry or a
 // whole context, it is an operation on the cluster.
 func topicRight(subject, operation string) string {
 	subject = strings.TrimPrefix(subject, schemaclient.ContextOf(subject))
@@ -190,7 +190,7 @@ func registryHint(err error, loggedIn bool) string {
 	case status == http.StatusUnauthorized:
 		return ui.Either(loggedIn, "is the password right? 'chronik user password' sets a new one", loginRule)
 	case status == http.StatusConflict:
-		return "'chronik schema level SUBJECT' shows and sets the compatibility level"
+		return "'chronik schema compatibility SUBJECT' shows and sets the compatibility level"
 	case status >= http.StatusInternalServerError && !schemaclient.HasCode(err, 0):
 		return "does a majority of the nodes run? 'chronik status' shows them"
 	case errors.As(err, &down):

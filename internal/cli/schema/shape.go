@@ -12,7 +12,7 @@ import (
 	"chronik/internal/schema/schemaclient"
 )
 
-// shapeFlags are the flags of 'schema show' that describe the values of a schema.
+// shapeFlags are the flags of 'schema describe' that describe the values of a schema.
 type shapeFlags struct {
 	example, fields bool
 	message         string

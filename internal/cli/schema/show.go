@@ -59,7 +59,7 @@ func ParseVersion(text string) (int32, error) {
 	return int32(n), nil
 }
 
-// shownSchema is the result of 'schema show'.
+// shownSchema is the result of 'schema describe'.
 type shownSchema struct {
 	ID     int32         `json:"id"`
 	Format schema.Format `json:"format"`

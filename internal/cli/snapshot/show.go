@@ -12,7 +12,7 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// shownBackup is the output of 'chronik snapshot show'.
+// shownBackup is the output of 'chronik snapshot describe'.
 type shownBackup struct {
 	Object         string      `json:"object"`
 	Cluster        string      `json:"cluster"`

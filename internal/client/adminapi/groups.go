@@ -68,7 +68,7 @@ type ListDeadLetters struct {
 	Limit *int `query:"limit" min:"1" max:"100000" default:"1000"`
 	// Add the JSON of keys and values that have a schema.
 	Decode bool `query:"decode"`
-	// Plain text, or conditions such as `status = PAID and total > 990`. docs/search.md describes them.
+	// Plain text, or conditions such as `status = PAID and total > 990`. docs/reference/record-formats.md#search-syntax describes them.
 	Where string `query:"where"`
 }
 

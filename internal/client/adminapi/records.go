@@ -40,7 +40,7 @@ type SearchRecords struct {
 	Contains string `query:"contains"`
 	// A regular expression for the key, the value, or the value of a header.
 	Regex string `query:"regex"`
-	// Plain text, or conditions such as `status = PAID and total > 990`. docs/search.md describes them.
+	// Plain text, or conditions such as `status = PAID and total > 990`. docs/reference/record-formats.md#search-syntax describes them.
 	Where string `query:"where"`
 	// `newest` reads backwards from the end, and `next` then leads to older records. `oldest` reads forwards. It
 	// excludes `live`.
@@ -121,7 +121,7 @@ type GetSchemaFields struct {
 }
 
 // ReadRegistry reads from the schema registry. The node answers any GET request of Confluent's API here, also without
-// `registry.listen`. An example is `/v1/registry/subjects`. docs/schemas.md describes that API.
+// `registry.listen`. An example is `/v1/registry/subjects`. docs/develop/schemas.md describes that API.
 // Permission: The same as at the address of the registry.
 type ReadRegistry struct {
 	Op[Raw] `route:"GET /v1/registry/" needs:"acls"`

@@ -179,7 +179,7 @@ func (c *Cluster) whyNotWaiting(ctx context.Context, q LetterQuery, missing *not
 		if found, _ := l.choose([]string{missing.id}); len(found) > 0 && found[0].Handled {
 			return hint.With(api.Errorf(api.ErrNotFound, "dead-letter record %q in %s was already %s",
 				missing.id, l.Topic,
-				cmp.Or(found[0].Outcome, "handled")), "'chronik group retry --again' redrives it anyway")
+				cmp.Or(found[0].Outcome, "handled")), "'chronik group redrive --again' redrives it anyway")
 		}
 	}
 	return missing
@@ -354,7 +354,7 @@ func (s *retryRun) sendPartition(ctx context.Context, all []*DeadLetter) error {
 				"the queue no longer has the original record, and the dead-letter record has no copy of it")
 		case one.Transaction != records.OutcomeCommitted && !s.uncommitted:
 			s.finish(*one, -1, "the record belongs to "+one.Transaction.Describe()+", and would count as committed; "+
-				"'chronik group retry --uncommitted' sends it anyway")
+				"'chronik group redrive --uncommitted' sends it anyway")
 		default:
 			s.add(unsentJob{*one, *r, fromCopy})
 		}

@@ -211,14 +211,14 @@ func (s *retryRun) withoutSuperseded(ctx context.Context, jobs []unsentJob) ([]u
 	}
 
 	return slices.DeleteFunc(jobs, func(job unsentJob) bool {
-		harm, remedy := keys.harm(job.letter.Offset), "'chronik group retry --overwrite' sends it anyway"
+		harm, remedy := keys.harm(job.letter.Offset), "'chronik group redrive --overwrite' sends it anyway"
 		switch {
 		case job.record.Key == nil:
 			return false
 		case job.fromCopy: // a new topic of the same name has another record at the offset
 			harm = removedFromLog
 		case timedOut:
-			harm, remedy = err.Error(), "'chronik group retry' has no time limit"
+			harm, remedy = err.Error(), "'chronik group redrive' has no time limit"
 		case harm == "":
 			return false
 		}

@@ -8,7 +8,7 @@ import (
 	"chronik/internal/base/metric"
 )
 
-// metrics are those of a service. docs/probe.md lists them.
+// metrics are those of a service. docs/reference/health.md#probe lists them.
 type metrics struct {
 	registry               *prometheus.Registry
 	up                     *prometheus.GaugeVec

@@ -1,6 +1,6 @@
 package search
 
-// The language of the search field and of 'chronik consume --where'. docs/search.md describes it for users, and
+// The language of the search field and of 'chronik consume --where'. docs/reference/record-formats.md#search-syntax describes it for users, and
 // decision 46 says why no library parses it.
 //
 //	or        = and { "or" and }

@@ -313,7 +313,7 @@ func (t *Topic) mirrored() *Error {
 	}
 	if t.Hold != nil {
 		return ErrMirrored.with("%s is a mirror of %s; write there. It was restored, so no write is forwarded before "+
-			"'chronik cluster release'", t.Name, t.Mirroring.Mirror)
+			"'chronik cluster resume-retention'", t.Name, t.Mirroring.Mirror)
 	}
 	return ErrMirrored.with("%s is a mirror of %s; write there", t.Name, t.Mirroring.Mirror)
 }

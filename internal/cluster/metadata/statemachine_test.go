@@ -392,7 +392,7 @@ func TestReadImageRefuses(t *testing.T) {
 }
 
 // TestUnreadableImageDoesNotOpen: a replica whose image cannot be read does not open, not even as
-// an empty one, and the node's Image stays (docs/architecture.md, "What never happens", 7).
+// an empty one, and the node's Image stays (docs/internals/architecture.md, "What never happens", 7).
 func TestUnreadableImageDoesNotOpen(t *testing.T) {
 	m := cluster(t, 3)
 	m.topic("a", 2, 3)

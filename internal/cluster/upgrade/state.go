@@ -112,7 +112,7 @@ func (s *State) below(generation int) (nodes []int32) {
 func (s *State) Describe() api.Upgrade {
 	u := api.Upgrade{Nodes: s.Nodes, Hold: DescribeHold(s.Hold, s.Now)}
 	previous := releaseOf(membership.KnownEntries - 1)
-	const conditions = "the conditions under 'Downgrade' in the manual"
+	const conditions = "the conditions in docs/reference/downgrades.md"
 	switch {
 	case s.Hold != nil && s.Hold.Entries >= membership.KnownEntries && !s.Hold.Late:
 		u.CanGoBackTo = u.Hold.Release

@@ -301,7 +301,7 @@ func TestModelNeedsEachRule(t *testing.T) {
 		"T8, KIP-890":     {txns: 2, ignoresEmpty: true},
 		"T8, V1":          {txns: 2, v1: true, ignoresEmpty: true},
 		"T21":             {txns: 2, v1: true, anyConnection: true},
-		"no late batches": {txns: 2, v1: true, careless: true, lateBatches: true}, // docs/guarantees.md names this gap
+		"no late batches": {txns: 2, v1: true, careless: true, lateBatches: true}, // docs/start/guarantees.md names this gap
 	} {
 		t.Run(name, func(t *testing.T) {
 			worlds, fault, path := r.search(t, 3_000_000)

@@ -122,7 +122,7 @@ func (f *fetchedPartition) startToCopy() (start int64, ok bool) {
 		return f.start, true
 	case f.start > f.next:
 		f.wait(fmt.Errorf("partition %d begins at offset %d in the source, after its end here, and retention is "+
-			"paused for its restored records: 'chronik cluster release %s' removes them and "+
+			"paused for its restored records: 'chronik cluster resume-retention %s' removes them and "+
 			"lets the copy continue", f.key.Partition, f.start, f.key.Topic))
 		return 0, false
 	}

@@ -96,7 +96,7 @@ func judgeReports(nodes *link.Reports, manager *link.ManagerReport, topics []*me
 	add(api.StepCopy, manager.Problem)
 	held := namesOf(topics, func(t *metadata.Topic) bool { return t.Hold != nil && t.Mirroring.Live() })
 	add(api.StepCopy, naming(held, "these topics were restored, so neither offsets nor writes go to the source "+
-		"before 'chronik cluster release': %s")...)
+		"before 'chronik cluster resume-retention': %s")...)
 	if len(manager.Hidden) > 0 {
 		add("", survey.HiddenGroupsText(manager.Hidden)) // a check asks the source for a newer answer
 	}

@@ -336,7 +336,7 @@ func (in *Inspector) CheckRollback(
 	_, errs := rollback.OpenTopics(ctx, l.Src, img, names, true)
 	for topic, err := range errs {
 		if source.Refused(err) {
-			return nil, Conflict("docs/migrating.md says how to open it by hand",
+			return nil, Conflict("see docs/reference/mirrors.md#reopening-a-topic-in-the-source",
 				"nothing was changed: topic %s is closed in the source, which refuses to open it: %v", topic, err)
 		}
 	}

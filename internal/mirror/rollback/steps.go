@@ -137,7 +137,7 @@ func WhyImpossible(t *metadata.Topic, leaders *link.Reports) string {
 	case c.Step() == metadata.Ended:
 		return cmp.Or(c.Back.Failure, endedText(c.Back.Until))
 	case t.Hold != nil:
-		return "it was restored, and nothing goes to the source before 'chronik cluster release'"
+		return "it was restored, and nothing goes to the source before 'chronik cluster resume-retention'"
 	case c.Step() != "" || c.Live():
 		return ""
 	case len(t.Partitions) > len(c.Ends):

@@ -97,7 +97,7 @@ func TestRestoreKeepsOldRecordsUntilTheRelease(t *testing.T) {
 				if !healthy || note.Level != api.LevelNote {
 					s.t.Fatalf("healthy %v: %+v", healthy, note)
 				}
-				s.mentions(note, "cold, orders", s.old.ID(), "chronik cluster release")
+				s.mentions(note, "cold, orders", s.old.ID(), "chronik cluster resume-retention")
 				if name == "restore" {
 					s.checkRelease()
 				}
@@ -164,7 +164,7 @@ func TestOperatorChangesAHeldTopic(t *testing.T) {
 		s.Disk(1).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 1 << 10})
 		time.Sleep(time.Minute)
 		_, full := s.problem("disk_full")
-		s.mentions(full.Advice, "Retention is paused for 4 topics", "chronik cluster release")
+		s.mentions(full.Advice, "Retention is paused for 4 topics", "chronik cluster resume-retention")
 	})
 }
 
@@ -248,7 +248,7 @@ func TestHeldMirrorKeepsItsRecords(t *testing.T) {
 		s.reads("near", "0", "1", "2")
 		s.reads("far", "0", "1")
 		_, waits := s.problem("mirror_waits")
-		s.mentions(waits, "chronik cluster release far")
+		s.mentions(waits, "chronik cluster resume-retention far")
 		if got := s.release("all=true").Topics; got[0].RemovedRecords != 2 || got[1].RemovedRecords != 2 {
 			s.t.Errorf("%+v", got)
 		}

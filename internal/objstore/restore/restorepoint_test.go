@@ -301,7 +301,7 @@ func TestDrillLeavesTheSourceOfAMirrorAlone(t *testing.T) {
 		time.Sleep(time.Minute)
 		var status string
 		testkit.NoErr(s.t, s.Get(1, "/v1/mirrors/old", &status))
-		s.mentions(status, "chronik cluster release", "the cluster was restored")
+		s.mentions(status, "chronik cluster resume-retention", "the cluster was restored")
 		if got := source.Committed("billing", "carts", 0); got.At != -1 || len(orders.Settings()) > 0 {
 			s.t.Fatalf("the source has the offset %+v and the settings %v", got, orders.Settings())
 		}

@@ -27,7 +27,7 @@ func fromWord[T ~int8](names map[T]string, word string) T {
 
 // AddCommand returns the command that adds the ACL of a user. quote makes a text one word of a shell.
 func (a *ACL) AddCommand(quote func(string) string) string {
-	text := "chronik acl add --user " + quote(UserName(a.Principal)) + " --operation " + quote(a.Operation.String())
+	text := "chronik acl create --user " + quote(UserName(a.Principal)) + " --operation " + quote(a.Operation.String())
 	flags := map[Resource]string{Topic: " --topic ", Group: " --group ", TransactionalID: " --transactional-id "}
 	if a.Resource == Cluster {
 		text += " --cluster"

@@ -241,7 +241,7 @@ func TestNextCertificateForClients(t *testing.T) {
 	}
 }
 
-// The steps of docs/security.md to replace a CA work in their order. Wrong CAs are not used, because this node's own
+// The steps of docs/operate/security.md to replace a CA work in their order. Wrong CAs are not used, because this node's own
 // certificate does not lead to them.
 func TestReplacedCAMustHaveSignedOwnCertificate(t *testing.T) {
 	old, next := certstest.New(t), certstest.New(t)

@@ -79,7 +79,7 @@ func createACLs(ctx context.Context, c kafka, r adminapi.CreateACLs) (api.Change
 	return api.ChangedACLs{ACLs: operate.ACLRows(acls), DryRun: r.DryRun}, err
 }
 
-// removeACLs selects the same ACLs as 'chronik acl remove': without deny=true, also those that deny.
+// removeACLs selects the same ACLs as 'chronik acl delete': without deny=true, also those that deny.
 func removeACLs(ctx context.Context, c kafka, r adminapi.RemoveACLs) (api.ChangedACLs, error) {
 	acls, err := aclsOf(r.ACLs, r.Deny)
 	if err != nil {

@@ -67,7 +67,7 @@ func openCertificates(c *Certificates, strict bool) (*Certificates, error) {
 			return nil, err
 		}
 		return nil, hint.With(err, "'chronik cert node --config FILE' creates a certificate for this node; 'chronik "+
-			"cert show FILE' shows one")
+			"cert describe FILE' shows one")
 	}
 	var err error
 	if c.mapping, err = certs.ParseMapping(cfg.Auth.Principal); err != nil {

@@ -20,7 +20,7 @@ func (s *session) coordinatorLimits() kafka.CoordinatorLimits {
 		Members: s.usage.Tracker(usage.Kind{
 			Name: "members", Noun: "members", Named: "in group", Rate: 50, Burst: 20_000,
 			Advice: func(usage.Holder) string {
-				return "make the application keep its consumer; see docs/client-limits.md#groups"
+				return "make the application keep its consumer; see docs/reference/admission-control.md#groups"
 			},
 		}),
 		TransactionalIDs: s.usage.Tracker(usage.Kind{
@@ -29,7 +29,7 @@ func (s *session) coordinatorLimits() kafka.CoordinatorLimits {
 			Use: func() (int64, int64) { return bytesOfShards(&s.served.txnCoordinators), s.cfg.TxnMemory() },
 			Advice: func(usage.Holder) string {
 				return "give each instance of the application one fixed transactional.id; a lower txn.id_retention " +
-					"removes unused ids sooner; see docs/client-limits.md#transactional-ids"
+					"removes unused ids sooner; see docs/reference/admission-control.md#transactional-ids"
 			},
 		}),
 	}
@@ -49,5 +49,5 @@ func groupAdvice(h usage.Holder) string {
 	}
 	return fmt.Sprintf("give the application a fixed group.id, and delete unused groups (chronik group delete "+
 		"--match '%s' --dry-run); if they are needed, raise group.max_memory; see "+
-		"docs/client-limits.md#groups", pattern)
+		"docs/reference/admission-control.md#groups", pattern)
 }

@@ -259,7 +259,7 @@ func damagedMetadataReplica(t *testing.T, c *trio, damage func(t *testing.T, fs 
 	c.serving(3)
 	c.records(3, 6)
 	c.produce(6, 1)
-	// No other file was changed: unreadable metadata is no reason to delete data (docs/architecture.md).
+	// No other file was changed: unreadable metadata is no reason to delete data (docs/internals/architecture.md).
 	s := c.session(3)
 	p := s.meta.Image().TopicPartition("t", 0)
 	if r := s.host.Replica(p.RaftGroup); r.ID() != topic || r.Status().SnapshotsInstalled != 0 {

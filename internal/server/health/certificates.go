@@ -89,7 +89,7 @@ func (e end) problem(nodes []int32) api.Problem {
 			"restart",
 	}
 	if e.setting != "tls.cert" || e.ca != "" {
-		p.Advice = "docs/security.md#certificates has the steps to replace it without a restart"
+		p.Advice = "docs/operate/security.md#rotate-certificates has the steps to replace it without a restart"
 	}
 	switch {
 	case e.left < 0:

@@ -19,7 +19,7 @@ const (
 	WritesRefused   = "writes_refused"   // partitions whose majority needs a halted replica with a full Raft log
 )
 
-const seeDamage = "see docs/emergencies.md#records-are-damaged"
+const seeDamage = "see docs/operate/runbooks.md#records-are-corrupt"
 
 // damageProblems collects the partitions whose replicas have damaged records, or have stopped because of damage.
 type damageProblems struct {

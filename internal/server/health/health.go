@@ -222,7 +222,7 @@ func nodeProblems(nodes []api.NodeHealth, answers []Answer) []api.Problem {
 			p.Kind, p.Text = NodeDown, fmt.Sprintf("node %d is down or unreachable: %s", n.Node, n.Reason)
 			p.Advice = "start it; the end of its log has the reason if it stopped by itself"
 			if errors.Is(answers[i].Err, ErrRefuses) {
-				p.Advice = "a process answers at its address; see docs/emergencies.md#a-node-refuses-the-others"
+				p.Advice = "a process answers at its address; see docs/operate/runbooks.md#a-node-refuses-its-peers"
 			}
 		case api.NodeUnknown:
 			p.Kind, p.Text = NodeUnknown, fmt.Sprintf("node %d runs, but its state is unknown: %s", n.Node, n.Reason)

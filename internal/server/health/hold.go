@@ -32,7 +32,7 @@ func (v *View) withHold(problems []api.Problem) []api.Problem {
 			if p.Advice != "" {
 				p.Advice += ". "
 			}
-			p.Advice += fmt.Sprintf("Retention is paused for %s: 'chronik cluster release --dry-run' shows the space "+
+			p.Advice += fmt.Sprintf("Retention is paused for %s: 'chronik cluster resume-retention --dry-run' shows the space "+
 				"that resuming it frees. A retention.bytes or retention.ms that you lower on a "+
 				"topic applies at once", count(len(held), "topic"))
 		}
@@ -40,7 +40,7 @@ func (v *View) withHold(problems []api.Problem) []api.Problem {
 	return append(problems, api.Problem{
 		Kind: Held, Level: api.LevelNote,
 		Text: fmt.Sprintf("retention is paused for %s, %s: %s", count(len(held), "topic"), origin, names(held)),
-		Advice: "their records and committed offsets stay, and the disks fill, until 'chronik cluster release'; " +
+		Advice: "their records and committed offsets stay, and the disks fill, until 'chronik cluster resume-retention'; " +
 			"with --dry-run it shows how many records go then",
 	})
 }

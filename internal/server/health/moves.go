@@ -209,7 +209,7 @@ func (v *View) moveProblems() []api.Problem {
 			"replicas again", d.Node)
 		if d.Replicas+d.Leaders == 0 {
 			p.Text = fmt.Sprintf("node %d is empty and gets no replicas", d.Node)
-			p.Advice = fmt.Sprintf("'chronik cluster remove-node %d' removes it; after 'chronik cluster drain %d "+
+			p.Advice = fmt.Sprintf("'chronik cluster decommission %d' removes it; after 'chronik cluster drain %d "+
 				"--cancel' it takes replicas again", d.Node, d.Node)
 		}
 		out = append(out, p)

@@ -174,10 +174,10 @@ func (v *View) absenceAdvice(absent absences) string {
 		return strings.Join(steps, ", or ") + "; wipe no node"
 	case replaced:
 		return "start the nodes that are down with their disks, and wipe none: a node with a new disk has no vote " +
-			"here yet; if another disk is lost for good, see docs/emergencies.md"
+			"here yet; if another disk is lost for good, see docs/operate/runbooks.md"
 	case slices.ContainsFunc(v.WithoutQuorum, func(f api.MissingQuorum) bool { return f.Voters < 3 }):
 		return api.AwayHint + "; that does not bring back partitions with one or two replicas, so see " +
-			"docs/emergencies.md first"
+			"docs/operate/runbooks.md first"
 	case len(v.Nodes) > 2 && len(v.Missing) == len(v.Nodes)-1:
 		return api.AwayHint + fmt.Sprintf("; if they run, a network partition separates node %d from "+
 			"them: ask another node", v.Cluster.Node)

@@ -40,7 +40,7 @@ func returnNotes(h *api.Health, answers []Answer) (notes []api.Problem) {
 			Text: fmt.Sprintf("node %d is catching up: %s", n.Node, ReturnText(n.Return)),
 		}
 		if n.Return.StalledSeconds > 0 {
-			p.Advice = "see the log of that node, and docs/emergencies.md#watch-a-return"
+			p.Advice = "see the log of that node, and docs/operate/runbooks.md#watch-a-node-rejoin"
 		} else if slices.ContainsFunc(answers, yieldsToProducers) {
 			p.Advice = "the leaders throttle it so that producers wait little; 'chronik cluster speed-up' lifts the " +
 				"throttle for a while"
@@ -114,7 +114,7 @@ func backlogNotes(problems []api.Problem, answers []Answer) (notes []api.Problem
 			notes = append(notes, api.Problem{
 				Kind: Overloaded, Level: api.LevelNote, Nodes: []int32{node},
 				Text:   fmt.Sprintf("node %d is short of CPU: its work is %.1f s late", node, b.LateSeconds),
-				Advice: "do not restart it; if this lasts, see docs/emergencies.md#the-cluster-is-overloaded",
+				Advice: "do not restart it; if this lasts, see docs/operate/runbooks.md#the-cluster-is-overloaded",
 			})
 		}
 		if b.Waiting > 0 && unhealthy {

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestUnservedAPIsAreListed compares the table in docs/differences.md with the APIs that package kmsg knows.
+// TestUnservedAPIsAreListed compares the table in docs/reference/kafka-compatibility.md with the APIs that package kmsg knows.
 func TestUnservedAPIsAreListed(t *testing.T) {
-	guide, err := os.ReadFile("../../../docs/differences.md")
+	guide, err := os.ReadFile("../../../docs/reference/kafka-compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestUnservedAPIsAreListed(t *testing.T) {
 			listed = slices.Delete(listed, at, at+1)
 		}
 		if served == (at >= 0) && key.Request() != nil {
-			t.Errorf("%s (%d): served %v, listed as not served in docs/differences.md %v", name, key, served, at >= 0)
+			t.Errorf("%s (%d): served %v, listed as not served in docs/reference/kafka-compatibility.md %v", name, key, served, at >= 0)
 		}
 	}
 	if len(listed) > 0 {

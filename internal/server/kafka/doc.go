@@ -24,7 +24,7 @@
 //	append.go         the way of a batch into its partition, for Produce and for the node's own records
 //	panics.go         which panics end only their connection
 //
-// docs/differences.md lists the APIs that are not served, with the reasons, and a test keeps the list complete.
+// docs/reference/kafka-compatibility.md lists the APIs that are not served, with the reasons, and a test keeps the list complete.
 //
 // Ownership: package wire reads requests and keeps their order; it calls Serve on the connection's reading goroutine. A
 // handler that waits there delays only its own connection, as in Kafka. From then on the bytes of a request belong to

@@ -79,7 +79,7 @@ func (v *View) patience() time.Duration {
 }
 
 var errSlow = hint.With(errors.New("it does not answer in time"),
-	"it may be short of CPU: see docs/emergencies.md#the-cluster-is-overloaded")
+	"it may be short of CPU: see docs/operate/runbooks.md#the-cluster-is-overloaded")
 
 // askReport asks a node for its report.
 func (v *View) askReport(ctx context.Context, node ident.NodeID) (*report, error) {

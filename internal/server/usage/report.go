@@ -244,7 +244,7 @@ func (n *Node) Collect(ch chan<- prometheus.Metric) {
 	for _, r := range n.reports() {
 		if r.Limit > 0 {
 			metric.Gauge(ch, "chronik_broker_client_state_used{kind}", "How much this node has of something that "+
-				"clients create, in the unit of its [limit](../client-limits.md).", r.Used, r.Name)
+				"clients create, in the unit of its [limit](admission-control.md).", r.Used, r.Name)
 			metric.Gauge(ch, "chronik_broker_client_state_limit{kind}", "The limit for something that clients create.",
 				r.Limit, r.Name)
 		}

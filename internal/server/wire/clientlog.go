@@ -24,7 +24,7 @@ func newClientLog() *clientLog {
 		Name: "log_lines", Noun: "errors", Named: "of the kind", Harmless: true, Rate: 1, Burst: math.Inf(1),
 		Advice: func(usage.Holder) string {
 			return "correct its settings; the node's log has the reason, once a minute; see " +
-				"docs/client-limits.md#log-lines"
+				"docs/reference/admission-control.md#log-lines"
 		},
 	})}
 }

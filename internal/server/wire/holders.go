@@ -14,7 +14,7 @@ import (
 )
 
 const leakAdvice = "stop the application, or make it close its clients; kafka.max_connections_per_ip limits each " +
-	"address; if the connections are needed, raise the limit; see docs/client-limits.md#connections"
+	"address; if the connections are needed, raise the limit; see docs/reference/admission-control.md#connections"
 
 func newAdmission() admission {
 	return admission{

@@ -53,7 +53,7 @@ func (c *Cleaner) View(group ident.RaftGroupID) *api.Compaction {
 		v.State, v.Reason, v.RetrySeconds = api.CompactionFailed, p.err.Error(), max(0, p.retry.Sub(now).Seconds())
 	case p.held && !p.asked && p.last == nil:
 		v.State, v.Reason = api.CompactionWaiting,
-			"compaction is paused until 'chronik cluster release', and until the topic's restore has ended"
+			"compaction is paused until 'chronik cluster resume-retention', and until the topic's restore has ended"
 	case p.asked || d.Bytes > 0:
 		v.State = api.CompactionDirty
 	}

@@ -99,7 +99,7 @@ func RestoredTopics(img *metadata.Image) (names []string) {
 // Collect writes the metrics of holds and of compaction.
 func (u *Upkeep) Collect(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_broker_held_topics",
-		"Topics whose retention is paused after a restore or recovery, until `chronik cluster release`.",
+		"Topics whose retention is paused after a restore or recovery, until `chronik cluster resume-retention`.",
 		len(u.opt.Metadata.Image().Held()))
 	u.Cleaner.Collect(ch)
 }

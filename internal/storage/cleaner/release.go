@@ -68,7 +68,7 @@ func chooseHeld(img *metadata.Image, names []string) ([]*metadata.Topic, error) 
 	for _, name := range names {
 		if img.Topic(name) == nil {
 			return nil, hint.With(fmt.Errorf("%w: topic %q does not exist", api.ErrRefused, name),
-				"'chronik cluster release --dry-run' lists the topics whose retention is paused")
+				"'chronik cluster resume-retention --dry-run' lists the topics whose retention is paused")
 		}
 	}
 	return slices.DeleteFunc(img.Held(), func(t *metadata.Topic) bool {

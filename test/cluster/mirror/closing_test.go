@@ -57,7 +57,7 @@ func TestClosedKafka(t *testing.T) {
 			}
 			return nil
 		})
-		k.set("orders") // as docs/migrating.md opens it
+		k.set("orders") // as docs/migrate/from-kafka.md opens it
 		eventually(t, "the topic is open again", func() error { return k.write("orders", "again", 1) })
 	})
 }

@@ -203,7 +203,7 @@ func (k *kafka) alterQuota(entity, name, limit string, value float64) {
 	testkit.NoErr(k.t, err)
 }
 
-// TestRightsInOldKafka checks that the permissions in docs/migrating.md are enough in Kafka 2.2.
+// TestRightsInOldKafka checks that the permissions in docs/migrate/from-kafka.md are enough in Kafka 2.2.
 func TestRightsInOldKafka(t *testing.T) {
 	needKafka(t)
 	k := startKafka(t, apache.Options{Version: apache.V2, Nodes: 1, Users: map[string]string{"mirror": "secret"}})

@@ -3,7 +3,7 @@
 // Package mirror tests mirrors with real processes: Chronik takes over Apache Kafka, or another Chronik, under load.
 //
 //	make compat WHAT=mirror     all tests, with three releases of Kafka (java, mvn, python3)
-//	make compat WHAT=migrating  the commands of docs/migrating.md
+//	make compat WHAT=migrating  the commands of docs/migrate/from-kafka.md
 //	make long                   those with a Chronik source, which need only Go
 //
 // Writers note the fate of each record in a ledger, and teams note the records that their consumer groups have read.

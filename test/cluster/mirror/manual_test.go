@@ -57,10 +57,10 @@ func TestManual(t *testing.T) {
 	m.run("chronik mirror check old --step copy,consumers,forward,close-source,way-back", `"billing" works here`,
 		"has written to the source")
 	const right = " --user billing --operation Write --topic orders"
-	m.run("chronik acl remove" + right)
+	m.run("chronik acl delete" + right)
 	m.run("! chronik mirror check old orders", "User:billing has other permissions to Write here",
-		"chronik acl add"+right)
-	m.run("chronik acl add" + right)
+		"chronik acl create"+right)
+	m.run("chronik acl create" + right)
 	m.next("6. Move the producers")
 	m.next("6. Move the producers", "promoted 1 topic: orders")
 	m.run("chronik consume orders --group billing --exit-at-end --client billing.properties", "forwarded\npromoted\n")

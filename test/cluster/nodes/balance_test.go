@@ -63,7 +63,7 @@ func TestGrowAndShrink(t *testing.T) {
 	harness.AtMost(t, "p99 during the changes", max(grown.p99, shrunk.p99), 2*max(before.p99, after.p99))
 }
 
-// TestRollingRestart restarts each node once the cluster is healthy, by the steps of docs/operating.md.
+// TestRollingRestart restarts each node once the cluster is healthy, by the steps of docs/operate/maintenance.md.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{})

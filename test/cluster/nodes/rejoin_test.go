@@ -50,7 +50,7 @@ type story struct {
 	first int    // records before
 }
 
-// run follows the steps of docs/architecture.md, "A node returns", and returns node 3's replica at the end.
+// run follows the steps of docs/internals/architecture.md, "A node returns", and returns node 3's replica at the end.
 func (s story) run(t *testing.T) (*harness.Cluster, api.Replica) {
 	t.Helper()
 	c := harness.Start(t, harness.Options{Threshold: 100})

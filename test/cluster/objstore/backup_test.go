@@ -180,7 +180,7 @@ func TestWrongUse(t *testing.T) {
 			1,
 			[]string{"nothing to verify", "cluster c1", "hint"},
 		},
-		{[]string{"show", "--from", "file://" + store}, 2, []string{"want 'chronik snapshot show GROUP'"}},
+		{[]string{"show", "--from", "file://" + store}, 2, []string{"want 'chronik snapshot describe GROUP'"}},
 		{
 			[]string{"show", "orders-0", "--from", "file://" + store, "--cluster", "c1"},
 			1,

@@ -81,7 +81,7 @@ func (v *verdict) checkPartition(partition int) {
 	}
 }
 
-// checkRepeats narrows mayRepeat to the exception of docs/guarantees.md: the outcome of an attempt was unknown. That is
+// checkRepeats narrows mayRepeat to the exception of docs/start/guarantees.md: the outcome of an attempt was unknown. That is
 // so only without a response, because a leader commits its batches before it hands a partition over.
 func (v *verdict) checkRepeats() {
 	if !v.mayRepeat() {

@@ -33,7 +33,7 @@ func unsupported(api string) string {
 }
 
 // unservedAPIs has the APIs that Chronik lacks, or serves only in older versions than Kafka. Each has the outcome of
-// its case in testdata/Unserved.java. docs/differences.md describes them.
+// its case in testdata/Unserved.java. docs/reference/kafka-compatibility.md describes them.
 var unservedAPIs = map[string]string{
 	"TxnOffsetCommit":            "returns 7", // the client takes version 5, with the names of the topics
 	"CreateDelegationToken":      unsupported("CREATE_DELEGATION_TOKEN"),

@@ -337,7 +337,7 @@ func (f *fault) lose(n *node, damage func()) {
 }
 
 // calm is held exclusively by a restore. Peers detect a copy from within a node's last run only
-// if they were running all the time since (docs/guarantees.md), so no other fault is active then.
+// if they were running all the time since (docs/start/guarantees.md), so no other fault is active then.
 var calm sync.RWMutex
 
 // restore replaces a node's disk by an earlier copy.
@@ -375,7 +375,7 @@ func (f *fault) rest() bool {
 const logDir = "data/raftlog/"
 
 // flip flips one bit of a file and returns the file's name, if there was one. It never chooses the last file of the
-// raftlog: a bad frame at the very end looks like the result of a power loss, and is dropped (docs/guarantees.md).
+// raftlog: a bad frame at the very end looks like the result of a power loss, and is dropped (docs/start/guarantees.md).
 func flip(f *fault, mem *vfs.MemFS) string {
 	var files []string
 	var logs []string

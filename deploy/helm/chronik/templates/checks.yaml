@@ -30,7 +30,7 @@
 {{- range $v.removedNodes }}
 {{- $removed = append $removed (int .) }}
 {{- if le (int .) $replicas }}
-{{- fail (printf "removedNodes has node %v, but replicas is %d: lower replicas. To add the node again after 'chronik cluster remove-node' has succeeded, delete its volume and take it off the list" . $replicas) }}
+{{- fail (printf "removedNodes has node %v, but replicas is %d: lower replicas. To add the node again after 'chronik cluster decommission' has succeeded, delete its volume and take it off the list" . $replicas) }}
 {{- end }}
 {{- end }}
 {{- if and $v.zones.enabled $v.zones.asRacks (semverCompare "<1.34.0-0" .Capabilities.KubeVersion.Version) }}
@@ -127,10 +127,10 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
 {{- range $id := untilStep (int (add1 $replicas)) (int (add1 .spec.replicas)) 1 }}
 {{- if not (has $id $removed) }}
-{{- fail (printf "replicas is %d, so node %d would stop with its data: run 'chronik cluster remove-node %d', and add %d to removedNodes" $replicas $id $id $id) }}
+{{- fail (printf "replicas is %d, so node %d would stop with its data: run 'chronik cluster decommission %d', and add %d to removedNodes" $replicas $id $id $id) }}
 {{- end }}
 {{- if include "chronik.ready" (list $ $id) }}
-{{- fail (printf "removedNodes has node %d, but it still serves: run 'chronik cluster remove-node %d'" $id $id) }}
+{{- fail (printf "removedNodes has node %d, but it still serves: run 'chronik cluster decommission %d'" $id $id) }}
 {{- end }}
 {{- end }}
 {{- /* A rolling update begins at the highest number, and waits only for the pods that it has passed. */}}
@@ -156,6 +156,6 @@
 {{- if eq .name "restore" }}{{ $restores = true }}{{ end }}
 {{- end }}
 {{- if and $v.restore.cluster (not $restores) }}
-{{- fail "restore.cluster would have no effect on nodes that exist: restore into a new release, or see docs/kubernetes.md#restore-into-empty-volumes" }}
+{{- fail "restore.cluster would have no effect on nodes that exist: restore into a new release, or see docs/operate/kubernetes.md#restore-into-empty-volumes" }}
 {{- end }}
 {{- end }}

@@ -88,7 +88,7 @@ func TestPauseGrowsAndOutlivesItsLeader(t *testing.T) {
 	})
 }
 
-// The settings are those of the first queue in docs/queues.md.
+// The settings are those of the first queue in docs/develop/queues.md.
 func TestOutageOfAMinuteCostsNoJob(t *testing.T) {
 	run(t, 3, func(s *site) {
 		s.create(nil, "share.release.backoff.mode", "exponential", "share.delivery.count.limit", "10")

@@ -55,8 +55,7 @@ func (s *Security) Unprotected() []string {
 			case protocol == "ssl" && l.ClientCert != "required":
 				all = append(all,
 					fmt.Sprintf("listener %s accepts clients without authentication (%s, and kafka.client_cert is %s)",
-						l.Name,
-						l.Accepts, l.ClientCert))
+						l.Name, l.Accepts, l.ClientCert))
 			}
 		}
 	}

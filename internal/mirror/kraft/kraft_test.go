@@ -123,20 +123,20 @@ func TestBadDirectories(t *testing.T) {
 	newer := set("a", 1, "x")
 	newer[2] = 1
 	for want, f := range map[string]files{
-		"has no metadata of Kafka":        {"server.properties": nil},
-		"the records from offset 0 to":    {logAt(5): segment(5, noOp), bootstrapFile: snapshot(noOp)},
-		"the records from offset 2 to":    {logAt(0): two, logAt(3): segment(3, noOp)},
-		"the records from offset 4 to":    {snapshotAt(4): snapshot(noOp), logAt(5): nil},
-		"has offset 3 instead of 2":       {logAt(0): slices.Concat(two, segment(3, noOp))},
-		".log: at byte 72: the file is c": {logAt(0): two[:len(two)-1]},
-		".log: at byte 0: the file is cu": {logAt(0): huge},
-		"not a record of Kafka's metadat": {logAt(0): segment(0, []byte("an order"))},
-		"has the version 1":               {logAt(0): segment(0, newer)},
-		"mechanism 3 is unknown":          {logAt(0): segment(0, set("a", 3, "x"))},
-		"stored key":                      {logAt(0): segment(0, set("a", 1, "x")[:11])},
-		"metadata: it is empty":           {snapshotAt(1): nil},
-		"the header is missing":           {snapshotAt(1): two},
-		"it is no snapshot":               {snapshotAt(1): bytes.Repeat([]byte("text\n"), 20)},
+		"has no metadata of Kafka":                {"server.properties": nil},
+		"the records from offset 0 to":            {logAt(5): segment(5, noOp), bootstrapFile: snapshot(noOp)},
+		"the records from offset 2 to":            {logAt(0): two, logAt(3): segment(3, noOp)},
+		"the records from offset 4 to":            {snapshotAt(4): snapshot(noOp), logAt(5): nil},
+		"has offset 3 instead of 2":               {logAt(0): slices.Concat(two, segment(3, noOp))},
+		".log: at byte 72: the file is truncated": {logAt(0): two[:len(two)-1]},
+		".log: at byte 0: the file is truncated":  {logAt(0): huge},
+		"not a record of Kafka's metadat":         {logAt(0): segment(0, []byte("an order"))},
+		"has the version 1":                       {logAt(0): segment(0, newer)},
+		"mechanism 3 is unknown":                  {logAt(0): segment(0, set("a", 3, "x"))},
+		"stored key":                              {logAt(0): segment(0, set("a", 1, "x")[:11])},
+		"metadata: it is empty":                   {snapshotAt(1): nil},
+		"the header is missing":                   {snapshotAt(1): two},
+		"it is no snapshot":                       {snapshotAt(1): bytes.Repeat([]byte("text\n"), 20)},
 	} {
 		if c, err := Read(f.write(t)); c != nil || !strings.Contains(describe(c, err), want) {
 			t.Errorf("got %s, want %s", describe(c, err), want)

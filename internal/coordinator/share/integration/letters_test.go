@@ -321,7 +321,7 @@ func TestLettersOfRemovedAndLargeRecords(t *testing.T) {
 		s.createForLetters("dlq.work", "max.message.bytes", "1000", "compression.type", "gzip")
 		s.expectStart(6, 0)
 		s.expectLetters("dlq.work", "0:(removed) 1:(removed) 2:c 3:d 4:(too large) 5:f")
-		s.expectProblem("because their records were too large for it; raise its max.message.bytes")
+		s.expectProblem("because their originals were too large for it; raise its max.message.bytes")
 		time.Sleep(time.Hour)
 		s.expectProblem("")
 	})

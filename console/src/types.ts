@@ -48,7 +48,7 @@ export interface AlteredGroup {
   group: string;
   configs: ConfigChange[] | null;
   dry_run: boolean;
-  /** `job_warnings` has sentences about the unfinished jobs of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them. */
+  /** `job_warnings` has sentences about the unfinished records of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them. */
   job_warnings?: string[];
 }
 
@@ -57,7 +57,7 @@ export interface AlteredTopic {
   topic: string;
   configs: ConfigChange[] | null;
   dry_run: boolean;
-  /** `job_warnings` has sentences about the unfinished jobs of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them. */
+  /** `job_warnings` has sentences about the unfinished records of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them. */
   job_warnings?: string[];
   /** `losses` has sentences about the records that the change removes. Only a dry run looks for them. */
   losses?: string[];
@@ -65,7 +65,7 @@ export interface AlteredTopic {
 
 /** Backlog is the work that a node has not done yet. */
 export interface Backlog {
-  /** `waiting` is the number of elections, wake-ups and hand-overs that wait for their turn. `running` have begun. */
+  /** `waiting` is the number of elections, wake-ups and hand-overs that are queued. `running` have begun. */
   waiting: number;
   running: number;
   /** `late_seconds` is how late the node has recently done its work. */
@@ -85,7 +85,7 @@ export interface BackupList {
 
 /** BackupProgress describes the backup of the Raft groups that a node leads. */
 export interface BackupProgress {
-  /** `complete_up_to` is the date up to which the store has all of them. It is absent if the node leads none, or if `pending_groups` is not 0. */
+  /** `complete_up_to` is the time up to which the store has all of them. It is absent if the node leads none, or if `pending_groups` is not 0. */
   complete_up_to?: string;
   /** `pending_groups` is the number of Raft groups without such a date. */
   pending_groups?: number;
@@ -100,7 +100,7 @@ export interface BackupProgress {
   loss?: string;
   /** `cleaning_problem` is the reason why old backups are not removed. */
   cleaning_problem?: string;
-  /** `marks` has the dates of the nodes' marks in the store. It is absent if the node has not listed them lately. */
+  /** `marks` has the times of the nodes' marks in the store. It is absent if the node has not listed them lately. */
   marks?: Record<string, string>;
   /** `own_mark` is a date of this node's mark. Each node with the same store has it in `marks`, or a later one. */
   own_mark?: string;
@@ -109,7 +109,7 @@ export interface BackupProgress {
 /** BackupState sums up the backup of a cluster. */
 export interface BackupState {
   state: string;
-  /** `complete_up_to` is the date up to which the store has all partitions. It is absent if that is not known. */
+  /** `complete_up_to` is the time up to which the store has all partitions. It is absent if that is not known. */
   complete_up_to?: string;
   /** `drills` is absent if no drill has reported its result. */
   drills?: Drills;
@@ -210,7 +210,7 @@ export interface ChangedSetting {
   topics: string[] | null;
 }
 
-/** CheckedStep is a step of a takeover, for all checked topics together. */
+/** CheckedStep is a step of a migration, for all checked topics together. */
 export interface CheckedStep {
   step: string;
   /** `needed` is true if the step counts for the result of the check. */
@@ -272,7 +272,7 @@ export interface ClientList {
 export interface ClientProblem {
   /** `subject` is equal on nodes that have the same problem. */
   subject: string;
-  /** a fixed name for programs */
+  /** a fixed name for scripts */
   kind: string;
   level: Level;
   text: string;
@@ -311,7 +311,7 @@ export interface CloneProgress {
   left_bytes: number;
   /** `problem` is the error of the last attempt, if that failed. */
   problem?: string;
-  /** `lost` is set if the problem is a damaged or missing backup, so that waiting does not help. */
+  /** `lost` is set if the problem is a corrupt or missing backup, so that waiting does not help. */
   lost?: boolean;
 }
 
@@ -334,7 +334,7 @@ export interface Cloned {
   /** `gaps` describe in sentences the records and offsets that the last state of the source lacks, or may lack. `missing_records` is the number of offsets that it is known to lack. */
   gaps?: string[];
   missing_records?: number;
-  /** `compacted` means that no topic was created: the client must write the records of these backups anew. */
+  /** `compacted` means that no topic was created: the client must write the records of these backups again. */
   compacted: boolean;
   partitions: ClonedPartition[] | null;
   /** `records` is the number of offsets. Markers of transactions have offsets, too. */
@@ -349,7 +349,7 @@ export interface Cloned {
   left_out_groups?: LeftOutGroup[];
   /** `copied` is set if the request has waited until all segments were copied. */
   copied: boolean;
-  /** `held` is set if the new topic has the retention of its source, which is paused until the topic is released. */
+  /** `held` is set if the new topic has the retention of its source, which is paused until an operator resumes it. */
   held?: boolean;
   /** `disk_bytes` go back to the disks. Each byte counts once, not for each replica. */
   disk_bytes?: number;
@@ -397,9 +397,9 @@ export interface Cluster {
   object_store?: ObjectStore;
   /** `ancestors` are the clusters from whose folders in the object store this one still copies remote segments. */
   ancestors?: string[];
-  /** `rescue` is absent unless topics are held after a restore or a recovery. */
+  /** `rescue` is absent unless retention is paused after a restore or a recovery. */
   rescue?: RestoreInfo;
-  /** `restored_topics` are the topics that are held after their own restore, until they are released. */
+  /** `restored_topics` are the topics whose retention is paused after their own restore. */
   restored_topics?: string[];
   /** `upgrade_hold` is absent unless an operator holds the upgrade. */
   upgrade_hold?: UpgradeHold;
@@ -445,7 +445,7 @@ export interface Committed {
   member: string;
   client_id: string;
   host: string;
-  /** `queue` has the jobs of a share group. It is absent without a start offset. */
+  /** `queue` has the records of a share group. It is absent without a start offset. */
   queue?: Queue;
   /** `queue_unknown` is the reason why numbers of `queue` are unknown. */
   queue_unknown?: string;
@@ -471,7 +471,7 @@ export interface Compaction {
   /** `oldest_dirty_seconds` is the age of the oldest record that no pass has covered; 0 without one. */
   oldest_dirty_seconds: number;
   running_seconds?: number;
-  /** in a row */
+  /** consecutive */
   failures: number;
   retry_seconds?: number;
   /** `last` is the last pass that ended well on this node. */
@@ -494,7 +494,7 @@ export interface Compactions {
   partitions: PartitionCompaction[] | null;
 }
 
-/** ComplaintReceipt is the answer to a Complaint. */
+/** ComplaintReceipt is the response to a Complaint. */
 export interface ComplaintReceipt {
   /** `delivered` is false if the node did not take it, for example because it is down. */
   delivered: boolean;
@@ -556,38 +556,38 @@ export interface CreatedTopic {
 /** CreatedUser is a new user. */
 export interface CreatedUser {
   user: string;
-  /** `password` is generated, and no later answer has it. It is empty after a dry run. */
+  /** `password` is generated, and no later response has it. It is empty after a dry run. */
   password?: string;
   superuser: boolean;
   dry_run: boolean;
 }
 
-/** DamageReport is the answer to the report of a fault in the backup. */
+/** DamageReport is the response to the report of a fault in the backup. */
 export interface DamageReport {
   /** `suspect_groups` has the Raft groups whose backups wait for a repair. */
   suspect_groups: string[] | null;
 }
 
-/** DeadLetter stands for a job that a share group has given up. */
+/** DeadLetter is a dead-letter record: it stands for a record that has failed in a share group. */
 export interface DeadLetter {
-  /** `id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17. */
+  /** `id` is the partition and the offset of the record in the dead-letter topic, such as 0:17. */
   id: string;
-  /** `time` is when the letter was written. */
+  /** `time` is when the dead-letter record was written. */
   time: string;
-  /** `topic`, `partition` and `offset` are the place of the job. */
+  /** `topic`, `partition` and `offset` are the place of the original record. */
   topic: string;
   partition: number;
   offset: number;
   tries: number;
-  /** `rejected`: a member has rejected the job. Otherwise it has used up its tries. */
+  /** `rejected`: a member has rejected the record. Otherwise it has used up its delivery attempts. */
   rejected: boolean;
-  /** `handled`: the job was sent back, or the letter was dismissed. */
+  /** `handled`: the record was redriven or dismissed. */
   handled: boolean;
-  /** `outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more. */
+  /** `outcome` is retried or dismissed. It is empty if the record is pending, or if that is not known any more. */
   outcome?: string;
-  /** `transaction` is aborted, open or unknown if the job's transaction is not committed. A list has it only if the user may read the queue, and as far as the jobs can be read in 3 seconds. */
+  /** `transaction` is aborted, open or unknown if the original's transaction is not committed. A list has it only if the user may read the queue, and as far as the originals can be read in 3 seconds. */
   transaction?: string;
-  /** `key` and `value` have the first bytes of the letter's copy of the job. They are null without a copy. */
+  /** `key` and `value` have the first bytes of the copy of the original record. They are null without a copy. */
   key: string | null;
   value: string | null;
   /** `key_bytes` and `value_bytes` are their full lengths. */
@@ -598,16 +598,16 @@ export interface DeadLetter {
   value_decoded?: Decoded;
 }
 
-/** DeadLetters has the dead letters of a share group. */
+/** DeadLetters has the dead-letter records of a share group. */
 export interface DeadLetters {
   group: string;
   /** `topic` is the dead-letter topic. It is empty if the group has none. */
   topic: string;
-  /** `letters` has the oldest letter first. */
+  /** `letters` has the oldest record first. */
   letters: DeadLetter[] | null;
-  /** `more`: the list has reached a limit, and later letters are missing. */
+  /** `more`: the list has reached a limit, and later records are missing. */
   more: boolean;
-  /** `unwritten` counts the letters that are not in the topic yet. A warning has the reason. */
+  /** `unwritten` counts the records that are not in the topic yet. A warning has the reason. */
   unwritten: number;
   warnings?: string[];
 }
@@ -737,7 +737,7 @@ export interface ExtendedTopic {
   topic: string;
   partitions: number;
   dry_run: boolean;
-  /** `job_warnings` has sentences about the ordered jobs that new ones can overtake. Only a dry run looks for them. */
+  /** `job_warnings` has sentences about the ordered records that new ones can overtake. Only a dry run looks for them. */
   job_warnings?: string[];
 }
 
@@ -797,7 +797,7 @@ export interface Forgotten {
   topic: string;
   topic_id: string;
   deleted: boolean;
-  /** `last_snapshot` is the date of the newest backup of a deleted topic. */
+  /** `last_snapshot` is the time of the newest backup of a deleted topic. */
   last_snapshot?: string;
   freed_bytes: number;
   /** `stored_bytes` is the size of the topic in the object store. Only a dry run measures it. */
@@ -834,13 +834,13 @@ export interface GroupDetail {
   lag: number;
   members: Member[] | null;
   partitions: Committed[] | null;
-  /** `queue` has the jobs of a share group in all partitions with a start offset. It is absent without one. */
+  /** `queue` has the records of a share group in all partitions with a start offset. It is absent without one. */
   queue?: Queue;
   /** `locks` has up to 1,000 locks of a share group, the longest first. */
   locks?: GroupLock[];
-  /** `unlisted_jobs` is the number of jobs in work that are not in `locks`, because the list is cut. */
+  /** `unlisted_jobs` is the number of records in flight that are not in `locks`, because the list is cut. */
   unlisted_jobs?: number;
-  /** `problems` tell what is wrong with a Streams group or with the dead letters of a share group, and what to do. */
+  /** `problems` tell what is wrong with a Streams group or with the dead-letter records of a share group, and what to do. */
   problems?: string[];
   /** `events` is absent if the coordinator does not tell them. */
   events?: GroupEvents;
@@ -887,7 +887,7 @@ export interface GroupList {
   groups: Group[];
 }
 
-/** GroupLock has jobs that a member has in a partition. */
+/** GroupLock has records that a member has acquired in a partition. */
 export interface GroupLock {
   topic: string;
   partition: number;
@@ -899,7 +899,7 @@ export interface GroupLock {
   host: string;
   /** `try` is 1 at the first delivery. */
   try: number;
-  /** `held_seconds` is the time since the member has got the jobs. */
+  /** `held_seconds` is the time since the member acquired the records. */
   held_seconds: number;
   /** `left_seconds` is the time until the lock ends, unless the member renews it. */
   left_seconds: number;
@@ -908,7 +908,7 @@ export interface GroupLock {
 /** GroupProblem is a problem that one node has found in a group. Its text does not name the group. */
 export interface GroupProblem {
   group: string;
-  /** a fixed name for programs */
+  /** a fixed name for scripts */
   kind: string;
   level: Level;
   text: string;
@@ -1017,7 +1017,7 @@ export interface KafkaClient {
   requests: Count;
   /** `errors` counts the responses with at least one error. */
   errors: Count;
-  /** `throttled` counts the responses after which the client had to pause for a quota. */
+  /** `throttled` counts the responses after which the client was throttled by a quota. */
   throttled: Count;
   /** `kinds` has the requests by kind, the most frequent first. */
   kinds?: ClientRequests[];
@@ -1098,7 +1098,7 @@ export interface Login {
   required: boolean;
   user?: string;
   superuser?: boolean;
-  /** `session` is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token. */
+  /** `session` is set if POST /v1/logout ends the session. Otherwise each request has a certificate, password or token. */
   session?: boolean;
   until?: string;
   /** `cluster_name` is the setting cluster.name of the node. */
@@ -1148,7 +1148,7 @@ export interface Mirror {
   max_rate: number;
   group_wait_seconds: number;
   forward: boolean;
-  /** `login` is true if the nodes connect to the source with a client file. */
+  /** `login` is true if the nodes connect to the source with a client properties file. */
   login?: boolean;
   /** `problems` are those of the whole mirror, such as a source that does not answer. */
   problems?: string[];
@@ -1164,7 +1164,7 @@ export interface MirrorAttempt {
   error?: string;
   cluster?: string;
   brokers: number;
-  /** `login` is true if the node has a client file for the mirror. */
+  /** `login` is true if the node has a client properties file for the mirror. */
   login: boolean;
   /** `unusable` is true if the source has answered, and lacks requests that a mirror needs. */
   unusable?: boolean;
@@ -1179,7 +1179,7 @@ export interface MirrorChanged {
   dry_run?: boolean;
 }
 
-/** MirrorCheck says whether topics of a mirror are ready for the steps of a takeover. */
+/** MirrorCheck says whether topics of a mirror are ready for the steps of a migration. */
 export interface MirrorCheck {
   mirror: string;
   /** `result` is the worst result of the needed steps. It is never "done". */
@@ -1195,7 +1195,7 @@ export interface MirrorGroup {
   here: boolean;
   members_here: number;
   members_there: number;
-  /** `waiting` is the reason why consumers that want to join here are held. */
+  /** `waiting` is the reason why consumers that want to join here have to wait. */
   waiting?: string;
   problem?: string;
   topics: string[] | null;
@@ -1233,7 +1233,7 @@ export interface MirrorPartition {
   way_back?: WayBackPartition;
 }
 
-/** MirrorPlan is the answer to a request that creates or alters a mirror. */
+/** MirrorPlan is the response to a request that creates or alters a mirror. */
 export interface MirrorPlan {
   mirror: string;
   /** `done` is false after a dry run, and if there are `errors`. */
@@ -1280,7 +1280,7 @@ export interface MirrorTopic {
   /** `percent` and `seconds_left` are estimates for the state "copying". `seconds_left` is 0 if it is unknown. */
   percent: number;
   seconds_left?: number;
-  /** `obstacles` are the events for which a promotion waits. `failure` is why the last one has given up. */
+  /** `obstacles` are the events for which a promotion waits. `failure` is why the last one has failed. */
   obstacles?: string[];
   failure?: string;
   /** `switched` is true when all partitions take the writes of clients. `closing`: the source still takes them, too. */
@@ -1379,7 +1379,7 @@ export interface Node {
   maintenance?: Maintenance;
   /** `draining`: its replicas move to other nodes, and it gets no new ones. */
   draining?: boolean;
-  /** `sickness` is absent unless its disk, its network or its process is in trouble. */
+  /** `sickness` is absent unless its disk, its network or its process is degraded. */
   sickness?: Sickness;
 }
 
@@ -1398,12 +1398,12 @@ export interface NodeHealth {
   draining?: boolean;
   /** `isolated`: it runs, but reaches no other node. */
   isolated?: boolean;
-  /** `sickness` is absent unless its disk, its network or its process is in trouble. */
+  /** `sickness` is absent unless its disk, its network or its process is degraded. */
   sickness?: Sickness;
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
   leaders: number;
   replicas: number;
-  /** `return` is absent unless the node catches up after an absence. */
+  /** `return` is absent unless the node catches up after an outage. */
   return?: Return;
 }
 
@@ -1430,12 +1430,12 @@ export interface NodeOverview {
   draining?: boolean;
   /** `isolated`: it runs, but reaches no other node. */
   isolated?: boolean;
-  /** `sickness` is absent unless its disk, its network or its process is in trouble. */
+  /** `sickness` is absent unless its disk, its network or its process is degraded. */
   sickness?: Sickness;
   /** `leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas. */
   leaders: number;
   replicas: number;
-  /** `return` is absent unless the node catches up after an absence. */
+  /** `return` is absent unless the node catches up after an outage. */
   return?: Return;
   kafka: string;
   admin: string;
@@ -1446,7 +1446,7 @@ export interface NodeOverview {
 export interface NodeRelease {
   node: number;
   version?: string;
-  /** `generation` is a number that rises with each release that has new formats. It is 0 before release 0.6.1. */
+  /** `generation` is the node's cluster version. It rises with each release that has new formats, and is 0 before 0.6.1. */
   generation: number;
   /** `error` is the reason why the node has not answered. */
   error?: string;
@@ -1482,7 +1482,7 @@ export interface OldestTransaction {
   coordinator: string;
 }
 
-/** OpenTransaction is the transaction that holds the last stable offset of a partition. */
+/** OpenTransaction is the transaction that blocks the last stable offset of a partition. */
 export interface OpenTransaction {
   /** empty if no coordinator knows the producer */
   transactional_id: string;
@@ -1531,7 +1531,7 @@ export interface Partition {
   size_bytes?: number;
   /** `cold_bytes` are only in the object store, and not part of `size_bytes`. */
   cold_bytes?: number;
-  /** `open_transaction` holds the last stable offset. Only 'chronik topic describe' looks for it. */
+  /** `open_transaction` blocks the last stable offset. Only 'chronik topic describe' looks for it. */
   open_transaction?: OpenTransaction;
 }
 
@@ -1548,7 +1548,7 @@ export interface PartitionCompaction {
   /** `oldest_dirty_seconds` is the age of the oldest record that no pass has covered; 0 without one. */
   oldest_dirty_seconds: number;
   running_seconds?: number;
-  /** in a row */
+  /** consecutive */
   failures: number;
   retry_seconds?: number;
   /** `last` is the last pass that ended well on this node. */
@@ -1582,7 +1582,7 @@ export interface PartitionStorage {
   waiting?: Waiting;
   /** `copying` is set while segments are copied from another topic or cluster. Only the leader reports it. */
   copying?: CloneProgress;
-  /** `lost` describes a remote segment that is missing, damaged or in an archive class. */
+  /** `lost` describes a remote segment that is missing, corrupt or in an archive class. */
   lost?: string;
   /** `stalled` is the reason why readers of remote records stand still, if the store fails. */
   stalled?: string;
@@ -1645,7 +1645,7 @@ export interface PlannedTopic {
 
 /** Problem is something that an operator should know, with advice. */
 export interface Problem {
-  /** a fixed name for programs */
+  /** a fixed name for scripts */
   kind: string;
   level: Level;
   text: string;
@@ -1655,21 +1655,21 @@ export interface Problem {
   groups?: string[];
 }
 
-/** Queue counts the jobs of a share group. A job is a record. Each number is -1 if it is unknown. */
+/** Queue counts the records of a share group. Each number is -1 if it is unknown. */
 export interface Queue {
-  /** `waiting` is the number of jobs that are not finished or delayed, and that no member has. */
+  /** `waiting` is the number of records that are not finished or delayed, and that no member has. */
   waiting: number;
-  /** `in_work` is the number of jobs that members have. */
+  /** `in_work` is the number of records in flight: members have acquired them. */
   in_work: number;
-  /** `retried` is the number of jobs, waiting, delayed or in work, of which a delivery has failed. */
+  /** `retried` is the number of records, waiting, delayed or in flight, of which a delivery attempt has failed. */
   retried: number;
-  /** `given_up` is the number of jobs that were rejected or have used up their tries, since the last reset. */
+  /** `given_up` is the number of failed records since the last reset: they were rejected or are out of delivery attempts. */
   given_up: number;
   /** `unwritten_dead_letters` is the number of those that are not in the dead-letter topic yet. */
   unwritten_dead_letters: number;
-  /** `oldest_seconds` is the age of the first job that waits or is in work, since its timestamp or the end of its delay. It is 0 if there is none. */
+  /** `oldest_seconds` is the age of the first record that waits or is in flight, since its timestamp or the end of its delay. It is 0 if there is none. */
   oldest_seconds: number;
-  /** `delayed` is the number of jobs whose time has not come, or that pause between two tries. */
+  /** `delayed` is the number of records whose time has not come, or that are in their backoff. */
   delayed: number;
 }
 
@@ -1708,7 +1708,7 @@ export interface Rebalance {
   excess?: LeaderImbalance;
 }
 
-/** Records is the answer of a search. */
+/** Records is the result of a search. */
 export interface Records {
   /** `records` are in the order of their time; order=newest and the latest position have the newest first. */
   records: StoredRecord[] | null;
@@ -1732,7 +1732,7 @@ export interface Records {
   partial?: boolean;
   /** `doubts` count the records that the filter could not check in full. */
   doubts?: Doubt[];
-  /** `absent` has a sentence for each part of the conditions that none of the scanned records has. A sentence holds for several answers together if each of them has it. */
+  /** `absent` has a sentence for each part of the conditions that none of the scanned records has. A sentence holds for several responses together if each of them has it. */
   absent?: string[];
   /** `schemas`: a key or value that was read has a schema. */
   schemas?: boolean;
@@ -1766,7 +1766,7 @@ export interface RefusedCertificate {
   reason: string;
 }
 
-/** Release has the topics whose retention goes on after a restore or recovery. */
+/** Release has the topics whose retention resumes after a restore or recovery. */
 export interface Release {
   dry_run: boolean;
   topics: ReleasedTopic[] | null;
@@ -1774,10 +1774,10 @@ export interface Release {
   uncounted?: string[];
 }
 
-/** ReleasedTopic is a held topic with the data that its release removes. */
+/** ReleasedTopic is a topic with paused retention, and the data that is removed when it resumes. */
 export interface ReleasedTopic {
   topic: string;
-  /** `compacted`: compaction goes on, too. The numbers do not have the records that it will remove. */
+  /** `compacted`: compaction resumes, too. The numbers do not have the records that it will remove. */
   compacted: boolean;
   /** `records` is the number of records, and `removed_records` the number of those beyond the retention. Both are differences of offsets, so the markers of transactions and the gaps of compaction count, too. */
   records: number;
@@ -1832,7 +1832,7 @@ export interface Replica {
   /** of the records on the disk */
   size_bytes: number;
   state: string;
-  /** the reason if it is halted, quarantined or damaged */
+  /** the reason if it is halted, quarantined or corrupt */
   reason?: string;
   /** the Raft group is idle and sends no heartbeats */
   resting: boolean;
@@ -1842,7 +1842,7 @@ export interface Replica {
   snapshot_bytes_reused: number;
   entries_replayed: number;
   transfer: Transfer | null;
-  /** `oldest_transaction` is open and holds the last stable offset. Only the leader has it. */
+  /** `oldest_transaction` is open and blocks the last stable offset. Only the leader has it. */
   oldest_transaction?: OldestTransaction;
   compaction?: Compaction;
   /** `refuses_writes` is set on a leader whose majority needs a halted replica with a full Raft log. */
@@ -1881,7 +1881,7 @@ export interface ReplicaTier {
   waiting?: Waiting;
   /** `copying` is set while segments are copied from another topic or cluster. Only the leader reports it. */
   copying?: CloneProgress;
-  /** `lost` describes a remote segment that is missing, damaged or in an archive class. */
+  /** `lost` describes a remote segment that is missing, corrupt or in an archive class. */
   lost?: string;
   /** `stalled` is the reason why readers of remote records stand still, if the store fails. */
   stalled?: string;
@@ -1900,15 +1900,15 @@ export interface Replicas {
   retired: Replica[] | null;
   /** `without_quorum` has the Raft groups without a majority, in the view of this node. */
   without_quorum: MissingQuorum[] | null;
-  /** `sickness` is absent unless the answering node is in trouble. */
+  /** `sickness` is absent unless the answering node is degraded. */
   sickness?: Sickness;
   /** `peers` are the connections to the other nodes. They are absent up to release 0.7.0. */
   peers?: Peer[];
-  /** `disk` is the disk of the answering node. It is absent while the node starts, and in the answers of old releases. */
+  /** `disk` is the disk of the answering node. It is absent while the node starts, and in the responses of old releases. */
   disk?: Disk;
   /** `open_files` describes a lack of file descriptors in the last seconds. It is empty if there was none. */
   open_files?: string;
-  /** `damage` describes damaged data that the node found on its disk recently. It is empty if there was none. */
+  /** `damage` describes corrupt data that the node found on its disk recently. It is empty if there was none. */
   damage?: string;
   /** `object_store` is absent if the node has none. */
   object_store?: ObjectStore;
@@ -1933,15 +1933,15 @@ export interface Replicas {
   topic_replicas?: number;
   /** `max_replicas` is that limit. */
   max_replicas?: number;
-  /** `unknown_variables` has a sentence for each variable of the node that looks like a setting and is none. */
+  /** `unknown_variables` has a sentence for each environment variable of the node that looks like a setting and is none. */
   unknown_variables?: string[];
   /** `clock_ahead_seconds` is the node's clock minus that of the other nodes. It is absent below 10 seconds. */
   clock_ahead_seconds?: number;
-  /** `return` is absent unless the node catches up after an absence. */
+  /** `return` is absent unless the node catches up after an outage. */
   return?: Return;
-  /** `yields_to_producers` is set while the node slows down the replacement of replicas for its producers. */
+  /** `yields_to_producers` is set while the node throttles the replacement of replicas for its producers. */
   yields_to_producers?: boolean;
-  /** `speed_up_seconds` is the time for which the node will not slow down the recovery of replicas for its producers. */
+  /** `speed_up_seconds` is the time for which the node will not throttle the recovery of replicas for its producers. */
   speed_up_seconds?: number;
   /** `backlog` is absent if the node is on time and no work waits. */
   backlog?: Backlog;
@@ -1980,9 +1980,9 @@ export interface RestoreInfo {
   /** `from` is the id of the old cluster. */
   from: string;
   at: string;
-  /** `backup_at` is the date of the restored state. A recovery from a disk has none. */
+  /** `backup_at` is the time of the restored state. A recovery from a disk has none. */
   backup_at?: string;
-  /** `held_topics` are the topics whose records and committed offsets stay until they are released. */
+  /** `held_topics` are the topics whose records and committed offsets stay until an operator resumes their retention. */
   held_topics: string[] | null;
 }
 
@@ -2007,31 +2007,31 @@ export interface Retried {
   group: string;
   dry_run: boolean;
   letters: RetriedLetter[] | null;
-  /** `more`: the request has reached a limit. It must be repeated for the letters that are missing here. */
+  /** `more`: the request has reached a limit. It must be repeated for the records that are missing here. */
   more: boolean;
   warnings?: string[];
 }
 
-/** RetriedLetter says what has become of a letter. */
+/** RetriedLetter says what has become of a dead-letter record. */
 export interface RetriedLetter {
-  /** `id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17. */
+  /** `id` is the partition and the offset of the record in the dead-letter topic, such as 0:17. */
   id: string;
-  /** `time` is when the letter was written. */
+  /** `time` is when the dead-letter record was written. */
   time: string;
-  /** `topic`, `partition` and `offset` are the place of the job. */
+  /** `topic`, `partition` and `offset` are the place of the original record. */
   topic: string;
   partition: number;
   offset: number;
   tries: number;
-  /** `rejected`: a member has rejected the job. Otherwise it has used up its tries. */
+  /** `rejected`: a member has rejected the record. Otherwise it has used up its delivery attempts. */
   rejected: boolean;
-  /** `handled`: the job was sent back, or the letter was dismissed. */
+  /** `handled`: the record was redriven or dismissed. */
   handled: boolean;
-  /** `outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more. */
+  /** `outcome` is retried or dismissed. It is empty if the record is pending, or if that is not known any more. */
   outcome?: string;
-  /** `transaction` is aborted, open or unknown if the job's transaction is not committed. A list has it only if the user may read the queue, and as far as the jobs can be read in 3 seconds. */
+  /** `transaction` is aborted, open or unknown if the original's transaction is not committed. A list has it only if the user may read the queue, and as far as the originals can be read in 3 seconds. */
   transaction?: string;
-  /** `key` and `value` have the first bytes of the letter's copy of the job. They are null without a copy. */
+  /** `key` and `value` have the first bytes of the copy of the original record. They are null without a copy. */
   key: string | null;
   value: string | null;
   /** `key_bytes` and `value_bytes` are their full lengths. */
@@ -2040,13 +2040,13 @@ export interface RetriedLetter {
   /** `key_decoded` and `value_decoded` are absent unless decoding is wanted, and for bytes without the id of a schema. */
   key_decoded?: Decoded;
   value_decoded?: Decoded;
-  /** `new_offset` is the offset of the new job in the same partition; -1 if nothing was sent. */
+  /** `new_offset` is the offset of the redriven record in the same partition; -1 if nothing was sent. */
   new_offset: number;
-  /** `error` is the reason why the job cannot be sent. Its letter keeps waiting. */
+  /** `error` is the reason why the record cannot be redriven. It stays pending. */
   error?: string;
 }
 
-/** Return is the progress of a node that catches up after an absence, or after the loss of its disk. */
+/** Return is the progress of a node that catches up after an outage, or after the loss of its disk. */
 export interface Return {
   /** `replicas_done` of the node's `replicas_total` replicas are up to date. */
   replicas_done: number;
@@ -2121,7 +2121,7 @@ export interface Sent {
 
 /** ShortProblem is a Problem that names only its first Raft groups. `group_count` is the number of all of them. */
 export interface ShortProblem {
-  /** a fixed name for programs */
+  /** a fixed name for scripts */
   kind: string;
   level: Level;
   text: string;
@@ -2132,17 +2132,17 @@ export interface ShortProblem {
   group_count: number;
 }
 
-/** Sickness is the trouble of a node that still runs. */
+/** Sickness describes a degraded node: one that has a gray failure and still runs. */
 export interface Sickness {
-  /** `cause` is disk_stalled, disk_slow, network_stalled, network_slow, process_slow, clients_cut_off or flapping. A flapping node has had repeated outages. It is not demoted, but its leaderships return late. */
+  /** `cause` is disk_stalled, disk_slow, network_stalled, network_slow, process_slow, clients_cut_off or flapping. A flapping node has had repeated outages. It is not demoted, but it gets its leaderships back late. */
   cause: string;
   /** `text` has the evidence, such as "its disk has not finished a write for 12 s". */
   text: string;
-  /** `demoted`: the node gives up its leaderships. */
+  /** `demoted`: the node hands over its leaderships. */
   demoted: boolean;
   /** `kept_because` says why it does not: like_others, busy, no_comparison, limit or setting. */
   kept_because?: string;
-  /** `recovery_seconds` is set after the trouble has ended. It is the time until the node may lead again. */
+  /** `recovery_seconds` is set after the degradation has ended. It is the time until the node may lead again. */
   recovery_seconds?: number;
 }
 
@@ -2182,16 +2182,16 @@ export interface SourceProducer {
   forwarded?: boolean;
 }
 
-/** SpeedUpNode is the answer of one node. */
+/** SpeedUpNode is the response of one node. */
 export interface SpeedUpNode {
   node: number;
   /** `error` is the reason why the node has not confirmed the change. */
   error?: string;
 }
 
-/** SpeedUpResult has the answers of all nodes. */
+/** SpeedUpResult has the responses of all nodes. */
 export interface SpeedUpResult {
-  /** `seconds` is the time for which the nodes do not slow down. It is 0 after a cancellation. */
+  /** `seconds` is the time for which the nodes do not throttle the recovery. It is 0 after a cancellation. */
   seconds: number;
   nodes: SpeedUpNode[] | null;
 }
@@ -2588,7 +2588,7 @@ export interface WayBack {
   /** `reason` says in a word or two why a partition has stopped. `problem` is the text for that, or for why it waits. */
   reason?: string;
   problem?: string;
-  /** `failure` is why the last revert has given up, or why the rollback has ended early. */
+  /** `failure` is why the last revert has failed, or why the rollback has ended early. */
   failure?: string;
 }
 
@@ -2612,7 +2612,7 @@ export interface WhereError {
   position: number;
   /** `length` is the number of code points that are wrong. */
   length: number;
-  /** `example` is a right search of the same kind. */
+  /** `example` is a valid search of the same kind. */
   example: string;
 }
 

@@ -17,28 +17,28 @@ info:
     unless you set it. For a list, repeat the parameter. A POST request is refused with 400, and changes nothing, if it
     has a parameter that its route lacks, two values for a parameter that is no list, or parameters in its body.
 
-    An empty list in an answer can be `null`. Later releases may add fields, so ignore those that you do not know.
+    An empty list in a response can be `null`. Later releases may add fields, so ignore those that you do not know.
 
-    ## Logins and permissions
+    ## Authentication and authorization
 
-    With `admin.security = "open"`, which is the default, no route asks for a login. The routes that need the permissions
-    of a Kafka client then have those of a Kafka client without a login. If Kafka clients must log in, these routes
-    answer 403.
+    With `admin.security = "open"`, which is the default, no route requires authentication. The routes that need the
+    permissions of a Kafka client then have those of an unauthenticated one. If Kafka clients must authenticate, these
+    routes respond with 403.
 
-    With `admin.security = "users"`, a request needs TLS and a login: a password, a token, a client certificate or a
+    With `admin.security = "users"`, a request needs TLS and credentials: a password, a token, a client certificate or a
     session. TLS uses the same port. Each route names the permission that the user needs. docs/operate/security.md explains users
     and ACLs.
 
     ## Errors
 
     An error is plain text. If there is advice, it follows on a line that begins with `hint: `. The header
-    `Chronik-Error-Code` names the error for programs. Nodes up to release 0.6.1 do not send it, and the schema
+    `Chronik-Error-Code` names the error for scripts. Nodes up to release 0.6.1 do not send it, and the schema
     registry has its own codes. Later releases may add codes, so use the status if you do not know one.
 
     | status | code | meaning |
     |---|---|---|
     | 400 | `invalid-request` | A parameter or the body is wrong. |
-    | 401 | `login-required` | The login is missing or wrong. |
+    | 401 | `login-required` | The credentials are missing or wrong. |
     | 403 | `forbidden` | The user lacks the permission, or the request lacks TLS, or a page of another origin sent it. |
     | 404 | `not-found` | The thing that the request names does not exist. |
     | 404 | `no-object-store` | The request needs an object store, and the node has none. |
@@ -48,12 +48,12 @@ info:
     | 409 | `topic-exists` | `POST /v1/topics` names a topic that exists. |
     | 421 | `wrong-node` | The request names another node or another cluster. |
     | 500 | `internal` | The node has failed in another way. |
-    | 500 | `damaged-replica` | The files of the replica on this node are damaged or cannot be read. |
+    | 500 | `damaged-replica` | The files of the replica on this node are corrupt or cannot be read. |
     | 503 | `unavailable` | The node or the cluster cannot answer now. Try again later. |
 
     ## Which node answers
 
-    Each answer has the id of the node in the header `Chronik-Node`, and that of its cluster in `Chronik-Cluster`.
+    Each response has the id of the node in the header `Chronik-Node`, and that of its cluster in `Chronik-Cluster`.
     Send these headers in a request to make sure that no other node carries it out.
 
     ## The schema registry
@@ -81,13 +81,13 @@ tags:
   - name: Transactions
     description: Find and end the transactions for which consumers wait.
   - name: Clients
-    description: See who uses the cluster, and slow a client down.
+    description: See who uses the cluster, and throttle a client with a quota.
   - name: Backups
     description: Checkpoints on the disks of the nodes, and backups in the object store. The paths and the JSON call both snapshots.
   - name: Mirrors
-    description: Copy the topics of another cluster, the source, and take them over. docs/migrate/from-kafka.md has the steps.
+    description: Copy the topics of another cluster, the source, and cut over to them. docs/migrate/from-kafka.md has the steps.
   - name: Security
-    description: Logins, users, ACLs and quotas. Until the ACL mode is `on`, only superusers can change users and ACLs.
+    description: Authentication, users, ACLs and quotas. Until the ACL mode is `on`, only superusers can change users and ACLs.
   - name: Debugging
     description: The parts of a debug bundle, and the log level. docs/operate/troubleshooting.md has the commands.
   - name: Console and profiles
@@ -416,7 +416,7 @@ paths:
       operationId: postClusterNodesNodeDrain
       summary: Gives the replicas of a node to other nodes
       description: |-
-        The answer is the plan. `GET /v1/cluster/moves` shows its progress.
+        The response is the plan. `GET /v1/cluster/moves` shows its progress.
 
         Permission: Alter on the cluster.
       parameters:
@@ -447,7 +447,7 @@ paths:
     post:
       tags: [Cluster]
       operationId: postClusterSpeedUp
-      summary: Tells all nodes not to slow down the recovery of replicas for producers, for a time
+      summary: Tells all nodes not to throttle the recovery of replicas for producers, for a time
       description: |-
         It needs no majority. A node forgets it when it restarts.
 
@@ -455,7 +455,7 @@ paths:
       parameters:
         - name: seconds
           in: query
-          description: The time after which the nodes slow down again. With 0, they do so at once.
+          description: The time after which the nodes throttle it again. With 0, they do so at once.
           schema: {type: integer, minimum: 0, maximum: 86400, default: 3600}
       responses:
         "200":
@@ -473,7 +473,7 @@ paths:
       operationId: postClusterNodesNodeMaintenance
       summary: Moves all leaderships away from a node, which keeps its replicas
       description: |-
-        The answer does not wait for that. A GET request to the same path shows the progress.
+        The response does not wait for that. A GET request to the same path shows the progress.
 
         Permission: Alter on the cluster.
       parameters:
@@ -526,7 +526,7 @@ paths:
       operationId: getClusterMayStop
       summary: Says whether some nodes may stop together now
       description: |-
-        Only an answer in which `safe` is true means yes.
+        Only a response in which `safe` is true means yes.
 
         Permission: Describe on the cluster.
       parameters:
@@ -582,7 +582,7 @@ paths:
       parameters:
         - name: all
           in: query
-          description: Release all held topics.
+          description: Resume the retention of all such topics.
           schema: {type: boolean}
         - name: dry_run
           in: query
@@ -590,7 +590,7 @@ paths:
           schema: {type: boolean}
         - name: topic
           in: query
-          description: The name of a held topic.
+          description: The name of a topic whose retention is paused.
           schema: {type: array, items: {type: string}}
       responses:
         "200":
@@ -780,7 +780,7 @@ paths:
           schema: {type: array, items: {type: string}}
         - name: delete_config
           in: query
-          description: The name of a setting that returns to its default.
+          description: The name of a setting to reset to its default.
           schema: {type: array, items: {type: string}}
         - name: dry_run
           in: query
@@ -833,7 +833,7 @@ paths:
       operationId: postTopicsTopicReplication
       summary: Changes the number of replicas of a topic
       description: |-
-        The answer is the plan. `GET /v1/cluster/moves` shows its progress.
+        The response is the plan. `GET /v1/cluster/moves` shows its progress.
 
         Permission: Alter on the cluster.
       parameters:
@@ -879,7 +879,7 @@ paths:
           schema: {type: integer, minimum: 0, maximum: 2147483647}
         - name: wait
           in: query
-          description: Answer only when the compaction has ended.
+          description: Respond only when the compaction has ended.
           schema: {type: boolean}
       responses:
         "200":
@@ -896,7 +896,7 @@ paths:
       tags: [Topics]
       operationId: getTopicSettings
       summary: Explains the settings that a topic can have
-      description: 'Permission: any login.'
+      description: 'Permission: any authenticated user.'
       responses:
         "200":
           description: Success.
@@ -967,7 +967,7 @@ paths:
       operationId: getTopicsTopicRecords
       summary: Reads or searches the records of a topic
       description: |-
-        A record must meet all conditions: `where`, `key`, `contains`, `regex`, `field` and `header`. One request reads a limited amount. To go on, repeat it with `next` until the answer has `end`.
+        A record must meet all conditions: `where`, `key`, `contains`, `regex`, `field` and `header`. One request reads a limited amount. To continue, repeat it with `next` until the response has `end`.
 
         Permission: Read on the topic.
       parameters:
@@ -994,7 +994,7 @@ paths:
           schema: {type: boolean}
         - name: export
           in: query
-          description: '`csv` or `jsonl`. The answer has the whole records in `text`, as `chronik consume --decode` prints them with `--csv` or `--json`. Only the answer without `next` has the first line of CSV.'
+          description: '`csv` or `jsonl`. The response has the whole records in `text`, as `chronik consume --decode` prints them with `--csv` or `--json`. Only the response without `next` has the first line of CSV.'
           schema: {type: string}
         - name: field
           in: query
@@ -1018,7 +1018,7 @@ paths:
           schema: {type: string}
         - name: limit
           in: query
-          description: The highest number of records in the answer.
+          description: The highest number of records in the response.
           schema: {type: integer, minimum: 1, maximum: 500, default: 50}
         - name: live
           in: query
@@ -1030,7 +1030,7 @@ paths:
           schema: {type: integer, minimum: 0, default: 1000}
         - name: next
           in: query
-          description: The field `next` of the previous answer.
+          description: The field `next` of the previous response.
           schema: {type: string}
         - name: order
           in: query
@@ -1114,7 +1114,7 @@ paths:
       operationId: postTopicsTopicRecordsAgain
       summary: Sends a stored record once more
       description: |-
-        In a compacted topic, the answer has a warning if the copy overwrites a newer value or a tombstone of its key. So has that of a dry run.
+        In a compacted topic, the response has a warning if the copy overwrites a newer value or a tombstone of its key. So has that of a dry run.
 
         Permission: Read on the topic, and Write on the topic that gets the copy.
       parameters:
@@ -1243,7 +1243,7 @@ paths:
           required: true
           schema: {type: string}
       responses:
-        "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+        "200": {description: The response of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
         4XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
         5XX: {description: An error of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
         "401": {$ref: '#/components/responses/NoLogin'}
@@ -1264,7 +1264,7 @@ paths:
           required: true
           schema: {type: string}
       responses:
-        "200": {description: The answer of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
+        "200": {description: The response of the registry., content: {application/vnd.schemaregistry.v1+json: {}}}
         4XX:
           description: An error of the registry, or the status 409 and a text without `registry.listen`.
           content: {application/vnd.schemaregistry.v1+json: {}, text/plain: {}}
@@ -1336,7 +1336,7 @@ paths:
       parameters:
         - name: group
           in: query
-          description: Return the last hour of this group. Without it, the answer has the last five minutes of all groups.
+          description: Return the last hour of this group. Without it, the response has the last five minutes of all groups.
           schema: {type: string}
       responses:
         "200":
@@ -1390,7 +1390,7 @@ paths:
           schema: {type: array, items: {type: string}}
         - name: delete_config
           in: query
-          description: The name of a setting that returns to its default.
+          description: The name of a setting to reset to its default.
           schema: {type: array, items: {type: string}}
         - name: dry_run
           in: query
@@ -1410,7 +1410,7 @@ paths:
     get:
       tags: [Groups]
       operationId: getGroupsDeadLetters
-      summary: Lists the dead letters of a share group, the oldest first
+      summary: Lists the dead-letter records of a share group, the oldest first
       description: 'Permission: Describe and DescribeConfigs on the group, Describe on the group `GROUP.retried`, and Read on the dead-letter topic.'
       parameters:
         - name: group
@@ -1424,11 +1424,11 @@ paths:
           schema: {type: boolean}
         - name: handled
           in: query
-          description: Also list the letters that were sent back or dismissed.
+          description: Also list the records that were redriven or dismissed.
           schema: {type: boolean}
         - name: limit
           in: query
-          description: The highest number of letters in the answer.
+          description: The highest number of records in the response.
           schema: {type: integer, minimum: 1, maximum: 100000, default: 1000}
         - name: topic
           in: query
@@ -1452,9 +1452,9 @@ paths:
     post:
       tags: [Groups]
       operationId: postGroupsRetry
-      summary: Sends the jobs of dead letters back to their queue, or dismisses the letters
+      summary: Redrives dead-letter records to their queue, or dismisses them
       description: |-
-        The request needs `id` or `all`. Each group that reads the queue's topic gets the jobs again.
+        The request needs `id` or `all`. Each group that reads the queue's topic gets the records again.
 
         Permission: Those for the list, Read on the group `GROUP.retried`, and Read and Write on the queue's topic.
       parameters:
@@ -1465,11 +1465,11 @@ paths:
           schema: {type: string}
         - name: all
           in: query
-          description: Choose all letters that wait.
+          description: Choose all pending dead-letter records.
           schema: {type: boolean}
         - name: dismiss
           in: query
-          description: Send nothing, and only note the letters as handled.
+          description: Send nothing, and only mark the records as handled.
           schema: {type: boolean}
         - name: dry_run
           in: query
@@ -1477,15 +1477,15 @@ paths:
           schema: {type: boolean}
         - name: handled
           in: query
-          description: Allow the ids of letters that were sent back or dismissed.
+          description: Allow the ids of records that were redriven or dismissed.
           schema: {type: boolean}
         - name: id
           in: query
-          description: The id of a letter, such as `0:17`.
+          description: The id of a dead-letter record, such as `0:17`.
           schema: {type: array, items: {type: string}}
         - name: overwrite
           in: query
-          description: In a compacted topic, also send jobs that overwrite a newer value or a tombstone of their key.
+          description: In a compacted topic, also send records that overwrite a newer value or a tombstone of their key.
           schema: {type: boolean}
         - name: topic
           in: query
@@ -1493,7 +1493,7 @@ paths:
           schema: {type: string}
         - name: uncommitted
           in: query
-          description: Also send jobs whose transaction is aborted or open. They then count as committed.
+          description: Also send records whose transaction is aborted or open. They then count as committed.
           schema: {type: boolean}
       responses:
         "200":
@@ -1721,7 +1721,7 @@ paths:
       operationId: getPendingGroups
       summary: Lists the consumer groups that have offsets in an open transaction
       description: |-
-        The answer has only the groups that this node coordinates.
+        The response has only the groups that this node coordinates.
 
         Permission: Describe on the cluster.
       parameters:
@@ -1764,7 +1764,7 @@ paths:
           schema: {type: string}
         - name: limit
           in: query
-          description: The highest number of clients in the answer.
+          description: The highest number of clients in the response.
           schema: {type: integer, minimum: 1, maximum: 10000, default: 100}
         - name: request
           in: query
@@ -1780,7 +1780,7 @@ paths:
           schema: {type: string}
         - name: user
           in: query
-          description: Only this user. Clients without a login have the user `ANONYMOUS`.
+          description: Only this user. Unauthenticated clients have the user `ANONYMOUS`.
           schema: {type: string}
       responses:
         "200":
@@ -1871,7 +1871,7 @@ paths:
       parameters:
         - name: archived
           in: query
-          description: With `false`, the answer leaves out the backups.
+          description: With `false`, the response leaves out the backups.
           schema: {type: string}
       responses:
         "200":
@@ -1888,7 +1888,7 @@ paths:
       operationId: postSnapshots
       summary: Writes checkpoints now
       description: |-
-        The answer comes when they are durable. It is a TakenCheckpoints with `nodes=all`.
+        The response comes when they are durable. It is a TakenCheckpoints with `nodes=all`.
 
         Permission: Alter on the cluster.
       parameters:
@@ -1993,7 +1993,7 @@ paths:
       operationId: postBackupDamage
       summary: Reports a fault in the backup to this node
       description: |-
-        The command `chronik backup verify` sends it to each node. The backup is then at risk, until the leaders have read it back and have uploaded the damaged bytes again.
+        The command `chronik backup verify` sends it to each node. The backup is then at risk, until the leaders have read it back and have uploaded the corrupt bytes again.
 
         Permission: Alter on the cluster.
       parameters:
@@ -2042,7 +2042,7 @@ paths:
           schema: {type: boolean}
         - name: wait
           in: query
-          description: Answer only when all segments are copied. The topic can be used before that.
+          description: Respond only when all segments are copied. The topic can be used before that.
           schema: {type: boolean}
       responses:
         "200":
@@ -2088,7 +2088,7 @@ paths:
           schema: {type: boolean}
         - name: wait
           in: query
-          description: Answer only when all segments are copied. The topic can be used before that.
+          description: Respond only when all segments are copied. The topic can be used before that.
           schema: {type: boolean}
       responses:
         "200":
@@ -2106,7 +2106,7 @@ paths:
       operationId: postBackupTopicsTopicRestore
       summary: Restores a topic as it was
       description: |-
-        The topic keeps its offsets, groups, settings and replication factor, and is held until it is released. The path may also have its id. A topic of this name that a client has created on demand is replaced, and another topic gets its records.
+        The topic keeps its offsets, groups, settings and replication factor, and its retention is paused. The path may also have its id. A topic of this name that a client has created on demand is replaced, and another topic gets its records.
 
         Permission: The same as for `POST /v1/topics/{topic}/restore`. To replace a topic, the user also needs Read and Delete on it.
       parameters:
@@ -2133,7 +2133,7 @@ paths:
           schema: {type: boolean}
         - name: wait
           in: query
-          description: Answer only when all segments are copied. The topic can be used before that.
+          description: Respond only when all segments are copied. The topic can be used before that.
           schema: {type: boolean}
       responses:
         "200":
@@ -2195,9 +2195,9 @@ paths:
       operationId: postMirrorsMirror
       summary: Creates a mirror
       description: |-
-        The mirror exists only if the answer has `done`. Otherwise `errors` has the reasons.
+        The mirror exists only if the response has `done`. Otherwise `errors` has the reasons.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2235,7 +2235,7 @@ paths:
           schema: {type: integer, minimum: 0}
         - name: open
           in: query
-          description: Let all clients read the mirrored topics, although the source has a login.
+          description: Let all clients read the mirrored topics, although the source requires authentication.
           schema: {type: boolean}
         - name: replace
           in: query
@@ -2263,11 +2263,11 @@ paths:
     post:
       tags: [Mirrors]
       operationId: postMirrorsMirrorCheck
-      summary: Checks whether topics are ready for the steps of a takeover
+      summary: Checks whether topics are ready for the steps of a migration
       description: |-
         It changes nothing. It asks the source as the mirror's user, so only superusers may send it.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2304,7 +2304,7 @@ paths:
       description: |-
         A setting that the request does not name stays as it is. An empty value empties a list. This route has no dry run.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2361,7 +2361,7 @@ paths:
       description: |-
         The request needs either `topic` or `all`.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2398,7 +2398,7 @@ paths:
       description: |-
         The request needs either `topic` or `all`.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2435,7 +2435,7 @@ paths:
       description: |-
         The request needs either `topic` or `all`. It begins the cutover, and the state of the mirror shows the progress. The source gets no new records afterwards.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2484,7 +2484,7 @@ paths:
       description: |-
         It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2529,7 +2529,7 @@ paths:
       description: |-
         It is a promotion with a rollback copy. For a promoted topic, it begins the rollback copy or sets its end.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2583,7 +2583,7 @@ paths:
       description: |-
         It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2633,7 +2633,7 @@ paths:
       description: |-
         The request needs either `topic` or `all`. It begins the revert, and the state of the mirror shows the progress.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2674,7 +2674,7 @@ paths:
       description: |-
         It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2711,7 +2711,7 @@ paths:
       description: |-
         The request needs either `topic` or `all`. The topics keep only the records that they have now.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2748,7 +2748,7 @@ paths:
       description: |-
         It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2781,7 +2781,7 @@ paths:
       description: |-
         The request needs either `topic` or `all`. `all` chooses the stopped topics.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2818,7 +2818,7 @@ paths:
       description: |-
         It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2848,7 +2848,7 @@ paths:
       tags: [Mirrors]
       operationId: postMirrorsMirrorVerify
       summary: Compares the partitions that this node leads with the source
-      description: 'Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.'
+      description: 'Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.'
       parameters:
         - name: mirror
           in: path
@@ -2878,7 +2878,7 @@ paths:
       description: |-
         Its topics stay.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2907,7 +2907,7 @@ paths:
       description: |-
         It changes nothing. A node of release 0.6.0 refuses this path, so it is safer than `dry_run`.
 
-        Permission: a superuser. If the admin address has no logins, it works only while the ACL mode is not `on`.
+        Permission: a superuser. If the admin address has no authentication, it works only while the ACL mode is not `on`.
       parameters:
         - name: mirror
           in: path
@@ -2928,8 +2928,8 @@ paths:
     get:
       tags: [Security]
       operationId: getLogin
-      summary: Finds out as which user the request is logged in
-      description: 'Permission: any login.'
+      summary: Finds out as which user the request is authenticated
+      description: 'Permission: any authenticated user.'
       responses:
         "200":
           description: Success.
@@ -2944,7 +2944,7 @@ paths:
       operationId: postLogin
       summary: Exchanges a password or a token for a session
       description: |-
-        The answer sets the cookie of the session. The status is 409 if the admin address has no logins.
+        The response sets the cookie of the session. The status is 409 if the admin address has no authentication.
 
         Permission: any password or token. The request needs TLS.
       security: [{password: []}, {token: []}]
@@ -2964,7 +2964,7 @@ paths:
       description: |-
         The console disables their buttons. If a name is left out, a permission on any resource of that type is enough. The request is not recorded as a refusal.
 
-        Permission: any login.
+        Permission: any authenticated user.
       parameters:
         - name: group
           in: query
@@ -3056,7 +3056,7 @@ paths:
       operationId: postUsers
       summary: Creates a user with a generated password
       description: |-
-        The request needs TLS, because the answer has the password.
+        The request needs TLS, because the response has the password.
 
         Permission: Alter and DescribeConfigs on the cluster. Only a superuser can create a superuser.
       parameters:
@@ -3149,7 +3149,7 @@ paths:
           schema: {type: string}
         - name: prefix
           in: query
-          description: The ACLs hold for all names that begin with the given ones.
+          description: The ACLs apply to all names that begin with the given ones.
           schema: {type: boolean}
       responses:
         "200":
@@ -3195,7 +3195,7 @@ paths:
           schema: {type: string}
         - name: prefix
           in: query
-          description: The ACLs hold for all names that begin with the given ones.
+          description: The ACLs apply to all names that begin with the given ones.
           schema: {type: boolean}
       responses:
         "200":
@@ -3338,7 +3338,7 @@ paths:
     get:
       tags: [Console and profiles]
       operationId: getDebugPprofProfile
-      summary: Records a profile of the processor
+      summary: Records a CPU profile
       description: |-
         It takes 30 seconds. `?seconds=N` sets another time.
 
@@ -3391,7 +3391,7 @@ components:
       headers: {Chronik-Error-Code: {$ref: "#/components/headers/ErrorCode"}}
       content: {text/plain: {schema: {type: string}}}
     NoLogin:
-      description: The login is missing or wrong.
+      description: The credentials are missing or wrong.
       headers: {Chronik-Error-Code: {$ref: "#/components/headers/ErrorCode"}}
       content: {text/plain: {schema: {type: string}}}
     NoPermission:
@@ -3457,7 +3457,7 @@ components:
         configs: {type: [array, "null"], items: {$ref: '#/components/schemas/ConfigChange'}}
         dry_run: {type: boolean}
         job_warnings:
-          description: '`job_warnings` has sentences about the unfinished jobs of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them.'
+          description: '`job_warnings` has sentences about the unfinished records of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them.'
           type: array
           items: {type: string}
     AlteredTopic:
@@ -3469,7 +3469,7 @@ components:
         configs: {type: [array, "null"], items: {$ref: '#/components/schemas/ConfigChange'}}
         dry_run: {type: boolean}
         job_warnings:
-          description: '`job_warnings` has sentences about the unfinished jobs of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them.'
+          description: '`job_warnings` has sentences about the unfinished records of share groups that the change delivers early or out of order, or deletes. Only a dry run looks for them.'
           type: array
           items: {type: string}
         losses:
@@ -3482,7 +3482,7 @@ components:
       required: [waiting, running, late_seconds]
       properties:
         waiting:
-          description: '`waiting` is the number of elections, wake-ups and hand-overs that wait for their turn. `running` have begun.'
+          description: '`waiting` is the number of elections, wake-ups and hand-overs that are queued. `running` have begun.'
           type: integer
           format: int64
         running: {type: integer, format: int64}
@@ -3510,7 +3510,7 @@ components:
       type: object
       properties:
         complete_up_to:
-          description: '`complete_up_to` is the date up to which the store has all of them. It is absent if the node leads none, or if `pending_groups` is not 0.'
+          description: '`complete_up_to` is the time up to which the store has all of them. It is absent if the node leads none, or if `pending_groups` is not 0.'
           type: string
           format: date-time
         pending_groups:
@@ -3536,7 +3536,7 @@ components:
           description: '`cleaning_problem` is the reason why old backups are not removed.'
           type: string
         marks:
-          description: '`marks` has the dates of the nodes'' marks in the store. It is absent if the node has not listed them lately.'
+          description: '`marks` has the times of the nodes'' marks in the store. It is absent if the node has not listed them lately.'
           type: object
           additionalProperties: {type: string, format: date-time}
         own_mark:
@@ -3550,7 +3550,7 @@ components:
       properties:
         state: {type: string}
         complete_up_to:
-          description: '`complete_up_to` is the date up to which the store has all partitions. It is absent if that is not known.'
+          description: '`complete_up_to` is the time up to which the store has all partitions. It is absent if that is not known.'
           type: string
           format: date-time
         drills:
@@ -3692,7 +3692,7 @@ components:
       type: string
       enum: [not ready, unknown, ready, done]
     CheckedStep:
-      description: CheckedStep is a step of a takeover, for all checked topics together.
+      description: CheckedStep is a step of a migration, for all checked topics together.
       type: object
       required: [step, needed, result]
       properties:
@@ -3784,7 +3784,7 @@ components:
           description: '`subject` is equal on nodes that have the same problem.'
           type: string
         kind:
-          description: a fixed name for programs
+          description: a fixed name for scripts
           type: string
         level: {$ref: '#/components/schemas/Level'}
         text: {type: string}
@@ -3838,7 +3838,7 @@ components:
           description: '`problem` is the error of the last attempt, if that failed.'
           type: string
         lost:
-          description: '`lost` is set if the problem is a damaged or missing backup, so that waiting does not help.'
+          description: '`lost` is set if the problem is a corrupt or missing backup, so that waiting does not help.'
           type: boolean
     Cloned:
       description: Cloned describes a topic that is made from the backups of another one, its source.
@@ -3873,7 +3873,7 @@ components:
           items: {type: string}
         missing_records: {type: integer, format: int64}
         compacted:
-          description: '`compacted` means that no topic was created: the client must write the records of these backups anew.'
+          description: '`compacted` means that no topic was created: the client must write the records of these backups again.'
           type: boolean
         partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/ClonedPartition'}}
         records:
@@ -3898,7 +3898,7 @@ components:
           description: '`copied` is set if the request has waited until all segments were copied.'
           type: boolean
         held:
-          description: '`held` is set if the new topic has the retention of its source, which is paused until the topic is released.'
+          description: '`held` is set if the new topic has the retention of its source, which is paused until an operator resumes it.'
           type: boolean
         disk_bytes:
           description: '`disk_bytes` go back to the disks. Each byte counts once, not for each replica.'
@@ -3973,10 +3973,10 @@ components:
           type: array
           items: {type: string}
         rescue:
-          description: '`rescue` is absent unless topics are held after a restore or a recovery.'
+          description: '`rescue` is absent unless retention is paused after a restore or a recovery.'
           $ref: '#/components/schemas/RestoreInfo'
         restored_topics:
-          description: '`restored_topics` are the topics that are held after their own restore, until they are released.'
+          description: '`restored_topics` are the topics whose retention is paused after their own restore.'
           type: array
           items: {type: string}
         upgrade_hold:
@@ -4041,7 +4041,7 @@ components:
         client_id: {type: string}
         host: {type: string}
         queue:
-          description: '`queue` has the jobs of a share group. It is absent without a start offset.'
+          description: '`queue` has the records of a share group. It is absent without a start offset.'
           $ref: '#/components/schemas/Queue'
         queue_unknown:
           description: '`queue_unknown` is the reason why numbers of `queue` are unknown.'
@@ -4079,7 +4079,7 @@ components:
           type: number
         running_seconds: {type: number}
         failures:
-          description: in a row
+          description: consecutive
           type: integer
           format: int64
         retry_seconds: {type: number}
@@ -4107,7 +4107,7 @@ components:
       properties:
         partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/PartitionCompaction'}}
     ComplaintReceipt:
-      description: ComplaintReceipt is the answer to a Complaint.
+      description: ComplaintReceipt is the response to a Complaint.
       type: object
       required: [delivered]
       properties:
@@ -4188,12 +4188,12 @@ components:
       properties:
         user: {type: string}
         password:
-          description: '`password` is generated, and no later answer has it. It is empty after a dry run.'
+          description: '`password` is generated, and no later response has it. It is empty after a dry run.'
           type: string
         superuser: {type: boolean}
         dry_run: {type: boolean}
     DamageReport:
-      description: DamageReport is the answer to the report of a fault in the backup.
+      description: DamageReport is the response to the report of a fault in the backup.
       type: object
       required: [suspect_groups]
       properties:
@@ -4202,37 +4202,37 @@ components:
           type: [array, "null"]
           items: {type: string}
     DeadLetter:
-      description: DeadLetter stands for a job that a share group has given up.
+      description: 'DeadLetter is a dead-letter record: it stands for a record that has failed in a share group.'
       type: object
       required: [id, time, topic, partition, offset, tries, rejected, handled, key, value, key_bytes, value_bytes]
       properties:
         id:
-          description: '`id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17.'
+          description: '`id` is the partition and the offset of the record in the dead-letter topic, such as 0:17.'
           type: string
         time:
-          description: '`time` is when the letter was written.'
+          description: '`time` is when the dead-letter record was written.'
           type: string
           format: date-time
         topic:
-          description: '`topic`, `partition` and `offset` are the place of the job.'
+          description: '`topic`, `partition` and `offset` are the place of the original record.'
           type: string
         partition: {type: integer, format: int32}
         offset: {type: integer, format: int64}
         tries: {type: integer, format: int64}
         rejected:
-          description: '`rejected`: a member has rejected the job. Otherwise it has used up its tries.'
+          description: '`rejected`: a member has rejected the record. Otherwise it has used up its delivery attempts.'
           type: boolean
         handled:
-          description: '`handled`: the job was sent back, or the letter was dismissed.'
+          description: '`handled`: the record was redriven or dismissed.'
           type: boolean
         outcome:
-          description: '`outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more.'
+          description: '`outcome` is retried or dismissed. It is empty if the record is pending, or if that is not known any more.'
           type: string
         transaction:
-          description: '`transaction` is aborted, open or unknown if the job''s transaction is not committed. A list has it only if the user may read the queue, and as far as the jobs can be read in 3 seconds.'
+          description: '`transaction` is aborted, open or unknown if the original''s transaction is not committed. A list has it only if the user may read the queue, and as far as the originals can be read in 3 seconds.'
           type: string
         key:
-          description: '`key` and `value` have the first bytes of the letter''s copy of the job. They are null without a copy.'
+          description: '`key` and `value` have the first bytes of the copy of the original record. They are null without a copy.'
           type: [string, "null"]
           contentEncoding: base64
         value: {type: [string, "null"], contentEncoding: base64}
@@ -4246,7 +4246,7 @@ components:
           $ref: '#/components/schemas/Decoded'
         value_decoded: {$ref: '#/components/schemas/Decoded'}
     DeadLetters:
-      description: DeadLetters has the dead letters of a share group.
+      description: DeadLetters has the dead-letter records of a share group.
       type: object
       required: [group, topic, letters, more, unwritten]
       properties:
@@ -4255,14 +4255,14 @@ components:
           description: '`topic` is the dead-letter topic. It is empty if the group has none.'
           type: string
         letters:
-          description: '`letters` has the oldest letter first.'
+          description: '`letters` has the oldest record first.'
           type: [array, "null"]
           items: {$ref: '#/components/schemas/DeadLetter'}
         more:
-          description: '`more`: the list has reached a limit, and later letters are missing.'
+          description: '`more`: the list has reached a limit, and later records are missing.'
           type: boolean
         unwritten:
-          description: '`unwritten` counts the letters that are not in the topic yet. A warning has the reason.'
+          description: '`unwritten` counts the records that are not in the topic yet. A warning has the reason.'
           type: integer
           format: int64
         warnings: {type: array, items: {type: string}}
@@ -4440,7 +4440,7 @@ components:
         partitions: {type: integer, format: int32}
         dry_run: {type: boolean}
         job_warnings:
-          description: '`job_warnings` has sentences about the ordered jobs that new ones can overtake. Only a dry run looks for them.'
+          description: '`job_warnings` has sentences about the ordered records that new ones can overtake. Only a dry run looks for them.'
           type: array
           items: {type: string}
     FailedNode:
@@ -4523,7 +4523,7 @@ components:
         topic_id: {type: string}
         deleted: {type: boolean}
         last_snapshot:
-          description: '`last_snapshot` is the date of the newest backup of a deleted topic.'
+          description: '`last_snapshot` is the time of the newest backup of a deleted topic.'
           type: string
           format: date-time
         freed_bytes: {type: integer, format: int64}
@@ -4575,18 +4575,18 @@ components:
         members: {type: [array, "null"], items: {$ref: '#/components/schemas/Member'}}
         partitions: {type: [array, "null"], items: {$ref: '#/components/schemas/Committed'}}
         queue:
-          description: '`queue` has the jobs of a share group in all partitions with a start offset. It is absent without one.'
+          description: '`queue` has the records of a share group in all partitions with a start offset. It is absent without one.'
           $ref: '#/components/schemas/Queue'
         locks:
           description: '`locks` has up to 1,000 locks of a share group, the longest first.'
           type: array
           items: {$ref: '#/components/schemas/GroupLock'}
         unlisted_jobs:
-          description: '`unlisted_jobs` is the number of jobs in work that are not in `locks`, because the list is cut.'
+          description: '`unlisted_jobs` is the number of records in flight that are not in `locks`, because the list is cut.'
           type: integer
           format: int64
         problems:
-          description: '`problems` tell what is wrong with a Streams group or with the dead letters of a share group, and what to do.'
+          description: '`problems` tell what is wrong with a Streams group or with the dead-letter records of a share group, and what to do.'
           type: array
           items: {type: string}
         events:
@@ -4652,7 +4652,7 @@ components:
           type: string
         groups: {type: array, items: {$ref: '#/components/schemas/Group'}}
     GroupLock:
-      description: GroupLock has jobs that a member has in a partition.
+      description: GroupLock has records that a member has acquired in a partition.
       type: object
       required: [topic, partition, first_offset, last_offset, member, client_id, host, try, held_seconds, left_seconds]
       properties:
@@ -4670,7 +4670,7 @@ components:
           type: integer
           format: int64
         held_seconds:
-          description: '`held_seconds` is the time since the member has got the jobs.'
+          description: '`held_seconds` is the time since the member acquired the records.'
           type: number
         left_seconds:
           description: '`left_seconds` is the time until the lock ends, unless the member renews it.'
@@ -4682,7 +4682,7 @@ components:
       properties:
         group: {type: string}
         kind:
-          description: a fixed name for programs
+          description: a fixed name for scripts
           type: string
         level: {$ref: '#/components/schemas/Level'}
         text: {type: string}
@@ -4836,7 +4836,7 @@ components:
           description: '`errors` counts the responses with at least one error.'
           $ref: '#/components/schemas/Count'
         throttled:
-          description: '`throttled` counts the responses after which the client had to pause for a quota.'
+          description: '`throttled` counts the responses after which the client was throttled by a quota.'
           $ref: '#/components/schemas/Count'
         kinds:
           description: '`kinds` has the requests by kind, the most frequent first.'
@@ -4950,7 +4950,7 @@ components:
         user: {type: string}
         superuser: {type: boolean}
         session:
-          description: '`session` is set if POST /v1/logout ends the login. Otherwise each request has a certificate, password or token.'
+          description: '`session` is set if POST /v1/logout ends the session. Otherwise each request has a certificate, password or token.'
           type: boolean
         until: {type: string, format: date-time}
         cluster_name:
@@ -5017,7 +5017,7 @@ components:
         group_wait_seconds: {type: number}
         forward: {type: boolean}
         login:
-          description: '`login` is true if the nodes connect to the source with a client file.'
+          description: '`login` is true if the nodes connect to the source with a client properties file.'
           type: boolean
         problems:
           description: '`problems` are those of the whole mirror, such as a source that does not answer.'
@@ -5037,7 +5037,7 @@ components:
         cluster: {type: string}
         brokers: {type: integer, format: int64}
         login:
-          description: '`login` is true if the node has a client file for the mirror.'
+          description: '`login` is true if the node has a client properties file for the mirror.'
           type: boolean
         unusable:
           description: '`unusable` is true if the source has answered, and lacks requests that a mirror needs.'
@@ -5055,7 +5055,7 @@ components:
         warnings: {type: array, items: {type: string}}
         dry_run: {type: boolean}
     MirrorCheck:
-      description: MirrorCheck says whether topics of a mirror are ready for the steps of a takeover.
+      description: MirrorCheck says whether topics of a mirror are ready for the steps of a migration.
       type: object
       required: [mirror, result, steps, topics]
       properties:
@@ -5077,7 +5077,7 @@ components:
         members_here: {type: integer, format: int64}
         members_there: {type: integer, format: int64}
         waiting:
-          description: '`waiting` is the reason why consumers that want to join here are held.'
+          description: '`waiting` is the reason why consumers that want to join here have to wait.'
           type: string
         problem: {type: string}
         topics: {type: [array, "null"], items: {type: string}}
@@ -5127,7 +5127,7 @@ components:
           description: '`way_back` is set while new records go to the source, and after a revert.'
           $ref: '#/components/schemas/WayBackPartition'
     MirrorPlan:
-      description: MirrorPlan is the answer to a request that creates or alters a mirror.
+      description: MirrorPlan is the response to a request that creates or alters a mirror.
       type: object
       required: [mirror, done, nodes, topics]
       properties:
@@ -5196,7 +5196,7 @@ components:
           type: number
         seconds_left: {type: number}
         obstacles:
-          description: '`obstacles` are the events for which a promotion waits. `failure` is why the last one has given up.'
+          description: '`obstacles` are the events for which a promotion waits. `failure` is why the last one has failed.'
           type: array
           items: {type: string}
         failure: {type: string}
@@ -5381,7 +5381,7 @@ components:
           description: '`draining`: its replicas move to other nodes, and it gets no new ones.'
           type: boolean
         sickness:
-          description: '`sickness` is absent unless its disk, its network or its process is in trouble.'
+          description: '`sickness` is absent unless its disk, its network or its process is degraded.'
           $ref: '#/components/schemas/Sickness'
     NodeHealth:
       description: NodeHealth is the state of one node.
@@ -5407,7 +5407,7 @@ components:
           description: '`isolated`: it runs, but reaches no other node.'
           type: boolean
         sickness:
-          description: '`sickness` is absent unless its disk, its network or its process is in trouble.'
+          description: '`sickness` is absent unless its disk, its network or its process is degraded.'
           $ref: '#/components/schemas/Sickness'
         leaders:
           description: '`leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas.'
@@ -5415,7 +5415,7 @@ components:
           format: int64
         replicas: {type: integer, format: int64}
         return:
-          description: '`return` is absent unless the node catches up after an absence.'
+          description: '`return` is absent unless the node catches up after an outage.'
           $ref: '#/components/schemas/Return'
     NodeHistory:
       description: NodeHistory has the series of one node.
@@ -5451,7 +5451,7 @@ components:
           description: '`isolated`: it runs, but reaches no other node.'
           type: boolean
         sickness:
-          description: '`sickness` is absent unless its disk, its network or its process is in trouble.'
+          description: '`sickness` is absent unless its disk, its network or its process is degraded.'
           $ref: '#/components/schemas/Sickness'
         leaders:
           description: '`leaders` is the number of partitions that the node leads, without internal ones. `replicas` is the number of all its replicas.'
@@ -5459,7 +5459,7 @@ components:
           format: int64
         replicas: {type: integer, format: int64}
         return:
-          description: '`return` is absent unless the node catches up after an absence.'
+          description: '`return` is absent unless the node catches up after an outage.'
           $ref: '#/components/schemas/Return'
         kafka: {type: string}
         admin: {type: string}
@@ -5472,7 +5472,7 @@ components:
         node: {type: integer, format: int32}
         version: {type: string}
         generation:
-          description: '`generation` is a number that rises with each release that has new formats. It is 0 before release 0.6.1.'
+          description: '`generation` is the node''s cluster version. It rises with each release that has new formats, and is 0 before 0.6.1.'
           type: integer
           format: int64
         error:
@@ -5526,7 +5526,7 @@ components:
           description: the shard __transaction_state-N
           type: string
     OpenTransaction:
-      description: OpenTransaction is the transaction that holds the last stable offset of a partition.
+      description: OpenTransaction is the transaction that blocks the last stable offset of a partition.
       type: object
       required: [transactional_id, producer_id, producer_epoch]
       properties:
@@ -5602,7 +5602,7 @@ components:
           type: integer
           format: int64
         open_transaction:
-          description: '`open_transaction` holds the last stable offset. Only ''chronik topic describe'' looks for it.'
+          description: '`open_transaction` blocks the last stable offset. Only ''chronik topic describe'' looks for it.'
           $ref: '#/components/schemas/OpenTransaction'
     PartitionCompaction:
       description: PartitionCompaction is the compaction of a partition.
@@ -5625,7 +5625,7 @@ components:
           type: number
         running_seconds: {type: number}
         failures:
-          description: in a row
+          description: consecutive
           type: integer
           format: int64
         retry_seconds: {type: number}
@@ -5671,7 +5671,7 @@ components:
           description: '`copying` is set while segments are copied from another topic or cluster. Only the leader reports it.'
           $ref: '#/components/schemas/CloneProgress'
         lost:
-          description: '`lost` describes a remote segment that is missing, damaged or in an archive class.'
+          description: '`lost` describes a remote segment that is missing, corrupt or in an archive class.'
           type: string
         stalled:
           description: '`stalled` is the reason why readers of remote records stand still, if the store fails.'
@@ -5765,7 +5765,7 @@ components:
       required: [kind, level, text]
       properties:
         kind:
-          description: a fixed name for programs
+          description: a fixed name for scripts
           type: string
         level: {$ref: '#/components/schemas/Level'}
         text: {type: string}
@@ -5776,24 +5776,24 @@ components:
           items: {type: integer, format: int32}
         groups: {type: array, items: {type: string}}
     Queue:
-      description: Queue counts the jobs of a share group. A job is a record. Each number is -1 if it is unknown.
+      description: Queue counts the records of a share group. Each number is -1 if it is unknown.
       type: object
       required: [waiting, in_work, retried, given_up, unwritten_dead_letters, oldest_seconds, delayed]
       properties:
         waiting:
-          description: '`waiting` is the number of jobs that are not finished or delayed, and that no member has.'
+          description: '`waiting` is the number of records that are not finished or delayed, and that no member has.'
           type: integer
           format: int64
         in_work:
-          description: '`in_work` is the number of jobs that members have.'
+          description: '`in_work` is the number of records in flight: members have acquired them.'
           type: integer
           format: int64
         retried:
-          description: '`retried` is the number of jobs, waiting, delayed or in work, of which a delivery has failed.'
+          description: '`retried` is the number of records, waiting, delayed or in flight, of which a delivery attempt has failed.'
           type: integer
           format: int64
         given_up:
-          description: '`given_up` is the number of jobs that were rejected or have used up their tries, since the last reset.'
+          description: '`given_up` is the number of failed records since the last reset: they were rejected or are out of delivery attempts.'
           type: integer
           format: int64
         unwritten_dead_letters:
@@ -5801,10 +5801,10 @@ components:
           type: integer
           format: int64
         oldest_seconds:
-          description: '`oldest_seconds` is the age of the first job that waits or is in work, since its timestamp or the end of its delay. It is 0 if there is none.'
+          description: '`oldest_seconds` is the age of the first record that waits or is in flight, since its timestamp or the end of its delay. It is 0 if there is none.'
           type: number
         delayed:
-          description: '`delayed` is the number of jobs whose time has not come, or that pause between two tries.'
+          description: '`delayed` is the number of records whose time has not come, or that are in their backoff.'
           type: integer
           format: int64
     Quota:
@@ -5862,7 +5862,7 @@ components:
           description: '`excess` is set if nothing can be moved and the leaderships are not even.'
           $ref: '#/components/schemas/LeaderImbalance'
     Records:
-      description: Records is the answer of a search.
+      description: Records is the result of a search.
       type: object
       required: [records, scanned, scanned_bytes, left, next, end]
       properties:
@@ -5906,7 +5906,7 @@ components:
           type: array
           items: {$ref: '#/components/schemas/Doubt'}
         absent:
-          description: '`absent` has a sentence for each part of the conditions that none of the scanned records has. A sentence holds for several answers together if each of them has it.'
+          description: '`absent` has a sentence for each part of the conditions that none of the scanned records has. A sentence holds for several responses together if each of them has it.'
           type: array
           items: {type: string}
         schemas:
@@ -5949,7 +5949,7 @@ components:
           format: int32
         reason: {type: string}
     Release:
-      description: Release has the topics whose retention goes on after a restore or recovery.
+      description: Release has the topics whose retention resumes after a restore or recovery.
       type: object
       required: [dry_run, topics]
       properties:
@@ -5960,13 +5960,13 @@ components:
           type: array
           items: {type: string}
     ReleasedTopic:
-      description: ReleasedTopic is a held topic with the data that its release removes.
+      description: ReleasedTopic is a topic with paused retention, and the data that is removed when it resumes.
       type: object
       required: [topic, compacted, records, removed_records, removed_bytes, expired_offsets]
       properties:
         topic: {type: string}
         compacted:
-          description: '`compacted`: compaction goes on, too. The numbers do not have the records that it will remove.'
+          description: '`compacted`: compaction resumes, too. The numbers do not have the records that it will remove.'
           type: boolean
         records:
           description: '`records` is the number of records, and `removed_records` the number of those beyond the retention. Both are differences of offsets, so the markers of transactions and the gaps of compaction count, too.'
@@ -6038,7 +6038,7 @@ components:
           format: int64
         state: {type: string}
         reason:
-          description: the reason if it is halted, quarantined or damaged
+          description: the reason if it is halted, quarantined or corrupt
           type: string
         resting:
           description: the Raft group is idle and sends no heartbeats
@@ -6050,7 +6050,7 @@ components:
         entries_replayed: {type: integer, format: uint64}
         transfer: {anyOf: [{$ref: '#/components/schemas/Transfer'}, {type: "null"}]}
         oldest_transaction:
-          description: '`oldest_transaction` is open and holds the last stable offset. Only the leader has it.'
+          description: '`oldest_transaction` is open and blocks the last stable offset. Only the leader has it.'
           $ref: '#/components/schemas/OldestTransaction'
         compaction: {$ref: '#/components/schemas/Compaction'}
         refuses_writes:
@@ -6109,7 +6109,7 @@ components:
           description: '`copying` is set while segments are copied from another topic or cluster. Only the leader reports it.'
           $ref: '#/components/schemas/CloneProgress'
         lost:
-          description: '`lost` describes a remote segment that is missing, damaged or in an archive class.'
+          description: '`lost` describes a remote segment that is missing, corrupt or in an archive class.'
           type: string
         stalled:
           description: '`stalled` is the reason why readers of remote records stand still, if the store fails.'
@@ -6136,20 +6136,20 @@ components:
           type: [array, "null"]
           items: {$ref: '#/components/schemas/MissingQuorum'}
         sickness:
-          description: '`sickness` is absent unless the answering node is in trouble.'
+          description: '`sickness` is absent unless the answering node is degraded.'
           $ref: '#/components/schemas/Sickness'
         peers:
           description: '`peers` are the connections to the other nodes. They are absent up to release 0.7.0.'
           type: array
           items: {$ref: '#/components/schemas/Peer'}
         disk:
-          description: '`disk` is the disk of the answering node. It is absent while the node starts, and in the answers of old releases.'
+          description: '`disk` is the disk of the answering node. It is absent while the node starts, and in the responses of old releases.'
           $ref: '#/components/schemas/Disk'
         open_files:
           description: '`open_files` describes a lack of file descriptors in the last seconds. It is empty if there was none.'
           type: string
         damage:
-          description: '`damage` describes damaged data that the node found on its disk recently. It is empty if there was none.'
+          description: '`damage` describes corrupt data that the node found on its disk recently. It is empty if there was none.'
           type: string
         object_store:
           description: '`object_store` is absent if the node has none.'
@@ -6195,7 +6195,7 @@ components:
           type: integer
           format: int64
         unknown_variables:
-          description: '`unknown_variables` has a sentence for each variable of the node that looks like a setting and is none.'
+          description: '`unknown_variables` has a sentence for each environment variable of the node that looks like a setting and is none.'
           type: array
           items: {type: string}
         clock_ahead_seconds:
@@ -6203,13 +6203,13 @@ components:
           type: integer
           format: int64
         return:
-          description: '`return` is absent unless the node catches up after an absence.'
+          description: '`return` is absent unless the node catches up after an outage.'
           $ref: '#/components/schemas/Return'
         yields_to_producers:
-          description: '`yields_to_producers` is set while the node slows down the replacement of replicas for its producers.'
+          description: '`yields_to_producers` is set while the node throttles the replacement of replicas for its producers.'
           type: boolean
         speed_up_seconds:
-          description: '`speed_up_seconds` is the time for which the node will not slow down the recovery of replicas for its producers.'
+          description: '`speed_up_seconds` is the time for which the node will not throttle the recovery of replicas for its producers.'
           type: number
         backlog:
           description: '`backlog` is absent if the node is on time and no work waits.'
@@ -6259,11 +6259,11 @@ components:
           type: string
         at: {type: string, format: date-time}
         backup_at:
-          description: '`backup_at` is the date of the restored state. A recovery from a disk has none.'
+          description: '`backup_at` is the time of the restored state. A recovery from a disk has none.'
           type: string
           format: date-time
         held_topics:
-          description: '`held_topics` are the topics whose records and committed offsets stay until they are released.'
+          description: '`held_topics` are the topics whose records and committed offsets stay until an operator resumes their retention.'
           type: [array, "null"]
           items: {type: string}
     RestorePointRange:
@@ -6298,41 +6298,41 @@ components:
         dry_run: {type: boolean}
         letters: {type: [array, "null"], items: {$ref: '#/components/schemas/RetriedLetter'}}
         more:
-          description: '`more`: the request has reached a limit. It must be repeated for the letters that are missing here.'
+          description: '`more`: the request has reached a limit. It must be repeated for the records that are missing here.'
           type: boolean
         warnings: {type: array, items: {type: string}}
     RetriedLetter:
-      description: RetriedLetter says what has become of a letter.
+      description: RetriedLetter says what has become of a dead-letter record.
       type: object
       required: [id, time, topic, partition, offset, tries, rejected, handled, key, value, key_bytes, value_bytes, new_offset]
       properties:
         id:
-          description: '`id` is the partition and the offset of the letter in the dead-letter topic, such as 0:17.'
+          description: '`id` is the partition and the offset of the record in the dead-letter topic, such as 0:17.'
           type: string
         time:
-          description: '`time` is when the letter was written.'
+          description: '`time` is when the dead-letter record was written.'
           type: string
           format: date-time
         topic:
-          description: '`topic`, `partition` and `offset` are the place of the job.'
+          description: '`topic`, `partition` and `offset` are the place of the original record.'
           type: string
         partition: {type: integer, format: int32}
         offset: {type: integer, format: int64}
         tries: {type: integer, format: int64}
         rejected:
-          description: '`rejected`: a member has rejected the job. Otherwise it has used up its tries.'
+          description: '`rejected`: a member has rejected the record. Otherwise it has used up its delivery attempts.'
           type: boolean
         handled:
-          description: '`handled`: the job was sent back, or the letter was dismissed.'
+          description: '`handled`: the record was redriven or dismissed.'
           type: boolean
         outcome:
-          description: '`outcome` is retried or dismissed. It is empty if the letter waits, or if that is not known any more.'
+          description: '`outcome` is retried or dismissed. It is empty if the record is pending, or if that is not known any more.'
           type: string
         transaction:
-          description: '`transaction` is aborted, open or unknown if the job''s transaction is not committed. A list has it only if the user may read the queue, and as far as the jobs can be read in 3 seconds.'
+          description: '`transaction` is aborted, open or unknown if the original''s transaction is not committed. A list has it only if the user may read the queue, and as far as the originals can be read in 3 seconds.'
           type: string
         key:
-          description: '`key` and `value` have the first bytes of the letter''s copy of the job. They are null without a copy.'
+          description: '`key` and `value` have the first bytes of the copy of the original record. They are null without a copy.'
           type: [string, "null"]
           contentEncoding: base64
         value: {type: [string, "null"], contentEncoding: base64}
@@ -6346,14 +6346,14 @@ components:
           $ref: '#/components/schemas/Decoded'
         value_decoded: {$ref: '#/components/schemas/Decoded'}
         new_offset:
-          description: '`new_offset` is the offset of the new job in the same partition; -1 if nothing was sent.'
+          description: '`new_offset` is the offset of the redriven record in the same partition; -1 if nothing was sent.'
           type: integer
           format: int64
         error:
-          description: '`error` is the reason why the job cannot be sent. Its letter keeps waiting.'
+          description: '`error` is the reason why the record cannot be redriven. It stays pending.'
           type: string
     Return:
-      description: Return is the progress of a node that catches up after an absence, or after the loss of its disk.
+      description: Return is the progress of a node that catches up after an outage, or after the loss of its disk.
       type: object
       required: [replicas_done, replicas_total, bytes_done, bytes_total, seconds_left]
       properties:
@@ -6460,7 +6460,7 @@ components:
       required: [kind, level, text, group_count]
       properties:
         kind:
-          description: a fixed name for programs
+          description: a fixed name for scripts
           type: string
         level: {$ref: '#/components/schemas/Level'}
         text: {type: string}
@@ -6472,24 +6472,24 @@ components:
         groups: {type: array, items: {type: string}}
         group_count: {type: integer, format: int64}
     Sickness:
-      description: Sickness is the trouble of a node that still runs.
+      description: 'Sickness describes a degraded node: one that has a gray failure and still runs.'
       type: object
       required: [cause, text, demoted]
       properties:
         cause:
-          description: '`cause` is disk_stalled, disk_slow, network_stalled, network_slow, process_slow, clients_cut_off or flapping. A flapping node has had repeated outages. It is not demoted, but its leaderships return late.'
+          description: '`cause` is disk_stalled, disk_slow, network_stalled, network_slow, process_slow, clients_cut_off or flapping. A flapping node has had repeated outages. It is not demoted, but it gets its leaderships back late.'
           type: string
         text:
           description: '`text` has the evidence, such as "its disk has not finished a write for 12 s".'
           type: string
         demoted:
-          description: '`demoted`: the node gives up its leaderships.'
+          description: '`demoted`: the node hands over its leaderships.'
           type: boolean
         kept_because:
           description: '`kept_because` says why it does not: like_others, busy, no_comparison, limit or setting.'
           type: string
         recovery_seconds:
-          description: '`recovery_seconds` is set after the trouble has ended. It is the time until the node may lead again.'
+          description: '`recovery_seconds` is set after the degradation has ended. It is the time until the node may lead again.'
           type: integer
           format: int64
     Skipped:
@@ -6542,7 +6542,7 @@ components:
           description: '`forwarded` is true if it has got its id from this cluster, which forwards its writes.'
           type: boolean
     SpeedUpNode:
-      description: SpeedUpNode is the answer of one node.
+      description: SpeedUpNode is the response of one node.
       type: object
       required: [node]
       properties:
@@ -6551,12 +6551,12 @@ components:
           description: '`error` is the reason why the node has not confirmed the change.'
           type: string
     SpeedUpResult:
-      description: SpeedUpResult has the answers of all nodes.
+      description: SpeedUpResult has the responses of all nodes.
       type: object
       required: [seconds, nodes]
       properties:
         seconds:
-          description: '`seconds` is the time for which the nodes do not slow down. It is 0 after a cancellation.'
+          description: '`seconds` is the time for which the nodes do not throttle the recovery. It is 0 after a cancellation.'
           type: integer
           format: int32
         nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/SpeedUpNode'}}
@@ -7107,7 +7107,7 @@ components:
           type: string
         problem: {type: string}
         failure:
-          description: '`failure` is why the last revert has given up, or why the rollback has ended early.'
+          description: '`failure` is why the last revert has failed, or why the rollback has ended early.'
           type: string
     WayBackPartition:
       description: WayBackPartition is the rollback of a partition as its leader sees it.
@@ -7141,7 +7141,7 @@ components:
           type: integer
           format: int64
         example:
-          description: '`example` is a right search of the same kind.'
+          description: '`example` is a valid search of the same kind.'
           type: string
     Zone:
       description: Zone has the nodes with one value of node.rack.

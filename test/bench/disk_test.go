@@ -30,7 +30,7 @@ type loop struct {
 	Copy float64 `json:"memory_copy_cpu_seconds_per_gb"`
 }
 
-// bare returns the processor time that three nodes need at least for a produced GB, in seconds, without the disk. Each
+// bare returns the CPU time that three nodes need at least for a produced GB, in seconds, without the disk. Each
 // node computes a checksum and copies the bytes once. The leader sends them to two others, and receives them from the
 // client, which counts as half a connection. Writes are left out, because their cost depends on how much the kernel
 // still has to write back.
@@ -40,7 +40,7 @@ func (l loop) bare() float64 { return 3*(l.CRC+l.Copy) + 2.5*l.TCP }
 var (
 	least   = flag.Float64("least", 0, "disk: fail if the share of the bare loop is below this many percent")
 	slowest = flag.Float64("most", 0, "disk: fail if a single record takes longer than this many fdatasyncs")
-	dearest = flag.Float64("dearest", 0, "disk: fail above this many times the processor time of the bare work")
+	dearest = flag.Float64("dearest", 0, "disk: fail above this many times the CPU time of the bare work")
 	profile = flag.String("profile", "", "disk: write CPU profiles of the last round into this absolute directory")
 )
 
@@ -54,7 +54,7 @@ func TestDisk(t *testing.T) {
 		r := measureRound(c, *profile != "" && i == *rounds-1)
 		all = append(all, r)
 		fmt.Printf("round %d: bare loop %.1f MB/s a process, fdatasync p50 %.2f ms; chronik %.1f MB/s "+
-			"(%.0f %%), 100 KiB %.1f MB/s (%.0f %%); single record p50 %.2f ms (%.1f x); processor time %.1f s/GB "+
+			"(%.0f %%), 100 KiB %.1f MB/s (%.0f %%); single record p50 %.2f ms (%.1f x); CPU time %.1f s/GB "+
 			"(%.2f x of %.1f)\n",
 			i+1, r.loop/1e6, r.fsync, r.rate/1e6, 100*r.rate/r.loop, r.large/1e6, 100*r.large/r.loop, r.single,
 			r.single/r.fsync, r.cost, r.cost/r.bare, r.bare)
@@ -67,7 +67,7 @@ func TestDisk(t *testing.T) {
 		t.Errorf("a single record takes %.1f fdatasyncs, at most %.1f are expected", latency, *slowest)
 	}
 	if *dearest > 0 && dear > *dearest {
-		t.Errorf("the nodes use %.2f times the processor time of the bare work, at most %.2f times are expected", dear,
+		t.Errorf("the nodes use %.2f times the CPU time of the bare work, at most %.2f times are expected", dear,
 			*dearest)
 	}
 }
@@ -152,10 +152,10 @@ func reportRounds(all []round) (share, latency, dear float64) {
 	fmt.Printf("| **as a share of the bare loop** | **%.0f %%** |\n",
 		of(func(r *round) float64 { return 100 * r.large / r.loop }))
 	fmt.Printf("| 1 KiB: p99 at full load | %.1f ms |\n", of(func(r *round) float64 { return r.p99 }))
-	fmt.Printf("| 1 KiB: processor time of all nodes | %.1f s/GB |\n", of(func(r *round) float64 { return r.cost }))
-	fmt.Printf("| the bare work of three nodes, without the disk: processor time | %.1f s/GB |\n",
+	fmt.Printf("| 1 KiB: CPU time of all nodes | %.1f s/GB |\n", of(func(r *round) float64 { return r.cost }))
+	fmt.Printf("| the bare work of three nodes, without the disk: CPU time | %.1f s/GB |\n",
 		of(func(r *round) float64 { return r.bare }))
-	fmt.Printf("| **processor time / that of the bare work** | **%.2f x** |\n", dear)
+	fmt.Printf("| **CPU time / that of the bare work** | **%.2f x** |\n", dear)
 	fmt.Printf("| 1 KiB: fdatasyncs of a node's raftlog | %.0f a second |\n",
 		of(func(r *round) float64 { return r.fsyncs }))
 	fmt.Printf("| 1 KiB: entries a fdatasync | %.1f |\n", of(func(r *round) float64 { return r.entries }))
@@ -168,7 +168,7 @@ func reportRounds(all []round) (share, latency, dear float64) {
 	return share, latency, dear
 }
 
-// used is the total use of resources by all nodes: processor time in seconds, fdatasyncs and entries of their raftlogs,
+// used is the total use of resources by all nodes: CPU time in seconds, fdatasyncs and entries of their raftlogs,
 // and system calls that read or write. resident is the memory of the largest node, in bytes.
 type used struct{ cpu, fsyncs, entries, calls, resident float64 }
 

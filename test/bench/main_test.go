@@ -17,7 +17,7 @@
 //	validation  the cost of schema validation
 //
 // ARGS passes the flags of this package: make bench WHAT=scale ARGS='-partitions 10,100'. The folder peers compares
-// Chronik with other servers, and loadgen is a client that needs little processor time.
+// Chronik with other servers, and loadgen is a client that needs little CPU time.
 package bench
 
 import (

@@ -37,7 +37,7 @@ const (
 
 // TestReads compares repeated reads of records in the page cache with a bare sendfile of the same files. Both have as
 // many connections and responses of the same size. A busy machine gives three nodes more time than one
-// process, which would hide slow reads. So the test also compares the processor time.
+// process, which would hide slow reads. So the test also compares the CPU time.
 func TestReads(t *testing.T) {
 	c := harness.Start(t, harness.Options{Exe: *exe})
 	c.CreateTopic("bench", readPartitions)
@@ -70,7 +70,7 @@ func TestReads(t *testing.T) {
 		}
 	}
 	judge("bytes a second", ratios)
-	judge("bytes a second of processor time", cpuRatios)
+	judge("bytes a second of CPU time", cpuRatios)
 }
 
 func withLoad(c *harness.Cluster, f func(l *loadgen.Load)) {
@@ -79,7 +79,7 @@ func withLoad(c *harness.Cluster, f func(l *loadgen.Load)) {
 	f(l)
 }
 
-// speed is the bytes in a second, and in a second of processor time of the servers and the clients.
+// speed is the bytes in a second, and in a second of CPU time of the servers and the clients.
 type speed struct{ perSecond, perCPUSecond float64 }
 
 // speedOf measures the growth of a count. The time before the turn fills the buffers.

@@ -281,7 +281,8 @@ func groups(t *testing.T, c *harness.Cluster) {
 	})
 	fails(t, c, "group g", "group", "reset", "g", "--topic", "work")
 	fails(t, c, "NON_EMPTY_GROUP", "group", "delete", "g")
-	equal(t, "with members", must(t, c, "", "group", "delete", "--match", "g"), "deleted no group\n")
+	equal(t, "with members", must(t, c, "", "group", "delete", "--match", "g"),
+		"nothing to delete: the pattern matches no group without members\n")
 	if err := member.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}

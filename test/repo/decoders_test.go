@@ -28,6 +28,7 @@ var notFuzzed = map[string]string{
 	"topicconfig.ParseRacks":      "it only splits a text of at most 32 KiB at commas and plus signs",
 	"operate.ParseLimit":          "FuzzFile of package apply reaches it",
 	"records.parseDelivery":       "param.ParseTime and config.ParseDuration do the work, and have targets",
+	"records.parsePosition":       "param.ParsePosition and param.ParseTime do the work, and have targets",
 	"records.parseTimestamp":      "param.ParseTime does the work, and has a target",
 }
 

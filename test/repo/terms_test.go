@@ -39,13 +39,14 @@ var releasedTexts = map[string][]string{
 	"it is stored in the cluster metadata": {"the topic was deleted in the source and created anew"},
 	"it is a message of the audit log":     {"further refusals, failed logins and failed changes are not in the log"},
 	"it is the name of a parameter":        {"want produce, consume, processor, partitions"},
-	"it is the name of a command":          {"schema takeover"},
+	"it is the name of a command":          {"schema takeover", "import verify takeover"},
+	"it is the name of a product":          {"xeon(r) processor"},
 }
 
 var (
 	endOfWord = regexp.MustCompile(`^([.:]? |[.]?[,;)\]"'<?*])`)
 
-	markdownCode = regexp.MustCompile("(?s)```.*?```|`[^`]*`|\\]\\([^)]*\\)")
+	markdownCode = regexp.MustCompile("(?s)```.*?```|<!--.*?-->|`[^`]*`|\\]\\([^)]*\\)")
 	codeSpan     = regexp.MustCompile("`[^`\n]*`|´[^´\n]*´")
 	structTag    = regexp.MustCompile(`^\w+:"`)
 

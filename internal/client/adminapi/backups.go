@@ -73,7 +73,7 @@ type CloneTopic struct {
 }
 
 // RestoreTopic makes a topic from a restore point. The path may also have the id of the topic. For a compacted topic,
-// use the command `chronik topic restore`.
+// use the command `chronik backup restore`.
 // Permission: The same as for a clone. A deleted topic, or one of another cluster, needs Alter on the cluster.
 type RestoreTopic struct {
 	Op[api.Cloned] `route:"POST /v1/topics/{topic}/restore" needs:"acls"`

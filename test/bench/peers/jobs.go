@@ -94,7 +94,7 @@ func (b *bench) workOff(ctx context.Context, c *cluster, java *javaClients, work
 			rate)
 	}
 	b.note(c.peer, workload, "accepted", "1/s", rate)
-	b.note(c.peer, workload, "processor time of all nodes for a job", "µs",
+	b.note(c.peer, workload, "CPU time of all nodes for a job", "µs",
 		1e6*cost.used.Seconds()/l.For.Seconds()/rate)
 	_, err = java.ask("stop")
 	return err

@@ -147,11 +147,11 @@ func (b *bench) noteLoad(p peer, workload string, got *loaded, used time.Duratio
 	b.note(p, workload, "p99 at full load", "ms", got.P99)
 	n := got.Records * b.length.Seconds()
 	if used > 0 && n > 0 {
-		b.note(p, workload, "processor time of the nodes, a record", "µs", float64(used.Microseconds())/n)
+		b.note(p, workload, "CPU time of the nodes, a record", "µs", float64(used.Microseconds())/n)
 	}
 }
 
-// meter is the processor time of all nodes of a cluster while it is measured: other
+// meter is the CPU time of all nodes of a cluster while it is measured: other
 // work on the machine changes it far less than it changes a throughput.
 type meter struct {
 	used    time.Duration
@@ -276,7 +276,7 @@ func partitions(ctx context.Context, b *bench, p peer) error {
 }
 
 // profiles takes a profile of each of Chronik's nodes while its last round is measured. The kind is "profile" for the
-// processor time, or "trace" for the waits.
+// CPU time, or "trace" for the waits.
 func (b *bench) profiles(ctx context.Context, c *cluster, workload, kind string) {
 	if b.profile == "" || c.nodes[0].admin == "" || b.round != b.rounds-1 {
 		return

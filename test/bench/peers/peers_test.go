@@ -204,7 +204,7 @@ func TestShares(t *testing.T) {
 		t.Error("a share of what was not known")
 	}
 	if u := parseStat("intr 1 2 3"); u.known {
-		t.Error("a line without processor times was understood")
+		t.Error("a line without CPU times was understood")
 	}
 }
 

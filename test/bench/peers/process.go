@@ -203,7 +203,7 @@ func (n *node) memory() (memory, error) {
 	return m, nil
 }
 
-// cpu is the processor time that the process has used.
+// cpu is the CPU time that the process has used.
 func (n *node) cpu() (time.Duration, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.cmd.Process.Pid))
 	if err != nil {

@@ -49,7 +49,7 @@ func (o *recoveryOptions) addFlags() {
 	flag.Int64Var(&o.bytes, "copy-bytes", 10_000_000_000, "recovery: bytes on each node in the step copy")
 	flag.DurationVar(&o.limit, "limit", 10*time.Minute, "recovery: a step fails then; -idle and -starve are added")
 	flag.DurationVar(&o.idle, "idle", 30*time.Second, "recovery: the length of the step idle")
-	flag.DurationVar(&o.starve, "starve", time.Minute, "recovery: the time with a tenth of the processors")
+	flag.DurationVar(&o.starve, "starve", time.Minute, "recovery: the time with a tenth of the CPUs")
 	flag.DurationVar(&o.roundTrip, "round-trip", 0, "recovery: the nodes are on hosts at this distance; needs root")
 	flag.BoolVar(&o.look, "look", true, "recovery: ask for health, status and /metrics in the steps wipe and starve")
 }

@@ -33,12 +33,12 @@ var (
 	p99During     = quantity{"the producer's p99 during the return", "ms"}
 	p99Ratio      = quantity{"p99 during ÷ before", ""}
 	restartTime   = quantity{"all nodes start after `kill -9`", "s"}
-	starvedTime   = quantity{"healthy after a tenth of the processors", "s"}
+	starvedTime   = quantity{"healthy after a tenth of the CPUs", "s"}
 	peakMemory    = quantity{"peak RSS of a node", "MiB"}
 	logBytes      = quantity{"logs of all nodes", "MB"}
 	lostRecords   = quantity{"acknowledged records that are lost", ""}
 	wipedLooks    = lookQuantities("during a return")
-	starvedLooks  = lookQuantities("with a tenth of the processors")
+	starvedLooks  = lookQuantities("with a tenth of the CPUs")
 )
 
 // stage is a step of the part recovery. It begins and ends with a healthy cluster.

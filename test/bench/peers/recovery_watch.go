@@ -143,7 +143,7 @@ func (t *trial) awaitMissed(ctx context.Context, n *node) error {
 }
 
 // awaitLastPartitions waits until a node names all replicas of the last few partitions as in sync. Unlike a question
-// about whole topics, this takes no noticeable processor time from a producer.
+// about whole topics, this takes no noticeable CPU time from a producer.
 func (t *trial) awaitLastPartitions(ctx context.Context, n *node) error {
 	topic := t.topics[len(t.topics)-1]
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()

@@ -163,7 +163,7 @@ func writeTargets(w *strings.Builder, all []*results) {
 	fmt.Fprintf(w, "### What was wanted, and what came of it\n\n")
 	fmt.Fprintf(w, "A ratio is the median of the rounds' ratios, Chronik's value over the other's of the same round; "+
 		"against nobody, Chronik's own value counts. It is provisional with fewer than %d rounds, or\n"+
-		"when other work took more than %.0f %% of the machine's processor time: a JVM that is starved compiles "+
+		"when other work took more than %.0f %% of the machine's CPU time: a JVM that is starved compiles "+
 		"late, so that Kafka suffers most.\n\n", enoughRounds, quietPercent)
 	fmt.Fprintf(w, "| workload | against | Chronik | the other | ratio | rounds: lowest, highest | wanted | "+
 		"|\n|---|---|---:|---:|---:|---:|---:|---|\n")

@@ -60,7 +60,7 @@ type session struct {
 	// Disk is the rate of each of three processes that did nothing but write and fdatasync before the run, in bytes
 	// a second; 0: not known.
 	Disk float64 `json:"disk_bytes_per_second,omitempty"`
-	// Others is the share of the machine's processor time that other programs took,
+	// Others is the share of the machine's CPU time that other programs took,
 	// in percent; nil: not known.
 	Others *float64 `json:"others_percent"`
 	// Stolen is how much of it the host took from this virtual machine, in percent, which Others

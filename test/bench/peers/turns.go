@@ -115,7 +115,7 @@ func (t *turn) measure(ctx context.Context, l counter, to *topic) (got span, err
 	if got.Written == 0 && got.Read == 0 {
 		return got, errors.New("the brokers have answered nothing in the measured time")
 	}
-	t.add("processor time of the nodes", "cores", cost.used.Seconds()/got.seconds)
+	t.add("CPU time of the nodes", "cores", cost.used.Seconds()/got.seconds)
 	return got, t.addErrors(got.Counts)
 }
 

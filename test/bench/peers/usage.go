@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usage is processor time: the total and the busy part of the whole machine, the part of the latter that the host
+// usage is CPU time: the total and the busy part of the whole machine, the part of the latter that the host
 // took for itself, and the time of this process and its children that have ended.
 type usage struct {
 	total, busy, stolen, own time.Duration

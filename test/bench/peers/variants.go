@@ -93,7 +93,7 @@ const (
 
 func idleWorkload(n int) string { return fmt.Sprintf("%d idle partitions", n) }
 
-// atRest measures the processor time of nodes whose groups have had time to become idle, and returns a node's resident
+// atRest measures the CPU time of nodes whose groups have had time to become idle, and returns a node's resident
 // memory in MiB.
 func (b *bench) atRest(ctx context.Context, c *cluster, workload string) (float64, error) {
 	const settle = 15 * time.Second

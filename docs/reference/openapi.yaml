@@ -2060,7 +2060,7 @@ paths:
       operationId: postTopicsTopicRestore
       summary: Makes a topic from a restore point
       description: |-
-        The path may also have the id of the topic. For a compacted topic, use the command `chronik topic restore`.
+        The path may also have the id of the topic. For a compacted topic, use the command `chronik backup restore`.
 
         Permission: The same as for a clone. A deleted topic, or one of another cluster, needs Alter on the cluster.
       parameters:

@@ -108,7 +108,7 @@ func TestSchemaCommands(t *testing.T) {
 		{"check closed o.avsc", 1, "in the mode READONLY", ""},
 		{"level o-value", 0, "the compatibility level of o-value is FULL (inherited)", ""},
 		{"level o-value --set none", 0, "the compatibility level of o-value is NONE\n", `{"compatibility":"NONE"}`},
-		{"level --set none", 1, "acl add --user ANONYMOUS --cluster --operation AlterConfigs", ""},
+		{"level --set none", 1, "acl create --user ANONYMOUS --cluster --operation AlterConfigs", ""},
 		{"delete o-value --version latest --permanent", 0, "version 4 permanently", "/versions/4?permanent=true"},
 		{"delete o-value --version latest --dry-run", 0, "would delete o-value version 4", ""},
 		{"delete new", 1, "new has no versions", ""},

@@ -126,7 +126,7 @@ func TestSchemas(t *testing.T) {
 	const register = `echo '"long"' | chronik schema register counts-value - --format avro`
 	term.run("chronik schema takeover --undo\n"+register, 1, "producers write the topic", "takeover")
 	term.run("chronik schema takeover\nchronik user create billing --print java >billing.properties", 0)
-	term.run(register+" --client billing.properties", 1, "acl add --user billing --topic counts --operation Write")
+	term.run(register+" --client billing.properties", 1, "acl create --user billing --topic counts --operation Write")
 	term.run("chronik acl create --user billing --topic counts --operation Write\n"+register+
 		" --client billing.properties", 0, "with the id 5") // the old registry has used the id 4
 	const dryRun = "echo 1 | chronik produce counts --dry-run --encode value --client "

@@ -82,6 +82,7 @@ func (f *devFlags) start(ctx context.Context, cl *running, out, errw io.Writer, 
 	}
 	f.secure = f.secure || cl.Secure()
 	if f.secure {
+		ui.Warn(errw, devcluster.SecureWarnings(f.Set)...)
 		if err := cl.MakeSecure(); err != nil {
 			return err
 		}

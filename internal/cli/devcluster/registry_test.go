@@ -54,6 +54,24 @@ func TestClientFileNamesTheRegistries(t *testing.T) {
 	}
 }
 
+func TestOverriddenSettingsGetAWarning(t *testing.T) {
+	c := testkit.Must(New(Options{Dir: t.TempDir(), Nodes: 1, BasePort: 20000}))
+	before := len(c.Nodes[0].Argv)
+	testkit.NoErr(t, c.MakeSecure())
+	for _, arg := range c.Nodes[0].Argv[before:] {
+		if name, _, ok := strings.Cut(arg, "="); ok && len(SecureWarnings([]string{name + "=other"})) != 1 {
+			t.Errorf("%s is overridden without a warning", name)
+		}
+	}
+
+	if got := SecureWarnings([]string{"kafka.client_cert=required"}); len(got) != 1 {
+		t.Errorf("a required certificate: %q", got)
+	}
+	if got := SecureWarnings([]string{"kafka.client_cert=optional", "kafka.security=sasl_ssl"}); len(got) != 0 {
+		t.Errorf("settings that work: %q", got)
+	}
+}
+
 // TestBlockedRegistry checks that a node starts without its registry if another program has the port, also at a
 // restart.
 func TestBlockedRegistry(t *testing.T) {

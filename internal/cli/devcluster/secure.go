@@ -40,6 +40,27 @@ func (c *Cluster) securePath(name string) string { return filepath.Join(c.dir, s
 // ClientFile returns the path of the administrator's client file.
 func (c *Cluster) ClientFile() string { return c.securePath(Admin + ".properties") }
 
+// SecureWarnings names the settings, each key=value, that do not work in a secure cluster.
+func SecureWarnings(set []string) (warnings []string) {
+	const mutualTLS = "; for mTLS, see docs/operate/security.md#mtls-with-acls"
+	for _, s := range set {
+		name, value, _ := strings.Cut(s, "=")
+		switch name {
+		case "kafka.security":
+			if value != "sasl_ssl" {
+				warnings = append(warnings, "--set "+s+" has no effect: a secure dev cluster uses sasl_ssl"+mutualTLS)
+			}
+		case "tls.cert", "tls.key", "tls.ca", "raft.tls", "admin.security", "auth.first_user":
+			warnings = append(warnings, "--set "+name+" has no effect: a secure dev cluster chooses it itself")
+		case "kafka.client_cert":
+			if value == "required" {
+				warnings = append(warnings, "--set "+s+" locks out the administrator, who has no certificate"+mutualTLS)
+			}
+		}
+	}
+	return warnings
+}
+
 // MakeSecure makes the nodes use TLS, logins and certificates. The first call creates a CA and the administrator's
 // password. Later calls keep both, and only renew the certificates of the nodes.
 //

@@ -78,7 +78,7 @@ stops before the first record that does not fit. Sizes are checked first only if
 
 Without --encode, the command sends bytes. It stops if key_decoded or value_decoded was changed or lacks its bytes. It
 warns if a key or value without the id of a schema goes to a topic with a subject for it. It asks the registry that the
-schema commands use, or that of --registry.
+flags, the environment or the profile name. Only with --encode does it also ask the brokers for their registry.
 
 A key chooses its partition as in Kafka's Java client (murmur2). Clients that are built on librdkafka use another
 hash by default. So a tombstone or a new value can miss the partition of their record. --partition and

@@ -195,6 +195,6 @@ func TestVerdictNamesARefusal(t *testing.T) {
 		c.Configure(func(cfg *config.Config) { cfg.Cluster.Peers = cfg.Cluster.Peers[2:] })
 		c.Start(3)
 		c.verdict(`it refuses the connection: "another cluster`)
-		c.verdict("#a-node-refuses-the-others")
+		c.verdict("#a-node-refuses-its-peers")
 	})
 }

@@ -190,7 +190,7 @@ func TestManualPointInTime(t *testing.T) {
 		t.Errorf("the recovered topic has:\n%s\nits copy has:\n%s", got, good)
 	}
 
-	m.run("cluster release", "released 1 topic")
+	m.run("cluster resume-retention", "resumed retention for 1 topic")
 	m.run("topic delete prices-before", "deleted prices-before")
 	if len(m.left) > 0 {
 		t.Errorf("no test runs these commands of the manual: %q", m.left)
@@ -277,7 +277,7 @@ func (m *manual) restoreDeletedTopic() {
 		}
 	}
 	m.prints("group describe billing", " 40 ")
-	m.run("cluster release orders", "resumed retention for 1 topic")
+	m.run("cluster resume-retention orders", "resumed retention for 1 topic")
 }
 
 // loseAllDisks follows the section "Restore a whole cluster".
@@ -304,9 +304,9 @@ func (m *manual) loseAllDisks() {
 		m.t.Fatalf("orders has %d bytes after the restore, and had %d", len(after), len(before))
 	}
 	m.prints("group describe billing", " 40 ")
-	m.run("cluster release --dry-run", "would remove 0 of ")
-	m.run("cluster release orders", "resumed retention for 1 topic")
-	m.run("cluster release", "resumed retention")
+	m.run("cluster resume-retention --dry-run", "would remove 0 of ")
+	m.run("cluster resume-retention orders", "resumed retention for 1 topic")
+	m.run("cluster resume-retention", "resumed retention")
 }
 
 // forget removes a topic from both clusters in the store, and then the old cluster.

@@ -65,7 +65,7 @@ func releaseRestored(t *testing.T) (dir string) {
 	on := func(args ...string) []string { return append(args, "--bootstrap", p.Kafka) }
 	says(on("health", "--wait", "1m"), "healthy")
 	says(on("cluster", "release", "--dry-run"), "would remove 0 of 200 records")
-	says(on("status"), "retention is paused for 1 topic", savedTopic, "chronik cluster release")
+	says(on("status"), "retention is paused for 1 topic", savedTopic, "chronik cluster resume-retention")
 	says(on("cluster", "release"), "resumed retention for 1 topic")
 	says(on("cluster", "release", savedTopic), "nothing to resume")
 	p.checkRecords(t, savedTopic, savedRecords, savedValue)

@@ -64,6 +64,7 @@ var flagHabits = []flagHabit{
 
 	// Records.
 	{"-p --partitions", "--partition", ""},
+	{"--offset", "topic delete-records", "use --before OFFSET"},
 	{"--timeout-ms", "--exit-at-end", ""},
 	{"-f", "--format", ""},
 	{"-s -r --use-schema-registry", "--decode", ""},
@@ -108,6 +109,9 @@ var commandHabits = map[string]string{
 	"cluster metadata":     "use 'chronik status'",
 	"cluster logdirs":      "use 'chronik status -o wide'",
 	"cluster quotas":       "use 'chronik quota'",
+	"schema create":        "use 'chronik schema register'",
+	"node":                 "'chronik status' lists the nodes, and 'chronik cluster' has the commands for them",
+	"broker":               "'chronik status' lists the nodes, and 'chronik cluster' has the commands for them",
 	"consumer-groups":      "use 'chronik group'",
 	"registry":             "use 'chronik schema'",
 	"context":              "use 'chronik profile'",

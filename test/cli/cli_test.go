@@ -325,6 +325,7 @@ func resets(t *testing.T, c *harness.Cluster) {
 		}
 	}
 	fails(t, c, "beyond the end of work-0, which is 4", "group", "reset", "g", "--topic", "work", "--to", "5")
+	fails(t, c, "a number is an offset", "group", "reset", "g", "--topic", "work", "--to", "1766599200000")
 	fails(t, c, "no partition 1", "group", "reset", "g", "--topic", "work", "--partition", "0,1")
 	fails(t, c, "there is no group typo", "group", "reset", "typo", "--topic", "work")
 	if list := must(t, c, "", "group", "list"); strings.Contains(list, "typo") {

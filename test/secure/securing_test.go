@@ -67,7 +67,7 @@ func TestSecuring(t *testing.T) {
 	}
 	rolling(t, c, moved, false)
 	c.LogIn(admin)
-	if out := m.run(next()); !strings.Contains(out, "Every way to the data needs TLS and authentication.") {
+	if out := m.run(next()); !strings.Contains(out, "Every endpoint needs TLS and authentication.") {
 		t.Errorf("the cluster is not secure:\n%s", out)
 	}
 	moved.more(30)

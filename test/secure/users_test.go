@@ -137,7 +137,7 @@ func TestWrongClients(t *testing.T) {
 	}
 	must(t, c, c.ClientFile(), "", "status")
 	if out := must(t, c, c.ClientFile(), "", "security", "check"); !strings.Contains(out,
-		"Every way to the data needs TLS and authentication.") {
+		"Every endpoint needs TLS and authentication.") {
 		t.Errorf("%s", out)
 	}
 	shown := strings.Fields(must(t, c, c.ClientFile(), "", "cert", "show"))

@@ -154,7 +154,8 @@ func Refusal(f *clientconfig.File, err error) (cause, advice string) {
 			" needs security.protocol=PLAINTEXT"
 	case errors.As(err, &eof) && (f == nil || f.TLS == nil):
 		return "the node closes the connection without a response", "does it require TLS? --client FILE, " +
-			"CHRONIK_CLIENT or a profile names a file with " + example + ". Or does it limit connections? " +
+			"CHRONIK_CLIENT or a profile names a file with " + example + ", or SSL for mTLS. " +
+			"Or does it limit connections? " +
 			"Its log has the reason"
 	case errors.As(err, &eof) && f.SASL() == nil && len(f.TLS.Certificates) == 0:
 		return "the node closes unauthenticated connections", path + " needs " + example + ", a user and a password"

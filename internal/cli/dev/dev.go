@@ -154,7 +154,7 @@ func (f *devFlags) serve(c *cobra.Command) error {
 // writeReady prints the addresses of the cluster and the first commands.
 func (f *devFlags) writeReady(out io.Writer, dc *running, took time.Duration) {
 	fmt.Fprintf(out, "ready after %.1fs\n\nbootstrap servers: %s\nadmin:             %s://%s\n"+
-		"schema registry:   %s\nfaults on request: %s\ndata and logs:     %s\n\n", took.Seconds(), dc.Bootstrap(),
+		"schema registry:   %s\nfault injection:   %s\ndata and logs:     %s\n\n", took.Seconds(), dc.Bootstrap(),
 		dc.AdminScheme(), dc.Nodes[0].Admin, cmp.Or(dc.RegistryURLs(), "none"), dc.control, dc.Dir())
 	if f.secure {
 		writeSecureSteps(out, programName(os.Args[0]), dc.ClientFile())

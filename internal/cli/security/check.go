@@ -184,7 +184,7 @@ func (r *securityReport) print(w io.Writer, now time.Time) error {
 		ui.Printf(w, "- node %s: %s\n", ui.NodeList(f.Nodes), f.Text)
 	}
 	if len(r.Unprotected)+len(clients) == 0 {
-		fmt.Fprintln(w, "\nEvery way to the data needs TLS and authentication.")
+		fmt.Fprintln(w, "\nEvery endpoint needs TLS and authentication.")
 	}
 	if len(r.Ending) > 0 {
 		fmt.Fprintln(w, "\nReplace these certificates. New connections fail when they end:")

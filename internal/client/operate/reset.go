@@ -210,6 +210,9 @@ func (r *Reset) plan(topic string, limits *resetLimits, committed groupOffsets) 
 	return list, nil
 }
 
+// epochSeconds is a Unix time in 2001. An offset that is as high and does not exist is probably a timestamp.
+const epochSeconds = 1_000_000_000
+
 // move sets the new offset of a partition. start is the first readable offset, and since the first one at the target
 // time.
 func (r *Reset) move(row *ResetOffset, start, since int64) error {
@@ -219,9 +222,13 @@ func (r *Reset) move(row *ResetOffset, start, since int64) error {
 	}
 	var ok bool
 	if row.After, ok = r.To.In(start, since, row.End); !ok {
+		advice := "--partition selects partitions"
+		if r.To.Offset >= epochSeconds {
+			advice = "a number is an offset; write a timestamp as 2026-12-24T18:00:00Z"
+		}
 		return hint.With(api.Errorf(api.ErrInput, "offset %d is beyond the end of %s-%d, which is %d", r.To.Offset,
 			row.Topic,
-			row.Partition, row.End), "--partition selects partitions")
+			row.Partition, row.End), advice)
 	}
 	return nil
 }

@@ -103,7 +103,7 @@ func (v *View) replicaProblem(kind string, a *affected, answers []Answer) api.Pr
 		p.Text = fmt.Sprintf("%s with a corrupt replica on %s: %s: %s", partitions, on, names(a.groups), a.reason)
 		p.Advice = damagedAdvice(raftgroup.ParseReason(a.reason))
 	case TooFewReplicas:
-		p.Text = fmt.Sprintf("%s with too few replicas, missing on %s: %s", partitions, on, names(a.groups))
+		p.Text = fmt.Sprintf("%s under-replicated, with a replica missing on %s: %s", partitions, on, names(a.groups))
 		p.Advice = "stop no other node until they are complete"
 	case Receiving:
 		p.Text = fmt.Sprintf("%s with a replica that still receives its data on %s: %s%s", partitions, on,

@@ -277,7 +277,9 @@ func TestLeaderChangesInMidTransfer(t *testing.T) {
 // TestDiskFullWhileStaging fills the receiver's disk while a snapshot is being staged. The node keeps running, the
 // transfer waits, and continues when there is space.
 func TestDiskFullWhileStaging(t *testing.T) {
-	e := transferCluster(t, 512<<20)
+	// A snapshot needs free space for all of a segment that has grown, also for the reused bytes. The producer keeps
+	// writing, so on a slow machine the partition reaches 300 MB.
+	e := transferCluster(t, 1<<30)
 	e.c.FillDisk(3, 0)
 	e.c.Eventually(15*time.Second, "node 3 notices", func() error {
 		// Either the write reached the end of the disk, or the check of the free space came first.

@@ -146,7 +146,7 @@ export function CreateAcls(props: { users: string[]; onDone: () => void }) {
           title={`${access.deny ? "Deny" : "Allow"} this access for ${visible(access.user)}?`}
           text="The ACLs apply at once, also for open connections. An ACL that denies is stronger than all that allow."
           path={withQuery<"CreateACLs">("/v1/acls", queryOf(access))}
-          command={access.grants.map((g) => command(["acl", "add"], [], flagsOf(access, g))).join("\n")}
+          command={access.grants.map((g) => command(["acl", "create"], [], flagsOf(access, g))).join("\n")}
           preview={preview}
           done="The ACLs are added."
           onDone={props.onDone}
@@ -170,7 +170,7 @@ export function removal(a: ACL, command: ReturnType<typeof useCommand>): ActionP
     title: `Remove this ACL of ${visible(user)}?`,
     text: "The change applies at once, also for open connections.",
     path: withQuery<"RemoveACLs">("/v1/acls/remove", queryOf(access)),
-    command: command(["acl", "remove"], [], flagsOf(access, grant)),
+    command: command(["acl", "delete"], [], flagsOf(access, grant)),
     preview,
     done: ({ acls }) => `Removed ${counted(items(acls).length, "ACL")}.`,
   };

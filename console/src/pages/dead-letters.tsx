@@ -76,13 +76,13 @@ function Letters({ data, searched, onDone }: { data: DeadLetters; searched: bool
     { title: "Record", cell: (one) => <Open topic={data.topic} id={one.id} /> },
   ];
   const queueOf = (ids?: string[]) => letters.find((one) => !ids || one.id === ids[0])?.topic;
-  const action = (label: string, verb: "retry" | "dismiss", ids?: string[]) => (
+  const action = (label: string, verb: "redrive" | "dismiss", ids?: string[]) => (
     <Action<Retried>
-      needs={{ operation: "RetryDeadLetters", group, topic: verb === "retry" ? queueOf(ids) : undefined }}
+      needs={{ operation: "RetryDeadLetters", group, topic: verb === "redrive" ? queueOf(ids) : undefined }}
       label={label}
       disabled={(ids ?? letters).length === 0}
-      title={`${verb === "retry" ? "Redrive" : "Dismiss"} ${ids ? counted(ids.length, "dead-letter record") : "all dead-letter records"}?`}
-      text={verb === "retry" ? "Each one becomes a new record in its original partition. Each group that reads the topic gets it again." : "The records leave this list, and are not redriven."}
+      title={`${verb === "redrive" ? "Redrive" : "Dismiss"} ${ids ? counted(ids.length, "dead-letter record") : "all dead-letter records"}?`}
+      text={verb === "redrive" ? "Each one becomes a new record in its original partition. Each group that reads the topic gets it again." : "The records leave this list, and are not redriven."}
       path={withQuery<"RetryDeadLetters">("/v1/groups/retry", { group, id: ids, all: ids ? undefined : true, dismiss: verb === "dismiss" || undefined })}
       command={command(["group", verb], [group, ...(ids ?? [])], ids ? [] : ["--all"])}
       preview={(plan) => <Outcome of={plan} />}
@@ -97,9 +97,9 @@ function Letters({ data, searched, onDone }: { data: DeadLetters; searched: bool
       <Table label="Dead-letter records" columns={cut ? columns.map((c) => ({ ...c, order: undefined })) : columns} rows={cut ? letters.slice(0, firstLetters) : letters} rowKey={(one) => one.id} empty={searched ? "The search finds no dead-letter record." : "No dead-letter records are pending."} />
       <div class="fields">
         {cut && <button onClick={() => setAll(true)}>Show all {count(letters.length)}</button>}
-        {action("Redrive", "retry", chosen)}
+        {action("Redrive", "redrive", chosen)}
         {action("Dismiss", "dismiss", chosen)}
-        {searched ? action("Redrive the matches", "retry", letters.map((one) => one.id)) : action("Redrive all", "retry")}
+        {searched ? action("Redrive the matches", "redrive", letters.map((one) => one.id)) : action("Redrive all", "redrive")}
       </div>
     </div>
   );

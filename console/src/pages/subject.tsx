@@ -91,7 +91,7 @@ function Register(props: { subject: string; isNew: boolean; close: () => void; o
 
 const versionPath = (subject: string, version: string) => `${subjectPath(subject)}/versions/${encodeURIComponent(version)}`;
 
-const showCommand = (subject: string, version: string, ...flags: string[]) => command(["schema", "show"], [subject], ["--version", version, ...flags, ...registryFlag]);
+const showCommand = (subject: string, version: string, ...flags: string[]) => command(["schema", "describe"], [subject], ["--version", version, ...flags, ...registryFlag]);
 
 function Versions(props: { subject: string; version: string; base?: string }) {
   const { subject, version, base } = props;

@@ -145,7 +145,7 @@ func checkHeldBackup(old operator, backups site, from release) {
 		p := startBuild(t, old.exe, dir, backups.settings()...)
 		old.bootstrap, old.dir = p.Kafka, dir
 		old.checkFeatures("first", "second")
-		p.awaitOutput(t, "can go back to "+from.heldAt(), "cluster", "upgrade", "status") // the release's words
+		p.awaitOutput(t, " to "+from.heldAt()+" until ", "cluster", "upgrade", "status") // releases differ in the verb
 		p.Kill()
 	}
 }

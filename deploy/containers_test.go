@@ -86,7 +86,7 @@ func randomPorts(t *testing.T, e *engine) {
 		for _, status := range []string{
 			e.host.run(t, "", harness.Binary(t), "status", "--bootstrap", kafka), b.chronik("", "status"),
 		} {
-			contains(t, status, "healthy: 1 node", "the variable CHRONIK_VERSION is no setting", kafka)
+			contains(t, status, "healthy: 1 node", "variable CHRONIK_VERSION is no setting", kafka)
 		}
 		contains(t, b.chronik("", "consume", "orders", "--from-beginning", "--exit-at-end"), "first run")
 		if code, _ := request(t, e.host, "POST", admin+"/advertise?kafka=a:1", ""); code != http.StatusNotFound {

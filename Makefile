@@ -60,7 +60,7 @@ long: ## the tests named TestLong..., and all with real processes (WHAT=packages
 slice: ## the slow tests that CI runs for this change (BASE=COMMIT; SLICE=1 to 16, long or all)
 	go run ./test/slice
 
-docs: ## write docs/reference and the console's types anew
+docs: ## write docs/reference and the console's types again
 	go run ./cmd/chronik reference >docs/reference/commands.md
 	CHRONIK_TEST_UPDATE=1 go test -count=1 ./test/reference
 	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -run '^TestCommands$$' ./test/cli
@@ -194,7 +194,7 @@ chart: ## check the Helm chart with micromamba's Helm (WHAT=write: make deploy/k
 image: ## lint and test the builder of the container image, which is a module of its own
 	cd deploy/image && go run $(LINT) run . && go test .
 
-pictures: ## make the pictures of the web console in docs/images anew (chromium)
+pictures: ## make the pictures of the web console in docs/images again (chromium)
 	CHRONIK_TEST_UPDATE=1 go test -tags long -count=1 -timeout 20m -run '^TestPictures$$' ./test/console
 
 ##@ speed and releases

@@ -15,7 +15,7 @@ import (
 func Command() *cobra.Command {
 	var b connect.Bootstrap
 	c := &cobra.Command{
-		Use: "topic", Short: "create, list, describe, alter, compact, clone, empty, delete and restore topics",
+		Use: "topic", Short: "manage topics, and delete their records",
 		Args: cobra.NoArgs,
 	}
 	b.Register(c)

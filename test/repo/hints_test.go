@@ -28,7 +28,7 @@ var reviewedTexts = map[string][]string{
 	"it describes a command or a state, or it warns": {
 		"With an empty directory, a node with the same id", "then join with empty directories", "empty no disk",
 		"The command fills an empty data directory", "that create and delete topics",
-		"empty, delete and restore topics", "only a node with two empty directories", "choose an empty directory",
+		"only a node with two empty directories", "choose an empty directory",
 	},
 	"the disk is lost already": {"lost for good, start its node with an empty data directory"},
 	"hint.MoveAside says what to do with the old files": {

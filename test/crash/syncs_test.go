@@ -21,6 +21,7 @@ var notWalked = map[string]string{
 	"objstore/layout/copy.go State": "it writes to a file system in memory",
 	"cli/bench":                     "a benchmark writes files that it removes again",
 	"cli/cert":                      "a command writes certificates, and no node runs it",
+	"cli/connect/profiles.go":       "a command writes the profiles of its user, and no node runs it",
 	"base/testkit":                  "for tests only",
 	"objstore/restore":              "objstore/restore: TestLongRecoverCrash",
 

@@ -145,7 +145,11 @@ func checkHeldBackup(old operator, backups site, from release) {
 		p := startBuild(t, old.exe, dir, backups.settings()...)
 		old.bootstrap, old.dir = p.Kafka, dir
 		old.checkFeatures("first", "second")
-		p.awaitOutput(t, " to "+from.heldAt()+" until ", "cluster", "upgrade", "status") // releases differ in the verb
+		want := "can go back to " // the words of a node of 0.7.0
+		if from.heldAt() == "0.6.1" {
+			want = "can be downgraded to " // that release has no such route, so today's command writes the text
+		}
+		p.awaitOutput(t, want+from.heldAt(), "cluster", "upgrade", "status")
 		p.Kill()
 	}
 }

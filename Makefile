@@ -207,6 +207,7 @@ bench.build = go run ./test/buildcost
 bench.console = CHRONIK_TEST_NIGHTLY=1 go test -tags long -count=1 -v -run '^TestNightlyKeys$$' ./test/console
 bench.counting = go test -run '^$$' -bench Meter ./internal/server/traffic && \
 	go test -count=1 -v -run '^TestCostOfCounting$$' ./internal/server/broker -pairs 400
+bench.degraded = $(bench.peers) -part degraded
 bench.disk = $(BENCH) -run '^TestDisk$$'
 bench.fixture = $(BENCH) -run '^TestFixture$$'
 bench.floods = $(BENCH) -run '^TestFloods$$'
@@ -219,7 +220,6 @@ bench.scale = $(BENCH) -run '^TestScale$$' -seconds 20
 bench.schemas = $(BENCH) -run '^TestSchemas$$'
 bench.search = $(BENCH) -run '^TestSearch$$'
 bench.secure = $(BENCH) -run '^TestSecure$$' -rounds 10
-bench.sick = $(bench.peers) -part sick
 bench.size = CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o bin/chronik-stripped ./cmd/chronik && \
 	wc -c <bin/chronik-stripped | awk '{printf "%.1f MiB\n", $$1 / 1048576}'
 bench.snapshot = go build -o bin/chronik ./cmd/chronik && bin/chronik bench snapshot
@@ -227,7 +227,7 @@ bench.tier = $(BENCH) -run '^TestTier'
 bench.txn = $(bench.peers) -part transactions -peers chronik -warm 20 -results tmp/bench-txn
 bench.validation = $(BENCH) -run '^TestValidation$$' -seconds 2
 bench.zones = $(BENCH) -run '^TestZones$$'
-bench: ## measure (WHAT=build|console|counting|disk|fixture|floods|guard|jobs|peers|reads|recovery|scale|schemas|search|secure|sick|size|snapshot|tier|txn|validation|zones; ARGS=FLAGS)
+bench: ## measure (WHAT=build|console|counting|degraded|disk|fixture|floods|guard|jobs|peers|reads|recovery|scale|schemas|search|secure|size|snapshot|tier|txn|validation|zones; ARGS=FLAGS)
 	$(call variant,disk)
 
 release.all = deploy/release.sh

@@ -12,8 +12,8 @@
 //
 //	go run ./test/bench/peers -docs docs    # the table and the chart of docs/benchmarks.md
 //	go run ./test/bench/peers -peers chronik -build old=PROGRAM -only REGEXP    # beside another build
-//	go run ./test/bench/peers -part recovery [-partitions 2000 -steps kill,wipe]    # failover and return
-//	go run ./test/bench/peers -part sick [-faults frozen-data,starved]    # hosts that fail by halves
+//	go run ./test/bench/peers -part recovery [-partitions 2000 -steps kill,wipe]    # failover and rejoin
+//	go run ./test/bench/peers -part degraded [-faults frozen-data,starved]    # one host has a fault
 //	go run ./test/bench/peers -part retention [-length 30m]    # p99 and memory over time
 //	go run ./test/bench/peers -part throughput,latency -peers chronik,kafka,kafka-flush,nats
 //	go run ./test/bench/peers -render    # measure nothing, print the tables
@@ -109,7 +109,7 @@ func main() {
 	flag.BoolVar(&b.loopback, "loopback", false, "workloads: use no network namespaces, as for a user who is not root")
 	flag.Int64Var(&b.backlog, "backlog", 600_000_000, "workloads: bytes of the old records that readers read")
 	flag.DurationVar(&b.longRun, "length", 30*time.Minute,
-		"retention, and sick with -faults none: the length of each peer's run")
+		"retention, and degraded with -faults none: the length of each peer's run")
 	flag.DurationVar(&b.slice, "slice", 0,
 		"the warm-up begins a new topic after so much time and deletes the old one; so the data has room in memory")
 	data := flag.String("data", ".", "a directory on the disk to measure")

@@ -14,7 +14,7 @@ import (
 
 // parts in the order of a whole run and of the document.
 var parts = []*part{
-	{name: recoveryPart, title: "failover and return, by the number of partitions", whole: recovery},
+	{name: recoveryPart, title: "failover and rejoin, by the number of partitions", whole: recovery},
 	{name: sickPart, title: "one of three hosts has a fault", whole: sickHosts},
 	{
 		name:  workloadsPart,

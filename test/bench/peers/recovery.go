@@ -129,7 +129,7 @@ func (b *bench) trials(ctx context.Context, size int, chosen []stage) (err error
 type trial struct {
 	*cluster
 	bench   *bench
-	fault   string // its name, in the part sick
+	fault   string // its name, in the part degraded
 	size    int    // partitions; 0 in the step copy
 	topics  []sizedTopic
 	clients map[*node]*kgo.Client // each knows one node as its seed

@@ -22,10 +22,10 @@ import (
 )
 
 var (
-	copyTime  = quantity{"a wiped node returns with its records", "s"}
-	copyRate  = quantity{"speed of the return", "MB/s"}
+	copyTime  = quantity{"a wiped node rejoins with its records", "s"}
+	copyRate  = quantity{"speed of the rejoin", "MB/s"}
 	bareRate  = quantity{"speed of a bare copy", "MB/s"}
-	copyRatio = quantity{"return ÷ bare copy", ""}
+	copyRatio = quantity{"rejoin ÷ bare copy", ""}
 
 	// copyStage has a cluster of its own, with few partitions and many bytes.
 	copyStage = stage{name: "copy", run: (*trial).copyAll, shows: []quantity{copyTime, copyRate, bareRate, copyRatio}}

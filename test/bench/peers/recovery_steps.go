@@ -24,20 +24,20 @@ var (
 	idleMemory    = quantity{"an idle node: RSS", "MiB"}
 	killedWait    = quantity{"`kill -9`: a producer's longest wait", "s"}
 	killedLeaders = quantity{"`kill -9`: all partitions have leaders", "s"}
-	killedReturn  = quantity{"the killed node returns", "s"}
+	killedReturn  = quantity{"the killed node rejoins", "s"}
 	silentWait    = quantity{"a silent node: a producer's longest wait", "s"}
 	silentLeaders = quantity{"a silent node: all partitions have leaders", "s"}
-	wipedReturn   = quantity{"a wiped node returns", "s"}
-	loadedReturn  = quantity{"a wiped node returns beside a producer", "s"}
+	wipedReturn   = quantity{"a wiped node rejoins", "s"}
+	loadedReturn  = quantity{"a wiped node rejoins beside a producer", "s"}
 	p99Before     = quantity{"the producer's p99 before", "ms"}
-	p99During     = quantity{"the producer's p99 during the return", "ms"}
+	p99During     = quantity{"the producer's p99 during the rejoin", "ms"}
 	p99Ratio      = quantity{"p99 during ÷ before", ""}
 	restartTime   = quantity{"all nodes start after `kill -9`", "s"}
 	starvedTime   = quantity{"healthy after a tenth of the CPUs", "s"}
 	peakMemory    = quantity{"peak RSS of a node", "MiB"}
 	logBytes      = quantity{"logs of all nodes", "MB"}
 	lostRecords   = quantity{"acknowledged records that are lost", ""}
-	wipedLooks    = lookQuantities("during a return")
+	wipedLooks    = lookQuantities("during a rejoin")
 	starvedLooks  = lookQuantities("with a tenth of the CPUs")
 )
 

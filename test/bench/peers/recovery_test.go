@@ -44,7 +44,7 @@ func TestFailedStepReplacesOnlyItsOwnValues(t *testing.T) {
 	run(&chronikPeer{}, 2000).note(wipedReturn, 10)
 	run(&chronikPeer{}, 2000).noteFailure(stage{shows: []quantity{wipedReturn}}, "too late")
 	text := recoveryTables(b.results)
-	for _, want := range []string{"returns | **failed** | 20.0 s | 30.0 s |", "2,000 partitions, Chronik: too late."} {
+	for _, want := range []string{"rejoins | **failed** | 20.0 s | 30.0 s |", "2,000 partitions, Chronik: too late."} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}

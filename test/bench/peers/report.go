@@ -370,7 +370,8 @@ func writeSettings(w *strings.Builder, all []*results) {
 	if !slices.ContainsFunc(all, func(r *results) bool { return !slices.Contains(ownClient, r.Part) }) {
 		return
 	}
-	fmt.Fprintf(w, "- Client, except for workloads, retention, recovery and sick: franz-go, idempotent with acks=all, "+
+	fmt.Fprintf(w, "- Client, except for workloads, retention, recovery and degraded: franz-go, "+
+		"idempotent with acks=all, "+
 		"linger %v (0 at fixed rates), batches of at most %d KiB unless a table says otherwise, "+
 		"%d requests in flight to a broker, %d MiB outstanding in all, records to partitions in turn.\n",
 		lingerTime, batchBytes>>10, inFlight, bufferBytes>>20)

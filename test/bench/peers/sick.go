@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	sickPart = "sick"
+	sickPart = "degraded"
 	noFault  = "none"
 
 	// The sizes of the disks bound the space of a run: 3 × (6 + 2.3) GB, and 15 GB for backups.
@@ -37,7 +37,7 @@ const (
 	fullFault = settled + p99Window + answerTime
 )
 
-// sickOptions are the flags of the part sick.
+// sickOptions are the flags of the part degraded.
 type sickOptions struct {
 	faults                 []string
 	least, giveUp, longest time.Duration
@@ -50,7 +50,7 @@ func (o *sickOptions) addFlags() {
 	}
 	known := append(slices.Clone(o.faults), noFault)
 	names := strings.Join(known, ",")
-	flag.Func("faults", "sick: all, or some of "+names+" (default: all but none)", func(text string) error {
+	flag.Func("faults", "degraded: all, or some of "+names+" (default: all but none)", func(text string) error {
 		o.faults = strings.Split(text, ",")
 		if text == "all" {
 			o.faults = known
@@ -60,11 +60,11 @@ func (o *sickOptions) addFlags() {
 		}
 		return nil
 	})
-	flag.DurationVar(&o.gap, "gap", 10*time.Millisecond, "sick: the time between two records of each client")
-	flag.DurationVar(&o.least, "fault-min", 8*time.Second, "sick: the least length of a fault; 25s gives each a p99")
+	flag.DurationVar(&o.gap, "gap", 10*time.Millisecond, "degraded: the time between two records of each client")
+	flag.DurationVar(&o.least, "fault-min", 8*time.Second, "degraded: the shortest fault; 25s gives each a p99")
 	// Kafka needs up to 45 s to go on without a follower that hangs.
-	flag.DurationVar(&o.giveUp, "give-up", 50*time.Second, "sick: a fault ends then if even franz-go still waits")
-	flag.DurationVar(&o.longest, "fault-max", 70*time.Second, "sick: a fault ends then, whichever client still waits")
+	flag.DurationVar(&o.giveUp, "give-up", 50*time.Second, "degraded: a fault ends then if even franz-go still waits")
+	flag.DurationVar(&o.longest, "fault-max", 70*time.Second, "degraded: a fault ends then, whoever still waits")
 }
 
 // known reports whether a fault has lasted long enough. The first stream is that with short timeouts.

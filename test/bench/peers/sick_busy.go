@@ -288,7 +288,7 @@ func (r *busyRun) noteAll(ctx context.Context, s *stream, began time.Time) error
 	case !counts:
 		return fmt.Errorf("this program has no metric %s", demotionsMetric)
 	case r.returns == 0 || r.counters[passesMetric] == 0 || r.counters[uploadedMetric] == 0:
-		return errors.New("the run lacks a compaction, a backup or a whole return")
+		return errors.New("the run lacks a compaction, a backup or a whole rejoin")
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ var (
 	busyRate    = quantity{"produced", "MB/s"}
 	busyPasses  = quantity{"passes of compaction", ""}
 	busyUploads = quantity{"uploaded backups", "GB"}
-	busyReturns = quantity{"returns of a node with empty disks", ""}
+	busyReturns = quantity{"rejoins of a node with empty disks", ""}
 	demotions   = quantity{"demotions", ""}
 )
 
@@ -95,7 +95,7 @@ func sickTables(r *results) string {
 		headed(figures, "| fault of one host | system | longest wait | with Java | with librdkafka | unanswered | "+
 			"p99 after 15 s | ÷ without a fault | lost records |\n|---|---|"+strings.Repeat("---:|", 7)),
 		headed(health, "| fault of one host | the first problem in `chronik health` |\n|---|---|"),
-		headed(busy, "| no fault | full load | produced | passes of compaction | backups | returns of a node | "+
+		headed(busy, "| no fault | full load | produced | passes of compaction | backups | rejoins of a node | "+
 			"demotions | lost records |\n|---|"+strings.Repeat("---:|", 7)),
 		failures, r.conditions(),
 	}

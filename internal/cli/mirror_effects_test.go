@@ -2,6 +2,26 @@ package cli
 
 import "testing"
 
+func TestSecondCutoverSaysSo(t *testing.T) {
+	source := newOperator(t)
+	o := &operator{t: t}
+	o.kafka, o.admin = startNode(t)
+	o.shows("health --wait 30s")
+	o.shows("mirror create m --from " + source.kafka)
+	o.awaitText("topic list", "orders")
+	source.produces("orders", "late\n")
+
+	o.shows("mirror promote m orders --keep-source 1h", "warning: the step promote is not ready, because",
+		"promoted 1 topic: orders\n")
+	o.shows("mirror promote m orders", "already promoted: orders")
+	o.shows("mirror promote m orders --json", `"unchanged": [`)
+
+	o.shows("mirror revert m orders --dry-run", "takes no more writes", "would revert 1 topic: orders\n")
+	o.shows("mirror revert m orders", "takes no more writes", "reverted 1 topic: orders\n")
+	o.shows("mirror revert m orders --dry-run", "would revert 0 topics; already in this state: orders")
+	o.shows("mirror revert m orders", "reverted 0 topics; already in this state: orders")
+}
+
 func TestMirrorCommandsWithoutEffectSaySo(t *testing.T) {
 	source := newOperator(t)
 	o := &operator{t: t}
@@ -11,6 +31,7 @@ func TestMirrorCommandsWithoutEffectSaySo(t *testing.T) {
 	o.awaitText("topic list", "orders")
 	o.shows("mirror pause m orders", "paused 1 topic: orders\n")
 	o.shows("mirror pause m orders", "paused 0 topics; already in this state: orders")
+	o.shows("mirror pause m orders --json", `"unchanged": [`)
 	o.shows("mirror resume m orders", "resumed 1 topic: orders\n")
 	o.shows("mirror resume m orders", "resumed 0 topics; already in this state: orders")
 	o.shows("mirror alter m --exclude logs", "changed mirror m")

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -106,8 +107,7 @@ func printSteps(w io.Writer, check *api.MirrorCheck, all bool) {
 				ui.Printf(w, "  and %d more notes, which 'chronik mirror check --json' shows\n", len(s.Findings)-i)
 				break
 			}
-			ui.Printf(w, "  %s %s%s\n", ui.Either(f.Result == api.CheckReady, "note:", f.Result+", because"), f.Text,
-				ui.Either(len(f.Topics) > 0, " ["+ui.SomeOf(f.Topics)+"]", ""))
+			ui.Printf(w, "  %s\n", findingText(f))
 			if f.Advice != "" {
 				ui.Printf(w, "    to do: %s\n", f.Advice)
 			}
@@ -116,6 +116,11 @@ func printSteps(w io.Writer, check *api.MirrorCheck, all bool) {
 			}
 		}
 	}
+}
+
+func findingText(f api.Finding) string {
+	return ui.Either(f.Result == api.CheckReady, "note: ", f.Result+", because ") + f.Text +
+		ui.Either(len(f.Topics) > 0, " ["+ui.SomeOf(f.Topics)+"]", "")
 }
 
 // promotionCheck is the check before a promotion.
@@ -139,6 +144,28 @@ func (p promotionCheck) show(c *cobra.Command, m *Mirror, chosen adminapi.Mirror
 		m.warn(c.ErrOrStderr(), []string{"the topics are not checked: " + err.Error()})
 	}
 	return check.Topics, nil
+}
+
+// warningTimeout limits a check that only warns, so that a slow source does not delay a script's cutover.
+const warningTimeout = 5 * time.Second
+
+// warn prints what is not ready, for a command that does not ask.
+func (p promotionCheck) warn(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) {
+	ctx, cancel := context.WithTimeout(c.Context(), warningTimeout)
+	defer cancel()
+	check, err := m.check(ctx, chosen.Topics, p.steps, p.abort)
+	if err != nil {
+		m.warn(c.ErrOrStderr(), []string{"the topics are not checked: " + err.Error()})
+		return
+	}
+
+	for _, s := range check.Steps {
+		for _, f := range s.Findings {
+			if s.Needed && f.Result != api.CheckReady {
+				m.warn(c.ErrOrStderr(), []string{"the step " + s.Step + " is " + findingText(f)})
+			}
+		}
+	}
 }
 
 // topicsInRequest is the number of names that always fit into the header of a request.

@@ -29,7 +29,8 @@ const promoteLong = "Make this cluster the owner of topics, without a loss.\n\n"
 	"With `--keep-source 7d`, the source gets all new records and offsets for 7 days, so that " +
 	"`chronik mirror revert` takes seconds. For a promoted topic, the flag sets a new end, and 0 ends it now.\n\n" +
 	"At a terminal the command shows `chronik mirror check` and its warnings, and asks " +
-	"first. `--dry-run` only shows them. With `--if-ready`, nothing changes unless the check says that all the " +
+	"first. `--dry-run` only shows them, and a script gets warnings about what is not ready. " +
+	"With `--if-ready`, nothing changes unless the check says that all the " +
 	"topics are ready.\n\n" +
 	"The cluster continues if the command is interrupted. `chronik mirror resume` cancels a promotion that still waits."
 
@@ -58,6 +59,8 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 				if _, err := check.show(c, m, chosen); err != nil {
 					return err
 				}
+			} else if !ifReady {
+				check.warn(c, m, chosen)
 			}
 			if keep == 0 && (dry || !consent.Needed(c)) {
 				m.warn(c.ErrOrStderr(), []string{sourceStops})
@@ -83,12 +86,13 @@ func newPromote(b *connect.Bootstrap) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.unchanged = m.topicsIn(c.Context(), chosen, api.MirrorStatePromoted)
 			topics, err := m.cutOverTopics(c, action, timeout+cutoverGrace, requests...)
 			if topics == nil {
 				return err
 			}
-			return cmp.Or(a.out.Print(c.OutOrStdout(), map[string]any{"topics": topics}, "%s", promotedText(topics)),
-				promotionError(m.name, topics), err)
+			text := promotedText(topics, a.unchanged, closeSource)
+			return cmp.Or(a.printTopics(c, topics, text), promotionError(m.name, topics), err)
 		})
 	ui.DurationVar(c.Flags(), &timeout, "timeout", 5*time.Minute, "give up if the topics have not cut over by then")
 	ui.DurationVar(c.Flags(), &keep, "keep-source", 0,
@@ -194,19 +198,29 @@ func waitingFor(topics []api.MirrorTopic) string {
 		ui.Either(why == "", "its cutover is running", why)
 }
 
-func promotedText(topics []api.MirrorTopic) string {
-	var names []string
+// promotedText names the topics that are promoted now, apart from those that were promoted before.
+func promotedText(topics []api.MirrorTopic, before []string, closeSource bool) string {
+	var names, lines []string
 	var back string
 	for i := range topics {
-		if topics[i].State == api.MirrorStatePromoted {
+		if topics[i].State == api.MirrorStatePromoted && !slices.Contains(before, topics[i].Topic) {
 			names = append(names, topics[i].Topic)
 		}
+		closeSource = closeSource && !topics[i].Closing // promotionError names such a topic
 		if b := topics[i].WayBack; b != nil && b.Step != api.WayBackEnded {
 			back = ui.Either(time.Until(b.Until) > 0,
 				"\n'chronik mirror revert' can go back until "+localMinute(b.Until), "\nthe rollback copy ends now")
 		}
 	}
-	return ui.Either(len(names) > 0, "promoted "+ui.Counted(len(names), "topic")+": "+ui.SomeOf(names)+back, "")
+
+	if len(names) > 0 {
+		lines = append(lines, "promoted "+ui.Counted(len(names), "topic")+": "+ui.SomeOf(names))
+	}
+	if len(before) > 0 {
+		lines = append(lines,
+			"already promoted"+ui.Either(closeSource, ", and closed in the source", "")+": "+ui.SomeOf(before))
+	}
+	return ui.Either(len(lines) > 0, strings.Join(lines, "\n")+back, "")
 }
 
 // promotionError names the topics that were not promoted, or whose source still takes writes.
@@ -249,9 +263,10 @@ func newFailover(b *connect.Bootstrap) *cobra.Command {
 			if err := m.confirm(c, &consent, failover, chosen, cutoverQuestion("fail over", "")); err != nil {
 				return err
 			}
-			if before := m.topicsIn(c.Context(), chosen, api.MirrorStateFailedOver); len(before) > 0 {
+			a.unchanged = m.topicsIn(c.Context(), chosen, api.MirrorStateFailedOver)
+			if len(a.unchanged) > 0 {
 				m.warn(c.ErrOrStderr(), []string{"nothing changes for the topics that have failed over before: " +
-					ui.SomeOf(before)})
+					ui.SomeOf(a.unchanged)})
 			}
 			topics, err := m.cutOverTopics(c, failover, cutoverGrace, chosen)
 			if topics == nil {
@@ -259,7 +274,7 @@ func newFailover(b *connect.Bootstrap) *cobra.Command {
 			}
 			var w strings.Builder
 			printFailover(&w, topics)
-			return cmp.Or(a.out.Print(c.OutOrStdout(), map[string]any{"topics": topics}, "%s", w.String()), err)
+			return cmp.Or(a.printTopics(c, topics, w.String()), err)
 		})
 	consent.Register(c)
 	return c

@@ -125,11 +125,33 @@ func (a *topicsAction) send(c *cobra.Command, m *Mirror, req change, done string
 }
 
 func (a *topicsAction) print(c *cobra.Command, done string, changed api.MirrorChanged) error {
+	result := struct {
+		api.MirrorChanged
+		Unchanged []string `json:"unchanged,omitempty"`
+	}{changed, a.unchanged}
+	return a.out.Print(c.OutOrStdout(), result, "%s", a.summary(done, changed.Topics))
+}
+
+// printTopics prints the result of a change that the command has waited for.
+func (a *topicsAction) printTopics(c *cobra.Command, topics []api.MirrorTopic, text string) error {
+	result := struct {
+		Topics    []api.MirrorTopic `json:"topics"`
+		Unchanged []string          `json:"unchanged,omitempty"`
+	}{topics, a.unchanged}
+	return a.out.Print(c.OutOrStdout(), result, "%s", text)
+}
+
+// changed returns the topics that were not in the wanted state before.
+func (a *topicsAction) changed(topics []string) []string {
 	isUnchanged := func(topic string) bool { return slices.Contains(a.unchanged, topic) }
-	topics := slices.DeleteFunc(slices.Clone(changed.Topics), isUnchanged)
-	return a.out.Print(c.OutOrStdout(), changed, "%s %s%s%s", done, ui.Counted(len(topics), "topic"),
-		ui.Either(len(topics) > 0, ": "+ui.SomeOf(topics), ""),
-		ui.Either(len(a.unchanged) > 0, "; already in this state: "+ui.SomeOf(a.unchanged), ""))
+	return slices.DeleteFunc(slices.Clone(topics), isUnchanged)
+}
+
+// summary names the topics that have changed, and then the others.
+func (a *topicsAction) summary(done string, topics []string) string {
+	topics = a.changed(topics)
+	return done + " " + ui.Counted(len(topics), "topic") + ui.Either(len(topics) > 0, ": "+ui.SomeOf(topics), "") +
+		ui.Either(len(a.unchanged) > 0, "; already in this state: "+ui.SomeOf(a.unchanged), "")
 }
 
 func newPause(b *connect.Bootstrap) *cobra.Command {

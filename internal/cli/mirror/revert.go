@@ -37,15 +37,17 @@ func newRevert(b *connect.Bootstrap) *cobra.Command {
 			revert := step{"revert", func(t adminapi.MirrorTopics, dry bool) change {
 				return adminapi.RevertMirror{MirrorTopics: t, TimeoutSeconds: new(wholeSeconds(timeout)), DryRun: dry}
 			}}
+			a.unchanged = m.topicsIn(c.Context(), chosen, api.MirrorStateReverted)
+			if dry || !consent.Needed(c) {
+				m.warn(c.ErrOrStderr(), []string{"a reverted topic takes no more writes here"})
+			}
 			if dry {
 				would, err := m.dryRun(c.Context(), revert, chosen)
 				m.warn(c.ErrOrStderr(), would.Warnings)
 				if err != nil {
 					return err
 				}
-				return a.out.Print(c.OutOrStdout(), would, "would revert %s: %s",
-					ui.Counted(len(would.Topics), "topic"),
-					ui.SomeOf(would.Topics))
+				return a.print(c, "would revert", would)
 			}
 			question := func(topics []string) string {
 				return "stop all writes to " + ui.SomeOf(topics) + " here, and go back to the source"
@@ -62,8 +64,8 @@ func newRevert(b *connect.Bootstrap) *cobra.Command {
 					m.warn(c.ErrOrStderr(), []string{t.Topic + ": " + t.Problem})
 				}
 			}
-			text, failed := revertedText(m.name, topics)
-			return cmp.Or(a.out.Print(c.OutOrStdout(), map[string]any{"topics": topics}, "%s", text), failed, err)
+			text, failed := a.revertedText(m.name, topics)
+			return cmp.Or(a.printTopics(c, topics, text), failed, err)
 		})
 	ui.DurationVar(c.Flags(), &timeout, "timeout", 5*time.Minute, "give up if the source does not have all by then")
 	c.Flags().BoolVar(&dry, "dry-run", false, "change nothing, and only check the topics and the source")
@@ -72,7 +74,7 @@ func newRevert(b *connect.Bootstrap) *cobra.Command {
 }
 
 // revertedText names the topics that were reverted. The error names the others.
-func revertedText(mirror string, topics []api.MirrorTopic) (text string, _ error) {
+func (a *topicsAction) revertedText(mirror string, topics []api.MirrorTopic) (text string, _ error) {
 	var names []string
 	var errs []error
 	for i := range topics {
@@ -87,8 +89,8 @@ func revertedText(mirror string, topics []api.MirrorTopic) (text string, _ error
 		}
 	}
 	if len(names) > 0 {
-		text = "reverted " + ui.Counted(len(names), "topic") + ": " + ui.SomeOf(names) +
-			"\nrestart the clients with the addresses of the source"
+		text = a.summary("reverted", names) +
+			ui.Either(len(a.changed(names)) > 0, "\nrestart the clients with the addresses of the source", "")
 	}
 	if len(errs) == 0 {
 		return text, nil

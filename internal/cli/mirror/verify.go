@@ -113,6 +113,8 @@ func printCompared(w io.Writer, l *ui.Listing, all []verifiedPartition) error {
 		return fmt.Errorf("there are differences in %s", ui.Counted(different, "partition"))
 	case failed > 0:
 		return fmt.Errorf("%s could not be compared", ui.Counted(failed, "partition"))
+	case len(all) == 0 && !l.AsJSON():
+		fmt.Fprintln(w, "nothing to compare: the mirror has no topics")
 	case !l.AsJSON():
 		fmt.Fprintf(w, "no difference in %s of %s\n", ui.Counted(records, "record"), ui.Counted(len(all), "partition"))
 	}

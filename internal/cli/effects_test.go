@@ -2,9 +2,11 @@ package cli
 
 import (
 	"encoding/json"
+	"regexp"
 	"strings"
 	"testing"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 )
 
@@ -54,6 +56,27 @@ func TestCommandsWithoutEffectSaySo(t *testing.T) {
 	o.shows("quota remove --user anna", "nothing to remove")
 	o.shows("cluster drain 1 --cancel", "nothing to cancel")
 	o.shows("group delete --match x*", "nothing to delete")
+}
+
+func TestTopicIDsAreAccepted(t *testing.T) {
+	o := newOperator(t)
+	idOf := func() string { return regexp.MustCompile(`\S{22}==`).FindString(o.shows("topic list -o wide")) }
+	id := idOf()
+	o.shows("topic describe "+id, "[1] [1] 0 5")
+	o.shows("topic alter "+id+" --config retention.ms=7d", "altered ")
+	o.produces(id+" --partition 0", "f\n")
+	o.consumes(id+" orders --from-beginning -e", "a b c d e f")
+
+	for strings.HasPrefix(ident.TopicRef(id), "-") { // such a name looks like a flag
+		o.shows("topic delete orders")
+		o.shows("topic create orders")
+		id = idOf()
+	}
+	name := ident.TopicRef(id)
+	o.shows("topic create " + name)
+	o.shows("topic delete "+name, "deleted "+name) // the name wins
+	o.shows("topic delete "+name, "deleted orders")
+	o.refuses("topic describe "+name, name)
 }
 
 func TestScriptsGetTheWarnings(t *testing.T) {

@@ -55,5 +55,5 @@ func newNow() *cobra.Command {
 	b.Register(c)
 	out.Register(c)
 	ui.DurationVar(c.Flags(), &limit, "timeout", 10*time.Minute, "how long to wait")
-	return c
+	return b.ResolveTopicIDs(c)
 }

@@ -113,6 +113,11 @@ func Consume() *cobra.Command {
 			if err := cmp.Or(f.checkRange(c, len(topics)), f.check(c)); err != nil {
 				return t.explain(err)
 			}
+			topics, err := f.b.TopicNames(c, topics...)
+			if err != nil {
+				return err
+			}
+			topics = slices.Compact(slices.Sorted(slices.Values(topics))) // an id and a name can mean one topic
 			access := "--consume " + strings.Join(topics, " --consume ")
 			if f.group != "" {
 				access += " --group " + f.group

@@ -103,7 +103,11 @@ func Produce() *cobra.Command {
 			if err != nil {
 				return t.explain(err)
 			}
-			topic := topicsOf(c, args)[0]
+			topics, err := f.b.TopicNames(c, topicsOf(c, args)...)
+			if err != nil {
+				return err
+			}
+			topic := topics[0]
 			access := "--produce " + topic
 			if f.txn.id != "" {
 				access += " --transactional-id " + f.txn.id

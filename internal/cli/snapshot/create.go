@@ -69,7 +69,7 @@ func newCreate() *cobra.Command {
 	c.Flags().BoolVar(&upload, "upload", false,
 		"also wait until they are in the object store, with the offsets of the topic's groups")
 	ui.DurationVar(c.Flags(), &limit, "timeout", 10*time.Minute, "how long to wait")
-	return c
+	return b.ResolveTopicIDs(c)
 }
 
 // Create sends the request to all nodes. If some of them fail, it returns rows and an error.

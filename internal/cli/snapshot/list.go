@@ -69,6 +69,9 @@ func newList() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if len(rows) == 0 && len(args) > 0 {
+				ui.Warn(c.ErrOrStderr(), "nothing has the name "+args[0]+"; 'chronik backup list' also takes an id")
+			}
 			if ui.IsTerminal(c.OutOrStdout()) && !l.AsJSON() {
 				rows = newestOf(rows, c.ErrOrStderr())
 			}

@@ -19,12 +19,16 @@ func Command() *cobra.Command {
 		Args: cobra.NoArgs,
 	}
 	b.Register(c)
-	c.AddCommand(newCreate(&b), newList(&b), newDescribe(&b), newAlter(&b), newCompact(&b),
-		AcceptIDs(newClone(&b)), newEmpty(&b), newDeleteRecords(&b), newDelete(&b), AcceptIDs(newRestore(&b)))
+	c.AddCommand(newCreate(&b), newList(&b),
+		b.ResolveTopicIDs(newDescribe(&b)), b.ResolveTopicIDs(newAlter(&b)), b.ResolveTopicIDs(newCompact(&b)),
+		AcceptIDs(newClone(&b)),
+		b.ResolveTopicIDs(newEmpty(&b)), b.ResolveTopicIDs(newDeleteRecords(&b)), b.ResolveTopicIDs(newDelete(&b)),
+		AcceptIDs(newRestore(&b)))
 	return c
 }
 
-// AcceptIDs lets the first argument of c be the id of a topic in each form that a command prints. It returns c.
+// AcceptIDs lets the first argument of c be the id of a topic in each form that a command prints. It is for commands
+// that look the id up in the backups, where the topic may be a deleted one. It returns c.
 func AcceptIDs(c *cobra.Command) *cobra.Command {
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -123,7 +123,7 @@ func TestShareGroup(t *testing.T) {
 	o.refuses("consume orders --group jobs", "jobs is a share group")
 
 	o.shows("group describe jobs",
-		"records: waiting 5, in work 0, retried 0, failed 0, unwritten dead-letter records 0, old",
+		"records: waiting 5, in flight 0, retried 0, failed 0, unwritten dead-letter records 0, old",
 		"orders 1 0 0 0 0 0 0 0 0 0 - 0\n")
 
 	cl := o.client(kgo.ShareGroup("jobs"), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100*time.Millisecond),
@@ -134,7 +134,7 @@ func TestShareGroup(t *testing.T) {
 	if len(records) != 5 {
 		t.Fatalf("the member gets %d records, want the batch of 5", len(records))
 	}
-	t.Log(o.shows("group describe jobs", "waiting 0, in work 5,",
+	t.Log(o.shows("group describe jobs", "waiting 0, in flight 5,",
 		"OFFSETS ATTEMPT HELD LEFT CLIENT HOST MEMBER\norders 0 0-4 1 ",
 		"s worker /127.0.0.1 "))
 	o.shows("group describe jobs --json", `"in_work": 5`, `"last_offset": 4`, `"client_id": "worker"`, `"members": 1`)

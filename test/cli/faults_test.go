@@ -104,6 +104,13 @@ func (f *faulty) dev(args ...any) string {
 	return f.Must(append(strings.Fields("dev "+fmt.Sprintln(args...)), "--data-dir", f.Dir)...)
 }
 
+func (f *faulty) says(text string, args ...any) {
+	f.t.Helper()
+	if out := f.dev(args...); !strings.Contains(out, text) {
+		f.t.Errorf("dev %v prints %q, want %q", args, out, text)
+	}
+}
+
 // wantState checks the state of a node in 'dev ps', and that its log names the fault.
 func (f *faulty) wantState(node int, state string) {
 	f.t.Helper()
@@ -174,6 +181,7 @@ func (f *faulty) slowDown() {
 func (f *faulty) cutOff() {
 	node := f.post("/cut-off?topic=orders").Node
 	f.wantState(node, "cut-off")
+	f.says("is already cut-off", "cut-off", node)
 	testkit.NoErr(f.t, f.ping(node, time.Minute))
 	f.write(f.client)
 	if leader := f.post("/heal?topic=orders").Node; leader == node {
@@ -227,7 +235,8 @@ func (f *faulty) restart() {
 	f.wantState(1, "ready")
 	killed := f.post("/kill?group=billing").Node
 	f.refused(fmt.Sprintf("/freeze?node=%d", killed), "does not run")
-	f.post("/wipe?node=%d", killed)
+	f.says("wiped node", "wipe", killed)
+	f.says("nothing to wipe", "wipe", killed)
 	slow := f.post("/slow-down?node=%d", killed%3+1).Node
 	if changed := f.post("/reset").Nodes; !slices.Equal(changed, []int{min(killed, slow), max(killed, slow)}) {
 		f.t.Errorf("reset has changed %v, want nodes %d and %d", changed, killed, slow)

@@ -36,6 +36,8 @@ func newRecover() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			ui.Warn(c.ErrOrStderr(), "the command does not ask the other nodes. If a majority of them still has its "+
+				"data, start those instead: a recovery can lose acknowledged records")
 			log := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
 			rep, err := restore.Recover(c.Context(),
 				restore.RecoverOptions{Dir: cfg.Node.DataDir, DryRun: dry, Log: log})

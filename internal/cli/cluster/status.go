@@ -22,8 +22,10 @@ import (
 
 const statusLong = "Show whether the cluster is healthy, and what helps if it is not. Then show which loss it " +
 	"survives, the nodes, their zones, broken links, and the transfers of snapshots.\n\n" +
-	"`-o wide` also lists every replica, `--json` has everything. `chronik health` prints only the verdict, for " +
-	"scripts."
+	"`-o wide` adds each node's rack and the id of its data directory, and lists every replica. There, TERM, " +
+	"APPLIED, SNAPSHOT, FIRST, LAST, COMMIT and MATCH refer to the Raft log, and LAG counts its entries. " +
+	"INSTALLED counts snapshots, RECEIVED and REUSED their bytes, and REPLAYED the entries applied to catch up.\n\n" +
+	"`--json` has everything. `chronik health` prints only the verdict, for scripts."
 
 // Status returns the command 'chronik status'.
 func Status() *cobra.Command {

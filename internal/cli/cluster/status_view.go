@@ -142,7 +142,7 @@ func printNodes(w io.Writer, l *ui.Listing, v *health.View) error {
 		rows = append(rows, row)
 	}
 	return l.Table(w, []string{"NODE", "STATE", "VERSION", "DISK USED", "LEADERS", "REPLICAS", "KAFKA", "ADMIN"},
-		[]string{"RACK", "STORE"}, rows)
+		[]string{"RACK", "DIRECTORY ID"}, rows)
 }
 
 // printZones lists the zones, and the harm that the loss of each would do.
@@ -263,8 +263,9 @@ func printReplicas(w io.Writer, v *health.View) error {
 		}
 	}
 	header := []string{
-		"GROUP", "NODE", "ROLE", "STATE", "TERM", "APPLIED", "LAG", "SNAPSHOT", "START", "HIGH", "TRANSFER",
-		"REPLICA", "FIRST", "LAST", "COMMIT", "INSTALLED", "RECEIVED", "REUSED", "REPLAYED", "MATCH", "LAG BYTES",
+		"GROUP", "NODE", "ROLE", "STATE", "TERM", "APPLIED", "LAG", "SNAPSHOT", "LOG START", "HIGH WATERMARK",
+		"TRANSFER", "REPLICA", "FIRST", "LAST", "COMMIT", "INSTALLED", "RECEIVED", "REUSED", "REPLAYED", "MATCH",
+		"LAG BYTES",
 	}
 	var rows [][]string
 	for _, r := range v.Replicas {

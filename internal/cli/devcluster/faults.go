@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"time"
@@ -133,6 +134,9 @@ func (r *request) wipe(ctx context.Context) error {
 			return hint.With(refusef("node %d runs", n.ID), fmt.Sprintf("'chronik dev kill %d' first", n.ID))
 		}
 		r.answer(Fields{"node": n.ID, "dir": n.Dir}, "wiped node %d (%s)", n.ID, n.Dir)
+		if files, err := os.ReadDir(n.Dir); len(files) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist)) {
+			r.answer(Fields{"node": n.ID, "dir": n.Dir}, "nothing to wipe: node %d has no data", n.ID)
+		}
 		return n.Wipe()
 	})
 }
@@ -177,8 +181,13 @@ func (r *request) addFault(ctx context.Context, change func(*devnode.Faults)) er
 		if s.Faults.Frozen {
 			return hint.With(refusef("node %d is frozen", n.ID), fmt.Sprintf("'chronik dev heal %d' first", n.ID))
 		}
+		before := s.Faults
 		change(&s.Faults)
-		r.answer(Fields{"node": n.ID, "faults": s.Faults}, "node %d is now %s", n.ID, s.Faults)
+		when := "now"
+		if s.Faults == before {
+			when = "already"
+		}
+		r.answer(Fields{"node": n.ID, "faults": s.Faults}, "node %d is %s %s", n.ID, when, s.Faults)
 		return n.setFaults(ctx, s.Faults)
 	})
 }
@@ -202,7 +211,12 @@ func (r *request) slowDown(ctx context.Context) error {
 func (r *request) heal(ctx context.Context) error {
 	if len(r.given) == 0 {
 		healed, err := r.healAll(ctx)
-		r.answer(Fields{"node": 0, "nodes": healed}, "no node has a fault now")
+		r.answer(Fields{"node": 0, "nodes": healed}, "no running node has a fault now")
+		for i := range r.cluster.Nodes {
+			if n := &r.cluster.Nodes[i]; !n.Alive() {
+				r.Notes += fmt.Sprintf("chronik: node %d is dead; 'chronik dev restart %[1]d' starts it\n", n.ID)
+			}
+		}
 		return err
 	}
 	return r.withNode(ctx, func(n *Node) error {

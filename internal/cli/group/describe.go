@@ -39,11 +39,11 @@ A share group has start offsets instead: all records before them are finished. I
 finished. The other columns count records by their state:
 
 - WAITING: no member has the record, and it is not delayed
-- IN-WORK: a member has it. A second table shows which member, for how long, and when the lock ends
+- IN-FLIGHT: a member has it. A second table shows which member, for how long, and when the lock ends
 - RETRIED: it is not finished, and a delivery has failed
 - FAILED: it was rejected or has used up its delivery attempts, since the last reset
 - UNWRITTEN: it has failed, and is not in the dead-letter topic yet
-- OLDEST: the age of the first record that waits or is in work, since its timestamp or the end of its delay
+- OLDEST: the age of the first record that waits or is in flight, since its timestamp or the end of its delay
 - DELAYED: its time has not come, or it is in the backoff between two attempts
 
 An unknown number is ? in the table and -1 in JSON. The reason follows the table.`,

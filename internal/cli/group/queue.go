@@ -18,7 +18,7 @@ const shownLocks = 20
 func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	if g.Queue != nil {
 		n := queueCells(g.Queue, "unknown")
-		ui.Printf(w, "records: waiting %s, in work %s, retried %s, failed %s, unwritten dead-letter records %s, "+
+		ui.Printf(w, "records: waiting %s, in flight %s, retried %s, failed %s, unwritten dead-letter records %s, "+
 			"oldest %s, delayed %s\n", n[0], n[1], n[2], n[3], n[4], n[5], n[6])
 	}
 	var rows [][]string
@@ -31,7 +31,7 @@ func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	}
 	if err := ui.Table(w, []string{
 		"TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS",
-		"WAITING", "IN-WORK", "RETRIED", "FAILED", "UNWRITTEN", "OLDEST", "DELAYED",
+		"WAITING", "IN-FLIGHT", "RETRIED", "FAILED", "UNWRITTEN", "OLDEST", "DELAYED",
 	}, rows); err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func describeLocks(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	fmt.Fprintln(w, "\nin work, the longest first:")
+	fmt.Fprintln(w, "\nin flight, the longest first:")
 	header := []string{"TOPIC", "PARTITION", "OFFSETS", "ATTEMPT", "HELD", "LEFT", "CLIENT", "HOST", "MEMBER"}
 	err := ui.Table(w, header, rows)
 	if unlisted > 0 {

@@ -22,7 +22,7 @@ func TestQueueTellsWhatIsUnknownOrCut(t *testing.T) {
 	}
 	for format, texts := range map[*ui.Listing][]string{
 		{}: {
-			"waiting unknown, in work unknown, retried unknown, failed 4, unwritten dead-letter records 0, " +
+			"waiting unknown, in flight unknown, retried unknown, failed 4, unwritten dead-letter records 0, " +
 				"oldest unknown",
 			"work 0 7 - - 0 ? ? ? 4 0 ? ? work 1 - 0 - 0 - - - - - - - ? in work-0: the partition has no leader",
 			"the list is cut: it lacks 106 records; -o wide shows more",

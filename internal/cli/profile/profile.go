@@ -99,7 +99,8 @@ func newDelete() *cobra.Command {
 					return err
 				}
 				delete(all.ByName, name)
-				if wasCurrent = all.Current == name; wasCurrent {
+				wasCurrent = all.Current == name
+				if wasCurrent {
 					all.Current = ""
 				}
 				return nil

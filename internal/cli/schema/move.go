@@ -232,8 +232,14 @@ func newImport(f *registryFlags) *cobra.Command {
 }
 
 func runImport(c *cobra.Command, im *schemaclient.Import, out *ui.Result, dry bool) (err error) {
+	// The counts are those of the plan, so JSON says whether it was carried out.
+	result := struct {
+		*schemaclient.Import
+		Changed bool `json:"changed"`
+		DryRun  bool `json:"dry_run"`
+	}{Import: im, DryRun: dry}
 	if len(im.Problems) > 0 {
-		return cmp.Or(out.Print(c.OutOrStdout(), im, "%s", bullets(im.Problems)),
+		return cmp.Or(out.Print(c.OutOrStdout(), result, "%s", bullets(im.Problems)),
 			hint.With(fmt.Errorf("nothing was changed because of %s", ui.Counted(len(im.Problems), "conflict")),
 				"'chronik schema delete --permanent' removes versions here; 'chronik schema mode' sets the mode"))
 	}
@@ -247,7 +253,8 @@ func runImport(c *cobra.Command, im *schemaclient.Import, out *ui.Result, dry bo
 		ui.Warn(c.ErrOrStderr(), "this registry has no dry runs, so it may still refuse steps of the import")
 	}
 	if err == nil {
-		err = out.Print(c.OutOrStdout(), im, "%s %s, %s and %s; %s here already\n%snot copied:\n%s",
+		result.Changed = !dry && im.Copied+im.Deleted+im.Levels > 0
+		err = out.Print(c.OutOrStdout(), result, "%s %s, %s and %s; %s here already\n%snot copied:\n%s",
 			ui.Either(dry, "would copy", "copied"), ui.Counted(im.Copied, "version"),
 			ui.Counted(im.Deleted, "soft deletion"),
 			ui.Counted(im.Levels, "compatibility level"), ui.Counted(im.Present, "version"),

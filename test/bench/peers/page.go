@@ -38,7 +38,7 @@ func publish(kept, docs string) error {
 				renew(filepath.Join(docs, pageFile), workloadsPart, table))
 		}
 	}
-	return errors.Join(err, publishPart(kept, docs, retentionPart, overTime),
+	return errors.Join(err, publishPart(kept, "", retentionPart, overTime), // the page has no such table
 		publishPart(kept, docs, recoveryPart, recoveryTables), publishPart(kept, docs, sickPart, sickTables))
 }
 

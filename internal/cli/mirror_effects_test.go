@@ -2,13 +2,20 @@ package cli
 
 import "testing"
 
-func TestSecondCutoverSaysSo(t *testing.T) {
-	source := newOperator(t)
-	o := &operator{t: t}
+// newMirror starts two clusters, and mirrors the topic orders as m.
+func newMirror(t *testing.T) (source, o *operator) {
+	t.Helper()
+	source = newOperator(t)
+	o = &operator{t: t}
 	o.kafka, o.admin = startNode(t)
 	o.shows("health --wait 30s")
 	o.shows("mirror create m --from " + source.kafka)
 	o.awaitText("topic list", "orders")
+	return source, o
+}
+
+func TestSecondCutoverSaysSo(t *testing.T) {
+	source, o := newMirror(t)
 	source.produces("orders", "late\n")
 
 	o.shows("mirror promote m orders --keep-source 1h", "warning: the step promote is not ready, because",
@@ -23,12 +30,7 @@ func TestSecondCutoverSaysSo(t *testing.T) {
 }
 
 func TestMirrorCommandsWithoutEffectSaySo(t *testing.T) {
-	source := newOperator(t)
-	o := &operator{t: t}
-	o.kafka, o.admin = startNode(t)
-	o.shows("health --wait 30s")
-	o.shows("mirror create m --from " + source.kafka)
-	o.awaitText("topic list", "orders")
+	_, o := newMirror(t)
 	o.shows("mirror pause m orders", "paused 1 topic: orders\n")
 	o.shows("mirror pause m orders", "paused 0 topics; already in this state: orders")
 	o.shows("mirror pause m orders --json", `"unchanged": [`)

@@ -122,6 +122,7 @@ func TestSchemas(t *testing.T) {
 		"would copy 4 versions, 1 soft deletion and 2 compatibility levels")
 	term.run("chronik schema import --from $OLD", 0, "copied 4 versions, 1 soft deletion and 2 compatibility levels")
 	term.run("chronik schema import --from $OLD", 0, "4 versions here already")
+	term.run("chronik schema import --from $OLD --json", 0, `"changed": false`)
 	term.run("chronik schema verify --against $OLD", 0, "0 findings", "0 differences")
 	const register = `echo '"long"' | chronik schema register counts-value - --format avro`
 	term.run("chronik schema takeover --undo\n"+register, 1, "producers write the topic", "takeover")

@@ -146,8 +146,8 @@ func (p promotionCheck) show(c *cobra.Command, m *Mirror, chosen adminapi.Mirror
 	return check.Topics, nil
 }
 
-// warningTimeout limits a check that only warns, so that a slow source does not delay a script's cutover.
-const warningTimeout = 5 * time.Second
+// warningTimeout limits a check that only warns, so that a slow source does not hold up a script's cutover.
+const warningTimeout = 15 * time.Second
 
 // warn prints what is not ready, for a command that does not ask.
 func (p promotionCheck) warn(c *cobra.Command, m *Mirror, chosen adminapi.MirrorTopics) {

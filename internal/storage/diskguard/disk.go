@@ -271,6 +271,9 @@ func (d *Disk) Look() (failed error) {
 func (d *Disk) probe() (err error) {
 	suspected := d.WriteFailed()
 	for _, v := range slices.Compact([]*volume{d.data, d.raftlog}) {
+		if suspected {
+			v.reclaim(d.fs)
+		}
 		if suspected || v.refusal.Load() != nil {
 			err = errors.Join(err, v.probe(d.fs), d.update())
 		}
@@ -306,9 +309,13 @@ func allocate(f vfs.File, n int64) error {
 	if err != nil {
 		return err
 	}
+	return writeZeros(f, st.Size(), n)
+}
+
+func writeZeros(f vfs.File, from, to int64) (err error) {
 	zeros := make([]byte, 1<<20)
-	for at := st.Size(); at < n && err == nil; at += int64(len(zeros)) {
-		_, err = f.WriteAt(zeros[:min(n-at, int64(len(zeros)))], at)
+	for at := from; at < to && err == nil; at += int64(len(zeros)) {
+		_, err = f.WriteAt(zeros[:min(to-at, int64(len(zeros)))], at)
 	}
 	return err
 }

@@ -8,8 +8,9 @@ import (
 )
 
 // Speculative counts as free the blocks that XFS has set aside behind the ends of open segments. That can be as much as
-// the segments have. XFS gives the blocks back when a write would fail, but statfs counts them as used. The node cannot
-// give them back itself: the call for that needs root, and a truncation could cut blocks that the raftlog is writing.
+// the segments have. XFS gives the blocks back when a buffered write would fail, but statfs counts them as used. The
+// node can only provoke that (volume.reclaim): the direct call needs root, and a truncation could cut blocks that the
+// raftlog is writing.
 type Speculative struct {
 	// FS and Dir are the data directory.
 	FS  vfs.FS

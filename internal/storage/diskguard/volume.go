@@ -24,6 +24,8 @@ type volume struct {
 	// refusal is the error of the last probe, if that has found no space. statfs does not show a user's quota, or that
 	// btrfs has no room for its metadata.
 	refusal atomic.Pointer[error]
+	// speculates is set if free includes blocks that the file system must reclaim first (see Speculative).
+	speculates atomic.Bool
 }
 
 func (v *volume) read(fs vfs.FS) error {
@@ -34,6 +36,7 @@ func (v *volume) read(fs vfs.FS) error {
 		v.used.Store(u.UsedBytes)
 		v.freeInodes.Store(u.FreeInodes)
 		v.inodes.Store(u.TotalInodes)
+		v.speculates.Store(u.Speculates)
 	}
 	return err
 }
@@ -113,6 +116,26 @@ const (
 	// probeFiles is more than the inodes that the node frees by itself, so that its ballasts do not end a shortage.
 	probeFiles = 4
 )
+
+// reclaim makes XFS give back its speculative blocks if few others are free. While the segments have dirty pages, only
+// a buffered write that would fail has that effect. An allocation or a rename of the raftlog just fails, and then
+// nothing else writes.
+func (v *volume) reclaim(fs vfs.FS) {
+	if !v.speculates.Load() {
+		return
+	}
+
+	// The probe follows, and reports the errors that last.
+	name := path.Join(v.dir, probeName)
+	f, err := fs.Create(name)
+	if err != nil {
+		return
+	}
+	defer func() { _ = f.Close() }()
+	if fs.Remove(name) == nil {
+		_ = writeZeros(f, 0, int64(min(v.reserve, v.reportedRoom()/2)))
+	}
+}
 
 // probe tries whether the volume takes a few new files and an eighth of the reserve. It sets or clears the refusal.
 func (v *volume) probe(fs vfs.FS) error {

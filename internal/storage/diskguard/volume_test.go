@@ -86,6 +86,29 @@ func TestLimitsThatOnlyAWriteShows(t *testing.T) {
 	}
 }
 
+// XFS refuses allocations until a buffered write has made it reclaim its speculative blocks.
+func TestSpeculativeBlocksAreReclaimed(t *testing.T) {
+	mem := vfs.NewCrashableMem()
+	testkit.Mkdirs(t, mem, "/data")
+	mem.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 500 << 20, AvailBytes: 20 << 20, Speculates: true})
+	writes := 0
+	d := New(testkit.Watch(mem, func(op testkit.Op) error {
+		if op.Kind == testkit.OpWriteAt {
+			writes++
+		}
+		if op.Kind == testkit.OpPreallocate && writes < 2 { // the probe's own byte still finds a block
+			return syscall.ENOSPC
+		}
+		return nil
+	}), "/data", "/data", new(used), 1<<20, slog.New(slog.DiscardHandler))
+	d.WriteFailed = func() bool { return true }
+
+	testkit.NoErr(t, d.Look())
+	if names := testkit.Must(mem.List("/data")); d.Full() || slices.Contains(names, probeName) {
+		t.Errorf("%q, files %v", d.Report().Problem, names)
+	}
+}
+
 func TestSpeculativeBlocksCountAsFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const mib = 1 << 20

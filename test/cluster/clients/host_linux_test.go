@@ -205,13 +205,16 @@ func (n *limitedNode) surviveWithoutInodes() {
 	n.recovers()
 }
 
-// useAllRoom produces until the disk is full. Then little of it may be only set aside behind the ends of segments.
+// useAllRoom produces until the disk stays full. Then little of it may be only set aside behind the ends of segments.
 func (n *limitedNode) useAllRoom() {
-	var err error
-	for err == nil {
-		err = n.produce(40)
+	// The node measures those blocks only now and then, so it may refuse records briefly when XFS takes more of them.
+	for accepted := time.Now(); time.Since(accepted) < 3*time.Second; {
+		if err := n.produce(40); err == nil {
+			accepted = time.Now()
+		} else if !errors.Is(err, kerr.KafkaStorageError) {
+			n.t.Fatalf("%v\n%s", err, n.Log())
+		}
 	}
-	testkit.WantErr(n.t, err, kerr.KafkaStorageError)
 
 	var size, unused int64
 	testkit.NoErr(n.t, filepath.WalkDir(n.Dir, func(name string, _ fs.DirEntry, _ error) error {

@@ -71,6 +71,8 @@ func (cs *consumers) member(ctx context.Context, i int) {
 		cl.AllowRebalance()
 	}
 	cl.CloseAllowingRebalance()
+	// Close polls once more. If that finds a fetch, it would block the second Close, by the harness, in a goroutine.
+	cl.AllowRebalance()
 }
 
 func (cs *consumers) note(recs []*kgo.Record) {

@@ -107,6 +107,11 @@ func common(t *testing.T, a, b any) (x, y []map[string]any) {
 				one[name], other[name] = v, w
 			}
 		}
+		for _, fields := range []map[string]any{one, other} {
+			if waiting, ok := fields["waiting"].(map[string]any); ok {
+				delete(waiting, "age_seconds")
+			}
+		}
 		if len(one) < 2 {
 			t.Fatalf("%v has other fields than %v", as[i], bs[i])
 		}

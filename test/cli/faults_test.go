@@ -237,6 +237,7 @@ func (f *faulty) restart() {
 	f.refused(fmt.Sprintf("/freeze?node=%d", killed), "does not run")
 	f.says("wiped node", "wipe", killed)
 	f.says("nothing to wipe", "wipe", killed)
+	f.post("/wipe?node=%d", killed)
 	slow := f.post("/slow-down?node=%d", killed%3+1).Node
 	if changed := f.post("/reset").Nodes; !slices.Equal(changed, []int{min(killed, slow), max(killed, slow)}) {
 		f.t.Errorf("reset has changed %v, want nodes %d and %d", changed, killed, slow)

@@ -70,7 +70,8 @@ func newList() *cobra.Command {
 				return err
 			}
 			if len(rows) == 0 && len(args) > 0 {
-				ui.Warn(c.ErrOrStderr(), "nothing has the name "+args[0]+"; 'chronik backup list' also takes an id")
+				ui.Warn(c.ErrOrStderr(), "no checkpoint or backup has the name "+args[0]+
+					"; 'chronik backup list' also takes a topic's id")
 			}
 			if ui.IsTerminal(c.OutOrStdout()) && !l.AsJSON() {
 				rows = newestOf(rows, c.ErrOrStderr())

@@ -121,7 +121,7 @@ const (
 // a buffered write that would fail has that effect. An allocation or a rename of the raftlog just fails, and then
 // nothing else writes.
 func (v *volume) reclaim(fs vfs.FS) {
-	if !v.speculates.Load() {
+	if !v.speculates.Load() || v.reportedRoom() < v.reserve/2 { // the raftlog needs the last bytes
 		return
 	}
 

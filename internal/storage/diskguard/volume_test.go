@@ -107,6 +107,13 @@ func TestSpeculativeBlocksAreReclaimed(t *testing.T) {
 	if names := testkit.Must(mem.List("/data")); d.Full() || slices.Contains(names, probeName) {
 		t.Errorf("%q, files %v", d.Report().Problem, names)
 	}
+
+	mem.TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 500 << 20, AvailBytes: 1 << 19, Speculates: true})
+	writes = 0
+	testkit.NoErr(t, d.Look())
+	if writes > 0 {
+		t.Errorf("%d writes take the last bytes, which the raftlog needs", writes)
+	}
 }
 
 func TestSpeculativeBlocksCountAsFree(t *testing.T) {

@@ -8,13 +8,15 @@ type UpgradeHold struct {
 	Release string    `json:"release"`
 	Since   time.Time `json:"since"`
 	Seconds int64     `json:"seconds"` // since then
-	// Late is set if some nodes had a newer release already when the hold began.
+	// Late is set if newer formats may have been written before the hold began.
 	Late bool `json:"late,omitempty"`
 }
 
 // Upgrade says how far the upgrade of a cluster is, and whether it can be undone.
 type Upgrade struct {
 	Nodes []NodeRelease `json:"nodes"`
+	// ClusterVersion is the version in the metadata. It is 0 while the cluster has the formats of 0.7 or earlier.
+	ClusterVersion int `json:"cluster_version"`
 	// Hold is nil if new formats begin by themselves.
 	Hold *UpgradeHold `json:"hold,omitempty"`
 	// CanGoBackTo is the oldest release that is certain to read all data. It is empty if that is not known.
@@ -30,7 +32,7 @@ type Upgrade struct {
 type NodeRelease struct {
 	Node    int32  `json:"node"`
 	Version string `json:"version,omitempty"`
-	// Generation is the node's cluster version. It rises with each release that has new formats, and is 0 before 0.6.1.
+	// Generation is the highest cluster version that the node supports. It is 0 before 0.6.1.
 	Generation int `json:"generation"`
 	// Error is the reason why the node has not answered.
 	Error string `json:"error,omitempty"`

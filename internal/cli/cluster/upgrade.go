@@ -12,13 +12,15 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/upgrade"
 )
 
 const (
 	holdLong = "Keep the cluster at the formats of its present release, so that you can undo the next upgrade. Run " +
 		"it before you upgrade the first node. For a cluster of 0.6.1, run it with the new binary.\n\n" +
-		"Until `chronik cluster upgrade finalize`, features that need a new format are refused. All nodes must respond."
+		"Until `chronik cluster upgrade finalize`, features that need a new format are refused. All nodes must respond." +
+		"\n\nAfter an upgrade without a hold, `--release` is the first step of a downgrade."
 	finalizeLong = "End the hold of an upgrade. The nodes may then write new formats, and cannot go back to the " +
 		"earlier release. All nodes must respond, and be upgraded.\n\n" + ui.ConsentLong
 )
@@ -28,6 +30,7 @@ type upgradeCommand struct {
 	bootstrap connect.Bootstrap
 	listing   ui.Listing
 	consent   ui.Consent
+	release   string
 	dryRun    bool
 }
 
@@ -50,6 +53,7 @@ func newUpgrade() *cobra.Command {
 		u.listing.Register(one)
 		c.AddCommand(one)
 	}
+	hold.Flags().StringVar(&u.release, "release", "", "lower the cluster version to that of this `release`, such as 0.7")
 	hold.Flags().BoolVar(&u.dryRun, "dry-run", false, "only print at which release the cluster would be held")
 	finalize.Flags().BoolVar(&u.dryRun, "dry-run", false, "only check that the upgrade can be finalized")
 	u.consent.Register(finalize)
@@ -66,7 +70,7 @@ func (u *upgradeCommand) status(c *cobra.Command, _ []string) error {
 	}
 	var rows [][]string
 	for _, n := range got.Nodes {
-		version := cmp.Or(n.Version, "before "+upgrade.OldestRelease)
+		version := cmp.Or(n.Version, "before "+feature.OldestHold.Release())
 		if n.Error != "" {
 			version = "unknown: " + n.Error
 		}
@@ -75,11 +79,16 @@ func (u *upgradeCommand) status(c *cobra.Command, _ []string) error {
 	if err := ui.Table(c.OutOrStdout(), []string{"NODE", "VERSION"}, rows); err != nil {
 		return err
 	}
-	return u.print(c.OutOrStdout(), got, "\n"+upgradeText(got))
+	text := upgradeText(got)
+	if got.ClusterVersion != 0 {
+		release := feature.Version(got.ClusterVersion).Release()
+		text = fmt.Sprintf("the cluster version is %d, which is that of %s\n%s", got.ClusterVersion, release, text)
+	}
+	return u.print(c.OutOrStdout(), got, "\n"+text)
 }
 
 func (u *upgradeCommand) hold(c *cobra.Command, _ []string) error {
-	got, err := u.ask(c, adminapi.HoldUpgrade{DryRun: u.dryRun}, (*upgrade.State).Begin)
+	got, err := u.ask(c, adminapi.HoldUpgrade{Release: u.release, DryRun: u.dryRun}, upgrade.HoldAt(u.release))
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/upgrade"
 )
 
@@ -39,8 +39,8 @@ func (u *upgradeCommand) ask(
 		if state.Hold, err = kafka.UpgradeHold(ctx); err != nil {
 			return err
 		}
-		got, err = state.Decide(decide, u.dryRun, func(change metadata.QuotaChange) error {
-			return kafka.StoreUpgradeHold(ctx, change)
+		got, err = state.Decide(decide, u.dryRun, func(hold *feature.Hold) error {
+			return kafka.StoreUpgradeHold(ctx, hold)
 		})
 		return err
 	})
@@ -58,8 +58,8 @@ func releasesOf(ctx context.Context, cl *api.Cluster) []api.NodeRelease {
 		switch {
 		case err != nil:
 			n.Error = "it does not answer"
-		case n.Version == upgrade.OldestRelease:
-			n.Generation = metadata.OldestHold
+		case n.Version == feature.V061.Release():
+			n.Generation = int(feature.V061)
 		}
 	})
 	return nodes

@@ -11,7 +11,9 @@ type GetUpgrade struct {
 type HoldUpgrade struct {
 	Op[api.Upgrade] `route:"POST /v1/cluster/upgrade/hold" needs:"alter" repeatable:"true"`
 
-	DryRun bool `query:"dry_run"`
+	// Release names an earlier release, such as 0.7. The cluster version is lowered to it, which prepares a downgrade.
+	Release string `query:"release"`
+	DryRun  bool   `query:"dry_run"`
 }
 
 // FinalizeUpgrade ends the hold, so that the nodes may write new formats. All nodes must answer, and be upgraded.

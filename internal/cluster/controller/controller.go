@@ -46,10 +46,6 @@ type Broker interface {
 	// Registration returns the command that registers this node in the metadata.
 	Registration() (*metadata.RegisterBroker, error)
 
-	// Older returns the nodes that cannot apply this generation of entries yet, because they have an older release.
-	// While the upgrade is held, all nodes count as older.
-	Older(entries int) []ident.NodeID
-
 	// CreatedUpTo returns the highest metadata index of a replica's creation that was ever durable on this data
 	// directory (correctness rule 8), CreationDurable raises it, and PersistCreations returns once it is durable
 	// itself.
@@ -69,6 +65,7 @@ type Options struct {
 	// Metadata has this node's Image, Leaders the last known leader of each group.
 	Metadata *metadata.Cache
 	Leaders  *leaders.Table
+	Features *metadata.Features
 	// Current is closed by Run when the Image has been as new as the cluster's for the first time.
 	Current chan struct{}
 	// Coordinators is the number of consumer group coordinators of a new cluster.
@@ -132,14 +129,14 @@ type commands interface {
 func New(opt Options) *Controller {
 	v := &view{
 		node: opt.Node, metadata: opt.Metadata, leaders: opt.Leaders, groups: opt.Host, connections: opt.Transport,
-		away: newAbsence(), log: opt.Logger,
+		features: opt.Features, away: newAbsence(), log: opt.Logger,
 	}
 	v.away.set(opt.Node, true) // no connection leads to the node itself
 	w := &work{wake: make(chan struct{}, 1)}
 	c := &Controller{view: v, work: w, opt: opt, inSync: newSyncState(), dialed: map[ident.NodeID]string{}}
 	c.changes = newChanges(c)
 	c.updates = &updates{
-		view: v, commands: c, older: opt.Broker.Older, moreCome: c.changes.many, wake: make(chan struct{}, 1),
+		view: v, commands: c, moreCome: c.changes.many, wake: make(chan struct{}, 1),
 	}
 	c.leaderships = &leaderships{
 		view: v, peers: c, balance: opt.BalanceLeaders, renewing: opt.Renewing, sources: opt.Broker,
@@ -210,7 +207,7 @@ func checkEvery(img *metadata.Image) time.Duration {
 }
 
 // foundCluster proposes the first command of a new metadata group. Each leader of the group proposes it until one
-// proposal is applied. Its content is the genesis, so all proposals are equal.
+// proposal is applied. Its members are those of the genesis, so it does not matter which one.
 func (c *Controller) foundCluster(ctx context.Context) {
 	if c.opt.Metadata.Image().ClusterID != "" || c.opt.Leaders.Get(ident.MetaRaftGroup).Node != c.opt.Node {
 		return
@@ -226,6 +223,7 @@ func (c *Controller) foundCluster(ctx context.Context) {
 				Node: m.Node, DirectoryID: m.DirectoryID, Replica: m.MetaReplica, Learner: m.Learner,
 			})
 	}
+	cmd.Version = c.features.FoundingVersion(cmd.Members)
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	if _, err := c.Submit(ctx, cmd); err != nil && ctx.Err() == nil {

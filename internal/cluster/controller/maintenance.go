@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -21,8 +22,8 @@ const remainingTimeout = 3 * time.Second
 // SetMaintenance begins the maintenance of a node at a date, or ends it. The node itself then hands over its
 // leaderships: see followPreferred.
 func (r *requests) SetMaintenance(ctx context.Context, node ident.NodeID, now time.Time, on, dryRun bool) error {
-	if older := r.broker.Older(metadata.LeaderEntries); len(older) > 0 {
-		return metadata.NotUpgraded(older)
+	if err := r.features.Require(feature.Maintenance); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, SubmitTimeout)
 	defer cancel()

@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
 	"chronik/internal/cluster/availability"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
 	"chronik/internal/raft/raftgroup"
@@ -54,10 +55,7 @@ const (
 type planner struct {
 	*view
 	commands
-	broker interface {
-		Older(entries int) []ident.NodeID
-		Led() []Led
-	}
+	broker       interface{ Led() []Led }
 	known        *knownLoads
 	askLoads     func(ctx context.Context, sizes bool)
 	replaceAfter time.Duration  // Options.ReplaceAfter
@@ -167,7 +165,7 @@ func (m *mover) leadersDue(ctx context.Context, img *metadata.Image, calm bool) 
 // cluster, none does: they do not know the commands.
 func (m *mover) mayMove() bool {
 	return m.leaders.Get(ident.MetaRaftGroup).Node == m.node && m.metadata.Image().ClusterID != "" &&
-		len(m.broker.Older(metadata.MoveEntries)) == 0
+		m.features.Supports(feature.Moves)
 }
 
 // situation is all that the next steps depend on.

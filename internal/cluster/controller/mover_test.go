@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -56,6 +57,11 @@ func newModel(t testing.TB, n int) *model {
 		connectedFor: func(n ident.NodeID) time.Duration { return cmp.Or(m.connected[n], time.Hour) },
 	}
 	return m
+}
+
+func (m *model) view() *view {
+	features := metadata.NewFeatures(1, m.cache.Image, nil)
+	return &view{metadata: m.cache, features: features, log: slog.New(slog.DiscardHandler)}
 }
 
 func (m *model) join(node int) {

@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/availability"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/rebalance"
 	"chronik/internal/raft/raftgroup"
@@ -183,8 +184,8 @@ func (r *requests) misled(s rebalance.State, planned map[ident.RaftGroupID][]ide
 // beginRequest returns the newest Image, after it has learned the sizes and loads of the groups. It refuses
 // while nodes of older releases are there, also for a dry run.
 func (r *requests) beginRequest(ctx context.Context) (*metadata.Image, error) {
-	if older := r.broker.Older(metadata.MoveEntries); len(older) > 0 {
-		return nil, metadata.NotUpgraded(older)
+	if err := r.features.Require(feature.Moves); err != nil {
+		return nil, err
 	}
 	if err := r.ReadMetadata(ctx); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotRead, err)

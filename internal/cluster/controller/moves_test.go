@@ -146,21 +146,17 @@ func TestMovesOf(t *testing.T) {
 // TestOwnNodeIsNotAway: a node has no connection with itself. Otherwise the leader of the metadata group would give its
 // vote to a learner after some minutes, and moves to its node would never end.
 func TestOwnNodeIsNotAway(t *testing.T) {
-	c := New(Options{Node: 1, Broker: upgraded{}, Metadata: metadata.NewCache()})
+	c := New(Options{Node: 1, Metadata: metadata.NewCache()})
 	c.away.start = time.Now().Add(-time.Hour)
 	if own, other := c.away.since(1), c.away.since(2); own != 0 || other < time.Hour {
 		t.Errorf("away: node 1 itself for %v, node 2, which never connected, for %v", own, other)
 	}
 }
 
-// olderBroker is a node beside one of an older release.
-type olderBroker struct{ Broker }
-
-func (olderBroker) Older(int) []ident.NodeID { return []ident.NodeID{3} }
-
 // TestDryRunsBesideAnOlderNode: they are refused like the real runs.
 func TestDryRunsBesideAnOlderNode(t *testing.T) {
-	r := &requests{planner: &planner{broker: olderBroker{}}}
+	r := &requests{planner: &planner{view: newModel(t, 3).view()}}
+	r.planner.features.SetPeer(3, 0)
 	for _, dry := range []bool{false, true} {
 		_, err1 := r.Rebalance(t.Context(), dry)
 		_, err2 := r.Drain(t.Context(), 1, true, dry)

@@ -32,6 +32,7 @@ const (
 
 // view reads this node's knowledge of the cluster. It changes nothing there.
 type view struct {
+	features *metadata.Features
 	node     ident.NodeID
 	metadata *metadata.Cache
 	leaders  *leaders.Table

@@ -92,7 +92,8 @@ func (c *loadedCluster) addNode(id ident.NodeID) {
 		served: map[ident.RaftGroupID]uint64{},
 	}
 	v := &view{
-		node: id, metadata: c.cache, leaders: leaders.New(id), groups: n, connections: n, away: newAbsence(),
+		features: metadata.NewFeatures(id, c.cache.Image, nil),
+		node:     id, metadata: c.cache, leaders: leaders.New(id), groups: n, connections: n, away: newAbsence(),
 		log: slog.New(slog.NewTextHandler(c, nil)),
 	}
 	v.leaders.Set(ident.MetaRaftGroup, 1, id == 1)
@@ -141,7 +142,6 @@ func (*loadedNode) Silent(ident.NodeID) bool                     { return false 
 func (*loadedNode) Fitness(ident.NodeID) raftgroup.Fitness       { return raftgroup.Fit }
 func (*loadedNode) Full(ident.NodeID) bool                       { return false }
 func (*loadedNode) Peers() []transport.PeerStatus                { return nil }
-func (*loadedNode) Older(int) []ident.NodeID                     { return nil }
 func (n *loadedNode) Connected(peer ident.NodeID) bool           { return n.mover.away.since(peer) == 0 }
 
 func (n *loadedNode) Led() (out []Led) {

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,9 +18,9 @@ func TestSuccessorsThatFailAreReplacedSlowly(t *testing.T) {
 			{Name: "t", ID: metadata.TopicID{1}, Partitions: 1, ReplicationFactor: 3},
 		}})
 		u := &updates{
-			view: &view{metadata: m.cache, log: slog.New(slog.DiscardHandler)}, commands: &countingLeader{model: m},
-			older: func(int) []ident.NodeID { return nil }, moreCome: func() bool { return false },
-			wake: make(chan struct{}, 1),
+			view: m.view(), commands: &countingLeader{model: m},
+			moreCome: func() bool { return false },
+			wake:     make(chan struct{}, 1),
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

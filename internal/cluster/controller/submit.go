@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -102,8 +103,8 @@ func (c *Controller) Propose(ctx context.Context, cmd metadata.Command) (*metada
 // tooNew returns the refusal of a command that some nodes cannot apply yet, or nil. It is a reply and not
 // ErrNotProposed, after which the caller would repeat the command.
 func (c *Controller) tooNew(cmd metadata.Command) *metadata.Reply {
-	if older := c.opt.Broker.Older(metadata.Entries(cmd)); len(older) > 0 {
-		return &metadata.Reply{Err: metadata.NotUpgraded(older)}
+	if err := c.features.Require(metadata.FeatureOf(cmd)); err != nil {
+		return &metadata.Reply{Err: err}
 	}
 	return nil
 }
@@ -183,7 +184,7 @@ func (c *Controller) proposeHere(ctx context.Context, data []byte) (*metadata.Re
 	if errors.Is(err, codec.ErrNewer) {
 		return nil, fmt.Errorf("%w: %w", ErrNotProposed, err) // from a newer node: this release could not apply it
 	}
-	if metadata.Entries(cmd) > metadata.OldestHold && !c.isCurrent() {
+	if !feature.OldestHold.Supports(metadata.FeatureOf(cmd)) && !c.isCurrent() {
 		return nil, fmt.Errorf("%w: it does not know yet whether the upgrade is held", ErrNotProposed)
 	}
 	if reply := c.tooNew(cmd); reply != nil {

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/ordered"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -32,7 +33,6 @@ const (
 type updates struct {
 	*view
 	commands
-	older func(entries int) []ident.NodeID
 	// moreCome reports whether many further reports will come soon.
 	moreCome func() bool
 	wake     chan struct{}
@@ -115,7 +115,7 @@ func (u *updates) run(ctx context.Context) {
 			continue
 		}
 		most := singlesMost / 2
-		if len(u.older(metadata.BulkEntries)) == 0 {
+		if u.features.Supports(feature.BulkReplicaUpdates) {
 			most = updatesMost
 			u.gather(ctx)
 		}

@@ -3,13 +3,13 @@ package controller
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 )
@@ -58,7 +58,7 @@ func TestWindow(t *testing.T) {
 
 func TestReplacementsYieldToProducers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := New(Options{Broker: upgraded{}, Metadata: metadata.NewCache(), YieldPartitionsPerSecond: 25}).changes.pace
+		p := New(Options{Metadata: metadata.NewCache(), YieldPartitionsPerSecond: 25}).changes.pace
 		// rate returns how many replacements begin in the last of 20 seconds.
 		rate := func(waits time.Duration) (begun int) {
 			for range 20 {
@@ -119,8 +119,8 @@ func (l *countingLeader) Submit(_ context.Context, cmd metadata.Command) (any, e
 	switch {
 	case time.Now().Before(l.from):
 		return nil, raftgroup.ErrLeadershipLost
-	case l.older && metadata.Entries(cmd) > metadata.QueueEntries:
-		return nil, metadata.NotUpgraded([]ident.NodeID{3})
+	case l.older && metadata.FeatureOf(cmd) > feature.DeadLetters:
+		return nil, metadata.ErrNotUpgraded
 	}
 	l.entries++
 	return l.model.do(cmd), nil
@@ -139,8 +139,8 @@ func TestRequestsShareEntries(t *testing.T) {
 			}})
 			leader := &countingLeader{model: m, older: c.older, from: time.Now().Add(time.Second)}
 			u := &updates{
-				view: &view{metadata: m.cache, log: slog.New(slog.DiscardHandler)}, commands: leader,
-				older: func(int) []ident.NodeID { return nil }, moreCome: func() bool { return false },
+				view: m.view(), commands: leader,
+				moreCome: func() bool { return false },
 			}
 			for _, p := range m.cache.Image().Topic("t").Partitions {
 				u.request(&metadata.ReplaceReplica{RaftGroup: p.RaftGroup, Replica: p.OnNode(1).ID})
@@ -159,7 +159,7 @@ func TestRequestsShareEntries(t *testing.T) {
 // this node's checkpoint.
 func TestReplacementWaitsForACurrentImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := New(Options{Node: 1, Broker: upgraded{}, Metadata: newModel(t, 1).cache, Current: make(chan struct{})})
+		c := New(Options{Node: 1, Metadata: newModel(t, 1).cache, Current: make(chan struct{})})
 		go runAfter(t.Context(), c.opt.Current, c.updates.run)
 		c.RequestReplacement(t.Context(), 999, 77, "damaged")
 		time.Sleep(time.Minute)
@@ -173,11 +173,6 @@ func TestReplacementWaitsForACurrentImage(t *testing.T) {
 		}
 	})
 }
-
-// upgraded is a node in a cluster without older releases.
-type upgraded struct{ Broker }
-
-func (upgraded) Older(int) []ident.NodeID { return nil }
 
 func TestLeadershipsReturnWithinAMinute(t *testing.T) {
 	size, took := 0, time.Duration(0)

@@ -90,8 +90,10 @@ func (h host) options(ctx context.Context) Options {
 	testkit.Mkdirs(h.c.t, fs, "/data", "/log")
 	log := slog.New(slog.DiscardHandler)
 	return Options{
-		Self:    peers.Self{Cluster: h, Node: h.id, Sender: h, Log: log, Jobs: jobs.NewRunner(log, nil)},
-		Applies: func(ident.NodeID, int) bool { return true },
+		Self: peers.Self{
+			Cluster: h, Node: h.id, Sender: h, Log: log, Jobs: jobs.NewRunner(log, nil),
+			Features: metadata.NewFeatures(h.id, metadata.NewCache().Image, nil),
+		},
 		FS: testkit.Watch(fs, func(op testkit.Op) error {
 			if err := h.c.fault(h.id).diskError; err != nil {
 				return err

@@ -16,7 +16,7 @@ import (
 	"chronik/internal/base/metric"
 	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -41,8 +41,6 @@ type Options struct {
 	Rejoining func() bool
 	// Unreachable returns the evidence that clients cannot reach this node, or "". It may be nil.
 	Unreachable func() string
-	// Applies reports whether a connected node applies this generation of entries.
-	Applies func(node ident.NodeID, entries int) bool
 }
 
 // Judge knows which nodes should lead.
@@ -207,7 +205,9 @@ func (j *Judge) Run(ctx context.Context) {
 // receivers returns the connected nodes that know the frames of this package.
 func (j *Judge) receivers() []ident.NodeID {
 	connected := slices.DeleteFunc(j.opt.Others(), func(n ident.NodeID) bool { return !j.opt.Sender.Connected(n) })
-	return slices.DeleteFunc(connected, func(n ident.NodeID) bool { return !j.opt.Applies(n, metadata.BulkEntries) })
+	return slices.DeleteFunc(connected, func(n ident.NodeID) bool {
+		return !j.opt.Features.PeerSupports(n, feature.Demotion)
+	})
 }
 
 // beginPing returns nil if the node is not to be pinged now.

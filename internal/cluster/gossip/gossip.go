@@ -14,7 +14,9 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/controller"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -26,9 +28,6 @@ const (
 	frameLagging = 'S' // a frame of leaders.Lagging
 )
 
-// laggingEntries is the generation of entries (membership.KnownEntries) of the first release that knows frameLagging.
-const laggingEntries = 2
-
 // Options of a Gossip. All are needed.
 type Options struct {
 	Node       ident.NodeID
@@ -37,8 +36,7 @@ type Options struct {
 	Raftlog    *raftlog.Log
 	Transport  *transport.Transport
 	Controller *controller.Controller
-	// Applies reports whether a connected node applies this generation of entries.
-	Applies func(node ident.NodeID, entries int) bool
+	Features   *metadata.Features
 	// Saw records the position up to which the log of a peer's data directory is durable.
 	Saw func(dirID ident.DirectoryID, lsn uint64)
 }
@@ -68,7 +66,7 @@ func New(opt Options) *Gossip {
 func (g *Gossip) send(nodes []ident.NodeID, kind byte, body []byte) bool {
 	sent := true
 	for _, node := range nodes {
-		if kind != frameLagging || g.opt.Applies(node, laggingEntries) {
+		if kind != frameLagging || g.opt.Features.PeerSupports(node, feature.LagGossip) {
 			sent = g.opt.Transport.Send(node, transport.Control, []byte{kind}, body) && sent
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 )
 
 // Hello introduces a node to a peer when a connection opens.
@@ -33,8 +34,8 @@ type Hello struct {
 	RaftAddr string `json:"raft_addr"`
 	// Seen has the highest boot and LSN that the node saw of each data directory, also of the receiver's.
 	Seen []Sighting `json:"seen,omitempty"`
-	// Entries is the newest generation of entries that the node can apply. Releases up to 0.4.0 do not send it.
-	Entries int `json:"entries,omitempty"`
+	// MaxVersion is the highest cluster version that the node supports. Releases up to 0.4.0 do not send it.
+	MaxVersion feature.Version `json:"entries,omitempty"`
 	// MaxReplicas is how many replicas of topics the node takes. Releases up to 0.6.1 do not send it.
 	MaxReplicas int `json:"max_replicas,omitempty"`
 }

@@ -21,7 +21,7 @@ func TestHelloRoundTrip(t *testing.T) {
 			Run:         1 << 63,
 			LSN:         1<<63 + 1,
 			RaftAddr:    "h:1",
-			Entries:     1,
+			MaxVersion:  1,
 		},
 		{Node: 1, DirectoryID: st, State: Prepared, Genesis: genesisOf(4, st, ident.DirectoryID{8})},
 		{

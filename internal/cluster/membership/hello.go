@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
 	"chronik/internal/raft/transport"
 )
@@ -27,7 +28,7 @@ func (m *Member) Hello() identity.Hello {
 		LSN:         m.opt.Memory.opened,
 		RaftAddr:    m.raftAddr(),
 		Seen:        m.opt.Memory.Witness.Sightings(),
-		Entries:     KnownEntries,
+		MaxVersion:  feature.Latest,
 		MaxReplicas: m.opt.Config.MaxReplicas(),
 	}
 	if h.State == identity.Prepared {
@@ -148,7 +149,7 @@ func (m *Member) AcceptHello(b []byte) (transport.PeerInfo, error) {
 		return info, fmt.Errorf("store %s of node %d is a restored copy: %s", hello.DirectoryID, hello.Node, behind)
 	}
 	m.boot.greeted(hello)
-	m.upgrades.greeted(hello)
+	m.opt.Features.SetPeer(hello.Node, hello.MaxVersion)
 	m.limits.Store(hello.Node, hello.MaxReplicas)
 	return info, nil
 }

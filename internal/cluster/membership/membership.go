@@ -7,7 +7,7 @@
 //	memory.go     the durable memory of other data directories, which unmasks restored copies of disks
 //	release.go    when the replicas here may take part in their groups
 //	successor.go  another disk or process has taken this node's place
-//	upgrades.go   nodes of older releases
+//	listeners.go  the addresses of its further listeners
 //	seen.go       the nodes that clients see
 //
 // New replicas in the place of those on a dead node are work of package controller.
@@ -44,6 +44,7 @@ type Options struct {
 	DataDir    *identity.DataDir
 	Memory     *Memory
 	Metadata   *metadata.Cache
+	Features   *metadata.Features
 	Host       *raftgroup.Host
 	Transport  *transport.Transport
 	Controller *controller.Controller
@@ -59,13 +60,12 @@ type Options struct {
 
 // Member is the node as a member of its cluster.
 type Member struct {
-	opt      Options
-	boot     *bootstrapper
-	gate     *releaseGate
-	upgrades upgrades
-	limits   sync.Map // Hello.MaxReplicas by node
-	seen     *seenNodes
-	tasks    sync.WaitGroup
+	opt    Options
+	boot   *bootstrapper
+	gate   *releaseGate
+	limits sync.Map // Hello.MaxReplicas by node
+	seen   *seenNodes
+	tasks  sync.WaitGroup
 	// advertised is nil until Advertise.
 	advertised atomic.Pointer[advertised]
 }

@@ -80,6 +80,10 @@ func (m *Member) serveJoin(ctx context.Context, from transport.PeerInfo, data []
 	if reg.ClusterID != "" && reg.ClusterID != img.ClusterID {
 		return nil, fmt.Errorf("node %d belongs to cluster %s, this is %s", from.Node, reg.ClusterID, img.ClusterID)
 	}
+	if v, _ := m.opt.Features.PeerVersion(reg.Node); v < img.ClusterVersion.Version {
+		return nil, fmt.Errorf("node %d runs an older release, which cannot read the metadata of this cluster; "+
+			"install %s or later there", reg.Node, img.ClusterVersion.Version.Release())
+	}
 	reg.ClusterID = img.ClusterID
 	if err := m.dropOldListeners(ctx, img, reg.Node); err != nil {
 		return nil, err

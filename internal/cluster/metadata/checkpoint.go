@@ -17,6 +17,7 @@ import (
 // The encoded Image is lines of JSON, in a fixed order (docs/internals/formats/metadata.md):
 //
 //	{"format":"chronik-metadata","version":…,…}   counters, cluster id
+//	{"cluster":{…}}                                the cluster version and its hold
 //	{"broker":{…}}                                 by node id
 //	{"removed":{"store":"…","node":3}}             by directory id
 //	{"configs":{"node":0,"values":{…}}}            by node id, 0 = all brokers
@@ -32,7 +33,9 @@ import (
 //	{"end":N}                                      N = the lines between
 const (
 	imageFormat  = "chronik-metadata"
-	imageVersion = 11
+	imageVersion = 12
+	// maintenanceVersion is the version of an Image with the settings of release 0.7, but without a cluster version.
+	maintenanceVersion = 11
 	// lettersVersion is the version of an Image with dead-letter topics, but without a maintenance and leader.racks.
 	lettersVersion = 10
 	// restoreVersion is the version of an Image with the restore of a single topic, but without dead-letter topics.
@@ -119,6 +122,9 @@ type raftGroupLine struct {
 }
 
 type imageLine struct {
+	// The header cannot have the cluster version: earlier releases take an unknown field there for corruption.
+	Cluster *ClusterVersion `json:"cluster,omitempty"`
+
 	Broker    *Broker        `json:"broker,omitempty"`
 	Removed   *removedLine   `json:"removed,omitempty"`
 	Configs   *configLine    `json:"configs,omitempty"`
@@ -148,11 +154,14 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (i *Image) version() int {
-	if i.hasMaintenance() || i.usesLeaderRacks() || i.usesRecordSettings() {
+	if i.ClusterVersion.Version != 0 {
 		return imageVersion
 	}
+	if i.hasMaintenance() || i.usesLeaderRacks() || i.usesRecordSettings() {
+		return maintenanceVersion
+	}
 	if i.TopicDefaults()[topicconfig.ProducerExpiration] != "" {
-		return imageVersion
+		return maintenanceVersion
 	}
 	for t := range i.Topics() {
 		if t.Configs[topicconfig.DeadLetters] != "" {
@@ -218,6 +227,9 @@ func (i *Image) encode(enc *json.Encoder) error {
 		lines++
 		err = enc.Encode(l)
 		return err == nil
+	}
+	if err == nil && i.ClusterVersion.Version != 0 {
+		line(imageLine{Cluster: &i.ClusterVersion})
 	}
 	if err == nil {
 		i.tree.brokers.Scan(func(_ ident.NodeID, b *Broker) bool { return line(imageLine{Broker: b}) })
@@ -325,6 +337,9 @@ func (d *imageReader) line(n int, b []byte) error {
 	}
 	d.lines++
 	switch {
+	case l.Cluster != nil:
+		d.work.img.ClusterVersion = *l.Cluster
+		return l.Cluster.checkStored()
 	case l.Broker != nil:
 		if l.Broker.Node <= 0 || d.work.img.Broker(l.Broker.Node) != nil {
 			return fmt.Errorf("broker %d", l.Broker.Node)

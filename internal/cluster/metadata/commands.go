@@ -3,57 +3,59 @@ package metadata
 import (
 	"slices"
 
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
 
-// commands has a row for each command, by its Kind: how it is applied, the generation of its entries, and the
+// commands has a row for each command, by its Kind: how it is applied, its feature, and the
 // permissions that a client needs for it. The only other command is ForClient, which contains one of these.
 var commands = table(
-	command((*work).genesis, anyRelease, onlyNodes),
-	command((*work).register, anyRelease, onlyNodes),
-	silent((*work).retire, anyRelease, altersCluster), // see Entries
-	silent((*work).drain, anyRelease, altersCluster),
-	silent((*work).setMaintenance, LeaderEntries, onlyNodes),
-	silent((*work).setListeners, SecurityEntries, onlyNodes),
+	command((*work).genesis, feature.Base, onlyNodes),
+	command((*work).register, feature.Base, onlyNodes),
+	silent((*work).retire, feature.Base, altersCluster), // see FeatureOf
+	silent((*work).drain, feature.Base, altersCluster),
+	silent((*work).setMaintenance, feature.Maintenance, onlyNodes),
+	silent((*work).setListeners, feature.Security, onlyNodes),
+	silent((*work).setClusterVersion, feature.Base, onlyNodes), // see SetClusterVersion
 
-	each((*work).createTopics, anyRelease, changes((*CreateTopics).needs)),
-	each((*work).createPartitions, anyRelease, changes((*CreatePartitions).needs)),
-	each((*work).deleteTopics, anyRelease, changes((*DeleteTopics).needs)),
-	each((*work).alterConfigs, anyRelease, changes((*AlterConfigs).needs)),
-	each((*work).alterNodeConfigs, MoveEntries, configuresCluster),
-	each((*work).alterGroupConfigs, GroupEntries, changes((*AlterGroupConfigs).needs)),
+	each((*work).createTopics, feature.Base, changes((*CreateTopics).needs)),
+	each((*work).createPartitions, feature.Base, changes((*CreatePartitions).needs)),
+	each((*work).deleteTopics, feature.Base, changes((*DeleteTopics).needs)),
+	each((*work).alterConfigs, feature.Base, changes((*AlterConfigs).needs)),
+	each((*work).alterNodeConfigs, feature.Moves, configuresCluster),
+	each((*work).alterGroupConfigs, feature.NextGenGroups, changes((*AlterGroupConfigs).needs)),
 
-	command((*work).allocateProducerIDs, anyRelease, onlyNodes),
-	command((*work).createCoordinators, anyRelease, onlyNodes),
-	command((*work).createTxnCoordinators, TxnEntries, onlyNodes),
+	command((*work).allocateProducerIDs, feature.Base, onlyNodes),
+	command((*work).createCoordinators, feature.Base, onlyNodes),
+	command((*work).createTxnCoordinators, feature.Transactions, onlyNodes),
 
-	command((*work).replaceReplica, anyRelease, onlyNodes),
-	command((*work).reportMembership, anyRelease, onlyNodes),
-	silent((*work).swapMetaVoter, anyRelease, onlyNodes),
-	each((*work).assignReplicas, MoveEntries, altersCluster),
-	silent((*work).beginMoves, MoveEntries, onlyNodes),
+	command((*work).replaceReplica, feature.Base, onlyNodes),
+	command((*work).reportMembership, feature.Base, onlyNodes),
+	silent((*work).swapMetaVoter, feature.Base, onlyNodes),
+	each((*work).assignReplicas, feature.Moves, altersCluster),
+	silent((*work).beginMoves, feature.Moves, onlyNodes),
 
-	command((*work).alterUsers, SecurityEntries, givesRights),
-	command((*work).alterACLs, SecurityEntries, givesRights),
-	silent((*work).setACLMode, SecurityEntries, givesRights),
-	silent((*work).revokeCertificates, SecurityEntries, givesRights),
-	each((*work).alterQuotas, SecurityEntries, configuresCluster),
+	command((*work).alterUsers, feature.Security, givesRights),
+	command((*work).alterACLs, feature.Security, givesRights),
+	silent((*work).setACLMode, feature.Security, givesRights),
+	silent((*work).revokeCertificates, feature.Security, givesRights),
+	each((*work).alterQuotas, feature.Security, configuresCluster),
 
-	silent((*work).putMirror, MirrorEntries, onlyNodes),
-	silent((*work).deleteMirror, MirrorEntries, onlyNodes),
-	silent((*work).mirrorTopics, MirrorEntries, onlyNodes),
+	silent((*work).putMirror, feature.Mirrors, onlyNodes),
+	silent((*work).deleteMirror, feature.Mirrors, onlyNodes),
+	silent((*work).mirrorTopics, feature.Mirrors, onlyNodes),
 
-	silent((*work).setObjectStore, TierEntries, onlyNodes),
-	silent((*work).clearAncestors, TierEntries, onlyNodes),
-	silent((*work).clearOrigin, TierEntries, onlyNodes),
+	silent((*work).setObjectStore, feature.TieredStorage, onlyNodes),
+	silent((*work).clearAncestors, feature.TieredStorage, onlyNodes),
+	silent((*work).clearOrigin, feature.TieredStorage, onlyNodes),
 
-	silent((*work).releaseTopics, HoldEntries, onlyNodes),
+	silent((*work).releaseTopics, feature.PausedRetention, onlyNodes),
 
-	silent((*work).closeTopic, RestoreEntries, onlyNodes),
-	silent((*work).reopenTopic, RestoreEntries, onlyNodes),
+	silent((*work).closeTopic, feature.TopicRestore, onlyNodes),
+	silent((*work).reopenTopic, feature.TopicRestore, onlyNodes),
 
-	each((*work).updateReplicas, BulkEntries, onlyNodes),
+	each((*work).updateReplicas, feature.BulkReplicaUpdates, onlyNodes),
 )
 
 // row describes one command.
@@ -61,7 +63,7 @@ type row struct {
 	command func() Command // an empty one
 	result  func() any     // an empty result; nil if the command has none
 	apply   func(*work, Command) (any, error)
-	entries int // the generation of entries to which the command belongs
+	feature feature.Feature
 	rights  rights
 }
 
@@ -80,7 +82,7 @@ type pointer[C any] interface {
 }
 
 // command returns the row of a command that has a result or is refused.
-func command[C, R any, P pointer[C]](apply func(*work, P) (*R, *Error), entries int, rights rights) row {
+func command[C, R any, P pointer[C]](apply func(*work, P) (*R, *Error), f feature.Feature, rights rights) row {
 	return row{
 		command: func() Command { return P(new(C)) },
 		result:  func() any { return new(R) },
@@ -91,104 +93,83 @@ func command[C, R any, P pointer[C]](apply func(*work, P) (*R, *Error), entries 
 			}
 			return res, nil
 		},
-		entries: entries,
+		feature: f,
 		rights:  rights,
 	}
 }
 
 // each returns the row of a command with several independent changes. Its result has their errors.
-func each[C, R any, P pointer[C]](apply func(*work, P) *R, entries int, rights rights) row {
-	return command(func(w *work, c P) (*R, *Error) { return apply(w, c), nil }, entries, rights)
+func each[C, R any, P pointer[C]](apply func(*work, P) *R, f feature.Feature, rights rights) row {
+	return command(func(w *work, c P) (*R, *Error) { return apply(w, c), nil }, f, rights)
 }
 
 // silent returns the row of a command without a result.
-func silent[C any, P pointer[C]](apply func(*work, P) *Error, entries int, rights rights) row {
-	r := command(func(w *work, c P) (*C, *Error) { return nil, apply(w, c) }, entries, rights)
+func silent[C any, P pointer[C]](apply func(*work, P) *Error, f feature.Feature, rights rights) row {
+	r := command(func(w *work, c P) (*C, *Error) { return nil, apply(w, c) }, f, rights)
 	r.result = nil
 	return r
 }
 
-// Generations of entries.
-const (
-	anyRelease      = 0
-	MoveEntries     = 2  // moves, their throttles and the removal of nodes forever
-	TxnEntries      = 3  // the entries of transactions in all groups
-	SecurityEntries = 4  // users, ACLs, quotas and the addresses of further listeners
-	MirrorEntries   = 7  // the entries of mirrors in all groups
-	GroupEntries    = 8  // consumer groups of KIP-848, share groups and the settings of groups
-	TierEntries     = 9  // the entries of tiered storage and of topics from the object store, in all groups
-	HoldEntries     = 10 // the release of topics that are held after a restore or recovery
-	RestoreEntries  = 11 // the entries of restores that keep the settings of a topic, in all groups
-	WayBackEntries  = 12 // the rollback of promoted topics, in all groups
-	QueueEntries    = 13 // dead letters, Streams groups and their settings, in all groups
-	ScheduleEntries = 14 // the settings of share groups for pauses, delays and order
-	ProducerEntries = 14 // short-lived producers, their removal, and the setting producer.id.expiration.ms
-	BulkEntries     = 14 // many reports of membership and requests for replacements in one entry
-	LeaderEntries   = 14 // the maintenance of nodes, and the setting leader.racks
-	RecordEntries   = 14 // the topic settings of schema validation and of delayed jobs
-	RaftlogEntries  = 14 // no entries, but version 3 of the raftlog's files
-)
-
-// Entries returns the generation of entries to which c belongs: all nodes must know it before c is written (ADR 32).
-func Entries(c Command) int {
+// FeatureOf returns the feature that the cluster version must support before c is proposed (ADR 32).
+func FeatureOf(c Command) feature.Feature {
 	if namesRecordSetting(c) {
-		return RecordEntries
+		return feature.RecordSettings
 	}
 	switch c := c.(type) {
 	case *ForClient:
-		return max(SecurityEntries, Entries(c.cmd))
+		return max(feature.Security, FeatureOf(c.cmd))
 	case *RetireBroker:
 		if c.Forever {
-			return MoveEntries
+			return feature.Moves
 		}
 	case *AlterGroupConfigs:
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.setsSchedule() }) {
-			return ScheduleEntries
+			return feature.ShareSchedules
 		}
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.hasNewGroupValue() }) {
-			return QueueEntries
+			return feature.DeadLetters
 		}
 	case *AlterConfigs:
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool {
 			return r.names(topicconfig.ProducerExpiration)
 		}) {
-			return ProducerEntries
+			return feature.ShortLivedProducers
 		}
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.names(topicconfig.LeaderRacks) }) {
-			return LeaderEntries
+			return feature.LeaderRacks
 		}
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.names(topicconfig.DeadLetters) }) {
-			return QueueEntries
+			return feature.DeadLetters
 		}
 		if slices.ContainsFunc(c.Resources, func(r AlterResource) bool { return r.usesTiers() }) {
-			return TierEntries
+			return feature.TieredStorage
 		}
 	case *CreateTopics:
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return setsLeaderRacks(t.Configs) }) {
-			return LeaderEntries
+			return feature.LeaderRacks
 		}
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Configs[topicconfig.DeadLetters] != "" }) {
-			return QueueEntries
+			return feature.DeadLetters
 		}
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.RestoredAt != 0 || t.Origin.Loads() }) {
-			return RestoreEntries
+			return feature.TopicRestore
 		}
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.usesTiers() }) {
-			return TierEntries
+			return feature.TieredStorage
 		}
 		if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Mirroring != nil }) {
-			return MirrorEntries
+			return feature.Mirrors
 		}
 	case *MirrorTopics:
 		if slices.ContainsFunc(c.Topics, func(t MirroringChange) bool { return t.Mirroring.hasWayBack() }) {
-			return WayBackEntries
+			return feature.MirrorRollback
 		}
 	case *CreatePartitions:
 		if slices.ContainsFunc(c.Topics, func(t MorePartitions) bool { return t.FirstTerm != 0 }) {
-			return MirrorEntries
+			return feature.Mirrors
 		}
 	}
-	return commands[c.Kind()].entries
+	return commands[c.Kind()].feature
 }
 
 // access is an operation on a resource.

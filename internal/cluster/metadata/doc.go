@@ -10,6 +10,7 @@
 //
 //   - Image, an immutable value of copy-on-write trees; Cache, the node's current Image; Feed, the groups that have
 //     changed in it
+//   - ClusterVersion, and Features, which tells a node what it may write
 //   - Command and Reply with their encodings, the StateMachine that applies them, and the
 //     encoding of the Image (docs/internals/formats/metadata.md). commands.go lists all commands
 //   - pure functions of an Image that return the next steps: Plan for the leader of a group
@@ -61,8 +62,8 @@
 //
 // A command is a tagged JSON object that Decode reads strictly: entries are few and small, later releases must read
 // them, and so must people when something is wrong. If a later release changes the effect of an entry, the change
-// counts only at a higher Level of the Image. A command raises the level once every node knows it, so two releases
-// never disagree about an entry.
+// counts only from a higher ClusterVersion on. That rises once every node supports it, so two releases never disagree
+// about an entry.
 //
 // The proposer chooses the nodes of new partitions, so a release can improve the rules (Image.Place). If a command
 // names no nodes, or if the chosen ones can no longer be used, apply chooses them from its Image, by the rules of all

@@ -5,8 +5,6 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"chronik/internal/base/ident"
 )
 
 // Error is a refused command. It survives forwarding between nodes: errors.Is
@@ -88,9 +86,3 @@ var (
 	ErrOtherObjectStore = sentinel("other_object_store", kerr.KafkaStorageError)
 	ErrProducerIDs      = sentinel("producer_ids_exhausted", kerr.UnknownServerError)
 )
-
-// NotUpgraded returns the error of a feature whose format may not be written yet.
-func NotUpgraded(older []ident.NodeID) *Error {
-	return ErrNotUpgraded.with("nodes %v run an older release, or are held at its formats; this feature needs a "+
-		"finalized upgrade: see 'chronik cluster upgrade status'", older)
-}

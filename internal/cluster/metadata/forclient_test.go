@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chronik/internal/base/codec"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/security/acl"
 )
@@ -35,7 +36,7 @@ func TestApplyDecidesAgain(t *testing.T) {
 	m.must(&AlterACLs{Create: []acl.ACL{right}})
 	cmd, err := NewForClient("User:a", clientHost,
 		&DeleteTopics{Topics: []TopicRef{{ID: m.img().Topic("orders").ID}}})
-	if err != nil || cmd.Kind() != "delete_topics" || Entries(cmd) != SecurityEntries {
+	if err != nil || cmd.Kind() != "delete_topics" || FeatureOf(cmd) != feature.Security {
 		t.Fatalf("%T, %v", cmd, err)
 	}
 	if r := m.img().DryRun(cmd); r.Err != nil {

@@ -1,6 +1,9 @@
 package metadata
 
-import "chronik/internal/base/ident"
+import (
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
+)
 
 // Genesis creates the cluster. It is the first command of a metadata group and is refused
 // later. Result: *GenesisResult.
@@ -11,6 +14,8 @@ type Genesis struct {
 	// Coordinators is the number of coordinator shards. It never changes.
 	Coordinators int32 `json:"coordinators"`
 	Level        int   `json:"level"`
+	// Version is the first cluster version, or 0 (Features.FoundingVersion).
+	Version feature.Version `json:"version,omitempty"`
 }
 
 // Kind implements Command.
@@ -36,6 +41,8 @@ func (w *work) genesis(c *Genesis) (*GenesisResult, *Error) {
 	case c.ClusterID == "" || len(c.Members) == 0 || c.Coordinators < 1 || c.Coordinators > maxCoordinators:
 		return nil, ErrBadCommand.with("genesis: cluster id, members and 1 to %d coordinators are needed",
 			maxCoordinators)
+	case c.Version != 0 && c.Version < feature.FirstStored:
+		return nil, ErrBadCommand.with("genesis: cluster version %d cannot be stored", c.Version)
 	}
 	p := &Partition{RaftGroup: ident.MetaRaftGroup, Kind: ident.KindMetadata, Topic: MetaTopic, Generation: 1}
 	next := ident.ReplicaID(1)
@@ -57,6 +64,7 @@ func (w *work) genesis(c *Genesis) (*GenesisResult, *Error) {
 	w.img.ClusterID = c.ClusterID
 	w.img.CoordinatorCount = c.Coordinators
 	w.img.Level = c.Level
+	w.img.ClusterVersion.Version = c.Version
 	w.img.NextReplica = next
 	w.img.NextRaftGroup = ident.MetaRaftGroup + 1
 	w.setPartition(p)

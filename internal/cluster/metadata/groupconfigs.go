@@ -58,14 +58,14 @@ func (c *AlterGroupConfigs) needs(*Image) [][]access {
 	return all
 }
 
-// hasNewGroupValue reports whether a group gets a value that nodes without QueueEntries would ignore.
+// hasNewGroupValue reports whether a group gets a value that nodes without feature.DeadLetters would ignore.
 func (r *AlterResource) hasNewGroupValue() bool {
 	return slices.ContainsFunc(r.Ops, func(op ConfigAlterOp) bool {
 		return op.Op == OpSet && op.Value != nil && groupconfig.IsNew(op.Name, *op.Value)
 	})
 }
 
-// setsSchedule reports whether a group gets a value that nodes without ScheduleEntries would ignore.
+// setsSchedule reports whether a group gets a value that nodes without feature.ShareSchedules would ignore.
 func (r *AlterResource) setsSchedule() bool {
 	return slices.ContainsFunc(r.Ops, func(op ConfigAlterOp) bool {
 		return op.Op == OpSet && groupconfig.IsOfSchedule(op.Name)

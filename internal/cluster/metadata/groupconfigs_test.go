@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
@@ -165,16 +166,16 @@ func TestNewSettingsWaitForAllNodes(t *testing.T) {
 		Configs: map[string]string{topicconfig.DeadLetters: "true"},
 	}}}
 	for i, c := range []Command{group(limitSetting, "11"), group(groupconfig.DeadLetterTopic, "d"), alter, create} {
-		if Entries(c) != QueueEntries {
-			t.Errorf("command %d is in generation %d", i, Entries(c))
+		if FeatureOf(c) != feature.DeadLetters {
+			t.Errorf("command %d is in generation %d", i, FeatureOf(c))
 		}
 	}
 	for _, name := range []string{"share.delivery.order", "share.delivery.delay.ms", "share.release.backoff.mode"} {
-		if got := Entries(group(name, "1")); got != ScheduleEntries {
+		if got := FeatureOf(group(name, "1")); got != feature.ShareSchedules {
 			t.Errorf("%s is in generation %d", name, got)
 		}
 	}
-	if got := Entries(group(limitSetting, "10")); got != GroupEntries {
+	if got := FeatureOf(group(limitSetting, "10")); got != feature.NextGenGroups {
 		t.Errorf("a value that release 0.6 knows is in generation %d", got)
 	}
 	m := cluster(t, 1)

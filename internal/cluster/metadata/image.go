@@ -69,9 +69,10 @@ type Image struct {
 
 	// Index is the metadata index this Image is the state after.
 	Index ident.Index
-	// Level selects the rules of Apply. A release that changes the effect of an entry
-	// makes this depend on a higher Level, so that nodes of two releases never
-	// disagree. Genesis sets it.
+	// ClusterVersion says which formats may be written. Ask Features, which also covers clusters that store none yet.
+	// If a release changes the effect of an entry, Apply must make that depend on this field.
+	ClusterVersion ClusterVersion
+	// Level has no effect. Genesis and the encoding have had it since the first release.
 	Level int
 	// ClusterID is Kafka's cluster id (22 characters of base64). Empty before genesis.
 	ClusterID string

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
 )
@@ -44,19 +45,19 @@ func TestKeptImages(t *testing.T) {
 }
 
 // TestKeptCommands reads commands and replies with all their fields, as earlier builds wrote them. Each must have the
-// same bytes when it is written again, and belong to the same generation of entries. A new command gets a new line at
-// the end, and a new generation: nodes of earlier releases do not know the command.
+// same bytes when it is written again, and need the same cluster version. A new command gets a new line at
+// the end, and a new feature: nodes of earlier releases do not know the command.
 func TestKeptCommands(t *testing.T) {
 	lines, err := os.ReadFile("testdata/commands.jsonl")
 	if err != nil {
 		t.Fatal(err)
 	}
-	const released, releasedEntries = 36, 9 // lines and generations of release 0.6.0
+	const released, releasedEntries = 36, 9 // the lines and the cluster version of release 0.6.0
 	missing, n := maps.Clone(commands), 0
 	for line := range bytes.Lines(lines) {
 		n++
 		var kept struct {
-			Entries        int
+			Entries        feature.Feature
 			Command, Reply json.RawMessage
 		}
 		if err := json.Unmarshal(line, &kept); err != nil {
@@ -70,12 +71,16 @@ func TestKeptCommands(t *testing.T) {
 		if got, err := Encode(cmd); err != nil || !bytes.Equal(got, kept.Command) {
 			t.Errorf("%s: written again, it is %s, %v", kept.Command, got, err)
 		}
-		if got := Entries(cmd); got != kept.Entries {
-			t.Errorf("%s is in generation %d, was in %d", cmd.Kind(), got, kept.Entries)
+		if got := FeatureOf(cmd); got != kept.Entries {
+			t.Errorf("%s needs cluster version %d, and needed %d", cmd.Kind(), got, kept.Entries)
 		}
 		delete(missing, cmd.Kind())
-		if n > released && kept.Entries <= releasedEntries {
-			t.Errorf("%s needs a generation above %d: nodes of 0.6.0 do not know it", cmd.Kind(), releasedEntries)
+		if !feature.Latest.Supports(kept.Entries) {
+			t.Errorf("%s needs cluster version %d, which no cluster reaches", cmd.Kind(), kept.Entries)
+		}
+		_, ungated := cmd.(*SetClusterVersion)
+		if _, founds := cmd.(*Genesis); n > released && kept.Entries <= releasedEntries && !ungated && !founds {
+			t.Errorf("%s needs a cluster version above %d: nodes of 0.6.0 do not know it", cmd.Kind(), releasedEntries)
 		}
 		reply, err := DecodeReply(cmd.Kind(), kept.Reply)
 		if err != nil {
@@ -96,9 +101,10 @@ func TestKeptCommands(t *testing.T) {
 
 // fullImage returns an Image with a move under way, one that waits, a cancelled one, a removed node, a node's settings,
 // users, ACLs, a quota, a further listener, a mirror, settings of a consumer group, tiers, a topic with an origin,
-// holds, a restored topic and a closed one.
+// holds, a restored topic, a closed one, and a cluster version.
 func fullImage(t *testing.T) *Image {
 	m := cluster(t, 5)
+	m.must(&SetClusterVersion{ClusterVersion: ClusterVersion{15, 21, true}, Nodes: m.img().Nodes()})
 	m.must(&CreateCoordinators{ReplicationFactor: 1})
 	m.must(&CreateTxnCoordinators{Partitions: 2, ReplicationFactor: 1})
 	begun, waits, cancelled := m.placed("begun", 1, 2, 3), m.placed("waits", 1), m.placed("cancelled", 2)

@@ -8,7 +8,7 @@ import (
 )
 
 // placer chooses nodes for new replicas. Without successions it is used while a command is applied. So it is a pure
-// function of the Image and its earlier choices, and a change of these rules needs a higher Image.Level.
+// function of the Image and its earlier choices, and a change of these rules needs a higher cluster version.
 // It balances the number of replicas and of preferred leaders (the first replicas). It spreads each group over the
 // racks. Of equal nodes it chooses another one each time, so that the same nodes do not always share partitions.
 type placer struct {

@@ -8,7 +8,7 @@ import (
 
 func TestProducerExpirationNeedsNewNodes(t *testing.T) {
 	ops := []ConfigAlterOp{{Name: topicconfig.ProducerExpiration, Value: new("60000")}}
-	if got := Entries(&AlterConfigs{Resources: []AlterResource{{Type: ResourceBroker, Ops: ops}}}); got != 14 {
+	if got := FeatureOf(&AlterConfigs{Resources: []AlterResource{{Type: ResourceBroker, Ops: ops}}}); got != 14 {
 		t.Errorf("generation %d", got)
 	}
 	var img Image

@@ -6,7 +6,7 @@ import (
 	"chronik/internal/cluster/topicconfig"
 )
 
-// namesRecordSetting reports whether a command has a setting of RecordEntries.
+// namesRecordSetting reports whether a command has a setting of feature.RecordSettings.
 func namesRecordSetting(c Command) bool {
 	has := topicconfig.HasRecordSetting
 	switch c := c.(type) {

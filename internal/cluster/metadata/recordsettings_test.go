@@ -17,8 +17,8 @@ func TestRecordSettingsAreNew(t *testing.T) {
 			ops := []ConfigAlterOp{{Name: name, Op: change, Value: &value}}
 			c := &AlterConfigs{Resources: []AlterResource{{Type: ResourceTopic, Name: "t", Ops: ops}}}
 			m.must(c)
-			if v := m.img().version(); Entries(c) != 14 || v != []int{11, plainVersion}[i] {
-				t.Errorf("%+v: generation %d, version %d", ops, Entries(c), v)
+			if v := m.img().version(); FeatureOf(c) != 14 || v != []int{11, plainVersion}[i] {
+				t.Errorf("%+v: generation %d, version %d", ops, FeatureOf(c), v)
 			}
 		}
 		settings := map[string]string{name: value}
@@ -26,7 +26,7 @@ func TestRecordSettingsAreNew(t *testing.T) {
 			&CreateTopics{Topics: []NewTopic{{Configs: settings}}},
 			&MirrorTopics{Topics: []MirroringChange{{Configs: settings}}},
 		} {
-			if got := Entries(c); got != 14 {
+			if got := FeatureOf(c); got != 14 {
 				t.Errorf("%T with %s is in generation %d", c, name, got)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/security/acl"
 )
 
@@ -358,8 +359,8 @@ func TestOlderNodesGetNoNewCommands(t *testing.T) {
 		&AlterUsers{}, &AlterACLs{}, &SetACLMode{}, &AlterQuotas{}, &RevokeCertificates{}, &SetListeners{},
 		forClient(t, "a", &DeleteTopics{}),
 	} {
-		if Entries(c) != SecurityEntries {
-			t.Errorf("%s is in generation %d", c.Kind(), Entries(c))
+		if FeatureOf(c) != feature.Security {
+			t.Errorf("%s is in generation %d", c.Kind(), FeatureOf(c))
 		}
 	}
 }

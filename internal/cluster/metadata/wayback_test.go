@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"chronik/internal/cluster/feature"
 )
 
 func TestWayBackNeedsNewNodesAndEndsAtARestore(t *testing.T) {
@@ -13,7 +15,7 @@ func TestWayBackNeedsNewNodesAndEndsAtARestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	change := m.change("orders", Promoted)
-	if Entries(change) != MirrorEntries {
+	if FeatureOf(change) != feature.Mirrors {
 		t.Fatal("a promotion without a way back needs new nodes")
 	}
 	c := &change.Topics[0].Mirroring
@@ -28,8 +30,8 @@ func TestWayBackNeedsNewNodesAndEndsAtARestore(t *testing.T) {
 		`"way_back":{"step":"draining","until":2,"open":true,"accepted":[3],"revert_until":4,"failure":"a failure",` +
 			`"source_ends":[5]}`,
 	} {
-		if !strings.Contains(encoded.String(), want) || Entries(change) != WayBackEntries {
-			t.Fatalf("the generation is %d, and the Image must have %s:\n%s", Entries(change), want, &encoded)
+		if !strings.Contains(encoded.String(), want) || FeatureOf(change) != feature.MirrorRollback {
+			t.Fatalf("the generation is %d, and the Image must have %s:\n%s", FeatureOf(change), want, &encoded)
 		}
 	}
 	if got := m.img().WithHolds(RestoreInfo{From: "first"}).Topic("orders").Mirroring; got.Step() != Ended {

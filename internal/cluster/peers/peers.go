@@ -31,6 +31,8 @@ type Self struct {
 	// Life ends when the node stops.
 	Life     context.Context
 	Metadata *metadata.Cache
+	// Features says which formats the cluster version allows.
+	Features *metadata.Features
 	Leaders  *leaders.Table
 	// FitnessOf is raftgroup.Host.Fitness. nil means that all nodes are fit.
 	FitnessOf func(ident.NodeID) raftgroup.Fitness
@@ -54,9 +56,6 @@ type Cluster interface {
 	ReadMetadata(ctx context.Context) error
 	// Alive reports whether a node answers. This node always does.
 	Alive(node ident.NodeID) bool
-	// Older returns the nodes that cannot apply this generation of entries yet, because they have an older release.
-	// While the upgrade is held, all nodes count as older.
-	Older(entries int) []ident.NodeID
 	// Settle waits after an event, so that changes that come together are handled in one pass.
 	Settle(ctx context.Context)
 }

@@ -14,7 +14,7 @@
 // function of the entry and the Image (correctness rule 1), on nodes of different releases and
 // in every replay: if one node created a topic and another refused it, their Images
 // would differ permanently. So the names and values that they accept are frozen, and
-// with them the field allowed. A new setting or a wider range needs a higher Image.Level.
+// with them the field allowed. A new setting or a wider range needs a higher cluster version.
 //
 // Unstored settings are unknown to Apply. The Kafka API checks their values and leaves them out of
 // its proposals. So only settings without an effect can be unstored. Retired settings are left out in the same way.
@@ -23,21 +23,21 @@
 //
 // Releases before tiered storage refuse TierSettings in entries, and their proposers never wrote any. So Apply may
 // accept them without a higher level: a command that names one waits until all nodes know it
-// (metadata.TierEntries). Until the first topic is tiered, the Kafka API leaves them out like unstored settings. So a
+// (feature.TieredStorage). Until the first topic is tiered, the Kafka API leaves them out like unstored settings. So a
 // client that sends remote.storage.enable=false does not prevent a downgrade to the older release.
 //
 // # Dead letters
 //
-// The same holds for DeadLetters (metadata.QueueEntries). The Kafka API leaves out the value false, unless the topic
+// The same holds for DeadLetters (feature.DeadLetters). The Kafka API leaves out the value false, unless the topic
 // has the setting already.
 //
 // # Racks of leaders
 //
-// The same holds for LeaderRacks (metadata.LeaderEntries). Package rebalance turns it into the order of the replicas.
+// The same holds for LeaderRacks (feature.LeaderRacks). Package rebalance turns it into the order of the replicas.
 //
 // # Checks of records
 //
-// The same holds for ValidationSettings and DeliverAt (metadata.RecordEntries). The Kafka API leaves out their
+// The same holds for ValidationSettings and DeliverAt (feature.RecordSettings). The Kafka API leaves out their
 // defaults, unless the topic has the setting already.
 //
 // # Throttles

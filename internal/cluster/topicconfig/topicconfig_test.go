@@ -271,13 +271,13 @@ func TestFrozenNames(t *testing.T) {
 	stored := 0
 	for i := range Table {
 		name := Table[i].Name
-		gated := IsTierSetting(name) || name == DeadLetters || name == LeaderRacks // by a generation of entries
+		gated := IsTierSetting(name) || name == DeadLetters || name == LeaderRacks // by the cluster version
 		if !Table[i].Unstored && !gated && !IsRecordSetting(name) {
 			stored++
 		}
 	}
 	if stored != released {
-		t.Errorf("%d settings are stored, and release 0.5 knows %d: a new one needs a higher Image.Level", stored,
+		t.Errorf("%d settings are stored, and release 0.5 knows %d: a new one needs a higher cluster version", stored,
 			released)
 	}
 }

@@ -1,17 +1,20 @@
-// Package upgrade lets an operator hold a cluster at the formats of a release, so that its nodes can go back to it.
+// Package upgrade raises the cluster version, and lets an operator hold it so that the nodes can be downgraded.
 //
 //	state.go    the decisions. The command uses them, too, for a cluster in which no node has this package
 //	service.go  asks the nodes, and changes the metadata
 //
-// The hold is in the metadata (metadata.UpgradeHold). One entry begins it and one ends it, so both requests can be
-// repeated after any failure. Backups have it, and a restored or recovered cluster keeps it.
+// The version and its hold are in the metadata (metadata.ClusterVersion). Each change is one entry, so a request can be
+// repeated after any failure. Backups have both, and a restored or recovered cluster keeps them.
 //
 // These things always hold:
 //
-//   - Each write of a new format asks membership.Member.Older first. That obeys the hold. A node assumes a hold until
-//     its metadata has been current.
-//   - A hold is at the oldest release that a node runs. A later request never raises it.
-//   - Going back is promised only if all nodes ran that release when the hold began. A newer node may have written a
-//     new format before, because it takes a node that it has never heard for an upgraded one.
-//   - A hold ends only while all nodes answer and have the newest formats.
+//   - Each write of a new format asks metadata.Features first. A node assumes the oldest hold until its metadata has
+//     been current.
+//   - The version rises only after each node has confirmed that it supports it, and never during a hold.
+//   - The version falls only when an operator names a release, and then it is held. Such a hold is late: the newer
+//     formats that exist already stay.
+//   - A hold is at the oldest release that a node runs, or below. A later request never raises it.
+//   - A hold at 0.6.1 is also late if a node was upgraded before it. That node may have written formats of 0.7, because
+//     their version is inferred, and an unheard node counts as upgraded.
+//   - A hold ends only while all nodes respond and support the latest version.
 package upgrade

@@ -8,71 +8,134 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/cluster/membership"
+	"chronik/internal/base/jobs"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 )
 
-// methodRelease asks a node for its release. It answers when its metadata has reached an index.
+// methodRelease asks a node for its release. It responds when its metadata has reached an index.
 var methodRelease = peers.Method[releaseRequest, api.NodeRelease]{Name: "upgrade.release", Timeout: 5 * time.Second}
 
 type releaseRequest struct {
 	Index ident.Index `json:"index,omitempty"`
 }
 
-// Service answers the operator's requests. It has no state.
+// Service raises the cluster version, and serves the operator's requests. It has no state.
 type Service struct {
 	peers.Self
+	// Version is the name of this node's release.
 	Version string
-	// Applies reports whether a connected node applies this generation of entries.
-	Applies func(node ident.NodeID, entries int) bool
 }
 
 // AddMethods adds the method that other nodes call.
 func (s Service) AddMethods(m peers.Methods) {
 	methodRelease.Handle(m, func(ctx context.Context, req releaseRequest) (api.NodeRelease, error) {
 		_, err := s.Metadata.WaitFor(ctx, req.Index)
-		return api.NodeRelease{Version: s.Version, Generation: membership.KnownEntries}, err
+		return api.NodeRelease{Version: s.Version, Generation: int(feature.Latest)}, err
 	})
 }
 
-// Decide carries out a decision. The nodes that answer obey it when Decide returns.
+// Run raises the cluster version after the last node's upgrade, unless there is a hold. It returns when ctx ends.
+func (s Service) Run(ctx context.Context) {
+	s.Jobs.Run(ctx, jobs.Job{
+		Name: "raise-cluster-version", Do: s.raise, While: s.LeadsMetadata, Every: time.Second, Needs: jobs.Majority,
+		Failure: "the cluster version is not raised yet", Severity: jobs.Minor,
+	})
+}
+
+func (s Service) raise(ctx context.Context) error {
+	// Usually the metadata and the Hellos show that there is nothing to do, and no node is asked.
+	img := s.Metadata.Image()
+	next := max(img.ClusterVersion.Version+1, feature.FirstStored)
+	if next > feature.Latest || img.UpgradeHold() != nil || len(s.Features.OlderNodes(next)) > 0 {
+		return nil
+	}
+
+	// A node that does not respond may come back with an older release, so the version waits for it.
+	state := State{Nodes: s.releases(ctx, img)}
+	if responded := state.checkResponses() == nil; !responded || len(state.below(next)) > 0 {
+		return nil
+	}
+
+	oldest, _ := state.versionRange()
+	version := metadata.ClusterVersion{Version: min(oldest, feature.Latest)}
+	_, err := s.Submit(ctx, &metadata.SetClusterVersion{ClusterVersion: version, Nodes: img.Nodes(), Automatic: true})
+	if err == nil && s.Metadata.Image().ClusterVersion == version {
+		s.Log.Info("raised the cluster version", "version", int(version.Version))
+	}
+	return err
+}
+
+// Decide carries out a decision. The nodes that respond obey it when Decide returns.
 func (s Service) Decide(ctx context.Context, decide Decision, dryRun bool) (api.Upgrade, error) {
 	if err := s.ReadMetadata(ctx); err != nil {
 		return api.Upgrade{}, api.Mark(fmt.Errorf("read the metadata: %w", err), api.ErrUnavailable)
 	}
-	nodes := s.releases(ctx)
+
 	img := s.Metadata.Image()
-	state := State{Now: s.Wall(), Nodes: nodes, Hold: img.UpgradeHold(), NewestFormat: img.HasNewestFormat()}
-	return state.Decide(decide, dryRun, func(c metadata.QuotaChange) error { return s.store(ctx, c) })
+	state := State{
+		Now: s.Wall(), Nodes: s.releases(ctx, img), Hold: img.UpgradeHold(),
+		Stored: img.ClusterVersion.Version, Least: img.LeastVersion(),
+	}
+	return state.Decide(decide, dryRun, func(hold *feature.Hold) error {
+		if err := s.submit(ctx, holdCommand(img, hold, state.below(feature.FirstStored) == nil)); err != nil {
+			return err
+		}
+
+		// A node that does not respond learns of the change like of any other one.
+		after := s.Metadata.Image()
+		methodRelease.AskAll(ctx, s.Self, releaseRequest{Index: after.Index})
+		state.Stored, state.Least = after.ClusterVersion.Version, after.LeastVersion()
+		return nil
+	})
 }
 
-func (s Service) releases(ctx context.Context) (nodes []api.NodeRelease) {
-	for _, r := range methodRelease.AskAll(ctx, s.Self, releaseRequest{}) {
+// holdCommand returns the command that stores a hold, or ends it for nil. upgraded says whether all nodes can read a
+// stored version.
+func holdCommand(img *metadata.Image, hold *feature.Hold, upgraded bool) metadata.Command {
+	if hold == nil {
+		version := metadata.ClusterVersion{Version: feature.Latest}
+		return &metadata.SetClusterVersion{ClusterVersion: version, Nodes: img.Nodes()}
+	}
+
+	// An older node or an earlier hold keeps the version from being stored. The log then must not get an entry that
+	// the older release cannot apply.
+	staysInferred := img.ClusterVersion.Version == 0 && (!upgraded || img.UpgradeHold() != nil)
+	if staysInferred {
+		return metadata.HoldAsQuota(hold)
+	}
+	return &metadata.SetClusterVersion{ClusterVersion: metadata.HeldAt(hold), Nodes: img.Nodes()}
+}
+
+func (s Service) submit(ctx context.Context, cmd metadata.Command) error {
+	res, err := s.Submit(ctx, cmd)
+	if altered, ok := res.(*metadata.AlterQuotasResult); ok && altered.Errs[0] != nil {
+		err = altered.Errs[0]
+	}
+	switch {
+	case errors.Is(err, metadata.ErrTooMany):
+		return api.Errorf(api.ErrRefused, "this hold is stored as a quota, and there is no capacity for one: %v", err)
+	case err != nil:
+		return api.Mark(err, api.ErrUnavailable)
+	}
+	return nil
+}
+
+// releases asks the nodes of an Image for their releases.
+func (s Service) releases(ctx context.Context, img *metadata.Image) (nodes []api.NodeRelease) {
+	for _, r := range methodRelease.AskEach(ctx, s.Self, img.Nodes(), releaseRequest{}) {
 		n := r.Answer
 		n.Node = int32(r.Node)
+		announced, _ := s.Features.PeerVersion(r.Node)
 		switch {
 		case r.Err == nil:
 		case !errors.Is(r.Err, peers.ErrOldRelease):
 			n.Error = r.Err.Error()
-		case s.Applies(r.Node, metadata.OldestHold):
-			n.Version, n.Generation = OldestRelease, metadata.OldestHold
+		case announced >= feature.V061: // that release lacks the method
+			n.Version, n.Generation = feature.V061.Release(), int(feature.V061)
 		}
 		nodes = append(nodes, n)
 	}
 	return nodes
-}
-
-func (s Service) store(ctx context.Context, c metadata.QuotaChange) error {
-	res, err := s.Submit(ctx, &metadata.AlterQuotas{Quotas: []metadata.QuotaChange{c}})
-	if err != nil {
-		return api.Mark(err, api.ErrUnavailable)
-	}
-	if altered, ok := res.(*metadata.AlterQuotasResult); ok && altered.Errs[0] != nil {
-		return api.Errorf(api.ErrRefused, "the hold is stored as a quota, and there is no capacity for one: %v",
-			altered.Errs[0])
-	}
-	// A node that does not answer learns of the change like of any other one.
-	methodRelease.AskAll(ctx, s.Self, releaseRequest{Index: s.Metadata.Image().Index})
-	return nil
 }

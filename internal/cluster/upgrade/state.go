@@ -1,47 +1,92 @@
 package upgrade
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/cluster/membership"
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/feature"
 )
-
-// OldestRelease is the release with the generation metadata.OldestHold.
-const OldestRelease = "0.6.1"
-
-// releases has the first release of each generation of entries at which a cluster can be held.
-var releases = map[int]string{metadata.OldestHold: OldestRelease, 14: "0.7"}
-
-func releaseOf(entries int) string { return cmp.Or(releases[entries], "a later release") }
 
 // State is what the decisions need to know about a cluster.
 type State struct {
 	Now   time.Time
 	Nodes []api.NodeRelease
-	Hold  *metadata.UpgradeHold
-	// NewestFormat is metadata.Image.HasNewestFormat.
-	NewestFormat bool
+	Hold  *feature.Hold
+	// Stored is the cluster version in the metadata, or 0.
+	Stored feature.Version
+	// Least is metadata.Image.LeastVersion.
+	Least feature.Version
 }
 
-// Begin sets s.Hold, unless the present one promises as much.
-func (s *State) Begin() (changed bool, _ error) {
-	if !promisesMore(&metadata.UpgradeHold{Entries: metadata.OldestHold}, s.Hold) {
+// A Decision changes the hold of a State. It is State.Keep, State.Finalize, or a result of HoldAt.
+type Decision func(*State) (changed bool, _ error)
+
+// Decide makes a decision, stores the hold if it has changed, and returns the state after that. store may update the
+// other fields of s.
+func (s *State) Decide(decide Decision, dryRun bool, store func(*feature.Hold) error) (api.Upgrade, error) {
+	changed, err := decide(s)
+	if changed && !dryRun {
+		err = store(s.Hold)
+	}
+	if err != nil {
+		return api.Upgrade{}, err
+	}
+
+	u := s.describe()
+	u.Changed, u.DryRun = changed, dryRun
+	return u, nil
+}
+
+// Keep changes nothing.
+func (s *State) Keep() (changed bool, _ error) { return false, nil }
+
+// HoldAt returns the decision that holds the cluster at a release. With "", that is the oldest one that a node runs.
+func HoldAt(release string) Decision {
+	return func(s *State) (bool, error) {
+		if release == "" {
+			return s.hold(feature.Latest)
+		}
+		limit, ok := feature.OfRelease(release)
+		if !ok {
+			return false, api.Errorf(api.ErrInput, "a cluster cannot be held at release %q; the releases are %s",
+				release, holdableReleases())
+		}
+		return s.hold(limit)
+	}
+}
+
+func holdableReleases() (list string) {
+	for v := feature.OldestHold; v < feature.Latest; v++ {
+		list += v.Release() + ", "
+	}
+	return list + feature.Latest.Release()
+}
+
+// hold sets s.Hold to at most limit, unless the present one promises as much.
+func (s *State) hold(limit feature.Version) (changed bool, _ error) {
+	if !promisesMore(&feature.Hold{Version: feature.OldestHold}, s.Hold) {
 		return false, nil // so the command can be repeated while a node is away
 	}
-	if err := s.checkAnswers(); err != nil {
+	if err := s.checkResponses(); err != nil {
 		return false, err
 	}
-	if older := s.below(metadata.OldestHold); len(older) > 0 {
+	if older := s.below(feature.OldestHold); len(older) > 0 {
 		return false, api.Errorf(api.ErrRefused, "nodes %v run a release before %s, at which a cluster cannot be "+
-			"held; upgrade them to %[2]s first", older, OldestRelease)
+			"held; upgrade them to %[2]s first", older, feature.OldestHold.Release())
 	}
-	oldest, newest := s.generations()
-	next := &metadata.UpgradeHold{Entries: oldest, Since: s.Now.Truncate(time.Second).UTC(), Late: oldest < newest}
+
+	oldest, newest := s.versionRange()
+	next := &feature.Hold{Version: min(oldest, limit), Since: s.Now.Truncate(time.Second).UTC()}
+
+	// A stored version proves which formats exist. For an inferred one, only the releases of the nodes do.
+	written := max(s.Stored, min(newest, feature.FirstStored-1))
+	next.Late = next.Version < written
+	if s.Hold != nil && s.Hold.Late && next.Version < newest {
+		next.Late = true // until all nodes run that release, which shows that it reads the data
+	}
+
 	if !promisesMore(next, s.Hold) {
 		return false, nil
 	}
@@ -49,34 +94,35 @@ func (s *State) Begin() (changed bool, _ error) {
 	return true, nil
 }
 
-func promisesMore(next, present *metadata.UpgradeHold) bool {
+func promisesMore(next, present *feature.Hold) bool {
 	switch {
 	case present == nil:
 		return true
-	case next.Entries != present.Entries:
-		return next.Entries < present.Entries
+	case next.Version != present.Version:
+		return next.Version < present.Version
 	}
 	return present.Late && !next.Late
 }
 
 // Finalize removes s.Hold.
 func (s *State) Finalize() (changed bool, _ error) {
-	if s.Hold == nil && len(s.below(membership.KnownEntries)) == 0 {
+	if s.Hold == nil && len(s.below(feature.Latest)) == 0 {
 		return false, nil // so the command can be repeated while a node is away
 	}
-	if err := s.checkAnswers(); err != nil {
+	if err := s.checkResponses(); err != nil {
 		return false, err
 	}
-	_, newest := s.generations()
-	if older := s.below(max(newest, membership.KnownEntries)); len(older) > 0 {
+	_, newest := s.versionRange()
+	if older := s.below(max(newest, feature.Latest)); len(older) > 0 {
 		return false, api.Errorf(api.ErrRefused, "nodes %v run an older release; upgrade them first", older)
 	}
+
 	changed = s.Hold != nil
 	s.Hold = nil
 	return changed, nil
 }
 
-func (s *State) checkAnswers() error {
+func (s *State) checkResponses() error {
 	if len(s.Nodes) == 0 {
 		return api.Errorf(api.ErrUnavailable, "the nodes of the cluster are not known yet")
 	}
@@ -89,47 +135,51 @@ func (s *State) checkAnswers() error {
 	return nil
 }
 
-// generations returns the lowest and the highest generation of the nodes. There must be one.
-func (s *State) generations() (oldest, newest int) {
-	var all []int
+// versionRange returns the lowest and the highest version that the nodes support. There must be a node.
+func (s *State) versionRange() (oldest, newest feature.Version) {
+	var all []feature.Version
 	for _, n := range s.Nodes {
-		all = append(all, n.Generation)
+		all = append(all, feature.Version(n.Generation))
 	}
 	return slices.Min(all), slices.Max(all)
 }
 
-// below returns the nodes that have answered and lack a generation.
-func (s *State) below(generation int) (nodes []int32) {
+// below returns the nodes that have responded and lack a version.
+func (s *State) below(v feature.Version) (nodes []int32) {
 	for _, n := range s.Nodes {
-		if n.Error == "" && n.Generation < generation {
+		if n.Error == "" && feature.Version(n.Generation) < v {
 			nodes = append(nodes, n.Node)
 		}
 	}
 	return nodes
 }
 
-// Describe returns the state for operators.
-func (s *State) Describe() api.Upgrade {
-	u := api.Upgrade{Nodes: s.Nodes, Hold: DescribeHold(s.Hold, s.Now)}
-	previous := releaseOf(membership.KnownEntries - 1)
+// describe returns the state for operators.
+func (s *State) describe() api.Upgrade {
 	const conditions = "the conditions in docs/reference/downgrades.md"
+	u := api.Upgrade{Nodes: s.Nodes, ClusterVersion: int(s.Stored), Hold: DescribeHold(s.Hold, s.Now)}
+	previous := (feature.Latest - 1).Release()
 	switch {
-	case s.Hold != nil && s.Hold.Entries >= membership.KnownEntries && !s.Hold.Late:
+	case s.Hold == nil && s.Stored < feature.Latest:
+		u.Text = "new formats begin by themselves when all nodes are upgraded and respond. 'chronik cluster " +
+			"upgrade hold' prevents that. If all nodes were upgraded before, new formats may exist already: see " +
+			conditions
+	case s.Hold == nil:
+		u.Text = fmt.Sprintf("the nodes cannot be downgraded to %s now, because the cluster has the formats of %s. "+
+			"See %s", previous, s.Stored.Release(), conditions)
+	case s.Hold.Version < s.Least:
+		u.Text = fmt.Sprintf("the nodes cannot be downgraded to %s now, because the metadata has a newer format. "+
+			"See %s", u.Hold.Release, conditions)
+	case s.Hold.Late && s.Hold.Version == feature.OldestHold:
+		u.Text = fmt.Sprintf("the hold began after the upgrade of a node. The nodes can be downgraded to %s if a "+
+			"node of that release was connected all the time until then. Otherwise see %s", u.Hold.Release, conditions)
+	case s.Hold.Late:
+		u.Text = fmt.Sprintf("newer formats were written before the hold. Before you downgrade a node to %s, run "+
+			"'chronik snapshot create', and see %s", u.Hold.Release, conditions)
+	case s.Hold.Version >= feature.Latest:
 		u.CanGoBackTo = u.Hold.Release
 		u.Text = fmt.Sprintf("the hold is for the next upgrade, after which the nodes can be downgraded to %s. It "+
 			"does not allow a downgrade to %s", u.Hold.Release, previous)
-	case s.NewestFormat:
-		u.Text = fmt.Sprintf("the nodes cannot be downgraded to %s now, because the metadata has a "+
-			"newer format. See %s", previous, conditions)
-	case s.Hold == nil && len(s.below(membership.KnownEntries)) > 0:
-		u.Text = "new formats begin by themselves when the last node is upgraded. 'chronik cluster upgrade hold' " +
-			"prevents that. If all nodes were upgraded before, new formats may exist already: see " + conditions
-	case s.Hold == nil:
-		u.Text = fmt.Sprintf("new formats may have been written. The nodes can be downgraded to %s only under %s",
-			previous, conditions)
-	case s.Hold.Late:
-		u.Text = fmt.Sprintf("the hold began after the upgrade of a node. The nodes can be downgraded to %s if a "+
-			"node of that release was connected all the time until then. Otherwise see %s", u.Hold.Release, conditions)
 	default:
 		u.CanGoBackTo = u.Hold.Release
 		u.Text = fmt.Sprintf("each node can be downgraded to %s until 'chronik cluster upgrade finalize'",
@@ -139,31 +189,11 @@ func (s *State) Describe() api.Upgrade {
 }
 
 // DescribeHold returns nil for nil.
-func DescribeHold(h *metadata.UpgradeHold, now time.Time) *api.UpgradeHold {
+func DescribeHold(h *feature.Hold, now time.Time) *api.UpgradeHold {
 	if h == nil {
 		return nil
 	}
 	return &api.UpgradeHold{
-		Release: releaseOf(h.Entries), Since: h.Since, Seconds: max(1, int64(now.Sub(h.Since).Seconds())), Late: h.Late,
+		Release: h.Version.Release(), Since: h.Since, Seconds: max(1, int64(now.Sub(h.Since).Seconds())), Late: h.Late,
 	}
-}
-
-// A Decision is State.Begin, State.Finalize or State.Keep.
-type Decision func(*State) (changed bool, _ error)
-
-// Keep changes nothing.
-func (s *State) Keep() (changed bool, _ error) { return false, nil }
-
-// Decide makes a decision, stores the hold if it has changed, and returns the state after that.
-func (s *State) Decide(decide Decision, dryRun bool, store func(metadata.QuotaChange) error) (api.Upgrade, error) {
-	changed, err := decide(s)
-	if changed && !dryRun {
-		err = store(s.Hold.AsQuota())
-	}
-	if err != nil {
-		return api.Upgrade{}, err
-	}
-	u := s.Describe()
-	u.Changed, u.DryRun = changed, dryRun
-	return u, nil
 }

@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/cluster/membership"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 )
 
 const silent = -1
 
-func stateOf(hold *metadata.UpgradeHold, generations ...int) *State {
+func stateOf(hold *feature.Hold, versions ...int) *State {
 	s := &State{Now: time.Unix(1000, 0), Hold: hold}
-	for i, g := range generations {
+	for i, g := range versions {
 		n := api.NodeRelease{Node: int32(i + 1), Generation: max(0, g)}
 		if g == silent {
 			n.Error = "away"
@@ -26,41 +26,57 @@ func stateOf(hold *metadata.UpgradeHold, generations ...int) *State {
 }
 
 func TestDecisions(t *testing.T) {
-	inTime, late := &metadata.UpgradeHold{Entries: 13}, &metadata.UpgradeHold{Entries: 13, Late: true}
-	next := &metadata.UpgradeHold{Entries: 14}
-	begin, finalize, keep := (*State).Begin, (*State).Finalize, (*State).Keep
+	inTime, late := &feature.Hold{Version: 13}, &feature.Hold{Version: 13, Late: true}
+	at07, lowered, at08 := &feature.Hold{Version: 14}, &feature.Hold{Version: 14, Late: true}, &feature.Hold{Version: 15}
+	begin, finalize, keep := HoldAt(""), (*State).Finalize, (*State).Keep
+	stored := func(s *State) *State {
+		s.Stored = 15
+		return s
+	}
 	for name, c := range map[string]struct {
 		state      *State
 		decide     Decision
 		stores     bool
 		back, says string
 	}{
-		"in time":             {stateOf(nil, 13, 13), begin, true, "0.6.1", "each node can be downgraded to 0.6.1"},
-		"after one node":      {stateOf(nil, 14, 13), begin, true, "", "began after the upgrade of a node"},
-		"after all nodes":     {stateOf(nil, 14, 14), begin, true, "0.7", "does not allow a downgrade to 0.6.1"},
-		"repeated when mixed": {stateOf(inTime, 14, 13), begin, false, "0.6.1", ""},
-		"repeated at the end": {stateOf(inTime, 14, 14), begin, false, "0.6.1", ""},
-		"late stays late":     {stateOf(late, 14, 14), begin, false, "", ""},
-		"all have gone back":  {stateOf(late, 13, 13), begin, true, "0.6.1", ""},
-		"lowered":             {stateOf(next, 13, 13), begin, true, "0.6.1", ""},
-		"too old":             {stateOf(nil, 13, 0), begin, false, "", "nodes [2] run a release before 0.6.1"},
-		"hold, one silent":    {stateOf(nil, 13, silent), begin, false, "", "node 2 is not known (away)"},
-		"no nodes":            {stateOf(nil), begin, false, "", "not known yet"},
-		"finalized":           {stateOf(inTime, 14, 14), finalize, true, "", "may have been written"},
-		"finalized again":     {stateOf(nil, 14, 14), finalize, false, "", "may have been written"},
-		"held, one silent":    {stateOf(inTime, 14, silent), begin, false, "0.6.1", "each node can be downgraded"},
-		"ended, one silent":   {stateOf(nil, 14, silent), finalize, false, "", "may have been written"},
-		"one older":           {stateOf(inTime, 14, 13), finalize, false, "", "nodes [2] run an older"},
-		"all older":           {stateOf(inTime, 13, 13), finalize, false, "", "nodes [1 2] run an older"},
-		"one newer":           {stateOf(next, 14, 15), finalize, false, "", "nodes [1] run an older"},
-		"end, one silent":     {stateOf(inTime, 14, silent), finalize, false, "", "node 2 is not known"},
-		"status, one silent":  {stateOf(inTime, 14, silent), keep, false, "0.6.1", ""},
-		"automatic":           {stateOf(nil, 14, 13), keep, false, "", "begin by themselves"},
-		"newer metadata":      {&State{Hold: inTime, NewestFormat: true}, keep, false, "", "not be downgraded to 0.6.1"},
+		"in time":                  {stateOf(nil, 13, 13), begin, true, "0.6.1", "each node can be downgraded to 0.6.1"},
+		"after one node":           {stateOf(nil, 15, 13), begin, true, "", "began after the upgrade of a node"},
+		"after one node, from 0.7": {stateOf(nil, 15, 14), begin, true, "0.7", "each node can be downgraded to 0.7"},
+		"after all nodes":          {stored(stateOf(nil, 15, 15)), begin, true, "0.8", "does not allow a downgrade to 0.7"},
+		"repeated when mixed":      {stateOf(inTime, 15, 13), begin, false, "0.6.1", ""},
+		"repeated at the end":      {stateOf(at07, 15, 15), begin, false, "0.7", ""},
+		"late stays late":          {stateOf(late, 15, 15), begin, false, "", ""},
+		"all have gone back":       {stateOf(late, 13, 13), begin, true, "0.6.1", ""},
+		"the nodes are older":      {stateOf(at07, 13, 13), begin, true, "0.6.1", ""},
+		"too old":                  {stateOf(nil, 13, 0), begin, false, "", "nodes [2] run a release before 0.6.1"},
+		"hold, one silent":         {stateOf(nil, 13, silent), begin, false, "", "node 2 is not known (away)"},
+		"no nodes":                 {stateOf(nil), begin, false, "", "not known yet"},
+		"held, one silent":         {stateOf(inTime, 15, silent), begin, false, "0.6.1", "each node can be downgraded"},
+
+		"lowered":               {stored(stateOf(nil, 15, 15)), HoldAt("0.7.0"), true, "", "newer formats were written"},
+		"lowered during a hold": {stored(stateOf(at08, 15, 15)), HoldAt("0.7"), true, "", "newer formats were written"},
+		"lowered again":         {stateOf(lowered, 15, 15), HoldAt("0.7"), false, "", "newer formats were written"},
+		"lowered, one is back":  {stateOf(lowered, 15, 14), begin, false, "", "newer formats were written"},
+		"lowered further":       {stateOf(at07, 15, 15), HoldAt("0.6.1"), true, "", "began after the upgrade"},
+		"never raised":          {stateOf(at07, 15, 15), HoldAt("0.8"), false, "0.7", ""},
+		"lowered, one silent":   {stored(stateOf(nil, 15, silent)), HoldAt("0.7"), false, "", "node 2 is not known"},
+		"unknown release":       {stateOf(nil, 15), HoldAt("0.6"), false, "", `cannot be held at release "0.6"`},
+
+		"finalized":         {stateOf(inTime, 15, 15), finalize, true, "", ""},
+		"finalized again":   {stored(stateOf(nil, 15, 15)), finalize, false, "", "has the formats of 0.8"},
+		"ended, one silent": {stored(stateOf(nil, 15, silent)), finalize, false, "", "has the formats of 0.8"},
+		"one older":         {stateOf(inTime, 15, 14), finalize, false, "", "nodes [2] run an older"},
+		"all older":         {stateOf(inTime, 13, 13), finalize, false, "", "nodes [1 2] run an older"},
+		"one newer":         {stateOf(at08, 15, 16), finalize, false, "", "nodes [1] run an older"},
+		"end, one silent":   {stateOf(inTime, 15, silent), finalize, false, "", "node 2 is not known"},
+
+		"status, one silent": {stateOf(inTime, 15, silent), keep, false, "0.6.1", ""},
+		"automatic":          {stateOf(nil, 15, 14), keep, false, "", "begin by themselves"},
+		"newer metadata":     {&State{Hold: inTime, Least: 14}, keep, false, "", "not be downgraded to 0.6.1"},
 	} {
 		for _, dryRun := range []bool{true, false} {
 			state, stored := *c.state, false
-			got, err := state.Decide(c.decide, dryRun, func(metadata.QuotaChange) error {
+			got, err := state.Decide(c.decide, dryRun, func(*feature.Hold) error {
 				stored = true
 				return nil
 			})
@@ -74,29 +90,10 @@ func TestDecisions(t *testing.T) {
 	}
 }
 
-func TestEachGenerationHasARelease(t *testing.T) {
-	for g := metadata.OldestHold; g <= membership.KnownEntries; g++ {
-		if releases[g] == "" {
-			t.Errorf("generation %d is missing in releases", g)
-		}
-	}
-}
-
-// TestStoredForm: these limits are a format, so they never change.
-func TestStoredForm(t *testing.T) {
-	hold := metadata.UpgradeHold{Entries: 13, Since: time.Unix(1000, 0).UTC(), Late: true}
-	limits := map[string]float64{}
-	for name, value := range hold.AsQuota().Limits {
-		if value != nil {
-			limits[name] = *value
-		}
-	}
-	const want = "map[consumer_byte_rate:1000 producer_byte_rate:13 request_percentage:1]"
-	if got := metadata.UpgradeHoldOf(limits); fmt.Sprint(limits) != want || *got != hold {
-		t.Errorf("stored as %v, and read as %+v", limits, got)
-	}
-	odd := metadata.UpgradeHoldOf(map[string]float64{"producer_byte_rate": 1, "consumer_byte_rate": 1e300})
-	if _, err := odd.Since.MarshalJSON(); err != nil || odd.Entries != metadata.OldestHold {
-		t.Errorf("odd numbers are read as %+v: %v", odd, err)
+// TestAnOlderReleaseCanApplyTheHold: its nodes would halt at a command that sets the cluster version.
+func TestAnOlderReleaseCanApplyTheHold(t *testing.T) {
+	cmd := holdCommand(metadata.NewCache().Image(), &feature.Hold{Version: feature.V07}, false)
+	if _, ok := cmd.(*metadata.AlterQuotas); !ok {
+		t.Errorf("the command is %s", cmd.Kind())
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group/nextgen"
 	"chronik/internal/security/acl"
@@ -17,10 +17,8 @@ type Cluster interface {
 	Image() *metadata.Image
 	// Current is false from the start of the node until Image has been as new as the cluster's.
 	Current() bool
-	// Upgraded reports whether all nodes know next-generation groups (metadata.GroupEntries).
-	Upgraded() bool
-	// Older returns the nodes that do not know a generation of entries.
-	Older(entries int) []ident.NodeID
+	// Supports reports whether the cluster version allows the entries of a feature.
+	Supports(feature.Feature) bool
 }
 
 // catalog implements nextgen.Catalog.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/coordinator/group/nextgen"
 )
 
@@ -114,9 +114,9 @@ func idIsTaken(g *nextGenGroup, stored *groupState, wanted nextgen.Kind) string 
 
 func (c *liveGroups) allNodesKnow(kind nextgen.Kind) bool {
 	if kind == nextgen.Streams {
-		return len(c.cluster.Older(metadata.QueueEntries)) == 0
+		return c.cluster.Supports(feature.StreamsGroups)
 	}
-	return c.cluster.Upgraded()
+	return c.cluster.Supports(feature.NextGenGroups)
 }
 
 // connections has the newest connection of each member, by a hash of its group and id. When newest is full, it becomes

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group/nextgen"
 	"chronik/internal/raft/raftgroup"
@@ -29,14 +30,8 @@ type testCluster struct {
 
 func (c *testCluster) Image() *metadata.Image { return c.cache.Image() }
 func (c *testCluster) Current() bool          { return !c.stale.Load() }
-func (c *testCluster) Upgraded() bool         { return !c.olders.Load() }
 
-func (c *testCluster) Older(int) []ident.NodeID {
-	if c.olders.Load() {
-		return []ident.NodeID{2}
-	}
-	return nil
-}
+func (c *testCluster) Supports(feature.Feature) bool { return !c.olders.Load() }
 
 func newTestCluster(t *testing.T) *testCluster {
 	c := &testCluster{t: t, cache: metadata.NewCache()}

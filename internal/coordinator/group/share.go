@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/raft/raftgroup"
 )
@@ -173,7 +174,7 @@ func (c *shareStateRequests) operate(ctx context.Context, id string, updates []s
 			return e, kerr.GroupIDNotFound
 		case stored.hasMembers():
 			return e, errKept
-		case stored == nil && !c.live.cluster.Upgraded():
+		case stored == nil && !c.live.cluster.Supports(feature.NextGenGroups):
 			return e, kerr.UnsupportedVersion
 		}
 		c.live.version++

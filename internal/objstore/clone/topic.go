@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/coordinator/group"
@@ -69,12 +70,12 @@ func (p *plan) newTopic() (metadata.NewTopic, error) {
 
 // tryCreate returns the error that create would have now, and changes nothing. It fills in the new topic.
 func (p *plan) tryCreate(ctx context.Context) (err error) {
-	entries := metadata.TierEntries
+	needed := feature.TieredStorage
 	if p.out.Held {
-		entries = metadata.RestoreEntries
+		needed = feature.TopicRestore
 	}
-	if older := p.opt.Older(entries); len(older) > 0 {
-		return refusal(metadata.NotUpgraded(older))
+	if err := p.opt.Features.Require(needed); err != nil {
+		return refusal(err)
 	}
 	if p.here.Tiers.StoreID != "" { // otherwise the check would give the store its id, which cannot be undone
 		if err := p.prepareTiers(ctx); err != nil {

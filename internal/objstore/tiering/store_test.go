@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/objstore/bucket/buckettest"
@@ -21,14 +22,15 @@ import (
 // cluster is the metadata of the cluster "c" with the nodes 1 to 3, which all run.
 type cluster struct {
 	peers.Cluster
-	t     *testing.T
-	meta  *metadata.Cache
-	sm    raftgroup.StateMachine
-	older []ident.NodeID
+	t        *testing.T
+	meta     *metadata.Cache
+	sm       raftgroup.StateMachine
+	features *metadata.Features
 }
 
 func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, meta: metadata.NewCache()}
+	c.features = metadata.NewFeatures(1, c.meta.Image, nil)
 	sm, err := metadata.Open(c.meta)(nil, "", nil, nil)
 	c.must(err)
 	c.sm = sm
@@ -53,8 +55,7 @@ func (c *cluster) must(err error) {
 	}
 }
 
-func (c *cluster) Older(int) []ident.NodeID { return c.older }
-func (c *cluster) Alive(ident.NodeID) bool  { return true }
+func (c *cluster) Alive(ident.NodeID) bool { return true }
 
 func (c *cluster) Submit(_ context.Context, cmd metadata.Command) (any, error) {
 	data, err := metadata.Encode(cmd)
@@ -68,7 +69,8 @@ func (c *cluster) Submit(_ context.Context, cmd metadata.Command) (any, error) {
 func (c *cluster) node(store *buckettest.Mem) *Tiers {
 	log := slog.New(slog.DiscardHandler)
 	return New(Options{
-		Self: peers.Self{Cluster: c, Log: log, Jobs: jobs.NewRunner(log, nil), Metadata: c.meta}, Bucket: store,
+		Self:   peers.Self{Cluster: c, Log: log, Jobs: jobs.NewRunner(log, nil), Metadata: c.meta, Features: c.features},
+		Bucket: store,
 	})
 }
 
@@ -106,14 +108,14 @@ func TestOnlyASharedStoreGetsTheID(t *testing.T) {
 		t.Errorf("the store of a single node: %v", err)
 	}
 	n := c.node(shared)
-	c.older = []ident.NodeID{3}
+	c.features.SetPeer(3, 0)
 	if err := n.Prepare(t.Context()); !errors.Is(err, metadata.ErrNotUpgraded) || shared.Bytes("c/store") != nil {
 		t.Errorf("with a node of an older release: %v", err)
 	}
 	if n.Usable() == nil || c.meta.Image().UsesTiers() {
 		t.Error("the store is in use without an id")
 	}
-	c.older = nil
+	c.features.SetPeer(3, feature.Latest)
 	c.must(errors.Join(n.Prepare(t.Context()), n.Usable()))
 	if id := c.meta.Image().Tiers.StoreID; id == "" || string(shared.Bytes("c/store")) != id+"\n" {
 		t.Errorf("the metadata has %q, and the store %q", id, shared.Bytes("c/store"))

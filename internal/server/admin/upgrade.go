@@ -13,7 +13,7 @@ func getUpgrade(ctx context.Context, src Source, _ adminapi.GetUpgrade) (api.Upg
 }
 
 func holdUpgrade(ctx context.Context, src Source, r adminapi.HoldUpgrade) (api.Upgrade, error) {
-	return src.Upgrade(ctx, (*upgrade.State).Begin, r.DryRun)
+	return src.Upgrade(ctx, upgrade.HoldAt(r.Release), r.DryRun)
 }
 
 func finalizeUpgrade(ctx context.Context, src Source, r adminapi.FinalizeUpgrade) (api.Upgrade, error) {

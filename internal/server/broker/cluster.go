@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/controller"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
@@ -43,11 +44,8 @@ func (c cluster) Current() bool {
 	}
 }
 
-// Upgraded implements group.Cluster.
-func (c cluster) Upgraded() bool { return len(c.Older(metadata.GroupEntries)) == 0 }
-
-// Older implements peers.Cluster.
-func (c cluster) Older(entries int) []ident.NodeID { return c.s.member.Older(entries) }
+// Supports implements group.Cluster.
+func (c cluster) Supports(f feature.Feature) bool { return c.s.features.Supports(f) }
 
 const settleTime = 20 * time.Millisecond
 
@@ -118,10 +116,8 @@ func (c cluster) Leads(node ident.NodeID) bool { return c.s.leaders.Leads(node) 
 // Lags implements kafka.Cluster.
 func (c cluster) Lags(g ident.RaftGroupID, node ident.NodeID) bool { return c.s.observe.Lags(g, node) }
 
-// Applies implements kafka.Cluster.
-func (c cluster) Applies(node ident.NodeID, entries int) bool {
-	return c.s.member.Applies(node, entries)
-}
+// Features implements kafka.Cluster.
+func (c cluster) Features() *metadata.Features { return c.s.features }
 
 func (c cluster) Changed() (image, leaders <-chan struct{}) {
 	return c.s.changed.Wait(), c.s.leaders.Changed()

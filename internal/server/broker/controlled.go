@@ -42,7 +42,6 @@ func (c controlled) Registration() (*metadata.RegisterBroker, error) {
 	return c.s.member.Registration()
 }
 
-func (c controlled) Older(entries int) []ident.NodeID { return c.s.member.Older(entries) }
-func (c controlled) CreatedUpTo() ident.Index         { return c.s.memory.CreatedUpTo() }
-func (c controlled) CreationDurable(at ident.Index)   { c.s.memory.Created(at) }
-func (c controlled) PersistCreations() error          { return c.s.memory.Persist() }
+func (c controlled) CreatedUpTo() ident.Index       { return c.s.memory.CreatedUpTo() }
+func (c controlled) CreationDurable(at ident.Index) { c.s.memory.Created(at) }
+func (c controlled) PersistCreations() error        { return c.s.memory.Persist() }

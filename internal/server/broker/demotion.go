@@ -13,7 +13,7 @@ func (s *session) makeJudge() {
 	s.judge = demotion.New(demotion.Options{
 		Self: s.self, Demote: s.cfg.Cluster.DemoteSickNodes, FS: s.fs, DataDir: s.cfg.Node.DataDir,
 		LogDir: s.cfg.Raftlog.Dir, LogWriting: s.rlog.Writing, Work: s.work, Unreachable: s.complaints.Unreachable,
-		Applies: s.applies, Rejoining: func() bool { return s.observe.Rejoining() },
+		Rejoining: func() bool { return s.observe.Rejoining() },
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/coordinator/group"
@@ -90,13 +91,7 @@ func (s *session) openFunc(spec raftgroup.Spec) raftgroup.OpenFunc {
 }
 
 // upgraded reports whether no member of the cluster is known not to apply partition.KindResumed.
-func (s *session) upgraded() bool { return len(s.member.Older(resumedEntries)) == 0 }
-
-// resumedEntries is the generation of partition.KindResumed.
-const resumedEntries = 1
-
-// earlyTxnEntries is the generation of the entries behind txn.Options.MayBeginEarly.
-const earlyTxnEntries = 6
+func (s *session) upgraded() bool { return s.features.Supports(feature.ResumedProducers) }
 
 // txnProposeTimeout bounds how long a client waits for a commit in the log of a transaction coordinator.
 const txnProposeTimeout = 5 * time.Second
@@ -112,7 +107,7 @@ func (s *session) txnOptions(shard int32) txn.Options {
 		NextProducerID: cluster{s}.NextProducerID,
 		Mark:           s.txns.Mark,
 		Stats:          s.b.txns,
-		MayBeginEarly:  func() bool { return len(s.member.Older(earlyTxnEntries)) == 0 },
+		MayBeginEarly:  func() bool { return s.features.Supports(feature.EarlyTransactions) },
 		Logger:         s.log.With("group", fmt.Sprintf("%s-%d", metadata.TxnTopic, shard)),
 	}
 }

@@ -3,7 +3,7 @@ package broker
 import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/jobs"
-	"chronik/internal/cluster/membership"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/objstore/stores"
 )
 
@@ -22,5 +22,5 @@ func (s *session) cannotCommit() bool {
 		return true
 	}
 	// Older nodes refuse new commands, and an upgrade must not wait for a job that waits for the upgrade.
-	return s.disk.Full() || len(s.member.OlderReleases(membership.KnownEntries)) > 0
+	return s.disk.Full() || len(s.features.OlderNodes(feature.Latest)) > 0
 }

@@ -69,7 +69,7 @@ func (s *session) makeTransport() (err error) {
 		Cluster: cluster{s}, Node: s.node, Log: s.log, Wall: s.b.opt.Wall, Life: s.life, Metadata: s.meta,
 		Leaders: s.leaders, Sender: s.tr, Methods: peers.NewMethods(), TopicSettings: topicSettings(s.cfg),
 		Replication: int16(s.cfg.Cluster.ReplicationFactor), Reached: s.clock.Reached, ReplicaLimit: s.replicaLimit,
-		Jobs: s.newJobRunner(), FitnessOf: s.fitnessOf,
+		Features: s.features, Jobs: s.newJobRunner(), FitnessOf: s.fitnessOf,
 	}
 	return err
 }
@@ -212,16 +212,16 @@ func (s *session) makeRooms() {
 		Waits: s.b.traffic.RecoveryWaits(), YieldPartitionsPerSecond: s.cfg.Snapshot.YieldPartitionsPerSecond,
 		Replication: s.cfg.Cluster.ReplicationFactor, Renewing: s.shares.Renewing, Logger: s.log,
 		ReplicaLimit: s.replicaLimit, Jobs: s.self.Jobs, Flapping: s.judge.Flapping,
-		BalanceRacks: s.cfg.Cluster.BalanceRacks,
+		BalanceRacks: s.cfg.Cluster.BalanceRacks, Features: s.features,
 	})
 	s.member = membership.New(membership.Options{
 		Node: s.node, Config: s.cfg, Log: s.log, DataDir: s.dataDir, Memory: s.memory, Metadata: s.meta, Host: s.host,
 		Transport: s.tr, Controller: s.controller, Current: s.metaCurrent, Phase: s.setPhase, End: s.endWith,
-		Life: s.life, Jobs: s.self.Jobs,
+		Life: s.life, Jobs: s.self.Jobs, Features: s.features,
 	})
 	s.gossip = gossip.New(gossip.Options{
 		Node: s.node, Leaders: s.leaders, Lagging: s.lagging, Raftlog: s.rlog, Transport: s.tr,
-		Controller: s.controller, Applies: s.member.Applies, Saw: s.memory.Witness.Saw,
+		Controller: s.controller, Features: s.features, Saw: s.memory.Witness.Saw,
 	})
 	s.txns = txnrpc.New(txnrpc.Options{
 		Self: s.self, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,

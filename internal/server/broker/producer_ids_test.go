@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/server/usage"
 	"chronik/internal/storage/partition"
 )
@@ -18,8 +18,7 @@ func TestHeldClusterOnlyRefusesProducerIDs(t *testing.T) {
 		c.config(1).Node.MaxProducerIDs = 1
 		c.Start(1)
 		c.serving(1)
-		hold := &metadata.UpgradeHold{Entries: metadata.OldestHold, Since: time.Now()}
-		c.submit(&metadata.AlterQuotas{Quotas: []metadata.QuotaChange{hold.AsQuota()}})
+		c.holdAt(feature.V061)
 		cl, limit := c.client(1), c.session(1).producerLimit
 		testkit.Must(kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, nil, "orders"))
 		group := c.broker(1).image().Topic("orders").Partitions[0].RaftGroup

@@ -14,8 +14,8 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
-	"chronik/internal/cluster/membership"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
@@ -242,10 +242,11 @@ func TestAcceptHello(t *testing.T) {
 		}
 		// Leaders wait with new kinds of entries until the last node is upgraded. Nodes publish further listeners after
 		// that.
+		c.holdAt(feature.V07) // so the Hellos count
 		further := []metadata.Listener{{Name: "outside", Host: "kafka-1.example.com", Port: 9094}}
-		for _, entries := range []int{0, resumedEntries, membership.KnownEntries} {
+		for _, entries := range []feature.Version{0, feature.ResumedProducers.Since(), feature.Latest} {
 			h := good
-			h.Entries = entries
+			h.MaxVersion = entries
 			b, err := h.Encode()
 			if err != nil {
 				t.Fatal(err)
@@ -253,21 +254,21 @@ func TestAcceptHello(t *testing.T) {
 			if _, err := (peerHandler{s}).AcceptHello(b); err != nil {
 				t.Fatal(err)
 			}
-			if got, want := s.upgraded(), entries >= resumedEntries; got != want {
+			if got, want := s.upgraded(), entries.Supports(feature.ResumedProducers); got != want {
 				t.Errorf("node 3 knows entries up to %d: upgraded %v", entries, got)
 			}
 			coordinators := &metadata.CreateTxnCoordinators{Partitions: 1, ReplicationFactor: 1} // rule T22
 			for _, c := range []metadata.Command{&metadata.BeginMoves{}, coordinators, &metadata.AlterACLs{}} {
 				_, err = s.controller.Submit(t.Context(), c)
-				if entries == membership.KnownEntries && err != nil ||
-					entries < membership.KnownEntries && !errors.Is(err, metadata.ErrNotUpgraded) {
+				if entries == feature.Latest && err != nil ||
+					entries < feature.Latest && !errors.Is(err, metadata.ErrNotUpgraded) {
 					t.Errorf("node 3 knows entries up to %d: a newer command, %s: %v", entries, c.Kind(), err)
 				}
 			}
 			if entries == 0 {
 				s.member.PublishListeners(t.Context(), further)
 			}
-			if got := s.meta.Image().Broker(1).Listeners; entries < membership.KnownEntries && len(got) > 0 {
+			if got := s.meta.Image().Broker(1).Listeners; entries < feature.Latest && len(got) > 0 {
 				t.Errorf("node 3 knows entries up to %d: the metadata has %v", entries, got)
 			}
 		}

@@ -47,6 +47,7 @@ func (b *Broker) open(ls *listeners) (_ *session, err error) {
 		fatal:       make(chan error, 4),
 		metaCurrent: make(chan struct{}),
 	}
+	s.features = metadata.NewFeatures(s.node, s.meta.Image, s.metaCurrent)
 	s.served = &served{
 		groupOptions: group.Options{
 			Events: &events.History{}, BeforeCommit: func(o group.CommittedOffset) { s.lag.BeforeCommit(o) },
@@ -198,6 +199,7 @@ func (s *session) start(ctx context.Context) error {
 	}
 	s.member.PublishListeners(ctx, furtherListeners(s.cfg))
 	s.clock.Compare(ctx, s.self)
+	s.tasks.Go(func() { s.upgrades().Run(ctx) })
 	s.tasks.Go(func() { s.upkeep.Run(ctx) })
 	s.tasks.Go(func() { s.producerLimit.Run(ctx) })
 	s.tasks.Go(func() { s.txns.Run(ctx) })

@@ -124,11 +124,12 @@ type session struct {
 	storage
 	clientSide
 	peerSide
-	host    *raftgroup.Host
-	meta    *metadata.Cache
-	leaders *leaders.Table
-	lagging *leaders.Lagging
-	served  *served
+	host     *raftgroup.Host
+	meta     *metadata.Cache
+	features *metadata.Features
+	leaders  *leaders.Table
+	lagging  *leaders.Lagging
+	served   *served
 
 	// Parts that work with the groups. Their packages describe the work.
 	controller *controller.Controller

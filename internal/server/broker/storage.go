@@ -11,8 +11,8 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/vfs"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -82,7 +82,7 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
 		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true,
 		Crowded: s.disk.Tight, CacheBytes: s.cfg.Budget().LogCache,
-		Upgraded: func() bool { return len(s.member.Older(metadata.RaftlogEntries)) == 0 },
+		Upgraded: func() bool { return s.features.Supports(feature.RaftlogV3) },
 	}
 	l, err := raftlog.Open(opts)
 	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {

@@ -4,17 +4,11 @@ import (
 	"context"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/ident"
 	"chronik/internal/cluster/upgrade"
 )
 
 func (s *session) upgrades() upgrade.Service {
-	return upgrade.Service{Self: s.self, Version: s.b.opt.Version, Applies: s.applies}
-}
-
-// applies also serves the parts that are made before s.member.
-func (s *session) applies(node ident.NodeID, entries int) bool {
-	return s.member.Applies(node, entries)
+	return upgrade.Service{Self: s.self, Version: s.b.opt.Version}
 }
 
 // Upgrade implements admin.Source.

@@ -15,16 +15,20 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/client/operate"
-	"chronik/internal/cluster/membership"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 )
+
+// holdAt puts the cluster into the state of one that was held in time, before its upgrade from an earlier release.
+func (c *trio) holdAt(v feature.Version) {
+	c.submit(&metadata.SetClusterVersion{ClusterVersion: metadata.HeldAt(&feature.Hold{Version: v, Since: time.Now()})})
+}
 
 func TestUpgradeHold(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
-		hold := &metadata.UpgradeHold{Entries: metadata.OldestHold, Since: time.Now()}
-		c.submit(&metadata.AlterQuotas{Quotas: []metadata.QuotaChange{hold.AsQuota()}})
+		c.holdAt(feature.V061)
 		for id := 2; id <= 3; id++ {
 			testkit.Must(c.session(id).meta.WaitFor(t.Context(), c.session(1).meta.Image().Index))
 		}
@@ -58,14 +62,47 @@ func TestUpgradeHold(t *testing.T) {
 		post("upgrade/finalize?dry_run=true", "changed:true")
 		post("nodes/2/maintenance", "needs a finalized upgrade")
 
-		post("upgrade/finalize", "may have been written")
+		post("upgrade/finalize", "cluster_version:15")
 		for id := 1; id <= 3; id++ {
-			if older := c.session(id).member.Older(membership.KnownEntries); len(older) > 0 {
-				t.Errorf("after the answer, node %d takes %v for older", id, older)
+			if got := c.session(id).features.Version(); got != feature.Latest {
+				t.Errorf("after the response, node %d has the cluster version %d", id, got)
 			}
 		}
-		post("upgrade/hold", "can_go_back_to:0.7")
+		post("upgrade/hold", "can_go_back_to:0.8")
+		if quotas := c.session(1).meta.Image().Security().Quotas; len(quotas) > 0 {
+			t.Errorf("a hold at a stored version is a quota: %v", quotas)
+		}
 		post("nodes/2/maintenance", "in_maintenance:true")
+
+		post("upgrade/hold?release=0.5", "the releases are 0.6.1, 0.7, 0.8")
+		post("upgrade/hold?release=0.7", "run 'chronik snapshot create'")
+		post("upgrade/hold?release=0.6.1", "the metadata has a newer format")
+	})
+}
+
+// TestTheVersionWaitsForEachNode: a node that is away may come back with an older release.
+func TestTheVersionWaitsForEachNode(t *testing.T) {
+	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
+		c.Start(1, 2, 3)
+		c.serving(1, 2, 3)
+		wantAfterAMinute := func(want feature.Version, when string) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			if got := c.session(1).features.Version(); got != want {
+				t.Fatalf("%s, the cluster version is %d, want %d", when, got, want)
+			}
+		}
+		if got := c.session(1).features.Version(); got != feature.Latest {
+			t.Errorf("a new cluster begins with the version %d", got)
+		}
+
+		c.holdAt(feature.V07)
+		wantAfterAMinute(feature.V07, "during a hold")
+		c.Stop(3)
+		c.submit(metadata.HoldAsQuota(nil)) // as a node of 0.7 ends a hold
+		wantAfterAMinute(feature.V07, "while a node is away")
+		c.Start(3)
+		wantAfterAMinute(feature.Latest, "with all nodes")
 	})
 }
 
@@ -74,8 +111,7 @@ func TestHoldKeepsTheFormatOfTheRaftlog(t *testing.T) {
 		c.Configure(func(cfg *config.Config) { cfg.Raftlog.FileBytes, cfg.Raftlog.WriteOnceBytes = 1<<20, 8<<10 })
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
-		hold := &metadata.UpgradeHold{Entries: metadata.OldestHold, Since: time.Now()}
-		c.submit(&metadata.AlterQuotas{Quotas: []metadata.QuotaChange{hold.AsQuota()}})
+		c.holdAt(feature.V061)
 		cl := c.Client(append(usualOptions(), kgo.DefaultProduceTopic("t"), kgo.ProducerBatchMaxBytes(16<<10))...)
 		refersToSharedBlocks := func() bool {
 			time.Sleep(time.Second)
@@ -106,7 +142,7 @@ func (c *trio) checkHoldIsNoQuota() {
 	if len(listed.Entries) > 0 || c.session(1).meta.Image().Security().LimitsClients() {
 		c.t.Errorf("the hold counts as a quota: %+v", listed)
 	}
-	q := &api.Quota{ClientID: metadata.UpgradeHoldClient}
+	q := &api.Quota{ClientID: feature.HoldClientID}
 	err := operate.New(cl, nil).SetQuota(c.t.Context(), q, "consumer_byte_rate")
 	if !strings.Contains(fmt.Sprint(err), "is reserved") {
 		c.t.Errorf("a client changes the hold: %v", err)

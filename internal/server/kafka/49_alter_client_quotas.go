@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/server/wire"
 )
@@ -70,7 +71,7 @@ func quotaChangeOf(e *kmsg.AlterClientQuotasRequestEntry) (metadata.QuotaChange,
 	}
 	if metadata.IsUpgradeHold(c.Entity) {
 		return c, failf(kerr.InvalidRequest, "the client id %s is reserved for 'chronik cluster upgrade'",
-			metadata.UpgradeHoldClient)
+			feature.HoldClientID)
 	}
 	for i := range e.Ops {
 		op := &e.Ops[i]

@@ -69,8 +69,8 @@ type Leaders interface {
 	Leads(node ident.NodeID) bool
 	// Lags reports whether a Raft group's voter on a node that can be reached is not in sync.
 	Lags(g ident.RaftGroupID, node ident.NodeID) bool
-	// Applies reports whether the release of a connected node knows a generation of entries.
-	Applies(node ident.NodeID, entries int) bool
+	// Features says what the cluster version allows, and what the other nodes understand.
+	Features() *metadata.Features
 	// Changed returns channels that are closed at the next change of Image and of Leader. A
 	// caller must get the channels before it calls Image or Leader, so that it misses no change.
 	Changed() (image, leaders <-chan struct{})

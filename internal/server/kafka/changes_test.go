@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
@@ -204,7 +205,7 @@ func TestCommandsAreSignedInEveryMode(t *testing.T) { // rule A12
 	if !isSigned("a") {
 		t.Error("without users, the command is not signed")
 	}
-	f.older = map[ident.NodeID]bool{2: true}
+	f.older = map[ident.NodeID]feature.Version{2: 0}
 	if isSigned("b") {
 		t.Error("the command is signed, although a node cannot read that")
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/schema/registry"
@@ -29,15 +30,15 @@ func (ts *topicSettings) checkTiers(nodes Leaders, topic string, before, after t
 	if before.RemoteStorage || !after.RemoteStorage {
 		return nil
 	}
-	older := olderNodes(ts.cluster.Image(), nodes, metadata.TierEntries)
 	switch {
 	case !ts.config.ObjectStore:
 		return failf(kerr.InvalidConfig, "%s=true needs an object store: set object_store.url on all nodes",
 			topicconfig.RemoteStorage)
 	case topic == registry.Topic:
 		return failf(kerr.InvalidConfig, "topic %s is internal, so it cannot be tiered", topic)
-	case len(older) > 0:
-		return metadata.NotUpgraded(older)
+	}
+	if err := nodes.Features().Require(feature.TieredStorage); err != nil {
+		return err
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 )
 
@@ -72,7 +73,7 @@ func TestRefusedTiers(t *testing.T) {
 	refused("local.retention.ms must not be -1", tiered, "local.retention.ms=-1")
 	refused("local.retention.bytes (6) must not be more", tiered, "local.retention.bytes=6", "retention.bytes=5")
 	wantAnswer(t, createWith(t, h, "_schemas", tiered), "is internal")
-	f.older = map[ident.NodeID]bool{2: true}
+	f.older = map[ident.NodeID]feature.Version{2: 0}
 	refused("UNSUPPORTED_VERSION: nodes [2] run an older release", tiered)
 	f.older = nil
 	wantAnswer(t, alterWith(t, h, "", "log.cleanup.policy=compact"), "")

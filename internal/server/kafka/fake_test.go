@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
@@ -48,7 +49,7 @@ type fakeCluster struct {
 	down                   map[ident.NodeID]bool
 	lately                 map[ident.NodeID]bool // nodes in down that were reached a short time ago
 	lags                   map[ident.NodeID]bool
-	older                  map[ident.NodeID]bool // nodes of an older release
+	older                  map[ident.NodeID]feature.Version // nodes of an older release
 	full                   bool
 	goOn                   bool // the transactions of producer 7
 	// gap is how long a group counts as one whose leadership is being handed over.
@@ -213,7 +214,13 @@ func (f *fakeCluster) ElectPreferred(
 
 func (f *fakeCluster) Lags(_ ident.RaftGroupID, node ident.NodeID) bool { return f.lags[node] }
 
-func (f *fakeCluster) Applies(node ident.NodeID, _ int) bool { return !f.older[node] }
+func (f *fakeCluster) Features() *metadata.Features {
+	features := metadata.NewFeatures(f.Self(), f.Image, nil)
+	for node, version := range f.older {
+		features.SetPeer(node, version)
+	}
+	return features
+}
 
 func (f *fakeCluster) Changing(g ident.RaftGroupID) bool { return f.leaders.Changing(g, f.gap) }
 

@@ -3,8 +3,7 @@ package kafka
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/ident"
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/feature"
 )
 
 // This file has the features in the answer to ApiVersions.
@@ -23,12 +22,12 @@ const (
 // groupFeatures show operators which kinds of groups are on. Clients go by the list of APIs.
 var groupFeatures = []struct {
 	name string
-	// needs has the generation of entries for each level from 1 on. A level holds when all nodes know it.
-	needs []int
+	// needs has the feature of the cluster version for each level from 1 on.
+	needs []feature.Feature
 }{
-	{"group.version", []int{metadata.GroupEntries}},
-	{"share.version", []int{metadata.GroupEntries, metadata.QueueEntries}}, // level 2 has dead letters
-	{"streams.version", []int{metadata.QueueEntries}},
+	{"group.version", []feature.Feature{feature.NextGenGroups}},
+	{"share.version", []feature.Feature{feature.NextGenGroups, feature.DeadLetters}},
+	{"streams.version", []feature.Feature{feature.StreamsGroups}},
 }
 
 // announceFeatures adds the levels that this node supports, and those that hold in the cluster.
@@ -48,7 +47,7 @@ func (h *connectionRequests) announceFeatures(resp *kmsg.ApiVersionsResponse) {
 	add(metadataVersion, releaseLevel, releaseLevel, releaseLevel)
 	for _, f := range groupFeatures {
 		level := 0
-		for level < len(f.needs) && len(olderNodes(img, h.cluster, f.needs[level])) == 0 {
+		for level < len(f.needs) && h.cluster.Features().Supports(f.needs[level]) {
 			level++
 		}
 		add(f.name, 0, int16(len(f.needs)), int16(level))
@@ -60,14 +59,4 @@ func (h *connectionRequests) announceFeatures(resp *kmsg.ApiVersionsResponse) {
 		add(transactionVersion, 0, 2, 2)
 		resp.FinalizedFeaturesEpoch = int64(shards[0].CreatedAt)
 	}
-}
-
-// olderNodes returns the nodes whose release does not know a generation of entries.
-func olderNodes(img *metadata.Image, nodes Leaders, entries int) (older []ident.NodeID) {
-	for _, b := range img.Brokers() {
-		if !nodes.Applies(b.Node, entries) {
-			older = append(older, b.Node)
-		}
-	}
-	return older
 }

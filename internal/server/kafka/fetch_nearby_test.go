@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/quota"
@@ -114,6 +115,7 @@ func withEpochs(offset int64, current, last int32) *kmsg.FetchRequest {
 func TestRuleR1LeaderNamesAFollower(t *testing.T) {
 	type request = *kmsg.FetchRequest
 	node2 := map[ident.NodeID]bool{2: true}
+	olderNode2 := map[ident.NodeID]feature.Version{2: 0}
 	for name, tc := range map[string]struct {
 		change func(c *racked, req request)
 		want   string
@@ -127,7 +129,7 @@ func TestRuleR1LeaderNamesAFollower(t *testing.T) {
 		"the leader's rack":      {func(c *racked, _ request) { c.register(1, "rack-2") }, "records"},
 		"the follower is away":   {func(c *racked, _ request) { c.f.down = node2 }, "records"},
 		"the follower lags":      {func(c *racked, _ request) { c.f.lags = node2 }, "records"},
-		"an older release":       {func(c *racked, _ request) { c.f.older = node2 }, "records"},
+		"an older release":       {func(c *racked, _ request) { c.f.older = olderNode2 }, "records"},
 		"beyond the end":         {func(_ *racked, r request) { *r = *waiting(4) }, "OFFSET_OUT_OF_RANGE"},
 		"before the start":       {func(c *racked, _ request) { c.p.start = 1 }, "OFFSET_OUT_OF_RANGE"},
 		"an epoch has ended":     {func(_ *racked, r request) { *r = *withEpochs(2, 5, 4) }, "diverged"},

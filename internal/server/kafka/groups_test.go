@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/server/wire"
 )
@@ -477,7 +476,7 @@ func TestFindCoordinator(t *testing.T) {
 	if made != 2 {
 		t.Errorf("shards asked for %d times", made)
 	}
-	f.submitErr = metadata.NotUpgraded([]ident.NodeID{3})
+	f.submitErr = metadata.ErrNotUpgraded
 	early := ask(coordinatorOfTransaction)
 	wantCode(t, "transactions during an upgrade", early.ErrorCode, kerr.CoordinatorNotAvailable)
 	if early.ErrorMessage == nil || !strings.Contains(*early.ErrorMessage, "needs a finalized upgrade") {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/txn"
 	"chronik/internal/raft/raftgroup"
@@ -104,6 +105,4 @@ func (s *shard) ReadIndex(_ time.Time, done func(ident.Index, error)) {
 func (*fakeCluster) Current() bool { return true }
 
 // Upgraded implements group.Cluster.
-func (*fakeCluster) Upgraded() bool { return true }
-
-func (*fakeCluster) Older(int) []ident.NodeID { return nil }
+func (*fakeCluster) Supports(feature.Feature) bool { return true }

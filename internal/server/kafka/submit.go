@@ -3,11 +3,10 @@ package kafka
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/partition"
@@ -96,23 +95,11 @@ func (c *commands) dryRun(by *acl.Client, cmd metadata.Command) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkHold(c.cluster.Image(), signed); err != nil {
+	if err := c.cluster.Features().Require(metadata.FeatureOf(signed)); err != nil {
 		return nil, err
 	}
 	r := c.cluster.Image().DryRunWithin(signed, c.replicaLimit)
 	return r.Result, r.Err
-}
-
-// checkHold gives a dry run the refusal that its command would get while the upgrade is held.
-func checkHold(img *metadata.Image, cmd metadata.Command) error {
-	if hold := img.UpgradeHold(); hold == nil || metadata.Entries(cmd) <= hold.Entries {
-		return nil
-	}
-	var nodes []ident.NodeID
-	for _, b := range img.Brokers() {
-		nodes = append(nodes, b.Node)
-	}
-	return metadata.NotUpgraded(nodes)
 }
 
 // signed returns a command with the identity of the client that has asked for it, because the metadata decides again
@@ -124,10 +111,8 @@ func (c *commands) signed(by *acl.Client, cmd metadata.Command) (metadata.Comman
 
 	// Release 0.4 cannot read a signed command. While it runs on a node, the cluster can have neither users nor ACLs.
 	// The Image that says so is current, because the client is confirmed.
-	img := c.cluster.Image()
-	tooOld := func(b *metadata.Broker) bool { return !c.cluster.Applies(b.Node, metadata.SecurityEntries) }
-	if metadata.Entries(cmd) < metadata.SecurityEntries && !img.Security().InUse() &&
-		slices.ContainsFunc(img.Brokers(), tooOld) {
+	if metadata.FeatureOf(cmd) < feature.Security && !c.cluster.Image().Security().InUse() &&
+		!c.cluster.Features().Supports(feature.Security) {
 		return cmd, nil
 	}
 	return metadata.NewForClient(by.Principal(), by.Addr, cmd)

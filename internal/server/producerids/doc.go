@@ -11,7 +11,7 @@
 //     loses only the counts of clients.
 //  2. A producer that a partition knows is never asked about, slowed or refused.
 //  3. The new producers of a client that floods, or holds much of a node that is half full, are short-lived. The entry
-//     of the first batch says so. This needs generation 14 of entries. Without it, rules 4 and 5 keep the bound.
+//     of the first batch says so. This needs cluster version 14. Without it, rules 4 and 5 keep the bound.
 //  4. All floods on a node share one rate, at which short-lived producers fill half of the limit.
 //  5. A flood is refused from three quarters of the limit on. At the limit, so is each client that has made many ids.
 //     A client with few ids is never refused. The fullest node with a replica of the partition counts.

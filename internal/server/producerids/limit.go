@@ -8,7 +8,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/recent"
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/server/usage"
 	"chronik/internal/storage/partition"
@@ -126,7 +126,7 @@ func (l *Limit) Admit(client usage.Client, p partition.NewProducer) Decision {
 	return d
 }
 
-func (l *Limit) isUpgraded() bool { return len(l.opt.Self.Older(metadata.ProducerEntries)) == 0 }
+func (l *Limit) isUpgraded() bool { return l.opt.Self.Features.Supports(feature.ShortLivedProducers) }
 
 // decide is Admit for a partition whose fullest node has used this percentage of its limit.
 func (l *Limit) decide(client usage.Client, topic string, p partition.NewProducer, percent int64) Decision {

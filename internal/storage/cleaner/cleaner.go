@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/raft/snapshot"
@@ -97,10 +98,6 @@ const (
 	longestRetry = 10 * time.Minute
 )
 
-// compactEntries is the generation of the entries that compaction writes: partition.KindCleaned, KindSealed and
-// KindSwept.
-const compactEntries = 5
-
 func newCleaner(opt Options) *Cleaner {
 	c := &Cleaner{
 		opt: opt, looks: make(chan (chan<- struct{})), parts: map[ident.RaftGroupID]*cleaning{}, yield: opt.Yield(),
@@ -172,11 +169,11 @@ func (c *Cleaner) look(ctx context.Context, now time.Time) {
 
 // refusal returns the reason why this node compacts nothing, "" without one.
 func (c *Cleaner) refusal() string {
-	older := c.opt.Older(compactEntries)
 	switch {
 	case !c.opt.Config.Log.Cleaner.Enable:
 		return "log.cleaner.enable is false on this node"
-	case len(older) > 0:
+	case !c.opt.Features.Supports(feature.Compaction):
+		older := c.opt.Features.OlderNodes(feature.Compaction.Since())
 		return fmt.Sprintf("nodes of older releases are in the cluster: %v", older)
 	case c.opt.DiskTight():
 		return "the disk is full"

@@ -131,17 +131,19 @@ func (fakePartition) Compact(context.Context, partition.CompactOptions) (partiti
 	return partition.CompactResult{}, nil
 }
 
-// upgraded is a cluster without nodes of older releases.
-type upgraded struct{ peers.Cluster }
-
-func (upgraded) Older(int) []ident.NodeID { return nil }
+// alone returns a node whose cluster has no other one.
+func alone() peers.Self {
+	cache := metadata.NewCache()
+	features := metadata.NewFeatures(0, cache.Image, nil)
+	return peers.Self{Log: slog.New(slog.DiscardHandler), Metadata: cache, Features: features}
+}
 
 // TestRequestEnds: the wait for a pass ends when the pass will not come, because another node leads the partition now.
 // If the segments change during the pass, it is repeated.
 func TestRequestEnds(t *testing.T) {
 	cfg := config.Default()
 	c := newCleaner(Options{
-		Self:       peers.Self{Cluster: upgraded{}, Log: slog.New(slog.DiscardHandler), Metadata: metadata.NewCache()},
+		Self:       alone(),
 		Config:     cfg,
 		Partitions: &replicas.Partitions{},
 		DiskTight:  func() bool { return false },
@@ -178,7 +180,7 @@ func TestRequestEnds(t *testing.T) {
 
 func TestManyDuePartitionsShareALook(t *testing.T) {
 	c := newCleaner(Options{
-		Self:      peers.Self{Cluster: upgraded{}, Log: slog.New(slog.DiscardHandler), Metadata: metadata.NewCache()},
+		Self:      alone(),
 		Config:    config.Default(),
 		DiskTight: func() bool { return false },
 		Yield:     func() *snapshot.Yield { return nil },

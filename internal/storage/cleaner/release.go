@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/topicconfig"
@@ -41,7 +42,8 @@ func (u *Upkeep) Release(ctx context.Context, names []string, dryRun bool) (api.
 	if err != nil || len(held) == 0 {
 		return out, err
 	}
-	if older := u.opt.Older(metadata.HoldEntries); len(older) > 0 {
+	if !u.opt.Features.Supports(feature.PausedRetention) {
+		older := u.opt.Features.OlderNodes(feature.PausedRetention.Since())
 		return out, hint.With(fmt.Errorf("%w: nodes of older releases are in the cluster: %v", api.ErrRefused, older),
 			"finish the upgrade")
 	}

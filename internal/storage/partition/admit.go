@@ -23,7 +23,7 @@ type NewProducer struct {
 
 // Admitter decides about the producers that a leader does not know. It must not block.
 type Admitter interface {
-	// AdmitProducer returns why the batch is refused, or whether its producer is short-lived. That needs generation 14
+	// AdmitProducer returns why the batch is refused, or whether its producer is short-lived. That needs cluster version 14
 	// of entries. The partition keeps no note of a refused batch, so the Admitter must refuse those that follow it.
 	AdmitProducer(NewProducer) (shortLived bool, err error)
 }

@@ -106,7 +106,7 @@ func (t ProducerTable) Survey() (expired int, silence time.Duration) {
 }
 
 // Forget removes the expired producers on all replicas, with an entry for each step. Unless silence is 0, it also
-// removes those that have been silent for longer, and for at least ShortExpiration. It needs generation 14 of entries.
+// removes those that have been silent for longer, and for at least ShortExpiration. It needs cluster version 14.
 func (t ProducerTable) Forget(ctx context.Context, silence time.Duration) (err error) {
 	lead := t.p.leading()
 	if lead == nil {

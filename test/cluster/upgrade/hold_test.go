@@ -17,7 +17,7 @@ import (
 	"chronik/test/harness"
 )
 
-// newFeatures has the commands that need a generation of entries.
+// newFeatures has the commands that need a cluster version.
 var newFeatures = map[int][]string{
 	14: {
 		"cluster maintenance 2",
@@ -84,9 +84,7 @@ func heldUpgrade(t *testing.T, from release) {
 		t.Errorf("the hold is exported:\n%s", out)
 	}
 	swap(newer, 1, 2)
-	if len(unknown) > 0 {
-		after.refused("nodes [3] run an older release", "cluster upgrade finalize")
-	}
+	after.refused("nodes [3] run an older release", "cluster upgrade finalize")
 	swap(newer, 3)
 	after.await("healthy: 3 nodes", "health")
 	c.CreateTopic("many", 240)
@@ -98,6 +96,9 @@ func heldUpgrade(t *testing.T, from release) {
 	if bulk := mentions(t, c, "update_replicas"); bulk != (from.generation >= 14) ||
 		!bulk && !mentions(t, c, "report_membership") {
 		t.Error("the wiped node has not rejoined with the entries of the release")
+	}
+	if mentions(t, c, "set_cluster_version") {
+		t.Error("the cluster version was set during the hold")
 	}
 	for _, line := range known {
 		after.await("", line)

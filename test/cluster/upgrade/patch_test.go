@@ -34,10 +34,12 @@ func rollingPatch(t *testing.T, from release) {
 				reassign(t, c, true)
 			}
 			if round == 0 && id == 3 {
+				prepareDowngrade(c, from)
 				w.restoreWith(older, backups)
 			}
 		}
 	}
+	c.Must("cluster", "upgrade", "finalize")
 	added.upgraded()
 	w.finish()
 	checkLogs(t, c)
@@ -69,6 +71,7 @@ func releaseRestored(t *testing.T) (dir string) {
 	says(on("cluster", "release"), "resumed retention for 1 topic")
 	says(on("cluster", "release", savedTopic), "nothing to resume")
 	p.checkRecords(t, savedTopic, savedRecords, savedValue)
+	says(on("cluster", "upgrade", "hold", "--release", "0.6.1"), "held at the formats of 0.6.1")
 	says(on("snapshot", "create"), "__meta")
 	return dir
 }

@@ -96,6 +96,8 @@ func TestBackAfterPlacedBatches(t *testing.T) {
 	}
 	p = start(t, dir, append([]string{"--set", writeTwice}, roomyLog...)...)
 	p.awaitLine(t, "converted the raftlog")
+	p.awaitOutput(t, "held at", "cluster", "upgrade", "hold", "--release", "0.6.1")
+	p.awaitOutput(t, "__meta", "snapshot", "create")
 	testkit.NoErr(t, p.Stop())
 	startBuild(t, older, dir, roomyLog...).checkPlaced(t)
 }

@@ -3,7 +3,10 @@
 package upgrade
 
 import (
+	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"chronik/test/harness"
 )
@@ -32,8 +35,28 @@ func TestGoingBackAfterAReturn(t *testing.T) {
 	wipe()
 	swap(harness.Binary(t), 3)
 	wipe()
-	c.Must("snapshot", "create")
+	prepareDowngrade(c, release{version: "0.6.1"})
 	swap(older, 1, 2, 3)
 	c.CreateTopic("later", 1)
 	checkLogs(t, c)
+}
+
+// TestAnOlderNodeCannotJoin: it could not read the metadata. Its attempt changes nothing.
+func TestAnOlderNodeCannotJoin(t *testing.T) {
+	c := harness.Start(t, harness.Options{})
+	c.Kill(3)
+	c.Wipe(3)
+	c.Swap(3, programOf(t, "0.7.0"))
+	c.Restart(3)
+	c.Eventually(time.Minute, "the node says why it cannot join", func() error {
+		if !strings.Contains(c.Logs(), "node 3 runs an older release, which cannot read the metadata") {
+			return errors.New("it is not in the logs")
+		}
+		return nil
+	})
+
+	c.Kill(3)
+	c.Swap(3, harness.Binary(t))
+	c.Restart(3)
+	c.Must("health", "--wait", "1m")
 }

@@ -57,16 +57,23 @@ func rollingUpgrade(t *testing.T, from release) {
 	}
 	for round, exe := range []string{newer, older, newer} {
 		for id := 1; id <= 3; id++ {
+			if !from.knowsTransactions && round < 2 && id == 3 {
+				continue // 0.4 cannot read a hold, so it can come back only before the last node is upgraded
+			}
 			if exe == older {
 				convertLog(c, id)
 			}
 			w.swap(id, exe)
 			last := round == 2 && id == 3
+			if last && from.knowsTransactions {
+				c.Must("cluster", "upgrade", "finalize")
+			}
 			if round == 2 && id > 1 { // after the first mirror, no node can go back
 				createMirror(t, c, last)
 				useTiers(t, c, last)
 			}
 			if from.knowsTransactions && round == 0 && id == 3 {
+				prepareDowngrade(c, from)
 				w.restoreWith(older, backups)
 			}
 			if from.knowsTransactions {
@@ -134,6 +141,16 @@ func (w *work) swap(id int, exe string) {
 		}
 		return errors.Join(w.movedSince(began), caughtUp(c))
 	})
+}
+
+// prepareDowngrade waits until an upgraded cluster has raised its version. Then it does the manual's steps for a
+// downgrade without a hold.
+func prepareDowngrade(c *harness.Cluster, to release) {
+	c.TB.Helper()
+	o := newOperator(c.TB.(*testing.T), c, harness.Binary(c.TB))
+	o.await("the cluster version is 15", "cluster upgrade status")
+	o.await("", "cluster upgrade hold --release "+max(to.version, "0.6.1"))
+	o.await("", "snapshot create")
 }
 
 // convertLog prepares a node that has placed blocks for an older release: it starts once with the setting that
@@ -298,7 +315,7 @@ type release struct {
 	version, commit   string
 	knowsTransactions bool // and moves of replicas and users
 	knowsMirrors      bool // and tiers and the new kinds of groups
-	// generation is the newest generation of entries that it applies. It is 0 if no upgrade from it can be held.
+	// generation is the highest cluster version that it supports. It is 0 if no upgrade from it can be held.
 	generation int
 }
 

@@ -21,6 +21,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
@@ -88,7 +89,7 @@ func (w *Writer) Fate(group string) sharestate.Fate {
 	switch {
 	case w.opt.Metadata.Image().GroupSettings(group).DeadLetterTopic != "":
 		return sharestate.Archive
-	case len(w.opt.Older(metadata.QueueEntries)) > 0:
+	case !w.opt.Features.Supports(feature.DeadLetters):
 		return sharestate.Forget
 	}
 	return sharestate.Count

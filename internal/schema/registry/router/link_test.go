@@ -15,6 +15,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
@@ -36,8 +37,7 @@ type node struct {
 	// leader answers a forwarded request. calls has the nodes that got one.
 	leader func(ctx context.Context, node ident.NodeID) (registry.Answer, error)
 	calls  []ident.NodeID
-	// older has the nodes of older releases. unreadable is the result of ReadMetadata.
-	older      []ident.NodeID
+	// unreadable is the result of ReadMetadata.
 	unreadable error
 }
 
@@ -48,7 +48,6 @@ func (*node) Connected(ident.NodeID) bool                                { retur
 func (*node) Confirm(context.Context, *acl.Client) error { return nil }
 
 func (*node) Alive(ident.NodeID) bool              { return true }
-func (n *node) Older(int) []ident.NodeID           { return n.older }
 func (n *node) ReadMetadata(context.Context) error { return n.unreadable }
 
 func (n *node) Call(ctx context.Context, to ident.NodeID, _ string, _ []byte) ([]byte, error) {
@@ -82,7 +81,7 @@ func runNode(t *testing.T, test func(n *node)) {
 		n.Link = New(Options{
 			Self: peers.Self{
 				Cluster: n, Node: 1, Sender: n, Metadata: cache, Leaders: leaders.New(1), Replication: 3,
-				Wall: time.Now, Log: slog.New(slog.DiscardHandler),
+				Wall: time.Now, Log: slog.New(slog.DiscardHandler), Features: metadata.NewFeatures(1, cache.Image, nil),
 			},
 			Schemas: &replicas.Table[*registry.Registry]{}, Rights: n, Ready: yes,
 			Claims: func(context.Context, []string) []string { return nil },
@@ -119,13 +118,13 @@ func TestOnlyAValidWriteCreatesTheTopic(t *testing.T) {
 		n.opt.Claims = func(_ context.Context, topics []string) []string { return topics }
 		n.expect("POST", "/subjects/a/versions", intSchema, `422 {"error_code":42205,"message":"a mirror`)
 		n.opt.Claims = func(context.Context, []string) []string { return nil }
-		n.older = []ident.NodeID{2}
+		n.opt.Features.SetPeer(1, 0)
 		n.expect("POST", "/subjects/a/versions", intSchema,
 			`422 {"error_code":42205,"message":"the registry writes only`)
 		if n.partition() != nil {
 			t.Fatal("the topic exists")
 		}
-		n.older = nil
+		n.opt.Features.SetPeer(1, feature.Latest)
 		n.expect("POST", "/subjects/a/versions", intSchema, `500 {"error_code":50004`) // it never gets a leader
 		if findings := n.RegistryOptions().Cluster.Findings(); n.partition() == nil || len(findings) > 0 {
 			t.Fatal("rule G16:", n.partition(), findings)

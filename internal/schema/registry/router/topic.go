@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/schema/registry"
@@ -52,7 +53,7 @@ func (c cluster) Prepare(ctx context.Context) error {
 	refuse := registry.NotPermitted.Errorf
 	t, settings := c.topic()
 	switch {
-	case len(c.opt.Older(metadata.GroupEntries)) > 0: // an older leader would let producers write
+	case !c.opt.Features.Supports(feature.SchemaRegistry): // an older leader would let producers write
 		return refuse("the registry writes only when all nodes are upgraded")
 	case t == nil:
 		return c.create(ctx)

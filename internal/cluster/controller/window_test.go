@@ -159,7 +159,8 @@ func TestRequestsShareEntries(t *testing.T) {
 // this node's checkpoint.
 func TestReplacementWaitsForACurrentImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := New(Options{Node: 1, Metadata: newModel(t, 1).cache, Current: make(chan struct{})})
+		v := newModel(t, 1).view()
+		c := New(Options{Node: 1, Metadata: v.metadata, Features: v.features, Current: make(chan struct{})})
 		go runAfter(t.Context(), c.opt.Current, c.updates.run)
 		c.RequestReplacement(t.Context(), 999, 77, "damaged")
 		time.Sleep(time.Minute)

@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/server/wire"
 )
@@ -476,7 +478,8 @@ func TestFindCoordinator(t *testing.T) {
 	if made != 2 {
 		t.Errorf("shards asked for %d times", made)
 	}
-	f.submitErr = metadata.ErrNotUpgraded
+	f.older = map[ident.NodeID]feature.Version{3: 0}
+	f.submitErr = f.Features().Require(feature.Transactions)
 	early := ask(coordinatorOfTransaction)
 	wantCode(t, "transactions during an upgrade", early.ErrorCode, kerr.CoordinatorNotAvailable)
 	if early.ErrorMessage == nil || !strings.Contains(*early.ErrorMessage, "needs a finalized upgrade") {

@@ -39,7 +39,7 @@ func rollingPatch(t *testing.T, from release) {
 			}
 		}
 	}
-	c.Must("cluster", "upgrade", "finalize")
+	newOperator(t, c, newer).await("", "cluster upgrade finalize")
 	added.upgraded()
 	w.finish()
 	checkLogs(t, c)

@@ -66,7 +66,7 @@ func rollingUpgrade(t *testing.T, from release) {
 			w.swap(id, exe)
 			last := round == 2 && id == 3
 			if last && from.knowsTransactions {
-				c.Must("cluster", "upgrade", "finalize")
+				newOperator(t, c, newer).await("", "cluster upgrade finalize")
 			}
 			if round == 2 && id > 1 { // after the first mirror, no node can go back
 				createMirror(t, c, last)

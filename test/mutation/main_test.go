@@ -238,21 +238,18 @@ func TestVerdicts(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l := &fakeLayer{runs: tt.runs}
-			var kept []result
-			tr := &tester{
-				dir: t.TempDir(), layers: []layer{l}, commit: "c", say: t.Logf,
-				keep: func(r result) error { kept = append(kept, r); return nil },
-			}
+			tr := &tester{dir: t.TempDir(), layers: []layer{l}, say: t.Logf}
 			name := filepath.Join(tr.dir, "a.go")
 			if err := os.WriteFile(name, []byte("0\n1\ntwo\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			m := mustParse(t, "01-n", patchOf("two", "2"))
-			rs, err := tr.try(t.Context(), &m)
-			if err != nil || len(rs) != 1 || rs[0].verdict != tt.want || !slices.Equal(rs, kept) {
-				t.Fatalf("%+v, %v; want %s", rs, err, tt.want)
+			r, err := tr.try(t.Context(), &m)
+			if err != nil || r.verdict != tt.want {
+				t.Fatalf("%+v, %v; want %s", r, err, tt.want)
 			}
-			if err := judge([]mutation{m}, rs, nil); (err == nil) != tt.ok {
+			tr.layers = []layer{&fakeLayer{runs: tt.runs}}
+			if err := tr.tryAll(t.Context(), []mutation{m}); (err == nil) != tt.ok {
 				t.Errorf("the run ends with %v", err)
 			}
 			if len(l.runs) != 0 || slices.Contains(l.saw, "0\n1\ntwo\n") {
@@ -262,6 +259,37 @@ func TestVerdicts(t *testing.T) {
 				t.Errorf("afterwards the file is %q, %v", b, err)
 			}
 		})
+	}
+}
+
+// TestNextLayer checks that a layer is asked only about a bug that has passed the layer before it.
+func TestNextLayer(t *testing.T) {
+	bad := outcome{state: red, failed: []string{"order"}, seeds: 7}
+	for _, tt := range []struct {
+		name  string
+		first []outcome
+		want  verdict
+		asked bool
+	}{
+		{"caught", []outcome{bad, bad}, caught, false},
+		{"does not compile", []outcome{{state: unbuilt}}, invalid, false},
+		{"survived", []outcome{{state: green}}, caught, true},
+		{"unsteady", []outcome{bad, {state: green}, {state: green}}, caught, true},
+	} {
+		next := &fakeLayer{runs: []outcome{bad, bad}}
+		tr := &tester{dir: t.TempDir(), layers: []layer{&fakeLayer{runs: tt.first}, next}, say: t.Logf}
+		if err := os.WriteFile(filepath.Join(tr.dir, "a.go"), []byte("two\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		m := mustParse(t, "01-n", patchOf("two", "2"))
+		r, err := tr.try(t.Context(), &m)
+		if err != nil || r.verdict != tt.want || (len(next.saw) > 0) != tt.asked {
+			t.Errorf("%s: %+v, %v; the next layer ran %d times", tt.name, r, err, len(next.saw))
+		}
+		if r.verdict == caught && r.detail() != "seed 7: order" {
+			t.Errorf("%s: caught by %q", tt.name, r.detail())
+		}
 	}
 }
 
@@ -284,8 +312,8 @@ func TestPatchThatDoesNotApply(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := mustParse(t, "01-n", patchOf("two", "2"))
-	if rs, err := tr.try(t.Context(), &m); !errors.Is(err, errPatch) || len(rs) > 0 {
-		t.Errorf("%v, %v", rs, err)
+	if err := tr.tryAll(t.Context(), []mutation{m}); !errors.Is(err, errPatch) {
+		t.Errorf("the run ends with %v", err)
 	}
 }
 
@@ -312,7 +340,7 @@ func TestNightlyGoTests(t *testing.T) {
 		all:   []string{"./..."},
 		limit: 3 * time.Second,
 	}
-	tr := &tester{dir: dir, layers: []layer{l}, say: t.Logf, keep: func(result) error { return nil }}
+	tr := &tester{dir: dir, layers: []layer{l}, say: t.Logf}
 	if err := tr.baseline(t.Context()); err != nil || l.normal["chronik"] == 0 {
 		t.Fatal(err, l.normal)
 	}
@@ -329,12 +357,12 @@ func TestNightlyGoTests(t *testing.T) {
 		{"\treturn one", invalid},
 	} {
 		m := mustParse(t, "01-n", patchOf("\treturn 1", tt.after))
-		rs, err := tr.try(t.Context(), &m)
-		if err != nil || len(rs) != 1 {
-			t.Fatalf("%q: %v, %v", tt.after, rs, err)
+		r, err := tr.try(t.Context(), &m)
+		if err != nil {
+			t.Fatalf("%q: %v", tt.after, err)
 		}
-		if rs[0].verdict != tt.want || rs[0].verdict.isCaught() && rs[0].by != "chronik: TestOne" {
-			t.Errorf("%q: %s by %q; want %s", tt.after, rs[0].verdict, rs[0].by, tt.want)
+		if r.verdict != tt.want || r.verdict.isCaught() && r.by != "chronik: TestOne" {
+			t.Errorf("%q: %s by %q; want %s", tt.after, r.verdict, r.by, tt.want)
 		}
 	}
 }
@@ -377,53 +405,6 @@ func TestNarrow(t *testing.T) {
 		if strings.Join(pkgs, " ") != tt.pkgs || pattern != tt.pattern {
 			t.Errorf("%v: %v %q", tt.failed, pkgs, pattern)
 		}
-	}
-}
-
-func TestResultsAndTable(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "results.tsv")
-	m := mustParse(t, "01-n", patchOf("a", "b"))
-	n := mustParse(t, "02-o", patchOf("a", "c"))
-	rs, err := readResults(name)
-	if err != nil || rs != nil {
-		t.Fatal(rs, err)
-	}
-	for _, r := range []result{
-		{nr: "02", name: "o", sum: n.sum, layer: "packages", verdict: survived, seconds: 2, commit: "x"},
-		{nr: "01", name: "n", sum: m.sum, layer: "sim", verdict: caught, seeds: 7, by: "high-\twatermark", commit: "x"},
-		{nr: "01", name: "n", sum: m.sum, layer: "packages", verdict: survived, commit: "x"},
-		{
-			nr:      "01",
-			name:    "n",
-			sum:     m.sum,
-			layer:   "packages",
-			verdict: caught,
-			by:      "./internal/a: TestA",
-			seconds: 1.5,
-			commit:  "y",
-		},
-	} {
-		rs = merge(rs, r)
-	}
-	if err := writeResults(name, rs); err != nil {
-		t.Fatal(err)
-	}
-	got, err := readResults(name)
-	rs[1].by = "high- watermark"
-	if err != nil || !slices.Equal(got, rs) || got[0].layer != "packages" || got[0].commit != "y" {
-		t.Fatalf("%+v, %v; wrote %+v", got, err, rs)
-	}
-	text := table([]mutation{m, n}, got)
-	for _, want := range []string{
-		"| 01 n: w | b | a: TestA, 2 s | seed 7: high- watermark |", "| 02 o: w | b | no |  |", "1 of 2 caught",
-		"commit x, y",
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %q in\n%s", want, text)
-		}
-	}
-	if left := current([]mutation{n}, got); len(left) != 1 || left[0].nr != "02" {
-		t.Errorf("of a patch that is gone stays %+v", left)
 	}
 }
 

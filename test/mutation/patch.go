@@ -3,8 +3,6 @@ package main
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -23,8 +21,6 @@ type mutation struct {
 	what, breaks string
 	tests        []string
 	files        []fileDiff
-	// sum is the hash of the whole patch: a result is valid only for this patch.
-	sum string
 }
 
 // fileDiff is the change of one file, with its path relative to the module's root.
@@ -98,8 +94,6 @@ func parseMutation(name string, b []byte) (mutation, error) {
 	if m.nr, m.name, ok = strings.Cut(name, "-"); !ok || m.nr == "" || m.name == "" {
 		return fail("the name is not NN-name")
 	}
-	sum := sha256.Sum256(b)
-	m.sum = hex.EncodeToString(sum[:6])
 	lines := strings.Split(strings.TrimSuffix(string(b), "\n"), "\n")
 	at := 0
 	for ; at < len(lines) && !strings.HasPrefix(lines[at], "--- "); at++ {

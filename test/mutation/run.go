@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"chronik/internal/base/task"
+	"time"
 )
 
 // verdict is the result of a layer's runs for a mutation.
@@ -22,21 +20,26 @@ const (
 	caughtH  verdict = "hung"     // caught: the layer's own time limit ended it twice
 	survived verdict = "survived" // the layer passed
 	unsteady verdict = "unsteady" // failed only once: not caught
-	invalid  verdict = "invalid"  // the patch does not apply or compile, or the layer gave no verdict
+	invalid  verdict = "invalid"  // the patch does not compile, or the layer gave no verdict
 )
 
 func (v verdict) isCaught() bool { return v == caught || v == caughtH }
 
 // result is one layer's verdict on one mutation.
 type result struct {
-	nr, name, sum string
-	layer         string
-	verdict       verdict
-	by            string // the first test or check that failed
-	seeds         int
-	seconds       float64
-	commit        string
-	note          string // the reason why it is invalid
+	verdict verdict
+	by      string // the first test or check that failed
+	seeds   int
+	took    time.Duration
+	note    string // the reason why it is invalid
+}
+
+// detail names the failure, with its seed if the layer has seeds.
+func (r *result) detail() string {
+	if r.verdict.isCaught() && r.seeds > 0 {
+		return fmt.Sprintf("seed %d: %s", r.seeds, r.by)
+	}
+	return r.by
 }
 
 // unread reports whether no build or test reads a directory: it is hidden, or has results in the root.
@@ -80,10 +83,7 @@ func copyTree(from, to string) error {
 type tester struct {
 	dir    string // the copy
 	layers []layer
-	commit string
 	say    func(format string, args ...any)
-	// keep is called with each result.
-	keep func(result) error
 }
 
 var errBaseline = errors.New("the tree as it is does not pass")
@@ -102,64 +102,60 @@ func (t *tester) baseline(ctx context.Context) error {
 	return nil
 }
 
-// tryAll tries so many mutations at a time, each in its own copy of the tree below parent. A hanging test then delays
-// no others.
-func (t *tester) tryAll(ctx context.Context, ms []mutation, atOnce int, parent string) ([]result, error) {
-	free := make(chan tester, atOnce)
-	for i := range atOnce {
-		one := *t
-		one.dir = filepath.Join(parent, fmt.Sprint(i))
-		if err := copyTree(t.dir, one.dir); err != nil {
-			return nil, err
+// tryAll tries each mutation, and returns an error that lists those that are not caught.
+func (t *tester) tryAll(ctx context.Context, ms []mutation) error {
+	var uncaught []string
+	for i := range ms {
+		m := &ms[i]
+		r, err := t.try(ctx, m)
+		if err != nil {
+			return err
 		}
-		free <- one
+		if !r.verdict.isCaught() {
+			line := fmt.Sprintf("%s-%s, %s: %s (breaks %s)", m.nr, m.name, r.verdict, m.what, m.breaks)
+			uncaught = append(uncaught, line)
+		}
 	}
-	all := make([][]result, len(ms))
-	err := task.Each(len(ms), atOnce, func(i int) (err error) {
-		one := <-free
-		defer func() { free <- one }()
-		if ctx.Err() == nil {
-			all[i], err = one.try(ctx, &ms[i])
-		}
-		return err
-	})
-	return slices.Concat(all...), cmp.Or(ctx.Err(), err)
+
+	if len(uncaught) > 0 {
+		return fmt.Errorf("%d of %d mutations are not caught:\n  %s", len(uncaught), len(ms),
+			strings.Join(uncaught, "\n  "))
+	}
+	t.say("%d of %d mutations are caught", len(ms), len(ms))
+	return nil
 }
 
-// try applies m, runs every layer, and reverts m.
-func (t *tester) try(ctx context.Context, m *mutation) (rs []result, err error) {
+// try applies m, asks the layers until one catches it or gives no verdict, and reverts m. It returns the result of the
+// last layer that it asked.
+func (t *tester) try(ctx context.Context, m *mutation) (r result, err error) {
 	undo, err := m.change(t.dir)
 	if err != nil {
-		return nil, err
+		return result{}, err
 	}
 	defer func() { err = errors.Join(err, undo()) }()
+
 	for _, l := range t.layers {
-		r := t.ask(ctx, l, m)
-		r.nr = m.nr
-		r.name = m.name
-		r.sum = m.sum
-		r.layer = l.name()
-		r.commit = t.commit
-		t.say("   %-9s %-9s %6.1fs  %s-%s  %s", l.name(), r.verdict, r.seconds, m.nr, m.name, r.by)
+		r = t.ask(ctx, l, m)
+		if ctx.Err() != nil {
+			return result{}, ctx.Err()
+		}
+
+		t.say("   %-9s %-9s %6.1fs  %s-%s  %s", l.name(), r.verdict, r.took.Seconds(), m.nr, m.name, r.detail())
 		if r.note != "" {
 			t.say("%s", r.note)
 		}
-		rs = append(rs, r)
-		if err := t.keep(r); err != nil {
-			return rs, err
-		}
-		if ctx.Err() != nil {
-			return rs, ctx.Err()
+		if r.verdict.isCaught() || r.verdict == invalid {
+			break
 		}
 	}
-	return rs, nil
+	return r, nil
 }
 
 // ask runs one layer, and repeats the failed tests: a mutation is caught only if they fail twice. If only chance made a
 // test fail, the whole layer runs again, because tests after it may fail each time.
 func (t *tester) ask(ctx context.Context, l layer, m *mutation) result {
 	o := l.run(ctx, t.dir, m, nil)
-	r := result{seeds: o.seeds, seconds: o.took.Seconds(), by: first(o.failed)}
+	r := result{seeds: o.seeds, took: o.took, by: first(o.failed)}
 	switch {
 	case o.state == green:
 		r.verdict = survived
@@ -193,26 +189,4 @@ func first(names []string) string {
 func tail(s string) string {
 	lines := strings.Split(strings.TrimRight(s, "\n"), "\n")
 	return strings.Join(lines[max(0, len(lines)-40):], "\n")
-}
-
-// uncaught lists the mutations that no layer caught, and those without a verdict.
-func uncaught(ms []mutation, rs []result) []string {
-	var out []string
-	for i := range ms {
-		m := &ms[i]
-		ok, bad := false, ""
-		for _, r := range rs {
-			if r.nr != m.nr || r.sum != m.sum {
-				continue
-			}
-			ok = ok || r.verdict.isCaught()
-			if r.verdict == invalid {
-				bad = ": " + r.layer + " gave no verdict"
-			}
-		}
-		if !ok || bad != "" {
-			out = append(out, m.nr+" "+m.name+bad)
-		}
-	}
-	return out
 }

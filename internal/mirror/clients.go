@@ -62,7 +62,7 @@ func (m *Mirrors) Claims(ctx context.Context, topics []string) (claimed []string
 			claimed = append(claimed, selected...)
 			continue
 		}
-		layout, err := one.Src.Layout(ctx, selected)
+		layout, err := one.link.Src.Layout(ctx, selected)
 		if err != nil {
 			// After the last cutover, the old cluster may be switched off.
 			if all := img.MirroredTopics(mirror.Name); len(all) == 0 || slices.ContainsFunc(all, isLive) {
@@ -74,7 +74,7 @@ func (m *Mirrors) Claims(ctx context.Context, topics []string) (claimed []string
 			return errors.Is(t.Err, kerr.UnknownTopicOrPartition) || source.Forbidden(t.Err)
 		})
 		claimed = slices.AppendSeq(claimed, maps.Keys(layout.Topics))
-		s := &survey.Survey{Opt: &m.opt, Src: one.Src, Mirror: mirror, Img: img}
+		s := &survey.Survey{Opt: &m.opt, Src: one.link.Src, Mirror: mirror, Img: img}
 		if s.Look(ctx, layout) == nil {
 			_, _ = s.Submit(ctx) // the manager repeats it
 		}

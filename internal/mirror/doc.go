@@ -21,6 +21,18 @@
 //	source     has the connections
 //	kraft      reads the credentials of users in Kafka's metadata
 //
+// # Locks
+//
+// Each part guards its own state with a private lock, and hands out copies. Two of these locks are held together
+// only in this order:
+//
+//	Mirrors.mu        ──▶ link.Link.mu
+//	copier.Copier.mu  ──▶ link.Link.mu, rollback.Copy.mu
+//
+// No lock is taken under those on the right, nor under those of survey.Follower, cutover.Promoter and
+// link.TopicFailures. No request and no proposal is made under any of these locks, and nothing is logged there. Work
+// that must not overlap during requests takes the token of a channel instead, before any lock.
+//
 // # Rules
 //
 // Code and tests name these rules "rule M4". Package partition has M1 to M3, M9, M13, M14 and M20.

@@ -39,7 +39,7 @@ type Mirrors struct {
 // New returns Mirrors that copy nothing before Run.
 func New(opt link.Options) *Mirrors {
 	m := &Mirrors{opt: opt, running: map[string]*parts{}, proposing: map[ident.RaftGroupID]bool{}}
-	linkOf := lookup(m, func(p *parts) *link.Link { return p.Link })
+	linkOf := lookup(m, func(p *parts) *link.Link { return p.link })
 	m.operator = &operator{Inspector: diagnosis.New(&m.opt, linkOf), opt: &m.opt, link: linkOf}
 	m.Node = copier.NewNode(&m.opt, lookup(m, func(p *parts) *copier.Copier { return p.copier }))
 	return m
@@ -127,7 +127,7 @@ func (m *Mirrors) pass(ctx context.Context, img *metadata.Image) (busy bool) {
 		}
 	}
 	for _, one := range m.allParts() {
-		one.copier.Lead(img.Mirror(one.Name), led[one.Name])
+		one.copier.Lead(img.Mirror(one.link.Name), led[one.link.Name])
 		busy = true
 	}
 	m.Prune(img)
@@ -139,8 +139,8 @@ func (m *Mirrors) keepLinks(ctx context.Context, img *metadata.Image) (failed er
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, one := range m.running {
-		if now := img.Mirror(name); now == nil || !sameSource(now, one.Settings()) {
-			one.cancel()
+		if now := img.Mirror(name); now == nil || !sameSource(now, one.link.Settings()) {
+			one.link.Stop()
 			delete(m.running, name)
 		}
 	}
@@ -190,8 +190,7 @@ func (m *Mirrors) propose(ctx context.Context, group ident.RaftGroupID, change f
 
 // parts has the parts of one mirror on this node.
 type parts struct {
-	*link.Link
-	cancel  context.CancelFunc
+	link    *link.Link
 	copier  *copier.Copier
 	groups  *groups.Tracker
 	offsets *rollback.Offsets
@@ -207,24 +206,24 @@ func (m *Mirrors) newParts(ctx context.Context, mirror *metadata.Mirror) (*parts
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	l := &link.Link{
-		Name: mirror.Name, Opt: &m.opt, Log: m.opt.Log.With("mirror", mirror.Name), Src: src, Ctx: ctx, Mirror: mirror,
-	}
-	p := &parts{Link: l, cancel: cancel, copier: copier.New(m.Node, l), manager: &link.Manager{Link: l}}
-	p.follower = &survey.Follower{Manager: p.manager}
-	p.reverter = &rollback.Reverter{Manager: p.manager}
-	p.promoter = &cutover.Promoter{Manager: p.manager, Follower: p.follower, Reverter: p.reverter}
+	l := link.New(ctx, &m.opt, mirror, src)
+
+	p := &parts{link: l, copier: copier.New(m.Node, l), manager: link.NewManager(l)}
+	p.follower = survey.NewFollower(l)
+	p.reverter = rollback.NewReverter(l, p.manager)
+	p.promoter = cutover.NewPromoter(l, p.manager, p.follower, p.reverter)
 	p.groups = groups.New(l, p.follower)
 	p.offsets = rollback.NewOffsets(l, p.groups)
 	return p, nil
 }
 
-// run works until the link is cancelled.
+// run works until the link ends.
 func (p *parts) run() {
-	task.Run(p.Ctx, p.copier.Run, p.groups.Run, p.watchSource, p.promoter.Run, p.reverter.Run)
+	task.Run(p.link.Context(), p.copier.Run, p.groups.Run, p.watchSource, p.promoter.Run, p.reverter.Run)
+
+	// The copier waits for the link's tasks, which use the source.
 	p.copier.Close()
-	p.Src.Close()
+	p.link.Src.Close()
 }
 
 // watchSource asks the manager's regular questions to the source, one after another.
@@ -237,7 +236,7 @@ func (p *parts) watchSource(ctx context.Context) {
 		if due {
 			topicsAt = time.Now()
 		}
-		if mirror := p.Settings(); due || mirror != seen {
+		if mirror := p.link.Settings(); due || mirror != seen {
 			seen = mirror
 			p.follower.Follow(ctx, mirror)
 		}
@@ -249,5 +248,5 @@ func (p *parts) watchSource(ctx context.Context) {
 		return err
 	})
 	job.Delay = link.PassEvery
-	p.Opt.Jobs.Run(ctx, job)
+	p.link.Opt.Jobs.Run(ctx, job)
 }

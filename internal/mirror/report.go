@@ -39,18 +39,17 @@ func (m *Mirrors) serveReport(ctx context.Context, req link.ReportRequest) (link
 	return r, nil
 }
 
-// diagnose lets each part add its findings to a report.
+// diagnose lets each part add its findings to a report. No finding depends on two parts, so each takes its own lock.
 func (p *parts) diagnose(img *metadata.Image, r *link.Report) {
-	copying := len(p.Topics(link.IsFetching)) > 0
+	copying := len(p.link.Topics(link.IsFetching)) > 0
 	p.copier.Diagnose(r)
 	p.groups.Diagnose(img, r, copying)
 	if !p.manager.Leads() {
 		return
 	}
-	p.manager.Mu.Lock()
-	defer p.manager.Mu.Unlock()
+
 	r.Manager = &link.ManagerReport{
-		Software: p.Src.Software(), SourceEnds: map[string][]int64{}, Closing: map[string]string{},
+		Software: p.link.Src.Software(), SourceEnds: map[string][]int64{}, Closing: map[string]string{},
 		Notes: map[string]string{},
 	}
 	p.follower.Diagnose(r, copying)
@@ -70,7 +69,9 @@ func (m *Mirrors) Problems() (all []api.MirrorProblem) {
 		byKind := map[string][]api.MirrorProblem{}
 		for _, f := range r.Findings {
 			if f.Alarm {
-				p := api.MirrorProblem{Mirror: one.Name, Kind: f.Kind, Text: f.Text, Group: f.Group, Urgency: f.Urgency}
+				p := api.MirrorProblem{
+					Mirror: one.link.Name, Kind: f.Kind, Text: f.Text, Group: f.Group, Urgency: f.Urgency,
+				}
 				byKind[f.Kind] = append(byKind[f.Kind], p)
 			}
 		}
@@ -123,32 +124,33 @@ func (m *Mirrors) Collect(ch chan<- prometheus.Metric) {
 			}
 			metric.Gauge(ch, "chronik_mirror_lag_records{mirror,topic,partition}",
 				"Offsets of the source that are known to be missing in a partition that this node leads.", p.Lag(),
-				one.Name, mp.Topic, metric.Label(mp.Partition))
+				one.link.Name, mp.Topic, metric.Label(mp.Partition))
 			lag = max(lag, p.LagSeconds)
 			if reason := img.Topic(mp.Topic).Mirroring.Stopped.Reason; reason != "" {
 				stopped[reason]++
 			}
 		}
 		metric.Gauge(ch, "chronik_mirror_lag_seconds{mirror}",
-			"The longest time since a partition that this node leads had all records of the source.", lag, one.Name)
+			"The longest time since a partition that this node leads had all records of the source.", lag,
+			one.link.Name)
 		metric.Gauge(ch, "chronik_mirror_way_back_lag_seconds{mirror}",
 			"The longest time since the source had all records of a partition with a rollback copy that this node "+
-				"leads.", backLag, one.Name)
+				"leads.", backLag, one.link.Name)
 		followed, writtenBack := one.groups.Waiting()
 		toSource := max(writtenBack.Age(), one.reverter.OffsetsStalled(img))
 		for direction, stalled := range map[string]time.Duration{"from_source": followed.Age(), "to_source": toSource} {
 			metric.Gauge(ch, "chronik_mirror_offsets_stalled_seconds{mirror,direction}",
 				"How long offsets of consumer groups have waited for records, or have not been taken by the source. "+
-					"The direction is from_source or to_source.", stalled.Seconds(), one.Name, direction)
+					"The direction is from_source or to_source.", stalled.Seconds(), one.link.Name, direction)
 		}
 		delete(stopped, "")
 		for reason, n := range stopped {
 			metric.Gauge(ch, "chronik_mirror_stopped_partitions{mirror,reason}",
-				"Partitions that this node leads, and whose copy needs an operator.", n, one.Name, reason)
+				"Partitions that this node leads, and whose copy needs an operator.", n, one.link.Name, reason)
 		}
 		metric.Counter(ch, "chronik_mirror_late_records_total{mirror}",
 			"Offsets that the source got after the cutover. Only the node that leads the metadata counts them.",
-			lateRecords(img, r.Manager), one.Name)
+			lateRecords(img, r.Manager), one.link.Name)
 	}
 }
 

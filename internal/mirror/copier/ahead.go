@@ -125,8 +125,8 @@ func (n *Node) Ahead(mp *metadata.Partition, offset int64) (bool, error) {
 	if c == nil {
 		return true, nil
 	}
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	f := c.partitions[mp.RaftGroup]
 	if f == nil || offset <= f.end {
 		return true, nil
@@ -170,17 +170,17 @@ func (c *Copier) askEpochs(ctx context.Context, all []*partition.EpochEnd) {
 	var asks []source.Ask
 	var epochs []int32
 	var of []*partition.EpochEnd
-	c.Mu.Lock()
+	c.mu.Lock()
 	for _, e := range all {
-		if f := c.partitions[e.RaftGroup]; f != nil && f.fetcher != nil && f.fetcher.failure.Err == nil && f.sameLog {
+		if f := c.partitions[e.RaftGroup]; f != nil && f.fetcher != nil && f.fetcher.failure.Err() == nil && f.sameLog {
 			asks, epochs, of = append(asks, f.ask()), append(epochs, e.Asked), append(of, e)
 		}
 	}
-	c.Mu.Unlock()
+	c.mu.Unlock()
 	if len(asks) == 0 {
 		return
 	}
-	ends, _ := source.EpochEnds(ctx, c.Src, asks, epochs) // each partition has its error
+	ends, _ := source.EpochEnds(ctx, c.link.Src, asks, epochs) // each partition has its error
 	for i, end := range ends {
 		if end.Err == nil && end.Epoch >= 0 && end.Offset >= 0 {
 			of[i].Epoch, of[i].End = end.Epoch, end.Offset

@@ -167,7 +167,7 @@ func (f *fetchedPartition) mayCrossGap(h fetchInfo, metAt time.Time) bool {
 	if f.empty() {
 		return true // no key and no open transaction of the mirrored partition stays
 	}
-	behind := f.copier.Opt.Wall().Sub(time.UnixMilli(f.topic.Mirroring.CaughtUpAt))
+	behind := f.copier.link.Opt.Wall().Sub(time.UnixMilli(f.topic.Mirroring.CaughtUpAt))
 	if safe := latest(f.reachedAt, f.emptyAt); !safe.IsZero() {
 		behind = min(behind, time.Since(safe))
 	}
@@ -197,8 +197,8 @@ func (p *proposal) propose() {
 	for err == nil && p.moveTo(next) {
 		next, err = p.proposePart()
 	}
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch {
 	case err == nil && p.From > f.next:
 		f.trouble = trouble{}
@@ -230,15 +230,15 @@ func (p *proposal) proposePart() (next int64, err error) {
 	bytes := int64(len(part.Batches))
 	done := func(err error) {
 		c.inFlight.release(bytes)
-		c.Mu.Lock()
-		defer c.Mu.Unlock()
+		c.mu.Lock()
+		defer c.mu.Unlock()
 		f.settle(err)
 		c.progress.Notify()
 	}
 	c.inFlight.bytes.Add(bytes)
-	c.Mu.Lock()
+	c.mu.Lock()
 	f.pending++
-	c.Mu.Unlock()
+	c.mu.Unlock()
 	next, err = f.p.Mirror(part, done)
 	if err != nil {
 		done(nil)

@@ -1,7 +1,7 @@
 // Package copier fetches the records of the mirrored partitions that a node leads, and answers their clients. Writes
 // are refused, held until the cutover, or forwarded to the source. Package mirror has the rules, such as M4.
 //
-// The lock of the link guards its fetched partitions and fetchers. A fetcher is one goroutine, with one connection to a
+// The lock of a Copier guards its fetched partitions and fetchers. A fetcher is one goroutine, with one connection to a
 // broker of the source. A fetched partition belongs to one fetcher at a time. Its turn changes when an answer on its
 // way has become useless. After the cutover, a fetched partition starts and stops its rollback.Copy.
 package copier
@@ -10,6 +10,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -41,7 +42,7 @@ func (n *Node) AddMethods(methods peers.Methods) {
 
 // Copier copies the partitions of one mirror that this node leads.
 type Copier struct {
-	*link.Link
+	link     *link.Link
 	inFlight *inFlight
 	yield    *snapshot.Yield
 	pool     *rollback.Pool
@@ -52,14 +53,17 @@ type Copier struct {
 	// cutOff has the nodes that do not reach the source, with the time of their last question.
 	cutOff leaders.Vetoes
 
-	// The link's lock guards the other fields.
+	// mu guards the other fields, and the state of all fetched partitions, fetchers and senders. One lock covers them,
+	// because a partition moves between fetchers, and a forwarded write is in its partition and in a sender. No request
+	// and no proposal is made under it.
+	mu         sync.Mutex
 	partitions map[ident.RaftGroupID]*fetchedPartition
 	fetchers   map[fetcherKey]*fetcher
 	senders    map[senderKey]*sender
 	// stopping has the topics whose stop is on its way to the metadata.
 	stopping map[string]bool
-	// layout is the failure of the last question for the layout.
-	layout link.Failure
+	// layoutFailure is the failure of the last question for the layout.
+	layoutFailure link.Failure
 	// resumeAt is the time from which first copies may fetch again, because of the mirror's MaxRate.
 	resumeAt time.Time
 	rate     meter
@@ -68,7 +72,7 @@ type Copier struct {
 // New returns a Copier without partitions.
 func New(n *Node, l *link.Link) *Copier {
 	return &Copier{
-		Link: l, inFlight: &n.inFlight, yield: l.Opt.Yield(), pool: rollback.NewPool(l), stale: make(chan struct{}, 1),
+		link: l, inFlight: &n.inFlight, yield: l.Opt.Yield(), pool: rollback.NewPool(l), stale: make(chan struct{}, 1),
 		partitions: map[ident.RaftGroupID]*fetchedPartition{}, fetchers: map[fetcherKey]*fetcher{},
 		senders: map[senderKey]*sender{}, stopping: map[string]bool{},
 	}
@@ -77,12 +81,14 @@ func New(n *Node, l *link.Link) *Copier {
 // Run watches the source's brokers until ctx ends.
 func (c *Copier) Run(ctx context.Context) { task.Run(ctx, c.followLayout, c.watchReach) }
 
-// Close waits for the goroutines of a link that has ended.
+// Close shuts the link down, and closes the connections of the rollback copies.
 func (c *Copier) Close() {
-	c.Mu.Lock() // a start that has seen the living context is over after this
+	// Without partitions, no forwarded write can keep a sender alive.
+	c.mu.Lock()
 	clear(c.partitions)
-	c.Mu.Unlock()
-	c.Tasks.Wait()
+	c.mu.Unlock()
+
+	c.link.Shutdown()
 	c.pool.Close()
 }
 
@@ -91,9 +97,12 @@ const layoutEvery = 30 * time.Second
 
 // Lead takes the newest settings, and the partitions that this node leads now.
 func (c *Copier) Lead(mirror *metadata.Mirror, led []link.LedPartition) {
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
-	c.Mirror = mirror
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	// The settings change under the lock, so that they and the partitions' topics come from the same Image.
+	c.link.Reconfigure(mirror)
+
 	kept := make(map[ident.RaftGroupID]*fetchedPartition, len(led))
 	for _, p := range led {
 		f := c.partitions[p.Meta.RaftGroup]
@@ -103,6 +112,7 @@ func (c *Copier) Lead(mirror *metadata.Mirror, led []link.LedPartition) {
 		f.setTopic(p.Topic)
 		kept[p.Meta.RaftGroup] = f
 	}
+
 	for group, f := range c.partitions {
 		if kept[group] != f {
 			f.gone = true
@@ -110,6 +120,7 @@ func (c *Copier) Lead(mirror *metadata.Mirror, led []link.LedPartition) {
 			f.steerRollback()
 		}
 	}
+
 	c.partitions = kept
 	for _, f := range kept {
 		f.steer()
@@ -130,18 +141,19 @@ func (c *Copier) followLayout(ctx context.Context) {
 		case <-time.After(layoutEvery):
 		}
 		pause := link.LayoutSoon
-		if !c.locate(ctx) {
+		if !c.refreshLayout(ctx) {
 			pause = time.Second
 		}
 		task.Sleep(ctx, pause)
 	}
 }
 
-// locate asks for the leaders of the topics that are copied. It reports whether all fetched partitions have one now.
-func (c *Copier) locate(ctx context.Context) bool {
+// refreshLayout asks for the leaders of the topics that are copied. It reports whether all fetched partitions have one
+// now.
+func (c *Copier) refreshLayout(ctx context.Context) bool {
 	var asked []*fetchedPartition
 	topics := map[string]bool{}
-	c.Mu.Lock()
+	c.mu.Lock()
 	for _, f := range c.partitions {
 		if f.active() {
 			asked = append(asked, f)
@@ -149,52 +161,58 @@ func (c *Copier) locate(ctx context.Context) bool {
 		}
 	}
 	if len(asked) == 0 {
-		c.layout = link.Failure{}
+		c.layoutFailure = link.Failure{}
 	}
-	c.Mu.Unlock()
+	c.mu.Unlock()
 	if len(asked) == 0 {
 		return true
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
-	layout, err := c.Src.Layout(ctx, slices.Sorted(maps.Keys(topics)))
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
-	c.Note(&c.layout, "the source does not name its leaders", err)
-	if err != nil {
-		return false
+	layout, err := c.link.Src.Layout(ctx, slices.Sorted(maps.Keys(topics)))
+
+	// The failure ends in the same step in which the partitions get their leaders, so a report sees both or neither.
+	c.mu.Lock()
+	previous := c.layoutFailure.Record(err)
+	allLocated := err == nil
+	if err == nil {
+		for _, f := range asked {
+			f.locate(layout.Topics[f.key.Topic])
+			allLocated = allLocated && f.leader.Addr != ""
+		}
 	}
-	all := true
-	for _, f := range asked {
-		f.locate(layout.Topics[f.key.Topic])
-		all = all && f.leader.Addr != ""
-	}
-	return all
+	c.mu.Unlock()
+
+	c.link.LogAttempt("the source does not name its leaders", previous, err)
+	return allLocated
 }
 
-// stop commits that the copy of a fetched partition's topic needs an operator (rule M5). The lock is held. If the
-// command fails, the fetched partition finds the cause again.
-func (c *Copier) stop(f *fetchedPartition, stop metadata.Stop) {
+// stopTopic commits that the copy of a fetched partition's topic needs an operator (rule M5). If the command fails, the
+// fetched partition finds the cause again. Copier.mu is held.
+func (c *Copier) stopTopic(f *fetchedPartition, stop metadata.Stop) {
 	topic := f.key.Topic
 	if c.stopping[topic] {
 		return
 	}
 	c.stopping[topic] = true
+
 	edit := func(t *metadata.Topic, change *metadata.MirroringChange) bool {
 		change.Mirroring.Stopped = stop
 		return link.IsFetching(t.Mirroring) && t.CreatedAt == f.createdAt
 	}
-	c.Start(func() {
-		changed, err := c.Opt.Change(c.Ctx, c.Name, []string{topic}, edit)
+	c.link.Go(func(ctx context.Context) {
+		changed, err := c.link.Opt.Change(ctx, c.link.Name, []string{topic}, edit)
 		switch {
 		case len(changed) > 0:
-			c.Log.Error("mirror stopped", "topic", topic, "reason", stop.Reason, "cause", stop.Text)
-		case err != nil && c.Ctx.Err() == nil:
-			c.Log.Warn("mirror not stopped yet", "topic", topic, "cause", stop.Text, "err", err)
+			c.link.Log.Error("mirror stopped", "topic", topic, "reason", stop.Reason, "cause", stop.Text)
+		case err != nil && ctx.Err() == nil:
+			c.link.Log.Warn("mirror not stopped yet", "topic", topic, "cause", stop.Text, "err", err)
 		}
-		task.Sleep(c.Ctx, link.PassEvery) // until the fetched partitions have the new state
-		c.Mu.Lock()
-		defer c.Mu.Unlock()
+
+		task.Sleep(ctx, link.PassEvery) // until the fetched partitions have the new state
+		c.mu.Lock()
+		defer c.mu.Unlock()
 		delete(c.stopping, topic)
 	})
 }

@@ -54,7 +54,7 @@ type fetcher struct {
 	copier *Copier
 	wake   chan struct{}
 
-	// The link's lock guards these.
+	// Copier.mu guards these.
 	partitions []*fetchedPartition
 	failure    link.Failure
 	idle       bool      // it waits for wake
@@ -66,18 +66,18 @@ type fetcher struct {
 	round   round
 }
 
-// fetcherFor returns a fetcher, and starts it if it is new. The lock is held.
+// fetcherFor returns a fetcher, and starts it if it is new. Copier.mu is held.
 func (c *Copier) fetcherFor(key fetcherKey) *fetcher {
 	fr := c.fetchers[key]
 	if fr == nil {
 		fr = &fetcher{fetcherKey: key, copier: c, wake: make(chan struct{}, 1)}
 		c.fetchers[key] = fr
-		c.Start(fr.run)
+		c.link.Go(fr.run)
 	}
 	return fr
 }
 
-// nudge ends the wait of an idle fetcher. The lock is held.
+// nudge ends the wait of an idle fetcher. Copier.mu is held.
 func (fr *fetcher) nudge() {
 	if fr != nil && fr.idle {
 		fr.idle = false
@@ -127,21 +127,26 @@ func (r *round) empty() bool {
 }
 
 // run works until the fetcher has had no fetched partitions for a while.
-func (fr *fetcher) run() {
+func (fr *fetcher) run(ctx context.Context) {
 	c := fr.copier
 	defer fr.disconnect()
-	for c.Ctx.Err() == nil && fr.plan() {
+
+	reason := "the source's broker " + fr.addr + " does not answer"
+	for ctx.Err() == nil && fr.plan(ctx) {
 		if fr.round.empty() {
 			continue
 		}
-		err := fr.ask(c.Ctx)
-		c.Mu.Lock()
-		c.Note(&fr.failure, "the source's broker "+fr.addr+" does not answer", err)
-		c.Mu.Unlock()
-		if err != nil {
+		err := fr.ask(ctx)
+
+		c.mu.Lock()
+		previous := fr.failure.Record(err)
+		c.mu.Unlock()
+		c.link.LogAttempt(reason, previous, err)
+
+		if err != nil { // the broker may be gone, and its partitions may have other leaders
 			fr.disconnect()
 			c.wantLayout()
-			task.Sleep(c.Ctx, source.RetryAfter)
+			task.Sleep(ctx, source.RetryAfter)
 		}
 	}
 }
@@ -157,9 +162,9 @@ func (fr *fetcher) disconnect() {
 const fetcherLife = 30 * time.Second
 
 // plan collects the next round. If there is nothing to ask, it waits a while. It returns false at the end.
-func (fr *fetcher) plan() bool {
+func (fr *fetcher) plan(ctx context.Context) bool {
 	c := fr.copier
-	c.Mu.Lock()
+	c.mu.Lock()
 	fr.round.reset()
 	now := time.Now()
 	for _, f := range fr.partitions {
@@ -173,7 +178,7 @@ func (fr *fetcher) plan() bool {
 		wait = min(wait, left)
 	}
 	fr.idle = fr.round.empty()
-	c.Mu.Unlock()
+	c.mu.Unlock()
 	if !fr.round.empty() {
 		return true
 	}
@@ -182,11 +187,11 @@ func (fr *fetcher) plan() bool {
 	select {
 	case <-fr.wake:
 		return true
-	case <-c.Ctx.Done():
+	case <-ctx.Done():
 	case <-timer.C:
 	}
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if !fr.idle {
 		<-fr.wake
 	}
@@ -204,7 +209,7 @@ func (fr *fetcher) ask(ctx context.Context) (err error) {
 		fr.disconnect()
 	}
 	if fr.conn == nil {
-		if fr.conn, err = fr.copier.Src.Dial(ctx, fr.addr); err != nil {
+		if fr.conn, err = fr.copier.link.Src.Dial(ctx, fr.addr); err != nil {
 			return err
 		}
 	}
@@ -216,10 +221,10 @@ func (fr *fetcher) ask(ctx context.Context) (err error) {
 	return nil
 }
 
-// each calls f under the lock for the jobs whose answers still count.
-func (fr *fetcher) each(j *jobs, f func(i int, of *fetchedPartition)) {
-	fr.copier.Mu.Lock()
-	defer fr.copier.Mu.Unlock()
+// applyAnswers calls f under the lock for the jobs whose answers still count.
+func (fr *fetcher) applyAnswers(j *jobs, f func(i int, of *fetchedPartition)) {
+	fr.copier.mu.Lock()
+	defer fr.copier.mu.Unlock()
 	for i, job := range j.of {
 		if job.turn == job.turnThen {
 			f(i, job.fetchedPartition)
@@ -245,7 +250,7 @@ func (fr *fetcher) compare(ctx context.Context) error {
 	for i, job := range j.of {
 		from[i] = divergence(ctx, fr.conn, job.p, j.asks[i], &ends[i])
 	}
-	fr.each(j, func(i int, f *fetchedPartition) { f.compared(last[i], ends[i], from[i]) })
+	fr.applyAnswers(j, func(i int, f *fetchedPartition) { f.compared(last[i], ends[i], from[i]) })
 	return nil
 }
 
@@ -263,7 +268,7 @@ func (fr *fetcher) bounds(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fr.each(j, func(i int, f *fetchedPartition) { f.bounded(starts[i], ends[i], asked) })
+	fr.applyAnswers(j, func(i int, f *fetchedPartition) { f.bounded(starts[i], ends[i], asked) })
 	return nil
 }
 
@@ -275,18 +280,18 @@ func (fr *fetcher) probe(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fr.copier.Mu.Lock()
+		fr.copier.mu.Lock()
 		if job.turn == job.turnThen {
 			job.probed(&got.Answers[0], got.Throttle > 0)
 		}
-		fr.copier.Mu.Unlock()
+		fr.copier.mu.Unlock()
 	}
 	return nil
 }
 
 func (fr *fetcher) fetch(ctx context.Context) error {
 	c, j := fr.copier, &fr.round.fetch
-	limit := c.Opt.FetchedBytes
+	limit := c.link.Opt.FetchedBytes
 	if fr.behind {
 		limit /= 2
 	}
@@ -320,8 +325,8 @@ func (fr *fetcher) fetch(ctx context.Context) error {
 func (fr *fetcher) take(got *source.Fetched, h fetchInfo, rate int64) {
 	c := fr.copier
 	var all []proposal
-	h.full = c.Opt.DiskFull()
-	fr.each(&fr.round.fetch, func(i int, f *fetchedPartition) {
+	h.full = c.link.Opt.DiskFull()
+	fr.applyAnswers(&fr.round.fetch, func(i int, f *fetchedPartition) {
 		bytes := int64(len(got.Answers[i].Batches))
 		c.rate.add(bytes)
 		if bytes > 0 {
@@ -342,11 +347,11 @@ func (fr *fetcher) take(got *source.Fetched, h fetchInfo, rate int64) {
 
 // firstCopyRate returns this node's share of the mirror's MaxRate; 0: no limit.
 func (c *Copier) firstCopyRate() int64 {
-	rate := c.Settings().MaxRate
+	rate := c.link.Settings().MaxRate
 	if rate == 0 {
 		return 0
 	}
-	return max(1, rate/int64(max(1, countAlive(c.Opt, c.Opt.Metadata.Image()))))
+	return max(1, rate/int64(max(1, countAlive(c.link.Opt, c.link.Opt.Metadata.Image()))))
 }
 
 func countAlive(o *link.Options, img *metadata.Image) int {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -47,28 +48,30 @@ type senderKey struct {
 type sender struct {
 	senderKey
 	copier *Copier
-	queue  []*forwardedWrite // the link's lock guards it
+	queue  []*forwardedWrite // Copier.mu guards it
 	wake   chan struct{}
 	conn   *source.Conn
+	// awaiting has the goroutines of awaitCopies. The sender outlives them, so the link waits for them, too.
+	awaiting sync.WaitGroup
 }
 
 // forward sends a write to the source. It returns false if the write must wait for the cutover instead.
 func (c *Copier) forward(w *write) bool {
-	c.Mu.Lock()
+	c.mu.Lock()
 	f := c.partitions[w.mp.RaftGroup]
 	if f != nil && f.topic.Mirroring.State == metadata.CuttingOver {
-		c.Mu.Unlock()
+		c.mu.Unlock()
 		return false
 	}
 	err := c.enqueue(f, w)
-	c.Mu.Unlock()
+	c.mu.Unlock()
 	if err != nil {
 		w.fail(err)
 	}
 	return true
 }
 
-// enqueue hands a write to the sender of its producer (rule M12). f may be nil. The lock is held.
+// enqueue hands a write to the sender of its producer (rule M12). f may be nil. Copier.mu is held.
 func (c *Copier) enqueue(f *fetchedPartition, w *write) error {
 	if f == nil || f.fetcher == nil || !f.caughtUp(time.Now()) || f.sourceMayDiffer() {
 		return retriable("the mirrored partition %s is not caught up with its source", w.mp.Name())
@@ -83,8 +86,8 @@ func (c *Copier) enqueue(f *fetchedPartition, w *write) error {
 	s := c.senders[key]
 	if s == nil {
 		s = &sender{senderKey: key, copier: c, wake: make(chan struct{}, 1)}
-		if !c.Start(s.run) {
-			return retriable("the mirror %s is stopping", c.Name)
+		if !c.link.Go(s.run) {
+			return retriable("the mirror %s is stopping", c.link.Name)
 		}
 		c.senders[key] = s
 	}
@@ -118,25 +121,27 @@ func (f *fetchedPartition) checkOrder(w *write, by senderKey) error {
 }
 
 // run sends requests until the sender has had no write for a while.
-func (s *sender) run() {
-	c := s.copier
+func (s *sender) run(ctx context.Context) {
+	defer s.awaiting.Wait()
+
 	for idle := false; ; {
-		some, ended := s.take(idle || c.Ctx.Err() != nil)
+		some, ended := s.take(idle || ctx.Err() != nil)
 		if ended {
 			break
 		}
 		idle = false
 		if len(some) > 0 {
-			s.send(some)
+			s.send(ctx, some)
 			continue
 		}
 		select {
 		case <-s.wake:
-		case <-c.Ctx.Done():
+		case <-ctx.Done():
 		case <-time.After(fetcherLife):
 			idle = true
 		}
 	}
+
 	if s.conn != nil {
 		_ = s.conn.Close() // nothing is on its way
 	}
@@ -145,8 +150,8 @@ func (s *sender) run() {
 // take removes the writes of the next request from the queue: the first one of each partition. If there are none and
 // mayEnd is set, the sender ends.
 func (s *sender) take(mayEnd bool) (some []*forwardedWrite, ended bool) {
-	s.copier.Mu.Lock()
-	defer s.copier.Mu.Unlock()
+	s.copier.mu.Lock()
+	defer s.copier.mu.Unlock()
 	if len(s.queue) == 0 && mayEnd {
 		delete(s.copier.senders, s.senderKey)
 		return nil, true
@@ -164,14 +169,15 @@ func (s *sender) take(mayEnd bool) (some []*forwardedWrite, ended bool) {
 	return some, false
 }
 
-func (s *sender) send(some []*forwardedWrite) {
+func (s *sender) send(ctx context.Context, some []*forwardedWrite) {
 	c := s.copier
-	written, throttle := s.produce(some)
+	written, throttle := s.produce(ctx, some)
+
 	var stored, failed []*forwardedWrite
 	var errs []error
-	c.Mu.Lock()
+	c.mu.Lock()
 	for i, fw := range some {
-		fw.f.forwarding.note(written[i].Err)
+		fw.f.forwarding.recordResult(written[i].Err)
 		if written[i].Err == nil {
 			fw.base, fw.stamp, fw.storedAt = written[i].Base, written[i].Time, time.Now()
 			fw.f.explain(fw.base)
@@ -191,28 +197,29 @@ func (s *sender) send(some []*forwardedWrite) {
 	for _, fw := range failed {
 		fw.f.finish(fw)
 	}
-	c.Mu.Unlock()
+	c.mu.Unlock()
+
+	// An answer runs code of the client's connection, so it is given without the lock.
 	for i, fw := range failed {
 		fw.fail(errs[i])
 	}
 	if len(stored) > 0 {
-		c.Tasks.Go(func() { c.awaitCopies(stored) }) // the sender is a task, so the link still waits
+		s.awaiting.Go(func() { c.awaitCopies(ctx, stored) })
 	}
 	if throttle > 0 {
-		task.Sleep(c.Ctx, min(throttle, source.MaxThrottle))
+		task.Sleep(ctx, min(throttle, source.MaxThrottle))
 	}
 }
 
 // produce sends the writes whose clients still wait. Each write has its result.
-func (s *sender) produce(some []*forwardedWrite) (all []source.Written, throttle time.Duration) {
-	ctx := s.copier.Ctx
+func (s *sender) produce(ctx context.Context, some []*forwardedWrite) (all []source.Written, throttle time.Duration) {
 	if s.conn != nil && s.conn.Worn() {
 		_ = s.conn.Close()
 		s.conn = nil
 	}
 	var err error
 	if s.conn == nil {
-		s.conn, err = s.copier.Src.Dial(ctx, s.addr)
+		s.conn, err = s.copier.link.Src.Dial(ctx, s.addr)
 	}
 	all = make([]source.Written, len(some))
 	var writes []source.Write
@@ -253,7 +260,7 @@ func (c *Copier) forClient(err error) error {
 	case !ok:
 		return err
 	case source.Forbidden(err):
-		return fmt.Errorf("the source refuses the mirror %s: %s: %w", c.Name, k.Message, kerr.PolicyViolation)
+		return fmt.Errorf("the source refuses the mirror %s: %s: %w", c.link.Name, k.Message, kerr.PolicyViolation)
 	case k == kerr.RequestTimedOut || k == kerr.NotEnoughReplicasAfterAppend || k == kerr.CorruptMessage:
 		return err
 	case k.Retriable:
@@ -264,13 +271,13 @@ func (c *Copier) forClient(err error) error {
 }
 
 // awaitCopies answers writes that the source has stored, each when the mirrored partition has it (rule M10).
-func (c *Copier) awaitCopies(stored []*forwardedWrite) {
+func (c *Copier) awaitCopies(ctx context.Context, stored []*forwardedWrite) {
 	over := time.NewTimer(holdFor)
 	defer over.Stop()
 	for late := false; ; {
 		progress := c.progress.Wait()
 		var answers []func()
-		c.Mu.Lock()
+		c.mu.Lock()
 		stored = slices.DeleteFunc(stored, func(fw *forwardedWrite) bool {
 			answer := fw.outcome(late)
 			if answer != nil {
@@ -279,7 +286,7 @@ func (c *Copier) awaitCopies(stored []*forwardedWrite) {
 			}
 			return answer != nil
 		})
-		c.Mu.Unlock()
+		c.mu.Unlock()
 		for _, answer := range answers {
 			answer()
 		}
@@ -291,13 +298,13 @@ func (c *Copier) awaitCopies(stored []*forwardedWrite) {
 		case <-time.After(link.PassEvery): // the end of a leadership is no progress
 		case <-over.C:
 			late = true
-		case <-c.Ctx.Done():
+		case <-ctx.Done():
 			late = true
 		}
 	}
 }
 
-// outcome returns the function that answers a stored write; nil if the write must wait. The lock is held.
+// outcome returns the function that answers a stored write; nil if the write must wait. Copier.mu is held.
 func (fw *forwardedWrite) outcome(late bool) func() {
 	f := fw.f
 	// The mirrored partition may have had these offsets before: the batch is a repeated one, or the logs have diverged.
@@ -338,7 +345,7 @@ type seenBatch struct {
 // noteWrites looks for direct writes in an answer. The partition still has the watermarks of the answer before.
 func (f *fetchedPartition) noteWrites(a *source.Answer, at time.Time) {
 	now := time.Now()
-	forwards := f.copier.Mirror.Forward || len(f.forwarded) > 0
+	forwards := f.copier.link.Settings().Forward || len(f.forwarded) > 0
 	if f.heardAt.IsZero() || a.High > f.end && !(forwards && f.caughtUp(at)) {
 		f.writtenAt = now
 	}
@@ -377,14 +384,14 @@ func (n *Node) DeleteRecords(ctx context.Context, t *metadata.Topic, number int3
 	switch {
 	case t.Mirroring.State == metadata.CuttingOver: // the mirrored partition might not follow any more
 		return -1, retriable("the cutover of %s is under way", t.Name)
-	case c == nil || !c.Settings().Forward || !link.IsFetching(t.Mirroring) || t.Hold != nil:
+	case c == nil || !c.link.Settings().Forward || !link.IsFetching(t.Mirroring) || t.Hold != nil:
 		return -1, t.Mirrored()
 	}
-	others, _, err := c.Identify(ctx, []string{t.Name}) // rule M26
+	others, _, err := c.link.Identify(ctx, []string{t.Name}) // rule M26
 	if err = cmp.Or(err, others[t.Name]); err != nil {
 		return -1, retriable("no records of %s are deleted: %v", t.Name, err)
 	}
-	start, err := c.Src.DeleteRecords(ctx, source.Key{Topic: t.Name, Partition: number}, before)
+	start, err := c.link.Src.DeleteRecords(ctx, source.Key{Topic: t.Name, Partition: number}, before)
 	if _, ok := errors.AsType[*kerr.Error](err); err != nil && !ok {
 		err = unanswered(err)
 	}

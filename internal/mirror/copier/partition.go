@@ -19,7 +19,7 @@ import (
 	"chronik/internal/storage/partition"
 )
 
-// fetchedPartition copies one partition during one leadership. The link's lock guards all fields that change.
+// fetchedPartition copies one partition during one leadership. Copier.mu guards all fields that change.
 type fetchedPartition struct {
 	copier    *Copier
 	p         *partition.Partition
@@ -89,7 +89,7 @@ func (f *fetchedPartition) setTopic(t *metadata.Topic) {
 	if f.topic == t {
 		return
 	}
-	f.topic, f.set = t, f.copier.Opt.TopicValues(t.Configs)
+	f.topic, f.set = t, f.copier.link.Opt.TopicValues(t.Configs)
 	if f.back != nil {
 		f.back.SetTopic(t)
 	}
@@ -165,12 +165,14 @@ func (f *fetchedPartition) command(propose func(context.Context) error) {
 	c := f.copier
 	f.busy = true
 	f.restart()
-	c.Start(func() {
-		ctx, cancel := context.WithTimeout(c.Ctx, link.ProposeTimeout)
+
+	c.link.Go(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, link.ProposeTimeout)
 		defer cancel()
 		err := propose(ctx)
-		c.Mu.Lock()
-		defer c.Mu.Unlock()
+
+		c.mu.Lock()
+		defer c.mu.Unlock()
 		f.busy = false
 		if err != nil {
 			f.wait(err) // the next pass repeats it
@@ -227,14 +229,14 @@ func (f *fetchedPartition) suspect(reason, text string) {
 	}
 	f.trouble.Stop, f.notBefore = metadata.Stop{Reason: reason, Text: text}, time.Now().Add(time.Second)
 	if time.Since(f.trouble.since) >= link.StopDelay {
-		f.copier.stop(f, f.trouble.Stop)
+		f.copier.stopTopic(f, f.trouble.Stop)
 	}
 }
 
 // halt stops the mirroring for a cause that is certain.
 func (f *fetchedPartition) halt(reason, text string) {
 	f.suspect(reason, text)
-	f.copier.stop(f, f.trouble.Stop)
+	f.copier.stopTopic(f, f.trouble.Stop)
 }
 
 // fail handles an error of the source for this partition.

@@ -45,10 +45,10 @@ func (n *Node) serveReach(ctx context.Context, from transport.PeerInfo, req reac
 
 func (c *Copier) reach(ctx context.Context, addr string) error {
 	if addr == "" {
-		_, err := c.Src.Layout(ctx, []string{})
+		_, err := c.link.Src.Layout(ctx, []string{})
 		return err
 	}
-	conn, err := c.Src.Dial(ctx, addr)
+	conn, err := c.link.Src.Dial(ctx, addr)
 	if err == nil {
 		_ = conn.Close() // it has answered
 	}
@@ -57,8 +57,8 @@ func (c *Copier) reach(ctx context.Context, addr string) error {
 
 // IsCutOff reports whether a node does not reach the source of a group that this node copies.
 func (c *Copier) IsCutOff(group ident.RaftGroupID, node ident.NodeID) bool {
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	f := c.partitions[group]
 	return f != nil && (f.active() || f.back != nil) && c.cutOff.Has(node, cutOffFor)
 }
@@ -90,14 +90,14 @@ func (c *Copier) watchReach(ctx context.Context) {
 
 // unreached returns the groups by the address that does not answer; by "" if no broker names their leaders.
 func (c *Copier) unreached() map[string][]ident.RaftGroupID {
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	all := map[string][]ident.RaftGroupID{}
 	for group, f := range c.partitions {
 		switch {
 		case f.fetcher != nil && f.fetcher.failure.Lasts(cutOffAfter):
 			all[f.fetcher.addr] = append(all[f.fetcher.addr], group)
-		case f.fetcher == nil && f.active() && c.layout.Lasts(cutOffAfter):
+		case f.fetcher == nil && f.active() && c.layoutFailure.Lasts(cutOffAfter):
 			all[""] = append(all[""], group)
 		case f.back != nil:
 			if addr, ok := f.back.Unreached(cutOffAfter); ok {
@@ -110,7 +110,7 @@ func (c *Copier) unreached() map[string][]ident.RaftGroupID {
 
 // nodesThatReach asks the other nodes to connect to an address, and returns those that can.
 func (c *Copier) nodesThatReach(ctx context.Context, addr string) (reaching []ident.NodeID) {
-	for _, r := range methodReach.AskEach(ctx, c.Opt.Self, c.Opt.Others(), reachRequest{c.Name, addr}) {
+	for _, r := range methodReach.AskEach(ctx, c.link.Opt.Self, c.link.Opt.Others(), reachRequest{c.link.Name, addr}) {
 		if r.Err == nil {
 			reaching = append(reaching, r.Node)
 		}
@@ -120,15 +120,15 @@ func (c *Copier) nodesThatReach(ctx context.Context, addr string) (reaching []id
 
 // handOver gives each partition to a voter on a node that reaches the source.
 func (c *Copier) handOver(addr string, groups []ident.RaftGroupID, reaching []ident.NodeID, tried leaders.HandOvers) {
-	img := c.Opt.Metadata.Image()
+	img := c.link.Opt.Metadata.Image()
 	moved := 0
 	for _, group := range groups {
-		r := c.Opt.Host.Replica(group)
+		r := c.link.Opt.Host.Replica(group)
 		if r != nil && tried.Try(r, leaders.Successors(img, group, reaching)) != nil {
 			moved++
 		}
 	}
 	if moved > 0 {
-		c.Log.Warn("handing over leaderships: other nodes reach the source", "groups", moved, "addr", addr)
+		c.link.Log.Warn("handing over leaderships: other nodes reach the source", "groups", moved, "addr", addr)
 	}
 }

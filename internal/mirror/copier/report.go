@@ -22,8 +22,8 @@ import (
 
 // Report describes all partitions.
 func (c *Copier) Report() (r link.Report) {
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for group, f := range c.partitions {
 		p := link.PartitionReport{
 			RaftGroup: group, Term: f.term, Unsure: f.sourceMayDiffer(),
@@ -42,8 +42,8 @@ func (c *Copier) Report() (r link.Report) {
 
 // Describe describes one partition. The result is empty unless this node leads it.
 func (c *Copier) Describe(group ident.RaftGroupID) api.MirrorPartition {
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if f := c.partitions[group]; f != nil {
 		return f.describe(time.Now())
 	}
@@ -52,7 +52,7 @@ func (c *Copier) Describe(group ident.RaftGroupID) api.MirrorPartition {
 
 func (f *fetchedPartition) describe(now time.Time) api.MirrorPartition {
 	p := api.MirrorPartition{
-		Partition: f.key.Partition, Node: int32(f.copier.Opt.Node), SourceStart: f.start, SourceEnd: f.end,
+		Partition: f.key.Partition, Node: int32(f.copier.link.Opt.Node), SourceStart: f.start, SourceEnd: f.end,
 		HeardSeconds: -1, Writer: f.writer, CutOver: f.p.MirrorEnded() || !f.topic.Mirroring.Live() && !f.p.IsMirror(),
 	}
 	p.End = f.p.MirroredEnd(f.mp.FirstTerm) // after CutOver, so that it is final then
@@ -71,10 +71,10 @@ func (f *fetchedPartition) describe(now time.Time) api.MirrorPartition {
 	}
 	switch {
 	case !f.active():
-	case f.fetcher != nil && f.fetcher.failure.Err != nil:
-		p.Problem = f.fetcher.failure.Err.Error()
-	case f.fetcher == nil && f.copier.layout.Err != nil:
-		p.Problem = f.copier.layout.Err.Error()
+	case f.fetcher != nil && f.fetcher.failure.Err() != nil:
+		p.Problem = f.fetcher.failure.Err().Error()
+	case f.fetcher == nil && f.copier.layoutFailure.Err() != nil:
+		p.Problem = f.copier.layoutFailure.Err().Error()
 	case f.trouble.Text != "":
 		p.Problem = f.trouble.Text
 	case f.stalled(now):
@@ -93,8 +93,8 @@ func (n *Node) SourceStart(group ident.RaftGroupID) int64 {
 	if c == nil {
 		return -1
 	}
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if f := c.partitions[group]; f != nil {
 		return f.start
 	}
@@ -110,13 +110,13 @@ func (c *Copier) ConfirmLeaders(ctx context.Context) map[ident.RaftGroupID]bool 
 	ctx, cancel := context.WithTimeout(ctx, link.ReportTimeout/2)
 	defer cancel()
 	var led []*fetchedPartition
-	c.Mu.Lock()
+	c.mu.Lock()
 	for _, f := range c.partitions {
 		if link.MayCopyBack(f.topic.Mirroring) {
 			led = append(led, f)
 		}
 	}
-	c.Mu.Unlock()
+	c.mu.Unlock()
 	errs := make([]error, len(led))
 	_ = task.Each(len(led), confirmsAtOnce, func(i int) error {
 		errs[i] = led[i].p.ReadIndex(ctx)
@@ -157,35 +157,35 @@ type forwardFailure struct {
 	last time.Time
 }
 
-// note takes the result of a forwarded write. The errors of a wrong batch concern only its client.
-func (f *forwardFailure) note(err error) {
+// recordResult takes the result of a forwarded write. The errors of a wrong batch concern only its client.
+func (f *forwardFailure) recordResult(err error) {
 	if source.Refused(err) && !source.Forbidden(err) || errors.Is(err, kerr.CorruptMessage) {
 		return
 	}
 	if time.Since(f.last) > time.Minute {
 		f.Failure = link.Failure{}
 	}
-	f.Set(err)
+	f.Record(err)
 	f.last = time.Now()
 }
 
 func (f *forwardFailure) shown() bool {
-	serious := source.Forbidden(f.Err) || f.Err != nil && f.last.Sub(f.Since) >= link.AlarmAfter
+	serious := source.Forbidden(f.Err()) || f.Err() != nil && f.last.Sub(f.Since()) >= link.AlarmAfter
 	return serious && time.Since(f.last) < forwardsShownFor
 }
 
 // Diagnose adds the problems of forwarded writes and of the copies to the source to a report.
 func (c *Copier) Diagnose(r *link.Report) {
 	var all []string
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, f := range c.partitions {
 		if f.back != nil {
 			f.back.Diagnose(r)
 		}
-		if c.Mirror.Forward && f.active() && f.forwarding.shown() {
+		if c.link.Settings().Forward && f.active() && f.forwarding.shown() {
 			all = append(all, fmt.Sprintf("forwarded writes to %s fail in the source: %v", f.key.Topic,
-				f.forwarding.Err))
+				f.forwarding.Err()))
 		}
 	}
 	slices.Sort(all)

@@ -17,6 +17,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"chronik/internal/base/api"
@@ -37,21 +38,29 @@ const (
 
 // Promoter is the part of the manager that lets topics cut over, and looks after their source afterwards.
 type Promoter struct {
-	*link.Manager
-	Follower *survey.Follower
-	Reverter *rollback.Reverter
+	link     *link.Link
+	manager  *link.Manager
+	follower *survey.Follower
+	reverter *rollback.Reverter
+	// closing has the failures of the attempts to close topics in the source.
+	closing link.TopicFailures
 
-	// The manager's lock guards the other fields. sourceEnds has the source's ends of the partitions that have cut
-	// over (rule M22).
+	// mu guards the other fields.
+	mu sync.Mutex
+	// sourceEnds has the source's ends of the partitions that have cut over (rule M22).
 	sourceEnds map[source.Key]int64
 	// lateTopic is the topic in which the newest late records were found, at lateAt.
 	lateTopic string
 	lateAt    time.Time
-	// renewed are the topics that the source has created anew after the cutover.
+	// renewed are the topics that the source has created again after the cutover.
 	renewed []string
-	// closing has the errors of the attempts to close topics in the source, and harmful those of repairClosed.
-	closing map[string]link.Failure
+	// harmful has the errors of the last repairClosed, by topic.
 	harmful map[string]error
+}
+
+// NewPromoter returns a Promoter that does nothing before Run.
+func NewPromoter(l *link.Link, m *link.Manager, f *survey.Follower, r *rollback.Reverter) *Promoter {
+	return &Promoter{link: l, manager: m, follower: f, reverter: r}
 }
 
 // Run has a goroutine for each kind of work, so that a slow answer of the source delays no other kind.
@@ -61,8 +70,8 @@ func (pr *Promoter) Run(ctx context.Context) {
 
 // watchPromotions lets topics cut over when they are ready.
 func (pr *Promoter) watchPromotions(ctx context.Context) {
-	pr.Poll(ctx, "promote-topics", func() (bool, error) {
-		names := pr.Link.Topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoting })
+	pr.manager.Poll(ctx, "promote-topics", func() (bool, error) {
+		names := pr.link.Topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoting })
 		if len(names) == 0 {
 			return false, nil
 		}
@@ -74,8 +83,8 @@ func (pr *Promoter) watchPromotions(ctx context.Context) {
 func (pr *Promoter) watchTopics(ctx context.Context) {
 	var looked time.Time
 	var err error
-	pr.Poll(ctx, "record-mirror-progress", func() (bool, error) {
-		busy := len(pr.Link.Topics(ending)) > 0
+	pr.manager.Poll(ctx, "record-mirror-progress", func() (bool, error) {
+		busy := len(pr.link.Topics(ending)) > 0
 		if busy || time.Since(looked) >= recordEvery && (err != nil || pr.dueToRecord()) {
 			looked = time.Now()
 			err = pr.record(ctx)
@@ -91,7 +100,7 @@ func ending(c *metadata.Mirroring) bool {
 
 // dueToRecord reports whether the metadata should learn that a topic is caught up.
 func (pr *Promoter) dueToRecord() bool {
-	return slices.ContainsFunc(pr.Link.Opt.Metadata.Image().MirroredTopics(pr.Link.Name), pr.staleCaughtUp)
+	return slices.ContainsFunc(pr.link.Opt.Metadata.Image().MirroredTopics(pr.link.Name), pr.staleCaughtUp)
 }
 
 // staleCaughtUp reports whether a new leader would need a newer CaughtUpAt: for its rate, and for rule M6.
@@ -99,21 +108,21 @@ func (pr *Promoter) staleCaughtUp(t *metadata.Topic) bool {
 	if !link.IsFetching(t.Mirroring) {
 		return false
 	}
-	set := pr.Link.Opt.TopicValues(t.Configs)
-	age := pr.Link.Opt.Wall().Sub(time.UnixMilli(t.Mirroring.CaughtUpAt))
+	set := pr.link.Opt.TopicValues(t.Configs)
+	age := pr.link.Opt.Wall().Sub(time.UnixMilli(t.Mirroring.CaughtUpAt))
 	return !t.Mirroring.Complete || set.Compact && age > source.TombstoneTime(set.DeleteRetentionMs)/4
 }
 
 // decide commits CuttingOver for the topics that are ready, and Following for those whose time is over.
 func (pr *Promoter) decide(ctx context.Context, names []string) error {
-	img, now := pr.Link.Opt.Metadata.Image(), pr.Link.Opt.Wall()
-	all := pr.Link.Opt.Gather(ctx, pr.Link.Name, false)
+	img, now := pr.link.Opt.Metadata.Image(), pr.link.Opt.Wall()
+	all := pr.link.Opt.Gather(ctx, pr.link.Name, false)
 	ready := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		t := img.Topic(name)
 		return t == nil || t.Mirroring == nil || len(Obstacles(t.Mirroring, all.Partitions(t))) > 0
 	})
 	configs, hindrance := pr.lastLook(ctx, ready)
-	return pr.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+	return pr.manager.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		switch {
 		case t.Mirroring.State != metadata.Promoting:
 			return false
@@ -135,10 +144,10 @@ func (pr *Promoter) decide(ctx context.Context, names []string) error {
 
 // record commits which topics have cut over, and which are caught up.
 func (pr *Promoter) record(ctx context.Context) error {
-	img, now := pr.Link.Opt.Metadata.Image(), pr.Link.Opt.Wall()
-	all := pr.Link.Opt.Gather(ctx, pr.Link.Name, false)
-	names := pr.Link.Topics(func(c *metadata.Mirroring) bool { return ending(c) || link.IsFetching(c) })
-	return pr.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+	img, now := pr.link.Opt.Metadata.Image(), pr.link.Opt.Wall()
+	all := pr.link.Opt.Gather(ctx, pr.link.Name, false)
+	names := pr.link.Topics(func(c *metadata.Mirroring) bool { return ending(c) || link.IsFetching(c) })
+	return pr.manager.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		if ending(t.Mirroring) {
 			return complete(&c.Mirroring, all.Partitions(t))
 		}
@@ -153,8 +162,8 @@ func (pr *Promoter) lastLook(
 ) (configs map[string]map[string]string, hindrance map[string][]string) {
 	ctx, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
-	configs, layout, err := pr.Follower.ReadSettings(ctx, ready)
-	img, hindrance := pr.Link.Opt.Metadata.Image(), map[string][]string{}
+	configs, layout, err := pr.follower.ReadSettings(ctx, ready)
+	img, hindrance := pr.link.Opt.Metadata.Image(), map[string][]string{}
 	for _, name := range ready {
 		switch t := img.Topic(name); {
 		case err != nil:
@@ -164,7 +173,7 @@ func (pr *Promoter) lastLook(
 		case len(layout.Topics[name].Leaders) > len(t.Partitions):
 			delete(configs, name)
 			hindrance[name] = []string{"the topic has new partitions in the source"}
-			_ = pr.Follower.FollowTopics(ctx, []string{name}) // the next look repeats it
+			_ = pr.follower.FollowTopics(ctx, []string{name}) // the next look repeats it
 		}
 	}
 	return configs, hindrance

@@ -21,16 +21,16 @@ func (pr *Promoter) watchClosing(ctx context.Context) {
 	var tried []string
 	var triedAt, repairAt time.Time
 	var err error
-	pr.Poll(ctx, "close-sources", func() (bool, error) {
-		closing := pr.Link.Topics((*metadata.Mirroring).ClosesSource)
-		opening := pr.Link.Topics(func(c *metadata.Mirroring) bool {
+	pr.manager.Poll(ctx, "close-sources", func() (bool, error) {
+		closing := pr.link.Topics((*metadata.Mirroring).ClosesSource)
+		opening := pr.link.Topics(func(c *metadata.Mirroring) bool {
 			return c.Back.Open && c.State == metadata.Promoted
 		})
 		names := slices.Concat(closing, []string{""}, opening)
 		if !slices.Equal(names, tried) || time.Since(triedAt) >= link.LateEvery {
 			tried, triedAt = names, time.Now()
 			err = pr.closeSources(ctx, closing)
-			pr.Reverter.OpenSources(ctx, opening)
+			pr.reverter.OpenSources(ctx, opening)
 		}
 		if time.Now().After(repairAt) {
 			repairAt = time.Now().Add(pr.repairClosed(ctx))
@@ -45,11 +45,16 @@ var errLagging = errors.New("it is closed when its replicas there are in sync")
 // that of the commit.
 func (pr *Promoter) closeSources(ctx context.Context, names []string) error {
 	errs := pr.tryClosing(ctx, names)
-	_, err := pr.Link.Opt.Change(ctx, pr.Link.Name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+	_, err := pr.link.Opt.Change(ctx, pr.link.Name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		c.Mirroring.Promotion.CloseSource = false
 		return t.Mirroring.ClosesSource() && (errs[t.Name] == nil || errors.Is(errs[t.Name], link.ErrDeleted))
 	})
-	pr.NoteFailures(&pr.closing, names, func(name string) error { return cmp.Or(errs[name], err) })
+
+	results := make(map[string]error, len(names))
+	for _, name := range names {
+		results[name] = cmp.Or(errs[name], err)
+	}
+	pr.closing.Record(results)
 	return err
 }
 
@@ -57,7 +62,7 @@ func (pr *Promoter) closeSources(ctx context.Context, names []string) error {
 func (pr *Promoter) tryClosing(ctx context.Context, names []string) map[string]error {
 	ctx, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
-	l, errs := pr.Link, map[string]error{}
+	l, errs := pr.link, map[string]error{}
 	before, _ := l.Src.Settings(ctx, names) // only for the log
 	others, layout, err := l.Identify(ctx, names)
 	for _, name := range names {
@@ -85,8 +90,8 @@ func (pr *Promoter) tryClosing(ctx context.Context, names []string) map[string]e
 func (pr *Promoter) repairClosed(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
-	l := pr.Link
-	names := pr.Link.Topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoted && c.Step() == "" })
+	l := pr.link
+	names := pr.link.Topics(func(c *metadata.Mirroring) bool { return c.State == metadata.Promoted && c.Step() == "" })
 	img := l.Opt.Metadata.Image()
 	names = link.Filter(names, func(name string) bool {
 		t := img.Topic(name)
@@ -106,8 +111,9 @@ func (pr *Promoter) repairClosed(ctx context.Context) time.Duration {
 				"its brokers if some still hang", "topic", name)
 		}
 	}
-	pr.Mu.Lock()
-	defer pr.Mu.Unlock()
+
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
 	pr.harmful = errs
 	if len(errs) > 0 || cmp.Or(unread, err) != nil {
 		return link.TopicsEvery
@@ -119,7 +125,7 @@ func (pr *Promoter) repairClosed(ctx context.Context) time.Duration {
 func (pr *Promoter) WatchLate(ctx context.Context) {
 	var asks []source.Ask
 	var atCutover []int64
-	for _, t := range pr.Link.Opt.Metadata.Image().MirroredTopics(pr.Link.Name) {
+	for _, t := range pr.link.Opt.Metadata.Image().MirroredTopics(pr.link.Name) {
 		for i, end := range t.Mirroring.LateFrom() {
 			asks = append(asks, source.Ask{Key: source.Key{Topic: t.Name, Partition: int32(i)}, Epoch: -1})
 			atCutover = append(atCutover, end)
@@ -130,14 +136,15 @@ func (pr *Promoter) WatchLate(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
-	ends, _ := source.Offsets(ctx, pr.Link.Src, asks, source.Latest) // the old cluster may be switched off
-	names := pr.Link.Topics(func(c *metadata.Mirroring) bool { return len(c.LateFrom()) > 0 })
-	others, _, err := pr.Link.Identify(ctx, names) // rule M26
+	ends, _ := source.Offsets(ctx, pr.link.Src, asks, source.Latest) // the old cluster may be switched off
+	names := pr.link.Topics(func(c *metadata.Mirroring) bool { return len(c.LateFrom()) > 0 })
+	others, _, err := pr.link.Identify(ctx, names) // rule M26
 	if err != nil {
 		return
 	}
-	pr.Mu.Lock()
-	defer pr.Mu.Unlock()
+
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
 	pr.renewed = link.Filter(names, func(name string) bool { return errors.Is(others[name], link.ErrRenewed) })
 	known := make(map[source.Key]int64, len(asks))
 	for i, ask := range asks {
@@ -155,8 +162,12 @@ func (pr *Promoter) WatchLate(ctx context.Context) {
 // lateShownFor is how long the cluster is not healthy after the source has got a late record.
 const lateShownFor = 10 * time.Minute
 
-// Diagnose adds its findings to a report. The manager's lock is held.
+// Diagnose adds its findings to a report.
 func (pr *Promoter) Diagnose(img *metadata.Image, r *link.Report) {
+	closing := pr.closing.Snapshot()
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+
 	for _, name := range pr.renewed {
 		r.Manager.Notes[name] = "the source has a new topic of this name, whose records are neither copied nor counted"
 	}
@@ -165,7 +176,8 @@ func (pr *Promoter) Diagnose(img *metadata.Image, r *link.Report) {
 		r.Manager.Notes[name] = text
 		r.Add(link.Finding{Text: name + ": " + text, Kind: api.MirrorSource, Alarm: true})
 	}
-	for _, t := range img.MirroredTopics(pr.Link.Name) {
+
+	for _, t := range img.MirroredTopics(pr.link.Name) {
 		ends := slices.Clone(t.Mirroring.LateFrom())
 		for i := range ends {
 			ends[i] = max(ends[i], pr.sourceEnds[source.Key{Topic: t.Name, Partition: int32(i)}])
@@ -173,13 +185,17 @@ func (pr *Promoter) Diagnose(img *metadata.Image, r *link.Report) {
 		if !slices.Equal(ends, t.Mirroring.LateFrom()) {
 			r.Manager.SourceEnds[t.Name] = ends
 		}
-		f := pr.closing[t.Name]
-		if f.Err != nil && t.Mirroring.ClosesSource() && (!errors.Is(f.Err, errLagging) || f.Lasts(link.StopDelay)) {
-			r.Manager.Closing[t.Name] = f.Err.Error()
-			text := fmt.Sprintf("the source still takes writes to %s: %v", t.Name, f.Err)
+
+		// Replicas that lag for a moment are normal, so they are shown only if that lasts.
+		f := closing[t.Name]
+		briefLag := errors.Is(f.Err(), errLagging) && !f.Lasts(link.StopDelay)
+		if f.Err() != nil && t.Mirroring.ClosesSource() && !briefLag {
+			r.Manager.Closing[t.Name] = f.Err().Error()
+			text := fmt.Sprintf("the source still takes writes to %s: %v", t.Name, f.Err())
 			r.Add(link.Finding{Text: text, Kind: api.MirrorSource, Alarm: f.Lasts(link.AlarmAfter)})
 		}
 	}
+
 	if !pr.lateAt.IsZero() && time.Since(pr.lateAt) < lateShownFor {
 		text := "the source has got records for " + pr.lateTopic + " after the cutover, which are not copied"
 		r.Add(link.Finding{Text: text, Kind: api.MirrorLate, Alarm: true})

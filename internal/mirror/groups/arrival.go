@@ -27,8 +27,9 @@ const (
 
 // arrival is the wait of a consumer group's members.
 type arrival struct {
-	// looking is held during a look at the source, so that all members share it. It also guards lookedAt.
-	looking  link.Mutex
+	// looking has a token during a look at the source, so that all members share it. It also guards lookedAt. A wait
+	// for a sync.Mutex would stop the virtual time of tests.
+	looking  chan struct{}
 	lookedAt time.Time
 
 	// The lock of groups guards these: the first and the last look, and the reason to wait. That is empty if there is
@@ -75,8 +76,8 @@ func (g *Tracker) MayJoin(ctx context.Context, id string, subscribed []string) b
 		}
 		a.last = time.Now()
 	})
-	a.looking.Lock()
-	defer a.looking.Unlock()
+	a.looking <- struct{}{}
+	defer func() { <-a.looking }()
 	if time.Since(a.lookedAt) >= ArrivalPause {
 		reason := g.arrive(ctx, id, subscribed)
 		a.lookedAt = time.Now()

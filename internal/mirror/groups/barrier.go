@@ -99,7 +99,7 @@ func (b *Barrier[Offset]) Release(ctx context.Context) []Offset {
 		b.readings = slices.Delete(b.readings, 0, reached)
 		b.waits = link.Failure{}
 	}
-	b.waits.Set(err)
+	b.waits.Record(err)
 	return offsets
 }
 

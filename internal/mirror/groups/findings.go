@@ -140,8 +140,8 @@ func (g *Tracker) problem(img *metadata.Image, n *groupNotes, writesBack bool) s
 	switch {
 	case writesBack && n.writeFailure != nil:
 		all = append(all, "its offsets are not written back: "+n.writeFailure.Error())
-	case n.problem.Err != nil:
-		all = append(all, UnseenText(n.problem.Err))
+	case n.problem.Err() != nil:
+		all = append(all, UnseenText(n.problem.Err()))
 	}
 	return strings.Join(link.Filter(all, link.NotEmpty), "; ")
 }
@@ -170,8 +170,8 @@ func (g *Tracker) Diagnose(img *metadata.Image, r *link.Report, copying bool) {
 				"by itself at "+ends.UTC().Format("15:04 MST")+")")
 		case text != "":
 			add(id, getsNoRecords, text)
-		case copying && (source.Forbidden(n.problem.Err) || n.problem.Lasts(link.AlarmAfter)):
-			add(id, maySkipLater, UnseenText(n.problem.Err))
+		case copying && (source.Forbidden(n.problem.Err()) || n.problem.Lasts(link.AlarmAfter)):
+			add(id, maySkipLater, UnseenText(n.problem.Err()))
 		}
 	}
 	g.mu.Unlock()
@@ -185,17 +185,17 @@ func (g *Tracker) Diagnose(img *metadata.Image, r *link.Report, copying bool) {
 	hinder := func(text string, alarm bool) {
 		r.Add(link.Finding{Text: text, Step: api.StepCopy, Kind: api.MirrorGroups, Alarm: alarm})
 	}
-	if listing.Err != nil {
+	if listing.Err() != nil {
 		alarm := copying && len(mirror.Groups) > 0 && listing.Lasts(link.AlarmAfter)
-		hinder("consumer groups do not follow: "+listing.Err.Error(), alarm)
+		hinder("consumer groups do not follow: "+listing.Err().Error(), alarm)
 	}
 	followed, writtenBack := g.Waiting()
 	if followed.Lasts(followEvery) {
-		r.Held = []string{followed.Err.Error()}
-		hinder(followed.Err.Error(), followed.Lasts(HeldAlarmAfter))
+		r.Held = []string{followed.Err().Error()}
+		hinder(followed.Err().Error(), followed.Lasts(HeldAlarmAfter))
 	}
 	if writtenBack.Lasts(followEvery) {
-		hinder(writtenBack.Err.Error(), writtenBack.Lasts(HeldAlarmAfter))
+		hinder(writtenBack.Err().Error(), writtenBack.Lasts(HeldAlarmAfter))
 	}
 }
 
@@ -232,7 +232,7 @@ func (g *Tracker) Report(img *metadata.Image) (all []api.MirrorGroup) {
 	var further []string // they have no offsets here
 	for id, n := range g.of {
 		waits := n.recent() && n.reason != ""
-		troubled := source.Forbidden(n.problem.Err) || !n.blind.at.IsZero() || g.leftBehind(img, n) != ""
+		troubled := source.Forbidden(n.problem.Err()) || !n.blind.at.IsZero() || g.leftBehind(img, n) != ""
 		if (waits || troubled) && !seen[id] {
 			further = append(further, id)
 		}

@@ -60,7 +60,7 @@ type groupNotes struct {
 
 // saw takes the result of a look at the source. The lock is held.
 func (g *Tracker) saw(id string, n *groupNotes, there remoteGroup) {
-	n.problem.Set(there.Err)
+	n.problem.Record(there.Err)
 	if there.Err != nil {
 		return
 	}
@@ -91,6 +91,7 @@ func (g *Tracker) notes(id string, f func(*groupNotes)) {
 	if n == nil {
 		// An older commit was written back by the coordinator before, and the source may have moved on since.
 		n = &groupNotes{written: g.link.Opt.Wall().Add(-giveBackAfter).UnixMilli(), shared: map[source.Key]int64{}}
+		n.looking = make(chan struct{}, 1)
 		g.of[id] = n
 	}
 	f(n)
@@ -185,14 +186,14 @@ func (g *Tracker) keepAlive(ctx context.Context, img *metadata.Image) {
 func (g *Tracker) store(ctx context.Context, p Local, offsets []group.PartitionOffset, giveBack bool, seen time.Time) {
 	var a *arrival
 	g.notes(p.id, func(n *groupNotes) { a = &n.arrival })
-	a.looking.Lock()
-	defer a.looking.Unlock()
+	a.looking <- struct{}{}
+	defer func() { <-a.looking }()
 	if a.lookedAt.After(seen.Add(-ArrivalPause)) {
 		return
 	}
 	err := p.c.Follow(ctx, p.id, offsets, giveBack || p.usedForOtherTopics)
 	if err != nil && !errors.Is(err, group.ErrGroupIsLocal) {
-		g.notes(p.id, func(n *groupNotes) { n.problem.Set(err) })
+		g.notes(p.id, func(n *groupNotes) { n.problem.Record(err) })
 	}
 }
 
@@ -206,8 +207,9 @@ func (g *Tracker) followAll(ctx context.Context) bool {
 	}
 	ids, err := g.list(ctx, mirror)
 	g.mu.Lock()
-	l.Note(&g.listing, "the source does not list its consumer groups", err)
+	previous := g.listing.Record(err)
 	g.mu.Unlock()
+	l.LogAttempt("the source does not list its consumer groups", previous, err)
 	if len(ids) == 0 && err != nil {
 		return true
 	}

@@ -1,9 +1,5 @@
 package link
 
-import (
-	"time"
-)
-
 // Finding is a fact about a mirror with its judgment. Plans, checks, warnings, the status and the cluster's health all
 // show findings, so that each fact is judged in one place.
 type Finding struct {
@@ -50,41 +46,4 @@ func (all Findings) Warnings() ([]string, error) {
 		}
 	}
 	return all.Texts(), nil
-}
-
-// Failure is an error that repeats, and the time of the first one.
-type Failure struct {
-	Err   error
-	Since time.Time
-}
-
-// Lasts reports whether the error has repeated for this long.
-func (f *Failure) Lasts(d time.Duration) bool { return f.Err != nil && time.Since(f.Since) >= d }
-
-// Age returns how long the error has repeated; 0 without one.
-func (f *Failure) Age() time.Duration {
-	if f.Err == nil {
-		return 0
-	}
-	return time.Since(f.Since)
-}
-
-// Set records the result of an attempt.
-func (f *Failure) Set(err error) {
-	if f.Err == nil {
-		f.Since = time.Now()
-	}
-	f.Err = err
-}
-
-// Note records the result of an attempt. It logs the first error of a row, and its end.
-func (l *Link) Note(f *Failure, text string, err error) {
-	switch {
-	case l.Ctx.Err() != nil:
-	case err != nil && f.Err == nil:
-		l.Log.Warn("mirror waits", "reason", text, "err", err)
-	case err == nil && f.Err != nil:
-		l.Log.Info("mirror goes on", "after", text, "waited", time.Since(f.Since).Round(time.Millisecond))
-	}
-	f.Set(err)
 }

@@ -1,20 +1,21 @@
 // Package link has what all parts of a mirror share. A Link connects a node with the source, and a Manager serves the
 // node that leads the metadata. The parts on different nodes learn of each other through a Report, and describe faults
-// as a Finding. Package mirror has the rules, such as M26.
+// as a Finding. Package mirror has the rules, such as M26, and the lock order.
+//
+// The locks of this package are leaves: no other lock is taken under them, and no code of a caller runs there. So any
+// part may call a Link while it holds its own lock, unless the method asks the source.
 package link
 
 import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/mirror/source"
-	"chronik/internal/storage/partition"
 )
 
 const (
@@ -39,44 +40,67 @@ const (
 // ErrStarting is the error for a mirror that has no link on this node yet.
 var ErrStarting = errors.New("the mirror is starting")
 
-// Link connects a node with the source of one mirror.
+// Link connects a node with the source of one mirror. It lives until the mirror is deleted or gets other addresses, or
+// until the node stops. All methods may be called from any goroutine.
 type Link struct {
+	// New sets these fields, and they never change.
 	Name string
 	Opt  *Options
 	Log  *slog.Logger
 	Src  *source.Client
-	// Ctx ends when the mirror is deleted or gets other addresses, and when the node stops.
-	Ctx   context.Context
-	Tasks sync.WaitGroup
 
-	// Mu guards Mirror, and the state of all partitions that this node copies in either direction. No request and no
-	// proposal is made under it.
-	Mu     sync.Mutex
-	Mirror *metadata.Mirror
+	// settings is read for each answer of the source, so it has no lock.
+	settings atomic.Pointer[metadata.Mirror]
+
+	ctx    context.Context
+	cancel context.CancelFunc
+	// mu orders Go and Stop, so that no task is added while Shutdown waits.
+	mu    sync.Mutex
+	tasks sync.WaitGroup
 }
 
-// LedPartition is a partition of a mirror that this node leads.
-type LedPartition struct {
-	Partition *partition.Partition
-	Meta      *metadata.Partition
-	Topic     *metadata.Topic
+// New returns the link of a mirror. It ends with ctx, or with Stop. The caller closes src after Shutdown.
+func New(ctx context.Context, opt *Options, mirror *metadata.Mirror, src *source.Client) *Link {
+	l := &Link{Name: mirror.Name, Opt: opt, Log: opt.Log.With("mirror", mirror.Name), Src: src}
+	l.ctx, l.cancel = context.WithCancel(ctx)
+	l.settings.Store(mirror)
+	return l
 }
 
-// Start runs f on a goroutine, unless the link has ended. The lock is held.
-func (l *Link) Start(f func()) bool {
-	if l.Ctx.Err() != nil {
+// Context returns a context that ends with the link.
+func (l *Link) Context() context.Context { return l.ctx }
+
+// Go runs a task on a goroutine, with the link's context. It returns false, and runs nothing, if the link has ended.
+func (l *Link) Go(run func(context.Context)) (started bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	if l.ctx.Err() != nil {
 		return false
 	}
-	l.Tasks.Go(f)
+	l.tasks.Go(func() { run(l.ctx) })
 	return true
 }
 
-// Settings returns the newest settings of the mirror.
-func (l *Link) Settings() *metadata.Mirror {
-	l.Mu.Lock()
-	defer l.Mu.Unlock()
-	return l.Mirror
+// Stop ends the link. It does not wait for the tasks.
+func (l *Link) Stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cancel()
 }
+
+// Shutdown ends the link, and waits for all tasks. The caller must hold no lock that a task takes.
+func (l *Link) Shutdown() {
+	// The context may have ended already. Stop still waits for a call of Go that has seen it alive.
+	l.Stop()
+	l.tasks.Wait()
+}
+
+// Settings returns the newest settings of the mirror. They are part of an Image, so nobody changes them.
+func (l *Link) Settings() *metadata.Mirror { return l.settings.Load() }
+
+// Reconfigure takes the mirror's settings from a newer Image. Settings with another source need a new Link.
+func (l *Link) Reconfigure(mirror *metadata.Mirror) { l.settings.Store(mirror) }
 
 // MirroringOf returns the Mirroring of a topic of this mirror; nil for other topics.
 func (l *Link) MirroringOf(img *metadata.Image, topic string) *metadata.Mirroring {
@@ -110,63 +134,4 @@ func (l *Link) EndsInSource(ctx context.Context, t *metadata.Topic) (all []int64
 		all = append(all, end.Offset)
 	}
 	return all
-}
-
-// IsFetching reports whether the leaders of a topic fetch from the source.
-func IsFetching(c *metadata.Mirroring) bool {
-	return c.Live() && c.State != metadata.Paused && c.Stopped == metadata.Stop{}
-}
-
-// BeforeCutover reports whether no partition of the topic can have taken writes of clients.
-func BeforeCutover(c *metadata.Mirroring) bool { return c.Live() && c.State != metadata.CuttingOver }
-
-// MayCopyBack reports whether a topic has a rollback, or is about to get one. Its leaders may have newer metadata.
-func MayCopyBack(c *metadata.Mirroring) bool { return c.CopiesBack() || c.Promotion.KeepMs > 0 }
-
-// IsPartial reports whether the copy of a topic has never caught up, or never will again.
-func IsPartial(c *metadata.Mirroring) bool {
-	return !c.Complete || slices.Contains([]string{StopDeleted, StopReplaced, StopDiverged}, c.Stopped.Reason)
-}
-
-// Reasons why a mirrored topic stops.
-const (
-	StopDiverged = "diverged"
-	StopDeleted  = "deleted"
-	StopReplaced = "replaced"
-	StopTooOld   = "too old"
-	StopRefused  = "refused"
-	StopDamaged  = "damaged"
-	// StopLateWrite stops only a rollback: the source has records of others.
-	StopLateWrite = "late records"
-)
-
-// Mutex is a lock that may be held during requests. A wait for a sync.Mutex would stop the virtual time of tests.
-type Mutex struct {
-	once  sync.Once
-	taken chan struct{}
-}
-
-// Lock implements sync.Locker.
-func (t *Mutex) Lock() {
-	t.once.Do(func() { t.taken = make(chan struct{}, 1) })
-	t.taken <- struct{}{}
-}
-
-// Unlock implements sync.Locker.
-func (t *Mutex) Unlock() { <-t.taken }
-
-// ReadWaiting repeats a read of p while its records are on their way from the object store.
-func ReadWaiting(
-	ctx context.Context, p *partition.Partition, read func() (partition.ReadResult, error),
-) (partition.ReadResult, error) {
-	var news task.Signal
-	w := partition.NewWatcher(news.Notify)
-	p.Watch(w)
-	defer p.Unwatch(w)
-	for range task.Changes(ctx, news.Wait) {
-		if res, err := read(); !errors.Is(err, partition.ErrFetching) {
-			return res, err
-		}
-	}
-	return partition.ReadResult{}, ctx.Err()
 }

@@ -2,7 +2,6 @@ package link
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"chronik/internal/base/jobs"
@@ -20,21 +19,21 @@ const (
 // busyEvery is the time between two looks at the partitions while a topic cuts over or is reverted.
 const busyEvery = 200 * time.Millisecond
 
-// Manager is the base of the work that concerns the whole cluster, and runs while this node leads the metadata. Its
-// commands name the state that they have seen, so a manager that has lost the leadership does no harm.
-type Manager struct {
-	Link *Link
-	// Mu guards the observations of all parts that embed the Manager.
-	Mu sync.Mutex
-}
+// Manager runs the work of a mirror that concerns the whole cluster, while this node leads the metadata. Its commands
+// name the state that they have seen, so a manager that has lost the leadership does no harm. It has no state of its
+// own: each part guards its observations itself.
+type Manager struct{ link *Link }
+
+// NewManager returns the Manager of a link.
+func NewManager(l *Link) *Manager { return &Manager{link: l} }
 
 // Leads reports whether this node is the manager.
-func (mg *Manager) Leads() bool { return mg.Link.Opt.LeadsMetadata() }
+func (mg *Manager) Leads() bool { return mg.link.Opt.LeadsMetadata() }
 
 // Job returns a background job of this mirror that runs while this node is the manager.
 func (mg *Manager) Job(name string, do func(context.Context) error) jobs.Job {
 	return jobs.Job{
-		Name: name + "/" + mg.Link.Name, Do: do, While: mg.Leads, Every: PassEvery,
+		Name: name + "/" + mg.link.Name, Do: do, While: mg.Leads, Every: PassEvery,
 		Failure: "states of mirrored topics not committed yet", Needs: jobs.Majority,
 	}
 }
@@ -53,9 +52,9 @@ func (mg *Manager) Poll(ctx context.Context, name string, step func() (busy bool
 		}
 		return PassEvery
 	}
-	job.Wake = []jobs.Event{mg.Link.Opt.Metadata.Changed}
+	job.Wake = []jobs.Event{mg.link.Opt.Metadata.Changed}
 	job.Settle = func(ctx context.Context) { task.Sleep(ctx, busyEvery/4) }
-	mg.Link.Opt.Jobs.Run(ctx, job)
+	mg.link.Opt.Jobs.Run(ctx, job)
 }
 
 // Commit changes those of the named topics that still are as in img. The reports about the others are too old.
@@ -63,23 +62,10 @@ func (mg *Manager) Commit(
 	ctx context.Context, img *metadata.Image, names []string,
 	edit func(*metadata.Topic, *metadata.MirroringChange) bool,
 ) error {
-	l := mg.Link
+	l := mg.link
 	_, err := l.Opt.Change(ctx, l.Name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		old := img.Topic(t.Name)
 		return old != nil && old.Revision() == t.Revision() && edit(t, c)
 	})
 	return err
-}
-
-// NoteFailures records the results of an attempt for some topics, and forgets those of all other topics.
-func (mg *Manager) NoteFailures(failures *map[string]Failure, names []string, result func(name string) error) {
-	mg.Mu.Lock()
-	defer mg.Mu.Unlock()
-	next := map[string]Failure{}
-	for _, name := range names {
-		f := (*failures)[name]
-		f.Set(result(name))
-		next[name] = f
-	}
-	*failures = next
 }

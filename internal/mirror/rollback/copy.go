@@ -81,11 +81,19 @@ type Copy struct {
 	cancel context.CancelFunc
 	// changed has a token if the topic's metadata has changed.
 	changed chan struct{}
-	// The link's lock guards these. stopped is the reason why the trouble needs an operator.
+
+	// mu guards status. SetTopic writes its topic, and the copy's goroutine writes the rest.
+	mu     sync.Mutex
+	status copyStatus
+}
+
+// copyStatus is what a copy shows to other goroutines. They work with a snapshot, so that its fields fit together.
+type copyStatus struct {
+	copyState
 	topic   *metadata.Topic
-	trouble link.Failure
+	failure link.Failure
+	// stopped is the reason why the failure needs an operator; "" if it may pass by itself.
 	stopped string
-	state   copyState
 }
 
 // copyState is the knowledge of a copy after a step.
@@ -111,24 +119,35 @@ type stopPosition struct {
 	lateFrom int64
 }
 
-// Start begins the copy of a partition that this node leads in a term. The link's lock is held.
+// Start begins the copy of a partition that this node leads in a term.
 func (p *Pool) Start(led link.LedPartition, term int32) *Copy {
-	ctx, cancel := context.WithCancel(p.link.Ctx)
+	ctx, cancel := context.WithCancel(p.link.Context())
 	c := &Copy{
-		pool: p, p: led.Partition, mp: led.Meta, topic: led.Topic, cancel: cancel, changed: make(chan struct{}, 1),
-		state: copyState{reachedAt: time.Now()},
+		pool: p, p: led.Partition, mp: led.Meta, cancel: cancel, changed: make(chan struct{}, 1),
+		status: copyStatus{topic: led.Topic, copyState: copyState{reachedAt: time.Now()}},
 	}
-	p.link.Start(func() { c.run(ctx, term) })
+
+	// The copy has a context of its own, because Stop ends it before the link.
+	p.link.Go(func(context.Context) { c.run(ctx, term) })
 	return c
 }
 
 // Stop ends the copy. It does not wait for its goroutine.
 func (c *Copy) Stop() { c.cancel() }
 
-// SetTopic takes the topic's new metadata. The link's lock is held.
+// SetTopic takes the topic's new metadata.
 func (c *Copy) SetTopic(t *metadata.Topic) {
-	c.topic = t
+	c.mu.Lock()
+	c.status.topic = t
+	c.mu.Unlock()
+
 	task.Nudge(c.changed)
+}
+
+func (c *Copy) snapshot() copyStatus {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.status
 }
 
 func (c *Copy) run(ctx context.Context, term int32) {
@@ -136,18 +155,17 @@ func (c *Copy) run(ctx context.Context, term int32) {
 	watcher := partition.NewWatcher(func() { task.Nudge(news) })
 	c.p.Watch(watcher)
 	defer c.p.Unwatch(watcher)
+
 	key := source.Key{Topic: c.mp.Topic, Partition: c.mp.Partition}
 	w := &writer{pool: c.pool, p: c.p, key: key, term: term, copyState: copyState{reachedAt: time.Now()}}
 	for failures := 0; ctx.Err() == nil; {
-		c.pool.link.Mu.Lock()
-		t := c.topic
-		c.pool.link.Mu.Unlock()
 		before := w.Offset
-		pause, err := w.step(ctx, t)
+		pause, err := w.step(ctx, c.snapshot().topic)
 		if ctx.Err() != nil || err == nil && pause == 0 && w.Offset == before {
-			continue // only a write shows that a trouble is over
+			continue // only a write shows that a failure is over
 		}
-		c.note(w, err)
+		c.recordStep(w, err)
+
 		wake := news
 		if err != nil {
 			wake = nil // new records must not shorten the pause
@@ -159,97 +177,112 @@ func (c *Copy) run(ctx context.Context, term int32) {
 		if pause == 0 {
 			continue
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-time.After(pause):
 		case <-c.changed:
 		case <-wake:
 			if w.begun {
-				c.noteNews(w)
+				c.recordCaughtUp(w)
 			}
 			task.Sleep(ctx, lingerFor)
 		}
 	}
 }
 
-// noteNews notes that the source had all records until now.
-func (c *Copy) noteNews(w *writer) {
-	c.pool.link.Mu.Lock()
-	defer c.pool.link.Mu.Unlock()
+// recordCaughtUp records that the source had all records until now.
+func (c *Copy) recordCaughtUp(w *writer) {
 	w.reachedAt = time.Now()
-	c.state.reachedAt = w.reachedAt
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.status.reachedAt = w.reachedAt
 }
 
-// note takes the result of a step.
-func (c *Copy) note(w *writer, err error) {
-	l, key := c.pool.link, w.key
-	l.Mu.Lock()
-	defer l.Mu.Unlock()
-	lasted, stopped := c.trouble.Lasts(link.StopDelay), stopReason(err)
+// recordStep publishes the result of a step, and logs a change between copying, waiting and stopped.
+func (c *Copy) recordStep(w *writer, err error) {
+	// Only this goroutine writes the failure, so the snapshot stays valid.
+	previous := c.snapshot()
+	lasted := previous.failure.Lasts(link.StopDelay)
+	stopped := stopReason(err)
 	if stopped != link.StopLateWrite && !lasted { // a single broker may have old metadata
 		stopped = ""
 	}
+
+	log, key := c.pool.link.Log, w.key
 	switch {
-	case stopped != "" && c.stopped == "":
-		l.Log.Error("rollback copy stopped", "topic", key.Topic, "partition", key.Partition, "cause", err)
-	case err != nil && c.trouble.Err == nil:
-		l.Log.Warn("rollback copy waits", "topic", key.Topic, "partition", key.Partition, "err", err)
-	case err == nil && (lasted || c.stopped != ""):
-		l.Log.Info("rollback copy goes on", "topic", key.Topic, "partition", key.Partition)
+	case stopped != "" && previous.stopped == "":
+		log.Error("rollback copy stopped", "topic", key.Topic, "partition", key.Partition, "cause", err)
+	case err != nil && previous.failure.Err() == nil:
+		log.Warn("rollback copy waits", "topic", key.Topic, "partition", key.Partition, "err", err)
+	case err == nil && (lasted || previous.stopped != ""):
+		log.Info("rollback copy goes on", "topic", key.Topic, "partition", key.Partition)
 	}
-	c.trouble.Set(err)
-	c.stopped, c.state = stopped, w.copyState
+
+	// A reader must never see a stop without its error and its position.
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.status.failure.Record(err)
+	c.status.stopped = stopped
+	c.status.copyState = w.copyState
 }
 
 // describe returns the state for operators, and the revision of the topic at which the source has all records for good;
-// 0 if there is none. The lock is held.
-func (c *Copy) describe(now time.Time) (_ *api.WayBackPartition, drained ident.Index) {
+// 0 if there is none. s is a snapshot from before the call.
+func (c *Copy) describe(s *copyStatus, now time.Time) (_ *api.WayBackPartition, drained ident.Index) {
 	p, saved := c.p, c.p.Back().State()
 	at := saved.Anchor
-	if c.state.at.Offset > at.Offset {
-		at = c.state.at
+	if s.at.Offset > at.Offset {
+		at = s.at
 	}
-	if stop := c.state.stop; c.stopped == link.StopLateWrite && stop.copiedTo > at.Offset {
-		at.Offset = stop.copiedTo
-		at.Source = stop.sourceEnd
+	if s.stopped == link.StopLateWrite && s.stop.copiedTo > at.Offset {
+		at.Offset = s.stop.copiedTo
+		at.Source = s.stop.sourceEnd
 	}
+
 	end := p.HighWatermark() // after the state, so that it is final if that is closed and no transaction is open
 	row := &api.WayBackPartition{
-		End: end, CopiedTo: at.Offset, SourceEnd: at.Source, LateRecords: max(c.state.late, at.Late), Reason: c.stopped,
+		End: end, CopiedTo: at.Offset, SourceEnd: at.Source, LateRecords: max(s.late, at.Late), Reason: s.stopped,
 	}
 	if saved.Version == 0 { // it has not begun yet
-		row.CopiedTo = cutoverOf(c.topic, c.mp, p)
+		row.CopiedTo = cutoverOf(s.topic, c.mp, p)
 		row.SourceEnd = row.CopiedTo
 	}
 	if row.CopiedTo < p.LastStable() {
-		row.LagSeconds = now.Sub(c.state.reachedAt).Seconds()
+		row.LagSeconds = now.Sub(s.reachedAt).Seconds()
 	}
-	if c.stopped != "" || c.trouble.Lasts(maxBackoff) {
-		row.Problem = c.trouble.Err.Error()
+	if s.stopped != "" || s.failure.Lasts(maxBackoff) {
+		row.Problem = s.failure.Err().Error()
 	}
-	if saved.Closed && saved.Offset == end && p.LastStable() == end && c.state.checked == saved.Revision {
+
+	if saved.Closed && saved.Offset == end && p.LastStable() == end && s.checked == saved.Revision {
 		drained = saved.Revision
 	}
 	return row, drained
 }
 
-// DescribePartition adds the rollback to the report of a partition. c is nil if no copy runs. The link's lock is held.
+// DescribePartition adds the rollback to the report of a partition. c is nil if no copy runs.
 func DescribePartition(r *link.PartitionReport, led link.LedPartition, c *Copy) {
 	back := led.Partition.Back()
 	r.Removed = r.CutOver && !back.HasAllFrom(cutoverOf(led.Topic, led.Meta, led.Partition))
+
+	var status copyStatus
 	if c != nil {
-		r.WayBack, r.Drained = c.describe(time.Now())
-		r.Checked = c.state.checked
+		status = c.snapshot()
+		r.WayBack, r.Drained = c.describe(&status, time.Now())
+		r.Checked = status.checked
 	} else if led.Topic.Mirroring.Step() == metadata.Reverted {
 		at := back.State()
 		r.WayBack = &api.WayBackPartition{
 			End: at.Offset, CopiedTo: at.Offset, SourceEnd: at.Source, LateRecords: at.Late,
 		}
 	}
+
 	switch {
 	case r.WayBack == nil || r.WayBack.LateRecords == 0:
-	case c != nil && c.stopped == link.StopLateWrite && c.state.stop.lateFrom > 0:
-		r.LateFrom = c.state.stop.lateFrom
+	case status.stopped == link.StopLateWrite && status.stop.lateFrom > 0:
+		r.LateFrom = status.stop.lateFrom
 	default:
 		for _, a := range back.Anchors() {
 			if a.Late == 0 {
@@ -259,13 +292,16 @@ func DescribePartition(r *link.PartitionReport, led link.LedPartition, c *Copy) 
 	}
 }
 
-// Diagnose adds the problem of the copy to a report. The link's lock is held.
+// Diagnose adds the problem of the copy to a report.
 func (c *Copy) Diagnose(r *link.Report) {
+	status := c.snapshot()
+	row, _ := c.describe(&status, time.Now())
+
 	var text string
-	switch row, _ := c.describe(time.Now()); {
+	switch {
 	case row.Reason != "":
 		text = " has stopped: " + row.Problem
-	case c.trouble.Lasts(link.AlarmAfter):
+	case status.failure.Lasts(link.AlarmAfter):
 		text = " waits: " + row.Problem
 	case row.LagSeconds > 2*link.AlarmAfter.Seconds():
 		text = " is more than a minute behind"
@@ -275,9 +311,10 @@ func (c *Copy) Diagnose(r *link.Report) {
 	r.Add(link.Finding{Text: "the rollback copy of " + c.mp.Name() + text, Kind: api.MirrorWayBack, Alarm: true})
 }
 
-// Unreached returns the broker that the copy has not reached for some time, if there is one. The link's lock is held.
+// Unreached returns the broker that the copy has not reached for some time, if there is one.
 func (c *Copy) Unreached(d time.Duration) (addr string, ok bool) {
-	return c.state.addr, c.trouble.Lasts(d) && source.IsUnanswered(c.trouble.Err)
+	status := c.snapshot()
+	return status.addr, status.failure.Lasts(d) && source.IsUnanswered(status.failure.Err())
 }
 
 // Pool has what the copies of a link share: the source's leaders, and the connections to them.

@@ -151,15 +151,18 @@ type groupOffset struct {
 type Offsets struct {
 	link   *link.Link
 	groups *groups.Tracker
-	// turn keeps an older commit from overtaking a newer one. It guards the next fields.
-	turn    link.Mutex
-	barrier *groups.Barrier[groupOffset]
-	of      map[groupPartition]*returnedOffset
+	// committing has a token during commitDue, so that no older commit overtakes a newer one. It guards the next
+	// fields. It is held during requests, and a wait for a sync.Mutex would stop the virtual time of tests.
+	committing chan struct{}
+	barrier    *groups.Barrier[groupOffset]
+	of         map[groupPartition]*returnedOffset
 }
 
 // NewOffsets returns the part of this node. It commits offsets when the manager asks for that.
 func NewOffsets(l *link.Link, g *groups.Tracker) *Offsets {
-	return &Offsets{link: l, groups: g, barrier: groups.BarrierToSource[groupOffset](l)}
+	return &Offsets{
+		link: l, groups: g, committing: make(chan struct{}, 1), barrier: groups.BarrierToSource[groupOffset](l),
+	}
 }
 
 // returnedOffset is the last attempt to commit an offset in the source. A new coordinator begins without any.
@@ -184,8 +187,9 @@ var errMoved = errors.New("it stays, because somebody else may have set it")
 
 // commitDue commits the offsets that the source lacks, as far as it has their records.
 func (s *Offsets) commitDue(ctx context.Context) (returned, error) {
-	s.turn.Lock()
-	defer s.turn.Unlock()
+	s.committing <- struct{}{}
+	defer func() { <-s.committing }()
+
 	ctx, cancel := context.WithTimeout(ctx, lastTranslateFor+link.AskTimeout)
 	defer cancel()
 	if err := s.link.Opt.ReadMetadata(ctx); err != nil {
@@ -207,7 +211,7 @@ func (s *Offsets) commitDue(ctx context.Context) (returned, error) {
 		last, c := s.of[o.groupPartition], img.Topic(o.key.Topic).Mirroring
 		needed := c.RefusesCommits() || c.Reverting() && last.revision != o.revision
 		if last.groupOffset != o && (needed || waits.Lasts(groups.HeldAlarmAfter-link.AlarmAfter)) {
-			r.Problems[o.key.Topic] = cmp.Or(waits.Err, errNotCopied).Error()
+			r.Problems[o.key.Topic] = cmp.Or(waits.Err(), errNotCopied).Error()
 		}
 		switch {
 		case errors.Is(last.err, errMoved):

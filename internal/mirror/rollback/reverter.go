@@ -41,15 +41,19 @@ import (
 	"chronik/internal/mirror/source"
 )
 
-// Reverter is the part of the manager that takes the steps of rollbacks. The manager's lock guards its fields.
+// Reverter is the part of the manager that takes the steps of rollbacks.
 type Reverter struct {
-	*link.Manager
-	// opening has the errors of the attempts to open topics in the source, and unreturned those of the attempts to
+	link    *link.Link
+	manager *link.Manager
+	// opening has the failures of the attempts to open topics in the source, and unreturned those of the attempts to
 	// commit their offsets there.
-	opening, unreturned map[string]link.Failure
-	// moved describes an offset of each topic that somebody else has changed in the source.
-	moved map[string]link.Failure
+	opening, unreturned link.TopicFailures
+	// moved describes an offset of each topic that somebody else has changed in the source. Only Run records it.
+	moved link.TopicFailures
 }
+
+// NewReverter returns a Reverter that does nothing before Run.
+func NewReverter(l *link.Link, m *link.Manager) *Reverter { return &Reverter{link: l, manager: m} }
 
 // nextStep has the order of a revert.
 var nextStep = map[metadata.WayBackStep]metadata.WayBackStep{
@@ -61,13 +65,13 @@ var nextStep = map[metadata.WayBackStep]metadata.WayBackStep{
 func (rv *Reverter) Run(ctx context.Context) {
 	var lookedAt time.Time
 	var known ident.Index // of the Image of the last round
-	rv.Poll(ctx, "advance-rollbacks", func() (bool, error) {
-		names := rv.Link.Topics((*metadata.Mirroring).CopiesBack)
-		busy := len(rv.Link.Topics((*metadata.Mirroring).Reverting)) > 0
+	rv.manager.Poll(ctx, "advance-rollbacks", func() (bool, error) {
+		names := rv.link.Topics((*metadata.Mirroring).CopiesBack)
+		busy := len(rv.link.Topics((*metadata.Mirroring).Reverting)) > 0
 		if len(names) == 0 || !busy && time.Since(lookedAt) < groups.WriteBackEvery {
 			return false, nil
 		}
-		began, img := time.Now(), rv.Link.Opt.Metadata.Image()
+		began, img := time.Now(), rv.link.Opt.Metadata.Image()
 		problems := rv.returnOffsets(ctx, img, names)
 		if len(problems) == 0 { // otherwise the next poll tries again
 			lookedAt = began
@@ -86,7 +90,7 @@ func (rv *Reverter) returnOffsets(ctx context.Context, img *metadata.Image, name
 	problems, done := map[string]string{}, map[ident.RaftGroupID]bool{}
 	moved := map[string]string{}
 	cause := "" // for a shard that no node has handled
-	for _, reply := range methodReturnOffsets.AskAll(ctx, rv.Link.Opt.Self, rv.Link.Name) {
+	for _, reply := range methodReturnOffsets.AskAll(ctx, rv.link.Opt.Self, rv.link.Name) {
 		if reply.Err != nil {
 			cause += fmt.Sprintf("; node %d: %v", reply.Node, reply.Err)
 		}
@@ -96,17 +100,20 @@ func (rv *Reverter) returnOffsets(ctx context.Context, img *metadata.Image, name
 			done[shard] = true
 		}
 	}
-	rv.noteMoved(names, moved)
+	rv.recordMoved(names, moved)
+
+	// A shard without an answer may have offsets of any topic.
 	missing := slices.ContainsFunc(img.Coordinators, func(p *metadata.Partition) bool { return !done[p.RaftGroup] })
-	rv.NoteFailures(&rv.unreturned, names, func(name string) error {
+	results := map[string]error{}
+	for _, name := range names {
 		if missing {
 			problems[name] = cmp.Or(problems[name], "a coordinator of consumer groups does not answer"+cause)
 		}
-		if problems[name] == "" {
-			return nil
+		if problems[name] != "" {
+			results[name] = errors.New(problems[name])
 		}
-		return errors.New(problems[name])
-	})
+	}
+	rv.unreturned.Record(results)
 	return problems
 }
 
@@ -115,15 +122,15 @@ func (rv *Reverter) returnOffsets(ctx context.Context, img *metadata.Image, name
 func (rv *Reverter) advance(
 	ctx context.Context, known ident.Index, img *metadata.Image, names []string, problems map[string]string,
 ) error {
-	now, leaders := rv.Link.Opt.Wall().UnixMilli(), rv.Link.Opt.Gather(ctx, rv.Link.Name, false)
-	return rv.Commit(ctx, img, names, func(t *metadata.Topic, change *metadata.MirroringChange) bool {
+	now, leaders := rv.link.Opt.Wall().UnixMilli(), rv.link.Opt.Gather(ctx, rv.link.Name, false)
+	return rv.manager.Commit(ctx, img, names, func(t *metadata.Topic, change *metadata.MirroringChange) bool {
 		c, back := &change.Mirroring, Summary(t.Mirroring, leaders.Partitions(t))
 		if !c.CopiesBack() {
 			return false
 		}
 		why := link.Filter(append(RevertObstacles(t, &leaders), problems[t.Name], back.Problem), link.NotEmpty)
 		switch {
-		case !c.Reverting() && rv.Link.Opt.Reached().UnixMilli() < c.Back.Until:
+		case !c.Reverting() && rv.link.Opt.Reached().UnixMilli() < c.Back.Until:
 			return false
 		case !c.Reverting():
 			if !expire(t, c, &leaders, now) {
@@ -139,40 +146,46 @@ func (rv *Reverter) advance(
 		default:
 			return false
 		}
-		rv.Link.Log.Info("rollback takes its next step", "topic", t.Name, "step", c.Step(), "failure", c.Back.Failure)
+		rv.link.Log.Info("rollback takes its next step", "topic", t.Name, "step", c.Step(), "failure", c.Back.Failure)
 		return true
 	})
 }
 
 // NoteSourceEnds commits where the source's partitions end after a rollback has ended. Later records are late ones.
 func (rv *Reverter) NoteSourceEnds(ctx context.Context) error {
-	l, ended := rv.Link, rv.Link.Opt.Wall().Add(-link.AskTimeout).UnixMilli() // no write is on its way any more
-	names := rv.Link.Topics(func(c *metadata.Mirroring) bool {
+	l, ended := rv.link, rv.link.Opt.Wall().Add(-link.AskTimeout).UnixMilli() // no write is on its way any more
+	names := rv.link.Topics(func(c *metadata.Mirroring) bool {
 		return c.Step() == metadata.Ended && len(c.Back.SourceEnds) == 0 && c.Back.Until < ended
 	})
 	asking, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
 	img := l.Opt.Metadata.Image()
-	return rv.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+	return rv.manager.Commit(ctx, img, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		c.Mirroring.Back.SourceEnds = l.EndsInSource(asking, t) // the old cluster may be switched off
 		return c.Mirroring.Back.SourceEnds != nil
 	})
 }
 
-// noteMoved takes the texts about offsets that others have changed, by topic. A reverted topic keeps its last one.
-func (rv *Reverter) noteMoved(names []string, moved map[string]string) {
-	reverted := rv.Link.Topics(func(c *metadata.Mirroring) bool { return c.Step() == metadata.Reverted })
-	rv.NoteFailures(&rv.moved, slices.Concat(names, reverted), func(name string) error {
-		switch {
-		case slices.Contains(reverted, name):
-			return rv.moved[name].Err
-		case moved[name] == "":
-			return nil
-		case rv.moved[name].Err == nil:
-			rv.Link.Log.Warn("rollback copy leaves an offset in the source", "topic", name, "cause", moved[name])
+// recordMoved takes the texts about offsets that others have changed, by topic.
+func (rv *Reverter) recordMoved(names []string, moved map[string]string) {
+	previous := rv.moved.Snapshot()
+	results := map[string]error{}
+
+	// A reverted topic keeps its last text, because no later attempt looks at its offsets.
+	for _, name := range rv.link.Topics(func(c *metadata.Mirroring) bool { return c.Step() == metadata.Reverted }) {
+		results[name] = previous[name].Err()
+	}
+
+	for _, name := range names {
+		if _, reverted := results[name]; reverted || moved[name] == "" {
+			continue
 		}
-		return errors.New(moved[name])
-	})
+		if previous[name].Err() == nil {
+			rv.link.Log.Warn("rollback copy leaves an offset in the source", "topic", name, "cause", moved[name])
+		}
+		results[name] = errors.New(moved[name])
+	}
+	rv.moved.Record(results)
 }
 
 // OpenTopics gives closed topics of the source the values that they have here, or only lets the source check that. It
@@ -202,7 +215,7 @@ func OpenTopics(
 func (rv *Reverter) OpenSources(ctx context.Context, names []string) {
 	asking, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
-	l := rv.Link
+	l := rv.link
 	others, _, unknown := l.Identify(asking, names) // rule M26
 	same := link.Filter(names, func(name string) bool { return unknown == nil && others[name] == nil })
 	closed, errs := OpenTopics(asking, l.Src, l.Opt.Metadata.Image(), same, false)
@@ -211,53 +224,66 @@ func (rv *Reverter) OpenSources(ctx context.Context, names []string) {
 		c.Mirroring.Promotion.CloseSource = t.Mirroring.Promotion.CloseSource || slices.Contains(closed, t.Name)
 		return errs[t.Name] == nil
 	})
-	rv.NoteFailures(&rv.opening, names, func(name string) error {
-		return cmp.Or(unknown, others[name], errs[name], err)
-	})
+
+	results := make(map[string]error, len(names))
+	for _, name := range names {
+		results[name] = cmp.Or(unknown, others[name], errs[name], err)
+	}
+	rv.opening.Record(results)
 }
 
-// Diagnose adds its findings to a report. The manager's lock is held.
+// revertFailures is a snapshot of the Reverter's failures, by topic.
+type revertFailures struct {
+	opening, unreturned, moved map[string]link.Failure
+}
+
+func (rv *Reverter) snapshotFailures() revertFailures {
+	return revertFailures{
+		opening: rv.opening.Snapshot(), unreturned: rv.unreturned.Snapshot(), moved: rv.moved.Snapshot(),
+	}
+}
+
+// problem describes an error that has lasted for some time; "" if there is none.
+func (f revertFailures) problem(t *metadata.Topic, d time.Duration) string {
+	switch {
+	case !t.Mirroring.CopiesBack():
+	case t.Mirroring.Back.Open && f.opening[t.Name].Lasts(d):
+		return "the source does not open the topic: " + f.opening[t.Name].Err().Error()
+	case f.unreturned[t.Name].Lasts(d):
+		return f.unreturned[t.Name].Err().Error()
+	case f.moved[t.Name].Lasts(d):
+		return f.moved[t.Name].Err().Error()
+	}
+	return ""
+}
+
+// Diagnose adds its findings to a report.
 func (rv *Reverter) Diagnose(img *metadata.Image, r *link.Report) {
-	for _, t := range img.MirroredTopics(rv.Link.Name) {
-		if text := rv.problem(t, 3*link.PassEvery); text != "" {
+	failures := rv.snapshotFailures()
+	for _, t := range img.MirroredTopics(rv.link.Name) {
+		if text := failures.problem(t, 3*link.PassEvery); text != "" {
 			r.Manager.Notes[t.Name] = text
 		}
-		if text := rv.problem(t, link.AlarmAfter); text != "" {
+		if text := failures.problem(t, link.AlarmAfter); text != "" {
 			text = "the rollback copy of " + t.Name + ": " + text
 			r.Add(link.Finding{Text: text, Kind: api.MirrorWayBack, Alarm: true})
 		}
-		if err := rv.moved[t.Name].Err; err != nil && t.Mirroring.Step() == metadata.Reverted {
+		if err := failures.moved[t.Name].Err(); err != nil && t.Mirroring.Step() == metadata.Reverted {
 			r.Manager.Notes[t.Name] = err.Error()
 		}
 	}
 }
 
-// problem describes an error that has lasted for some time; "" if there is none. The lock is held.
-func (rv *Reverter) problem(t *metadata.Topic, d time.Duration) string {
-	moved := rv.moved[t.Name]
-	switch opening, offsets := rv.opening[t.Name], rv.unreturned[t.Name]; {
-	case !t.Mirroring.CopiesBack():
-	case t.Mirroring.Back.Open && opening.Lasts(d):
-		return "the source does not open the topic: " + opening.Err.Error()
-	case offsets.Lasts(d):
-		return offsets.Err.Error()
-	case moved.Lasts(d):
-		return moved.Err.Error()
-	}
-	return ""
-}
-
 // OffsetsStalled returns for how long the source has not taken offsets; 0 unless this node is the manager.
 func (rv *Reverter) OffsetsStalled(img *metadata.Image) (longest time.Duration) {
-	if !rv.Leads() {
+	if !rv.manager.Leads() {
 		return 0
 	}
-	rv.Mu.Lock()
-	defer rv.Mu.Unlock()
-	for _, t := range img.MirroredTopics(rv.Link.Name) {
+
+	failures := rv.snapshotFailures()
+	for _, t := range img.MirroredTopics(rv.link.Name) {
 		if t.Mirroring.CopiesBack() {
-			unreturned, moved := rv.unreturned[t.Name], rv.moved[t.Name]
-			longest = max(longest, unreturned.Age(), moved.Age())
+			longest = max(longest, failures.unreturned[t.Name].Age(), failures.moved[t.Name].Age())
 		}
 	}
 	return longest

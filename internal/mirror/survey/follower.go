@@ -3,6 +3,7 @@ package survey
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"chronik/internal/base/api"
@@ -13,11 +14,12 @@ import (
 
 // Follower is the part of the manager that takes new topics, partitions and settings from the source.
 type Follower struct {
-	*link.Manager
+	link *link.Link
 	// settingsAt is the time of the last question for the settings. Only Follow uses it.
 	settingsAt time.Time
 
-	// The manager's lock guards the other fields.
+	// mu guards the other fields.
+	mu      sync.Mutex
 	skipped []api.SkippedTopic
 	// unreadable are those of the skipped topics for which the mirror's user lacks permissions.
 	unreadable []string
@@ -25,6 +27,9 @@ type Follower struct {
 	hidden  []string
 	failure link.Failure
 }
+
+// NewFollower returns a Follower that has not asked the source yet.
+func NewFollower(l *link.Link) *Follower { return &Follower{link: l} }
 
 const notFollowing = "new topics and settings do not follow"
 
@@ -35,9 +40,12 @@ func (f *Follower) Follow(ctx context.Context, mirror *metadata.Mirror) {
 		f.settingsAt = time.Now()
 		err = f.followSettings(ctx)
 	}
-	f.Mu.Lock()
-	f.Link.Note(&f.failure, notFollowing, err)
-	f.Mu.Unlock()
+
+	f.mu.Lock()
+	previous := f.failure.Record(err)
+	f.mu.Unlock()
+	f.link.LogAttempt(notFollowing, previous, err)
+
 	if err == nil {
 		f.watchHidden(ctx, mirror)
 	}
@@ -47,7 +55,7 @@ func (f *Follower) Follow(ctx context.Context, mirror *metadata.Mirror) {
 func (f *Follower) FollowTopics(ctx context.Context, names []string) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*link.AskTimeout)
 	defer cancel()
-	l := f.Link
+	l := f.link
 	layout, err := l.Src.Layout(ctx, names)
 	if err != nil {
 		return err
@@ -62,8 +70,8 @@ func (f *Follower) FollowTopics(ctx context.Context, names []string) error {
 	}
 	_, err = sv.Submit(ctx)
 	if names == nil {
-		f.Mu.Lock()
-		defer f.Mu.Unlock()
+		f.mu.Lock()
+		defer f.mu.Unlock()
 		f.skipped, f.unreadable = sv.Skipped, sv.Unreadable
 	}
 	return err
@@ -73,9 +81,9 @@ func (f *Follower) FollowTopics(ctx context.Context, names []string) error {
 func (f *Follower) watchHidden(ctx context.Context, mirror *metadata.Mirror) {
 	ctx, cancel := context.WithTimeout(ctx, link.CheckTimeout)
 	defer cancel()
-	if hidden, err := f.Link.Src.HiddenGroups(ctx, mirror.Groups); err == nil {
-		f.Mu.Lock()
-		defer f.Mu.Unlock()
+	if hidden, err := f.link.Src.HiddenGroups(ctx, mirror.Groups); err == nil {
+		f.mu.Lock()
+		defer f.mu.Unlock()
 		f.hidden = hidden
 	}
 }
@@ -83,12 +91,12 @@ func (f *Follower) watchHidden(ctx context.Context, mirror *metadata.Mirror) {
 func (f *Follower) followSettings(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, link.AskTimeout)
 	defer cancel()
-	names := f.Link.Topics(link.IsFetching)
+	names := f.link.Topics(link.IsFetching)
 	configs, _, err := f.ReadSettings(ctx, names)
 	if err != nil {
 		return err
 	}
-	_, err = f.Link.Opt.Change(ctx, f.Link.Name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
+	_, err = f.link.Opt.Change(ctx, f.link.Name, names, func(t *metadata.Topic, c *metadata.MirroringChange) bool {
 		c.Configs = configs[t.Name]
 		return c.Configs != nil && link.IsFetching(t.Mirroring) && !t.SameSettings(c.Configs)
 	})
@@ -103,7 +111,7 @@ func (f *Follower) ReadSettings(
 	if len(names) == 0 {
 		return nil, layout, nil
 	}
-	l := f.Link
+	l := f.link
 	all, err := l.Src.Settings(ctx, names)
 	if err != nil {
 		return nil, layout, err
@@ -122,10 +130,15 @@ func (f *Follower) ReadSettings(
 	return configs, layout, nil
 }
 
-// Diagnose adds its findings to a report. copying is true if some topic is copied. The manager's lock is held.
+// Diagnose adds its findings to a report. copying is true if some topic is copied.
 func (f *Follower) Diagnose(r *link.Report, copying bool) {
-	r.Manager.Skipped, r.Manager.Hidden = slices.Clone(f.skipped), f.hidden
-	if err := f.failure.Err; err != nil {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	r.Manager.Skipped = slices.Clone(f.skipped)
+	r.Manager.Hidden = slices.Clone(f.hidden)
+
+	if err := f.failure.Err(); err != nil {
 		r.Manager.Problem = notFollowing + ": " + err.Error()
 		alarm := copying && f.failure.Lasts(link.AlarmAfter)
 		r.Add(link.Finding{Text: r.Manager.Problem, Kind: api.MirrorSource, Alarm: alarm})
@@ -133,6 +146,7 @@ func (f *Follower) Diagnose(r *link.Report, copying bool) {
 		text := "the mirror's user lacks the permissions to copy " + link.List(f.unreadable)
 		r.Add(link.Finding{Text: text, Kind: api.MirrorSource, Alarm: true})
 	}
+
 	if len(f.hidden) > 0 {
 		r.Add(link.Finding{Text: HiddenGroupsText(f.hidden), Kind: api.MirrorSource, Alarm: copying})
 	}

@@ -1446,7 +1446,7 @@ export interface NodeOverview {
 export interface NodeRelease {
   node: number;
   version?: string;
-  /** `generation` is the node's cluster version. It rises with each release that has new formats, and is 0 before 0.6.1. */
+  /** `generation` is the highest cluster version that the node supports. It is 0 before 0.6.1. */
   generation: number;
   /** `error` is the reason why the node has not answered. */
   error?: string;
@@ -2499,6 +2499,8 @@ export interface UnreachedAddress {
 /** Upgrade says how far the upgrade of a cluster is, and whether it can be undone. */
 export interface Upgrade {
   nodes: NodeRelease[] | null;
+  /** `cluster_version` is the version in the metadata. It is 0 while the cluster has the formats of 0.7 or earlier. */
+  cluster_version: number;
   /** `hold` is absent if new formats begin by themselves. */
   hold?: UpgradeHold;
   /** `can_go_back_to` is the oldest release that is certain to read all data. It is empty if that is not known. */
@@ -2517,7 +2519,7 @@ export interface UpgradeHold {
   since: string;
   /** since then */
   seconds: number;
-  /** `late` is set if some nodes had a newer release already when the hold began. */
+  /** `late` is set if newer formats may have been written before the hold began. */
   late?: boolean;
 }
 
@@ -2767,7 +2769,7 @@ export interface Queries {
   /** GET /v1/pending-groups */
   ListPendingGroups: { producer_id?: number | string };
   /** POST /v1/cluster/upgrade/hold */
-  HoldUpgrade: { dry_run?: boolean };
+  HoldUpgrade: { dry_run?: boolean; release?: string };
   /** POST /v1/cluster/upgrade/finalize */
   FinalizeUpgrade: { dry_run?: boolean };
 }

@@ -631,6 +631,10 @@ paths:
           in: query
           description: Check the request and show its result, but change nothing.
           schema: {type: boolean}
+        - name: release
+          in: query
+          description: Release names an earlier release, such as 0.7. The cluster version is lowered to it, which prepares a downgrade.
+          schema: {type: string}
       responses:
         "200":
           description: Success.
@@ -5472,7 +5476,7 @@ components:
         node: {type: integer, format: int32}
         version: {type: string}
         generation:
-          description: '`generation` is the node''s cluster version. It rises with each release that has new formats, and is 0 before 0.6.1.'
+          description: '`generation` is the highest cluster version that the node supports. It is 0 before 0.6.1.'
           type: integer
           format: int64
         error:
@@ -6975,9 +6979,13 @@ components:
     Upgrade:
       description: Upgrade says how far the upgrade of a cluster is, and whether it can be undone.
       type: object
-      required: [nodes, can_go_back_to, text, changed]
+      required: [nodes, cluster_version, can_go_back_to, text, changed]
       properties:
         nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/NodeRelease'}}
+        cluster_version:
+          description: '`cluster_version` is the version in the metadata. It is 0 while the cluster has the formats of 0.7 or earlier.'
+          type: integer
+          format: int64
         hold:
           description: '`hold` is absent if new formats begin by themselves.'
           $ref: '#/components/schemas/UpgradeHold'
@@ -7005,7 +7013,7 @@ components:
           type: integer
           format: int64
         late:
-          description: '`late` is set if some nodes had a newer release already when the hold began.'
+          description: '`late` is set if newer formats may have been written before the hold began.'
           type: boolean
     User:
       description: User is a user with a password, or a superuser.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 	"chronik/internal/storage/record"
 )
@@ -83,7 +84,7 @@ func TestSkipAndSendAgainCompress(t *testing.T) {
 	for query, want := range map[string]int{
 		"": http.StatusOK, "&to=tiny": http.StatusBadRequest, "&to=tiny&dry_run=true": http.StatusBadRequest,
 	} {
-		if status := o.post(again+query, new(records.Sent)); status != want {
+		if status := o.post(again+query, new(adminapi.Sent)); status != want {
 			t.Errorf("send again with %q: status %d, want %d", query, status, want)
 		}
 	}
@@ -110,7 +111,7 @@ func TestCopyOfARecordAtTheLimit(t *testing.T) {
 	testkit.NoErr(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "docs", Value: value}).FirstErr())
 
 	const again = "/v1/topics/docs/records/again?partition=0&offset=0"
-	if status := o.post(again, new(records.Sent)); status != http.StatusOK {
+	if status := o.post(again, new(adminapi.Sent)); status != http.StatusOK {
 		t.Errorf("send again: status %d", status)
 	}
 	if out, code := o.run("produce docs --compression zstd", string(value)); code != 0 {

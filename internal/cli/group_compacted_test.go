@@ -8,8 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/client/operate"
-	"chronik/internal/client/records"
+	"chronik/internal/client/adminapi"
 )
 
 func keyed(key string, value []byte) *kgo.Record {
@@ -47,7 +46,7 @@ func TestRetryKeepsNewerValues(t *testing.T) {
 	o.check("group retry jobs --all", 1, append(refused, "0:2 prices 0 2 redriven", "0:3 prices 0 3 redriven"))
 	o.shows("group retry jobs 0:2 --again", "redriven") // its own copy is no newer value
 
-	var done operate.Retried
+	var done adminapi.Retried
 	o.post("/v1/groups/retry?group=jobs&id=0:0", &done)
 	if got := o.waiting(); got != "0:0 0:1" || !strings.Contains(done.Letters[0].Error, "compacted") {
 		t.Errorf("these wait: %s; the answer is %+v", got, done)
@@ -87,7 +86,7 @@ func TestSendAgainWarnsOfNewerValues(t *testing.T) {
 		{"offset=2", ""},
 		{"offset=4", ""},
 	} {
-		var sent records.Sent
+		var sent adminapi.Sent
 		if status := o.post("/v1/topics/prices/records/again?partition=0&"+c[0], &sent); status != http.StatusOK {
 			t.Errorf("%s: status %d", c[0], status)
 		}

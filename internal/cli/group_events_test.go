@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 )
 
 func TestEventsOfAGroup(t *testing.T) {
@@ -32,7 +32,7 @@ func TestEventsOfAGroup(t *testing.T) {
 			t.Errorf("the metrics lack %s", want)
 		}
 	}
-	var g operate.GroupDetail
+	var g adminapi.GroupDetail
 	o.get("/v1/groups/describe?group=billing", &g)
 	if g.Events == nil || len(g.Events.Rebalances) < 2 {
 		t.Errorf("the admin API has %+v", g.Events)

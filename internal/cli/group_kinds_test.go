@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 )
 
 func (o *operator) client(opts ...kgo.Opt) *kgo.Client {
@@ -45,7 +45,7 @@ func (o *operator) awaitText(line, text string) {
 // lags returns the kind and the lag of each group in the list of the admin address.
 func (o *operator) lags() map[string]int64 {
 	o.t.Helper()
-	var list struct{ Groups []operate.Group }
+	var list struct{ Groups []adminapi.Group }
 	o.get("/v1/groups?lag=true", &list)
 	lags := map[string]int64{}
 	for _, g := range list.Groups {
@@ -95,7 +95,7 @@ func TestGroupOfTheKindConsumer(t *testing.T) {
 	o.shows("group describe billing", "group billing: Reconciling, 2 members",
 		"kind consumer, assignor range, group epoch", "orders 0 - 5 5 a\n", "orders 1 - 0 0 a\n")
 	o.shows("group list -o wide", "billing Reconciling 1 consumer consumer")
-	var g operate.GroupDetail
+	var g adminapi.GroupDetail
 	o.get("/v1/groups/describe?group=billing", &g)
 	if a := g.Members[0]; *a.Epoch != epoch || a.Partitions != 2 || g.Epochs.Assignment <= epoch || g.Lag != 5 {
 		t.Errorf("the first member has the epoch %d: %+v, %+v", epoch, g, g.Epochs)

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 )
 
 // withDeadLetters returns an operator whose share group jobs reads orders, and has a dead-letter topic.
@@ -63,7 +63,7 @@ func (o *operator) produce(records ...*kgo.Record) {
 // waiting returns the ids of the letters that wait.
 func (o *operator) waiting() string {
 	o.t.Helper()
-	var list operate.DeadLetters
+	var list adminapi.DeadLetters
 	o.get("/v1/groups/dead-letters?group=jobs", &list)
 	var ids []string
 	for _, one := range list.Letters {
@@ -126,7 +126,7 @@ func TestRetry(t *testing.T) {
 	o.refuses("group retry jobs 0:1", "was already retried", "--again")
 	o.refuses("group retry jobs 0:3", "was already dismissed")
 	o.shows("group retry jobs 0:1 --again", "redriven as offset 8")
-	var done operate.Retried
+	var done adminapi.Retried
 	if status := o.post("/v1/groups/retry?group=jobs", nil); status != http.StatusBadRequest {
 		t.Errorf("without letters: status %d", status)
 	}
@@ -249,7 +249,7 @@ func TestRetryOfScatteredLetters(t *testing.T) {
 	o.refuses("group retry jobs "+strings.Join(odd, " "), "too many single dead-letter records")
 	o.shows("group retry jobs "+strings.Join(odd[5000:], " "),
 		"0:11999 orders 0 11999 redriven as offset 1004")
-	var list operate.DeadLetters
+	var list adminapi.DeadLetters
 	o.get("/v1/groups/dead-letters?group=jobs&limit=7", &list)
 	if len(list.Letters) != 7 || !list.More {
 		t.Errorf("with a limit: %d letters, more: %t", len(list.Letters), list.More)

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 )
 
 // thread is a member of the Streams group app. Its first subtopology merges orders and stock, and has a store. The
@@ -84,7 +84,7 @@ func TestStreamsGroup(t *testing.T) {
 	beatUntil("Stable, 2 members", a, b)
 	t.Log(o.shows("group describe app"))
 	o.shows("group describe app --members -o wide", " 0:0;1:0 0:1 0:0;1:0 0:1 process-", " 0:1;1:1 0:0 ")
-	var g operate.GroupDetail
+	var g adminapi.GroupDetail
 	o.get("/v1/groups/describe?group=app", &g)
 	if len(g.Problems) > 0 || g.Members[0].Partitions+g.Members[1].Partitions != 5 {
 		t.Errorf("%+v", g)

@@ -1,7 +1,7 @@
 // Package client uses a cluster over the Kafka protocol and the admin API, as any other client does. The commands and
-// the web console share it, so they behave in the same way.
+// the web console share it, so they behave in the same way. It imports no part of a node, which test/repo checks.
 //
-//	adminapi   the operations of the admin API, and their client
+//	adminapi   the operations of the admin API, their answers, and their client
 //	operate    the actions of an operator on topics, groups, transactions, users, ACLs and quotas
 //	records    reads, prints and sends the records of a topic
 //	csvinput   turns the rows of a CSV file into keys and values

@@ -149,6 +149,22 @@ type Field struct {
 	TimeUnit time.Duration `json:"-"`
 }
 
+// Shape describes the values of a schema.
+type Shape struct {
+	// Subject and Version are missing if the schema was chosen by its id.
+	Subject string `json:"subject,omitempty"`
+	Version int32  `json:"version,omitempty"`
+	ID      int32  `json:"id"`
+	Format  Format `json:"format"`
+	// Message is the Protobuf message that Example and Fields describe. Messages are all that a record can have.
+	Message  string   `json:"message,omitempty"`
+	Messages []string `json:"messages,omitempty"`
+	// Example is JSON that fits the schema. If none was found, it is empty, and Warnings has the reason.
+	Example  string   `json:"example"`
+	Fields   []Field  `json:"fields"`
+	Warnings []string `json:"warnings,omitempty"`
+}
+
 // EncodeOptions has the choices that the JSON of a value does not make.
 type EncodeOptions struct {
 	// Message is a name of a Protobuf message. Without it, that of Original counts, or else the first one.

@@ -5,7 +5,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/objstore/restore"
 )
 
@@ -55,7 +55,7 @@ type Commands interface {
 	// Clone is 'topic clone'.
 	Clone(ctx context.Context, topic, as string) error
 	// Retry is 'group retry --all'. It also returns the letters if it fails for some.
-	Retry(ctx context.Context, group string) ([]operate.RetriedLetter, error)
+	Retry(ctx context.Context, group string) ([]adminapi.RetriedLetter, error)
 	// Dismiss is 'group dismiss'.
 	Dismiss(ctx context.Context, group, letter string) error
 	// Drain is 'cluster drain'.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"chronik/internal/client/records"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/objstore/restore"
 )
 
@@ -274,7 +274,7 @@ func (o *operator) retry() error {
 func (o *operator) sendBack(ctx context.Context) error {
 	handled, failure := o.Commands.Retry(ctx, workers)
 	for i := range handled {
-		if one := &handled[i]; one.Error != "" && one.Transaction == records.OutcomeAborted {
+		if one := &handled[i]; one.Error != "" && one.Transaction == adminapi.OutcomeAborted {
 			failure = errors.Join(failure, o.Commands.Dismiss(ctx, workers, one.ID))
 		}
 	}

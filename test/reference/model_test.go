@@ -12,8 +12,8 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
-	"chronik/internal/client/records"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/security/acl"
@@ -56,10 +56,10 @@ func newModel(t *testing.T) *model {
 
 // renamed has the types whose Go name is that of another type, or says too little without its package.
 var renamed = map[string]string{
-	"schema.Field": "SchemaField",
-	"api.Topic":    "ClusterTopic", "api.Partition": "ClusterPartition", "api.Assignment": "ReplicaAssignment",
+	"schema.Field": "SchemaField", "schema.Shape": "SchemaShape",
+	"api.Topic": "ClusterTopic", "api.Partition": "ClusterPartition", "api.Assignment": "ReplicaAssignment",
 	"api.Transaction": "HangingTransaction", "api.OpenTransaction": "OldestTransaction",
-	"records.Record": "StoredRecord", "records.givenRecord": "NewRecord", "records.givenHeader": "NewHeader",
+	"adminapi.Record": "StoredRecord", "records.givenRecord": "NewRecord", "records.givenHeader": "NewHeader",
 }
 
 // enum is a set of values, and the fields that have one of them.
@@ -78,18 +78,18 @@ var enums = map[string]enum{
 	"GroupState": {
 		texts(group.Empty, group.PreparingRebalance, group.CompletingRebalance, "Assigning", "Reconciling",
 			"NotReady", group.Stable, group.Dead),
-		[]string{"operate.Group.State", "operate.GroupDetail.State"},
+		[]string{"adminapi.Group.State", "adminapi.GroupDetail.State"},
 	},
 	"GroupKind": {
-		[]string{operate.KindClassic, operate.KindConsumer, operate.KindShare, operate.KindStreams},
-		[]string{"operate.Group.Kind", "operate.GroupDetail.Kind", "operate.ResetResult.Kind"},
+		[]string{adminapi.KindClassic, adminapi.KindConsumer, adminapi.KindShare, adminapi.KindStreams},
+		[]string{"adminapi.Group.Kind", "adminapi.GroupDetail.Kind", "adminapi.ResetResult.Kind"},
 	},
-	"TransactionState": {valuesIn(operate.TransactionStates), []string{"operate.Transaction.State"}},
+	"TransactionState": {valuesIn(operate.TransactionStates), []string{"adminapi.Transaction.State"}},
 	"Outcome": {
-		texts(records.OutcomeAborted, records.OutcomeOpen, records.OutcomeUnknown),
-		[]string{"records.Record.Transaction", "records.givenRecord.Transaction"},
+		texts(adminapi.OutcomeAborted, adminapi.OutcomeOpen, adminapi.OutcomeUnknown),
+		[]string{"adminapi.Record.Transaction", "records.givenRecord.Transaction"},
 	},
-	"ConfigSource": {valuesIn(operate.ConfigSources), []string{"operate.Config.Source"}},
+	"ConfigSource": {valuesIn(operate.ConfigSources), []string{"adminapi.Config.Source"}},
 	"Permission":   {[]string{acl.Allow.String(), acl.Deny.String()}, []string{"api.ACL.Permission"}},
 	"Pattern":      {[]string{acl.Literal.String(), acl.Prefixed.String()}, []string{"api.ACL.Pattern"}},
 	"ACLMode":      {texts("off", metadata.ACLAudit, metadata.ACLOn, "unknown"), []string{"api.Security.ACLMode"}},

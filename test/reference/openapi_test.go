@@ -145,7 +145,7 @@ func (w *words) route(m *model, tag, pattern string, r operation) mapping {
 	return op
 }
 
-// named adds a type such as records.Record to the model.
+// named adds a type such as adminapi.Record to the model.
 func (m *model) named(goName string) *shape {
 	pkg, name, _ := strings.Cut(goName, ".")
 	return m.shapeOf(m.src.packages[pkg].Scope().Lookup(name).Type())

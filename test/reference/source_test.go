@@ -25,10 +25,9 @@ type source struct {
 	comments map[string]string
 }
 
-// folders have the operations, and the types of their answers.
+// folders have the operations, and the types of their bodies and answers.
 var folders = []string{
-	"base/api", "security/audit", "schema", "schema/schemaclient", "client/operate", "client/records",
-	"client/search", "client/adminapi",
+	"base/api", "schema", "client/adminapi", "client/search", "client/records",
 }
 
 func readSource(t *testing.T) *source {
@@ -41,9 +40,9 @@ func readSource(t *testing.T) *source {
 }
 
 var sourceOnce = sync.OnceValues(func() (*source, error) {
-	// The imported packages come from the build cache.
+	// The imported packages come from the build cache. Package records imports all the other folders.
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}",
-		"chronik/internal/client/adminapi")
+		"chronik/internal/client/records")
 	list.Stderr = os.Stderr
 	out, err := list.Output()
 	if err != nil {

@@ -41,3 +41,7 @@ const (
 	ExpiredOnArrival = "expired_on_arrival" // a topic gets records that are older than its retention
 	SeriesDropped    = "dropped_series"     // a node leaves out series of metrics
 )
+
+// ConsumerLag returns the lag of a consumer group in a partition that has the offsets from start to end. If the group
+// has committed no offset, which is -1, all records count. Removed records never count.
+func ConsumerLag(start, end, committed int64) int64 { return max(end-max(committed, start), 0) }

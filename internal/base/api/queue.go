@@ -82,3 +82,19 @@ type Lock struct {
 	// LeftSeconds is the time until the lock ends, unless the member renews it.
 	LeftSeconds float64 `json:"left_seconds"`
 }
+
+// The headers of a dead-letter record, in their order. Their values are text. The first six are Kafka's.
+const (
+	LetterHeaderTopic         = "__dlq.errors.topic"
+	LetterHeaderPartition     = "__dlq.errors.partition"
+	LetterHeaderOffset        = "__dlq.errors.offset"
+	LetterHeaderGroup         = "__dlq.errors.group"
+	LetterHeaderDeliveryCount = "__dlq.errors.delivery.count"
+	LetterHeaderMessage       = "__dlq.errors.message"
+	// LetterHeaderOmitted is only there if the original's key and value should be copied, and are not. It has the
+	// reason.
+	LetterHeaderOmitted = "__chronik.omitted"
+	// LetterHeaderTopicID has the id of the original's topic in hexadecimal. A new topic of the same name has other
+	// records.
+	LetterHeaderTopicID = "__chronik.topic.id"
+)

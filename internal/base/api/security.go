@@ -113,3 +113,18 @@ type Disconnected struct {
 	// Silent are the nodes that did not answer.
 	Silent []int32 `json:"silent"`
 }
+
+// Refusal is a kind of access that the ACLs do not allow, with the number of times that a client has asked for it.
+type Refusal struct {
+	Principal string    `json:"principal"`
+	Address   string    `json:"address"`
+	Listener  string    `json:"listener"`
+	Operation string    `json:"operation"`
+	Resource  string    `json:"resource"`
+	Name      string    `json:"name"`
+	Enforced  bool      `json:"enforced"` // false: the client got it anyway
+	By        string    `json:"by"`
+	Count     int       `json:"count"`
+	First     time.Time `json:"first"`
+	Last      time.Time `json:"last"`
+}

@@ -19,7 +19,6 @@ import (
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
-	"chronik/internal/security/audit"
 )
 
 const aclExplainLong = "Show whether a user has access, and which ACL decides. The flags are those of `chronik acl " +
@@ -115,7 +114,7 @@ func explainAccess(c *cobra.Command, r *ui.Result, rules *acl.Rules, mode string
 // deniedRow is a refusal with the node that has recorded it.
 type deniedRow struct {
 	Node int32 `json:"node"`
-	audit.Refusal
+	api.Refusal
 }
 
 const aclDeniedLong = "List the access that clients have asked for and that the ACLs do not allow, from all " +

@@ -22,6 +22,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/quota"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
 )
@@ -141,7 +142,7 @@ func (e *exporter) topics(ctx context.Context) error {
 	if err = cmp.Or(err, e.checkSeesAll(ctx)); err != nil {
 		return err
 	}
-	rows = slices.DeleteFunc(rows, func(t operate.Topic) bool { return t.Internal || isInternal(t.Topic) })
+	rows = slices.DeleteFunc(rows, func(t adminapi.Topic) bool { return t.Internal || isInternal(t.Topic) })
 	var names []string
 	for _, t := range rows {
 		names = append(names, t.Topic)

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/schema/registry"
 	"chronik/internal/schema/schemaclient"
 )
@@ -21,7 +21,7 @@ func (e *exporter) schemas(ctx context.Context) error {
 	if err = cmp.Or(err, e.checkSeesAll(ctx)); err != nil {
 		return err
 	}
-	if e.ownRegistry && !slices.ContainsFunc(rows, func(t operate.Topic) bool { return t.Topic == registry.Topic }) {
+	if e.ownRegistry && !slices.ContainsFunc(rows, func(t adminapi.Topic) bool { return t.Topic == registry.Topic }) {
 		e.top.add("schemas", mapping{})
 		return nil
 	}

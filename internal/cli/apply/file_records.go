@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/textfile"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 )
 
@@ -160,7 +161,7 @@ func recordOf(object map[string]json.RawMessage) (*kgo.Record, error) {
 		return nil, err
 	case len(given.Warnings) > 0:
 		return nil, errors.New(ui.SomeOf(given.Warnings))
-	case given.Transaction != records.OutcomeCommitted:
+	case given.Transaction != adminapi.OutcomeCommitted:
 		return nil, errors.New("the record belongs to " + given.Transaction.Describe())
 	case object["offset"] != nil: // a copy of a stored record; with its old time, the retention might delete it at once
 		given.Partition, given.Timestamp = -1, time.Time{}

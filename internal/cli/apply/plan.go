@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/schema/schemaclient"
 )
@@ -144,7 +145,7 @@ type plan struct {
 	users []string
 
 	// present has the topics of the cluster, and values has the future settings of those of the file.
-	present map[string]operate.Topic
+	present map[string]adminapi.Topic
 	values  map[string]limits
 }
 

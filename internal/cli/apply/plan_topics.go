@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
 )
@@ -133,7 +134,7 @@ func (t *topicPlan) compareAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.present, t.values = map[string]operate.Topic{}, map[string]limits{}
+	t.present, t.values = map[string]adminapi.Topic{}, map[string]limits{}
 	for _, row := range rows {
 		t.present[row.Topic] = row
 	}

@@ -15,8 +15,8 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/schema"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
-	"chronik/internal/client/records"
 	"chronik/internal/client/search"
 )
 
@@ -88,7 +88,7 @@ list.`,
 }
 
 // warnOfUndecoded names the first value that could not be decoded.
-func warnOfUndecoded(w io.Writer, letters []operate.DeadLetter) {
+func warnOfUndecoded(w io.Writer, letters []adminapi.DeadLetter) {
 	for i := range letters {
 		if d := letters[i].ValueDecoded; d != nil && d.Error != "" {
 			ui.Warn(w, fmt.Sprintf("the value of dead-letter record %s cannot be decoded: %s", letters[i].ID, d.Error))
@@ -97,7 +97,7 @@ func warnOfUndecoded(w io.Writer, letters []operate.DeadLetter) {
 	}
 }
 
-func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error {
+func printLetters(w io.Writer, l *ui.Listing, found *adminapi.DeadLetters) error {
 	if len(found.Letters) == 0 && !l.AsJSON() {
 		_, err := io.WriteString(w, ui.Sprintf("no dead-letter records of %s wait in %s%s\n", found.Group, found.Topic,
 			ui.Either(found.Unwritten > 0, fmt.Sprintf(", but %d could not be written yet", found.Unwritten), "")))
@@ -107,7 +107,7 @@ func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error 
 	for i := range found.Letters {
 		one := &found.Letters[i]
 		reason := ui.Either(one.Rejected, "rejected", "out of attempts")
-		if one.Transaction != records.OutcomeCommitted {
+		if one.Transaction != adminapi.OutcomeCommitted {
 			reason += fmt.Sprintf(" (transaction %s)", one.Transaction)
 		}
 		rows = append(rows, []string{
@@ -123,7 +123,7 @@ func printLetters(w io.Writer, l *ui.Listing, found *operate.DeadLetters) error 
 }
 
 // readable returns the JSON of a key or value if it was decoded, or else its bytes.
-func readable(b []byte, d *search.Decoded) []byte {
+func readable(b []byte, d *adminapi.Decoded) []byte {
 	if d == nil || d.Error != "" {
 		return b
 	}
@@ -221,7 +221,7 @@ func (f *retryFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 	return cmp.Or(err, f.report(c.OutOrStdout(), done), failedLetters(done))
 }
 
-func (f *retryFlags) report(w io.Writer, done *operate.Retried) error {
+func (f *retryFlags) report(w io.Writer, done *adminapi.Retried) error {
 	did := ui.Either(f.Dismiss, "dismissed", "redriven")
 	if f.DryRun {
 		did = "would be " + did
@@ -242,7 +242,7 @@ func (f *retryFlags) report(w io.Writer, done *operate.Retried) error {
 	return f.Print(w, done, []string{"ID", "TOPIC", "PARTITION", "OFFSET", "RESULT"}, rows)
 }
 
-func failedLetters(done *operate.Retried) error {
+func failedLetters(done *adminapi.Retried) error {
 	failed := 0
 	for i := range done.Letters {
 		if done.Letters[i].Error != "" {

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
 )
@@ -29,7 +30,7 @@ func deleteMatching(c *cobra.Command, b *connect.Bootstrap, r *ui.Result, q *ui.
 	if inUse > 0 {
 		ui.Warn(c.ErrOrStderr(), "leaving out "+ui.Counted(inUse, "group")+" with members")
 	}
-	if slices.ContainsFunc(groups, func(g operate.Group) bool { return g.Kind == operate.KindStreams }) {
+	if slices.ContainsFunc(groups, func(g adminapi.Group) bool { return g.Kind == adminapi.KindStreams }) {
 		ui.Warn(c.ErrOrStderr(), "the pattern matches a Streams group: "+streamsStateStays)
 	}
 	var names []string

@@ -14,6 +14,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -73,7 +74,7 @@ An unknown number is ? in the table and -1 in JSON. The reason follows the table
 	return c
 }
 
-func introduceGroup(w io.Writer, g *operate.GroupDetail) {
+func introduceGroup(w io.Writer, g *adminapi.GroupDetail) {
 	ui.Printf(w, "group %s: %s, %s, coordinator %d\n", g.Group, g.State, ui.Counted(len(g.Members), "member"),
 		g.Coordinator)
 	if g.Epochs != nil {
@@ -85,11 +86,11 @@ func introduceGroup(w io.Writer, g *operate.GroupDetail) {
 	}
 }
 
-func describeGroup(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
+func describeGroup(w io.Writer, l *ui.Listing, g *adminapi.GroupDetail) error {
 	switch {
 	case l.AsJSON():
 		return ui.PrintJSON(w, groupValue(g))
-	case g.Kind == operate.KindShare:
+	case g.Kind == adminapi.KindShare:
 		return describeQueue(w, l, g)
 	}
 	var rows [][]string
@@ -104,14 +105,14 @@ func describeGroup(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 				time.Duration(p.StillSeconds)*time.Second, waitingText(p))
 		}
 	}
-	if err != nil || g.Kind != operate.KindStreams || len(g.Members) == 0 {
+	if err != nil || g.Kind != adminapi.KindStreams || len(g.Members) == 0 {
 		return err
 	}
 	fmt.Fprintln(w)
 	return describeTasks(w, l, g)
 }
 
-func waitingText(p *operate.Committed) string {
+func waitingText(p *adminapi.Committed) string {
 	switch w := p.Waiting; {
 	case w == nil:
 		return "its record is not known: " + cmp.Or(p.WaitingUnknown, "too many partitions stand still")
@@ -125,14 +126,14 @@ func waitingText(p *operate.Committed) string {
 	}
 }
 
-func offsetCells(p operate.Committed) []string {
+func offsetCells(p adminapi.Committed) []string {
 	return []string{
 		p.Topic, fmt.Sprint(p.Partition), ui.OffsetText(p.Committed), ui.OffsetText(p.End), ui.OffsetText(p.Lag),
 	}
 }
 
 // groupValue returns the output of --json. Its field members is a number.
-func groupValue(g *operate.GroupDetail) map[string]any {
+func groupValue(g *adminapi.GroupDetail) map[string]any {
 	value := map[string]any{
 		"group": g.Group, "kind": g.Kind, "state": g.State, "members": len(g.Members), "coordinator": g.Coordinator,
 		"protocol": g.Protocol, "partitions": g.Partitions,
@@ -144,18 +145,18 @@ func groupValue(g *operate.GroupDetail) map[string]any {
 		value["events"] = g.Events
 	}
 	switch g.Kind {
-	case operate.KindShare:
+	case adminapi.KindShare:
 		value["queue"], value["unlisted_jobs"] = g.Queue, g.UnlistedJobs
-		value["locks"] = append([]operate.GroupLock{}, g.Locks...)
+		value["locks"] = append([]adminapi.GroupLock{}, g.Locks...)
 		value["problems"] = append([]string{}, g.Problems...)
-	case operate.KindStreams:
+	case adminapi.KindStreams:
 		value["problems"] = append([]string{}, g.Problems...)
 	}
 	return value
 }
 
 // describeTasks prints the members of a Streams group.
-func describeTasks(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
+func describeTasks(w io.Writer, l *ui.Listing, g *adminapi.GroupDetail) error {
 	var rows [][]string
 	for _, m := range g.Members {
 		t := m.Tasks
@@ -169,12 +170,12 @@ func describeTasks(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 		[]string{"TARGET-ACTIVE", "TARGET-STANDBY", "PROCESS", "HOST", "INSTANCE", "RACK"}, rows)
 }
 
-func describeMembers(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
-	if g.Kind == operate.KindStreams {
+func describeMembers(w io.Writer, l *ui.Listing, g *adminapi.GroupDetail) error {
+	if g.Kind == adminapi.KindStreams {
 		return describeTasks(w, l, g)
 	}
 	header := []string{"MEMBER", "CLIENT", "EPOCH", "PARTITIONS"}
-	if g.Kind == operate.KindConsumer {
+	if g.Kind == adminapi.KindConsumer {
 		header = append(header, "TARGET")
 	}
 	var rows [][]string
@@ -183,21 +184,21 @@ func describeMembers(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
 		if m.Epoch != nil {
 			row[2] = fmt.Sprint(*m.Epoch)
 		}
-		if g.Kind == operate.KindConsumer {
+		if g.Kind == adminapi.KindConsumer {
 			row = append(row, assignmentText(m.TargetAssignment))
 		}
 		topics := m.Topics
 		if m.Pattern != "" {
 			topics = append(slices.Clone(topics), "/"+m.Pattern+"/")
 		}
-		rows = append(rows, append(row, ui.Either(m.Classic, operate.KindClassic, g.Kind), ui.OrDash(m.Host),
+		rows = append(rows, append(row, ui.Either(m.Classic, adminapi.KindClassic, g.Kind), ui.OrDash(m.Host),
 			ui.OrDash(m.Instance), ui.OrDash(m.Rack), ui.OrDash(strings.Join(topics, ","))))
 	}
 	return l.PrintWide(w, g.Members, header, []string{"PROTOCOL", "HOST", "INSTANCE", "RACK", "SUBSCRIPTION"}, rows)
 }
 
 // assignmentText returns partitions in one word, such as "orders:0-3,7;stock:1".
-func assignmentText(a operate.Assignment) string {
+func assignmentText(a adminapi.Assignment) string {
 	var topics []string
 	for _, topic := range slices.Sorted(maps.Keys(a)) {
 		topics = append(topics, topic+":"+ui.Ranges(a[topic]))

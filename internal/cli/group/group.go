@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -34,9 +35,9 @@ func Command() *cobra.Command {
 
 func newList(b *connect.Bootstrap) *cobra.Command {
 	var topic string
-	c := (&connect.ListCommand[operate.Group]{
+	c := (&connect.ListCommand[adminapi.Group]{
 		Short: "list the groups of all kinds",
-		Ask: func(cl *operate.Cluster, ctx context.Context) ([]operate.Group, error) {
+		Ask: func(cl *operate.Cluster, ctx context.Context) ([]adminapi.Group, error) {
 			if topic != "" {
 				return cl.GroupsOf(ctx, topic)
 			}
@@ -44,7 +45,7 @@ func newList(b *connect.Bootstrap) *cobra.Command {
 		},
 		Header: []string{"GROUP", "STATE", "COORDINATOR"},
 		Extra:  []string{"TYPE", "KIND"},
-		Row: func(g *operate.Group) []string {
+		Row: func(g *adminapi.Group) []string {
 			return []string{g.Group, g.State, fmt.Sprint(g.Coordinator), ui.OrDash(g.Protocol), g.Kind}
 		},
 	}).Command(b)
@@ -76,7 +77,7 @@ func newDelete(b *connect.Bootstrap) *cobra.Command {
 			var would []operate.Deleted
 			err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 				for _, name := range args {
-					if KindOf(ctx, cl, name) == operate.KindStreams {
+					if KindOf(ctx, cl, name) == adminapi.KindStreams {
 						ui.Warn(c.ErrOrStderr(), "group "+name+": "+streamsStateStays)
 					}
 					if dry {

@@ -8,14 +8,14 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 )
 
 // shownLocks is the number of locks that are shown without -o wide.
 const shownLocks = 20
 
 // describeQueue prints the jobs of a share group: their sums, those of each partition, and who has which.
-func describeQueue(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
+func describeQueue(w io.Writer, l *ui.Listing, g *adminapi.GroupDetail) error {
 	if g.Queue != nil {
 		n := queueCells(g.Queue, "unknown")
 		ui.Printf(w, "records: waiting %s, in flight %s, retried %s, failed %s, unwritten dead-letter records %s, "+
@@ -54,7 +54,7 @@ func queueCells(q *api.Queue, unknown string) (cells []string) {
 	return append(cells, ui.Either(q.OldestSeconds < 0, unknown, oldest), delayed)
 }
 
-func describeLocks(w io.Writer, l *ui.Listing, g *operate.GroupDetail) error {
+func describeLocks(w io.Writer, l *ui.Listing, g *adminapi.GroupDetail) error {
 	var rows [][]string
 	unlisted := g.UnlistedJobs
 	for _, lock := range g.Locks {

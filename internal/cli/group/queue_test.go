@@ -7,18 +7,19 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cli/ui"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 )
 
 func TestQueueTellsWhatIsUnknownOrCut(t *testing.T) {
 	lost := api.UnknownQueue()
 	lost.GivenUp, lost.UnwrittenDeadLetters = 4, 0
-	g := &operate.GroupDetail{Kind: operate.KindShare, Queue: &lost, UnlistedJobs: 100, Partitions: []operate.Committed{
+	g := &adminapi.GroupDetail{Kind: adminapi.KindShare, Queue: &lost, UnlistedJobs: 100}
+	g.Partitions = []adminapi.Committed{
 		{Topic: "work", Committed: 7, End: -1, Lag: -1, Queue: &lost, QueueUnknown: "the partition has no leader"},
 		{Topic: "work", Partition: 1, Committed: -1, Lag: -1},
-	}}
+	}
 	for range shownLocks + 3 {
-		g.Locks = append(g.Locks, operate.GroupLock{Lock: api.Lock{LastOffset: 1}})
+		g.Locks = append(g.Locks, adminapi.GroupLock{Lock: api.Lock{LastOffset: 1}})
 	}
 	for format, texts := range map[*ui.Listing][]string{
 		{}: {

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -86,10 +87,10 @@ func (f *resetFlags) run(c *cobra.Command, b *connect.Bootstrap, w io.Writer) er
 		if err != nil {
 			return err
 		}
-		if done.Kind == operate.KindStreams {
+		if done.Kind == adminapi.KindStreams {
 			ui.Warn(c.ErrOrStderr(), streamsStateStays)
 		}
-		if f.Create && done.Kind == operate.KindClassic {
+		if f.Create && done.Kind == adminapi.KindClassic {
 			ui.Printf(c.ErrOrStderr(), "chronik: hint: %s is a consumer group; a share group needs --create --share\n",
 				f.Group)
 		}
@@ -141,9 +142,9 @@ func (f *resetFlags) check(c *cobra.Command) (err error) {
 }
 
 // report prints the changed offsets.
-func (f *resetFlags) report(w io.Writer, done *operate.ResetResult) error {
+func (f *resetFlags) report(w io.Writer, done *adminapi.ResetResult) error {
 	var rows [][]string
-	changes := done.Kind == operate.KindShare // it also forgets the finished records beyond its start offsets
+	changes := done.Kind == adminapi.KindShare // it also forgets the finished records beyond its start offsets
 	for _, p := range done.Partitions {
 		changes = changes || p.Before != p.After
 		rows = append(rows, []string{

@@ -13,8 +13,8 @@ import (
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
-	"chronik/internal/client/records"
 )
 
 const skipLong = `Move a consumer group past the record that waits in a partition. 'chronik group describe' names that
@@ -68,7 +68,7 @@ func newSkip(b *connect.Bootstrap) *cobra.Command {
 }
 
 func (f *skipFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
-	try := func(s operate.Skip) (done *operate.Skipped, err error) {
+	try := func(s operate.Skip) (done *adminapi.Skipped, err error) {
 		err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) error {
 			done, err = cl.Skip(ctx, &s)
 			return err
@@ -92,7 +92,7 @@ func (f *skipFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 	if err := f.consent.Get(c, fmt.Sprintf("skip offset %d of %s-%d", f.Offset, f.Topic, f.Partition)); err != nil {
 		return err
 	}
-	var copied *records.Sent
+	var copied *adminapi.Sent
 	for end := time.Now().Add(f.wait); ; {
 		done, err := try(f.Skip)
 		if done != nil && done.Copy != nil {
@@ -117,7 +117,7 @@ func (f *skipFlags) run(c *cobra.Command, b *connect.Bootstrap) error {
 // skipEvery is short, because a consumer that restarts leaves its group empty only for a moment.
 const skipEvery = 250 * time.Millisecond
 
-func (f *skipFlags) report(c *cobra.Command, done *operate.Skipped) error {
+func (f *skipFlags) report(c *cobra.Command, done *adminapi.Skipped) error {
 	if done.Copy != nil {
 		ui.Warn(c.ErrOrStderr(), done.Copy.Warnings...)
 	}

@@ -20,6 +20,7 @@ import (
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/group"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/client/records"
 	"chronik/internal/client/search"
@@ -285,7 +286,7 @@ func (f *consumeFlags) options(topics []string, all, left map[topicPartition]spa
 	if f.partition >= 0 || left == nil {
 		exact = all
 	}
-	if f.kind == operate.KindConsumer {
+	if f.kind == adminapi.KindConsumer {
 		opts = append(opts, kgo.ServerSideBalancer())
 	}
 	switch {
@@ -408,11 +409,11 @@ func (f *consumeFlags) plan(c *cobra.Command, topics []string) (*plan, error) {
 	if f.group != "" {
 		f.kind = group.KindOf(c.Context(), operate.New(cl, nil), f.group)
 	}
-	if f.kind == operate.KindShare {
+	if f.kind == adminapi.KindShare {
 		return nil, hint.With(fmt.Errorf("group %s is a share group, which this command cannot join", f.group),
 			"without --group, --partition P --offset N reads from a start offset of 'chronik group describe'")
 	}
-	if f.kind == operate.KindStreams {
+	if f.kind == adminapi.KindStreams {
 		return nil, hint.With(fmt.Errorf("group %s is a Streams group, which this command cannot join", f.group),
 			"without --group, --partition P --offset N reads from an offset of 'chronik group describe'")
 	}

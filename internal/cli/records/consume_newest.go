@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/task"
 	"chronik/internal/cli/connect"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 )
 
@@ -39,7 +40,7 @@ func (f *consumeFlags) printNewest(ctx context.Context, topic string, printer *r
 			return err
 		}
 		var b []byte
-		for _, r := range page.Records {
+		for _, r := range page.Matches {
 			if f.admits(r.Transaction) {
 				b = printer.Append(ctx, b, r.Whole, r.Transaction)
 				printed++
@@ -51,49 +52,49 @@ func (f *consumeFlags) printNewest(ctx context.Context, topic string, printer *r
 		if _, err := out.Write(b); err != nil {
 			return err
 		}
-		q.Next, end = page.Next, page.End
+		q.Next, end = page.Summary.Next, page.Summary.End
 	}
 	return nil
 }
 
 // nextPage returns the next records. Without one partition the order would be wrong, so it waits for a new leader.
-func (f *consumeFlags) nextPage(ctx context.Context, c *records.Client, q *records.Query) (*records.Records, error) {
-	var page *records.Records
+func (f *consumeFlags) nextPage(ctx context.Context, c *records.Client, q *records.Query) (*records.Page, error) {
+	var page *records.Page
 	for began := time.Now(); ; {
 		limited, cancel := context.WithTimeout(ctx, connect.AdminTimeout)
 		var err error
-		page, err = c.Search(limited, q)
+		page, err = c.Scan(limited, q)
 		cancel()
 		if err != nil || ctx.Err() != nil {
 			return nil, errors.Join(ctx.Err(), err)
 		}
-		if len(page.Errors) == 0 {
+		if len(page.Summary.Errors) == 0 {
 			break
 		}
-		err = fmt.Errorf("%s-%d: %s", q.Topic, page.Errors[0].Partition, page.Errors[0].Error)
+		err = fmt.Errorf("%s-%d: %s", q.Topic, page.Summary.Errors[0].Partition, page.Summary.Errors[0].Error)
 		if time.Since(began) > connect.AdminTimeout {
 			return nil, err
 		}
 		f.only.warnings.once(fmt.Sprintf("%s-%d cannot be read, so the search waits for it for %.0f s", q.Topic,
-			page.Errors[0].Partition, connect.AdminTimeout.Seconds()))
+			page.Summary.Errors[0].Partition, connect.AdminTimeout.Seconds()))
 		task.Sleep(ctx, leaderPause)
 	}
-	for _, text := range page.Warnings {
+	for _, text := range page.Summary.Warnings {
 		f.only.warnings.once(text)
 	}
 	if q.Filter != nil {
-		f.only.checked += page.Scanned
-		f.only.found += int64(len(page.Records))
+		f.only.checked += page.Summary.Scanned
+		f.only.found += int64(len(page.Matches))
 	}
 	return page, nil
 }
 
 // admits reports whether a record with this outcome is printed. It warns unless the user can know the outcome.
-func (f *consumeFlags) admits(outcome records.Outcome) bool {
+func (f *consumeFlags) admits(outcome adminapi.Outcome) bool {
 	switch {
-	case outcome == records.OutcomeCommitted:
+	case outcome == adminapi.OutcomeCommitted:
 	case f.isolation == "read_committed":
-		if outcome != records.OutcomeAborted {
+		if outcome != adminapi.OutcomeAborted {
 			f.only.warnings.once("records of " + outcome.Describe() + " were left out")
 		}
 		return false

@@ -14,6 +14,7 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/cli/connect"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 	"chronik/internal/client/search"
 	"chronik/internal/schema/schemaclient"
@@ -69,7 +70,7 @@ func printDecoded(t *testing.T, f consumeFlags, urls string, pairs ...string) (o
 	var b []byte
 	for i := 0; i < len(pairs); i += 2 {
 		rec := &kgo.Record{Topic: "o", Key: []byte(pairs[i]), Value: []byte(pairs[i+1])}
-		b = printer.Append(t.Context(), b, rec, records.OutcomeCommitted)
+		b = printer.Append(t.Context(), b, rec, adminapi.OutcomeCommitted)
 	}
 	return string(b), warnings.String()
 }

@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/param"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 )
 
@@ -74,13 +75,13 @@ func (f *consumeFlags) startAtLast(ctx context.Context, cl *kgo.Client, topic st
 			if err != nil {
 				return err
 			}
-			for _, r := range page.Records {
-				if f.isolation != "read_committed" || r.Transaction != records.OutcomeAborted {
+			for _, r := range page.Matches {
+				if f.isolation != "read_committed" || r.Transaction != adminapi.OutcomeAborted {
 					from = min(from, r.Offset)
 					missing--
 				}
 			}
-			q.Next, end = page.Next, page.End
+			q.Next, end = page.Summary.Next, page.Summary.End
 		}
 		all[p] = span{from, one.to}
 	}

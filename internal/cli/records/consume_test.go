@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 )
 
@@ -49,7 +50,7 @@ func TestJSONRecord(t *testing.T) {
 		rec.Partition = 1
 		rec.Offset = 2
 		rec.Timestamp = at
-		line := new(records.Printer).Append(t.Context(), []byte("before "), rec, records.OutcomeCommitted)
+		line := new(records.Printer).Append(t.Context(), []byte("before "), rec, adminapi.OutcomeCommitted)
 		if got := string(line); got != "before "+want+"\n" {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/cli/connect"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 )
 
@@ -147,12 +148,12 @@ func (u *uncommitted) ended(marker *kgo.Record) {
 	}
 	producer := producerOf(marker)
 	if u.printed[producer] != nil && !records.IsCommit(marker) {
-		warnOfOutcome(u.warnings, records.OutcomeAborted)
+		warnOfOutcome(u.warnings, adminapi.OutcomeAborted)
 	}
 	delete(u.printed, producer)
 }
 
-func warnOfOutcome(w *warnings, outcome records.Outcome) {
+func warnOfOutcome(w *warnings, outcome adminapi.Outcome) {
 	w.once("records of " + outcome.Describe() + " were printed: --isolation read_committed prints only " +
 		"committed ones, and --json marks the others")
 }
@@ -168,28 +169,28 @@ func (r *reading) warnOfUnended(ctx context.Context) {
 	defer cancel()
 	cl, err := r.b.Client(ctx)
 	if err != nil {
-		warnOfOutcome(u.warnings, records.OutcomeUnknown)
+		warnOfOutcome(u.warnings, adminapi.OutcomeUnknown)
 		return
 	}
 	defer cl.Close()
 	outcomes := outcomesOf(cl, r.topics)
 	for p, t := range u.printed {
-		if outcome := outcomes[p.topic].Await(ctx, t, outcomeTimeout); outcome != records.OutcomeCommitted {
+		if outcome := outcomes[p.topic].Await(ctx, t, outcomeTimeout); outcome != adminapi.OutcomeCommitted {
 			warnOfOutcome(u.warnings, outcome)
 		}
 	}
 }
 
 // outcomeOf returns the outcome with which a record is printed. The error is that of the context.
-func (u *uncommitted) outcomeOf(ctx context.Context, rec *kgo.Record) (records.Outcome, error) {
+func (u *uncommitted) outcomeOf(ctx context.Context, rec *kgo.Record) (adminapi.Outcome, error) {
 	if u == nil || !rec.Attrs.IsTransactional() {
-		return records.OutcomeCommitted, nil
+		return adminapi.OutcomeCommitted, nil
 	}
 	if u.outcomes == nil {
 		if producer := producerOf(rec); u.printed[producer] == nil {
 			u.printed[producer] = records.Txns{}.Of(rec.Partition, rec.ProducerID, rec.Offset)
 		}
-		return records.OutcomeCommitted, nil
+		return adminapi.OutcomeCommitted, nil
 	}
 	return u.outcomes[rec.Topic].Await(ctx, u.txns[rec], outcomeTimeout), ctx.Err()
 }

@@ -17,6 +17,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/csvinput"
 	"chronik/internal/client/records"
 	"chronik/internal/client/search"
@@ -343,8 +344,8 @@ func (p *producing) given(n int64, line []byte) (records.Input, error) {
 	switch {
 	case err != nil:
 		return records.Input{}, err
-	case given.Transaction == records.OutcomeCommitted || p.fields.uncommitted:
-	case given.Transaction == records.OutcomeAborted:
+	case given.Transaction == adminapi.OutcomeCommitted || p.fields.uncommitted:
+	case given.Transaction == adminapi.OutcomeAborted:
 		p.aborted++
 		return records.Input{}, nil
 	default: // it may still be committed, so it cannot be left out

@@ -14,6 +14,7 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/base/textfile"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 )
 
@@ -225,5 +226,5 @@ func TestHintOfARefusedForward(t *testing.T) {
 
 // lineOf returns a record as 'chronik consume --json' prints it.
 func lineOf(t *testing.T, rec *kgo.Record) []byte {
-	return new(records.Printer).Append(t.Context(), nil, rec, records.OutcomeCommitted)
+	return new(records.Printer).Append(t.Context(), nil, rec, adminapi.OutcomeCommitted)
 }

@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/param"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -80,7 +81,7 @@ func (f *recordDeletion) run(c *cobra.Command, b *connect.Bootstrap, topic strin
 		return err
 	}
 
-	var plan *operate.Emptied
+	var plan *adminapi.Emptied
 	err = b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
 		// The same offset is a different record in each partition, so a forgotten --partition must not mean all.
 		if before.Name == "" && before.Time.IsZero() && len(f.partitions) == 0 && !f.allPartitions {
@@ -123,7 +124,7 @@ func (f *recordDeletion) run(c *cobra.Command, b *connect.Bootstrap, topic strin
 	})
 }
 
-func (f *recordDeletion) report(w io.Writer, done *operate.Emptied) error {
+func (f *recordDeletion) report(w io.Writer, done *adminapi.Emptied) error {
 	switch {
 	case f.out.JSON:
 		return ui.PrintJSON(w, done)
@@ -137,7 +138,7 @@ func (f *recordDeletion) report(w io.Writer, done *operate.Emptied) error {
 	return printLogStarts(w, done)
 }
 
-func printLogStarts(w io.Writer, e *operate.Emptied) error {
+func printLogStarts(w io.Writer, e *adminapi.Emptied) error {
 	var rows [][]string
 	for _, p := range e.Partitions {
 		rows = append(rows, []string{

@@ -18,7 +18,7 @@ import (
 )
 
 type partitionRow struct {
-	operate.Partition
+	adminapi.Partition
 	// Compaction is absent if the topic is not compacted, or if the leader does not answer at its admin address.
 	Compaction *api.Compaction `json:"compaction,omitempty"`
 }
@@ -50,7 +50,7 @@ func newDescribe(b *connect.Bootstrap) *cobra.Command {
 }
 
 func describeTopic(
-	ctx context.Context, c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, t *operate.TopicDetail,
+	ctx context.Context, c *cobra.Command, b *connect.Bootstrap, l *ui.Listing, t *adminapi.TopicDetail,
 	storage *api.TopicStorage,
 ) error {
 	w := c.OutOrStdout()
@@ -101,7 +101,7 @@ func describeTopic(
 }
 
 // holderText describes a transaction that holds the last stable offset.
-func holderText(t *operate.OpenTransaction) string {
+func holderText(t *adminapi.OpenTransaction) string {
 	if t.ID == "" {
 		return fmt.Sprintf("the transaction of producer %d", t.ProducerID)
 	}

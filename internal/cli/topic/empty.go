@@ -7,6 +7,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -24,7 +25,7 @@ func newEmpty(b *connect.Bootstrap) *cobra.Command {
 	c := &cobra.Command{
 		Use: "empty TOPIC", Short: "remove all records of a topic", Long: emptyLong, Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			var done *operate.Emptied
+			var done *adminapi.Emptied
 			empty := func(dry bool) error {
 				return b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
 					if done, err = cl.EmptyTopic(ctx, args[0], dry); err == nil && dry {

@@ -24,6 +24,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/objstore/layout"
@@ -126,7 +127,7 @@ func (k *copier) prepare(ctx context.Context, cl *operate.Cluster, t layout.Stor
 			t.Partitions), "--as needs a new name")
 	}
 	k.noteReplication(len(have.Partitions[0].Replicas))
-	k.expires = slices.ContainsFunc(have.Configs, func(c operate.Config) bool {
+	k.expires = slices.ContainsFunc(have.Configs, func(c adminapi.Config) bool {
 		return isRetention(c.Name) && c.Value != "-1"
 	})
 	_, err = cl.AlterTopic(ctx, k.to, finalSettings(t), true)
@@ -174,7 +175,7 @@ func (k *copier) noteReplication(n int) {
 	}
 }
 
-func endsOf(t *operate.TopicDetail) map[int32]int64 {
+func endsOf(t *adminapi.TopicDetail) map[int32]int64 {
 	ends := map[int32]int64{}
 	for _, p := range t.Partitions {
 		ends[p.Partition] = p.End

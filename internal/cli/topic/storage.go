@@ -19,9 +19,9 @@ import (
 // askStorage returns where the records of a topic are, or nil if the cluster has no object store. The answer needs an
 // admin address, so its absence is an error only for a tiered topic.
 func askStorage(
-	ctx context.Context, b *connect.Bootstrap, kafka *operate.Cluster, t *operate.TopicDetail,
+	ctx context.Context, b *connect.Bootstrap, kafka *operate.Cluster, t *adminapi.TopicDetail,
 ) (*api.TopicStorage, error) {
-	tiered := slices.ContainsFunc(t.Configs, func(c operate.Config) bool {
+	tiered := slices.ContainsFunc(t.Configs, func(c adminapi.Config) bool {
 		return c.Name == topicconfig.RemoteStorage && c.Value == "true"
 	})
 	ctx, cancel := context.WithTimeout(ctx, connect.AdminTimeout)

@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/cli/connect"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -41,12 +42,12 @@ func AcceptIDs(c *cobra.Command) *cobra.Command {
 }
 
 func newList(b *connect.Bootstrap) *cobra.Command {
-	return (&connect.ListCommand[operate.Topic]{
+	return (&connect.ListCommand[adminapi.Topic]{
 		Short:  "list topics",
 		Ask:    (*operate.Cluster).Topics,
 		Header: []string{"TOPIC", "PARTITIONS", "REPLICAS"},
 		Extra:  []string{"ID", "INTERNAL"},
-		Row: func(t *operate.Topic) []string {
+		Row: func(t *adminapi.Topic) []string {
 			return []string{
 				t.Topic, fmt.Sprint(t.Partitions), fmt.Sprint(t.ReplicationFactor), t.ID, fmt.Sprint(t.Internal),
 			}

@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/server/health"
 )
@@ -52,7 +53,7 @@ func askAbort(c *cobra.Command, b *connect.Bootstrap, q *ui.Consent, id string) 
 	if !q.Needed(c) {
 		return time.Time{}, nil
 	}
-	var t *operate.Transaction
+	var t *adminapi.Transaction
 	err := b.Operate(c, func(ctx context.Context, cl *operate.Cluster) (err error) {
 		t, err = cl.Transaction(ctx, id)
 		return err
@@ -67,7 +68,7 @@ func askAbort(c *cobra.Command, b *connect.Bootstrap, q *ui.Consent, id string) 
 		health.Ranges(t.Partitions)))
 }
 
-func abortText(a *operate.Aborted) string {
+func abortText(a *adminapi.Aborted) string {
 	switch {
 	case !a.Aborted:
 		return ui.Sprintf("%s has no open transaction", a.ID)

@@ -57,7 +57,7 @@ func pendingGroups(ctx context.Context, b *connect.Bootstrap, producer int64) []
 	return groups
 }
 
-func describeTxn(w io.Writer, l *ui.Listing, r *operate.Transaction, parts []operate.Participant) error {
+func describeTxn(w io.Writer, l *ui.Listing, r *adminapi.Transaction, parts []operate.Participant) error {
 	if l.AsJSON() {
 		return ui.PrintJSON(w, map[string]any{"transaction": r, "participants": parts})
 	}

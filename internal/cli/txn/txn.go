@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/server/health"
 )
@@ -26,17 +27,17 @@ func Command() *cobra.Command {
 
 func newList(b *connect.Bootstrap) *cobra.Command {
 	var all bool
-	c := (&connect.ListCommand[operate.Transaction]{
+	c := (&connect.ListCommand[adminapi.Transaction]{
 		Short: "list open transactions: since when, whose, where, and what ends them",
-		Ask: func(cl *operate.Cluster, ctx context.Context) ([]operate.Transaction, error) {
+		Ask: func(cl *operate.Cluster, ctx context.Context) ([]adminapi.Transaction, error) {
 			list, err := cl.Transactions(ctx, all)
-			slices.SortStableFunc(list, func(a, b operate.Transaction) int { return cmp.Compare(b.Age(), a.Age()) })
+			slices.SortStableFunc(list, func(a, b adminapi.Transaction) int { return cmp.Compare(b.Age(), a.Age()) })
 			return list, err
 		},
 		Header: []string{
 			"TRANSACTIONAL ID", "STATE", "SINCE", "PRODUCER", "EPOCH", "TIMEOUT", "PARTITIONS", "ENDS",
 		},
-		Row: func(t *operate.Transaction) []string {
+		Row: func(t *adminapi.Transaction) []string {
 			return []string{
 				t.ID, t.State, ui.Either(t.Since == nil, "-", t.Age().String()), fmt.Sprint(t.ProducerID),
 				fmt.Sprint(t.Epoch), t.Timeout().String(), ui.OrDash(health.Ranges(t.Partitions)), ui.OrDash(t.Ends),

@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 )
 
@@ -125,11 +126,11 @@ func newAlter(b *connect.Bootstrap) *cobra.Command {
 }
 
 func newList(b *connect.Bootstrap) *cobra.Command {
-	return (&connect.ListCommand[operate.User]{
+	return (&connect.ListCommand[adminapi.User]{
 		Short:  "list users",
 		Ask:    (*operate.Cluster).Users,
 		Header: []string{"USER", "SUPERUSER", "PASSWORD FOR"},
-		Row: func(u *operate.User) []string {
+		Row: func(u *adminapi.User) []string {
 			return []string{u.User, ui.Either(u.Superuser, "yes", "no"), ui.OrDash(strings.Join(u.Mechanisms, ","))}
 		},
 	}).Command(b)

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/client/operate"
 )
 
 // This file has the answers that only the handlers put together.
@@ -19,31 +18,31 @@ type Partial struct {
 // TopicList has the topics that the user may see.
 type TopicList struct {
 	Partial
-	Topics []operate.Topic `json:"topics"`
+	Topics []Topic `json:"topics"`
 }
 
 // GroupList has the groups that the user may see.
 type GroupList struct {
 	Partial
-	Groups []operate.Group `json:"groups"`
+	Groups []Group `json:"groups"`
 }
 
 // ConfigList has the configs that the user may see.
 type ConfigList struct {
-	Configs []operate.Config `json:"configs"`
+	Configs []Config `json:"configs"`
 	Partial
 }
 
 // TransactionList has the transactions that the user may see.
 type TransactionList struct {
 	Partial
-	Transactions []operate.Transaction `json:"transactions"`
+	Transactions []Transaction `json:"transactions"`
 }
 
 // UserList has the users that the user may see.
 type UserList struct {
 	Partial
-	Users []operate.User `json:"users"`
+	Users []User `json:"users"`
 }
 
 // ACLList has the ACLs that the user may see.
@@ -60,7 +59,7 @@ type QuotaList struct {
 
 // DeletedTopic is a topic with the size that it had.
 type DeletedTopic struct {
-	operate.Topic
+	Topic
 	DryRun bool `json:"dry_run"`
 	// Streams has a sentence for each Streams group that uses the topic. Only a dry run looks for them.
 	Streams []string `json:"streams_warnings,omitempty"`

@@ -1,6 +1,10 @@
 // Package adminapi declares the operations of the admin API, and has a client for them. The node's parser, the
 // client's requests, docs/reference/openapi.yaml and the types of the console follow from the declarations (ADR 51).
 //
+// The types of the answers are declared here, too, so that a client needs neither a Kafka client nor a part of the
+// node. Packages operate and records fill them in. Only a type that a lower area fills in lies below, in package api or
+// schema. test/repo has the list of the packages that this one may import.
+//
 // An operation is the struct of its request. Its first field is an [Op] with the type of the answer and these tags:
 //
 //	route       GET or POST, and the path as http.ServeMux has it

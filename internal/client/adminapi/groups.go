@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"chronik/internal/base/api"
-	"chronik/internal/client/operate"
 )
 
 // ListGroups lists the groups.
@@ -19,7 +18,7 @@ type ListGroups struct {
 // GetGroup gets the members and the lag of a group.
 // Permission: Describe on the group and on its topics. The waiting records need Read on the topics.
 type GetGroup struct {
-	Op[*operate.GroupDetail] `route:"GET /v1/groups/describe" needs:"acls"`
+	Op[*GroupDetail] `route:"GET /v1/groups/describe" needs:"acls"`
 
 	Group     string `query:"group" required:""`
 	Topic     string `query:"topic"`     // List only the partitions of this topic.
@@ -57,7 +56,7 @@ type AlterGroup struct {
 // Permission: Describe and DescribeConfigs on the group, Describe on the group `GROUP.retried`, and Read on the
 // dead-letter topic.
 type ListDeadLetters struct {
-	Op[*operate.DeadLetters] `route:"GET /v1/groups/dead-letters" needs:"acls"`
+	Op[*DeadLetters] `route:"GET /v1/groups/dead-letters" needs:"acls"`
 
 	Group *string `query:"group" required:"group is needed"`
 	// The dead-letter topic, if it is not the group's present one.
@@ -76,7 +75,7 @@ type ListDeadLetters struct {
 // or `all`. Each group that reads the queue's topic gets the records again.
 // Permission: Those for the list, Read on the group `GROUP.retried`, and Read and Write on the queue's topic.
 type RetryDeadLetters struct {
-	Op[*operate.Retried] `route:"POST /v1/groups/retry" needs:"acls"`
+	Op[*Retried] `route:"POST /v1/groups/retry" needs:"acls"`
 
 	Group *string `query:"group" required:"group is needed"`
 	// The dead-letter topic, if it is not the group's present one.
@@ -100,7 +99,7 @@ type RetryDeadLetters struct {
 // the start offsets.
 // Permission: Read on the group and on the topic.
 type ResetOffsets struct {
-	Op[*operate.ResetResult] `route:"POST /v1/groups/reset" needs:"acls"`
+	Op[*ResetResult] `route:"POST /v1/groups/reset" needs:"acls"`
 
 	OffsetReset
 	Topic string `query:"topic" required:""`
@@ -121,7 +120,7 @@ type OffsetReset struct {
 // share group, this sets the start offsets.
 // Permission: Read on the group and on its topics.
 type ResetAllOffsets struct {
-	Op[*operate.ResetResult] `route:"POST /v1/groups/reset-all" needs:"acls"`
+	Op[*ResetResult] `route:"POST /v1/groups/reset-all" needs:"acls"`
 
 	OffsetReset
 }
@@ -130,7 +129,7 @@ type ResetAllOffsets struct {
 // members. A dry run also succeeds with members, and lists them.
 // Permission: Read on the group and on the topic, and Write on the topic of the copy.
 type SkipRecord struct {
-	Op[*operate.Skipped] `route:"POST /v1/groups/skip" needs:"acls"`
+	Op[*Skipped] `route:"POST /v1/groups/skip" needs:"acls"`
 
 	Group *string `query:"group" required:""`
 	Topic string  `query:"topic" required:""`
@@ -146,7 +145,7 @@ type SkipRecord struct {
 // DeleteGroup deletes a group with its offsets. The group must have no members. Its settings stay.
 // Permission: Delete on the group.
 type DeleteGroup struct {
-	Op[*operate.DeletedGroup] `route:"POST /v1/groups/delete" needs:"acls"`
+	Op[*DeletedGroup] `route:"POST /v1/groups/delete" needs:"acls"`
 
 	Group  *string `query:"group" required:"group is needed"`
 	DryRun bool    `query:"dry_run"`

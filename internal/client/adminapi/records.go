@@ -4,8 +4,7 @@ import (
 	"encoding/json"
 	"io"
 
-	"chronik/internal/client/records"
-	"chronik/internal/schema/schemaclient"
+	"chronik/internal/schema"
 )
 
 // SearchRecords reads or searches the records of a topic. A record must meet all conditions: `where`, `key`,
@@ -13,7 +12,7 @@ import (
 // until the response has `end`.
 // Permission: Read on the topic.
 type SearchRecords struct {
-	Op[*records.Records] `route:"GET /v1/topics/{topic}/records" needs:"acls"`
+	Op[*Records] `route:"GET /v1/topics/{topic}/records" needs:"acls"`
 
 	Topic string `path:"topic"`
 	// Read only this partition.
@@ -63,7 +62,7 @@ type SearchRecords struct {
 // `value` are text, and there they are base64, which belongs in `key_base64` and `value_base64`.
 // Permission: Write on the topic. A schema of another topic needs Describe on that one.
 type SendRecord struct {
-	Op[*records.Sent] `route:"POST /v1/topics/{topic}/records" needs:"acls"`
+	Op[*Sent] `route:"POST /v1/topics/{topic}/records" needs:"acls"`
 
 	Topic string `path:"topic"`
 	// The parts that are JSON and get a schema: `key`, `value` or `key,value`. The schema is that of the body, or that
@@ -80,7 +79,7 @@ type SendRecord struct {
 // overwrites a newer value or a tombstone of its key. So has that of a dry run.
 // Permission: Read on the topic, and Write on the topic that gets the copy.
 type SendRecordAgain struct {
-	Op[*records.Sent] `route:"POST /v1/topics/{topic}/records/again" needs:"acls"`
+	Op[*Sent] `route:"POST /v1/topics/{topic}/records/again" needs:"acls"`
 
 	Topic string `path:"topic"`
 	// The partition of the record.
@@ -97,7 +96,7 @@ type SendRecordAgain struct {
 // versions of the subjects `TOPIC-key` and `TOPIC-value`.
 // Permission: Describe on the topic.
 type GetTopicSchemas struct {
-	Op[*records.TopicSchemas] `route:"GET /v1/topics/{topic}/schemas" needs:"acls"`
+	Op[*TopicSchemas] `route:"GET /v1/topics/{topic}/schemas" needs:"acls"`
 
 	Topic string `path:"topic"`
 	// The id of another schema for the key.
@@ -113,7 +112,7 @@ type GetTopicSchemas struct {
 // GetSchemaFields shows the fields of a schema, and an example.
 // Permission: Describe on the topic of the subject.
 type GetSchemaFields struct {
-	Op[*schemaclient.SchemaShape] `route:"GET /v1/subjects/{subject}/versions/{version}/fields" needs:"acls"`
+	Op[*schema.Shape] `route:"GET /v1/subjects/{subject}/versions/{version}/fields" needs:"acls"`
 
 	Subject string `path:"subject"`
 	Version string `path:"version"`

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"chronik/internal/base/api"
-	"chronik/internal/security/audit"
 )
 
 // GetLogin finds out as which user the request is authenticated.
@@ -40,7 +39,7 @@ type GetSecurity struct {
 
 // ListDenied lists the last requests to this node that the ACLs refuse.
 type ListDenied struct {
-	Op[[]audit.Refusal] `route:"GET /v1/denied" needs:"describe"`
+	Op[[]api.Refusal] `route:"GET /v1/denied" needs:"describe"`
 }
 
 // ListUsers lists the users.
@@ -109,4 +108,11 @@ type RemoveACLs struct {
 // Permission: DescribeConfigs on the cluster.
 type ListQuotas struct {
 	Op[QuotaList] `route:"GET /v1/quotas" needs:"acls"`
+}
+
+// User is a user with a password, or a superuser.
+type User struct {
+	User       string   `json:"user"`
+	Superuser  bool     `json:"superuser"`
+	Mechanisms []string `json:"mechanisms"` // for which the user has a password
 }

@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"chronik/internal/base/api"
-	"chronik/internal/client/operate"
 )
 
 // ListTopics lists the topics with their sizes.
@@ -29,7 +28,7 @@ type CreateTopic struct {
 // GetTopic gets the partitions and the settings of a topic.
 // Permission: Describe on the topic. The settings need DescribeConfigs.
 type GetTopic struct {
-	Op[*operate.TopicDetail] `route:"GET /v1/topics/{topic}" needs:"acls"`
+	Op[*TopicDetail] `route:"GET /v1/topics/{topic}" needs:"acls"`
 
 	Topic string `path:"topic"`
 }
@@ -98,7 +97,7 @@ type ExplainTopicSettings struct {
 // compacted is refused.
 // Permission: Delete on the topic.
 type EmptyTopic struct {
-	Op[*operate.Emptied] `route:"POST /v1/topics/{topic}/empty" needs:"acls"`
+	Op[*Emptied] `route:"POST /v1/topics/{topic}/empty" needs:"acls"`
 
 	Topic  string `path:"topic"`
 	DryRun bool   `query:"dry_run"`

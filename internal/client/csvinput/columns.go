@@ -147,7 +147,7 @@ func (r *Reader) bindKey(columns []int, types map[int]schema.Kinds) error {
 }
 
 // rootKinds returns the kind of a schema without fields, which its example shows.
-func rootKinds(shape *schemaclient.SchemaShape) schema.Kinds {
+func rootKinds(shape *schema.Shape) schema.Kinds {
 	if shape == nil {
 		return schema.KindText
 	}
@@ -180,7 +180,7 @@ type binder struct {
 	isOpen bool
 }
 
-func newBinder(shape *schemaclient.SchemaShape) *binder {
+func newBinder(shape *schema.Shape) *binder {
 	b := &binder{root: &field{column: noColumn, required: true}, byPath: map[string]schema.Field{}}
 	if shape == nil {
 		return b

@@ -9,10 +9,9 @@ import (
 
 	"chronik/internal/base/hint"
 	"chronik/internal/schema"
-	"chronik/internal/schema/schemaclient"
 )
 
-var exported = &schemaclient.SchemaShape{Format: schema.Avro, Fields: []schema.Field{
+var exported = &schema.Shape{Format: schema.Avro, Fields: []schema.Field{
 	{Path: "id", Kinds: schema.KindInteger | schema.KindNull},
 	{Path: "city", Kinds: schema.KindText | schema.KindNull},
 	{Path: "price", Kinds: schema.KindFloat | schema.KindNull},

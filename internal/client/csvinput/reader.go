@@ -19,7 +19,6 @@ import (
 	"time"
 
 	"chronik/internal/schema"
-	"chronik/internal/schema/schemaclient"
 )
 
 // Options say how to read a file. All may be zero.
@@ -38,7 +37,7 @@ type Options struct {
 	// Types replace those of the schema, by the names of columns.
 	Types map[string]schema.Kinds
 	// Key and Value are the schemas. Without one, a key is the text of its cell, and a value is an object with texts.
-	Key, Value *schemaclient.SchemaShape
+	Key, Value *schema.Shape
 }
 
 // Skip is the type of a column that is no part of the value.

@@ -15,12 +15,11 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/schema"
-	"chronik/internal/schema/schemaclient"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-var order = &schemaclient.SchemaShape{Format: schema.Avro, Fields: []schema.Field{
+var order = &schema.Shape{Format: schema.Avro, Fields: []schema.Field{
 	{Path: "order_id", Kinds: schema.KindInteger, Required: true},
 	{Path: "price", Kinds: schema.KindFloat},
 	{Path: "paid", Kinds: schema.KindBoolean},

@@ -12,16 +12,8 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/task"
+	"chronik/internal/client/adminapi"
 )
-
-// Aborted is the result of an abort. The partitions apply it soon after it.
-type Aborted struct {
-	ID         string   `json:"transactional_id"`
-	Aborted    bool     `json:"aborted"` // false: no transaction was open
-	Partitions []string `json:"partitions"`
-	// Left are partitions that had not applied the abort when 'chronik txn abort' stopped waiting.
-	Left []string `json:"left,omitempty"`
-}
 
 // sinceError is how much the coordinator's answers about the beginning of a transaction may differ. It knows only the
 // age.
@@ -29,12 +21,12 @@ const sinceError = time.Second
 
 // Abort aborts the open transaction of a transactional id. since is when that transaction began: the next one of the
 // same id began later and is not meant. The zero value means the open transaction, whenever it began.
-func (c *Cluster) Abort(ctx context.Context, id string, since time.Time) (*Aborted, error) {
+func (c *Cluster) Abort(ctx context.Context, id string, since time.Time) (*adminapi.Aborted, error) {
 	t, err := c.Transaction(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	did := &Aborted{ID: id, Partitions: t.Partitions}
+	did := &adminapi.Aborted{ID: id, Partitions: t.Partitions}
 	switch t.State {
 	case open:
 	case committing, aborting:
@@ -77,7 +69,7 @@ func (c *Cluster) Abort(ctx context.Context, id string, since time.Time) (*Abort
 // checkAborted returns an error unless a transaction that was open has ended with an abort. Its client may have been
 // faster, and the answer to the request is the same then. With more than so many new epochs, the coordinator shows a
 // later transaction.
-func (c *Cluster) checkAborted(ctx context.Context, was *Transaction, newEpochs int) error {
+func (c *Cluster) checkAborted(ctx context.Context, was *adminapi.Transaction, newEpochs int) error {
 	advice := "'chronik txn describe " + was.ID + "' shows its state"
 	now, err := c.Transaction(ctx, was.ID)
 	if err != nil {
@@ -101,7 +93,7 @@ func (c *Cluster) checkAborted(ctx context.Context, was *Transaction, newEpochs 
 const settleTime = 10 * time.Second
 
 // AwaitAbort waits until an aborted transaction has ended in all partitions, and sets those that are left.
-func (c *Cluster) AwaitAbort(ctx context.Context, did *Aborted) error {
+func (c *Cluster) AwaitAbort(ctx context.Context, did *adminapi.Aborted) error {
 	for until := time.Now().Add(settleTime); ; {
 		t, err := c.Transaction(ctx, did.ID)
 		switch {

@@ -18,9 +18,9 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/param"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 	"chronik/internal/client/search"
-	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/storage/record"
 )
@@ -58,59 +58,19 @@ type LetterSearch struct {
 	Pace *records.Pace
 }
 
-// DeadLetters has the dead-letter records of a share group.
-type DeadLetters struct {
-	Group string `json:"group"`
-	// Topic is the dead-letter topic. It is empty if the group has none.
-	Topic string `json:"topic"`
-	// Letters has the oldest record first.
-	Letters []DeadLetter `json:"letters"`
-	// More: the list has reached a limit, and later records are missing.
-	More bool `json:"more"`
-	// Unwritten counts the records that are not in the topic yet. A warning has the reason.
-	Unwritten int64    `json:"unwritten"`
-	Warnings  []string `json:"warnings,omitempty"`
-}
-
-// DeadLetter is a dead-letter record: it stands for a record that has failed in a share group.
-type DeadLetter struct {
-	// ID is the partition and the offset of the record in the dead-letter topic, such as 0:17.
-	ID string `json:"id"`
-	// Time is when the dead-letter record was written.
-	Time time.Time `json:"time"`
-	// Topic, Partition and Offset are the place of the original record.
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
-	Tries     int    `json:"tries"`
-	// Rejected: a member has rejected the record. Otherwise it has used up its delivery attempts.
-	Rejected bool `json:"rejected"`
-	// Handled: the record was redriven or dismissed.
-	Handled bool `json:"handled"`
-	// Outcome is retried or dismissed. It is empty if the record is pending, or if that is not known any more.
-	Outcome string `json:"outcome,omitempty"`
-	// Transaction is aborted, open or unknown if the original's transaction is not committed. A list has it only if the
-	// user may read the queue, and as far as the originals can be read in 3 seconds.
-	Transaction records.Outcome `json:"transaction,omitempty"`
-	// Key and Value have the first bytes of the copy of the original record. They are null without a copy.
-	Key   []byte `json:"key"`
-	Value []byte `json:"value"`
-	// KeyBytes and ValueBytes are their full lengths.
-	KeyBytes   int `json:"key_bytes"`
-	ValueBytes int `json:"value_bytes"`
-	// KeyDecoded and ValueDecoded are nil unless decoding is wanted, and for bytes without the id of a schema.
-	KeyDecoded   *search.Decoded `json:"key_decoded,omitempty"`
-	ValueDecoded *search.Decoded `json:"value_decoded,omitempty"`
-
+// letter is a dead-letter record with the places that a redrive needs.
+type letter struct {
+	adminapi.DeadLetter
+	// topicID is the id of the original's topic, in hexadecimal.
 	topicID string
 	// at has the letter, and then its duplicates. They are written if a leader fails before it has noted the first.
 	at []letterPlace
 }
 
-func (one *DeadLetter) queue() topicPartition { return topicPartition{one.Topic, one.Partition} }
+func (one *letter) queue() topicPartition { return topicPartition{one.Topic, one.Partition} }
 
 // readJob returns the letter's job, and sets Transaction. It returns nil if the queue does not have the job any more.
-func (one *DeadLetter) readJob(ctx context.Context, queue *records.Reader) (*record.Record, error) {
+func (one *letter) readJob(ctx context.Context, queue *records.Reader) (*record.Record, error) {
 	if id := queue.Detail().ID; one.topicID != "" && one.topicID != hex.EncodeToString(id[:]) {
 		return nil, nil
 	}
@@ -122,20 +82,20 @@ func (one *DeadLetter) readJob(ctx context.Context, queue *records.Reader) (*rec
 }
 
 // byQueue returns the letters of each partition of the queues, in the order of their jobs.
-func byQueue(letters []DeadLetter) (all [][]*DeadLetter) {
-	of := map[topicPartition][]*DeadLetter{}
+func byQueue(letters []letter) (all [][]*letter) {
+	of := map[topicPartition][]*letter{}
 	for i := range letters {
 		of[letters[i].queue()] = append(of[letters[i].queue()], &letters[i])
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(of), topicPartition.compare) {
-		slices.SortFunc(of[p], func(a, b *DeadLetter) int { return cmp.Compare(a.Offset, b.Offset) })
+		slices.SortFunc(of[p], func(a, b *letter) int { return cmp.Compare(a.Offset, b.Offset) })
 		all = append(all, of[p])
 	}
 	return all
 }
 
 // placesOf returns the places of letters and their duplicates, in the order of byQueue.
-func placesOf(letters []DeadLetter) (all []letterPlace) {
+func placesOf(letters []letter) (all []letterPlace) {
 	for _, one := range slices.Concat(byQueue(letters)...) {
 		all = append(all, one.at...)
 	}
@@ -151,7 +111,9 @@ func (p letterPlace) String() string { return fmt.Sprintf("%d:%d", p.partition, 
 
 // letterScan has what one pass over a dead-letter topic has found.
 type letterScan struct {
-	DeadLetters
+	// DeadLetters is the answer, still without its letters.
+	adminapi.DeadLetters
+	letters []letter
 	// done has the notes of each partition. Offsets without a letter of the group count as handled.
 	done  topicNotes
 	notes *storedNotes
@@ -161,7 +123,7 @@ type letterScan struct {
 }
 
 // DeadLetters lists the dead letters that a search finds.
-func (c *Cluster) DeadLetters(ctx context.Context, q LetterQuery, by LetterSearch) (*DeadLetters, error) {
+func (c *Cluster) DeadLetters(ctx context.Context, q LetterQuery, by LetterSearch) (*adminapi.DeadLetters, error) {
 	l, err := c.scanLetters(ctx, q, by)
 	if err != nil {
 		return nil, err
@@ -171,6 +133,10 @@ func (c *Cluster) DeadLetters(ctx context.Context, q LetterQuery, by LetterSearc
 	}
 	c.markUncommitted(ctx, l)
 	l.warnOfUnfinished()
+
+	for i := range l.letters {
+		l.Letters = append(l.Letters, l.letters[i].DeadLetter)
+	}
 	return &l.DeadLetters, nil
 }
 
@@ -180,7 +146,7 @@ func (l *letterScan) explain(f *search.Filter) {
 		l.warn(d.String())
 	}
 	l.warn(f.Unseen()...)
-	if absent := f.Absent(); len(l.Letters) == 0 && len(absent) > 0 {
+	if absent := f.Absent(); len(l.letters) == 0 && len(absent) > 0 {
 		l.warn(absent[0])
 	}
 }
@@ -198,7 +164,7 @@ func (l *letterScan) warn(warnings ...string) {
 func (c *Cluster) markUncommitted(ctx context.Context, l *letterScan) {
 	ctx, cancel := context.WithTimeout(ctx, markTime)
 	defer cancel()
-	for _, letters := range byQueue(l.Letters) {
+	for _, letters := range byQueue(l.letters) {
 		p := letters[0].queue()
 		if _, reads := l.queues[p]; !reads {
 			continue
@@ -226,7 +192,7 @@ func (c *Cluster) readLetters(ctx context.Context, q LetterQuery) (*letterScan, 
 
 func (c *Cluster) scanLetters(ctx context.Context, q LetterQuery, by LetterSearch) (*letterScan, error) {
 	topic, err := c.letterTopic(ctx, q)
-	l := &letterScan{DeadLetters: DeadLetters{Group: q.Group, Topic: topic, Letters: []DeadLetter{}}}
+	l := &letterScan{DeadLetters: adminapi.DeadLetters{Group: q.Group, Topic: topic, Letters: []adminapi.DeadLetter{}}}
 	if err != nil || topic == "" {
 		return l, err
 	}
@@ -254,7 +220,7 @@ func (c *Cluster) scanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 		}
 	}
 	jobs, limit, late := map[job]int{}, cmp.Or(q.Limit, MaxLetters), afterAThird(ctx)
-	for l.More = true; l.More && len(l.Letters) < limit && !late(); {
+	for l.More = true; l.More && len(l.letters) < limit && !late(); {
 		found, err := c.Records.Search(ctx, page)
 		if err != nil {
 			err = fmt.Errorf("dead-letter records of %s: %w", q.Group, err)
@@ -268,8 +234,8 @@ func (c *Cluster) scanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 		l.addPage(page.Next, found, jobs, q.Handled)
 		page.Next, l.More = found.Next, !found.End
 	}
-	if len(l.Letters) > limit {
-		l.Letters, l.More = l.Letters[:limit], true
+	if len(l.letters) > limit {
+		l.letters, l.More = l.letters[:limit], true
 	}
 	t, err := c.Records.Topic(ctx, topic)
 	l.topicID = hex.EncodeToString(t.ID[:])
@@ -313,7 +279,7 @@ func (c *Cluster) letterTopic(ctx context.Context, q LetterQuery) (string, error
 		return "", hint.With(api.Errorf(err, "there is no group %s", q.Group), "'chronik group list' shows the groups")
 	case err != nil:
 		return "", err
-	case kind != KindShare:
+	case kind != adminapi.KindShare:
 		return "", api.Errorf(api.ErrConflict, "group %s is not a share group: its kind is %s", q.Group, kind)
 	case q.Topic != "":
 		return q.Topic, nil
@@ -336,7 +302,7 @@ type job struct {
 
 // addPage adds the group's letters among the records that follow the offsets from. jobs has the index of each job's
 // letter. Handled letters are left out unless they are wanted.
-func (l *letterScan) addPage(from param.Offsets, page *records.Records, jobs map[job]int, handled bool) {
+func (l *letterScan) addPage(from param.Offsets, page *adminapi.Records, jobs map[job]int, handled bool) {
 	passed := param.Offsets{}
 	pass := func(partition int32, end int64) {
 		n := l.done[partition]
@@ -355,12 +321,12 @@ func (l *letterScan) addPage(from param.Offsets, page *records.Records, jobs map
 			continue
 		}
 		of := job{one.topicID, one.Topic, one.Partition, one.Offset}
-		if first, seen := jobs[of]; seen && l.Letters[first].Handled == one.Handled {
-			l.Letters[first].at = append(l.Letters[first].at, one.at...)
+		if first, seen := jobs[of]; seen && l.letters[first].Handled == one.Handled {
+			l.letters[first].at = append(l.letters[first].at, one.at...)
 			continue
 		}
-		jobs[of] = len(l.Letters)
-		l.Letters = append(l.Letters, one)
+		jobs[of] = len(l.letters)
+		l.letters = append(l.letters, one)
 	}
 	for partition, next := range page.Next {
 		pass(partition, next)
@@ -368,8 +334,8 @@ func (l *letterScan) addPage(from param.Offsets, page *records.Records, jobs map
 }
 
 func (l *letterScan) warnOfUnfinished() {
-	for i := range l.Letters {
-		if t, err := l.notes.ticket(l.Letters[i].queue()); err == nil && t.producer != noProducer {
+	for i := range l.letters {
+		if t, err := l.notes.ticket(l.letters[i].queue()); err == nil && t.producer != noProducer {
 			l.Warnings = append(l.Warnings, "A redrive has not finished, so some pending records may have been sent. "+
 				"The next redrive finds these, and does not send them again.")
 			return
@@ -378,20 +344,21 @@ func (l *letterScan) warnOfUnfinished() {
 }
 
 // letterOf returns the letter in a record, if it is one of this group.
-func letterOf(r *records.Record, group string) (DeadLetter, bool) {
+func letterOf(r *adminapi.Record, group string) (letter, bool) {
 	h := map[string]string{}
 	for _, one := range r.Headers {
 		h[one.Key] = string(one.Value)
 	}
-	partition, partitionErr := strconv.ParseUint(h[deadletter.HeaderPartition], 10, 31)
-	offset, offsetErr := strconv.ParseUint(h[deadletter.HeaderOffset], 10, 62)
-	tries, _ := strconv.Atoi(h[deadletter.HeaderDeliveryCount]) // it is only shown
+	partition, partitionErr := strconv.ParseUint(h[api.LetterHeaderPartition], 10, 31)
+	offset, offsetErr := strconv.ParseUint(h[api.LetterHeaderOffset], 10, 62)
+	tries, _ := strconv.Atoi(h[api.LetterHeaderDeliveryCount]) // it is only shown
 	at := letterPlace{r.Partition, r.Offset}
-	return DeadLetter{
+	listed := adminapi.DeadLetter{
 		ID: at.String(), Time: r.Time, Key: r.Key, Value: r.Value,
 		KeyBytes: r.KeyBytes, ValueBytes: r.ValueBytes, KeyDecoded: r.KeyDecoded, ValueDecoded: r.ValueDecoded,
-		Topic: h[deadletter.HeaderTopic], Partition: int32(partition), Offset: int64(offset),
-		Tries: tries, Rejected: strings.Contains(h[deadletter.HeaderMessage], "rejected"),
-		topicID: h[deadletter.HeaderTopicID], at: []letterPlace{at},
-	}, h[deadletter.HeaderGroup] == group && partitionErr == nil && offsetErr == nil
+		Topic: h[api.LetterHeaderTopic], Partition: int32(partition), Offset: int64(offset),
+		Tries: tries, Rejected: strings.Contains(h[api.LetterHeaderMessage], "rejected"),
+	}
+	one := letter{DeadLetter: listed, topicID: h[api.LetterHeaderTopicID], at: []letterPlace{at}}
+	return one, h[api.LetterHeaderGroup] == group && partitionErr == nil && offsetErr == nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 	"chronik/internal/client/search"
 	"chronik/internal/storage/record"
@@ -58,28 +59,9 @@ type Retry struct {
 	Overwrite bool
 }
 
-// Retried is the result of a Retry.
-type Retried struct {
-	Group   string          `json:"group"`
-	DryRun  bool            `json:"dry_run"`
-	Letters []RetriedLetter `json:"letters"`
-	// More: the request has reached a limit. It must be repeated for the records that are missing here.
-	More     bool     `json:"more"`
-	Warnings []string `json:"warnings,omitempty"`
-}
-
-// RetriedLetter says what has become of a dead-letter record.
-type RetriedLetter struct {
-	DeadLetter
-	// NewOffset is the offset of the redriven record in the same partition; -1 if nothing was sent.
-	NewOffset int64 `json:"new_offset"`
-	// Error is the reason why the record cannot be redriven. It stays pending.
-	Error string `json:"error,omitempty"`
-}
-
 // Retry carries out r. It can be repeated after any failure, and may run beside another one. A result that comes with
 // an error has the jobs that are known to be sent.
-func (c *Cluster) Retry(ctx context.Context, r *Retry) (*Retried, error) {
+func (c *Cluster) Retry(ctx context.Context, r *Retry) (*adminapi.Retried, error) {
 	for _, id := range r.IDs {
 		if !letterID.MatchString(id) {
 			return nil, hint.With(api.Errorf(api.ErrInput, "%q is not the id of a dead-letter record, such as 0:17",
@@ -112,7 +94,9 @@ func (c *Cluster) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 		c: c, of: l, dryRun: r.DryRun, uncommitted: r.Uncommitted, overwrite: r.Overwrite, late: afterAThird(ctx),
 		trackers: map[topicPartition]*keyTracker{},
 	}
-	s.out = Retried{Group: r.Group, DryRun: r.DryRun, Letters: []RetriedLetter{}, Warnings: l.Warnings}
+	s.out = adminapi.Retried{
+		Group: r.Group, DryRun: r.DryRun, Letters: []adminapi.RetriedLetter{}, Warnings: l.Warnings,
+	}
 	s.out.More = l.More && len(r.IDs) == 0
 	if r.Dismiss || len(chosen) == 0 {
 		err = s.dismiss(ctx, chosen)
@@ -130,16 +114,16 @@ func (c *Cluster) Retry(ctx context.Context, r *Retry) (*Retried, error) {
 }
 
 // choose returns the letters with these ids, or all that wait.
-func (l *letterScan) choose(ids []string) ([]DeadLetter, error) {
+func (l *letterScan) choose(ids []string) ([]letter, error) {
 	if l.Topic == "" {
 		return nil, ErrNoDeadLetterTopic(l.Group)
 	}
 	if len(ids) == 0 {
-		return slices.DeleteFunc(l.Letters, func(one DeadLetter) bool { return one.Handled }), nil
+		return slices.DeleteFunc(l.letters, func(one letter) bool { return one.Handled }), nil
 	}
 	index := map[string]int{}
-	for i := range l.Letters {
-		for _, at := range l.Letters[i].at {
+	for i := range l.letters {
+		for _, at := range l.letters[i].at {
 			index[at.String()] = i
 		}
 	}
@@ -157,9 +141,9 @@ func (l *letterScan) choose(ids []string) ([]DeadLetter, error) {
 		wanted = append(wanted, i)
 	}
 	slices.Sort(wanted)
-	var chosen []DeadLetter
+	var chosen []letter
 	for _, i := range slices.Compact(wanted) {
-		chosen = append(chosen, l.Letters[i])
+		chosen = append(chosen, l.letters[i])
 	}
 	return chosen, nil
 }
@@ -186,7 +170,7 @@ func (c *Cluster) whyNotWaiting(ctx context.Context, q LetterQuery, missing *not
 }
 
 // checkNotes makes sure, before any job is sent, that the letters can be noted afterwards.
-func (c *Cluster) checkNotes(ctx context.Context, l *letterScan, chosen []DeadLetter) error {
+func (c *Cluster) checkNotes(ctx context.Context, l *letterScan, chosen []letter) error {
 	if err := l.notes.checkRoom(l, placesOf(chosen)); err != nil {
 		return err
 	}
@@ -205,9 +189,11 @@ type retryRun struct {
 	uncommitted bool
 	overwrite   bool
 	late        func() bool
-	out         Retried
+	out         adminapi.Retried
+	// handled has the places of the letters in out that have no error.
+	handled []letterPlace
 	// left has the chosen letters that have no result yet.
-	left map[letterPlace]*DeadLetter
+	left map[letterPlace]*letter
 	// trackers has nil for a partition whose jobs are sent without a look at later records.
 	trackers map[topicPartition]*keyTracker
 
@@ -217,20 +203,25 @@ type retryRun struct {
 }
 
 type unsentJob struct {
-	letter DeadLetter
+	letter letter
 	record record.Record
 	// fromCopy: the queue does not have the job any more, so the record is made from its dead-letter record.
 	fromCopy bool
 }
 
-func (s *retryRun) finish(one DeadLetter, offset int64, problem string) {
+func (s *retryRun) finish(one letter, offset int64, problem string) {
 	if problem == "" && !s.dryRun {
 		one.Handled, one.Outcome = true, outcomeRetried
 		if offset < 0 {
 			one.Outcome = outcomeDismissed
 		}
 	}
-	s.out.Letters = append(s.out.Letters, RetriedLetter{one, offset, problem})
+
+	result := adminapi.RetriedLetter{DeadLetter: one.DeadLetter, NewOffset: offset, Error: problem}
+	s.out.Letters = append(s.out.Letters, result)
+	if problem == "" {
+		s.handled = append(s.handled, one.at...)
+	}
 	delete(s.left, one.at[0])
 }
 
@@ -241,7 +232,7 @@ func (s *retryRun) warn(text string) {
 }
 
 // dismiss notes letters as dismissed. Without letters, it moves existing notes past the records of other groups.
-func (s *retryRun) dismiss(ctx context.Context, chosen []DeadLetter) error {
+func (s *retryRun) dismiss(ctx context.Context, chosen []letter) error {
 	if !s.dryRun && len(chosen)+len(s.of.notes.stored) > 0 {
 		err := s.c.changeNotes(ctx, s.of, func(n *storedNotes) error {
 			now, err := n.about(s.of.Topic)
@@ -266,8 +257,8 @@ var errRetryTime = errors.New("the time is over")
 
 // sendAll sends the jobs partition by partition. The letters of several partitions may alternate, and the notes have no
 // room for thousands of gaps. So it works in rounds, the oldest letters first.
-func (s *retryRun) sendAll(ctx context.Context, chosen []DeadLetter) error {
-	s.left = map[letterPlace]*DeadLetter{}
+func (s *retryRun) sendAll(ctx context.Context, chosen []letter) error {
+	s.left = map[letterPlace]*letter{}
 	for i := range chosen {
 		s.left[chosen[i].at[0]] = &chosen[i]
 	}
@@ -277,7 +268,7 @@ func (s *retryRun) sendAll(ctx context.Context, chosen []DeadLetter) error {
 		for n > 1 && !notes.haveRoom(placesOf(chosen[:n])) {
 			n /= 2
 		}
-		before := len(s.out.Letters)
+		before := len(s.handled)
 		for _, letters := range byQueue(chosen[:n]) {
 			err := s.c.repeatWhileAway(ctx, func() error { return s.sendPartition(ctx, letters) })
 			if errors.Is(err, errRetryTime) {
@@ -288,10 +279,8 @@ func (s *retryRun) sendAll(ctx context.Context, chosen []DeadLetter) error {
 				return err
 			}
 		}
-		for _, one := range s.out.Letters[before:] {
-			for i := 0; i < len(one.at) && one.Error == ""; i++ {
-				notes.mark(one.at[i], false)
-			}
+		for _, at := range s.handled[before:] {
+			notes.mark(at, false)
 		}
 		chosen = chosen[n:]
 	}
@@ -316,7 +305,7 @@ func (s *retryRun) obstacle(ctx context.Context, p topicPartition) (string, erro
 
 // sendPartition sends the jobs of one partition. It takes each from the queue, where it has its headers, or else from
 // the letter's copy. It can be repeated.
-func (s *retryRun) sendPartition(ctx context.Context, all []*DeadLetter) error {
+func (s *retryRun) sendPartition(ctx context.Context, all []*letter) error {
 	p := all[0].queue()
 	problem, err := s.obstacle(ctx, p)
 	if err != nil {
@@ -352,7 +341,7 @@ func (s *retryRun) sendPartition(ctx context.Context, all []*DeadLetter) error {
 		case r == nil:
 			s.finish(*one, -1,
 				"the queue no longer has the original record, and the dead-letter record has no copy of it")
-		case one.Transaction != records.OutcomeCommitted && !s.uncommitted:
+		case one.Transaction != adminapi.OutcomeCommitted && !s.uncommitted:
 			s.finish(*one, -1, "the record belongs to "+one.Transaction.Describe()+", and would count as committed; "+
 				"'chronik group redrive --uncommitted' sends it anyway")
 		default:

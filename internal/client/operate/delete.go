@@ -15,6 +15,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/records"
 	"chronik/internal/coordinator/group/letternotes"
@@ -47,16 +48,8 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted,
 	return list, ctx.Err()
 }
 
-// DeletedGroup describes a group that is deleted.
-type DeletedGroup struct {
-	Group string `json:"group"`
-	// Topics are those on which it had offsets, as far as the user may describe them.
-	Topics []string `json:"topics"`
-	DryRun bool     `json:"dry_run"`
-}
-
 // DeleteGroup deletes one group like DeleteGroups. A dry run checks the permission and the members.
-func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*DeletedGroup, error) {
+func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*adminapi.DeletedGroup, error) {
 	// DeleteGroups has no dry run. This request needs the same permission, and changes nothing without topics.
 	trial, err := (&kmsg.OffsetDeleteRequest{Group: group}).RequestWith(ctx, c.client)
 	if err == nil && trial.ErrorCode == kerr.GroupAuthorizationFailed.Code {
@@ -81,7 +74,7 @@ func (c *Cluster) DeleteGroup(ctx context.Context, group string, dryRun bool) (*
 			err = cmp.Or(err, d.Err)
 		}
 	}
-	return &DeletedGroup{group, at.topics(), dryRun}, err
+	return &adminapi.DeletedGroup{Group: group, Topics: at.topics(), DryRun: dryRun}, err
 }
 
 // DeleteTopics deletes the topics of TopicsToDelete with their records, and no topic that has got one of their names
@@ -126,7 +119,7 @@ func (c *Cluster) DeleteTopics(ctx context.Context, topics ...TopicToDelete) ([]
 
 // TopicToDelete is a topic that may be deleted.
 type TopicToDelete struct {
-	Row Topic
+	Row adminapi.Topic
 	id  kadm.TopicID
 }
 
@@ -169,7 +162,7 @@ func (c *Cluster) checkRemoval(ctx context.Context, action, topic string, byClus
 		return nil
 	}
 	configs, err := c.topicConfigs(ctx, topic)
-	if slices.ContainsFunc(configs, func(one Config) bool { return one.Name == mirrorSetting }) {
+	if slices.ContainsFunc(configs, func(one adminapi.Config) bool { return one.Name == mirrorSetting }) {
 		return api.Errorf(api.ErrConflict, "%s is a mirror; 'chronik mirror failover' ends the mirroring", topic)
 	}
 	return err

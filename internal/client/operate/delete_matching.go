@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/coordinator/group/letternotes"
 )
 
@@ -24,7 +25,7 @@ const (
 
 // EmptyGroups returns the groups without members whose whole name matches a pattern with * and ?. It also returns the
 // number of matching groups that have members. It leaves out the notes about dead letters.
-func (c *Cluster) EmptyGroups(ctx context.Context, pattern string) (empty []Group, inUse int, _ error) {
+func (c *Cluster) EmptyGroups(ctx context.Context, pattern string) (empty []adminapi.Group, inUse int, _ error) {
 	wildcards := strings.NewReplacer(`\\`, `\\`, `\*`, ".*", `\?`, ".")
 	matcher, err := regexp.Compile("(?s)^" + wildcards.Replace(regexp.QuoteMeta(pattern)) + "$")
 	if err != nil {

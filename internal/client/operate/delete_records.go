@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/param"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/records"
 )
@@ -49,7 +50,7 @@ const deleteRecordsAction = "delete records of"
 // PlanDeleteRecords is the dry run of a deletion of the records before a position. Without partitions, it concerns all.
 func (c *Cluster) PlanDeleteRecords(
 	ctx context.Context, topic string, partitions []int32, before param.Position,
-) (*Emptied, error) {
+) (*adminapi.Emptied, error) {
 	var since kadm.ListedOffsets
 	if !before.Time.IsZero() {
 		since, _ = c.adm.ListOffsetsAfterMilli(ctx, before.Time.UnixMilli(), topic) // only the chosen partitions count
@@ -71,16 +72,16 @@ func (c *Cluster) PlanDeleteRecords(
 }
 
 // DeleteRecords carries out a plan of PlanDeleteRecords. Records that were produced since then stay.
-func (c *Cluster) DeleteRecords(ctx context.Context, plan *Emptied) (*Emptied, error) {
-	planned := plan.newStarts()
+func (c *Cluster) DeleteRecords(ctx context.Context, plan *adminapi.Emptied) (*adminapi.Emptied, error) {
+	planned := newStarts(plan)
 	newStart := func(p int32, size records.Size) (int64, error) { return max(size.Start, planned[p]), nil }
 	partitions := slices.Collect(maps.Keys(planned))
 	return c.removeRecords(ctx, plan.Topic, removal{deleteRecordsAction, partitions, newStart}, false)
 }
 
-func (e *Emptied) newStarts() map[int32]int64 {
+func newStarts(plan *adminapi.Emptied) map[int32]int64 {
 	starts := map[int32]int64{}
-	for _, p := range e.Partitions {
+	for _, p := range plan.Partitions {
 		starts[p.Partition] = p.After
 	}
 	return starts
@@ -88,7 +89,7 @@ func (e *Emptied) newStarts() map[int32]int64 {
 
 // UnreadWarnings names the groups that have not consumed records that a dry run would remove. It knows only the groups
 // that the user may describe. A failure causes a warning, because the removal may be the remedy for it.
-func (c *Cluster) UnreadWarnings(ctx context.Context, plan *Emptied) (warnings []string) {
+func (c *Cluster) UnreadWarnings(ctx context.Context, plan *adminapi.Emptied) (warnings []string) {
 	if plan.Records == 0 {
 		return nil
 	}
@@ -100,7 +101,7 @@ func (c *Cluster) UnreadWarnings(ctx context.Context, plan *Emptied) (warnings [
 		failed = err
 	}
 
-	removed := map[int32]EmptiedPartition{}
+	removed := map[int32]adminapi.EmptiedPartition{}
 	for _, p := range plan.Partitions {
 		removed[p.Partition] = p
 	}
@@ -112,7 +113,7 @@ func (c *Cluster) UnreadWarnings(ctx context.Context, plan *Emptied) (warnings [
 		}
 		switch {
 		case unread == 0:
-		case g.Kind == KindShare: // it may have finished records beyond its start offset
+		case g.Kind == adminapi.KindShare: // it may have finished records beyond its start offset
 			warnings = append(warnings, fmt.Sprintf("share group %q has not finished up to %d of these records", g.Group,
 				unread))
 		default:

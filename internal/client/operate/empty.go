@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 	"chronik/internal/security/acl"
 )
@@ -19,29 +20,13 @@ import (
 // schemasTopic is the topic of the schema registry.
 const schemasTopic = "_schemas"
 
-// Emptied describes the removal of all records of a topic.
-type Emptied struct {
-	Topic string `json:"topic"`
-	// Records is the number of removed offsets. Markers of transactions and gaps count, too.
-	Records    int64              `json:"records"`
-	Partitions []EmptiedPartition `json:"partitions"`
-	DryRun     bool               `json:"dry_run"`
-}
-
-// EmptiedPartition has the first offset of a partition before and after the removal.
-type EmptiedPartition struct {
-	Partition int32 `json:"partition"`
-	Before    int64 `json:"before"`
-	After     int64 `json:"after"`
-}
-
 // EmptyTopic removes the records that a topic has now. Its settings and offsets stay.
-func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*Emptied, error) {
+func (c *Cluster) EmptyTopic(ctx context.Context, topic string, dryRun bool) (*adminapi.Emptied, error) {
 	return c.removeRecords(ctx, topic, allRecords, dryRun)
 }
 
 // removeRecords advances the log start offsets of a topic.
-func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dryRun bool) (*Emptied, error) {
+func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dryRun bool) (*adminapi.Emptied, error) {
 	t, err := c.Records.Topic(ctx, topic)
 	if err != nil {
 		return nil, err
@@ -61,7 +46,7 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 		return nil, err
 	}
 	sizes, _ := c.Records.Sizes(ctx, topic) // without those of silent leaders
-	out := &Emptied{Topic: topic, DryRun: dryRun}
+	out := &adminapi.Emptied{Topic: topic, DryRun: dryRun}
 	var trial, ends kadm.Offsets
 	for _, p := range partitions {
 		size, ok := sizes.Of(topic, p)
@@ -72,7 +57,8 @@ func (c *Cluster) removeRecords(ctx context.Context, topic string, r removal, dr
 		if err != nil {
 			return nil, err
 		}
-		out.Partitions = append(out.Partitions, EmptiedPartition{p, size.Start, start})
+		row := adminapi.EmptiedPartition{Partition: p, Before: size.Start, After: start}
+		out.Partitions = append(out.Partitions, row)
 		out.Records += start - size.Start
 		trial.AddOffset(topic, p, 0, -1)
 		ends.AddOffset(topic, p, start, -1)

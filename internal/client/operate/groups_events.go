@@ -7,10 +7,11 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
+	"chronik/internal/client/adminapi"
 )
 
 // AddEvents adds the recent past of a group. It adds nothing if the coordinator does not answer or has an older release.
-func (c *Cluster) AddEvents(ctx context.Context, g *GroupDetail) {
+func (c *Cluster) AddEvents(ctx context.Context, g *adminapi.GroupDetail) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	req := &kmsg.DescribeGroupsRequest{Groups: []string{g.Group}}

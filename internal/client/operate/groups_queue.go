@@ -14,17 +14,11 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
 )
 
 // maxLocks bounds GroupDetail.Locks.
 const maxLocks = 1000
-
-// GroupLock has records that a member has acquired in a partition.
-type GroupLock struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	api.Lock
-}
 
 // detailOf returns the field api.DetailTag of a response, or nil.
 func detailOf(tags *kmsg.Tags) (detail []byte) {
@@ -82,10 +76,10 @@ func (c *Cluster) explainKept(ctx context.Context, action, group string, err err
 	}
 	switch g, _ := c.Group(ctx, group); {
 	case g == nil:
-	case g.Kind == KindStreams:
+	case g.Kind == adminapi.KindStreams:
 		return hint.With(err, "stop all instances of the application, and wait until 'chronik group describe' shows "+
 			"the state Empty. After a kill, that takes 45 s by default")
-	case g.Kind == KindShare && len(g.Members) == 0 && g.Queue != nil && g.Queue.UnwrittenDeadLetters > 0:
+	case g.Kind == adminapi.KindShare && len(g.Members) == 0 && g.Queue != nil && g.Queue.UnwrittenDeadLetters > 0:
 		return hint.With(api.Errorf(err, "%s group %s: it has unwritten dead-letter records (%s)", action, group,
 			kerr.NonEmptyGroup.Message), fmt.Sprintf("%s 'chronik group alter %s --delete-config "+
 			"errors.deadletterqueue.topic.name' discards them", strings.Join(g.Problems, " "), group))
@@ -94,9 +88,9 @@ func (c *Cluster) explainKept(ctx context.Context, action, group string, err err
 }
 
 // addQueues adds the jobs of each partition, their sum, and the locks.
-func (g *GroupDetail) addQueues(at groupOffsets) {
+func addQueues(g *adminapi.GroupDetail, at groupOffsets) {
 	_, g.Problems = at.unwritten()
-	members := map[string]*Member{}
+	members := map[string]*adminapi.Member{}
 	for i := range g.Members {
 		members[g.Members[i].Member] = &g.Members[i]
 	}
@@ -117,10 +111,12 @@ func (g *GroupDetail) addQueues(at groupOffsets) {
 			if m := members[l.Member]; m != nil {
 				l.ClientID, l.Host = m.ClientID, m.Host
 			}
-			g.Locks = append(g.Locks, GroupLock{row.Topic, row.Partition, l})
+			g.Locks = append(g.Locks, adminapi.GroupLock{Topic: row.Topic, Partition: row.Partition, Lock: l})
 		}
 	}
-	slices.SortStableFunc(g.Locks, func(a, b GroupLock) int { return cmp.Compare(b.HeldSeconds, a.HeldSeconds) })
+	slices.SortStableFunc(g.Locks, func(a, b adminapi.GroupLock) int {
+		return cmp.Compare(b.HeldSeconds, a.HeldSeconds)
+	})
 	g.Locks = g.Locks[:min(len(g.Locks), maxLocks)]
 	for _, l := range g.Locks {
 		g.UnlistedJobs -= l.LastOffset - l.FirstOffset + 1

@@ -9,15 +9,16 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 )
 
-func withQueues(places ...place) *GroupDetail {
-	g, at := &GroupDetail{Kind: KindShare}, groupOffsets{}
+func withQueues(places ...place) *adminapi.GroupDetail {
+	g, at := &adminapi.GroupDetail{Kind: adminapi.KindShare}, groupOffsets{}
 	for i, p := range places {
 		at[topicPartition{"work", int32(i)}] = p
 	}
-	g.addPartitions(at, nil, nil)
-	g.addQueues(at)
+	addPartitions(g, at, nil, nil)
+	addQueues(g, at)
 	return g
 }
 

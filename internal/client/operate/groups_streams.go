@@ -10,25 +10,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/client/adminapi"
 )
 
-// Tasks are the tasks of a member of a Streams group. Each list has the numbers of tasks by their subtopologies.
-type Tasks struct {
-	// Process is the id of its instance of the application. Each thread of an instance is a member.
-	Process string     `json:"process"`
-	Active  Assignment `json:"active"`
-	Standby Assignment `json:"standby"`
-	// TargetActive and TargetStandby are the tasks that it shall have.
-	TargetActive  Assignment `json:"target_active"`
-	TargetStandby Assignment `json:"target_standby"`
+// streamsGroup is a Streams group with the topics in its topology.
+type streamsGroup struct {
+	detail            *adminapi.GroupDetail
+	sources, internal []string
 }
 
-// describeStreams finds the coordinators itself, because the client cannot route this request.
-func (c *Cluster) describeStreams(ctx context.Context, groups []string) answers[*GroupDetail] {
-	all, at := answers[*GroupDetail]{}, map[int32][]string{}
+func (c *Cluster) describeStreams(ctx context.Context, groups []string) answers[*adminapi.GroupDetail] {
+	all := answers[*adminapi.GroupDetail]{}
+	for name, g := range c.streamsGroups(ctx, groups) {
+		all.set(name, g.value.detail, g.err)
+	}
+	return all
+}
+
+// streamsGroups finds the coordinators itself, because the client cannot route this request.
+func (c *Cluster) streamsGroups(ctx context.Context, groups []string) answers[streamsGroup] {
+	all, at := answers[streamsGroup]{}, map[int32][]string{}
 	for _, found := range c.adm.FindGroupCoordinators(ctx, groups...).Sorted() {
 		if found.Err != nil {
-			all.set(found.Name, nil, found.Err)
+			all.set(found.Name, streamsGroup{}, found.Err)
 		} else {
 			at[found.NodeID] = append(at[found.NodeID], found.Name)
 		}
@@ -40,7 +45,7 @@ func (c *Cluster) describeStreams(ctx context.Context, groups []string) answers[
 }
 
 // describeStreamsAt adds the groups of one coordinator to all.
-func (c *Cluster) describeStreamsAt(ctx context.Context, node int32, groups []string, all answers[*GroupDetail]) error {
+func (c *Cluster) describeStreamsAt(ctx context.Context, node int32, groups []string, all answers[streamsGroup]) error {
 	answer, err := c.client.Broker(int(node)).RetriableRequest(ctx, &kmsg.StreamsGroupDescribeRequest{Groups: groups})
 	if err != nil {
 		return err
@@ -60,7 +65,7 @@ func (c *Cluster) describeStreamsAt(ctx context.Context, node int32, groups []st
 	}
 	for i := range described {
 		g := &described[i]
-		all.set(g.Group, streamsDetail(g, node, topics), kerr.ErrorForCode(g.ErrorCode))
+		all.set(g.Group, streamsGroupOf(g, node, topics), kerr.ErrorForCode(g.ErrorCode))
 	}
 	return nil
 }
@@ -82,49 +87,61 @@ func inputsOf(g *kmsg.StreamsGroupDescribeResponseGroup) (of map[string][]string
 	return of, slices.Compact(all)
 }
 
-func streamsDetail(g *kmsg.StreamsGroupDescribeResponseGroup, node int32, topics kadm.TopicDetails) *GroupDetail {
+func streamsGroupOf(g *kmsg.StreamsGroupDescribeResponseGroup, node int32, topics kadm.TopicDetails) streamsGroup {
+	group := streamsGroup{detail: streamsDetail(g, node, topics)}
+	if g.Topology == nil {
+		return group
+	}
+
+	for _, s := range g.Topology.Subtopologies {
+		group.sources = append(group.sources, s.SourceTopics...)
+		for _, t := range slices.Concat(s.StateChangelogTopics, s.RepartitionSourceTopics) {
+			group.internal = append(group.internal, t.Topic)
+		}
+	}
+	return group
+}
+
+func streamsDetail(
+	g *kmsg.StreamsGroupDescribeResponseGroup, node int32, topics kadm.TopicDetails,
+) *adminapi.GroupDetail {
 	inputs, read := inputsOf(g)
-	var members []Member
+	var members []adminapi.Member
 	for _, m := range g.Members {
-		row := Member{
+		row := adminapi.Member{
 			Member: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Instance: valueOf(m.InstanceID),
-			Rack: valueOf(m.RackID), Topics: read, Assignment: Assignment{}, Epoch: &m.MemberEpoch,
-			Tasks: &Tasks{
-				m.ProcessID, tasksOf(m.Assignment.ActiveTasks), tasksOf(m.Assignment.StandbyTasks),
-				tasksOf(m.TargetAssignment.ActiveTasks), tasksOf(m.TargetAssignment.StandbyTasks),
+			Rack: valueOf(m.RackID), Topics: read, Assignment: adminapi.Assignment{}, Epoch: &m.MemberEpoch,
+			Tasks: &adminapi.Tasks{
+				Process:       m.ProcessID,
+				Active:        tasksOf(m.Assignment.ActiveTasks),
+				Standby:       tasksOf(m.Assignment.StandbyTasks),
+				TargetActive:  tasksOf(m.TargetAssignment.ActiveTasks),
+				TargetStandby: tasksOf(m.TargetAssignment.StandbyTasks),
 			},
 		}
 		// A task reads the partition with its number in each input that has so many.
 		for subtopology, numbers := range row.Tasks.Active {
 			for _, topic := range inputs[subtopology] {
 				n, _ := slices.BinarySearch(numbers, int32(len(topics[topic].Partitions)))
-				row.Assignment.add(topic, numbers[:n])
+				assign(row.Assignment, topic, numbers[:n])
 			}
 		}
 		members = append(members, row)
 	}
-	detail := &GroupDetail{
-		Group: g.Group, Kind: KindStreams, State: g.State, Protocol: valueOf(g.AssignorName), Coordinator: node,
-		Epochs: &Epochs{g.Epoch, g.AssignmentEpoch},
-	}
-	if g.Topology != nil {
-		for _, s := range g.Topology.Subtopologies {
-			detail.sources = append(detail.sources, s.SourceTopics...)
-			for _, t := range slices.Concat(s.StateChangelogTopics, s.RepartitionSourceTopics) {
-				detail.internal = append(detail.internal, t.Topic)
-			}
-		}
+	detail := &adminapi.GroupDetail{
+		Group: g.Group, Kind: adminapi.KindStreams, State: g.State, Protocol: valueOf(g.AssignorName),
+		Coordinator: node, Epochs: &adminapi.Epochs{Group: g.Epoch, Assignment: g.AssignmentEpoch},
 	}
 	if problems := detailOf(&g.UnknownTags); len(problems) > 0 {
 		detail.Problems = strings.Split(string(problems), "\n")
 	}
-	return detail.withMembers(members)
+	return withMembers(detail, members)
 }
 
-func tasksOf(from []kmsg.TaskIDs) Assignment {
-	a := Assignment{}
+func tasksOf(from []kmsg.TaskIDs) adminapi.Assignment {
+	a := adminapi.Assignment{}
 	for _, t := range from {
-		a.add(t.SubtopologyID, t.Partitions)
+		assign(a, t.SubtopologyID, t.Partitions)
 	}
 	return a
 }
@@ -135,18 +152,18 @@ func (c *Cluster) StreamsWarnings(ctx context.Context, deleted bool, topics ...s
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	groups, _ := c.listGroups(ctx) // without those of silent nodes
-	maps.DeleteFunc(groups, func(_ string, g Group) bool { return g.Kind != KindStreams })
+	maps.DeleteFunc(groups, func(_ string, g adminapi.Group) bool { return g.Kind != adminapi.KindStreams })
 	if len(groups) == 0 {
 		return nil
 	}
 	names := slices.Sorted(maps.Keys(groups))
-	described := c.describeStreams(ctx, names)
+	described := c.streamsGroups(ctx, names)
 	for _, name := range names {
 		g := described[name].value
 		for _, topic := range topics {
 			harm := "its internal topics may not fit any more, and then it stops until it is reset"
 			switch {
-			case g == nil || !slices.Contains(g.sources, topic) && !slices.Contains(g.internal, topic):
+			case !slices.Contains(g.sources, topic) && !slices.Contains(g.internal, topic):
 				continue
 			case deleted && slices.Contains(g.internal, topic):
 				harm = "the topic is created again, empty, and the state in it is lost"

@@ -13,12 +13,13 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/cluster/groupconfig"
 )
 
 // GroupSettings returns all settings of a group in order of name. The group need not exist.
-func (c *Cluster) GroupSettings(ctx context.Context, group string) ([]Config, error) {
+func (c *Cluster) GroupSettings(ctx context.Context, group string) ([]adminapi.Config, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{
 		{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group},
@@ -28,26 +29,26 @@ func (c *Cluster) GroupSettings(ctx context.Context, group string) ([]Config, er
 	if err != nil {
 		return nil, err
 	}
-	list := []Config{}
+	list := []adminapi.Config{}
 	for _, r := range resp.Resources {
 		if err := kafkaerr.FromCode("settings of group "+group, r.ErrorCode, r.ErrorMessage); err != nil {
 			return nil, needsRight(err, "reading settings needs the operation DescribeConfigs", group)
 		}
 		for _, one := range r.Configs {
-			list = append(list, Config{
+			list = append(list, adminapi.Config{
 				Name: one.Name, Value: valueOf(one.Value), Source: ConfigSources[one.Source],
 				Doc: valueOf(one.Documentation),
 			})
 		}
 	}
-	slices.SortFunc(list, func(a, b Config) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, func(a, b adminapi.Config) int { return strings.Compare(a.Name, b.Name) })
 	return list, nil
 }
 
 // hasSettings reports whether a group is known to have a setting of its own.
 func (c *Cluster) hasSettings(ctx context.Context, group string) bool {
 	all, _ := c.GroupSettings(ctx, group) // the user may lack the permission
-	return slices.ContainsFunc(all, func(s Config) bool {
+	return slices.ContainsFunc(all, func(s adminapi.Config) bool {
 		return s.Source == ConfigSources[kmsg.ConfigSourceGroupConfig]
 	})
 }
@@ -80,7 +81,7 @@ func (c *Cluster) AlterGroup(
 	for _, change := range changes {
 		one := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: change.Name, Value: change.Value}
 		row := api.ConfigChange{Name: change.Name}
-		at := slices.IndexFunc(present, func(c Config) bool { return c.Name == change.Name })
+		at := slices.IndexFunc(present, func(c adminapi.Config) bool { return c.Name == change.Name })
 		if at >= 0 {
 			row.Before = present[at].Value
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 )
 
@@ -18,18 +19,20 @@ import (
 type kind struct {
 	name string
 	// describe returns groups without their partitions. A group of another kind has the error GroupIDNotFound.
-	describe func(*Cluster, context.Context, []string) answers[*GroupDetail]
+	describe func(*Cluster, context.Context, []string) answers[*adminapi.GroupDetail]
 	offsets  func(*Cluster, context.Context, []string) answers[groupOffsets]
 	// reset sets the offsets of a group without members.
 	reset func(*Cluster, context.Context, string, kadm.Offsets) (kadm.OffsetResponses, error)
 }
 
 var (
-	classicKind  = &kind{KindClassic, (*Cluster).describeClassic, (*Cluster).commits, (*Cluster).commit}
-	consumerKind = &kind{KindConsumer, (*Cluster).describeConsumers, (*Cluster).commits, (*Cluster).commit}
-	shareKind    = &kind{KindShare, (*Cluster).describeShareGroups, (*Cluster).startOffsets, (*Cluster).setStartOffsets}
-	streamsKind  = &kind{KindStreams, (*Cluster).describeStreams, (*Cluster).commits, (*Cluster).commit}
-	kinds        = []*kind{classicKind, consumerKind, shareKind, streamsKind}
+	classicKind  = &kind{adminapi.KindClassic, (*Cluster).describeClassic, (*Cluster).commits, (*Cluster).commit}
+	consumerKind = &kind{adminapi.KindConsumer, (*Cluster).describeConsumers, (*Cluster).commits, (*Cluster).commit}
+	shareKind    = &kind{
+		adminapi.KindShare, (*Cluster).describeShareGroups, (*Cluster).startOffsets, (*Cluster).setStartOffsets,
+	}
+	streamsKind = &kind{adminapi.KindStreams, (*Cluster).describeStreams, (*Cluster).commits, (*Cluster).commit}
+	kinds       = []*kind{classicKind, consumerKind, shareKind, streamsKind}
 )
 
 // answers has a value or an error for each group of a request.
@@ -60,7 +63,7 @@ func (a answers[T]) complete(groups []string, err error) answers[T] {
 }
 
 // describe returns a group that exists, without its partitions. Kafka has no request for groups of any kind.
-func (c *Cluster) describe(ctx context.Context, group string) (*GroupDetail, *kind, error) {
+func (c *Cluster) describe(ctx context.Context, group string) (*adminapi.GroupDetail, *kind, error) {
 	// The classic kind comes twice, because a group can return to it between two requests.
 	for _, k := range []*kind{classicKind, consumerKind, shareKind, streamsKind, classicKind} {
 		switch a := askAbout(ctx, c, group, k.describe); {
@@ -88,46 +91,47 @@ func askCoordinators[R kmsg.Response](
 }
 
 // withMembers sorts the members, counts their partitions, and adds them to the group.
-func (g *GroupDetail) withMembers(members []Member) *GroupDetail {
+func withMembers(g *adminapi.GroupDetail, members []adminapi.Member) *adminapi.GroupDetail {
 	for i := range members {
 		for _, partitions := range members[i].Assignment {
 			members[i].Partitions += len(partitions)
 		}
 	}
-	slices.SortFunc(members, func(a, b Member) int {
+	slices.SortFunc(members, func(a, b adminapi.Member) int {
 		return strings.Compare(cmp.Or(a.Instance, a.Member), cmp.Or(b.Instance, b.Member))
 	})
-	g.Members = append([]Member{}, members...)
+	g.Members = append([]adminapi.Member{}, members...)
 	return g
 }
 
-func (c *Cluster) describeClassic(ctx context.Context, groups []string) answers[*GroupDetail] {
-	all := answers[*GroupDetail]{}
+func (c *Cluster) describeClassic(ctx context.Context, groups []string) answers[*adminapi.GroupDetail] {
+	all := answers[*adminapi.GroupDetail]{}
 	described, err := c.adm.DescribeGroups(ctx, groups...)
 	for name, g := range described {
 		if g.Err == nil && g.State == "Dead" {
 			g.Err = kerr.GroupIDNotFound
 		}
-		var members []Member
+		var members []adminapi.Member
 		for _, m := range g.Members {
-			row := Member{
+			row := adminapi.Member{
 				Member: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Instance: valueOf(m.InstanceID),
-				Assignment: Assignment{},
+				Assignment: adminapi.Assignment{},
 			}
 			if join, ok := m.Join.AsConsumer(); ok {
 				row.Topics, row.Rack = join.Topics, valueOf(join.Rack)
 			}
 			if assigned, ok := m.Assigned.AsConsumer(); ok {
 				for _, t := range assigned.Topics {
-					row.Assignment.add(t.Topic, t.Partitions)
+					assign(row.Assignment, t.Topic, t.Partitions)
 				}
 			}
 			members = append(members, row)
 		}
-		detail := &GroupDetail{
-			Group: name, Kind: KindClassic, State: g.State, Protocol: g.Protocol, Coordinator: g.Coordinator.NodeID,
+		detail := &adminapi.GroupDetail{
+			Group: name, Kind: adminapi.KindClassic, State: g.State, Protocol: g.Protocol,
+			Coordinator: g.Coordinator.NodeID,
 		}
-		all.set(name, detail.withMembers(members), g.Err)
+		all.set(name, withMembers(detail, members), g.Err)
 	}
 	return all.complete(groups, err)
 }
@@ -135,57 +139,57 @@ func (c *Cluster) describeClassic(ctx context.Context, groups []string) answers[
 // classicMember is Kafka's type of a member that uses the classic protocol.
 const classicMember = 0
 
-func (c *Cluster) describeConsumers(ctx context.Context, groups []string) answers[*GroupDetail] {
-	all, req := answers[*GroupDetail]{}, &kmsg.ConsumerGroupDescribeRequest{Groups: groups}
+func (c *Cluster) describeConsumers(ctx context.Context, groups []string) answers[*adminapi.GroupDetail] {
+	all, req := answers[*adminapi.GroupDetail]{}, &kmsg.ConsumerGroupDescribeRequest{Groups: groups}
 	err := askCoordinators(ctx, c, req, func(node int32, resp *kmsg.ConsumerGroupDescribeResponse) {
 		for _, g := range resp.Groups {
-			var members []Member
+			var members []adminapi.Member
 			for _, m := range g.Members {
-				members = append(members, Member{
+				members = append(members, adminapi.Member{
 					Member: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Instance: valueOf(m.InstanceID),
 					Rack: valueOf(m.RackID), Topics: m.SubscribedTopics, Pattern: valueOf(m.SubscribedTopicRegex),
 					Assignment: assignmentOf(m.Assignment), TargetAssignment: assignmentOf(m.TargetAssignment),
 					Epoch: &m.MemberEpoch, Classic: m.MemberType == classicMember,
 				})
 			}
-			detail := &GroupDetail{
-				Group: g.Group, Kind: KindConsumer, State: g.State, Protocol: g.AssignorName, Coordinator: node,
-				Epochs: &Epochs{g.Epoch, g.AssignmentEpoch},
+			detail := &adminapi.GroupDetail{
+				Group: g.Group, Kind: adminapi.KindConsumer, State: g.State, Protocol: g.AssignorName,
+				Coordinator: node, Epochs: &adminapi.Epochs{Group: g.Epoch, Assignment: g.AssignmentEpoch},
 			}
-			all.set(g.Group, detail.withMembers(members), kerr.ErrorForCode(g.ErrorCode))
+			all.set(g.Group, withMembers(detail, members), kerr.ErrorForCode(g.ErrorCode))
 		}
 	})
 	return all.complete(groups, err)
 }
 
-func assignmentOf(from kmsg.Assignment) Assignment {
-	a := Assignment{}
+func assignmentOf(from kmsg.Assignment) adminapi.Assignment {
+	a := adminapi.Assignment{}
 	for _, t := range from.TopicPartitions {
-		a.add(t.Topic, t.Partitions)
+		assign(a, t.Topic, t.Partitions)
 	}
 	return a
 }
 
-func (c *Cluster) describeShareGroups(ctx context.Context, groups []string) answers[*GroupDetail] {
-	all, req := answers[*GroupDetail]{}, &kmsg.ShareGroupDescribeRequest{GroupIDs: groups}
+func (c *Cluster) describeShareGroups(ctx context.Context, groups []string) answers[*adminapi.GroupDetail] {
+	all, req := answers[*adminapi.GroupDetail]{}, &kmsg.ShareGroupDescribeRequest{GroupIDs: groups}
 	err := askCoordinators(ctx, c, req, func(node int32, resp *kmsg.ShareGroupDescribeResponse) {
 		for _, g := range resp.Groups {
-			var members []Member
+			var members []adminapi.Member
 			for _, m := range g.Members {
-				row := Member{
+				row := adminapi.Member{
 					Member: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost, Rack: valueOf(m.RackID),
-					Topics: m.SubscribedTopicNames, Assignment: Assignment{}, Epoch: &m.MemberEpoch,
+					Topics: m.SubscribedTopicNames, Assignment: adminapi.Assignment{}, Epoch: &m.MemberEpoch,
 				}
 				for _, t := range m.Assignment.TopicPartitions {
-					row.Assignment.add(t.Topic, t.Partitions)
+					assign(row.Assignment, t.Topic, t.Partitions)
 				}
 				members = append(members, row)
 			}
-			detail := &GroupDetail{
-				Group: g.GroupID, Kind: KindShare, State: g.GroupState, Protocol: g.Assignor, Coordinator: node,
-				Epochs: &Epochs{g.GroupEpoch, g.AssignmentEpoch},
+			detail := &adminapi.GroupDetail{
+				Group: g.GroupID, Kind: adminapi.KindShare, State: g.GroupState, Protocol: g.Assignor,
+				Coordinator: node, Epochs: &adminapi.Epochs{Group: g.GroupEpoch, Assignment: g.AssignmentEpoch},
 			}
-			all.set(g.GroupID, detail.withMembers(members), kerr.ErrorForCode(g.ErrorCode))
+			all.set(g.GroupID, withMembers(detail, members), kerr.ErrorForCode(g.ErrorCode))
 		}
 	})
 	return all.complete(groups, err)

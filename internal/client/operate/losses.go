@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 	"chronik/internal/cluster/topicconfig"
 )
@@ -259,7 +260,9 @@ func (c *Cluster) CheckCompacted(ctx context.Context, topic string) error {
 	if err != nil {
 		return fmt.Errorf("settings of topic %s: %w", topic, err)
 	}
-	compacts := func(one Config) bool { return one.Name == "cleanup.policy" && strings.Contains(one.Value, "compact") }
+	compacts := func(one adminapi.Config) bool {
+		return one.Name == "cleanup.policy" && strings.Contains(one.Value, "compact")
+	}
 	if !slices.ContainsFunc(configs, compacts) {
 		return api.Errorf(api.ErrRefused, "topic %s does not have cleanup.policy=compact", topic)
 	}

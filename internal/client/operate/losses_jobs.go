@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/task"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/topicconfig"
@@ -202,7 +203,7 @@ func (c *Cluster) TopicJobWarnings(ctx context.Context, changes map[string]Setti
 	listing, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	listed, unlisted := c.listGroups(listing)
-	maps.DeleteFunc(listed, func(_ string, g Group) bool { return g.Kind != KindShare })
+	maps.DeleteFunc(listed, func(_ string, g adminapi.Group) bool { return g.Kind != adminapi.KindShare })
 	ctx, cancel = context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	groups, unasked := c.readersOf(ctx, slices.Sorted(maps.Keys(listed)), changes)

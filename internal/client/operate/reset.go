@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/param"
+	"chronik/internal/client/adminapi"
 )
 
 // Reset sets the committed offsets of a consumer group on a topic, or the start offsets of a share group.
@@ -33,30 +34,13 @@ type Reset struct {
 	Share bool
 }
 
-// ResetResult has the offsets before and after a reset.
-type ResetResult struct {
-	Group      string        `json:"group"`
-	Kind       string        `json:"kind"`
-	DryRun     bool          `json:"dry_run"`
-	Partitions []ResetOffset `json:"partitions"`
-}
-
-// ResetOffset is the change of one partition. Before is -1 without a committed offset.
-type ResetOffset struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Before    int64  `json:"before"`
-	After     int64  `json:"after"`
-	End       int64  `json:"high_watermark"`
-}
-
 // Reset carries out r. The group must have no members.
-func (c *Cluster) Reset(ctx context.Context, r *Reset) (*ResetResult, error) {
+func (c *Cluster) Reset(ctx context.Context, r *Reset) (*adminapi.ResetResult, error) {
 	done, err := c.reset(ctx, r)
 	return done, c.explainKept(ctx, "reset", r.Group, err)
 }
 
-func (c *Cluster) reset(ctx context.Context, r *Reset) (*ResetResult, error) {
+func (c *Cluster) reset(ctx context.Context, r *Reset) (*adminapi.ResetResult, error) {
 	g, kind, err := c.describe(ctx, r.Group)
 	switch unknown := errors.Is(err, kerr.GroupIDNotFound); {
 	case unknown && !r.Create:
@@ -91,7 +75,7 @@ func (c *Cluster) reset(ctx context.Context, r *Reset) (*ResetResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ResetResult{Group: r.Group, Kind: kind.name, DryRun: r.DryRun, Partitions: list}, nil
+	return &adminapi.ResetResult{Group: r.Group, Kind: kind.name, DryRun: r.DryRun, Partitions: list}, nil
 }
 
 // setOffsets sends offsets to the coordinator, and returns its first refusal.
@@ -127,7 +111,7 @@ func (c *Cluster) setOffsets(ctx context.Context, group string, kind *kind, offs
 }
 
 // planReset returns the new offset of each partition.
-func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetOffset, error) {
+func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]adminapi.ResetOffset, error) {
 	committed, err := c.offsetsOf(ctx, kind, r.Group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
@@ -146,7 +130,7 @@ func (c *Cluster) planReset(ctx context.Context, r *Reset, kind *kind) ([]ResetO
 	if err != nil {
 		return nil, err
 	}
-	list := []ResetOffset{}
+	list := []adminapi.ResetOffset{}
 	for _, topic := range topics {
 		rows, err := r.plan(topic, limits, committed)
 		if err != nil {
@@ -180,7 +164,7 @@ func (c *Cluster) limitsOf(ctx context.Context, to param.Position, topics []stri
 }
 
 // plan returns the new offsets of a topic.
-func (r *Reset) plan(topic string, limits *resetLimits, committed groupOffsets) ([]ResetOffset, error) {
+func (r *Reset) plan(topic string, limits *resetLimits, committed groupOffsets) ([]adminapi.ResetOffset, error) {
 	ends := limits.ends[topic]
 	for _, p := range r.Partitions {
 		if _, ok := ends[p]; !ok {
@@ -189,7 +173,7 @@ func (r *Reset) plan(topic string, limits *resetLimits, committed groupOffsets) 
 				"'chronik topic describe "+topic+"' shows them")
 		}
 	}
-	var list []ResetOffset
+	var list []adminapi.ResetOffset
 	for _, p := range slices.Sorted(maps.Keys(ends)) {
 		if len(r.Partitions) > 0 && !slices.Contains(r.Partitions, p) {
 			continue
@@ -198,7 +182,7 @@ func (r *Reset) plan(topic string, limits *resetLimits, committed groupOffsets) 
 		if before.err != nil {
 			return nil, groupError(r.Group, before.err)
 		}
-		row := ResetOffset{Topic: topic, Partition: p, Before: before.offset, End: ends[p].Offset}
+		row := adminapi.ResetOffset{Topic: topic, Partition: p, Before: before.offset, End: ends[p].Offset}
 		if r.Shift != nil && row.Before < 0 {
 			continue // there is nothing to move
 		}
@@ -215,7 +199,7 @@ const epochSeconds = 1_000_000_000
 
 // move sets the new offset of a partition. start is the first readable offset, and since the first one at the target
 // time.
-func (r *Reset) move(row *ResetOffset, start, since int64) error {
+func (r *Reset) move(row *adminapi.ResetOffset, start, since int64) error {
 	if r.Shift != nil {
 		row.After = max(row.Before+min(*r.Shift, row.End-row.Before), start)
 		return nil

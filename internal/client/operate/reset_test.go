@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chronik/internal/base/param"
+	"chronik/internal/client/adminapi"
 )
 
 // TestMove checks that a new offset is always between the first readable record and the end.
@@ -25,7 +26,7 @@ func TestMove(t *testing.T) {
 		{Reset{Shift: new(int64(-1 << 63))}, 10, false},
 		{Reset{Shift: new(int64(1<<63 - 1))}, 50, false},
 	} {
-		row := ResetOffset{Before: 30, End: 50}
+		row := adminapi.ResetOffset{Before: 30, End: 50}
 		if err := c.r.move(&row, 10, 40); (err != nil) != c.wrong || err == nil && row.After != c.want {
 			t.Errorf("%+v: %d, %v; want %d", c.r, row.After, err, c.want)
 		}

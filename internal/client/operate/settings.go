@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/cluster/topicconfig"
 	"chronik/internal/security/acl"
@@ -119,8 +120,8 @@ func (c *Cluster) readLocalRetention(ctx context.Context, topic string, changes 
 		return
 	}
 	now, _ := c.topicConfigs(ctx, topic) // the change itself has succeeded
-	now = slices.DeleteFunc(now, func(one Config) bool { return !topicconfig.IsTierSetting(one.Name) })
-	if slices.ContainsFunc(now, func(one Config) bool { return one.Source == "topic" }) {
+	now = slices.DeleteFunc(now, func(one adminapi.Config) bool { return !topicconfig.IsTierSetting(one.Name) })
+	if slices.ContainsFunc(now, func(one adminapi.Config) bool { return one.Source == "topic" }) {
 		return
 	}
 	for _, one := range now {

@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 )
 
@@ -27,24 +28,8 @@ type Skip struct {
 	DryRun bool
 }
 
-// Skipped describes the skip of a record.
-type Skipped struct {
-	Group     string `json:"group"`
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	// Offset is that of the record. Before and After are the committed offsets.
-	Offset int64 `json:"offset"`
-	Before int64 `json:"before"`
-	After  int64 `json:"after"`
-	// Members must stop before the record can be skipped. Only a dry run succeeds with members.
-	Members []Member `json:"members"`
-	// Copy is the place of the copy, if one is wanted.
-	Copy   *records.Sent `json:"copy,omitempty"`
-	DryRun bool          `json:"dry_run"`
-}
-
 // Skip carries out s. If the copy is written and the skip fails, it returns both the copy and an error.
-func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
+func (c *Cluster) Skip(ctx context.Context, s *Skip) (*adminapi.Skipped, error) {
 	g, kind, err := c.describe(ctx, s.Group)
 	if err != nil {
 		return nil, err
@@ -53,7 +38,9 @@ func (c *Cluster) Skip(ctx context.Context, s *Skip) (*Skipped, error) {
 		return nil, hint.With(api.Errorf(api.ErrConflict, "%s is a share group, and one record cannot block it",
 			s.Group), "a record fails after share.delivery.count.limit delivery attempts")
 	}
-	out := &Skipped{Group: s.Group, Topic: s.Topic, Partition: s.Partition, Members: g.Members, DryRun: s.DryRun}
+	out := &adminapi.Skipped{
+		Group: s.Group, Topic: s.Topic, Partition: s.Partition, Members: g.Members, DryRun: s.DryRun,
+	}
 	commit := func(partition int32) error {
 		var offsets kadm.Offsets
 		offsets.AddOffset(s.Topic, partition, out.After, -1)
@@ -152,7 +139,7 @@ func (c *Cluster) offsetToSkip(ctx context.Context, s *Skip, committed int64) (i
 }
 
 // copySkipped writes the key, the value and the headers of a record to CopyTo. It returns nil if no copy is wanted.
-func (c *Cluster) copySkipped(ctx context.Context, s *Skip, offset int64) (*records.Sent, error) {
+func (c *Cluster) copySkipped(ctx context.Context, s *Skip, offset int64) (*adminapi.Sent, error) {
 	if s.CopyTo == "" {
 		return nil, nil
 	}
@@ -169,7 +156,7 @@ func (c *Cluster) copySkipped(ctx context.Context, s *Skip, offset int64) (*reco
 	if err != nil || r == nil {
 		return nil, cmp.Or(err, api.Errorf(api.ErrConflict, "it has been removed"))
 	}
-	if outcome != records.OutcomeCommitted {
+	if outcome != adminapi.OutcomeCommitted {
 		return nil, api.Errorf(api.ErrConflict, "it belongs to %s, and the copy would count as committed",
 			outcome.Describe())
 	}

@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/param"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 	"chronik/internal/cluster/topicconfig"
 )
@@ -68,23 +69,23 @@ func (k *keyTracker) catchUp(ctx context.Context, c *Cluster, late func() bool) 
 
 	name := records.PartitionName(k.partition.topic, k.partition.number)
 	for k.next = max(k.next, start); k.next < end; {
-		page, err := c.Records.Search(ctx, &records.Query{
+		page, err := c.Records.Scan(ctx, &records.Query{
 			Topic: k.partition.topic, Partition: k.partition.number, Limit: supersededPage, Whole: true,
 			Next: param.Offsets{k.partition.number: k.next},
 		})
 		if err != nil {
 			return err
 		}
-		if len(page.Errors) > 0 {
-			return api.Errorf(records.ErrNoRecords, "%s: %s", name, page.Errors[0].Error)
+		if len(page.Summary.Errors) > 0 {
+			return api.Errorf(records.ErrNoRecords, "%s: %s", name, page.Summary.Errors[0].Error)
 		}
-		next := page.Next[k.partition.number]
+		next := page.Summary.Next[k.partition.number]
 		if next <= k.next {
 			return fmt.Errorf("%s: %w", name, records.ErrNoRecords)
 		}
 
-		for i := range page.Records {
-			k.observe(&page.Records[i])
+		for i := range page.Matches {
+			k.observe(&page.Matches[i])
 		}
 		if k.next = next; k.next < end && late() {
 			return errCheckTimeout
@@ -93,7 +94,7 @@ func (k *keyTracker) catchUp(ctx context.Context, c *Cluster, late func() bool) 
 	return nil
 }
 
-func (k *keyTracker) observe(r *records.Record) {
+func (k *keyTracker) observe(r *records.Match) {
 	if r.Whole.Key == nil {
 		return
 	}
@@ -109,7 +110,7 @@ func (k *keyTracker) observe(r *records.Record) {
 		k.tracked[r.Offset] = &v
 	}
 	// An open transaction may still commit, so only an aborted record replaces nothing.
-	if r.Transaction != records.OutcomeAborted || !hasTrackedKey {
+	if r.Transaction != adminapi.OutcomeAborted || !hasTrackedKey {
 		k.latest[key] = v
 	}
 }

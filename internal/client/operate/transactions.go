@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/records"
 )
@@ -36,26 +37,8 @@ var TransactionStates = map[string]string{
 // offsetsTopic stands for the offsets of consumer groups among the partitions of a transaction.
 const offsetsTopic = "__consumer_offsets"
 
-// Transaction is a transactional id with its last transaction.
-type Transaction struct {
-	ID         string     `json:"transactional_id"`
-	State      string     `json:"state"` // open, committing, aborting, idle, committed or aborted
-	Since      *time.Time `json:"since"` // null unless it is open, committing or aborting
-	TimeoutMS  int32      `json:"timeout_ms"`
-	ProducerID int64      `json:"producer_id"`
-	Epoch      int16      `json:"producer_epoch"`
-	// Coordinator is a node.
-	Coordinator int32 `json:"coordinator"`
-	// Partitions are those in which the transaction has not ended. A partition of __consumer_offsets stands for
-	// consumer groups.
-	Partitions []string `json:"partitions"`
-	Ends       string   `json:"ends"` // the events that end the transaction
-
-	topics kadm.TopicsSet
-}
-
-func transactionOf(t *kadm.DescribedTransaction) Transaction {
-	out := Transaction{
+func transactionOf(t *kadm.DescribedTransaction) adminapi.Transaction {
+	out := adminapi.Transaction{
 		ID:          t.TxnID,
 		State:       cmp.Or(TransactionStates[t.State], t.State),
 		TimeoutMS:   t.TimeoutMillis,
@@ -63,7 +46,7 @@ func transactionOf(t *kadm.DescribedTransaction) Transaction {
 		Epoch:       t.ProducerEpoch,
 		Coordinator: t.Coordinator,
 		Partitions:  []string{},
-		topics:      t.Topics,
+		Topics:      t.Topics,
 	}
 	if t.StartTimestamp >= 0 {
 		out.Since = new(time.UnixMilli(t.StartTimestamp).UTC())
@@ -85,25 +68,14 @@ func transactionOf(t *kadm.DescribedTransaction) Transaction {
 	return out
 }
 
-// Timeout is the time after which the cluster aborts the transaction.
-func (t *Transaction) Timeout() time.Duration { return time.Duration(t.TimeoutMS) * time.Millisecond }
-
-// Age is how long the transaction has been in its state, in full seconds. The clocks of the machines may differ.
-func (t *Transaction) Age() time.Duration {
-	if t.Since == nil {
-		return 0
-	}
-	return max(time.Since(*t.Since), 0).Truncate(time.Second)
-}
-
 // Transactions lists the transactions that have not ended. With all, it lists every transactional id.
-func (c *Cluster) Transactions(ctx context.Context, all bool) ([]Transaction, error) {
+func (c *Cluster) Transactions(ctx context.Context, all bool) ([]adminapi.Transaction, error) {
 	states := []string{"Ongoing", "PrepareCommit", "PrepareAbort"}
 	if all {
 		states = nil
 	}
 	ids, missing, err := c.transactionalIDs(ctx, states)
-	list := []Transaction{}
+	list := []adminapi.Transaction{}
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +108,7 @@ func (c *Cluster) transactionalIDs(ctx context.Context, states []string) (ids []
 
 // Transaction describes a transactional id. It looks for it in the list first: a request for an unknown id would make
 // the cluster create its transaction coordinators.
-func (c *Cluster) Transaction(ctx context.Context, id string) (*Transaction, error) {
+func (c *Cluster) Transaction(ctx context.Context, id string) (*adminapi.Transaction, error) {
 	ids, missing, err := c.transactionalIDs(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -167,15 +139,17 @@ type Participant struct {
 
 // Participants returns the partitions of a transaction with their first offsets. It reports whether the transaction
 // also commits offsets of consumer groups: only the nodes know of which.
-func (c *Cluster) Participants(ctx context.Context, t *Transaction) (parts []Participant, commitsOffsets bool) {
+func (c *Cluster) Participants(
+	ctx context.Context, t *adminapi.Transaction,
+) (parts []Participant, commitsOffsets bool) {
 	parts = []Participant{}
 	written := kadm.TopicsSet{}
-	t.topics.Each(func(topic string, p int32) {
+	kadm.TopicsSet(t.Topics).Each(func(topic string, p int32) {
 		if topic != offsetsTopic {
 			written.Add(topic, p)
 		}
 	})
-	commitsOffsets = len(t.topics[offsetsTopic]) > 0
+	commitsOffsets = len(t.Topics[offsetsTopic]) > 0
 	if len(written) == 0 {
 		return parts, commitsOffsets
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/hint"
-	"chronik/internal/cluster/metadata"
+	"chronik/internal/security/acl"
 	"chronik/internal/security/sasl"
 )
 
@@ -79,7 +79,8 @@ func (c *Cluster) ImportUsers(
 func checkImport(name string, verifiers map[string]sasl.Verifier) error {
 	err := CheckUserName(name)
 	for _, mechanism := range slices.Sorted(maps.Keys(verifiers)) {
-		err = cmp.Or(err, metadata.CheckVerifier(mechanism, metadata.Verifier(verifiers[mechanism])))
+		v := verifiers[mechanism]
+		err = cmp.Or(err, acl.CheckVerifier(mechanism, v.Iterations, v.Salt, v.StoredKey, v.ServerKey))
 	}
 	return err
 }

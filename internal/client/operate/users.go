@@ -13,20 +13,14 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/sasl"
 )
 
-// User is a user with a password, or a superuser.
-type User struct {
-	User       string   `json:"user"`
-	Superuser  bool     `json:"superuser"`
-	Mechanisms []string `json:"mechanisms"` // for which the user has a password
-}
-
 // Users lists the users by name. The superusers are in a setting of the cluster.
-func (c *Cluster) Users(ctx context.Context) ([]User, error) {
+func (c *Cluster) Users(ctx context.Context) ([]adminapi.User, error) {
 	described, err := c.adm.DescribeUserSCRAMs(ctx)
 	if err := cmp.Or(err, described.Error()); err != nil {
 		if errors.Is(err, kerr.SecurityDisabled) { // Kafka's text is misleading
@@ -38,9 +32,9 @@ func (c *Cluster) Users(ctx context.Context) ([]User, error) {
 	if err != nil {
 		return nil, fmt.Errorf("superusers: %w", err)
 	}
-	users := []User{}
+	users := []adminapi.User{}
 	for _, u := range described {
-		row := User{User: u.User, Mechanisms: []string{}}
+		row := adminapi.User{User: u.User, Mechanisms: []string{}}
 		for _, info := range u.CredInfos {
 			row.Mechanisms = append(row.Mechanisms, info.Mechanism.String())
 		}
@@ -51,24 +45,24 @@ func (c *Cluster) Users(ctx context.Context) ([]User, error) {
 		if !ok || name == "" {
 			continue
 		}
-		at := slices.IndexFunc(users, func(u User) bool { return u.User == name })
+		at := slices.IndexFunc(users, func(u adminapi.User) bool { return u.User == name })
 		if at < 0 {
 			at = len(users)
-			users = append(users, User{User: name, Mechanisms: []string{}})
+			users = append(users, adminapi.User{User: name, Mechanisms: []string{}})
 		}
 		users[at].Superuser = true
 	}
-	slices.SortFunc(users, func(a, b User) int { return strings.Compare(a.User, b.User) })
+	slices.SortFunc(users, func(a, b adminapi.User) int { return strings.Compare(a.User, b.User) })
 	return users, nil
 }
 
 // User returns a user.
-func (c *Cluster) User(ctx context.Context, name string) (*User, error) {
+func (c *Cluster) User(ctx context.Context, name string) (*adminapi.User, error) {
 	users, err := c.Users(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(users, func(u User) bool { return u.User == name }); i >= 0 {
+	if i := slices.IndexFunc(users, func(u adminapi.User) bool { return u.User == name }); i >= 0 {
 		return &users[i], nil
 	}
 	return nil, hint.With(fmt.Errorf("no user %s", name), "'chronik user list' shows the users")
@@ -95,7 +89,7 @@ func (c *Cluster) CheckNewUser(ctx context.Context, name string) error {
 		return err
 	}
 	users, err := c.Users(ctx)
-	if slices.ContainsFunc(users, func(u User) bool { return u.User == name }) {
+	if slices.ContainsFunc(users, func(u adminapi.User) bool { return u.User == name }) {
 		return hint.With(api.Errorf(api.ErrConflict, "there is a user %s already", name),
 			"'chronik user password "+name+"' sets a new password")
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 )
 
@@ -20,19 +21,21 @@ const (
 )
 
 // AddWaiting adds the waiting records to the partitions of a consumer group, and marks those that are stuck.
-func (c *Cluster) AddWaiting(ctx context.Context, g *GroupDetail) {
-	var rows []*Committed
+func (c *Cluster) AddWaiting(ctx context.Context, g *adminapi.GroupDetail) {
+	var rows []*adminapi.Committed
 	for i := range g.Partitions {
-		if p := &g.Partitions[i]; g.Kind != KindShare && p.Committed >= 0 && p.Lag > 0 {
+		if p := &g.Partitions[i]; g.Kind != adminapi.KindShare && p.Committed >= 0 && p.Lag > 0 {
 			rows = append(rows, p)
 		}
 	}
-	slices.SortStableFunc(rows, func(a, b *Committed) int { return cmp.Compare(b.StillSeconds, a.StillSeconds) })
+	slices.SortStableFunc(rows, func(a, b *adminapi.Committed) int {
+		return cmp.Compare(b.StillSeconds, a.StillSeconds)
+	})
 	c.findWaiting(ctx, rows)
 }
 
 // findWaiting looks for the waiting records of the first rows, and judges all rows.
-func (c *Cluster) findWaiting(ctx context.Context, rows []*Committed) {
+func (c *Cluster) findWaiting(ctx context.Context, rows []*adminapi.Committed) {
 	if len(rows) == 0 {
 		return
 	}
@@ -63,40 +66,31 @@ func (c *Cluster) findWaiting(ctx context.Context, rows []*Committed) {
 	}
 	wg.Wait()
 	for _, p := range rows {
-		p.Stuck = p.isStuck()
+		p.Stuck = isStuck(p)
 	}
 }
 
 // isStuck reports whether a record is the reason why the partition is overdue. A consumer that has read all records may
 // stand before a marker for hours, and then needs a moment for the next record.
-func (p *Committed) isStuck() bool {
+func isStuck(p *adminapi.Committed) bool {
 	w := p.Waiting
 	if w == nil {
-		return p.overdue && p.Lag > 1
+		return p.Overdue && p.Lag > 1
 	}
 	young := w.AgeSeconds >= 0 && time.Duration(w.AgeSeconds)*time.Second < api.StuckAfter
-	return p.overdue && w.Offset >= 0 && !young
-}
-
-// Stuck sums up the stuck partitions of a group.
-type Stuck struct {
-	Partitions int `json:"partitions"`
-	// The other fields are about the partition that has stood still for the longest time.
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	// Offset is that of the waiting record. If that is not known, it is the committed one.
-	Offset  int64 `json:"offset"`
-	Seconds int64 `json:"seconds"`
+	return p.Overdue && w.Offset >= 0 && !young
 }
 
 // stuckOf returns nil if no partition is stuck.
-func stuckOf(rows []Committed) *Stuck {
-	rows = slices.DeleteFunc(slices.Clone(rows), func(p Committed) bool { return !p.Stuck })
+func stuckOf(rows []adminapi.Committed) *adminapi.Stuck {
+	rows = slices.DeleteFunc(slices.Clone(rows), func(p adminapi.Committed) bool { return !p.Stuck })
 	if len(rows) == 0 {
 		return nil
 	}
-	p := slices.MaxFunc(rows, func(a, b Committed) int { return cmp.Compare(a.StillSeconds, b.StillSeconds) })
-	s := &Stuck{len(rows), p.Topic, p.Partition, p.Committed, p.StillSeconds}
+	p := slices.MaxFunc(rows, func(a, b adminapi.Committed) int { return cmp.Compare(a.StillSeconds, b.StillSeconds) })
+	s := &adminapi.Stuck{
+		Partitions: len(rows), Topic: p.Topic, Partition: p.Partition, Offset: p.Committed, Seconds: p.StillSeconds,
+	}
 	if p.Waiting != nil {
 		s.Offset = p.Waiting.Offset
 	}

@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/rawjson"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/search"
 	"chronik/internal/schema"
 	"chronik/internal/schema/schemaclient"
@@ -82,8 +83,8 @@ func (c *SchemaCheck) CheckChoices(ctx context.Context) error {
 }
 
 // Shapes describes the schemas for records that do not name their own. A part that is not encoded has none.
-func (c *SchemaCheck) Shapes(ctx context.Context) (key, value *schemaclient.SchemaShape, err error) {
-	var shapes [2]*schemaclient.SchemaShape
+func (c *SchemaCheck) Shapes(ctx context.Context) (key, value *schema.Shape, err error) {
+	var shapes [2]*schema.Shape
 	for part, choice := range c.Encoding {
 		if choice == nil {
 			continue
@@ -175,19 +176,11 @@ func EncodingHint(text []byte) string {
 	return ""
 }
 
-// TopicSchemas has the schemas for the records of a topic.
-type TopicSchemas struct {
-	// Key and Value are null if the topic has no subject for them, or if Warnings has another reason.
-	Key      *schemaclient.SchemaShape `json:"key"`
-	Value    *schemaclient.SchemaShape `json:"value"`
-	Warnings []string                  `json:"warnings,omitempty"`
-}
-
 // SchemasOf describes the newest schemas of a topic, or those with the ids of the choices.
 func SchemasOf(ctx context.Context, registry schemaclient.Finder, topic string, key, value schemaclient.Choice,
-) *TopicSchemas {
-	all, encoder := &TopicSchemas{}, schemaclient.NewEncoder(registry)
-	describe := func(name string, choice schemaclient.Choice) *schemaclient.SchemaShape {
+) *adminapi.TopicSchemas {
+	all, encoder := &adminapi.TopicSchemas{}, schemaclient.NewEncoder(registry)
+	describe := func(name string, choice schemaclient.Choice) *schema.Shape {
 		choice.Subject = topic + "-" + name
 		shape, err := encoder.Describe(ctx, choice)
 		if err != nil && (choice.ID != 0 || !errors.Is(err, api.ErrNotFound)) {

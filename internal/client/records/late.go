@@ -49,8 +49,8 @@ func (p *cursor) rerank() {
 
 // withHidden returns the page again, with the records that late ones have hidden. The leaders know from their indexes
 // where the records begin that are newer than the oldest one of the page.
-func (s *scan) withHidden(ctx context.Context, page []Record) []Record {
-	oldest, taken := int64(math.MaxInt64-1), map[int32][]Record{}
+func (s *scan) withHidden(ctx context.Context, page []Match) []Match {
+	oldest, taken := int64(math.MaxInt64-1), map[int32][]Match{}
 	for _, r := range page {
 		oldest = min(oldest, r.rank)
 		taken[r.Partition] = append(taken[r.Partition], r)

@@ -84,7 +84,7 @@ func (s *scan) beginAtEnds(ctx context.Context) error {
 
 // newest returns the last wanted records of the partitions, the newest first. Within a partition the offsets give the
 // order, and between partitions the ranks. It leaves out the offsets before next of each partition.
-func (s *scan) newest(ctx context.Context) []Record {
+func (s *scan) newest(ctx context.Context) []Match {
 	for _, p := range s.parts {
 		most := min(s.Limit, max(2, 2*s.Limit/len(s.parts)))
 		p.tail = &tail{
@@ -110,8 +110,8 @@ func (s *scan) readOlder(ctx context.Context, parts []*cursor) {
 }
 
 // merge takes a page from the records of the partitions, and reads as many as it needs.
-func (s *scan) merge(ctx context.Context) []Record {
-	records := []Record{}
+func (s *scan) merge(ctx context.Context) []Match {
+	records := []Match{}
 	for len(records) < s.Limit {
 		latest := s.latestFound()
 		lacking := s.mayBeNewer(latest)
@@ -137,7 +137,7 @@ func (s *scan) merge(ctx context.Context) []Record {
 }
 
 // latest is newest for a search that goes on at the ends. older is the number of offsets that it has left out.
-func (s *scan) latest(ctx context.Context) (records []Record, older int64) {
+func (s *scan) latest(ctx context.Context) (records []Match, older int64) {
 	records = s.newest(ctx)
 	for _, p := range s.parts {
 		t := p.tail

@@ -20,6 +20,7 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/param"
 	"chronik/internal/base/rawjson"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/search"
 	"chronik/internal/schema/schemaclient"
 )
@@ -60,7 +61,7 @@ type givenRecord struct {
 	KeyMessage   string `json:"key_message"`
 	ValueMessage string `json:"value_message"`
 	// Transaction is the outcome of the original's transaction, unless that is committed.
-	Transaction Outcome `json:"transaction"`
+	Transaction adminapi.Outcome `json:"transaction"`
 }
 
 // givenHeader is a header of a record. Its key and its value are text, or other bytes in base64.
@@ -75,7 +76,7 @@ type givenHeader struct {
 type Input struct {
 	*kgo.Record
 	// Transaction is the outcome of the transaction in which the original was written.
-	Transaction Outcome
+	Transaction adminapi.Outcome
 	// Warnings name the fields that have no effect.
 	Warnings []string
 
@@ -218,7 +219,7 @@ func (g *Input) check(given *givenRecord) error {
 		return errors.New("the field value is missing; with null, the record is a tombstone")
 	case g.Partition < 0:
 		return fmt.Errorf("partition %d: want 0 or higher", g.Partition)
-	case !slices.Contains([]Outcome{OutcomeCommitted, OutcomeAborted, OutcomeOpen, OutcomeUnknown}, g.Transaction):
+	case !slices.Contains(knownOutcomes, g.Transaction):
 		return fmt.Errorf("transaction %q: want aborted, open or unknown, or no such field", g.Transaction)
 	case given.Tombstone == nil:
 	case *given.Tombstone && (g.Value != nil || hasJSON):

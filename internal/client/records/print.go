@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/printable"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/search"
 )
 
@@ -69,7 +70,7 @@ func hideControls(layout string) (string, *strings.Replacer) {
 }
 
 // Append appends the line of a record. Only JSON shows the outcome of its transaction.
-func (p *Printer) Append(ctx context.Context, b []byte, rec *kgo.Record, outcome Outcome) []byte {
+func (p *Printer) Append(ctx context.Context, b []byte, rec *kgo.Record, outcome adminapi.Outcome) []byte {
 	if !p.Escape {
 		return p.appendRaw(ctx, b, rec, outcome)
 	}
@@ -80,7 +81,7 @@ func (p *Printer) Append(ctx context.Context, b []byte, rec *kgo.Record, outcome
 	return append(b, line...)
 }
 
-func (p *Printer) appendRaw(ctx context.Context, b []byte, rec *kgo.Record, outcome Outcome) []byte {
+func (p *Printer) appendRaw(ctx context.Context, b []byte, rec *kgo.Record, outcome adminapi.Outcome) []byte {
 	switch {
 	case p.Table != nil:
 		return p.Table.AppendRow(ctx, b, rec.Partition, new(Plain(rec)), p.Decoder)
@@ -137,7 +138,7 @@ type recordRow struct {
 	Tombstone bool        `json:"tombstone,omitempty"`
 	Headers   []headerRow `json:"headers,omitempty"`
 	decodedParts
-	Transaction Outcome `json:"transaction,omitempty"`
+	Transaction adminapi.Outcome `json:"transaction,omitempty"`
 }
 
 // decodedParts are the fields that a schema registry adds. The others stay, so that the record can be produced again.
@@ -157,7 +158,7 @@ type headerRow struct {
 }
 
 // appendJSON appends a record as one line of JSON.
-func appendJSON(b []byte, rec *kgo.Record, parts decodedParts, outcome Outcome) []byte {
+func appendJSON(b []byte, rec *kgo.Record, parts decodedParts, outcome adminapi.Outcome) []byte {
 	row := recordRow{Topic: rec.Topic, Partition: rec.Partition, Offset: rec.Offset, Tombstone: rec.Value == nil}
 	row.decodedParts = parts
 	row.Transaction = outcome
@@ -193,18 +194,21 @@ func textOrBytes(b []byte) (*string, []byte) {
 	return new(string(b)), nil
 }
 
-// Export replaces the records of an answer by their text, as CSV if there is a table and otherwise as lines of JSON.
-// The search must have had Whole.
-func (out *Records) Export(ctx context.Context, q *Query, table *search.Table) {
+// export returns an answer with the text of the matches, as CSV if there is a table and otherwise as lines of JSON.
+// The query must have had Whole.
+func (p *Page) export(ctx context.Context, q *Query) *adminapi.Records {
+	out := p.Summary
+	table := q.Table
+
 	var b []byte
 	if table != nil && q.Next == nil {
 		b = table.AppendHeader(b)
 	}
 	printer := Printer{Table: table, Decoder: q.Decoder}
-	for _, r := range out.Records {
+	for _, r := range p.Matches {
 		b = printer.Append(ctx, b, r.Whole, r.Transaction)
 		warning := "The CSV has records of " + r.Transaction.Describe() + ". Only JSON marks them."
-		if table != nil && r.Transaction != OutcomeCommitted && !slices.Contains(out.Warnings, warning) {
+		if table != nil && r.Transaction != adminapi.OutcomeCommitted && !slices.Contains(out.Warnings, warning) {
 			out.Warnings = append(out.Warnings, warning)
 		}
 	}
@@ -214,5 +218,8 @@ func (out *Records) Export(ctx context.Context, q *Query, table *search.Table) {
 	if err := q.Decoder.Err(); err != nil {
 		out.Warnings = append(out.Warnings, "Keys or values that cannot be decoded are saved as bytes: "+err.Error())
 	}
-	out.Text, out.Exported, out.Records = string(b), len(out.Records), []Record{}
+
+	out.Text = string(b)
+	out.Exported = len(p.Matches)
+	return &out
 }

@@ -9,18 +9,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/search"
 )
 
 // TestExport: a formula gets its mark in each part of a record, and an aborted record does not pass as committed.
 func TestExport(t *testing.T) {
-	export := func(table *search.Table) *Records {
+	export := func(table *search.Table) *adminapi.Records {
 		whole := &kgo.Record{
 			Key: []byte("=k"), Value: []byte("=v"), Headers: []kgo.RecordHeader{{Key: "h", Value: []byte("=h")}},
 		}
-		out := &Records{Records: []Record{{Whole: whole, Transaction: OutcomeAborted}, {Whole: whole}}}
-		out.Export(t.Context(), &Query{}, table)
-		return out
+		aborted := adminapi.Record{Transaction: adminapi.OutcomeAborted}
+		page := &Page{Matches: []Match{{Record: aborted, Whole: whole}, {Whole: whole}}}
+		return page.export(t.Context(), &Query{Table: table})
 	}
 	got := export(testkit.Must(search.NewTable([]string{"key", "value", "header.h"})))
 	if want := "\ufeffkey,value,header.h\r\n" + strings.Repeat("'=k,'=v,'=h\r\n", 2); got.Text != want {
@@ -46,7 +47,7 @@ func FuzzParseRecord(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := ParseRecord(new(Printer).Append(t.Context(), nil, rec.Record, OutcomeCommitted), nil)
+		again, err := ParseRecord(new(Printer).Append(t.Context(), nil, rec.Record, adminapi.OutcomeCommitted), nil)
 		if err != nil || !bytes.Equal(again.Key, rec.Key) || !bytes.Equal(again.Value, rec.Value) ||
 			len(again.Headers) != len(rec.Headers) {
 			t.Fatalf("%q: %+v, %+v, %v", object, rec, again, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/search"
 	"chronik/internal/storage/record"
@@ -231,11 +232,12 @@ func (s *scan) wants(ctx context.Context, p *cursor, r *record.Record) (wanted b
 }
 
 // copyOf copies a record, of which each part is cut at MaxBytes.
-func (s *scan) copyOf(ctx context.Context, partition int32, r *record.Record) Record {
+func (s *scan) copyOf(ctx context.Context, partition int32, r *record.Record) Match {
 	if s.Whole {
-		return Record{Partition: partition, Offset: r.Offset, TimestampMS: r.Timestamp, Whole: s.wholeOf(partition, r)}
+		place := adminapi.Record{Partition: partition, Offset: r.Offset, TimestampMS: r.Timestamp}
+		return Match{Record: place, Whole: s.wholeOf(partition, r)}
 	}
-	decoded := func(part int, b []byte) *search.Decoded {
+	decoded := func(part int, b []byte) *adminapi.Decoded {
 		d := s.Decoder.Preview(ctx, part, b, s.MaxBytes)
 		if d != nil {
 			s.kept += len(d.JSON)
@@ -250,7 +252,7 @@ func (s *scan) copyOf(ctx context.Context, partition int32, r *record.Record) Re
 		s.kept += len(b)
 		return append(make([]byte, 0, len(b)), b...)
 	}
-	out := Record{
+	out := adminapi.Record{
 		Partition:   partition,
 		Offset:      r.Offset,
 		Time:        time.UnixMilli(r.Timestamp).UTC(),
@@ -259,7 +261,7 @@ func (s *scan) copyOf(ctx context.Context, partition int32, r *record.Record) Re
 		KeyBytes:    len(r.Key),
 		Value:       cut(r.Value),
 		ValueBytes:  len(r.Value),
-		Headers:     []Header{},
+		Headers:     []adminapi.Header{},
 		HeaderCount: len(r.Headers),
 
 		KeyDecoded:   decoded(search.PartKey, r.Key),
@@ -270,14 +272,15 @@ func (s *scan) copyOf(ctx context.Context, partition int32, r *record.Record) Re
 	}
 	for _, h := range r.Headers[:min(len(r.Headers), maxHeaders)] {
 		name := cut([]byte(h.Key))
-		out.Headers = append(out.Headers, Header{Key: string(name), Value: cut(h.Value), ValueBytes: len(h.Value)})
+		header := adminapi.Header{Key: string(name), Value: cut(h.Value), ValueBytes: len(h.Value)}
+		out.Headers = append(out.Headers, header)
 	}
 	if s.Table != nil {
 		for _, cell := range s.Table.Row(ctx, partition, r, s.Decoder) {
 			out.Cells = append(out.Cells, strings.ToValidUTF8(string(cut([]byte(cell))), ""))
 		}
 	}
-	return out
+	return Match{Record: out}
 }
 
 func (s *scan) wholeOf(partition int32, r *record.Record) *kgo.Record {

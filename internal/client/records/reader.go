@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/storage/record"
 )
 
@@ -54,20 +55,20 @@ func (r *Reader) At(ctx context.Context, offset int64) (*record.Record, error) {
 }
 
 // foundAt returns the zero value if no record at the offset was read.
-func (r *Reader) foundAt(offset int64) Record {
+func (r *Reader) foundAt(offset int64) Match {
 	found := r.parts[0].found
-	i, ok := slices.BinarySearchFunc(found, offset, func(r Record, at int64) int { return cmp.Compare(r.Offset, at) })
+	i, ok := slices.BinarySearchFunc(found, offset, func(r Match, at int64) int { return cmp.Compare(r.Offset, at) })
 	if !ok {
-		return Record{}
+		return Match{}
 	}
 	return found[i]
 }
 
 // OutcomeAt returns the outcome of the transaction of the record that At has just returned.
-func (r *Reader) OutcomeAt(ctx context.Context, offset int64) (Outcome, error) {
+func (r *Reader) OutcomeAt(ctx context.Context, offset int64) (adminapi.Outcome, error) {
 	txn := r.foundAt(offset).txn
 	if txn == nil {
-		return OutcomeCommitted, nil
+		return adminapi.OutcomeCommitted, nil
 	}
 	return (&Outcomes{c: r.c, name: r.Topic, topic: r.topic}).Of(ctx, txn)
 }
@@ -77,14 +78,14 @@ func (r *Reader) Detail() kadm.TopicDetail { return r.topic }
 
 // Get returns the record at an offset with the outcome of its transaction; nil if there is none.
 func (c *Client) Get(ctx context.Context, topic string, partition int32, offset int64,
-) (*record.Record, Outcome, error) {
+) (*record.Record, adminapi.Outcome, error) {
 	reader, err := c.Reader(ctx, topic, partition)
 	if err != nil {
-		return nil, OutcomeUnknown, err
+		return nil, adminapi.OutcomeUnknown, err
 	}
 	r, err := reader.At(ctx, offset)
 	if r == nil {
-		return nil, OutcomeUnknown, err
+		return nil, adminapi.OutcomeUnknown, err
 	}
 	found := reader.parts[0].found[:1]
 	reader.mark(ctx, found)

@@ -15,6 +15,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/param"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/search"
 	"chronik/internal/storage/record"
 )
@@ -52,7 +53,7 @@ type Query struct {
 	Live bool
 	// Limit is the number of records, and MaxBytes the length at which each key, value and header is cut.
 	Limit, MaxBytes int
-	// Whole gives each record its field Whole in place of its key, value and headers.
+	// Whole gives each match its field Whole in place of its key, value and headers.
 	Whole bool
 	// Table gives each record its cells. It may be nil.
 	Table *search.Table
@@ -64,82 +65,22 @@ type Query struct {
 // selects reports whether only some records are wanted.
 func (q *Query) selects() bool { return q.Filter != nil }
 
-// Records is the result of a search.
-type Records struct {
-	// Records are in the order of their time; order=newest and the latest position have the newest first.
-	Records []Record `json:"records"`
-	// Scanned is the number of records that were read.
-	Scanned int64 `json:"scanned"`
-	// ScannedBytes is the size of their keys and values.
-	ScannedBytes int64 `json:"scanned_bytes"`
-	// Left is the number of offsets that remain after Next, and Skipped the number that a live search has left out.
-	Left    int64         `json:"left"`
-	Skipped int64         `json:"skipped,omitempty"`
-	Next    param.Offsets `json:"next"`
-	// Ends is there with order=newest. As the parameter next of a live search, it gives the records that are newer.
-	Ends param.Offsets `json:"ends,omitempty"`
-	// End: there was no further record.
-	End bool `json:"end"`
-	// Errors are those of partitions whose records are missing.
-	Errors []PartitionError `json:"errors,omitempty"`
-	// Warnings name the reasons why the filter may have missed records.
-	Warnings []string `json:"warnings,omitempty"`
-	// Partial: a limit has ended the search for the latest records, so newer ones may be missing. With order=newest,
-	// they are on the next pages.
-	Partial bool `json:"partial,omitempty"`
-	// Doubts count the records that the filter could not check in full.
-	Doubts []search.Doubt `json:"doubts,omitempty"`
-	// Absent has a sentence for each part of the conditions that none of the scanned records has. A sentence holds for
-	// several responses together if each of them has it.
-	Absent []string `json:"absent,omitempty"`
-	// Schemas: a key or value that was read has a schema.
-	Schemas bool `json:"schemas,omitempty"`
-	// Text has the records of a request with export, and Exported is their number.
-	Text     string `json:"text,omitempty"`
-	Exported int    `json:"exported,omitempty"`
+// Page is the result of a scan.
+type Page struct {
+	// Summary says how far the scan came. It lists no records.
+	Summary adminapi.Records
+	Matches []Match
 }
 
-// PartitionError is the reason why a partition cannot be read.
-type PartitionError struct {
-	Partition int32  `json:"partition"`
-	Error     string `json:"error"`
-}
-
-// Record is a record whose key, value and headers may be cut. KeyBytes and ValueBytes are their full lengths. The
-// value null is Kafka's null.
-type Record struct {
-	Partition int32 `json:"partition"`
-	Offset    int64 `json:"offset"`
-	// Time is in the year 1 if the record's year has more than four digits, which JSON's times cannot have.
-	Time        time.Time `json:"time"`
-	TimestampMS int64     `json:"timestamp_ms"`
-	Key         []byte    `json:"key"`
-	KeyBytes    int       `json:"key_bytes"`
-	Value       []byte    `json:"value"`
-	ValueBytes  int       `json:"value_bytes"`
-	Headers     []Header  `json:"headers"`
-	// HeaderCount is the number of headers. Headers may have only the first ones.
-	HeaderCount int `json:"header_count"`
-	// KeyDecoded and ValueDecoded are nil unless decoding is wanted, and for bytes without the id of a schema.
-	KeyDecoded   *search.Decoded `json:"key_decoded,omitempty"`
-	ValueDecoded *search.Decoded `json:"value_decoded,omitempty"`
-	// Transaction is empty for a record that a consumer with read_committed gets, or will get.
-	Transaction Outcome `json:"transaction,omitempty"`
-	// Cells has the text of each column that the request names. It is cut like the value.
-	Cells []string `json:"cells,omitempty"`
-	// Whole is the record with all its bytes, if the search asks for that.
-	Whole *kgo.Record `json:"-"`
+// Match is a record that a query selects.
+type Match struct {
+	adminapi.Record
+	// Whole is the record with all its bytes, if the query asks for that.
+	Whole *kgo.Record
 
 	txn *Txn // nil if the record has no transaction
 	// rank is the time by which a search that reads backwards orders the record (late.go).
 	rank int64
-}
-
-// Header is a header of a record.
-type Header struct {
-	Key        string `json:"key"`
-	Value      []byte `json:"value"`
-	ValueBytes int    `json:"value_bytes"`
 }
 
 const maxHeaders = 100
@@ -148,7 +89,7 @@ const maxHeaders = 100
 type cursor struct {
 	id, leader int32
 	next, end  int64
-	found      []Record // in the order in which they were read
+	found      []Match // in the order in which they were read
 	err        error
 	// tail is nil unless the search reads backwards.
 	tail *tail
@@ -187,7 +128,7 @@ type scan struct {
 	late bool
 	// hiding is a partition whose newer records lie before too many late ones. It is usually nil.
 	hiding *cursor
-	out    Records
+	out    adminapi.Records
 	// current is the record that is compared. A local variable would be allocated for each record.
 	current record.Record
 }
@@ -197,12 +138,30 @@ func (c *Client) newScan(ctx context.Context, q *Query) (*scan, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &scan{Query: q, c: c, topic: t, out: Records{Records: []Record{}, Next: param.Offsets{}}}
+	s := &scan{Query: q, c: c, topic: t, out: adminapi.Records{Records: []adminapi.Record{}, Next: param.Offsets{}}}
 	return s, s.begin(ctx)
 }
 
-// Search returns one page of the records that a query selects.
-func (c *Client) Search(ctx context.Context, q *Query) (*Records, error) {
+// Search returns one page as the admin API answers with it. With Query.Whole, it has the records as one text.
+func (c *Client) Search(ctx context.Context, q *Query) (*adminapi.Records, error) {
+	page, err := c.Scan(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if q.Whole {
+		return page.export(ctx, q), nil
+	}
+
+	out := page.Summary
+	out.Records = make([]adminapi.Record, len(page.Matches))
+	for i := range page.Matches {
+		out.Records[i] = page.Matches[i].Record
+	}
+	return &out, nil
+}
+
+// Scan returns one page of the records that a query selects.
+func (c *Client) Scan(ctx context.Context, q *Query) (*Page, error) {
 	s, err := c.newScan(ctx, q)
 	if err != nil {
 		return nil, err
@@ -212,30 +171,33 @@ func (c *Client) Search(ctx context.Context, q *Query) (*Records, error) {
 		s.until = time.Now().Add(filterTime)
 		q.Filter.RegexTimeout = filterTime
 	}
+
 	out := &s.out
+	var matches []Match
 	switch {
 	case q.Newest:
-		out.Records = s.newest(ctx)
+		matches = s.newest(ctx)
 	case q.Live && !q.selects():
-		out.Records, out.Skipped = s.latest(ctx)
-		slices.Reverse(out.Records)
+		matches, out.Skipped = s.latest(ctx)
+		slices.Reverse(matches)
 		out.Partial = false
 	case q.From.Name == "latest" && q.Next == nil && !q.selects():
-		out.Records, _ = s.latest(ctx)
+		matches, _ = s.latest(ctx)
 	default:
-		out.Records = s.oldest(ctx)
+		matches = s.oldest(ctx)
 	}
 	if err := allRefused(s.parts); err != nil {
 		return nil, err
 	}
-	s.mark(ctx, out.Records)
+
+	s.mark(ctx, matches)
 	s.finish(out)
-	return out, nil
+	return &Page{Summary: *out, Matches: matches}, nil
 }
 
 // oldest returns the first wanted records of the partitions, in the order of their time.
-func (s *scan) oldest(ctx context.Context) []Record {
-	records := []Record{}
+func (s *scan) oldest(ctx context.Context) []Match {
+	records := []Match{}
 	for len(records) < s.Limit {
 		if empty := s.empty(); len(empty) > 0 && s.mayRead(ctx) {
 			s.readInTime(ctx, empty, max(1, 2*s.Limit/len(s.parts)))
@@ -263,7 +225,7 @@ func (s *scan) readInTime(ctx context.Context, parts []*cursor, most int) {
 }
 
 // finish adds the place where the search has stopped.
-func (s *scan) finish(out *Records) {
+func (s *scan) finish(out *adminapi.Records) {
 	out.End, out.Schemas = true, s.Decoder.Used()
 	if err := s.Decoder.Err(); err != nil {
 		out.Warnings = append(out.Warnings,
@@ -294,7 +256,7 @@ func (s *scan) finish(out *Records) {
 		next, left := p.rest()
 		out.Next[p.id] = next
 		if p.err != nil {
-			out.Errors = append(out.Errors, PartitionError{p.id, p.err.Error()})
+			out.Errors = append(out.Errors, adminapi.PartitionError{Partition: p.id, Error: p.err.Error()})
 		} else if left > 0 {
 			out.End = false
 			out.Left += left

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/search"
 	"chronik/internal/storage/record"
@@ -37,21 +38,8 @@ type Destination struct {
 	Schemas *SchemaCheck
 }
 
-// Sent is the place of a new record. After a dry run, the offset is -1.
-type Sent struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
-	DryRun    bool   `json:"dry_run"`
-	// KeySchemaID and ValueSchemaID are the ids of the schemas with which JSON was encoded.
-	KeySchemaID   int32 `json:"key_schema_id,omitempty"`
-	ValueSchemaID int32 `json:"value_schema_id,omitempty"`
-	// Warnings name the parts of the input that have no effect, and reasons why consumers may fail to read the record.
-	Warnings []string `json:"warnings,omitempty"`
-}
-
 // Send writes one record. Without a time of its own it gets the present one.
-func (c *Client) Send(ctx context.Context, to Destination, rec *kgo.Record) (*Sent, error) {
+func (c *Client) Send(ctx context.Context, to Destination, rec *kgo.Record) (*adminapi.Sent, error) {
 	r := Plain(rec)
 	if rec.Timestamp.IsZero() {
 		r.Timestamp = time.Now().UnixMilli()
@@ -59,7 +47,7 @@ func (c *Client) Send(ctx context.Context, to Destination, rec *kgo.Record) (*Se
 	return c.send(ctx, to, r)
 }
 
-func (c *Client) send(ctx context.Context, to Destination, r record.Record) (*Sent, error) {
+func (c *Client) send(ctx context.Context, to Destination, r record.Record) (*adminapi.Sent, error) {
 	t, err := c.Topic(kadm.WithAuthorizedOps(ctx), to.Topic)
 	if err != nil {
 		return nil, err
@@ -95,7 +83,7 @@ func batchOf(r record.Record) *record.Builder {
 
 // SendAgain writes a copy of the record at an offset to the end of its partition, or to the topic CopyTo. The copy has
 // the same key, value and headers, and the present time.
-func (c *Client) SendAgain(ctx context.Context, to Destination, offset int64) (*Sent, error) {
+func (c *Client) SendAgain(ctx context.Context, to Destination, offset int64) (*adminapi.Sent, error) {
 	r, outcome, err := c.Get(ctx, to.Topic, to.Partition, offset)
 	if err != nil {
 		return nil, err
@@ -104,7 +92,7 @@ func (c *Client) SendAgain(ctx context.Context, to Destination, offset int64) (*
 		return nil, api.Errorf(api.ErrConflict, "%s has no record at offset %d", PartitionName(to.Topic, to.Partition),
 			offset)
 	}
-	if outcome != OutcomeCommitted && !to.Uncommitted {
+	if outcome != adminapi.OutcomeCommitted && !to.Uncommitted {
 		return nil, api.Errorf(api.ErrConflict,
 			"the record at offset %d of %s belongs to %s. Consumers with read_committed "+
 				"would get the copy like a committed record. uncommitted=true sends it anyway",
@@ -118,7 +106,7 @@ func (c *Client) SendAgain(ctx context.Context, to Destination, offset int64) (*
 }
 
 // sendCopy writes a stored record to the topic CopyTo.
-func (c *Client) sendCopy(ctx context.Context, to Destination, r record.Record) (*Sent, error) {
+func (c *Client) sendCopy(ctx context.Context, to Destination, r record.Record) (*adminapi.Sent, error) {
 	sent, err := c.send(ctx, Destination{Topic: to.CopyTo, Partition: -1, DryRun: to.DryRun}, r)
 	if err == nil && to.Schemas != nil {
 		var g Input
@@ -131,7 +119,9 @@ func (c *Client) sendCopy(ctx context.Context, to Destination, r record.Record) 
 
 // SendBatch writes a batch, and compresses it if it does not fit otherwise. It repeats only a request that was refused
 // for its size, so that no record can arrive twice.
-func (c *Client) SendBatch(ctx context.Context, t kadm.TopicDetail, to Destination, b *record.Builder) (*Sent, error) {
+func (c *Client) SendBatch(
+	ctx context.Context, t kadm.TopicDetail, to Destination, b *record.Builder,
+) (*adminapi.Sent, error) {
 	name := PartitionName(to.Topic, to.Partition)
 	if t.Partitions[to.Partition].Leader < 0 {
 		return nil, fmt.Errorf("%s: %w", name, ErrNoLeader)
@@ -147,7 +137,7 @@ func (c *Client) SendBatch(ctx context.Context, t kadm.TopicDetail, to Destinati
 		}
 	}
 
-	sent := &Sent{Topic: to.Topic, Partition: to.Partition, Offset: -1, DryRun: to.DryRun}
+	sent := &adminapi.Sent{Topic: to.Topic, Partition: to.Partition, Offset: -1, DryRun: to.DryRun}
 	if to.DryRun && large && !limit.Known {
 		sent.Warnings = []string{fmt.Sprintf("the size of %d bytes is not checked, because that needs the operation "+
 			"DescribeConfigs on the topic %s", b.Size(), to.Topic)}

@@ -11,27 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/task"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/storage/record"
 )
 
-// Outcome is the state of the transaction of a record. A consumer with read_committed gets only committed records.
-type Outcome string
-
-// The outcomes. A record without a transaction counts as committed.
-const (
-	OutcomeCommitted Outcome = ""
-	OutcomeAborted   Outcome = "aborted"
-	OutcomeOpen      Outcome = "open"
-	// OutcomeUnknown: the leader has not answered, or the end of the transaction is too far behind the record.
-	OutcomeUnknown Outcome = "unknown"
-)
-
-// Describe returns the words for a transaction with this outcome.
-func (o Outcome) Describe() string {
-	if o == OutcomeUnknown {
-		return "a transaction whose outcome is not known"
-	}
-	return "an " + string(o) + " transaction"
+var knownOutcomes = []adminapi.Outcome{
+	adminapi.OutcomeCommitted, adminapi.OutcomeAborted, adminapi.OutcomeOpen, adminapi.OutcomeUnknown,
 }
 
 // maxMarkerFetches limits the search for the marker of one transaction.
@@ -39,7 +24,7 @@ const maxMarkerFetches = 16
 
 // Txn is a transaction in one partition. Its outcome is unknown until its marker is read or the leader is asked.
 type Txn struct {
-	Outcome   Outcome
+	Outcome   adminapi.Outcome
 	partition int32
 	producer  int64
 	offset    int64 // of one of its records
@@ -47,7 +32,7 @@ type Txn struct {
 }
 
 // settled reports whether no further question about the transaction is needed.
-func (t *Txn) settled() bool { return t.Outcome != OutcomeUnknown || t.asked }
+func (t *Txn) settled() bool { return t.Outcome != adminapi.OutcomeUnknown || t.asked }
 
 // Txns assigns the records of one partition to their transactions. It needs the records and markers without a gap, as
 // one response has them. It has the transactions that have not ended, by their producers.
@@ -56,7 +41,7 @@ type Txns map[int64]*Txn
 // Of returns the transaction of a producer's record.
 func (all Txns) Of(partition int32, producer, offset int64) *Txn {
 	if all[producer] == nil {
-		all[producer] = &Txn{Outcome: OutcomeUnknown, partition: partition, producer: producer, offset: offset}
+		all[producer] = &Txn{Outcome: adminapi.OutcomeUnknown, partition: partition, producer: producer, offset: offset}
 	}
 	return all[producer]
 }
@@ -68,9 +53,9 @@ func (all Txns) End(producer int64, commit bool) {
 		return
 	}
 	delete(all, producer)
-	t.Outcome = OutcomeAborted
+	t.Outcome = adminapi.OutcomeAborted
 	if commit {
-		t.Outcome = OutcomeCommitted
+		t.Outcome = adminapi.OutcomeCommitted
 	}
 }
 
@@ -108,13 +93,13 @@ type Outcomes struct {
 func (c *Client) Outcomes(topic string) *Outcomes { return &Outcomes{c: c, name: topic} }
 
 // Of returns the outcome of a transaction. After an error it is unknown, and the next call asks again.
-func (o *Outcomes) Of(ctx context.Context, t *Txn) (Outcome, error) {
+func (o *Outcomes) Of(ctx context.Context, t *Txn) (adminapi.Outcome, error) {
 	if t.settled() {
 		return t.Outcome, nil
 	}
 	if err := o.ask(ctx, t); err != nil {
 		o.topic.Partitions = nil
-		return OutcomeUnknown, err
+		return adminapi.OutcomeUnknown, err
 	}
 	t.asked = true
 	return t.Outcome, nil
@@ -122,7 +107,7 @@ func (o *Outcomes) Of(ctx context.Context, t *Txn) (Outcome, error) {
 
 // Await is Of, but it asks again after an error. After the timeout, the outcome stays unknown for all records of the
 // transaction.
-func (o *Outcomes) Await(ctx context.Context, t *Txn, timeout time.Duration) Outcome {
+func (o *Outcomes) Await(ctx context.Context, t *Txn, timeout time.Duration) adminapi.Outcome {
 	if t.settled() {
 		return t.Outcome
 	}
@@ -153,7 +138,7 @@ func (o *Outcomes) ask(ctx context.Context, t *Txn) error {
 	}
 	// The leader lists no aborted transactions behind the first open one.
 	if o.isOpen(ctx, t) {
-		t.Outcome = OutcomeOpen
+		t.Outcome = adminapi.OutcomeOpen
 		return nil
 	}
 	return o.findMarker(ctx, t)
@@ -170,13 +155,13 @@ func (t *Txn) takeStable(resp *kmsg.FetchResponseTopicPartition) error {
 	}
 	switch {
 	case slices.ContainsFunc(resp.AbortedTransactions, isIt):
-		t.Outcome = OutcomeAborted
+		t.Outcome = adminapi.OutcomeAborted
 	case h.BaseOffset() <= t.offset && !h.IsTransactional(): // compaction has rewritten the batch
 		if has(h, t.offset) {
-			t.Outcome = OutcomeCommitted
+			t.Outcome = adminapi.OutcomeCommitted
 		}
 	case h.BaseOffset() <= t.offset:
-		t.Outcome = OutcomeCommitted
+		t.Outcome = adminapi.OutcomeCommitted
 	}
 	return nil
 }
@@ -213,7 +198,7 @@ func (o *Outcomes) findMarker(ctx context.Context, t *Txn) error {
 			break
 		}
 		if next >= resp.HighWatermark {
-			t.Outcome = OutcomeOpen
+			t.Outcome = adminapi.OutcomeOpen
 			break
 		}
 	}
@@ -245,7 +230,7 @@ func (o *Outcomes) fetch(ctx context.Context, partition int32, offset int64, com
 }
 
 // mark adds the outcomes of their transactions to the records of the answer.
-func (s *scan) mark(ctx context.Context, records []Record) {
+func (s *scan) mark(ctx context.Context, records []Match) {
 	ctx, cancel := context.WithTimeout(ctx, outcomeTime)
 	defer cancel()
 	outcomes := &Outcomes{c: s.c, name: s.Topic, topic: s.topic}

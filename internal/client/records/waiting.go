@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/storage/record"
 )
@@ -21,31 +22,18 @@ const (
 	firstWaitingBytes = 16 << 10
 )
 
-// WaitingRecord is the next record of a group in a partition. Markers of transactions, aborted records and gaps
-// may lie between the committed offset and it.
-type WaitingRecord struct {
-	// Offset is -1 if the lag consists only of such offsets.
-	Offset int64 `json:"offset"`
-	// AgeSeconds is the age of the record by its timestamp. It is -1 if that is missing or in the future.
-	AgeSeconds int64 `json:"age_seconds"`
-	// Open: the record belongs to an open transaction, so consumers with read_committed wait for the end of that.
-	Open bool `json:"open_transaction,omitempty"`
-	// Aborted is the offset of the first aborted record before it. Only consumers with read_uncommitted get that one.
-	Aborted *int64 `json:"aborted_offset,omitempty"`
-}
-
 var errManyAborted = errors.New("too many aborted records come first")
 
 // WaitingAt returns the first record from an offset on that is not aborted.
 func (c *Client) WaitingAt(
 	ctx context.Context, t kadm.TopicDetail, partition int32, from int64,
-) (*WaitingRecord, error) {
+) (*adminapi.WaitingRecord, error) {
 	p := &cursor{id: partition, next: from}
 	leader, known := t.Partitions[partition]
 	if !known || leader.Leader < 0 {
 		return nil, ErrNoLeader
 	}
-	w, open := &WaitingRecord{Offset: -1, AgeSeconds: -1}, false
+	w, open := &adminapi.WaitingRecord{Offset: -1, AgeSeconds: -1}, false
 	for i := range maxWaitingFetches {
 		req := newFetch(t, p)
 		if i == 0 {
@@ -62,7 +50,7 @@ func (c *Client) WaitingAt(
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 			return nil, kafkaerr.ExplainFetch(err)
 		}
-		if err := w.find(p, resp); err != nil {
+		if err := findWaiting(w, p, resp); err != nil {
 			return nil, err
 		}
 		if w.Offset >= 0 || p.next >= resp.HighWatermark {
@@ -77,8 +65,8 @@ func (c *Client) WaitingAt(
 	return nil, errManyAborted
 }
 
-// find takes the first record of a response that is not aborted. Without one, it moves p behind the response.
-func (w *WaitingRecord) find(p *cursor, resp *kmsg.FetchResponseTopicPartition) error {
+// findWaiting takes the first record of a response that is not aborted. Without one, it moves p behind the response.
+func findWaiting(w *adminapi.WaitingRecord, p *cursor, resp *kmsg.FetchResponseTopicPartition) error {
 	aborted := resp.AbortedTransactions
 	in := &batches{rest: resp.RecordBatches}
 	for h := range in.all {

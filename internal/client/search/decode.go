@@ -6,20 +6,11 @@ import (
 	"errors"
 	"unicode/utf8"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/schema"
 	"chronik/internal/schema/avro"
 	"chronik/internal/schema/schemaclient"
 )
-
-// Decoded is a key or value that begins with the id of a schema.
-type Decoded struct {
-	SchemaID int32 `json:"schema_id"`
-	// JSON is cut like the bytes. JSONBytes is its full length.
-	JSON      string `json:"json,omitempty"`
-	JSONBytes int    `json:"json_bytes,omitempty"`
-	// Error is the reason why there is no JSON.
-	Error string `json:"error,omitempty"`
-}
 
 // The parts of a record that can have a schema.
 const (
@@ -121,19 +112,19 @@ func (d *Decoder) Decode(ctx context.Context, part int, b []byte) (text []byte, 
 }
 
 // Preview returns a key or value with at most so many bytes of JSON; nil if it has no id of a schema.
-func (d *Decoder) Preview(ctx context.Context, part int, b []byte, most int) *Decoded {
+func (d *Decoder) Preview(ctx context.Context, part int, b []byte, most int) *adminapi.Decoded {
 	text, id, err := d.Decode(ctx, part, b)
 	if errors.Is(err, schemaclient.ErrNoID) {
 		return nil
 	}
 	if err != nil {
-		return &Decoded{SchemaID: id, Error: err.Error()}
+		return &adminapi.Decoded{SchemaID: id, Error: err.Error()}
 	}
 	n := min(len(text), most)
 	for n > 0 && n < len(text) && !utf8.RuneStart(text[n]) {
 		n--
 	}
-	return &Decoded{SchemaID: id, JSON: string(text[:n]), JSONBytes: len(text)}
+	return &adminapi.Decoded{SchemaID: id, JSON: string(text[:n]), JSONBytes: len(text)}
 }
 
 // Used reports whether at least one key or value was decoded.

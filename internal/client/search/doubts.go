@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/rawjson"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/storage/record"
 )
 
@@ -53,19 +54,6 @@ func behindHeader(r *record.Record, part int, b []byte) obstacle {
 	return idInHeader
 }
 
-// Doubt counts the records that a filter could not check in full for one cause, and names the first one.
-type Doubt struct {
-	Cause     string `json:"cause"`
-	Records   int64  `json:"records"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
-}
-
-// String returns the doubt as a warning.
-func (d Doubt) String() string {
-	return fmt.Sprintf("%s: %d. The first is at offset %d of partition %d.", d.Cause, d.Records, d.Offset, d.Partition)
-}
-
 // count adds a record to the doubts. The next page of a search may check it again, which does not count.
 func (f *Filter) count(c *candidate) {
 	span, ok := f.doubted[c.partition]
@@ -84,8 +72,8 @@ func (f *Filter) count(c *candidate) {
 }
 
 // Doubts returns the doubts about the records so far.
-func (f *Filter) Doubts() []Doubt {
-	var out []Doubt
+func (f *Filter) Doubts() []adminapi.Doubt {
+	var out []adminapi.Doubt
 	for i, d := range f.doubts {
 		if d.Records > 0 {
 			d.Cause = causes[i]

@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/rawjson"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/schema/avro"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/storage/record"
@@ -57,7 +58,7 @@ type Filter struct {
 	checked          int64
 	warnings         []string
 	kinds            []*kindCheck
-	doubts           [obstacles]Doubt
+	doubts           [obstacles]adminapi.Doubt
 	// doubted has the lowest and the highest offset in each partition that doubts has counted.
 	doubted map[int32][2]int64
 }

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/rawjson"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/storage/record"
 )
@@ -118,7 +119,8 @@ func TestFilter(t *testing.T) {
 
 func TestDecoder(t *testing.T) {
 	d := NewDecoder(schemaclient.Within(registry), "t")
-	if got := d.Preview(t.Context(), PartValue, []byte(withSchema), 14); *got != (Decoded{1, `{"n":42,"s":"`, 17, ""}) {
+	cut := adminapi.Decoded{SchemaID: 1, JSON: `{"n":42,"s":"`, JSONBytes: 17}
+	if got := d.Preview(t.Context(), PartValue, []byte(withSchema), 14); *got != cut {
 		t.Errorf("a character is cut: %+v", got)
 	}
 	for _, text := range []string{"abcdefgh", `a"b`, "a\\b", "a\nb", ""} { // each one gets the memory of the one before

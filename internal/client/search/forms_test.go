@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/param"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/storage/record"
 )
@@ -117,7 +118,10 @@ func TestReasonsForNothing(t *testing.T) {
 		if got := f.Absent(); len(got) == 0 || got[0] != want {
 			t.Errorf("%q, want %s", got, want)
 		}
-		doubts := []Doubt{{CauseNoDecoder, 1, 3, 2}, {causes[noFields], 3, 3, 1}}
+		doubts := []adminapi.Doubt{
+			{Cause: CauseNoDecoder, Records: 1, Partition: 3, Offset: 2},
+			{Cause: causes[noFields], Records: 3, Partition: 3, Offset: 1},
+		}
 		if got := f.Doubts(); c.Key == nil && c.Headers == nil && !slices.Equal(got, doubts) {
 			t.Errorf("%s: %+v", want, got)
 		}

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"crypto/rand"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -22,16 +23,9 @@ const (
 	// MaxNameBytes bounds the names of users, groups and other resources in users, ACLs and quotas. The names in
 	// certificates have some hundred bytes.
 	MaxNameBytes = 1024
-	maxSalt      = 1024
-	// MinIterations and MaxIterations are Kafka's limits for SCRAM.
-	MinIterations = 4096
-	MaxIterations = 16384
 	// SecretBytes is the length of Security.Secret.
 	SecretBytes = 32
 )
-
-// keyBytes has the length of the keys of a Verifier by mechanism.
-var keyBytes = map[string]int{"SCRAM-SHA-256": 32, "SCRAM-SHA-512": 64}
 
 func checkUserName(name string) *Error {
 	if name == acl.Wildcard || acl.User(name) == acl.Anonymous {
@@ -60,19 +54,11 @@ func checkName(what, name string) *Error {
 func CheckVerifier(mechanism string, v Verifier) error { return asError(v.check(mechanism)) }
 
 func (v Verifier) check(mechanism string) *Error {
-	length := keyBytes[mechanism]
-	switch {
-	case length == 0:
-		return ErrUnknownMechanism.with("there is no mechanism %q; SCRAM-SHA-256 and SCRAM-SHA-512 are possible",
-			mechanism)
-	case v.Iterations < MinIterations || v.Iterations > MaxIterations:
-		return ErrInvalidVerifier.with("%d iterations; %d to %d are possible", v.Iterations, MinIterations,
-			MaxIterations)
-	case len(v.Salt) == 0 || len(v.Salt) > maxSalt:
-		return ErrInvalidVerifier.with("the salt has %d bytes; 1 to %d are possible", len(v.Salt), maxSalt)
-	case len(v.StoredKey) != length || len(v.ServerKey) != length:
-		return ErrInvalidVerifier.with("the keys have %d and %d bytes; %s needs %d", len(v.StoredKey), len(v.ServerKey),
-			mechanism, length)
+	switch err := acl.CheckVerifier(mechanism, v.Iterations, v.Salt, v.StoredKey, v.ServerKey); {
+	case errors.Is(err, acl.ErrUnknownMechanism):
+		return ErrUnknownMechanism.with("%v", err)
+	case err != nil:
+		return ErrInvalidVerifier.with("%v", err)
 	}
 	return nil
 }

@@ -39,22 +39,6 @@ func (c Choice) String() string {
 	return "subject " + Printable(c.Subject)
 }
 
-// SchemaShape describes the values of a schema.
-type SchemaShape struct {
-	// Subject and Version are missing if the schema was chosen by its id.
-	Subject string        `json:"subject,omitempty"`
-	Version int32         `json:"version,omitempty"`
-	ID      int32         `json:"id"`
-	Format  schema.Format `json:"format"`
-	// Message is the Protobuf message that Example and Fields describe. Messages are all that a record can have.
-	Message  string   `json:"message,omitempty"`
-	Messages []string `json:"messages,omitempty"`
-	// Example is JSON that fits the schema. If none was found, it is empty, and Warnings has the reason.
-	Example  string         `json:"example"`
-	Fields   []schema.Field `json:"fields"`
-	Warnings []string       `json:"warnings,omitempty"`
-}
-
 // Encoder turns JSON into keys and values. It asks once for each choice, so the newest version of a subject stays the
 // same one. Only one goroutine may use it at a time.
 type Encoder struct {
@@ -167,12 +151,12 @@ func (e *Encoder) Check(ctx context.Context, c Choice) error {
 }
 
 // Describe returns the fields of a schema, and an example.
-func (e *Encoder) Describe(ctx context.Context, c Choice) (*SchemaShape, error) {
+func (e *Encoder) Describe(ctx context.Context, c Choice) (*schema.Shape, error) {
 	s, err := e.find(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	shape := &SchemaShape{Subject: s.Subject, Version: s.Version, ID: s.ID, Format: s.Format()}
+	shape := &schema.Shape{Subject: s.Subject, Version: s.Version, ID: s.ID, Format: s.Format()}
 	if p, ok := s.parsed.(schema.Proto); ok {
 		shape.Messages = p.Messages()
 	}

@@ -1,5 +1,5 @@
 // Package acl decides whether a client has access. Kafka requests, the admin port and 'chronik acl explain' all call
-// Rules.Decide.
+// Rules.Decide. The package also has the limits of a user's verifier, which nodes and commands check (CheckVerifier).
 //
 //	ACLs of the cluster ──New──▶ Rules ──Decide(Question)──▶ Decision
 //

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/security/acl"
 )
 
@@ -132,21 +133,6 @@ func (r *entry) byText() string {
 	return r.by.String()
 }
 
-// Refusal is a kind of access that the ACLs do not allow, with the number of times that a client has asked for it.
-type Refusal struct {
-	Principal string    `json:"principal"`
-	Address   string    `json:"address"`
-	Listener  string    `json:"listener"`
-	Operation string    `json:"operation"`
-	Resource  string    `json:"resource"`
-	Name      string    `json:"name"`
-	Enforced  bool      `json:"enforced"` // false: the client got it anyway
-	By        string    `json:"by"`
-	Count     int       `json:"count"`
-	First     time.Time `json:"first"`
-	Last      time.Time `json:"last"`
-}
-
 // isSettled reports whether the rules allow the access now, or another one that is enough for the same requests.
 func isSettled(rules *acl.Rules, q acl.Question) bool {
 	other := q
@@ -166,9 +152,9 @@ func isSettled(rules *acl.Rules, q acl.Question) bool {
 }
 
 // Denied returns the last refusals that these rules still refuse, the latest first.
-func (l *Log) Denied(rules *acl.Rules) []Refusal {
+func (l *Log) Denied(rules *acl.Rules) []api.Refusal {
 	if l == nil {
-		return []Refusal{}
+		return []api.Refusal{}
 	}
 	l.mu.Lock()
 	var all []entry
@@ -186,10 +172,10 @@ func (l *Log) Denied(rules *acl.Rules) []Refusal {
 			Principal: r.principal, Host: r.addr, Operation: r.operation, Resource: r.resource, Name: r.name,
 		})
 	})
-	list := make([]Refusal, len(all))
+	list := make([]api.Refusal, len(all))
 	for i := range all {
 		r := &all[i]
-		list[i] = Refusal{
+		list[i] = api.Refusal{
 			r.principal, addrText(r.addr), r.listener, r.operation.String(), r.resource.String(), r.name, r.enforced,
 			r.byText(), r.count, r.first, r.last,
 		}

@@ -57,12 +57,8 @@ func (p place) lag(of span) int64 {
 	if p.share != nil {
 		return p.share.Lag(of.start, of.end)
 	}
-	return Records(of.start, of.end, p.Offset)
+	return api.ConsumerLag(of.start, of.end, p.Offset)
 }
-
-// Records returns the lag of a consumer group in a partition that has the offsets from start to end. If the group has
-// committed no offset, which is -1, all records count. Removed records never count.
-func Records(start, end, committed int64) int64 { return max(end-max(committed, start), 0) }
 
 // places yields the places of the groups that this node coordinates. The order is always the same, for maxLagSeries.
 // Partitions without a committed offset come last.

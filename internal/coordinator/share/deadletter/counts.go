@@ -21,7 +21,7 @@ const noteFor = time.Hour
 // counts has what became of the letters of a node.
 type counts struct {
 	mu sync.Mutex
-	// written counts letters by their value of HeaderOmitted, which is "" for complete ones.
+	// written counts letters by their value of api.LetterHeaderOmitted, which is "" for complete ones.
 	written   map[string]int64
 	discarded int64
 	omissions map[omission]time.Time // the last one of each
@@ -69,7 +69,7 @@ func (c *counts) withoutCopies() (all []api.GroupProblem) {
 			Text: fmt.Sprintf("dead-letter records in %s have no key and value, because their originals %s",
 				o.topic, cause),
 			Advice: fmt.Sprintf("%s. These records have the header %s. This note ends after an hour", advice,
-				HeaderOmitted),
+				api.LetterHeaderOmitted),
 		}})
 	}
 	slices.SortFunc(all, func(a, b api.GroupProblem) int { return cmp.Compare(a.Group+a.Text, b.Group+b.Text) })

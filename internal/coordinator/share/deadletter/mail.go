@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/bytepool"
 	"chronik/internal/base/hint"
 	"chronik/internal/cluster/metadata"
@@ -20,31 +21,17 @@ import (
 	"chronik/internal/storage/record"
 )
 
-// The headers of a letter, in their order. Their values are text. The first six are Kafka's.
-const (
-	HeaderTopic         = "__dlq.errors.topic"
-	HeaderPartition     = "__dlq.errors.partition"
-	HeaderOffset        = "__dlq.errors.offset"
-	HeaderGroup         = "__dlq.errors.group"
-	HeaderDeliveryCount = "__dlq.errors.delivery.count"
-	HeaderMessage       = "__dlq.errors.message"
-	// HeaderOmitted is only in a letter that should have the record's key and value, and lacks them. It has the reason.
-	HeaderOmitted = "__chronik.omitted"
-	// HeaderTopicID has the id of the record's topic in hexadecimal. A new topic of the same name has other records.
-	HeaderTopicID = "__chronik.topic.id"
-)
-
 // schemaIDHeaders are the headers in which a serializer can put the schema id of the key and of the value. A copy
 // cannot be decoded without them, so they are a part of it. They follow the other headers.
 var schemaIDHeaders = [...]string{"__key_schema_id", "__value_schema_id"}
 
-// The values of HeaderOmitted.
+// The values of api.LetterHeaderOmitted.
 const (
 	tooLarge = "too large" // for the dead-letter topic
 	removed  = "removed"   // by retention or compaction
 )
 
-// messages has Kafka's values of HeaderMessage.
+// messages has Kafka's values of api.LetterHeaderMessage.
 var messages = map[sharestate.AckType]string{
 	sharestate.Reject:    "Offset rejected by client.",
 	sharestate.Exhausted: "Offset delivery count exceeded the threshold.",
@@ -244,16 +231,16 @@ func (m *mail) builderOf(letters []letter, codec record.Codec) *record.Builder {
 	for _, l := range letters {
 		reason, deliveries := l.of.Letter()
 		r.Key, r.Value, r.Headers = l.key, l.value, r.Headers[:0]
-		add(HeaderTopic, m.job.Of.Topic)
-		add(HeaderPartition, strconv.Itoa(int(m.job.Of.Partition)))
-		add(HeaderOffset, strconv.FormatInt(l.of.First, 10))
-		add(HeaderGroup, m.job.Group)
-		add(HeaderDeliveryCount, strconv.Itoa(int(deliveries)))
-		add(HeaderMessage, messages[reason])
+		add(api.LetterHeaderTopic, m.job.Of.Topic)
+		add(api.LetterHeaderPartition, strconv.Itoa(int(m.job.Of.Partition)))
+		add(api.LetterHeaderOffset, strconv.FormatInt(l.of.First, 10))
+		add(api.LetterHeaderGroup, m.job.Group)
+		add(api.LetterHeaderDeliveryCount, strconv.Itoa(int(deliveries)))
+		add(api.LetterHeaderMessage, messages[reason])
 		if l.omitted != "" {
-			add(HeaderOmitted, l.omitted)
+			add(api.LetterHeaderOmitted, l.omitted)
 		}
-		add(HeaderTopicID, hex.EncodeToString(m.source[:]))
+		add(api.LetterHeaderTopicID, hex.EncodeToString(m.source[:]))
 		r.Headers = append(r.Headers, l.schemaIDs...)
 		b.Append(r)
 	}

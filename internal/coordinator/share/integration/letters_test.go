@@ -21,7 +21,6 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
-	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/coordinator/share/sharestate"
 	"chronik/internal/security/acl"
 	"chronik/internal/storage/record"
@@ -77,7 +76,7 @@ func (s *site) expectLetters(topic, want string) {
 	var words []string
 	for _, r := range s.letters(topic) {
 		word := fmt.Sprintf("%s:%s", r.Headers[2].Value, r.Key)
-		if h := r.Headers[6]; h.Key == deadletter.HeaderOmitted {
+		if h := r.Headers[6]; h.Key == api.LetterHeaderOmitted {
 			word += fmt.Sprintf("(%s)", h.Value)
 		}
 		words = append(words, word)

@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/coordinator/share/sharestate"
 )
 
-func (s *site) describe() (g operate.GroupDetail) {
+func (s *site) describe() (g adminapi.GroupDetail) {
 	s.t.Helper()
 	testkit.NoErr(s.t, s.Get(s.Running()[0], "/v1/groups/describe?group=jobs", &g))
 	return g
@@ -111,7 +111,7 @@ func TestQueueWithoutMembersAndWithoutALeader(t *testing.T) {
 		s.heartbeat("a", 0) // creates the coordinators
 		s.heartbeat("a", -1)
 		reset := func(to string) {
-			testkit.NoErr(s.t, s.Post(1, "/v1/groups/reset?group=jobs&topic=work&to="+to, &operate.ResetResult{}))
+			testkit.NoErr(s.t, s.Post(1, "/v1/groups/reset?group=jobs&topic=work&to="+to, &adminapi.ResetResult{}))
 		}
 		reset("latest")
 		s.sees("{0 0 0 0 0 0}")
@@ -140,7 +140,7 @@ func TestResetQueueIsSeenAtOnce(t *testing.T) {
 		a.gets("", ackOf(0, 1, sharestate.Reject))
 		s.sees("{0 0 0 2 0 0}")
 		s.heartbeat("a", -1)
-		testkit.NoErr(s.t, s.Post(1, "/v1/groups/reset?group=jobs&topic=work&to=1", &operate.ResetResult{}))
+		testkit.NoErr(s.t, s.Post(1, "/v1/groups/reset?group=jobs&topic=work&to=1", &adminapi.ResetResult{}))
 		s.sees("{1 0 0 0 0 1}")
 	})
 }

@@ -1,0 +1,6 @@
+package schemaclient
+
+import "chronik/internal/schema"
+
+// SchemaShape is schema.Shape.
+type SchemaShape = schema.Shape

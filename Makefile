@@ -235,13 +235,14 @@ release.local = SYSTEMS=$$(go env GOHOSTOS) ARCHS=$$(go env GOHOSTARCH) deploy/r
 release: ## archives, packages, images, Python wheels and the Helm chart, into dist (WHAT=local: only for this machine)
 	@$(call variant,all)
 
-nightly: ## the tests named TestNightly..., limits of time, the race detector, fuzzing, new simulation seeds, stores
+nightly: ## the tests named TestNightly..., limits of time, the race detector, fuzzing, new simulation seeds, mutations, stores
 	CHRONIK_TEST_NIGHTLY=1 $(TEST) -timeout 60m -run '^TestNightly' $(call packages,^func TestNightly)
 	CHRONIK_TEST_NIGHTLY=1 CHRONIK_TEST_LONG=1 $(TEST) -parallel 1 -timeout 60m ./test/chaos ./internal/server/kafka
 	CHRONIK_TEST_NIGHTLY=1 $(TEST) ./test/cluster/nodes -run '^TestFirstRecord'
 	$(MAKE) race SEQUENTIAL=none
 	$(MAKE) fuzz
 	$(MAKE) sim WHAT=new
+	$(MAKE) mutation ARGS='-limit 10m'
 	$(MAKE) compat WHAT=s3
 	$(MAKE) compat WHAT=azure
 
@@ -251,7 +252,6 @@ full: lint test systems console chart image race long examples ## everything; ta
 	$(MAKE) sim WHAT=ci
 	for what in kill storm rounds txn operator; do $(MAKE) chaos WHAT=$$what || exit; done
 	for what in shares limits balance transfer input start; do $(MAKE) stress WHAT=$$what || exit; done
-	$(MAKE) mutation
 	$(MAKE) bench WHAT=guard
 	$(MAKE) nightly
 

@@ -16,7 +16,6 @@ var noLeakTest = map[string]string{
 	"internal/objstore/bucket/buckettest": "internal/objstore/stores",
 	"internal/mirror/source":              "internal/mirror",
 	"internal/mirror/copier":              "internal/mirror",
-	"internal/mirror/link":                "internal/mirror",
 	"test/fakeleader":                     "internal/objstore/scheduler",
 	"cmd/chronik":                         "none: a program, which ends",
 	"test/sim/guest":                      "none: a program, which ends",

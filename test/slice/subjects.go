@@ -50,7 +50,7 @@ var subjects = []subject{
 	{"test/cluster/objstore", "FailingStore|.*RemoteSegment|.*LostObject", "objstore/tiering objstore/stores"},
 	{"test/cluster/objstore", ".*", "objstore/backup objstore/scheduler objstore/layout objstore/stores"},
 	{"test/cluster/transfer", ".*", "raft/snapshot raft/transport"},
-	{"test/cluster/upgrade", ".*", "cluster/upgrade cluster/membership cluster/metadata"},
+	{"test/cluster/upgrade", ".*", "cluster/upgrade cluster/feature cluster/membership cluster/metadata"},
 
 	{"test/compat", ".*", "server/kafka coordinator/txn"},
 	{"test/compat/compacted", ".*", "storage/cleaner storage/segment"},

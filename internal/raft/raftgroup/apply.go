@@ -49,7 +49,7 @@ func (a *applySide) pass() {
 			a.freeAhead(waiting)
 			a.checkpointForSpace()
 		}
-		a.h.timers.after(spaceRetry, a.toApply.resume)
+		a.h.timers.After(spaceRetry, a.toApply.resume)
 		return
 	}
 }

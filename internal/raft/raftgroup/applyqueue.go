@@ -109,7 +109,7 @@ func (q *applyQueue) wake() {
 func (q *applyQueue) wakeLocked() {
 	if !q.queued && !q.paused && len(q.items) > 0 {
 		q.queued = true
-		q.h.apply.add(q.shard, q.side)
+		q.h.apply.Add(q.shard, q.side)
 	}
 }
 

@@ -5,59 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/snapshot"
 )
 
-const (
-	// smallBlob is the largest blob of a small snapshot.
-	smallBlob = 128 << 10
-	// workersWait is how long a batch waits for the workers of its replicas. It goes on without those that hang.
-	workersWait = 30 * time.Second
-)
+// smallBlob is the largest blob of a small snapshot.
+const smallBlob = 128 << 10
 
 var errNotSmall = errors.New("the snapshot is not small")
-
-// gathering collects one answer from the worker of each replica of a batch.
-type gathering struct {
-	mu      sync.Mutex
-	missing int // 0: it is over
-	all     chan struct{}
-}
-
-// newGathering expects n answers, at least one.
-func newGathering(n int) *gathering { return &gathering{missing: n, all: make(chan struct{})} }
-
-// answer calls record, unless wait has returned. It reports whether it did.
-func (g *gathering) answer(record func()) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.missing == 0 {
-		return false
-	}
-	g.missing--
-	if g.missing == 0 {
-		close(g.all)
-	}
-	record()
-	return true
-}
-
-func (g *gathering) wait(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, workersWait)
-	defer cancel()
-	select {
-	case <-g.all:
-	case <-ctx.Done():
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.missing = 0
-}
 
 // sendBatches sends batches to one node, one after the other, until no snapshot waits. Those that come meanwhile form
 // the next batch.
@@ -114,15 +73,15 @@ func (q *transfers) sendBatch(tickets []*ticket) (rest []*ticket) {
 // least as new as the last applied membership change (correctness rule 14).
 func captureAll(ctx context.Context, tickets []*ticket) []*Captured {
 	all := make([]*Captured, len(tickets))
-	g := newGathering(len(tickets))
+	g := sched.NewGathering(len(tickets))
 	for i, t := range tickets {
 		t.r.capture(func(c *Captured, err error) {
-			if !g.answer(func() { all[i] = c }) && err == nil {
+			if !g.Answer(func() { all[i] = c }) && err == nil {
 				c.Release()
 			}
 		})
 	}
-	g.wait(ctx)
+	g.Wait(ctx)
 	return all
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/snapshot"
 )
 
@@ -95,16 +96,16 @@ func (h batchTaker) TakeBatch(ctx context.Context, b *snapshot.Batch) []bool {
 // claimAll returns the snapshots that must be staged, and sets taken for those that are not needed. The replica of
 // each result does not end before the caller's fetches.Done.
 func (h batchTaker) claimAll(b *snapshot.Batch, taken []bool) (all []*arrival) {
-	g := newGathering(len(b.Snapshots))
+	g := sched.NewGathering(len(b.Snapshots))
 	for i := range b.Snapshots {
 		s := &b.Snapshots[i]
 		replica := h.receiverOf(s)
 		if replica == nil {
-			g.answer(func() {})
+			g.Answer(func() {})
 			continue
 		}
 		replica.onRaftWorker(func(r *raftSide, o *outbox) {
-			g.answer(func() {
+			g.Answer(func() {
 				switch {
 				case !r.install.follows(b.From, s):
 				case r.install.acknowledgeIfWithinReach(o, s.Leader, s.First):
@@ -118,7 +119,7 @@ func (h batchTaker) claimAll(b *snapshot.Batch, taken []bool) (all []*arrival) {
 			})
 		})
 	}
-	g.wait(h.ctx)
+	g.Wait(h.ctx)
 	return all
 }
 

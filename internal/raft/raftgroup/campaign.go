@@ -185,7 +185,7 @@ func (r *campaign) after(d time.Duration) {
 		return
 	}
 	r.at = time.Now().Add(d)
-	r.h.timers.after(d, func() { r.notify(func(in *inbox) { in.flags |= flagCampaign }) })
+	r.h.timers.After(d, func() { r.notify(func(in *inbox) { in.flags |= flagCampaign }) })
 }
 
 // onTimer makes the planned election due. The timer of a plan that was replaced does nothing.

@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/sched"
 )
 
 // checkpointRetry is the least time between a failed checkpoint and the next attempt.
@@ -118,7 +119,7 @@ func (a *applySide) checkpointNow(why string, done func(ident.Index, error)) {
 	if job.bytes > smallCheckpoint {
 		units = checkpointShares
 	}
-	a.h.bg.run(units, job.run)
+	a.h.bg.Run(units, job.run)
 	job.stall = time.Since(start)
 }
 
@@ -407,7 +408,7 @@ func (r *Replica) takeLastCheckpoint(done func(ident.Index, error)) {
 // scheduleCheckpoint sets the time of the next periodic one.
 func (r *raftCore) scheduleCheckpoint() {
 	if iv := r.h.opt.Policy.Interval; iv > 0 {
-		r.nextCkpt = time.Now().Add(jitter(iv, r.spec.Replica))
+		r.nextCkpt = time.Now().Add(sched.Jitter(iv, r.spec.Replica))
 	}
 }
 

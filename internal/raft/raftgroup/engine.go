@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/sched"
 )
 
 // engine is the part that all replicas of a node share. A replica knows its engine, and only Host knows the replicas.
@@ -15,17 +16,17 @@ type engine struct {
 	opt    Options
 	log    *slog.Logger
 	choose Chooser // Host.mu guards it until the first replica is opened
-	raft   *pool[raftTurn]
-	apply  *pool[applyTurn]
-	bg     *background // writes checkpoints
-	pins   *background // opens checkpoints to offer them; never waits behind a write
-	timers *timers
+	raft   *sched.Pool[raftTurn]
+	apply  *sched.Pool[applyTurn]
+	bg     *sched.Background // writes checkpoints
+	pins   *sched.Background // opens checkpoints to offer them; never waits behind a write
+	timers *sched.Timers
 	timing timings
 	memory memoryUse
 	// contacts holds the connected peers, ticking the replicas that are not idle.
 	contacts *contacts
-	ticking  ticking
-	slots    slots
+	ticking  sched.TickSet
+	slots    *sched.Slots
 	catchUps catchUpTurns
 	// replicas is the number of replicas on this node.
 	replicas atomic.Int64

@@ -89,7 +89,7 @@ func (h *Host) leaveWhileDemoted(now time.Time) {
 	}
 	h.leftAt = now
 	canLead := func(f Follower) bool { return !f.Learner && h.reachable(f.Node) && h.fitness(f.Node) < own }
-	h.timers.after(0, func() { // node heartbeats must not wait for this
+	h.timers.After(0, func() { // node heartbeats must not wait for this
 		for _, r := range h.Replicas() {
 			switch st := r.Status(); {
 			case st.Role == RoleLeader && slices.ContainsFunc(st.Followers, canLead):

@@ -108,7 +108,7 @@ func (h *Host) forget(gone []*Replica) {
 	defer h.mu.Unlock()
 	left := map[ident.RaftGroupID][]*Replica{} // of the groups that had several
 	for _, r := range gone {
-		h.ticking.remove(&r.toRaft)
+		r.toRaft.ticker.Stop()
 		delete(h.byReplica, r.ID())
 		if h.byGroup[r.Group()] == r {
 			delete(h.byGroup, r.Group())

@@ -1,7 +1,6 @@
 package raftgroup
 
 import (
-	"container/list"
 	"slices"
 	"sync"
 	"time"
@@ -9,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -65,9 +65,9 @@ type mailbox struct {
 	// side has its turn on the raft worker shard, a place in engine.raft.
 	side  raftTurn
 	shard int
-	// ticked is the place in engine.ticking, whose mutex guards it; nil: it is not ticked.
-	ticked *list.Element
-	claim  slotClaim
+	// ticker runs while the replica is ticked. slot is its claim to a recovery slot.
+	ticker *sched.Ticker
+	slot   *sched.SlotClaim
 
 	mu sync.Mutex
 	// in is nil while it is empty. The raft worker takes it whole.
@@ -149,7 +149,7 @@ func (b *mailbox) inboxLocked() *inbox {
 func (b *mailbox) wakeLocked() {
 	if !b.queued {
 		b.queued = true
-		b.h.raft.add(b.shard, b.side)
+		b.h.raft.Add(b.shard, b.side)
 	}
 }
 
@@ -157,7 +157,7 @@ func (b *mailbox) wakeLocked() {
 func (b *mailbox) wakeLaterLocked() {
 	if !b.queued && !b.queuedLater {
 		b.queuedLater = true
-		b.h.raft.addLater(b.shard, laterTurn{b})
+		b.h.raft.AddLater(b.shard, laterTurn{b})
 	}
 }
 

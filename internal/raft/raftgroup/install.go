@@ -251,7 +251,7 @@ func (r *installer) finish(o *outbox, inst *install) {
 	r.scheduleCheckpoint()
 	r.sendStatus(o, transferDone, inst.index)
 	r.releasePins()
-	r.offers.transfers.removals.run(1, func() {
+	r.offers.transfers.removals.Run(1, func() {
 		inst.uncache()
 		r.bg.Lock()
 		defer r.bg.Unlock()

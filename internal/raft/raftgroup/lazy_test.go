@@ -290,35 +290,6 @@ func TestPressureWithinTheCheckpointTrimsOnly(t *testing.T) {
 	})
 }
 
-// Several small checkpoints share the units of one large one.
-func TestBackgroundShares(t *testing.T) {
-	b := newBackground(8)
-	var now, most atomic.Int64
-	step := make(chan struct{})
-	job := func(units int64) func() {
-		return func() {
-			n := now.Add(units)
-			for m := most.Load(); n > m && !most.CompareAndSwap(m, n); m = most.Load() {
-			}
-			<-step
-			now.Add(-units)
-		}
-	}
-	for range 4 {
-		b.run(8, job(8))
-		for range 8 {
-			b.run(1, job(1))
-		}
-	}
-	for range 36 {
-		step <- struct{}{}
-	}
-	b.close()
-	if most.Load() != 8 {
-		t.Errorf("%d units were in use at once, of 8", most.Load())
-	}
-}
-
 // Rule 5: a commit index that came without entries is in the log, a tick later at most, although no client waits for
 // it.
 func TestRule5CommitAloneIsLogged(t *testing.T) {

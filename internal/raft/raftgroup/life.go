@@ -80,7 +80,7 @@ func (r *raftSide) close(st State, reason, err error) {
 	r.state, r.reason = st, reason
 	r.toRaft.close(err)
 	r.idle.on = false
-	r.h.ticking.remove(&r.toRaft)
+	r.toRaft.ticker.Stop()
 	r.releaseSlot()
 	r.resign()
 	r.lead, r.role = raft.None, raft.StateFollower

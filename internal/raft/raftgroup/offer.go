@@ -94,7 +94,7 @@ func (r *offers) begin(m *pb.Message) {
 		enqueue()
 		return
 	}
-	r.h.timers.after(backoff.After(of.attempts-1, offerBackoff, offerBackoffMax), enqueue)
+	r.h.timers.After(backoff.After(of.attempts-1, offerBackoff, offerBackoffMax), enqueue)
 }
 
 // inAttempt takes the next step of an attempt on the raft worker, unless the attempt is void by then.
@@ -145,7 +145,7 @@ func (r *offers) pin(to ident.ReplicaID, of *offering) {
 		r.checkpointAndPin(to, seq)
 	default:
 		dir := checkpoint.GenDir(r.base, r.gen)
-		r.h.pins.run(1, func() {
+		r.h.pins.Run(1, func() {
 			p, err := r.h.opt.Server.Pin(r.spec.Group, r.spec.Replica, dir, node)
 			r.onRaftWorker(func(r *raftSide, o *outbox) { r.offers.pinned(o, to, seq, p, err) })
 		})
@@ -174,7 +174,7 @@ func (r *offers) pinned(o *outbox, to ident.ReplicaID, seq uint64, p *snapshot.P
 			r.h.opt.Server.Unpin(p.ID)
 		}
 	case errors.Is(err, snapshot.ErrTooManyPins): // it keeps its slot until other pins end or expire
-		r.h.timers.after(slowInterval, func() { r.inAttempt(to, seq, (*offers).pin) })
+		r.h.timers.After(slowInterval, func() { r.inAttempt(to, seq, (*offers).pin) })
 	case err != nil:
 		r.log.Warn("snapshot not offered", "replica", to, "err", err)
 		r.failed(to)

@@ -113,11 +113,13 @@ func (h *Host) newReplica(spec Spec) *Replica {
 	r := &Replica{}
 	r.h, r.spec = &h.engine, spec
 	r.toRaft.h, r.toRaft.side = &h.engine, &r.raft
-	r.toRaft.shard = h.raft.shardOf(uint64(spec.Replica), spec.Priority)
+	r.toRaft.shard = h.raft.ShardOf(uint64(spec.Replica), spec.Priority)
+	r.toRaft.ticker = h.ticking.NewTicker(spec.Priority, r.toRaft.tick)
+	r.toRaft.slot = h.slots.NewClaim(func() { r.toRaft.raise(flagSlot) })
 	r.apply.shared = &r.shared
 	r.raft.connect(&r.shared)
 	r.toApply.h, r.toApply.side = &h.engine, &r.apply
-	r.toApply.shard = h.apply.shardOf(uint64(spec.Replica), spec.Priority)
+	r.toApply.shard = h.apply.ShardOf(uint64(spec.Replica), spec.Priority)
 	r.base, r.done = h.baseOf(spec), make(chan struct{})
 	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
 	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }

@@ -75,7 +75,7 @@ func (h *Host) peersChanged(node ident.NodeID, down bool) {
 func (h *Host) sendHeartbeats(now time.Time) {
 	silence, grace := h.opt.silence(), h.opt.Lateness.Grace()
 	heartbeats, lost := h.contacts.check(now, silence, grace)
-	awake, full := !h.opt.NeverQuiesce && !h.raft.stuck(h.opt.ticksIn(silence+grace)), h.isFull(h.opt.Node)
+	awake, full := !h.opt.NeverQuiesce && !h.raft.Stuck(h.opt.ticksIn(silence+grace)), h.isFull(h.opt.Node)
 	if awake || full {
 		src := frameSource{node: h.opt.Node, dirID: h.opt.DirectoryID, lsn: h.opt.Log.DurableLSN()}
 		for _, b := range heartbeats {
@@ -131,7 +131,7 @@ func (h *Host) postEvent(ev nodeEvent) {
 	if _, waits := h.posted.LoadOrStore(ev, true); waits {
 		return
 	}
-	h.timers.after(0, func() {
+	h.timers.After(0, func() {
 		h.posted.Delete(ev)
 		h.notifyAll(func(in *inbox) { in.addEvent(ev) })
 	})

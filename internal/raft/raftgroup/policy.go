@@ -2,7 +2,6 @@ package raftgroup
 
 import (
 	"sort"
-	"time"
 
 	"chronik/internal/base/ident"
 )
@@ -24,16 +23,6 @@ func checkpointDue(p *Policy, entries uint64, bytes int64) string {
 	default:
 		return ""
 	}
-}
-
-// jitter moves an interval by up to a tenth either way, always the same for the same replica, so that
-// replicas that were created together do not act together.
-func jitter(interval time.Duration, id ident.ReplicaID) time.Duration {
-	const steps = 1 << 10
-	key := uint64(id)
-	key = (key ^ key>>32) * 0x9e3779b97f4a7c15 // the golden ratio's bits spread neighbours
-	step := int64(key>>54) - steps/2
-	return interval + time.Duration(int64(interval)/10/(steps/2)*step)
 }
 
 // defaultKeepEntries is the default of snapshot.keep_entries: a tenth of the threshold, at most 5,000.

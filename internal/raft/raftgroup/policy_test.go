@@ -2,7 +2,6 @@ package raftgroup
 
 import (
 	"testing"
-	"time"
 
 	"chronik/internal/base/ident"
 )
@@ -25,23 +24,6 @@ func TestCheckpointDue(t *testing.T) {
 		if got := checkpointDue(&c.p, c.entries, c.bytes); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
-	}
-}
-
-func TestJitter(t *testing.T) {
-	seen := map[time.Duration]bool{}
-	for key := range ident.ReplicaID(1000) {
-		d := jitter(time.Hour, key)
-		if d < 54*time.Minute || d > 66*time.Minute || d != jitter(time.Hour, key) {
-			t.Fatalf("key %d: %s", key, d)
-		}
-		seen[d] = true
-	}
-	if len(seen) < 300 {
-		t.Fatalf("only %d different intervals for 1000 keys", len(seen))
-	}
-	if jitter(0, 5) != 0 {
-		t.Fatal("an interval that is off became one")
 	}
 }
 

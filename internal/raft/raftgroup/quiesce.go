@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/transport"
 )
 
@@ -131,7 +132,7 @@ func (r *idling) goIdle(recheck time.Duration) {
 	r.patience = patience{}
 	recheck = max(recheck, recheck/recheckReplicas*time.Duration(r.h.replicas.Load()))
 	now := time.Now()
-	q.recheckAt = now.Add(jitter(recheck, r.spec.Replica))
+	q.recheckAt = now.Add(sched.Jitter(recheck, r.spec.Replica))
 	if !r.nextCkpt.IsZero() && r.gainsByCheckpoint() && r.nextCkpt.Before(q.recheckAt) {
 		q.recheckAt = r.nextCkpt
 	}
@@ -145,7 +146,7 @@ func (r *idling) armRecheck() {
 		return
 	}
 	q.armed = true
-	r.h.timers.after(max(time.Until(q.recheckAt), time.Millisecond), func() {
+	r.h.timers.After(max(time.Until(q.recheckAt), time.Millisecond), func() {
 		r.notify(func(in *inbox) { in.flags |= flagRecheck })
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+
+	"chronik/internal/raft/raftgroup/sched"
 )
 
 // Recovery is the state of a node's budget for elections, hand-overs and wake-ups. Decision 47 has its rules.
@@ -18,10 +20,8 @@ type Recovery struct {
 
 // Recovery returns the state of the budget.
 func (h *Host) Recovery() Recovery {
-	r := h.slots.count()
-	r.Awake = h.ticking.count()
-	r.Late = h.opt.Lateness.Recent()
-	return r
+	running, waiting := h.slots.Count()
+	return Recovery{Waiting: waiting, Running: running, Awake: h.ticking.Len(), Late: h.opt.Lateness.Recent()}
 }
 
 const (
@@ -84,7 +84,7 @@ func (r *raftSide) useSlot(o *outbox) {
 	}
 	if u, due := r.dueWork(); due {
 		s.asked = true
-		if !r.spec.Priority && !r.h.slots.take(&r.toRaft, u) {
+		if !r.spec.Priority && !r.toRaft.slot.Take(u) {
 			return
 		}
 		r.beginWork(o)
@@ -96,27 +96,27 @@ func (r *raftSide) useSlot(o *outbox) {
 
 func (r *raftCore) releaseSlot() {
 	r.slot = slotUse{}
-	r.h.slots.release(&r.toRaft)
+	r.toRaft.slot.Release()
 }
 
-func (r *raftSide) dueWork() (u urgency, due bool) {
+func (r *raftSide) dueWork() (u sched.Urgency, due bool) {
 	switch {
 	case r.campaign.due && r.campaign.attempts >= campaignAttempts:
-		return routine, true // also with clients: groups that cannot elect must not keep out those that can
+		return sched.Routine, true // also with clients: groups that cannot elect must not keep out those that can
 	case r.campaign.due && !r.campaign.isFirstChoice():
 		if r.Wanted() {
-			return secondForClients, true
+			return sched.SecondForClients, true
 		}
-		return secondChoice, true
+		return sched.SecondChoice, true
 	case r.campaign.due, r.slot.handOver != nil:
-		u = firstChoice
+		u = sched.FirstChoice
 	case r.idle.wakeDue:
-		u = routine
+		u = sched.Routine
 	default:
 		return 0, false
 	}
 	if r.Wanted() {
-		u = forClients
+		u = sched.ForClients
 	}
 	return u, true
 }
@@ -164,11 +164,11 @@ func (r *raftSide) updateTicked() {
 	}
 	r.ticked = ticked
 	if !ticked {
-		r.h.ticking.remove(&r.toRaft)
+		r.toRaft.ticker.Stop()
 		return
 	}
 	r.now = time.Now()
-	r.h.ticking.add(&r.toRaft, r.spec.Priority)
+	r.toRaft.ticker.Start()
 }
 
 // needsClock reports whether the replica has deadlines, or work for slow ticks.

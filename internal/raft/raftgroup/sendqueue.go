@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/snapshot"
 )
 
@@ -74,8 +75,8 @@ type destination struct {
 // transfers bounds the work of a node for snapshots.
 type transfers struct {
 	h        *engine
-	removals *background   // of old generations
-	staging  chan struct{} // has a token for each batch that is being staged
+	removals *sched.Background // of old generations
+	staging  chan struct{}     // has a token for each batch that is being staged
 	running  sync.WaitGroup
 
 	mu     sync.Mutex
@@ -86,7 +87,7 @@ type transfers struct {
 // startTransfers lets the host send and take snapshots until it stops.
 func (h *Host) startTransfers() {
 	q := &transfers{
-		h: &h.engine, removals: newBackground(removalsAtOnce), staging: make(chan struct{}, batchesAtOnce),
+		h: &h.engine, removals: sched.NewBackground(removalsAtOnce), staging: make(chan struct{}, batchesAtOnce),
 		to: make(map[ident.NodeID]*destination),
 	}
 	h.transfers = q
@@ -98,7 +99,7 @@ func (h *Host) startTransfers() {
 		q.closed = true
 		q.mu.Unlock()
 		q.running.Wait()
-		q.removals.close()
+		q.removals.Close()
 	})
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // elsewhere are the functions that run a function which they are given later, on another goroutine.
-var elsewhere = []string{"onRaftWorker", "onApplyWorker", "post", "Go", "run", "after", "AfterFunc"}
+var elsewhere = []string{"onRaftWorker", "onApplyWorker", "post", "Go", "Run", "After", "AfterFunc"}
 
 // TestSidesStayOnTheirWorkers completes the work of the compiler, which lets a function use the variables around it,
 // also if it runs on another goroutine. Such a function may use only the shared part of a side that it was not given.

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/lateness"
+	"chronik/internal/raft/raftgroup/sched"
 )
 
 // NewHost returns a host without replicas; OpenAll opens them.
@@ -22,19 +23,19 @@ func NewHost(opt Options) (*Host, error) {
 	}
 	h := &Host{
 		engine: engine{
-			opt: opt, log: opt.Logger, timers: newTimers(), contacts: newContacts(),
-			slots: slots{size: opt.RecoverySlots}, started: time.Now(),
-			bg: newBackground(opt.Policy.MaxConcurrent * checkpointShares), pins: newBackground(1),
+			opt: opt, log: opt.Logger, timers: sched.NewTimers(), contacts: newContacts(),
+			slots: sched.NewSlots(opt.RecoverySlots), started: time.Now(),
+			bg: sched.NewBackground(opt.Policy.MaxConcurrent * checkpointShares), pins: sched.NewBackground(1),
 		},
 		byReplica: make(map[ident.ReplicaID]*Replica),
 		byGroup:   make(map[ident.RaftGroupID]*Replica),
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
-	h.raft = newPool(opt.Workers+1, true, func(progress func()) func([]raftTurn) {
+	h.raft = sched.NewPool(opt.Workers+1, true, func(progress func()) func([]raftTurn) {
 		o := newOutbox(&h.engine, func(d dropNote) { d.r.onDrop(d) })
 		return func(rs []raftTurn) { o.run(rs, progress) }
 	})
-	h.apply = newPool(opt.Workers+1, false, func(progress func()) func([]applyTurn) {
+	h.apply = sched.NewPool(opt.Workers+1, false, func(progress func()) func([]applyTurn) {
 		return func(as []applyTurn) {
 			for _, a := range as {
 				a.pass()
@@ -122,7 +123,7 @@ func (h *Host) tickLoop() {
 			h.opt.Lateness.Tick(h.opt.HeartbeatInterval)
 			h.sendHeartbeats(now)
 			h.leaveWhileDemoted(now)
-			h.ticking.tick(now, h.opt.TickBudget)
+			h.ticking.Tick(now, h.opt.TickBudget)
 			h.opt.Log.Nudge()
 			h.memory.tick()
 		case <-h.ctx.Done():

@@ -33,11 +33,11 @@ func (h *Host) Stop(ctx context.Context) error {
 		<-r.done
 	}
 	h.loops.Wait()
-	h.pins.close()
-	h.bg.close()
-	h.timers.close()
-	h.apply.close()
-	h.raft.close()
+	h.pins.Close()
+	h.bg.Close()
+	h.timers.Close()
+	h.apply.Close()
+	h.raft.Close()
 	return nil
 }
 

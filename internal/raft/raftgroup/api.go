@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/lateness"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -25,14 +26,6 @@ type Entry struct {
 
 // Result is the result of applying one entry. The proposer's Waiter gets it.
 type Result any
-
-// Member binds a replica to the node and data directory it lives on.
-type Member struct {
-	Replica     ident.ReplicaID
-	Node        ident.NodeID
-	DirectoryID ident.DirectoryID `json:"Store"`
-	Learner     bool
-}
 
 // StateMachine is the state that a Raft group replicates. Apply, Capture and Install are called from one goroutine at
 // a time, in index order. Apply is a pure function of the entries and the state (correctness rule 1): no clock, no
@@ -405,3 +398,9 @@ type Verifier interface {
 // VerifyFunc reads a staged snapshot as the group's state machine would. It returns an error that wraps ErrCorrupt if
 // the data has changed since it was written. It ends soon after ctx.
 type VerifyFunc func(ctx context.Context, fs vfs.FS, spec Spec, dir string, blob []byte, files []CaptureFile) error
+
+// Member binds a replica to the node and data directory it lives on.
+type Member = etcdraft.Member
+
+// ConfChange is a change of a group's membership.
+type ConfChange = etcdraft.ConfChange

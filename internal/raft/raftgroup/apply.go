@@ -8,11 +8,11 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 // spaceRetry is how long apply waits for disk space before it tries again by itself.
@@ -62,7 +62,7 @@ func (a *applySide) freeAhead(waiting []applyItem) {
 	}
 	for i := range waiting {
 		for _, e := range waiting[i].entries {
-			if n := len(e.GetData()); e.GetType() == pb.EntryNormal && n > 0 && n <= smallEntry &&
+			if n := len(e.GetData()); e.GetType() == pb.EntryNormal && n > 0 && n <= etcdraft.SmallEntry &&
 				sm.FreeAhead(Entry{
 					Index: ident.Index(e.GetIndex()), Term: ident.Term(e.GetTerm()), Data: e.GetData(),
 				}) {
@@ -264,12 +264,12 @@ func (a *applySide) appliedTo(es []*pb.Entry, size int) {
 // applyConf decides on a membership change, with the same result on every replica. The raft worker gets an accepted
 // change before the entry's response.
 func (a *applySide) applyConf(e *pb.Entry) {
-	cc, err := decodeConfChange(e)
+	cc, err := etcdraft.DecodeConfChange(e)
 	if err != nil {
 		a.failApply(fmt.Errorf("membership change at index %d: %w", e.GetIndex(), err))
 		return
 	}
-	next, err := a.mem.next(cc, ident.Index(e.GetIndex()))
+	next, err := a.mem.Next(cc, ident.Index(e.GetIndex()))
 	if err != nil {
 		a.log.Info("refused membership change", "index", e.GetIndex(), "err", err)
 	} else {
@@ -283,15 +283,4 @@ func (a *applySide) applyConf(e *pb.Entry) {
 		}
 		return nil, err
 	})
-}
-
-func decodeConfChange(e *pb.Entry) (*pb.ConfChangeV2, error) {
-	if e.GetType() != pb.EntryConfChangeV2 {
-		return nil, fmt.Errorf("%w: entry of type %v", ErrCorrupt, e.GetType())
-	}
-	cc := &pb.ConfChangeV2{}
-	if err := proto.Unmarshal(e.GetData(), cc); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
-	}
-	return cc, nil
 }

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 // applySide is the state that belongs to the replica's apply worker: above all, how far the state machine is.
@@ -29,7 +30,7 @@ type applySide struct {
 	// index, term: the last entry applied.
 	index ident.Index
 	term  ident.Term
-	mem   *membership
+	mem   *etcdraft.Membership
 	// gen and dir: the live generation, where checkpoints go.
 	gen  uint64
 	dir  string
@@ -83,7 +84,7 @@ func (q *applyQueue) postEntries(it applyItem, lazy bool, checkpoint uint64) {
 	size := 0
 	due := checkpoint + q.h.opt.Policy.ThresholdEntries
 	for _, e := range it.entries {
-		size += len(e.GetData()) + entryOverhead
+		size += len(e.GetData()) + etcdraft.EntryOverhead
 		lazy = lazy && e.GetType() == pb.EntryNormal && e.GetIndex() < due
 	}
 	q.mu.Lock()
@@ -155,17 +156,17 @@ func (a *applySide) reportApplied(it *applyItem) {
 	change := false
 	for _, m := range it.responses {
 		for _, e := range m.GetEntries() {
-			a.unreported += len(e.GetData()) + entryOverhead
+			a.unreported += len(e.GetData()) + etcdraft.EntryOverhead
 			change = change || e.GetType() != pb.EntryNormal
 		}
 	}
 	ev := localEvent{responses: it.responses}
-	if change || a.unreported >= maxUnreported || uint64(a.index) >= a.awaited.Load() {
+	if change || a.unreported >= etcdraft.MaxUnreported || uint64(a.index) >= a.awaited.Load() {
 		a.unreported = 0
 		a.toRaft.post(ev)
 		return
 	}
-	forgetData(it.responses)
+	etcdraft.ForgetData(it.responses)
 	a.toRaft.leave(ev)
 }
 

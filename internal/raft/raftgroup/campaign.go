@@ -2,7 +2,6 @@ package raftgroup
 
 import (
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -10,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 // campaign holds the elections of a replica that has no leader. Raft gets no ticks meanwhile. An election is planned
@@ -206,7 +206,7 @@ func (r *campaign) mayBegin() bool {
 	if r.state.Ended() || !r.released.Load() {
 		return false
 	}
-	leaves := slices.Contains(r.mem.conf.GetVotersOutgoing(), uint64(r.spec.Replica))
+	leaves := r.mem.IsOutgoingVoter(uint64(r.spec.Replica))
 	return (r.votes() || leaves) && r.isMajority(r.isPresent)
 }
 
@@ -227,8 +227,8 @@ func (r *campaign) isFirstChoice() bool {
 // last go first. The others follow in the order of their succession, 100 ms apart, so
 // that two rarely stand for election at once. A voter that is damaged, or whose node is not fit, comes last.
 func (r *campaign) delay() time.Duration {
-	voters := r.mem.conf.GetVoters()
-	if len(voters) == 1 && len(r.mem.conf.GetVotersOutgoing()) == 0 && r.attempts == 0 {
+	voters := r.mem.Conf().GetVoters()
+	if len(voters) == 1 && !r.mem.IsJoint() && r.attempts == 0 {
 		return 0
 	}
 	last := r.isLastChoice()
@@ -245,7 +245,7 @@ func (r *campaign) delay() time.Duration {
 	if r.attempts > 0 {
 		return d + campaignRetry
 	}
-	if r.last == initialVoterIndex && r.h.hasManyReplicas() && r.rank() > 0 {
+	if r.last == etcdraft.InitialIndex && r.h.hasManyReplicas() && r.rank() > 0 {
 		d += 2 * r.h.opt.ElectionTimeout // the first choice may not have created its replica of this new group yet
 	}
 	return d
@@ -286,11 +286,11 @@ func (r *raftSide) confChanged(o *outbox, c *confApplied) {
 		return
 	}
 	cs := r.rn.ApplyConfChange(c.cc)
-	invariant.Check(cs.Equivalent(c.after.conf) == nil, "group %d: raft's configuration %v at %d, applied was %v",
-		r.spec.Group, cs, c.index, c.after.conf)
+	invariant.Check(cs.Equivalent(c.after.Conf()) == nil, "group %d: raft's configuration %v at %d, applied was %v",
+		r.spec.Group, cs, c.index, c.after.Conf())
 	r.lastConf = c.index
 	r.setMembers(c.after)
-	if _, ok := c.after.find(ident.ReplicaID(r.lead)); !ok && r.lead != raft.None && r.role == raft.StateFollower {
+	if _, ok := c.after.Find(ident.ReplicaID(r.lead)); !ok && r.lead != raft.None && r.role == raft.StateFollower {
 		r.campaign.forgetLeader(o) // it stepped down because it was removed: do not wait until its lease ends
 	}
 }

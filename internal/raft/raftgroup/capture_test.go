@@ -7,6 +7,7 @@ import (
 
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 func (nd *node) capture(t *testing.T) *Captured {
@@ -44,10 +45,11 @@ func TestCapture(t *testing.T) {
 		must(c.t, err)
 		sm, err := OpenMemory(nil, "", read, nil)
 		must(c.t, err)
-		mem, err := checkpointMembership(ck)
+		mem, err := etcdraft.MembershipAt(ck)
 		must(c.t, err)
 		keys := sm.(*MemoryStateMachine).Len()
-		if ck.Point.Index != st.AppliedIndex || keys != 5 || len(mem.members) != 3 || !bytes.Equal(read, blob.Bytes()) {
+		if ck.Point.Index != st.AppliedIndex || keys != 5 || len(mem.Members()) != 3 ||
+			!bytes.Equal(read, blob.Bytes()) {
 			c.t.Fatalf("%+v with %d keys", ck, keys)
 		}
 		if n := l.replica().Status().CheckpointsCreated; n != 0 {

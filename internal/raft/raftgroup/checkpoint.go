@@ -8,7 +8,6 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/checkpoint"
@@ -200,11 +199,8 @@ func (j *checkpointJob) write() (info checkpoint.WriteInfo, syncErr, err error) 
 // header describes the checkpoint of a capture with these files.
 func (c *checkpointInfo) header(g ident.RaftGroupID, files []CaptureFile, at time.Time) checkpoint.Checkpoint {
 	ck := checkpoint.Checkpoint{
-		Group: g,
-		Point: checkpoint.Point{
-			Index: c.index, Term: c.term, ConfState: c.mem.confBytes(),
-			Members: appendMembers(nil, c.mem.members), ConfGeneration: c.mem.generation,
-		},
+		Group:     g,
+		Point:     c.mem.Point(c.index, c.term, c.mem.Generation()),
 		CreatedAt: at,
 	}
 	for _, f := range files {
@@ -351,17 +347,14 @@ func (r *raftCore) snapshotForRaft() (*pb.Snapshot, error) {
 
 // leastSnapshot returns the lowest index of a snapshot that helps a follower. One below the last applied membership
 // change would carry an old configuration, and raft would ignore it each time (correctness rule 14).
-func (r *raftCore) leastSnapshot() ident.Index { return max(r.lastConf, r.st.first-1) }
+func (r *raftCore) leastSnapshot() ident.Index { return max(r.lastConf, r.st.First()-1) }
 
 func (r *raftCore) canOfferCheckpoint() bool {
 	return r.ckpt != nil && r.ckpt.index >= r.leastSnapshot()
 }
 
 // raftSnapshot is the checkpoint as raft sees it.
-func (c *checkpointInfo) raftSnapshot() *pb.Snapshot {
-	index, term := uint64(c.index), uint64(c.term)
-	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{ConfState: c.mem.conf, Index: &index, Term: &term}}
-}
+func (c *checkpointInfo) raftSnapshot() *pb.Snapshot { return c.mem.Snapshot(c.index, c.term) }
 
 // TakeCheckpoint takes a checkpoint soon. done, if not nil, is called when a checkpoint at or above the currently
 // applied index is durable.
@@ -410,14 +403,4 @@ func (r *raftCore) scheduleCheckpoint() {
 	if iv := r.h.opt.Policy.Interval; iv > 0 {
 		r.nextCkpt = time.Now().Add(sched.Jitter(iv, r.spec.Replica))
 	}
-}
-
-// checkpointMembership decodes the membership that a checkpoint carries.
-func checkpointMembership(ck checkpoint.Checkpoint) (*membership, error) {
-	rd := codec.NewReader(ck.Point.Members, ErrCorrupt)
-	members := decodeMembers(&rd)
-	if err := rd.End(); err != nil {
-		return nil, fmt.Errorf("members of the checkpoint at index %d: %w", ck.Point.Index, err)
-	}
-	return membershipOf(ck.Point.ConfState, members, ck.Point.ConfGeneration)
 }

@@ -19,8 +19,10 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -745,7 +747,7 @@ func TestReplicaWithNewerEntryIsKept(t *testing.T) {
 }
 
 // corruptView is a log whose entries fail their checksums.
-type corruptView struct{ logView }
+type corruptView struct{ etcdraft.LogView }
 
 func (corruptView) Entries(lo, _ ident.Index, _ int64) ([]raftlog.Entry, error) {
 	return nil, fmt.Errorf("entry %d: %w", lo, raftlog.ErrCorrupt)
@@ -759,7 +761,11 @@ func TestCorruptEntryIsNotLoggedAsAPanic(t *testing.T) {
 		c.converge(1)
 		hurt := c.follower()
 		r := hurt.replica()
-		r.onRaftWorker(func(r *raftSide, _ *outbox) { r.st.view = corruptView{r.st.view} })
+		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+			first := r.st.First()
+			term := ident.Term(testkit.Must(r.st.Term(uint64(first - 1))))
+			*r.st = *etcdraft.NewStorage(corruptView{r.view}, first, term, r.hs, r.mem, r.snapshotForRaft)
+		})
 
 		c.put("l", "v")
 		c.eventually("quarantined", func() bool { return errors.Is(hurt.ev.quarantine(r.ID()), raftlog.ErrCorrupt) })

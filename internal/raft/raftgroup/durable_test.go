@@ -17,8 +17,10 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -134,11 +136,11 @@ func TestRule14ConfStateIsThatAtTheIndex(t *testing.T) {
 		index := <-done
 		ck, err := checkpoint.ReadHeader(c.nodes[1].fs, checkpoint.GenDir(r.base, 1))
 		must(t, err)
-		m, err := checkpointMembership(ck)
+		m, err := etcdraft.MembershipAt(ck)
 		must(t, err)
-		if ck.Point.Index != index || len(m.members) != 1 || len(m.conf.GetLearners()) != 0 ||
+		if ck.Point.Index != index || len(m.Members()) != 1 || len(m.Conf().GetLearners()) != 0 ||
 			ck.Point.ConfGeneration != 0 {
-			t.Fatalf("checkpoint at %d (%d): %v, %+v", ck.Point.Index, index, m.conf, m.members)
+			t.Fatalf("checkpoint at %d (%d): %v, %+v", ck.Point.Index, index, m.Conf(), m.Members())
 		}
 	})
 }
@@ -318,18 +320,19 @@ func TestRule10MembershipChangeBelowTheFence(t *testing.T) {
 		r.onRaftWorker(func(r *raftSide, o *outbox) {
 			defer close(done)
 			before, at := r.rn.Status().Config.String(), r.hs.Commit
-			cc := ConfChange{
+			data := testkit.Must(ConfChange{
 				Generation: 1, AddLearner: []Member{{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}},
-			}.toRaft()
-			after, err := r.mem.next(proto.CloneOf(cc), at)
+			}.Encode())
+			cc := testkit.Must(etcdraft.DecodeConfChange(&pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Data: data}))
+			after, err := r.mem.Next(proto.CloneOf(cc), at)
 			if err != nil {
 				t.Error(err)
 				return
 			}
 			r.fence.Store(uint64(at))
 			r.confChanged(o, &confApplied{index: at, cc: cc, after: after})
-			if got := r.rn.Status().Config.String(); got != before || len(r.mem.members) != 3 {
-				t.Errorf("raft has %s, before %s; %d members", got, before, len(r.mem.members))
+			if got := r.rn.Status().Config.String(); got != before || len(r.mem.Members()) != 3 {
+				t.Errorf("raft has %s, before %s; %d members", got, before, len(r.mem.Members()))
 			}
 		})
 		<-done

@@ -1,6 +1,10 @@
 package raftgroup
 
-import "errors"
+import (
+	"errors"
+
+	"chronik/internal/raft/raftgroup/etcdraft"
+)
 
 // Errors a Waiter, ReadIndex or a Host method gets. ErrNotLeader, ErrBusy and ErrTooLarge mean that the proposal was
 // never appended; after any other error its entry may still be applied.
@@ -29,15 +33,15 @@ var (
 	ErrExists = errors.New("a replica of the group exists")
 	// ErrStaleGeneration: a membership change carried an older generation than
 	// one applied before, or would undo one (correctness rule 22).
-	ErrStaleGeneration = errors.New("stale generation of membership")
+	ErrStaleGeneration = etcdraft.ErrStaleGeneration
 	// ErrConfChangeRefused: another membership change is pending, or the change does not apply to the configuration.
-	ErrConfChangeRefused = errors.New("membership change refused")
+	ErrConfChangeRefused = etcdraft.ErrConfChangeRefused
 	// ErrBadFrame: a frame does not decode.
 	ErrBadFrame = errors.New("bad raft frame")
 	// ErrMisplaced is an error of a Placer's Apply: the blocks of an entry lie where they do not belong.
 	ErrMisplaced = errors.New("an entry lies at a wrong place")
 	// ErrCorrupt: a replica's files do not fit its log, or each other.
-	ErrCorrupt = errors.New("replica state is corrupt")
+	ErrCorrupt = etcdraft.ErrCorrupt
 )
 
 // isStopped reports whether an error means only that the replica is ending.

@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/snapshot"
 )
 
@@ -19,7 +20,7 @@ type install struct {
 	index ident.Index
 	term  ident.Term
 	gen   uint64
-	mem   *membership
+	mem   *etcdraft.Membership
 	dir   string
 	blob  []byte
 	size  int64 // of its data files
@@ -85,7 +86,7 @@ func (r *shared) verifySnapshot(ctx context.Context, staged *snapshot.Staged) (*
 	if err := r.verifyStaged(ctx, staged.Dir, blob, ck); err != nil {
 		return nil, err
 	}
-	mem, err := checkpointMembership(ck)
+	mem, err := etcdraft.MembershipAt(ck)
 	if err != nil {
 		return nil, err
 	}

@@ -132,7 +132,7 @@ func (r *raftCore) mustNotLead() bool {
 	if r.h.ownFitness() != Stalled {
 		return false
 	}
-	voters := r.mem.conf.GetVoters()
+	voters := r.mem.Conf().GetVoters()
 	able := 0
 	for _, id := range voters {
 		if r.mayAnswer(id) && r.h.fitness(r.nodeOf(id)) != Stalled {

@@ -152,7 +152,7 @@ func (r *raftCore) isHalted(id ident.ReplicaID) bool {
 
 // noteAnswer records an answer to this leader.
 func (r *raftCore) noteAnswer(m *pb.Message) {
-	if _, ok := r.mem.find(ident.ReplicaID(m.GetFrom())); !ok || r.role != raft.StateLeader {
+	if _, ok := r.mem.Find(ident.ReplicaID(m.GetFrom())); !ok || r.role != raft.StateLeader {
 		return
 	}
 	// An acknowledgement may change only the follower's match, and it may be the last before the group becomes idle.
@@ -164,7 +164,7 @@ func (r *raftCore) noteAnswer(m *pb.Message) {
 // append and its answer count as a sign of life.
 func (r *raftCore) needHeartbeats(ticks int) bool {
 	heard := r.answers.tick(ticks)
-	return r.spec.Priority || !r.allSent.Load() || heard < len(r.mem.members)-1
+	return r.spec.Priority || !r.allSent.Load() || heard < len(r.mem.Members())-1
 }
 
 // stateReplicate, in a Follower, means that it takes entries as they come.
@@ -215,7 +215,7 @@ func (r *raftCore) updateProgress() {
 		if id != uint64(r.spec.Replica) {
 			sent = sent && !pr.IsLearner && pr.State == tracker.StateReplicate && pr.Next == uint64(r.last)+1
 		}
-		if slices.Contains(r.mem.conf.GetVoters(), id) {
+		if r.mem.IsVoter(id) {
 			match = append(match, ident.Index(pr.Match))
 		}
 	})
@@ -237,10 +237,6 @@ func (r *raftCore) updateProgress() {
 
 // bytesBetween estimates the size of a range of entries by their mean size.
 func (r *raftCore) bytesBetween() func(after, to ident.Index) int64 {
-	n := int64(r.last) - int64(r.st.first) + 1
-	if n <= 0 {
-		return func(_, _ ident.Index) int64 { return 0 }
-	}
-	mean := r.view.Bytes()/n + 1
+	mean := r.st.MeanEntryBytes(r.last)
 	return func(after, to ident.Index) int64 { return mean * (int64(to) - int64(after)) }
 }

@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 // A frame is one message between two nodes. It holds items of many groups.
@@ -347,7 +348,7 @@ func decodeEntries(r *codec.Reader) ([]*pb.Entry, int) {
 	if r.Failed() {
 		return nil, 0
 	}
-	bufs := make([]entryBuf, n)
+	bufs := make([]etcdraft.EntryBuf, n)
 	sizes := make([]uint64, 0, 32) // on the stack
 	out := make([]*pb.Entry, n)
 	for i := range out {
@@ -356,7 +357,7 @@ func decodeEntries(r *codec.Reader) ([]*pb.Entry, int) {
 			r.Fail(r.Offset(), "entry of type %d", typ)
 		}
 		term, index := r.Uvarint("entry term"), r.Uvarint("entry index")
-		out[i] = bufs[i].set(typ, term, index, nil)
+		out[i] = bufs[i].Set(typ, term, index, nil)
 		sizes = append(sizes, r.Uvarint("entry size"))
 	}
 	from := r.Offset()

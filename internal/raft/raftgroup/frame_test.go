@@ -3,7 +3,6 @@ package raftgroup
 import (
 	"bytes"
 	"errors"
-	"reflect"
 	"slices"
 	"testing"
 
@@ -197,22 +196,6 @@ func FuzzDecodeFrame(f *testing.F) {
 		})
 		if err != nil && !errors.Is(err, ErrBadFrame) {
 			t.Fatalf("error %v", err)
-		}
-	})
-}
-
-func FuzzDecodeMembers(f *testing.F) {
-	testkit.AddCorpus(f)
-	f.Add(encodeConfContext(confContext{generation: 3, added: members(3), demoted: []ident.ReplicaID{4}}))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		defer testkit.Bound(t, len(b))()
-		c, err := decodeConfContext(b)
-		if err != nil {
-			return
-		}
-		again, err := decodeConfContext(encodeConfContext(c))
-		if err != nil || !reflect.DeepEqual(again, c) {
-			t.Fatalf("%+v became %+v, %v", c, again, err)
 		}
 	})
 }

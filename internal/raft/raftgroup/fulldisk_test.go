@@ -17,6 +17,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 // Rule 31: a full disk pauses apply and ends with the space.
@@ -237,7 +238,7 @@ func TestRule31FailedSyncHalts(t *testing.T) {
 // that reads work.
 func TestRule31FullNodeTakesNoEntries(t *testing.T) {
 	const all = -1
-	value := strings.Repeat("v", 2*smallEntry)
+	value := strings.Repeat("v", 2*etcdraft.SmallEntry)
 	var full atomic.Int32 // the node whose disk is full
 	inCluster(t, 3, func(c *cluster) {
 		c.tune = func(o *Options) {

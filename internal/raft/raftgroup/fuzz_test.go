@@ -1,62 +1,13 @@
 package raftgroup
 
 import (
-	"errors"
 	"reflect"
 	"testing"
-
-	pb "go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/raft/raftlog"
 )
-
-// FuzzConfChange takes bytes for a committed membership change: it is corrupt, refused, or makes a membership that
-// names no replica twice.
-func FuzzConfChange(f *testing.F) {
-	testkit.AddCorpus(f)
-	before := initialMembership(members(3))
-	for _, cc := range []*pb.ConfChangeV2{
-		{},
-		{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddLearnerNode.Enum(), NodeId: proto.Uint64(9)}}},
-		{
-			Changes: []*pb.ConfChangeSingle{
-				{Type: pb.ConfChangeAddNode.Enum(), NodeId: proto.Uint64(4)},
-				{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: proto.Uint64(1)},
-			},
-			Context: encodeConfContext(confContext{generation: 3, added: members(4)[3:]}),
-		},
-	} {
-		b, err := proto.Marshal(cc)
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(b)
-	}
-	f.Fuzz(func(t *testing.T, b []byte) {
-		defer testkit.Bound(t, len(b))()
-		cc, err := decodeConfChange(&pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Data: b})
-		if err != nil {
-			if !errors.Is(err, ErrCorrupt) {
-				t.Fatal(err)
-			}
-			return
-		}
-		after, err := before.next(cc, 7)
-		if err != nil {
-			return
-		}
-		seen := map[ident.ReplicaID]bool{}
-		for _, m := range after.members {
-			if seen[m.Replica] {
-				t.Fatalf("replica %d is named twice", m.Replica)
-			}
-			seen[m.Replica] = true
-		}
-	})
-}
 
 // FuzzSpec takes bytes for a replica's creation record.
 func FuzzSpec(f *testing.F) {
@@ -89,30 +40,6 @@ func FuzzSpec(f *testing.F) {
 		}
 		if err != nil || !reflect.DeepEqual(again, s) {
 			t.Fatalf("%+v became %+v, %v", s, again, err)
-		}
-	})
-}
-
-// FuzzMembership takes bytes for the ConfState of a checkpoint.
-func FuzzMembership(f *testing.F) {
-	testkit.AddCorpus(f)
-	f.Add(initialMembership(members(3)).confBytes())
-	f.Add((&membership{conf: &pb.ConfState{
-		Voters: []uint64{11}, VotersOutgoing: []uint64{12},
-		LearnersNext: []uint64{13},
-	}}).confBytes())
-	f.Fuzz(func(t *testing.T, b []byte) {
-		defer testkit.Bound(t, len(b))()
-		m, err := membershipOf(b, members(4), 3)
-		if err != nil {
-			if !errors.Is(err, ErrCorrupt) {
-				t.Fatal(err)
-			}
-			return
-		}
-		again, err := membershipOf(m.confBytes(), members(4), 3)
-		if err != nil || !reflect.DeepEqual(again.members, m.members) || !proto.Equal(again.conf, m.conf) {
-			t.Fatalf("%v became %v, %v", m, again, err)
 		}
 	})
 }

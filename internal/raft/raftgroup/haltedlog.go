@@ -79,7 +79,7 @@ func (r *raftCore) storedWithoutHalted(index ident.Index) bool {
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		has[ident.ReplicaID(id)] = ident.Index(pr.Match) >= index && !r.isHalted(ident.ReplicaID(id))
 	})
-	return r.mem.majority(func(id ident.ReplicaID) bool { return has[id] })
+	return r.mem.HasMajority(func(id ident.ReplicaID) bool { return has[id] })
 }
 
 // onNotNeeded is the end of step 3.

@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/raftlog"
 )
@@ -56,7 +57,7 @@ type localEvent struct {
 type confApplied struct {
 	index ident.Index
 	cc    *pb.ConfChangeV2
-	after *membership
+	after *etcdraft.Membership
 }
 
 // mailbox is the way to the raft worker for all other goroutines.

@@ -14,7 +14,7 @@ import (
 //
 //	work                                     decided by        at once nevertheless if
 //	raft's response to applied entries       reportApplied     a read or a new leader waits for it, it has a membership
-//	                                                           change, or raft would hold entries back (maxUnreported)
+//	                                                           change, or raft would hold entries back (MaxUnreported)
 //	applying entries on a follower           postEntries       the group has Priority, a checkpoint is due, there are
 //	                                         applyDelayed      more than maxUnapplied bytes, some ticks have passed,
 //	                                                           or clients read from the follower (readers.go)

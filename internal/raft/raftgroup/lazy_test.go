@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -247,7 +248,7 @@ func TestMetadataIsAppliedAtOnce(t *testing.T) {
 // committed entries.
 func TestCatchingUpDoesNotWaitForTicks(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) {
-		c.tune = func(o *Options) { o.MaxInflightBytes, o.Policy.HoldBytes = maxSizePerMsg, 64<<20 }
+		c.tune = func(o *Options) { o.MaxInflightBytes, o.Policy.HoldBytes = etcdraft.MaxSizePerMsg, 64<<20 }
 	}, func(c *cluster) {
 		c.create(3)
 		c.fill("k", 0, 5)

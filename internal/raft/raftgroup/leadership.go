@@ -196,7 +196,7 @@ func (t *handover) bestSuccessor() ident.ReplicaID {
 
 // succession returns the voters in the order in which they shall lead.
 func (t *handover) succession() []Member {
-	voters := t.mem.voters()
+	voters := t.mem.Voters()
 	if t.h.opt.Succession == nil {
 		return voters
 	}

@@ -164,7 +164,7 @@ func (r *raftSide) halt(err error) {
 		return
 	}
 	r.noticed(DamagedFiles, err)
-	if len(r.mem.voters()) < 2 {
+	if len(r.mem.Voters()) < 2 {
 		r.quarantine(err)
 		return
 	}

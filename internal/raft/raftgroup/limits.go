@@ -1,14 +1,17 @@
 package raftgroup
 
-import "chronik/internal/raft/transport"
+import (
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/transport"
+)
 
 // MaxEntry bounds an entry's data. An entry is never divided, so a leader must not accept one that no frame can carry:
-// its group would stop permanently. A frame holds at most frameBytes and then one message, which is maxSizePerMsg or a
-// single entry: frameBytes + maxSizePerMsg + MaxEntry + frameSlack <= transport.MaxFrame. One append brings the raftlog
+// its group would stop permanently. A frame holds at most frameBytes and then one message, which is MaxSizePerMsg or a
+// single entry: frameBytes + MaxSizePerMsg + MaxEntry + frameSlack <= transport.MaxFrame. One append brings the raftlog
 // less than maxInboxBytes or maxUncommitted, or a single entry: a quarter of the largest record there.
 const MaxEntry = 48 << 20
 
-const _ = uint(transport.MaxFrame - (frameBytes + maxSizePerMsg + MaxEntry + frameSlack)) // not negative
+const _ = uint(transport.MaxFrame - (frameBytes + etcdraft.MaxSizePerMsg + MaxEntry + frameSlack)) // not negative
 
 // Sizes of frames, in bytes.
 const (
@@ -18,15 +21,8 @@ const (
 	frameSlack = 8 << 20
 )
 
-// Limits of one group's raft instance. All but maxInflightMsgs are bytes of entries.
-const (
-	maxSizePerMsg     = 1 << 20
-	maxInflightMsgs   = 256
-	maxUncommitted    = 64 << 20
-	maxCommittedReady = 8 << 20
-	// maxPropBytes bounds the entries of one MsgProp: raft drops a MsgProp as a whole.
-	maxPropBytes = 1 << 20
-)
+// maxPropBytes bounds the entries of one MsgProp: raft drops a MsgProp as a whole.
+const maxPropBytes = 1 << 20
 
 // Limits of the queues in front of raft and behind it, in bytes of entries.
 const (
@@ -37,17 +33,7 @@ const (
 	// replicas of a node.
 	maxUnapplied    = 64 << 10
 	maxUnappliedAll = 16 << 20
-	// maxUnreported bounds the applied entries of which raft is not informed yet. Inequality: far less
-	// than maxCommittedReady, at which raft hands out no more entries to apply.
-	maxUnreported = maxCommittedReady / 8
-	// entryOverhead is roughly the size that raft counts for an entry in addition to its data.
-	entryOverhead = 32
 	// joinBytes bounds the entries that are applied in one run: enough that the cost of a write is small beside
 	// them, few enough that the first does not wait long for the last.
 	joinBytes = 1 << 20
 )
-
-// smallEntry is the largest data of an entry that a replica accepts on a full disk: a new leader's empty entry has
-// none, one that frees room (a log start) has 17 bytes, a membership change some tens; a batch of records has at least
-// 70.
-const smallEntry = 64

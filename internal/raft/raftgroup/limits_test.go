@@ -18,6 +18,8 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -648,6 +650,8 @@ func TestWorstInputs(t *testing.T) {
 	start := string(f.cur[frameHeader:])
 	entries := head + start + string([]byte{byte(pb.MsgApp), hasEntries, 1})
 	count := string(binary.AppendUvarint(nil, uint64(testkit.MaxInput-len(entries)-4)/4))
+	founders := etcdraft.NewMembership(members(3))
+	stored := founders.Point(1, 1, 1).Members
 	testkit.Worst(t, map[string][]byte{
 		"messages":   testkit.Fill(head, start+string([]byte{byte(pb.MsgHeartbeat), 0, 1}), ""),
 		"entries":    testkit.Fill(entries+count, "\x00\x01\x01\x00", ""),
@@ -663,12 +667,17 @@ func TestWorstInputs(t *testing.T) {
 	},
 		func(b []byte) { _, _ = decodeFrame(b, func(item) {}) },
 		func(b []byte) {
-			if cc, err := decodeConfChange(&pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Data: b}); err == nil {
-				_, _ = initialMembership(members(3)).next(cc, 7)
+			cc, err := etcdraft.DecodeConfChange(&pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Data: b})
+			if err == nil {
+				_, _ = founders.Next(cc, 7)
 			}
 		},
-		func(b []byte) { _, _ = membershipOf(b, members(3), 1) },
-		func(b []byte) { _, _ = decodeConfContext(b) },
+		func(b []byte) {
+			_, _ = etcdraft.MembershipAt(checkpoint.Checkpoint{Point: checkpoint.Point{ConfState: b, Members: stored}})
+		},
+		func(b []byte) {
+			_, _ = founders.Next(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{}}, Context: b}, 7)
+		},
 		func(b []byte) { _, _ = decodeOfferMsg(b) },
 		func(b []byte) { _, _ = specOf(raftlog.Creation{Info: b}) },
 	)

@@ -6,10 +6,9 @@ import (
 	"slices"
 	"sync/atomic"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 // Memory has the bytes of entries that all groups of a node have in memory, as limits or as their use. A limit may be
@@ -93,12 +92,12 @@ func (h *Host) AwaitRoom(ctx context.Context) error {
 // refusesProposal reports whether the node has no memory for data. The margin is for all that AwaitRoom has let go on
 // at the same time.
 func (r *shared) refusesProposal(data []byte) bool {
-	return r.h.memory.proposed.Load() > 2*r.h.opt.Memory.Proposed+MaxEntry && !r.spec.Priority && len(data) > smallEntry
+	return r.h.memory.proposed.Load() > 2*r.h.opt.Memory.Proposed+MaxEntry && !r.spec.Priority && len(data) > etcdraft.SmallEntry
 }
 
 // refusesItem reports whether the node has no memory for the entries of an item.
 func (r *shared) refusesItem(it *item) bool {
-	return r.h.memory.received.Load() > r.h.opt.Memory.Received && !r.spec.Priority && !isSmall(it.msg.GetEntries())
+	return r.h.memory.received.Load() > r.h.opt.Memory.Received && !r.spec.Priority && !etcdraft.IsSmall(it.msg.GetEntries())
 }
 
 // release gives back bytes of proposed and of received entries.
@@ -130,19 +129,5 @@ func (h *engine) detach(it *item, frameSize int) {
 	}
 	for _, e := range it.msg.GetEntries() {
 		e.Data = slices.Clone(e.GetData())
-	}
-}
-
-// blank is never read or written, so it takes no memory.
-var blank [maxUnreported]byte
-
-// forgetData frees the data of applied entries, of less than maxUnreported bytes. Raft needs only their size.
-func forgetData(responses []*pb.Message) {
-	for _, m := range responses {
-		for _, e := range m.GetEntries() {
-			if n := len(e.GetData()); n > 0 {
-				e.Data = blank[:n]
-			}
-		}
 	}
 }

@@ -192,7 +192,7 @@ func (r *offers) pinned(o *outbox, to ident.ReplicaID, seq uint64, p *snapshot.P
 // send sends the offer of a pin, and returns the number of peers that it names.
 func (r *offers) send(o *outbox, to ident.ReplicaID, p *snapshot.Pin) int {
 	f := o.frame(p.To, transport.Control)
-	body := offerMsg{first: r.st.first, offer: p.Offer(r.h.opt.Node)}
+	body := offerMsg{first: r.st.First(), offer: p.Offer(r.h.opt.Node)}
 	body.offer.Peers = r.peersFor(to, p.Point.Index)
 	f.offer(r.spec.Group, r.spec.Replica, to, r.hs.Term, body.encode())
 	f.sent = append(f.sent, dropNote{r: r.shared, to: uint64(to), offer: true})

@@ -6,8 +6,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -29,47 +29,16 @@ func SpecOf(c raftlog.Creation) (Spec, error) {
 	return s, err
 }
 
-// Membership is the configuration of a group at one applied index. It is immutable.
-type Membership struct{ m *membership }
-
-// Founders is the membership of a new group.
-func Founders(members []Member) Membership { return Membership{initialMembership(members)} }
-
-// CheckpointMembership decodes the membership of a checkpoint.
-func CheckpointMembership(ck checkpoint.Checkpoint) (Membership, error) {
-	m, err := checkpointMembership(ck)
-	return Membership{m}, err
-}
-
-// Members returns the members. The caller must not change them.
-func (m Membership) Members() []Member { return m.m.members }
-
-// Generation returns the highest generation that an applied membership change carried.
-func (m Membership) Generation() uint64 { return m.m.generation }
-
-// Point describes a checkpoint at an index with this membership, whose generation becomes generation.
-func (m Membership) Point(index ident.Index, term ident.Term, generation uint64) checkpoint.Point {
-	return checkpoint.Point{
-		Index:          index,
-		Term:           term,
-		ConfState:      m.m.confBytes(),
-		Members:        appendMembers(nil, m.m.members),
-		ConfGeneration: generation,
-	}
-}
-
 // IsMembershipChange reports whether an entry changes the membership instead of the state machine.
 func IsMembershipChange(e *raftlog.Entry) bool { return pb.EntryType(e.Type) != pb.EntryNormal }
 
-// Apply returns the membership after a membership change. Like every replica, it leaves out a change that
-// apply refuses. An error means that the entry cannot be decoded.
-func (m Membership) Apply(e *raftlog.Entry) (Membership, error) {
-	cc, err := decodeConfChange(toRaft([]raftlog.Entry{*e})[0])
-	if err != nil {
-		return m, err
-	}
-	if next, err := m.m.next(cc, e.Index); err == nil {
-		return Membership{next}, nil
-	}
-	return m, nil
+// Membership is the configuration of a group at one applied index. It is immutable.
+type Membership = *etcdraft.Membership
+
+// Founders is the membership of a new group.
+func Founders(members []Member) Membership { return etcdraft.NewMembership(members) }
+
+// CheckpointMembership decodes the membership of a checkpoint.
+func CheckpointMembership(ck checkpoint.Checkpoint) (Membership, error) {
+	return etcdraft.MembershipAt(ck)
 }

@@ -15,14 +15,12 @@ import (
 	"sync"
 	"time"
 
-	"go.etcd.io/raft/v3"
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -43,7 +41,7 @@ func (s Spec) Creation() (raftlog.Creation, error) {
 	}
 	c := raftlog.Creation{Replica: s.Replica, Group: s.Group, CreatedAt: s.CreatedAt, Info: info}
 	if len(s.Members) > 0 {
-		c.First, c.FirstTerm = initialVoterIndex, max(s.FirstTerm, initialVoterTerm)
+		c.First, c.FirstTerm = etcdraft.InitialIndex, max(s.FirstTerm, etcdraft.InitialTerm)
 	}
 	return c, nil
 }
@@ -126,7 +124,7 @@ func (h *Host) newReplica(spec Spec) *Replica {
 	r.raft.learned = make(map[ident.ReplicaID]Member)
 	r.raft.offers.transfers = h.transfers
 	r.raft.offers.all = make(map[ident.ReplicaID]*offering)
-	r.raft.mem = initialMembership(spec.Members)
+	r.raft.mem = etcdraft.NewMembership(spec.Members)
 	r.raft.state = StateRunning
 	r.raft.now = time.Now()
 	r.replayTo.Store(math.MaxUint64)
@@ -212,7 +210,7 @@ func (r *Replica) openState(c raftlog.Creation) error {
 		if ck.Group != r.spec.Group {
 			return fmt.Errorf("%w: %s is of group %d", ErrCorrupt, a.dir, ck.Group)
 		}
-		if a.mem, err = checkpointMembership(ck); err != nil {
+		if a.mem, err = etcdraft.MembershipAt(ck); err != nil {
 			return err
 		}
 		a.index, a.term = ck.Point.Index, ck.Point.Term
@@ -308,35 +306,20 @@ func (r *Replica) checkLog(c raftlog.Creation) error {
 	}
 	rs.durable, rs.logged = rs.hs, rs.hs
 	rs.last = last
-	rs.st = &storage{view: rs.view, first: first, firstTerm: term, snapshot: r.raft.snapshotForRaft}
+	rs.st = etcdraft.NewStorage(rs.view, first, term, rs.hs, rs.mem, rs.snapshotForRaft)
 	return nil
 }
 
 // startRaft makes the RawNode.
 func (r *Replica) startRaft() error {
 	rs, o := &r.raft, &r.h.opt
-	t, v, cm := uint64(rs.hs.Term), uint64(rs.hs.Vote), uint64(rs.hs.Commit)
-	rs.st.hs = &pb.HardState{Term: &t, Vote: &v, Commit: &cm}
-	rs.st.cs = rs.mem.conf
-	rn, err := raft.NewRawNode(&raft.Config{
-		ID:            uint64(r.spec.Replica),
-		ElectionTick:  int((o.ElectionTimeout + o.HeartbeatInterval - 1) / o.HeartbeatInterval),
-		HeartbeatTick: 1,
-		Storage:       pacedStorage{rs.st, &rs.raftDriver},
-		Applied:       uint64(r.apply.index),
-
-		AsyncStorageWrites:        true,
-		MaxSizePerMsg:             maxSizePerMsg,
-		MaxCommittedSizePerReady:  maxCommittedReady,
-		MaxUncommittedEntriesSize: maxUncommitted,
-		MaxInflightMsgs:           maxInflightMsgs,
-		MaxInflightBytes:          uint64(o.MaxInflightBytes),
-		CheckQuorum:               true,
-		PreVote:                   true,
-		DisableProposalForwarding: true,
-		StepDownOnRemoval:         true,
-		Logger:                    &raftLogger{log: r.log},
-	})
+	rn, err := etcdraft.NewRawNode(etcdraft.Config{
+		Replica:          r.spec.Replica,
+		Applied:          r.apply.index,
+		ElectionTicks:    int((o.ElectionTimeout + o.HeartbeatInterval - 1) / o.HeartbeatInterval),
+		MaxInflightBytes: o.MaxInflightBytes,
+		Logger:           r.log,
+	}, pacedStorage{rs.st, &rs.raftDriver})
 	if err != nil {
 		return err
 	}

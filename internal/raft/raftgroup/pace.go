@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/transport"
 )
 
@@ -23,10 +24,10 @@ import (
 
 const (
 	// sendTurn is what a follower is sent in one turn while others wait.
-	sendTurn = maxSizePerMsg
-	// applyTurnBytes is what a replica may read to apply it, however little room is left. It is above maxUnreported, so
+	sendTurn = etcdraft.MaxSizePerMsg
+	// applyTurnBytes is what a replica may read to apply it, however little room is left. It is above MaxUnreported, so
 	// that raft hears at once when it is applied.
-	applyTurnBytes = 2 * maxUnreported
+	applyTurnBytes = 2 * etcdraft.MaxUnreported
 	// expressBytes bounds the entries of an append that may take the control stream.
 	expressBytes = 64 << 10
 )
@@ -100,10 +101,10 @@ func (r *raftDriver) nextReady() (rd raft.Ready, ok bool) {
 // readEntries is storage.Entries within the quotas. It returns no entries and no error if there is no room.
 func (r *raftDriver) readEntries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	switch {
-	case r.spec.Priority || ident.Index(lo) < r.st.first:
+	case r.spec.Priority || ident.Index(lo) < r.st.First():
 	case r.pace.inReady:
 		return r.readToApply(lo, hi, maxSize)
-	case maxSize == maxSizePerMsg: // else raft looks for membership changes, and keeps nothing
+	case maxSize == etcdraft.MaxSizePerMsg: // else raft looks for membership changes, and keeps nothing
 		return r.readToSend(lo, hi)
 	}
 	return r.st.Entries(lo, hi, maxSize)
@@ -111,7 +112,7 @@ func (r *raftDriver) readEntries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 
 // pacedStorage is the storage that raft gets.
 type pacedStorage struct {
-	*storage
+	*etcdraft.Storage
 	r *raftDriver
 }
 
@@ -160,7 +161,7 @@ func (r *raftDriver) inHurry() bool {
 func (r *raftDriver) readToSend(lo, hi uint64) ([]*pb.Entry, error) {
 	p := &r.pace
 	if p.turn != nil && lo < p.turn.missing { // they are on their way, and mayAppend leaves them out
-		return r.st.Entries(lo, min(hi, p.turn.missing), maxSizePerMsg)
+		return r.st.Entries(lo, min(hi, p.turn.missing), etcdraft.MaxSizePerMsg)
 	}
 	end := lo
 	if r.isUrgent(lo) {
@@ -182,8 +183,8 @@ func (r *raftDriver) readToSend(lo, hi uint64) ([]*pb.Entry, error) {
 		p.starved = append(p.starved, starved...)
 		return nil, nil
 	}
-	es, err := r.st.Entries(lo, end, maxSizePerMsg)
-	p.read += dataBytes(es)
+	es, err := r.st.Entries(lo, end, etcdraft.MaxSizePerMsg)
+	p.read += etcdraft.DataBytes(es)
 	return es, err
 }
 
@@ -202,7 +203,7 @@ func (r *raftDriver) mayAppend(m *pb.Message, w *window) (bytes int64, ok bool) 
 		return 0, false
 	}
 	f := r.pace.find(id)
-	exempt := r.spec.Priority || isSmall(m.GetEntries())
+	exempt := r.spec.Priority || etcdraft.IsSmall(m.GetEntries())
 	if f == nil && !exempt && !r.hasRoom(id, w, 0) {
 		f = r.holdFollower(id, w)
 	}
@@ -215,7 +216,7 @@ func (r *raftDriver) mayAppend(m *pb.Message, w *window) (bytes int64, ok bool) 
 	if exempt || w == nil {
 		return 0, true
 	}
-	bytes = dataBytes(m.GetEntries())
+	bytes = etcdraft.DataBytes(m.GetEntries())
 	w.add(bytes)
 	if t != nil {
 		t.spent += bytes
@@ -262,7 +263,7 @@ func (r *raftDriver) sendAppend(o *outbox, node ident.NodeID, m *pb.Message) {
 // an append of its own group.
 func (r *raftDriver) mayOvertake(node ident.NodeID, m *pb.Message) bool {
 	urgent := r.spec.Priority || r.urgentCommit > 0
-	if !urgent || !r.h.memory.flow.congested(node) || dataBytes(m.GetEntries()) > expressBytes {
+	if !urgent || !r.h.memory.flow.congested(node) || etcdraft.DataBytes(m.GetEntries()) > expressBytes {
 		return false
 	}
 	pr := r.progressOf(m.GetTo())

@@ -1,7 +1,6 @@
 package raftgroup
 
 import (
-	"log/slog"
 	"testing"
 
 	"go.etcd.io/raft/v3"
@@ -9,11 +8,12 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/testkit"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 func TestSettingKnowsTheLeastInflightBytes(t *testing.T) {
-	if config.LeastInflightBytes != maxSizePerMsg {
-		t.Errorf("a node warns below %d bytes, but raises values below %d", config.LeastInflightBytes, maxSizePerMsg)
+	if config.LeastInflightBytes != etcdraft.MaxSizePerMsg {
+		t.Errorf("a node warns below %d bytes, but raises values below %d", config.LeastInflightBytes, etcdraft.MaxSizePerMsg)
 	}
 }
 
@@ -71,8 +71,7 @@ func TestRaftAsksAgainForWithheldEntries(t *testing.T) {
 	l := &pausedLeader{MemoryStorage: raft.NewMemoryStorage(), t: t}
 	l.rn = testkit.Must(raft.NewRawNode(&raft.Config{
 		ID: 1, ElectionTick: 10, HeartbeatTick: 1, Storage: l, AsyncStorageWrites: true,
-		MaxSizePerMsg: maxSizePerMsg, MaxInflightMsgs: maxInflightMsgs,
-		Logger: &raftLogger{log: slog.New(slog.DiscardHandler)},
+		MaxSizePerMsg: etcdraft.MaxSizePerMsg, MaxInflightMsgs: 256,
 	}))
 	testkit.NoErr(t, l.rn.Campaign())
 	l.handleReady()

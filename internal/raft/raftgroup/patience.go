@@ -73,7 +73,7 @@ func (r *raftCore) isPresent(id uint64) bool {
 	if id == uint64(r.spec.Replica) {
 		return true
 	}
-	m, ok := r.mem.find(ident.ReplicaID(id))
+	m, ok := r.mem.Find(ident.ReplicaID(id))
 	if !ok {
 		m = r.learned[ident.ReplicaID(id)]
 	}
@@ -88,7 +88,7 @@ func (r *raftCore) mayAnswer(id uint64) bool {
 // isMajority reports whether this replica and the voters for which counts is true are a majority. During a joint
 // change, they must be one in both configurations.
 func (r *raftCore) isMajority(counts func(id uint64) bool) bool {
-	for _, voters := range [][]uint64{r.mem.conf.GetVoters(), r.mem.conf.GetVotersOutgoing()} {
+	for _, voters := range [][]uint64{r.mem.Conf().GetVoters(), r.mem.Conf().GetVotersOutgoing()} {
 		n := 0
 		for _, id := range voters {
 			if id == uint64(r.spec.Replica) || counts(id) {
@@ -113,7 +113,7 @@ func (r *raftCore) resign() {
 	if r.ledTerm == 0 {
 		return
 	}
-	for _, m := range r.mem.members {
+	for _, m := range r.mem.Members() {
 		r.h.contacts.resign(m.Node, resignation{r.spec.Group, r.spec.Replica, m.Replica, r.ledTerm})
 	}
 	r.ledTerm = 0

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/snapshot"
 )
 
@@ -201,7 +202,7 @@ func (r *shared) needFile(f PreparedFile) {
 // otherNodes returns the connected nodes of the other members. all means that no node is missing.
 func (r *preparedFiles) otherNodes() (nodes []ident.NodeID, all bool) {
 	all = true
-	for _, m := range r.mem.members {
+	for _, m := range r.mem.Members() {
 		switch {
 		case m.Node == r.h.opt.Node || slices.Contains(nodes, m.Node):
 		case r.h.reachable(m.Node):
@@ -369,7 +370,7 @@ func (r *Replica) askToPrepare(ctx context.Context, p *preparation, f Follower) 
 
 // groupView is a leader's view of its group.
 type groupView struct {
-	mem       *membership
+	mem       *etcdraft.Membership
 	followers []Follower
 }
 
@@ -398,9 +399,9 @@ func (r *Replica) leaderView(ctx context.Context) (v groupView, err error) {
 func (p *preparation) judge(v groupView) (done bool, err error) {
 	has := func(id ident.ReplicaID) bool { e, ok := p.asked[id]; return ok && e == nil }
 	mayHave := func(id ident.ReplicaID) bool { e, ok := p.asked[id]; return !ok || e == nil || errors.Is(e, errAsked) }
-	if !v.mem.majority(mayHave) {
+	if !v.mem.HasMajority(mayHave) {
 		var why []error
-		for _, m := range v.mem.members {
+		for _, m := range v.mem.Members() {
 			if !mayHave(m.Replica) {
 				why = append(why, p.asked[m.Replica])
 			}
@@ -412,7 +413,7 @@ func (p *preparation) judge(v groupView) (done bool, err error) {
 			return false, nil
 		}
 	}
-	return v.mem.majority(has), nil
+	return v.mem.HasMajority(has), nil
 }
 
 // ReleasePrepared removes a prepared file that no entry names, here and on the followers. It must not be called after a

@@ -456,29 +456,3 @@ func TestPrepareEnds(t *testing.T) {
 		c.net.HealAll()
 	})
 }
-
-func TestMajority(t *testing.T) {
-	m := initialMembership(members(3))
-	m.conf.VotersOutgoing = []uint64{13, 14, 15}
-	for _, c := range []struct {
-		has  []ident.ReplicaID
-		want bool
-	}{
-		{[]ident.ReplicaID{11, 12}, false}, {[]ident.ReplicaID{13, 14}, false}, {
-			[]ident.ReplicaID{11, 13, 14},
-			true,
-		}, {nil, false},
-	} {
-		got := m.majority(func(id ident.ReplicaID) bool {
-			for _, h := range c.has {
-				if h == id {
-					return true
-				}
-			}
-			return false
-		})
-		if got != c.want {
-			t.Errorf("%v: %v", c.has, got)
-		}
-	}
-}

@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 // Propose appends data as one entry, if this replica leads and serves. data must not be empty nor larger than
@@ -28,7 +28,7 @@ func (r *Replica) Propose(data []byte, opt ProposeOptions, w Waiter) {
 // when it was committed or proposed without effect. A joint change is applied twice: entering, which the waiter hears,
 // and leaving, which the leader proposes by itself.
 func (r *Replica) ProposeConfChange(c ConfChange, opt ProposeOptions, w Waiter) {
-	data, err := proto.Marshal(c.toRaft())
+	data, err := c.Encode()
 	if err != nil {
 		w.Applied(0, 0, nil, err)
 		return
@@ -91,16 +91,14 @@ func (r *raftSide) stepRun(run []proposal) {
 		refuseRun(run, ErrNotLeader)
 		return
 	}
-	bufs := make([]entryBuf, len(run))
+	bufs := make([]etcdraft.EntryBuf, len(run))
 	es := make([]*pb.Entry, len(run))
 	for i, p := range run {
 		typ := pb.EntryNormal
 		if p.conf {
 			typ = pb.EntryConfChangeV2
 		}
-		bufs[i].typ = typ
-		bufs[i].e.Type, bufs[i].e.Data = &bufs[i].typ, p.data
-		es[i] = &bufs[i].e
+		es[i] = bufs[i].SetProposal(typ, p.data)
 	}
 	id := uint64(r.spec.Replica)
 	if err := r.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &id, Entries: es}); err != nil {

@@ -50,7 +50,7 @@ func (r *idling) noteEvent(ev nodeEvent) bool {
 		switch ev.what {
 		case nodeConnected:
 			isBack := func(m Member) bool { return m.Node == ev.node && r.isPresent(uint64(m.Replica)) }
-			return slices.ContainsFunc(r.mem.members, isBack) || !r.isMajority(r.mayAnswer)
+			return slices.ContainsFunc(r.mem.Members(), isBack) || !r.isMajority(r.mayAnswer)
 		case nodeLost, nodeSilent:
 			return !r.isMajority(r.mayAnswer) || r.namedIsAway()
 		case epochChanged:
@@ -208,7 +208,7 @@ func (r *idling) mayQuiesce() bool {
 		return false
 	}
 	st := r.rn.BasicStatus()
-	conf := r.mem.conf
+	conf := r.mem.Conf()
 	if st.Applied != uint64(r.last) || st.LeadTransferee != raft.None || len(conf.GetVotersOutgoing()) > 0 ||
 		len(r.offers.all) > 0 {
 		return false
@@ -265,7 +265,7 @@ func (r *idling) quiesce(o *outbox) bool {
 	r.trim()
 	// read before the requests are sent: a follower that has missed a later list of resignations ignores them
 	epoch := r.h.contacts.ownEpoch()
-	for _, m := range r.mem.members {
+	for _, m := range r.mem.Members() {
 		if m.Replica == r.spec.Replica || !r.isPresent(uint64(m.Replica)) {
 			continue
 		}

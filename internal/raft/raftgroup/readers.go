@@ -57,7 +57,7 @@ type followerReaders struct {
 
 // noteReadIndex records a follower's ReadIndex.
 func (r *raftCore) noteReadIndex(from uint64) {
-	if _, ok := r.mem.find(ident.ReplicaID(from)); !ok {
+	if _, ok := r.mem.Find(ident.ReplicaID(from)); !ok {
 		return
 	}
 	if r.theirReaders.asked == nil {

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -74,7 +75,7 @@ func (r *raftDriver) softState(ss *raft.SoftState) {
 	}
 	r.newLeader = r.lead != raft.None && r.role == raft.StateFollower
 	r.files.reported = false
-	if r.last > initialVoterIndex { // before the first leader, no client has sent a batch
+	if r.last > etcdraft.InitialIndex { // before the first leader, no client has sent a batch
 		r.pausePlaces()
 	}
 }
@@ -102,14 +103,14 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 		inst = r.acceptSnapshot(s)
 		a.Install = &raftlog.Install{
 			Index: inst.index, Term: inst.term,
-			Generation: inst.gen, ConfState: inst.mem.confBytes(),
+			Generation: inst.gen, ConfState: inst.mem.ConfBytes(),
 		}
 		r.last = inst.index
-		r.st.installed(inst.index, inst.term)
+		r.st.ResetTo(inst.index, inst.term)
 	}
 	var proposed, received int64
 	if es := m.GetEntries(); len(es) > 0 {
-		a.Entries = toLog(es)
+		a.Entries = etcdraft.ToLog(es)
 		r.setSums(a.Entries)
 		if a.Entries[0].Summed > 0 { // it has records
 			r.noteUse(r.now)
@@ -118,9 +119,9 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 		if r.role == raft.StateLeader {
 			a.Own = true // raft has copied the proposed data
 			r.ownEntries(es)
-			proposed = dataBytes(es)
+			proposed = etcdraft.DataBytes(es)
 		} else {
-			received = dataBytes(es)
+			received = etcdraft.DataBytes(es)
 		}
 	}
 	r.plan(a)
@@ -194,13 +195,6 @@ func (r *raftDriver) setSums(es []raftlog.Entry) {
 	}
 }
 
-func dataBytes(es []*pb.Entry) (n int64) {
-	for _, e := range es {
-		n += int64(len(e.GetData()))
-	}
-	return n
-}
-
 // ownEntries checks the entries that this leader appends: the first one of its term
 // begins its leadership, the others must be those that were proposed.
 func (r *raftDriver) ownEntries(es []*pb.Entry) {
@@ -217,16 +211,16 @@ func (r *raftDriver) ownEntries(es []*pb.Entry) {
 }
 
 // setMembers makes an applied membership the replica's.
-func (r *raftCore) setMembers(m *membership) {
+func (r *raftCore) setMembers(m *etcdraft.Membership) {
 	r.mem = m
 	r.unpublished.status = true
-	for _, mb := range m.members {
+	for _, mb := range m.Members() {
 		delete(r.learned, mb.Replica)
 	}
 	if !r.released.Load() {
 		r.publishStatus() // a peer may connect right after the event, and its Hello is judged by the status
 	}
-	r.h.opt.Events.MembersChanged(r.spec.Group, m.members)
+	r.h.opt.Events.MembersChanged(r.spec.Group, m.Members())
 }
 
 // route sends a raft message. Appends keep their order among themselves on the append stream, empty ones too: one

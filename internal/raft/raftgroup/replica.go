@@ -3,7 +3,6 @@ package raftgroup
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -145,7 +145,7 @@ type raftCore struct {
 
 // logState is the replica's log as raft and the raftlog see it.
 type logState struct {
-	st   *storage
+	st   *etcdraft.Storage
 	view *raftlog.View
 	// hs is raft's latest HardState: every append carries it (rule 5). logged is the HardState of the latest append
 	// submitted, durable the latest that is known to be on disk.
@@ -185,7 +185,7 @@ type leadership struct {
 
 // memberState is the group's membership as far as this replica has applied it.
 type memberState struct {
-	mem *membership
+	mem *etcdraft.Membership
 	// learned holds senders that no configuration names yet (rule 19).
 	learned map[ident.ReplicaID]Member
 	// lastConf is the index of the last applied membership change (rule 14).
@@ -218,7 +218,7 @@ func (r *raftCore) ended() bool {
 
 // votes reports whether this replica is a voter.
 func (r *raftCore) votes() bool {
-	return slices.Contains(r.mem.conf.GetVoters(), uint64(r.spec.Replica))
+	return r.mem.IsVoter(uint64(r.spec.Replica))
 }
 
 // nodeOf returns the node on which a replica lives, 0 if it is unknown.
@@ -226,7 +226,7 @@ func (r *raftCore) nodeOf(id uint64) ident.NodeID {
 	if id == uint64(r.spec.Replica) {
 		return r.h.opt.Node
 	}
-	if m, ok := r.mem.find(ident.ReplicaID(id)); ok {
+	if m, ok := r.mem.Find(ident.ReplicaID(id)); ok {
 		return m.Node
 	}
 	return r.learned[ident.ReplicaID(id)].Node
@@ -277,7 +277,7 @@ type unpublished struct {
 type checkpointInfo struct {
 	index ident.Index
 	term  ident.Term
-	mem   *membership
+	mem   *etcdraft.Membership
 	gen   uint64
 	size  int64 // bytes of its data files
 }

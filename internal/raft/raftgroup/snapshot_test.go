@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -119,7 +120,7 @@ func TestRule10DroppedAppliesAnswer(t *testing.T) {
 		c.fill("k", 0, 5)
 		f := c.follower()
 		stick(f)
-		big := strings.Repeat("x", maxCommittedReady/3)
+		big := strings.Repeat("x", etcdraft.MaxCommittedReady/3)
 		for i := 5; i < 8; i++ {
 			c.put(fmt.Sprintf("k%d", i), big)
 		}
@@ -209,8 +210,8 @@ func TestRule10TrimStopsAtApplied(t *testing.T) {
 			r.ckpt = &checkpointInfo{index: r.last + 5, term: r.hs.Term, mem: r.mem, gen: r.gen}
 			r.h.opt.Policy.KeepEntries = 0
 			r.trim()
-			if applied := ident.Index(r.rn.BasicStatus().Applied); r.st.first != applied+1 {
-				t.Errorf("first index %d, applied %d", r.st.first, applied)
+			if applied := ident.Index(r.rn.BasicStatus().Applied); r.st.First() != applied+1 {
+				t.Errorf("first index %d, applied %d", r.st.First(), applied)
 			}
 		})
 		<-done

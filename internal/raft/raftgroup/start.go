@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/lateness"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/sched"
 )
 
@@ -89,7 +90,7 @@ func (o *Options) complete() error {
 		o.MaxInflightBytes = 64 << 20
 	}
 	o.Memory.complete()
-	o.MaxInflightBytes = max(o.MaxInflightBytes, maxSizePerMsg) // raft refuses less
+	o.MaxInflightBytes = max(o.MaxInflightBytes, etcdraft.MaxSizePerMsg) // raft refuses less
 	o.ManyReplicas = cmp.Or(o.ManyReplicas, manyReplicas)
 	o.Policy.complete()
 	return vfs.MkdirAllSync(o.FS, o.Dir)

@@ -1,8 +1,6 @@
 package raftgroup
 
 import (
-	"slices"
-
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
@@ -88,7 +86,7 @@ func (r *raftCore) publishIndexes() {
 	r.lastIndex.Store(uint64(r.last))
 	r.commitIndex.Store(uint64(r.hs.Commit))
 	if r.st != nil {
-		r.firstIndex.Store(uint64(r.st.first))
+		r.firstIndex.Store(uint64(r.st.First()))
 	}
 }
 
@@ -100,10 +98,10 @@ func (r *raftCore) publishStatus() {
 		Group: r.spec.Group, Replica: r.spec.Replica, Name: r.spec.Name,
 		Topic: r.spec.Topic, Partition: r.spec.Partition, Kind: r.spec.Kind,
 		State: r.state, Term: r.hs.Term,
-		Leader: ident.ReplicaID(r.lead), Members: r.mem.members, Serving: r.serving.Load(),
+		Leader: ident.ReplicaID(r.lead), Members: r.mem.Members(), Serving: r.serving.Load(),
 	}
-	s.ConfGeneration = r.mem.generation
-	s.Changing = len(r.mem.conf.GetVotersOutgoing()) > 0 || r.role == raft.StateLeader && !s.Serving
+	s.ConfGeneration = r.mem.Generation()
+	s.Changing = r.mem.IsJoint() || r.role == raft.StateLeader && !s.Serving
 	if s.State == StateRunning && !r.released.Load() {
 		s.State = StateHeld
 	}
@@ -119,7 +117,7 @@ func (r *raftCore) publishStatus() {
 		s.Followers = r.followers()
 	case r.role != raft.StateFollower:
 		s.Role = RoleCandidate
-	case !r.votes() && !slices.Contains(r.mem.conf.GetVotersOutgoing(), uint64(r.spec.Replica)):
+	case !r.votes() && !r.mem.IsOutgoingVoter(uint64(r.spec.Replica)):
 		s.Role = RoleLearner
 	}
 	r.status.Store(s)

@@ -34,10 +34,10 @@ func (r *raftCore) trim() {
 		return
 	}
 	kept := r.keptFiles()
-	if r.ckpt.index >= r.st.first {
+	if r.ckpt.index >= r.st.First() {
 		r.trimEntries(slices.Max(append(kept, 0)))
 	}
-	if slices.ContainsFunc(kept, func(last ident.Index) bool { return last < r.st.first }) {
+	if slices.ContainsFunc(kept, func(last ident.Index) bool { return last < r.st.First() }) {
 		r.removeKeptFiles()
 	}
 }
@@ -46,7 +46,7 @@ func (r *raftCore) trim() {
 // follower or a transfer that needs them.
 func (r *raftCore) trimEntries(keptFor ident.Index) {
 	in := trimInput{
-		Checkpoint: r.ckpt.index, Applied: ident.Index(r.rn.BasicStatus().Applied), First: r.st.first,
+		Checkpoint: r.ckpt.index, Applied: ident.Index(r.rn.BasicStatus().Applied), First: r.st.First(),
 		KeepEntries: uint64(r.h.opt.Policy.KeepEntries), KeepBytes: keepBytes,
 		HoldBytes: r.h.opt.Policy.HoldBytes, Bytes: r.bytesBetween(),
 	}
@@ -79,10 +79,10 @@ func (r *raftCore) trimEntries(keptFor ident.Index) {
 		in.Pinned = r.keptForCatchUp(&in)
 	}
 	to := trimTo(in)
-	if to < r.st.first {
+	if to < r.st.First() {
 		return
 	}
-	if err := r.st.trimmed(to); err != nil {
+	if err := r.st.TrimTo(to); err != nil {
 		r.log.Warn("log not trimmed", "index", to, "err", err)
 		return
 	}

@@ -6,7 +6,6 @@ import (
 	"unsafe"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"chronik/internal/base/ident"
 )
@@ -16,7 +15,7 @@ import (
 func TestRule4AnotherTermsEntryIsNoAnswer(t *testing.T) {
 	added := Member{Replica: 98, Node: 4, DirectoryID: dirIDOf(4, 0)}
 	change := func(m Member, generation uint64) []byte {
-		b, err := proto.Marshal(ConfChange{Generation: generation, AddLearner: []Member{m}}.toRaft())
+		b, err := ConfChange{Generation: generation, AddLearner: []Member{m}}.Encode()
 		must(t, err)
 		return b
 	}

@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -200,7 +201,7 @@ const maxLearned = 64
 // admit returns false for an item whose sender is bound to another data directory. A sender that no configuration names
 // passes, and its answer goes to where it came from (correctness rule 19).
 func (r *raftSide) admit(it *item) bool {
-	known, ok := r.mem.find(it.from)
+	known, ok := r.mem.Find(it.from)
 	if !ok {
 		known, ok = r.learned[it.from]
 	}
@@ -230,14 +231,14 @@ func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
 	case pb.MsgPreVote:
 		r.campaign.beforePreVote(o, m)
 	case pb.MsgReadIndex:
-		if r.hs.Commit < r.termStart && len(r.mem.voters()) == 1 {
+		if r.hs.Commit < r.termStart && len(r.mem.Voters()) == 1 {
 			return // as in reads.answered; the learner asks again
 		}
 		r.noteReadIndex(m.GetFrom())
 	case pb.MsgHeartbeatResp, pb.MsgAppResp:
 		r.noteAnswer(m)
 	case pb.MsgApp:
-		if !isSmall(m.GetEntries()) && (r.lacksSpace(false) || r.files.needsSnapshot()) {
+		if !etcdraft.IsSmall(m.GetEntries()) && (r.lacksSpace(false) || r.files.needsSnapshot()) {
 			r.dropped.Add(1)
 			return
 		}
@@ -246,17 +247,6 @@ func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
 		}
 	}
 	_ = r.rn.Step(m) // an error means that the message no longer matters
-}
-
-// isSmall reports whether a replica accepts entries on a full disk: without them no leader could begin, and no read
-// would finish.
-func isSmall(es []*pb.Entry) bool {
-	for _, e := range es {
-		if e.GetType() == pb.EntryNormal && len(e.GetData()) > smallEntry {
-			return false
-		}
-	}
-	return true
 }
 
 // quarantineIfLogLost handles the one message that makes raft panic: a leader of this term

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -404,3 +405,10 @@ type Member = etcdraft.Member
 
 // ConfChange is a change of a group's membership.
 type ConfChange = etcdraft.ConfChange
+
+// MaxEntry bounds an entry's data: no frame can carry more. One append brings the raftlog less than maxInboxBytes or
+// raft's limit of uncommitted entries, or a single entry. That is a quarter of the largest record there.
+const MaxEntry = raftwire.MaxEntry
+
+// FrameMagic is the first byte of every raft frame, so that they can share a stream with other frames.
+const FrameMagic = raftwire.Magic

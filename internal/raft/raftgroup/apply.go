@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // spaceRetry is how long apply waits for disk space before it tries again by itself.
@@ -41,7 +42,7 @@ func (a *applySide) pass() {
 		switch {
 		case a.misplaced:
 			a.misplaced = false
-			a.onRaftWorker(func(r *raftSide, _ *outbox) { r.makeWhole() })
+			a.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.makeWhole() })
 		case a.missing != nil:
 			a.needFile(a.missing.File)
 			a.checkpointForSpace()

@@ -237,8 +237,8 @@ func (r *raftSide) setAwaited() {
 	for i := range r.reads.applying {
 		at = min(at, r.reads.applying[i].index)
 	}
-	if q := &r.idle.request; q.kind != 0 {
-		at = min(at, q.index)
+	if q := &r.idle.request; q.Kind != 0 {
+		at = min(at, q.Index)
 	}
 	r.awaited.Store(uint64(at))
 	if at != math.MaxUint64 {

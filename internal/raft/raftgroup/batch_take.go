@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/snapshot"
 )
@@ -79,7 +80,7 @@ func (h batchTaker) TakeBatch(ctx context.Context, b *snapshot.Batch) []bool {
 			failure = err
 			err = context.Canceled // the leader learns it from the answer, and sends an offer
 		}
-		a.r.onRaftWorker(func(r *raftSide, o *outbox) { r.install.fetchEnded(o, inst, err) })
+		a.r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) { r.install.fetchEnded(o, inst, err) })
 		a.r.fetches.Done()
 	}
 	if level == slog.LevelDebug {
@@ -104,7 +105,7 @@ func (h batchTaker) claimAll(b *snapshot.Batch, taken []bool) (all []*arrival) {
 			g.Answer(func() {})
 			continue
 		}
-		replica.onRaftWorker(func(r *raftSide, o *outbox) {
+		replica.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			g.Answer(func() {
 				switch {
 				case !r.install.follows(b.From, s):
@@ -135,7 +136,7 @@ func (r *installer) follows(from ident.NodeID, s *snapshot.Small) bool {
 // awaitBatch moves an idle install to step fetching, whose work the goroutine of a batch does.
 func (r *installer) awaitBatch(from ident.NodeID, s *snapshot.Small) {
 	offer := snapshot.Offer{Group: s.Group, Index: s.First - 1, Sources: []snapshot.OfferSource{{Node: from}}}
-	r.recv.advance(offerArrived, &offerMsg{first: s.First, offer: offer}, nil)
+	r.recv.advance(offerArrived, &raftwire.Offer{First: s.First, Snapshot: offer}, nil)
 	r.recv.cancel = func() {} // a batch ends soon
 	r.setState(StateReceiving)
 	r.fetches.Add(1)

@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -172,8 +173,8 @@ func TestSlowSnapshotsFinishAndLetSmallOnesPass(t *testing.T) {
 		}
 		until := time.Now().Add(15 * time.Second)
 		c.nodes[1].setRefuse(func(string) error { time.Sleep(min(time.Until(until), 4*time.Second)); return nil })
-		c.nodes[1].setFilter(func(_ transport.PeerInfo, it item) bool {
-			return it.kind == itemStatus && it.state == transferAlive
+		c.nodes[1].setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Kind == raftwire.KindStatus && it.Code == raftwire.TransferAlive
 		})
 		c.addLearners(0, 2)
 		time.Sleep(time.Second)
@@ -289,9 +290,9 @@ func (c *crowd) cutAt(point string, keep int) {
 func TestManyEmptyReplicasTakeNoCheckpoints(t *testing.T) {
 	inCrowd(t, 260, 8, nil, func(c *crowd) {
 		host := c.nodes[1].host
-		for i, reason := range []func(*raftSide, *outbox){
-			func(r *raftSide, _ *outbox) { r.onLogPressure(r.last, false) },
-			func(r *raftSide, o *outbox) { r.nextCkpt = r.now.Add(-time.Second); r.slowTick(o) },
+		for i, reason := range []func(*raftSide, *raftwire.Outbox){
+			func(r *raftSide, _ *raftwire.Outbox) { r.onLogPressure(r.last, false) },
+			func(r *raftSide, o *raftwire.Outbox) { r.nextCkpt = r.now.Add(-time.Second); r.slowTick(o) },
 		} {
 			c.grow(i, 100<<10)
 			for _, r := range host.Replicas() {

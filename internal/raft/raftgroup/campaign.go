@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // campaign holds the elections of a replica that has no leader. Raft gets no ticks meanwhile. An election is planned
@@ -52,7 +53,7 @@ const (
 )
 
 // peersChanged reacts to nodes that came and went.
-func (r *campaign) peersChanged(o *outbox, events []nodeEvent) {
+func (r *campaign) peersChanged(o *raftwire.Outbox, events []nodeEvent) {
 	lost := false
 	for _, ev := range events {
 		if ev.what == nodeLost {
@@ -95,7 +96,7 @@ func (r *campaign) nodeDown(node ident.NodeID) {
 
 // forgetUnreachableLeader checks a leader that became known in this pass. The last messages of a dead node may
 // arrive after its PeerDown, and must not renew its lease here.
-func (r *campaign) forgetUnreachableLeader(o *outbox) {
+func (r *campaign) forgetUnreachableLeader(o *raftwire.Outbox) {
 	if !r.newLeader {
 		return
 	}
@@ -107,13 +108,13 @@ func (r *campaign) forgetUnreachableLeader(o *outbox) {
 	}
 }
 
-func (r *campaign) forgetLeader(o *outbox) {
+func (r *campaign) forgetLeader(o *raftwire.Outbox) {
 	_ = r.rn.ForgetLeader() // never fails on a follower
 	r.handleReady(o)
 }
 
 // leaderResigned takes the report that the leadership of a term has ended.
-func (r *campaign) leaderResigned(o *outbox, term ident.Term) {
+func (r *campaign) leaderResigned(o *raftwire.Outbox, term ident.Term) {
 	r.handleReady(o) // the next leader may have come in this pass
 	r.endedTerm = max(r.endedTerm, term)
 	if r.role == raft.StateFollower && r.lead != raft.None && r.hs.Term <= term {
@@ -123,7 +124,7 @@ func (r *campaign) leaderResigned(o *outbox, term ident.Term) {
 }
 
 // beforePreVote ends the lease of a leader that is gone, or that stands for election itself.
-func (r *campaign) beforePreVote(o *outbox, m *pb.Message) {
+func (r *campaign) beforePreVote(o *raftwire.Outbox, m *pb.Message) {
 	r.handleReady(o)
 	if r.role != raft.StateFollower || r.lead == raft.None {
 		return
@@ -270,7 +271,7 @@ func (r *campaign) turn() time.Duration {
 }
 
 // stand stands for election, and plans another attempt in case the others were not there yet.
-func (r *campaign) stand(o *outbox) {
+func (r *campaign) stand(o *raftwire.Outbox) {
 	r.attempts++
 	if !r.mustNotLead() {
 		_ = r.rn.Campaign() // refused while a membership change is not applied: the retry comes
@@ -281,7 +282,7 @@ func (r *campaign) stand(o *outbox) {
 
 // confChanged gives an accepted membership change to raft, before the response of its entry (correctness rule 22). An
 // installed snapshot already contains the changes below its index.
-func (r *raftSide) confChanged(o *outbox, c *confApplied) {
+func (r *raftSide) confChanged(o *raftwire.Outbox, c *confApplied) {
 	if uint64(c.index) <= r.fence.Load() {
 		return
 	}

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
 )
 
@@ -224,7 +225,7 @@ func (a *applySide) checkpointDone(j *checkpointJob, info checkpoint.WriteInfo, 
 			time.Since(j.started))
 		at := j.at
 		a.raiseSnapIndex(at.index) // those who wait for the checkpoint see it in the status
-		a.toRaft.post(localEvent{quiet: true, fn: func(r *raftSide, _ *outbox) { r.adoptCheckpoint(&at) }})
+		a.toRaft.post(localEvent{quiet: true, fn: func(r *raftSide, _ *raftwire.Outbox) { r.adoptCheckpoint(&at) }})
 	case err != nil && !stale && !isStopped(err):
 		a.log.Error("Failed to create snapshot for "+a.spec.Name, "topic", a.spec.Topic, "partition", a.spec.Partition,
 			"index", j.at.index, "term", j.at.term, "bytes", info.FileBytes, "reused", j.named, "took",

@@ -4,10 +4,12 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // stepClock handles the ticks and the host's events in an inbox.
-func (r *raftSide) stepClock(o *outbox, in *inbox) {
+func (r *raftSide) stepClock(o *raftwire.Outbox, in *inbox) {
 	if r.ended() {
 		return
 	}
@@ -47,7 +49,7 @@ func (r *raftSide) stepClock(o *outbox, in *inbox) {
 }
 
 // slowTick does, every slowInterval, the work that needs no exact time.
-func (r *raftSide) slowTick(o *outbox) {
+func (r *raftSide) slowTick(o *raftwire.Outbox) {
 	r.offers.watch()
 	r.install.slowTick(o)
 	r.reportDamage(o)

@@ -21,6 +21,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -72,7 +73,7 @@ type node struct {
 	ev    *recorder
 	// filter drops frames on arrival, by their items; nil: none.
 	mu     sync.Mutex
-	filter func(from transport.PeerInfo, it item) bool
+	filter func(from transport.PeerInfo, it raftwire.Item) bool
 	// tap sees every frame on arrival; nil: none.
 	tap func(from transport.PeerInfo, frame []byte)
 	// refuse returns why a call is not answered; nil: none is refused.
@@ -305,7 +306,7 @@ func (nd *node) Frame(from transport.PeerInfo, _ transport.Class, frame []byte) 
 	}
 	if filter != nil {
 		drop := false
-		if _, err := decodeFrame(frame, func(it item) { drop = drop || filter(from, it) }); err != nil || drop {
+		if _, err := raftwire.Decode(frame, func(it raftwire.Item) { drop = drop || filter(from, it) }); err != nil || drop {
 			return
 		}
 	}
@@ -314,7 +315,7 @@ func (nd *node) Frame(from transport.PeerInfo, _ transport.Class, frame []byte) 
 	}
 }
 
-func (nd *node) setFilter(f func(from transport.PeerInfo, it item) bool) {
+func (nd *node) setFilter(f func(from transport.PeerInfo, it raftwire.Item) bool) {
 	nd.mu.Lock()
 	nd.filter = f
 	nd.mu.Unlock()

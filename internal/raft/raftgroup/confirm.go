@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // confirmForReaders begins the next confirmation of a follower from which clients read, if it is due (readers.go).
@@ -19,7 +20,7 @@ func (r *raftDriver) confirmForReaders() {
 	}
 	follows := r.state == StateRunning && r.role == raft.StateFollower && r.lead != raft.None
 	due := !q.pending && (q.term != r.hs.Term || r.now.Sub(q.asked) >= confirmEvery)
-	if !follows || !due || r.idle.on || r.idle.request.kind != 0 {
+	if !follows || !due || r.idle.on || r.idle.request.Kind != 0 {
 		return
 	}
 	r.signs.wanted.Store(false)
@@ -35,7 +36,7 @@ func (r *raftDriver) confirmForReaders() {
 // SentReaders records that this leader has sent clients to another node. If that node fails, the leader begins a new
 // term: some clients ask the leader again only when its epoch has changed.
 func (r *Replica) SentReaders(to ident.NodeID) {
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if q := &r.theirReaders; r.role == raft.StateLeader && !slices.Contains(q.named, to) {
 			q.named = append(q.named, to)
 		}

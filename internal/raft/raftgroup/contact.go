@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // contacts records this node's contact with its connected peers: whether they hear it and it hears them, now. Idle
@@ -243,4 +244,11 @@ func (c *contacts) check(
 	slices.SortFunc(heartbeats, func(a, b nodeHeartbeat) int { return int(a.node) - int(b.node) })
 	slices.Sort(lost)
 	return heartbeats, lost
+}
+
+func appendResignations(f *raftwire.Builder, b nodeHeartbeat) {
+	for _, r := range b.resigned {
+		f.Status(r.group, r.from, r.to, r.term, 0, raftwire.LeaderResigned)
+	}
+	f.Status(0, 0, 0, ident.Term(b.epoch), ident.Index(b.before), raftwire.ResignationsEnd)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -37,7 +38,7 @@ func TestSilentPeer(t *testing.T) {
 		if a.Silent(2) || b.Silent(1) {
 			t.Error("nodes that hear each other are silent")
 		}
-		c.nodes[1].setFilter(func(from transport.PeerInfo, _ item) bool { return from.Node == 2 })
+		c.nodes[1].setFilter(func(from transport.PeerInfo, _ raftwire.Item) bool { return from.Node == 2 })
 		c.within(a.opt.silence()+2*a.opt.HeartbeatInterval, "each is silent to the other",
 			func() bool { return a.Silent(2) && b.Silent(1) })
 		c.nodes[1].setFilter(nil)
@@ -116,7 +117,7 @@ func TestNoHeartbeatsWhileStuck(t *testing.T) {
 		until := make(chan struct{})
 		release := sync.OnceFunc(func() { close(until) })
 		defer release()
-		l.replica().onRaftWorker(func(_ *raftSide, _ *outbox) { <-until })
+		l.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) { <-until })
 		c.within(2*time.Second, "the follower wakes", func() bool { return !f.replica().Status().Idle })
 		release()
 		c.waitIdle()

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // errSentDamage: a snapshot arrived as it was sent, but the sender's files have changed since they were written.
@@ -47,7 +48,7 @@ func (r *shared) standBack(err error) bool {
 		return false
 	}
 	r.log.Error("found corruption", "err", err)
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if r.ended() || r.stateless {
 			return
 		}
@@ -106,7 +107,7 @@ func (r *raftSide) leaveToSoundVoter() {
 
 // reportDamage tells the leader that this replica should not lead, and takes the next step. It runs on each slow tick,
 // and as soon as there is a new leader.
-func (r *raftSide) reportDamage(o *outbox) {
+func (r *raftSide) reportDamage(o *raftwire.Outbox) {
 	if r.damage.err == nil {
 		return
 	}
@@ -115,12 +116,12 @@ func (r *raftSide) reportDamage(o *outbox) {
 	}
 	r.handleDamage()
 	if r.givenUp() {
-		r.sendStatus(o, haltedHere, 0)
+		r.sendStatus(o, raftwire.ReplicaHalted, 0)
 	} else {
-		r.sendStatus(o, damagedHere, 0)
+		r.sendStatus(o, raftwire.ReplicaCorrupt, 0)
 	}
 	if r.damage.logFull {
-		r.sendStatus(o, logFullHere, 0)
+		r.sendStatus(o, raftwire.LogFull, 0)
 	}
 }
 
@@ -146,7 +147,7 @@ func (r *raftCore) verifySelf() {
 		if err := v.Verify(ctx); errors.Is(err, ErrCorrupt) {
 			r.standBack(err) // the report of the receiver was counted
 		}
-		r.onRaftWorker(func(r *raftSide, _ *outbox) { r.damage.verifying = nil })
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.damage.verifying = nil })
 	})
 }
 

@@ -23,6 +23,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -138,9 +139,9 @@ func TestHaltedReplicaVotes(t *testing.T) {
 				asked := atomic.Int64{} // requests for votes by the halted replica
 				from := hurt.replica().ID()
 				for _, nd := range c.nodes {
-					nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-						if it.kind == itemMessage && it.from == from &&
-							(it.msg.GetType() == pb.MsgPreVote || it.msg.GetType() == pb.MsgVote) {
+					nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+						if it.Kind == raftwire.KindMessage && it.From == from &&
+							(it.Message.GetType() == pb.MsgPreVote || it.Message.GetType() == pb.MsgVote) {
 							asked.Add(1)
 						}
 						return false
@@ -761,7 +762,7 @@ func TestCorruptEntryIsNotLoggedAsAPanic(t *testing.T) {
 		c.converge(1)
 		hurt := c.follower()
 		r := hurt.replica()
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			first := r.st.First()
 			term := ident.Term(testkit.Must(r.st.Term(uint64(first - 1))))
 			*r.st = *etcdraft.NewStorage(corruptView{r.view}, first, term, r.hs, r.mem, r.snapshotForRaft)

@@ -21,6 +21,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -220,13 +221,13 @@ func TestRule16DoneIsDurable(t *testing.T) {
 		id, dirID, disk := c.away()
 		var done atomic.Int32
 		for _, nd := range c.nodes {
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-				if it.kind != itemStatus || it.state != transferDone {
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				if it.Kind != raftwire.KindStatus || it.Code != raftwire.TransferDone {
 					return false
 				}
 				done.Add(1)
-				if got := installedOn(t, powerCut(disk), dirID, it.from); got < it.index {
-					t.Errorf("done at index %d, the disk has %d", it.index, got)
+				if got := installedOn(t, powerCut(disk), dirID, it.From); got < it.Index {
+					t.Errorf("done at index %d, the disk has %d", it.Index, got)
 				}
 				return false
 			})
@@ -269,33 +270,33 @@ func TestRule15AcknowledgesWhatIsDurable(t *testing.T) {
 		time.Sleep(time.Second)
 		var mu sync.Mutex
 		var acks []uint64
-		l.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.kind == itemMessage && it.from == f.replica().ID() && it.msg.GetType() == pb.MsgAppResp {
+		l.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Kind == raftwire.KindMessage && it.From == f.replica().ID() && it.Message.GetType() == pb.MsgAppResp {
 				mu.Lock()
 				defer mu.Unlock()
-				acks = append(acks, it.msg.GetIndex())
+				acks = append(acks, it.Message.GetIndex())
 			}
 			return false
 		})
 		r := f.replica()
 		done := make(chan ident.Index, 1)
-		r.onRaftWorker(func(r *raftSide, o *outbox) {
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			r.durable.Commit -= 3 // the last appends are still on their way to the disk
-			body := offerMsg{first: 2, offer: snapshot.Offer{
+			body := raftwire.Offer{First: 2, Snapshot: snapshot.Offer{
 				Group:   testGroup,
 				Index:   r.hs.Commit,
 				Term:    r.hs.Term,
 				Files:   1,
 				Sources: []snapshot.OfferSource{{Node: l.id, Pin: 1}},
 			}}
-			r.install.takeOffer(o, &item{
-				kind:  itemOffer,
-				from:  l.replica().ID(),
-				to:    r.spec.Replica,
-				group: testGroup,
-				term:  r.hs.Term,
-				offer: body.encode(),
-				src:   &frameSource{node: l.id, dirID: l.dirID},
+			r.install.takeOffer(o, &raftwire.Item{
+				Kind:   raftwire.KindOffer,
+				From:   l.replica().ID(),
+				To:     r.spec.Replica,
+				Group:  testGroup,
+				Term:   r.hs.Term,
+				Offer:  body.Encode(),
+				Source: &raftwire.Source{Node: l.id, DirectoryID: l.dirID},
 			})
 			done <- r.durable.Commit
 		})
@@ -317,7 +318,7 @@ func TestRule10MembershipChangeBelowTheFence(t *testing.T) {
 		c.leader()
 		r := c.nodes[1].replica()
 		done := make(chan struct{})
-		r.onRaftWorker(func(r *raftSide, o *outbox) {
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			defer close(done)
 			before, at := r.rn.Status().Config.String(), r.hs.Commit
 			data := testkit.Must(ConfChange{

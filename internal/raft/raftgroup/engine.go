@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
 )
 
@@ -22,7 +23,9 @@ type engine struct {
 	pins   *sched.Background // opens checkpoints to offer them; never waits behind a write
 	timers *sched.Timers
 	timing timings
-	memory memoryUse
+	// endpoint is this node as the sender of frames.
+	endpoint *raftwire.Endpoint
+	memory   memoryUse
 	// contacts holds the connected peers, ticking the replicas that are not idle.
 	contacts *contacts
 	ticking  sched.TickSet

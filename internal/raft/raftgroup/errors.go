@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // Errors a Waiter, ReadIndex or a Host method gets. ErrNotLeader, ErrBusy and ErrTooLarge mean that the proposal was
@@ -37,7 +38,7 @@ var (
 	// ErrConfChangeRefused: another membership change is pending, or the change does not apply to the configuration.
 	ErrConfChangeRefused = etcdraft.ErrConfChangeRefused
 	// ErrBadFrame: a frame does not decode.
-	ErrBadFrame = errors.New("bad raft frame")
+	ErrBadFrame = raftwire.ErrBadFrame
 	// ErrMisplaced is an error of a Placer's Apply: the blocks of an entry lie where they do not belong.
 	ErrMisplaced = errors.New("an entry lies at a wrong place")
 	// ErrCorrupt: a replica's files do not fit its log, or each other.

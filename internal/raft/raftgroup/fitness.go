@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // Fitness says how well a node can lead. A lower value is better. Nodes send each other these numbers.
@@ -95,7 +96,7 @@ func (h *Host) leaveWhileDemoted(now time.Time) {
 			case st.Role == RoleLeader && slices.ContainsFunc(st.Followers, canLead):
 				r.handOverSoon((*handover).leaveDemotedNode)
 			case st.Role != RoleLeader && r.waiters.waiting():
-				r.onRaftWorker(func(r *raftSide, _ *outbox) { r.releaseProposals() })
+				r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.releaseProposals() })
 			}
 		}
 	})

@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -164,11 +165,11 @@ func TestLeaderWhoseEntriesAreLostStepsDown(t *testing.T) {
 	withFitness(t, func(c *cluster, fitness *sync.Map, _ map[ident.NodeID]*heldSync) {
 		l := c.leader()
 		for _, nd := range c.nodes {
-			nd.setFilter(func(from transport.PeerInfo, it item) bool {
-				if from.Node == l.id && it.msg.GetType() == pb.MsgPreVoteResp {
+			nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool {
+				if from.Node == l.id && it.Message.GetType() == pb.MsgPreVoteResp {
 					t.Error("the stalled node answers a PreVote, and its term may delay the election")
 				}
-				return from.Node == l.id && it.kind == itemMessage && it.msg.GetType() == pb.MsgApp
+				return from.Node == l.id && it.Kind == raftwire.KindMessage && it.Message.GetType() == pb.MsgApp
 			})
 		}
 		time.AfterFunc(time.Second, func() { fitness.Store(l.id, Stalled) })

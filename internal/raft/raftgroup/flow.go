@@ -6,14 +6,15 @@ import (
 	"sync/atomic"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
 // Flow control is between nodes, for all their groups together:
 //
 //	leaders' node                                       followers' node
-//	entries, entries, roomAsked(mark)   ── append ─▶
-//	                                    ◀─ control ──   roomGranted(mark, room)
+//	entries, entries, CreditRequest(mark)   ── append ─▶
+//	                                    ◀─ control ──   CreditGrant(mark, room)
 //
 // A mark is the number of bytes of entries that the sender has sent so far. It travels behind them, so all before it
 // have arrived or are lost. The sender may go on up to mark + room. The receiver repeats its answer when it has much
@@ -21,13 +22,6 @@ import (
 //
 // Each answer replaces the one before, and no group has to return anything. So no room is lost with a frame, a replica
 // or a leadership. A node of an older release does not answer. It gets one window at each tick.
-
-// States of the status items of flow control. They have the mark in the place of the term, and the room in that of the
-// index.
-const (
-	roomAsked   transferState = 32
-	roomGranted transferState = 33
-)
 
 const (
 	// maxWindow bounds the entries on their way to one node. It is half of what the transport queues.
@@ -55,6 +49,7 @@ type flow struct {
 type window struct {
 	// quota counts all bytes for the peer since it has connected. They are never given back: its limit moves on.
 	quota
+	flow *flow
 	node ident.NodeID
 	// sent counts the bytes that the transport has got, and arrived is the latest mark that the peer has answered.
 	sent, arrived int64
@@ -71,7 +66,7 @@ func (f *flow) connect(node ident.NodeID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.windows[node] == nil {
-		w := &window{node: node}
+		w := &window{flow: f, node: node}
 		f.windows[node] = w
 		f.moveLocked(w, 0, maxWindow)
 	}
@@ -102,8 +97,9 @@ func (f *flow) moveLocked(w *window, mark, room int64) {
 	w.setLimit(mark + w.size)
 }
 
-// noteSent counts bytes of a window that were given to the transport.
-func (f *flow) noteSent(w *window, n int64) {
+// NoteSent counts bytes of a window that were given to the transport.
+func (w *window) NoteSent(n int64) {
+	f := w.flow
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	w.sent += n
@@ -122,31 +118,31 @@ func (f *flow) congested(node ident.NodeID) bool {
 
 func (f *flow) askLocked(w *window) {
 	w.askAt = w.sent + w.size/4
-	f.send(w.node, transport.Append, roomAsked, w.sent, 0)
+	f.send(w.node, transport.Append, raftwire.CreditRequest, w.sent, 0)
 }
 
-func (f *flow) send(to ident.NodeID, class transport.Class, st transferState, mark, room int64) {
+func (f *flow) send(to ident.NodeID, class transport.Class, st raftwire.Code, mark, room int64) {
 	o := &f.h.opt
-	var b frameBuilder
-	b.begin(frameSource{node: o.Node, dirID: o.DirectoryID, lsn: o.Log.DurableLSN()})
-	b.status(0, 0, 0, ident.Term(mark), ident.Index(room), st)
-	o.Sender.Send(to, class, b.take()...) // if it is lost, the question is repeated
+	var b raftwire.Builder
+	b.Begin(raftwire.Source{Node: o.Node, DirectoryID: o.DirectoryID, LSN: o.Log.DurableLSN()})
+	b.Status(0, 0, 0, ident.Term(mark), ident.Index(room), st)
+	o.Sender.Send(to, class, b.Take()...) // if it is lost, the question is repeated
 }
 
 // onStatus handles a peer's question or answer.
-func (f *flow) onStatus(from ident.NodeID, it *item) {
+func (f *flow) onStatus(from ident.NodeID, it *raftwire.Item) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	w := f.windows[from]
-	mark := int64(it.term)
+	mark := int64(it.Term)
 	switch {
 	case w == nil:
-	case it.state == roomAsked:
+	case it.Code == raftwire.CreditRequest:
 		w.theirMark = mark
 		f.grantLocked(w)
 	case mark <= w.sent && (mark >= w.arrived || !w.answers): // else it is of an earlier connection
 		w.answers = true
-		f.moveLocked(w, max(mark, 0), int64(min(it.index, maxWindow)))
+		f.moveLocked(w, max(mark, 0), int64(min(it.Index, maxWindow)))
 	}
 }
 
@@ -168,7 +164,7 @@ func (f *flow) grantLocked(w *window) {
 	if room < most/2 {
 		f.scarce.Store(true)
 	}
-	f.send(w.node, transport.Control, roomGranted, w.theirMark, room)
+	f.send(w.node, transport.Control, raftwire.CreditGrant, w.theirMark, room)
 }
 
 // offer tells the peers that have got little room when there is much more.

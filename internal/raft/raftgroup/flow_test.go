@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -66,7 +67,7 @@ func inFlowCluster(t *testing.T, test func(c *flowCluster)) {
 		}
 		c.awaitEqual()
 		c.nodes[3].setTap(func(_ transport.PeerInfo, frame []byte) {
-			_, _ = decodeFrame(frame, func(it item) { c.arrived.Add(int64(it.size)) }) // the node checks it
+			_, _ = raftwire.Decode(frame, func(it raftwire.Item) { c.arrived.Add(int64(it.EntryBytes)) }) // the node checks it
 		})
 		test(c)
 		c.openValves()
@@ -218,7 +219,7 @@ func TestTurnAcknowledgesNothing(t *testing.T) {
 func TestHangingDiskHoldsLittleWithoutFlowControl(t *testing.T) {
 	inFlowCluster(t, func(c *flowCluster) {
 		for _, nd := range c.nodes {
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool { return it.state == roomAsked })
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool { return it.Code == raftwire.CreditRequest })
 		}
 		c.disks[3].shut.Store(true)
 		c.fill(flowGroups, 20)
@@ -233,8 +234,8 @@ func TestLostFramesLoseNoRoom(t *testing.T) {
 	inFlowCluster(t, func(c *flowCluster) {
 		for _, nd := range c.nodes {
 			var n atomic.Int64
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-				return (it.size > 0 || it.state >= roomAsked) && n.Add(1)%7 == 0
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				return (it.EntryBytes > 0 || it.Code >= raftwire.CreditRequest) && n.Add(1)%7 == 0
 			})
 		}
 		c.disks[3].delay.Store(int64(50 * time.Millisecond))
@@ -305,9 +306,9 @@ func TestProposalsCountAfterTheirTimeout(t *testing.T) {
 
 func TestSmallEntryLeavesItsFrame(t *testing.T) {
 	h := &engine{opt: Options{Memory: Memory{Received: flowShare}}}
-	frame := make([]byte, frameBytes)
+	frame := make([]byte, raftwire.FlushBytes)
 	e := &pb.Entry{Data: frame[:flowEntry]}
-	h.detach(&item{size: flowEntry, msg: &pb.Message{Entries: []*pb.Entry{e}}}, len(frame))
+	h.detach(&raftwire.Item{EntryBytes: flowEntry, Message: &pb.Message{Entries: []*pb.Entry{e}}}, len(frame))
 	if len(e.GetData()) != flowEntry || &e.GetData()[0] == &frame[0] {
 		t.Error("the entry keeps its frame")
 	}

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // followerContacts records the answers of a leader's followers in this leadership, in addition to raft's own progress.
@@ -30,7 +31,7 @@ type followerContacts struct {
 // statelessReport is a follower's report that it is halted or waits for a file. The follower repeats it every slow
 // tick.
 type statelessReport struct {
-	why transferState // haltedHere or fileMissing
+	why raftwire.Code // ReplicaHalted or FileMissing
 	at  time.Time
 }
 
@@ -126,9 +127,9 @@ func (c *followerContacts) isDamaged(id ident.ReplicaID) bool {
 	return ok && time.Since(at) < reportValid
 }
 
-// noteStateless records a report of a follower: haltedHere, fileMissing or fileHere.
-func (c *followerContacts) noteStateless(id ident.ReplicaID, st transferState) {
-	if st == fileHere {
+// noteStateless records a report of a follower: ReplicaHalted, FileMissing or FilePresent.
+func (c *followerContacts) noteStateless(id ident.ReplicaID, st raftwire.Code) {
+	if st == raftwire.FilePresent {
 		delete(c.stateless, id)
 		return
 	}
@@ -139,7 +140,7 @@ func (c *followerContacts) noteStateless(id ident.ReplicaID, st transferState) {
 }
 
 // lacksState reports whether a follower was halted or waited for a file a moment ago. A restart heals it.
-func (c *followerContacts) lacksState(id ident.ReplicaID) (why transferState, lacks bool) {
+func (c *followerContacts) lacksState(id ident.ReplicaID) (why raftwire.Code, lacks bool) {
 	last, ok := c.stateless[id]
 	return last.why, ok && time.Since(last.at) < reportValid
 }
@@ -147,7 +148,7 @@ func (c *followerContacts) lacksState(id ident.ReplicaID) (why transferState, la
 // isHalted reports whether a follower was halted a moment ago.
 func (r *raftCore) isHalted(id ident.ReplicaID) bool {
 	why, lacks := r.answers.lacksState(id)
-	return lacks && why == haltedHere
+	return lacks && why == raftwire.ReplicaHalted
 }
 
 // noteAnswer records an answer to this leader.
@@ -192,7 +193,7 @@ func (r *raftCore) followers() []Follower {
 		f.Alive = f.Node != 0 && r.h.reachable(f.Node)
 		why, lacks := r.answers.lacksState(f.Replica)
 		f.Halted = f.Alive && lacks // reports end with the connection
-		f.Waits = f.Halted && why == fileMissing
+		f.Waits = f.Halted && why == raftwire.FileMissing
 		f.Damaged = f.Alive && r.answers.isDamaged(f.Replica)
 		f.Full = f.Alive && r.h.isFull(f.Node)
 		f.Fitness = r.h.fitness(f.Node)

@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // Rule 31: a full disk pauses apply and ends with the space.
@@ -132,7 +133,7 @@ func TestRuleO14LogIsTrimmedWhileApplyWaits(t *testing.T) {
 		r := c.leader().replica()
 		sm.full.Store(true)
 		free, take := make(waiter, 1), make(waiter, 1)
-		r.onRaftWorker(func(*raftSide, *outbox) { // so that one pass has both
+		r.onRaftWorker(func(*raftSide, *raftwire.Outbox) { // so that one pass has both
 			r.Propose([]byte("free=1"), ProposeOptions{}, free)
 			r.Propose([]byte("take=1"), ProposeOptions{}, take)
 		})

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/raft/transport"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // A halted replica takes no checkpoint, so its log only grows. A failing disk halts many replicas at once, and together
@@ -16,7 +16,7 @@ import (
 //
 //  1. The raftlog needs room and the replica's log is large. From now on, its reports say that its log is full.
 //  2. At each report, the leader looks at what the other voters have stored since the report before.
-//  3. If a majority without halted replicas has stored a new entry, the leader answers notNeeded, and the replica is
+//  3. If a majority without halted replicas has stored a new entry, the leader answers NotNeeded, and the replica is
 //     quarantined. A voter that is only connected is no proof, because its disk may be wiped.
 //  4. If no such majority has even the entries from before, the leader refuses proposals. Changes of the members go on,
 //     and the halted replica stores them, so that lost voters can be replaced.
@@ -47,25 +47,25 @@ type fullLogReport struct {
 func (f fullLogReport) valid() bool { return time.Since(f.at) < reportValid }
 
 // onFullLog is step 2.
-func (r *raftCore) onFullLog(o *outbox, it *item) {
-	if r.role != raft.StateLeader || it.term != r.hs.Term {
+func (r *raftCore) onFullLog(o *raftwire.Outbox, it *raftwire.Item) {
+	if r.role != raft.StateLeader || it.Term != r.hs.Term {
 		return
 	}
-	before := r.answers.fullLogs[it.from]
+	before := r.answers.fullLogs[it.From]
 	now := fullLogReport{at: time.Now(), last: r.last}
 	if before.valid() {
 		now.needed = !r.spec.Priority && !r.storedWithoutHalted(before.last)
 		if r.storedWithoutHalted(before.last + 1) {
-			o.frame(it.src.node, transport.Control).status(r.spec.Group, r.spec.Replica, it.from, it.term, 0, notNeeded)
+			o.Control(it.Source.Node).Status(r.spec.Group, r.spec.Replica, it.From, it.Term, 0, raftwire.NotNeeded)
 		}
 	}
 	if now.needed && !before.needed {
-		r.log.Warn("refusing writes, because the majority needs a halted replica whose log is full", "on", it.src.node)
+		r.log.Warn("refusing writes, because the majority needs a halted replica whose log is full", "on", it.Source.Node)
 	}
 	if r.answers.fullLogs == nil {
 		r.answers.fullLogs = make(map[ident.ReplicaID]fullLogReport)
 	}
-	r.answers.fullLogs[it.from] = now
+	r.answers.fullLogs[it.From] = now
 	var until time.Duration
 	if r.needsFullLog() {
 		until = now.at.Sub(r.h.started) + reportValid
@@ -83,8 +83,8 @@ func (r *raftCore) storedWithoutHalted(index ident.Index) bool {
 }
 
 // onNotNeeded is the end of step 3.
-func (r *raftSide) onNotNeeded(it *item) {
-	if r.damage.logFull && it.term == r.hs.Term {
+func (r *raftSide) onNotNeeded(it *raftwire.Item) {
+	if r.damage.logFull && it.Term == r.hs.Term {
 		r.quarantine(fmt.Errorf("the log needs disk space: %w", r.reason))
 	}
 }

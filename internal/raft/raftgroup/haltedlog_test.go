@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -23,7 +24,7 @@ func (c *cluster) haltFollower(priority bool, holdBytes int64) (lead, hurt, thir
 	c.converge(10)
 	lead = c.leader()
 	hurt, third = c.nodes[lead.id%3+1], c.nodes[(lead.id+1)%3+1]
-	hurt.replica().onRaftWorker(func(r *raftSide, _ *outbox) { r.h.opt.Policy.HoldBytes = holdBytes })
+	hurt.replica().onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.h.opt.Policy.HoldBytes = holdBytes })
 	hurt.replica().failApply(syscall.EIO)
 	c.eventually("it is halted", func() bool { return hurt.replica().Status().State == StateHalted })
 	c.fill("k", 10, 20)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // idleState is the replica's part in an idle group: its replicas are not ticked and send nothing (correctness rule 30).
@@ -48,7 +49,7 @@ type idleState struct {
 	answered []uint64
 	// request is the leader's request to quiesce. A follower obeys after it has applied everything. Any other
 	// item from the leader cancels it. Its kind is 0 if there is none.
-	request item
+	request raftwire.Item
 	// wakeDue: the replica is idle, and wakes when it gets a slot.
 	wakeDue bool
 	// ticksWithoutLeader counts a halted follower's ticks since it heard its leader (tickRaft).

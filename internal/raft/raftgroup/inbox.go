@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/raftlog"
 )
@@ -46,7 +47,7 @@ type localEvent struct {
 	// failure ends the replica's state machine, or the replica.
 	failure *failure
 	// fn is for rare events.
-	fn func(r *raftSide, o *outbox)
+	fn func(r *raftSide, o *raftwire.Outbox)
 	// quiet: fn concerns only this node's disk, so an idle group stays idle.
 	quiet bool
 	// responses are raft's. They are delivered after the fields above.
@@ -82,11 +83,11 @@ type mailbox struct {
 }
 
 // raftTurn is a raftSide for the raft workers.
-type raftTurn interface{ pass(o *outbox) }
+type raftTurn interface{ pass(o *raftwire.Outbox) }
 
 // inbox holds the events that wait for a replica's raft worker.
 type inbox struct {
-	items     []item
+	items     []raftwire.Item
 	itemBytes int
 	local     []localEvent
 	props     []proposal
@@ -165,7 +166,7 @@ func (b *mailbox) wakeLaterLocked() {
 // laterTurn is a replica in the queue of work that may wait. An earlier pass has often done that work.
 type laterTurn struct{ b *mailbox }
 
-func (t laterTurn) pass(o *outbox) {
+func (t laterTurn) pass(o *raftwire.Outbox) {
 	t.b.mu.Lock()
 	t.b.queuedLater = false
 	due := t.b.in != nil && !t.b.queued
@@ -284,7 +285,7 @@ func (b *mailbox) closedError() error {
 }
 
 // postItem delivers a piece of a frame.
-func (r *shared) postItem(it item) {
+func (r *shared) postItem(it raftwire.Item) {
 	b := &r.toRaft
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -292,13 +293,13 @@ func (r *shared) postItem(it item) {
 		return
 	}
 	in := b.inboxLocked()
-	if it.size > 0 && (in.itemBytes+it.size > maxInboxBytes && in.itemBytes > 0 || r.refusesItem(&it)) {
+	if it.EntryBytes > 0 && (in.itemBytes+it.EntryBytes > maxInboxBytes && in.itemBytes > 0 || r.refusesItem(&it)) {
 		r.dropped.Add(1)
 		return
 	}
-	if it.size > 0 {
-		in.itemBytes += it.size
-		r.h.memory.received.Add(int64(it.size))
+	if it.EntryBytes > 0 {
+		in.itemBytes += it.EntryBytes
+		r.h.memory.received.Add(int64(it.EntryBytes))
 	}
 	in.items = append(in.items, it)
 	if !r.canDelay(&it) {
@@ -307,7 +308,9 @@ func (r *shared) postItem(it item) {
 }
 
 // onRaftWorker runs fn on the raft worker, also of a replica that is closed.
-func (r *shared) onRaftWorker(fn func(r *raftSide, o *outbox)) { r.toRaft.post(localEvent{fn: fn}) }
+func (r *shared) onRaftWorker(fn func(r *raftSide, o *raftwire.Outbox)) {
+	r.toRaft.post(localEvent{fn: fn})
+}
 
 // failure is why a replica cannot go on as before.
 type failure struct {

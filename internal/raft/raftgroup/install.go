@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 )
 
@@ -46,7 +47,7 @@ func (f *followUps) raise(p snapshot.Priority, last ident.Index) snapshot.Priori
 }
 
 // step gives an event to the state machine and performs the action that it returns.
-func (r *installer) step(o *outbox, ev installEvent, offer *offerMsg, inst *install) {
+func (r *installer) step(o *raftwire.Outbox, ev installEvent, offer *raftwire.Offer, inst *install) {
 	rc := &r.recv
 	do := rc.advance(ev, offer, inst)
 	switch {
@@ -72,33 +73,33 @@ func (r *installer) step(o *outbox, ev installEvent, offer *offerMsg, inst *inst
 }
 
 // slowTick runs on the slow tick.
-func (r *installer) slowTick(o *outbox) {
+func (r *installer) slowTick(o *raftwire.Outbox) {
 	r.reportTransfer(o)
 	r.passToRaft(o)
 	r.removeLeftover(o)
 }
 
 // takeOffer takes a leader's offer of a snapshot.
-func (r *installer) takeOffer(o *outbox, it *item) {
+func (r *installer) takeOffer(o *raftwire.Outbox, it *raftwire.Item) {
 	if r.state == StateHalted {
 		return
 	}
-	msg, err := decodeOfferMsg(it.offer)
+	msg, err := raftwire.DecodeOffer(it.Offer)
 	if err != nil {
-		r.log.Warn("bad snapshot offer", "peer", it.src.node, "err", err)
+		r.log.Warn("bad snapshot offer", "peer", it.Source.Node, "err", err)
 		return
 	}
-	if !r.adoptLeader(o, it) || r.acknowledgeIfWithinReach(o, it.from, msg.first) {
+	if !r.adoptLeader(o, it) || r.acknowledgeIfWithinReach(o, it.From, msg.First) {
 		return
 	}
-	r.sendStatus(o, transferAlive, msg.offer.Index)
+	r.sendStatus(o, raftwire.TransferAlive, msg.Snapshot.Index)
 	r.step(o, offerArrived, &msg, nil)
 }
 
 // acknowledgeIfWithinReach returns true if the leader's log, which begins at first, reaches down to the durable commit
 // index here. Then there is no transfer (correctness rule 15). That index is durable with all entries up to it, so the
 // acknowledgement is true.
-func (r *installer) acknowledgeIfWithinReach(o *outbox, leader ident.ReplicaID, first ident.Index) bool {
+func (r *installer) acknowledgeIfWithinReach(o *raftwire.Outbox, leader ident.ReplicaID, first ident.Index) bool {
 	if r.durable.Commit+1 < first {
 		return false
 	}
@@ -111,42 +112,42 @@ func (r *installer) acknowledgeIfWithinReach(o *outbox, leader ident.ReplicaID, 
 
 // adoptLeader makes raft accept the offer's sender as leader of its term, because an offer
 // replaces a MsgSnap. It returns false if raft does not accept it.
-func (r *installer) adoptLeader(o *outbox, it *item) bool {
-	if it.term < r.hs.Term {
+func (r *installer) adoptLeader(o *raftwire.Outbox, it *raftwire.Item) bool {
+	if it.Term < r.hs.Term {
 		return false
 	}
-	if it.term > r.hs.Term || r.lead != uint64(it.from) {
-		from, to, term := uint64(it.from), uint64(r.spec.Replica), uint64(it.term)
+	if it.Term > r.hs.Term || r.lead != uint64(it.From) {
+		from, to, term := uint64(it.From), uint64(r.spec.Replica), uint64(it.Term)
 		_ = r.rn.Step(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term}) // judged below
 		r.handleReady(o)
 	}
-	return r.role == raft.StateFollower && r.lead == uint64(it.from)
+	return r.role == raft.StateFollower && r.lead == uint64(it.From)
 }
 
 // fetch is step fetching of an install: it stages the offered snapshot on a goroutine of its own. The
 // receiver's slots limit how many transfers run at a time.
-func (r *installer) fetch(msg *offerMsg) {
+func (r *installer) fetch(msg *raftwire.Offer) {
 	r.releasePins()
-	r.taken = &msg.offer
+	r.taken = &msg.Snapshot
 	ctx, cancel := context.WithCancel(r.h.ctx)
 	r.recv.cancel = cancel
-	gen, priority := r.gen, r.followUps.raise(r.priority(r.votes(), msg.offer), r.last)
+	gen, priority := r.gen, r.followUps.raise(r.priority(r.votes(), msg.Snapshot), r.last)
 	r.fetches.Go(func() {
-		inst, err := r.stage(ctx, msg.offer, gen, priority)
+		inst, err := r.stage(ctx, msg.Snapshot, gen, priority)
 		cancel()
-		r.onRaftWorker(func(r *raftSide, o *outbox) { r.install.fetchEnded(o, inst, err) })
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) { r.install.fetchEnded(o, inst, err) })
 	})
 }
 
 // fetchEnded takes the result of a fetch.
-func (r *installer) fetchEnded(o *outbox, inst *install, err error) {
+func (r *installer) fetchEnded(o *raftwire.Outbox, inst *install, err error) {
 	rc := &r.recv
 	offer := rc.offer
 	if err != nil {
 		r.releasePins()
 		r.step(o, fetchFailed, nil, nil)
 		if rc.step == stepLeftover && !errors.Is(err, context.Canceled) {
-			r.reportFailedFetch(o, offer.offer, err)
+			r.reportFailedFetch(o, offer.Snapshot, err)
 		}
 		return
 	}
@@ -162,21 +163,21 @@ func (r *installer) fetchEnded(o *outbox, inst *install, err error) {
 }
 
 // reportFailedFetch logs a failed fetch and reports it to the leader, which offers again.
-func (r *installer) reportFailedFetch(o *outbox, offer snapshot.Offer, err error) {
+func (r *installer) reportFailedFetch(o *raftwire.Outbox, offer snapshot.Offer, err error) {
 	got := snapshot.FetchedBefore(err)
 	r.log.Warn("Failed to install snapshot for "+r.spec.Name, "topic", r.spec.Topic, "partition", r.spec.Partition,
 		"index", offer.Index, "term", offer.Term, "bytes", got.Received, "reused", got.Reused, "took", got.Took, "err",
 		err)
-	st := transferFailed
+	st := raftwire.TransferFailed
 	if errors.Is(err, errSentDamage) || errors.Is(err, snapshot.ErrWrongHash) {
-		st = transferDamaged
+		st = raftwire.TransferCorrupt
 	}
 	r.sendStatus(o, st, offer.Index)
 }
 
 // passToRaft steps a staged snapshot into raft, as a message of the current leader in the current term, since raft
 // ignores any other. If raft accepts it, handleReady calls acceptSnapshot. Without a leader the snapshot stays staged.
-func (r *installer) passToRaft(o *outbox) {
+func (r *installer) passToRaft(o *raftwire.Outbox) {
 	inst := r.recv.staged
 	if inst == nil || r.lead == raft.None || r.role != raft.StateFollower {
 		return
@@ -195,7 +196,7 @@ func (r *installer) passToRaft(o *outbox) {
 
 // recorded is called when the install record is durable: the replica is the snapshot now. Its state machine follows in
 // the apply queue, ahead of every later entry, because raft learns of the record only afterwards.
-func (r *installer) recorded(o *outbox, inst *install) {
+func (r *installer) recorded(o *raftwire.Outbox, inst *install) {
 	invariant.Point("raftgroup.install.durable")
 	r.followUps.installed = inst.index
 	r.gen = inst.gen
@@ -237,19 +238,19 @@ func (a *applySide) switchState(inst *install) bool {
 	a.h.timing.installed.observe(time.Since(inst.staged))
 	a.waiters.applied(inst.index, func(ident.Index, ident.Term, bool) (Result, error) { return nil, ErrLeadershipLost })
 	a.logStep(inst, "Successfully installed snapshot for ")
-	a.onRaftWorker(func(r *raftSide, o *outbox) { r.install.finish(o, inst) })
+	a.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) { r.install.finish(o, inst) })
 	return true
 }
 
 // finish takes the end of an install, when the state machine has switched. It reports to the leader, and
 // removes the old generation in the background.
-func (r *installer) finish(o *outbox, inst *install) {
+func (r *installer) finish(o *raftwire.Outbox, inst *install) {
 	if r.ended() {
 		return
 	}
 	r.step(o, stateSwitched, nil, nil)
 	r.scheduleCheckpoint()
-	r.sendStatus(o, transferDone, inst.index)
+	r.sendStatus(o, raftwire.TransferDone, inst.index)
 	r.releasePins()
 	r.offers.transfers.removals.Run(1, func() {
 		inst.uncache()
@@ -289,20 +290,20 @@ func (r *installer) removeStaging() {
 		if err != nil {
 			r.log.Warn("staging not removed", "err", err)
 		}
-		r.onRaftWorker(func(r *raftSide, o *outbox) { r.install.step(o, stagingRemoved, nil, nil) })
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) { r.install.step(o, stagingRemoved, nil, nil) })
 	})
 }
 
 // removeLeftover removes the staging of a fetch that ended early once the replica has caught up by the log.
 // The index of an earlier process's snapshot is unknown: it is at most the commit index that the replica
 // learned first after the start.
-func (r *installer) removeLeftover(o *outbox) {
+func (r *installer) removeLeftover(o *raftwire.Outbox) {
 	if r.recv.step != stepLeftover || r.lead == raft.None {
 		return
 	}
 	enough := r.replayTo.Load()
 	if offer := r.recv.offer; offer != nil {
-		enough = max(enough, uint64(offer.offer.Index))
+		enough = max(enough, uint64(offer.Snapshot.Index))
 	}
 	if r.applied.Load() >= enough {
 		r.step(o, logSuffices, nil, nil)
@@ -320,9 +321,9 @@ func (r *installer) dropTransfers() {
 
 // reportTransfer reports to the leader that the transfer is alive, also one that waits for its turn
 // (correctness rule 15). A halted replica takes no snapshot.
-func (r *installer) reportTransfer(o *outbox) {
+func (r *installer) reportTransfer(o *raftwire.Outbox) {
 	if r.state != StateHalted && r.recv.installing() {
-		r.sendStatus(o, transferAlive, 0)
+		r.sendStatus(o, raftwire.TransferAlive, 0)
 	}
 	if r.state != StateHalted && r.files.lacksFile() {
 		r.files.reported = false // the leader forgets an old report

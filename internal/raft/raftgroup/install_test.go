@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
 )
@@ -294,8 +295,8 @@ func TestRule13InstalledAndCutOff(t *testing.T) {
 		c.net.Isolate(f.id)
 		c.fill("k", 0, 60)
 		l := c.trimmedLeader(40)
-		l.setFilter(func(_ transport.PeerInfo, it item) bool {
-			return it.kind == itemStatus && it.state == transferDone
+		l.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Kind == raftwire.KindStatus && it.Code == raftwire.TransferDone
 		})
 		c.net.HealAll()
 		c.eventually("installed", func() bool { return f.replica().Status().SnapshotsInstalled == 1 })
@@ -351,7 +352,7 @@ func TestProvingEnds(t *testing.T) {
 		"remove": func(nd *node) { must(t, nd.host.Remove(nd.replica().ID())) },
 		"own": func(nd *node) {
 			r := nd.replica()
-			r.onRaftWorker(func(r *raftSide, _ *outbox) { r.verifySelf() })
+			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.verifySelf() })
 			<-time.After(time.Second)
 			must(t, nd.host.Remove(r.ID()))
 		},
@@ -439,7 +440,7 @@ func TestOneCheckpointForAFollower(t *testing.T) {
 		before := created()
 		shut.Store(true)
 		ask := func() {
-			l.onRaftWorker(func(r *raftSide, _ *outbox) { r.offers.checkpointAndPin(99, 1) })
+			l.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.offers.checkpointAndPin(99, 1) })
 			time.Sleep(time.Second)
 		}
 		ask()
@@ -478,7 +479,7 @@ func TestPinsEndAfterALeaderChange(t *testing.T) {
 				c.net.SetDelay(100*time.Millisecond, 150*time.Millisecond)
 				back := c.boot(id, dirID, disk)
 				if !heard {
-					back.setFilter(func(_ transport.PeerInfo, it item) bool { return it.kind == itemOffer })
+					back.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool { return it.Kind == raftwire.KindOffer })
 				}
 				c.eventually("the snapshot is offered", func() bool {
 					return l.srv.Stats().Pins > 0 && heard == (back.replica().Status().State == StateReceiving)

@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -43,11 +44,11 @@ import (
 // (goIdleIfAsked, mayQuiesce). The leader has every acknowledgement by then.
 
 // canDelay reports whether an item needs no pass of its own. Any goroutine may call it.
-func (r *shared) canDelay(it *item) bool {
-	if it.kind != itemMessage || it.msg.GetType() != pb.MsgAppResp || it.msg.GetReject() {
+func (r *shared) canDelay(it *raftwire.Item) bool {
+	if it.Kind != raftwire.KindMessage || it.Message.GetType() != pb.MsgAppResp || it.Message.GetReject() {
 		return false
 	}
-	return it.msg.GetIndex() <= r.commitIndex.Load() && r.allSent.Load() && !r.waiters.needMoreThanMajority()
+	return it.Message.GetIndex() <= r.commitIndex.Load() && r.allSent.Load() && !r.waiters.needMoreThanMajority()
 }
 
 // canSkip reports whether a message to a follower can be left out: an append that carries only the commit index, if the
@@ -60,7 +61,7 @@ func (r *raftDriver) canSkip(m *pb.Message, last ident.Index) bool {
 	case pb.MsgHeartbeat:
 		return r.answers.skipHeartbeats && len(m.GetContext()) == 0
 	case pb.MsgHeartbeatResp:
-		return r.idle.request.kind != 0 && len(m.GetContext()) == 0 // the leader is idle
+		return r.idle.request.Kind != 0 && len(m.GetContext()) == 0 // the leader is idle
 	}
 	if m.GetType() != pb.MsgApp || len(m.GetEntries()) > 0 || ident.Index(m.GetIndex()) != last {
 		return false

@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -21,13 +22,13 @@ import (
 type arrivals struct{ entries, commits, heartbeats atomic.Int64 }
 
 func (a *arrivals) watch(nd *node) {
-	nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-		if it.msg == nil {
+	nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+		if it.Message == nil {
 			return false
 		}
-		switch it.msg.GetType() { //nolint:exhaustive // the others are not counted
+		switch it.Message.GetType() { //nolint:exhaustive // the others are not counted
 		case pb.MsgApp:
-			if len(it.msg.GetEntries()) > 0 {
+			if len(it.Message.GetEntries()) > 0 {
 				a.entries.Add(1)
 			} else {
 				a.commits.Add(1)
@@ -147,11 +148,11 @@ func TestHeldUpEntriesAreNoHeartbeat(t *testing.T) {
 		l, f := c.leader(), c.follower()
 		term := l.replica().Status().Term
 		var heartbeats atomic.Int64
-		f.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.msg != nil && it.msg.GetType() == pb.MsgHeartbeat {
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Message != nil && it.Message.GetType() == pb.MsgHeartbeat {
 				heartbeats.Add(1)
 			}
-			return it.msg != nil && it.msg.GetType() == pb.MsgApp
+			return it.Message != nil && it.Message.GetType() == pb.MsgApp
 		})
 		for i := range 80 {
 			c.put(fmt.Sprint("m", i), "v")
@@ -174,8 +175,8 @@ func TestLostAppendIsFoundOut(t *testing.T) {
 		f := c.follower()
 		for round := range 5 {
 			var lost atomic.Bool
-			f.setFilter(func(_ transport.PeerInfo, it item) bool {
-				return it.msg != nil && len(it.msg.GetEntries()) > 0 && lost.CompareAndSwap(false, true)
+			f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				return it.Message != nil && len(it.Message.GetEntries()) > 0 && lost.CompareAndSwap(false, true)
 			})
 			// With an entry before or after it, and alone.
 			for i := range round%3 + 1 {
@@ -253,7 +254,7 @@ func TestCatchingUpDoesNotWaitForTicks(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 5)
 		f := c.follower()
-		f.setFilter(func(transport.PeerInfo, item) bool { return true })
+		f.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 		for i := range 36 {
 			c.put(fmt.Sprint("big", i), strings.Repeat("x", 100<<10))
 		}

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // announceLeader reports the leadership if it differs from the one reported last. A replica's own
@@ -126,7 +127,7 @@ func (r *Replica) TransferLeadership(to ident.ReplicaID) {
 
 // NextTerm makes the leader stand for election again, so that clients see a new leader epoch. Nothing happens if this
 // replica does not lead.
-func (r *Replica) NextTerm() { r.onRaftWorker(func(r *raftSide, _ *outbox) { r.nextTerm() }) }
+func (r *Replica) NextTerm() { r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.nextTerm() }) }
 
 func (r *raftCore) nextTerm() {
 	if r.state != StateRunning || r.role != raft.StateLeader {

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -31,8 +32,8 @@ func TestFailedHandOverKeepsProposals(t *testing.T) {
 		c.create(3)
 		c.put("a", "1")
 		l, f := c.leader(), c.follower()
-		f.setFilter(func(_ transport.PeerInfo, it item) bool {
-			return it.kind == itemMessage && it.msg.GetType() == pb.MsgTimeoutNow
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Kind == raftwire.KindMessage && it.Message.GetType() == pb.MsgTimeoutNow
 		})
 		l.replica().TransferLeadership(f.replica().ID())
 		time.Sleep(10 * time.Millisecond)
@@ -62,8 +63,8 @@ func TestHandOverRefusesProposals(t *testing.T) {
 		c.put("a", "1")
 		l, f := c.leader(), c.follower()
 		release := make(chan struct{})
-		f.setFilter(func(_ transport.PeerInfo, it item) bool { // the successor is slow
-			if it.kind == itemMessage && it.msg.GetType() == pb.MsgTimeoutNow {
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool { // the successor is slow
+			if it.Kind == raftwire.KindMessage && it.Message.GetType() == pb.MsgTimeoutNow {
 				<-release
 			}
 			return false
@@ -88,7 +89,7 @@ func TestStopAnswersHeldProposals(t *testing.T) {
 		c.create(3)
 		c.put("a", "1")
 		l, f := c.leader(), c.follower()
-		f.setFilter(func(transport.PeerInfo, item) bool { return true })
+		f.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 		l.replica().TransferLeadership(f.replica().ID())
 		time.Sleep(10 * time.Millisecond)
 		ws := l.proposeAll(2)
@@ -115,8 +116,8 @@ func TestSecondHandOverWaits(t *testing.T) {
 				continue
 			}
 			others = append(others, nd)
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-				if it.kind != itemMessage || it.msg.GetType() != pb.MsgTimeoutNow {
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				if it.Kind != raftwire.KindMessage || it.Message.GetType() != pb.MsgTimeoutNow {
 					return false
 				}
 				mu.Lock()
@@ -146,8 +147,8 @@ func TestDeposedLeaderReturns(t *testing.T) {
 		c.put("a", "1")
 		l, f := c.leader(), c.follower()
 		for _, nd := range c.nodes {
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-				return it.kind == itemMessage && it.from == f.replica().ID() && it.msg.GetType() == pb.MsgVote
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				return it.Kind == raftwire.KindMessage && it.From == f.replica().ID() && it.Message.GetType() == pb.MsgVote
 			})
 		}
 		l.replica().TransferLeadership(f.replica().ID())
@@ -177,11 +178,11 @@ func TestCampaignRetryKeepsElection(t *testing.T) {
 		before := l.replica().Status().Term
 		var once sync.Once
 		for _, nd := range c.nodes {
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-				if it.kind == itemMessage && it.msg.GetType() == pb.MsgPreVoteResp {
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				if it.Kind == raftwire.KindMessage && it.Message.GetType() == pb.MsgPreVoteResp {
 					once.Do(func() {
 						release := make(chan struct{})
-						nd.replica().onRaftWorker(func(_ *raftSide, _ *outbox) { <-release })
+						nd.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) { <-release })
 						time.AfterFunc(time.Millisecond, func() {
 							nd.replica().toRaft.raise(flagCampaign)
 							close(release)

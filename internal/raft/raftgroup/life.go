@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // fail ends the replica's state machine or, if its log is damaged, the replica.
@@ -111,7 +112,7 @@ func (r *raftSide) closeState(err error) {
 
 // shutdown closes the replica; done is closed when its files are. It may be called more than once, from any goroutine.
 func (r *Replica) shutdown(err error) {
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if r.state == StateStopped {
 			return
 		}

@@ -1,26 +1,5 @@
 package raftgroup
 
-import (
-	"chronik/internal/raft/raftgroup/etcdraft"
-	"chronik/internal/raft/transport"
-)
-
-// MaxEntry bounds an entry's data. An entry is never divided, so a leader must not accept one that no frame can carry:
-// its group would stop permanently. A frame holds at most frameBytes and then one message, which is MaxSizePerMsg or a
-// single entry: frameBytes + MaxSizePerMsg + MaxEntry + frameSlack <= transport.MaxFrame. One append brings the raftlog
-// less than maxInboxBytes or maxUncommitted, or a single entry: a quarter of the largest record there.
-const MaxEntry = 48 << 20
-
-const _ = uint(transport.MaxFrame - (frameBytes + etcdraft.MaxSizePerMsg + MaxEntry + frameSlack)) // not negative
-
-// Sizes of frames, in bytes.
-const (
-	// frameBytes is the size at which a frame is sent at once.
-	frameBytes = 1 << 20
-	// frameSlack is ample for the heads of a frame's items and entries.
-	frameSlack = 8 << 20
-)
-
 // maxPropBytes bounds the entries of one MsgProp: raft drops a MsgProp as a whole.
 const maxPropBytes = 1 << 20
 

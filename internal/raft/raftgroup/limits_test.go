@@ -20,6 +20,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -29,8 +30,8 @@ func TestRule18HeldReplicaDoesNotTick(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) { c.hold = true }, func(c *cluster) {
 		c.create(3)
 		var asked int
-		c.nodes[1].setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.to != 0 { // node heartbeats belong to the node, not to a replica
+		c.nodes[1].setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.To != 0 { // node heartbeats belong to the node, not to a replica
 				asked++
 			}
 			return false
@@ -60,10 +61,10 @@ func TestRule19FramesOfOthersSayNothing(t *testing.T) {
 		}
 		from, to, term := uint64(50), uint64(11), uint64(1000)
 		heartbeat := func(g ident.RaftGroupID) []byte {
-			var f frameBuilder
-			f.begin(frameSource{node: 2, dirID: two.DirectoryID, lsn: 77})
-			f.message(g, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term})
-			return join(f.take())
+			var f raftwire.Builder
+			f.Begin(raftwire.Source{Node: 2, DirectoryID: two.DirectoryID, LSN: 77})
+			f.Message(g, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term})
+			return join(f.Take())
 		}
 		must(t, nd.host.HandleFrame(two, heartbeat(testGroup+1)))
 		time.Sleep(time.Second)
@@ -91,15 +92,15 @@ func TestRule8MessagesCreateNothing(t *testing.T) {
 		to := uint64(61)
 		term := uint64(1000)
 		one := uint64(1)
-		var f frameBuilder
-		f.begin(frameSource{node: 2, dirID: dirIDOf(2, 0), lsn: 77})
+		var f raftwire.Builder
+		f.Begin(raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 0), LSN: 77})
 		for _, typ := range []pb.MessageType{pb.MsgApp, pb.MsgHeartbeat, pb.MsgPreVote, pb.MsgVote, pb.MsgTimeoutNow} {
-			f.message(testGroup+1, &pb.Message{
+			f.Message(testGroup+1, &pb.Message{
 				Type: typ.Enum(), From: &from, To: &to, Term: &term, Index: &one, LogTerm: &one, Commit: &one,
 			})
 		}
-		f.offer(testGroup+1, ident.ReplicaID(from), ident.ReplicaID(to), ident.Term(term), nil)
-		must(t, nd.host.HandleFrame(transport.PeerInfo{Node: 2, DirectoryID: dirIDOf(2, 0)}, join(f.take())))
+		f.Offer(testGroup+1, ident.ReplicaID(from), ident.ReplicaID(to), ident.Term(term), nil)
+		must(t, nd.host.HandleFrame(transport.PeerInfo{Node: 2, DirectoryID: dirIDOf(2, 0)}, join(f.Take())))
 		time.Sleep(time.Second)
 		if n := len(nd.log.Creations()); n != 1 || len(nd.host.Replicas()) != 1 {
 			t.Errorf("the log has %d creations, the host %d replicas", n, len(nd.host.Replicas()))
@@ -141,8 +142,8 @@ func TestRule28HoldIsBounded(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 10)
 		l, f := c.leader(), c.follower()
-		f.setFilter(func(_ transport.PeerInfo, it item) bool {
-			return it.kind == itemMessage && it.msg.GetType() == pb.MsgApp
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Kind == raftwire.KindMessage && it.Message.GetType() == pb.MsgApp
 		})
 		c.fill("k", 10, 100)
 		c.eventually("the log is trimmed past a live follower", func() bool {
@@ -449,7 +450,7 @@ func TestRule26ReadAsksForItself(t *testing.T) {
 		after := c.put("a", "2")
 		second := read()
 		time.Sleep(10 * time.Millisecond)
-		f.replica().onRaftWorker(func(_ *raftSide, _ *outbox) {
+		f.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) {
 			rs := &f.replica().raft
 			from := rs.lead
 			to := uint64(f.replica().ID())
@@ -525,8 +526,8 @@ func TestLostOfferIsMadeAgain(t *testing.T) {
 		c.hold = true
 		back := c.boot(id, dirID, disk)
 		var lost atomic.Bool
-		back.setFilter(func(_ transport.PeerInfo, it item) bool {
-			return it.kind == itemOffer && lost.CompareAndSwap(false, true)
+		back.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Kind == raftwire.KindOffer && lost.CompareAndSwap(false, true)
 		})
 		startAll(back.host)
 		c.converge(100)
@@ -643,11 +644,11 @@ func TestProposedDataIsCopied(t *testing.T) {
 
 // TestWorstInputs: 1 MiB of a stranger or a disk takes no more than its share of memory.
 func TestWorstInputs(t *testing.T) {
-	var f frameBuilder
-	f.begin(frameSource{node: 2})
-	f.item(itemMessage, 2, 3, 4)
-	head := string(f.cur[:frameHeader])
-	start := string(f.cur[frameHeader:])
+	var f raftwire.Builder
+	f.Begin(raftwire.Source{Node: 2})
+	head := string(join(f.Take()))
+	start := string([]byte{byte(raftwire.KindMessage), 2, 3, 4}) // group, from, to
+	const hasEntries = 1 << 6
 	entries := head + start + string([]byte{byte(pb.MsgApp), hasEntries, 1})
 	count := string(binary.AppendUvarint(nil, uint64(testkit.MaxInput-len(entries)-4)/4))
 	founders := etcdraft.NewMembership(members(3))
@@ -665,7 +666,7 @@ func TestWorstInputs(t *testing.T) {
 		"unknown":    testkit.Fill("", "\xfa\x3f\x00", ""),
 		"deep group": testkit.Fill("", "\x1b", ""),
 	},
-		func(b []byte) { _, _ = decodeFrame(b, func(item) {}) },
+		func(b []byte) { _, _ = raftwire.Decode(b, func(raftwire.Item) {}) },
 		func(b []byte) {
 			cc, err := etcdraft.DecodeConfChange(&pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Data: b})
 			if err == nil {
@@ -678,7 +679,7 @@ func TestWorstInputs(t *testing.T) {
 		func(b []byte) {
 			_, _ = founders.Next(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{}}, Context: b}, 7)
 		},
-		func(b []byte) { _, _ = decodeOfferMsg(b) },
+		func(b []byte) { _, _ = raftwire.DecodeOffer(b) },
 		func(b []byte) { _, _ = specOf(raftlog.Creation{Info: b}) },
 	)
 }

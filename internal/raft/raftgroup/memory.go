@@ -9,6 +9,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // Memory has the bytes of entries that all groups of a node have in memory, as limits or as their use. A limit may be
@@ -96,8 +97,8 @@ func (r *shared) refusesProposal(data []byte) bool {
 }
 
 // refusesItem reports whether the node has no memory for the entries of an item.
-func (r *shared) refusesItem(it *item) bool {
-	return r.h.memory.received.Load() > r.h.opt.Memory.Received && !r.spec.Priority && !etcdraft.IsSmall(it.msg.GetEntries())
+func (r *shared) refusesItem(it *raftwire.Item) bool {
+	return r.h.memory.received.Load() > r.h.opt.Memory.Received && !r.spec.Priority && !etcdraft.IsSmall(it.Message.GetEntries())
 }
 
 // release gives back bytes of proposed and of received entries.
@@ -119,15 +120,15 @@ const ampleRoom = 96 << 20
 
 // detach copies the entries of an item that is a small part of its frame, because they would keep all of it in memory.
 // A node with ample room saves the time: while nothing queues up, the entries of a frame leave together.
-func (h *engine) detach(it *item, frameSize int) {
-	if it.size == 0 || it.size >= frameSize/2 {
+func (h *engine) detach(it *raftwire.Item, frameSize int) {
+	if it.EntryBytes == 0 || it.EntryBytes >= frameSize/2 {
 		return
 	}
 	limits := &h.opt.Memory
 	if limits.Received-h.memory.received.Load() >= ampleRoom && h.memory.applying.free(false) > limits.Applying/2 {
 		return
 	}
-	for _, e := range it.msg.GetEntries() {
+	for _, e := range it.Message.GetEntries() {
 		e.Data = slices.Clone(e.GetData())
 	}
 }

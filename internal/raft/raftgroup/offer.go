@@ -1,9 +1,7 @@
 package raftgroup
 
 import (
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -11,11 +9,10 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/backoff"
-	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
-	"chronik/internal/raft/transport"
 )
 
 // offering is a snapshot on its way to a follower, on the leader. Invariant: a follower in raft's StateSnapshot has one
@@ -55,27 +52,6 @@ const (
 	offerRepeats = 5
 )
 
-// offerMsg is the body of an offer item: uvarint FirstIndex of the sender's log, then package snapshot's offer.
-type offerMsg struct {
-	first ident.Index
-	offer snapshot.Offer
-}
-
-func (m offerMsg) encode() []byte {
-	return m.offer.Append(binary.AppendUvarint(nil, uint64(m.first)))
-}
-
-func decodeOfferMsg(b []byte) (offerMsg, error) {
-	r := codec.NewReader(b, ErrBadFrame)
-	m := offerMsg{first: ident.Index(r.Uvarint("first index"))}
-	if err := r.Err(); err != nil {
-		return m, fmt.Errorf("offer: %w", err)
-	}
-	var err error
-	m.offer, err = snapshot.DecodeOffer(b[r.Offset():])
-	return m, err
-}
-
 // begin takes raft's MsgSnap: the snapshot joins the node's queue, after a pause if an attempt has failed.
 func (r *offers) begin(m *pb.Message) {
 	to := ident.ReplicaID(m.GetTo())
@@ -99,7 +75,7 @@ func (r *offers) begin(m *pb.Message) {
 
 // inAttempt takes the next step of an attempt on the raft worker, unless the attempt is void by then.
 func (r *shared) inAttempt(to ident.ReplicaID, seq uint64, step func(*offers, ident.ReplicaID, *offering)) {
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if of := r.offers.all[to]; of != nil && of.seq == seq && !r.ended() {
 			step(&r.offers, to, of)
 		}
@@ -147,7 +123,7 @@ func (r *offers) pin(to ident.ReplicaID, of *offering) {
 		dir := checkpoint.GenDir(r.base, r.gen)
 		r.h.pins.Run(1, func() {
 			p, err := r.h.opt.Server.Pin(r.spec.Group, r.spec.Replica, dir, node)
-			r.onRaftWorker(func(r *raftSide, o *outbox) { r.offers.pinned(o, to, seq, p, err) })
+			r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) { r.offers.pinned(o, to, seq, p, err) })
 		})
 	}
 }
@@ -167,7 +143,7 @@ func (r *offers) checkpointAndPin(to ident.ReplicaID, seq uint64) {
 }
 
 // pinned sends the offer.
-func (r *offers) pinned(o *outbox, to ident.ReplicaID, seq uint64, p *snapshot.Pin, err error) {
+func (r *offers) pinned(o *raftwire.Outbox, to ident.ReplicaID, seq uint64, p *snapshot.Pin, err error) {
 	switch of := r.all[to]; {
 	case of == nil || of.seq != seq || r.role != raft.StateLeader:
 		if err == nil {
@@ -190,64 +166,62 @@ func (r *offers) pinned(o *outbox, to ident.ReplicaID, seq uint64, p *snapshot.P
 }
 
 // send sends the offer of a pin, and returns the number of peers that it names.
-func (r *offers) send(o *outbox, to ident.ReplicaID, p *snapshot.Pin) int {
-	f := o.frame(p.To, transport.Control)
-	body := offerMsg{first: r.st.First(), offer: p.Offer(r.h.opt.Node)}
-	body.offer.Peers = r.peersFor(to, p.Point.Index)
-	f.offer(r.spec.Group, r.spec.Replica, to, r.hs.Term, body.encode())
-	f.sent = append(f.sent, dropNote{r: r.shared, to: uint64(to), offer: true})
-	return len(body.offer.Peers)
+func (r *offers) send(o *raftwire.Outbox, to ident.ReplicaID, p *snapshot.Pin) int {
+	body := raftwire.Offer{First: r.st.First(), Snapshot: p.Offer(r.h.opt.Node)}
+	body.Snapshot.Peers = r.peersFor(to, p.Point.Index)
+	o.AddOffer(p.To, r.spec.Replica, to, r.hs.Term, body, r)
+	return len(body.Snapshot.Peers)
 }
 
 // transferStatus is a receiver's word about the transfer.
-func (r *offers) transferStatus(it *item) {
-	if r.role != raft.StateLeader || it.term != r.hs.Term {
+func (r *offers) transferStatus(it *raftwire.Item) {
+	if r.role != raft.StateLeader || it.Term != r.hs.Term {
 		return
 	}
-	if it.state == haltedHere || it.state == fileMissing || it.state == fileHere {
-		r.answers.noteStateless(it.from, it.state)
+	if it.Code == raftwire.ReplicaHalted || it.Code == raftwire.FileMissing || it.Code == raftwire.FilePresent {
+		r.answers.noteStateless(it.From, it.Code)
 		r.unpublished.status = true
 		return
 	}
-	if it.state == damagedHere {
-		r.answers.noteDamaged(it.from)
+	if it.Code == raftwire.ReplicaCorrupt {
+		r.answers.noteDamaged(it.From)
 		r.unpublished.status = true
 		return
 	}
-	of := r.all[it.from]
+	of := r.all[it.From]
 	if of == nil {
 		return
 	}
-	switch it.state {
-	case transferAlive:
+	switch it.Code {
+	case raftwire.TransferAlive:
 		if !of.heard.IsZero() {
-			r.expectReports(it.from, of)
+			r.expectReports(it.From, of)
 		}
-	case transferFailed:
-		r.failed(it.from)
-	case transferDamaged:
-		r.failed(it.from)
+	case raftwire.TransferFailed:
+		r.failed(it.From)
+	case raftwire.TransferCorrupt:
+		r.failed(it.From)
 		r.noticed(DamagedTransfer, errSentDamage)
 		r.h.opt.Server.ForgetHashes()
 		r.verifySelf()
 		r.renewCheckpoint(errSentDamage) // the receiver does not report which file it was
-	case transferDone:
-		r.catchingUp = catchingUp{it.from, it.term, it.index}
+	case raftwire.TransferDone:
+		r.catchingUp = catchingUp{it.From, it.Term, it.Index}
 		r.endAttempt(of, r.h.opt.Server.Unpin)
-		r.rn.ReportSnapshot(uint64(it.from), raft.SnapshotFinish)
-		r.onRaftWorker(func(r *raftSide, _ *outbox) { r.offers.watch() }) // so that the group can become idle soon
-	case wakeAsked, heartbeatPart, nodeFull, haltedHere, fileMissing, fileHere, damagedHere: // not of a transfer
-	case leaderResigned, listPart, logFullHere, notNeeded, roomAsked, roomGranted:
+		r.rn.ReportSnapshot(uint64(it.From), raft.SnapshotFinish)
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.offers.watch() }) // so that the group can become idle soon
+	case raftwire.WakeRequest, raftwire.NodeHeartbeat, raftwire.NodeFull, raftwire.ReplicaHalted, raftwire.FileMissing, raftwire.FilePresent, raftwire.ReplicaCorrupt: // not of a transfer
+	case raftwire.LeaderResigned, raftwire.ResignationsEnd, raftwire.LogFull, raftwire.NotNeeded, raftwire.CreditRequest, raftwire.CreditGrant:
 	}
 }
 
 // sendStatus sends the state of the transfer to the current leader.
-func (r *raftCore) sendStatus(o *outbox, st transferState, index ident.Index) {
+func (r *raftCore) sendStatus(o *raftwire.Outbox, st raftwire.Code, index ident.Index) {
 	node := r.nodeOf(r.lead)
 	if r.lead == raft.None || node == 0 || node == r.h.opt.Node {
 		return
 	}
-	o.frame(node, transport.Control).status(r.spec.Group, r.spec.Replica, ident.ReplicaID(r.lead), r.hs.Term, index,
+	o.Control(node).Status(r.spec.Group, r.spec.Replica, ident.ReplicaID(r.lead), r.hs.Term, index,
 		st)
 }
 
@@ -306,7 +280,7 @@ func (r *offers) repeatOrFail(f Follower, of *offering) {
 	default:
 		of.repeats++
 		of.heard = time.Now()
-		r.onRaftWorker(func(r *raftSide, o *outbox) {
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			if of.pin == pin {
 				r.offers.send(o, f.Replica, pin)
 			}
@@ -340,4 +314,9 @@ func (r *offers) dropAll(unpin func(id uint64)) {
 		r.endAttempt(of, unpin)
 	}
 	clear(r.all)
+}
+
+// Dropped implements raftwire.DropListener.
+func (r *offers) Dropped(to ident.ReplicaID) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.offers.failed(to) })
 }

@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -140,7 +141,7 @@ func (r *raftDriver) readToApply(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return nil, nil
 }
 
-func (r *raftSide) resumeApply(o *outbox) {
+func (r *raftSide) resumeApply(o *raftwire.Outbox) {
 	r.pace.applyWaits = false
 	r.pace.applyCalled = true
 	r.handleReady(o)
@@ -241,7 +242,7 @@ func cutBefore(m *pb.Message, index uint64) bool {
 }
 
 // sendAppend sends an append, if the follower's node has room.
-func (r *raftDriver) sendAppend(o *outbox, node ident.NodeID, m *pb.Message) {
+func (r *raftDriver) sendAppend(o *raftwire.Outbox, node ident.NodeID, m *pb.Message) {
 	w := r.h.memory.flow.window(node)
 	bytes, ok := r.mayAppend(m, w)
 	if !ok {
@@ -251,12 +252,12 @@ func (r *raftDriver) sendAppend(o *outbox, node ident.NodeID, m *pb.Message) {
 	if bytes == 0 && r.mayOvertake(node, m) {
 		class = transport.Control
 	}
-	f := o.frame(node, class)
-	f.message(r.spec.Group, m)
-	f.sent = append(f.sent, dropNote{r: r.shared, to: m.GetTo()})
-	if bytes > 0 {
-		f.count(w, bytes)
-	}
+	o.AddAppend(node, class, raftwire.Append{Group: r.spec.Group, Message: m, OnDrop: r, Meter: w, Bytes: bytes})
+}
+
+// Dropped implements raftwire.DropListener: raft must probe the follower again.
+func (r *raftDriver) Dropped(to ident.ReplicaID) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.rn.ReportUnreachable(uint64(to)) })
 }
 
 // mayOvertake reports whether an append takes the control stream, to pass the records of other groups. It must not pass
@@ -295,12 +296,12 @@ func (r *raftDriver) holdFollower(id uint64, w *window) *heldFollower {
 
 func (r *raftDriver) awaitTurn(f *heldFollower, w *window, first bool) {
 	lag := r.bytesBetween()(ident.Index(r.progressOf(f.id).Match), r.last+1)
-	turn := func(r *raftSide, o *outbox) { r.resumeFollower(o, f, w) }
+	turn := func(r *raftSide, o *raftwire.Outbox) { r.resumeFollower(o, f, w) }
 	w.wait(claim{r: r.shared, need: min(max(lag, 1), sendTurn), turn: turn}, first)
 }
 
 // resumeFollower is the turn of a held follower.
-func (r *raftDriver) resumeFollower(o *outbox, f *heldFollower, w *window) {
+func (r *raftDriver) resumeFollower(o *raftwire.Outbox, f *heldFollower, w *window) {
 	p := &r.pace
 	r.handleReady(o) // the appends of this pass follow those that were left out
 	at := slices.Index(p.held, f)
@@ -332,7 +333,7 @@ func (r *raftDriver) resumeFollower(o *outbox, f *heldFollower, w *window) {
 }
 
 // repeatAnswer gives raft an answer of a follower that says nothing new.
-func (r *raftDriver) repeatAnswer(o *outbox, typ pb.MessageType, from, index uint64) {
+func (r *raftDriver) repeatAnswer(o *raftwire.Outbox, typ pb.MessageType, from, index uint64) {
 	_ = r.rn.Step(&pb.Message{ // an error means that the follower was removed
 		Type: &typ, From: &from, To: new(uint64(r.spec.Replica)), Term: new(uint64(r.hs.Term)), Index: &index,
 	})

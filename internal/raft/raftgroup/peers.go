@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -16,23 +17,23 @@ import (
 // HandleFrame handles a raft frame from a peer: the transport's Handler.Frame.
 // The frame is owned by the callee. It never blocks on I/O.
 func (h *Host) HandleFrame(from transport.PeerInfo, frame []byte) error {
-	src, err := decodeFrame(frame, func(it item) {
+	src, err := raftwire.Decode(frame, func(it raftwire.Item) {
 		// A contradiction with the Hello of the connection, or a replica that is
 		// not mine: dropped (correctness rule 19).
-		if it.src.node != from.Node || it.src.dirID != from.DirectoryID {
+		if it.Source.Node != from.Node || it.Source.DirectoryID != from.DirectoryID {
 			return
 		}
-		if it.to == 0 && it.kind == itemStatus {
+		if it.To == 0 && it.Kind == raftwire.KindStatus {
 			h.onNodeStatus(from.Node, &it)
 			return
 		}
-		if r := h.byID(it.to); r != nil && r.Group() == it.group && r.released.Load() {
+		if r := h.byID(it.To); r != nil && r.Group() == it.Group && r.released.Load() {
 			h.detach(&it, len(frame))
 			r.postItem(it)
 		}
 	})
-	if src != nil && src.node == from.Node && src.dirID == from.DirectoryID {
-		h.opt.Events.Saw(src.node, src.dirID, src.lsn)
+	if src != nil && src.Node == from.Node && src.DirectoryID == from.DirectoryID {
+		h.opt.Events.Saw(src.Node, src.DirectoryID, src.LSN)
 	}
 	if err != nil {
 		return fmt.Errorf("from node %d: %w", from.Node, err)
@@ -77,18 +78,18 @@ func (h *Host) sendHeartbeats(now time.Time) {
 	heartbeats, lost := h.contacts.check(now, silence, grace)
 	awake, full := !h.opt.NeverQuiesce && !h.raft.Stuck(h.opt.ticksIn(silence+grace)), h.isFull(h.opt.Node)
 	if awake || full {
-		src := frameSource{node: h.opt.Node, dirID: h.opt.DirectoryID, lsn: h.opt.Log.DurableLSN()}
+		src := raftwire.Source{Node: h.opt.Node, DirectoryID: h.opt.DirectoryID, LSN: h.opt.Log.DurableLSN()}
 		for _, b := range heartbeats {
-			var f frameBuilder
-			f.begin(src)
+			var f raftwire.Builder
+			f.Begin(src)
 			if awake {
-				f.resignations(b)
-				f.heartbeat(b.epoch, b.echo)
+				appendResignations(&f, b)
+				f.Heartbeat(b.epoch, b.echo)
 			}
 			if full {
-				f.full()
+				f.DiskFull()
 			}
-			h.opt.Sender.Send(b.node, transport.Control, f.take()...) // lost: the next one follows
+			h.opt.Sender.Send(b.node, transport.Control, f.Take()...) // lost: the next one follows
 		}
 	}
 	for _, node := range lost {
@@ -105,22 +106,22 @@ func (h *Host) Silent(node ident.NodeID) bool { return h.contacts.isSilent(node)
 func (h *Host) Full(node ident.NodeID) bool { return h.isFull(node) }
 
 // onNodeStatus handles what a peer says about itself. States of newer releases are ignored.
-func (h *Host) onNodeStatus(from ident.NodeID, it *item) {
-	switch it.state { //nolint:exhaustive // the others are not a node's
-	case heartbeatPart:
+func (h *Host) onNodeStatus(from ident.NodeID, it *raftwire.Item) {
+	switch it.Code { //nolint:exhaustive // the others are not a node's
+	case raftwire.NodeHeartbeat:
 		h.onHeartbeat(from, it)
-	case listPart:
-		h.contacts.onList(from, uint64(it.index), uint64(it.term))
-	case roomAsked, roomGranted:
+	case raftwire.ResignationsEnd:
+		h.contacts.onList(from, uint64(it.Index), uint64(it.Term))
+	case raftwire.CreditRequest, raftwire.CreditGrant:
 		h.memory.flow.onStatus(from, it)
-	case nodeFull:
+	case raftwire.NodeFull:
 		h.contacts.onFull(from)
 	}
 }
 
 // onHeartbeat handles a peer's node heartbeat.
-func (h *Host) onHeartbeat(from ident.NodeID, it *item) {
-	if h.contacts.onHeartbeat(from, uint64(it.term), uint64(it.index)) {
+func (h *Host) onHeartbeat(from ident.NodeID, it *raftwire.Item) {
+	if h.contacts.onHeartbeat(from, uint64(it.Term), uint64(it.Index)) {
 		h.postEvent(nodeEvent{from, epochChanged})
 	}
 }
@@ -152,7 +153,7 @@ func (h *Host) notifyAll(change func(in *inbox)) {
 func (h *Host) onLogPressure(holders []raftlog.Holder, urgent bool) {
 	for _, held := range holders {
 		if r := h.byID(held.Replica); r != nil {
-			ev := localEvent{quiet: true, fn: func(r *raftSide, _ *outbox) { r.onLogPressure(held.UpTo, urgent) }}
+			ev := localEvent{quiet: true, fn: func(r *raftSide, _ *raftwire.Outbox) { r.onLogPressure(held.UpTo, urgent) }}
 			r.notify(func(in *inbox) { in.local = append(in.local, ev) })
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // This file connects a state machine that is a Placer with the raftlog. The doc.go of package raftlog has the rules.
@@ -53,7 +54,7 @@ func (r *raftCore) removeKeptFiles() {
 // awaitLog returns when the earlier appends and trims of the replica are durable, or have failed.
 func (r *shared) awaitLog(ctx context.Context) error {
 	done := make(chan struct{})
-	r.onRaftWorker(func(r *raftSide, _ *outbox) { // behind an append that it is planning now
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { // behind an append that it is planning now
 		if r.view == nil {
 			close(done)
 			return

@@ -16,6 +16,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 )
 
@@ -149,7 +150,7 @@ func (r *preparedFiles) cancel() {
 // prepareFor answers a leader that asks for a file: see snapshot.Preparer.
 func (r *Replica) prepareFor(ctx context.Context, req snapshot.PrepareRequest) (ready bool, err error) {
 	begun := make(chan *fileFetch, 1)
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if r.files.droppedLately(req.File.Name) {
 			begun <- nil // the leader asks again if it still wants the file
 			return
@@ -177,7 +178,7 @@ func (r *Replica) prepareFor(ctx context.Context, req snapshot.PrepareRequest) (
 // cannot serve meanwhile. If all other nodes were asked and none has the file, a later pass has replaced it everywhere.
 // Then only a new replica can catch up, by a snapshot, so this one halts.
 func (r *shared) needFile(f PreparedFile) {
-	r.onRaftWorker(func(r *raftSide, o *outbox) {
+	r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 		if r.ended() || r.state == StateHalted {
 			return
 		}
@@ -216,7 +217,7 @@ func (r *preparedFiles) otherNodes() (nodes []ident.NodeID, all bool) {
 
 // expect takes the entries that a learner is about to store. The leader makes it a voter when it has the log. So
 // the learner reports before it acknowledges an entry for which it may lack the file (rule S2).
-func (r *preparedFiles) expect(o *outbox, es []*pb.Entry) {
+func (r *preparedFiles) expect(o *raftwire.Outbox, es []*pb.Entry) {
 	if r.separator == nil || r.votes() {
 		return
 	}
@@ -237,16 +238,16 @@ func (r *preparedFiles) lacksFile() bool {
 }
 
 // reportWait informs the leader when a wait for a file begins or ends.
-func (r *preparedFiles) reportWait(o *outbox) {
+func (r *preparedFiles) reportWait(o *raftwire.Outbox) {
 	lacks := r.lacksFile()
 	if lacks == r.reported {
 		return
 	}
 	r.reported = lacks
 	if lacks {
-		r.sendStatus(o, fileMissing, 0)
+		r.sendStatus(o, raftwire.FileMissing, 0)
 	} else {
-		r.sendStatus(o, fileHere, 0)
+		r.sendStatus(o, raftwire.FilePresent, 0)
 	}
 }
 
@@ -377,7 +378,7 @@ type groupView struct {
 // leaderView returns the membership and the followers, if this replica leads.
 func (r *Replica) leaderView(ctx context.Context) (v groupView, err error) {
 	views := make(chan *groupView, 1)
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if r.ended() || r.role != raft.StateLeader {
 			views <- nil
 			return
@@ -425,7 +426,7 @@ func (r *Replica) ReleasePrepared(name string) {
 		if m.Node == r.h.opt.Node || !r.h.reachable(m.Node) {
 			continue
 		}
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			if r.ended() {
 				return
 			}
@@ -442,7 +443,7 @@ func (r *Replica) ReleasePrepared(name string) {
 
 // dropFile removes a prepared file of this replica. It ends a fetch of the file before.
 func (r *Replica) dropFile(name string) {
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if r.ended() {
 			return
 		}

@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -27,8 +28,8 @@ func TestRule5NoPromiseBeforeTheSync(t *testing.T) {
 		hear := func(nd, from *node, typ pb.MessageType) {
 			id := from.replica().ID()
 			promised.Store(0)
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-				if it.kind == itemMessage && it.from == id && it.msg.GetType() == typ && !it.msg.GetReject() {
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				if it.Kind == raftwire.KindMessage && it.From == id && it.Message.GetType() == typ && !it.Message.GetReject() {
 					promised.Add(1)
 				}
 				return false

@@ -11,8 +11,8 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
-	"chronik/internal/raft/transport"
 )
 
 // idling makes the replica idle and wakes it: see idleState.
@@ -25,21 +25,21 @@ func (r *idling) mustWake(in *inbox) bool {
 	if len(in.props)+len(in.reads) > 0 || local || in.flags&flagStart != 0 {
 		return true
 	}
-	return slices.ContainsFunc(in.items, func(it item) bool { return !r.allowedWhileIdle(&it) })
+	return slices.ContainsFunc(in.items, func(it raftwire.Item) bool { return !r.allowedWhileIdle(&it) })
 }
 
 // allowedWhileIdle reports whether an idle replica takes an item without waking: an answer to an earlier heartbeat,
 // its leader's request to quiesce, and a resignation, which is mostly that of an earlier leader.
-func (r *idling) allowedWhileIdle(it *item) bool {
-	switch it.kind {
-	case itemMessage:
-		return r.role == raft.StateLeader && it.msg.GetType() == pb.MsgHeartbeatResp &&
-			it.msg.GetTerm() == uint64(r.hs.Term) && len(it.msg.GetContext()) == 0
-	case itemQuiesce:
-		return r.lead == uint64(it.from) && it.term == r.hs.Term && it.index == r.last
-	case itemStatus:
-		return it.state == leaderResigned
-	case itemOffer:
+func (r *idling) allowedWhileIdle(it *raftwire.Item) bool {
+	switch it.Kind {
+	case raftwire.KindMessage:
+		return r.role == raft.StateLeader && it.Message.GetType() == pb.MsgHeartbeatResp &&
+			it.Message.GetTerm() == uint64(r.hs.Term) && len(it.Message.GetContext()) == 0
+	case raftwire.KindQuiesce:
+		return r.lead == uint64(it.From) && it.Term == r.hs.Term && it.Index == r.last
+	case raftwire.KindStatus:
+		return it.Code == raftwire.LeaderResigned
+	case raftwire.KindOffer:
 	}
 	return false
 }
@@ -69,7 +69,7 @@ func (r *idling) noteEvent(ev nodeEvent) bool {
 }
 
 // wakeIfNeeded begins a pass. A follower that its leader has not woken asks the leader to wake too.
-func (r *idling) wakeIfNeeded(o *outbox, in *inbox) {
+func (r *idling) wakeIfNeeded(o *raftwire.Outbox, in *inbox) {
 	q := &r.idle
 	for _, ev := range in.events {
 		if r.noteEvent(ev) && q.on {
@@ -87,7 +87,7 @@ func (r *idling) wakeIfNeeded(o *outbox, in *inbox) {
 	case r.mustWake(in):
 		r.wake()
 		if r.role == raft.StateFollower &&
-			!slices.ContainsFunc(in.items, func(it item) bool { return uint64(it.from) == r.lead }) {
+			!slices.ContainsFunc(in.items, func(it raftwire.Item) bool { return uint64(it.From) == r.lead }) {
 			r.sendWake(o, r.lead)
 		}
 	case !q.wakeDue:
@@ -96,7 +96,7 @@ func (r *idling) wakeIfNeeded(o *outbox, in *inbox) {
 }
 
 // wakeToCheck wakes the replica to find out whether its group is still as it was.
-func (r *idling) wakeToCheck(o *outbox) {
+func (r *idling) wakeToCheck(o *raftwire.Outbox) {
 	r.wake()
 	r.idle.ticks = idleAfter - 1 // it was idle all the time
 	if r.role == raft.StateFollower {
@@ -114,7 +114,7 @@ func (r *idling) wake() {
 	q.wakeDue = false
 	q.ticks = 0
 	q.answered = q.answered[:0]
-	q.request = item{}
+	q.request = raftwire.Item{}
 	r.isIdle.Store(false)
 	r.answers.expire()
 }
@@ -124,7 +124,7 @@ func (r *idling) goIdle(recheck time.Duration) {
 	q := &r.idle
 	invariant.Check(r.last == r.hs.Commit, "group %d: idle with last %d, commit %d", r.spec.Group, r.last,
 		r.hs.Commit)
-	q.on, q.request = true, item{}
+	q.on, q.request = true, raftwire.Item{}
 	// No tick corrects the status of an idle group. Time alone ends a follower's state of being halted.
 	r.unpublished.status = r.unpublished.status || r.unpublished.followers || len(r.answers.stateless) > 0 ||
 		len(r.answers.damaged) > 0
@@ -152,25 +152,25 @@ func (r *idling) armRecheck() {
 }
 
 // noteActivity takes every item that a replica receives while it is awake.
-func (r *idling) noteActivity(it *item) {
+func (r *idling) noteActivity(it *raftwire.Item) {
 	q := &r.idle
-	if uint64(it.from) == r.lead {
-		q.ticksWithoutLeader, q.request = 0, item{}
+	if uint64(it.From) == r.lead {
+		q.ticksWithoutLeader, q.request = 0, raftwire.Item{}
 		r.patience = patience{}
 	}
-	if it.kind == itemStatus && it.state == wakeAsked {
+	if it.Kind == raftwire.KindStatus && it.Code == raftwire.WakeRequest {
 		return // a leader whose ticks are rare would never become idle
 	}
-	if it.kind != itemMessage {
+	if it.Kind != raftwire.KindMessage {
 		q.ticks = 0
 		return
 	}
-	t := it.msg.GetType()
-	plain := len(it.msg.GetContext()) == 0 // else it belongs to a read
-	answer := t == pb.MsgHeartbeatResp || t == pb.MsgAppResp && !it.msg.GetReject()
-	toThisLeader := r.role == raft.StateLeader && it.msg.GetTerm() == uint64(r.hs.Term)
-	if plain && answer && toThisLeader && !slices.Contains(q.answered, uint64(it.from)) {
-		q.answered = append(q.answered, uint64(it.from))
+	t := it.Message.GetType()
+	plain := len(it.Message.GetContext()) == 0 // else it belongs to a read
+	answer := t == pb.MsgHeartbeatResp || t == pb.MsgAppResp && !it.Message.GetReject()
+	toThisLeader := r.role == raft.StateLeader && it.Message.GetTerm() == uint64(r.hs.Term)
+	if plain && answer && toThisLeader && !slices.Contains(q.answered, uint64(it.From)) {
+		q.answered = append(q.answered, uint64(it.From))
 	}
 	if t != pb.MsgHeartbeat && (t != pb.MsgHeartbeatResp || !plain) {
 		q.ticks = 0
@@ -179,7 +179,7 @@ func (r *idling) noteActivity(it *item) {
 
 // idleTick is a tick of a replica that is awake, before raft's tick. It returns true on a leader whose group can
 // quiesce.
-func (r *idling) idleTick(o *outbox, ticks int) bool {
+func (r *idling) idleTick(o *raftwire.Outbox, ticks int) bool {
 	q := &r.idle
 	switch r.role {
 	case raft.StateLeader:
@@ -257,7 +257,7 @@ func (r *idling) nothingPending() bool {
 
 // quiesce makes the group idle, after the heartbeats of this tick. It does nothing if raft used the tick for something
 // else.
-func (r *idling) quiesce(o *outbox) bool {
+func (r *idling) quiesce(o *raftwire.Outbox) bool {
 	r.handleReady(o)
 	if r.ended() || r.role != raft.StateLeader || !r.nothingPending() {
 		return false
@@ -269,7 +269,7 @@ func (r *idling) quiesce(o *outbox) bool {
 		if m.Replica == r.spec.Replica || !r.isPresent(uint64(m.Replica)) {
 			continue
 		}
-		o.frame(m.Node, transport.Control).quiesce(r.spec.Group, r.spec.Replica, m.Replica, r.hs.Term, r.last, epoch)
+		o.Control(m.Node).Quiesce(r.spec.Group, r.spec.Replica, m.Replica, r.hs.Term, r.last, epoch)
 	}
 	r.goIdle(recheckLeader)
 	return true
@@ -279,11 +279,11 @@ func (r *idling) quiesce(o *outbox) bool {
 // answered: the replica stays awake, hears nothing, and asks the leader to wake.
 func (r *idling) goIdleIfAsked() {
 	q := &r.idle.request
-	if q.kind == 0 {
+	if q.Kind == 0 {
 		return
 	}
 	if r.h.opt.NeverQuiesce || r.state != StateRunning || !r.fits(q) {
-		*q = item{}
+		*q = raftwire.Item{}
 		return
 	}
 	if r.nothingPending() && r.rn.BasicStatus().Applied == uint64(r.last) {
@@ -293,9 +293,19 @@ func (r *idling) goIdleIfAsked() {
 
 // fits reports whether a request to quiesce comes from this follower's leader, which is in contact, and whether the
 // follower has the same log.
-func (r *idling) fits(q *item) bool {
-	if r.role != raft.StateFollower || r.lead != uint64(q.from) || q.term != r.hs.Term || q.index != r.last {
+func (r *idling) fits(q *raftwire.Item) bool {
+	if r.role != raft.StateFollower || r.lead != uint64(q.From) || q.Term != r.hs.Term || q.Index != r.last {
 		return false
 	}
-	return r.h.contacts.knowsAllSince(q.src.node, q.epoch) && r.nodeOf(r.lead) == q.src.node
+	return r.h.contacts.knowsAllSince(q.Source.Node, q.Epoch) && r.nodeOf(r.lead) == q.Source.Node
+}
+
+// sendWake asks a replica to wake. One that is awake ignores it.
+func (r *raftCore) sendWake(o *raftwire.Outbox, to uint64) {
+	node := r.nodeOf(to)
+	if node == 0 || node == r.h.opt.Node || !r.h.reachable(node) {
+		return
+	}
+	o.Control(node).Status(r.spec.Group, r.spec.Replica, ident.ReplicaID(to), r.hs.Term, r.last,
+		raftwire.WakeRequest)
 }

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -49,8 +50,8 @@ func (c *cluster) within(d time.Duration, what string, ok func() bool) time.Dura
 func (nd *node) counts() (stop func() int) {
 	var n atomic.Int64
 	nd.setTap(func(_ transport.PeerInfo, frame []byte) {
-		_, _ = decodeFrame(frame, func(it item) {
-			if it.to != 0 {
+		_, _ = raftwire.Decode(frame, func(it raftwire.Item) {
+			if it.To != 0 {
 				n.Add(1)
 			}
 		})
@@ -109,11 +110,11 @@ func TestRule30SparseEntries(t *testing.T) {
 				var said, asked atomic.Int64
 				for _, nd := range c.nodes {
 					nd.setTap(func(_ transport.PeerInfo, frame []byte) {
-						_, _ = decodeFrame(frame, func(it item) {
-							if it.to != 0 {
+						_, _ = raftwire.Decode(frame, func(it raftwire.Item) {
+							if it.To != 0 {
 								said.Add(1)
 							}
-							if it.kind == itemStatus && it.state == wakeAsked {
+							if it.Kind == raftwire.KindStatus && it.Code == raftwire.WakeRequest {
 								asked.Add(1)
 							}
 						})
@@ -189,7 +190,7 @@ func TestRule30NotWithoutHeartbeats(t *testing.T) {
 		c.create(3)
 		for _, nd := range c.nodes {
 			if nd.id != 3 {
-				nd.setFilter(func(from transport.PeerInfo, it item) bool { return from.Node == 3 && it.to == 0 })
+				nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool { return from.Node == 3 && it.To == 0 })
 			}
 		}
 		c.fill("k", 0, 5)
@@ -319,10 +320,10 @@ func TestRule30EpochIsEnough(t *testing.T) {
 		c.waitIdle()
 		l, f := c.leader(), c.follower()
 		for _, nd := range c.nodes {
-			nd.setFilter(func(from transport.PeerInfo, it item) bool { return from.Node == l.id && it.to != 0 })
+			nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool { return from.Node == l.id && it.To != 0 })
 		}
 		before := l.host.contacts.ownEpoch()
-		l.replica().onRaftWorker(func(_ *raftSide, _ *outbox) {
+		l.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) {
 			// As if a candidate with a higher term had answered.
 			id, from, term := uint64(l.replica().ID()), uint64(f.replica().ID()), uint64(l.replica().raft.hs.Term)+1
 			_ = l.replica().raft.rn.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: &from, To: &id, Term: &term})
@@ -352,8 +353,8 @@ func TestRule30RequestIsLost(t *testing.T) {
 		c.create(3)
 		f := c.follower()
 		var lost, asked atomic.Int32
-		f.setFilter(func(_ transport.PeerInfo, it item) bool {
-			drop := it.kind == itemQuiesce && lost.Load() < 3
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			drop := it.Kind == raftwire.KindQuiesce && lost.Load() < 3
 			if drop {
 				lost.Add(1)
 			}
@@ -361,8 +362,8 @@ func TestRule30RequestIsLost(t *testing.T) {
 		})
 		l := c.leader()
 		term := l.replica().Status().Term
-		l.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.kind == itemStatus && it.state == wakeAsked {
+		l.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Kind == raftwire.KindStatus && it.Code == raftwire.WakeRequest {
 				asked.Add(1)
 			}
 			return false
@@ -383,8 +384,8 @@ func TestRule30FollowerIsBehind(t *testing.T) {
 		c.fill("k", 0, 5)
 		c.waitIdle()
 		l, f := c.leader(), c.follower()
-		f.setFilter(func(_ transport.PeerInfo, it item) bool {
-			return it.kind == itemMessage && len(it.msg.GetEntries()) > 0
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Kind == raftwire.KindMessage && len(it.Message.GetEntries()) > 0
 		})
 		c.put("more", "1")
 		for range 50 {
@@ -407,39 +408,39 @@ func TestRule30RequestMustFit(t *testing.T) {
 		c.converge(5)
 		l, f := c.leader(), c.follower()
 		// The leader's own requests do not arrive: only the test's do.
-		f.setFilter(func(_ transport.PeerInfo, it item) bool { return it.kind == itemQuiesce })
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool { return it.Kind == raftwire.KindQuiesce })
 		time.Sleep(time.Second)
 		st := l.replica().Status()
-		request := item{
-			kind:  itemQuiesce,
-			group: testGroup,
-			from:  st.Replica,
-			to:    f.replica().ID(),
-			src:   &frameSource{node: l.id, dirID: l.dirID},
-			term:  st.Term,
-			index: st.LastIndex,
-			epoch: l.host.contacts.ownEpoch(),
+		request := raftwire.Item{
+			Kind:   raftwire.KindQuiesce,
+			Group:  testGroup,
+			From:   st.Replica,
+			To:     f.replica().ID(),
+			Source: &raftwire.Source{Node: l.id, DirectoryID: l.dirID},
+			Term:   st.Term,
+			Index:  st.LastIndex,
+			Epoch:  l.host.contacts.ownEpoch(),
 		}
-		obeys := func(it item) bool {
+		obeys := func(it raftwire.Item) bool {
 			var idle bool
 			done := make(chan struct{})
 			f.replica().postItem(it)
 			time.Sleep(time.Millisecond)
 			idle = f.replica().Status().Idle
-			f.replica().onRaftWorker(func(_ *raftSide, _ *outbox) { close(done) }) // and awake again
+			f.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) { close(done) }) // and awake again
 			<-done
 			return idle
 		}
 		// it may be idle because of an earlier request
-		obeys(item{kind: itemStatus, group: testGroup, from: st.Replica, to: f.replica().ID(), src: request.src})
-		for what, change := range map[string]func(*item){
-			"an older term":         func(it *item) { it.term-- },
-			"a later term":          func(it *item) { it.term++ },
-			"an earlier last index": func(it *item) { it.index-- },
-			"a later last index":    func(it *item) { it.index++ },
-			"an epoch not heard":    func(it *item) { it.epoch++ },
-			"no epoch":              func(it *item) { it.epoch = 0 },
-			"another sender":        func(it *item) { it.from++ },
+		obeys(raftwire.Item{Kind: raftwire.KindStatus, Group: testGroup, From: st.Replica, To: f.replica().ID(), Source: request.Source})
+		for what, change := range map[string]func(*raftwire.Item){
+			"an older term":         func(it *raftwire.Item) { it.Term-- },
+			"a later term":          func(it *raftwire.Item) { it.Term++ },
+			"an earlier last index": func(it *raftwire.Item) { it.Index-- },
+			"a later last index":    func(it *raftwire.Item) { it.Index++ },
+			"an epoch not heard":    func(it *raftwire.Item) { it.Epoch++ },
+			"no epoch":              func(it *raftwire.Item) { it.Epoch = 0 },
+			"another sender":        func(it *raftwire.Item) { it.From++ },
 		} {
 			it := request
 			change(&it)

@@ -3,6 +3,8 @@ package raftgroup
 import (
 	"container/list"
 	"sync"
+
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // quota is a number of bytes that all replicas of a node share. Those that find none left wait in line for a turn.
@@ -21,7 +23,7 @@ type claim struct {
 	// need is an estimate. It only decides how many replicas are called at once.
 	need int64
 	// turn runs on the raft worker, unless the replica has ended.
-	turn func(r *raftSide, o *outbox)
+	turn func(r *raftSide, o *raftwire.Outbox)
 }
 
 // free returns the bytes that a replica may take, in its turn or without one. The result may be negative.
@@ -67,7 +69,7 @@ func (q *quota) callLocked() {
 	for q.line.Len() > 0 && q.used+q.promised < q.limit {
 		c := q.line.Remove(q.line.Front()).(claim)
 		q.promised += c.need
-		c.r.onRaftWorker(func(r *raftSide, o *outbox) {
+		c.r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			if !r.ended() {
 				c.turn(r, o)
 			}

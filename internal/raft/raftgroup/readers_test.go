@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -38,7 +39,7 @@ func TestRuleR4FollowerThatLags(t *testing.T) {
 		if !read(f, 10*time.Second) || c.leader().replica().ServeReaders() {
 			t.Fatal("a follower must serve readers as a follower, the leader must not")
 		}
-		f.setFilter(func(_ transport.PeerInfo, it item) bool { return it.msg.GetType() == pb.MsgApp })
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool { return it.Message.GetType() == pb.MsgApp })
 		c.put("missed", "v")
 		if read(f, confirmEvery+confirmWithin+time.Second) {
 			t.Error("a follower serves that lacks an entry for so long")
@@ -65,8 +66,8 @@ func TestRuleR4FollowerWithoutLeader(t *testing.T) {
 func TestRuleR4IdleFollowerSendsNothing(t *testing.T) {
 	withFollower(t, func(c *cluster, f *node) {
 		var asked atomic.Int64
-		c.leader().setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.msg.GetType() == pb.MsgReadIndex {
+		c.leader().setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Message.GetType() == pb.MsgReadIndex {
 				asked.Add(1)
 			}
 			return false
@@ -143,8 +144,8 @@ func TestRuleR8NewTermRecallsReaders(t *testing.T) {
 				}
 				time.Sleep(5 * time.Second)
 				if tc.silent {
-					l.setFilter(func(from transport.PeerInfo, _ item) bool { return from.Node == f.id })
-					f.setFilter(func(transport.PeerInfo, item) bool { return true })
+					l.setFilter(func(from transport.PeerInfo, _ raftwire.Item) bool { return from.Node == f.id })
+					f.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 				} else if tc.returns {
 					disk := f.kill(100)
 					time.Sleep(namedAway / 4)

@@ -11,12 +11,12 @@ import (
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
-	"chronik/internal/raft/transport"
 )
 
 // handleReady hands on everything that raft has ready: to the raftlog, the apply worker and the peers.
-func (r *raftDriver) handleReady(o *outbox) {
+func (r *raftDriver) handleReady(o *raftwire.Outbox) {
 	for rd, ok := r.nextReady(); ok; rd, ok = r.nextReady() {
 		r.unpublished.indexes = true
 		if !raft.IsEmptyHardState(rd.HardState) {
@@ -227,32 +227,18 @@ func (r *raftCore) setMembers(m *etcdraft.Membership) {
 // that overtakes another would be rejected and sent again. Everything else is small and never waits behind them:
 // answers keep their order on the control stream, and a heartbeat commits only entries that the receiver has
 // acknowledged, so overtaking appends does no harm.
-func (r *raftDriver) route(o *outbox, m *pb.Message) {
+func (r *raftDriver) route(o *raftwire.Outbox, m *pb.Message) {
 	if m.GetType() == pb.MsgSnap {
 		r.offers.begin(m)
 		return
 	}
 	node := r.nodeOf(m.GetTo())
-	if node == 0 || node == r.h.opt.Node || !sendable(m.GetType()) || r.delaysSuccessor(m) {
+	if node == 0 || node == r.h.opt.Node || !raftwire.IsSendable(m.GetType()) || r.delaysSuccessor(m) {
 		return
 	}
 	if m.GetType() == pb.MsgApp {
 		r.sendAppend(o, node, m)
 		return
 	}
-	o.frame(node, transport.Control).message(r.spec.Group, m)
-}
-
-// onDrop handles an append or an offer that the transport dropped: raft must probe the follower again. It may be
-// called on any goroutine.
-func (r *shared) onDrop(d dropNote) {
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
-		switch {
-		case r.rn == nil:
-		case d.offer:
-			r.offers.failed(ident.ReplicaID(d.to))
-		default:
-			r.rn.ReportUnreachable(d.to)
-		}
-	})
+	o.Control(node).Message(r.spec.Group, m)
 }

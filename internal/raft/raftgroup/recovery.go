@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
 )
 
@@ -77,7 +78,7 @@ func (r *shared) handOverSoon(begin func(*handover)) {
 
 // useSlot ends each pass. It asks for a slot if work is due, begins that work if there is one, and releases the slot
 // when the work is done. It looks only at the replica's state, so no event can be missed.
-func (r *raftSide) useSlot(o *outbox) {
+func (r *raftSide) useSlot(o *raftwire.Outbox) {
 	s := &r.slot
 	if r.role != raft.StateLeader {
 		s.handOver = nil
@@ -121,7 +122,7 @@ func (r *raftSide) dueWork() (u sched.Urgency, due bool) {
 	return u, true
 }
 
-func (r *raftSide) beginWork(o *outbox) {
+func (r *raftSide) beginWork(o *raftwire.Outbox) {
 	handOver := r.slot.handOver
 	r.slot = slotUse{asked: true, begun: true}
 	switch {

@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -78,19 +79,19 @@ func (c *cluster) settle() {
 }
 
 // groupsHeard returns the groups of which the node gets matching items within a time. With drop, these are lost.
-func (nd *node) groupsHeard(d time.Duration, drop bool, matches func(item) bool) map[ident.RaftGroupID]bool {
+func (nd *node) groupsHeard(d time.Duration, drop bool, matches func(raftwire.Item) bool) map[ident.RaftGroupID]bool {
 	var mu sync.Mutex
 	groups := map[ident.RaftGroupID]bool{}
 	nd.setTap(func(_ transport.PeerInfo, frame []byte) {
 		mu.Lock()
 		defer mu.Unlock()
-		_, _ = decodeFrame(frame, func(it item) {
+		_, _ = raftwire.Decode(frame, func(it raftwire.Item) {
 			if groups != nil && matches(it) {
-				groups[it.group] = true
+				groups[it.Group] = true
 			}
 		})
 	})
-	nd.setFilter(func(_ transport.PeerInfo, it item) bool { return drop && matches(it) })
+	nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool { return drop && matches(it) })
 	time.Sleep(d)
 	nd.setFilter(nil)
 	mu.Lock()
@@ -100,17 +101,17 @@ func (nd *node) groupsHeard(d time.Duration, drop bool, matches func(item) bool)
 	return heard
 }
 
-func ofAGroup(it item) bool { return it.to != 0 }
+func ofAGroup(it raftwire.Item) bool { return it.To != 0 }
 
-func ofType(typ pb.MessageType) func(item) bool {
-	return func(it item) bool { return it.kind == itemMessage && it.msg.GetType() == typ }
+func ofType(typ pb.MessageType) func(raftwire.Item) bool {
+	return func(it raftwire.Item) bool { return it.Kind == raftwire.KindMessage && it.Message.GetType() == typ }
 }
 
 // While no answers come, a node has only as many elections as slots. A group for which a client waits gets one more.
 func TestRuleB1AndB2ElectionsWaitForASlot(t *testing.T) {
 	inCrowdedCluster(t, func(c *cluster) {
 		second, third := c.nodes[2], c.nodes[3]
-		second.setFilter(func(_ transport.PeerInfo, it item) bool { return ofAGroup(it) })
+		second.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool { return ofAGroup(it) })
 		c.nodes[1].kill(0)
 		begun := third.groupsHeard(500*time.Millisecond, false, ofType(pb.MsgPreVote))
 		want := Recovery{Running: fewSlots, Waiting: manyGroups - fewSlots}
@@ -188,7 +189,7 @@ func TestRuleB4LateMessagesCauseNoElection(t *testing.T) {
 		c.fill("k", 0, 5)
 		l := c.leader()
 		for _, nd := range c.nodes {
-			nd.setFilter(func(from transport.PeerInfo, it item) bool { return from.Node == l.id && ofAGroup(it) })
+			nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool { return from.Node == l.id && ofAGroup(it) })
 		}
 		l.propose("late=1", ProposeOptions{Deadline: time.Now().Add(4 * time.Second)})
 		for _, nd := range c.nodes {
@@ -257,7 +258,7 @@ func TestRuleB6LateNodeIsPatient(t *testing.T) {
 func TestRuleB6SlowElectionIsFinished(t *testing.T) {
 	inCluster(t, 2, nil, func(c *cluster) {
 		for _, nd := range c.nodes {
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool {
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
 				if !ofType(pb.MsgVoteResp)(it) {
 					return false
 				}
@@ -279,7 +280,7 @@ func TestRuleB6SlowReadIsFinished(t *testing.T) {
 		c.waitIdle()
 		f := c.follower()
 		r := f.replica()
-		f.setFilter(func(_ transport.PeerInfo, it item) bool {
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
 			if !ofType(pb.MsgReadIndexResp)(it) {
 				return false
 			}

@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/backoff"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // RepairFunc overwrites the damaged parts of a replica's files with sound copies, and returns their number. With
@@ -75,7 +76,7 @@ func (r *raftSide) repairIfDue() {
 			r.h.opt.Receiver.MarkUnsynced(checkpoint.GenDir(r.base, r.liveGen.Load()))
 		}
 		if ctx.Err() == nil {
-			r.onRaftWorker(func(r *raftSide, _ *outbox) { r.repairEnded(began, n, err) })
+			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.repairEnded(began, n, err) })
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -227,8 +228,8 @@ func TestRule28AliveFollowerHoldsTheLog(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 10)
 		l, f := c.leader(), c.follower()
-		f.setFilter(func(_ transport.PeerInfo, it item) bool {
-			return it.kind == itemMessage && it.msg.GetType() == pb.MsgApp
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Kind == raftwire.KindMessage && it.Message.GetType() == pb.MsgApp
 		})
 		c.fill("k", 10, 60)
 		l.replica().TakeCheckpoint(nil)
@@ -304,8 +305,8 @@ func TestRule26AnswerToAFormerProcess(t *testing.T) {
 			}
 		}
 		time.Sleep(200 * time.Millisecond)
-		heartbeats := func(_ transport.PeerInfo, it item) bool {
-			return it.kind == itemMessage && it.msg.GetType() == pb.MsgHeartbeat
+		heartbeats := func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Kind == raftwire.KindMessage && it.Message.GetType() == pb.MsgHeartbeat
 		}
 		knowsLeader := func() bool { return f.replica().Status().LeaderNode == l.id }
 		// f asks and ends before the heartbeat arrives that would confirm the read: the request stays with the

@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -52,8 +53,8 @@ func testSalvage(c *cluster, checkpoint bool) {
 	// with the leader's next message, which does not arrive.
 	survivor := c.nodes[1]
 	var cut atomic.Bool
-	survivor.setFilter(func(_ transport.PeerInfo, it item) bool {
-		if it.msg != nil && len(it.msg.GetEntries()) > 0 {
+	survivor.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+		if it.Message != nil && len(it.Message.GetEntries()) > 0 {
 			return cut.Swap(true)
 		}
 		return cut.Load()

@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -176,7 +177,7 @@ func TestRule10DroppedMembershipChange(t *testing.T) {
 		})
 		var voters []uint64
 		done := make(chan struct{})
-		f.replica().onRaftWorker(func(_ *raftSide, _ *outbox) {
+		f.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) {
 			voters = f.replica().raft.rn.Status().Config.Voters[0].Slice()
 			close(done)
 		})
@@ -204,7 +205,7 @@ func TestRule10TrimStopsAtApplied(t *testing.T) {
 		nd := c.nodes[1]
 		r := nd.replica()
 		done := make(chan struct{})
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			defer close(done)
 			// A checkpoint above raft's applied index: only a bug makes one.
 			r.ckpt = &checkpointInfo{index: r.last + 5, term: r.hs.Term, mem: r.mem, gen: r.gen}
@@ -230,7 +231,7 @@ func TestRule13StaleCheckpointIsNotPublished(t *testing.T) {
 		r.TakeCheckpoint(func(i ident.Index, err error) { must(t, err); taken <- i })
 		at := <-taken
 		done := make(chan struct{})
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			defer close(done)
 			r.adoptCheckpoint(&checkpointInfo{index: at - 3, mem: r.mem, gen: r.gen})
 			r.adoptCheckpoint(&checkpointInfo{index: at + 3, mem: r.mem, gen: r.gen + 1})
@@ -253,14 +254,14 @@ func TestRule15NoTransferWithinReach(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		r := l.replica()
 		var acks atomic.Int32
-		l.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.kind == itemMessage && it.from == f.replica().ID() && it.msg.GetType() == pb.MsgAppResp {
+		l.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Kind == raftwire.KindMessage && it.From == f.replica().ID() && it.Message.GetType() == pb.MsgAppResp {
 				acks.Add(1)
 			}
 			return false
 		})
 		to := uint64(f.replica().ID())
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			r.offers.begin(&pb.Message{To: &to, Snapshot: r.ckpt.raftSnapshot()})
 		})
 		time.Sleep(3 * time.Second)
@@ -332,7 +333,7 @@ func TestRule17ObsoleteSnapshotIsDiscarded(t *testing.T) {
 		dir := checkpoint.GenDir(r.base, 2)
 		must(t, f.fs.MkdirAll(dir, 0o755))
 		done := make(chan struct{})
-		r.onRaftWorker(func(r *raftSide, o *outbox) {
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			defer close(done)
 			inst := &install{index: r.hs.Commit - 1, term: r.hs.Term, gen: 2, mem: r.mem, dir: dir}
 			r.recv = receiving{step: stepStaged, staged: inst}
@@ -368,8 +369,8 @@ func TestLeftStagingIsRemoved(t *testing.T) {
 		r := f.replica()
 		must(t, f.fs.MkdirAll(dir, 0o755))
 		last := r.Status().LastIndex
-		r.onRaftWorker(func(r *raftSide, o *outbox) {
-			r.recv = receiving{step: stepFetching, offer: &offerMsg{offer: snapshot.Offer{Index: last + 2}}}
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
+			r.recv = receiving{step: stepFetching, offer: &raftwire.Offer{Snapshot: snapshot.Offer{Index: last + 2}}}
 			r.install.fetchEnded(o, nil, errors.New("cut short"))
 		})
 		<-time.After(10 * time.Second)
@@ -389,35 +390,35 @@ func TestRule19ContradictionsAreDropped(t *testing.T) {
 		c.leader()
 		r := c.nodes[1].replica()
 		done := make(chan struct{})
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			defer close(done)
-			a, b := &frameSource{node: 2, dirID: dirIDOf(2, 0)}, &frameSource{node: 3, dirID: dirIDOf(3, 0)}
-			if !r.admit(&item{from: 50, src: a}) || r.nodeOf(50) != 2 {
+			a, b := &raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 0)}, &raftwire.Source{Node: 3, DirectoryID: dirIDOf(3, 0)}
+			if !r.admit(&raftwire.Item{From: 50, Source: a}) || r.nodeOf(50) != 2 {
 				t.Error("an unknown sender was not admitted and bound")
 			}
-			if r.admit(&item{from: 50, src: b}) {
+			if r.admit(&raftwire.Item{From: 50, Source: b}) {
 				t.Error("a replica id from another store was admitted")
 			}
 			// Its node with an empty disk is another data directory, and so another replica.
-			if r.admit(&item{from: 50, src: &frameSource{node: 2, dirID: dirIDOf(2, 1)}}) {
+			if r.admit(&raftwire.Item{From: 50, Source: &raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 1)}}) {
 				t.Error("a replica id from its node's next store was admitted")
 			}
-			if r.admit(&item{from: 11, src: b}) {
+			if r.admit(&raftwire.Item{From: 11, Source: b}) {
 				t.Error("a member's id from another store was admitted")
 			}
 		})
 		<-done
 		// A frame that names another sender than the connection's Hello.
-		var f frameBuilder
-		f.begin(frameSource{node: 2, dirID: dirIDOf(2, 0)})
+		var f raftwire.Builder
+		f.Begin(raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 0)})
 		from, to, term := uint64(50), uint64(11), uint64(1000)
-		f.message(testGroup, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term})
-		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 3, DirectoryID: dirIDOf(3, 0)}, join(f.take())))
+		f.Message(testGroup, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term})
+		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 3, DirectoryID: dirIDOf(3, 0)}, join(f.Take())))
 		time.Sleep(time.Second)
 		if got := r.Status().Term; got >= 1000 {
 			t.Fatalf("term %d: a contradictory frame was heard", got)
 		}
-		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 2, DirectoryID: dirIDOf(2, 0)}, join(f.take())))
+		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 2, DirectoryID: dirIDOf(2, 0)}, join(f.Take())))
 		c.eventually("the stranger is heard", func() bool { return r.Status().Term >= 1000 })
 	})
 }
@@ -548,7 +549,7 @@ func TestUrgentPressureKeepsNothing(t *testing.T) {
 		c.put("a", "1")
 		f := c.follower()
 		c.converge(1)
-		f.setFilter(func(transport.PeerInfo, item) bool { return true })
+		f.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 		c.fill("k", 0, 60)
 		r := c.leader().replica()
 		press := func(urgent bool) Status {
@@ -582,7 +583,7 @@ func TestLaggingFollowerKeepsToMaxBytes(t *testing.T) {
 	}, func(c *cluster) {
 		c.create(3)
 		c.put("a", "1")
-		c.follower().setFilter(func(transport.PeerInfo, item) bool { return true })
+		c.follower().setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 		for range 2000 {
 			c.put("b", strings.Repeat("y", 5<<10))
 		}

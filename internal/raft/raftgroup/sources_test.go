@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -245,7 +246,7 @@ func TestPeersFor(t *testing.T) {
 		ask := func(to *node, index ident.Index) string {
 			r, got := l.replica(), ""
 			done := make(chan struct{})
-			r.onRaftWorker(func(r *raftSide, _ *outbox) {
+			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 				defer close(done)
 				got = fmt.Sprint(r.peersFor(to.replica().ID(), index))
 			})
@@ -340,7 +341,7 @@ func lateTransfers(c *cluster) {
 
 // untilTransfer is a filter that drops all messages once the replica has accepted an offer. It may refuse the first
 // one, for example because it does not know its leader yet.
-func (c *cluster) untilTransfer(transport.PeerInfo, item) bool { return c.accepted.Load() }
+func (c *cluster) untilTransfer(transport.PeerInfo, raftwire.Item) bool { return c.accepted.Load() }
 
 // Rule 15: a snapshot is staged while there is no leader. If a new leader's log reaches down
 // to it, its offer makes the replica install the staged snapshot instead of fetching another.
@@ -363,7 +364,7 @@ func TestRule15StagedSnapshotServesANewLeader(t *testing.T) {
 			ok := false
 			done := make(chan struct{})
 			r := back.replica()
-			r.onRaftWorker(func(r *raftSide, _ *outbox) {
+			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 				ok = r.recv.step == stepStaged && r.lead == 0
 				close(done)
 			})
@@ -380,8 +381,8 @@ func TestRule15StagedSnapshotServesANewLeader(t *testing.T) {
 		}
 		c.eventually("another leader", func() bool { o := c.leads(); return o != nil && o != old })
 		var offers atomic.Int32
-		back.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.kind == itemOffer {
+		back.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Kind == raftwire.KindOffer {
 				offers.Add(1)
 			}
 			return false
@@ -446,8 +447,8 @@ func TestRule15OldLeaderDiesInTransfer(t *testing.T) {
 		old := c.trimmedLeader(80)
 		var offers, failed atomic.Int32
 		back := c.boot(id, dirID, disk)
-		back.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.kind == itemOffer {
+		back.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Kind == raftwire.KindOffer {
 				offers.Add(1)
 			}
 			return false
@@ -461,8 +462,8 @@ func TestRule15OldLeaderDiesInTransfer(t *testing.T) {
 		}
 		c.eventually("another leader", func() bool { o := c.leads(); return o != nil && o != old })
 		for _, o := range c.nodes {
-			o.setFilter(func(_ transport.PeerInfo, it item) bool {
-				if it.kind == itemStatus && it.state == transferFailed {
+			o.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				if it.Kind == raftwire.KindStatus && it.Code == raftwire.TransferFailed {
 					failed.Add(1)
 				}
 				return false

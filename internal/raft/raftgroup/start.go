@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
 )
 
@@ -31,10 +32,13 @@ func NewHost(opt Options) (*Host, error) {
 		byReplica: make(map[ident.ReplicaID]*Replica),
 		byGroup:   make(map[ident.RaftGroupID]*Replica),
 	}
+	h.endpoint = &raftwire.Endpoint{
+		Node: opt.Node, DirectoryID: opt.DirectoryID, DurableLSN: opt.Log.DurableLSN, Sender: opt.Sender,
+	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.raft = sched.NewPool(opt.Workers+1, true, func(progress func()) func([]raftTurn) {
-		o := newOutbox(&h.engine, func(d dropNote) { d.r.onDrop(d) })
-		return func(rs []raftTurn) { o.run(rs, progress) }
+		o := raftwire.NewOutbox(h.endpoint)
+		return func(rs []raftTurn) { runPasses(o, rs, progress) }
 	})
 	h.apply = sched.NewPool(opt.Workers+1, false, func(progress func()) func([]applyTurn) {
 		return func(as []applyTurn) {

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -68,8 +69,8 @@ func TestStatusOfIdleGroupIsExact(t *testing.T) {
 		c.put("a", "1")
 		l, f := c.leader(), c.follower()
 		var delay atomic.Int64
-		l.setFilter(func(from transport.PeerInfo, it item) bool {
-			if from.Node == f.id && it.kind == itemMessage && it.msg.GetType() == pb.MsgAppResp {
+		l.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool {
+			if from.Node == f.id && it.Kind == raftwire.KindMessage && it.Message.GetType() == pb.MsgAppResp {
 				time.Sleep(time.Duration(delay.Load()))
 			}
 			return false

@@ -1,5 +1,12 @@
 package raftgroup
 
+import (
+	"context"
+
+	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftgroup/raftwire"
+)
+
 // How a replica installs a snapshot.
 //
 // A node returns with an old disk: the log of its replica ends below the first entry that the leader
@@ -39,12 +46,6 @@ package raftgroup
 //   - The leader learns that the install is done only after step switching (correctness rule 16).
 //   - From the offer until then the replica reports each second that the transfer is alive. A leader that
 //     hears nothing repeats its offer a few times, and then gives the transfer up (offers.watch).
-
-import (
-	"context"
-
-	"chronik/internal/base/invariant"
-)
 
 // installStep is the step of an install, numbered as above.
 type installStep uint8
@@ -93,9 +94,9 @@ type receiving struct {
 	step installStep
 	// offer is the one being fetched, in step fetching, or the one whose fetch ended early, in step
 	// leftover. There it is nil if an earlier process left the staging.
-	offer *offerMsg
+	offer *raftwire.Offer
 	// next is fetched when the goroutine of step fetching or discarding has ended. Nil: no other offer waits.
-	next *offerMsg
+	next *raftwire.Offer
 	// cancel ends the fetch.
 	cancel context.CancelFunc
 	// staged is set in step staged only.
@@ -110,7 +111,7 @@ func (rc *receiving) installing() bool {
 // advance is the state machine of installs. It does no I/O: it takes an event, moves to the next step
 // and returns the raft worker's task there. offer comes with offerArrived, inst with fetchDone.
 // An event that is impossible in a step is a broken invariant.
-func (rc *receiving) advance(ev installEvent, offer *offerMsg, inst *install) installAction {
+func (rc *receiving) advance(ev installEvent, offer *raftwire.Offer, inst *install) installAction {
 	if ev == replicaClosed {
 		return rc.close()
 	}
@@ -122,16 +123,16 @@ func (rc *receiving) advance(ev installEvent, offer *offerMsg, inst *install) in
 	case at{stepIdle, offerArrived}, at{stepLeftover, offerArrived}:
 		return rc.fetch(offer)
 	case at{stepFetching, offerArrived}:
-		if rc.offer.offer.Sources[0] == offer.offer.Sources[0] && rc.offer.offer.Index == offer.offer.Index {
+		if rc.offer.Snapshot.Sources[0] == offer.Snapshot.Sources[0] && rc.offer.Snapshot.Index == offer.Snapshot.Index {
 			break // the leader repeats its offer, because this node is slow
 		}
 		rc.next = offer
-		if now := rc.offer; now.offer.Index+1 < offer.first ||
-			now.offer.Sources[0].Node == offer.offer.Sources[0].Node {
+		if now := rc.offer; now.Snapshot.Index+1 < offer.First ||
+			now.Snapshot.Sources[0].Node == offer.Snapshot.Sources[0].Node {
 			return cancelFetch
 		} // otherwise a new leader offers its own snapshot, and the old leader's is as good if it arrives
 	case at{stepStaged, offerArrived}:
-		if rc.staged.index+1 >= offer.first {
+		if rc.staged.index+1 >= offer.First {
 			return passToRaft
 		}
 		return rc.fetch(offer)
@@ -172,7 +173,7 @@ func (rc *receiving) advance(ev installEvent, offer *offerMsg, inst *install) in
 	return doNothing
 }
 
-func (rc *receiving) fetch(offer *offerMsg) installAction {
+func (rc *receiving) fetch(offer *raftwire.Offer) installAction {
 	*rc = receiving{step: stepFetching, offer: offer}
 	return startFetch
 }

@@ -6,12 +6,13 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 )
 
 // testOffer is the offer of a snapshot at index by a leader whose log begins at first.
-func testOffer(from ident.NodeID, first, index ident.Index) *offerMsg {
-	return &offerMsg{first: first, offer: snapshot.Offer{Index: index, Sources: []snapshot.OfferSource{{Node: from}}}}
+func testOffer(from ident.NodeID, first, index ident.Index) *raftwire.Offer {
+	return &raftwire.Offer{First: first, Snapshot: snapshot.Offer{Index: index, Sources: []snapshot.OfferSource{{Node: from}}}}
 }
 
 // TestInstallSteps lists every transition of an install. Each event that is not listed for a step must be
@@ -26,11 +27,11 @@ func TestInstallSteps(t *testing.T) {
 	leftover := receiving{step: stepLeftover, offer: current}
 	discarding, discardingNext := receiving{step: stepDiscarding}, receiving{step: stepDiscarding, next: tooFar}
 	closed := receiving{step: stepClosed}
-	fetch := func(o *offerMsg) receiving { return receiving{step: stepFetching, offer: o} }
+	fetch := func(o *raftwire.Offer) receiving { return receiving{step: stepFetching, offer: o} }
 	table := []struct {
 		from  receiving
 		event installEvent
-		offer *offerMsg
+		offer *raftwire.Offer
 		to    receiving
 		do    installAction
 	}{

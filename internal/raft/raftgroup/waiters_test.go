@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // Rule 4: in one pass a leader hears of its successor, loses the entry it had at an index, and learns that the
@@ -50,7 +51,7 @@ func TestRule4AnotherTermsEntryIsNoAnswer(t *testing.T) {
 				tt.propose(r, w)
 				time.Sleep(50 * time.Millisecond) // less than its leadership lasts
 				from := uint64(c.other(l).replica().ID())
-				r.onRaftWorker(func(r *raftSide, _ *outbox) {
+				r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 					at, next := uint64(r.last), uint64(r.hs.Term)+1
 					prev, prevTerm := at-1, uint64(r.hs.Term)
 					to, typ := uint64(r.spec.Replica), tt.typ

@@ -7,6 +7,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -85,7 +86,7 @@ func TestRule30TransferWakes(t *testing.T) {
 		c.fill("k", 0, 5)
 		c.waitIdle()
 		l, f := c.leader(), c.follower()
-		f.setFilter(func(transport.PeerInfo, item) bool { return true })
+		f.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 		l.replica().TransferLeadership(f.replica().ID())
 		c.within(50*time.Millisecond, "the leader wakes", func() bool { return !l.replica().Status().Idle })
 		f.setFilter(nil)
@@ -132,7 +133,7 @@ func TestRule30WakesByItself(t *testing.T) {
 		c.waitIdle()
 		// As if its end were in no list of resignations.
 		done := make(chan struct{})
-		l.replica().onRaftWorker(func(_ *raftSide, _ *outbox) { l.replica().raft.ledTerm = 0; close(done) })
+		l.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) { l.replica().raft.ledTerm = 0; close(done) })
 		<-done
 		l.replica().failLog(errors.New("gone"))
 		c.within(recheckFollower+20*time.Second, "another one leads", func() bool {
@@ -167,7 +168,7 @@ func TestRule30OfferToRemovedMember(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 5)
 		r := c.leader().replica()
-		r.onRaftWorker(func(r *raftSide, _ *outbox) { r.offers.all[99] = &offering{} })
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.offers.all[99] = &offering{} })
 		c.within(10*time.Second, "all are idle", c.allIdle)
 	})
 }

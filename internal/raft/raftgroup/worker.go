@@ -12,6 +12,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -19,23 +20,23 @@ import (
 // fuller frames, fewer make a shorter wait.
 const passGroups = 32
 
-// run gives each replica its turn and sends their messages.
-func (o *outbox) run(rs []raftTurn, progress func()) {
+// runPasses gives each replica its turn and sends their messages.
+func runPasses(o *raftwire.Outbox, rs []raftTurn, progress func()) {
 	for i, r := range rs {
 		r.pass(o)
 		progress()
 		if (i+1)%passGroups == 0 {
-			o.flush()
+			o.Flush()
 		}
 	}
-	o.flush()
+	o.Flush()
 }
 
 // pass is one turn of a replica on its raft worker: it steps everything in the inbox, then hands on the results of
 // raft (handleReady).
 //
 // Proposals come first: no Ready waits at that moment, so r.last is exact and gives each proposal its index.
-func (r *raftSide) pass(o *outbox) {
+func (r *raftSide) pass(o *raftwire.Outbox) {
 	in := r.toRaft.take()
 	defer in.recycle()
 	defer r.h.release(int64(in.propBytes), int64(in.itemBytes)) // storageAppend counts those that raft has taken
@@ -130,7 +131,7 @@ func (r *raftSide) quarantineAfterPanic(p any) {
 }
 
 // stepLocal handles an event of this node's storage or apply worker.
-func (r *raftSide) stepLocal(o *outbox, ev *localEvent) {
+func (r *raftSide) stepLocal(o *raftwire.Outbox, ev *localEvent) {
 	if r.ended() {
 		if ev.fn != nil {
 			ev.fn(r, o)
@@ -163,32 +164,32 @@ func (r *raftSide) stepLocal(o *outbox, ev *localEvent) {
 }
 
 // stepItem handles an item of a peer's frame.
-func (r *raftSide) stepItem(o *outbox, it *item) {
+func (r *raftSide) stepItem(o *raftwire.Outbox, it *raftwire.Item) {
 	if r.ended() || !r.admit(it) {
 		return
 	}
-	if it.kind == itemStatus && it.state == leaderResigned {
-		r.campaign.leaderResigned(o, it.term)
+	if it.Kind == raftwire.KindStatus && it.Code == raftwire.LeaderResigned {
+		r.campaign.leaderResigned(o, it.Term)
 		return
 	}
 	r.idling.noteActivity(it)
-	switch it.kind {
-	case itemMessage:
-		r.stepMessage(o, it.msg)
-	case itemOffer:
+	switch it.Kind {
+	case raftwire.KindMessage:
+		r.stepMessage(o, it.Message)
+	case raftwire.KindOffer:
 		r.install.takeOffer(o, it)
-	case itemStatus:
+	case raftwire.KindStatus:
 		r.stepStatus(o, it)
-	case itemQuiesce:
+	case raftwire.KindQuiesce:
 		r.idle.request = *it
 	}
 }
 
-func (r *raftSide) stepStatus(o *outbox, it *item) {
-	switch it.state {
-	case logFullHere:
+func (r *raftSide) stepStatus(o *raftwire.Outbox, it *raftwire.Item) {
+	switch it.Code {
+	case raftwire.LogFull:
 		r.onFullLog(o, it)
-	case notNeeded:
+	case raftwire.NotNeeded:
 		r.onNotNeeded(it)
 	default:
 		r.offers.transferStatus(it)
@@ -200,22 +201,22 @@ const maxLearned = 64
 
 // admit returns false for an item whose sender is bound to another data directory. A sender that no configuration names
 // passes, and its answer goes to where it came from (correctness rule 19).
-func (r *raftSide) admit(it *item) bool {
-	known, ok := r.mem.Find(it.from)
+func (r *raftSide) admit(it *raftwire.Item) bool {
+	known, ok := r.mem.Find(it.From)
 	if !ok {
-		known, ok = r.learned[it.from]
+		known, ok = r.learned[it.From]
 	}
 	if ok {
-		return known.DirectoryID.IsZero() || known.DirectoryID == it.src.dirID
+		return known.DirectoryID.IsZero() || known.DirectoryID == it.Source.DirectoryID
 	}
 	if len(r.learned) >= maxLearned {
 		clear(r.learned)
 	}
-	r.learned[it.from] = Member{Replica: it.from, Node: it.src.node, DirectoryID: it.src.dirID}
+	r.learned[it.From] = Member{Replica: it.From, Node: it.Source.Node, DirectoryID: it.Source.DirectoryID}
 	return true
 }
 
-func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
+func (r *raftSide) stepMessage(o *raftwire.Outbox, m *pb.Message) {
 	switch m.GetType() { //nolint:exhaustive // the others need no care
 	case pb.MsgHeartbeat:
 		r.applyDelay.heartbeat = true
@@ -252,7 +253,7 @@ func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
 // quarantineIfLogLost handles the one message that makes raft panic: a leader of this term
 // or a later one remembers that this replica held more entries than it does. Its durable
 // state was lost, so it must never vote again under this id.
-func (r *raftSide) quarantineIfLogLost(o *outbox, m *pb.Message) bool {
+func (r *raftSide) quarantineIfLogLost(o *raftwire.Outbox, m *pb.Message) bool {
 	r.handleReady(o) // entries of this pass count
 	if ident.Index(m.GetCommit()) <= r.last || m.GetTerm() < uint64(r.hs.Term) {
 		return false
@@ -263,7 +264,7 @@ func (r *raftSide) quarantineIfLogLost(o *outbox, m *pb.Message) bool {
 }
 
 // finishPass is the end of a pass: it draws the consequences of all steps and publishes them.
-func (r *raftSide) finishPass(o *outbox, in *inbox) {
+func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 	if r.ended() {
 		return
 	}

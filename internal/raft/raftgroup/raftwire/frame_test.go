@@ -1,8 +1,9 @@
-package raftgroup
+package raftwire
 
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/raft/snapshot"
+	"chronik/internal/raft/transport"
 )
 
 func u64(v uint64) *uint64 { return &v }
@@ -46,44 +48,44 @@ func sampleFrame(t testing.TB) ([]byte, []*pb.Message) {
 			LogTerm:    u64(1),
 		},
 	}
-	var f frameBuilder
-	f.begin(frameSource{node: 5, dirID: ident.DirectoryID{9}, lsn: 77})
+	var f Builder
+	f.Begin(Source{Node: 5, DirectoryID: ident.DirectoryID{9}, LSN: 77})
 	for _, m := range msgs {
-		f.message(8, m)
+		f.Message(8, m)
 	}
-	f.offer(8, 1, 2, 3, offerMsg{
-		first: 40,
-		offer: snapshot.Offer{
+	f.Offer(8, 1, 2, 3, Offer{
+		First: 40,
+		Snapshot: snapshot.Offer{
 			Group: 8, Index: 50, Term: 2,
 			Sources: []snapshot.OfferSource{{Node: 5, Pin: 6}},
 		},
-	}.encode())
-	f.status(8, 2, 1, 3, 50, transferFailed)
-	return join(f.take()), msgs
+	}.Encode())
+	f.Status(8, 2, 1, 3, 50, TransferFailed)
+	return slices.Concat(f.Take()...), msgs
 }
 
 func TestFrameRoundTrip(t *testing.T) {
 	frame, msgs := sampleFrame(t)
-	var got []item
-	src, err := decodeFrame(frame, func(it item) { got = append(got, it) })
-	must(t, err)
-	if src.node != 5 || src.dirID != (ident.DirectoryID{9}) || src.lsn != 77 {
+	var got []Item
+	src, err := Decode(frame, func(it Item) { got = append(got, it) })
+	testkit.NoErr(t, err)
+	if src.Node != 5 || src.DirectoryID != (ident.DirectoryID{9}) || src.LSN != 77 {
 		t.Fatalf("source %+v", src)
 	}
 	if len(got) != 5 {
 		t.Fatalf("%d items", len(got))
 	}
 	for i, m := range msgs {
-		if got[i].group != 8 || !sameMessage(got[i].msg, m) {
-			t.Fatalf("message %d:\n%v, want\n%v", i, got[i].msg, m)
+		if got[i].Group != 8 || !sameMessage(got[i].Message, m) {
+			t.Fatalf("message %d:\n%v, want\n%v", i, got[i].Message, m)
 		}
 	}
-	o, err := decodeOfferMsg(got[3].offer)
-	must(t, err)
-	if o.first != 40 || o.offer.Index != 50 || got[3].term != 3 {
+	o, err := DecodeOffer(got[3].Offer)
+	testkit.NoErr(t, err)
+	if o.First != 40 || o.Snapshot.Index != 50 || got[3].Term != 3 {
 		t.Fatalf("offer %+v", o)
 	}
-	if s := got[4]; s.state != transferFailed || s.index != 50 || s.from != 2 {
+	if s := got[4]; s.Code != TransferFailed || s.Index != 50 || s.From != 2 {
 		t.Fatalf("status %+v", s)
 	}
 }
@@ -114,15 +116,15 @@ type itemNumbers struct {
 	epoch    uint64
 }
 
-func numbersOfItem(it item) itemNumbers {
-	return itemNumbers{group: it.group, from: it.from, to: it.to, term: it.term, index: it.index, epoch: it.epoch}
+func numbersOfItem(it Item) itemNumbers {
+	return itemNumbers{group: it.Group, from: it.From, to: it.To, term: it.Term, index: it.Index, epoch: it.Epoch}
 }
 
 func TestFrameCutAnywhereIsRefused(t *testing.T) {
 	frame, _ := sampleFrame(t)
 	whole := 0
 	for n := range len(frame) {
-		if _, err := decodeFrame(frame[:n:n], func(item) {}); err == nil {
+		if _, err := Decode(frame[:n:n], func(Item) {}); err == nil {
 			whole++ // a cut between items
 		} else if !errors.Is(err, ErrBadFrame) {
 			t.Fatalf("cut at %d: %v", n, err)
@@ -135,15 +137,15 @@ func TestFrameCutAnywhereIsRefused(t *testing.T) {
 
 // An older program reads a node heartbeat as a status for a replica that does not exist.
 func TestNodeHeartbeatIsAStatusOfNobody(t *testing.T) {
-	var fb frameBuilder
-	fb.begin(frameSource{node: 1, dirID: dirIDOf(1, 0), lsn: 9})
-	fb.heartbeat(1<<60, 7)
-	frame := join(fb.take())
+	var fb Builder
+	fb.Begin(Source{Node: 1, DirectoryID: ident.DirectoryID{1, 0, 1}, LSN: 9})
+	fb.Heartbeat(1<<60, 7)
+	frame := slices.Concat(fb.Take()...)
 	n := 0
-	_, err := decodeFrame(frame, func(it item) {
+	_, err := Decode(frame, func(it Item) {
 		n++
 		want := itemNumbers{term: 1 << 60, index: 7}
-		if it.kind != itemStatus || it.state != heartbeatPart || numbersOfItem(it) != want {
+		if it.Kind != KindStatus || it.Code != NodeHeartbeat || numbersOfItem(it) != want {
 			t.Errorf("%+v", it)
 		}
 	})
@@ -156,36 +158,36 @@ func FuzzDecodeFrame(f *testing.F) {
 	testkit.AddCorpus(f)
 	frame, _ := sampleFrame(f)
 	f.Add(frame)
-	f.Add(frame[:frameHeader])
-	var fb frameBuilder
-	fb.begin(frameSource{node: 1, dirID: dirIDOf(1, 0), lsn: 9})
-	fb.heartbeat(1<<60, 1<<59)
-	fb.quiesce(7, 11, 12, 3, 50, 1<<60)
-	f.Add(join(fb.take()))
+	f.Add(frame[:HeaderBytes])
+	var fb Builder
+	fb.Begin(Source{Node: 1, DirectoryID: ident.DirectoryID{1, 0, 1}, LSN: 9})
+	fb.Heartbeat(1<<60, 1<<59)
+	fb.Quiesce(7, 11, 12, 3, 50, 1<<60)
+	f.Add(slices.Concat(fb.Take()...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		defer testkit.Bound(t, len(b))()
-		_, err := decodeFrame(b, func(it item) {
-			switch it.kind {
-			case itemMessage:
+		_, err := Decode(b, func(it Item) {
+			switch it.Kind {
+			case KindMessage:
 				// A decoded message encodes to the same message.
-				var fb frameBuilder
-				fb.begin(*it.src)
-				fb.message(it.group, it.msg)
-				if _, err := decodeFrame(join(fb.take()), func(o item) {
-					if !sameMessage(o.msg, it.msg) {
-						t.Fatalf("%v became %v", it.msg, o.msg)
+				var fb Builder
+				fb.Begin(*it.Source)
+				fb.Message(it.Group, it.Message)
+				if _, err := Decode(slices.Concat(fb.Take()...), func(o Item) {
+					if !sameMessage(o.Message, it.Message) {
+						t.Fatalf("%v became %v", it.Message, o.Message)
 					}
 				}); err != nil {
 					t.Fatalf("own frame: %v", err)
 				}
-			case itemOffer:
-				_, _ = decodeOfferMsg(it.offer)
-			case itemStatus:
-			case itemQuiesce:
-				var fb frameBuilder
-				fb.begin(*it.src)
-				fb.quiesce(it.group, it.from, it.to, it.term, it.index, it.epoch)
-				if _, err := decodeFrame(join(fb.take()), func(o item) {
+			case KindOffer:
+				_, _ = DecodeOffer(it.Offer)
+			case KindStatus:
+			case KindQuiesce:
+				var fb Builder
+				fb.Begin(*it.Source)
+				fb.Quiesce(it.Group, it.From, it.To, it.Term, it.Index, it.Epoch)
+				if _, err := Decode(slices.Concat(fb.Take()...), func(o Item) {
 					if numbersOfItem(o) != numbersOfItem(it) {
 						t.Fatalf("%+v became %+v", it, o)
 					}
@@ -202,8 +204,8 @@ func FuzzDecodeFrame(f *testing.F) {
 
 // BenchmarkDecodeFrame decodes a frame as a follower under load receives it: 64 appends of small entries.
 func BenchmarkDecodeFrame(b *testing.B) {
-	var f frameBuilder
-	f.begin(frameSource{node: 5})
+	var f Builder
+	f.Begin(Source{Node: 5})
 	for i := range 64 {
 		at := uint64(1000 + i)
 		m := &pb.Message{
@@ -220,13 +222,53 @@ func BenchmarkDecodeFrame(b *testing.B) {
 				Type: pb.EntryNormal.Enum(), Term: u64(3), Index: u64(at + 1 + uint64(k)), Data: make([]byte, 100),
 			})
 		}
-		f.message(8, m)
+		f.Message(8, m)
 	}
-	frame := join(f.take())
+	frame := slices.Concat(f.Take()...)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := decodeFrame(frame, func(item) {}); err != nil {
+		if _, err := Decode(frame, func(Item) {}); err != nil {
 			b.Fatal(err)
 		}
+	}
+}
+
+// droppingSender counts the items of each frame, and drops those for node 3.
+type droppingSender struct {
+	transport.Sender
+	items map[ident.NodeID][]int
+}
+
+func (s *droppingSender) Send(node ident.NodeID, _ transport.Class, bufs ...[]byte) bool {
+	n := 0
+	_, err := Decode(slices.Concat(bufs...), func(Item) { n++ })
+	s.items[node] = append(s.items[node], n)
+	return err == nil && node != 3
+}
+
+type sendRecorder struct {
+	dropped []ident.ReplicaID
+	sent    int64
+}
+
+func (r *sendRecorder) Dropped(to ident.ReplicaID) { r.dropped = append(r.dropped, to) }
+func (r *sendRecorder) NoteSent(bytes int64)       { r.sent += bytes }
+
+func TestOutboxSharesFramesAndReportsDrops(t *testing.T) {
+	sender, got := &droppingSender{items: map[ident.NodeID][]int{}}, &sendRecorder{}
+	o := NewOutbox(&Endpoint{Node: 1, DurableLSN: func() uint64 { return 0 }, Sender: sender})
+	for _, to := range []uint64{2, 2, 2, 3} {
+		m := &pb.Message{
+			Type: pb.MsgApp.Enum(), From: u64(1), To: &to, Entries: []*pb.Entry{{Data: make([]byte, FlushBytes/2)}},
+		}
+		o.AddAppend(ident.NodeID(to), transport.Append, Append{Message: m, OnDrop: got, Meter: got, Bytes: 10})
+	}
+	o.Flush()
+
+	if want := "map[2:[2 1] 3:[1]]"; fmt.Sprint(sender.items) != want {
+		t.Errorf("the frames have %v items, want %s", sender.items, want)
+	}
+	if !slices.Equal(got.dropped, []ident.ReplicaID{3}) || got.sent != 40 {
+		t.Errorf("dropped were those for %v, and %d bytes count as sent", got.dropped, got.sent)
 	}
 }

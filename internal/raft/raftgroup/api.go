@@ -11,6 +11,7 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
@@ -26,7 +27,7 @@ type Entry struct {
 }
 
 // Result is the result of applying one entry. The proposer's Waiter gets it.
-type Result any
+type Result = pending.Result
 
 // StateMachine is the state that a Raft group replicates. Apply, Capture and Install are called from one goroutine at
 // a time, in index order. Apply is a pure function of the entries and the state (correctness rule 1): no clock, no
@@ -143,9 +144,7 @@ type SpaceFreer interface {
 // After an error nothing is known about the entry, except after ErrNotLeader, ErrBusy or ErrTooLarge: then it was
 // never appended. Propose calls it before it returns if the data is too large, or if the replica is stopped,
 // quarantined or over its bound of queued bytes.
-type Waiter interface {
-	Applied(index ident.Index, term ident.Term, res Result, err error)
-}
+type Waiter = pending.Waiter
 
 // ProposeOptions define when a proposal counts as done.
 type ProposeOptions struct {

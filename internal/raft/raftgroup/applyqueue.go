@@ -230,12 +230,9 @@ type applyBounds struct {
 // setAwaited sets the applied index at which the raft worker wants to be woken at once. It must
 // do so before it reads the applied index: then one of the two workers sees the other.
 func (r *raftSide) setAwaited() {
-	at := ident.Index(math.MaxUint64)
+	at := r.reads.AwaitedIndex()
 	if r.role == raft.StateLeader && r.termStart > 0 && !r.serving.Load() {
-		at = r.termStart
-	}
-	for i := range r.reads.applying {
-		at = min(at, r.reads.applying[i].index)
+		at = min(at, r.termStart)
 	}
 	if q := &r.idle.request; q.Kind != 0 {
 		at = min(at, q.Index)

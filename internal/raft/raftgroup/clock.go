@@ -39,8 +39,8 @@ func (r *raftSide) stepClock(o *raftwire.Outbox, in *inbox) {
 	r.recallReaders()
 	r.applyDelayed(in.ticks)
 	r.unpublished.status = r.unpublished.status || r.unpublished.followers
-	r.waiters.expire(in.now)
-	r.reads.expire(in.now)
+	r.waiters.Expire(in.now)
+	r.reads.Expire(r.rn, in.now, r.h.opt.ElectionTimeout, r.lead != raft.None)
 	if r.sinceSlowTick >= slowInterval-r.h.opt.HeartbeatInterval/2 {
 		r.sinceSlowTick = 0
 		r.handleReady(o)

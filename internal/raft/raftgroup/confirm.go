@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftgroup/raftwire"
 )
 
@@ -25,7 +26,7 @@ func (r *raftDriver) confirmForReaders() {
 	}
 	r.signs.wanted.Store(false)
 	*q = ownReaders{present: true, asked: r.now, term: r.hs.Term, pending: true}
-	r.reads.step([]readRequest{{deadline: time.Now().Add(confirmWithin), done: func(_ ident.Index, err error) {
+	r.stepReads([]pending.Read{{Deadline: time.Now().Add(confirmWithin), Done: func(_ ident.Index, err error) {
 		q.pending = false
 		if err == nil || errors.Is(err, ErrTimeout) {
 			r.signs.behind.Store(err != nil)
@@ -55,7 +56,7 @@ func (r *raftDriver) recallReaders() {
 	case r.now.Sub(q.awaySince) >= namedAway && !r.handover.underWay():
 		// The outcome of a proposal that is not committed at the end of a term is unknown (rule 4). A client retries
 		// it, and may store it twice. So new proposals are held until the earlier ones are committed.
-		q.draining = r.waiters.anyAbove(r.hs.Commit) && r.now.Sub(q.awaySince) < namedAway+r.h.opt.ElectionTimeout
+		q.draining = r.waiters.AnyAbove(r.hs.Commit) && r.now.Sub(q.awaySince) < namedAway+r.h.opt.ElectionTimeout
 		if q.draining {
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftgroup/raftwire"
 )
 
@@ -14,7 +15,7 @@ var (
 	ErrReleased = errors.New("the capture was released")
 	// ErrNotLeader: this replica does not lead, or has not yet applied its own
 	// term's empty entry (correctness rule 25).
-	ErrNotLeader = errors.New("not the leader")
+	ErrNotLeader = pending.ErrNotLeader
 	// ErrBusy: too many bytes wait to be committed, leadership is being handed over, or the majority needs a halted
 	// replica whose log is full.
 	ErrBusy = errors.New("too much in flight")
@@ -23,9 +24,9 @@ var (
 	// ErrLeadershipLost: leadership ended after the proposal was appended.
 	ErrLeadershipLost = errors.New("leadership lost, the outcome is unknown")
 	// ErrTimeout: the deadline passed before the entry was applied.
-	ErrTimeout = errors.New("deadline passed, the outcome is unknown")
+	ErrTimeout = pending.ErrTimeout
 	// ErrNotEnoughReplicasAfterAppend: applied, but not on MinReplicas voters in time.
-	ErrNotEnoughReplicasAfterAppend = errors.New("applied, but on too few replicas before the deadline")
+	ErrNotEnoughReplicasAfterAppend = pending.ErrNotEnoughReplicasAfterAppend
 	// ErrQuarantined: the replica takes no part any more.
 	ErrQuarantined = errors.New("replica is quarantined")
 	// ErrStopped: the replica or the host has stopped.

@@ -95,7 +95,7 @@ func (h *Host) leaveWhileDemoted(now time.Time) {
 			switch st := r.Status(); {
 			case st.Role == RoleLeader && slices.ContainsFunc(st.Followers, canLead):
 				r.handOverSoon((*handover).leaveDemotedNode)
-			case st.Role != RoleLeader && r.waiters.waiting():
+			case st.Role != RoleLeader && r.waiters.Any():
 				r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.releaseProposals() })
 			}
 		}
@@ -106,7 +106,7 @@ func (h *Host) leaveWhileDemoted(now time.Time) {
 // long time. Their outcome is unknown to the clients, who ask the new leader.
 func (r *raftCore) releaseProposals() {
 	if r.role != raft.StateLeader {
-		r.waiters.fail(0, ErrLeadershipLost)
+		r.waiters.Fail(0, ErrLeadershipLost)
 	}
 }
 

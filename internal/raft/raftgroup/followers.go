@@ -221,7 +221,7 @@ func (r *raftCore) updateProgress() {
 		}
 	})
 	r.allSent.Store(sent)
-	if !r.waiters.waiting() {
+	if !r.waiters.Any() {
 		return
 	}
 	slices.SortFunc(match, func(a, b ident.Index) int {
@@ -233,7 +233,7 @@ func (r *raftCore) updateProgress() {
 		}
 		return 0
 	})
-	r.waiters.progress(match)
+	r.waiters.SetReplicated(match)
 }
 
 // bytesBetween estimates the size of a range of entries by their mean size.

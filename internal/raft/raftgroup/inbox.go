@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/raftlog"
@@ -92,7 +93,7 @@ type inbox struct {
 	local     []localEvent
 	props     []proposal
 	propBytes int
-	reads     []readRequest
+	reads     []pending.Read
 	events    []nodeEvent
 	handOver  func(*handover)
 	ticks     int

@@ -236,7 +236,7 @@ func (a *applySide) switchState(inst *install) bool {
 	a.applied.Store(uint64(inst.index))
 	a.count.installed.Add(1)
 	a.h.timing.installed.observe(time.Since(inst.staged))
-	a.waiters.applied(inst.index, func(ident.Index, ident.Term, bool) (Result, error) { return nil, ErrLeadershipLost })
+	a.waiters.Applied(inst.index, func(ident.Index, ident.Term, bool) (Result, error) { return nil, ErrLeadershipLost })
 	a.logStep(inst, "Successfully installed snapshot for ")
 	a.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) { r.install.finish(o, inst) })
 	return true

@@ -66,7 +66,7 @@ func (t *handover) postpone(timeoutNow *raftpb.Message) {
 // because a leader whose disk hangs may commit nothing any more.
 func (t *handover) takeTimeoutNow() *raftpb.Message {
 	m := t.timeoutNow
-	if m == nil || t.waiters.anyAbove(t.hs.Commit) && time.Since(t.postponed) < t.h.opt.ElectionTimeout/4 {
+	if m == nil || t.waiters.AnyAbove(t.hs.Commit) && time.Since(t.postponed) < t.h.opt.ElectionTimeout/4 {
 		return nil
 	}
 	t.timeoutNow = nil

@@ -95,9 +95,9 @@ func (r *raftSide) closeState(err error) {
 	r.serving.Store(false)
 	r.announceLeader()
 	r.stateless = true
-	r.waiters.fail(0, err)
+	r.waiters.Fail(0, err)
 	r.handover.refuseHeld(err)
-	r.reads.fail(err)
+	r.reads.Fail(err)
 	r.install.dropTransfers()
 	r.files.cancel()
 	if cancel := r.damage.verifying; cancel != nil {
@@ -148,7 +148,7 @@ func (a *applySide) finish() {
 		a.ckpt.after = append(a.ckpt.after, a.finish)
 		return
 	}
-	a.waiters.fail(0, ErrStopped)
+	a.waiters.Fail(0, ErrStopped)
 	go func() {
 		a.fetches.Wait()
 		close(a.done) // Host.Stop and Remove wait for it

@@ -456,7 +456,7 @@ func TestRule26ReadAsksForItself(t *testing.T) {
 			to := uint64(f.replica().ID())
 			term := uint64(rs.hs.Term)
 			index := uint64(before.index)
-			ctx := binary.LittleEndian.AppendUint64(nil, rs.reads.seq)
+			ctx := rs.reads.RequestContext()
 			_ = rs.rn.Step(&pb.Message{
 				Type:    pb.MsgReadIndexResp.Enum(),
 				From:    &from,

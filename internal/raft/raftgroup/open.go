@@ -142,7 +142,7 @@ func (h *Host) newReplica(spec Spec) *Replica {
 // connect lets the parts see the layers below them.
 func (r *raftSide) connect(s *shared) {
 	r.shared = s
-	r.reads.raftCore, r.offers.raftCore = &r.raftCore, &r.raftCore
+	r.offers.raftCore = &r.raftCore
 	r.files.raftCore, r.handover.raftCore = &r.raftCore, &r.raftCore
 	r.install.raftDriver, r.campaign.raftDriver, r.idling.raftDriver = &r.raftDriver, &r.raftDriver, &r.raftDriver
 }

@@ -2,11 +2,15 @@ package raftgroup
 
 import (
 	"fmt"
+	"time"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/pending"
 )
 
 // Propose appends data as one entry, if this replica leads and serves. data must not be empty nor larger than
@@ -109,18 +113,56 @@ func (r *raftSide) stepRun(run []proposal) {
 		p := run[i]
 		run[i].w = nil
 		r.last++
-		pd := pending{
-			index:    r.last,
-			term:     r.hs.Term,
-			w:        p.w,
-			size:     len(p.data),
-			min:      p.opt.MinReplicas,
-			conf:     p.conf,
-			deadline: p.opt.Deadline,
+		pd := pending.Proposal{
+			Index:        r.last,
+			Term:         r.hs.Term,
+			Waiter:       p.w,
+			Bytes:        len(p.data),
+			MinReplicas:  p.opt.MinReplicas,
+			IsConfChange: p.conf,
+			Deadline:     p.opt.Deadline,
 		}
-		r.waiters.add(pd)
+		r.waiters.Add(pd)
 		if p.opt.Release != nil {
 			p.opt.Release(p.data) // Step has copied it: TestProposedDataIsCopied
 		}
+	}
+}
+
+// ReadIndex calls done, with the index, when this replica has applied everything that was committed in the group when
+// ReadIndex was called. A follower asks its leader. done runs on a raft worker, or before ReadIndex returns on a
+// closed replica, and must not block. Errors: ErrNotLeader when no leader is known, ErrLeadershipLost, ErrTimeout at
+// the deadline, whose grain is a heartbeat interval. Zero deadline: five election timeouts.
+func (r *Replica) ReadIndex(deadline time.Time, done func(ident.Index, error)) {
+	if deadline.IsZero() {
+		deadline = time.Now().Add(5 * r.h.opt.ElectionTimeout)
+	}
+
+	read := pending.Read{Deadline: deadline, Done: done}
+	err := r.toRaft.update(func(in *inbox) { in.reads = append(in.reads, read) })
+	if err != nil {
+		done(0, err)
+	}
+}
+
+// stepReads accepts new reads, if the replica has its state and a leader.
+func (r *raftDriver) stepReads(reads []pending.Read) {
+	if len(reads) == 0 {
+		return
+	}
+
+	var err error
+	switch {
+	case r.state == StateHalted:
+		err = fmt.Errorf("%w: %w", ErrQuarantined, r.reason)
+	case r.lead == raft.None:
+		err = ErrNotLeader
+	default:
+		r.reads.Add(r.rn, reads)
+		return
+	}
+
+	for _, read := range reads {
+		read.Done(0, err)
 	}
 }

@@ -252,7 +252,7 @@ func (r *idling) nothingPending() bool {
 	if r.damage.err != nil || r.damage.verifying != nil || r.recv.step != stepIdle {
 		return false
 	}
-	return r.reads.empty() && !r.waiters.waiting() && !r.rn.HasReady()
+	return r.reads.Empty() && !r.waiters.Any() && !r.rn.HasReady()
 }
 
 // quiesce makes the group idle, after the heartbeats of this tick. It does nothing if raft used the tick for something

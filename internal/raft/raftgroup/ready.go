@@ -52,7 +52,7 @@ func (r *raftDriver) handleReady(o *raftwire.Outbox) {
 				r.route(o, m)
 			}
 		}
-		r.reads.answered(rd.ReadStates)
+		r.reads.HandleAnswers(r.rn, rd.ReadStates, r.termStart)
 	}
 	if m := r.handover.takeTimeoutNow(); m != nil {
 		r.route(o, m)
@@ -87,9 +87,9 @@ func (r *raftDriver) leadershipLost() {
 	r.theirReaders = followerReaders{}
 	r.deposed = true
 	r.serving.Store(false)
-	r.waiters.fail(r.hs.Commit, ErrLeadershipLost)
+	r.waiters.Fail(r.hs.Commit, ErrLeadershipLost)
 	r.handover.refuseHeld(ErrNotLeader)
-	r.reads.fail(ErrLeadershipLost)
+	r.reads.Fail(ErrLeadershipLost)
 	r.offers.dropAll(r.h.opt.Server.UnpinUnused) // a receiver that has begun goes on, and ends its pin
 	r.resign()
 }
@@ -207,7 +207,7 @@ func (r *raftDriver) ownEntries(es []*pb.Entry) {
 			r.urgentCommit = ident.Index(e.GetIndex())
 		}
 	}
-	r.waiters.check(es)
+	r.waiters.CheckEntries(es)
 }
 
 // setMembers makes an applied membership the replica's.

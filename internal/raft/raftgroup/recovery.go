@@ -177,5 +177,5 @@ func (r *raftSide) needsClock() bool {
 	if r.spec.Priority || r.damage.err != nil {
 		return true
 	}
-	return !r.reads.empty() || r.waiters.waiting()
+	return !r.reads.Empty() || r.waiters.Any()
 }

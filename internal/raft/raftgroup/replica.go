@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -42,7 +43,7 @@ type shared struct {
 	applyBounds
 	directory
 	lifecycle
-	waiters waiters
+	waiters pending.Proposals
 	signs   readerSigns
 	// allSent: this replica leads, its followers keep up, and everything was sent to them. The raft worker sets it.
 	allSent atomic.Bool
@@ -99,7 +100,7 @@ type raftSide struct {
 // raftDriver is raft and everything that it hands its results to.
 type raftDriver struct {
 	raftCore
-	reads    reads
+	reads    pending.Reads
 	offers   offers
 	files    preparedFiles
 	handover handover

@@ -3,7 +3,6 @@ package raftgroup
 import (
 	"testing"
 	"time"
-	"unsafe"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -125,52 +124,4 @@ func TestRule4WaitersFailOnInstall(t *testing.T) {
 			last = got.index
 		}
 	})
-}
-
-// Rule 27: a proposal that waits for more voters than there are is not answered, nor is one whose leader does not
-// know the voters' match yet.
-func TestRule27FewerVotersThanAskedFor(t *testing.T) {
-	for _, voters := range [][]ident.Index{nil, {7, 7}} {
-		var w waiters
-		got := make(waiter, 1)
-		if voters != nil {
-			w.progress(voters)
-		}
-		w.add(pending{index: 7, term: 1, w: got, min: 3, deadline: time.Unix(0, 1)})
-		w.applied(7, func(ident.Index, ident.Term, bool) (Result, error) { return nil, nil })
-		w.progress([]ident.Index{7, 7})
-		w.expire(time.Unix(1, 0))
-		isErr(t, (<-got).err, ErrNotEnoughReplicasAfterAppend)
-	}
-}
-
-// A deadline is a time from now, even if the clock is set in the meantime.
-func TestDeadlinesOutliveClockSteps(t *testing.T) {
-	for _, step := range []time.Duration{-3 * time.Hour, 3 * time.Hour} {
-		var w waiters
-		got := make(waiter, 1)
-		asked := time.Now()
-		w.add(pending{index: 7, term: 1, w: got, deadline: asked.Add(time.Second)})
-		w.expire(stepped(asked.Add(900*time.Millisecond), step))
-		select {
-		case early := <-got:
-			t.Fatalf("%v: ended before its time: %v", step, early.err)
-		default:
-		}
-		w.expire(stepped(asked.Add(1100*time.Millisecond), step))
-		select {
-		case late := <-got:
-			isErr(t, late.err, ErrTimeout)
-		default:
-			t.Fatalf("%v: waits beyond its time", step)
-		}
-	}
-}
-
-// stepped is the result of time.Now at t after the clock was set by d: another date, the same monotonic time.
-func stepped(t time.Time, d time.Duration) time.Time {
-	const secondsAt = 30                  // in the first word, above nanoseconds; its top bit marks a monotonic time
-	wall := (*uint64)(unsafe.Pointer(&t)) //nolint:gosec // only setting the machine's clock makes such a time too
-	*wall += uint64(int64(d/time.Second)) << secondsAt
-	return t
 }

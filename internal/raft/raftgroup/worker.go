@@ -75,7 +75,7 @@ func (r *raftSide) pass(o *raftwire.Outbox) {
 	r.stepProposals(in.props)
 	reads := in.reads
 	in.reads = nil
-	r.reads.step(reads)
+	r.stepReads(reads)
 	for i := range in.items {
 		r.stepItem(o, &in.items[i])
 	}
@@ -106,7 +106,7 @@ func (in *inbox) refuse(err error) {
 		}
 	}
 	for _, q := range in.reads {
-		q.done(0, err)
+		q.Done(0, err)
 	}
 	in.props, in.reads = in.props[:0], in.reads[:0]
 }
@@ -233,7 +233,7 @@ func (r *raftSide) stepMessage(o *raftwire.Outbox, m *pb.Message) {
 		r.campaign.beforePreVote(o, m)
 	case pb.MsgReadIndex:
 		if r.hs.Commit < r.termStart && len(r.mem.Voters()) == 1 {
-			return // as in reads.answered; the learner asks again
+			return // as in pending.Reads.HandleAnswers; the learner asks again
 		}
 		r.noteReadIndex(m.GetFrom())
 	case pb.MsgHeartbeatResp, pb.MsgAppResp:
@@ -294,7 +294,7 @@ func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 	if len(in.items)+len(in.local)+len(in.props) > 0 {
 		r.updateProgress()
 	}
-	r.reads.finish()
+	r.reads.Applied(ident.Index(r.applied.Load()))
 	r.announceLeader()
 	if r.unpublished.indexes && !r.unpublished.status {
 		r.publishChanges()

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
@@ -211,33 +212,6 @@ const (
 	StateStopped                  // closed
 )
 
-// Follower is a leader's view of another replica.
-type Follower struct {
-	Replica ident.ReplicaID
-	Node    ident.NodeID
-	Learner bool
-	// Match is the highest index known to be durable there.
-	Match ident.Index
-	// State is raft's: probe, replicate or snapshot.
-	State string
-	// Lag is the leader's last index minus Match.
-	Lag uint64
-	// LagBytes is the size of those entries, estimated from the mean size of the entries in the leader's log.
-	LagBytes int64
-	// Alive: its node is connected.
-	Alive bool
-	// Halted: it is connected and has reported lately that it is halted, or that it waits for a file.
-	Halted bool
-	// Waits: it has reported lately that Apply waits for a file (MissingFile).
-	Waits bool
-	// Damaged: it has reported lately that it has damaged files, and repairs them.
-	Damaged bool
-	// Full: its node refuses records, because its disk is full.
-	Full bool
-	// Fitness is that of its node.
-	Fitness Fitness
-}
-
 // Status is a replica at one moment. Callers may keep it but not change it.
 type Status struct {
 	Group           ident.RaftGroupID
@@ -411,3 +385,20 @@ const MaxEntry = raftwire.MaxEntry
 
 // FrameMagic is the first byte of every raft frame, so that they can share a stream with other frames.
 const FrameMagic = raftwire.Magic
+
+// Follower is a leader's view of another replica.
+type Follower = liveness.Follower
+
+// Fitness says how well a node can lead. A lower value is better.
+type Fitness = liveness.Fitness
+
+// The levels of Fitness.
+const (
+	Fit         = liveness.Fit
+	Maintenance = liveness.Maintenance
+	Recovering  = liveness.Recovering
+	Slow        = liveness.Slow
+	Full        = liveness.Full
+	Unreachable = liveness.Unreachable
+	Stalled     = liveness.Stalled
+)

@@ -234,8 +234,8 @@ func (r *raftSide) setAwaited() {
 	if r.role == raft.StateLeader && r.termStart > 0 && !r.serving.Load() {
 		at = min(at, r.termStart)
 	}
-	if q := &r.idle.request; q.Kind != 0 {
-		at = min(at, q.Index)
+	if last, asked := r.activity.QuiesceRequest(); asked {
+		at = min(at, last)
 	}
 	r.awaited.Store(uint64(at))
 	if at != math.MaxUint64 {

@@ -130,7 +130,7 @@ func (r *installer) follows(from ident.NodeID, s *snapshot.Small) bool {
 	if r.ended() || r.state == StateHalted || r.role != raft.StateFollower {
 		return false
 	}
-	return r.hs.Term == s.Term && r.lead == uint64(s.Leader) && r.nodeOf(r.lead) == from
+	return r.hs.Term == s.Term && r.lead == uint64(s.Leader) && r.roster.NodeOf(r.lead) == from
 }
 
 // awaitBatch moves an idle install to step fetching, whose work the goroutine of a batch does.

@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 )
 
@@ -53,12 +54,12 @@ const (
 )
 
 // peersChanged reacts to nodes that came and went.
-func (r *campaign) peersChanged(o *raftwire.Outbox, events []nodeEvent) {
+func (r *campaign) peersChanged(o *raftwire.Outbox, events []liveness.Event) {
 	lost := false
 	for _, ev := range events {
-		if ev.what == nodeLost {
+		if ev.Change == liveness.NodeDisconnected {
 			lost = true
-			r.nodeDown(ev.node)
+			r.nodeDown(ev.Node)
 		}
 	}
 	r.handleReady(o)
@@ -76,7 +77,7 @@ func (r *campaign) peersChanged(o *raftwire.Outbox, events []nodeEvent) {
 // nodeDown handles a lost connection. Members that are back already stay as they are.
 func (r *campaign) nodeDown(node ident.NodeID) {
 	if r.role != raft.StateLeader {
-		if r.lead != raft.None && r.nodeOf(r.lead) == node && !r.isPresent(r.lead) {
+		if r.lead != raft.None && r.roster.NodeOf(r.lead) == node && !r.roster.IsPresent(r.lead) {
 			// Without this the followers would refuse each other's PreVote until
 			// their lease on the dead leader runs out.
 			_ = r.rn.ForgetLeader() // never fails on a follower
@@ -84,11 +85,11 @@ func (r *campaign) nodeDown(node ident.NodeID) {
 		return
 	}
 	for _, f := range r.followers() {
-		if f.Node != node || r.isPresent(uint64(f.Replica)) {
+		if f.Node != node || r.roster.IsPresent(uint64(f.Replica)) {
 			continue
 		}
 		r.rn.ReportUnreachable(uint64(f.Replica))
-		if f.State == "StateSnapshot" {
+		if f.State == liveness.StateSnapshot {
 			r.offers.failed(f.Replica)
 		}
 	}
@@ -102,8 +103,8 @@ func (r *campaign) forgetUnreachableLeader(o *raftwire.Outbox) {
 	}
 	r.newLeader, r.term = false, r.hs.Term // its election is over
 	r.cancel()
-	node := r.nodeOf(r.lead)
-	if node != 0 && !r.h.reachable(node) || r.hs.Term <= r.endedTerm {
+	node := r.roster.NodeOf(r.lead)
+	if node != 0 && !r.h.monitor.Reachable(node) || r.hs.Term <= r.endedTerm {
 		r.forgetLeader(o)
 	}
 }
@@ -130,7 +131,7 @@ func (r *campaign) beforePreVote(o *raftwire.Outbox, m *pb.Message) {
 		return
 	}
 	stands := m.GetFrom() == r.lead && m.GetTerm() > uint64(r.hs.Term)
-	if stands || r.leaderIsSilent() || !r.isPresent(r.lead) {
+	if stands || r.activity.LeaderIsSilent(r.raftState()) || !r.roster.IsPresent(r.lead) {
 		r.forgetLeader(o)
 	}
 }
@@ -147,7 +148,7 @@ func (r *campaign) cancel() {
 func (r *campaign) plan() {
 	deposed := r.deposed
 	r.deposed = false
-	if r.lead != raft.None && !r.leaderIsSilent() {
+	if r.lead != raft.None && !r.activity.LeaderIsSilent(r.raftState()) {
 		r.cancel()
 		r.attempts = 0
 		r.failed = 0
@@ -171,7 +172,7 @@ func (r *campaign) plan() {
 	case r.isPlanned():
 	case deposed:
 		r.after(r.h.opt.ElectionTimeout/2 + r.turn())
-	case r.lead != raft.None: // see Options.silence
+	case r.lead != raft.None: // see liveness.Monitor.Silence
 		r.after(r.h.opt.HeartbeatInterval + r.delay())
 	default:
 		r.after(r.delay())
@@ -207,18 +208,18 @@ func (r *campaign) mayBegin() bool {
 	if r.state.Ended() || !r.released.Load() {
 		return false
 	}
-	leaves := r.mem.IsOutgoingVoter(uint64(r.spec.Replica))
-	return (r.votes() || leaves) && r.isMajority(r.isPresent)
+	leaves := r.membership().IsOutgoingVoter(uint64(r.spec.Replica))
+	return (r.votes() || leaves) && r.roster.MajorityIsPresent()
 }
 
 // isLastChoice reports whether this replica should lead only if no other can.
 func (r *campaign) isLastChoice() bool {
-	return r.h.ownFitness() != Fit || r.damage.err != nil || r.state != StateRunning || !r.votes()
+	return r.h.monitor.OwnFitness() != Fit || r.damage.err != nil || r.state != StateRunning || !r.votes()
 }
 
 // isFirstChoice reports whether no other voter is expected to stand before this one.
 func (r *campaign) isFirstChoice() bool {
-	if vote := r.durable.Vote; !r.led && vote != 0 && r.mayAnswer(uint64(vote)) {
+	if vote := r.durable.Vote; !r.led && vote != 0 && r.roster.MayAnswer(uint64(vote)) {
 		return vote == r.spec.Replica
 	}
 	return r.rank() == 0
@@ -228,8 +229,8 @@ func (r *campaign) isFirstChoice() bool {
 // last go first. The others follow in the order of their succession, 100 ms apart, so
 // that two rarely stand for election at once. A voter that is damaged, or whose node is not fit, comes last.
 func (r *campaign) delay() time.Duration {
-	voters := r.mem.Conf().GetVoters()
-	if len(voters) == 1 && !r.mem.IsJoint() && r.attempts == 0 {
+	voters := r.membership().Conf().GetVoters()
+	if len(voters) == 1 && !r.membership().IsJoint() && r.attempts == 0 {
 		return 0
 	}
 	last := r.isLastChoice()
@@ -254,10 +255,10 @@ func (r *campaign) delay() time.Duration {
 
 // rank is this voter's place among those that may answer. Those on fitter nodes come first.
 func (r *campaign) rank() int {
-	rank, own, before := 0, r.h.ownFitness(), true
+	rank, own, before := 0, r.h.monitor.OwnFitness(), true
 	for _, m := range r.handover.succession() {
 		before = before && m.Replica != r.spec.Replica
-		if f := r.h.fitness(m.Node); (f < own || f == own && before) && r.mayAnswer(uint64(m.Replica)) {
+		if f := r.h.monitor.Fitness(m.Node); (f < own || f == own && before) && r.roster.MayAnswer(uint64(m.Replica)) {
 			rank++
 		}
 	}
@@ -273,7 +274,7 @@ func (r *campaign) turn() time.Duration {
 // stand stands for election, and plans another attempt in case the others were not there yet.
 func (r *campaign) stand(o *raftwire.Outbox) {
 	r.attempts++
-	if !r.mustNotLead() {
+	if !r.roster.MustNotLead() {
 		_ = r.rn.Campaign() // refused while a membership change is not applied: the retry comes
 	}
 	r.handleReady(o)

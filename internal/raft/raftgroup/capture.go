@@ -93,7 +93,7 @@ func (r *Replica) LeadsIdleGroup(term ident.Term) bool {
 	for _, m := range st.Members {
 		switch {
 		case m.Learner:
-		case m.Replica == r.spec.Replica, r.h.contacts.isCertain(m, r.h.opt.silence()):
+		case m.Replica == r.spec.Replica, r.h.monitor.IsCertain(m):
 			balance++
 		default:
 			balance--

@@ -2,6 +2,7 @@ package raftgroup
 
 import (
 	"bytes"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,17 +93,29 @@ func TestCutOffLeaderLeadsNoIdleGroup(t *testing.T) {
 
 // After its process stood still, a leader is still idle, but its contacts prove nothing.
 func TestOldContactsProveNoLeadership(t *testing.T) {
-	inCluster(t, 3, nil, func(c *cluster) {
+	var standstill atomic.Bool
+	inCluster(t, 3, func(c *cluster) {
+		c.tune = func(o *Options) {
+			o.OnWork = func(w Work) {
+				if w.Kind == WorkTicker && standstill.Load() {
+					time.Sleep(5 * time.Second)
+				}
+			}
+		}
+	}, func(c *cluster) {
 		c.create(3)
 		c.fill("k", 0, 1)
 		c.waitIdle()
-		time.Sleep(time.Millisecond) // between two ticks
 		r := c.leader().replica()
-		r.h.contacts.mu.Lock()
-		r.h.contacts.checked = r.h.contacts.checked.Add(-time.Minute)
-		r.h.contacts.mu.Unlock()
-		if r.LeadsIdleGroup(r.Status().Term) {
-			c.t.Fatal("it relies on contacts of a minute ago")
+		if !r.LeadsIdleGroup(r.Status().Term) {
+			c.t.Fatal("it does not rely on fresh contacts")
+		}
+
+		standstill.Store(true)
+		defer standstill.Store(false)
+		time.Sleep(2 * time.Second)
+		if st := r.Status(); !st.Idle || r.LeadsIdleGroup(st.Term) {
+			c.t.Fatalf("it relies on contacts of seconds ago, or is not idle: %+v", st)
 		}
 	})
 }

@@ -342,7 +342,7 @@ func (r *raftCore) snapshotForRaft() (*pb.Snapshot, error) {
 	if r.stateless {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	least := checkpointInfo{index: r.leastSnapshot(), mem: r.mem}
+	least := checkpointInfo{index: r.leastSnapshot(), mem: r.membership()}
 	return least.raftSnapshot(), nil
 }
 

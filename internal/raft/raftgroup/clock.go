@@ -1,8 +1,6 @@
 package raftgroup
 
 import (
-	"time"
-
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/raft/raftgroup/raftwire"
@@ -19,21 +17,21 @@ func (r *raftSide) stepClock(o *raftwire.Outbox, in *inbox) {
 	if in.flags&flagCampaign != 0 {
 		r.campaign.onTimer()
 	}
-	if in.ticks == 0 || r.idle.on {
+	if in.ticks == 0 || r.activity.IsIdle() {
 		return
 	}
-	quiesce := r.idling.idleTick(o, in.ticks)
+	quiesce := r.idleTick(o, in.ticks)
 	if r.urgentCommit <= r.hs.Commit {
 		r.urgentCommit = 0 // the followers have been informed
 	}
-	r.answers.skipHeartbeats = !quiesce && !r.needHeartbeats(in.ticks)
-	ticks := r.ticksForRaft(in.ticks)
+	r.inPass.skipHeartbeats = !quiesce && !r.needHeartbeats(in.ticks)
+	ticks := r.activity.TicksForRaft(r.raftState(), in.ticks)
 	if quiesce {
 		ticks = max(ticks, 1) // for the last heartbeat
 	}
 	r.slot.ticks += ticks
 	r.tickRaft(ticks)
-	if quiesce && r.idling.quiesce(o) {
+	if quiesce && r.quiesce(o) {
 		return
 	}
 	r.recallReaders()
@@ -74,9 +72,7 @@ func (r *raftSide) tickRaft(ticks int) {
 		}
 		return
 	}
-	r.idle.ticksWithoutLeader += ticks
-	if time.Duration(r.idle.ticksWithoutLeader)*r.h.opt.HeartbeatInterval >= r.h.opt.ElectionTimeout {
-		r.idle.ticksWithoutLeader = 0
+	if r.activity.TickHalted(ticks) {
 		_ = r.rn.ForgetLeader() // never fails on a follower
 	}
 }

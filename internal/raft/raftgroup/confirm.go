@@ -21,7 +21,7 @@ func (r *raftDriver) confirmForReaders() {
 	}
 	follows := r.state == StateRunning && r.role == raft.StateFollower && r.lead != raft.None
 	due := !q.pending && (q.term != r.hs.Term || r.now.Sub(q.asked) >= confirmEvery)
-	if !follows || !due || r.idle.on || r.idle.request.Kind != 0 {
+	if !follows || !due || r.activity.IsIdle() || r.askedToQuiesce() {
 		return
 	}
 	r.signs.wanted.Store(false)

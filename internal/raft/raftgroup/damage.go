@@ -98,7 +98,7 @@ func (r *raftSide) leaveToSoundVoter() {
 		return
 	}
 	to := r.handover.bestSuccessor()
-	if to == 0 || r.answers.isDamaged(to) || r.h.fitness(r.nodeOf(uint64(to))) > max(r.h.ownFitness(), Maintenance) {
+	if to == 0 || r.health.IsCorrupt(to) || r.h.monitor.Fitness(r.roster.NodeOf(uint64(to))) > max(r.h.monitor.OwnFitness(), Maintenance) {
 		return
 	}
 	r.damage.handedOver = time.Now()

@@ -765,7 +765,7 @@ func TestCorruptEntryIsNotLoggedAsAPanic(t *testing.T) {
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			first := r.st.First()
 			term := ident.Term(testkit.Must(r.st.Term(uint64(first - 1))))
-			*r.st = *etcdraft.NewStorage(corruptView{r.view}, first, term, r.hs, r.mem, r.snapshotForRaft)
+			*r.st = *etcdraft.NewStorage(corruptView{r.view}, first, term, r.hs, r.membership(), r.snapshotForRaft)
 		})
 
 		c.put("l", "v")

@@ -325,15 +325,15 @@ func TestRule10MembershipChangeBelowTheFence(t *testing.T) {
 				Generation: 1, AddLearner: []Member{{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}},
 			}.Encode())
 			cc := testkit.Must(etcdraft.DecodeConfChange(&pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Data: data}))
-			after, err := r.mem.Next(proto.CloneOf(cc), at)
+			after, err := r.membership().Next(proto.CloneOf(cc), at)
 			if err != nil {
 				t.Error(err)
 				return
 			}
 			r.fence.Store(uint64(at))
 			r.confChanged(o, &confApplied{index: at, cc: cc, after: after})
-			if got := r.rn.Status().Config.String(); got != before || len(r.mem.Members()) != 3 {
-				t.Errorf("raft has %s, before %s; %d members", got, before, len(r.mem.Members()))
+			if got := r.rn.Status().Config.String(); got != before || len(r.membership().Members()) != 3 {
+				t.Errorf("raft has %s, before %s; %d members", got, before, len(r.membership().Members()))
 			}
 		})
 		<-done

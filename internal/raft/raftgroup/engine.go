@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
 )
@@ -26,8 +27,8 @@ type engine struct {
 	// endpoint is this node as the sender of frames.
 	endpoint *raftwire.Endpoint
 	memory   memoryUse
-	// contacts holds the connected peers, ticking the replicas that are not idle.
-	contacts *contacts
+	// monitor knows the connected peers, ticking the replicas that are not idle.
+	monitor  *liveness.Monitor
 	ticking  sched.TickSet
 	slots    *sched.Slots
 	catchUps catchUpTurns
@@ -40,29 +41,10 @@ type engine struct {
 }
 
 // slowInterval is the interval of slow ticks: see slowTick.
-const slowInterval = time.Second
-
-// silence is how long a peer may be silent and still count as in contact. Two lost node heartbeats do not end contact.
-// It is one tick shorter than an election timeout, and the followers wait that tick before they stand for election.
-func (o *Options) silence() time.Duration {
-	return max(o.ElectionTimeout-o.HeartbeatInterval, 3*o.HeartbeatInterval)
-}
+const slowInterval = liveness.ReportInterval
 
 // ticksIn returns the number of whole ticks in a time.
 func (o *Options) ticksIn(d time.Duration) int { return int(d / o.HeartbeatInterval) }
-
-// reachable reports whether a node is this one or connected.
-func (h *engine) reachable(node ident.NodeID) bool {
-	return node == h.opt.Node || h.contacts.isConnected(node)
-}
-
-// isFull reports whether a node, this one or a connected one, refuses records because its disk is full.
-func (h *engine) isFull(node ident.NodeID) bool {
-	if node == h.opt.Node {
-		return h.opt.RefusesRecords != nil && h.opt.RefusesRecords()
-	}
-	return h.contacts.isFull(node, h.opt.silence())
-}
 
 // logDamage returns the damage that the raftlog found in a replica's log, nil if there is none.
 func (h *engine) logDamage(id ident.ReplicaID) error {

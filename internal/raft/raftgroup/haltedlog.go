@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 )
 
@@ -44,14 +45,14 @@ type fullLogReport struct {
 	needed bool
 }
 
-func (f fullLogReport) valid() bool { return time.Since(f.at) < reportValid }
+func (f fullLogReport) valid() bool { return time.Since(f.at) < liveness.ReportValid }
 
 // onFullLog is step 2.
 func (r *raftCore) onFullLog(o *raftwire.Outbox, it *raftwire.Item) {
 	if r.role != raft.StateLeader || it.Term != r.hs.Term {
 		return
 	}
-	before := r.answers.fullLogs[it.From]
+	before := r.fullLogs[it.From]
 	now := fullLogReport{at: time.Now(), last: r.last}
 	if before.valid() {
 		now.needed = !r.spec.Priority && !r.storedWithoutHalted(before.last)
@@ -62,13 +63,13 @@ func (r *raftCore) onFullLog(o *raftwire.Outbox, it *raftwire.Item) {
 	if now.needed && !before.needed {
 		r.log.Warn("refusing writes, because the majority needs a halted replica whose log is full", "on", it.Source.Node)
 	}
-	if r.answers.fullLogs == nil {
-		r.answers.fullLogs = make(map[ident.ReplicaID]fullLogReport)
+	if r.fullLogs == nil {
+		r.fullLogs = make(map[ident.ReplicaID]fullLogReport)
 	}
-	r.answers.fullLogs[it.From] = now
+	r.fullLogs[it.From] = now
 	var until time.Duration
 	if r.needsFullLog() {
-		until = now.at.Sub(r.h.started) + reportValid
+		until = now.at.Sub(r.h.started) + liveness.ReportValid
 	}
 	r.refusesUntil.Store(int64(until))
 }
@@ -77,9 +78,9 @@ func (r *raftCore) onFullLog(o *raftwire.Outbox, it *raftwire.Item) {
 func (r *raftCore) storedWithoutHalted(index ident.Index) bool {
 	has := make(map[ident.ReplicaID]bool)
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		has[ident.ReplicaID(id)] = ident.Index(pr.Match) >= index && !r.isHalted(ident.ReplicaID(id))
+		has[ident.ReplicaID(id)] = ident.Index(pr.Match) >= index && !r.health.IsHalted(ident.ReplicaID(id))
 	})
-	return r.mem.HasMajority(func(id ident.ReplicaID) bool { return has[id] })
+	return r.membership().HasMajority(func(id ident.ReplicaID) bool { return has[id] })
 }
 
 // onNotNeeded is the end of step 3.
@@ -91,7 +92,7 @@ func (r *raftSide) onNotNeeded(it *raftwire.Item) {
 
 // needsFullLog reports whether step 4 holds.
 func (r *raftCore) needsFullLog() bool {
-	for _, f := range r.answers.fullLogs {
+	for _, f := range r.fullLogs {
 		if f.needed && f.valid() {
 			return true
 		}

@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
@@ -94,14 +95,14 @@ type inbox struct {
 	props     []proposal
 	propBytes int
 	reads     []pending.Read
-	events    []nodeEvent
+	events    []liveness.Event
 	handOver  func(*handover)
 	ticks     int
 	now       time.Time // of the last tick
 	flags     flag
 }
 
-func (in *inbox) addEvent(ev nodeEvent) {
+func (in *inbox) addEvent(ev liveness.Event) {
 	if !slices.Contains(in.events, ev) {
 		in.events = append(in.events, ev)
 	}

@@ -53,21 +53,21 @@ func (r *shared) canDelay(it *raftwire.Item) bool {
 
 // canSkip reports whether a message to a follower can be left out: an append that carries only the commit index, if the
 // follower was sent all entries up to last, and a heartbeat that is not needed. After an answer to a heartbeat, raft
-// sends such appends to find out which entries were lost: those are needed (followerContacts.probe). The followers of
+// sends such appends to find out which entries were lost: those are needed (passResponses.probe). The followers of
 // the metadata group hear of commits at once, since whole nodes wait for them. So do all followers of a membership
 // change, since the leader may leave with it.
 func (r *raftDriver) canSkip(m *pb.Message, last ident.Index) bool {
 	switch m.GetType() { //nolint:exhaustive // the others are needed
 	case pb.MsgHeartbeat:
-		return r.answers.skipHeartbeats && len(m.GetContext()) == 0
+		return r.inPass.skipHeartbeats && len(m.GetContext()) == 0
 	case pb.MsgHeartbeatResp:
-		return r.idle.request.Kind != 0 && len(m.GetContext()) == 0 // the leader is idle
+		return r.askedToQuiesce() && len(m.GetContext()) == 0 // the leader is idle
 	}
 	if m.GetType() != pb.MsgApp || len(m.GetEntries()) > 0 || ident.Index(m.GetIndex()) != last {
 		return false
 	}
 	urgent := r.spec.Priority || r.urgentCommit > 0 && m.GetCommit() >= uint64(r.urgentCommit)
-	if urgent || r.answers.probe || r.role != raft.StateLeader {
+	if urgent || r.inPass.probe || r.role != raft.StateLeader {
 		return false
 	}
 	if ident.Index(m.GetCommit()) == last && r.hasReaders(m.GetTo()) {

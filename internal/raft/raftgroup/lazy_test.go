@@ -13,6 +13,7 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
@@ -57,7 +58,7 @@ func TestBusyGroupSendsEntriesAlone(t *testing.T) {
 		if e, n, b := got.entries.Load(), got.commits.Load(), got.heartbeats.Load(); e < 100 || n > 3 || b > 2 {
 			t.Errorf("%d appends with entries, %d without, %d heartbeats", e, n, b)
 		}
-		time.Sleep((ackValidTicks + 2) * 100 * time.Millisecond)
+		time.Sleep((liveness.AckValidTicks + 2) * 100 * time.Millisecond)
 		st, l := f.replica().Status(), c.leader().replica().Status()
 		if st.CommitIndex != l.LastIndex || st.AppliedIndex != l.LastIndex {
 			t.Errorf("commit %d, applied %d, the leader's last is %d", st.CommitIndex, st.AppliedIndex, l.LastIndex)
@@ -98,7 +99,7 @@ func TestFollowersApplyInRuns(t *testing.T) {
 		if n := runs.Load(); n > 100+2*8 {
 			t.Errorf("%d runs of 100 entries on three nodes", n)
 		}
-		time.Sleep((ackValidTicks + 2) * 100 * time.Millisecond)
+		time.Sleep((liveness.AckValidTicks + 2) * 100 * time.Millisecond)
 		if f, l := c.follower().replica().Status(), c.leader().replica().Status(); f.AppliedIndex != l.LastIndex {
 			t.Errorf("applied %d, the leader's last is %d", f.AppliedIndex, l.LastIndex)
 		}

@@ -17,7 +17,7 @@ import (
 func (r *raftCore) announceLeader() {
 	now := leadership{term: r.hs.Term}
 	if r.lead != raft.None {
-		now.node = r.nodeOf(r.lead)
+		now.node = r.roster.NodeOf(r.lead)
 		now.me = r.lead == uint64(r.spec.Replica)
 	}
 	if now.me && !r.serving.Load() {
@@ -149,7 +149,7 @@ func (t *handover) transfer(to ident.ReplicaID) {
 		to = t.bestSuccessor()
 	case t.underWay():
 		return // a second successor would stand for election against the first
-	case t.answers.isDamaged(to):
+	case t.health.IsCorrupt(to):
 		to = t.bestSuccessor()
 	}
 	if to != 0 && to != t.spec.Replica {
@@ -166,7 +166,7 @@ const successorLag = 16
 // voter that was asked in this term and did not take over is asked again after all others. Only the voters on the
 // fittest nodes count. Among them, a damaged one is asked only if all are.
 func (t *handover) bestSuccessor() ident.ReplicaID {
-	fs := slices.DeleteFunc(t.followers(), func(f Follower) bool { return f.Learner || !f.keepsUp() })
+	fs := slices.DeleteFunc(t.followers(), func(f Follower) bool { return f.Learner || !f.KeepsUp() })
 	fs = fittest(fs)
 	if sound := slices.DeleteFunc(slices.Clone(fs), func(f Follower) bool { return f.Damaged }); len(sound) > 0 {
 		fs = sound
@@ -197,7 +197,7 @@ func (t *handover) bestSuccessor() ident.ReplicaID {
 
 // succession returns the voters in the order in which they shall lead.
 func (t *handover) succession() []Member {
-	voters := t.mem.Voters()
+	voters := t.membership().Voters()
 	if t.h.opt.Succession == nil {
 		return voters
 	}
@@ -210,4 +210,12 @@ func (t *handover) succession() []Member {
 	}
 	slices.SortStableFunc(voters, func(a, b Member) int { return cmp.Compare(place(a), place(b)) })
 	return voters
+}
+
+// resign has the next node heartbeats tell the followers that this replica's leadership has ended (rule B5).
+func (r *raftCore) resign() {
+	if r.ledTerm != 0 {
+		r.roster.Resign(r.ledTerm)
+		r.ledTerm = 0
+	}
 }

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
@@ -243,7 +244,7 @@ func TestRule18SilencedHostTakesNoPart(t *testing.T) {
 				break
 			}
 		}
-		<-time.After(2 * slowdown * time.Second) // the node of the silenced host is in contact
+		<-time.After(2 * liveness.Slowdown * time.Second) // the node of the silenced host is in contact
 		if l := c.leads(); l != nil {
 			t.Errorf("node %d leads by the vote of the silenced one", l.id)
 		}

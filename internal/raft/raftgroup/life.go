@@ -80,7 +80,7 @@ const maxMarkBytes = 64 << 10
 func (r *raftSide) close(st State, reason, err error) {
 	r.state, r.reason = st, reason
 	r.toRaft.close(err)
-	r.idle.on = false
+	r.activity.Close()
 	r.toRaft.ticker.Stop()
 	r.releaseSlot()
 	r.resign()
@@ -165,7 +165,7 @@ func (r *raftSide) halt(err error) {
 		return
 	}
 	r.noticed(DamagedFiles, err)
-	if len(r.mem.Voters()) < 2 {
+	if len(r.membership().Voters()) < 2 {
 		r.quarantine(err)
 		return
 	}

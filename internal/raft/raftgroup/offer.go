@@ -11,6 +11,7 @@ import (
 	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 )
@@ -88,14 +89,14 @@ func (r *offers) enqueue(to ident.ReplicaID, of *offering) {
 		r.pin(to, of)
 		return
 	}
-	of.ticket = &ticket{r: r.shared, to: to, node: r.nodeOf(uint64(to)), seq: of.seq, term: r.hs.Term, rank: r.rank(to)}
+	of.ticket = &ticket{r: r.shared, to: to, node: r.roster.NodeOf(uint64(to)), seq: of.seq, term: r.hs.Term, rank: r.rank(to)}
 	large := r.ckpt != nil && r.ckpt.size > snapshot.SmallBytes
 	r.transfers.add(of.ticket, !of.alone && !large, r.canOfferCheckpoint())
 }
 
 // sendAlone is for a snapshot that no batch has brought. Its offer will show the reason, if there is a lasting one.
 func (r *offers) sendAlone(to ident.ReplicaID, of *offering) {
-	if !r.h.reachable(of.ticket.node) {
+	if !r.h.monitor.Reachable(of.ticket.node) {
 		r.failed(to)
 		return
 	}
@@ -111,9 +112,9 @@ func (*offers) expectReports(_ ident.ReplicaID, of *offering) {
 
 // pin has the checkpoint pinned in the background. It has a newer one taken first if that is necessary.
 func (r *offers) pin(to ident.ReplicaID, of *offering) {
-	seq, node := of.seq, r.nodeOf(uint64(to))
+	seq, node := of.seq, r.roster.NodeOf(uint64(to))
 	switch {
-	case r.isHalted(to):
+	case r.health.IsHalted(to):
 		r.endAttempt(of, r.h.opt.Server.Unpin) // watch tries again
 	case r.damage.err != nil && !r.stateless: // the receiver would fetch all files, and refuse them
 		r.failed(to)
@@ -178,13 +179,7 @@ func (r *offers) transferStatus(it *raftwire.Item) {
 	if r.role != raft.StateLeader || it.Term != r.hs.Term {
 		return
 	}
-	if it.Code == raftwire.ReplicaHalted || it.Code == raftwire.FileMissing || it.Code == raftwire.FilePresent {
-		r.answers.noteStateless(it.From, it.Code)
-		r.unpublished.status = true
-		return
-	}
-	if it.Code == raftwire.ReplicaCorrupt {
-		r.answers.noteDamaged(it.From)
+	if r.health.NoteReport(it.From, it.Code) {
 		r.unpublished.status = true
 		return
 	}
@@ -217,7 +212,7 @@ func (r *offers) transferStatus(it *raftwire.Item) {
 
 // sendStatus sends the state of the transfer to the current leader.
 func (r *raftCore) sendStatus(o *raftwire.Outbox, st raftwire.Code, index ident.Index) {
-	node := r.nodeOf(r.lead)
+	node := r.roster.NodeOf(r.lead)
 	if r.lead == raft.None || node == 0 || node == r.h.opt.Node {
 		return
 	}
@@ -256,11 +251,11 @@ func (r *offers) watch() {
 	for _, f := range followers {
 		of := r.all[f.Replica]
 		switch {
-		case f.State == "StateSnapshot" && of == nil:
+		case f.State == liveness.StateSnapshot && of == nil:
 			r.rn.ReportSnapshot(uint64(f.Replica), raft.SnapshotFailure)
-		case f.State == "StateSnapshot" && !of.heard.IsZero() && now.Sub(of.heard) > r.timeout():
+		case f.State == liveness.StateSnapshot && !of.heard.IsZero() && now.Sub(of.heard) > r.timeout():
 			r.repeatOrFail(f, of)
-		case of != nil && (f.State == stateReplicate || f.State == "StateProbe" && f.Match >= of.index):
+		case of != nil && (f.State == liveness.StateReplicate || f.State == liveness.StateProbe && f.Match >= of.index):
 			// probed: it installed it and was cut off
 			r.forget(f.Replica, of)
 		}
@@ -274,7 +269,7 @@ func (r *offers) repeatOrFail(f Follower, of *offering) {
 	switch {
 	case pin == nil: // nothing is lost by another attempt
 		r.failed(f.Replica)
-	case !f.Alive || r.isHalted(f.Replica) || of.repeats == offerRepeats || of.index < r.leastSnapshot():
+	case !f.Alive || r.health.IsHalted(f.Replica) || of.repeats == offerRepeats || of.index < r.leastSnapshot():
 		r.log.Warn("snapshot transfer shows no life", "peer", f.Node, "index", of.index)
 		r.failed(f.Replica)
 	default:

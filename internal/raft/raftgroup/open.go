@@ -21,6 +21,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -121,10 +122,11 @@ func (h *Host) newReplica(spec Spec) *Replica {
 	r.base, r.done = h.baseOf(spec), make(chan struct{})
 	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
 	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }
-	r.raft.learned = make(map[ident.ReplicaID]Member)
 	r.raft.offers.transfers = h.transfers
 	r.raft.offers.all = make(map[ident.ReplicaID]*offering)
-	r.raft.mem = etcdraft.NewMembership(spec.Members)
+	r.raft.roster = liveness.NewRoster(h.monitor, spec.Group, spec.Replica, etcdraft.NewMembership(spec.Members))
+	r.raft.health = liveness.NewFollowers(r.raft.roster)
+	r.raft.activity = liveness.NewActivity(r.raft.roster, r.raft.health)
 	r.raft.state = StateRunning
 	r.raft.now = time.Now()
 	r.replayTo.Store(math.MaxUint64)
@@ -144,7 +146,7 @@ func (r *raftSide) connect(s *shared) {
 	r.shared = s
 	r.offers.raftCore = &r.raftCore
 	r.files.raftCore, r.handover.raftCore = &r.raftCore, &r.raftCore
-	r.install.raftDriver, r.campaign.raftDriver, r.idling.raftDriver = &r.raftDriver, &r.raftDriver, &r.raftDriver
+	r.install.raftDriver, r.campaign.raftDriver = &r.raftDriver, &r.raftDriver
 }
 
 // openFailed makes a quarantined replica that only reports why it cannot be opened.
@@ -201,7 +203,7 @@ func (r *Replica) openState(c raftlog.Creation) error {
 		r.made = r.h.dirs.made.Add(1)
 		a.index = c.First
 		a.term = c.FirstTerm
-		a.mem = rs.mem
+		a.mem = rs.membership()
 		blob = nil
 		ck = checkpoint.Checkpoint{}
 	case err != nil:
@@ -216,7 +218,7 @@ func (r *Replica) openState(c raftlog.Creation) error {
 		a.index, a.term = ck.Point.Index, ck.Point.Term
 		a.ckpt.index, a.ckpt.has = a.index, true
 		r.anchored.Store(true)
-		rs.mem = a.mem
+		rs.roster.SetMembership(a.mem)
 		size := sizeOf(CheckpointFiles(ck))
 		rs.ckpt = &checkpointInfo{index: a.index, term: a.term, mem: a.mem, gen: a.gen, size: size}
 		r.snapIndex.Store(uint64(a.index))
@@ -306,7 +308,7 @@ func (r *Replica) checkLog(c raftlog.Creation) error {
 	}
 	rs.durable, rs.logged = rs.hs, rs.hs
 	rs.last = last
-	rs.st = etcdraft.NewStorage(rs.view, first, term, rs.hs, rs.mem, rs.snapshotForRaft)
+	rs.st = etcdraft.NewStorage(rs.view, first, term, rs.hs, rs.membership(), rs.snapshotForRaft)
 	return nil
 }
 

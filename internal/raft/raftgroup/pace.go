@@ -92,7 +92,7 @@ func (r *raftDriver) nextReady() (rd raft.Ready, ok bool) {
 		}
 	}
 	for _, id := range p.starved {
-		r.holdFollower(id, r.h.memory.flow.window(r.nodeOf(id)))
+		r.holdFollower(id, r.h.memory.flow.window(r.roster.NodeOf(id)))
 	}
 	p.starved = nil
 	p.read = 0
@@ -172,7 +172,7 @@ func (r *raftDriver) readToSend(lo, hi uint64) ([]*pb.Entry, error) {
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		switch {
 		case id == uint64(r.spec.Replica) || pr.Next != lo || pr.IsPaused() || p.find(id) != nil:
-		case !r.hasRoom(id, r.h.memory.flow.window(r.nodeOf(id)), p.read):
+		case !r.hasRoom(id, r.h.memory.flow.window(r.roster.NodeOf(id)), p.read):
 			starved = append(starved, id)
 		case pr.State == tracker.StateProbe:
 			end = max(end, lo+1) // raft repeats a probe at each heartbeat until a slow disk has stored it

@@ -8,6 +8,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
@@ -46,7 +47,7 @@ func IsFrame(b []byte) bool { return len(b) > 0 && b[0] == FrameMagic }
 
 // PeerUp must be called when a node is connected.
 func (h *Host) PeerUp(p transport.PeerInfo) {
-	h.contacts.connect(p.Node, p.DirectoryID)
+	h.monitor.Connect(p.Node, p.DirectoryID)
 	h.memory.flow.connect(p.Node)
 	h.peersChanged(p.Node, false)
 }
@@ -54,7 +55,7 @@ func (h *Host) PeerUp(p transport.PeerInfo) {
 // PeerDown must be called when a node's connection has ended.
 func (h *Host) PeerDown(node ident.NodeID) {
 	h.memory.flow.disconnect(node)
-	h.contacts.disconnect(node)
+	h.monitor.Disconnect(node)
 	h.peersChanged(node, true)
 }
 
@@ -62,73 +63,46 @@ func (h *Host) peersChanged(node ident.NodeID, down bool) {
 	h.notifyAll(func(in *inbox) {
 		in.flags |= flagPeers
 		if !down {
-			in.addEvent(nodeEvent{node, nodeConnected})
+			in.addEvent(liveness.Event{Node: node, Change: liveness.NodeConnected})
 			return
 		}
-		in.addEvent(nodeEvent{node, nodeLost})
+		in.addEvent(liveness.Event{Node: node, Change: liveness.NodeDisconnected})
 	})
 }
 
 // sendHeartbeats sends the peers their node heartbeats, at each tick of the host, and tells the replicas of each
-// contact that has ended. While a raft worker is stuck it sends none: peers must not rely on groups whose worker
-// stands still. A node with NeverQuiesce sends none either, so no replica becomes idle relying on it. With them it says
-// whether this node refuses records.
+// contact that has ended.
 func (h *Host) sendHeartbeats(now time.Time) {
-	silence, grace := h.opt.silence(), h.opt.Lateness.Grace()
-	heartbeats, lost := h.contacts.check(now, silence, grace)
-	awake, full := !h.opt.NeverQuiesce && !h.raft.Stuck(h.opt.ticksIn(silence+grace)), h.isFull(h.opt.Node)
-	if awake || full {
-		src := raftwire.Source{Node: h.opt.Node, DirectoryID: h.opt.DirectoryID, LSN: h.opt.Log.DurableLSN()}
-		for _, b := range heartbeats {
-			var f raftwire.Builder
-			f.Begin(src)
-			if awake {
-				appendResignations(&f, b)
-				f.Heartbeat(b.epoch, b.echo)
-			}
-			if full {
-				f.DiskFull()
-			}
-			h.opt.Sender.Send(b.node, transport.Control, f.Take()...) // lost: the next one follows
-		}
-	}
-	for _, node := range lost {
+	// Peers must not rely on groups whose worker stands still, or on a node whose groups never become idle.
+	grace := h.opt.Lateness.Grace()
+	vouch := !h.opt.NeverQuiesce && !h.raft.Stuck(h.opt.ticksIn(h.monitor.Silence()+grace))
+
+	for _, node := range h.monitor.Tick(now, grace, vouch) {
 		h.log.Info("lost contact with node", "peer", node)
-		h.postEvent(nodeEvent{node, nodeSilent})
+		h.postEvent(liveness.Event{Node: node, Change: liveness.NodeSilent})
 	}
 }
 
 // Silent reports whether a connected node has stopped answering: its process stands still, or the network drops
 // all packets. Its connection ends seconds later.
-func (h *Host) Silent(node ident.NodeID) bool { return h.contacts.isSilent(node) }
+func (h *Host) Silent(node ident.NodeID) bool { return h.monitor.IsSilent(node) }
 
 // Full reports whether a node refuses clients' records because its disk is full, as far as this node knows.
-func (h *Host) Full(node ident.NodeID) bool { return h.isFull(node) }
+func (h *Host) Full(node ident.NodeID) bool { return h.monitor.IsFull(node) }
 
 // onNodeStatus handles what a peer says about itself. States of newer releases are ignored.
 func (h *Host) onNodeStatus(from ident.NodeID, it *raftwire.Item) {
-	switch it.Code { //nolint:exhaustive // the others are not a node's
-	case raftwire.NodeHeartbeat:
-		h.onHeartbeat(from, it)
-	case raftwire.ResignationsEnd:
-		h.contacts.onList(from, uint64(it.Index), uint64(it.Term))
-	case raftwire.CreditRequest, raftwire.CreditGrant:
+	switch {
+	case it.Code == raftwire.CreditRequest || it.Code == raftwire.CreditGrant:
 		h.memory.flow.onStatus(from, it)
-	case raftwire.NodeFull:
-		h.contacts.onFull(from)
-	}
-}
-
-// onHeartbeat handles a peer's node heartbeat.
-func (h *Host) onHeartbeat(from ident.NodeID, it *raftwire.Item) {
-	if h.contacts.onHeartbeat(from, uint64(it.Term), uint64(it.Index)) {
-		h.postEvent(nodeEvent{from, epochChanged})
+	case h.monitor.HandleStatus(from, it):
+		h.postEvent(liveness.Event{Node: from, Change: liveness.EpochChanged})
 	}
 }
 
 // postEvent has all replicas told of an event. Node heartbeats must not wait for that, so the timers' goroutine does
 // it. An event that still waits there is not posted again.
-func (h *Host) postEvent(ev nodeEvent) {
+func (h *Host) postEvent(ev liveness.Event) {
 	if _, waits := h.posted.LoadOrStore(ev, true); waits {
 		return
 	}

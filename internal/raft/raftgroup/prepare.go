@@ -203,10 +203,10 @@ func (r *shared) needFile(f PreparedFile) {
 // otherNodes returns the connected nodes of the other members. all means that no node is missing.
 func (r *preparedFiles) otherNodes() (nodes []ident.NodeID, all bool) {
 	all = true
-	for _, m := range r.mem.Members() {
+	for _, m := range r.membership().Members() {
 		switch {
 		case m.Node == r.h.opt.Node || slices.Contains(nodes, m.Node):
-		case r.h.reachable(m.Node):
+		case r.h.monitor.Reachable(m.Node):
 			nodes = append(nodes, m.Node)
 		default:
 			all = false
@@ -383,7 +383,7 @@ func (r *Replica) leaderView(ctx context.Context) (v groupView, err error) {
 			views <- nil
 			return
 		}
-		views <- &groupView{mem: r.mem, followers: r.followers()}
+		views <- &groupView{mem: r.membership(), followers: r.followers()}
 	})
 	select {
 	case v := <-views:
@@ -410,7 +410,7 @@ func (p *preparation) judge(v groupView) (done bool, err error) {
 		return false, fmt.Errorf("prepare %s: no majority can have the file: %w", p.req.File.Name, errors.Join(why...))
 	}
 	for _, f := range v.followers {
-		if f.Learner && f.keepsUp() && mayHave(f.Replica) && !has(f.Replica) {
+		if f.Learner && f.KeepsUp() && mayHave(f.Replica) && !has(f.Replica) {
 			return false, nil
 		}
 	}
@@ -423,7 +423,7 @@ func (p *preparation) judge(v groupView) (done bool, err error) {
 func (r *Replica) ReleasePrepared(name string) {
 	r.dropFile(name)
 	for _, m := range r.status.Load().Members {
-		if m.Node == r.h.opt.Node || !r.h.reachable(m.Node) {
+		if m.Node == r.h.opt.Node || !r.h.monitor.Reachable(m.Node) {
 			continue
 		}
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {

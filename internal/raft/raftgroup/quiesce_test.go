@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
@@ -29,8 +30,8 @@ func (c *cluster) allIdle() bool {
 	return true
 }
 
-// within fails unless ok comes true in d of the bubble's clock: less than recheckLeader, so that no replica wakes by
-// itself.
+// within fails unless ok comes true in d of the bubble's clock: less than liveness.RecheckLeader, so that no replica
+// wakes by itself.
 func (c *cluster) within(d time.Duration, what string, ok func() bool) time.Duration {
 	c.t.Helper()
 	for start := time.Now(); ; time.Sleep(5 * time.Millisecond) {
@@ -128,7 +129,7 @@ func TestRule30SparseEntries(t *testing.T) {
 						time.Sleep(100 * time.Millisecond)
 						c.put("between", "v")
 					}
-					c.within(2*idleAfter*100*time.Millisecond+2*slow, "all are idle", c.allIdle)
+					c.within(2*liveness.IdleAfter*100*time.Millisecond+2*slow, "all are idle", c.allIdle)
 					time.Sleep(time.Second)
 				}
 				// Each follower gets the entry, a heartbeat and the request to quiesce, and sends one answer.
@@ -305,7 +306,7 @@ func TestRule30FollowerIsQuarantined(t *testing.T) {
 		c.waitIdle()
 		l, f := c.leader(), c.follower()
 		f.replica().failLog(errors.New("a file of it cannot be read"))
-		time.Sleep(recheckLeader + 10*time.Second)
+		time.Sleep(liveness.RecheckLeader + 10*time.Second)
 		if c.leads() != l || l.replica().Status().Idle {
 			t.Errorf("leader %v, idle: %v", c.leads(), l.replica().Status().Idle)
 		}
@@ -322,7 +323,7 @@ func TestRule30EpochIsEnough(t *testing.T) {
 		for _, nd := range c.nodes {
 			nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool { return from.Node == l.id && it.To != 0 })
 		}
-		before := l.host.contacts.ownEpoch()
+		before := l.host.monitor.Epoch()
 		l.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) {
 			// As if a candidate with a higher term had answered.
 			id, from, term := uint64(l.replica().ID()), uint64(f.replica().ID()), uint64(l.replica().raft.hs.Term)+1
@@ -336,7 +337,7 @@ func TestRule30EpochIsEnough(t *testing.T) {
 			}
 			return true
 		})
-		if l.host.contacts.ownEpoch() == before {
+		if l.host.monitor.Epoch() == before {
 			t.Error("the epoch was not raised")
 		}
 		for _, nd := range c.nodes {
@@ -419,7 +420,7 @@ func TestRule30RequestMustFit(t *testing.T) {
 			Source: &raftwire.Source{Node: l.id, DirectoryID: l.dirID},
 			Term:   st.Term,
 			Index:  st.LastIndex,
-			Epoch:  l.host.contacts.ownEpoch(),
+			Epoch:  l.host.monitor.Epoch(),
 		}
 		obeys := func(it raftwire.Item) bool {
 			var idle bool

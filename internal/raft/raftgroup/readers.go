@@ -57,7 +57,7 @@ type followerReaders struct {
 
 // noteReadIndex records a follower's ReadIndex.
 func (r *raftCore) noteReadIndex(from uint64) {
-	if _, ok := r.mem.Find(ident.ReplicaID(from)); !ok {
+	if _, ok := r.membership().Find(ident.ReplicaID(from)); !ok {
 		return
 	}
 	if r.theirReaders.asked == nil {
@@ -78,7 +78,7 @@ func (r *raftCore) namedIsAway() bool {
 		return true
 	}
 	return slices.ContainsFunc(r.theirReaders.named, func(node ident.NodeID) bool {
-		return !r.h.reachable(node) || r.h.contacts.isSilent(node) || r.h.fitness(node) >= Unreachable
+		return !r.h.monitor.Reachable(node) || r.h.monitor.IsSilent(node) || r.h.monitor.Fitness(node) >= Unreachable
 	})
 }
 

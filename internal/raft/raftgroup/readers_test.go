@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
@@ -75,7 +76,7 @@ func TestRuleR4IdleFollowerSendsNothing(t *testing.T) {
 		if !read(f, 2*time.Minute) {
 			t.Error("an idle follower does not serve")
 		}
-		if n := asked.Load(); n > int64(2*time.Minute/recheckLeader)+2 {
+		if n := asked.Load(); n > int64(2*time.Minute/liveness.RecheckLeader)+2 {
 			t.Errorf("%d confirmations in two minutes", n)
 		}
 	})

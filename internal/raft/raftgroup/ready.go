@@ -64,7 +64,7 @@ func (r *raftDriver) handleReady(o *raftwire.Outbox) {
 func (r *raftDriver) softState(ss *raft.SoftState) {
 	was := r.role
 	r.lead, r.role = ss.Lead, ss.RaftState
-	r.patience = patience{}
+	r.activity.NoteRoleChange()
 	if was == raft.StateLeader && r.role != raft.StateLeader {
 		r.leadershipLost()
 	}
@@ -81,8 +81,11 @@ func (r *raftDriver) softState(ss *raft.SoftState) {
 }
 
 func (r *raftDriver) leadershipLost() {
-	r.termStart, r.urgentCommit, r.idle.answered = 0, 0, nil
-	r.answers.reset()
+	r.termStart = 0
+	r.urgentCommit = 0
+	r.activity.NoteLeadershipLost()
+	r.health.Reset()
+	clear(r.fullLogs)
 	r.pace.held = nil
 	r.theirReaders = followerReaders{}
 	r.deposed = true
@@ -212,11 +215,8 @@ func (r *raftDriver) ownEntries(es []*pb.Entry) {
 
 // setMembers makes an applied membership the replica's.
 func (r *raftCore) setMembers(m *etcdraft.Membership) {
-	r.mem = m
+	r.roster.SetMembership(m)
 	r.unpublished.status = true
-	for _, mb := range m.Members() {
-		delete(r.learned, mb.Replica)
-	}
 	if !r.released.Load() {
 		r.publishStatus() // a peer may connect right after the event, and its Hello is judged by the status
 	}
@@ -232,7 +232,7 @@ func (r *raftDriver) route(o *raftwire.Outbox, m *pb.Message) {
 		r.offers.begin(m)
 		return
 	}
-	node := r.nodeOf(m.GetTo())
+	node := r.roster.NodeOf(m.GetTo())
 	if node == 0 || node == r.h.opt.Node || !raftwire.IsSendable(m.GetType()) || r.delaysSuccessor(m) {
 		return
 	}

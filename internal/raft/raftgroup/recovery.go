@@ -111,7 +111,7 @@ func (r *raftSide) dueWork() (u sched.Urgency, due bool) {
 		return sched.SecondChoice, true
 	case r.campaign.due, r.slot.handOver != nil:
 		u = sched.FirstChoice
-	case r.idle.wakeDue:
+	case r.activity.WakeIsDue():
 		u = sched.Routine
 	default:
 		return 0, false
@@ -129,12 +129,12 @@ func (r *raftSide) beginWork(o *raftwire.Outbox) {
 	case r.campaign.due:
 		r.campaign.stand(o)
 	case handOver != nil:
-		r.idling.wake()
-		r.idle.ticks = 0
+		r.wake()
+		r.activity.NoteLocalWork(false)
 		handOver(&r.handover)
 	default:
 		r.slot.waking = true
-		r.idling.wakeToCheck(o)
+		r.wakeToCheck(o)
 		r.slowTick(o)
 	}
 	r.handleReady(o)
@@ -148,12 +148,12 @@ func (r *raftSide) workGoesOn() bool {
 	case r.role == raft.StateLeader && (!r.serving.Load() || r.handover.underWay()):
 		return r.slot.ticks < 2*r.h.opt.ticksIn(r.h.opt.ElectionTimeout)
 	}
-	return r.slot.waking && !r.idle.on && r.slot.ticks < wakeTicks
+	return r.slot.waking && !r.activity.IsIdle() && r.slot.ticks < wakeTicks
 }
 
 // updateTicked ends each pass. A replica without a leader needs no ticks: timers and slots drive its elections.
 func (r *raftSide) updateTicked() {
-	ticked := r.released.Load() && !r.idle.on
+	ticked := r.released.Load() && !r.activity.IsIdle()
 	if ticked && r.lead == raft.None && !r.needsClock() {
 		ticked = false
 		if r.applied.Load() < uint64(r.hs.Commit) {

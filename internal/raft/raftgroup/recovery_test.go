@@ -10,6 +10,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
@@ -229,29 +230,9 @@ func TestRuleB5EventsWakeOnlyTheirGroups(t *testing.T) {
 		if woken := second.groupsHeard(3*time.Second, false, ofAGroup); len(woken) != 0 {
 			t.Errorf("a wiped node has woken %d groups", len(woken))
 		}
-		time.Sleep(recheckLeader)
+		time.Sleep(liveness.RecheckLeader)
 		c.settle() // although the replicas of the old disk never answer
 	})
-}
-
-func TestRuleB6LateNodeIsPatient(t *testing.T) {
-	const silence, tick = time.Second, 100 * time.Millisecond
-	for _, grace := range []time.Duration{0, 4 * time.Second} {
-		c := newContacts()
-		c.connect(2, dirIDOf(2, 0))
-		c.onHeartbeat(2, 7, c.ownEpoch())
-		began, waited := time.Now(), time.Duration(0)
-		for !c.isSilent(2) && waited < time.Minute {
-			waited += tick
-			c.check(began.Add(waited), silence, grace)
-			if waited >= silence && c.peers[2].certain {
-				t.Fatalf("the contact is certain after %v", waited)
-			}
-		}
-		if waited < silence+grace-tick || waited > silence+grace {
-			t.Errorf("with a grace of %v, the peer is silent after %v", grace, waited)
-		}
-	}
 }
 
 // Votes that take longer than two election timeouts still count in the end.

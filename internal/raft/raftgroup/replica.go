@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftlog"
 )
@@ -89,7 +90,6 @@ type raftSide struct {
 	raftDriver
 	install  installer
 	campaign campaign
-	idling   idling
 
 	// ticked: the replica is in engine.ticking. sinceSlowTick is for how long it was ticked since the last slow tick.
 	ticked        bool
@@ -113,8 +113,17 @@ type raftCore struct {
 	rn *raft.RawNode
 	logState
 	leaderState
-	memberState
 	checkpointState
+
+	// roster has the members, health what a leader has heard from them, and activity whether the replica is idle.
+	roster   *liveness.Roster
+	health   *liveness.Followers
+	activity *liveness.Activity
+	inPass   passResponses
+	// fullLogs has the last report of each halted follower whose log is full, in this leadership.
+	fullLogs map[ident.ReplicaID]fullLogReport
+	// lastConf is the index of the last applied membership change (rule 14).
+	lastConf ident.Index
 
 	state State
 	// reason is why the replica is halted or quarantined, or the damage that was found.
@@ -130,10 +139,7 @@ type raftCore struct {
 	// placesFrom is the end of a pause in which no entry gets a place.
 	placesFrom time.Time
 
-	answers     followerContacts
 	recv        receiving
-	idle        idleState
-	patience    patience
 	slot        slotUse
 	damage      ownDamage
 	pressure    logPressure
@@ -184,15 +190,6 @@ type leadership struct {
 	me   bool
 }
 
-// memberState is the group's membership as far as this replica has applied it.
-type memberState struct {
-	mem *etcdraft.Membership
-	// learned holds senders that no configuration names yet (rule 19).
-	learned map[ident.ReplicaID]Member
-	// lastConf is the index of the last applied membership change (rule 14).
-	lastConf ident.Index
-}
-
 // checkpointState is the replica's durable state.
 type checkpointState struct {
 	// gen is the live generation.
@@ -219,18 +216,15 @@ func (r *raftCore) ended() bool {
 
 // votes reports whether this replica is a voter.
 func (r *raftCore) votes() bool {
-	return r.mem.IsVoter(uint64(r.spec.Replica))
+	return r.membership().IsVoter(uint64(r.spec.Replica))
 }
 
-// nodeOf returns the node on which a replica lives, 0 if it is unknown.
-func (r *raftCore) nodeOf(id uint64) ident.NodeID {
-	if id == uint64(r.spec.Replica) {
-		return r.h.opt.Node
-	}
-	if m, ok := r.mem.Find(ident.ReplicaID(id)); ok {
-		return m.Node
-	}
-	return r.learned[ident.ReplicaID(id)].Node
+// membership returns the group's membership as far as this replica has applied it.
+func (r *raftCore) membership() *etcdraft.Membership { return r.roster.Membership() }
+
+// raftState returns the replica's place in its group, for its parts.
+func (r *raftCore) raftState() etcdraft.State {
+	return etcdraft.State{Role: r.role, Lead: r.lead, Term: r.hs.Term, Last: r.last}
 }
 
 // lacksSpace reports whether the disk has no room for entries of this group (correctness rule 31): a raftlog
@@ -255,8 +249,8 @@ type published struct {
 	liveGen atomic.Uint64
 	// serving: this replica leads, and has applied its own term's empty entry.
 	serving atomic.Bool
-	// isIdle: the replica is idle (idleState). It is set after the indexes of the pass that made it idle, and cleared
-	// before later ones.
+	// isIdle: the replica is idle (liveness.Activity). It is set after the indexes of the pass that made it idle, and
+	// cleared before later ones.
 	isIdle atomic.Bool
 	// waitsForFile: Apply waits for a prepared file. The apply worker writes it.
 	waitsForFile atomic.Bool

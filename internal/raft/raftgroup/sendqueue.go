@@ -169,7 +169,7 @@ func (q *transfers) nextTickets(d *destination) (next []*ticket) {
 // rank returns the place of a follower's snapshot: first those of coordinators and those for which writes wait, then
 // those of groups with clients, then voters.
 func (r *raftCore) rank(to ident.ReplicaID) int {
-	member, _ := r.mem.Find(to)
+	member, _ := r.membership().Find(to)
 	switch {
 	case r.priority(true, snapshot.Offer{Peers: r.peersFor(to, 0)}) <= snapshot.PriorityUnderMinISR:
 		return 0

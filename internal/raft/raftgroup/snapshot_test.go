@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
@@ -60,7 +61,7 @@ func TestReusedIDIsQuarantined(t *testing.T) {
 				o.kill(0)
 			}
 		}
-		time.Sleep(2 * slowdown * time.Second) // its node is in contact
+		time.Sleep(2 * liveness.Slowdown * time.Second) // its node is in contact
 		if c.leads() != nil {
 			t.Fatal("a node leads with the vote of a quarantined replica")
 		}
@@ -208,7 +209,7 @@ func TestRule10TrimStopsAtApplied(t *testing.T) {
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			defer close(done)
 			// A checkpoint above raft's applied index: only a bug makes one.
-			r.ckpt = &checkpointInfo{index: r.last + 5, term: r.hs.Term, mem: r.mem, gen: r.gen}
+			r.ckpt = &checkpointInfo{index: r.last + 5, term: r.hs.Term, mem: r.membership(), gen: r.gen}
 			r.h.opt.Policy.KeepEntries = 0
 			r.trim()
 			if applied := ident.Index(r.rn.BasicStatus().Applied); r.st.First() != applied+1 {
@@ -233,8 +234,8 @@ func TestRule13StaleCheckpointIsNotPublished(t *testing.T) {
 		done := make(chan struct{})
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			defer close(done)
-			r.adoptCheckpoint(&checkpointInfo{index: at - 3, mem: r.mem, gen: r.gen})
-			r.adoptCheckpoint(&checkpointInfo{index: at + 3, mem: r.mem, gen: r.gen + 1})
+			r.adoptCheckpoint(&checkpointInfo{index: at - 3, mem: r.membership(), gen: r.gen})
+			r.adoptCheckpoint(&checkpointInfo{index: at + 3, mem: r.membership(), gen: r.gen + 1})
 		})
 		<-done
 		if got := r.Status().CheckpointIndex; got != at {
@@ -335,7 +336,7 @@ func TestRule17ObsoleteSnapshotIsDiscarded(t *testing.T) {
 		done := make(chan struct{})
 		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			defer close(done)
-			inst := &install{index: r.hs.Commit - 1, term: r.hs.Term, gen: 2, mem: r.mem, dir: dir}
+			inst := &install{index: r.hs.Commit - 1, term: r.hs.Term, gen: 2, mem: r.membership(), dir: dir}
 			r.recv = receiving{step: stepStaged, staged: inst}
 			r.install.passToRaft(o)
 			if r.recv.step != stepDiscarding {
@@ -393,17 +394,17 @@ func TestRule19ContradictionsAreDropped(t *testing.T) {
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			defer close(done)
 			a, b := &raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 0)}, &raftwire.Source{Node: 3, DirectoryID: dirIDOf(3, 0)}
-			if !r.admit(&raftwire.Item{From: 50, Source: a}) || r.nodeOf(50) != 2 {
+			if !r.roster.Admit(&raftwire.Item{From: 50, Source: a}) || r.roster.NodeOf(50) != 2 {
 				t.Error("an unknown sender was not admitted and bound")
 			}
-			if r.admit(&raftwire.Item{From: 50, Source: b}) {
+			if r.roster.Admit(&raftwire.Item{From: 50, Source: b}) {
 				t.Error("a replica id from another store was admitted")
 			}
 			// Its node with an empty disk is another data directory, and so another replica.
-			if r.admit(&raftwire.Item{From: 50, Source: &raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 1)}}) {
+			if r.roster.Admit(&raftwire.Item{From: 50, Source: &raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 1)}}) {
 				t.Error("a replica id from its node's next store was admitted")
 			}
-			if r.admit(&raftwire.Item{From: 11, Source: b}) {
+			if r.roster.Admit(&raftwire.Item{From: 11, Source: b}) {
 				t.Error("a member's id from another store was admitted")
 			}
 		})

@@ -27,10 +27,10 @@ var (
 // the leader: connected voters that hold the log up to there.
 func (r *raftCore) peersFor(to ident.ReplicaID, index ident.Index) []ident.NodeID {
 	var peers []ident.NodeID
-	receiver := r.nodeOf(uint64(to))
+	receiver := r.roster.NodeOf(uint64(to))
 	for _, f := range r.followers() {
 		isReceiver := f.Replica == to || f.Node == receiver
-		hasBytes := !f.Learner && f.keepsUp() && !f.Damaged && f.Match >= index
+		hasBytes := !f.Learner && f.KeepsUp() && !f.Damaged && f.Match >= index
 		if hasBytes && !isReceiver && !slices.Contains(peers, f.Node) {
 			peers = append(peers, f.Node)
 		}

@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
 )
@@ -25,7 +26,7 @@ func NewHost(opt Options) (*Host, error) {
 	}
 	h := &Host{
 		engine: engine{
-			opt: opt, log: opt.Logger, timers: sched.NewTimers(), contacts: newContacts(),
+			opt: opt, log: opt.Logger, timers: sched.NewTimers(),
 			slots: sched.NewSlots(opt.RecoverySlots), started: time.Now(),
 			bg: sched.NewBackground(opt.Policy.MaxConcurrent * checkpointShares), pins: sched.NewBackground(1),
 		},
@@ -35,6 +36,10 @@ func NewHost(opt Options) (*Host, error) {
 	h.endpoint = &raftwire.Endpoint{
 		Node: opt.Node, DirectoryID: opt.DirectoryID, DurableLSN: opt.Log.DurableLSN, Sender: opt.Sender,
 	}
+	h.monitor = liveness.NewMonitor(liveness.Options{
+		Endpoint: h.endpoint, ElectionTimeout: opt.ElectionTimeout, HeartbeatInterval: opt.HeartbeatInterval,
+		RefusesRecords: opt.RefusesRecords, Fitness: opt.Fitness,
+	})
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.raft = sched.NewPool(opt.Workers+1, true, func(progress func()) func([]raftTurn) {
 		o := raftwire.NewOutbox(h.endpoint)

@@ -4,6 +4,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/liveness"
 )
 
 // String returns the name in the admin API.
@@ -73,7 +74,7 @@ func (s *Status) isSteady(role raft.StateType) bool {
 		return s.Role == RoleFollower || s.Role == RoleLearner
 	case raft.StateLeader:
 		for i := range s.Followers {
-			if f := &s.Followers[i]; f.Learner || !f.Alive || f.State != stateReplicate {
+			if f := &s.Followers[i]; f.Learner || !f.Alive || f.State != liveness.StateReplicate {
 				return false
 			}
 		}
@@ -98,10 +99,10 @@ func (r *raftCore) publishStatus() {
 		Group: r.spec.Group, Replica: r.spec.Replica, Name: r.spec.Name,
 		Topic: r.spec.Topic, Partition: r.spec.Partition, Kind: r.spec.Kind,
 		State: r.state, Term: r.hs.Term,
-		Leader: ident.ReplicaID(r.lead), Members: r.mem.Members(), Serving: r.serving.Load(),
+		Leader: ident.ReplicaID(r.lead), Members: r.membership().Members(), Serving: r.serving.Load(),
 	}
-	s.ConfGeneration = r.mem.Generation()
-	s.Changing = r.mem.IsJoint() || r.role == raft.StateLeader && !s.Serving
+	s.ConfGeneration = r.membership().Generation()
+	s.Changing = r.membership().IsJoint() || r.role == raft.StateLeader && !s.Serving
 	if s.State == StateRunning && !r.released.Load() {
 		s.State = StateHeld
 	}
@@ -109,7 +110,7 @@ func (r *raftCore) publishStatus() {
 		s.Reason = r.reason.Error()
 	}
 	if r.lead != raft.None {
-		s.LeaderNode = r.nodeOf(r.lead)
+		s.LeaderNode = r.roster.NodeOf(r.lead)
 	}
 	switch {
 	case r.role == raft.StateLeader:
@@ -117,7 +118,7 @@ func (r *raftCore) publishStatus() {
 		s.Followers = r.followers()
 	case r.role != raft.StateFollower:
 		s.Role = RoleCandidate
-	case !r.votes() && !r.mem.IsOutgoingVoter(uint64(r.spec.Replica)):
+	case !r.votes() && !r.membership().IsOutgoingVoter(uint64(r.spec.Replica)):
 		s.Role = RoleLearner
 	}
 	r.status.Store(s)
@@ -143,7 +144,7 @@ func (r *Replica) Status() Status {
 	s.SnapshotBytesReceived = r.count.received.Load()
 	s.SnapshotBytesReused = r.count.reused.Load()
 	s.EntriesReplayed = r.count.replayed.Load()
-	s.Followers = r.h.withPresentFitness(s.Followers)
+	s.Followers = r.h.monitor.WithPresentFitness(s.Followers)
 	return s
 }
 
@@ -151,7 +152,7 @@ func (r *Replica) Status() Status {
 func (r *Replica) Alive() int {
 	n := 0
 	for _, m := range r.status.Load().Members {
-		if !m.Learner && r.h.reachable(m.Node) {
+		if !m.Learner && r.h.monitor.Reachable(m.Node) {
 			n++
 		}
 	}

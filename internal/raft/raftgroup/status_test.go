@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
@@ -24,7 +25,7 @@ func TestStatusIsNotMadeEachPass(t *testing.T) {
 		r := l.replica()
 		c.eventually("all keep up", func() bool {
 			for _, f := range r.Status().Followers {
-				if f.State != stateReplicate || !f.Alive {
+				if f.State != liveness.StateReplicate || !f.Alive {
 					return false
 				}
 			}
@@ -86,7 +87,7 @@ func TestStatusOfIdleGroupIsExact(t *testing.T) {
 			}
 			for _, fo := range st.Followers {
 				level := fo.Match == st.LastIndex && fo.Lag == 0 && fo.LagBytes == 0
-				if !level || !fo.Alive || fo.State != stateReplicate {
+				if !level || !fo.Alive || fo.State != liveness.StateReplicate {
 					t.Errorf("acknowledged after %v: the last index is %d, the follower %+v", d, st.LastIndex, fo)
 				}
 			}

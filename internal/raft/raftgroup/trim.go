@@ -98,8 +98,8 @@ func (r *raftCore) awaitingBatches(pinned []ident.Index) (all []trimFollower) {
 		return nil
 	}
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if pr.State == tracker.StateSnapshot && !r.isHalted(ident.ReplicaID(id)) && !r.h.isFull(r.nodeOf(id)) {
-			all = append(all, trimFollower{Alive: r.h.reachable(r.nodeOf(id)), Match: ident.Index(pr.PendingSnapshot)})
+		if pr.State == tracker.StateSnapshot && !r.health.IsHalted(ident.ReplicaID(id)) && !r.h.monitor.IsFull(r.roster.NodeOf(id)) {
+			all = append(all, trimFollower{Alive: r.h.monitor.Reachable(r.roster.NodeOf(id)), Match: ident.Index(pr.PendingSnapshot)})
 		}
 	})
 	return all

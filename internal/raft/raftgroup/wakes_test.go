@@ -7,6 +7,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
@@ -136,7 +137,7 @@ func TestRule30WakesByItself(t *testing.T) {
 		l.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) { l.replica().raft.ledTerm = 0; close(done) })
 		<-done
 		l.replica().failLog(errors.New("gone"))
-		c.within(recheckFollower+20*time.Second, "another one leads", func() bool {
+		c.within(liveness.RecheckFollower+20*time.Second, "another one leads", func() bool {
 			n := c.leads()
 			return n != nil && n != l
 		})

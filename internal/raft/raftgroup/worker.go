@@ -64,14 +64,11 @@ func (r *raftSide) pass(o *raftwire.Outbox) {
 	if r.slot.handOver == nil {
 		r.slot.handOver = in.handOver
 	}
-	r.idling.wakeIfNeeded(o, in)
+	r.wakeIfNeeded(o, in)
 	if len(in.props)+len(in.reads)+len(in.local) > 0 {
-		r.idle.ticks = 0
+		r.activity.NoteLocalWork(len(in.props)+len(in.reads) > 0)
 	}
-	if len(in.props)+len(in.reads) > 0 {
-		r.idle.answered = r.idle.answered[:0]
-	}
-	r.answers.probe, r.answers.skipHeartbeats = false, false
+	r.inPass = passResponses{}
 	r.stepProposals(in.props)
 	reads := in.reads
 	in.reads = nil
@@ -165,14 +162,14 @@ func (r *raftSide) stepLocal(o *raftwire.Outbox, ev *localEvent) {
 
 // stepItem handles an item of a peer's frame.
 func (r *raftSide) stepItem(o *raftwire.Outbox, it *raftwire.Item) {
-	if r.ended() || !r.admit(it) {
+	if r.ended() || !r.roster.Admit(it) {
 		return
 	}
 	if it.Kind == raftwire.KindStatus && it.Code == raftwire.LeaderResigned {
 		r.campaign.leaderResigned(o, it.Term)
 		return
 	}
-	r.idling.noteActivity(it)
+	r.activity.NoteItem(r.raftState(), it)
 	switch it.Kind {
 	case raftwire.KindMessage:
 		r.stepMessage(o, it.Message)
@@ -180,8 +177,7 @@ func (r *raftSide) stepItem(o *raftwire.Outbox, it *raftwire.Item) {
 		r.install.takeOffer(o, it)
 	case raftwire.KindStatus:
 		r.stepStatus(o, it)
-	case raftwire.KindQuiesce:
-		r.idle.request = *it
+	case raftwire.KindQuiesce: // goIdleIfAsked obeys it at the end of the pass
 	}
 }
 
@@ -194,26 +190,6 @@ func (r *raftSide) stepStatus(o *raftwire.Outbox, it *raftwire.Item) {
 	default:
 		r.offers.transferStatus(it)
 	}
-}
-
-// maxLearned bounds memberState.learned.
-const maxLearned = 64
-
-// admit returns false for an item whose sender is bound to another data directory. A sender that no configuration names
-// passes, and its answer goes to where it came from (correctness rule 19).
-func (r *raftSide) admit(it *raftwire.Item) bool {
-	known, ok := r.mem.Find(it.From)
-	if !ok {
-		known, ok = r.learned[it.From]
-	}
-	if ok {
-		return known.DirectoryID.IsZero() || known.DirectoryID == it.Source.DirectoryID
-	}
-	if len(r.learned) >= maxLearned {
-		clear(r.learned)
-	}
-	r.learned[it.From] = Member{Replica: it.From, Node: it.Source.Node, DirectoryID: it.Source.DirectoryID}
-	return true
 }
 
 func (r *raftSide) stepMessage(o *raftwire.Outbox, m *pb.Message) {
@@ -232,12 +208,12 @@ func (r *raftSide) stepMessage(o *raftwire.Outbox, m *pb.Message) {
 	case pb.MsgPreVote:
 		r.campaign.beforePreVote(o, m)
 	case pb.MsgReadIndex:
-		if r.hs.Commit < r.termStart && len(r.mem.Voters()) == 1 {
+		if r.hs.Commit < r.termStart && len(r.membership().Voters()) == 1 {
 			return // as in pending.Reads.HandleAnswers; the learner asks again
 		}
 		r.noteReadIndex(m.GetFrom())
 	case pb.MsgHeartbeatResp, pb.MsgAppResp:
-		r.noteAnswer(m)
+		r.noteResponse(m)
 	case pb.MsgApp:
 		if !etcdraft.IsSmall(m.GetEntries()) && (r.lacksSpace(false) || r.files.needsSnapshot()) {
 			r.dropped.Add(1)
@@ -270,7 +246,7 @@ func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 	}
 	r.campaign.forgetUnreachableLeader(o)
 	r.campaign.plan()
-	r.idling.goIdleIfAsked()
+	r.goIdleIfAsked()
 	r.setAwaited()
 	if r.files.reported {
 		r.files.reportWait(o)
@@ -288,7 +264,7 @@ func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 		return
 	}
 	if r.lead == raft.None {
-		r.idling.wake()
+		r.wake()
 	}
 	r.updateTicked()
 	if len(in.items)+len(in.local)+len(in.props) > 0 {
@@ -302,7 +278,7 @@ func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 	if r.unpublished.status {
 		r.publishStatus()
 	}
-	if r.idle.on {
-		r.isIdle.Store(!r.idle.wakeDue)
+	if r.activity.IsIdle() {
+		r.isIdle.Store(!r.activity.WakeIsDue())
 	}
 }

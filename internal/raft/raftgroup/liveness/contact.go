@@ -1,4 +1,4 @@
-package raftgroup
+package liveness
 
 import (
 	"slices"
@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 // contacts records this node's contact with its connected peers: whether they hear it and it hears them, now. Idle
-// groups (idleState) rely on it, because they send nothing themselves.
+// groups (Activity) rely on it, because they send nothing themselves.
 //
 // Every heartbeat interval each node sends each connected peer a node heartbeat: its own epoch, and the epoch that it
 // last heard from the peer, 0 if it heard none within silence. A peer is in contact while it is connected, was heard
@@ -28,25 +28,25 @@ type contacts struct {
 	// epoch is this node's. It differs after every start.
 	epoch uint64
 	peers map[ident.NodeID]*contact
-	// checked is when check last ran.
-	checked time.Time
+	// updatedAt is when update last ran.
+	updatedAt time.Time
 }
 
 // contact is one connected peer.
 type contact struct {
 	dirID ident.DirectoryID
-	// heard is the time of the last node heartbeat, echoed that of the last one which showed that the peer hears this
-	// node. hears: these are the same heartbeat.
-	heard, echoed time.Time
-	hears         bool
-	// epoch is the peer's, 0: no node heartbeat yet. No list of resignations was missed from the epoch since on.
-	epoch, since uint64
-	// lists: the peer sends such lists. resigned is the next list for the peer.
-	lists    bool
-	resigned []resignation
-	full     time.Time // when the peer last said that it refuses records
-	// inContact: there was contact at the last check, everInContact: at any. certain: that needed no grace. Only check
-	// sets them.
+	// heardAt is the time of the last node heartbeat, echoedAt that of the last one which showed that the peer hears
+	// this node. hearsUs: these are the same heartbeat.
+	heardAt, echoedAt time.Time
+	hearsUs           bool
+	// epoch is the peer's, 0: no node heartbeat yet. No list of resignations was missed from completeSince on.
+	epoch, completeSince uint64
+	// listsResignations: the peer sends such lists. resigned is the next list for the peer.
+	listsResignations bool
+	resigned          []resignation
+	fullAt            time.Time // when the peer last said that it refuses records
+	// inContact: there was contact at the last update, everInContact: at any. certain: that needed no grace. Only
+	// update sets them.
 	inContact, everInContact, certain bool
 }
 
@@ -105,7 +105,7 @@ func (c *contacts) knowsAllSince(node ident.NodeID, epoch uint64) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	p := c.peers[node]
-	return p != nil && p.inContact && p.since <= epoch && epoch <= p.epoch
+	return p != nil && p.inContact && p.completeSince <= epoch && epoch <= p.epoch
 }
 
 // listsResignations reports whether a peer is in contact, and lists the leaderships that end there.
@@ -113,16 +113,16 @@ func (c *contacts) listsResignations(node ident.NodeID) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	p := c.peers[node]
-	return p != nil && p.inContact && p.lists
+	return p != nil && p.inContact && p.listsResignations
 }
 
-// isCertain reports whether a member is in contact without grace. If check has not run within silence, this process
+// isCertain reports whether a member is in contact without grace. If update has not run within silence, this process
 // stood still, and the contact may have ended meanwhile.
-func (c *contacts) isCertain(m Member, silence time.Duration) bool {
+func (c *contacts) isCertain(m etcdraft.Member, silence time.Duration) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	p := c.peers[m.Node]
-	return p != nil && p.dirID == m.DirectoryID && p.certain && time.Since(c.checked) < silence
+	return p != nil && p.dirID == m.DirectoryID && p.certain && time.Since(c.updatedAt) < silence
 }
 
 // isSilent reports whether a connected peer was in contact and is not any more. It returns false for a peer that never
@@ -139,7 +139,7 @@ func (c *contacts) onFull(node ident.NodeID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.peers[node]; p != nil {
-		p.full = time.Now()
+		p.fullAt = time.Now()
 	}
 }
 
@@ -148,7 +148,7 @@ func (c *contacts) isFull(node ident.NodeID, lately time.Duration) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	p := c.peers[node]
-	return p != nil && !p.full.IsZero() && time.Since(p.full) < lately
+	return p != nil && !p.fullAt.IsZero() && time.Since(p.fullAt) < lately
 }
 
 func (c *contacts) ownEpoch() uint64 {
@@ -171,7 +171,7 @@ func (c *contacts) onList(node ident.NodeID, before, epoch uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p := c.peers[node]; p != nil {
-		p.lists = true
+		p.listsResignations = true
 		if p.epoch == before {
 			p.epoch = epoch
 		}
@@ -186,13 +186,17 @@ func (c *contacts) onHeartbeat(node ident.NodeID, epoch, echo uint64) bool {
 	if p == nil {
 		return false // a node heartbeat from before the connection, or after it
 	}
+
 	changed := p.epoch != 0 && p.epoch != epoch
 	if p.epoch != epoch {
-		p.since = epoch
+		p.completeSince = epoch
 	}
-	p.heard, p.epoch, p.hears = time.Now(), epoch, echo != 0
-	if p.hears {
-		p.echoed = p.heard
+
+	p.heardAt = time.Now()
+	p.epoch = epoch
+	p.hearsUs = echo != 0
+	if p.hearsUs {
+		p.echoedAt = p.heardAt
 	}
 	return changed
 }
@@ -204,51 +208,54 @@ type nodeHeartbeat struct {
 	resigned            []resignation
 }
 
-// check updates every peer. It returns the node heartbeats to send and the peers with which contact has ended.
+// update judges every peer. It returns the node heartbeats to send and the peers with which contact has ended.
 //
-// A late node gives its peers the time grace on top of silence (rule B6). If the time between two checks is as long as
+// A late node gives its peers the time grace on top of silence (rule B6). If the time between two updates is as long as
 // silence, this process stood still, and that time does not count at all.
-func (c *contacts) check(
+func (c *contacts) update(
 	now time.Time, silence, grace time.Duration,
 ) (heartbeats []nodeHeartbeat, lost []ident.NodeID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	stood := !c.checked.IsZero() && now.Sub(c.checked) >= silence
-	c.checked = now
+	stoodStill := !c.updatedAt.IsZero() && now.Sub(c.updatedAt) >= silence
+	c.updatedAt = now
+
+	// All peers see the same epoch, also those whose list is empty.
 	before := c.epoch
 	for _, p := range c.peers {
 		if len(p.resigned) > 0 {
 			c.epoch = before + 1
 		}
 	}
+
 	for node, p := range c.peers {
-		if stood && p.inContact {
-			p.heard, p.echoed, p.hears = now, now, false
+		if stoodStill && p.inContact {
+			p.heardAt = now
+			p.echoedAt = now
+			p.hearsUs = false
 		}
-		lately := p.epoch != 0 && now.Sub(p.heard) < silence+grace
+		heardLately := p.epoch != 0 && now.Sub(p.heardAt) < silence+grace
+
 		b := nodeHeartbeat{node: node, before: before, epoch: c.epoch, resigned: p.resigned}
 		p.resigned = nil
-		if lately {
+		if heardLately {
 			b.echo = p.epoch
 		}
 		heartbeats = append(heartbeats, b)
-		p.certain = !stood && p.hears && now.Sub(p.heard) < silence
-		// A peer may not hear this node only because this node is late.
-		hears := p.hears || now.Sub(p.echoed) < grace
-		good := lately && hears && (p.inContact || p.hears)
-		if p.inContact && !good {
+
+		p.certain = !stoodStill && p.hearsUs && now.Sub(p.heardAt) < silence
+
+		// A peer may not hear this node only because this node is late. That keeps a contact, but begins none.
+		mayHearUs := p.hearsUs || now.Sub(p.echoedAt) < grace
+		inContact := heardLately && mayHearUs && (p.inContact || p.hearsUs)
+		if p.inContact && !inContact {
 			lost = append(lost, node)
 		}
-		p.inContact, p.everInContact = good, p.everInContact || good
+		p.inContact = inContact
+		p.everInContact = p.everInContact || inContact
 	}
+
 	slices.SortFunc(heartbeats, func(a, b nodeHeartbeat) int { return int(a.node) - int(b.node) })
 	slices.Sort(lost)
 	return heartbeats, lost
-}
-
-func appendResignations(f *raftwire.Builder, b nodeHeartbeat) {
-	for _, r := range b.resigned {
-		f.Status(r.group, r.from, r.to, r.term, 0, raftwire.LeaderResigned)
-	}
-	f.Status(0, 0, 0, ident.Term(b.epoch), ident.Index(b.before), raftwire.ResignationsEnd)
 }

@@ -11,6 +11,7 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftgroup/raftwire"
@@ -402,3 +403,9 @@ const (
 	Unreachable = liveness.Unreachable
 	Stalled     = liveness.Stalled
 )
+
+// Memory has the bytes of entries that all groups of a node have in memory, as limits or as their use.
+type Memory = flow.Memory
+
+// MemoryUse is the present use of Options.Memory.
+type MemoryUse = flow.MemoryUse

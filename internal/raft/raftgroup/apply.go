@@ -22,7 +22,7 @@ const spaceRetry = time.Second
 // pass is one turn on the apply worker: it does everything in the queue.
 func (a *applySide) pass() {
 	items, size := a.toApply.take()
-	defer a.h.memory.applying.add(-size)
+	defer a.h.flow.AddApplying(-size)
 	a.h.onWork(Work{Kind: WorkApply, Priority: a.spec.Priority, Events: len(items)})
 	for i := range items {
 		if items[i].ahead {

@@ -94,8 +94,8 @@ func (q *applyQueue) postEntries(it applyItem, lazy bool, checkpoint uint64) {
 		return
 	}
 	q.size += size
-	total := q.h.memory.applying.add(int64(size))
-	if !lazy || q.size >= maxUnapplied || total >= min(maxUnappliedAll, q.h.opt.Memory.Applying/2) {
+	total := q.h.flow.AddApplying(int64(size))
+	if !lazy || q.size >= maxUnapplied || total >= min(maxUnappliedAll, q.h.flow.Limits().Applying/2) {
 		q.wakeLocked()
 	}
 }
@@ -131,7 +131,7 @@ func (q *applyQueue) pause(items []applyItem) (waiting []applyItem) {
 	defer q.mu.Unlock()
 	q.items = append(slices.Clip(items), q.items...)
 	q.paused = true
-	q.h.memory.applying.add(-int64(q.size))
+	q.h.flow.AddApplying(-int64(q.size))
 	q.size = 0
 	return slices.Clip(q.items)
 }

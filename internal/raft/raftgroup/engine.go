@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
@@ -26,7 +27,7 @@ type engine struct {
 	timing timings
 	// endpoint is this node as the sender of frames.
 	endpoint *raftwire.Endpoint
-	memory   memoryUse
+	flow     *flow.Controller
 	// monitor knows the connected peers, ticking the replicas that are not idle.
 	monitor  *liveness.Monitor
 	ticking  sched.TickSet

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
@@ -206,9 +204,9 @@ func TestTurnAcknowledgesNothing(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 		}
 		arrived := c.arrived.Load()
-		c.nodes[3].host.release(0, flowShare) // as if other groups had made room
+		c.nodes[3].host.flow.Release(0, flowShare) // as if other groups had made room
 		time.Sleep(300 * time.Millisecond)
-		c.nodes[3].host.memory.received.Add(flowShare)
+		c.nodes[3].host.flow.Reserve(0, flowShare)
 		if got := r.commitIndex.Load(); got != before || c.arrived.Load() == arrived {
 			t.Errorf("the turn sent %d bytes, and committed %d entries", c.arrived.Load()-arrived, got-before)
 		}
@@ -255,10 +253,10 @@ func TestElectionsAndMetadataNeedNoRoom(t *testing.T) {
 	inFlowCluster(t, func(c *flowCluster) {
 		c.fill(1, 1)
 		for _, nd := range c.nodes {
-			nd.host.memory.received.Add(2 * flowShare)
-			defer nd.host.release(0, 2*flowShare)
-			nd.host.memory.applying.add(flowShare)
-			defer nd.host.memory.applying.add(-flowShare)
+			nd.host.flow.Reserve(0, 2*flowShare)
+			defer nd.host.flow.Release(0, 2*flowShare)
+			nd.host.flow.AddApplying(flowShare)
+			defer nd.host.flow.AddApplying(-flowShare)
 		}
 		for range 10 {
 			c.begin(0, flowEntry)
@@ -302,14 +300,4 @@ func TestProposalsCountAfterTheirTimeout(t *testing.T) {
 		c.openValves()
 		must(c.t, h.AwaitRoom(c.t.Context()))
 	})
-}
-
-func TestSmallEntryLeavesItsFrame(t *testing.T) {
-	h := &engine{opt: Options{Memory: Memory{Received: flowShare}}}
-	frame := make([]byte, raftwire.FlushBytes)
-	e := &pb.Entry{Data: frame[:flowEntry]}
-	h.detach(&raftwire.Item{EntryBytes: flowEntry, Message: &pb.Message{Entries: []*pb.Entry{e}}}, len(frame))
-	if len(e.GetData()) != flowEntry || &e.GetData()[0] == &frame[0] {
-		t.Error("the entry keeps its frame")
-	}
 }

@@ -2,6 +2,7 @@ package raftgroup
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -146,3 +147,10 @@ func (h *Host) Timings() Timings {
 		Received: t.received.get(), Installed: t.installed.get(),
 	}
 }
+
+// MemoryUse returns the bytes of entries that are in memory.
+func (h *Host) MemoryUse() MemoryUse { return h.flow.Use() }
+
+// AwaitRoom waits until the node has memory for proposals, or ctx ends. Who can wait calls it before Propose, which
+// never waits and returns ErrBusy far beyond the limit.
+func (h *Host) AwaitRoom(ctx context.Context) error { return h.flow.AwaitAdmission(ctx) }

@@ -250,7 +250,7 @@ func (b *mailbox) propose(p proposal) {
 		full = in.propBytes > 0 && in.propBytes+len(p.data) > maxInboxBytes
 		if !full {
 			in.propBytes += len(p.data)
-			b.h.memory.proposed.Add(int64(len(p.data)))
+			b.h.flow.Reserve(int64(len(p.data)), 0)
 			in.props = append(in.props, p)
 		}
 	})
@@ -295,14 +295,16 @@ func (r *shared) postItem(it raftwire.Item) {
 		return
 	}
 	in := b.inboxLocked()
-	if it.EntryBytes > 0 && (in.itemBytes+it.EntryBytes > maxInboxBytes && in.itemBytes > 0 || r.refusesItem(&it)) {
-		r.dropped.Add(1)
-		return
-	}
 	if it.EntryBytes > 0 {
+		inboxFull := in.itemBytes > 0 && in.itemBytes+it.EntryBytes > maxInboxBytes
+		if inboxFull || !r.spec.Priority && r.h.flow.RefusesEntries(it.Message.GetEntries()) {
+			r.dropped.Add(1)
+			return
+		}
 		in.itemBytes += it.EntryBytes
-		r.h.memory.received.Add(int64(it.EntryBytes))
+		r.h.flow.Reserve(0, int64(it.EntryBytes))
 	}
+
 	in.items = append(in.items, it)
 	if !r.canDelay(&it) {
 		b.wakeLocked()

@@ -21,6 +21,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftlog"
 )
@@ -315,18 +316,25 @@ func (r *Replica) checkLog(c raftlog.Creation) error {
 // startRaft makes the RawNode.
 func (r *Replica) startRaft() error {
 	rs, o := &r.raft, &r.h.opt
-	rn, err := etcdraft.NewRawNode(etcdraft.Config{
-		Replica:          r.spec.Replica,
-		Applied:          r.apply.index,
-		ElectionTicks:    int((o.ElectionTimeout + o.HeartbeatInterval - 1) / o.HeartbeatInterval),
-		MaxInflightBytes: o.MaxInflightBytes,
-		Logger:           r.log,
-	}, pacedStorage{rs.st, &rs.raftDriver})
+	pacer, rn, err := r.h.flow.NewPacer(pacerPort{workerPort{&rs.raftDriver}}, flow.PacerConfig{
+		Group:   r.spec.Group,
+		Exempt:  r.spec.Priority,
+		Storage: rs.st,
+		Raft: etcdraft.Config{
+			Replica:          r.spec.Replica,
+			Applied:          r.apply.index,
+			ElectionTicks:    int((o.ElectionTimeout + o.HeartbeatInterval - 1) / o.HeartbeatInterval),
+			MaxInflightBytes: o.MaxInflightBytes,
+			Logger:           r.log,
+		},
+	})
 	if err != nil {
 		return err
 	}
+
+	rs.pacer = pacer
 	rs.rn = rn
-	r.raft.scheduleCheckpoint()
+	rs.scheduleCheckpoint()
 	return nil
 }
 

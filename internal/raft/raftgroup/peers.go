@@ -29,7 +29,7 @@ func (h *Host) HandleFrame(from transport.PeerInfo, frame []byte) error {
 			return
 		}
 		if r := h.byID(it.To); r != nil && r.Group() == it.Group && r.released.Load() {
-			h.detach(&it, len(frame))
+			h.flow.Detach(&it, len(frame))
 			r.postItem(it)
 		}
 	})
@@ -48,13 +48,13 @@ func IsFrame(b []byte) bool { return len(b) > 0 && b[0] == FrameMagic }
 // PeerUp must be called when a node is connected.
 func (h *Host) PeerUp(p transport.PeerInfo) {
 	h.monitor.Connect(p.Node, p.DirectoryID)
-	h.memory.flow.connect(p.Node)
+	h.flow.Connect(p.Node)
 	h.peersChanged(p.Node, false)
 }
 
 // PeerDown must be called when a node's connection has ended.
 func (h *Host) PeerDown(node ident.NodeID) {
-	h.memory.flow.disconnect(node)
+	h.flow.Disconnect(node)
 	h.monitor.Disconnect(node)
 	h.peersChanged(node, true)
 }
@@ -92,10 +92,10 @@ func (h *Host) Full(node ident.NodeID) bool { return h.monitor.IsFull(node) }
 
 // onNodeStatus handles what a peer says about itself. States of newer releases are ignored.
 func (h *Host) onNodeStatus(from ident.NodeID, it *raftwire.Item) {
-	switch {
-	case it.Code == raftwire.CreditRequest || it.Code == raftwire.CreditGrant:
-		h.memory.flow.onStatus(from, it)
-	case h.monitor.HandleStatus(from, it):
+	if h.flow.HandleStatus(from, it) {
+		return
+	}
+	if epochChanged := h.monitor.HandleStatus(from, it); epochChanged {
 		h.postEvent(liveness.Event{Node: from, Change: liveness.EpochChanged})
 	}
 }

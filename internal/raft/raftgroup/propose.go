@@ -21,7 +21,7 @@ func (r *Replica) Propose(data []byte, opt ProposeOptions, w Waiter) {
 		w.Applied(0, 0, nil, fmt.Errorf("%w: %d bytes, at most %d are possible", ErrTooLarge, len(data), MaxEntry))
 		return
 	}
-	if r.refusesProposal(data) {
+	if !r.spec.Priority && r.h.flow.RefusesProposal(data) {
 		w.Applied(0, 0, nil, ErrBusy)
 		return
 	}

@@ -17,7 +17,12 @@ import (
 
 // handleReady hands on everything that raft has ready: to the raftlog, the apply worker and the peers.
 func (r *raftDriver) handleReady(o *raftwire.Outbox) {
-	for rd, ok := r.nextReady(); ok; rd, ok = r.nextReady() {
+	for !r.ended() {
+		rd, ok := r.pacer.NextReady()
+		if !ok {
+			break
+		}
+
 		r.unpublished.indexes = true
 		if !raft.IsEmptyHardState(rd.HardState) {
 			r.hs = raftlog.HardState{
@@ -86,7 +91,7 @@ func (r *raftDriver) leadershipLost() {
 	r.activity.NoteLeadershipLost()
 	r.health.Reset()
 	clear(r.fullLogs)
-	r.pace.held = nil
+	r.pacer.ForgetFollowers()
 	r.theirReaders = followerReaders{}
 	r.deposed = true
 	r.serving.Store(false)
@@ -128,13 +133,11 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 		}
 	}
 	r.plan(a)
-	r.h.memory.proposed.Add(proposed)
-	r.h.memory.received.Add(received)
+	r.h.flow.Reserve(proposed, received)
 	responses := m.GetResponses()
 	hs := r.hs
 	a.Done = func(err error) {
-		r.h.memory.flow.stored.Add(received)
-		r.h.release(proposed, received)
+		r.h.flow.ReleaseStored(proposed, received)
 		switch {
 		case err == nil && (len(responses) > 0 || inst != nil):
 			r.toRaft.post(localEvent{durable: &hs, install: inst, responses: responses})
@@ -237,7 +240,7 @@ func (r *raftDriver) route(o *raftwire.Outbox, m *pb.Message) {
 		return
 	}
 	if m.GetType() == pb.MsgApp {
-		r.sendAppend(o, node, m)
+		r.pacer.SendAppend(o, node, m)
 		return
 	}
 	o.Control(node).Message(r.spec.Group, m)

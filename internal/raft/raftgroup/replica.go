@@ -11,6 +11,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftlog"
@@ -104,7 +105,7 @@ type raftDriver struct {
 	offers   offers
 	files    preparedFiles
 	handover handover
-	pace     pacing
+	pacer    *flow.Pacer // nil if the replica could not be opened
 }
 
 // raftCore is the lowest layer: every part of the raft side sees it.

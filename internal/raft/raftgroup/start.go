@@ -14,6 +14,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
@@ -40,6 +41,7 @@ func NewHost(opt Options) (*Host, error) {
 		Endpoint: h.endpoint, ElectionTimeout: opt.ElectionTimeout, HeartbeatInterval: opt.HeartbeatInterval,
 		RefusesRecords: opt.RefusesRecords, Fitness: opt.Fitness,
 	})
+	h.flow = flow.NewController(opt.Memory, opt.Workers, h.endpoint)
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.raft = sched.NewPool(opt.Workers+1, true, func(progress func()) func([]raftTurn) {
 		o := raftwire.NewOutbox(h.endpoint)
@@ -53,7 +55,6 @@ func NewHost(opt Options) (*Host, error) {
 			}
 		}
 	})
-	h.memory.start(&h.engine)
 	h.startTransfers()
 	h.loops.Go(h.tickLoop)
 	h.loops.Go(h.watchLog)
@@ -98,7 +99,6 @@ func (o *Options) complete() error {
 	if o.MaxInflightBytes <= 0 {
 		o.MaxInflightBytes = 64 << 20
 	}
-	o.Memory.complete()
 	o.MaxInflightBytes = max(o.MaxInflightBytes, etcdraft.MaxSizePerMsg) // raft refuses less
 	o.ManyReplicas = cmp.Or(o.ManyReplicas, manyReplicas)
 	o.Policy.complete()
@@ -135,7 +135,7 @@ func (h *Host) tickLoop() {
 			h.leaveWhileDemoted(now)
 			h.ticking.Tick(now, h.opt.TickBudget)
 			h.opt.Log.Nudge()
-			h.memory.tick()
+			h.flow.Tick()
 		case <-h.ctx.Done():
 			return
 		}

@@ -39,7 +39,7 @@ func runPasses(o *raftwire.Outbox, rs []raftTurn, progress func()) {
 func (r *raftSide) pass(o *raftwire.Outbox) {
 	in := r.toRaft.take()
 	defer in.recycle()
-	defer r.h.release(int64(in.propBytes), int64(in.itemBytes)) // storageAppend counts those that raft has taken
+	defer r.h.flow.Release(int64(in.propBytes), int64(in.itemBytes)) // storageAppend counts those that raft has taken
 	r.h.beforePass(in, r.spec.Priority)
 	defer func() {
 		if p := recover(); p != nil {

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/raft/raftlog"
@@ -45,5 +46,11 @@ func TestStorageAfterATrim(t *testing.T) {
 		if _, err := s.Entries(lo, lo+1, MaxSizePerMsg); err != want { //nolint:errorlint // as raft does
 			t.Errorf("entry %d: %v, want %v", lo, err, want)
 		}
+	}
+}
+
+func TestSettingKnowsTheLeastInflightBytes(t *testing.T) {
+	if config.LeastInflightBytes != MaxSizePerMsg {
+		t.Errorf("a node warns below %d bytes, but raises values below %d", config.LeastInflightBytes, MaxSizePerMsg)
 	}
 }

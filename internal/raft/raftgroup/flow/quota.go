@@ -1,4 +1,4 @@
-package raftgroup
+package flow
 
 import (
 	"container/list"
@@ -19,11 +19,11 @@ type quota struct {
 
 // claim is a replica's place in the line of a quota.
 type claim struct {
-	r *shared
+	replica Replica
 	// need is an estimate. It only decides how many replicas are called at once.
 	need int64
 	// turn runs on the raft worker, unless the replica has ended.
-	turn func(r *raftSide, o *raftwire.Outbox)
+	turn func(o *raftwire.Outbox)
 }
 
 // free returns the bytes that a replica may take, in its turn or without one. The result may be negative.
@@ -41,7 +41,7 @@ func (q *quota) add(n int64) int64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.used += n
-	q.callLocked()
+	q.giveTurnsLocked()
 	return q.used
 }
 
@@ -49,11 +49,11 @@ func (q *quota) setLimit(limit int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.limit = limit
-	q.callLocked()
+	q.giveTurnsLocked()
 }
 
-// wait puts a claim at the end of the line, or at its head.
-func (q *quota) wait(c claim, first bool) {
+// enqueue puts a claim at the end of the line, or at its head.
+func (q *quota) enqueue(c claim, first bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if first {
@@ -61,17 +61,18 @@ func (q *quota) wait(c claim, first bool) {
 	} else {
 		q.line.PushBack(c)
 	}
-	q.callLocked()
+	q.giveTurnsLocked()
 }
 
-// callLocked gives turns while bytes are free.
-func (q *quota) callLocked() {
+// giveTurnsLocked gives turns while bytes are free.
+func (q *quota) giveTurnsLocked() {
 	for q.line.Len() > 0 && q.used+q.promised < q.limit {
 		c := q.line.Remove(q.line.Front()).(claim)
 		q.promised += c.need
-		c.r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
-			if !r.ended() {
-				c.turn(r, o)
+
+		c.replica.RunOnWorker(func(o *raftwire.Outbox) {
+			if !c.replica.Ended() {
+				c.turn(o)
 			}
 			q.endPromise(c.need)
 		})
@@ -82,7 +83,7 @@ func (q *quota) endPromise(n int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.promised = max(q.promised-n, 0)
-	q.callLocked()
+	q.giveTurnsLocked()
 }
 
 // tick ends all promises. So a worker that is stuck, or a replica that has panicked, keeps no bytes from the others.
@@ -90,7 +91,7 @@ func (q *quota) tick() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.promised = 0
-	q.callLocked()
+	q.giveTurnsLocked()
 }
 
 // state returns the bytes in use and the length of the line.

@@ -203,7 +203,7 @@ func Donors(fs vfs.FS, replicas string, names []string, groupKey string, own ide
 	sort.Slice(ids, func(i, j int) bool { return ids[i] > ids[j] })
 	var dirs []string
 	for _, id := range ids {
-		gs, err := Generations(fs, path.Join(replicas, groupKey+"."+strconv.FormatUint(id, 10)))
+		gs, err := Generations(fs, path.Join(replicas, ReplicaName(groupKey, ident.ReplicaID(id))))
 		if err != nil {
 			return nil, err
 		}

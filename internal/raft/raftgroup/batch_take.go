@@ -42,7 +42,7 @@ func (h batchTaker) LocalDirs(s *snapshot.Small) []string {
 	if r == nil || len(s.Files) == 0 {
 		return nil
 	}
-	return append(r.donors(), checkpoint.GenDir(r.base, r.liveGen.Load()), checkpoint.PreparedDir(r.base))
+	return append(r.donors(), r.dir.LivePath(), checkpoint.PreparedDir(r.dir.Path()))
 }
 
 // TakeBatch implements snapshot.BatchTaker. It is step fetching of all replicas of the batch. Once that has begun, it
@@ -115,7 +115,7 @@ func (h batchTaker) claimAll(b *snapshot.Batch, taken []bool) (all []*arrival) {
 					taken[i] = true
 				case r.recv.step == stepIdle:
 					r.install.awaitBatch(b.From, s)
-					all = append(all, &arrival{snapshot.Arrival{Small: s, Base: r.base, Live: r.gen}, r.shared, i})
+					all = append(all, &arrival{snapshot.Arrival{Small: s, Base: r.dir.Path(), Live: r.gen}, r.shared, i})
 				}
 			})
 		})
@@ -148,7 +148,7 @@ func (h batchTaker) stageAll(from ident.NodeID, all []*arrival) {
 	var failed error
 	for _, a := range all {
 		if failed == nil {
-			failed = a.r.anchorBase()
+			failed = a.r.dir.AnchorName()
 		}
 		a.Err = failed
 		if failed == nil {
@@ -164,6 +164,6 @@ func (a *arrival) verify() (*install, error) {
 	if a.Err != nil {
 		return nil, a.Err
 	}
-	a.r.anchored.Store(true) // StageBatch has synced the replica's directory
+	a.r.dir.NoteAnchored() // StageBatch has synced the replica's directory
 	return a.r.verifySnapshot(a.r.h.ctx, a.Staged)
 }

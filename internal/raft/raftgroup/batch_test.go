@@ -94,7 +94,7 @@ func (c *crowd) addLearners(from, to int) {
 }
 
 func (c *crowd) file(node ident.NodeID, i int) string {
-	return path.Join(checkpoint.GenDir(c.at(node, i).base, c.at(node, i).liveGen.Load()), machineFile)
+	return path.Join(c.at(node, i).dir.LivePath(), machineFile)
 }
 
 func (c *crowd) has(i int) bool {

@@ -163,9 +163,9 @@ func (j *checkpointJob) run() {
 		"index", j.at.index, "term", j.at.term, "bytes", j.bytes, "reused", 0, "took", time.Duration(0), "reason",
 		j.why)
 	t.writing.Add(1)
-	r.bg.Lock()
-	info, syncErr, err := j.write()
-	r.bg.Unlock()
+	var info checkpoint.WriteInfo
+	var syncErr, err error
+	r.dir.Exclusively(func() { info, syncErr, err = j.write() })
 	t.writing.Add(-1)
 	if err == nil {
 		t.created.observe(time.Since(j.started))
@@ -186,7 +186,7 @@ func (j *checkpointJob) write() (info checkpoint.WriteInfo, syncErr, err error) 
 	}
 	ck := j.at.header(j.r.spec.Group, j.capture.Files(), time.Now())
 	j.named = j.at.size
-	if err := j.r.anchor(); err != nil {
+	if err := j.r.dir.Anchor(); err != nil {
 		return info, nil, err
 	}
 	info, err = checkpoint.Write(j.r.h.opt.FS, j.dir, ck, j.r.h.opt.Compression, j.capture.WriteTo)

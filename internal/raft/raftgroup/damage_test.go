@@ -270,7 +270,7 @@ func TestLostCheckpointLeavesTheFiles(t *testing.T) {
 		c.fill("k", 0, 60)
 		nd := c.trimmedLeader(20)
 		c.fill("k", 60, 62) // durable, and so is the trim of the log
-		id, dir := nd.replica().ID(), nd.replica().base
+		id, dir := nd.replica().ID(), nd.replica().dir.Path()
 		disk := nd.kill(0)
 		must(c.t, disk.Remove(checkpoint.GenDir(dir, firstGeneration)+"/checkpoint"))
 		before := opened.Load()
@@ -431,9 +431,9 @@ func TestRule13SuccessorOfAFailedSync(t *testing.T) {
 		if st := hurt.replica().Status(); st.SnapshotBytesReused < 20*64<<10 {
 			t.Errorf("%d bytes reused", st.SnapshotBytesReused)
 		}
-		want, err := vfs.ReadFile(c.leader().fs, c.leader().replica().base+"/g1/"+machineFile, 1<<30)
+		want, err := vfs.ReadFile(c.leader().fs, c.leader().replica().dir.Path()+"/g1/"+machineFile, 1<<30)
 		must(t, err)
-		dir := hurt.replica().base + "/g2/"
+		dir := hurt.replica().dir.Path() + "/g2/"
 		disk := hurt.kill(0)
 		got, err := vfs.ReadFile(disk, dir+machineFile, 1<<30)
 		must(t, err)
@@ -500,7 +500,7 @@ func TestLeaderThatCannotSendIsReplaced(t *testing.T) {
 			}, func(c *cluster) {
 				id, dirID, disk := c.away()
 				hurt := c.leader()
-				must(t, spoil(hurt.fs, hurt.replica().base+"/g1/"+machineFile, &deaf[hurt.id]))
+				must(t, spoil(hurt.fs, hurt.replica().dir.Path()+"/g1/"+machineFile, &deaf[hurt.id]))
 				back := c.boot(id, dirID, disk)
 				c.eventually("installed from another", func() bool {
 					return back.replica().Status().SnapshotsInstalled == 1
@@ -532,7 +532,7 @@ func TestDamagedCheckpointIsWrittenAgain(t *testing.T) {
 					st := l.replica().Status()
 					return st.CheckpointIndex == st.AppliedIndex
 				})
-				name := path.Join(l.replica().base, "g1", checkpoint.FileName)
+				name := path.Join(l.replica().dir.Path(), "g1", checkpoint.FileName)
 				b, err := vfs.ReadFile(l.fs, name, 1<<20)
 				must(t, err)
 				must(t, vfs.WriteFileSync(l.fs, name, spoil(b)))

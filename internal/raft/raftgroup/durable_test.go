@@ -91,7 +91,7 @@ func TestRule12PublishedFollowsTheCheckpoint(t *testing.T) {
 		r := nd.replica()
 		sm := r.StateMachine().(*hooked)
 		found := func() ident.Index {
-			ck, err := checkpoint.ReadHeader(powerCut(nd.fs), checkpoint.GenDir(r.base, 1))
+			ck, err := checkpoint.ReadHeader(powerCut(nd.fs), checkpoint.GenDir(r.dir.Path(), 1))
 			if err != nil {
 				return 0
 			}
@@ -135,7 +135,7 @@ func TestRule14ConfStateIsThatAtTheIndex(t *testing.T) {
 		})
 		close(gate)
 		index := <-done
-		ck, err := checkpoint.ReadHeader(c.nodes[1].fs, checkpoint.GenDir(r.base, 1))
+		ck, err := checkpoint.ReadHeader(c.nodes[1].fs, checkpoint.GenDir(r.dir.Path(), 1))
 		must(t, err)
 		m, err := etcdraft.MembershipAt(ck)
 		must(t, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
@@ -36,7 +37,7 @@ type engine struct {
 	// replicas is the number of replicas on this node.
 	replicas atomic.Int64
 	started  time.Time
-	dirs     directories
+	dirs     *checkpoint.Root
 	ctx      context.Context // ends when Host.Stop has begun to close replicas
 	cancel   context.CancelFunc
 }

@@ -40,7 +40,7 @@ type install struct {
 func (r *shared) stage(ctx context.Context, offer snapshot.Offer, gen uint64, p snapshot.Priority) (*install, error) {
 	h := r.h
 	started := time.Now()
-	if err := r.anchor(); err != nil {
+	if err := r.dir.Anchor(); err != nil {
 		return nil, err
 	}
 	// The transfer may link files of these replicas. They give no places meanwhile, but blocks may be on their way.
@@ -55,7 +55,7 @@ func (r *shared) stage(ctx context.Context, offer snapshot.Offer, gen uint64, p 
 		more = append(more, src)
 	}
 	staged, err := h.opt.Receiver.Fetch(ctx, offer, snapshot.FetchOptions{
-		Base: r.base, Live: gen, Next: gen + 1, Donors: r.donors(), Reserve: h.opt.DiskReserve,
+		Base: r.dir.Path(), Live: gen, Next: gen + 1, Donors: r.donors(), Reserve: h.opt.DiskReserve,
 		Priority: p, Node: h.opt.Node, More: more,
 	}, h.opt.Sender)
 	if err != nil {

@@ -98,7 +98,7 @@ func TestRule31EntriesThatFreeRoomAreApplied(t *testing.T) {
 		}
 		first := <-ws[0]
 		must(c.t, first.err)
-		ck, err := checkpoint.ReadHeader(nd.fs, checkpoint.GenDir(nd.replica().base, firstGeneration))
+		ck, err := checkpoint.ReadHeader(nd.fs, checkpoint.GenDir(nd.replica().dir.Path(), firstGeneration))
 		if err != nil || ck.Point.Index != first.index {
 			c.t.Errorf("checkpoint at %d, %v; applied is %d", ck.Point.Index, err, first.index)
 		}

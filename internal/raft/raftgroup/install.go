@@ -200,7 +200,7 @@ func (r *installer) recorded(o *raftwire.Outbox, inst *install) {
 	invariant.Point("raftgroup.install.durable")
 	r.followUps.installed = inst.index
 	r.gen = inst.gen
-	r.liveGen.Store(r.gen)
+	r.dir.SetLive(r.gen)
 	r.ckpt = &checkpointInfo{index: inst.index, term: inst.term, mem: inst.mem, gen: inst.gen, size: inst.size}
 	r.lastConf = 0 // the snapshot's configuration is exact at its index
 	r.snapIndex.Store(uint64(inst.index))
@@ -254,14 +254,14 @@ func (r *installer) finish(o *raftwire.Outbox, inst *install) {
 	r.releasePins()
 	r.offers.transfers.removals.Run(1, func() {
 		inst.uncache()
-		r.bg.Lock()
-		defer r.bg.Unlock()
-		if r.dying.Load() || r.h.hasManyReplicas() && r.keepsFirstGeneration(inst.gen) {
-			return
-		}
-		if err := checkpoint.RemoveOlder(r.h.opt.FS, r.base, inst.gen); err != nil && r.h.ctx.Err() == nil {
-			r.log.Warn("old generation not removed", "err", err) // the next start removes it
-		}
+		r.dir.Exclusively(func() {
+			if r.dying.Load() || r.h.hasManyReplicas() && r.keepsFirstGeneration(inst.gen) {
+				return
+			}
+			if err := checkpoint.RemoveOlder(r.h.opt.FS, r.dir.Path(), inst.gen); err != nil && r.h.ctx.Err() == nil {
+				r.log.Warn("old generation not removed", "err", err) // the next start removes it
+			}
+		})
 	})
 }
 
@@ -284,9 +284,8 @@ func (r *installer) releasePins() {
 func (r *installer) removeStaging() {
 	gen := r.gen
 	r.fetches.Go(func() {
-		r.bg.Lock()
-		err := r.h.opt.Receiver.Discard(r.spec.Group, r.base, gen)
-		r.bg.Unlock()
+		var err error
+		r.dir.Exclusively(func() { err = r.h.opt.Receiver.Discard(r.spec.Group, r.dir.Path(), gen) })
 		if err != nil {
 			r.log.Warn("staging not removed", "err", err)
 		}

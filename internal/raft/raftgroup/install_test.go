@@ -144,7 +144,7 @@ func (c *cluster) oldOrNew(nd *node) {
 		c.t.Fatalf("opened as %+v", st)
 	}
 	l := c.leader().replica()
-	want, err := vfs.ReadFile(c.leader().fs, path.Join(checkpoint.GenDir(l.base, l.liveGen.Load()), machineFile), 1<<30)
+	want, err := vfs.ReadFile(c.leader().fs, path.Join(l.dir.LivePath(), machineFile), 1<<30)
 	must(c.t, err)
 	size := m.size.Load()
 	got, err := vfs.ReadFile(nd.fs, m.name, 1<<30)
@@ -152,14 +152,14 @@ func (c *cluster) oldOrNew(nd *node) {
 	if int64(len(got)) < size || !bytes.Equal(got[:size], want[:size]) {
 		c.t.Fatalf("the state has %d bytes that are not the group's first", size)
 	}
-	gens, err := checkpoint.Generations(nd.fs, r.base)
+	gens, err := checkpoint.Generations(nd.fs, r.dir.Path())
 	must(c.t, err)
 	for _, g := range gens {
-		if g.N < r.liveGen.Load() || !g.Staging && g.N > r.liveGen.Load() {
-			c.t.Fatalf("generation %d is live, and %s is there after the start", r.liveGen.Load(), g.Dir)
+		if g.N < r.dir.Live() || !g.Staging && g.N > r.dir.Live() {
+			c.t.Fatalf("generation %d is live, and %s is there after the start", r.dir.Live(), g.Dir)
 		}
 	}
-	switch r.liveGen.Load() {
+	switch r.dir.Live() {
 	case firstGeneration: // old: at most the entries that away had applied
 		if st.AppliedIndex > 30 || st.FirstIndex > 30 || st.LastIndex > 30 {
 			c.t.Fatalf("the old generation with another log: %+v", st)
@@ -268,7 +268,7 @@ func TestRule13LateCleanUp(t *testing.T) {
 			c.eventually("installed", func() bool { return f.replica().Status().SnapshotsInstalled == uint64(n+1) })
 		}
 		<-time.After(10 * time.Second)
-		names, err := vfs.List(f.fs, f.replica().base)
+		names, err := vfs.List(f.fs, f.replica().dir.Path())
 		must(t, err)
 		if !slices.Equal(names, []string{"g3"}) {
 			t.Errorf("left %v", names)

@@ -49,22 +49,22 @@ func (r *raftSide) quarantinePermanently(err error) {
 	r.noticed(DamagedLog, err)
 	r.quarantine(err)
 	r.fetches.Go(func() {
-		r.bg.Lock()
-		defer r.bg.Unlock()
-		name := path.Join(r.base, quarantineMark)
-		werr := r.anchor()
-		if werr == nil {
-			werr = vfs.WriteFileSync(r.h.opt.FS, name, []byte(err.Error()))
-		}
-		if werr != nil {
-			r.log.Error("quarantine not written", "err", werr)
-		}
+		r.dir.Exclusively(func() {
+			name := path.Join(r.dir.Path(), quarantineMark)
+			werr := r.dir.Anchor()
+			if werr == nil {
+				werr = vfs.WriteFileSync(r.h.opt.FS, name, []byte(err.Error()))
+			}
+			if werr != nil {
+				r.log.Error("quarantine not written", "err", werr)
+			}
+		})
 	})
 }
 
 // readMark fails if the replica was quarantined permanently.
 func (r *Replica) readMark() error {
-	reason, err := vfs.ReadFile(r.h.opt.FS, path.Join(r.base, quarantineMark), maxMarkBytes)
+	reason, err := vfs.ReadFile(r.h.opt.FS, path.Join(r.dir.Path(), quarantineMark), maxMarkBytes)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil

@@ -274,7 +274,7 @@ func TestRule31RemoveOfAReplicaThatDidNotOpen(t *testing.T) {
 		if nd.log.Replica(50) != nil {
 			t.Error("the raftlog still has it")
 		}
-		if _, err := nd.fs.Stat(nd.host.baseOf(spec)); !errors.Is(err, os.ErrNotExist) {
+		if _, err := nd.fs.Stat(ReplicaDir(nd.host.opt.Dir, spec)); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("its directory is there: %v", err)
 		}
 		must(t, nd.host.Remove(50))
@@ -488,7 +488,7 @@ func TestCheckpointBeyondTheLogQuarantines(t *testing.T) {
 		c.fill("k", 5, 60)
 		c.eventually("checkpoint", func() bool { return f.replica().Status().CheckpointIndex > 40 })
 		newer := f.kill(0)
-		dir := "/data/replicas/" + dirName(specFor(Member{Replica: replica}, nil))
+		dir := "/data/replicas/" + ReplicaDir("", specFor(Member{Replica: replica}, nil))
 		must(t, older.RemoveAll(dir))
 		copyDir(t, newer, older, dir)
 		nd := c.boot(id, dirID, older)

@@ -121,7 +121,7 @@ func (r *offers) pin(to ident.ReplicaID, of *offering) {
 	case !r.canOfferCheckpoint():
 		r.checkpointAndPin(to, seq)
 	default:
-		dir := checkpoint.GenDir(r.base, r.gen)
+		dir := checkpoint.GenDir(r.dir.Path(), r.gen)
 		r.h.pins.Run(1, func() {
 			p, err := r.h.opt.Server.Pin(r.spec.Group, r.spec.Replica, dir, node)
 			r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) { r.offers.pinned(o, to, seq, p, err) })

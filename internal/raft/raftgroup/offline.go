@@ -18,7 +18,9 @@ import (
 const FirstGeneration = firstGeneration
 
 // ReplicaDir is the directory below dir of the replica that spec describes.
-func ReplicaDir(dir string, spec Spec) string { return path.Join(dir, dirName(spec)) }
+func ReplicaDir(dir string, spec Spec) string {
+	return path.Join(dir, checkpoint.ReplicaName(spec.Key, spec.Replica))
+}
 
 // SpecOf decodes a creation record. If that fails, the Spec has the ids that the raftlog knows and a name made of them.
 func SpecOf(c raftlog.Creation) (Spec, error) {

@@ -120,7 +120,8 @@ func (h *Host) newReplica(spec Spec) *Replica {
 	r.raft.connect(&r.shared)
 	r.toApply.h, r.toApply.side = &h.engine, &r.apply
 	r.toApply.shard = h.apply.ShardOf(uint64(spec.Replica), spec.Priority)
-	r.base, r.done = h.baseOf(spec), make(chan struct{})
+	r.dir = h.dirs.Replica(spec.Key, spec.Replica)
+	r.done = make(chan struct{})
 	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
 	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }
 	r.raft.offers.transfers = h.transfers
@@ -184,7 +185,7 @@ func (r *Replica) load(c raftlog.Creation) (err error) {
 	if in := rs.view.Install(); in != nil {
 		rs.gen = in.Generation
 	}
-	r.liveGen.Store(rs.gen)
+	r.dir.SetLive(rs.gen)
 	if err := r.openState(c); err != nil {
 		return err
 	}
@@ -194,14 +195,14 @@ func (r *Replica) load(c raftlog.Creation) (err error) {
 // openState opens the state machine of the live generation, if log and checkpoint agree.
 func (r *Replica) openState(c raftlog.Creation) error {
 	fs, a, rs := r.h.opt.FS, &r.apply, &r.raft
-	a.gen, a.dir = rs.gen, checkpoint.GenDir(r.base, rs.gen)
+	a.gen, a.dir = rs.gen, checkpoint.GenDir(r.dir.Path(), rs.gen)
 	if err := r.removeRemains(c); err != nil {
 		return err
 	}
 	ck, blob, err := checkpoint.Read(fs, a.dir)
 	switch {
 	case errors.Is(err, checkpoint.ErrNoCheckpoint) && rs.gen == firstGeneration:
-		r.made = r.h.dirs.made.Add(1)
+		r.dir.NoteCreated()
 		a.index = c.First
 		a.term = c.FirstTerm
 		a.mem = rs.membership()
@@ -218,7 +219,7 @@ func (r *Replica) openState(c raftlog.Creation) error {
 		}
 		a.index, a.term = ck.Point.Index, ck.Point.Term
 		a.ckpt.index, a.ckpt.has = a.index, true
-		r.anchored.Store(true)
+		r.dir.NoteAnchored()
 		rs.roster.SetMembership(a.mem)
 		size := sizeOf(CheckpointFiles(ck))
 		rs.ckpt = &checkpointInfo{index: a.index, term: a.term, mem: a.mem, gen: a.gen, size: size}
@@ -249,7 +250,7 @@ func (r *Replica) openState(c raftlog.Creation) error {
 // Most replicas need only one look at their directory.
 func (r *Replica) removeRemains(c raftlog.Creation) error {
 	fs, rs := r.h.opt.FS, &r.raft
-	names, err := fs.List(r.base)
+	names, err := fs.List(r.dir.Path())
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -263,13 +264,13 @@ func (r *Replica) removeRemains(c raftlog.Creation) error {
 			return err
 		}
 	}
-	if err := checkpoint.RemoveOthers(fs, r.base, rs.gen); err != nil {
+	if err := checkpoint.RemoveOthers(fs, r.dir.Path(), rs.gen); err != nil {
 		return err
 	}
-	if err := checkpoint.DistrustPrepared(fs, r.base); err != nil {
+	if err := checkpoint.DistrustPrepared(fs, r.dir.Path()); err != nil {
 		return err
 	}
-	gens, err := checkpoint.Generations(fs, r.base)
+	gens, err := checkpoint.Generations(fs, r.dir.Path())
 	if slices.ContainsFunc(gens, func(g checkpoint.Generation) bool { return g.Staging }) {
 		rs.recv.step = stepLeftover
 	}
@@ -511,7 +512,17 @@ func (r *Replica) remove() error {
 		return err
 	}
 	invariant.Point("raftgroup.remove.log")
-	r.bg.Lock()
-	defer r.bg.Unlock()
-	return vfs.RemoveLargeDir(r.h.opt.FS, r.base)
+	r.dir.Exclusively(func() { err = vfs.RemoveLargeDir(r.h.opt.FS, r.dir.Path()) })
+	return err
+}
+
+// keepsFirstGeneration reports whether the only generation before the live one is the empty directory with which the
+// replica joined its group. On a node with many replicas that one stays: to free its block can take a disk longer than
+// a small snapshot does.
+func (r *shared) keepsFirstGeneration(live uint64) bool {
+	if live != firstGeneration+1 || len(r.spec.Members) > 0 {
+		return false
+	}
+	names, err := r.h.opt.FS.List(checkpoint.GenDir(r.dir.Path(), firstGeneration))
+	return err == nil && len(names) == 0
 }

@@ -146,7 +146,7 @@ func (h *Host) onLogDamage(id ident.ReplicaID, err error) {
 func (h *Host) onDamagedFile(s snapshot.DamagedFile) {
 	r := h.byID(s.Replica)
 	switch {
-	case r == nil || r.dying.Load() || s.Dir != checkpoint.GenDir(r.base, r.liveGen.Load()): // it is being removed
+	case r == nil || r.dying.Load() || s.Dir != r.dir.LivePath(): // it is being removed
 	case errors.Is(s.Err, checkpoint.ErrNoCheckpoint) && r.snapIndex.Load() == 0: // it has not written one yet
 	case s.Name == checkpoint.FileName:
 		r.noticed(DamagedTransfer, s.Err)

@@ -117,14 +117,14 @@ func (r *preparedFiles) fetch(f snapshot.ManifestFile, nodes []ident.NodeID, all
 	want := snapshot.FileFetch{
 		Group:    r.spec.Group,
 		File:     f,
-		Base:     r.base,
+		Base:     r.dir.Path(),
 		Live:     r.gen,
 		Nodes:    nodes,
 		Reserve:  r.h.opt.DiskReserve,
 		Priority: p,
 	}
 	r.fetches.Go(func() {
-		if ff.err = r.anchor(); ff.err == nil {
+		if ff.err = r.dir.Anchor(); ff.err == nil {
 			ff.err = r.h.opt.Receiver.FetchFile(ctx, want, r.h.opt.Sender)
 		}
 		if ff.err != nil && ctx.Err() == nil {
@@ -307,7 +307,7 @@ func (r *Replica) Prepare(ctx context.Context, f PreparedFile) error {
 
 // checkOwnFile checks that the leader has the file, and makes its name durable.
 func (r *Replica) checkOwnFile(f PreparedFile) error {
-	fs, dir := r.h.opt.FS, checkpoint.PreparedDir(r.base)
+	fs, dir := r.h.opt.FS, checkpoint.PreparedDir(r.dir.Path())
 	st, err := fs.Stat(path.Join(dir, f.Name))
 	if err != nil {
 		return err
@@ -316,10 +316,10 @@ func (r *Replica) checkOwnFile(f PreparedFile) error {
 		return fmt.Errorf("%w: the file has %d bytes, the request says %d and has %d hashes", ErrCorrupt, st.Size(),
 			f.Size, len(f.Chunks))
 	}
-	if err := r.anchor(); err != nil {
+	if err := r.dir.Anchor(); err != nil {
 		return err
 	}
-	return errors.Join(vfs.SyncDir(fs, dir), vfs.SyncDir(fs, r.base))
+	return errors.Join(vfs.SyncDir(fs, dir), vfs.SyncDir(fs, r.dir.Path()))
 }
 
 // preparation is one call of Prepare.
@@ -455,7 +455,7 @@ func (r *Replica) dropFile(name string) {
 				ff.cancel()
 				<-ff.done
 			}
-			if err := checkpoint.RemovePrepared(r.h.opt.FS, r.base, name); err != nil {
+			if err := checkpoint.RemovePrepared(r.h.opt.FS, r.dir.Path(), name); err != nil {
 				r.log.Warn("prepared file not removed", "file", name, "err", err)
 			}
 		})

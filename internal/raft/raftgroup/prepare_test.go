@@ -80,14 +80,14 @@ func inFileCluster(
 		c.create(3)
 		c.fill("k", 0, 5)
 		l := c.leader()
-		must(t, vfs.MkdirAllSync(l.fs, checkpoint.PreparedDir(l.replica().base)))
+		must(t, vfs.MkdirAllSync(l.fs, checkpoint.PreparedDir(l.replica().dir.Path())))
 		must(t, vfs.WriteFileSync(l.fs, l.prepared(fileName), b))
 		test(c, l, f, b, fmt.Sprintf("%x", sha256.Sum256(b)))
 	})
 }
 
 func (nd *node) prepared(name string) string {
-	return path.Join(checkpoint.PreparedDir(nd.replica().base), name)
+	return path.Join(checkpoint.PreparedDir(nd.replica().dir.Path()), name)
 }
 
 // has reports whether a power cut would leave a node the file.
@@ -419,7 +419,7 @@ func TestReleasePrepared(t *testing.T) {
 		l.replica().ReleasePrepared(f.Name)
 		c.eventually("no node has the file", func() bool {
 			for _, nd := range c.nodes {
-				if names, err := checkpoint.Prepared(nd.fs, nd.replica().base); err != nil || len(names) > 0 {
+				if names, err := checkpoint.Prepared(nd.fs, nd.replica().dir.Path()); err != nil || len(names) > 0 {
 					return false
 				}
 			}

@@ -172,7 +172,7 @@ func (r *raftCore) plan(a *raftlog.Append) {
 	a.Places = places
 	a.SyncFailed = func(err error) {
 		// The replica's successor on this node would link its files.
-		r.h.opt.Receiver.MarkUnsynced(checkpoint.GenDir(r.base, gen))
+		r.h.opt.Receiver.MarkUnsynced(checkpoint.GenDir(r.dir.Path(), gen))
 		r.failApply(fmt.Errorf("blocks of entries from %d: %w", a.Entries[0].Index, err))
 	}
 }

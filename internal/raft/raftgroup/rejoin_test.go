@@ -42,7 +42,7 @@ func TestRejoinWithDiskThroughSnapshot(t *testing.T) {
 		if n := l.srv.Stats().Pins; n != 0 {
 			t.Fatalf("%d pins left", n)
 		}
-		names, err := back.fs.List("/data/replicas/" + dirName(back.replica().Spec()))
+		names, err := back.fs.List("/data/replicas/" + ReplicaDir("", back.replica().Spec()))
 		must(t, err)
 		if len(names) != 1 || names[0] != "g2" {
 			t.Fatalf("generations left: %v", names)

@@ -73,7 +73,7 @@ func (r *raftSide) repairIfDue() {
 		n, err := r.repair(ctx, onlyKnown)
 		if needsReplacement(err) && ctx.Err() == nil {
 			// The right bytes may be only in the page cache. A successor must copy them, and not link the files.
-			r.h.opt.Receiver.MarkUnsynced(checkpoint.GenDir(r.base, r.liveGen.Load()))
+			r.h.opt.Receiver.MarkUnsynced(r.dir.LivePath())
 		}
 		if ctx.Err() == nil {
 			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.repairEnded(began, n, err) })
@@ -139,7 +139,7 @@ func (r *raftSide) forgetDamage() {
 // ReadCheckpointed reads bytes of a data file that the replica's checkpoint names. It needs no state machine, and does
 // not check the bytes. It returns fewer than len(p) at the end of the file, and none if there is no such file.
 func (r *Replica) ReadCheckpointed(name string, p []byte, off int64) (int, error) {
-	dir := checkpoint.GenDir(r.base, r.liveGen.Load())
+	dir := r.dir.LivePath()
 	ck, err := checkpoint.ReadHeader(r.h.opt.FS, dir)
 	if err != nil {
 		return 0, err

@@ -66,7 +66,7 @@ func TestFailedRepair(t *testing.T) {
 			if nd.wantsReplacement() == (nd == c.leader()) {
 				t.Errorf("node %d leads; node %d wants a replacement: %v", c.leader().id, nd.id, nd.wantsReplacement())
 			}
-			dir := checkpoint.GenDir(nd.replica().base, firstGeneration)
+			dir := checkpoint.GenDir(nd.replica().dir.Path(), firstGeneration)
 			if _, err := nd.fs.Stat(dir + checkpoint.UnsyncedSuffix); err != nil {
 				t.Errorf("a successor on node %d may link the files (rule 13): %v", nd.id, err)
 			}

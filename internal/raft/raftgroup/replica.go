@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
@@ -39,11 +40,16 @@ type shared struct {
 	separator Separator
 	placer    Placer
 
+	dir *checkpoint.ReplicaDir
+	// sharesFiles: the node has another replica of the group. A transfer may have linked a file of one for the other.
+	sharesFiles atomic.Bool
+	// earlier are the replicas of the group that the node had when it opened this one.
+	earlier []*shared
+
 	toRaft  mailbox
 	toApply applyQueue
 	published
 	applyBounds
-	directory
 	lifecycle
 	waiters pending.Proposals
 	signs   readerSigns
@@ -246,8 +252,6 @@ type published struct {
 	applied atomic.Uint64
 	// snapIndex is the current checkpoint's index, 0 if there is none.
 	snapIndex atomic.Uint64
-	// liveGen is the live generation.
-	liveGen atomic.Uint64
 	// serving: this replica leads, and has applied its own term's empty entry.
 	serving atomic.Bool
 	// isIdle: the replica is idle (liveness.Activity). It is set after the indexes of the pass that made it idle, and

@@ -331,7 +331,7 @@ func TestRule17ObsoleteSnapshotIsDiscarded(t *testing.T) {
 		c.converge(50)
 		f := c.follower()
 		r := f.replica()
-		dir := checkpoint.GenDir(r.base, 2)
+		dir := checkpoint.GenDir(r.dir.Path(), 2)
 		must(t, f.fs.MkdirAll(dir, 0o755))
 		done := make(chan struct{})
 		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
@@ -356,7 +356,7 @@ func TestLeftStagingIsRemoved(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 5)
 		f := c.follower()
-		dir := checkpoint.StagingDir(f.replica().base, 2)
+		dir := checkpoint.StagingDir(f.replica().dir.Path(), 2)
 		id, dirID := f.id, f.dirID
 		disk := f.kill(100)
 		must(t, disk.MkdirAll(dir, 0o755))
@@ -454,7 +454,7 @@ func TestUnreadableCheckpointQuarantines(t *testing.T) {
 		nd := c.nodes[1]
 		r := nd.replica()
 		c.eventually("trimmed", func() bool { return r.Status().FirstIndex > 10 })
-		name := checkpoint.GenDir(r.base, 1) + "/" + checkpoint.FileName
+		name := checkpoint.GenDir(r.dir.Path(), 1) + "/" + checkpoint.FileName
 		disk := nd.kill(0)
 		b, err := vfs.ReadFile(disk, name, math.MaxInt32)
 		must(t, err)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/snapshot"
 )
 
@@ -60,7 +59,7 @@ func (h *Host) findCheckpoint(
 		case <-h.ctx.Done():
 		}
 	}
-	return checkpoint.GenDir(r.base, r.liveGen.Load()), r.ID(), nil
+	return r.dir.LivePath(), r.ID(), nil
 }
 
 // openBackup opens the backup of the group. It returns nil if there is none, or if the object store does not answer in
@@ -117,4 +116,19 @@ func (r *shared) priority(voter bool, offer snapshot.Offer) snapshot.Priority {
 		return snapshot.PriorityUnderMinISR
 	}
 	return snapshot.PriorityVoter
+}
+
+// donors returns the generations of the group's other replicas on this disk.
+func (r *shared) donors() []string {
+	dirs, err := r.dir.Donors()
+	if err != nil {
+		r.log.Warn("no donor directories", "err", err)
+	}
+
+	for _, other := range r.earlier {
+		if dir := other.dir.LivePath(); !slices.Contains(dirs, dir) {
+			dirs = slices.Insert(dirs, 0, dir)
+		}
+	}
+	return dirs
 }

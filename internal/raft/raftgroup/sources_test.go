@@ -95,7 +95,7 @@ func (c *cluster) write(from, to int) {
 func (c *cluster) same(size int64) {
 	c.t.Helper()
 	file := func(nd *node) string {
-		return path.Join(checkpoint.GenDir(nd.replica().base, nd.replica().liveGen.Load()), machineFile)
+		return path.Join(nd.replica().dir.LivePath(), machineFile)
 	}
 	c.eventually("the same bytes everywhere", func() bool {
 		applied := c.leader().replica().Status().AppliedIndex
@@ -181,7 +181,7 @@ func (a backupOf) Close()       { a.closed.Add(1) }
 
 func (a backupOf) ReadChunk(_ context.Context, f *snapshot.ManifestFile, i int, _ []byte) ([]byte, error) {
 	r := a.nd.replica()
-	b, err := vfs.ReadFile(a.nd.fs, path.Join(checkpoint.GenDir(r.base, r.liveGen.Load()), f.Name), 1<<30)
+	b, err := vfs.ReadFile(a.nd.fs, path.Join(r.dir.LivePath(), f.Name), 1<<30)
 	off, n := f.Range(i)
 	if err != nil || f.Name == checkpoint.FileName || int64(len(b)) < off+int64(n) {
 		return nil, snapshot.ErrNoChunk
@@ -487,7 +487,7 @@ func TestPinYieldsToPressure(t *testing.T) {
 		nd := c.nodes[1]
 		r := nd.replica()
 		c.eventually("checkpoint", func() bool { return r.Status().CheckpointIndex > 10 })
-		pin, err := nd.srv.Pin(testGroup, r.ID(), checkpoint.GenDir(r.base, 1), 3)
+		pin, err := nd.srv.Pin(testGroup, r.ID(), checkpoint.GenDir(r.dir.Path(), 1), 3)
 		must(t, err)
 		c.fill("m", 0, 60)
 		time.Sleep(3 * time.Second)
@@ -504,7 +504,7 @@ func TestPinYieldsToPressure(t *testing.T) {
 		c.fill("n", 0, 60)
 		time.Sleep(pressureLasts + 2*time.Second)
 		first := r.Status().FirstIndex
-		pin, err = nd.srv.Pin(testGroup, r.ID(), checkpoint.GenDir(r.base, 1), 3)
+		pin, err = nd.srv.Pin(testGroup, r.ID(), checkpoint.GenDir(r.dir.Path(), 1), 3)
 		must(t, err)
 		c.fill("o", 0, 60)
 		time.Sleep(3 * time.Second)

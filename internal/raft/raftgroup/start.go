@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/flow"
@@ -28,7 +29,7 @@ func NewHost(opt Options) (*Host, error) {
 	h := &Host{
 		engine: engine{
 			opt: opt, log: opt.Logger, timers: sched.NewTimers(),
-			slots: sched.NewSlots(opt.RecoverySlots), started: time.Now(),
+			slots: sched.NewSlots(opt.RecoverySlots), started: time.Now(), dirs: checkpoint.NewRoot(opt.FS, opt.Dir),
 			bg: sched.NewBackground(opt.Policy.MaxConcurrent * checkpointShares), pins: sched.NewBackground(1),
 		},
 		byReplica: make(map[ident.ReplicaID]*Replica),

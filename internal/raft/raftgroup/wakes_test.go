@@ -68,7 +68,7 @@ func TestRule30PinsEndFirst(t *testing.T) {
 		l.replica().TakeCheckpoint(func(_ ident.Index, err error) { done <- err })
 		must(t, <-done)
 		c.waitIdle()
-		p, err := l.srv.Pin(testGroup, l.replica().ID(), checkpoint.GenDir(l.replica().base, 1), c.follower().id)
+		p, err := l.srv.Pin(testGroup, l.replica().ID(), checkpoint.GenDir(l.replica().dir.Path(), 1), c.follower().id)
 		must(t, err)
 		c.put("k5", "v")
 		<-time.After(10 * time.Second)

@@ -53,8 +53,8 @@ func (h batchTaker) TakeBatch(ctx context.Context, b *snapshot.Batch) []bool {
 		return taken
 	}
 	select {
-	case h.transfers.staging <- struct{}{}:
-		defer func() { <-h.transfers.staging }()
+	case h.staging <- struct{}{}:
+		defer func() { <-h.staging }()
 	case <-ctx.Done():
 		return taken
 	}

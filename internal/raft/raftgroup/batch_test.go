@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -342,7 +343,7 @@ func TestAbsentNodeGetsEachSnapshotOnce(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		outrun()
 		c.await(0, n)
-		if st := back.rcv.Stats(); st.Completed != n || st.BytesReused != n*size || c.logged("offered") > fewOffers {
+		if st := back.rcv.Stats(); st.Completed != n || st.BytesReused != n*size || c.logged("offered") > snapsend.FewOffers {
 			t.Errorf("%+v, %d offers", st, c.logged("offered"))
 		}
 	})

@@ -90,7 +90,7 @@ func (r *campaign) nodeDown(node ident.NodeID) {
 		}
 		r.rn.ReportUnreachable(uint64(f.Replica))
 		if f.State == liveness.StateSnapshot {
-			r.offers.failed(f.Replica)
+			r.offers.Fail(f.Replica)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func (r *raftSide) stepClock(o *raftwire.Outbox, in *inbox) {
 
 // slowTick does, every slowInterval, the work that needs no exact time.
 func (r *raftSide) slowTick(o *raftwire.Outbox) {
-	r.offers.watch()
+	r.offers.Watch()
 	r.install.slowTick(o)
 	r.reportDamage(o)
 	r.trim()

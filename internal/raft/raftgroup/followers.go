@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // passResponses is what a leader's followers have caused in this pass.
@@ -82,4 +83,39 @@ func (r *raftCore) updateProgress() {
 func (r *raftCore) bytesBetween() func(after, to ident.Index) int64 {
 	mean := r.st.MeanEntryBytes(r.last)
 	return func(after, to ident.Index) int64 { return mean * (int64(to) - int64(after)) }
+}
+
+// sendStatus sends the state of the transfer to the current leader.
+func (r *raftCore) sendStatus(o *raftwire.Outbox, st raftwire.Code, index ident.Index) {
+	node := r.roster.NodeOf(r.lead)
+	if r.lead == raft.None || node == 0 || node == r.h.opt.Node {
+		return
+	}
+	o.Control(node).Status(r.spec.Group, r.spec.Replica, ident.ReplicaID(r.lead), r.hs.Term, index,
+		st)
+}
+
+// handleReport takes a follower's report about its health, or about a snapshot.
+func (r *raftDriver) handleReport(it *raftwire.Item) {
+	if r.role != raft.StateLeader || it.Term != r.hs.Term {
+		return
+	}
+	if r.health.NoteReport(it.From, it.Code) {
+		r.unpublished.status = true
+		return
+	}
+	if !r.offers.HandleReport(it.From, it.Code) {
+		return
+	}
+
+	switch it.Code {
+	case raftwire.TransferCorrupt:
+		r.noticed(DamagedTransfer, errSentDamage)
+		r.h.opt.Server.ForgetHashes()
+		r.verifySelf()
+		r.renewCheckpoint(errSentDamage) // the receiver does not report which file it was
+	case raftwire.TransferDone:
+		r.catchingUp = catchingUp{it.From, it.Term, it.Index}
+	default:
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/snapsend"
 )
 
 // Host drives all replicas of a node.
@@ -31,8 +32,8 @@ type Host struct {
 	// posted has the events that postEvent has not delivered yet.
 	posted sync.Map
 
-	// transfers has the snapshots that wait for their turn.
-	transfers *transfers
+	// sendQueue has the snapshots that wait for their turn.
+	sendQueue *snapsend.Queue
 
 	loops sync.WaitGroup // the ticker, the raftlog's watcher
 }

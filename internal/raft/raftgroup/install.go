@@ -252,7 +252,7 @@ func (r *installer) finish(o *raftwire.Outbox, inst *install) {
 	r.scheduleCheckpoint()
 	r.sendStatus(o, raftwire.TransferDone, inst.index)
 	r.releasePins()
-	r.offers.transfers.removals.Run(1, func() {
+	r.h.removals.Run(1, func() {
 		inst.uncache()
 		r.dir.Exclusively(func() {
 			if r.dying.Load() || r.h.hasManyReplicas() && r.keepsFirstGeneration(inst.gen) {
@@ -315,7 +315,7 @@ func (r *installer) dropTransfers() {
 		r.recv.cancel()
 	}
 	r.releasePins()
-	r.offers.dropAll(r.h.opt.Server.Unpin)
+	r.offers.Close()
 }
 
 // reportTransfer reports to the leader that the transfer is alive, also one that waits for its turn

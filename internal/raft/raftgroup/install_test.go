@@ -440,7 +440,9 @@ func TestOneCheckpointForAFollower(t *testing.T) {
 		before := created()
 		shut.Store(true)
 		ask := func() {
-			l.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.offers.checkpointAndPin(99, 1) })
+			l.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
+				senderPort{workerPort{&r.raftDriver}}.TakeCheckpoint(r.leastSnapshot(), func(ident.Index, error) {})
+			})
 			time.Sleep(time.Second)
 		}
 		ask()

@@ -23,6 +23,7 @@ import (
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -124,11 +125,13 @@ func (h *Host) newReplica(spec Spec) *Replica {
 	r.done = make(chan struct{})
 	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
 	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }
-	r.raft.offers.transfers = h.transfers
-	r.raft.offers.all = make(map[ident.ReplicaID]*offering)
 	r.raft.roster = liveness.NewRoster(h.monitor, spec.Group, spec.Replica, etcdraft.NewMembership(spec.Members))
 	r.raft.health = liveness.NewFollowers(r.raft.roster)
 	r.raft.activity = liveness.NewActivity(r.raft.roster, r.raft.health)
+	r.raft.offers = h.sendQueue.NewOffers(senderPort{workerPort{&r.raft.raftDriver}}, snapsend.Config{
+		Group: spec.Group, Replica: spec.Replica, SkipsQueue: spec.Priority, Dir: r.dir, Health: r.raft.health,
+		Logger: r.log,
+	})
 	r.raft.state = StateRunning
 	r.raft.now = time.Now()
 	r.replayTo.Store(math.MaxUint64)
@@ -146,7 +149,6 @@ func (h *Host) newReplica(spec Spec) *Replica {
 // connect lets the parts see the layers below them.
 func (r *raftSide) connect(s *shared) {
 	r.shared = s
-	r.offers.raftCore = &r.raftCore
 	r.files.raftCore, r.handover.raftCore = &r.raftCore, &r.raftCore
 	r.install.raftDriver, r.campaign.raftDriver = &r.raftDriver, &r.raftDriver
 }

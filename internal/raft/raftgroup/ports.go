@@ -1,11 +1,17 @@
 package raftgroup
 
 import (
+	"io"
+	"time"
+
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snapsend"
+	"chronik/internal/raft/snapshot"
 )
 
 // This file has the replica as the packages below it see it. Each asks for a small interface, and gets nothing else.
@@ -34,4 +40,67 @@ func (p pacerPort) UrgentEntries() (termStart, urgentCommit ident.Index) {
 func (p pacerPort) InHurry() bool {
 	r := p.r
 	return r.role == raft.StateLeader && (!r.serving.Load() || r.urgentCommit > r.hs.Commit || r.handover.underWay())
+}
+
+// senderPort implements snapsend.Leader.
+type senderPort struct{ workerPort }
+
+func (p senderPort) Followers() []Follower { return p.r.followers() }
+
+func (p senderPort) Capture(done func(snapsend.Capture)) {
+	p.r.capture(func(c *Captured, err error) {
+		if err != nil {
+			done(nil)
+			return
+		}
+		done(batchCapture{c})
+	})
+}
+
+func (p senderPort) Rank(to ident.ReplicaID) snapsend.Rank {
+	r := p.r
+	member, _ := r.membership().Find(to)
+	switch {
+	case r.priority(true, snapshot.Offer{Peers: r.offers.PeersFor(to, 0)}) <= snapshot.PriorityUnderMinISR:
+		return snapsend.RankUrgent
+	case r.Wanted():
+		return snapsend.RankInUse
+	case !member.Learner:
+		return snapsend.RankVoter
+	}
+	return snapsend.RankLearner
+}
+
+func (p senderPort) ReportSnapshot(to ident.ReplicaID, status raft.SnapshotStatus) {
+	if p.r.rn != nil {
+		p.r.rn.ReportSnapshot(uint64(to), status)
+	}
+}
+
+func (p senderPort) Checkpoint() snapsend.CheckpointState {
+	r := p.r
+	ck := snapsend.CheckpointState{
+		LogFirst: r.st.First(), MinIndex: r.leastSnapshot(), Usable: r.canOfferCheckpoint(),
+		Corrupt: r.damage.err != nil && !r.stateless,
+	}
+	if r.ckpt != nil {
+		ck.Bytes = r.ckpt.size
+	}
+	return ck
+}
+
+func (p senderPort) TakeCheckpoint(need ident.Index, done func(ident.Index, error)) {
+	p.r.toApply.post(applyItem{ahead: true, fn: func(a *applySide) { a.checkpointFor(need, done) }})
+}
+
+// batchCapture implements snapsend.Capture. Only the goroutine of its batch uses it.
+type batchCapture struct{ *Captured }
+
+func (c batchCapture) WriteBlob(w io.Writer) (int64, error) { return c.capture.WriteTo(w) }
+
+func (c batchCapture) Describe() (checkpoint.Checkpoint, ident.Index, error) {
+	if c.r.damagedOrHalted.Load() {
+		return checkpoint.Checkpoint{}, 0, errNotServing
+	}
+	return c.at.header(c.r.spec.Group, c.capture.Files(), time.Now()), ident.Index(c.r.firstIndex.Load()), nil
 }

@@ -97,7 +97,7 @@ func (r *raftDriver) mayQuiesce() bool {
 
 	st := r.rn.BasicStatus()
 	if st.Applied != uint64(r.last) || st.LeadTransferee != raft.None || r.membership().IsJoint() ||
-		len(r.offers.all) > 0 {
+		r.offers.Any() {
 		return false
 	}
 

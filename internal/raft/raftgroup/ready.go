@@ -98,7 +98,7 @@ func (r *raftDriver) leadershipLost() {
 	r.waiters.Fail(r.hs.Commit, ErrLeadershipLost)
 	r.handover.refuseHeld(ErrNotLeader)
 	r.reads.Fail(ErrLeadershipLost)
-	r.offers.dropAll(r.h.opt.Server.UnpinUnused) // a receiver that has begun goes on, and ends its pin
+	r.offers.LeadershipLost()
 	r.resign()
 }
 
@@ -232,7 +232,7 @@ func (r *raftCore) setMembers(m *etcdraft.Membership) {
 // acknowledged, so overtaking appends does no harm.
 func (r *raftDriver) route(o *raftwire.Outbox, m *pb.Message) {
 	if m.GetType() == pb.MsgSnap {
-		r.offers.begin(m)
+		r.offers.Begin(m)
 		return
 	}
 	node := r.roster.NodeOf(m.GetTo())

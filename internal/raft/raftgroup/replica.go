@@ -15,6 +15,7 @@ import (
 	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/pending"
+	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -108,7 +109,7 @@ type raftSide struct {
 type raftDriver struct {
 	raftCore
 	reads    pending.Reads
-	offers   offers
+	offers   *snapsend.Offers
 	files    preparedFiles
 	handover handover
 	pacer    *flow.Pacer // nil if the replica could not be opened

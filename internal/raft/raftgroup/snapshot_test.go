@@ -263,7 +263,7 @@ func TestRule15NoTransferWithinReach(t *testing.T) {
 		})
 		to := uint64(f.replica().ID())
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
-			r.offers.begin(&pb.Message{To: &to, Snapshot: r.ckpt.raftSnapshot()})
+			r.offers.Begin(&pb.Message{To: &to, Snapshot: r.ckpt.raftSnapshot()})
 		})
 		time.Sleep(3 * time.Second)
 		if st := f.rcv.Stats(); st.Completed+st.Failed != 0 || st.BytesReceived != 0 {

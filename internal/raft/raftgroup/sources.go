@@ -22,21 +22,6 @@ var (
 	errNoReplica = fmt.Errorf("%w: %w", errNotServing, os.ErrNotExist)
 )
 
-// peersFor lists the nodes that can give the bytes of a snapshot at index beside
-// the leader: connected voters that hold the log up to there.
-func (r *raftCore) peersFor(to ident.ReplicaID, index ident.Index) []ident.NodeID {
-	var peers []ident.NodeID
-	receiver := r.roster.NodeOf(uint64(to))
-	for _, f := range r.followers() {
-		isReceiver := f.Replica == to || f.Node == receiver
-		hasBytes := !f.Learner && f.KeepsUp() && !f.Damaged && f.Match >= index
-		if hasBytes && !isReceiver && !slices.Contains(peers, f.Node) {
-			peers = append(peers, f.Node)
-		}
-	}
-	return peers
-}
-
 // findCheckpoint is the snapshot server's Finder: another node's follower wants this node's bytes of a group. A
 // checkpoint below index is replaced by a newer one if that takes no longer than ctx allows.
 func (h *Host) findCheckpoint(

@@ -248,7 +248,7 @@ func TestPeersFor(t *testing.T) {
 			done := make(chan struct{})
 			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 				defer close(done)
-				got = fmt.Sprint(r.peersFor(to.replica().ID(), index))
+				got = fmt.Sprint(r.offers.PeersFor(to.replica().ID(), index))
 			})
 			<-done
 			return got

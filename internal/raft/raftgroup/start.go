@@ -19,6 +19,7 @@ import (
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
+	"chronik/internal/raft/raftgroup/snapsend"
 )
 
 // NewHost returns a host without replicas; OpenAll opens them.
@@ -149,4 +150,24 @@ func (h *Host) watchLog() {
 		h.opt.Events.Fatal(h.opt.Log.Err())
 	case <-h.ctx.Done():
 	}
+}
+
+// startTransfers lets the host send and take snapshots until it stops.
+func (h *Host) startTransfers() {
+	opt := &h.opt
+	h.sendQueue = snapsend.NewQueue(h.ctx, snapsend.Options{
+		Node: opt.Node, Server: opt.Server, Caller: opt.Sender, Logger: h.log, MaxConcurrent: opt.Policy.MaxConcurrent,
+		Reachable: h.monitor.Reachable, Timers: h.timers, Pins: h.pins,
+		Timeout: func() time.Duration { return max(5*opt.ElectionTimeout, 4*slowInterval) + opt.Lateness.Grace() },
+	})
+	h.removals = sched.NewBackground(2)
+	h.staging = make(chan struct{}, 2)
+	opt.Server.SetBatchTaker(batchTaker{h})
+
+	h.loops.Go(func() {
+		<-h.ctx.Done()
+		opt.Server.SetBatchTaker(nil)
+		h.sendQueue.Close()
+		h.removals.Close()
+	})
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/liveness"
@@ -169,7 +171,7 @@ func TestRule30OfferToRemovedMember(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 5)
 		r := c.leader().replica()
-		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.offers.all[99] = &offering{} })
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.offers.Begin(&pb.Message{To: new(uint64(99))}) })
 		c.within(10*time.Second, "all are idle", c.allIdle)
 	})
 }

@@ -188,7 +188,7 @@ func (r *raftSide) stepStatus(o *raftwire.Outbox, it *raftwire.Item) {
 	case raftwire.NotNeeded:
 		r.onNotNeeded(it)
 	default:
-		r.offers.transferStatus(it)
+		r.handleReport(it)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/snaprecv"
 )
 
 // applySide is the state that belongs to the replica's apply worker: above all, how far the state machine is.
@@ -62,7 +63,7 @@ type applyTurn interface{ pass() }
 type applyItem struct {
 	entries   []*pb.Entry
 	responses []*pb.Message
-	install   *install
+	install   *snaprecv.Snapshot
 	fn        func(a *applySide)
 	// ahead: fn runs before items that wait for disk space.
 	ahead bool

@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
@@ -219,7 +220,7 @@ func TestDamageInABatchIsRefused(t *testing.T) {
 		must(t, vfs.WriteFileSync(c.nodes[1].fs, c.file(1, 0), []byte("!"+c.data[0][1:])))
 		c.addLearners(0, 4)
 		c.await(1, 4)
-		c.eventually("the damage is reported", func() bool { return c.logged(errSentDamage.Error()) > 1 })
+		c.eventually("the damage is reported", func() bool { return c.logged(snaprecv.ErrSenderCorrupt.Error()) > 1 })
 		if c.at(2, 0).Status().SnapshotsInstalled > 0 {
 			t.Error("the damaged snapshot was installed")
 		}
@@ -343,7 +344,8 @@ func TestAbsentNodeGetsEachSnapshotOnce(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		outrun()
 		c.await(0, n)
-		if st := back.rcv.Stats(); st.Completed != n || st.BytesReused != n*size || c.logged("offered") > snapsend.FewOffers {
+		if st := back.rcv.Stats(); st.Completed != n || st.BytesReused != n*size ||
+			c.logged("offered") > snapsend.FewOffers {
 			t.Errorf("%+v, %d offers", st, c.logged("offered"))
 		}
 	})

@@ -49,7 +49,7 @@ func (r *raftSide) stepClock(o *raftwire.Outbox, in *inbox) {
 // slowTick does, every slowInterval, the work that needs no exact time.
 func (r *raftSide) slowTick(o *raftwire.Outbox) {
 	r.offers.Watch()
-	r.install.slowTick(o)
+	r.tickInstall(o)
 	r.reportDamage(o)
 	r.trim()
 	r.unpublished.indexes = true

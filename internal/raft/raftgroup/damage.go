@@ -3,7 +3,6 @@ package raftgroup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -13,9 +12,6 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
 )
-
-// errSentDamage: a snapshot arrived as it was sent, but the sender's files have changed since they were written.
-var errSentDamage = errors.New("the sender's files are corrupt")
 
 // ownDamage is the damage found in a replica's own stored data.
 type ownDamage struct {
@@ -98,9 +94,13 @@ func (r *raftSide) leaveToSoundVoter() {
 		return
 	}
 	to := r.handover.bestSuccessor()
-	if to == 0 || r.health.IsCorrupt(to) || r.h.monitor.Fitness(r.roster.NodeOf(uint64(to))) > max(r.h.monitor.OwnFitness(), Maintenance) {
+	if to == 0 || r.health.IsCorrupt(to) {
 		return
 	}
+	if m := r.h.monitor; m.Fitness(r.roster.NodeOf(uint64(to))) > max(m.OwnFitness(), Maintenance) {
+		return
+	}
+
 	r.damage.handedOver = time.Now()
 	r.handover.transfer(to)
 }
@@ -150,20 +150,6 @@ func (r *raftCore) verifySelf() {
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.damage.verifying = nil })
 	})
 }
-
-// verifyStaged checks that a complete snapshot is undamaged. Its hashes only prove that it equals the sender's files.
-func (r *shared) verifyStaged(ctx context.Context, dir string, blob []byte, ck checkpoint.Checkpoint) error {
-	if r.h.opt.Verify == nil {
-		return nil
-	}
-	err := r.h.opt.Verify(ctx, r.h.opt.FS, r.spec, dir, blob, CheckpointFiles(ck))
-	if errors.Is(err, ErrCorrupt) {
-		return sentDamage(err)
-	}
-	return err
-}
-
-func sentDamage(err error) error { return fmt.Errorf("%w: %w", errSentDamage, err) }
 
 // CheckpointFiles lists a checkpoint's files in OpenFunc's form.
 func CheckpointFiles(ck checkpoint.Checkpoint) []CaptureFile {

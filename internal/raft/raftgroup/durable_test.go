@@ -289,7 +289,7 @@ func TestRule15AcknowledgesWhatIsDurable(t *testing.T) {
 				Files:   1,
 				Sources: []snapshot.OfferSource{{Node: l.id, Pin: 1}},
 			}}
-			r.install.takeOffer(o, &raftwire.Item{
+			r.takeOffer(o, &raftwire.Item{
 				Kind:   raftwire.KindOffer,
 				From:   l.replica().ID(),
 				To:     r.spec.Replica,

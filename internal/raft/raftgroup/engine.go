@@ -34,8 +34,6 @@ type engine struct {
 	ticking  sched.TickSet
 	slots    *sched.Slots
 	catchUps catchUpTurns
-	removals *sched.Background
-	staging  chan struct{}
 	// replicas is the number of replicas on this node.
 	replicas atomic.Int64
 	started  time.Time

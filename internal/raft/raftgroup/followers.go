@@ -9,6 +9,7 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 )
 
 // passResponses is what a leader's followers have caused in this pass.
@@ -110,10 +111,10 @@ func (r *raftDriver) handleReport(it *raftwire.Item) {
 
 	switch it.Code {
 	case raftwire.TransferCorrupt:
-		r.noticed(DamagedTransfer, errSentDamage)
+		r.noticed(DamagedTransfer, snaprecv.ErrSenderCorrupt)
 		r.h.opt.Server.ForgetHashes()
 		r.verifySelf()
-		r.renewCheckpoint(errSentDamage) // the receiver does not report which file it was
+		r.renewCheckpoint(snaprecv.ErrSenderCorrupt) // the receiver does not report which file it was
 	case raftwire.TransferDone:
 		r.catchingUp = catchingUp{it.From, it.Term, it.Index}
 	default:

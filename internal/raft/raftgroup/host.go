@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftgroup/snapsend"
 )
 
@@ -34,6 +35,8 @@ type Host struct {
 
 	// sendQueue has the snapshots that wait for their turn.
 	sendQueue *snapsend.Queue
+	// stager works on the files of those that this node receives.
+	stager *snaprecv.Stager
 
 	loops sync.WaitGroup // the ticker, the raftlog's watcher
 }

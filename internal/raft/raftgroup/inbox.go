@@ -13,6 +13,7 @@ import (
 	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -45,7 +46,7 @@ type localEvent struct {
 	// conf is an applied membership change, before the response of its entry (rule 22).
 	conf *confApplied
 	// install is a snapshot whose record is durable.
-	install *install
+	install *snaprecv.Snapshot
 	// failure ends the replica's state machine, or the replica.
 	failure *failure
 	// fn is for rare events.

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -118,7 +119,7 @@ func TestJoined(t *testing.T) {
 		{fn: func(*applySide) {}},
 		entry(4, 10),
 		entry(5, joinBytes), entry(6, 1), entry(7, joinBytes-1),
-		{install: &install{}},
+		{install: &snaprecv.Snapshot{}},
 		entry(8, 1),
 	}
 	first := items[0].entries

@@ -98,7 +98,8 @@ func (r *raftSide) closeState(err error) {
 	r.waiters.Fail(0, err)
 	r.handover.refuseHeld(err)
 	r.reads.Fail(err)
-	r.install.dropTransfers()
+	r.installer.Close()
+	r.offers.Close()
 	r.files.cancel()
 	if cancel := r.damage.verifying; cancel != nil {
 		cancel()

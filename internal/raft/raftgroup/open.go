@@ -23,6 +23,7 @@ import (
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
 )
@@ -112,28 +113,12 @@ func (h *Host) open(c raftlog.Creation) error {
 
 func (h *Host) newReplica(spec Spec) *Replica {
 	r := &Replica{}
-	r.h, r.spec = &h.engine, spec
-	r.toRaft.h, r.toRaft.side = &h.engine, &r.raft
-	r.toRaft.shard = h.raft.ShardOf(uint64(spec.Replica), spec.Priority)
-	r.toRaft.ticker = h.ticking.NewTicker(spec.Priority, r.toRaft.tick)
-	r.toRaft.slot = h.slots.NewClaim(func() { r.toRaft.raise(flagSlot) })
-	r.apply.shared = &r.shared
-	r.raft.connect(&r.shared)
-	r.toApply.h, r.toApply.side = &h.engine, &r.apply
-	r.toApply.shard = h.apply.ShardOf(uint64(spec.Replica), spec.Priority)
+	r.h = &h.engine
+	r.spec = spec
+	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
 	r.dir = h.dirs.Replica(spec.Key, spec.Replica)
 	r.done = make(chan struct{})
-	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
 	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }
-	r.raft.roster = liveness.NewRoster(h.monitor, spec.Group, spec.Replica, etcdraft.NewMembership(spec.Members))
-	r.raft.health = liveness.NewFollowers(r.raft.roster)
-	r.raft.activity = liveness.NewActivity(r.raft.roster, r.raft.health)
-	r.raft.offers = h.sendQueue.NewOffers(senderPort{workerPort{&r.raft.raftDriver}}, snapsend.Config{
-		Group: spec.Group, Replica: spec.Replica, SkipsQueue: spec.Priority, Dir: r.dir, Health: r.raft.health,
-		Logger: r.log,
-	})
-	r.raft.state = StateRunning
-	r.raft.now = time.Now()
 	r.replayTo.Store(math.MaxUint64)
 	r.status.Store(&Status{
 		Group:     spec.Group,
@@ -143,14 +128,44 @@ func (h *Host) newReplica(spec Spec) *Replica {
 		Partition: spec.Partition,
 		Kind:      spec.Kind,
 	})
+
+	r.toRaft = mailbox{
+		h: r.h, side: &r.raft, shard: h.raft.ShardOf(uint64(spec.Replica), spec.Priority),
+		ticker: h.ticking.NewTicker(spec.Priority, r.toRaft.tick),
+		slot:   h.slots.NewClaim(func() { r.toRaft.raise(flagSlot) }),
+	}
+	r.toApply = applyQueue{h: r.h, side: &r.apply, shard: h.apply.ShardOf(uint64(spec.Replica), spec.Priority)}
+
+	r.apply.shared = &r.shared
+	r.raft.shared = &r.shared
+	h.buildRaftSide(&r.raft)
 	return r
 }
 
-// connect lets the parts see the layers below them.
-func (r *raftSide) connect(s *shared) {
-	r.shared = s
-	r.files.raftCore, r.handover.raftCore = &r.raftCore, &r.raftCore
-	r.install.raftDriver, r.campaign.raftDriver = &r.raftDriver, &r.raftDriver
+// buildRaftSide makes the parts that need neither the log nor the state machine.
+func (h *Host) buildRaftSide(r *raftSide) {
+	spec := &r.spec
+	r.state = StateRunning
+	r.now = time.Now()
+
+	// Each layer sees the layers below it.
+	r.files.raftCore = &r.raftCore
+	r.handover.raftCore = &r.raftCore
+	r.campaign.raftDriver = &r.raftDriver
+
+	r.roster = liveness.NewRoster(h.monitor, spec.Group, spec.Replica, etcdraft.NewMembership(spec.Members))
+	r.health = liveness.NewFollowers(r.roster)
+	r.activity = liveness.NewActivity(r.roster, r.health)
+
+	port := workerPort{&r.raftDriver}
+	r.offers = h.sendQueue.NewOffers(senderPort{port}, snapsend.Config{
+		Group: spec.Group, Replica: spec.Replica, SkipsQueue: spec.Priority, Dir: r.dir, Health: r.health,
+		Logger: r.log,
+	})
+	r.installer = h.stager.NewInstaller(installerPort{port}, snaprecv.Target{
+		Group: spec.Group, Name: spec.Name, Topic: spec.Topic, Partition: spec.Partition, Logger: r.log,
+		Dir: r.dir, Files: filesPort{r.shared}, Tasks: &r.fetches,
+	})
 }
 
 // openFailed makes a quarantined replica that only reports why it cannot be opened.
@@ -274,7 +289,7 @@ func (r *Replica) removeRemains(c raftlog.Creation) error {
 	}
 	gens, err := checkpoint.Generations(fs, r.dir.Path())
 	if slices.ContainsFunc(gens, func(g checkpoint.Generation) bool { return g.Staging }) {
-		rs.recv.step = stepLeftover
+		rs.installer.FoundLeftover()
 	}
 	return err
 }

@@ -1,7 +1,9 @@
 package raftgroup
 
 import (
+	"context"
 	"io"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -10,6 +12,7 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/snapshot"
 )
@@ -103,4 +106,68 @@ func (c batchCapture) Describe() (checkpoint.Checkpoint, ident.Index, error) {
 		return checkpoint.Checkpoint{}, 0, errNotServing
 	}
 	return c.at.header(c.r.spec.Group, c.capture.Files(), time.Now()), ident.Index(c.r.firstIndex.Load()), nil
+}
+
+// installerPort implements snaprecv.Replica.
+type installerPort struct{ workerPort }
+
+func (p installerPort) Priority(offer snapshot.Offer) snapshot.Priority {
+	return p.r.priority(p.r.votes(), offer)
+}
+
+func (p installerPort) StepSnapshot(o *raftwire.Outbox, snap *snaprecv.Snapshot) {
+	p.r.stepSnapshot(o, snap)
+}
+
+func (p installerPort) SwitchState(snap *snaprecv.Snapshot) {
+	p.r.toApply.post(applyItem{install: snap})
+}
+
+func (p installerPort) SendStatus(o *raftwire.Outbox, code raftwire.Code, index ident.Index) {
+	p.r.sendStatus(o, code, index)
+}
+
+func (p installerPort) SetReceiving(receiving bool) {
+	r, state := p.r, StateRunning
+	if receiving {
+		state = StateReceiving
+	}
+	if !r.state.Ended() && r.state != state {
+		r.state = state
+		r.unpublished.status = true
+	}
+}
+
+func (p installerPort) NoteStaged(snap *snaprecv.Snapshot) {
+	p.r.h.timing.received.observe(snap.StagedAt.Sub(snap.StartedAt))
+	p.r.count.received.Add(uint64(snap.Received))
+	p.r.count.reused.Add(uint64(snap.Reused))
+}
+
+// filesPort implements snaprecv.Files. It sees only the shared part of the replica.
+type filesPort struct{ r *shared }
+
+func (p filesPort) Donors() []string { return p.r.donors() }
+
+// AwaitLogs waits for this replica and the earlier ones. They give no places during a transfer, but blocks may be on
+// their way.
+func (p filesPort) AwaitLogs(ctx context.Context) error {
+	for _, owner := range append(slices.Clone(p.r.earlier), p.r) {
+		if err := owner.awaitLog(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p filesPort) Verify(ctx context.Context, dir string, blob []byte, ck checkpoint.Checkpoint) error {
+	opt := &p.r.h.opt
+	if opt.Verify == nil {
+		return nil
+	}
+	return opt.Verify(ctx, opt.FS, p.r.spec, dir, blob, CheckpointFiles(ck))
+}
+
+func (p filesPort) KeepsOlder(live uint64) bool {
+	return p.r.dying.Load() || p.r.h.hasManyReplicas() && p.r.keepsFirstGeneration(live)
 }

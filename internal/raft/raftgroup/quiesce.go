@@ -10,6 +10,7 @@ import (
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 )
 
 // This file makes a replica idle and wakes it. liveness.Activity has the rules and the state.
@@ -110,7 +111,7 @@ func (r *raftDriver) nothingPending() bool {
 	if r.last != r.hs.Commit || uint64(r.last) != r.applied.Load() {
 		return false
 	}
-	if r.damage.err != nil || r.damage.verifying != nil || r.recv.step != stepIdle {
+	if r.damage.err != nil || r.damage.verifying != nil || r.installer.Step() != snaprecv.StepIdle {
 		return false
 	}
 	return r.reads.Empty() && !r.waiters.Any() && !r.rn.HasReady()

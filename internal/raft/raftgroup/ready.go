@@ -12,6 +12,7 @@ import (
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -106,15 +107,15 @@ func (r *raftDriver) leadershipLost() {
 // HardState, changed or not (correctness rule 5).
 func (r *raftDriver) storageAppend(m *pb.Message) {
 	a := &raftlog.Append{Replica: r.spec.Replica, HardState: r.hs}
-	var inst *install
+	var inst *snaprecv.Snapshot
 	if s := m.GetSnapshot(); !raft.IsEmptySnap(s) {
 		inst = r.acceptSnapshot(s)
 		a.Install = &raftlog.Install{
-			Index: inst.index, Term: inst.term,
-			Generation: inst.gen, ConfState: inst.mem.ConfBytes(),
+			Index: inst.Index, Term: inst.Term,
+			Generation: inst.Generation, ConfState: inst.Membership.ConfBytes(),
 		}
-		r.last = inst.index
-		r.st.ResetTo(inst.index, inst.term)
+		r.last = inst.Index
+		r.st.ResetTo(inst.Index, inst.Term)
 	}
 	var proposed, received int64
 	if es := m.GetEntries(); len(es) > 0 {
@@ -158,7 +159,7 @@ func (r *raftCore) plan(a *raftlog.Append) {
 	switch {
 	case r.placer == nil:
 		return
-	case a.Install != nil || r.recv.installing() || r.sharesFiles.Load() || r.dying.Load(): // rule O13
+	case a.Install != nil || r.installer.Installing() || r.sharesFiles.Load() || r.dying.Load(): // rule O13
 		r.placer.Forget()
 		return
 	case len(a.Entries) == 0:
@@ -175,18 +176,6 @@ func (r *raftCore) plan(a *raftlog.Append) {
 		r.h.opt.Receiver.MarkUnsynced(checkpoint.GenDir(r.dir.Path(), gen))
 		r.failApply(fmt.Errorf("blocks of entries from %d: %w", a.Entries[0].Index, err))
 	}
-}
-
-// acceptSnapshot is called when raft hands the staged snapshot back for storage. It returns the install
-// whose record the caller writes. From now on no entry at or below its index is applied (correctness rule 10).
-func (r *raftDriver) acceptSnapshot(s *pb.Snapshot) *install {
-	inst := r.recv.staged
-	invariant.Check(inst != nil && uint64(inst.index) == s.GetMetadata().GetIndex(),
-		"group %d: raft stores a snapshot at %d that is not staged", r.spec.Group, s.GetMetadata().GetIndex())
-	r.recv.advance(raftAccepted, nil, nil)
-	r.fence.Store(uint64(inst.index))
-	r.logStep(inst, "Installing snapshot for ")
-	return inst
 }
 
 // setSums adds the checksums that the raftlog checks.

@@ -15,6 +15,7 @@ import (
 	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/pending"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
 )
@@ -96,7 +97,6 @@ type counters struct {
 //	raftCore     raft, the log, the leader and the members
 type raftSide struct {
 	raftDriver
-	install  installer
 	campaign campaign
 
 	// ticked: the replica is in engine.ticking. sinceSlowTick is for how long it was ticked since the last slow tick.
@@ -147,7 +147,7 @@ type raftCore struct {
 	// placesFrom is the end of a pause in which no entry gets a place.
 	placesFrom time.Time
 
-	recv        receiving
+	installer   *snaprecv.Installer
 	slot        slotUse
 	damage      ownDamage
 	pressure    logPressure

@@ -19,7 +19,7 @@ var elsewhere = []string{"onRaftWorker", "onApplyWorker", "post", "Go", "Run", "
 // also if it runs on another goroutine. Such a function may use only the shared part of a side that it was not given.
 // And only open.go, before the workers know a replica, may reach the sides through the Replica.
 func TestSidesStayOnTheirWorkers(t *testing.T) {
-	fset, files := productFiles(t)
+	fset, files := productFiles(t, ".")
 	pkg, info := resolve(fset, files)
 	owned, sides := ownedBySides(pkg)
 	found := 0
@@ -49,8 +49,10 @@ func TestSidesStayOnTheirWorkers(t *testing.T) {
 					t.Errorf("%s: only open.go may reach a side through the Replica", fset.Position(n.Pos()))
 				}
 			case *ast.CallExpr:
-				for _, lit := range literals(n) {
-					check(lit)
+				if calls(n, elsewhere...) {
+					for _, lit := range literalsIn(n) {
+						check(lit)
+					}
 				}
 			case *ast.GoStmt:
 				if lit, ok := n.Call.Fun.(*ast.FuncLit); ok {
@@ -69,6 +71,58 @@ func TestSidesStayOnTheirWorkers(t *testing.T) {
 	if found < 30 {
 		t.Errorf("only %d functions found: the test sees too little", found)
 	}
+}
+
+// TestPartsStayOnTheirWorker is the same check for the parts of a replica that live in other packages and start work on
+// other goroutines. Such work may use only the listed fields and methods of a part, until it is back on the raft
+// worker.
+func TestPartsStayOnTheirWorker(t *testing.T) {
+	for dir, parts := range map[string]map[string][]string{
+		"snapsend": {"Offers": {"queue", "leader", "cfg"}, "Leader": {"RunOnWorker", "Capture"}, "offering": nil},
+		"snaprecv": {"Installer": {"stager", "replica", "target"}, "Replica": {"RunOnWorker"}},
+	} {
+		fset, files := productFiles(t, dir)
+		pkg, info := resolve(fset, files)
+		owned := map[types.Object]bool{}
+		for name, shared := range parts {
+			typ := pkg.Scope().Lookup(name).Type()
+			for _, use := range info.Uses {
+				member, _, _ := types.LookupFieldOrMethod(typ, true, pkg, use.Name())
+				owned[use] = owned[use] || member == use && !slices.Contains(shared, use.Name())
+			}
+		}
+
+		found := 0
+		check := func(n ast.Node) bool {
+			if id, ok := n.(*ast.Ident); ok && owned[info.Uses[id]] {
+				t.Errorf("%s: %s is used on another goroutine", fset.Position(id.Pos()), id.Name)
+			}
+			return !calls(n, "RunOnWorker", "continueWith")
+		}
+		for _, f := range files {
+			for n := range ast.Preorder(f) {
+				if calls(n, "Go", "Run", "After", "Capture", "TakeCheckpoint") {
+					for _, lit := range literalsIn(n.(*ast.CallExpr)) {
+						found++
+						ast.Inspect(lit, check)
+					}
+				}
+			}
+		}
+		if found < 4 {
+			t.Errorf("%s: only %d functions found: the test sees too little", dir, found)
+		}
+	}
+}
+
+// calls reports whether n is a call of a method with one of the names.
+func calls(n ast.Node, names ...string) bool {
+	call, ok := n.(*ast.CallExpr)
+	if !ok {
+		return false
+	}
+	f, ok := call.Fun.(*ast.SelectorExpr)
+	return ok && slices.Contains(names, f.Sel.Name)
 }
 
 // ownedBySides returns the fields and methods of the two sides and their parts, without those of shared, and the fields
@@ -112,12 +166,8 @@ func ownedBySides(pkg *types.Package) (owned, sides map[types.Object]bool) {
 	return owned, sides
 }
 
-// literals returns the functions in a call that run elsewhere.
-func literals(call *ast.CallExpr) (lits []*ast.FuncLit) {
-	f, ok := call.Fun.(*ast.SelectorExpr)
-	if !ok || !slices.Contains(elsewhere, f.Sel.Name) {
-		return nil
-	}
+// literalsIn returns the functions among the arguments of a call.
+func literalsIn(call *ast.CallExpr) (lits []*ast.FuncLit) {
 	for _, arg := range call.Args {
 		ast.Inspect(arg, func(n ast.Node) bool {
 			lit, ok := n.(*ast.FuncLit)
@@ -130,16 +180,16 @@ func literals(call *ast.CallExpr) (lits []*ast.FuncLit) {
 	return lits
 }
 
-// productFiles parses the package without its tests and doc.go.
-func productFiles(t *testing.T) (fset *token.FileSet, files []*ast.File) {
+// productFiles parses a package without its tests and doc.go.
+func productFiles(t *testing.T, dir string) (fset *token.FileSet, files []*ast.File) {
 	t.Helper()
-	paths, err := filepath.Glob("*.go")
+	paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	fset = token.NewFileSet()
 	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") || path == "doc.go" {
+		if strings.HasSuffix(path, "_test.go") || filepath.Base(path) == "doc.go" {
 			continue
 		}
 		f, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution)

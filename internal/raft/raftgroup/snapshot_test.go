@@ -21,6 +21,7 @@ import (
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -336,10 +337,13 @@ func TestRule17ObsoleteSnapshotIsDiscarded(t *testing.T) {
 		done := make(chan struct{})
 		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			defer close(done)
-			inst := &install{index: r.hs.Commit - 1, term: r.hs.Term, gen: 2, mem: r.membership(), dir: dir}
-			r.recv = receiving{step: stepStaged, staged: inst}
-			r.install.passToRaft(o)
-			if r.recv.step != stepDiscarding {
+			inst := &snaprecv.Snapshot{
+				Index: r.hs.Commit - 1, Term: r.hs.Term, Generation: 2, Membership: r.membership(), Dir: dir,
+			}
+			r.installer.JoinBatch(1, &snapshot.Small{First: 1}, 0)
+			defer r.fetches.Done()
+			r.installer.FetchEnded(o, inst, nil)
+			if r.installer.Step() != snaprecv.StepDiscarding {
 				t.Error("the snapshot was taken")
 			}
 		})
@@ -371,8 +375,9 @@ func TestLeftStagingIsRemoved(t *testing.T) {
 		must(t, f.fs.MkdirAll(dir, 0o755))
 		last := r.Status().LastIndex
 		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
-			r.recv = receiving{step: stepFetching, offer: &raftwire.Offer{Snapshot: snapshot.Offer{Index: last + 2}}}
-			r.install.fetchEnded(o, nil, errors.New("cut short"))
+			r.installer.JoinBatch(1, &snapshot.Small{First: last + 3}, 0) // as an offer at last+2
+			defer r.fetches.Done()
+			r.installer.FetchEnded(o, nil, errors.New("cut short"))
 		})
 		<-time.After(10 * time.Second)
 		if gone() {
@@ -393,7 +398,8 @@ func TestRule19ContradictionsAreDropped(t *testing.T) {
 		done := make(chan struct{})
 		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			defer close(done)
-			a, b := &raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 0)}, &raftwire.Source{Node: 3, DirectoryID: dirIDOf(3, 0)}
+			a := &raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 0)}
+			b := &raftwire.Source{Node: 3, DirectoryID: dirIDOf(3, 0)}
 			if !r.roster.Admit(&raftwire.Item{From: 50, Source: a}) || r.roster.NodeOf(50) != 2 {
 				t.Error("an unknown sender was not admitted and bound")
 			}

@@ -5,15 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
-	"time"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/raft/snapshot"
 )
-
-// backupTimeout bounds the wait for the object store before a transfer begins.
-const backupTimeout = 10 * time.Second
 
 var (
 	// errNotServing means that this node cannot give the bytes of a group now.
@@ -45,75 +39,4 @@ func (h *Host) findCheckpoint(
 		}
 	}
 	return r.dir.LivePath(), r.ID(), nil
-}
-
-// openBackup opens the backup of the group. It returns nil if there is none, or if the object store does not answer in
-// time.
-func (r *shared) openBackup(ctx context.Context, size int64) snapshot.ChunkSource {
-	open := r.h.opt.OpenBackup
-	if open == nil {
-		return nil
-	}
-	type opened struct {
-		src snapshot.ChunkSource
-		err error
-	}
-	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
-	defer cancel()
-	ch := make(chan opened)
-	go func() {
-		src, err := open(ctx, r.spec.Group, size)
-		select {
-		case ch <- opened{src, err}:
-		case <-ctx.Done():
-			if src != nil {
-				src.Close()
-			}
-		}
-	}()
-	var o opened
-	select {
-	case o = <-ch:
-	case <-ctx.Done():
-		o.err = ctx.Err()
-	}
-	if o.err != nil {
-		if !errors.Is(o.err, context.Canceled) {
-			r.log.Warn("snapshot's bytes are not taken from the object store", "err", o.err)
-		}
-		return nil
-	}
-	return o.src
-}
-
-// priority returns how urgent an offered snapshot is for this replica. The leader and the peers that it names are in
-// sync. If they are fewer than a write needs, writes wait for this replica.
-func (r *shared) priority(voter bool, offer snapshot.Offer) snapshot.Priority {
-	need := r.h.opt.MinReplicas
-	switch {
-	case r.spec.Group == ident.MetaRaftGroup:
-		return snapshot.PriorityMeta
-	case r.spec.Priority || r.spec.Kind.IsCoordinator():
-		return snapshot.PriorityCoordinator
-	case !voter:
-		return snapshot.PriorityLearner
-	case need != nil && 1+len(offer.Peers) < need(r.spec):
-		return snapshot.PriorityUnderMinISR
-	}
-	return snapshot.PriorityVoter
-}
-
-// donors returns the generations of the group's other replicas on this disk.
-func (r *shared) donors() []string {
-	dirs, err := r.dir.Donors()
-	if err != nil {
-		r.log.Warn("no donor directories", "err", err)
-	}
-
-	for _, other := range r.earlier {
-		if dir := other.dir.LivePath(); !slices.Contains(dirs, dir) {
-			dirs = slices.Insert(dirs, 0, dir)
-		}
-	}
-	return dirs
 }

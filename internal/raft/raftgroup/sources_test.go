@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,6 +18,7 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -365,7 +365,7 @@ func TestRule15StagedSnapshotServesANewLeader(t *testing.T) {
 			done := make(chan struct{})
 			r := back.replica()
 			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
-				ok = r.recv.step == stepStaged && r.lead == 0
+				ok = r.installer.Step() == snaprecv.StepStaged && r.lead == 0
 				close(done)
 			})
 			<-done
@@ -517,17 +517,4 @@ func TestPinYieldsToPressure(t *testing.T) {
 			t.Fatalf("without pin: first index %d", st.FirstIndex)
 		}
 	})
-}
-
-func TestFollowUpsGoFirstButNotForEver(t *testing.T) {
-	const usual, ahead = snapshot.PriorityLearner, snapshot.PriorityFollowUp
-	var f followUps
-	got := []snapshot.Priority{f.raise(usual, 0)}
-	f.installed = 7
-	for _, last := range []ident.Index{7, 7, 7, 7, 7, 7, 8} {
-		got = append(got, f.raise(usual, last))
-	}
-	if want := []snapshot.Priority{usual, ahead, ahead, ahead, ahead, usual, ahead, usual}; !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
 }

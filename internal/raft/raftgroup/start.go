@@ -19,6 +19,7 @@ import (
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftgroup/sched"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftgroup/snapsend"
 )
 
@@ -160,14 +161,16 @@ func (h *Host) startTransfers() {
 		Reachable: h.monitor.Reachable, Timers: h.timers, Pins: h.pins,
 		Timeout: func() time.Duration { return max(5*opt.ElectionTimeout, 4*slowInterval) + opt.Lateness.Grace() },
 	})
-	h.removals = sched.NewBackground(2)
-	h.staging = make(chan struct{}, 2)
+	h.stager = snaprecv.NewStager(h.ctx, snaprecv.Options{
+		Node: opt.Node, FS: opt.FS, Receiver: opt.Receiver, Caller: opt.Sender, Logger: h.log,
+		DiskReserve: opt.DiskReserve, OpenBackup: opt.OpenBackup,
+	})
 	opt.Server.SetBatchTaker(batchTaker{h})
 
 	h.loops.Go(func() {
 		<-h.ctx.Done()
 		opt.Server.SetBatchTaker(nil)
 		h.sendQueue.Close()
-		h.removals.Close()
+		h.stager.Close()
 	})
 }

@@ -142,7 +142,7 @@ func (r *raftSide) stepLocal(o *raftwire.Outbox, ev *localEvent) {
 		r.confChanged(o, ev.conf)
 	}
 	if ev.install != nil {
-		r.install.recorded(o, ev.install)
+		r.installRecorded(o, ev.install)
 	}
 	if f := ev.failure; f != nil {
 		r.fail(f)
@@ -174,7 +174,7 @@ func (r *raftSide) stepItem(o *raftwire.Outbox, it *raftwire.Item) {
 	case raftwire.KindMessage:
 		r.stepMessage(o, it.Message)
 	case raftwire.KindOffer:
-		r.install.takeOffer(o, it)
+		r.takeOffer(o, it)
 	case raftwire.KindStatus:
 		r.stepStatus(o, it)
 	case raftwire.KindQuiesce: // goIdleIfAsked obeys it at the end of the pass

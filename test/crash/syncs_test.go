@@ -50,10 +50,10 @@ var redundant = map[string]string{
 	"cluster/demotion/measure.go write": "it only measures the disk, and its file is never read",
 	"objstore/stores/dir.go Delete": "an object that reappears has no effect alone, and is collected again: cleaner: " +
 		"TestIncompleteBackupsDoNotCount",
-	"raft/raftgroup/start.go complete": "the store becomes a member after it, which syncs the same directory",
+	"raft/raftgroup/options.go complete": "the store becomes a member after it, which syncs the same directory",
 	"raft/raftgroup/open.go Remove": "the log no longer names the replica, and the next start removes a " +
 		"directory that reappears",
-	"raft/raftlog/recover.go create":  "as raftgroup/start.go complete",
+	"raft/raftlog/recover.go create":  "as raftgroup/options.go complete",
 	"raft/raftlog/recover.go list":    "needed after a kill: raftlog: TestSpareIsDurableBeforeItIsUsed",
 	"raft/raftlog/recover.go recover": "a clone's bytes are durable; raftlog: TestWhatRecoveryReadIsSynced",
 	"raft/raftlog/writer.go seal":     "the entries are synced; without its footer the file is scanned",

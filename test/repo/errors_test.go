@@ -19,7 +19,7 @@ var borders = map[string]string{
 	"cli/apply/yaml.go":               "the YAML library",
 	"client/kafkaerr/kafkaerr.go":     "franz-go",
 	"objstore/stores/explain.go":      "minio-go",
-	"raft/raftgroup/noticed.go":       "released nodes",
+	"raft/raftgroup/corruption.go":    "released nodes",
 	"raft/transport/method.go":        "released nodes",
 	"schema/protobuf/load.go":         "protocompile",
 	"security/certs/explain.go":       "crypto/tls",

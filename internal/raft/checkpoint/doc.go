@@ -11,6 +11,8 @@
 //	base/g8/               complete, verified and durable; it becomes the live generation
 //	                       when the raftlog's Install record names generation 8
 //
+// A ReplicaDir is such a base, and a Root has those of a node.
+//
 // format.go shows the bytes of the checkpoint file. The state machine writes the blob, and its meaning is opaque here.
 // The data files stay where they are: the checkpoint lists their names and lengths. Bytes after a listed length are
 // remains of a crash.

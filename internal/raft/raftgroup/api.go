@@ -3,21 +3,16 @@ package raftgroup
 import (
 	"context"
 	"io"
-	"log/slog"
 	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
-	"chronik/internal/raft/checkpoint"
-	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/flow"
 	"chronik/internal/raft/raftgroup/liveness"
 	"chronik/internal/raft/raftgroup/pending"
 	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
-	"chronik/internal/raft/snapshot"
-	"chronik/internal/raft/transport"
 )
 
 // Entry is a committed entry handed to a state machine: a normal entry with data.
@@ -253,114 +248,6 @@ type Status struct {
 	// EntriesReplayed counts the entries applied while catching up: those that
 	// were committed when this replica first heard its group after a start or an install.
 	EntriesReplayed uint64
-}
-
-// Events receives the events of groups, on raft workers and background goroutines. Its methods must not block and
-// must not call back into Host methods that wait (Create, Remove, Stop).
-type Events interface {
-	// LeaderChanged: node 0 means unknown. For this node isMe is true, and the
-	// call comes only once the replica may serve (correctness rule 25).
-	LeaderChanged(group ident.RaftGroupID, replica ident.ReplicaID, leader ident.NodeID, term ident.Term, isMe bool)
-	// Quarantined: the replica's state machine is closed and serves no clients any more. The replica may go on voting.
-	Quarantined(group ident.RaftGroupID, replica ident.ReplicaID, err error)
-	// ReplacementNeeded: the replica lost durable state or cannot read it, and not because a newer release wrote it.
-	ReplacementNeeded(group ident.RaftGroupID, replica ident.ReplicaID, why string)
-	// MembersChanged: a membership change or an install was applied here.
-	MembersChanged(group ident.RaftGroupID, members []Member)
-	// Saw: a peer's frame carried its durable LSN (correctness rule 18).
-	Saw(node ident.NodeID, dirID ident.DirectoryID, lsn uint64)
-	// Fatal: the raftlog failed permanently; the process must end.
-	Fatal(err error)
-}
-
-// Options configure a Host. All fields without a default are required.
-type Options struct {
-	Node        ident.NodeID
-	DirectoryID ident.DirectoryID
-	FS          vfs.FS
-	// Dir holds a directory for each replica.
-	Dir string
-	Log *raftlog.Log
-	// Sender carries frames and the snapshot transfer's calls.
-	Sender transport.Sender
-	// Server hands this node's checkpoints to others, Receiver fetches theirs.
-	Server   *snapshot.Server
-	Receiver *snapshot.Receiver
-	Events   Events
-	Logger   *slog.Logger
-	// ElectionTimeout is at least twice HeartbeatInterval. Defaults 1 s, 100 ms.
-	ElectionTimeout   time.Duration
-	HeartbeatInterval time.Duration
-	// NeverQuiesce keeps idle groups awake: they are ticked, and their leaders send heartbeats.
-	NeverQuiesce bool
-	// Workers is the number of raft workers and of apply workers beside the priority ones. Default: GOMAXPROCS.
-	Workers int
-	// RecoverySlots bounds the elections, hand-overs and wake-ups under way (rule B1) [512].
-	RecoverySlots int
-	// TickBudget bounds the replicas that are ticked in one HeartbeatInterval (rule B3) [1,024 for each worker]. It
-	// does not apply with NeverQuiesce: then only the ticks of a leader keep its followers from electing.
-	TickBudget int
-	// ManyReplicas is the number of replicas above which the node leaves out checkpoints that gain little [256].
-	ManyReplicas int
-	// Lateness gets the host's ticks. Other parts of the node may share it [a new one].
-	Lateness *lateness.Meter
-	// MaxInflightBytes bounds the entries sent to a follower and not acknowledged [64 MiB].
-	MaxInflightBytes int64
-	// Memory bounds the entries of all groups together.
-	Memory Memory
-	Policy Policy
-	// Compression of checkpoint blobs. The zero value is none.
-	Compression checkpoint.Compression
-	// DiskReserve is how many bytes a snapshot transfer leaves free.
-	DiskReserve int64
-	// DiskFull, if set, reports whether the disk has no room for more entries of a group. While it returns true, the
-	// group's proposals (own) are refused, and entries from a leader are dropped as if the network had lost them,
-	// except the smallest. Votes, commits and heartbeats go on. Raft workers call it often.
-	DiskFull func(s Spec, own bool) bool
-	// RefusesRecords, if set, reports whether this node refuses clients' records because its disk is full, and will do
-	// so for a while. Its leaderships then go to nodes that have room. Raft workers call it often.
-	RefusesRecords func() bool
-	// Fitness, if set, returns how well a node can lead, apart from a full disk. Raft workers call it often.
-	Fitness func(node ident.NodeID) Fitness
-	// ShortOfSpace, if set, reports whether the node should free the disk space that it does not need.
-	ShortOfSpace func() bool
-	// Succession, if set, returns the nodes of a group's voters in the order in which they shall lead it. Elections and
-	// hand-overs follow it where that costs no time. Without it, the order of the membership counts.
-	Succession func(group ident.RaftGroupID) []ident.NodeID
-	// OpenBackup, if set, opens the backup of a group as a source for a snapshot of the given size that is about to be
-	// received. It returns nil if there is none, or if it is not worth its cost. It is called on the transfer's
-	// goroutine and gets little time. The source is closed after the transfer.
-	OpenBackup func(ctx context.Context, group ident.RaftGroupID, size int64) (snapshot.ChunkSource, error)
-	// MinReplicas, if set, returns the number of replicas for which a write to a partition waits. Snapshots for
-	// partitions that have fewer come first.
-	MinReplicas func(Spec) int
-	// Checksum, if set, returns how many bytes at the end of an entry's data have a CRC-32C, and the CRC-32C. The
-	// raftlog checks it before it stores the entry, so Apply need not.
-	Checksum func(kind ident.RaftGroupKind, data []byte) (size, sum uint32)
-	// Verify, if set, checks a received snapshot before it is installed.
-	Verify VerifyFunc
-	// Repair, if set, repairs a damaged replica. Without it, the replica is replaced.
-	Repair RepairFunc
-	// OnDamage, if set, receives damaged data when it is found. It must not block.
-	OnDamage func(Damage)
-	// OnWork, if set, is called before each step of the ticker and the workers. A simulation lets time pass in it.
-	OnWork func(Work)
-}
-
-// Policy defines when checkpoints are taken and how much of the log is kept behind them. Zero fields take the default
-// in brackets.
-type Policy struct {
-	ThresholdEntries uint64 // [10,000]
-	ThresholdBytes   int64  // [64 MiB]
-	// Interval between checkpoints of a replica that applied anything; jittered; 0: off.
-	Interval time.Duration
-	// KeepEntries are kept in the log behind a checkpoint [a tenth of
-	// ThresholdEntries, at most 5,000], at most 16 MiB. Negative: none.
-	KeepEntries int64
-	// HoldBytes bounds the log kept for a connected follower that lags [64 MiB].
-	HoldBytes int64
-	// MaxConcurrent checkpoints are written at a time [2].
-	MaxConcurrent int
 }
 
 // Verifier is an optional interface of state machines. Verify reads all stored data and returns an error that wraps

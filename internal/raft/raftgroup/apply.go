@@ -213,7 +213,7 @@ func (a *applySide) applyRun(es []*pb.Entry) bool {
 	a.appliedTo(es, size)
 	next := 0 // waiters come in index order, and so do results
 	first := ident.Index(es[0].GetIndex())
-	a.waiters.Applied(a.index, func(i ident.Index, t ident.Term, conf bool) (Result, error) {
+	a.proposals.Applied(a.index, func(i ident.Index, t ident.Term, conf bool) (Result, error) {
 		if i < first || ident.Term(es[i-first].GetTerm()) != t {
 			return nil, ErrLeadershipLost
 		}
@@ -278,7 +278,7 @@ func (a *applySide) applyConf(e *pb.Entry) {
 		a.toRaft.post(localEvent{conf: &confApplied{index: ident.Index(e.GetIndex()), cc: cc, after: next}})
 	}
 	a.appliedTo([]*pb.Entry{e}, len(e.GetData()))
-	a.waiters.Applied(a.index, func(i ident.Index, t ident.Term, _ bool) (Result, error) {
+	a.proposals.Applied(a.index, func(i ident.Index, t ident.Term, _ bool) (Result, error) {
 		if i != ident.Index(e.GetIndex()) || t != ident.Term(e.GetTerm()) {
 			return nil, ErrLeadershipLost
 		}

@@ -304,7 +304,7 @@ func TestManyEmptyReplicasTakeNoCheckpoints(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		idle := c.at(1, 9)
-		for range patientRequests + 1 {
+		for range ignoredPressureRequests + 1 {
 			host.onLogPressure([]raftlog.Holder{{Replica: idle.ID(), UpTo: 2}}, false)
 		}
 		time.Sleep(time.Millisecond)

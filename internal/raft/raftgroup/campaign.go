@@ -214,7 +214,7 @@ func (r *campaign) mayBegin() bool {
 
 // isLastChoice reports whether this replica should lead only if no other can.
 func (r *campaign) isLastChoice() bool {
-	return r.h.monitor.OwnFitness() != Fit || r.damage.err != nil || r.state != StateRunning || !r.votes()
+	return r.h.monitor.OwnFitness() != Fit || r.corruption.err != nil || r.state != StateRunning || !r.votes()
 }
 
 // isFirstChoice reports whether no other voter is expected to stand before this one.

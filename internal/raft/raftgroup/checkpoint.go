@@ -63,6 +63,22 @@ func (c *ckptSide) fail(err error) {
 	}
 }
 
+// checkpointDue returns which threshold of p asks for a checkpoint, or "". entries and bytes count what was
+// applied since the last one. Without applied entries no checkpoint is due, because the last one still
+// describes the whole state.
+func checkpointDue(p *Policy, entries uint64, bytes int64) string {
+	switch {
+	case entries == 0:
+		return ""
+	case p.ThresholdEntries > 0 && entries >= p.ThresholdEntries:
+		return "entries"
+	case p.ThresholdBytes > 0 && bytes >= p.ThresholdBytes:
+		return "bytes"
+	default:
+		return ""
+	}
+}
+
 // checkpointIfDue compares the applied entries with the thresholds.
 func (a *applySide) checkpointIfDue() {
 	p := &a.h.opt.Policy
@@ -119,7 +135,7 @@ func (a *applySide) checkpointNow(why string, done func(ident.Index, error)) {
 	if job.bytes > smallCheckpoint {
 		units = checkpointShares
 	}
-	a.h.bg.Run(units, job.run)
+	a.h.checkpointPool.Run(units, job.run)
 	job.stall = time.Since(start)
 }
 
@@ -348,7 +364,7 @@ func (r *raftCore) snapshotForRaft() (*pb.Snapshot, error) {
 
 // leastSnapshot returns the lowest index of a snapshot that helps a follower. One below the last applied membership
 // change would carry an old configuration, and raft would ignore it each time (correctness rule 14).
-func (r *raftCore) leastSnapshot() ident.Index { return max(r.lastConf, r.st.First()-1) }
+func (r *raftCore) leastSnapshot() ident.Index { return max(r.lastConf, r.storage.First()-1) }
 
 func (r *raftCore) canOfferCheckpoint() bool {
 	return r.ckpt != nil && r.ckpt.index >= r.leastSnapshot()

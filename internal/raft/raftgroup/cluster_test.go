@@ -306,7 +306,8 @@ func (nd *node) Frame(from transport.PeerInfo, _ transport.Class, frame []byte) 
 	}
 	if filter != nil {
 		drop := false
-		if _, err := raftwire.Decode(frame, func(it raftwire.Item) { drop = drop || filter(from, it) }); err != nil || drop {
+		_, err := raftwire.Decode(frame, func(it raftwire.Item) { drop = drop || filter(from, it) })
+		if err != nil || drop {
 			return
 		}
 	}

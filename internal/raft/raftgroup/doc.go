@@ -1,5 +1,5 @@
-// Package raftgroup runs every Raft group of a node. It is the only importer of go.etcd.io/raft. A Host holds Replicas;
-// a Replica keeps a StateMachine equal to those of the group's other replicas.
+// Package raftgroup runs every Raft group of a node. Only it and the packages below it import go.etcd.io/raft. A Host
+// holds Replicas; a Replica keeps a StateMachine equal to those of the group's other replicas.
 //
 //	Propose ─▶ inbox ─▶ raft worker ─▶ raftlog.Append ─▶ Done ─▶ inbox
 //	                    │   ▲                                     (acknowledge)
@@ -9,41 +9,24 @@
 //	                                       │                 └─▶ Waiter
 //	                                       └─▶ capture ─▶ background: checkpoint ─▶ trim
 //
-// # Where to look
+// # The parts
 //
-// The files are listed from the innermost to the outermost.
+// This package is the host and the replica's state machine: passes, elections, the log, apply, checkpoints and
+// failures. Its parts are packages. Each owns its state, imports only packages above it in this table, and is tested
+// without a cluster. Other code imports only raftgroup, and package salvage for a stopped node.
 //
-//	errors, limits, api, work        the interface for callers, and the bounds of all queues and messages
-//	storage, frame, members, logger  raft's view of the log, bytes between nodes, membership
-//	timers, background, scheduler,   tools that know no replica
-//	timing, waiter, contact, policy
-//	engine                           the part that all replicas of a node share
-//	replica, directory, idle,        the state of a replica, by subject
-//	followers, readers
-//	lazy                             a table of the work that may wait for other work
-//	outbox, inbox, reads, ticking,   the queues to the two workers and to the peers
-//	applyqueue, slots
-//	patience                         whether a missing answer is late or will not come
-//	quota, memory, flow, pace        the node's memory for entries, and flow control between nodes
-//	places                           entries whose blocks lie in the state machine's files
-//	status, leadership, trim,        the work of a replica on its own state
-//	checkpoint, noticed, damage,
-//	repair
-//	sources, offer, sendqueue        snapshots for followers, and the queue in which they wait
-//	batch_send, batch_take           small snapshots that travel together
-//	fetch                            the files of a snapshot from a leader
-//	steps                            the steps of an install, without I/O
-//	prepare                          files that a majority must have before the log names them
-//	ready                            raft's results: entries to store, to apply and to send
-//	confirm                          what follower and leader do while clients read from the follower
-//	install                          snapshots from a leader
-//	campaign, quiesce, life,         steps that need raft's answer at once: elections, idling, and the end
-//	pressure, haltedlog, capture,    of a replica
-//	recovery
-//	clock, propose, apply, worker    the passes of the two workers, which call all of the above
-//	host, open, peers, room, start,  the host
-//	stop
-//	offline                          the formats, for tools that work on a stopped node's data
+//	package    decides                                     the Host has   each Replica has
+//	sched      when work runs                              Pool, Slots    Ticker, SlotClaim
+//	etcdraft   how the library is set up and reads                        Storage, Membership
+//	raftwire   the bytes between nodes                     Outbox
+//	pending    when a proposal or a read is answered                      Proposals, Reads
+//	liveness   who is there, and when a group is idle      Monitor        Roster, Followers, Activity
+//	flow       which entries may take memory               Controller     Pacer
+//	snapsend   which snapshot is sent next, and how        Queue          Offers
+//	snaprecv   the steps of an install                     Stager         Installer
+//
+// The last three call back into the replica, each through a small interface. ports.go implements these. To follow an
+// entry, read propose.go, worker.go, ready.go and apply.go. lazy.go lists the work that waits for other work.
 //
 // # Ownership
 //
@@ -70,23 +53,16 @@
 //
 // # Idle groups
 //
-// The replicas of an idle group are not ticked and send nothing. idle.go describes when a group becomes idle and which
-// events wake it, contact.go how nodes watch each other in the meantime.
-//
-// Elections, hand-overs and wake-ups wait for one of the slots of the node (recovery.go). Decision 47 has the rules B1
-// to B6, by which an overloaded cluster recovers.
+// The replicas of an idle group are not ticked and send nothing. liveness.Activity describes when a group becomes idle,
+// and which events wake it. Elections, hand-overs and wake-ups wait for one of the slots of the node (recovery.go).
+// Decision 47 has the rules B1 to B6, by which an overloaded cluster recovers.
 //
 // # Snapshots
 //
 // Raft's MsgSnap never travels. The leader pins its checkpoint and sends an offer. The follower answers that it needs
-// none (rule 15), or fetches it into the next generation's directory. Only when that is complete and durable, it steps
-// a MsgSnap from the current leader into its own raft. offer.go is the sender, install.go the receiver. sources.go
-// chooses the sources of the bytes: the object store and caught-up followers before the leader. The leader's watchdog
-// ends a transfer that shows no progress.
-//
-// Before that, a snapshot waits in a queue of its node, without a checkpoint, a pin or a timeout (sendqueue.go). Each
-// receiving node has a number of slots for offers. Small snapshots do not need one: they are captured in memory, and
-// travel in one batch after the other. So large snapshots do not delay them.
+// none (rule 15), or fetches it into the next generation's directory: from the object store and caught-up followers
+// before the leader. Only when that is complete and durable, it steps a MsgSnap from the current leader into its own
+// raft (install.go). Small snapshots are captured in memory, and travel in batches.
 //
 // A backup is made from a capture, without a checkpoint or a sync (capture.go).
 //
@@ -110,13 +86,14 @@
 //     start. The replica takes no part any more.
 //   - Halt: a panic in a state machine, an unreadable file, or a failed sync of the group's own files. The replica has
 //     no state machine any more, but its log goes on (halt in life.go). haltedlog.go bounds that log.
-//   - Damage: a file with wrong bytes, or one that cannot be sent to others. A checkpoint is written again. Other files
-//     are repaired in place (repair.go). Meanwhile the replica offers no snapshot, and leads only if no sound voter
-//     can. It asks to be replaced if the repair fails for another reason than the lack of a sound copy (damage.go).
-//   - Options.OnDamage receives each of these when it is found, unless the cause is no damage: a full disk, a lack of
-//     descriptors or memory, or a file that compaction has replaced everywhere (noticed.go).
+//   - Corruption: a file with wrong bytes, or one that cannot be sent to others. A checkpoint is written again. Other
+//     files are repaired in place (repair.go). Meanwhile the replica offers no snapshot, and leads only if no intact
+//     voter can. It asks to be replaced if the repair fails for another reason than the lack of an intact copy
+//     (corruption.go).
+//   - Options.OnDamage receives each of these when it is found, unless the cause is no corruption: a full disk, a lack
+//     of descriptors or memory, or a file that compaction has replaced everywhere (isCorruption).
 //   - Data of a newer release quarantines or halts a replica, too, but it is not replaced (askForReplacement in
-//     damage.go).
+//     corruption.go).
 //   - A write on a full disk makes apply wait (rule 31). If a disk hangs, the node accepts no more entries from leaders
 //     than its memory allows (Options.Memory).
 //   - A failure of the raftlog ends the node: Events.Fatal. A broken invariant panics.

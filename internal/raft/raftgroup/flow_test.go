@@ -65,7 +65,8 @@ func inFlowCluster(t *testing.T, test func(c *flowCluster)) {
 		}
 		c.awaitEqual()
 		c.nodes[3].setTap(func(_ transport.PeerInfo, frame []byte) {
-			_, _ = raftwire.Decode(frame, func(it raftwire.Item) { c.arrived.Add(int64(it.EntryBytes)) }) // the node checks it
+			// The node checks the frame.
+			_, _ = raftwire.Decode(frame, func(it raftwire.Item) { c.arrived.Add(int64(it.EntryBytes)) })
 		})
 		test(c)
 		c.openValves()

@@ -43,7 +43,7 @@ func (r *raftCore) needHeartbeats(ticks int) bool {
 
 // followers returns the leader's view of the other replicas, by replica id.
 func (r *raftCore) followers() []Follower {
-	return r.health.List(r.rn, r.last, r.st.MeanEntryBytes(r.last))
+	return r.health.List(r.rn, r.last, r.storage.MeanEntryBytes(r.last))
 }
 
 // updateProgress informs the waiters how many voters hold which entries (rule 27), and
@@ -65,7 +65,7 @@ func (r *raftCore) updateProgress() {
 		}
 	})
 	r.allSent.Store(sent)
-	if !r.waiters.Any() {
+	if !r.proposals.Any() {
 		return
 	}
 	slices.SortFunc(match, func(a, b ident.Index) int {
@@ -77,12 +77,12 @@ func (r *raftCore) updateProgress() {
 		}
 		return 0
 	})
-	r.waiters.SetReplicated(match)
+	r.proposals.SetReplicated(match)
 }
 
 // bytesBetween estimates the size of a range of entries by their mean size.
 func (r *raftCore) bytesBetween() func(after, to ident.Index) int64 {
-	mean := r.st.MeanEntryBytes(r.last)
+	mean := r.storage.MeanEntryBytes(r.last)
 	return func(after, to ident.Index) int64 { return mean * (int64(to) - int64(after)) }
 }
 
@@ -111,7 +111,7 @@ func (r *raftDriver) handleReport(it *raftwire.Item) {
 
 	switch it.Code {
 	case raftwire.TransferCorrupt:
-		r.noticed(DamagedTransfer, snaprecv.ErrSenderCorrupt)
+		r.notifyCorruption(DamagedTransfer, snaprecv.ErrSenderCorrupt)
 		r.h.opt.Server.ForgetHashes()
 		r.verifySelf()
 		r.renewCheckpoint(snaprecv.ErrSenderCorrupt) // the receiver does not report which file it was

@@ -33,7 +33,7 @@ func (r *raftCore) noteFullLog(urgent bool) {
 	if urgent {
 		most = min(most, haltedLogMax)
 	}
-	r.damage.logFull = r.damage.logFull || r.view.Bytes() >= most
+	r.corruption.logFull = r.corruption.logFull || r.view.Bytes() >= most
 }
 
 // fullLogReport is a leader's note of a halted follower whose log is full.
@@ -61,7 +61,8 @@ func (r *raftCore) onFullLog(o *raftwire.Outbox, it *raftwire.Item) {
 		}
 	}
 	if now.needed && !before.needed {
-		r.log.Warn("refusing writes, because the majority needs a halted replica whose log is full", "on", it.Source.Node)
+		r.log.Warn("refusing writes, because the majority needs a halted replica whose log is full",
+			"on", it.Source.Node)
 	}
 	if r.fullLogs == nil {
 		r.fullLogs = make(map[ident.ReplicaID]fullLogReport)
@@ -85,7 +86,7 @@ func (r *raftCore) storedWithoutHalted(index ident.Index) bool {
 
 // onNotNeeded is the end of step 3.
 func (r *raftSide) onNotNeeded(it *raftwire.Item) {
-	if r.damage.logFull && it.Term == r.hs.Term {
+	if r.corruption.logFull && it.Term == r.hs.Term {
 		r.quarantine(fmt.Errorf("the log needs disk space: %w", r.reason))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -11,9 +12,58 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/flow"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/sched"
 	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftgroup/snapsend"
 )
+
+// engine is the part that all replicas of a node share. A replica knows its engine, and only Host knows the replicas.
+type engine struct {
+	opt            Options
+	log            *slog.Logger
+	choose         Chooser // Host.mu guards it until the first replica is opened
+	raft           *sched.Pool[raftTurn]
+	apply          *sched.Pool[applyTurn]
+	checkpointPool *sched.Background // writes checkpoints
+	pinPool        *sched.Background // opens checkpoints to offer them; never waits behind a write
+	timers         *sched.Timers
+	timing         timings
+	// endpoint is this node as the sender of frames.
+	endpoint *raftwire.Endpoint
+	flow     *flow.Controller
+	// monitor knows the connected peers, ticking the replicas that are not idle.
+	monitor  *liveness.Monitor
+	ticking  sched.TickSet
+	slots    *sched.Slots
+	catchUps catchUpTurns
+	// replicas is the number of replicas on this node.
+	replicas atomic.Int64
+	started  time.Time
+	dirs     *checkpoint.Root
+	ctx      context.Context // ends when Host.Stop has begun to close replicas
+	cancel   context.CancelFunc
+}
+
+// slowInterval is the interval of slow ticks: see slowTick.
+const slowInterval = liveness.ReportInterval
+
+// logCorruption returns the corruption that the raftlog found in a replica's log, nil if there is none.
+func (h *engine) logCorruption(id ident.ReplicaID) error {
+	if err := h.opt.Log.Damage(id); err != nil {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return nil
+}
+
+func (h *engine) onWork(w Work) {
+	if h.opt.OnWork != nil {
+		h.opt.OnWork(w)
+	}
+}
 
 // Host drives all replicas of a node.
 type Host struct {
@@ -158,3 +208,6 @@ func (h *Host) MemoryUse() MemoryUse { return h.flow.Use() }
 // AwaitRoom waits until the node has memory for proposals, or ctx ends. Who can wait calls it before Propose, which
 // never waits and returns ErrBusy far beyond the limit.
 func (h *Host) AwaitRoom(ctx context.Context) error { return h.flow.AwaitAdmission(ctx) }
+
+// Fitness returns how well a node can lead, as far as this node knows.
+func (h *Host) Fitness(node ident.NodeID) Fitness { return h.monitor.Fitness(node) }

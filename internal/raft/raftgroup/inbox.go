@@ -17,6 +17,20 @@ import (
 	"chronik/internal/raft/raftlog"
 )
 
+// Limits of the queues in front of raft and behind it, in bytes of entries.
+const (
+	// maxInboxBytes bounds the proposals, and the appends from the leader, that wait in an inbox. Beyond it a
+	// proposal is refused, and an append is dropped: the newest, since those before it are a contiguous run.
+	maxInboxBytes = 64 << 20
+	// maxUnapplied bounds the committed entries that a follower leaves unapplied, maxUnappliedAll those of all
+	// replicas of a node.
+	maxUnapplied    = 64 << 10
+	maxUnappliedAll = 16 << 20
+	// joinBytes bounds the entries that are applied in one run: enough that the cost of a write is small beside
+	// them, few enough that the first does not wait long for the last.
+	joinBytes = 1 << 20
+)
+
 // maxTicks is the most ticks that wait in an inbox. A worker that is late does not make up for more.
 const maxTicks = 2
 
@@ -320,7 +334,7 @@ func (r *shared) onRaftWorker(fn func(r *raftSide, o *raftwire.Outbox)) {
 // failure is why a replica cannot go on as before.
 type failure struct {
 	err error
-	// log: its log is damaged, so it is quarantined. Else its files are, and it is halted.
+	// log: its log is corrupt, so it is quarantined. Else its files are, and it is halted.
 	log bool
 }
 
@@ -330,7 +344,7 @@ func (r *shared) failApply(err error) {
 	r.toRaft.post(localEvent{failure: &failure{err: err}})
 }
 
-// failLog quarantines the replica, from any goroutine, because its log is damaged.
+// failLog quarantines the replica, from any goroutine, because its log is corrupt.
 func (r *shared) failLog(err error) {
 	r.dying.Store(true)
 	r.toRaft.post(localEvent{failure: &failure{err: err, log: true}})

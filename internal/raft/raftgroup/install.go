@@ -135,7 +135,9 @@ func (a *applySide) switchState(snap *snaprecv.Snapshot) bool {
 
 	a.count.installed.Add(1)
 	a.h.timing.installed.observe(time.Since(snap.StagedAt))
-	a.waiters.Applied(snap.Index, func(ident.Index, ident.Term, bool) (Result, error) { return nil, ErrLeadershipLost })
+	a.proposals.Applied(snap.Index, func(ident.Index, ident.Term, bool) (Result, error) {
+		return nil, ErrLeadershipLost
+	})
 	snap.LogStep("Successfully installed snapshot for ")
 	a.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) { r.finishInstall(o, snap) })
 	return true

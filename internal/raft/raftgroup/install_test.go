@@ -481,7 +481,9 @@ func TestPinsEndAfterALeaderChange(t *testing.T) {
 				c.net.SetDelay(100*time.Millisecond, 150*time.Millisecond)
 				back := c.boot(id, dirID, disk)
 				if !heard {
-					back.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool { return it.Kind == raftwire.KindOffer })
+					back.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+						return it.Kind == raftwire.KindOffer
+					})
 				}
 				c.eventually("the snapshot is offered", func() bool {
 					return l.srv.Stats().Pins > 0 && heard == (back.replica().Status().State == StateReceiving)

@@ -48,7 +48,7 @@ func (r *shared) canDelay(it *raftwire.Item) bool {
 	if it.Kind != raftwire.KindMessage || it.Message.GetType() != pb.MsgAppResp || it.Message.GetReject() {
 		return false
 	}
-	return it.Message.GetIndex() <= r.commitIndex.Load() && r.allSent.Load() && !r.waiters.NeedMoreThanMajority()
+	return it.Message.GetIndex() <= r.commitIndex.Load() && r.allSent.Load() && !r.proposals.NeedMoreThanMajority()
 }
 
 // canSkip reports whether a message to a follower can be left out: an append that carries only the commit index, if the

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/raftgroup/raftwire"
@@ -48,14 +48,14 @@ type handover struct {
 	// fails they are appended, otherwise they are refused: clients send them to the new leader.
 	held []proposal
 	// timeoutNow tells the successor to stand for election. It has waited since postponed; nil: there is none.
-	timeoutNow *raftpb.Message
+	timeoutNow *pb.Message
 	postponed  time.Time
 }
 
 // postpone keeps the message that ends a leadership until takeTimeoutNow. Raft sends it as soon as the successor has
 // the whole log, which need not be committed yet. Those proposals would fail although they are stored (rule 4), and
 // their clients could store them twice. To Raft, the wait is like a delay of the network.
-func (t *handover) postpone(timeoutNow *raftpb.Message) {
+func (t *handover) postpone(timeoutNow *pb.Message) {
 	if t.timeoutNow == nil {
 		t.postponed = time.Now()
 	}
@@ -64,9 +64,9 @@ func (t *handover) postpone(timeoutNow *raftpb.Message) {
 
 // takeTimeoutNow returns the postponed message once all proposals are committed, or else nil. The wait is short,
 // because a leader whose disk hangs may commit nothing any more.
-func (t *handover) takeTimeoutNow() *raftpb.Message {
+func (t *handover) takeTimeoutNow() *pb.Message {
 	m := t.timeoutNow
-	if m == nil || t.waiters.AnyAbove(t.hs.Commit) && time.Since(t.postponed) < t.h.opt.ElectionTimeout/4 {
+	if m == nil || t.proposals.AnyAbove(t.hs.Commit) && time.Since(t.postponed) < t.h.opt.ElectionTimeout/4 {
 		return nil
 	}
 	t.timeoutNow = nil
@@ -135,8 +135,8 @@ func (r *raftCore) nextTerm() {
 	}
 	// The higher term ends the leadership. With this type, the voters do not wait for their lease to end.
 	self := uint64(r.spec.Replica)
-	_ = r.rn.Step(&raftpb.Message{ // never fails for a message of a voter
-		Type: raftpb.MsgTimeoutNow.Enum(), From: &self, To: &self, Term: new(r.rn.BasicStatus().GetTerm() + 1),
+	_ = r.rn.Step(&pb.Message{ // never fails for a message of a voter
+		Type: pb.MsgTimeoutNow.Enum(), From: &self, To: &self, Term: new(r.rn.BasicStatus().GetTerm() + 1),
 	})
 }
 
@@ -164,12 +164,12 @@ const successorLag = 16
 
 // bestSuccessor is the first connected voter in the succession that has nearly all entries that any of them has. A
 // voter that was asked in this term and did not take over is asked again after all others. Only the voters on the
-// fittest nodes count. Among them, a damaged one is asked only if all are.
+// fittest nodes count. Among them, a corrupt one is asked only if all are.
 func (t *handover) bestSuccessor() ident.ReplicaID {
 	fs := slices.DeleteFunc(t.followers(), func(f Follower) bool { return f.Learner || !f.KeepsUp() })
-	fs = fittest(fs)
-	if sound := slices.DeleteFunc(slices.Clone(fs), func(f Follower) bool { return f.Damaged }); len(sound) > 0 {
-		fs = sound
+	fs = fittestFollowers(fs)
+	if intact := slices.DeleteFunc(slices.Clone(fs), func(f Follower) bool { return f.Damaged }); len(intact) > 0 {
+		fs = intact
 	}
 	if len(fs) == 0 {
 		return 0
@@ -218,4 +218,86 @@ func (r *raftCore) resign() {
 		r.roster.Resign(r.ledTerm)
 		r.ledTerm = 0
 	}
+}
+
+// fittestFollowers returns the followers on the nodes that can lead best.
+func fittestFollowers(fs []Follower) []Follower {
+	best := Stalled
+	for _, f := range fs {
+		best = min(best, f.Fitness)
+	}
+	return slices.DeleteFunc(fs, func(f Follower) bool { return f.Fitness > best })
+}
+
+const (
+	// leaveEvery is the time between two looks of a demoted node at its replicas.
+	leaveEvery = 500 * time.Millisecond
+	// leavePause is the least time between two attempts to hand over one leadership. During an attempt, the group
+	// accepts no entries.
+	leavePause = 5 * time.Second
+)
+
+// leaveWhileDemoted hands this node's leaderships to fitter nodes. The replicas stay followers: they vote, and take
+// entries as far as they can. An idle group is woken only if another voter can lead it.
+func (h *Host) leaveWhileDemoted(now time.Time) {
+	own := h.monitor.OwnFitness()
+	if !own.Demoted() || now.Sub(h.leftAt) < leaveEvery {
+		return
+	}
+	h.leftAt = now
+	canLead := func(f Follower) bool {
+		return !f.Learner && h.monitor.Reachable(f.Node) && h.monitor.Fitness(f.Node) < own
+	}
+	h.timers.After(0, func() { // node heartbeats must not wait for this
+		for _, r := range h.Replicas() {
+			switch st := r.Status(); {
+			case st.Role == RoleLeader && slices.ContainsFunc(st.Followers, canLead):
+				r.handOverSoon((*handover).leaveDemotedNode)
+			case st.Role != RoleLeader && r.proposals.Any():
+				r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.releaseProposals() })
+			}
+		}
+	})
+}
+
+// releaseProposals ends the committed proposals of a leadership that has ended. A demoted node may not apply them for a
+// long time. Their outcome is unknown to the clients, who ask the new leader.
+func (r *raftCore) releaseProposals() {
+	if r.role != raft.StateLeader {
+		r.proposals.Fail(0, ErrLeadershipLost)
+	}
+}
+
+// leaveDemotedNode hands the leadership to a voter on a fitter node, if there is one. A stalled node may be unable to
+// send that voter its last entries. Then it steps down, and the others elect a leader without these entries.
+func (t *handover) leaveDemotedNode() {
+	own := t.h.monitor.OwnFitness()
+	if t.role != raft.StateLeader || !own.Demoted() {
+		return
+	}
+	to := t.bestSuccessor()
+	tried := t.target != 0 && t.term == t.hs.Term
+	switch {
+	case (to == 0 || tried && time.Since(t.since) >= leaveEvery/2) && t.roster.MustNotLead():
+		t.stepDown()
+	case tried && time.Since(t.since) < leavePause:
+	case to != 0 && t.h.monitor.Fitness(t.roster.NodeOf(uint64(to))) < own:
+		t.transfer(to)
+	}
+}
+
+// stepDown ends the leadership. It needs no disk: the next node heartbeat tells the followers (rule B5).
+func (r *raftCore) stepDown() {
+	self := uint64(r.spec.Replica)
+	r.stepDownTerm = r.rn.BasicStatus().GetTerm() + 1
+	_ = r.rn.Step(&pb.Message{ // never fails for a message of a voter
+		Type: pb.MsgHeartbeatResp.Enum(), From: &self, To: &self, Term: new(r.stepDownTerm),
+	})
+}
+
+// delaysSuccessor reports whether m rejects a PreVote with the term of stepDown. The candidate would adopt that term,
+// and wait for an election that nobody holds. It does not need this answer, because the others are a majority.
+func (r *raftCore) delaysSuccessor(m *pb.Message) bool {
+	return m.GetType() == pb.MsgPreVoteResp && m.GetReject() && m.GetTerm() == r.stepDownTerm &&
+		r.roster.MustNotLead()
 }

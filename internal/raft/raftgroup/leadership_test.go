@@ -149,7 +149,8 @@ func TestDeposedLeaderReturns(t *testing.T) {
 		l, f := c.leader(), c.follower()
 		for _, nd := range c.nodes {
 			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
-				return it.Kind == raftwire.KindMessage && it.From == f.replica().ID() && it.Message.GetType() == pb.MsgVote
+				return it.Kind == raftwire.KindMessage && it.From == f.replica().ID() &&
+					it.Message.GetType() == pb.MsgVote
 			})
 		}
 		l.replica().TransferLeadership(f.replica().ID())

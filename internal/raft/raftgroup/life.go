@@ -12,10 +12,10 @@ import (
 	"chronik/internal/raft/raftgroup/raftwire"
 )
 
-// fail ends the replica's state machine or, if its log is damaged, the replica.
+// fail ends the replica's state machine or, if its log is corrupt, the replica.
 func (r *raftSide) fail(f *failure) {
 	if f.log {
-		r.noticed(DamagedLog, f.err)
+		r.notifyCorruption(DamagedLog, f.err)
 		r.quarantine(f.err)
 	} else {
 		r.halt(f.err)
@@ -41,14 +41,14 @@ const quarantineMark = "quarantined"
 
 // quarantinePermanently is for a replica that has lost durable state on which the group relies: it must not vote
 // after a restart either. The mark is written in the background. After a crash before it is durable, the next start
-// finds the same damage.
+// finds the same corruption.
 func (r *raftSide) quarantinePermanently(err error) {
 	if r.ended() {
 		return
 	}
-	r.noticed(DamagedLog, err)
+	r.notifyCorruption(DamagedLog, err)
 	r.quarantine(err)
-	r.fetches.Go(func() {
+	r.tasks.Go(func() {
 		r.dir.Exclusively(func() {
 			name := path.Join(r.dir.Path(), quarantineMark)
 			werr := r.dir.Anchor()
@@ -95,18 +95,21 @@ func (r *raftSide) closeState(err error) {
 	r.serving.Store(false)
 	r.announceLeader()
 	r.stateless = true
-	r.waiters.Fail(0, err)
+
+	r.proposals.Fail(0, err)
 	r.handover.refuseHeld(err)
 	r.reads.Fail(err)
+
 	r.installer.Close()
 	r.offers.Close()
 	r.files.cancel()
-	if cancel := r.damage.verifying; cancel != nil {
+	if cancel := r.corruption.verifying; cancel != nil {
 		cancel()
 	}
-	if cancel := r.damage.repairs.cancel; cancel != nil {
+	if cancel := r.corruption.repairs.cancel; cancel != nil {
 		cancel()
 	}
+
 	r.toApply.resume()
 	r.onApplyWorker((*applySide).closeStateMachine)
 }
@@ -149,9 +152,9 @@ func (a *applySide) finish() {
 		a.ckpt.after = append(a.ckpt.after, a.finish)
 		return
 	}
-	a.waiters.Fail(0, ErrStopped)
+	a.proposals.Fail(0, ErrStopped)
 	go func() {
-		a.fetches.Wait()
+		a.tasks.Wait()
 		close(a.done) // Host.Stop and Remove wait for it
 	}()
 }
@@ -165,7 +168,7 @@ func (r *raftSide) halt(err error) {
 	if r.ended() || r.state == StateHalted {
 		return
 	}
-	r.noticed(DamagedFiles, err)
+	r.notifyCorruption(DamagedFiles, err)
 	if len(r.membership().Voters()) < 2 {
 		r.quarantine(err)
 		return
@@ -175,12 +178,12 @@ func (r *raftSide) halt(err error) {
 	} else {
 		r.log.Error("halted replica", "err", err)
 	}
-	r.damagedOrHalted.Store(true)
+	r.corruptOrHalted.Store(true)
 	r.closeState(fmt.Errorf("%w: %w", ErrQuarantined, err))
 	r.state = StateHalted
 	r.reason = err
-	r.damage.err = err
+	r.corruption.err = err
 	r.unpublished.status = true
 	r.h.opt.Events.Quarantined(r.spec.Group, r.spec.Replica, err)
-	r.handleDamage()
+	r.handleCorruption()
 }

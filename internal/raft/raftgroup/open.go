@@ -68,8 +68,8 @@ func specOf(c raftlog.Creation) (Spec, error) {
 func (h *Host) open(c raftlog.Creation) error {
 	spec, err := specOf(c)
 	if err != nil {
-		if d := h.logDamage(c.Replica); d != nil {
-			err = d // its creation record is damaged
+		if d := h.logCorruption(c.Replica); d != nil {
+			err = d // its creation record is corrupt
 		}
 		spec = Spec{
 			Group:   c.Group,
@@ -96,9 +96,9 @@ func (h *Host) open(c raftlog.Creation) error {
 		}
 		return ierr
 	}
-	switch d := h.logDamage(spec.Replica); {
+	switch d := h.logCorruption(spec.Replica); {
 	case err != nil:
-		r.noticed(damageAtStart(err), err)
+		r.notifyCorruption(corruptionKindAtStart(err), err)
 		h.opt.Events.Quarantined(spec.Group, spec.Replica, err)
 		r.askForReplacement(err)
 	case d != nil:
@@ -164,7 +164,7 @@ func (h *Host) buildRaftSide(r *raftSide) {
 	})
 	r.installer = h.stager.NewInstaller(installerPort{port}, snaprecv.Target{
 		Group: spec.Group, Name: spec.Name, Topic: spec.Topic, Partition: spec.Partition, Logger: r.log,
-		Dir: r.dir, Files: filesPort{r.shared}, Tasks: &r.fetches,
+		Dir: r.dir, Files: filesPort{r.shared}, Tasks: &r.tasks,
 	})
 }
 
@@ -195,7 +195,7 @@ func (r *Replica) load(c raftlog.Creation) (err error) {
 	if rs.view = r.h.opt.Log.Replica(r.spec.Replica); rs.view == nil {
 		return fmt.Errorf("%w: the raftlog does not know the replica", ErrCorrupt)
 	}
-	if err := r.h.logDamage(r.spec.Replica); err != nil {
+	if err := r.h.logCorruption(r.spec.Replica); err != nil {
 		return err
 	}
 	rs.gen = firstGeneration
@@ -327,7 +327,7 @@ func (r *Replica) checkLog(c raftlog.Creation) error {
 	}
 	rs.durable, rs.logged = rs.hs, rs.hs
 	rs.last = last
-	rs.st = etcdraft.NewStorage(rs.view, first, term, rs.hs, rs.membership(), rs.snapshotForRaft)
+	rs.storage = etcdraft.NewStorage(rs.view, first, term, rs.hs, rs.membership(), rs.snapshotForRaft)
 	return nil
 }
 
@@ -337,7 +337,7 @@ func (r *Replica) startRaft() error {
 	pacer, rn, err := r.h.flow.NewPacer(pacerPort{workerPort{&rs.raftDriver}}, flow.PacerConfig{
 		Group:   r.spec.Group,
 		Exempt:  r.spec.Priority,
-		Storage: rs.st,
+		Storage: rs.storage,
 		Raft: etcdraft.Config{
 			Replica:          r.spec.Replica,
 			Applied:          r.apply.index,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"chronik/internal/base/ident"
@@ -119,47 +120,47 @@ func (h *Host) notifyAll(change func(in *inbox)) {
 	}
 }
 
-// onLogPressure takes a request of the raftlog for room: these replicas' entries keep its oldest file. They trim that
+// onLogPressure takes a request of the raftlog for space: these replicas' entries keep its oldest file. They trim that
 // file's entries behind their checkpoints, and take a checkpoint if theirs is not beyond the file. For a while, their
 // running transfers keep no log: raftlog.max_bytes limits the log that pins keep. A receiver may then need a second,
 // smaller snapshot. If the request is urgent, they keep no log for followers either, and none behind their checkpoints.
-// catchup.go has the exception.
+// keptForCatchUp has the exception.
 func (h *Host) onLogPressure(holders []raftlog.Holder, urgent bool) {
 	for _, held := range holders {
 		if r := h.byID(held.Replica); r != nil {
-			ev := localEvent{quiet: true, fn: func(r *raftSide, _ *raftwire.Outbox) { r.onLogPressure(held.UpTo, urgent) }}
-			r.notify(func(in *inbox) { in.local = append(in.local, ev) })
+			onPressure := func(r *raftSide, _ *raftwire.Outbox) { r.onLogPressure(held.UpTo, urgent) }
+			r.notify(func(in *inbox) { in.local = append(in.local, localEvent{quiet: true, fn: onPressure}) })
 		}
 	}
 }
 
-// onLogDamage takes the raftlog's report that it cannot read entries that a replica relies on.
-func (h *Host) onLogDamage(id ident.ReplicaID, err error) {
+// onLogCorruption takes the raftlog's report that it cannot read entries that a replica relies on.
+func (h *Host) onLogCorruption(id ident.ReplicaID, err error) {
 	if r := h.byID(id); r != nil {
 		r.failLog(fmt.Errorf("%w: %w", ErrCorrupt, err))
 	}
 }
 
-// onDamagedFile handles a local file that was found damaged while it was sent. A checkpoint is written again.
-// Other files cannot be rebuilt here, so the replica is damaged: as a leader it would keep out the followers that
+// onCorruptFile handles a local file that was found corrupt while it was sent. A checkpoint is written again.
+// Other files cannot be rebuilt here, so the replica is corrupt: as a leader it would keep out the followers that
 // need the file.
-func (h *Host) onDamagedFile(s snapshot.DamagedFile) {
+func (h *Host) onCorruptFile(s snapshot.DamagedFile) {
 	r := h.byID(s.Replica)
 	switch {
 	case r == nil || r.dying.Load() || s.Dir != r.dir.LivePath(): // it is being removed
 	case errors.Is(s.Err, checkpoint.ErrNoCheckpoint) && r.snapIndex.Load() == 0: // it has not written one yet
 	case s.Name == checkpoint.FileName:
-		r.noticed(DamagedTransfer, s.Err)
+		r.notifyCorruption(DamagedTransfer, s.Err)
 		r.renewCheckpoint(s.Err)
-	case r.standBack(s.Err):
-		r.noticed(DamagedTransfer, s.Err)
+	case r.markCorrupt(s.Err):
+		r.notifyCorruption(DamagedTransfer, s.Err)
 	}
 }
 
 // prepareFile is the snapshot server's Preparer: the leader of a group wants this node's replica to have a file.
 func (h *Host) prepareFile(ctx context.Context, req snapshot.PrepareRequest) (ready bool, err error) {
 	r := h.Replica(req.Group)
-	if r == nil || !r.released.Load() || r.dying.Load() || r.damagedOrHalted.Load() {
+	if r == nil || !r.released.Load() || r.dying.Load() || r.corruptOrHalted.Load() {
 		return false, fmt.Errorf("Raft group %d: %w", req.Group, errNotServing)
 	}
 	return r.prepareFor(ctx, req)
@@ -177,4 +178,36 @@ func (h *Host) SpaceAvailable() {
 	for _, r := range h.Replicas() {
 		r.toApply.resume()
 	}
+}
+
+var (
+	// errNotServing means that this node cannot give the bytes of a group now.
+	errNotServing = errors.New("no intact replica of the Raft group here")
+	// errNoReplica means that this node has no bytes of a group. Peers connect only after all replicas were opened.
+	errNoReplica = fmt.Errorf("%w: %w", errNotServing, os.ErrNotExist)
+)
+
+// findCheckpoint is the snapshot server's Finder: another node's follower wants this node's bytes of a group. A
+// checkpoint below index is replaced by a newer one if that takes no longer than ctx allows.
+func (h *Host) findCheckpoint(
+	ctx context.Context, group ident.RaftGroupID, index ident.Index,
+) (string, ident.ReplicaID, error) {
+	r := h.Replica(group)
+	if r == nil {
+		return "", 0, fmt.Errorf("Raft group %d: %w", group, errNoReplica)
+	}
+	if !r.released.Load() || r.dying.Load() || r.corruptOrHalted.Load() {
+		return "", 0, fmt.Errorf("Raft group %d: %w", group, errNotServing)
+	}
+	if ident.Index(r.snapIndex.Load()) < index && ident.Index(r.applied.Load()) >= index {
+		// with room for the result, so that the sender never blocks if the reader has gone
+		done := make(chan struct{}, 1)
+		r.TakeCheckpoint(func(ident.Index, error) { done <- struct{}{} })
+		select {
+		case <-done:
+		case <-ctx.Done():
+		case <-h.ctx.Done():
+		}
+	}
+	return r.dir.LivePath(), r.ID(), nil
 }

@@ -44,7 +44,7 @@ func (r *raftCore) keptFiles() (last []ident.Index) {
 
 // removeKeptFiles removes the dropped files to which only trimmed entries refer, when the trim is durable (rule O2).
 func (r *raftCore) removeKeptFiles() {
-	r.fetches.Go(func() {
+	r.tasks.Go(func() {
 		if r.awaitLog(r.h.ctx) == nil {
 			r.placer.RemoveKeptFiles()
 		}

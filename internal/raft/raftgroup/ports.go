@@ -19,7 +19,7 @@ import (
 
 // This file has the replica as the packages below it see it. Each asks for a small interface, and gets nothing else.
 
-// workerPort has the methods that all of them need.
+// workerPort has the methods that several of them need.
 type workerPort struct{ r *raftDriver }
 
 // RunOnWorker runs fn on the raft worker, also of a replica that is closed. Any goroutine may call it.
@@ -83,8 +83,8 @@ func (p senderPort) ReportSnapshot(to ident.ReplicaID, status raft.SnapshotStatu
 func (p senderPort) Checkpoint() snapsend.CheckpointState {
 	r := p.r
 	ck := snapsend.CheckpointState{
-		LogFirst: r.st.First(), MinIndex: r.leastSnapshot(), Usable: r.canOfferCheckpoint(),
-		Corrupt: r.damage.err != nil && !r.stateless,
+		LogFirst: r.storage.First(), MinIndex: r.leastSnapshot(), Usable: r.canOfferCheckpoint(),
+		Corrupt: r.corruption.err != nil && !r.stateless,
 	}
 	if r.ckpt != nil {
 		ck.Bytes = r.ckpt.size
@@ -102,7 +102,7 @@ type batchCapture struct{ *Captured }
 func (c batchCapture) WriteBlob(w io.Writer) (int64, error) { return c.capture.WriteTo(w) }
 
 func (c batchCapture) Describe() (checkpoint.Checkpoint, ident.Index, error) {
-	if c.r.damagedOrHalted.Load() {
+	if c.r.corruptOrHalted.Load() {
 		return checkpoint.Checkpoint{}, 0, errNotServing
 	}
 	return c.at.header(c.r.spec.Group, c.capture.Files(), time.Now()), ident.Index(c.r.firstIndex.Load()), nil

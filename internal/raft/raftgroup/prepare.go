@@ -123,7 +123,7 @@ func (r *preparedFiles) fetch(f snapshot.ManifestFile, nodes []ident.NodeID, all
 		Reserve:  r.h.opt.DiskReserve,
 		Priority: p,
 	}
-	r.fetches.Go(func() {
+	r.tasks.Go(func() {
 		if ff.err = r.dir.Anchor(); ff.err == nil {
 			ff.err = r.h.opt.Receiver.FetchFile(ctx, want, r.h.opt.Sender)
 		}
@@ -430,7 +430,7 @@ func (r *Replica) ReleasePrepared(name string) {
 			if r.ended() {
 				return
 			}
-			r.fetches.Go(func() {
+			r.tasks.Go(func() {
 				ctx, cancel := context.WithTimeout(r.h.ctx, 5*time.Second)
 				defer cancel()
 				if err := snapshot.AskRelease(ctx, r.h.opt.Sender, m.Node, r.spec.Group, name); err != nil {
@@ -450,7 +450,7 @@ func (r *Replica) dropFile(name string) {
 		ff := r.files.byName[name]
 		delete(r.files.byName, name)
 		r.files.noteDropped(name)
-		r.fetches.Go(func() {
+		r.tasks.Go(func() {
 			if ff != nil {
 				ff.cancel()
 				<-ff.done

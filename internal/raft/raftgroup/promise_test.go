@@ -29,7 +29,8 @@ func TestRule5NoPromiseBeforeTheSync(t *testing.T) {
 			id := from.replica().ID()
 			promised.Store(0)
 			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
-				if it.Kind == raftwire.KindMessage && it.From == id && it.Message.GetType() == typ && !it.Message.GetReject() {
+				if it.Kind == raftwire.KindMessage && it.From == id && it.Message.GetType() == typ &&
+					!it.Message.GetReject() {
 					promised.Add(1)
 				}
 				return false

@@ -13,6 +13,9 @@ import (
 	"chronik/internal/raft/raftgroup/pending"
 )
 
+// maxPropBytes bounds the entries of one MsgProp: raft drops a MsgProp as a whole.
+const maxPropBytes = 1 << 20
+
 // Propose appends data as one entry, if this replica leads and serves. data must not be empty nor larger than
 // MaxEntry, nor modified before opt.Release is called. w gets the outcome.
 func (r *Replica) Propose(data []byte, opt ProposeOptions, w Waiter) {
@@ -58,6 +61,7 @@ func (r *raftSide) stepProposals(props []proposal) {
 		refuseRun(r.handover.hold(props), ErrBusy)
 		return
 	}
+
 	refused := r.needsFullLog()
 	for from := 0; from < len(props); {
 		to, size := from, 0
@@ -95,6 +99,7 @@ func (r *raftSide) stepRun(run []proposal) {
 		refuseRun(run, ErrNotLeader)
 		return
 	}
+
 	bufs := make([]etcdraft.EntryBuf, len(run))
 	es := make([]*pb.Entry, len(run))
 	for i, p := range run {
@@ -104,6 +109,7 @@ func (r *raftSide) stepRun(run []proposal) {
 		}
 		es[i] = bufs[i].SetProposal(typ, p.data)
 	}
+
 	id := uint64(r.spec.Replica)
 	if err := r.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &id, Entries: es}); err != nil {
 		refuseRun(run, ErrBusy)
@@ -122,7 +128,7 @@ func (r *raftSide) stepRun(run []proposal) {
 			IsConfChange: p.conf,
 			Deadline:     p.opt.Deadline,
 		}
-		r.waiters.Add(pd)
+		r.proposals.Add(pd)
 		if p.opt.Release != nil {
 			p.opt.Release(p.data) // Step has copied it: TestProposedDataIsCopied
 		}

@@ -18,7 +18,7 @@ import (
 // wakeIfNeeded begins a pass. A follower that its leader has not woken asks the leader to wake too.
 func (r *raftDriver) wakeIfNeeded(o *raftwire.Outbox, in *inbox) {
 	for _, ev := range in.events {
-		r.activity.NoteEvent(r.raftState(), ev, r.namedIsAway())
+		r.activity.NoteEvent(r.raftState(), ev, r.readReplicaIsAway())
 	}
 	if in.flags&flagRecheck != 0 {
 		r.activity.RecheckTimerFired()
@@ -92,7 +92,7 @@ func (r *raftDriver) mayQuiesce() bool {
 	if r.h.opt.NeverQuiesce || r.spec.Priority || r.state != StateRunning {
 		return false
 	}
-	if !r.serving.Load() || !r.nothingPending() || r.namedIsAway() {
+	if !r.serving.Load() || !r.nothingPending() || r.readReplicaIsAway() {
 		return false
 	}
 
@@ -111,10 +111,10 @@ func (r *raftDriver) nothingPending() bool {
 	if r.last != r.hs.Commit || uint64(r.last) != r.applied.Load() {
 		return false
 	}
-	if r.damage.err != nil || r.damage.verifying != nil || r.installer.Step() != snaprecv.StepIdle {
+	if r.corruption.err != nil || r.corruption.verifying != nil || r.installer.Step() != snaprecv.StepIdle {
 		return false
 	}
-	return r.reads.Empty() && !r.waiters.Any() && !r.rn.HasReady()
+	return r.reads.Empty() && !r.proposals.Any() && !r.rn.HasReady()
 }
 
 // quiesce makes the group idle, after the heartbeats of this tick. It does nothing if raft used the tick for something

@@ -191,7 +191,9 @@ func TestRule30NotWithoutHeartbeats(t *testing.T) {
 		c.create(3)
 		for _, nd := range c.nodes {
 			if nd.id != 3 {
-				nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool { return from.Node == 3 && it.To == 0 })
+				nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool {
+					return from.Node == 3 && it.To == 0
+				})
 			}
 		}
 		c.fill("k", 0, 5)
@@ -321,7 +323,9 @@ func TestRule30EpochIsEnough(t *testing.T) {
 		c.waitIdle()
 		l, f := c.leader(), c.follower()
 		for _, nd := range c.nodes {
-			nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool { return from.Node == l.id && it.To != 0 })
+			nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool {
+				return from.Node == l.id && it.To != 0
+			})
 		}
 		before := l.host.monitor.Epoch()
 		l.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) {
@@ -433,7 +437,9 @@ func TestRule30RequestMustFit(t *testing.T) {
 			return idle
 		}
 		// it may be idle because of an earlier request
-		obeys(raftwire.Item{Kind: raftwire.KindStatus, Group: testGroup, From: st.Replica, To: f.replica().ID(), Source: request.Source})
+		obeys(raftwire.Item{
+			Kind: raftwire.KindStatus, Group: testGroup, From: st.Replica, To: f.replica().ID(), Source: request.Source,
+		})
 		for what, change := range map[string]func(*raftwire.Item){
 			"an older term":         func(it *raftwire.Item) { it.Term-- },
 			"a later term":          func(it *raftwire.Item) { it.Term++ },

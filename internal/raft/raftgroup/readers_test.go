@@ -149,7 +149,7 @@ func TestRuleR8NewTermRecallsReaders(t *testing.T) {
 					f.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 				} else if tc.returns {
 					disk := f.kill(100)
-					time.Sleep(namedAway / 4)
+					time.Sleep(recallReadersAfter / 4)
 					c.boot(f.id, f.dirID, disk)
 				} else {
 					f.kill(100)
@@ -176,7 +176,7 @@ func TestRuleR8NewTermWaitsForCommits(t *testing.T) {
 
 		// Some proposals are always in flight.
 		var waiters []waiter
-		for range 2 * namedAway / (10 * time.Millisecond) {
+		for range 2 * recallReadersAfter / (10 * time.Millisecond) {
 			w := make(waiter, 1)
 			l.Propose([]byte("k=v"), ProposeOptions{}, w)
 			waiters = append(waiters, w)

@@ -34,6 +34,7 @@ func (r *raftDriver) handleReady(o *raftwire.Outbox) {
 		if rd.SoftState != nil {
 			r.softState(rd.SoftState)
 		}
+
 		last := r.last // including the entries of this Ready
 		if n := len(rd.Entries); n > 0 {
 			last = ident.Index(rd.Entries[n-1].GetIndex())
@@ -58,8 +59,10 @@ func (r *raftDriver) handleReady(o *raftwire.Outbox) {
 				r.route(o, m)
 			}
 		}
+
 		r.reads.HandleAnswers(r.rn, rd.ReadStates, r.termStart)
 	}
+
 	if m := r.handover.takeTimeoutNow(); m != nil {
 		r.route(o, m)
 	}
@@ -69,8 +72,10 @@ func (r *raftDriver) handleReady(o *raftwire.Outbox) {
 // proposals is unknown (rule 4).
 func (r *raftDriver) softState(ss *raft.SoftState) {
 	was := r.role
-	r.lead, r.role = ss.Lead, ss.RaftState
+	r.lead = ss.Lead
+	r.role = ss.RaftState
 	r.activity.NoteRoleChange()
+
 	if was == raft.StateLeader && r.role != raft.StateLeader {
 		r.leadershipLost()
 	}
@@ -79,6 +84,7 @@ func (r *raftDriver) softState(ss *raft.SoftState) {
 		r.ledTerm = r.hs.Term
 		r.noteCommitted(r.last) // a new leader has to apply everything in its log
 	}
+
 	r.newLeader = r.lead != raft.None && r.role == raft.StateFollower
 	r.files.reported = false
 	if r.last > etcdraft.InitialIndex { // before the first leader, no client has sent a batch
@@ -94,11 +100,13 @@ func (r *raftDriver) leadershipLost() {
 	clear(r.fullLogs)
 	r.pacer.ForgetFollowers()
 	r.theirReaders = followerReaders{}
+
 	r.deposed = true
 	r.serving.Store(false)
-	r.waiters.Fail(r.hs.Commit, ErrLeadershipLost)
+	r.proposals.Fail(r.hs.Commit, ErrLeadershipLost)
 	r.handover.refuseHeld(ErrNotLeader)
 	r.reads.Fail(ErrLeadershipLost)
+
 	r.offers.LeadershipLost()
 	r.resign()
 }
@@ -115,8 +123,9 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 			Generation: inst.Generation, ConfState: inst.Membership.ConfBytes(),
 		}
 		r.last = inst.Index
-		r.st.ResetTo(inst.Index, inst.Term)
+		r.storage.ResetTo(inst.Index, inst.Term)
 	}
+
 	var proposed, received int64
 	if es := m.GetEntries(); len(es) > 0 {
 		a.Entries = etcdraft.ToLog(es)
@@ -133,8 +142,9 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 			received = etcdraft.DataBytes(es)
 		}
 	}
-	r.plan(a)
+	r.planPlaces(a)
 	r.h.flow.Reserve(proposed, received)
+
 	responses := m.GetResponses()
 	hs := r.hs
 	a.Done = func(err error) {
@@ -148,14 +158,15 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 			r.failLog(fmt.Errorf("append to the raftlog: %w", err))
 		}
 	}
+
 	a.Lazy = r.isCommitOnly(a, responses)
 	r.logged = hs
 	invariant.Point("raftgroup.append.submit")
 	r.h.opt.Log.Append(a)
 }
 
-// plan gives an append the places of its entries.
-func (r *raftCore) plan(a *raftlog.Append) {
+// planPlaces gives an append the places of its entries.
+func (r *raftCore) planPlaces(a *raftlog.Append) {
 	switch {
 	case r.placer == nil:
 		return
@@ -165,10 +176,12 @@ func (r *raftCore) plan(a *raftlog.Append) {
 	case len(a.Entries) == 0:
 		return
 	}
+
 	places := r.placer.Plan(a.Entries, ident.Index(r.applied.Load()))
 	if len(places) == 0 || time.Now().Before(r.placesFrom) {
 		return
 	}
+
 	gen := r.gen
 	a.Places = places
 	a.SyncFailed = func(err error) {
@@ -202,7 +215,7 @@ func (r *raftDriver) ownEntries(es []*pb.Entry) {
 			r.urgentCommit = ident.Index(e.GetIndex())
 		}
 	}
-	r.waiters.CheckEntries(es)
+	r.proposals.CheckEntries(es)
 }
 
 // setMembers makes an applied membership the replica's.
@@ -224,6 +237,7 @@ func (r *raftDriver) route(o *raftwire.Outbox, m *pb.Message) {
 		r.offers.Begin(m)
 		return
 	}
+
 	node := r.roster.NodeOf(m.GetTo())
 	if node == 0 || node == r.h.opt.Node || !raftwire.IsSendable(m.GetType()) || r.delaysSuccessor(m) {
 		return

@@ -174,8 +174,8 @@ func (r *raftSide) updateTicked() {
 
 // needsClock reports whether the replica has deadlines, or work for slow ticks.
 func (r *raftSide) needsClock() bool {
-	if r.spec.Priority || r.damage.err != nil {
+	if r.spec.Priority || r.corruption.err != nil {
 		return true
 	}
-	return !r.reads.Empty() || r.waiters.Any()
+	return !r.reads.Empty() || r.proposals.Any()
 }

@@ -190,7 +190,9 @@ func TestRuleB4LateMessagesCauseNoElection(t *testing.T) {
 		c.fill("k", 0, 5)
 		l := c.leader()
 		for _, nd := range c.nodes {
-			nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool { return from.Node == l.id && ofAGroup(it) })
+			nd.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool {
+				return from.Node == l.id && ofAGroup(it)
+			})
 		}
 		l.propose("late=1", ProposeOptions{Deadline: time.Now().Add(4 * time.Second)})
 		for _, nd := range c.nodes {

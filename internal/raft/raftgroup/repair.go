@@ -13,12 +13,12 @@ import (
 	"chronik/internal/raft/raftgroup/raftwire"
 )
 
-// RepairFunc overwrites the damaged parts of a replica's files with sound copies, and returns their number. With
+// RepairFunc overwrites the corrupt parts of a replica's files with intact copies, and returns their number. With
 // onlyKnown it looks only at those that the last call has left. It runs concurrently with Apply, and ends soon after
 // ctx. After an ErrNoSoundCopy it is called again later. After most other errors the replica is replaced.
 type RepairFunc func(ctx context.Context, r *Replica, onlyKnown bool) (repaired int, err error)
 
-// DamageReporter is an optional interface of state machines that open in spite of damage which a repair can remove.
+// DamageReporter is an optional interface of state machines that open in spite of corruption which a repair can remove.
 type DamageReporter interface {
 	DamageAtOpen() error
 }
@@ -33,7 +33,7 @@ var ErrRepairFailed = errors.New("the repair has failed")
 var errFoundNothing = errors.New("corruption is reported repeatedly, but a check of all files finds none")
 
 const (
-	// The pause after a repair that has left damage doubles from firstRepairPause to longestRepairPause.
+	// The pause after a repair that has left corruption doubles from firstRepairPause to longestRepairPause.
 	firstRepairPause   = time.Second
 	longestRepairPause = 30 * time.Second
 	// searchPauses is how many times its duration passes before a search through all files is repeated.
@@ -57,7 +57,7 @@ type repairs struct {
 
 // repairIfDue begins an attempt on a goroutine of its own.
 func (r *raftSide) repairIfDue() {
-	rp, began := &r.damage.repairs, time.Now()
+	rp, began := &r.corruption.repairs, time.Now()
 	if r.h.opt.Repair == nil {
 		rp.failed = true
 		return
@@ -68,7 +68,7 @@ func (r *raftSide) repairIfDue() {
 	ctx, cancel := context.WithCancel(r.h.ctx)
 	rp.cancel = cancel
 	onlyKnown := began.Before(rp.nextSearch)
-	r.fetches.Go(func() {
+	r.tasks.Go(func() {
 		defer cancel()
 		n, err := r.repair(ctx, onlyKnown)
 		if needsReplacement(err) && ctx.Err() == nil {
@@ -83,11 +83,11 @@ func (r *raftSide) repairIfDue() {
 
 // needsReplacement reports whether a repair has ended with an error that a new replica would not have.
 func needsReplacement(err error) bool {
-	return err != nil && !errors.Is(err, ErrNoSoundCopy) && isDamage(err)
+	return err != nil && !errors.Is(err, ErrNoSoundCopy) && isCorruption(err)
 }
 
 func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
-	rp := &r.damage.repairs
+	rp := &r.corruption.repairs
 	rp.cancel = nil
 	if r.stateless {
 		return
@@ -100,11 +100,11 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 	}
 	if err == nil && rp.empty > maxEmptyRepairs {
 		rp.empty = 0
-		err = fmt.Errorf("%w: %w", errFoundNothing, r.damage.err)
+		err = fmt.Errorf("%w: %w", errFoundNothing, r.corruption.err)
 	}
 	if err == nil {
 		r.log.Info("repaired replica", "batches", repaired, "took", time.Since(began))
-		r.forgetDamage()
+		r.clearCorruption()
 		return
 	}
 	rp.pause = backoff.Next(rp.pause, firstRepairPause, longestRepairPause)
@@ -121,18 +121,18 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 		r.log.Error("replica stays corrupt", "err", err)
 	}
 	r.reason = err
-	r.handleDamage()
+	r.handleCorruption()
 }
 
-// forgetDamage makes a repaired replica one like all others.
-func (r *raftSide) forgetDamage() {
+// clearCorruption makes a repaired replica one like all others.
+func (r *raftSide) clearCorruption() {
 	r.h.opt.Server.ForgetHashes()
-	r.damage.err = nil
-	r.damage.repairs = repairs{empty: r.damage.repairs.empty}
-	r.damage.reportedIn = 0
+	r.corruption.err = nil
+	r.corruption.repairs = repairs{empty: r.corruption.repairs.empty}
+	r.corruption.reportedIn = 0
 	r.reason = nil
-	r.damagedOrHalted.Store(false)
-	// The last checkpoint may still name records that were deleted to get rid of their damage.
+	r.corruptOrHalted.Store(false)
+	// The last checkpoint may still name records that were deleted to get rid of their corruption.
 	r.onApplyWorker(func(a *applySide) { a.checkpointNow("damage", nil) })
 }
 

@@ -53,12 +53,12 @@ type shared struct {
 	published
 	applyBounds
 	lifecycle
-	waiters pending.Proposals
-	signs   readerSigns
+	proposals pending.Proposals
+	signs     readerSigns
 	// allSent: this replica leads, its followers keep up, and everything was sent to them. The raft worker sets it.
 	allSent atomic.Bool
 	count   counters
-	// dropped counts the appends from leaders that found no room.
+	// dropped counts the appends from leaders that found no memory or space.
 	dropped atomic.Uint64
 	// wantedUntil is the time after the start of the host until which the group is Wanted.
 	wantedUntil atomic.Int64
@@ -72,14 +72,14 @@ type lifecycle struct {
 	released atomic.Bool
 	// dying: it is closed or about to be, so nothing more is applied or captured.
 	dying atomic.Bool
-	// damagedOrHalted: the replica has damage that is not repaired, or was halted. It gives no files to others.
-	damagedOrHalted atomic.Bool
+	// corruptOrHalted: the replica has corruption that is not repaired, or was halted. It gives no files to others.
+	corruptOrHalted atomic.Bool
 	// repair is Options.Repair for this replica.
 	repair func(ctx context.Context, onlyKnown bool) (int, error)
 	// done is closed after the replica and its files are closed.
 	done chan struct{}
-	// fetches are the goroutines of this replica: they receive snapshots and work on files.
-	fetches sync.WaitGroup
+	// tasks are the goroutines of this replica: they receive snapshots and work on files.
+	tasks sync.WaitGroup
 }
 
 // counters since the process started.
@@ -90,10 +90,9 @@ type counters struct {
 // raftSide is the part of a replica that belongs to its raft worker. It has three layers, and a part of each layer sees
 // only the layers below it:
 //
-//	raftSide     the passes of the worker, and the replica's end
-//	             installer, campaign, idling: steps that need raft's answer at once
+//	raftSide     the passes of the worker, elections, and the replica's end
 //	raftDriver   gives raft's results to the raftlog, the apply worker and the peers
-//	             reads, offers, preparedFiles, handover: requests that raft's results begin or end
+//	             pacer, offers, reads, preparedFiles, handover: what raft's results begin or end
 //	raftCore     raft, the log, the leader and the members
 type raftSide struct {
 	raftDriver
@@ -134,7 +133,7 @@ type raftCore struct {
 	lastConf ident.Index
 
 	state State
-	// reason is why the replica is halted or quarantined, or the damage that was found.
+	// reason is why the replica is halted or quarantined, or the corruption that was found.
 	reason error
 	// stateless: the state machine is closed, or its closing is queued. It receives no calls any more.
 	stateless bool
@@ -149,7 +148,7 @@ type raftCore struct {
 
 	installer   *snaprecv.Installer
 	slot        slotUse
-	damage      ownDamage
+	corruption  corruptionState
 	pressure    logPressure
 	catchingUp  catchingUp
 	unpublished unpublished
@@ -160,8 +159,8 @@ type raftCore struct {
 
 // logState is the replica's log as raft and the raftlog see it.
 type logState struct {
-	st   *etcdraft.Storage
-	view *raftlog.View
+	storage *etcdraft.Storage
+	view    *raftlog.View
 	// hs is raft's latest HardState: every append carries it (rule 5). logged is the HardState of the latest append
 	// submitted, durable the latest that is known to be on disk.
 	hs, logged, durable raftlog.HardState
@@ -235,7 +234,7 @@ func (r *raftCore) raftState() etcdraft.State {
 	return etcdraft.State{Role: r.role, Lead: r.lead, Term: r.hs.Term, Last: r.last}
 }
 
-// lacksSpace reports whether the disk has no room for entries of this group (correctness rule 31): a raftlog
+// lacksSpace reports whether the disk has no space for entries of this group (correctness rule 31): a raftlog
 // that cannot write ends the node. own: the entries are this leader's proposals.
 func (r *shared) lacksSpace(own bool) bool {
 	fn := r.h.opt.DiskFull

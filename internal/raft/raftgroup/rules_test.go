@@ -317,7 +317,9 @@ func TestRule26AnswerToAFormerProcess(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 		f = c.boot(f.id, f.dirID, f.kill(100))
 		f.setFilter(heartbeats)
-		c.eventually("connected", func() bool { return l.host.monitor.Reachable(f.id) && f.host.monitor.Reachable(l.id) })
+		c.eventually("connected", func() bool {
+			return l.host.monitor.Reachable(f.id) && f.host.monitor.Reachable(l.id)
+		})
 		time.Sleep(5 * time.Millisecond)
 		written := l.propose("acked=1", ProposeOptions{Deadline: time.Now().Add(2 * time.Second)})
 		must(t, written.err)

@@ -213,8 +213,8 @@ func TestRule10TrimStopsAtApplied(t *testing.T) {
 			r.ckpt = &checkpointInfo{index: r.last + 5, term: r.hs.Term, mem: r.membership(), gen: r.gen}
 			r.h.opt.Policy.KeepEntries = 0
 			r.trim()
-			if applied := ident.Index(r.rn.BasicStatus().Applied); r.st.First() != applied+1 {
-				t.Errorf("first index %d, applied %d", r.st.First(), applied)
+			if applied := ident.Index(r.rn.BasicStatus().Applied); r.storage.First() != applied+1 {
+				t.Errorf("first index %d, applied %d", r.storage.First(), applied)
 			}
 		})
 		<-done
@@ -341,7 +341,7 @@ func TestRule17ObsoleteSnapshotIsDiscarded(t *testing.T) {
 				Index: r.hs.Commit - 1, Term: r.hs.Term, Generation: 2, Membership: r.membership(), Dir: dir,
 			}
 			r.installer.JoinBatch(1, &snapshot.Small{First: 1}, 0)
-			defer r.fetches.Done()
+			defer r.tasks.Done()
 			r.installer.FetchEnded(o, inst, nil)
 			if r.installer.Step() != snaprecv.StepDiscarding {
 				t.Error("the snapshot was taken")
@@ -376,7 +376,7 @@ func TestLeftStagingIsRemoved(t *testing.T) {
 		last := r.Status().LastIndex
 		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			r.installer.JoinBatch(1, &snapshot.Small{First: last + 3}, 0) // as an offer at last+2
-			defer r.fetches.Done()
+			defer r.tasks.Done()
 			r.installer.FetchEnded(o, nil, errors.New("cut short"))
 		})
 		<-time.After(10 * time.Second)

@@ -287,11 +287,11 @@ func TestFindCheckpoint(t *testing.T) {
 		if _, _, err := nd.host.findCheckpoint(context.Background(), testGroup+1, 1); !errors.Is(err, errNotServing) {
 			t.Fatal(err)
 		}
-		r.damagedOrHalted.Store(true)
+		r.corruptOrHalted.Store(true)
 		if _, _, err := find(); !errors.Is(err, errNotServing) {
 			t.Fatalf("a damaged replica: %v", err)
 		}
-		r.damagedOrHalted.Store(false)
+		r.corruptOrHalted.Store(false)
 		r.shutdown(ErrStopped)
 		<-r.done
 		if _, _, err := find(); !errors.Is(err, errNotServing) {

@@ -86,8 +86,8 @@ func (s *Status) isSteady(role raft.StateType) bool {
 func (r *raftCore) publishIndexes() {
 	r.lastIndex.Store(uint64(r.last))
 	r.commitIndex.Store(uint64(r.hs.Commit))
-	if r.st != nil {
-		r.firstIndex.Store(uint64(r.st.First()))
+	if r.storage != nil {
+		r.firstIndex.Store(uint64(r.storage.First()))
 	}
 }
 

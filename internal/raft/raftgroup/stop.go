@@ -33,8 +33,8 @@ func (h *Host) Stop(ctx context.Context) error {
 		<-r.done
 	}
 	h.loops.Wait()
-	h.pins.Close()
-	h.bg.Close()
+	h.pinPool.Close()
+	h.checkpointPool.Close()
 	h.timers.Close()
 	h.apply.Close()
 	h.raft.Close()

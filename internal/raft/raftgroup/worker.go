@@ -54,6 +54,7 @@ func (r *raftSide) pass(o *raftwire.Outbox) {
 		}
 		return
 	}
+
 	r.handover.returnHeld(in)
 	if !in.now.IsZero() {
 		r.sinceSlowTick += max(in.now.Sub(r.now), 0)
@@ -64,11 +65,13 @@ func (r *raftSide) pass(o *raftwire.Outbox) {
 	if r.slot.handOver == nil {
 		r.slot.handOver = in.handOver
 	}
+
 	r.wakeIfNeeded(o, in)
 	if len(in.props)+len(in.reads)+len(in.local) > 0 {
 		r.activity.NoteLocalWork(len(in.props)+len(in.reads) > 0)
 	}
 	r.inPass = passResponses{}
+
 	r.stepProposals(in.props)
 	reads := in.reads
 	in.reads = nil
@@ -82,6 +85,7 @@ func (r *raftSide) pass(o *raftwire.Outbox) {
 	if in.flags != 0 || in.ticks > 0 {
 		r.stepClock(o, in)
 	}
+
 	r.confirmForReaders()
 	r.handleReady(o)
 	r.finishPass(o, in)
@@ -135,6 +139,7 @@ func (r *raftSide) stepLocal(o *raftwire.Outbox, ev *localEvent) {
 		}
 		return
 	}
+
 	if ev.durable != nil {
 		r.durable = *ev.durable
 	}
@@ -150,6 +155,7 @@ func (r *raftSide) stepLocal(o *raftwire.Outbox, ev *localEvent) {
 	if ev.fn != nil {
 		ev.fn(r, o)
 	}
+
 	for _, m := range ev.responses {
 		if m.GetTo() == uint64(r.spec.Replica) {
 			_ = r.rn.Step(m) // an error means that the message no longer matters
@@ -169,6 +175,7 @@ func (r *raftSide) stepItem(o *raftwire.Outbox, it *raftwire.Item) {
 		r.campaign.leaderResigned(o, it.Term)
 		return
 	}
+
 	r.activity.NoteItem(r.raftState(), it)
 	switch it.Kind {
 	case raftwire.KindMessage:
@@ -244,21 +251,26 @@ func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 	if r.ended() {
 		return
 	}
+
 	r.campaign.forgetUnreachableLeader(o)
 	r.campaign.plan()
 	r.goIdleIfAsked()
 	r.setAwaited()
+
 	if r.files.reported {
 		r.files.reportWait(o)
 	}
-	if r.role == raft.StateFollower && r.lead != raft.None && r.damage.reportedIn != r.hs.Term {
-		r.reportDamage(o)
+	if r.role == raft.StateFollower && r.lead != raft.None && r.corruption.reportedIn != r.hs.Term {
+		r.reportCorruption(o)
 	}
+
+	// A leader serves once it has applied its own term's empty entry (rule 25).
 	mayServe := r.role == raft.StateLeader && r.termStart > 0 && !r.dying.Load()
 	if mayServe && !r.serving.Load() && r.applied.Load() >= uint64(r.termStart) {
 		r.serving.Store(true)
 		r.unpublished.status = true
 	}
+
 	r.useSlot(o)
 	if r.ended() {
 		return
@@ -267,11 +279,13 @@ func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 		r.wake()
 	}
 	r.updateTicked()
+
 	if len(in.items)+len(in.local)+len(in.props) > 0 {
 		r.updateProgress()
 	}
 	r.reads.Applied(ident.Index(r.applied.Load()))
 	r.announceLeader()
+
 	if r.unpublished.indexes && !r.unpublished.status {
 		r.publishChanges()
 	}
@@ -280,5 +294,82 @@ func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 	}
 	if r.activity.IsIdle() {
 		r.isIdle.Store(!r.activity.WakeIsDue())
+	}
+}
+
+// stepClock handles the ticks and the host's events in an inbox.
+func (r *raftSide) stepClock(o *raftwire.Outbox, in *inbox) {
+	if r.ended() {
+		return
+	}
+	if in.flags&(flagStart|flagPeers) != 0 && r.released.Load() {
+		r.campaign.peersChanged(o, in.events)
+	}
+	if in.flags&flagCampaign != 0 {
+		r.campaign.onTimer()
+	}
+	if in.ticks == 0 || r.activity.IsIdle() {
+		return
+	}
+
+	quiesce := r.idleTick(o, in.ticks)
+	if r.urgentCommit <= r.hs.Commit {
+		r.urgentCommit = 0 // the followers have been informed
+	}
+	r.inPass.skipHeartbeats = !quiesce && !r.needHeartbeats(in.ticks)
+
+	ticks := r.activity.TicksForRaft(r.raftState(), in.ticks)
+	if quiesce {
+		ticks = max(ticks, 1) // for the last heartbeat
+	}
+	r.slot.ticks += ticks
+	r.tickRaft(ticks)
+	if quiesce && r.quiesce(o) {
+		return
+	}
+
+	r.recallReaders()
+	r.applyDelayed(in.ticks)
+	r.unpublished.status = r.unpublished.status || r.unpublished.followers
+	r.proposals.Expire(in.now)
+	r.reads.Expire(r.rn, in.now, r.h.opt.ElectionTimeout, r.lead != raft.None)
+
+	if r.sinceSlowTick >= slowInterval-r.h.opt.HeartbeatInterval/2 {
+		r.sinceSlowTick = 0
+		r.handleReady(o)
+		r.slowTick(o)
+	}
+}
+
+// slowTick does, every slowInterval, the work that needs no exact time.
+func (r *raftSide) slowTick(o *raftwire.Outbox) {
+	r.offers.Watch()
+	r.tickInstall(o)
+	r.reportCorruption(o)
+	r.trim()
+	r.unpublished.indexes = true
+
+	if r.state == StateRunning && !r.nextCkpt.IsZero() && r.now.After(r.nextCkpt) {
+		r.scheduleCheckpoint()
+		if r.gainsByCheckpoint() {
+			r.onApplyWorker(func(a *applySide) { a.checkpointNow("interval", nil) })
+		}
+	}
+	r.unpublished.status = r.unpublished.status || r.role == raft.StateLeader
+}
+
+// tickRaft gives raft its ticks. A halted follower has another clock: with raft's it
+// would stand for election. Raft refuses that while a membership change is not
+// applied, and then renews the leader's lease, during which the replica gives no vote.
+func (r *raftSide) tickRaft(ticks int) {
+	if r.state != StateHalted || r.role == raft.StateLeader {
+		for range ticks {
+			r.rn.Tick()
+		}
+		return
+	}
+
+	if r.activity.TickHalted(ticks) {
+		_ = r.rn.ForgetLeader() // never fails on a follower
 	}
 }

@@ -29,7 +29,7 @@ type ConfChange struct {
 	Withdraw []Member
 }
 
-// fromLog encodes the change. Its Context carries two things that raft does not: the generation and the newcomers'
+// toRaft encodes the change. Its Context carries two things that raft does not: the generation and the newcomers'
 // nodes and data directories. A change without steps only raises the generation.
 func (c ConfChange) toRaft() *pb.ConfChangeV2 {
 	cc := &pb.ConfChangeV2{Context: encodeConfContext(confContext{

@@ -71,7 +71,8 @@ func withLeader(t *testing.T, checkpointState CheckpointState, test func(t *test
 }
 
 func (l *testLeader) begin(to ident.ReplicaID) {
-	l.followers = append(l.followers, liveness.Follower{Replica: to, Node: 2, Alive: true, State: liveness.StateSnapshot})
+	f := liveness.Follower{Replica: to, Node: 2, Alive: true, State: liveness.StateSnapshot}
+	l.followers = append(l.followers, f)
 	l.offers.Begin(&pb.Message{To: new(uint64(to))})
 }
 
@@ -113,7 +114,9 @@ func (l *testLeader) Pin(g ident.RaftGroupID, _ ident.ReplicaID, _ string, to id
 	return &snapshot.Pin{Group: g, To: to}, nil
 }
 
-func (l *testLeader) SendBatch(_ context.Context, _ snapshot.Source, _ ident.NodeID, b *snapshot.Batch) ([]bool, error) {
+func (l *testLeader) SendBatch(
+	_ context.Context, _ snapshot.Source, _ ident.NodeID, b *snapshot.Batch,
+) ([]bool, error) {
 	var taken []bool
 	for _, s := range b.Snapshots {
 		l.batched = append(l.batched, s.To)

@@ -1,0 +1,237 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"go.etcd.io/raft/v3"
+
+	"chronik/internal/base/codec"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/vfs"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftlog"
+)
+
+// DamageKind names the corrupt part of a replica's stored data, or how corrupt records were found.
+type DamageKind string
+
+// Kinds of corruption.
+const (
+	DamagedLog        DamageKind = "log"        // entries in the raftlog
+	DamagedCheckpoint DamageKind = "checkpoint" // a checkpoint, or the files that belong to it, at the start
+	DamagedFiles      DamageKind = "files"      // files that cannot be written, synced or applied to
+	DamagedRead       DamageKind = "read"       // records, found by a read
+	DamagedTransfer   DamageKind = "transfer"   // records or files, found while they were sent to another node
+)
+
+// ErrMissedCompaction is the reason of a replica that was away for several passes of compaction. Nothing is corrupt.
+var ErrMissedCompaction = errors.New("apply waits for a file that was replaced")
+
+// knownReasons are the errors that ParseReason finds. Nodes of other releases know their texts, so these never change.
+var knownReasons = append([]error{ErrNoSoundCopy, ErrRepairFailed, syscall.ENOSPC}, benignErrors...)
+
+// ParseReason returns the known errors that the Reason of a replica names, for errors.Is. Nodes report a reason only
+// as a text.
+func ParseReason(reason string) error {
+	if reason == "" {
+		return nil
+	}
+	var found []error
+	for _, err := range knownReasons {
+		if strings.Contains(reason, err.Error()) {
+			found = append(found, err)
+		}
+	}
+	return errors.Join(found...)
+}
+
+// benignErrors has the errors that stop a replica although its data and its disk are intact.
+var benignErrors = []error{codec.ErrNewer, ErrMissedCompaction, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM}
+
+// isCorruption reports whether an error that stops a replica gives a reason to distrust the disk.
+func isCorruption(err error) bool {
+	return !vfs.IsNoSpace(err) && !slices.ContainsFunc(benignErrors, func(e error) bool { return errors.Is(err, e) })
+}
+
+// notifyCorruption reports corruption to Options.OnDamage.
+func (r *shared) notifyCorruption(kind DamageKind, err error) {
+	if on := r.h.opt.OnDamage; on != nil && isCorruption(err) {
+		on(Damage{Kind: kind, Replica: r.spec.Replica, Name: r.spec.Name, Err: err})
+	}
+}
+
+// Damage is corrupt data of a replica on this node.
+type Damage struct {
+	Kind    DamageKind
+	Replica ident.ReplicaID
+	Name    string // of the group
+	Err     error
+}
+
+// corruptionKindAtStart returns the kind of an error of load.
+func corruptionKindAtStart(err error) DamageKind {
+	if errors.Is(err, raftlog.ErrCorrupt) {
+		return DamagedLog
+	}
+	return DamagedCheckpoint
+}
+
+// corruptionState is the corruption found in a replica's own stored data.
+type corruptionState struct {
+	err error // nil: none is known
+	// verifying ends the search for corruption, nil: there is none.
+	verifying context.CancelFunc
+	// requested is when a replacement was requested last.
+	requested time.Time
+	// handedOver is the time of the last attempt to hand over the leadership because of corruption.
+	handedOver time.Time
+	// reportedIn is the last term whose leader was told of the corruption.
+	reportedIn ident.Term
+	// logFull: the replica is halted, and its log must not grow any more (haltedlog.go).
+	logFull bool
+	repairs repairs
+}
+
+// Damaged reports that stored data of the replica has changed since it was written. Unlike a quarantined replica it
+// goes on voting: its log is intact, and the group may need the vote to replace it. It is repaired, or else
+// replaced. Meanwhile it leads only while no intact voter can.
+func (r *Replica) Damaged(err error) {
+	if r.markCorrupt(err) {
+		r.notifyCorruption(DamagedRead, err)
+	}
+}
+
+// markCorrupt is Damaged without a report to Options.OnDamage. It returns false if corruption was known before.
+func (r *shared) markCorrupt(err error) bool {
+	if r.corruptOrHalted.Swap(true) {
+		return false
+	}
+
+	r.log.Error("found corruption", "err", err)
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
+		if r.ended() || r.stateless {
+			return
+		}
+		r.corruption.err = err
+		r.unpublished.status = true
+		if r.reason == nil {
+			r.reason = err
+		}
+		r.handleCorruption()
+	})
+	return true
+}
+
+// requestInterval is the time between two requests for a replacement, and between two attempts of a corrupt leader to
+// hand over. Followers of older releases do not report their corruption, and may hand the leadership back.
+const requestInterval = 10 * time.Second
+
+// handleCorruption takes the next step for a replica that is corrupt or halted (correctness rule 35).
+//
+// A corrupt replica is replaced only while another one leads. Its successor takes over the node's clients at once, and
+// gets no snapshot from a corrupt leader, so the group would serve nobody.
+func (r *raftSide) handleCorruption() {
+	d := &r.corruption
+	if d.err == nil {
+		return
+	}
+	if !r.awaitsReplacement() {
+		r.repairIfDue()
+		r.handOverToIntactVoter()
+		follows := r.role == raft.StateFollower && r.lead != raft.None
+		if !d.repairs.failed || d.repairs.cancel != nil || !follows {
+			return
+		}
+	}
+
+	r.handover.transfer(0)
+	if d.requested.IsZero() || time.Since(d.requested) >= requestInterval {
+		d.requested = time.Now()
+		r.askForReplacement(d.err)
+	}
+}
+
+// awaitsReplacement reports whether the replica waits for its replacement.
+func (r *raftCore) awaitsReplacement() bool {
+	return r.state == StateHalted || !r.corruption.requested.IsZero()
+}
+
+// handOverToIntactVoter hands over the leadership if a voter can serve more than this replica.
+func (r *raftSide) handOverToIntactVoter() {
+	if r.role != raft.StateLeader || time.Since(r.corruption.handedOver) < requestInterval {
+		return
+	}
+	to := r.handover.bestSuccessor()
+	if to == 0 || r.health.IsCorrupt(to) {
+		return
+	}
+	if m := r.h.monitor; m.Fitness(r.roster.NodeOf(uint64(to))) > max(m.OwnFitness(), Maintenance) {
+		return
+	}
+
+	r.corruption.handedOver = time.Now()
+	r.handover.transfer(to)
+}
+
+// reportCorruption tells the leader that this replica should not lead, and takes the next step. It runs on each slow
+// tick, and as soon as there is a new leader.
+func (r *raftSide) reportCorruption(o *raftwire.Outbox) {
+	if r.corruption.err == nil {
+		return
+	}
+	if r.lead != raft.None {
+		r.corruption.reportedIn = r.hs.Term
+	}
+	r.handleCorruption()
+
+	if r.awaitsReplacement() {
+		r.sendStatus(o, raftwire.ReplicaHalted, 0)
+	} else {
+		r.sendStatus(o, raftwire.ReplicaCorrupt, 0)
+	}
+	if r.corruption.logFull {
+		r.sendStatus(o, raftwire.LogFull, 0)
+	}
+}
+
+// askForReplacement has the replica replaced because of err. If err is only that a newer release wrote the data,
+// nothing is lost: that release can use the replica again, but not once a replacement was named. And if a majority
+// went back a release, no replacement would ever get the data.
+func (r *shared) askForReplacement(err error) {
+	if !errors.Is(err, codec.ErrNewer) {
+		r.h.opt.Events.ReplacementNeeded(r.spec.Group, r.spec.Replica, err.Error())
+	}
+}
+
+// verifySelf reads the replica's own state after a receiver reported that it was sent corrupt files.
+func (r *raftCore) verifySelf() {
+	v, ok := r.sm.(Verifier)
+	if !ok || r.corruption.verifying != nil || r.corruptOrHalted.Load() {
+		return
+	}
+
+	ctx, cancel := context.WithCancel(r.h.ctx)
+	r.corruption.verifying = cancel
+	r.tasks.Go(func() {
+		defer cancel()
+		if err := v.Verify(ctx); errors.Is(err, ErrCorrupt) {
+			r.markCorrupt(err) // the report of the receiver was counted
+		}
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.corruption.verifying = nil })
+	})
+}
+
+// CheckpointFiles lists a checkpoint's files in OpenFunc's form.
+func CheckpointFiles(ck checkpoint.Checkpoint) []CaptureFile {
+	files := make([]CaptureFile, 0, len(ck.Files))
+	for _, f := range ck.Files {
+		files = append(files, CaptureFile{Name: f.Name, Size: f.Size})
+	}
+	return files
+}

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // spaceRetry is how long apply waits for disk space before it tries again by itself.
@@ -21,7 +22,7 @@ const spaceRetry = time.Second
 // pass is one turn on the apply worker: it does everything in the queue.
 func (a *applySide) pass() {
 	items, size := a.toApply.take()
-	defer a.h.memory.applying.add(-size)
+	defer a.h.flow.AddApplying(-size)
 	a.h.onWork(Work{Kind: WorkApply, Priority: a.spec.Priority, Events: len(items)})
 	for i := range items {
 		if items[i].ahead {
@@ -41,7 +42,7 @@ func (a *applySide) pass() {
 		switch {
 		case a.misplaced:
 			a.misplaced = false
-			a.onRaftWorker(func(r *raftSide, _ *outbox) { r.makeWhole() })
+			a.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.makeWhole() })
 		case a.missing != nil:
 			a.needFile(a.missing.File)
 			a.checkpointForSpace()
@@ -49,7 +50,7 @@ func (a *applySide) pass() {
 			a.freeAhead(waiting)
 			a.checkpointForSpace()
 		}
-		a.h.timers.after(spaceRetry, a.toApply.resume)
+		a.h.timers.After(spaceRetry, a.toApply.resume)
 		return
 	}
 }
@@ -62,7 +63,7 @@ func (a *applySide) freeAhead(waiting []applyItem) {
 	}
 	for i := range waiting {
 		for _, e := range waiting[i].entries {
-			if n := len(e.GetData()); e.GetType() == pb.EntryNormal && n > 0 && n <= smallEntry &&
+			if n := len(e.GetData()); e.GetType() == pb.EntryNormal && n > 0 && n <= etcdraft.SmallEntry &&
 				sm.FreeAhead(Entry{
 					Index: ident.Index(e.GetIndex()), Term: ident.Term(e.GetTerm()), Data: e.GetData(),
 				}) {
@@ -212,7 +213,7 @@ func (a *applySide) applyRun(es []*pb.Entry) bool {
 	a.appliedTo(es, size)
 	next := 0 // waiters come in index order, and so do results
 	first := ident.Index(es[0].GetIndex())
-	a.waiters.applied(a.index, func(i ident.Index, t ident.Term, conf bool) (Result, error) {
+	a.proposals.Applied(a.index, func(i ident.Index, t ident.Term, conf bool) (Result, error) {
 		if i < first || ident.Term(es[i-first].GetTerm()) != t {
 			return nil, ErrLeadershipLost
 		}
@@ -264,12 +265,12 @@ func (a *applySide) appliedTo(es []*pb.Entry, size int) {
 // applyConf decides on a membership change, with the same result on every replica. The raft worker gets an accepted
 // change before the entry's response.
 func (a *applySide) applyConf(e *pb.Entry) {
-	cc, err := decodeConfChange(e)
+	cc, err := etcdraft.DecodeConfChange(e)
 	if err != nil {
 		a.failApply(fmt.Errorf("membership change at index %d: %w", e.GetIndex(), err))
 		return
 	}
-	next, err := a.mem.next(cc, ident.Index(e.GetIndex()))
+	next, err := a.mem.Next(cc, ident.Index(e.GetIndex()))
 	if err != nil {
 		a.log.Info("refused membership change", "index", e.GetIndex(), "err", err)
 	} else {
@@ -277,21 +278,10 @@ func (a *applySide) applyConf(e *pb.Entry) {
 		a.toRaft.post(localEvent{conf: &confApplied{index: ident.Index(e.GetIndex()), cc: cc, after: next}})
 	}
 	a.appliedTo([]*pb.Entry{e}, len(e.GetData()))
-	a.waiters.applied(a.index, func(i ident.Index, t ident.Term, _ bool) (Result, error) {
+	a.proposals.Applied(a.index, func(i ident.Index, t ident.Term, _ bool) (Result, error) {
 		if i != ident.Index(e.GetIndex()) || t != ident.Term(e.GetTerm()) {
 			return nil, ErrLeadershipLost
 		}
 		return nil, err
 	})
-}
-
-func decodeConfChange(e *pb.Entry) (*pb.ConfChangeV2, error) {
-	if e.GetType() != pb.EntryConfChangeV2 {
-		return nil, fmt.Errorf("%w: entry of type %v", ErrCorrupt, e.GetType())
-	}
-	cc := &pb.ConfChangeV2{}
-	if err := proto.Unmarshal(e.GetData(), cc); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
-	}
-	return cc, nil
 }

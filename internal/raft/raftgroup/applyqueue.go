@@ -11,6 +11,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/snaprecv"
 )
 
 // applySide is the state that belongs to the replica's apply worker: above all, how far the state machine is.
@@ -29,7 +31,7 @@ type applySide struct {
 	// index, term: the last entry applied.
 	index ident.Index
 	term  ident.Term
-	mem   *membership
+	mem   *etcdraft.Membership
 	// gen and dir: the live generation, where checkpoints go.
 	gen  uint64
 	dir  string
@@ -61,7 +63,7 @@ type applyTurn interface{ pass() }
 type applyItem struct {
 	entries   []*pb.Entry
 	responses []*pb.Message
-	install   *install
+	install   *snaprecv.Snapshot
 	fn        func(a *applySide)
 	// ahead: fn runs before items that wait for disk space.
 	ahead bool
@@ -83,7 +85,7 @@ func (q *applyQueue) postEntries(it applyItem, lazy bool, checkpoint uint64) {
 	size := 0
 	due := checkpoint + q.h.opt.Policy.ThresholdEntries
 	for _, e := range it.entries {
-		size += len(e.GetData()) + entryOverhead
+		size += len(e.GetData()) + etcdraft.EntryOverhead
 		lazy = lazy && e.GetType() == pb.EntryNormal && e.GetIndex() < due
 	}
 	q.mu.Lock()
@@ -93,8 +95,8 @@ func (q *applyQueue) postEntries(it applyItem, lazy bool, checkpoint uint64) {
 		return
 	}
 	q.size += size
-	total := q.h.memory.applying.add(int64(size))
-	if !lazy || q.size >= maxUnapplied || total >= min(maxUnappliedAll, q.h.opt.Memory.Applying/2) {
+	total := q.h.flow.AddApplying(int64(size))
+	if !lazy || q.size >= maxUnapplied || total >= min(maxUnappliedAll, q.h.flow.Limits().Applying/2) {
 		q.wakeLocked()
 	}
 }
@@ -109,7 +111,7 @@ func (q *applyQueue) wake() {
 func (q *applyQueue) wakeLocked() {
 	if !q.queued && !q.paused && len(q.items) > 0 {
 		q.queued = true
-		q.h.apply.add(q.shard, q.side)
+		q.h.apply.Add(q.shard, q.side)
 	}
 }
 
@@ -130,7 +132,7 @@ func (q *applyQueue) pause(items []applyItem) (waiting []applyItem) {
 	defer q.mu.Unlock()
 	q.items = append(slices.Clip(items), q.items...)
 	q.paused = true
-	q.h.memory.applying.add(-int64(q.size))
+	q.h.flow.AddApplying(-int64(q.size))
 	q.size = 0
 	return slices.Clip(q.items)
 }
@@ -155,17 +157,17 @@ func (a *applySide) reportApplied(it *applyItem) {
 	change := false
 	for _, m := range it.responses {
 		for _, e := range m.GetEntries() {
-			a.unreported += len(e.GetData()) + entryOverhead
+			a.unreported += len(e.GetData()) + etcdraft.EntryOverhead
 			change = change || e.GetType() != pb.EntryNormal
 		}
 	}
 	ev := localEvent{responses: it.responses}
-	if change || a.unreported >= maxUnreported || uint64(a.index) >= a.awaited.Load() {
+	if change || a.unreported >= etcdraft.MaxUnreported || uint64(a.index) >= a.awaited.Load() {
 		a.unreported = 0
 		a.toRaft.post(ev)
 		return
 	}
-	forgetData(it.responses)
+	etcdraft.ForgetData(it.responses)
 	a.toRaft.leave(ev)
 }
 
@@ -229,15 +231,12 @@ type applyBounds struct {
 // setAwaited sets the applied index at which the raft worker wants to be woken at once. It must
 // do so before it reads the applied index: then one of the two workers sees the other.
 func (r *raftSide) setAwaited() {
-	at := ident.Index(math.MaxUint64)
+	at := r.reads.AwaitedIndex()
 	if r.role == raft.StateLeader && r.termStart > 0 && !r.serving.Load() {
-		at = r.termStart
+		at = min(at, r.termStart)
 	}
-	for i := range r.reads.applying {
-		at = min(at, r.reads.applying[i].index)
-	}
-	if q := &r.idle.request; q.kind != 0 {
-		at = min(at, q.index)
+	if last, asked := r.activity.QuiesceRequest(); asked {
+		at = min(at, last)
 	}
 	r.awaited.Store(uint64(at))
 	if at != math.MaxUint64 {

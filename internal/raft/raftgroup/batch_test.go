@@ -18,6 +18,9 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
+	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -93,7 +96,7 @@ func (c *crowd) addLearners(from, to int) {
 }
 
 func (c *crowd) file(node ident.NodeID, i int) string {
-	return path.Join(checkpoint.GenDir(c.at(node, i).base, c.at(node, i).liveGen.Load()), machineFile)
+	return path.Join(c.at(node, i).dir.LivePath(), machineFile)
 }
 
 func (c *crowd) has(i int) bool {
@@ -172,8 +175,8 @@ func TestSlowSnapshotsFinishAndLetSmallOnesPass(t *testing.T) {
 		}
 		until := time.Now().Add(15 * time.Second)
 		c.nodes[1].setRefuse(func(string) error { time.Sleep(min(time.Until(until), 4*time.Second)); return nil })
-		c.nodes[1].setFilter(func(_ transport.PeerInfo, it item) bool {
-			return it.kind == itemStatus && it.state == transferAlive
+		c.nodes[1].setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Kind == raftwire.KindStatus && it.Code == raftwire.TransferAlive
 		})
 		c.addLearners(0, 2)
 		time.Sleep(time.Second)
@@ -217,7 +220,7 @@ func TestDamageInABatchIsRefused(t *testing.T) {
 		must(t, vfs.WriteFileSync(c.nodes[1].fs, c.file(1, 0), []byte("!"+c.data[0][1:])))
 		c.addLearners(0, 4)
 		c.await(1, 4)
-		c.eventually("the damage is reported", func() bool { return c.logged(errSentDamage.Error()) > 1 })
+		c.eventually("the damage is reported", func() bool { return c.logged(snaprecv.ErrSenderCorrupt.Error()) > 1 })
 		if c.at(2, 0).Status().SnapshotsInstalled > 0 {
 			t.Error("the damaged snapshot was installed")
 		}
@@ -289,9 +292,9 @@ func (c *crowd) cutAt(point string, keep int) {
 func TestManyEmptyReplicasTakeNoCheckpoints(t *testing.T) {
 	inCrowd(t, 260, 8, nil, func(c *crowd) {
 		host := c.nodes[1].host
-		for i, reason := range []func(*raftSide, *outbox){
-			func(r *raftSide, _ *outbox) { r.onLogPressure(r.last, false) },
-			func(r *raftSide, o *outbox) { r.nextCkpt = r.now.Add(-time.Second); r.slowTick(o) },
+		for i, reason := range []func(*raftSide, *raftwire.Outbox){
+			func(r *raftSide, _ *raftwire.Outbox) { r.onLogPressure(r.last, false) },
+			func(r *raftSide, o *raftwire.Outbox) { r.nextCkpt = r.now.Add(-time.Second); r.slowTick(o) },
 		} {
 			c.grow(i, 100<<10)
 			for _, r := range host.Replicas() {
@@ -301,7 +304,7 @@ func TestManyEmptyReplicasTakeNoCheckpoints(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		idle := c.at(1, 9)
-		for range patientRequests + 1 {
+		for range ignoredPressureRequests + 1 {
 			host.onLogPressure([]raftlog.Holder{{Replica: idle.ID(), UpTo: 2}}, false)
 		}
 		time.Sleep(time.Millisecond)
@@ -341,7 +344,8 @@ func TestAbsentNodeGetsEachSnapshotOnce(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		outrun()
 		c.await(0, n)
-		if st := back.rcv.Stats(); st.Completed != n || st.BytesReused != n*size || c.logged("offered") > fewOffers {
+		if st := back.rcv.Stats(); st.Completed != n || st.BytesReused != n*size ||
+			c.logged("offered") > snapsend.FewOffers {
 			t.Errorf("%+v, %d offers", st, c.logged("offered"))
 		}
 	})

@@ -2,7 +2,6 @@ package raftgroup
 
 import (
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -10,6 +9,9 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // campaign holds the elections of a replica that has no leader. Raft gets no ticks meanwhile. An election is planned
@@ -52,12 +54,12 @@ const (
 )
 
 // peersChanged reacts to nodes that came and went.
-func (r *campaign) peersChanged(o *outbox, events []nodeEvent) {
+func (r *campaign) peersChanged(o *raftwire.Outbox, events []liveness.Event) {
 	lost := false
 	for _, ev := range events {
-		if ev.what == nodeLost {
+		if ev.Change == liveness.NodeDisconnected {
 			lost = true
-			r.nodeDown(ev.node)
+			r.nodeDown(ev.Node)
 		}
 	}
 	r.handleReady(o)
@@ -75,7 +77,7 @@ func (r *campaign) peersChanged(o *outbox, events []nodeEvent) {
 // nodeDown handles a lost connection. Members that are back already stay as they are.
 func (r *campaign) nodeDown(node ident.NodeID) {
 	if r.role != raft.StateLeader {
-		if r.lead != raft.None && r.nodeOf(r.lead) == node && !r.isPresent(r.lead) {
+		if r.lead != raft.None && r.roster.NodeOf(r.lead) == node && !r.roster.IsPresent(r.lead) {
 			// Without this the followers would refuse each other's PreVote until
 			// their lease on the dead leader runs out.
 			_ = r.rn.ForgetLeader() // never fails on a follower
@@ -83,37 +85,37 @@ func (r *campaign) nodeDown(node ident.NodeID) {
 		return
 	}
 	for _, f := range r.followers() {
-		if f.Node != node || r.isPresent(uint64(f.Replica)) {
+		if f.Node != node || r.roster.IsPresent(uint64(f.Replica)) {
 			continue
 		}
 		r.rn.ReportUnreachable(uint64(f.Replica))
-		if f.State == "StateSnapshot" {
-			r.offers.failed(f.Replica)
+		if f.State == liveness.StateSnapshot {
+			r.offers.Fail(f.Replica)
 		}
 	}
 }
 
 // forgetUnreachableLeader checks a leader that became known in this pass. The last messages of a dead node may
 // arrive after its PeerDown, and must not renew its lease here.
-func (r *campaign) forgetUnreachableLeader(o *outbox) {
+func (r *campaign) forgetUnreachableLeader(o *raftwire.Outbox) {
 	if !r.newLeader {
 		return
 	}
 	r.newLeader, r.term = false, r.hs.Term // its election is over
 	r.cancel()
-	node := r.nodeOf(r.lead)
-	if node != 0 && !r.h.reachable(node) || r.hs.Term <= r.endedTerm {
+	node := r.roster.NodeOf(r.lead)
+	if node != 0 && !r.h.monitor.Reachable(node) || r.hs.Term <= r.endedTerm {
 		r.forgetLeader(o)
 	}
 }
 
-func (r *campaign) forgetLeader(o *outbox) {
+func (r *campaign) forgetLeader(o *raftwire.Outbox) {
 	_ = r.rn.ForgetLeader() // never fails on a follower
 	r.handleReady(o)
 }
 
 // leaderResigned takes the report that the leadership of a term has ended.
-func (r *campaign) leaderResigned(o *outbox, term ident.Term) {
+func (r *campaign) leaderResigned(o *raftwire.Outbox, term ident.Term) {
 	r.handleReady(o) // the next leader may have come in this pass
 	r.endedTerm = max(r.endedTerm, term)
 	if r.role == raft.StateFollower && r.lead != raft.None && r.hs.Term <= term {
@@ -123,13 +125,13 @@ func (r *campaign) leaderResigned(o *outbox, term ident.Term) {
 }
 
 // beforePreVote ends the lease of a leader that is gone, or that stands for election itself.
-func (r *campaign) beforePreVote(o *outbox, m *pb.Message) {
+func (r *campaign) beforePreVote(o *raftwire.Outbox, m *pb.Message) {
 	r.handleReady(o)
 	if r.role != raft.StateFollower || r.lead == raft.None {
 		return
 	}
 	stands := m.GetFrom() == r.lead && m.GetTerm() > uint64(r.hs.Term)
-	if stands || r.leaderIsSilent() || !r.isPresent(r.lead) {
+	if stands || r.activity.LeaderIsSilent(r.raftState()) || !r.roster.IsPresent(r.lead) {
 		r.forgetLeader(o)
 	}
 }
@@ -146,7 +148,7 @@ func (r *campaign) cancel() {
 func (r *campaign) plan() {
 	deposed := r.deposed
 	r.deposed = false
-	if r.lead != raft.None && !r.leaderIsSilent() {
+	if r.lead != raft.None && !r.activity.LeaderIsSilent(r.raftState()) {
 		r.cancel()
 		r.attempts = 0
 		r.failed = 0
@@ -170,7 +172,7 @@ func (r *campaign) plan() {
 	case r.isPlanned():
 	case deposed:
 		r.after(r.h.opt.ElectionTimeout/2 + r.turn())
-	case r.lead != raft.None: // see Options.silence
+	case r.lead != raft.None: // see liveness.Monitor.Silence
 		r.after(r.h.opt.HeartbeatInterval + r.delay())
 	default:
 		r.after(r.delay())
@@ -185,7 +187,7 @@ func (r *campaign) after(d time.Duration) {
 		return
 	}
 	r.at = time.Now().Add(d)
-	r.h.timers.after(d, func() { r.notify(func(in *inbox) { in.flags |= flagCampaign }) })
+	r.h.timers.After(d, func() { r.notify(func(in *inbox) { in.flags |= flagCampaign }) })
 }
 
 // onTimer makes the planned election due. The timer of a plan that was replaced does nothing.
@@ -206,18 +208,18 @@ func (r *campaign) mayBegin() bool {
 	if r.state.Ended() || !r.released.Load() {
 		return false
 	}
-	leaves := slices.Contains(r.mem.conf.GetVotersOutgoing(), uint64(r.spec.Replica))
-	return (r.votes() || leaves) && r.isMajority(r.isPresent)
+	leaves := r.membership().IsOutgoingVoter(uint64(r.spec.Replica))
+	return (r.votes() || leaves) && r.roster.MajorityIsPresent()
 }
 
 // isLastChoice reports whether this replica should lead only if no other can.
 func (r *campaign) isLastChoice() bool {
-	return r.h.ownFitness() != Fit || r.damage.err != nil || r.state != StateRunning || !r.votes()
+	return r.h.monitor.OwnFitness() != Fit || r.corruption.err != nil || r.state != StateRunning || !r.votes()
 }
 
 // isFirstChoice reports whether no other voter is expected to stand before this one.
 func (r *campaign) isFirstChoice() bool {
-	if vote := r.durable.Vote; !r.led && vote != 0 && r.mayAnswer(uint64(vote)) {
+	if vote := r.durable.Vote; !r.led && vote != 0 && r.roster.MayAnswer(uint64(vote)) {
 		return vote == r.spec.Replica
 	}
 	return r.rank() == 0
@@ -227,8 +229,8 @@ func (r *campaign) isFirstChoice() bool {
 // last go first. The others follow in the order of their succession, 100 ms apart, so
 // that two rarely stand for election at once. A voter that is damaged, or whose node is not fit, comes last.
 func (r *campaign) delay() time.Duration {
-	voters := r.mem.conf.GetVoters()
-	if len(voters) == 1 && len(r.mem.conf.GetVotersOutgoing()) == 0 && r.attempts == 0 {
+	voters := r.membership().Conf().GetVoters()
+	if len(voters) == 1 && !r.membership().IsJoint() && r.attempts == 0 {
 		return 0
 	}
 	last := r.isLastChoice()
@@ -245,7 +247,7 @@ func (r *campaign) delay() time.Duration {
 	if r.attempts > 0 {
 		return d + campaignRetry
 	}
-	if r.last == initialVoterIndex && r.h.hasManyReplicas() && r.rank() > 0 {
+	if r.last == etcdraft.InitialIndex && r.h.hasManyReplicas() && r.rank() > 0 {
 		d += 2 * r.h.opt.ElectionTimeout // the first choice may not have created its replica of this new group yet
 	}
 	return d
@@ -253,10 +255,10 @@ func (r *campaign) delay() time.Duration {
 
 // rank is this voter's place among those that may answer. Those on fitter nodes come first.
 func (r *campaign) rank() int {
-	rank, own, before := 0, r.h.ownFitness(), true
+	rank, own, before := 0, r.h.monitor.OwnFitness(), true
 	for _, m := range r.handover.succession() {
 		before = before && m.Replica != r.spec.Replica
-		if f := r.h.fitness(m.Node); (f < own || f == own && before) && r.mayAnswer(uint64(m.Replica)) {
+		if f := r.h.monitor.Fitness(m.Node); (f < own || f == own && before) && r.roster.MayAnswer(uint64(m.Replica)) {
 			rank++
 		}
 	}
@@ -270,9 +272,9 @@ func (r *campaign) turn() time.Duration {
 }
 
 // stand stands for election, and plans another attempt in case the others were not there yet.
-func (r *campaign) stand(o *outbox) {
+func (r *campaign) stand(o *raftwire.Outbox) {
 	r.attempts++
-	if !r.mustNotLead() {
+	if !r.roster.MustNotLead() {
 		_ = r.rn.Campaign() // refused while a membership change is not applied: the retry comes
 	}
 	r.handleReady(o)
@@ -281,16 +283,16 @@ func (r *campaign) stand(o *outbox) {
 
 // confChanged gives an accepted membership change to raft, before the response of its entry (correctness rule 22). An
 // installed snapshot already contains the changes below its index.
-func (r *raftSide) confChanged(o *outbox, c *confApplied) {
+func (r *raftSide) confChanged(o *raftwire.Outbox, c *confApplied) {
 	if uint64(c.index) <= r.fence.Load() {
 		return
 	}
 	cs := r.rn.ApplyConfChange(c.cc)
-	invariant.Check(cs.Equivalent(c.after.conf) == nil, "group %d: raft's configuration %v at %d, applied was %v",
-		r.spec.Group, cs, c.index, c.after.conf)
+	invariant.Check(cs.Equivalent(c.after.Conf()) == nil, "group %d: raft's configuration %v at %d, applied was %v",
+		r.spec.Group, cs, c.index, c.after.Conf())
 	r.lastConf = c.index
 	r.setMembers(c.after)
-	if _, ok := c.after.find(ident.ReplicaID(r.lead)); !ok && r.lead != raft.None && r.role == raft.StateFollower {
+	if _, ok := c.after.Find(ident.ReplicaID(r.lead)); !ok && r.lead != raft.None && r.role == raft.StateFollower {
 		r.campaign.forgetLeader(o) // it stepped down because it was removed: do not wait until its lease ends
 	}
 }

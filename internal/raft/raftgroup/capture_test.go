@@ -2,11 +2,13 @@ package raftgroup
 
 import (
 	"bytes"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
 )
 
 func (nd *node) capture(t *testing.T) *Captured {
@@ -44,10 +46,11 @@ func TestCapture(t *testing.T) {
 		must(c.t, err)
 		sm, err := OpenMemory(nil, "", read, nil)
 		must(c.t, err)
-		mem, err := checkpointMembership(ck)
+		mem, err := etcdraft.MembershipAt(ck)
 		must(c.t, err)
 		keys := sm.(*MemoryStateMachine).Len()
-		if ck.Point.Index != st.AppliedIndex || keys != 5 || len(mem.members) != 3 || !bytes.Equal(read, blob.Bytes()) {
+		if ck.Point.Index != st.AppliedIndex || keys != 5 || len(mem.Members()) != 3 ||
+			!bytes.Equal(read, blob.Bytes()) {
 			c.t.Fatalf("%+v with %d keys", ck, keys)
 		}
 		if n := l.replica().Status().CheckpointsCreated; n != 0 {
@@ -90,17 +93,29 @@ func TestCutOffLeaderLeadsNoIdleGroup(t *testing.T) {
 
 // After its process stood still, a leader is still idle, but its contacts prove nothing.
 func TestOldContactsProveNoLeadership(t *testing.T) {
-	inCluster(t, 3, nil, func(c *cluster) {
+	var standstill atomic.Bool
+	inCluster(t, 3, func(c *cluster) {
+		c.tune = func(o *Options) {
+			o.OnWork = func(w Work) {
+				if w.Kind == WorkTicker && standstill.Load() {
+					time.Sleep(5 * time.Second)
+				}
+			}
+		}
+	}, func(c *cluster) {
 		c.create(3)
 		c.fill("k", 0, 1)
 		c.waitIdle()
-		time.Sleep(time.Millisecond) // between two ticks
 		r := c.leader().replica()
-		r.h.contacts.mu.Lock()
-		r.h.contacts.checked = r.h.contacts.checked.Add(-time.Minute)
-		r.h.contacts.mu.Unlock()
-		if r.LeadsIdleGroup(r.Status().Term) {
-			c.t.Fatal("it relies on contacts of a minute ago")
+		if !r.LeadsIdleGroup(r.Status().Term) {
+			c.t.Fatal("it does not rely on fresh contacts")
+		}
+
+		standstill.Store(true)
+		defer standstill.Store(false)
+		time.Sleep(2 * time.Second)
+		if st := r.Status(); !st.Idle || r.LeadsIdleGroup(st.Term) {
+			c.t.Fatalf("it relies on contacts of seconds ago, or is not idle: %+v", st)
 		}
 	})
 }

@@ -8,10 +8,11 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/sched"
 )
 
 // checkpointRetry is the least time between a failed checkpoint and the next attempt.
@@ -59,6 +60,22 @@ func (c *ckptSide) fail(err error) {
 	c.done = nil
 	for _, w := range ws {
 		w.done(0, err)
+	}
+}
+
+// checkpointDue returns which threshold of p asks for a checkpoint, or "". entries and bytes count what was
+// applied since the last one. Without applied entries no checkpoint is due, because the last one still
+// describes the whole state.
+func checkpointDue(p *Policy, entries uint64, bytes int64) string {
+	switch {
+	case entries == 0:
+		return ""
+	case p.ThresholdEntries > 0 && entries >= p.ThresholdEntries:
+		return "entries"
+	case p.ThresholdBytes > 0 && bytes >= p.ThresholdBytes:
+		return "bytes"
+	default:
+		return ""
 	}
 }
 
@@ -118,7 +135,7 @@ func (a *applySide) checkpointNow(why string, done func(ident.Index, error)) {
 	if job.bytes > smallCheckpoint {
 		units = checkpointShares
 	}
-	a.h.bg.run(units, job.run)
+	a.h.checkpointPool.Run(units, job.run)
 	job.stall = time.Since(start)
 }
 
@@ -162,9 +179,9 @@ func (j *checkpointJob) run() {
 		"index", j.at.index, "term", j.at.term, "bytes", j.bytes, "reused", 0, "took", time.Duration(0), "reason",
 		j.why)
 	t.writing.Add(1)
-	r.bg.Lock()
-	info, syncErr, err := j.write()
-	r.bg.Unlock()
+	var info checkpoint.WriteInfo
+	var syncErr, err error
+	r.dir.Exclusively(func() { info, syncErr, err = j.write() })
 	t.writing.Add(-1)
 	if err == nil {
 		t.created.observe(time.Since(j.started))
@@ -185,7 +202,7 @@ func (j *checkpointJob) write() (info checkpoint.WriteInfo, syncErr, err error) 
 	}
 	ck := j.at.header(j.r.spec.Group, j.capture.Files(), time.Now())
 	j.named = j.at.size
-	if err := j.r.anchor(); err != nil {
+	if err := j.r.dir.Anchor(); err != nil {
 		return info, nil, err
 	}
 	info, err = checkpoint.Write(j.r.h.opt.FS, j.dir, ck, j.r.h.opt.Compression, j.capture.WriteTo)
@@ -199,11 +216,8 @@ func (j *checkpointJob) write() (info checkpoint.WriteInfo, syncErr, err error) 
 // header describes the checkpoint of a capture with these files.
 func (c *checkpointInfo) header(g ident.RaftGroupID, files []CaptureFile, at time.Time) checkpoint.Checkpoint {
 	ck := checkpoint.Checkpoint{
-		Group: g,
-		Point: checkpoint.Point{
-			Index: c.index, Term: c.term, ConfState: c.mem.confBytes(),
-			Members: appendMembers(nil, c.mem.members), ConfGeneration: c.mem.generation,
-		},
+		Group:     g,
+		Point:     c.mem.Point(c.index, c.term, c.mem.Generation()),
 		CreatedAt: at,
 	}
 	for _, f := range files {
@@ -227,7 +241,7 @@ func (a *applySide) checkpointDone(j *checkpointJob, info checkpoint.WriteInfo, 
 			time.Since(j.started))
 		at := j.at
 		a.raiseSnapIndex(at.index) // those who wait for the checkpoint see it in the status
-		a.toRaft.post(localEvent{quiet: true, fn: func(r *raftSide, _ *outbox) { r.adoptCheckpoint(&at) }})
+		a.toRaft.post(localEvent{quiet: true, fn: func(r *raftSide, _ *raftwire.Outbox) { r.adoptCheckpoint(&at) }})
 	case err != nil && !stale && !isStopped(err):
 		a.log.Error("Failed to create snapshot for "+a.spec.Name, "topic", a.spec.Topic, "partition", a.spec.Partition,
 			"index", j.at.index, "term", j.at.term, "bytes", info.FileBytes, "reused", j.named, "took",
@@ -344,23 +358,20 @@ func (r *raftCore) snapshotForRaft() (*pb.Snapshot, error) {
 	if r.stateless {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	least := checkpointInfo{index: r.leastSnapshot(), mem: r.mem}
+	least := checkpointInfo{index: r.leastSnapshot(), mem: r.membership()}
 	return least.raftSnapshot(), nil
 }
 
 // leastSnapshot returns the lowest index of a snapshot that helps a follower. One below the last applied membership
 // change would carry an old configuration, and raft would ignore it each time (correctness rule 14).
-func (r *raftCore) leastSnapshot() ident.Index { return max(r.lastConf, r.st.first-1) }
+func (r *raftCore) leastSnapshot() ident.Index { return max(r.lastConf, r.storage.First()-1) }
 
 func (r *raftCore) canOfferCheckpoint() bool {
 	return r.ckpt != nil && r.ckpt.index >= r.leastSnapshot()
 }
 
 // raftSnapshot is the checkpoint as raft sees it.
-func (c *checkpointInfo) raftSnapshot() *pb.Snapshot {
-	index, term := uint64(c.index), uint64(c.term)
-	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{ConfState: c.mem.conf, Index: &index, Term: &term}}
-}
+func (c *checkpointInfo) raftSnapshot() *pb.Snapshot { return c.mem.Snapshot(c.index, c.term) }
 
 // TakeCheckpoint takes a checkpoint soon. done, if not nil, is called when a checkpoint at or above the currently
 // applied index is durable.
@@ -407,16 +418,6 @@ func (r *Replica) takeLastCheckpoint(done func(ident.Index, error)) {
 // scheduleCheckpoint sets the time of the next periodic one.
 func (r *raftCore) scheduleCheckpoint() {
 	if iv := r.h.opt.Policy.Interval; iv > 0 {
-		r.nextCkpt = time.Now().Add(jitter(iv, r.spec.Replica))
+		r.nextCkpt = time.Now().Add(sched.Jitter(iv, r.spec.Replica))
 	}
-}
-
-// checkpointMembership decodes the membership that a checkpoint carries.
-func checkpointMembership(ck checkpoint.Checkpoint) (*membership, error) {
-	rd := codec.NewReader(ck.Point.Members, ErrCorrupt)
-	members := decodeMembers(&rd)
-	if err := rd.End(); err != nil {
-		return nil, fmt.Errorf("members of the checkpoint at index %d: %w", ck.Point.Index, err)
-	}
-	return membershipOf(ck.Point.ConfState, members, ck.Point.ConfGeneration)
 }

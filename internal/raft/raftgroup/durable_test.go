@@ -17,8 +17,11 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -88,7 +91,7 @@ func TestRule12PublishedFollowsTheCheckpoint(t *testing.T) {
 		r := nd.replica()
 		sm := r.StateMachine().(*hooked)
 		found := func() ident.Index {
-			ck, err := checkpoint.ReadHeader(powerCut(nd.fs), checkpoint.GenDir(r.base, 1))
+			ck, err := checkpoint.ReadHeader(powerCut(nd.fs), checkpoint.GenDir(r.dir.Path(), 1))
 			if err != nil {
 				return 0
 			}
@@ -132,13 +135,13 @@ func TestRule14ConfStateIsThatAtTheIndex(t *testing.T) {
 		})
 		close(gate)
 		index := <-done
-		ck, err := checkpoint.ReadHeader(c.nodes[1].fs, checkpoint.GenDir(r.base, 1))
+		ck, err := checkpoint.ReadHeader(c.nodes[1].fs, checkpoint.GenDir(r.dir.Path(), 1))
 		must(t, err)
-		m, err := checkpointMembership(ck)
+		m, err := etcdraft.MembershipAt(ck)
 		must(t, err)
-		if ck.Point.Index != index || len(m.members) != 1 || len(m.conf.GetLearners()) != 0 ||
+		if ck.Point.Index != index || len(m.Members()) != 1 || len(m.Conf().GetLearners()) != 0 ||
 			ck.Point.ConfGeneration != 0 {
-			t.Fatalf("checkpoint at %d (%d): %v, %+v", ck.Point.Index, index, m.conf, m.members)
+			t.Fatalf("checkpoint at %d (%d): %v, %+v", ck.Point.Index, index, m.Conf(), m.Members())
 		}
 	})
 }
@@ -218,13 +221,13 @@ func TestRule16DoneIsDurable(t *testing.T) {
 		id, dirID, disk := c.away()
 		var done atomic.Int32
 		for _, nd := range c.nodes {
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-				if it.kind != itemStatus || it.state != transferDone {
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				if it.Kind != raftwire.KindStatus || it.Code != raftwire.TransferDone {
 					return false
 				}
 				done.Add(1)
-				if got := installedOn(t, powerCut(disk), dirID, it.from); got < it.index {
-					t.Errorf("done at index %d, the disk has %d", it.index, got)
+				if got := installedOn(t, powerCut(disk), dirID, it.From); got < it.Index {
+					t.Errorf("done at index %d, the disk has %d", it.Index, got)
 				}
 				return false
 			})
@@ -267,33 +270,33 @@ func TestRule15AcknowledgesWhatIsDurable(t *testing.T) {
 		time.Sleep(time.Second)
 		var mu sync.Mutex
 		var acks []uint64
-		l.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.kind == itemMessage && it.from == f.replica().ID() && it.msg.GetType() == pb.MsgAppResp {
+		l.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Kind == raftwire.KindMessage && it.From == f.replica().ID() && it.Message.GetType() == pb.MsgAppResp {
 				mu.Lock()
 				defer mu.Unlock()
-				acks = append(acks, it.msg.GetIndex())
+				acks = append(acks, it.Message.GetIndex())
 			}
 			return false
 		})
 		r := f.replica()
 		done := make(chan ident.Index, 1)
-		r.onRaftWorker(func(r *raftSide, o *outbox) {
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			r.durable.Commit -= 3 // the last appends are still on their way to the disk
-			body := offerMsg{first: 2, offer: snapshot.Offer{
+			body := raftwire.Offer{First: 2, Snapshot: snapshot.Offer{
 				Group:   testGroup,
 				Index:   r.hs.Commit,
 				Term:    r.hs.Term,
 				Files:   1,
 				Sources: []snapshot.OfferSource{{Node: l.id, Pin: 1}},
 			}}
-			r.install.takeOffer(o, &item{
-				kind:  itemOffer,
-				from:  l.replica().ID(),
-				to:    r.spec.Replica,
-				group: testGroup,
-				term:  r.hs.Term,
-				offer: body.encode(),
-				src:   &frameSource{node: l.id, dirID: l.dirID},
+			r.takeOffer(o, &raftwire.Item{
+				Kind:   raftwire.KindOffer,
+				From:   l.replica().ID(),
+				To:     r.spec.Replica,
+				Group:  testGroup,
+				Term:   r.hs.Term,
+				Offer:  body.Encode(),
+				Source: &raftwire.Source{Node: l.id, DirectoryID: l.dirID},
 			})
 			done <- r.durable.Commit
 		})
@@ -315,21 +318,22 @@ func TestRule10MembershipChangeBelowTheFence(t *testing.T) {
 		c.leader()
 		r := c.nodes[1].replica()
 		done := make(chan struct{})
-		r.onRaftWorker(func(r *raftSide, o *outbox) {
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			defer close(done)
 			before, at := r.rn.Status().Config.String(), r.hs.Commit
-			cc := ConfChange{
+			data := testkit.Must(ConfChange{
 				Generation: 1, AddLearner: []Member{{Replica: 99, Node: 4, DirectoryID: dirIDOf(4, 0)}},
-			}.toRaft()
-			after, err := r.mem.next(proto.CloneOf(cc), at)
+			}.Encode())
+			cc := testkit.Must(etcdraft.DecodeConfChange(&pb.Entry{Type: pb.EntryConfChangeV2.Enum(), Data: data}))
+			after, err := r.membership().Next(proto.CloneOf(cc), at)
 			if err != nil {
 				t.Error(err)
 				return
 			}
 			r.fence.Store(uint64(at))
 			r.confChanged(o, &confApplied{index: at, cc: cc, after: after})
-			if got := r.rn.Status().Config.String(); got != before || len(r.mem.members) != 3 {
-				t.Errorf("raft has %s, before %s; %d members", got, before, len(r.mem.members))
+			if got := r.rn.Status().Config.String(); got != before || len(r.membership().Members()) != 3 {
+				t.Errorf("raft has %s, before %s; %d members", got, before, len(r.membership().Members()))
 			}
 		})
 		<-done

@@ -1,6 +1,12 @@
 package raftgroup
 
-import "errors"
+import (
+	"errors"
+
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/pending"
+	"chronik/internal/raft/raftgroup/raftwire"
+)
 
 // Errors a Waiter, ReadIndex or a Host method gets. ErrNotLeader, ErrBusy and ErrTooLarge mean that the proposal was
 // never appended; after any other error its entry may still be applied.
@@ -9,7 +15,7 @@ var (
 	ErrReleased = errors.New("the capture was released")
 	// ErrNotLeader: this replica does not lead, or has not yet applied its own
 	// term's empty entry (correctness rule 25).
-	ErrNotLeader = errors.New("not the leader")
+	ErrNotLeader = pending.ErrNotLeader
 	// ErrBusy: too many bytes wait to be committed, leadership is being handed over, or the majority needs a halted
 	// replica whose log is full.
 	ErrBusy = errors.New("too much in flight")
@@ -18,9 +24,9 @@ var (
 	// ErrLeadershipLost: leadership ended after the proposal was appended.
 	ErrLeadershipLost = errors.New("leadership lost, the outcome is unknown")
 	// ErrTimeout: the deadline passed before the entry was applied.
-	ErrTimeout = errors.New("deadline passed, the outcome is unknown")
+	ErrTimeout = pending.ErrTimeout
 	// ErrNotEnoughReplicasAfterAppend: applied, but not on MinReplicas voters in time.
-	ErrNotEnoughReplicasAfterAppend = errors.New("applied, but on too few replicas before the deadline")
+	ErrNotEnoughReplicasAfterAppend = pending.ErrNotEnoughReplicasAfterAppend
 	// ErrQuarantined: the replica takes no part any more.
 	ErrQuarantined = errors.New("replica is quarantined")
 	// ErrStopped: the replica or the host has stopped.
@@ -29,15 +35,15 @@ var (
 	ErrExists = errors.New("a replica of the group exists")
 	// ErrStaleGeneration: a membership change carried an older generation than
 	// one applied before, or would undo one (correctness rule 22).
-	ErrStaleGeneration = errors.New("stale generation of membership")
+	ErrStaleGeneration = etcdraft.ErrStaleGeneration
 	// ErrConfChangeRefused: another membership change is pending, or the change does not apply to the configuration.
-	ErrConfChangeRefused = errors.New("membership change refused")
+	ErrConfChangeRefused = etcdraft.ErrConfChangeRefused
 	// ErrBadFrame: a frame does not decode.
-	ErrBadFrame = errors.New("bad raft frame")
+	ErrBadFrame = raftwire.ErrBadFrame
 	// ErrMisplaced is an error of a Placer's Apply: the blocks of an entry lie where they do not belong.
 	ErrMisplaced = errors.New("an entry lies at a wrong place")
 	// ErrCorrupt: a replica's files do not fit its log, or each other.
-	ErrCorrupt = errors.New("replica state is corrupt")
+	ErrCorrupt = etcdraft.ErrCorrupt
 )
 
 // isStopped reports whether an error means only that the replica is ending.

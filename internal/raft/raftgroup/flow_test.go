@@ -7,11 +7,10 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"chronik/internal/base/ident"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -66,7 +65,8 @@ func inFlowCluster(t *testing.T, test func(c *flowCluster)) {
 		}
 		c.awaitEqual()
 		c.nodes[3].setTap(func(_ transport.PeerInfo, frame []byte) {
-			_, _ = decodeFrame(frame, func(it item) { c.arrived.Add(int64(it.size)) }) // the node checks it
+			// The node checks the frame.
+			_, _ = raftwire.Decode(frame, func(it raftwire.Item) { c.arrived.Add(int64(it.EntryBytes)) })
 		})
 		test(c)
 		c.openValves()
@@ -205,9 +205,9 @@ func TestTurnAcknowledgesNothing(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 		}
 		arrived := c.arrived.Load()
-		c.nodes[3].host.release(0, flowShare) // as if other groups had made room
+		c.nodes[3].host.flow.Release(0, flowShare) // as if other groups had made room
 		time.Sleep(300 * time.Millisecond)
-		c.nodes[3].host.memory.received.Add(flowShare)
+		c.nodes[3].host.flow.Reserve(0, flowShare)
 		if got := r.commitIndex.Load(); got != before || c.arrived.Load() == arrived {
 			t.Errorf("the turn sent %d bytes, and committed %d entries", c.arrived.Load()-arrived, got-before)
 		}
@@ -218,7 +218,7 @@ func TestTurnAcknowledgesNothing(t *testing.T) {
 func TestHangingDiskHoldsLittleWithoutFlowControl(t *testing.T) {
 	inFlowCluster(t, func(c *flowCluster) {
 		for _, nd := range c.nodes {
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool { return it.state == roomAsked })
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool { return it.Code == raftwire.CreditRequest })
 		}
 		c.disks[3].shut.Store(true)
 		c.fill(flowGroups, 20)
@@ -233,8 +233,8 @@ func TestLostFramesLoseNoRoom(t *testing.T) {
 	inFlowCluster(t, func(c *flowCluster) {
 		for _, nd := range c.nodes {
 			var n atomic.Int64
-			nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-				return (it.size > 0 || it.state >= roomAsked) && n.Add(1)%7 == 0
+			nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				return (it.EntryBytes > 0 || it.Code >= raftwire.CreditRequest) && n.Add(1)%7 == 0
 			})
 		}
 		c.disks[3].delay.Store(int64(50 * time.Millisecond))
@@ -254,10 +254,10 @@ func TestElectionsAndMetadataNeedNoRoom(t *testing.T) {
 	inFlowCluster(t, func(c *flowCluster) {
 		c.fill(1, 1)
 		for _, nd := range c.nodes {
-			nd.host.memory.received.Add(2 * flowShare)
-			defer nd.host.release(0, 2*flowShare)
-			nd.host.memory.applying.add(flowShare)
-			defer nd.host.memory.applying.add(-flowShare)
+			nd.host.flow.Reserve(0, 2*flowShare)
+			defer nd.host.flow.Release(0, 2*flowShare)
+			nd.host.flow.AddApplying(flowShare)
+			defer nd.host.flow.AddApplying(-flowShare)
 		}
 		for range 10 {
 			c.begin(0, flowEntry)
@@ -301,14 +301,4 @@ func TestProposalsCountAfterTheirTimeout(t *testing.T) {
 		c.openValves()
 		must(c.t, h.AwaitRoom(c.t.Context()))
 	})
-}
-
-func TestSmallEntryLeavesItsFrame(t *testing.T) {
-	h := &engine{opt: Options{Memory: Memory{Received: flowShare}}}
-	frame := make([]byte, frameBytes)
-	e := &pb.Entry{Data: frame[:flowEntry]}
-	h.detach(&item{size: flowEntry, msg: &pb.Message{Entries: []*pb.Entry{e}}}, len(frame))
-	if len(e.GetData()) != flowEntry || &e.GetData()[0] == &frame[0] {
-		t.Error("the entry keeps its frame")
-	}
 }

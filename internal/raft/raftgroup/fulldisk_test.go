@@ -17,6 +17,8 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // Rule 31: a full disk pauses apply and ends with the space.
@@ -96,7 +98,7 @@ func TestRule31EntriesThatFreeRoomAreApplied(t *testing.T) {
 		}
 		first := <-ws[0]
 		must(c.t, first.err)
-		ck, err := checkpoint.ReadHeader(nd.fs, checkpoint.GenDir(nd.replica().base, firstGeneration))
+		ck, err := checkpoint.ReadHeader(nd.fs, checkpoint.GenDir(nd.replica().dir.Path(), firstGeneration))
 		if err != nil || ck.Point.Index != first.index {
 			c.t.Errorf("checkpoint at %d, %v; applied is %d", ck.Point.Index, err, first.index)
 		}
@@ -131,7 +133,7 @@ func TestRuleO14LogIsTrimmedWhileApplyWaits(t *testing.T) {
 		r := c.leader().replica()
 		sm.full.Store(true)
 		free, take := make(waiter, 1), make(waiter, 1)
-		r.onRaftWorker(func(*raftSide, *outbox) { // so that one pass has both
+		r.onRaftWorker(func(*raftSide, *raftwire.Outbox) { // so that one pass has both
 			r.Propose([]byte("free=1"), ProposeOptions{}, free)
 			r.Propose([]byte("take=1"), ProposeOptions{}, take)
 		})
@@ -237,7 +239,7 @@ func TestRule31FailedSyncHalts(t *testing.T) {
 // that reads work.
 func TestRule31FullNodeTakesNoEntries(t *testing.T) {
 	const all = -1
-	value := strings.Repeat("v", 2*smallEntry)
+	value := strings.Repeat("v", 2*etcdraft.SmallEntry)
 	var full atomic.Int32 // the node whose disk is full
 	inCluster(t, 3, func(c *cluster) {
 		c.tune = func(o *Options) {

@@ -8,7 +8,8 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/raft/transport"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // A halted replica takes no checkpoint, so its log only grows. A failing disk halts many replicas at once, and together
@@ -16,7 +17,7 @@ import (
 //
 //  1. The raftlog needs room and the replica's log is large. From now on, its reports say that its log is full.
 //  2. At each report, the leader looks at what the other voters have stored since the report before.
-//  3. If a majority without halted replicas has stored a new entry, the leader answers notNeeded, and the replica is
+//  3. If a majority without halted replicas has stored a new entry, the leader answers NotNeeded, and the replica is
 //     quarantined. A voter that is only connected is no proof, because its disk may be wiped.
 //  4. If no such majority has even the entries from before, the leader refuses proposals. Changes of the members go on,
 //     and the halted replica stores them, so that lost voters can be replaced.
@@ -32,7 +33,7 @@ func (r *raftCore) noteFullLog(urgent bool) {
 	if urgent {
 		most = min(most, haltedLogMax)
 	}
-	r.damage.logFull = r.damage.logFull || r.view.Bytes() >= most
+	r.corruption.logFull = r.corruption.logFull || r.view.Bytes() >= most
 }
 
 // fullLogReport is a leader's note of a halted follower whose log is full.
@@ -44,31 +45,32 @@ type fullLogReport struct {
 	needed bool
 }
 
-func (f fullLogReport) valid() bool { return time.Since(f.at) < reportValid }
+func (f fullLogReport) valid() bool { return time.Since(f.at) < liveness.ReportValid }
 
 // onFullLog is step 2.
-func (r *raftCore) onFullLog(o *outbox, it *item) {
-	if r.role != raft.StateLeader || it.term != r.hs.Term {
+func (r *raftCore) onFullLog(o *raftwire.Outbox, it *raftwire.Item) {
+	if r.role != raft.StateLeader || it.Term != r.hs.Term {
 		return
 	}
-	before := r.answers.fullLogs[it.from]
+	before := r.fullLogs[it.From]
 	now := fullLogReport{at: time.Now(), last: r.last}
 	if before.valid() {
 		now.needed = !r.spec.Priority && !r.storedWithoutHalted(before.last)
 		if r.storedWithoutHalted(before.last + 1) {
-			o.frame(it.src.node, transport.Control).status(r.spec.Group, r.spec.Replica, it.from, it.term, 0, notNeeded)
+			o.Control(it.Source.Node).Status(r.spec.Group, r.spec.Replica, it.From, it.Term, 0, raftwire.NotNeeded)
 		}
 	}
 	if now.needed && !before.needed {
-		r.log.Warn("refusing writes, because the majority needs a halted replica whose log is full", "on", it.src.node)
+		r.log.Warn("refusing writes, because the majority needs a halted replica whose log is full",
+			"on", it.Source.Node)
 	}
-	if r.answers.fullLogs == nil {
-		r.answers.fullLogs = make(map[ident.ReplicaID]fullLogReport)
+	if r.fullLogs == nil {
+		r.fullLogs = make(map[ident.ReplicaID]fullLogReport)
 	}
-	r.answers.fullLogs[it.from] = now
+	r.fullLogs[it.From] = now
 	var until time.Duration
 	if r.needsFullLog() {
-		until = now.at.Sub(r.h.started) + reportValid
+		until = now.at.Sub(r.h.started) + liveness.ReportValid
 	}
 	r.refusesUntil.Store(int64(until))
 }
@@ -77,21 +79,21 @@ func (r *raftCore) onFullLog(o *outbox, it *item) {
 func (r *raftCore) storedWithoutHalted(index ident.Index) bool {
 	has := make(map[ident.ReplicaID]bool)
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		has[ident.ReplicaID(id)] = ident.Index(pr.Match) >= index && !r.isHalted(ident.ReplicaID(id))
+		has[ident.ReplicaID(id)] = ident.Index(pr.Match) >= index && !r.health.IsHalted(ident.ReplicaID(id))
 	})
-	return r.mem.majority(func(id ident.ReplicaID) bool { return has[id] })
+	return r.membership().HasMajority(func(id ident.ReplicaID) bool { return has[id] })
 }
 
 // onNotNeeded is the end of step 3.
-func (r *raftSide) onNotNeeded(it *item) {
-	if r.damage.logFull && it.term == r.hs.Term {
+func (r *raftSide) onNotNeeded(it *raftwire.Item) {
+	if r.corruption.logFull && it.Term == r.hs.Term {
 		r.quarantine(fmt.Errorf("the log needs disk space: %w", r.reason))
 	}
 }
 
 // needsFullLog reports whether step 4 holds.
 func (r *raftCore) needsFullLog() bool {
-	for _, f := range r.answers.fullLogs {
+	for _, f := range r.fullLogs {
 		if f.needed && f.valid() {
 			return true
 		}

@@ -1,7 +1,6 @@
 package raftgroup
 
 import (
-	"container/list"
 	"slices"
 	"sync"
 	"time"
@@ -9,7 +8,27 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/pending"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/sched"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
+)
+
+// Limits of the queues in front of raft and behind it, in bytes of entries.
+const (
+	// maxInboxBytes bounds the proposals, and the appends from the leader, that wait in an inbox. Beyond it a
+	// proposal is refused, and an append is dropped: the newest, since those before it are a contiguous run.
+	maxInboxBytes = 64 << 20
+	// maxUnapplied bounds the committed entries that a follower leaves unapplied, maxUnappliedAll those of all
+	// replicas of a node.
+	maxUnapplied    = 64 << 10
+	maxUnappliedAll = 16 << 20
+	// joinBytes bounds the entries that are applied in one run: enough that the cost of a write is small beside
+	// them, few enough that the first does not wait long for the last.
+	joinBytes = 1 << 20
 )
 
 // maxTicks is the most ticks that wait in an inbox. A worker that is late does not make up for more.
@@ -41,11 +60,11 @@ type localEvent struct {
 	// conf is an applied membership change, before the response of its entry (rule 22).
 	conf *confApplied
 	// install is a snapshot whose record is durable.
-	install *install
+	install *snaprecv.Snapshot
 	// failure ends the replica's state machine, or the replica.
 	failure *failure
 	// fn is for rare events.
-	fn func(r *raftSide, o *outbox)
+	fn func(r *raftSide, o *raftwire.Outbox)
 	// quiet: fn concerns only this node's disk, so an idle group stays idle.
 	quiet bool
 	// responses are raft's. They are delivered after the fields above.
@@ -56,7 +75,7 @@ type localEvent struct {
 type confApplied struct {
 	index ident.Index
 	cc    *pb.ConfChangeV2
-	after *membership
+	after *etcdraft.Membership
 }
 
 // mailbox is the way to the raft worker for all other goroutines.
@@ -65,9 +84,9 @@ type mailbox struct {
 	// side has its turn on the raft worker shard, a place in engine.raft.
 	side  raftTurn
 	shard int
-	// ticked is the place in engine.ticking, whose mutex guards it; nil: it is not ticked.
-	ticked *list.Element
-	claim  slotClaim
+	// ticker runs while the replica is ticked. slot is its claim to a recovery slot.
+	ticker *sched.Ticker
+	slot   *sched.SlotClaim
 
 	mu sync.Mutex
 	// in is nil while it is empty. The raft worker takes it whole.
@@ -81,24 +100,24 @@ type mailbox struct {
 }
 
 // raftTurn is a raftSide for the raft workers.
-type raftTurn interface{ pass(o *outbox) }
+type raftTurn interface{ pass(o *raftwire.Outbox) }
 
 // inbox holds the events that wait for a replica's raft worker.
 type inbox struct {
-	items     []item
+	items     []raftwire.Item
 	itemBytes int
 	local     []localEvent
 	props     []proposal
 	propBytes int
-	reads     []readRequest
-	events    []nodeEvent
+	reads     []pending.Read
+	events    []liveness.Event
 	handOver  func(*handover)
 	ticks     int
 	now       time.Time // of the last tick
 	flags     flag
 }
 
-func (in *inbox) addEvent(ev nodeEvent) {
+func (in *inbox) addEvent(ev liveness.Event) {
 	if !slices.Contains(in.events, ev) {
 		in.events = append(in.events, ev)
 	}
@@ -149,7 +168,7 @@ func (b *mailbox) inboxLocked() *inbox {
 func (b *mailbox) wakeLocked() {
 	if !b.queued {
 		b.queued = true
-		b.h.raft.add(b.shard, b.side)
+		b.h.raft.Add(b.shard, b.side)
 	}
 }
 
@@ -157,14 +176,14 @@ func (b *mailbox) wakeLocked() {
 func (b *mailbox) wakeLaterLocked() {
 	if !b.queued && !b.queuedLater {
 		b.queuedLater = true
-		b.h.raft.addLater(b.shard, laterTurn{b})
+		b.h.raft.AddLater(b.shard, laterTurn{b})
 	}
 }
 
 // laterTurn is a replica in the queue of work that may wait. An earlier pass has often done that work.
 type laterTurn struct{ b *mailbox }
 
-func (t laterTurn) pass(o *outbox) {
+func (t laterTurn) pass(o *raftwire.Outbox) {
 	t.b.mu.Lock()
 	t.b.queuedLater = false
 	due := t.b.in != nil && !t.b.queued
@@ -246,7 +265,7 @@ func (b *mailbox) propose(p proposal) {
 		full = in.propBytes > 0 && in.propBytes+len(p.data) > maxInboxBytes
 		if !full {
 			in.propBytes += len(p.data)
-			b.h.memory.proposed.Add(int64(len(p.data)))
+			b.h.flow.Reserve(int64(len(p.data)), 0)
 			in.props = append(in.props, p)
 		}
 	})
@@ -283,7 +302,7 @@ func (b *mailbox) closedError() error {
 }
 
 // postItem delivers a piece of a frame.
-func (r *shared) postItem(it item) {
+func (r *shared) postItem(it raftwire.Item) {
 	b := &r.toRaft
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -291,14 +310,16 @@ func (r *shared) postItem(it item) {
 		return
 	}
 	in := b.inboxLocked()
-	if it.size > 0 && (in.itemBytes+it.size > maxInboxBytes && in.itemBytes > 0 || r.refusesItem(&it)) {
-		r.dropped.Add(1)
-		return
+	if it.EntryBytes > 0 {
+		inboxFull := in.itemBytes > 0 && in.itemBytes+it.EntryBytes > maxInboxBytes
+		if inboxFull || !r.spec.Priority && r.h.flow.RefusesEntries(it.Message.GetEntries()) {
+			r.dropped.Add(1)
+			return
+		}
+		in.itemBytes += it.EntryBytes
+		r.h.flow.Reserve(0, int64(it.EntryBytes))
 	}
-	if it.size > 0 {
-		in.itemBytes += it.size
-		r.h.memory.received.Add(int64(it.size))
-	}
+
 	in.items = append(in.items, it)
 	if !r.canDelay(&it) {
 		b.wakeLocked()
@@ -306,12 +327,14 @@ func (r *shared) postItem(it item) {
 }
 
 // onRaftWorker runs fn on the raft worker, also of a replica that is closed.
-func (r *shared) onRaftWorker(fn func(r *raftSide, o *outbox)) { r.toRaft.post(localEvent{fn: fn}) }
+func (r *shared) onRaftWorker(fn func(r *raftSide, o *raftwire.Outbox)) {
+	r.toRaft.post(localEvent{fn: fn})
+}
 
 // failure is why a replica cannot go on as before.
 type failure struct {
 	err error
-	// log: its log is damaged, so it is quarantined. Else its files are, and it is halted.
+	// log: its log is corrupt, so it is quarantined. Else its files are, and it is halted.
 	log bool
 }
 
@@ -321,7 +344,7 @@ func (r *shared) failApply(err error) {
 	r.toRaft.post(localEvent{failure: &failure{err: err}})
 }
 
-// failLog quarantines the replica, from any goroutine, because its log is damaged.
+// failLog quarantines the replica, from any goroutine, because its log is corrupt.
 func (r *shared) failLog(err error) {
 	r.dying.Store(true)
 	r.toRaft.post(localEvent{failure: &failure{err: err, log: true}})

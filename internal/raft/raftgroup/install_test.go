@@ -18,6 +18,7 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
 )
@@ -143,7 +144,7 @@ func (c *cluster) oldOrNew(nd *node) {
 		c.t.Fatalf("opened as %+v", st)
 	}
 	l := c.leader().replica()
-	want, err := vfs.ReadFile(c.leader().fs, path.Join(checkpoint.GenDir(l.base, l.liveGen.Load()), machineFile), 1<<30)
+	want, err := vfs.ReadFile(c.leader().fs, path.Join(l.dir.LivePath(), machineFile), 1<<30)
 	must(c.t, err)
 	size := m.size.Load()
 	got, err := vfs.ReadFile(nd.fs, m.name, 1<<30)
@@ -151,14 +152,14 @@ func (c *cluster) oldOrNew(nd *node) {
 	if int64(len(got)) < size || !bytes.Equal(got[:size], want[:size]) {
 		c.t.Fatalf("the state has %d bytes that are not the group's first", size)
 	}
-	gens, err := checkpoint.Generations(nd.fs, r.base)
+	gens, err := checkpoint.Generations(nd.fs, r.dir.Path())
 	must(c.t, err)
 	for _, g := range gens {
-		if g.N < r.liveGen.Load() || !g.Staging && g.N > r.liveGen.Load() {
-			c.t.Fatalf("generation %d is live, and %s is there after the start", r.liveGen.Load(), g.Dir)
+		if g.N < r.dir.Live() || !g.Staging && g.N > r.dir.Live() {
+			c.t.Fatalf("generation %d is live, and %s is there after the start", r.dir.Live(), g.Dir)
 		}
 	}
-	switch r.liveGen.Load() {
+	switch r.dir.Live() {
 	case firstGeneration: // old: at most the entries that away had applied
 		if st.AppliedIndex > 30 || st.FirstIndex > 30 || st.LastIndex > 30 {
 			c.t.Fatalf("the old generation with another log: %+v", st)
@@ -267,7 +268,7 @@ func TestRule13LateCleanUp(t *testing.T) {
 			c.eventually("installed", func() bool { return f.replica().Status().SnapshotsInstalled == uint64(n+1) })
 		}
 		<-time.After(10 * time.Second)
-		names, err := vfs.List(f.fs, f.replica().base)
+		names, err := vfs.List(f.fs, f.replica().dir.Path())
 		must(t, err)
 		if !slices.Equal(names, []string{"g3"}) {
 			t.Errorf("left %v", names)
@@ -294,8 +295,8 @@ func TestRule13InstalledAndCutOff(t *testing.T) {
 		c.net.Isolate(f.id)
 		c.fill("k", 0, 60)
 		l := c.trimmedLeader(40)
-		l.setFilter(func(_ transport.PeerInfo, it item) bool {
-			return it.kind == itemStatus && it.state == transferDone
+		l.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			return it.Kind == raftwire.KindStatus && it.Code == raftwire.TransferDone
 		})
 		c.net.HealAll()
 		c.eventually("installed", func() bool { return f.replica().Status().SnapshotsInstalled == 1 })
@@ -351,7 +352,7 @@ func TestProvingEnds(t *testing.T) {
 		"remove": func(nd *node) { must(t, nd.host.Remove(nd.replica().ID())) },
 		"own": func(nd *node) {
 			r := nd.replica()
-			r.onRaftWorker(func(r *raftSide, _ *outbox) { r.verifySelf() })
+			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.verifySelf() })
 			<-time.After(time.Second)
 			must(t, nd.host.Remove(r.ID()))
 		},
@@ -439,7 +440,9 @@ func TestOneCheckpointForAFollower(t *testing.T) {
 		before := created()
 		shut.Store(true)
 		ask := func() {
-			l.onRaftWorker(func(r *raftSide, _ *outbox) { r.offers.checkpointAndPin(99, 1) })
+			l.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
+				senderPort{workerPort{&r.raftDriver}}.TakeCheckpoint(r.leastSnapshot(), func(ident.Index, error) {})
+			})
 			time.Sleep(time.Second)
 		}
 		ask()
@@ -478,7 +481,9 @@ func TestPinsEndAfterALeaderChange(t *testing.T) {
 				c.net.SetDelay(100*time.Millisecond, 150*time.Millisecond)
 				back := c.boot(id, dirID, disk)
 				if !heard {
-					back.setFilter(func(_ transport.PeerInfo, it item) bool { return it.kind == itemOffer })
+					back.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+						return it.Kind == raftwire.KindOffer
+					})
 				}
 				c.eventually("the snapshot is offered", func() bool {
 					return l.srv.Stats().Pins > 0 && heard == (back.replica().Status().State == StateReceiving)

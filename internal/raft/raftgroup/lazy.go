@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -14,7 +15,7 @@ import (
 //
 //	work                                     decided by        at once nevertheless if
 //	raft's response to applied entries       reportApplied     a read or a new leader waits for it, it has a membership
-//	                                                           change, or raft would hold entries back (maxUnreported)
+//	                                                           change, or raft would hold entries back (MaxUnreported)
 //	applying entries on a follower           postEntries       the group has Priority, a checkpoint is due, there are
 //	                                         applyDelayed      more than maxUnapplied bytes, some ticks have passed,
 //	                                                           or clients read from the follower (readers.go)
@@ -43,30 +44,30 @@ import (
 // (goIdleIfAsked, mayQuiesce). The leader has every acknowledgement by then.
 
 // canDelay reports whether an item needs no pass of its own. Any goroutine may call it.
-func (r *shared) canDelay(it *item) bool {
-	if it.kind != itemMessage || it.msg.GetType() != pb.MsgAppResp || it.msg.GetReject() {
+func (r *shared) canDelay(it *raftwire.Item) bool {
+	if it.Kind != raftwire.KindMessage || it.Message.GetType() != pb.MsgAppResp || it.Message.GetReject() {
 		return false
 	}
-	return it.msg.GetIndex() <= r.commitIndex.Load() && r.allSent.Load() && !r.waiters.needMoreThanMajority()
+	return it.Message.GetIndex() <= r.commitIndex.Load() && r.allSent.Load() && !r.proposals.NeedMoreThanMajority()
 }
 
 // canSkip reports whether a message to a follower can be left out: an append that carries only the commit index, if the
 // follower was sent all entries up to last, and a heartbeat that is not needed. After an answer to a heartbeat, raft
-// sends such appends to find out which entries were lost: those are needed (followerContacts.probe). The followers of
+// sends such appends to find out which entries were lost: those are needed (passResponses.probe). The followers of
 // the metadata group hear of commits at once, since whole nodes wait for them. So do all followers of a membership
 // change, since the leader may leave with it.
 func (r *raftDriver) canSkip(m *pb.Message, last ident.Index) bool {
 	switch m.GetType() { //nolint:exhaustive // the others are needed
 	case pb.MsgHeartbeat:
-		return r.answers.skipHeartbeats && len(m.GetContext()) == 0
+		return r.inPass.skipHeartbeats && len(m.GetContext()) == 0
 	case pb.MsgHeartbeatResp:
-		return r.idle.request.kind != 0 && len(m.GetContext()) == 0 // the leader is idle
+		return r.askedToQuiesce() && len(m.GetContext()) == 0 // the leader is idle
 	}
 	if m.GetType() != pb.MsgApp || len(m.GetEntries()) > 0 || ident.Index(m.GetIndex()) != last {
 		return false
 	}
 	urgent := r.spec.Priority || r.urgentCommit > 0 && m.GetCommit() >= uint64(r.urgentCommit)
-	if urgent || r.answers.probe || r.role != raft.StateLeader {
+	if urgent || r.inPass.probe || r.role != raft.StateLeader {
 		return false
 	}
 	if ident.Index(m.GetCommit()) == last && r.hasReaders(m.GetTo()) {

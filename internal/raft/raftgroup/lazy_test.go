@@ -12,6 +12,10 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
 )
@@ -20,13 +24,13 @@ import (
 type arrivals struct{ entries, commits, heartbeats atomic.Int64 }
 
 func (a *arrivals) watch(nd *node) {
-	nd.setFilter(func(_ transport.PeerInfo, it item) bool {
-		if it.msg == nil {
+	nd.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+		if it.Message == nil {
 			return false
 		}
-		switch it.msg.GetType() { //nolint:exhaustive // the others are not counted
+		switch it.Message.GetType() { //nolint:exhaustive // the others are not counted
 		case pb.MsgApp:
-			if len(it.msg.GetEntries()) > 0 {
+			if len(it.Message.GetEntries()) > 0 {
 				a.entries.Add(1)
 			} else {
 				a.commits.Add(1)
@@ -55,7 +59,7 @@ func TestBusyGroupSendsEntriesAlone(t *testing.T) {
 		if e, n, b := got.entries.Load(), got.commits.Load(), got.heartbeats.Load(); e < 100 || n > 3 || b > 2 {
 			t.Errorf("%d appends with entries, %d without, %d heartbeats", e, n, b)
 		}
-		time.Sleep((ackValidTicks + 2) * 100 * time.Millisecond)
+		time.Sleep((liveness.AckValidTicks + 2) * 100 * time.Millisecond)
 		st, l := f.replica().Status(), c.leader().replica().Status()
 		if st.CommitIndex != l.LastIndex || st.AppliedIndex != l.LastIndex {
 			t.Errorf("commit %d, applied %d, the leader's last is %d", st.CommitIndex, st.AppliedIndex, l.LastIndex)
@@ -96,7 +100,7 @@ func TestFollowersApplyInRuns(t *testing.T) {
 		if n := runs.Load(); n > 100+2*8 {
 			t.Errorf("%d runs of 100 entries on three nodes", n)
 		}
-		time.Sleep((ackValidTicks + 2) * 100 * time.Millisecond)
+		time.Sleep((liveness.AckValidTicks + 2) * 100 * time.Millisecond)
 		if f, l := c.follower().replica().Status(), c.leader().replica().Status(); f.AppliedIndex != l.LastIndex {
 			t.Errorf("applied %d, the leader's last is %d", f.AppliedIndex, l.LastIndex)
 		}
@@ -115,7 +119,7 @@ func TestJoined(t *testing.T) {
 		{fn: func(*applySide) {}},
 		entry(4, 10),
 		entry(5, joinBytes), entry(6, 1), entry(7, joinBytes-1),
-		{install: &install{}},
+		{install: &snaprecv.Snapshot{}},
 		entry(8, 1),
 	}
 	first := items[0].entries
@@ -146,11 +150,11 @@ func TestHeldUpEntriesAreNoHeartbeat(t *testing.T) {
 		l, f := c.leader(), c.follower()
 		term := l.replica().Status().Term
 		var heartbeats atomic.Int64
-		f.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.msg != nil && it.msg.GetType() == pb.MsgHeartbeat {
+		f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Message != nil && it.Message.GetType() == pb.MsgHeartbeat {
 				heartbeats.Add(1)
 			}
-			return it.msg != nil && it.msg.GetType() == pb.MsgApp
+			return it.Message != nil && it.Message.GetType() == pb.MsgApp
 		})
 		for i := range 80 {
 			c.put(fmt.Sprint("m", i), "v")
@@ -173,8 +177,8 @@ func TestLostAppendIsFoundOut(t *testing.T) {
 		f := c.follower()
 		for round := range 5 {
 			var lost atomic.Bool
-			f.setFilter(func(_ transport.PeerInfo, it item) bool {
-				return it.msg != nil && len(it.msg.GetEntries()) > 0 && lost.CompareAndSwap(false, true)
+			f.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				return it.Message != nil && len(it.Message.GetEntries()) > 0 && lost.CompareAndSwap(false, true)
 			})
 			// With an entry before or after it, and alone.
 			for i := range round%3 + 1 {
@@ -247,12 +251,12 @@ func TestMetadataIsAppliedAtOnce(t *testing.T) {
 // committed entries.
 func TestCatchingUpDoesNotWaitForTicks(t *testing.T) {
 	inCluster(t, 3, func(c *cluster) {
-		c.tune = func(o *Options) { o.MaxInflightBytes, o.Policy.HoldBytes = maxSizePerMsg, 64<<20 }
+		c.tune = func(o *Options) { o.MaxInflightBytes, o.Policy.HoldBytes = etcdraft.MaxSizePerMsg, 64<<20 }
 	}, func(c *cluster) {
 		c.create(3)
 		c.fill("k", 0, 5)
 		f := c.follower()
-		f.setFilter(func(transport.PeerInfo, item) bool { return true })
+		f.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 		for i := range 36 {
 			c.put(fmt.Sprint("big", i), strings.Repeat("x", 100<<10))
 		}
@@ -288,35 +292,6 @@ func TestPressureWithinTheCheckpointTrimsOnly(t *testing.T) {
 				was.FirstIndex, st.FirstIndex, up+1)
 		}
 	})
-}
-
-// Several small checkpoints share the units of one large one.
-func TestBackgroundShares(t *testing.T) {
-	b := newBackground(8)
-	var now, most atomic.Int64
-	step := make(chan struct{})
-	job := func(units int64) func() {
-		return func() {
-			n := now.Add(units)
-			for m := most.Load(); n > m && !most.CompareAndSwap(m, n); m = most.Load() {
-			}
-			<-step
-			now.Add(-units)
-		}
-	}
-	for range 4 {
-		b.run(8, job(8))
-		for range 8 {
-			b.run(1, job(1))
-		}
-	}
-	for range 36 {
-		step <- struct{}{}
-	}
-	b.close()
-	if most.Load() != 8 {
-		t.Errorf("%d units were in use at once, of 8", most.Load())
-	}
 }
 
 // Rule 5: a commit index that came without entries is in the log, a tick later at most, although no client waits for

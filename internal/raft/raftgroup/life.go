@@ -9,12 +9,13 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/vfs"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
-// fail ends the replica's state machine or, if its log is damaged, the replica.
+// fail ends the replica's state machine or, if its log is corrupt, the replica.
 func (r *raftSide) fail(f *failure) {
 	if f.log {
-		r.noticed(DamagedLog, f.err)
+		r.notifyCorruption(DamagedLog, f.err)
 		r.quarantine(f.err)
 	} else {
 		r.halt(f.err)
@@ -40,30 +41,30 @@ const quarantineMark = "quarantined"
 
 // quarantinePermanently is for a replica that has lost durable state on which the group relies: it must not vote
 // after a restart either. The mark is written in the background. After a crash before it is durable, the next start
-// finds the same damage.
+// finds the same corruption.
 func (r *raftSide) quarantinePermanently(err error) {
 	if r.ended() {
 		return
 	}
-	r.noticed(DamagedLog, err)
+	r.notifyCorruption(DamagedLog, err)
 	r.quarantine(err)
-	r.fetches.Go(func() {
-		r.bg.Lock()
-		defer r.bg.Unlock()
-		name := path.Join(r.base, quarantineMark)
-		werr := r.anchor()
-		if werr == nil {
-			werr = vfs.WriteFileSync(r.h.opt.FS, name, []byte(err.Error()))
-		}
-		if werr != nil {
-			r.log.Error("quarantine not written", "err", werr)
-		}
+	r.tasks.Go(func() {
+		r.dir.Exclusively(func() {
+			name := path.Join(r.dir.Path(), quarantineMark)
+			werr := r.dir.Anchor()
+			if werr == nil {
+				werr = vfs.WriteFileSync(r.h.opt.FS, name, []byte(err.Error()))
+			}
+			if werr != nil {
+				r.log.Error("quarantine not written", "err", werr)
+			}
+		})
 	})
 }
 
 // readMark fails if the replica was quarantined permanently.
 func (r *Replica) readMark() error {
-	reason, err := vfs.ReadFile(r.h.opt.FS, path.Join(r.base, quarantineMark), maxMarkBytes)
+	reason, err := vfs.ReadFile(r.h.opt.FS, path.Join(r.dir.Path(), quarantineMark), maxMarkBytes)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil
@@ -79,8 +80,8 @@ const maxMarkBytes = 64 << 10
 func (r *raftSide) close(st State, reason, err error) {
 	r.state, r.reason = st, reason
 	r.toRaft.close(err)
-	r.idle.on = false
-	r.h.ticking.remove(&r.toRaft)
+	r.activity.Close()
+	r.toRaft.ticker.Stop()
 	r.releaseSlot()
 	r.resign()
 	r.lead, r.role = raft.None, raft.StateFollower
@@ -94,24 +95,28 @@ func (r *raftSide) closeState(err error) {
 	r.serving.Store(false)
 	r.announceLeader()
 	r.stateless = true
-	r.waiters.fail(0, err)
+
+	r.proposals.Fail(0, err)
 	r.handover.refuseHeld(err)
-	r.reads.fail(err)
-	r.install.dropTransfers()
+	r.reads.Fail(err)
+
+	r.installer.Close()
+	r.offers.Close()
 	r.files.cancel()
-	if cancel := r.damage.verifying; cancel != nil {
+	if cancel := r.corruption.verifying; cancel != nil {
 		cancel()
 	}
-	if cancel := r.damage.repairs.cancel; cancel != nil {
+	if cancel := r.corruption.repairs.cancel; cancel != nil {
 		cancel()
 	}
+
 	r.toApply.resume()
 	r.onApplyWorker((*applySide).closeStateMachine)
 }
 
 // shutdown closes the replica; done is closed when its files are. It may be called more than once, from any goroutine.
 func (r *Replica) shutdown(err error) {
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if r.state == StateStopped {
 			return
 		}
@@ -147,9 +152,9 @@ func (a *applySide) finish() {
 		a.ckpt.after = append(a.ckpt.after, a.finish)
 		return
 	}
-	a.waiters.fail(0, ErrStopped)
+	a.proposals.Fail(0, ErrStopped)
 	go func() {
-		a.fetches.Wait()
+		a.tasks.Wait()
 		close(a.done) // Host.Stop and Remove wait for it
 	}()
 }
@@ -163,8 +168,8 @@ func (r *raftSide) halt(err error) {
 	if r.ended() || r.state == StateHalted {
 		return
 	}
-	r.noticed(DamagedFiles, err)
-	if len(r.mem.voters()) < 2 {
+	r.notifyCorruption(DamagedFiles, err)
+	if len(r.membership().Voters()) < 2 {
 		r.quarantine(err)
 		return
 	}
@@ -173,12 +178,12 @@ func (r *raftSide) halt(err error) {
 	} else {
 		r.log.Error("halted replica", "err", err)
 	}
-	r.damagedOrHalted.Store(true)
+	r.corruptOrHalted.Store(true)
 	r.closeState(fmt.Errorf("%w: %w", ErrQuarantined, err))
 	r.state = StateHalted
 	r.reason = err
-	r.damage.err = err
+	r.corruption.err = err
 	r.unpublished.status = true
 	r.h.opt.Events.Quarantined(r.spec.Group, r.spec.Replica, err)
-	r.handleDamage()
+	r.handleCorruption()
 }

@@ -15,14 +15,16 @@ import (
 	"sync"
 	"time"
 
-	"go.etcd.io/raft/v3"
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/flow"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/snaprecv"
+	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -43,7 +45,7 @@ func (s Spec) Creation() (raftlog.Creation, error) {
 	}
 	c := raftlog.Creation{Replica: s.Replica, Group: s.Group, CreatedAt: s.CreatedAt, Info: info}
 	if len(s.Members) > 0 {
-		c.First, c.FirstTerm = initialVoterIndex, max(s.FirstTerm, initialVoterTerm)
+		c.First, c.FirstTerm = etcdraft.InitialIndex, max(s.FirstTerm, etcdraft.InitialTerm)
 	}
 	return c, nil
 }
@@ -66,8 +68,8 @@ func specOf(c raftlog.Creation) (Spec, error) {
 func (h *Host) open(c raftlog.Creation) error {
 	spec, err := specOf(c)
 	if err != nil {
-		if d := h.logDamage(c.Replica); d != nil {
-			err = d // its creation record is damaged
+		if d := h.logCorruption(c.Replica); d != nil {
+			err = d // its creation record is corrupt
 		}
 		spec = Spec{
 			Group:   c.Group,
@@ -94,9 +96,9 @@ func (h *Host) open(c raftlog.Creation) error {
 		}
 		return ierr
 	}
-	switch d := h.logDamage(spec.Replica); {
+	switch d := h.logCorruption(spec.Replica); {
 	case err != nil:
-		r.noticed(damageAtStart(err), err)
+		r.notifyCorruption(corruptionKindAtStart(err), err)
 		h.opt.Events.Quarantined(spec.Group, spec.Replica, err)
 		r.askForReplacement(err)
 	case d != nil:
@@ -111,22 +113,12 @@ func (h *Host) open(c raftlog.Creation) error {
 
 func (h *Host) newReplica(spec Spec) *Replica {
 	r := &Replica{}
-	r.h, r.spec = &h.engine, spec
-	r.toRaft.h, r.toRaft.side = &h.engine, &r.raft
-	r.toRaft.shard = h.raft.shardOf(uint64(spec.Replica), spec.Priority)
-	r.apply.shared = &r.shared
-	r.raft.connect(&r.shared)
-	r.toApply.h, r.toApply.side = &h.engine, &r.apply
-	r.toApply.shard = h.apply.shardOf(uint64(spec.Replica), spec.Priority)
-	r.base, r.done = h.baseOf(spec), make(chan struct{})
+	r.h = &h.engine
+	r.spec = spec
 	r.log = h.log.With(slog.String("group", spec.Name), slog.Uint64("replica", uint64(spec.Replica)))
+	r.dir = h.dirs.Replica(spec.Key, spec.Replica)
+	r.done = make(chan struct{})
 	r.repair = func(ctx context.Context, onlyKnown bool) (int, error) { return h.opt.Repair(ctx, r, onlyKnown) }
-	r.raft.learned = make(map[ident.ReplicaID]Member)
-	r.raft.offers.transfers = h.transfers
-	r.raft.offers.all = make(map[ident.ReplicaID]*offering)
-	r.raft.mem = initialMembership(spec.Members)
-	r.raft.state = StateRunning
-	r.raft.now = time.Now()
 	r.replayTo.Store(math.MaxUint64)
 	r.status.Store(&Status{
 		Group:     spec.Group,
@@ -136,15 +128,44 @@ func (h *Host) newReplica(spec Spec) *Replica {
 		Partition: spec.Partition,
 		Kind:      spec.Kind,
 	})
+
+	r.toRaft = mailbox{
+		h: r.h, side: &r.raft, shard: h.raft.ShardOf(uint64(spec.Replica), spec.Priority),
+		ticker: h.ticking.NewTicker(spec.Priority, r.toRaft.tick),
+		slot:   h.slots.NewClaim(func() { r.toRaft.raise(flagSlot) }),
+	}
+	r.toApply = applyQueue{h: r.h, side: &r.apply, shard: h.apply.ShardOf(uint64(spec.Replica), spec.Priority)}
+
+	r.apply.shared = &r.shared
+	r.raft.shared = &r.shared
+	h.buildRaftSide(&r.raft)
 	return r
 }
 
-// connect lets the parts see the layers below them.
-func (r *raftSide) connect(s *shared) {
-	r.shared = s
-	r.reads.raftCore, r.offers.raftCore = &r.raftCore, &r.raftCore
-	r.files.raftCore, r.handover.raftCore = &r.raftCore, &r.raftCore
-	r.install.raftDriver, r.campaign.raftDriver, r.idling.raftDriver = &r.raftDriver, &r.raftDriver, &r.raftDriver
+// buildRaftSide makes the parts that need neither the log nor the state machine.
+func (h *Host) buildRaftSide(r *raftSide) {
+	spec := &r.spec
+	r.state = StateRunning
+	r.now = time.Now()
+
+	// Each layer sees the layers below it.
+	r.files.raftCore = &r.raftCore
+	r.handover.raftCore = &r.raftCore
+	r.campaign.raftDriver = &r.raftDriver
+
+	r.roster = liveness.NewRoster(h.monitor, spec.Group, spec.Replica, etcdraft.NewMembership(spec.Members))
+	r.health = liveness.NewFollowers(r.roster)
+	r.activity = liveness.NewActivity(r.roster, r.health)
+
+	port := workerPort{&r.raftDriver}
+	r.offers = h.sendQueue.NewOffers(senderPort{port}, snapsend.Config{
+		Group: spec.Group, Replica: spec.Replica, SkipsQueue: spec.Priority, Dir: r.dir, Health: r.health,
+		Logger: r.log,
+	})
+	r.installer = h.stager.NewInstaller(installerPort{port}, snaprecv.Target{
+		Group: spec.Group, Name: spec.Name, Topic: spec.Topic, Partition: spec.Partition, Logger: r.log,
+		Dir: r.dir, Files: filesPort{r.shared}, Tasks: &r.tasks,
+	})
 }
 
 // openFailed makes a quarantined replica that only reports why it cannot be opened.
@@ -174,14 +195,14 @@ func (r *Replica) load(c raftlog.Creation) (err error) {
 	if rs.view = r.h.opt.Log.Replica(r.spec.Replica); rs.view == nil {
 		return fmt.Errorf("%w: the raftlog does not know the replica", ErrCorrupt)
 	}
-	if err := r.h.logDamage(r.spec.Replica); err != nil {
+	if err := r.h.logCorruption(r.spec.Replica); err != nil {
 		return err
 	}
 	rs.gen = firstGeneration
 	if in := rs.view.Install(); in != nil {
 		rs.gen = in.Generation
 	}
-	r.liveGen.Store(rs.gen)
+	r.dir.SetLive(rs.gen)
 	if err := r.openState(c); err != nil {
 		return err
 	}
@@ -191,17 +212,17 @@ func (r *Replica) load(c raftlog.Creation) (err error) {
 // openState opens the state machine of the live generation, if log and checkpoint agree.
 func (r *Replica) openState(c raftlog.Creation) error {
 	fs, a, rs := r.h.opt.FS, &r.apply, &r.raft
-	a.gen, a.dir = rs.gen, checkpoint.GenDir(r.base, rs.gen)
+	a.gen, a.dir = rs.gen, checkpoint.GenDir(r.dir.Path(), rs.gen)
 	if err := r.removeRemains(c); err != nil {
 		return err
 	}
 	ck, blob, err := checkpoint.Read(fs, a.dir)
 	switch {
 	case errors.Is(err, checkpoint.ErrNoCheckpoint) && rs.gen == firstGeneration:
-		r.made = r.h.dirs.made.Add(1)
+		r.dir.NoteCreated()
 		a.index = c.First
 		a.term = c.FirstTerm
-		a.mem = rs.mem
+		a.mem = rs.membership()
 		blob = nil
 		ck = checkpoint.Checkpoint{}
 	case err != nil:
@@ -210,13 +231,13 @@ func (r *Replica) openState(c raftlog.Creation) error {
 		if ck.Group != r.spec.Group {
 			return fmt.Errorf("%w: %s is of group %d", ErrCorrupt, a.dir, ck.Group)
 		}
-		if a.mem, err = checkpointMembership(ck); err != nil {
+		if a.mem, err = etcdraft.MembershipAt(ck); err != nil {
 			return err
 		}
 		a.index, a.term = ck.Point.Index, ck.Point.Term
 		a.ckpt.index, a.ckpt.has = a.index, true
-		r.anchored.Store(true)
-		rs.mem = a.mem
+		r.dir.NoteAnchored()
+		rs.roster.SetMembership(a.mem)
 		size := sizeOf(CheckpointFiles(ck))
 		rs.ckpt = &checkpointInfo{index: a.index, term: a.term, mem: a.mem, gen: a.gen, size: size}
 		r.snapIndex.Store(uint64(a.index))
@@ -246,7 +267,7 @@ func (r *Replica) openState(c raftlog.Creation) error {
 // Most replicas need only one look at their directory.
 func (r *Replica) removeRemains(c raftlog.Creation) error {
 	fs, rs := r.h.opt.FS, &r.raft
-	names, err := fs.List(r.base)
+	names, err := fs.List(r.dir.Path())
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -260,15 +281,15 @@ func (r *Replica) removeRemains(c raftlog.Creation) error {
 			return err
 		}
 	}
-	if err := checkpoint.RemoveOthers(fs, r.base, rs.gen); err != nil {
+	if err := checkpoint.RemoveOthers(fs, r.dir.Path(), rs.gen); err != nil {
 		return err
 	}
-	if err := checkpoint.DistrustPrepared(fs, r.base); err != nil {
+	if err := checkpoint.DistrustPrepared(fs, r.dir.Path()); err != nil {
 		return err
 	}
-	gens, err := checkpoint.Generations(fs, r.base)
+	gens, err := checkpoint.Generations(fs, r.dir.Path())
 	if slices.ContainsFunc(gens, func(g checkpoint.Generation) bool { return g.Staging }) {
-		rs.recv.step = stepLeftover
+		rs.installer.FoundLeftover()
 	}
 	return err
 }
@@ -306,40 +327,32 @@ func (r *Replica) checkLog(c raftlog.Creation) error {
 	}
 	rs.durable, rs.logged = rs.hs, rs.hs
 	rs.last = last
-	rs.st = &storage{view: rs.view, first: first, firstTerm: term, snapshot: r.raft.snapshotForRaft}
+	rs.storage = etcdraft.NewStorage(rs.view, first, term, rs.hs, rs.membership(), rs.snapshotForRaft)
 	return nil
 }
 
 // startRaft makes the RawNode.
 func (r *Replica) startRaft() error {
 	rs, o := &r.raft, &r.h.opt
-	t, v, cm := uint64(rs.hs.Term), uint64(rs.hs.Vote), uint64(rs.hs.Commit)
-	rs.st.hs = &pb.HardState{Term: &t, Vote: &v, Commit: &cm}
-	rs.st.cs = rs.mem.conf
-	rn, err := raft.NewRawNode(&raft.Config{
-		ID:            uint64(r.spec.Replica),
-		ElectionTick:  int((o.ElectionTimeout + o.HeartbeatInterval - 1) / o.HeartbeatInterval),
-		HeartbeatTick: 1,
-		Storage:       pacedStorage{rs.st, &rs.raftDriver},
-		Applied:       uint64(r.apply.index),
-
-		AsyncStorageWrites:        true,
-		MaxSizePerMsg:             maxSizePerMsg,
-		MaxCommittedSizePerReady:  maxCommittedReady,
-		MaxUncommittedEntriesSize: maxUncommitted,
-		MaxInflightMsgs:           maxInflightMsgs,
-		MaxInflightBytes:          uint64(o.MaxInflightBytes),
-		CheckQuorum:               true,
-		PreVote:                   true,
-		DisableProposalForwarding: true,
-		StepDownOnRemoval:         true,
-		Logger:                    &raftLogger{log: r.log},
+	pacer, rn, err := r.h.flow.NewPacer(pacerPort{workerPort{&rs.raftDriver}}, flow.PacerConfig{
+		Group:   r.spec.Group,
+		Exempt:  r.spec.Priority,
+		Storage: rs.storage,
+		Raft: etcdraft.Config{
+			Replica:          r.spec.Replica,
+			Applied:          r.apply.index,
+			ElectionTicks:    int((o.ElectionTimeout + o.HeartbeatInterval - 1) / o.HeartbeatInterval),
+			MaxInflightBytes: o.MaxInflightBytes,
+			Logger:           r.log,
+		},
 	})
 	if err != nil {
 		return err
 	}
+
+	rs.pacer = pacer
 	rs.rn = rn
-	r.raft.scheduleCheckpoint()
+	rs.scheduleCheckpoint()
 	return nil
 }
 
@@ -516,7 +529,17 @@ func (r *Replica) remove() error {
 		return err
 	}
 	invariant.Point("raftgroup.remove.log")
-	r.bg.Lock()
-	defer r.bg.Unlock()
-	return vfs.RemoveLargeDir(r.h.opt.FS, r.base)
+	r.dir.Exclusively(func() { err = vfs.RemoveLargeDir(r.h.opt.FS, r.dir.Path()) })
+	return err
+}
+
+// keepsFirstGeneration reports whether the only generation before the live one is the empty directory with which the
+// replica joined its group. On a node with many replicas that one stays: to free its block can take a disk longer than
+// a small snapshot does.
+func (r *shared) keepsFirstGeneration(live uint64) bool {
+	if live != firstGeneration+1 || len(r.spec.Members) > 0 {
+		return false
+	}
+	names, err := r.h.opt.FS.List(checkpoint.GenDir(r.dir.Path(), firstGeneration))
+	return err == nil && len(names) == 0
 }

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -16,23 +19,23 @@ import (
 // HandleFrame handles a raft frame from a peer: the transport's Handler.Frame.
 // The frame is owned by the callee. It never blocks on I/O.
 func (h *Host) HandleFrame(from transport.PeerInfo, frame []byte) error {
-	src, err := decodeFrame(frame, func(it item) {
+	src, err := raftwire.Decode(frame, func(it raftwire.Item) {
 		// A contradiction with the Hello of the connection, or a replica that is
 		// not mine: dropped (correctness rule 19).
-		if it.src.node != from.Node || it.src.dirID != from.DirectoryID {
+		if it.Source.Node != from.Node || it.Source.DirectoryID != from.DirectoryID {
 			return
 		}
-		if it.to == 0 && it.kind == itemStatus {
+		if it.To == 0 && it.Kind == raftwire.KindStatus {
 			h.onNodeStatus(from.Node, &it)
 			return
 		}
-		if r := h.byID(it.to); r != nil && r.Group() == it.group && r.released.Load() {
-			h.detach(&it, len(frame))
+		if r := h.byID(it.To); r != nil && r.Group() == it.Group && r.released.Load() {
+			h.flow.Detach(&it, len(frame))
 			r.postItem(it)
 		}
 	})
-	if src != nil && src.node == from.Node && src.dirID == from.DirectoryID {
-		h.opt.Events.Saw(src.node, src.dirID, src.lsn)
+	if src != nil && src.Node == from.Node && src.DirectoryID == from.DirectoryID {
+		h.opt.Events.Saw(src.Node, src.DirectoryID, src.LSN)
 	}
 	if err != nil {
 		return fmt.Errorf("from node %d: %w", from.Node, err)
@@ -45,15 +48,15 @@ func IsFrame(b []byte) bool { return len(b) > 0 && b[0] == FrameMagic }
 
 // PeerUp must be called when a node is connected.
 func (h *Host) PeerUp(p transport.PeerInfo) {
-	h.contacts.connect(p.Node, p.DirectoryID)
-	h.memory.flow.connect(p.Node)
+	h.monitor.Connect(p.Node, p.DirectoryID)
+	h.flow.Connect(p.Node)
 	h.peersChanged(p.Node, false)
 }
 
 // PeerDown must be called when a node's connection has ended.
 func (h *Host) PeerDown(node ident.NodeID) {
-	h.memory.flow.disconnect(node)
-	h.contacts.disconnect(node)
+	h.flow.Disconnect(node)
+	h.monitor.Disconnect(node)
 	h.peersChanged(node, true)
 }
 
@@ -61,77 +64,50 @@ func (h *Host) peersChanged(node ident.NodeID, down bool) {
 	h.notifyAll(func(in *inbox) {
 		in.flags |= flagPeers
 		if !down {
-			in.addEvent(nodeEvent{node, nodeConnected})
+			in.addEvent(liveness.Event{Node: node, Change: liveness.NodeConnected})
 			return
 		}
-		in.addEvent(nodeEvent{node, nodeLost})
+		in.addEvent(liveness.Event{Node: node, Change: liveness.NodeDisconnected})
 	})
 }
 
 // sendHeartbeats sends the peers their node heartbeats, at each tick of the host, and tells the replicas of each
-// contact that has ended. While a raft worker is stuck it sends none: peers must not rely on groups whose worker
-// stands still. A node with NeverQuiesce sends none either, so no replica becomes idle relying on it. With them it says
-// whether this node refuses records.
+// contact that has ended.
 func (h *Host) sendHeartbeats(now time.Time) {
-	silence, grace := h.opt.silence(), h.opt.Lateness.Grace()
-	heartbeats, lost := h.contacts.check(now, silence, grace)
-	awake, full := !h.opt.NeverQuiesce && !h.raft.stuck(h.opt.ticksIn(silence+grace)), h.isFull(h.opt.Node)
-	if awake || full {
-		src := frameSource{node: h.opt.Node, dirID: h.opt.DirectoryID, lsn: h.opt.Log.DurableLSN()}
-		for _, b := range heartbeats {
-			var f frameBuilder
-			f.begin(src)
-			if awake {
-				f.resignations(b)
-				f.heartbeat(b.epoch, b.echo)
-			}
-			if full {
-				f.full()
-			}
-			h.opt.Sender.Send(b.node, transport.Control, f.take()...) // lost: the next one follows
-		}
-	}
-	for _, node := range lost {
+	// Peers must not rely on groups whose worker stands still, or on a node whose groups never become idle.
+	grace := h.opt.Lateness.Grace()
+	vouch := !h.opt.NeverQuiesce && !h.raft.Stuck(h.opt.ticksIn(h.monitor.Silence()+grace))
+
+	for _, node := range h.monitor.Tick(now, grace, vouch) {
 		h.log.Info("lost contact with node", "peer", node)
-		h.postEvent(nodeEvent{node, nodeSilent})
+		h.postEvent(liveness.Event{Node: node, Change: liveness.NodeSilent})
 	}
 }
 
 // Silent reports whether a connected node has stopped answering: its process stands still, or the network drops
 // all packets. Its connection ends seconds later.
-func (h *Host) Silent(node ident.NodeID) bool { return h.contacts.isSilent(node) }
+func (h *Host) Silent(node ident.NodeID) bool { return h.monitor.IsSilent(node) }
 
 // Full reports whether a node refuses clients' records because its disk is full, as far as this node knows.
-func (h *Host) Full(node ident.NodeID) bool { return h.isFull(node) }
+func (h *Host) Full(node ident.NodeID) bool { return h.monitor.IsFull(node) }
 
 // onNodeStatus handles what a peer says about itself. States of newer releases are ignored.
-func (h *Host) onNodeStatus(from ident.NodeID, it *item) {
-	switch it.state { //nolint:exhaustive // the others are not a node's
-	case heartbeatPart:
-		h.onHeartbeat(from, it)
-	case listPart:
-		h.contacts.onList(from, uint64(it.index), uint64(it.term))
-	case roomAsked, roomGranted:
-		h.memory.flow.onStatus(from, it)
-	case nodeFull:
-		h.contacts.onFull(from)
+func (h *Host) onNodeStatus(from ident.NodeID, it *raftwire.Item) {
+	if h.flow.HandleStatus(from, it) {
+		return
 	}
-}
-
-// onHeartbeat handles a peer's node heartbeat.
-func (h *Host) onHeartbeat(from ident.NodeID, it *item) {
-	if h.contacts.onHeartbeat(from, uint64(it.term), uint64(it.index)) {
-		h.postEvent(nodeEvent{from, epochChanged})
+	if epochChanged := h.monitor.HandleStatus(from, it); epochChanged {
+		h.postEvent(liveness.Event{Node: from, Change: liveness.EpochChanged})
 	}
 }
 
 // postEvent has all replicas told of an event. Node heartbeats must not wait for that, so the timers' goroutine does
 // it. An event that still waits there is not posted again.
-func (h *Host) postEvent(ev nodeEvent) {
+func (h *Host) postEvent(ev liveness.Event) {
 	if _, waits := h.posted.LoadOrStore(ev, true); waits {
 		return
 	}
-	h.timers.after(0, func() {
+	h.timers.After(0, func() {
 		h.posted.Delete(ev)
 		h.notifyAll(func(in *inbox) { in.addEvent(ev) })
 	})
@@ -144,47 +120,47 @@ func (h *Host) notifyAll(change func(in *inbox)) {
 	}
 }
 
-// onLogPressure takes a request of the raftlog for room: these replicas' entries keep its oldest file. They trim that
+// onLogPressure takes a request of the raftlog for space: these replicas' entries keep its oldest file. They trim that
 // file's entries behind their checkpoints, and take a checkpoint if theirs is not beyond the file. For a while, their
 // running transfers keep no log: raftlog.max_bytes limits the log that pins keep. A receiver may then need a second,
 // smaller snapshot. If the request is urgent, they keep no log for followers either, and none behind their checkpoints.
-// catchup.go has the exception.
+// keptForCatchUp has the exception.
 func (h *Host) onLogPressure(holders []raftlog.Holder, urgent bool) {
 	for _, held := range holders {
 		if r := h.byID(held.Replica); r != nil {
-			ev := localEvent{quiet: true, fn: func(r *raftSide, _ *outbox) { r.onLogPressure(held.UpTo, urgent) }}
-			r.notify(func(in *inbox) { in.local = append(in.local, ev) })
+			onPressure := func(r *raftSide, _ *raftwire.Outbox) { r.onLogPressure(held.UpTo, urgent) }
+			r.notify(func(in *inbox) { in.local = append(in.local, localEvent{quiet: true, fn: onPressure}) })
 		}
 	}
 }
 
-// onLogDamage takes the raftlog's report that it cannot read entries that a replica relies on.
-func (h *Host) onLogDamage(id ident.ReplicaID, err error) {
+// onLogCorruption takes the raftlog's report that it cannot read entries that a replica relies on.
+func (h *Host) onLogCorruption(id ident.ReplicaID, err error) {
 	if r := h.byID(id); r != nil {
 		r.failLog(fmt.Errorf("%w: %w", ErrCorrupt, err))
 	}
 }
 
-// onDamagedFile handles a local file that was found damaged while it was sent. A checkpoint is written again.
-// Other files cannot be rebuilt here, so the replica is damaged: as a leader it would keep out the followers that
+// onCorruptFile handles a local file that was found corrupt while it was sent. A checkpoint is written again.
+// Other files cannot be rebuilt here, so the replica is corrupt: as a leader it would keep out the followers that
 // need the file.
-func (h *Host) onDamagedFile(s snapshot.DamagedFile) {
+func (h *Host) onCorruptFile(s snapshot.DamagedFile) {
 	r := h.byID(s.Replica)
 	switch {
-	case r == nil || r.dying.Load() || s.Dir != checkpoint.GenDir(r.base, r.liveGen.Load()): // it is being removed
+	case r == nil || r.dying.Load() || s.Dir != r.dir.LivePath(): // it is being removed
 	case errors.Is(s.Err, checkpoint.ErrNoCheckpoint) && r.snapIndex.Load() == 0: // it has not written one yet
 	case s.Name == checkpoint.FileName:
-		r.noticed(DamagedTransfer, s.Err)
+		r.notifyCorruption(DamagedTransfer, s.Err)
 		r.renewCheckpoint(s.Err)
-	case r.standBack(s.Err):
-		r.noticed(DamagedTransfer, s.Err)
+	case r.markCorrupt(s.Err):
+		r.notifyCorruption(DamagedTransfer, s.Err)
 	}
 }
 
 // prepareFile is the snapshot server's Preparer: the leader of a group wants this node's replica to have a file.
 func (h *Host) prepareFile(ctx context.Context, req snapshot.PrepareRequest) (ready bool, err error) {
 	r := h.Replica(req.Group)
-	if r == nil || !r.released.Load() || r.dying.Load() || r.damagedOrHalted.Load() {
+	if r == nil || !r.released.Load() || r.dying.Load() || r.corruptOrHalted.Load() {
 		return false, fmt.Errorf("Raft group %d: %w", req.Group, errNotServing)
 	}
 	return r.prepareFor(ctx, req)
@@ -202,4 +178,36 @@ func (h *Host) SpaceAvailable() {
 	for _, r := range h.Replicas() {
 		r.toApply.resume()
 	}
+}
+
+var (
+	// errNotServing means that this node cannot give the bytes of a group now.
+	errNotServing = errors.New("no intact replica of the Raft group here")
+	// errNoReplica means that this node has no bytes of a group. Peers connect only after all replicas were opened.
+	errNoReplica = fmt.Errorf("%w: %w", errNotServing, os.ErrNotExist)
+)
+
+// findCheckpoint is the snapshot server's Finder: another node's follower wants this node's bytes of a group. A
+// checkpoint below index is replaced by a newer one if that takes no longer than ctx allows.
+func (h *Host) findCheckpoint(
+	ctx context.Context, group ident.RaftGroupID, index ident.Index,
+) (string, ident.ReplicaID, error) {
+	r := h.Replica(group)
+	if r == nil {
+		return "", 0, fmt.Errorf("Raft group %d: %w", group, errNoReplica)
+	}
+	if !r.released.Load() || r.dying.Load() || r.corruptOrHalted.Load() {
+		return "", 0, fmt.Errorf("Raft group %d: %w", group, errNotServing)
+	}
+	if ident.Index(r.snapIndex.Load()) < index && ident.Index(r.applied.Load()) >= index {
+		// with room for the result, so that the sender never blocks if the reader has gone
+		done := make(chan struct{}, 1)
+		r.TakeCheckpoint(func(ident.Index, error) { done <- struct{}{} })
+		select {
+		case <-done:
+		case <-ctx.Done():
+		case <-h.ctx.Done():
+		}
+	}
+	return r.dir.LivePath(), r.ID(), nil
 }

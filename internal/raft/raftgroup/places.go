@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/raftwire"
 )
 
 // This file connects a state machine that is a Placer with the raftlog. The doc.go of package raftlog has the rules.
@@ -43,7 +44,7 @@ func (r *raftCore) keptFiles() (last []ident.Index) {
 
 // removeKeptFiles removes the dropped files to which only trimmed entries refer, when the trim is durable (rule O2).
 func (r *raftCore) removeKeptFiles() {
-	r.fetches.Go(func() {
+	r.tasks.Go(func() {
 		if r.awaitLog(r.h.ctx) == nil {
 			r.placer.RemoveKeptFiles()
 		}
@@ -53,7 +54,7 @@ func (r *raftCore) removeKeptFiles() {
 // awaitLog returns when the earlier appends and trims of the replica are durable, or have failed.
 func (r *shared) awaitLog(ctx context.Context) error {
 	done := make(chan struct{})
-	r.onRaftWorker(func(r *raftSide, _ *outbox) { // behind an append that it is planning now
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { // behind an append that it is planning now
 		if r.view == nil {
 			close(done)
 			return

@@ -15,6 +15,8 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/snapshot"
 )
 
@@ -115,14 +117,14 @@ func (r *preparedFiles) fetch(f snapshot.ManifestFile, nodes []ident.NodeID, all
 	want := snapshot.FileFetch{
 		Group:    r.spec.Group,
 		File:     f,
-		Base:     r.base,
+		Base:     r.dir.Path(),
 		Live:     r.gen,
 		Nodes:    nodes,
 		Reserve:  r.h.opt.DiskReserve,
 		Priority: p,
 	}
-	r.fetches.Go(func() {
-		if ff.err = r.anchor(); ff.err == nil {
+	r.tasks.Go(func() {
+		if ff.err = r.dir.Anchor(); ff.err == nil {
 			ff.err = r.h.opt.Receiver.FetchFile(ctx, want, r.h.opt.Sender)
 		}
 		if ff.err != nil && ctx.Err() == nil {
@@ -148,7 +150,7 @@ func (r *preparedFiles) cancel() {
 // prepareFor answers a leader that asks for a file: see snapshot.Preparer.
 func (r *Replica) prepareFor(ctx context.Context, req snapshot.PrepareRequest) (ready bool, err error) {
 	begun := make(chan *fileFetch, 1)
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if r.files.droppedLately(req.File.Name) {
 			begun <- nil // the leader asks again if it still wants the file
 			return
@@ -176,7 +178,7 @@ func (r *Replica) prepareFor(ctx context.Context, req snapshot.PrepareRequest) (
 // cannot serve meanwhile. If all other nodes were asked and none has the file, a later pass has replaced it everywhere.
 // Then only a new replica can catch up, by a snapshot, so this one halts.
 func (r *shared) needFile(f PreparedFile) {
-	r.onRaftWorker(func(r *raftSide, o *outbox) {
+	r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 		if r.ended() || r.state == StateHalted {
 			return
 		}
@@ -201,10 +203,10 @@ func (r *shared) needFile(f PreparedFile) {
 // otherNodes returns the connected nodes of the other members. all means that no node is missing.
 func (r *preparedFiles) otherNodes() (nodes []ident.NodeID, all bool) {
 	all = true
-	for _, m := range r.mem.members {
+	for _, m := range r.membership().Members() {
 		switch {
 		case m.Node == r.h.opt.Node || slices.Contains(nodes, m.Node):
-		case r.h.reachable(m.Node):
+		case r.h.monitor.Reachable(m.Node):
 			nodes = append(nodes, m.Node)
 		default:
 			all = false
@@ -215,7 +217,7 @@ func (r *preparedFiles) otherNodes() (nodes []ident.NodeID, all bool) {
 
 // expect takes the entries that a learner is about to store. The leader makes it a voter when it has the log. So
 // the learner reports before it acknowledges an entry for which it may lack the file (rule S2).
-func (r *preparedFiles) expect(o *outbox, es []*pb.Entry) {
+func (r *preparedFiles) expect(o *raftwire.Outbox, es []*pb.Entry) {
 	if r.separator == nil || r.votes() {
 		return
 	}
@@ -236,16 +238,16 @@ func (r *preparedFiles) lacksFile() bool {
 }
 
 // reportWait informs the leader when a wait for a file begins or ends.
-func (r *preparedFiles) reportWait(o *outbox) {
+func (r *preparedFiles) reportWait(o *raftwire.Outbox) {
 	lacks := r.lacksFile()
 	if lacks == r.reported {
 		return
 	}
 	r.reported = lacks
 	if lacks {
-		r.sendStatus(o, fileMissing, 0)
+		r.sendStatus(o, raftwire.FileMissing, 0)
 	} else {
-		r.sendStatus(o, fileHere, 0)
+		r.sendStatus(o, raftwire.FilePresent, 0)
 	}
 }
 
@@ -305,7 +307,7 @@ func (r *Replica) Prepare(ctx context.Context, f PreparedFile) error {
 
 // checkOwnFile checks that the leader has the file, and makes its name durable.
 func (r *Replica) checkOwnFile(f PreparedFile) error {
-	fs, dir := r.h.opt.FS, checkpoint.PreparedDir(r.base)
+	fs, dir := r.h.opt.FS, checkpoint.PreparedDir(r.dir.Path())
 	st, err := fs.Stat(path.Join(dir, f.Name))
 	if err != nil {
 		return err
@@ -314,10 +316,10 @@ func (r *Replica) checkOwnFile(f PreparedFile) error {
 		return fmt.Errorf("%w: the file has %d bytes, the request says %d and has %d hashes", ErrCorrupt, st.Size(),
 			f.Size, len(f.Chunks))
 	}
-	if err := r.anchor(); err != nil {
+	if err := r.dir.Anchor(); err != nil {
 		return err
 	}
-	return errors.Join(vfs.SyncDir(fs, dir), vfs.SyncDir(fs, r.base))
+	return errors.Join(vfs.SyncDir(fs, dir), vfs.SyncDir(fs, r.dir.Path()))
 }
 
 // preparation is one call of Prepare.
@@ -369,19 +371,19 @@ func (r *Replica) askToPrepare(ctx context.Context, p *preparation, f Follower) 
 
 // groupView is a leader's view of its group.
 type groupView struct {
-	mem       *membership
+	mem       *etcdraft.Membership
 	followers []Follower
 }
 
 // leaderView returns the membership and the followers, if this replica leads.
 func (r *Replica) leaderView(ctx context.Context) (v groupView, err error) {
 	views := make(chan *groupView, 1)
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if r.ended() || r.role != raft.StateLeader {
 			views <- nil
 			return
 		}
-		views <- &groupView{mem: r.mem, followers: r.followers()}
+		views <- &groupView{mem: r.membership(), followers: r.followers()}
 	})
 	select {
 	case v := <-views:
@@ -398,9 +400,9 @@ func (r *Replica) leaderView(ctx context.Context) (v groupView, err error) {
 func (p *preparation) judge(v groupView) (done bool, err error) {
 	has := func(id ident.ReplicaID) bool { e, ok := p.asked[id]; return ok && e == nil }
 	mayHave := func(id ident.ReplicaID) bool { e, ok := p.asked[id]; return !ok || e == nil || errors.Is(e, errAsked) }
-	if !v.mem.majority(mayHave) {
+	if !v.mem.HasMajority(mayHave) {
 		var why []error
-		for _, m := range v.mem.members {
+		for _, m := range v.mem.Members() {
 			if !mayHave(m.Replica) {
 				why = append(why, p.asked[m.Replica])
 			}
@@ -408,11 +410,11 @@ func (p *preparation) judge(v groupView) (done bool, err error) {
 		return false, fmt.Errorf("prepare %s: no majority can have the file: %w", p.req.File.Name, errors.Join(why...))
 	}
 	for _, f := range v.followers {
-		if f.Learner && f.keepsUp() && mayHave(f.Replica) && !has(f.Replica) {
+		if f.Learner && f.KeepsUp() && mayHave(f.Replica) && !has(f.Replica) {
 			return false, nil
 		}
 	}
-	return v.mem.majority(has), nil
+	return v.mem.HasMajority(has), nil
 }
 
 // ReleasePrepared removes a prepared file that no entry names, here and on the followers. It must not be called after a
@@ -421,14 +423,14 @@ func (p *preparation) judge(v groupView) (done bool, err error) {
 func (r *Replica) ReleasePrepared(name string) {
 	r.dropFile(name)
 	for _, m := range r.status.Load().Members {
-		if m.Node == r.h.opt.Node || !r.h.reachable(m.Node) {
+		if m.Node == r.h.opt.Node || !r.h.monitor.Reachable(m.Node) {
 			continue
 		}
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			if r.ended() {
 				return
 			}
-			r.fetches.Go(func() {
+			r.tasks.Go(func() {
 				ctx, cancel := context.WithTimeout(r.h.ctx, 5*time.Second)
 				defer cancel()
 				if err := snapshot.AskRelease(ctx, r.h.opt.Sender, m.Node, r.spec.Group, name); err != nil {
@@ -441,19 +443,19 @@ func (r *Replica) ReleasePrepared(name string) {
 
 // dropFile removes a prepared file of this replica. It ends a fetch of the file before.
 func (r *Replica) dropFile(name string) {
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
+	r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 		if r.ended() {
 			return
 		}
 		ff := r.files.byName[name]
 		delete(r.files.byName, name)
 		r.files.noteDropped(name)
-		r.fetches.Go(func() {
+		r.tasks.Go(func() {
 			if ff != nil {
 				ff.cancel()
 				<-ff.done
 			}
-			if err := checkpoint.RemovePrepared(r.h.opt.FS, r.base, name); err != nil {
+			if err := checkpoint.RemovePrepared(r.h.opt.FS, r.dir.Path(), name); err != nil {
 				r.log.Warn("prepared file not removed", "file", name, "err", err)
 			}
 		})

@@ -80,14 +80,14 @@ func inFileCluster(
 		c.create(3)
 		c.fill("k", 0, 5)
 		l := c.leader()
-		must(t, vfs.MkdirAllSync(l.fs, checkpoint.PreparedDir(l.replica().base)))
+		must(t, vfs.MkdirAllSync(l.fs, checkpoint.PreparedDir(l.replica().dir.Path())))
 		must(t, vfs.WriteFileSync(l.fs, l.prepared(fileName), b))
 		test(c, l, f, b, fmt.Sprintf("%x", sha256.Sum256(b)))
 	})
 }
 
 func (nd *node) prepared(name string) string {
-	return path.Join(checkpoint.PreparedDir(nd.replica().base), name)
+	return path.Join(checkpoint.PreparedDir(nd.replica().dir.Path()), name)
 }
 
 // has reports whether a power cut would leave a node the file.
@@ -419,7 +419,7 @@ func TestReleasePrepared(t *testing.T) {
 		l.replica().ReleasePrepared(f.Name)
 		c.eventually("no node has the file", func() bool {
 			for _, nd := range c.nodes {
-				if names, err := checkpoint.Prepared(nd.fs, nd.replica().base); err != nil || len(names) > 0 {
+				if names, err := checkpoint.Prepared(nd.fs, nd.replica().dir.Path()); err != nil || len(names) > 0 {
 					return false
 				}
 			}
@@ -455,30 +455,4 @@ func TestPrepareEnds(t *testing.T) {
 		isErr(t, l.replica().Prepare(c.t.Context(), f), ErrNotLeader)
 		c.net.HealAll()
 	})
-}
-
-func TestMajority(t *testing.T) {
-	m := initialMembership(members(3))
-	m.conf.VotersOutgoing = []uint64{13, 14, 15}
-	for _, c := range []struct {
-		has  []ident.ReplicaID
-		want bool
-	}{
-		{[]ident.ReplicaID{11, 12}, false}, {[]ident.ReplicaID{13, 14}, false}, {
-			[]ident.ReplicaID{11, 13, 14},
-			true,
-		}, {nil, false},
-	} {
-		got := m.majority(func(id ident.ReplicaID) bool {
-			for _, h := range c.has {
-				if h == id {
-					return true
-				}
-			}
-			return false
-		})
-		if got != c.want {
-			t.Errorf("%v: %v", c.has, got)
-		}
-	}
 }

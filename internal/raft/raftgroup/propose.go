@@ -2,12 +2,19 @@ package raftgroup
 
 import (
 	"fmt"
+	"time"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
+	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/pending"
 )
+
+// maxPropBytes bounds the entries of one MsgProp: raft drops a MsgProp as a whole.
+const maxPropBytes = 1 << 20
 
 // Propose appends data as one entry, if this replica leads and serves. data must not be empty nor larger than
 // MaxEntry, nor modified before opt.Release is called. w gets the outcome.
@@ -17,7 +24,7 @@ func (r *Replica) Propose(data []byte, opt ProposeOptions, w Waiter) {
 		w.Applied(0, 0, nil, fmt.Errorf("%w: %d bytes, at most %d are possible", ErrTooLarge, len(data), MaxEntry))
 		return
 	}
-	if r.refusesProposal(data) {
+	if !r.spec.Priority && r.h.flow.RefusesProposal(data) {
 		w.Applied(0, 0, nil, ErrBusy)
 		return
 	}
@@ -28,7 +35,7 @@ func (r *Replica) Propose(data []byte, opt ProposeOptions, w Waiter) {
 // when it was committed or proposed without effect. A joint change is applied twice: entering, which the waiter hears,
 // and leaving, which the leader proposes by itself.
 func (r *Replica) ProposeConfChange(c ConfChange, opt ProposeOptions, w Waiter) {
-	data, err := proto.Marshal(c.toRaft())
+	data, err := c.Encode()
 	if err != nil {
 		w.Applied(0, 0, nil, err)
 		return
@@ -54,6 +61,7 @@ func (r *raftSide) stepProposals(props []proposal) {
 		refuseRun(r.handover.hold(props), ErrBusy)
 		return
 	}
+
 	refused := r.needsFullLog()
 	for from := 0; from < len(props); {
 		to, size := from, 0
@@ -91,17 +99,17 @@ func (r *raftSide) stepRun(run []proposal) {
 		refuseRun(run, ErrNotLeader)
 		return
 	}
-	bufs := make([]entryBuf, len(run))
+
+	bufs := make([]etcdraft.EntryBuf, len(run))
 	es := make([]*pb.Entry, len(run))
 	for i, p := range run {
 		typ := pb.EntryNormal
 		if p.conf {
 			typ = pb.EntryConfChangeV2
 		}
-		bufs[i].typ = typ
-		bufs[i].e.Type, bufs[i].e.Data = &bufs[i].typ, p.data
-		es[i] = &bufs[i].e
+		es[i] = bufs[i].SetProposal(typ, p.data)
 	}
+
 	id := uint64(r.spec.Replica)
 	if err := r.rn.Step(&pb.Message{Type: pb.MsgProp.Enum(), From: &id, Entries: es}); err != nil {
 		refuseRun(run, ErrBusy)
@@ -111,18 +119,56 @@ func (r *raftSide) stepRun(run []proposal) {
 		p := run[i]
 		run[i].w = nil
 		r.last++
-		pd := pending{
-			index:    r.last,
-			term:     r.hs.Term,
-			w:        p.w,
-			size:     len(p.data),
-			min:      p.opt.MinReplicas,
-			conf:     p.conf,
-			deadline: p.opt.Deadline,
+		pd := pending.Proposal{
+			Index:        r.last,
+			Term:         r.hs.Term,
+			Waiter:       p.w,
+			Bytes:        len(p.data),
+			MinReplicas:  p.opt.MinReplicas,
+			IsConfChange: p.conf,
+			Deadline:     p.opt.Deadline,
 		}
-		r.waiters.add(pd)
+		r.proposals.Add(pd)
 		if p.opt.Release != nil {
 			p.opt.Release(p.data) // Step has copied it: TestProposedDataIsCopied
 		}
+	}
+}
+
+// ReadIndex calls done, with the index, when this replica has applied everything that was committed in the group when
+// ReadIndex was called. A follower asks its leader. done runs on a raft worker, or before ReadIndex returns on a
+// closed replica, and must not block. Errors: ErrNotLeader when no leader is known, ErrLeadershipLost, ErrTimeout at
+// the deadline, whose grain is a heartbeat interval. Zero deadline: five election timeouts.
+func (r *Replica) ReadIndex(deadline time.Time, done func(ident.Index, error)) {
+	if deadline.IsZero() {
+		deadline = time.Now().Add(5 * r.h.opt.ElectionTimeout)
+	}
+
+	read := pending.Read{Deadline: deadline, Done: done}
+	err := r.toRaft.update(func(in *inbox) { in.reads = append(in.reads, read) })
+	if err != nil {
+		done(0, err)
+	}
+}
+
+// stepReads accepts new reads, if the replica has its state and a leader.
+func (r *raftDriver) stepReads(reads []pending.Read) {
+	if len(reads) == 0 {
+		return
+	}
+
+	var err error
+	switch {
+	case r.state == StateHalted:
+		err = fmt.Errorf("%w: %w", ErrQuarantined, r.reason)
+	case r.lead == raft.None:
+		err = ErrNotLeader
+	default:
+		r.reads.Add(r.rn, reads)
+		return
+	}
+
+	for _, read := range reads {
+		read.Done(0, err)
 	}
 }

@@ -10,13 +10,20 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
-	"chronik/internal/raft/transport"
 )
 
 // handleReady hands on everything that raft has ready: to the raftlog, the apply worker and the peers.
-func (r *raftDriver) handleReady(o *outbox) {
-	for rd, ok := r.nextReady(); ok; rd, ok = r.nextReady() {
+func (r *raftDriver) handleReady(o *raftwire.Outbox) {
+	for !r.ended() {
+		rd, ok := r.pacer.NextReady()
+		if !ok {
+			break
+		}
+
 		r.unpublished.indexes = true
 		if !raft.IsEmptyHardState(rd.HardState) {
 			r.hs = raftlog.HardState{
@@ -27,6 +34,7 @@ func (r *raftDriver) handleReady(o *outbox) {
 		if rd.SoftState != nil {
 			r.softState(rd.SoftState)
 		}
+
 		last := r.last // including the entries of this Ready
 		if n := len(rd.Entries); n > 0 {
 			last = ident.Index(rd.Entries[n-1].GetIndex())
@@ -51,8 +59,10 @@ func (r *raftDriver) handleReady(o *outbox) {
 				r.route(o, m)
 			}
 		}
-		r.reads.answered(rd.ReadStates)
+
+		r.reads.HandleAnswers(r.rn, rd.ReadStates, r.termStart)
 	}
+
 	if m := r.handover.takeTimeoutNow(); m != nil {
 		r.route(o, m)
 	}
@@ -62,8 +72,10 @@ func (r *raftDriver) handleReady(o *outbox) {
 // proposals is unknown (rule 4).
 func (r *raftDriver) softState(ss *raft.SoftState) {
 	was := r.role
-	r.lead, r.role = ss.Lead, ss.RaftState
-	r.patience = patience{}
+	r.lead = ss.Lead
+	r.role = ss.RaftState
+	r.activity.NoteRoleChange()
+
 	if was == raft.StateLeader && r.role != raft.StateLeader {
 		r.leadershipLost()
 	}
@@ -72,24 +84,30 @@ func (r *raftDriver) softState(ss *raft.SoftState) {
 		r.ledTerm = r.hs.Term
 		r.noteCommitted(r.last) // a new leader has to apply everything in its log
 	}
+
 	r.newLeader = r.lead != raft.None && r.role == raft.StateFollower
 	r.files.reported = false
-	if r.last > initialVoterIndex { // before the first leader, no client has sent a batch
+	if r.last > etcdraft.InitialIndex { // before the first leader, no client has sent a batch
 		r.pausePlaces()
 	}
 }
 
 func (r *raftDriver) leadershipLost() {
-	r.termStart, r.urgentCommit, r.idle.answered = 0, 0, nil
-	r.answers.reset()
-	r.pace.held = nil
+	r.termStart = 0
+	r.urgentCommit = 0
+	r.activity.NoteLeadershipLost()
+	r.health.Reset()
+	clear(r.fullLogs)
+	r.pacer.ForgetFollowers()
 	r.theirReaders = followerReaders{}
+
 	r.deposed = true
 	r.serving.Store(false)
-	r.waiters.fail(r.hs.Commit, ErrLeadershipLost)
+	r.proposals.Fail(r.hs.Commit, ErrLeadershipLost)
 	r.handover.refuseHeld(ErrNotLeader)
-	r.reads.fail(ErrLeadershipLost)
-	r.offers.dropAll(r.h.opt.Server.UnpinUnused) // a receiver that has begun goes on, and ends its pin
+	r.reads.Fail(ErrLeadershipLost)
+
+	r.offers.LeadershipLost()
 	r.resign()
 }
 
@@ -97,19 +115,20 @@ func (r *raftDriver) leadershipLost() {
 // HardState, changed or not (correctness rule 5).
 func (r *raftDriver) storageAppend(m *pb.Message) {
 	a := &raftlog.Append{Replica: r.spec.Replica, HardState: r.hs}
-	var inst *install
+	var inst *snaprecv.Snapshot
 	if s := m.GetSnapshot(); !raft.IsEmptySnap(s) {
 		inst = r.acceptSnapshot(s)
 		a.Install = &raftlog.Install{
-			Index: inst.index, Term: inst.term,
-			Generation: inst.gen, ConfState: inst.mem.confBytes(),
+			Index: inst.Index, Term: inst.Term,
+			Generation: inst.Generation, ConfState: inst.Membership.ConfBytes(),
 		}
-		r.last = inst.index
-		r.st.installed(inst.index, inst.term)
+		r.last = inst.Index
+		r.storage.ResetTo(inst.Index, inst.Term)
 	}
+
 	var proposed, received int64
 	if es := m.GetEntries(); len(es) > 0 {
-		a.Entries = toLog(es)
+		a.Entries = etcdraft.ToLog(es)
 		r.setSums(a.Entries)
 		if a.Entries[0].Summed > 0 { // it has records
 			r.noteUse(r.now)
@@ -118,19 +137,18 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 		if r.role == raft.StateLeader {
 			a.Own = true // raft has copied the proposed data
 			r.ownEntries(es)
-			proposed = dataBytes(es)
+			proposed = etcdraft.DataBytes(es)
 		} else {
-			received = dataBytes(es)
+			received = etcdraft.DataBytes(es)
 		}
 	}
-	r.plan(a)
-	r.h.memory.proposed.Add(proposed)
-	r.h.memory.received.Add(received)
+	r.planPlaces(a)
+	r.h.flow.Reserve(proposed, received)
+
 	responses := m.GetResponses()
 	hs := r.hs
 	a.Done = func(err error) {
-		r.h.memory.flow.stored.Add(received)
-		r.h.release(proposed, received)
+		r.h.flow.ReleaseStored(proposed, received)
 		switch {
 		case err == nil && (len(responses) > 0 || inst != nil):
 			r.toRaft.post(localEvent{durable: &hs, install: inst, responses: responses})
@@ -140,46 +158,37 @@ func (r *raftDriver) storageAppend(m *pb.Message) {
 			r.failLog(fmt.Errorf("append to the raftlog: %w", err))
 		}
 	}
+
 	a.Lazy = r.isCommitOnly(a, responses)
 	r.logged = hs
 	invariant.Point("raftgroup.append.submit")
 	r.h.opt.Log.Append(a)
 }
 
-// plan gives an append the places of its entries.
-func (r *raftCore) plan(a *raftlog.Append) {
+// planPlaces gives an append the places of its entries.
+func (r *raftCore) planPlaces(a *raftlog.Append) {
 	switch {
 	case r.placer == nil:
 		return
-	case a.Install != nil || r.recv.installing() || r.sharesFiles.Load() || r.dying.Load(): // rule O13
+	case a.Install != nil || r.installer.Installing() || r.sharesFiles.Load() || r.dying.Load(): // rule O13
 		r.placer.Forget()
 		return
 	case len(a.Entries) == 0:
 		return
 	}
+
 	places := r.placer.Plan(a.Entries, ident.Index(r.applied.Load()))
 	if len(places) == 0 || time.Now().Before(r.placesFrom) {
 		return
 	}
+
 	gen := r.gen
 	a.Places = places
 	a.SyncFailed = func(err error) {
 		// The replica's successor on this node would link its files.
-		r.h.opt.Receiver.MarkUnsynced(checkpoint.GenDir(r.base, gen))
+		r.h.opt.Receiver.MarkUnsynced(checkpoint.GenDir(r.dir.Path(), gen))
 		r.failApply(fmt.Errorf("blocks of entries from %d: %w", a.Entries[0].Index, err))
 	}
-}
-
-// acceptSnapshot is called when raft hands the staged snapshot back for storage. It returns the install
-// whose record the caller writes. From now on no entry at or below its index is applied (correctness rule 10).
-func (r *raftDriver) acceptSnapshot(s *pb.Snapshot) *install {
-	inst := r.recv.staged
-	invariant.Check(inst != nil && uint64(inst.index) == s.GetMetadata().GetIndex(),
-		"group %d: raft stores a snapshot at %d that is not staged", r.spec.Group, s.GetMetadata().GetIndex())
-	r.recv.advance(raftAccepted, nil, nil)
-	r.fence.Store(uint64(inst.index))
-	r.logStep(inst, "Installing snapshot for ")
-	return inst
 }
 
 // setSums adds the checksums that the raftlog checks.
@@ -194,13 +203,6 @@ func (r *raftDriver) setSums(es []raftlog.Entry) {
 	}
 }
 
-func dataBytes(es []*pb.Entry) (n int64) {
-	for _, e := range es {
-		n += int64(len(e.GetData()))
-	}
-	return n
-}
-
 // ownEntries checks the entries that this leader appends: the first one of its term
 // begins its leadership, the others must be those that were proposed.
 func (r *raftDriver) ownEntries(es []*pb.Entry) {
@@ -213,52 +215,36 @@ func (r *raftDriver) ownEntries(es []*pb.Entry) {
 			r.urgentCommit = ident.Index(e.GetIndex())
 		}
 	}
-	r.waiters.check(es)
+	r.proposals.CheckEntries(es)
 }
 
 // setMembers makes an applied membership the replica's.
-func (r *raftCore) setMembers(m *membership) {
-	r.mem = m
+func (r *raftCore) setMembers(m *etcdraft.Membership) {
+	r.roster.SetMembership(m)
 	r.unpublished.status = true
-	for _, mb := range m.members {
-		delete(r.learned, mb.Replica)
-	}
 	if !r.released.Load() {
 		r.publishStatus() // a peer may connect right after the event, and its Hello is judged by the status
 	}
-	r.h.opt.Events.MembersChanged(r.spec.Group, m.members)
+	r.h.opt.Events.MembersChanged(r.spec.Group, m.Members())
 }
 
 // route sends a raft message. Appends keep their order among themselves on the append stream, empty ones too: one
 // that overtakes another would be rejected and sent again. Everything else is small and never waits behind them:
 // answers keep their order on the control stream, and a heartbeat commits only entries that the receiver has
 // acknowledged, so overtaking appends does no harm.
-func (r *raftDriver) route(o *outbox, m *pb.Message) {
+func (r *raftDriver) route(o *raftwire.Outbox, m *pb.Message) {
 	if m.GetType() == pb.MsgSnap {
-		r.offers.begin(m)
+		r.offers.Begin(m)
 		return
 	}
-	node := r.nodeOf(m.GetTo())
-	if node == 0 || node == r.h.opt.Node || !sendable(m.GetType()) || r.delaysSuccessor(m) {
+
+	node := r.roster.NodeOf(m.GetTo())
+	if node == 0 || node == r.h.opt.Node || !raftwire.IsSendable(m.GetType()) || r.delaysSuccessor(m) {
 		return
 	}
 	if m.GetType() == pb.MsgApp {
-		r.sendAppend(o, node, m)
+		r.pacer.SendAppend(o, node, m)
 		return
 	}
-	o.frame(node, transport.Control).message(r.spec.Group, m)
-}
-
-// onDrop handles an append or an offer that the transport dropped: raft must probe the follower again. It may be
-// called on any goroutine.
-func (r *shared) onDrop(d dropNote) {
-	r.onRaftWorker(func(r *raftSide, _ *outbox) {
-		switch {
-		case r.rn == nil:
-		case d.offer:
-			r.offers.failed(ident.ReplicaID(d.to))
-		default:
-			r.rn.ReportUnreachable(d.to)
-		}
-	})
+	o.Control(node).Message(r.spec.Group, m)
 }

@@ -4,6 +4,9 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/sched"
 )
 
 // Recovery is the state of a node's budget for elections, hand-overs and wake-ups. Decision 47 has its rules.
@@ -18,10 +21,8 @@ type Recovery struct {
 
 // Recovery returns the state of the budget.
 func (h *Host) Recovery() Recovery {
-	r := h.slots.count()
-	r.Awake = h.ticking.count()
-	r.Late = h.opt.Lateness.Recent()
-	return r
+	running, waiting := h.slots.Count()
+	return Recovery{Waiting: waiting, Running: running, Awake: h.ticking.Len(), Late: h.opt.Lateness.Recent()}
 }
 
 const (
@@ -77,14 +78,14 @@ func (r *shared) handOverSoon(begin func(*handover)) {
 
 // useSlot ends each pass. It asks for a slot if work is due, begins that work if there is one, and releases the slot
 // when the work is done. It looks only at the replica's state, so no event can be missed.
-func (r *raftSide) useSlot(o *outbox) {
+func (r *raftSide) useSlot(o *raftwire.Outbox) {
 	s := &r.slot
 	if r.role != raft.StateLeader {
 		s.handOver = nil
 	}
 	if u, due := r.dueWork(); due {
 		s.asked = true
-		if !r.spec.Priority && !r.h.slots.take(&r.toRaft, u) {
+		if !r.spec.Priority && !r.toRaft.slot.Take(u) {
 			return
 		}
 		r.beginWork(o)
@@ -96,44 +97,44 @@ func (r *raftSide) useSlot(o *outbox) {
 
 func (r *raftCore) releaseSlot() {
 	r.slot = slotUse{}
-	r.h.slots.release(&r.toRaft)
+	r.toRaft.slot.Release()
 }
 
-func (r *raftSide) dueWork() (u urgency, due bool) {
+func (r *raftSide) dueWork() (u sched.Urgency, due bool) {
 	switch {
 	case r.campaign.due && r.campaign.attempts >= campaignAttempts:
-		return routine, true // also with clients: groups that cannot elect must not keep out those that can
+		return sched.Routine, true // also with clients: groups that cannot elect must not keep out those that can
 	case r.campaign.due && !r.campaign.isFirstChoice():
 		if r.Wanted() {
-			return secondForClients, true
+			return sched.SecondForClients, true
 		}
-		return secondChoice, true
+		return sched.SecondChoice, true
 	case r.campaign.due, r.slot.handOver != nil:
-		u = firstChoice
-	case r.idle.wakeDue:
-		u = routine
+		u = sched.FirstChoice
+	case r.activity.WakeIsDue():
+		u = sched.Routine
 	default:
 		return 0, false
 	}
 	if r.Wanted() {
-		u = forClients
+		u = sched.ForClients
 	}
 	return u, true
 }
 
-func (r *raftSide) beginWork(o *outbox) {
+func (r *raftSide) beginWork(o *raftwire.Outbox) {
 	handOver := r.slot.handOver
 	r.slot = slotUse{asked: true, begun: true}
 	switch {
 	case r.campaign.due:
 		r.campaign.stand(o)
 	case handOver != nil:
-		r.idling.wake()
-		r.idle.ticks = 0
+		r.wake()
+		r.activity.NoteLocalWork(false)
 		handOver(&r.handover)
 	default:
 		r.slot.waking = true
-		r.idling.wakeToCheck(o)
+		r.wakeToCheck(o)
 		r.slowTick(o)
 	}
 	r.handleReady(o)
@@ -147,12 +148,12 @@ func (r *raftSide) workGoesOn() bool {
 	case r.role == raft.StateLeader && (!r.serving.Load() || r.handover.underWay()):
 		return r.slot.ticks < 2*r.h.opt.ticksIn(r.h.opt.ElectionTimeout)
 	}
-	return r.slot.waking && !r.idle.on && r.slot.ticks < wakeTicks
+	return r.slot.waking && !r.activity.IsIdle() && r.slot.ticks < wakeTicks
 }
 
 // updateTicked ends each pass. A replica without a leader needs no ticks: timers and slots drive its elections.
 func (r *raftSide) updateTicked() {
-	ticked := r.released.Load() && !r.idle.on
+	ticked := r.released.Load() && !r.activity.IsIdle()
 	if ticked && r.lead == raft.None && !r.needsClock() {
 		ticked = false
 		if r.applied.Load() < uint64(r.hs.Commit) {
@@ -164,17 +165,17 @@ func (r *raftSide) updateTicked() {
 	}
 	r.ticked = ticked
 	if !ticked {
-		r.h.ticking.remove(&r.toRaft)
+		r.toRaft.ticker.Stop()
 		return
 	}
 	r.now = time.Now()
-	r.h.ticking.add(&r.toRaft, r.spec.Priority)
+	r.toRaft.ticker.Start()
 }
 
 // needsClock reports whether the replica has deadlines, or work for slow ticks.
 func (r *raftSide) needsClock() bool {
-	if r.spec.Priority || r.damage.err != nil {
+	if r.spec.Priority || r.corruption.err != nil {
 		return true
 	}
-	return !r.reads.empty() || r.waiters.waiting()
+	return !r.reads.Empty() || r.proposals.Any()
 }

@@ -3,7 +3,6 @@ package raftgroup
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +10,13 @@ import (
 	"go.etcd.io/raft/v3"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/flow"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/pending"
+	"chronik/internal/raft/raftgroup/snaprecv"
+	"chronik/internal/raft/raftgroup/snapsend"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -36,18 +42,23 @@ type shared struct {
 	separator Separator
 	placer    Placer
 
+	dir *checkpoint.ReplicaDir
+	// sharesFiles: the node has another replica of the group. A transfer may have linked a file of one for the other.
+	sharesFiles atomic.Bool
+	// earlier are the replicas of the group that the node had when it opened this one.
+	earlier []*shared
+
 	toRaft  mailbox
 	toApply applyQueue
 	published
 	applyBounds
-	directory
 	lifecycle
-	waiters waiters
-	signs   readerSigns
+	proposals pending.Proposals
+	signs     readerSigns
 	// allSent: this replica leads, its followers keep up, and everything was sent to them. The raft worker sets it.
 	allSent atomic.Bool
 	count   counters
-	// dropped counts the appends from leaders that found no room.
+	// dropped counts the appends from leaders that found no memory or space.
 	dropped atomic.Uint64
 	// wantedUntil is the time after the start of the host until which the group is Wanted.
 	wantedUntil atomic.Int64
@@ -61,14 +72,14 @@ type lifecycle struct {
 	released atomic.Bool
 	// dying: it is closed or about to be, so nothing more is applied or captured.
 	dying atomic.Bool
-	// damagedOrHalted: the replica has damage that is not repaired, or was halted. It gives no files to others.
-	damagedOrHalted atomic.Bool
+	// corruptOrHalted: the replica has corruption that is not repaired, or was halted. It gives no files to others.
+	corruptOrHalted atomic.Bool
 	// repair is Options.Repair for this replica.
 	repair func(ctx context.Context, onlyKnown bool) (int, error)
 	// done is closed after the replica and its files are closed.
 	done chan struct{}
-	// fetches are the goroutines of this replica: they receive snapshots and work on files.
-	fetches sync.WaitGroup
+	// tasks are the goroutines of this replica: they receive snapshots and work on files.
+	tasks sync.WaitGroup
 }
 
 // counters since the process started.
@@ -79,16 +90,13 @@ type counters struct {
 // raftSide is the part of a replica that belongs to its raft worker. It has three layers, and a part of each layer sees
 // only the layers below it:
 //
-//	raftSide     the passes of the worker, and the replica's end
-//	             installer, campaign, idling: steps that need raft's answer at once
+//	raftSide     the passes of the worker, elections, and the replica's end
 //	raftDriver   gives raft's results to the raftlog, the apply worker and the peers
-//	             reads, offers, preparedFiles, handover: requests that raft's results begin or end
+//	             pacer, offers, reads, preparedFiles, handover: what raft's results begin or end
 //	raftCore     raft, the log, the leader and the members
 type raftSide struct {
 	raftDriver
-	install  installer
 	campaign campaign
-	idling   idling
 
 	// ticked: the replica is in engine.ticking. sinceSlowTick is for how long it was ticked since the last slow tick.
 	ticked        bool
@@ -99,11 +107,11 @@ type raftSide struct {
 // raftDriver is raft and everything that it hands its results to.
 type raftDriver struct {
 	raftCore
-	reads    reads
-	offers   offers
+	reads    pending.Reads
+	offers   *snapsend.Offers
 	files    preparedFiles
 	handover handover
-	pace     pacing
+	pacer    *flow.Pacer // nil if the replica could not be opened
 }
 
 // raftCore is the lowest layer: every part of the raft side sees it.
@@ -112,11 +120,20 @@ type raftCore struct {
 	rn *raft.RawNode
 	logState
 	leaderState
-	memberState
 	checkpointState
 
+	// roster has the members, health what a leader has heard from them, and activity whether the replica is idle.
+	roster   *liveness.Roster
+	health   *liveness.Followers
+	activity *liveness.Activity
+	inPass   passResponses
+	// fullLogs has the last report of each halted follower whose log is full, in this leadership.
+	fullLogs map[ident.ReplicaID]fullLogReport
+	// lastConf is the index of the last applied membership change (rule 14).
+	lastConf ident.Index
+
 	state State
-	// reason is why the replica is halted or quarantined, or the damage that was found.
+	// reason is why the replica is halted or quarantined, or the corruption that was found.
 	reason error
 	// stateless: the state machine is closed, or its closing is queued. It receives no calls any more.
 	stateless bool
@@ -129,12 +146,9 @@ type raftCore struct {
 	// placesFrom is the end of a pause in which no entry gets a place.
 	placesFrom time.Time
 
-	answers     followerContacts
-	recv        receiving
-	idle        idleState
-	patience    patience
+	installer   *snaprecv.Installer
 	slot        slotUse
-	damage      ownDamage
+	corruption  corruptionState
 	pressure    logPressure
 	catchingUp  catchingUp
 	unpublished unpublished
@@ -145,8 +159,8 @@ type raftCore struct {
 
 // logState is the replica's log as raft and the raftlog see it.
 type logState struct {
-	st   *storage
-	view *raftlog.View
+	storage *etcdraft.Storage
+	view    *raftlog.View
 	// hs is raft's latest HardState: every append carries it (rule 5). logged is the HardState of the latest append
 	// submitted, durable the latest that is known to be on disk.
 	hs, logged, durable raftlog.HardState
@@ -183,15 +197,6 @@ type leadership struct {
 	me   bool
 }
 
-// memberState is the group's membership as far as this replica has applied it.
-type memberState struct {
-	mem *membership
-	// learned holds senders that no configuration names yet (rule 19).
-	learned map[ident.ReplicaID]Member
-	// lastConf is the index of the last applied membership change (rule 14).
-	lastConf ident.Index
-}
-
 // checkpointState is the replica's durable state.
 type checkpointState struct {
 	// gen is the live generation.
@@ -218,21 +223,18 @@ func (r *raftCore) ended() bool {
 
 // votes reports whether this replica is a voter.
 func (r *raftCore) votes() bool {
-	return slices.Contains(r.mem.conf.GetVoters(), uint64(r.spec.Replica))
+	return r.membership().IsVoter(uint64(r.spec.Replica))
 }
 
-// nodeOf returns the node on which a replica lives, 0 if it is unknown.
-func (r *raftCore) nodeOf(id uint64) ident.NodeID {
-	if id == uint64(r.spec.Replica) {
-		return r.h.opt.Node
-	}
-	if m, ok := r.mem.find(ident.ReplicaID(id)); ok {
-		return m.Node
-	}
-	return r.learned[ident.ReplicaID(id)].Node
+// membership returns the group's membership as far as this replica has applied it.
+func (r *raftCore) membership() *etcdraft.Membership { return r.roster.Membership() }
+
+// raftState returns the replica's place in its group, for its parts.
+func (r *raftCore) raftState() etcdraft.State {
+	return etcdraft.State{Role: r.role, Lead: r.lead, Term: r.hs.Term, Last: r.last}
 }
 
-// lacksSpace reports whether the disk has no room for entries of this group (correctness rule 31): a raftlog
+// lacksSpace reports whether the disk has no space for entries of this group (correctness rule 31): a raftlog
 // that cannot write ends the node. own: the entries are this leader's proposals.
 func (r *shared) lacksSpace(own bool) bool {
 	fn := r.h.opt.DiskFull
@@ -250,12 +252,10 @@ type published struct {
 	applied atomic.Uint64
 	// snapIndex is the current checkpoint's index, 0 if there is none.
 	snapIndex atomic.Uint64
-	// liveGen is the live generation.
-	liveGen atomic.Uint64
 	// serving: this replica leads, and has applied its own term's empty entry.
 	serving atomic.Bool
-	// isIdle: the replica is idle (idleState). It is set after the indexes of the pass that made it idle, and cleared
-	// before later ones.
+	// isIdle: the replica is idle (liveness.Activity). It is set after the indexes of the pass that made it idle, and
+	// cleared before later ones.
 	isIdle atomic.Bool
 	// waitsForFile: Apply waits for a prepared file. The apply worker writes it.
 	waitsForFile atomic.Bool
@@ -277,7 +277,7 @@ type unpublished struct {
 type checkpointInfo struct {
 	index ident.Index
 	term  ident.Term
-	mem   *membership
+	mem   *etcdraft.Membership
 	gen   uint64
 	size  int64 // bytes of its data files
 }

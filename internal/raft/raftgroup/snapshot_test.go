@@ -18,6 +18,10 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -58,7 +62,7 @@ func TestReusedIDIsQuarantined(t *testing.T) {
 				o.kill(0)
 			}
 		}
-		time.Sleep(2 * slowdown * time.Second) // its node is in contact
+		time.Sleep(2 * liveness.Slowdown * time.Second) // its node is in contact
 		if c.leads() != nil {
 			t.Fatal("a node leads with the vote of a quarantined replica")
 		}
@@ -119,7 +123,7 @@ func TestRule10DroppedAppliesAnswer(t *testing.T) {
 		c.fill("k", 0, 5)
 		f := c.follower()
 		stick(f)
-		big := strings.Repeat("x", maxCommittedReady/3)
+		big := strings.Repeat("x", etcdraft.MaxCommittedReady/3)
 		for i := 5; i < 8; i++ {
 			c.put(fmt.Sprintf("k%d", i), big)
 		}
@@ -175,7 +179,7 @@ func TestRule10DroppedMembershipChange(t *testing.T) {
 		})
 		var voters []uint64
 		done := make(chan struct{})
-		f.replica().onRaftWorker(func(_ *raftSide, _ *outbox) {
+		f.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) {
 			voters = f.replica().raft.rn.Status().Config.Voters[0].Slice()
 			close(done)
 		})
@@ -203,14 +207,14 @@ func TestRule10TrimStopsAtApplied(t *testing.T) {
 		nd := c.nodes[1]
 		r := nd.replica()
 		done := make(chan struct{})
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			defer close(done)
 			// A checkpoint above raft's applied index: only a bug makes one.
-			r.ckpt = &checkpointInfo{index: r.last + 5, term: r.hs.Term, mem: r.mem, gen: r.gen}
+			r.ckpt = &checkpointInfo{index: r.last + 5, term: r.hs.Term, mem: r.membership(), gen: r.gen}
 			r.h.opt.Policy.KeepEntries = 0
 			r.trim()
-			if applied := ident.Index(r.rn.BasicStatus().Applied); r.st.first != applied+1 {
-				t.Errorf("first index %d, applied %d", r.st.first, applied)
+			if applied := ident.Index(r.rn.BasicStatus().Applied); r.storage.First() != applied+1 {
+				t.Errorf("first index %d, applied %d", r.storage.First(), applied)
 			}
 		})
 		<-done
@@ -229,10 +233,10 @@ func TestRule13StaleCheckpointIsNotPublished(t *testing.T) {
 		r.TakeCheckpoint(func(i ident.Index, err error) { must(t, err); taken <- i })
 		at := <-taken
 		done := make(chan struct{})
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			defer close(done)
-			r.adoptCheckpoint(&checkpointInfo{index: at - 3, mem: r.mem, gen: r.gen})
-			r.adoptCheckpoint(&checkpointInfo{index: at + 3, mem: r.mem, gen: r.gen + 1})
+			r.adoptCheckpoint(&checkpointInfo{index: at - 3, mem: r.membership(), gen: r.gen})
+			r.adoptCheckpoint(&checkpointInfo{index: at + 3, mem: r.membership(), gen: r.gen + 1})
 		})
 		<-done
 		if got := r.Status().CheckpointIndex; got != at {
@@ -252,15 +256,15 @@ func TestRule15NoTransferWithinReach(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		r := l.replica()
 		var acks atomic.Int32
-		l.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.kind == itemMessage && it.from == f.replica().ID() && it.msg.GetType() == pb.MsgAppResp {
+		l.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Kind == raftwire.KindMessage && it.From == f.replica().ID() && it.Message.GetType() == pb.MsgAppResp {
 				acks.Add(1)
 			}
 			return false
 		})
 		to := uint64(f.replica().ID())
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
-			r.offers.begin(&pb.Message{To: &to, Snapshot: r.ckpt.raftSnapshot()})
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
+			r.offers.Begin(&pb.Message{To: &to, Snapshot: r.ckpt.raftSnapshot()})
 		})
 		time.Sleep(3 * time.Second)
 		if st := f.rcv.Stats(); st.Completed+st.Failed != 0 || st.BytesReceived != 0 {
@@ -328,15 +332,18 @@ func TestRule17ObsoleteSnapshotIsDiscarded(t *testing.T) {
 		c.converge(50)
 		f := c.follower()
 		r := f.replica()
-		dir := checkpoint.GenDir(r.base, 2)
+		dir := checkpoint.GenDir(r.dir.Path(), 2)
 		must(t, f.fs.MkdirAll(dir, 0o755))
 		done := make(chan struct{})
-		r.onRaftWorker(func(r *raftSide, o *outbox) {
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
 			defer close(done)
-			inst := &install{index: r.hs.Commit - 1, term: r.hs.Term, gen: 2, mem: r.mem, dir: dir}
-			r.recv = receiving{step: stepStaged, staged: inst}
-			r.install.passToRaft(o)
-			if r.recv.step != stepDiscarding {
+			inst := &snaprecv.Snapshot{
+				Index: r.hs.Commit - 1, Term: r.hs.Term, Generation: 2, Membership: r.membership(), Dir: dir,
+			}
+			r.installer.JoinBatch(1, &snapshot.Small{First: 1}, 0)
+			defer r.tasks.Done()
+			r.installer.FetchEnded(o, inst, nil)
+			if r.installer.Step() != snaprecv.StepDiscarding {
 				t.Error("the snapshot was taken")
 			}
 		})
@@ -353,7 +360,7 @@ func TestLeftStagingIsRemoved(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 5)
 		f := c.follower()
-		dir := checkpoint.StagingDir(f.replica().base, 2)
+		dir := checkpoint.StagingDir(f.replica().dir.Path(), 2)
 		id, dirID := f.id, f.dirID
 		disk := f.kill(100)
 		must(t, disk.MkdirAll(dir, 0o755))
@@ -367,9 +374,10 @@ func TestLeftStagingIsRemoved(t *testing.T) {
 		r := f.replica()
 		must(t, f.fs.MkdirAll(dir, 0o755))
 		last := r.Status().LastIndex
-		r.onRaftWorker(func(r *raftSide, o *outbox) {
-			r.recv = receiving{step: stepFetching, offer: &offerMsg{offer: snapshot.Offer{Index: last + 2}}}
-			r.install.fetchEnded(o, nil, errors.New("cut short"))
+		r.onRaftWorker(func(r *raftSide, o *raftwire.Outbox) {
+			r.installer.JoinBatch(1, &snapshot.Small{First: last + 3}, 0) // as an offer at last+2
+			defer r.tasks.Done()
+			r.installer.FetchEnded(o, nil, errors.New("cut short"))
 		})
 		<-time.After(10 * time.Second)
 		if gone() {
@@ -388,35 +396,36 @@ func TestRule19ContradictionsAreDropped(t *testing.T) {
 		c.leader()
 		r := c.nodes[1].replica()
 		done := make(chan struct{})
-		r.onRaftWorker(func(r *raftSide, _ *outbox) {
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 			defer close(done)
-			a, b := &frameSource{node: 2, dirID: dirIDOf(2, 0)}, &frameSource{node: 3, dirID: dirIDOf(3, 0)}
-			if !r.admit(&item{from: 50, src: a}) || r.nodeOf(50) != 2 {
+			a := &raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 0)}
+			b := &raftwire.Source{Node: 3, DirectoryID: dirIDOf(3, 0)}
+			if !r.roster.Admit(&raftwire.Item{From: 50, Source: a}) || r.roster.NodeOf(50) != 2 {
 				t.Error("an unknown sender was not admitted and bound")
 			}
-			if r.admit(&item{from: 50, src: b}) {
+			if r.roster.Admit(&raftwire.Item{From: 50, Source: b}) {
 				t.Error("a replica id from another store was admitted")
 			}
 			// Its node with an empty disk is another data directory, and so another replica.
-			if r.admit(&item{from: 50, src: &frameSource{node: 2, dirID: dirIDOf(2, 1)}}) {
+			if r.roster.Admit(&raftwire.Item{From: 50, Source: &raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 1)}}) {
 				t.Error("a replica id from its node's next store was admitted")
 			}
-			if r.admit(&item{from: 11, src: b}) {
+			if r.roster.Admit(&raftwire.Item{From: 11, Source: b}) {
 				t.Error("a member's id from another store was admitted")
 			}
 		})
 		<-done
 		// A frame that names another sender than the connection's Hello.
-		var f frameBuilder
-		f.begin(frameSource{node: 2, dirID: dirIDOf(2, 0)})
+		var f raftwire.Builder
+		f.Begin(raftwire.Source{Node: 2, DirectoryID: dirIDOf(2, 0)})
 		from, to, term := uint64(50), uint64(11), uint64(1000)
-		f.message(testGroup, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term})
-		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 3, DirectoryID: dirIDOf(3, 0)}, join(f.take())))
+		f.Message(testGroup, &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: &from, To: &to, Term: &term})
+		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 3, DirectoryID: dirIDOf(3, 0)}, join(f.Take())))
 		time.Sleep(time.Second)
 		if got := r.Status().Term; got >= 1000 {
 			t.Fatalf("term %d: a contradictory frame was heard", got)
 		}
-		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 2, DirectoryID: dirIDOf(2, 0)}, join(f.take())))
+		must(t, c.nodes[1].host.HandleFrame(transport.PeerInfo{Node: 2, DirectoryID: dirIDOf(2, 0)}, join(f.Take())))
 		c.eventually("the stranger is heard", func() bool { return r.Status().Term >= 1000 })
 	})
 }
@@ -451,7 +460,7 @@ func TestUnreadableCheckpointQuarantines(t *testing.T) {
 		nd := c.nodes[1]
 		r := nd.replica()
 		c.eventually("trimmed", func() bool { return r.Status().FirstIndex > 10 })
-		name := checkpoint.GenDir(r.base, 1) + "/" + checkpoint.FileName
+		name := checkpoint.GenDir(r.dir.Path(), 1) + "/" + checkpoint.FileName
 		disk := nd.kill(0)
 		b, err := vfs.ReadFile(disk, name, math.MaxInt32)
 		must(t, err)
@@ -547,7 +556,7 @@ func TestUrgentPressureKeepsNothing(t *testing.T) {
 		c.put("a", "1")
 		f := c.follower()
 		c.converge(1)
-		f.setFilter(func(transport.PeerInfo, item) bool { return true })
+		f.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 		c.fill("k", 0, 60)
 		r := c.leader().replica()
 		press := func(urgent bool) Status {
@@ -581,7 +590,7 @@ func TestLaggingFollowerKeepsToMaxBytes(t *testing.T) {
 	}, func(c *cluster) {
 		c.create(3)
 		c.put("a", "1")
-		c.follower().setFilter(func(transport.PeerInfo, item) bool { return true })
+		c.follower().setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 		for range 2000 {
 			c.put("b", strings.Repeat("y", 5<<10))
 		}

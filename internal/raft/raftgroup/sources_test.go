@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,6 +17,8 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/raftwire"
+	"chronik/internal/raft/raftgroup/snaprecv"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
@@ -94,7 +95,7 @@ func (c *cluster) write(from, to int) {
 func (c *cluster) same(size int64) {
 	c.t.Helper()
 	file := func(nd *node) string {
-		return path.Join(checkpoint.GenDir(nd.replica().base, nd.replica().liveGen.Load()), machineFile)
+		return path.Join(nd.replica().dir.LivePath(), machineFile)
 	}
 	c.eventually("the same bytes everywhere", func() bool {
 		applied := c.leader().replica().Status().AppliedIndex
@@ -180,7 +181,7 @@ func (a backupOf) Close()       { a.closed.Add(1) }
 
 func (a backupOf) ReadChunk(_ context.Context, f *snapshot.ManifestFile, i int, _ []byte) ([]byte, error) {
 	r := a.nd.replica()
-	b, err := vfs.ReadFile(a.nd.fs, path.Join(checkpoint.GenDir(r.base, r.liveGen.Load()), f.Name), 1<<30)
+	b, err := vfs.ReadFile(a.nd.fs, path.Join(r.dir.LivePath(), f.Name), 1<<30)
 	off, n := f.Range(i)
 	if err != nil || f.Name == checkpoint.FileName || int64(len(b)) < off+int64(n) {
 		return nil, snapshot.ErrNoChunk
@@ -245,9 +246,9 @@ func TestPeersFor(t *testing.T) {
 		ask := func(to *node, index ident.Index) string {
 			r, got := l.replica(), ""
 			done := make(chan struct{})
-			r.onRaftWorker(func(r *raftSide, _ *outbox) {
+			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
 				defer close(done)
-				got = fmt.Sprint(r.peersFor(to.replica().ID(), index))
+				got = fmt.Sprint(r.offers.PeersFor(to.replica().ID(), index))
 			})
 			<-done
 			return got
@@ -286,11 +287,11 @@ func TestFindCheckpoint(t *testing.T) {
 		if _, _, err := nd.host.findCheckpoint(context.Background(), testGroup+1, 1); !errors.Is(err, errNotServing) {
 			t.Fatal(err)
 		}
-		r.damagedOrHalted.Store(true)
+		r.corruptOrHalted.Store(true)
 		if _, _, err := find(); !errors.Is(err, errNotServing) {
 			t.Fatalf("a damaged replica: %v", err)
 		}
-		r.damagedOrHalted.Store(false)
+		r.corruptOrHalted.Store(false)
 		r.shutdown(ErrStopped)
 		<-r.done
 		if _, _, err := find(); !errors.Is(err, errNotServing) {
@@ -340,7 +341,7 @@ func lateTransfers(c *cluster) {
 
 // untilTransfer is a filter that drops all messages once the replica has accepted an offer. It may refuse the first
 // one, for example because it does not know its leader yet.
-func (c *cluster) untilTransfer(transport.PeerInfo, item) bool { return c.accepted.Load() }
+func (c *cluster) untilTransfer(transport.PeerInfo, raftwire.Item) bool { return c.accepted.Load() }
 
 // Rule 15: a snapshot is staged while there is no leader. If a new leader's log reaches down
 // to it, its offer makes the replica install the staged snapshot instead of fetching another.
@@ -363,8 +364,8 @@ func TestRule15StagedSnapshotServesANewLeader(t *testing.T) {
 			ok := false
 			done := make(chan struct{})
 			r := back.replica()
-			r.onRaftWorker(func(r *raftSide, _ *outbox) {
-				ok = r.recv.step == stepStaged && r.lead == 0
+			r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) {
+				ok = r.installer.Step() == snaprecv.StepStaged && r.lead == 0
 				close(done)
 			})
 			<-done
@@ -380,8 +381,8 @@ func TestRule15StagedSnapshotServesANewLeader(t *testing.T) {
 		}
 		c.eventually("another leader", func() bool { o := c.leads(); return o != nil && o != old })
 		var offers atomic.Int32
-		back.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.kind == itemOffer {
+		back.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Kind == raftwire.KindOffer {
 				offers.Add(1)
 			}
 			return false
@@ -446,8 +447,8 @@ func TestRule15OldLeaderDiesInTransfer(t *testing.T) {
 		old := c.trimmedLeader(80)
 		var offers, failed atomic.Int32
 		back := c.boot(id, dirID, disk)
-		back.setFilter(func(_ transport.PeerInfo, it item) bool {
-			if it.kind == itemOffer {
+		back.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+			if it.Kind == raftwire.KindOffer {
 				offers.Add(1)
 			}
 			return false
@@ -461,8 +462,8 @@ func TestRule15OldLeaderDiesInTransfer(t *testing.T) {
 		}
 		c.eventually("another leader", func() bool { o := c.leads(); return o != nil && o != old })
 		for _, o := range c.nodes {
-			o.setFilter(func(_ transport.PeerInfo, it item) bool {
-				if it.kind == itemStatus && it.state == transferFailed {
+			o.setFilter(func(_ transport.PeerInfo, it raftwire.Item) bool {
+				if it.Kind == raftwire.KindStatus && it.Code == raftwire.TransferFailed {
 					failed.Add(1)
 				}
 				return false
@@ -486,7 +487,7 @@ func TestPinYieldsToPressure(t *testing.T) {
 		nd := c.nodes[1]
 		r := nd.replica()
 		c.eventually("checkpoint", func() bool { return r.Status().CheckpointIndex > 10 })
-		pin, err := nd.srv.Pin(testGroup, r.ID(), checkpoint.GenDir(r.base, 1), 3)
+		pin, err := nd.srv.Pin(testGroup, r.ID(), checkpoint.GenDir(r.dir.Path(), 1), 3)
 		must(t, err)
 		c.fill("m", 0, 60)
 		time.Sleep(3 * time.Second)
@@ -503,7 +504,7 @@ func TestPinYieldsToPressure(t *testing.T) {
 		c.fill("n", 0, 60)
 		time.Sleep(pressureLasts + 2*time.Second)
 		first := r.Status().FirstIndex
-		pin, err = nd.srv.Pin(testGroup, r.ID(), checkpoint.GenDir(r.base, 1), 3)
+		pin, err = nd.srv.Pin(testGroup, r.ID(), checkpoint.GenDir(r.dir.Path(), 1), 3)
 		must(t, err)
 		c.fill("o", 0, 60)
 		time.Sleep(3 * time.Second)
@@ -516,17 +517,4 @@ func TestPinYieldsToPressure(t *testing.T) {
 			t.Fatalf("without pin: first index %d", st.FirstIndex)
 		}
 	})
-}
-
-func TestFollowUpsGoFirstButNotForEver(t *testing.T) {
-	const usual, ahead = snapshot.PriorityLearner, snapshot.PriorityFollowUp
-	var f followUps
-	got := []snapshot.Priority{f.raise(usual, 0)}
-	f.installed = 7
-	for _, last := range []ident.Index{7, 7, 7, 7, 7, 7, 8} {
-		got = append(got, f.raise(usual, last))
-	}
-	if want := []snapshot.Priority{usual, ahead, ahead, ahead, ahead, usual, ahead, usual}; !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
 }

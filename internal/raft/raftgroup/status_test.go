@@ -10,6 +10,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -23,7 +25,7 @@ func TestStatusIsNotMadeEachPass(t *testing.T) {
 		r := l.replica()
 		c.eventually("all keep up", func() bool {
 			for _, f := range r.Status().Followers {
-				if f.State != stateReplicate || !f.Alive {
+				if f.State != liveness.StateReplicate || !f.Alive {
 					return false
 				}
 			}
@@ -68,8 +70,8 @@ func TestStatusOfIdleGroupIsExact(t *testing.T) {
 		c.put("a", "1")
 		l, f := c.leader(), c.follower()
 		var delay atomic.Int64
-		l.setFilter(func(from transport.PeerInfo, it item) bool {
-			if from.Node == f.id && it.kind == itemMessage && it.msg.GetType() == pb.MsgAppResp {
+		l.setFilter(func(from transport.PeerInfo, it raftwire.Item) bool {
+			if from.Node == f.id && it.Kind == raftwire.KindMessage && it.Message.GetType() == pb.MsgAppResp {
 				time.Sleep(time.Duration(delay.Load()))
 			}
 			return false
@@ -85,7 +87,7 @@ func TestStatusOfIdleGroupIsExact(t *testing.T) {
 			}
 			for _, fo := range st.Followers {
 				level := fo.Match == st.LastIndex && fo.Lag == 0 && fo.LagBytes == 0
-				if !level || !fo.Alive || fo.State != stateReplicate {
+				if !level || !fo.Alive || fo.State != liveness.StateReplicate {
 					t.Errorf("acknowledged after %v: the last index is %d, the follower %+v", d, st.LastIndex, fo)
 				}
 			}

@@ -5,8 +5,12 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"chronik/internal/base/ident"
 	"chronik/internal/raft/checkpoint"
+	"chronik/internal/raft/raftgroup/liveness"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/transport"
 )
 
@@ -66,7 +70,7 @@ func TestRule30PinsEndFirst(t *testing.T) {
 		l.replica().TakeCheckpoint(func(_ ident.Index, err error) { done <- err })
 		must(t, <-done)
 		c.waitIdle()
-		p, err := l.srv.Pin(testGroup, l.replica().ID(), checkpoint.GenDir(l.replica().base, 1), c.follower().id)
+		p, err := l.srv.Pin(testGroup, l.replica().ID(), checkpoint.GenDir(l.replica().dir.Path(), 1), c.follower().id)
 		must(t, err)
 		c.put("k5", "v")
 		<-time.After(10 * time.Second)
@@ -85,7 +89,7 @@ func TestRule30TransferWakes(t *testing.T) {
 		c.fill("k", 0, 5)
 		c.waitIdle()
 		l, f := c.leader(), c.follower()
-		f.setFilter(func(transport.PeerInfo, item) bool { return true })
+		f.setFilter(func(transport.PeerInfo, raftwire.Item) bool { return true })
 		l.replica().TransferLeadership(f.replica().ID())
 		c.within(50*time.Millisecond, "the leader wakes", func() bool { return !l.replica().Status().Idle })
 		f.setFilter(nil)
@@ -132,10 +136,10 @@ func TestRule30WakesByItself(t *testing.T) {
 		c.waitIdle()
 		// As if its end were in no list of resignations.
 		done := make(chan struct{})
-		l.replica().onRaftWorker(func(_ *raftSide, _ *outbox) { l.replica().raft.ledTerm = 0; close(done) })
+		l.replica().onRaftWorker(func(_ *raftSide, _ *raftwire.Outbox) { l.replica().raft.ledTerm = 0; close(done) })
 		<-done
 		l.replica().failLog(errors.New("gone"))
-		c.within(recheckFollower+20*time.Second, "another one leads", func() bool {
+		c.within(liveness.RecheckFollower+20*time.Second, "another one leads", func() bool {
 			n := c.leads()
 			return n != nil && n != l
 		})
@@ -167,7 +171,7 @@ func TestRule30OfferToRemovedMember(t *testing.T) {
 		c.create(3)
 		c.fill("k", 0, 5)
 		r := c.leader().replica()
-		r.onRaftWorker(func(r *raftSide, _ *outbox) { r.offers.all[99] = &offering{} })
+		r.onRaftWorker(func(r *raftSide, _ *raftwire.Outbox) { r.offers.Begin(&pb.Message{To: new(uint64(99))}) })
 		c.within(10*time.Second, "all are idle", c.allIdle)
 	})
 }

@@ -11,6 +11,8 @@ import (
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
+	"chronik/internal/raft/raftgroup/etcdraft"
+	"chronik/internal/raft/raftgroup/raftwire"
 	"chronik/internal/raft/raftlog"
 )
 
@@ -18,26 +20,26 @@ import (
 // fuller frames, fewer make a shorter wait.
 const passGroups = 32
 
-// run gives each replica its turn and sends their messages.
-func (o *outbox) run(rs []raftTurn, progress func()) {
+// runPasses gives each replica its turn and sends their messages.
+func runPasses(o *raftwire.Outbox, rs []raftTurn, progress func()) {
 	for i, r := range rs {
 		r.pass(o)
 		progress()
 		if (i+1)%passGroups == 0 {
-			o.flush()
+			o.Flush()
 		}
 	}
-	o.flush()
+	o.Flush()
 }
 
 // pass is one turn of a replica on its raft worker: it steps everything in the inbox, then hands on the results of
 // raft (handleReady).
 //
 // Proposals come first: no Ready waits at that moment, so r.last is exact and gives each proposal its index.
-func (r *raftSide) pass(o *outbox) {
+func (r *raftSide) pass(o *raftwire.Outbox) {
 	in := r.toRaft.take()
 	defer in.recycle()
-	defer r.h.release(int64(in.propBytes), int64(in.itemBytes)) // storageAppend counts those that raft has taken
+	defer r.h.flow.Release(int64(in.propBytes), int64(in.itemBytes)) // storageAppend counts those that raft has taken
 	r.h.beforePass(in, r.spec.Priority)
 	defer func() {
 		if p := recover(); p != nil {
@@ -52,6 +54,7 @@ func (r *raftSide) pass(o *outbox) {
 		}
 		return
 	}
+
 	r.handover.returnHeld(in)
 	if !in.now.IsZero() {
 		r.sinceSlowTick += max(in.now.Sub(r.now), 0)
@@ -62,18 +65,17 @@ func (r *raftSide) pass(o *outbox) {
 	if r.slot.handOver == nil {
 		r.slot.handOver = in.handOver
 	}
-	r.idling.wakeIfNeeded(o, in)
+
+	r.wakeIfNeeded(o, in)
 	if len(in.props)+len(in.reads)+len(in.local) > 0 {
-		r.idle.ticks = 0
+		r.activity.NoteLocalWork(len(in.props)+len(in.reads) > 0)
 	}
-	if len(in.props)+len(in.reads) > 0 {
-		r.idle.answered = r.idle.answered[:0]
-	}
-	r.answers.probe, r.answers.skipHeartbeats = false, false
+	r.inPass = passResponses{}
+
 	r.stepProposals(in.props)
 	reads := in.reads
 	in.reads = nil
-	r.reads.step(reads)
+	r.stepReads(reads)
 	for i := range in.items {
 		r.stepItem(o, &in.items[i])
 	}
@@ -83,6 +85,7 @@ func (r *raftSide) pass(o *outbox) {
 	if in.flags != 0 || in.ticks > 0 {
 		r.stepClock(o, in)
 	}
+
 	r.confirmForReaders()
 	r.handleReady(o)
 	r.finishPass(o, in)
@@ -104,7 +107,7 @@ func (in *inbox) refuse(err error) {
 		}
 	}
 	for _, q := range in.reads {
-		q.done(0, err)
+		q.Done(0, err)
 	}
 	in.props, in.reads = in.props[:0], in.reads[:0]
 }
@@ -129,13 +132,14 @@ func (r *raftSide) quarantineAfterPanic(p any) {
 }
 
 // stepLocal handles an event of this node's storage or apply worker.
-func (r *raftSide) stepLocal(o *outbox, ev *localEvent) {
+func (r *raftSide) stepLocal(o *raftwire.Outbox, ev *localEvent) {
 	if r.ended() {
 		if ev.fn != nil {
 			ev.fn(r, o)
 		}
 		return
 	}
+
 	if ev.durable != nil {
 		r.durable = *ev.durable
 	}
@@ -143,7 +147,7 @@ func (r *raftSide) stepLocal(o *outbox, ev *localEvent) {
 		r.confChanged(o, ev.conf)
 	}
 	if ev.install != nil {
-		r.install.recorded(o, ev.install)
+		r.installRecorded(o, ev.install)
 	}
 	if f := ev.failure; f != nil {
 		r.fail(f)
@@ -151,6 +155,7 @@ func (r *raftSide) stepLocal(o *outbox, ev *localEvent) {
 	if ev.fn != nil {
 		ev.fn(r, o)
 	}
+
 	for _, m := range ev.responses {
 		if m.GetTo() == uint64(r.spec.Replica) {
 			_ = r.rn.Step(m) // an error means that the message no longer matters
@@ -162,59 +167,39 @@ func (r *raftSide) stepLocal(o *outbox, ev *localEvent) {
 }
 
 // stepItem handles an item of a peer's frame.
-func (r *raftSide) stepItem(o *outbox, it *item) {
-	if r.ended() || !r.admit(it) {
+func (r *raftSide) stepItem(o *raftwire.Outbox, it *raftwire.Item) {
+	if r.ended() || !r.roster.Admit(it) {
 		return
 	}
-	if it.kind == itemStatus && it.state == leaderResigned {
-		r.campaign.leaderResigned(o, it.term)
+	if it.Kind == raftwire.KindStatus && it.Code == raftwire.LeaderResigned {
+		r.campaign.leaderResigned(o, it.Term)
 		return
 	}
-	r.idling.noteActivity(it)
-	switch it.kind {
-	case itemMessage:
-		r.stepMessage(o, it.msg)
-	case itemOffer:
-		r.install.takeOffer(o, it)
-	case itemStatus:
+
+	r.activity.NoteItem(r.raftState(), it)
+	switch it.Kind {
+	case raftwire.KindMessage:
+		r.stepMessage(o, it.Message)
+	case raftwire.KindOffer:
+		r.takeOffer(o, it)
+	case raftwire.KindStatus:
 		r.stepStatus(o, it)
-	case itemQuiesce:
-		r.idle.request = *it
+	case raftwire.KindQuiesce: // goIdleIfAsked obeys it at the end of the pass
 	}
 }
 
-func (r *raftSide) stepStatus(o *outbox, it *item) {
-	switch it.state {
-	case logFullHere:
+func (r *raftSide) stepStatus(o *raftwire.Outbox, it *raftwire.Item) {
+	switch it.Code {
+	case raftwire.LogFull:
 		r.onFullLog(o, it)
-	case notNeeded:
+	case raftwire.NotNeeded:
 		r.onNotNeeded(it)
 	default:
-		r.offers.transferStatus(it)
+		r.handleReport(it)
 	}
 }
 
-// maxLearned bounds memberState.learned.
-const maxLearned = 64
-
-// admit returns false for an item whose sender is bound to another data directory. A sender that no configuration names
-// passes, and its answer goes to where it came from (correctness rule 19).
-func (r *raftSide) admit(it *item) bool {
-	known, ok := r.mem.find(it.from)
-	if !ok {
-		known, ok = r.learned[it.from]
-	}
-	if ok {
-		return known.DirectoryID.IsZero() || known.DirectoryID == it.src.dirID
-	}
-	if len(r.learned) >= maxLearned {
-		clear(r.learned)
-	}
-	r.learned[it.from] = Member{Replica: it.from, Node: it.src.node, DirectoryID: it.src.dirID}
-	return true
-}
-
-func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
+func (r *raftSide) stepMessage(o *raftwire.Outbox, m *pb.Message) {
 	switch m.GetType() { //nolint:exhaustive // the others need no care
 	case pb.MsgHeartbeat:
 		r.applyDelay.heartbeat = true
@@ -230,14 +215,14 @@ func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
 	case pb.MsgPreVote:
 		r.campaign.beforePreVote(o, m)
 	case pb.MsgReadIndex:
-		if r.hs.Commit < r.termStart && len(r.mem.voters()) == 1 {
-			return // as in reads.answered; the learner asks again
+		if r.hs.Commit < r.termStart && len(r.membership().Voters()) == 1 {
+			return // as in pending.Reads.HandleAnswers; the learner asks again
 		}
 		r.noteReadIndex(m.GetFrom())
 	case pb.MsgHeartbeatResp, pb.MsgAppResp:
-		r.noteAnswer(m)
+		r.noteResponse(m)
 	case pb.MsgApp:
-		if !isSmall(m.GetEntries()) && (r.lacksSpace(false) || r.files.needsSnapshot()) {
+		if !etcdraft.IsSmall(m.GetEntries()) && (r.lacksSpace(false) || r.files.needsSnapshot()) {
 			r.dropped.Add(1)
 			return
 		}
@@ -248,21 +233,10 @@ func (r *raftSide) stepMessage(o *outbox, m *pb.Message) {
 	_ = r.rn.Step(m) // an error means that the message no longer matters
 }
 
-// isSmall reports whether a replica accepts entries on a full disk: without them no leader could begin, and no read
-// would finish.
-func isSmall(es []*pb.Entry) bool {
-	for _, e := range es {
-		if e.GetType() == pb.EntryNormal && len(e.GetData()) > smallEntry {
-			return false
-		}
-	}
-	return true
-}
-
 // quarantineIfLogLost handles the one message that makes raft panic: a leader of this term
 // or a later one remembers that this replica held more entries than it does. Its durable
 // state was lost, so it must never vote again under this id.
-func (r *raftSide) quarantineIfLogLost(o *outbox, m *pb.Message) bool {
+func (r *raftSide) quarantineIfLogLost(o *raftwire.Outbox, m *pb.Message) bool {
 	r.handleReady(o) // entries of this pass count
 	if ident.Index(m.GetCommit()) <= r.last || m.GetTerm() < uint64(r.hs.Term) {
 		return false
@@ -273,45 +247,129 @@ func (r *raftSide) quarantineIfLogLost(o *outbox, m *pb.Message) bool {
 }
 
 // finishPass is the end of a pass: it draws the consequences of all steps and publishes them.
-func (r *raftSide) finishPass(o *outbox, in *inbox) {
+func (r *raftSide) finishPass(o *raftwire.Outbox, in *inbox) {
 	if r.ended() {
 		return
 	}
+
 	r.campaign.forgetUnreachableLeader(o)
 	r.campaign.plan()
-	r.idling.goIdleIfAsked()
+	r.goIdleIfAsked()
 	r.setAwaited()
+
 	if r.files.reported {
 		r.files.reportWait(o)
 	}
-	if r.role == raft.StateFollower && r.lead != raft.None && r.damage.reportedIn != r.hs.Term {
-		r.reportDamage(o)
+	if r.role == raft.StateFollower && r.lead != raft.None && r.corruption.reportedIn != r.hs.Term {
+		r.reportCorruption(o)
 	}
+
+	// A leader serves once it has applied its own term's empty entry (rule 25).
 	mayServe := r.role == raft.StateLeader && r.termStart > 0 && !r.dying.Load()
 	if mayServe && !r.serving.Load() && r.applied.Load() >= uint64(r.termStart) {
 		r.serving.Store(true)
 		r.unpublished.status = true
 	}
+
 	r.useSlot(o)
 	if r.ended() {
 		return
 	}
 	if r.lead == raft.None {
-		r.idling.wake()
+		r.wake()
 	}
 	r.updateTicked()
+
 	if len(in.items)+len(in.local)+len(in.props) > 0 {
 		r.updateProgress()
 	}
-	r.reads.finish()
+	r.reads.Applied(ident.Index(r.applied.Load()))
 	r.announceLeader()
+
 	if r.unpublished.indexes && !r.unpublished.status {
 		r.publishChanges()
 	}
 	if r.unpublished.status {
 		r.publishStatus()
 	}
-	if r.idle.on {
-		r.isIdle.Store(!r.idle.wakeDue)
+	if r.activity.IsIdle() {
+		r.isIdle.Store(!r.activity.WakeIsDue())
+	}
+}
+
+// stepClock handles the ticks and the host's events in an inbox.
+func (r *raftSide) stepClock(o *raftwire.Outbox, in *inbox) {
+	if r.ended() {
+		return
+	}
+	if in.flags&(flagStart|flagPeers) != 0 && r.released.Load() {
+		r.campaign.peersChanged(o, in.events)
+	}
+	if in.flags&flagCampaign != 0 {
+		r.campaign.onTimer()
+	}
+	if in.ticks == 0 || r.activity.IsIdle() {
+		return
+	}
+
+	quiesce := r.idleTick(o, in.ticks)
+	if r.urgentCommit <= r.hs.Commit {
+		r.urgentCommit = 0 // the followers have been informed
+	}
+	r.inPass.skipHeartbeats = !quiesce && !r.needHeartbeats(in.ticks)
+
+	ticks := r.activity.TicksForRaft(r.raftState(), in.ticks)
+	if quiesce {
+		ticks = max(ticks, 1) // for the last heartbeat
+	}
+	r.slot.ticks += ticks
+	r.tickRaft(ticks)
+	if quiesce && r.quiesce(o) {
+		return
+	}
+
+	r.recallReaders()
+	r.applyDelayed(in.ticks)
+	r.unpublished.status = r.unpublished.status || r.unpublished.followers
+	r.proposals.Expire(in.now)
+	r.reads.Expire(r.rn, in.now, r.h.opt.ElectionTimeout, r.lead != raft.None)
+
+	if r.sinceSlowTick >= slowInterval-r.h.opt.HeartbeatInterval/2 {
+		r.sinceSlowTick = 0
+		r.handleReady(o)
+		r.slowTick(o)
+	}
+}
+
+// slowTick does, every slowInterval, the work that needs no exact time.
+func (r *raftSide) slowTick(o *raftwire.Outbox) {
+	r.offers.Watch()
+	r.tickInstall(o)
+	r.reportCorruption(o)
+	r.trim()
+	r.unpublished.indexes = true
+
+	if r.state == StateRunning && !r.nextCkpt.IsZero() && r.now.After(r.nextCkpt) {
+		r.scheduleCheckpoint()
+		if r.gainsByCheckpoint() {
+			r.onApplyWorker(func(a *applySide) { a.checkpointNow("interval", nil) })
+		}
+	}
+	r.unpublished.status = r.unpublished.status || r.role == raft.StateLeader
+}
+
+// tickRaft gives raft its ticks. A halted follower has another clock: with raft's it
+// would stand for election. Raft refuses that while a membership change is not
+// applied, and then renews the leader's lease, during which the replica gives no vote.
+func (r *raftSide) tickRaft(ticks int) {
+	if r.state != StateHalted || r.role == raft.StateLeader {
+		for range ticks {
+			r.rn.Tick()
+		}
+		return
+	}
+
+	if r.activity.TickHalted(ticks) {
+		_ = r.rn.ForgetLeader() // never fails on a follower
 	}
 }

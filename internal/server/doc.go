@@ -10,5 +10,5 @@
 //	complaints         weighs the reports of probes that clients cannot reach this node
 //	diagnostics        a node's files for a debug bundle, and the level of its log
 //	drill              restores a backup into a node of its own, and compares that with the running cluster
-//	broker             assembles a node, starts it and stops it
+//	broker, lifecycle  the list of the components of a node; starts them in order, and stops them in reverse
 package server

@@ -9,19 +9,18 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
 	"chronik/internal/base/api"
 	"chronik/internal/cli/connect"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/security/audit"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/health"
 )
@@ -90,9 +89,17 @@ func TestNodeOfAnotherCluster(t *testing.T) {
 	}
 }
 
+// nodeServices are those behind the routes that the commands of this package ask.
+type nodeServices interface {
+	admin.State
+	admin.Health
+	admin.Placement
+	admin.Backups
+}
+
 // fakeNode answers like a node with one replica of t-0. It counts the snapshots that it takes.
 type fakeNode struct {
-	admin.Source
+	nodeServices
 	id        int32
 	role      string
 	snapshots int
@@ -100,8 +107,6 @@ type fakeNode struct {
 }
 
 func (f *fakeNode) Node() int32 { return f.id }
-
-func (*fakeNode) Audit() *audit.Log { return nil }
 
 func (f *fakeNode) Transfers() []api.Transfer { return nil }
 
@@ -130,15 +135,16 @@ func (f *fakeNode) TakeCheckpoint(context.Context, string, int32, bool) ([]api.C
 // serve returns the admin address of the node, which answers until the test ends.
 func (f *fakeNode) serve(t *testing.T) string { return serveNode(t, f) }
 
-func serveNode(t *testing.T, f admin.Source) string {
+func serveNode(t *testing.T, f nodeServices) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := admin.NewServer(admin.Options{
-		Source: f, Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler),
-	})
+	s := admin.NewServer(admin.Options{NodeID: f.Node(), Log: slog.New(slog.DiscardHandler)})
+	s.SetNode(admin.Node{Routes: slices.Concat(
+		admin.StateRoutes(f), admin.HealthRoutes(f), admin.PlacementRoutes(f), admin.BackupRoutes(f),
+	)})
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
 	t.Cleanup(func() {

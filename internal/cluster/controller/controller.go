@@ -28,40 +28,46 @@ const (
 	pauseMost = 2 * time.Second
 )
 
-// Broker is the node that a Controller runs on.
-type Broker interface {
-	// Adopt is called for each new replica: the node makes it known to clients and lets it take part in its group.
+// Served has the objects through which the node serves its replicas to clients.
+type Served interface {
+	// Adopt is called for each new replica: the node makes it known to clients.
 	Adopt(r *raftgroup.Replica) error
 	// Forget is called before a replica is removed.
 	Forget(group ident.RaftGroupID, replica ident.ReplicaID)
 	// ReplicasChanged is called after some replicas were created or removed.
 	ReplicasChanged()
-	// Serving reports whether the node serves clients.
-	Serving() bool
 	// Led lists the partitions whose groups this node leads.
 	Led() []Led
-	// CutOff reports whether a node does not reach the source of the mirror to which a group belongs, or lacks
-	// the object store that has the group's remote segments.
-	CutOff(group ident.RaftGroupID, node ident.NodeID) bool
-	// Registration returns the command that registers this node in the metadata.
-	Registration() (*metadata.RegisterBroker, error)
+}
 
-	// CreatedUpTo returns the highest metadata index of a replica's creation that was ever durable on this data
-	// directory (correctness rule 8), CreationDurable raises it, and PersistCreations returns once it is durable
-	// itself.
+// Creations remembers the highest metadata index of a replica's creation that was ever durable on this data directory
+// (correctness rule 8).
+type Creations interface {
+	// CreatedUpTo returns the index, and Created raises it.
 	CreatedUpTo() ident.Index
-	CreationDurable(at ident.Index)
-	PersistCreations() error
+	Created(at ident.Index)
+	// Persist returns once the index is durable itself.
+	Persist() error
 }
 
 // Options of a Controller. All but BalanceLeaders, BalanceRacks and ReplaceAfter are needed.
 type Options struct {
 	Node      ident.NodeID
-	Broker    Broker
+	Served    Served
+	Creations Creations
 	DataDir   *identity.DataDir
 	Log       *raftlog.Log
 	Host      *raftgroup.Host
 	Transport *transport.Transport
+	// Release lets a new replica take part in its group.
+	Release func(ident.RaftGroupID)
+	// Registration returns the command that registers this node in the metadata.
+	Registration func() (*metadata.RegisterBroker, error)
+	// Serving reports whether the node serves clients.
+	Serving func() bool
+	// CutOff reports whether a node does not reach the source of the mirror to which a group belongs, or lacks
+	// the object store that has the group's remote segments.
+	CutOff func(group ident.RaftGroupID, node ident.NodeID) bool
 	// Metadata has this node's Image, Leaders the last known leader of each group.
 	Metadata *metadata.Cache
 	Leaders  *leaders.Table
@@ -139,15 +145,16 @@ func New(opt Options) *Controller {
 		view: v, commands: c, moreCome: c.changes.many, wake: make(chan struct{}, 1),
 	}
 	c.leaderships = &leaderships{
-		view: v, peers: c, balance: opt.BalanceLeaders, renewing: opt.Renewing, sources: opt.Broker,
+		view: v, peers: c, balance: opt.BalanceLeaders, renewing: opt.Renewing, cutOff: opt.CutOff,
 		replacing: c.changes.many, flapping: opt.Flapping,
 	}
 	c.replicas = &replicas{
-		view: v, work: w, commands: c, broker: opt.Broker, dataDir: opt.DataDir, raftlog: opt.Log, host: opt.Host,
+		view: v, work: w, commands: c, served: opt.Served, dataDir: opt.DataDir, raftlog: opt.Log, host: opt.Host,
+		creations: opt.Creations, release: opt.Release, registration: opt.Registration,
 		updates: c.updates, feed: opt.Metadata.Follow(),
 	}
 	p := &planner{
-		view: v, commands: c, broker: opt.Broker, known: &c.known, askLoads: c.askLoads,
+		view: v, commands: c, served: opt.Served, known: &c.known, askLoads: c.askLoads,
 		replaceAfter: opt.ReplaceAfter, replication: opt.Replication, limit: opt.ReplicaLimit,
 		balanceRacks: opt.BalanceRacks,
 	}

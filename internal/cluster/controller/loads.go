@@ -133,7 +133,7 @@ func decodeLoads(b []byte) ([]load, error) {
 
 // serveLoads answers methodLoads. The request is one byte: 1 asks for sizes, too.
 func (c *Controller) serveLoads(_ context.Context, _ transport.PeerInfo, req []byte) ([]byte, error) {
-	return encodeLoads(c.traffic.loads(c.opt.Broker.Led(), len(req) > 0 && req[0] == 1)), nil
+	return encodeLoads(c.traffic.loads(c.opt.Served.Led(), len(req) > 0 && req[0] == 1)), nil
 }
 
 // knownLoads has the last known load of each group in the cluster. A new leader has no rate at first. So the old
@@ -214,7 +214,7 @@ func (c *Controller) askLoads(ctx context.Context, sizes bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, loadsTimeout)
 	defer cancel()
-	c.known.learn(img, c.traffic.loads(c.opt.Broker.Led(), sizes), sizes)
+	c.known.learn(img, c.traffic.loads(c.opt.Served.Led(), sizes), sizes)
 	var wg sync.WaitGroup
 	for _, b := range img.Brokers() {
 		if b.Node == c.opt.Node || !c.Alive(b.Node) {

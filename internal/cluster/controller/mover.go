@@ -55,7 +55,7 @@ const (
 type planner struct {
 	*view
 	commands
-	broker       interface{ Led() []Led }
+	served       interface{ Led() []Led }
 	known        *knownLoads
 	askLoads     func(ctx context.Context, sizes bool)
 	replaceAfter time.Duration  // Options.ReplaceAfter
@@ -106,7 +106,7 @@ func (m *mover) run(ctx context.Context) {
 func (m *mover) pass(ctx context.Context) error {
 	if time.Since(m.measured) >= measureEvery {
 		m.measured = time.Now()
-		m.traffic.measure(m.measured, m.broker.Led())
+		m.traffic.measure(m.measured, m.served.Led())
 	}
 	if !m.mayMove() {
 		clear(m.overloaded)

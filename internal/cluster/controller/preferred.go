@@ -50,9 +50,8 @@ type leaderships struct {
 	renewing  func() map[ident.RaftGroupID]bool // Options.Renewing
 	flapping  func(ident.NodeID) bool           // Options.Flapping
 	replacing func() bool                       // many replacements are on their way
-	sources   interface {
-		CutOff(ident.RaftGroupID, ident.NodeID) bool
-	}
+	// cutOff is Options.CutOff.
+	cutOff func(ident.RaftGroupID, ident.NodeID) bool
 }
 
 // peers asks other nodes.
@@ -183,7 +182,7 @@ func (l *leaderships) hasBetterLeader(p *metadata.Partition) bool {
 
 // mayReturn reports whether a node may get the leadership of a group back.
 func (l *leaderships) mayReturn(group ident.RaftGroupID, node ident.NodeID) bool {
-	return l.away.connectedFor(node) >= settleAfter && !l.flapping(node) && !l.sources.CutOff(group, node)
+	return l.away.connectedFor(node) >= settleAfter && !l.flapping(node) && !l.cutOff(group, node)
 }
 
 // preferredLeader returns the node that should lead the group.

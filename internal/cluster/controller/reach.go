@@ -221,7 +221,7 @@ func (c *Controller) serveReached(context.Context, transport.PeerInfo, struct{})
 
 // serveServing answers methodServing.
 func (c *Controller) serveServing(context.Context, transport.PeerInfo, struct{}) ([]byte, error) {
-	if !c.opt.Broker.Serving() {
+	if !c.opt.Serving() {
 		return nil, errNotServing
 	}
 	return encodeReached(c.Reached()), nil

@@ -26,12 +26,18 @@ type replicas struct {
 	*view
 	*work
 	commands
-	broker  Broker
 	dataDir *identity.DataDir
 	raftlog *raftlog.Log
 	host    *raftgroup.Host
 	updates *updates
 	feed    *metadata.Feed
+
+	// These are the Options of the same names.
+	served       Served
+	creations    Creations
+	release      func(ident.RaftGroupID)
+	registration func() (*metadata.RegisterBroker, error)
+
 	// created is progress.Created.
 	created atomic.Uint64
 
@@ -76,7 +82,7 @@ func (rs *replicas) plan(news metadata.News) metadata.LocalPlan {
 			locals = append(locals, rs.here[g]...)
 		}
 		return metadata.CreateLocalIn(news.Image, news.Groups, rs.dataDir.ID(), slices.Values(locals),
-			rs.broker.CreatedUpTo())
+			rs.creations.CreatedUpTo())
 	}
 	rs.here, rs.comparedAt = map[ident.RaftGroupID][]metadata.Local{}, time.Now()
 	for _, r := range rs.raftlog.Creations() {
@@ -85,7 +91,8 @@ func (rs *replicas) plan(news metadata.News) metadata.LocalPlan {
 		l.Unopened = r.Group != ident.MetaRaftGroup && rs.host.ByID(r.Replica) == nil
 		locals = append(locals, l)
 	}
-	return metadata.CreateLocal(news.Image, rs.node, rs.dataDir.ID(), slices.Values(locals), rs.broker.CreatedUpTo())
+	return metadata.CreateLocal(news.Image, rs.node, rs.dataDir.ID(), slices.Values(locals),
+		rs.creations.CreatedUpTo())
 }
 
 // create creates the replicas that the Image names and that never existed, in portions. It also opens replicas that
@@ -122,16 +129,23 @@ func (rs *replicas) createPortion(wanted []metadata.Wanted) (durable bool, _ err
 			durable = false
 			continue
 		}
-		rs.broker.CreationDurable(s.CreatedAt)
+		rs.creations.Created(s.CreatedAt)
 		rs.unlist(s.Group, s.Replica) // it is listed if it was only unopened
 		rs.here[s.Group] = append(rs.here[s.Group],
 			metadata.Local{Replica: s.Replica, RaftGroup: s.Group, CreatedAt: s.CreatedAt})
 		if r := rs.host.ByID(s.Replica); r != nil {
-			errs = append(errs, rs.broker.Adopt(r))
+			errs = append(errs, rs.adopt(r))
 		}
 	}
-	rs.broker.ReplicasChanged()
+	rs.served.ReplicasChanged()
 	return durable, errors.Join(errs...)
+}
+
+// adopt makes a new replica known to clients, and then lets it take part in its group.
+func (rs *replicas) adopt(r *raftgroup.Replica) error {
+	err := rs.served.Adopt(r)
+	rs.release(r.Group())
+	return err
 }
 
 // unlist takes a replica out of rs.here.
@@ -145,12 +159,12 @@ func (rs *replicas) unlist(g ident.RaftGroupID, id ident.ReplicaID) {
 // retire deletes replicas that an applied Image does not name any more. Before, it makes durable which replicas were
 // ever created here: otherwise their absence would look like a loss.
 func (rs *replicas) retire(ls []metadata.Local) error {
-	if err := rs.broker.PersistCreations(); err != nil {
+	if err := rs.creations.Persist(); err != nil {
 		return err
 	}
 	ids := make([]ident.ReplicaID, 0, len(ls))
 	for _, l := range ls {
-		rs.broker.Forget(l.RaftGroup, l.Replica)
+		rs.served.Forget(l.RaftGroup, l.Replica)
 		ids = append(ids, l.Replica)
 	}
 	err := rs.host.Remove(ids...)
@@ -166,7 +180,7 @@ func (rs *replicas) retire(ls []metadata.Local) error {
 		}
 	}
 	removed.write(rs.log.Info, "removed retired replicas")
-	rs.broker.ReplicasChanged()
+	rs.served.ReplicasChanged()
 	return err
 }
 
@@ -227,7 +241,7 @@ func (rs *replicas) replace(ctx context.Context, cmd *metadata.ReplaceReplica) e
 		return err
 	}
 	if r := rs.host.ByID(next); r != nil {
-		return rs.broker.Adopt(r)
+		return rs.adopt(r)
 	}
 	return nil
 }
@@ -259,7 +273,7 @@ func (rs *replicas) metaSuccessor(ctx context.Context, cmd *metadata.ReplaceRepl
 // registeredMeta finds out which metadata replica this data directory has, by registering the data directory again. It
 // is needed when the answer that named a successor was lost: the metadata does not know a replaced learner any more.
 func (rs *replicas) registeredMeta(ctx context.Context) (ident.ReplicaID, error) {
-	cmd, err := rs.broker.Registration()
+	cmd, err := rs.registration()
 	if err != nil {
 		return 0, err
 	}

@@ -39,7 +39,7 @@ type checkpointAnswer struct {
 	Checkpoints []api.Checkpoint `json:"snapshots"` // empty if the node has no such replica
 }
 
-// TakeCheckpoints implements admin.Source.
+// TakeCheckpoints implements admin.Backups.
 func (b *Service) TakeCheckpoints(
 	ctx context.Context, topic string, part int32, upload bool,
 ) (api.TakenCheckpoints, error) {
@@ -81,7 +81,7 @@ func (b *Service) takeOwn(ctx context.Context, r checkpointRequest) (checkpointA
 	return checkpointAnswer{Checkpoints: rows}, err
 }
 
-// TakeCheckpoint implements admin.Source: it returns when the checkpoints are
+// TakeCheckpoint implements admin.Backups: it returns when the checkpoints are
 // durable and, with upload, those of the groups this node leads are in the object store. The leader of a topic's first
 // partition also has the offsets of the groups and the metadata uploaded, because a restore of the topic needs them.
 func (b *Service) TakeCheckpoint(ctx context.Context, topic string, part int32, upload bool) ([]api.Checkpoint, error) {
@@ -181,7 +181,7 @@ func checkpointRow(r *raftgroup.Replica) api.Checkpoint {
 	}
 }
 
-// Checkpoints implements admin.Source.
+// Checkpoints implements admin.Backups.
 func (b *Service) Checkpoints() []api.Checkpoint {
 	out := []api.Checkpoint{}
 	for _, r := range b.opt.Host.Replicas() {

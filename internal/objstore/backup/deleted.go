@@ -68,7 +68,7 @@ type forgettable struct {
 	groups []ident.RaftGroupID
 }
 
-// Forget implements admin.Source.
+// Forget implements admin.Backups.
 func (b *Service) Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error) {
 	m := b.manager.Load()
 	if m == nil {

@@ -48,7 +48,7 @@ func (b *Service) loadResults() {
 	b.results.Store(&kept)
 }
 
-// NoteDrill implements admin.Source. A failed drill is a report about all groups, because it may have ended early.
+// NoteDrill implements admin.Backups. A failed drill is a report about all groups, because it may have ended early.
 func (b *Service) NoteDrill(restore time.Duration, problem string) (api.Drills, error) {
 	kept, err := b.changeResults(func(r *results) {
 		now := b.opt.Wall().UTC()

@@ -73,7 +73,7 @@ func (m storeMemory) Use(url string) error {
 	return vfs.WriteFileSync(m.fs, m.name, append(b, '\n'))
 }
 
-// ObjectStore implements admin.Source.
+// ObjectStore implements admin.Backups.
 func (b *Service) ObjectStore() *api.ObjectStore {
 	if b.opt.Bucket == nil {
 		return nil
@@ -136,7 +136,7 @@ func progressView(p scheduler.Progress) *api.BackupProgress {
 	return out
 }
 
-// Backups implements admin.Source.
+// Backups implements admin.Backups.
 func (b *Service) Backups(ctx context.Context) api.BackupList {
 	out := api.BackupList{Backups: []api.StoredBackup{}}
 	if b.opt.Bucket == nil {

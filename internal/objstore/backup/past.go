@@ -8,7 +8,7 @@ import (
 	"chronik/internal/objstore/layout"
 )
 
-// RestorePoints implements admin.Source.
+// RestorePoints implements admin.Backups.
 func (b *Service) RestorePoints(ctx context.Context) (api.RestorePoints, error) {
 	m := b.manager.Load()
 	if m == nil {

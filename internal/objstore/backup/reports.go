@@ -43,7 +43,7 @@ type report struct {
 	at time.Time
 }
 
-// NoteDamage implements admin.Source. The report is durable before it is shown.
+// NoteDamage implements admin.Backups. The report is durable before it is shown.
 func (b *Service) NoteDamage(groups []ident.RaftGroupID, problem string) (api.DamageReport, error) {
 	kept, err := b.changeResults(func(r *results) {
 		b.addReports(r, groups, false)

@@ -153,24 +153,24 @@ func (g *guard) credentials(r *http.Request) Credentials {
 }
 
 // authorize returns the request with its user. If the user lacks the permission, it answers and returns nil.
-func (s *Server) authorize(w http.ResponseWriter, r *http.Request, n adminapi.Permission) *http.Request {
-	c, code, reason := s.guard.allows(r, n)
+func (a *nodeAPI) authorize(w http.ResponseWriter, r *http.Request, n adminapi.Permission) *http.Request {
+	c, code, reason := a.guard.allows(r, n)
 	switch {
 	case code == http.StatusOK:
 		return r.WithContext(context.WithValue(r.Context(), userKey{}, c))
 	case code == http.StatusUnauthorized:
 		askForLogin(w, r)
 	case c != nil && (n == adminapi.NeedsSuperuser || n == adminapi.NeedsAdministrator):
-		s.opt.Source.Audit().RefusedNonSuperuser(c, r.Method+" "+r.URL.Path) // Access.May records the others
+		a.node.Audit.RefusedNonSuperuser(c, r.Method+" "+r.URL.Path) // Access.May records the others
 	}
 	refuse(w, reason, code)
 	return nil
 }
 
 // protect returns a handler that answers only requests with the permission.
-func (s *Server) protect(n adminapi.Permission, h http.HandlerFunc) http.HandlerFunc {
+func (a *nodeAPI) protect(n adminapi.Permission, h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if r = s.authorize(w, r, n); r != nil {
+		if r = a.authorize(w, r, n); r != nil {
 			h(w, r)
 		}
 	}

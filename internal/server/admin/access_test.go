@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,18 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"chronik/internal/client/adminapi"
 	"chronik/internal/security/acl"
 	"chronik/internal/security/certs/certstest"
 )
-
-func newServer(src Source) *Server { return NewServer(optionsOf(src)) }
-
-func optionsOf(src Source) Options {
-	return Options{Source: src, Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler)}
-}
 
 // patterns returns the operation of each route.
 func patterns() map[string]*adminapi.Operation {
@@ -83,7 +74,7 @@ func TestRights(t *testing.T) {
 	opt.Access = rights{
 		"none": "", "describe": "describe", "reader": "describe read:orders", "alter": "alter", "root": "superuser",
 	}
-	s := NewServer(opt)
+	s := opt.server()
 	allowed := map[adminapi.Permission]string{
 		adminapi.NeedsNone:          "none describe reader alter root",
 		adminapi.NeedsLogin:         "none describe reader alter root",
@@ -157,7 +148,7 @@ func TestReadyHidesReasons(t *testing.T) {
 			r.SetBasicAuth(user, "right")
 		}
 		w := httptest.NewRecorder()
-		NewServer(opt).http.Handler.ServeHTTP(w, r)
+		opt.server().http.Handler.ServeHTTP(w, r)
 		if w.Code != http.StatusServiceUnavailable || w.Body.String() != want {
 			t.Errorf("%q: %d %q", user, w.Code, w.Body)
 		}
@@ -169,7 +160,7 @@ func TestReadyHidesReasons(t *testing.T) {
 func TestOtherOrigins(t *testing.T) {
 	opt := optionsOf(&fake{t})
 	opt.Names = []string{"kafka-1.example.com"}
-	s := NewServer(opt)
+	s := opt.server()
 	for _, c := range []struct {
 		method, host string
 		header       [2]string
@@ -232,7 +223,7 @@ func TestBothProtocols(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := NewServer(opt)
+	s := opt.server()
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
 	silent, err := net.Dial("tcp", l.Addr().String()) // it keeps no other connection waiting, and ends with the server

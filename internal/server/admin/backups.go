@@ -9,36 +9,74 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/security/acl"
 )
 
-var backupRoutes = []route{
-	handle(withNode, listCheckpoints),
-	handle(withNode, takeCheckpoints),
-	handle(withNode, listRestorePoints),
-	handle(withNode, forgetTopic),
-	handle(withNode, reportDrill),
-	handle(withNode, reportDamage),
-	handle(withNode, cloneTopic),
-	handle(withNode, restoreTopic),
-	handle(withNode, restoreTopicExactly),
+// Backups has the checkpoints of a node, and the backups of its cluster.
+type Backups interface {
+	Checkpoints() []api.Checkpoint
+	// ObjectStore describes the object store as the node sees it, without a request to it. It is nil if there is none.
+	ObjectStore() *api.ObjectStore
+	// Backups lists the cluster's backups in the object store.
+	Backups(ctx context.Context) api.BackupList
+	// RestorePoints lists the restore points that can be restored from the object store.
+	RestorePoints(ctx context.Context) (api.RestorePoints, error)
+	// Forget removes the past of an existing or deleted topic from the object store. topic is its name or its id.
+	Forget(ctx context.Context, topic string, dryRun bool) (api.Forgotten, error)
+	// NoteDrill keeps the result of a drill on this node. The drill has failed if there is a problem.
+	NoteDrill(restore time.Duration, problem string) (api.Drills, error)
+	// NoteDamage keeps the report of a fault in the backups of these groups on this node. No groups stand for all.
+	NoteDamage(groups []ident.RaftGroupID, problem string) (api.DamageReport, error)
+	// TakeCheckpoint takes checkpoints of a topic's partition, of a topic (-1), or of all Raft groups (""), here, and
+	// waits until they are durable. With upload it also uploads those of the Raft groups that this node leads to the
+	// object store. The row of a checkpoint has its error.
+	TakeCheckpoint(ctx context.Context, topic string, partition int32, upload bool) ([]api.Checkpoint, error)
+	// TakeCheckpoints is TakeCheckpoint on all nodes at the same time.
+	TakeCheckpoints(ctx context.Context, topic string, partition int32, upload bool) (api.TakenCheckpoints, error)
 }
 
-func listCheckpoints(ctx context.Context, src Source, r adminapi.ListCheckpoints) (api.CheckpointList, error) {
-	list := api.CheckpointList{Checkpoints: src.Checkpoints(), ObjectStore: src.ObjectStore()}
+// BackupRoutes returns the routes for checkpoints and backups.
+func BackupRoutes(backups Backups) []Route {
+	with := using(backups)
+	return []Route{
+		handle(with, listCheckpoints),
+		handle(with, takeCheckpoints),
+		handle(with, listRestorePoints),
+		handle(with, forgetTopic),
+		handle(with, reportDrill),
+		handle(with, reportDamage),
+	}
+}
+
+// CloneFunc makes a new topic from the backups of another one, with the permissions of c.
+type CloneFunc func(ctx context.Context, c *acl.Client, req api.CloneRequest) (api.Cloned, error)
+
+// CloneRoutes returns the routes that clone and restore topics.
+func CloneRoutes(clone CloneFunc) []Route {
+	with := using(clone)
+	return []Route{
+		handle(with, cloneTopic),
+		handle(with, restoreTopic),
+		handle(with, restoreTopicExactly),
+	}
+}
+
+func listCheckpoints(ctx context.Context, b Backups, r adminapi.ListCheckpoints) (api.CheckpointList, error) {
+	list := api.CheckpointList{Checkpoints: b.Checkpoints(), ObjectStore: b.ObjectStore()}
 	if r.Archived != "false" {
-		list.Backups = new(src.Backups(ctx))
+		list.Backups = new(b.Backups(ctx))
 	}
 	return list, nil
 }
 
-func takeCheckpoints(ctx context.Context, src Source, r adminapi.TakeCheckpoints) (adminapi.NewCheckpoints, error) {
+func takeCheckpoints(ctx context.Context, b Backups, r adminapi.TakeCheckpoints) (adminapi.NewCheckpoints, error) {
 	switch r.Nodes {
 	case "":
-		done, err := src.TakeCheckpoint(ctx, r.Topic, *r.Partition, r.Upload)
-		own := api.RequestedCheckpoints{Requested: true, Checkpoints: done, ObjectStore: src.ObjectStore()}
+		done, err := b.TakeCheckpoint(ctx, r.Topic, *r.Partition, r.Upload)
+		own := api.RequestedCheckpoints{Requested: true, Checkpoints: done, ObjectStore: b.ObjectStore()}
 		return adminapi.NewCheckpoints{RequestedCheckpoints: own}, err
 	case "all":
-		done, err := src.TakeCheckpoints(ctx, r.Topic, *r.Partition, r.Upload)
+		done, err := b.TakeCheckpoints(ctx, r.Topic, *r.Partition, r.Upload)
 		answer := adminapi.NewCheckpoints{Failed: done.Failed}
 		answer.Checkpoints = done.Checkpoints
 		return answer, err
@@ -46,22 +84,22 @@ func takeCheckpoints(ctx context.Context, src Source, r adminapi.TakeCheckpoints
 	return adminapi.NewCheckpoints{}, invalidf("nodes=%q: want all, or nothing for the answering node", r.Nodes)
 }
 
-func listRestorePoints(ctx context.Context, src Source, _ adminapi.ListRestorePoints) (api.RestorePoints, error) {
-	return src.RestorePoints(ctx)
+func listRestorePoints(ctx context.Context, b Backups, _ adminapi.ListRestorePoints) (api.RestorePoints, error) {
+	return b.RestorePoints(ctx)
 }
 
-func forgetTopic(ctx context.Context, src Source, r adminapi.ForgetTopic) (api.Forgotten, error) {
-	return src.Forget(ctx, r.Topic, r.DryRun)
+func forgetTopic(ctx context.Context, b Backups, r adminapi.ForgetTopic) (api.Forgotten, error) {
+	return b.Forget(ctx, r.Topic, r.DryRun)
 }
 
-func reportDrill(_ context.Context, src Source, r adminapi.ReportDrill) (api.Drills, error) {
+func reportDrill(_ context.Context, b Backups, r adminapi.ReportDrill) (api.Drills, error) {
 	if (*r.RestoreMs < 0) == (r.Problem == "") {
 		return api.Drills{}, invalidf("want either restore_ms of a good drill, or the problem of a failed one")
 	}
-	return src.NoteDrill(time.Duration(*r.RestoreMs)*time.Millisecond, r.Problem)
+	return b.NoteDrill(time.Duration(*r.RestoreMs)*time.Millisecond, r.Problem)
 }
 
-func reportDamage(_ context.Context, src Source, r adminapi.ReportDamage) (api.DamageReport, error) {
+func reportDamage(_ context.Context, b Backups, r adminapi.ReportDamage) (api.DamageReport, error) {
 	var groups []ident.RaftGroupID
 	for _, text := range r.GroupIDs {
 		id, err := strconv.ParseUint(text, 10, 64)
@@ -73,29 +111,29 @@ func reportDamage(_ context.Context, src Source, r adminapi.ReportDamage) (api.D
 	if r.Problem == "" {
 		return api.DamageReport{}, invalidf("problem is missing: want the fault that was found")
 	}
-	return src.NoteDamage(groups, r.Problem)
+	return b.NoteDamage(groups, r.Problem)
 }
 
-func cloneTopic(ctx context.Context, src Source, r adminapi.CloneTopic) (api.Cloned, error) {
-	return src.Clone(ctx, userOf(ctx), api.CloneRequest{Source: r.Topic, As: r.As, DryRun: r.DryRun, Wait: r.Wait})
+func cloneTopic(ctx context.Context, clone CloneFunc, r adminapi.CloneTopic) (api.Cloned, error) {
+	return clone(ctx, userOf(ctx), api.CloneRequest{Source: r.Topic, As: r.As, DryRun: r.DryRun, Wait: r.Wait})
 }
 
-func restoreTopic(ctx context.Context, src Source, r adminapi.RestoreTopic) (api.Cloned, error) {
+func restoreTopic(ctx context.Context, clone CloneFunc, r adminapi.RestoreTopic) (api.Cloned, error) {
 	req, ok := restoreAt(r.TopicRestore, r.At)
 	if !ok {
 		return api.Cloned{}, invalidf("at=%.40q: want a time such as 2026-12-24T18:00:00Z, or %s", r.At,
 			api.LastRestorePoint)
 	}
-	return src.Clone(ctx, userOf(ctx), req)
+	return clone(ctx, userOf(ctx), req)
 }
 
-func restoreTopicExactly(ctx context.Context, src Source, r adminapi.RestoreTopicExactly) (api.Cloned, error) {
+func restoreTopicExactly(ctx context.Context, clone CloneFunc, r adminapi.RestoreTopicExactly) (api.Cloned, error) {
 	req, ok := restoreAt(r.TopicRestore, cmp.Or(r.At, api.LastRestorePoint))
 	if !ok {
 		return api.Cloned{}, invalidf("at=%.40q: want a time such as 2026-12-24T18:00:00Z", r.At)
 	}
 	req.Exact = true
-	return src.Clone(ctx, userOf(ctx), req)
+	return clone(ctx, userOf(ctx), req)
 }
 
 // restoreAt returns the request for a restore, and whether at names a restore point.

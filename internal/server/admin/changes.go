@@ -25,9 +25,9 @@ const (
 
 // protectChange is protect for an operation that changes something. Each such route passes here, so none can be
 // authorized by stale users or ACLs (rule A29), or lack its audit line (rule A31).
-func (s *Server) protectChange(empty adminapi.AnyRequest, serve http.HandlerFunc) http.HandlerFunc {
+func (a *nodeAPI) protectChange(empty adminapi.AnyRequest, serve http.HandlerFunc) http.HandlerFunc {
 	op := adminapi.OperationOf(empty)
-	dryRun := s.protect(op.Needs, serve)
+	dryRun := a.protect(op.Needs, serve)
 	return func(w http.ResponseWriter, r *http.Request) {
 		if isDryRun(r, empty) {
 			dryRun(w, r)
@@ -36,8 +36,8 @@ func (s *Server) protectChange(empty adminapi.AnyRequest, serve http.HandlerFunc
 
 		// This comes before the authentication, which also reads the metadata. Its error comes after it, so that a
 		// client without the permission learns nothing about the cluster.
-		unconfirmed := s.confirmAccess(r.Context(), op)
-		if r = s.authorize(w, r, op.Needs); r == nil {
+		unconfirmed := a.confirmAccess(r.Context(), op)
+		if r = a.authorize(w, r, op.Needs); r == nil {
 			return
 		}
 		if unconfirmed != nil {
@@ -46,7 +46,7 @@ func (s *Server) protectChange(empty adminapi.AnyRequest, serve http.HandlerFunc
 		}
 
 		result := &resultWriter{ResponseWriter: w}
-		defer func() { s.auditChange(r, op, result) }() // also after a panic
+		defer func() { a.auditChange(r, op, result) }() // also after a panic
 		serve(result, r)
 	}
 }
@@ -58,10 +58,10 @@ func isDryRun(r *http.Request, empty adminapi.AnyRequest) bool {
 }
 
 // confirmAccess waits until the users and ACLs that decide about an operation are current.
-func (s *Server) confirmAccess(ctx context.Context, op *adminapi.Operation) error {
+func (a *nodeAPI) confirmAccess(ctx context.Context, op *adminapi.Operation) error {
 	// Without logins, only the routes of mirrors read the ACL mode here. The others are open to all, or send Kafka
 	// requests, which are confirmed where they are served.
-	if s.opt.Access == nil && op.Needs != adminapi.NeedsAdministrator {
+	if a.node.Access == nil && op.Needs != adminapi.NeedsAdministrator {
 		return nil
 	}
 
@@ -71,7 +71,8 @@ func (s *Server) confirmAccess(ctx context.Context, op *adminapi.Operation) erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	if err := s.opt.Source.ConfirmAccess(ctx); err != nil && !op.MajorityOptional {
+	anybody := &acl.Client{} // the credentials are checked afterwards
+	if err := a.node.Permissions.Confirm(ctx, anybody); err != nil && !op.MajorityOptional {
 		return err
 	}
 	return nil
@@ -131,7 +132,7 @@ func (w *resultWriter) outcome(ctx context.Context) audit.Outcome {
 	return audit.Failed
 }
 
-func (s *Server) auditChange(r *http.Request, op *adminapi.Operation, result *resultWriter) {
+func (a *nodeAPI) auditChange(r *http.Request, op *adminapi.Operation, result *resultWriter) {
 	change := audit.Change{
 		Operation: op.Name, Text: r.Method + " " + r.URL.RequestURI(), Outcome: result.outcome(r.Context()),
 		Reason: result.reason, Frequent: op.Frequent,
@@ -143,7 +144,7 @@ func (s *Server) auditChange(r *http.Request, op *adminapi.Operation, result *re
 
 	// Without logins, some permissions need no user.
 	by := cmp.Or(userOf(r.Context()), &acl.Client{Listener: acl.MainListener, Addr: addrOf(r)})
-	s.opt.Source.Audit().Changed(by, change)
+	a.node.Audit.Changed(by, change)
 }
 
 // resourceParams are the parameters that name what a request changes. The first one that it has counts.

@@ -15,6 +15,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/storage/partition"
 )
@@ -36,8 +37,8 @@ func newAuditedNode(t *testing.T) *auditedNode {
 	return n
 }
 
-func (n *auditedNode) Audit() *audit.Log                   { return n.log }
-func (n *auditedNode) ConfirmAccess(context.Context) error { return n.confirm() }
+func (n *auditedNode) Audit() *audit.Log                          { return n.log }
+func (n *auditedNode) Confirm(context.Context, *acl.Client) error { return n.confirm() }
 
 func (n *auditedNode) Drain(context.Context, int32, bool, bool) (api.Plan, error) {
 	return api.Plan{}, n.drainErr
@@ -49,7 +50,7 @@ func (n *auditedNode) ask(ctx context.Context, method, path string) int {
 	path = strings.NewReplacer("{node}", "3", "{user}", "u", "{topic}", "orders", "{mirror}", "m").Replace(path)
 	r, w := httptest.NewRequestWithContext(ctx, method, "https://localhost"+path, nil), httptest.NewRecorder()
 	r.SetBasicAuth("root", "right")
-	NewServer(opt).http.Handler.ServeHTTP(w, r)
+	opt.server().http.Handler.ServeHTTP(w, r)
 	return w.Code
 }
 

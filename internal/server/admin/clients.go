@@ -9,15 +9,22 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
+	"chronik/internal/security/acl"
 	"chronik/internal/security/quota"
 )
 
-var clientRoutes = []route{
-	handle(withNode, listClients),
-	handle(withKafka, setQuota),
+// HistoryFunc asks all nodes for the values of the last hour, or for those after a Unix time.
+type HistoryFunc func(ctx context.Context, since int64) api.History
+
+// ClientsFunc asks all nodes for their Kafka clients. It names the topics and groups that c may see; nil sees all.
+type ClientsFunc func(ctx context.Context, c *acl.Client, r adminapi.ListClients) (adminapi.ClientList, error)
+
+// TrafficRoutes returns the routes that show the traffic of the cluster and of its clients.
+func TrafficRoutes(history HistoryFunc, clients ClientsFunc) []Route {
+	return []Route{handle(using(history), getHistory), handle(using(clients), listClients)}
 }
 
-func listClients(ctx context.Context, src Source, r adminapi.ListClients) (none adminapi.ClientList, _ error) {
+func listClients(ctx context.Context, list ClientsFunc, r adminapi.ListClients) (none adminapi.ClientList, _ error) {
 	if r.Sort != "" && !slices.Contains(adminapi.ClientOrders, r.Sort) {
 		return none, invalidf("sort=%q: want one of %s", r.Sort, strings.Join(adminapi.ClientOrders, ", "))
 	}
@@ -28,7 +35,7 @@ func listClients(ctx context.Context, src Source, r adminapi.ListClients) (none 
 		}
 		r.Address = addr.Unmap().String()
 	}
-	return src.Clients(ctx, userOf(ctx), r)
+	return list(ctx, userOf(ctx), r)
 }
 
 func setQuota(ctx context.Context, c kafka, r adminapi.SetQuota) (api.Quota, error) {

@@ -15,15 +15,21 @@ const (
 	maxAddress   = 300
 )
 
-// sender is the node together with the address from which a request has come.
-type sender struct {
-	node Source
-	addr netip.Addr
+// ComplainFunc passes the complaint of a probe on to the node that it is about.
+type ComplainFunc func(ctx context.Context, node int32, c api.Complaint) (api.ComplaintReceipt, error)
+
+// ComplaintRoutes returns the route for probes.
+func ComplaintRoutes(passOn ComplainFunc) []Route {
+	withSender := func(a *nodeAPI, w http.ResponseWriter, r *http.Request, do work[sender]) {
+		using(sender{passOn, addrOf(r)})(a, w, r, do)
+	}
+	return []Route{handle(backend[sender](withSender), complain)}
 }
 
-// withSender is withNode for a handler that needs the sender's address.
-func withSender(s *Server, w http.ResponseWriter, r *http.Request, do work[sender]) {
-	withNode(s, w, r, func(ctx context.Context, src Source) (any, error) { return do(ctx, sender{src, addrOf(r)}) })
+// sender is the service together with the address from which a request has come.
+type sender struct {
+	passOn ComplainFunc
+	addr   netip.Addr
 }
 
 func complain(ctx context.Context, from sender, r adminapi.Complain) (none api.ComplaintReceipt, _ error) {
@@ -35,7 +41,7 @@ func complain(ctx context.Context, from sender, r adminapi.Complain) (none api.C
 	case r.DryRun:
 		return none, nil
 	}
-	return from.node.Complain(ctx, r.Node, api.Complaint{
+	return from.passOn(ctx, r.Node, api.Complaint{
 		Probe: r.Probe, From: from.addr.String(), Address: r.Address, FailingMs: r.FailingMs, Reached: int(r.Reached),
 	})
 }

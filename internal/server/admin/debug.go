@@ -9,20 +9,23 @@ import (
 
 // Diagnostics has the files of debug bundles, and the levels of the logs. Node 0 is this one.
 type Diagnostics interface {
-	DebugFile(ctx context.Context, node int32, name string) ([]byte, error)
+	File(ctx context.Context, node int32, name string) ([]byte, error)
 	// LogLevel first changes the level, unless that is empty.
 	LogLevel(ctx context.Context, node int32, level string, seconds int32) (adminapi.LogLevel, error)
 }
 
-var debugRoutes = []route{
-	{adminapi.GetDebugFile{}, (*Server).debugFile},
-	handle(withNode, getLogLevel),
-	handle(withNode, setLogLevel),
+// DebugRoutes returns the routes for debug bundles and the log.
+func DebugRoutes(d Diagnostics) []Route {
+	return []Route{
+		{adminapi.GetDebugFile{}, func(a *nodeAPI, w http.ResponseWriter, r *http.Request) { a.debugFile(w, r, d) }},
+		handle(using(d), getLogLevel),
+		handle(using(d), setLogLevel),
+	}
 }
 
-func (s *Server) debugFile(w http.ResponseWriter, r *http.Request) {
+func (a *nodeAPI) debugFile(w http.ResponseWriter, r *http.Request, d Diagnostics) {
 	// Without logins, a web page that gives its own host name this address could read the log (see sameOrigin).
-	if s.opt.Access == nil && fromBrowser(r) && !ownHost(s.opt.Names, r.Host) {
+	if a.node.Access == nil && fromBrowser(r) && !ownHost(a.server.opt.Names, r.Host) {
 		refuse(w, notOurName(r.Host), http.StatusForbidden)
 		return
 	}
@@ -31,7 +34,7 @@ func (s *Server) debugFile(w http.ResponseWriter, r *http.Request) {
 		writeError(w, err)
 		return
 	}
-	text, err := s.opt.Source.DebugFile(r.Context(), *req.Node, req.File)
+	text, err := d.File(r.Context(), *req.Node, req.File)
 	if err != nil {
 		writeError(w, err)
 		return
@@ -41,10 +44,10 @@ func (s *Server) debugFile(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(text)                                // an error means that the client is gone
 }
 
-func getLogLevel(ctx context.Context, src Source, r adminapi.GetLogLevel) (adminapi.LogLevel, error) {
-	return src.LogLevel(ctx, *r.Node, "", 0)
+func getLogLevel(ctx context.Context, d Diagnostics, r adminapi.GetLogLevel) (adminapi.LogLevel, error) {
+	return d.LogLevel(ctx, *r.Node, "", 0)
 }
 
-func setLogLevel(ctx context.Context, src Source, r adminapi.SetLogLevel) (adminapi.LogLevel, error) {
-	return src.LogLevel(ctx, *r.Node, r.Level, *r.Seconds)
+func setLogLevel(ctx context.Context, d Diagnostics, r adminapi.SetLogLevel) (adminapi.LogLevel, error) {
+	return d.LogLevel(ctx, *r.Node, r.Level, *r.Seconds)
 }

@@ -9,14 +9,10 @@ import (
 	"chronik/internal/client/adminapi"
 )
 
-func (f *fake) DebugFile(context.Context, int32, string) ([]byte, error) { return []byte("{}"), nil }
+func (f *fake) File(context.Context, int32, string) ([]byte, error) { return []byte("{}"), nil }
 
 func (f *fake) LogLevel(context.Context, int32, string, int32) (adminapi.LogLevel, error) {
 	return adminapi.LogLevel{}, nil
-}
-
-func (f *fake) SpeedUp(context.Context, int32) adminapi.SpeedUpResult {
-	return adminapi.SpeedUpResult{Nodes: []adminapi.SpeedUpNode{{Node: 1}}}
 }
 
 func TestOtherPagesReadNoLog(t *testing.T) {

@@ -2,6 +2,10 @@
 // console with its requests. Only POST requests change anything. TLS and HTTP share the port.
 //
 // Package adminapi declares the operations. For each of its files, the file of the same name here has the handlers.
+// Each takes the one service that it needs. A function such as BackupRoutes binds the handlers to their service, and
+// the component of the node that has this service registers the result. A component may also bring its own handler to
+// Handle. The Server outlives a node that gets a new identity, and SetNode replaces all routes at once.
+//
 // routes.go does what a declaration says: it checks the permission and parses the request. changes.go surrounds each
 // change: it first makes sure that the users and ACLs are current, and in the end writes the audit line.
 //

@@ -36,13 +36,13 @@ func (f *fake) Cluster() api.Cluster                   { return api.Cluster{} }
 func (f *fake) Replicas() api.Replicas                 { return api.Replicas{} }
 func (f *fake) Health(context.Context) api.Health      { return api.Health{} }
 
-func (f *fake) ClusterUpTo(int) api.Cluster           { return api.Cluster{} }
-func (f *fake) Status(bool) api.Status                { return api.Status{} }
-func (f *fake) WriteReplicaMetrics(io.Writer) error   { return nil }
-func (f *fake) Mirrors() (Mirrors, error)             { return nil, api.ErrUnavailable }
-func (f *fake) Audit() *audit.Log                     { return nil }
-func (f *fake) ConfirmAccess(context.Context) error   { return nil }
-func (f *fake) Overview(context.Context) api.Overview { return api.Overview{} }
+func (f *fake) ClusterUpTo(int) api.Cluster                { return api.Cluster{} }
+func (f *fake) Status(bool) api.Status                     { return api.Status{} }
+func (f *fake) WriteReplicaMetrics(io.Writer) error        { return nil }
+func (f *fake) Mirrors() (Mirrors, error)                  { return nil, api.ErrUnavailable }
+func (f *fake) Audit() *audit.Log                          { return nil }
+func (f *fake) Confirm(context.Context, *acl.Client) error { return nil }
+func (f *fake) Overview(context.Context) api.Overview      { return api.Overview{} }
 
 func (f *fake) History(_ context.Context, since int64) api.History {
 	if since < 0 {
@@ -95,9 +95,7 @@ func (f *fake) PendingGroups(producer int64) []string {
 
 func (f *fake) Transfers() []api.Transfer { return nil }
 
-func (f *fake) Disconnect(context.Context, string) (api.Disconnected, error) {
-	return api.Disconnected{}, nil
-}
+func (f *fake) Disconnect(context.Context, string) (int, []ident.NodeID) { return 0, nil }
 
 func (f *fake) Denied() []audit.Refusal { return nil }
 func (f *fake) Security() api.Security  { return api.Security{} }

@@ -15,18 +15,20 @@ import (
 	"chronik/internal/security/acl"
 )
 
-var groupRoutes = []route{
-	handle(withKafka, listGroups),
-	handle(withKafka, getGroup),
-	handle(withKafka, getLagHistory),
-	handle(withKafka, getGroupSettings),
-	handle(withKafka, alterGroup),
-	handle(withKafka, listDeadLetters),
-	handle(withKafka, retryDeadLetters),
-	handle(withKafka, resetOffsets),
-	handle(withKafka, resetAllOffsets),
-	handle(withKafka, skipRecord),
-	handle(withKafka, deleteGroup),
+func groupRoutes(with backend[kafka]) []Route {
+	return []Route{
+		handle(with, listGroups),
+		handle(with, getGroup),
+		handle(with, getLagHistory),
+		handle(with, getGroupSettings),
+		handle(with, alterGroup),
+		handle(with, listDeadLetters),
+		handle(with, retryDeadLetters),
+		handle(with, resetOffsets),
+		handle(with, resetAllOffsets),
+		handle(with, skipRecord),
+		handle(with, deleteGroup),
+	}
 }
 
 func listGroups(ctx context.Context, c kafka, r adminapi.ListGroups) (adminapi.GroupList, error) {
@@ -60,7 +62,7 @@ func getLagHistory(ctx context.Context, c kafka, r adminapi.GetLagHistory) (api.
 		if _, err := c.GroupKind(ctx, *r.Group); err != nil {
 			return api.LagHistory{}, err
 		}
-		return c.server.opt.Source.LagHistory(ctx, r.Group), nil
+		return c.gateway.LagHistory(ctx, r.Group), nil
 	}
 	list, err := c.Groups(ctx, false)
 	if list == nil {
@@ -70,7 +72,7 @@ func getLagHistory(ctx context.Context, c kafka, r adminapi.GetLagHistory) (api.
 	for _, g := range list {
 		visible[g.Group] = true
 	}
-	all := c.server.opt.Source.LagHistory(ctx, nil)
+	all := c.gateway.LagHistory(ctx, nil)
 	maps.DeleteFunc(all.Groups, func(name string, _ api.Series) bool { return !visible[name] })
 	return all, nil
 }
@@ -101,7 +103,7 @@ func listDeadLetters(ctx context.Context, c kafka, r adminapi.ListDeadLetters) (
 	}
 	by := operate.LetterSearch{Filter: filter, Pace: c.server.pace}
 	if r.Decode || filter != nil {
-		by.Schemas = c.server.registryOf(&acl.Client{Local: true}) // as in searchRecords
+		by.Schemas = c.registryOf(&acl.Client{Local: true}) // as in searchRecords
 	}
 	q := operate.LetterQuery{Group: *r.Group, Topic: r.Topic, Handled: r.Handled, Limit: *r.Limit}
 	return c.DeadLetters(ctx, q, by)

@@ -2,36 +2,46 @@ package admin
 
 import (
 	"context"
-	"fmt"
-	"net/http"
 
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
 )
 
-var healthRoutes = []route{
-	static(adminapi.CheckAlive{}, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }),
-	{adminapi.CheckReady{}, (*Server).ready},
-	{adminapi.GetMetrics{}, (*Server).metrics},
-	handle(withNode, getHealth),
-	handle(withNode, getStatus),
-	handle(withNode, getOverview),
-	handle(withNode, getHistory),
-	handle(withSender, complain),
+// Health judges the cluster. Each method asks all nodes for their state.
+type Health interface {
+	// Health returns the verdict.
+	Health(ctx context.Context) api.Health
+	// Status is Health with the nodes and the transfers. Without allGroups, a problem names only its first Raft groups.
+	Status(allGroups bool) api.Status
+	// Overview returns a short form of the state.
+	Overview(ctx context.Context) api.Overview
+	// Moves returns the changes of replicas that have not ended.
+	Moves(ctx context.Context) api.Moves
 }
 
-func getHealth(ctx context.Context, src Source, _ adminapi.GetHealth) (api.Health, error) {
-	return src.Health(ctx), nil
+// HealthRoutes returns the routes that show the verdict.
+func HealthRoutes(health Health) []Route {
+	with := using(health)
+	return []Route{
+		handle(with, getHealth),
+		handle(with, getStatus),
+		handle(with, getOverview),
+		handle(with, listMoves),
+	}
 }
 
-func getStatus(_ context.Context, src Source, r adminapi.GetStatus) (api.Status, error) {
-	return src.Status(r.AllGroups), nil
+func getHealth(ctx context.Context, h Health, _ adminapi.GetHealth) (api.Health, error) {
+	return h.Health(ctx), nil
 }
 
-func getOverview(ctx context.Context, src Source, _ adminapi.GetOverview) (api.Overview, error) {
-	return src.Overview(ctx), nil
+func getStatus(_ context.Context, h Health, r adminapi.GetStatus) (api.Status, error) {
+	return h.Status(r.AllGroups), nil
 }
 
-func getHistory(ctx context.Context, src Source, r adminapi.GetHistory) (api.History, error) {
-	return src.History(ctx, r.Since), nil
+func getOverview(ctx context.Context, h Health, _ adminapi.GetOverview) (api.Overview, error) {
+	return h.Overview(ctx), nil
+}
+
+func getHistory(ctx context.Context, history HistoryFunc, r adminapi.GetHistory) (api.History, error) {
+	return history(ctx, r.Since), nil
 }

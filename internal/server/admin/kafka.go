@@ -4,15 +4,19 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/operate"
+	"chronik/internal/client/records"
 	"chronik/internal/client/search"
+	"chronik/internal/security/acl"
 )
 
 // Limits of requests that package operate answers.
@@ -21,15 +25,45 @@ const (
 	operateTimeout = 15 * time.Second
 )
 
+// Gateway has what the routes need that act with the permissions of a Kafka client.
+type Gateway struct {
+	Kafka        KafkaFunc
+	Storage      Storage
+	ReadRegistry ReadRegistryFunc
+	// LagHistory asks all nodes for the lag of a group in the last hour; with nil, for that of all groups in the last
+	// five minutes.
+	LagHistory func(ctx context.Context, group *string) api.LagHistory
+}
+
+// KafkaFunc returns a client of the cluster that has the permissions of c. Requests to all nodes go through this one.
+type KafkaFunc func(c *acl.Client) (*kgo.Client, error)
+
+// Storage knows where records are.
+type Storage interface {
+	// Sizes asks all nodes for the sizes of the partitions that they lead.
+	Sizes(ctx context.Context) records.Sizes
+	// TopicStorage asks all nodes where the records of a topic are.
+	TopicStorage(ctx context.Context, topic string) (api.TopicStorage, error)
+}
+
+// KafkaRoutes returns the routes about topics, records, groups, transactions, users, ACLs and quotas.
+func KafkaRoutes(g Gateway) []Route {
+	with := g.withKafka
+	return slices.Concat(topicRoutes(with), recordRoutes(with), groupRoutes(with), transactionRoutes(with),
+		userRoutes(with))
+}
+
 // kafka is the cluster as the sender of a request sees it over Kafka's protocol.
 type kafka struct {
 	*operate.Cluster
+	gateway *Gateway
 	server  *Server
 	request *http.Request
 }
 
 // withKafka lets a handler send Kafka requests, which have the permissions of the user.
-func withKafka(s *Server, w http.ResponseWriter, r *http.Request, do work[kafka]) {
+func (g *Gateway) withKafka(a *nodeAPI, w http.ResponseWriter, r *http.Request, do work[kafka]) {
+	s := a.server
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
 	defer cancel()
 	select {
@@ -39,13 +73,15 @@ func withKafka(s *Server, w http.ResponseWriter, r *http.Request, do work[kafka]
 		refuse(w, "too many requests at the same time", http.StatusServiceUnavailable)
 		return
 	}
-	client, err := s.opt.Source.Kafka(userOf(ctx))
+
+	client, err := g.Kafka(userOf(ctx))
 	if err != nil {
 		writeError(w, err)
 		return
 	}
 	defer client.Close()
-	got, err := do(ctx, kafka{operate.New(client, s.opt.Source.Sizes), s, r})
+
+	got, err := do(ctx, kafka{operate.New(client, g.Storage.Sizes), g, s, r})
 	if unclear, ok := errors.AsType[*search.WhereError](err); ok {
 		writeWhereError(w, unclear)
 		return

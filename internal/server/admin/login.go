@@ -9,55 +9,55 @@ import (
 	"chronik/internal/security/audit"
 )
 
-func (s *Server) showLogin(w http.ResponseWriter, r *http.Request) {
+func (a *nodeAPI) showLogin(w http.ResponseWriter, r *http.Request) {
 	c := userOf(r.Context())
 	if c == nil {
-		writeJSON(w, adminapi.Login{ClusterName: s.opt.ClusterName})
+		writeJSON(w, adminapi.Login{ClusterName: a.server.opt.ClusterName})
 		return
 	}
 	// Only sessions and tokens have an end.
-	writeJSON(w, s.loginOf(c, !c.Until.IsZero() && s.guard.credentials(r).Token == ""))
+	writeJSON(w, a.loginOf(c, !c.Until.IsZero() && a.guard.credentials(r).Token == ""))
 }
 
-func (s *Server) loginOf(c *acl.Client, session bool) adminapi.Login {
+func (a *nodeAPI) loginOf(c *acl.Client, session bool) adminapi.Login {
 	return adminapi.Login{
-		Required: true, User: acl.UserName(c.Principal()), Superuser: s.opt.Access.Superuser(c), Session: session,
-		Until: c.Until, ClusterName: s.opt.ClusterName,
+		Required: true, User: acl.UserName(c.Principal()), Superuser: a.node.Access.Superuser(c), Session: session,
+		Until: c.Until, ClusterName: a.server.opt.ClusterName,
 	}
 }
 
 // logIn exchanges the password or the token in the header Authorization for the cookie of a session.
-func (s *Server) logIn(w http.ResponseWriter, r *http.Request) {
+func (a *nodeAPI) logIn(w http.ResponseWriter, r *http.Request) {
 	switch {
-	case s.opt.Access == nil:
+	case a.node.Access == nil:
 		refuse(w, "this address has no authentication: admin.security is not users", http.StatusConflict)
 		return
 	case r.TLS == nil:
 		refuse(w, needsTLS, http.StatusForbidden)
 		return
 	}
-	key, c, err := s.opt.Access.OpenSession(r.Context(), s.guard.credentials(r))
+	key, c, err := a.node.Access.OpenSession(r.Context(), a.guard.credentials(r))
 	if err != nil {
 		askForLogin(w, r)
 		refuse(w, err.Error(), http.StatusUnauthorized)
 		return
 	}
-	s.opt.Access.CloseSession(sessionOf(r))
+	a.node.Access.CloseSession(sessionOf(r))
 	http.SetCookie(w, sessionCookie(r, key))
-	s.opt.Source.Audit().Changed(c, audit.Change{
+	a.node.Audit.Changed(c, audit.Change{
 		Operation: "LogIn", Resource: audit.User, Name: c.User, Text: "POST /v1/login",
 	})
-	writeJSON(w, s.loginOf(c, true))
+	writeJSON(w, a.loginOf(c, true))
 }
 
-func (s *Server) logOut(w http.ResponseWriter, r *http.Request) {
-	if s.opt.Access != nil {
-		s.opt.Access.CloseSession(sessionOf(r))
+func (a *nodeAPI) logOut(w http.ResponseWriter, r *http.Request) {
+	if a.node.Access != nil {
+		a.node.Access.CloseSession(sessionOf(r))
 	}
 	cookie := sessionCookie(r, "")
 	cookie.MaxAge = -1
 	http.SetCookie(w, cookie)
-	writeJSON(w, adminapi.Login{Required: s.opt.Access != nil})
+	writeJSON(w, adminapi.Login{Required: a.node.Access != nil})
 }
 
 // sessionCookie returns a cookie that scripts cannot read, that pages of other sites do not send, and that ends with

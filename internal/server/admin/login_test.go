@@ -11,7 +11,7 @@ import (
 func TestLogin(t *testing.T) {
 	opt := optionsOf(&fake{t})
 	opt.Access = rights{"root": "superuser"}
-	s := NewServer(opt)
+	s := opt.server()
 	const (
 		here    = "https://localhost:9292"
 		root    = "Authorization: Basic cm9vdDpyaWdodA=="

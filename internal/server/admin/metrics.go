@@ -18,8 +18,16 @@ import (
 // consumerLag stays without the series of partitions. It has a bound of its own, and an alert needs it.
 const consumerLag = "chronik_group_consumer_lag_records"
 
+// MetricsRoutes returns the route of Options.Metrics. writeReplicas writes the series of single replicas in the text
+// format of Prometheus.
+func MetricsRoutes(writeReplicas func(io.Writer) error) []Route {
+	return []Route{{adminapi.GetMetrics{}, func(a *nodeAPI, w http.ResponseWriter, r *http.Request) {
+		a.server.metrics(w, r, writeReplicas)
+	}}}
+}
+
 // metrics answers in the text format of Prometheus. With ?partitions=false, it leaves out the series of partitions.
-func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
+func (s *Server) metrics(w http.ResponseWriter, r *http.Request, writeReplicas func(io.Writer) error) {
 	var req adminapi.GetMetrics
 	if err := adminapi.Parse(r, &req); err != nil {
 		writeError(w, err)
@@ -50,7 +58,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if *req.Partitions {
-		_ = s.opt.Source.WriteReplicaMetrics(out)
+		_ = writeReplicas(out)
 	}
 }
 

@@ -31,37 +31,44 @@ type Mirrors interface {
 }
 
 // withMirrors lets a handler use the mirrors.
-func withMirrors(s *Server, w http.ResponseWriter, r *http.Request, do work[Mirrors]) {
-	m, err := s.opt.Source.Mirrors()
-	if err != nil {
-		writeError(w, err)
-		return
-	}
-	if r.Method == http.MethodPost {
-		if err := m.Allows(userOf(r.Context())); err != nil {
-			s.opt.Source.Audit().RefusedNonSuperuser(userOf(r.Context()), r.Method+" "+r.URL.Path)
-			refuse(w, err.Error(), http.StatusForbidden)
+func withMirrors(mirrors func() (Mirrors, error)) backend[Mirrors] {
+	return func(a *nodeAPI, w http.ResponseWriter, r *http.Request, do work[Mirrors]) {
+		m, err := mirrors()
+		if err != nil {
+			writeError(w, err)
 			return
 		}
+
+		if r.Method == http.MethodPost {
+			if err := m.Allows(userOf(r.Context())); err != nil {
+				a.node.Audit.RefusedNonSuperuser(userOf(r.Context()), r.Method+" "+r.URL.Path)
+				refuse(w, err.Error(), http.StatusForbidden)
+				return
+			}
+		}
+		using(m)(a, w, r, do)
 	}
-	withNode(s, w, r, func(ctx context.Context, _ Source) (any, error) { return do(ctx, m) })
 }
 
-var mirrorRoutes = []route{
-	handle(withMirrors, listMirrors),
-	handle(withMirrors, getMirror),
-	handle(withMirrors, createMirror),
-	handle(withMirrors, checkMirror),
-	handle(withMirrors, alterMirror),
-	handle(withMirrors, pauseMirror),
-	handle(withMirrors, resumeMirror),
-	handle(withMirrors, promoteMirror),
-	handle(withMirrors, promoteKeepingSource),
-	handle(withMirrors, revertMirror),
-	handle(withMirrors, failOverMirror),
-	handle(withMirrors, recopyMirror),
-	handle(withMirrors, verifyMirror),
-	handle(withMirrors, deleteMirror),
+// MirrorRoutes returns the routes of mirrors. mirrors returns an error while the node starts.
+func MirrorRoutes(mirrors func() (Mirrors, error)) []Route {
+	with := withMirrors(mirrors)
+	return []Route{
+		handle(with, listMirrors),
+		handle(with, getMirror),
+		handle(with, createMirror),
+		handle(with, checkMirror),
+		handle(with, alterMirror),
+		handle(with, pauseMirror),
+		handle(with, resumeMirror),
+		handle(with, promoteMirror),
+		handle(with, promoteKeepingSource),
+		handle(with, revertMirror),
+		handle(with, failOverMirror),
+		handle(with, recopyMirror),
+		handle(with, verifyMirror),
+		handle(with, deleteMirror),
+	}
 }
 
 func listMirrors(ctx context.Context, m Mirrors, _ adminapi.ListMirrors) (api.MirrorList, error) {

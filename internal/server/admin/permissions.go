@@ -15,8 +15,10 @@ import (
 // This file tells the console which changes its user may make. It has no rules of its own: it asks the guard of the
 // routes, and the table of Kafka's requests. It only knows which of these requests an operation sends.
 
-// Permissions foresees the decisions about a client. It records no refusals, because the client has tried nothing.
+// Permissions has the users and ACLs of the node. It records no refusals, because the client has tried nothing.
 type Permissions interface {
+	// Confirm returns nil when the node's users and ACLs are as new as the cluster's were at the call.
+	Confirm(ctx context.Context, c *acl.Client) error
 	// Sees is Access.May.
 	Sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool
 	// MissingPermission returns what a client lacks for a Kafka request about a resource, or "". Without a name, any
@@ -86,26 +88,26 @@ func (k knownUser) May(c *acl.Client, op acl.Operation, typ acl.Resource, name s
 	return k.permissions.Sees(c, op, typ, name)
 }
 
-func (s *Server) showPermissions(w http.ResponseWriter, r *http.Request) {
+func (a *nodeAPI) showPermissions(w http.ResponseWriter, r *http.Request) {
 	var req adminapi.GetPermissions
 	if err := adminapi.Parse(r, &req); err != nil {
 		writeError(w, err)
 		return
 	}
-	g := s.guard
+	g := a.guard
 	if g.access != nil {
-		g.access = knownUser{g.access, userOf(r.Context()), s.opt.Source}
+		g.access = knownUser{g.access, userOf(r.Context()), a.node.Permissions}
 	}
 	steps := kafkaSteps(req)
 	answer := adminapi.Permissions{Refused: map[string]string{}}
-	for _, op := range s.operations {
+	for _, op := range a.node.Operations() {
 		if op.Method != http.MethodPost {
 			continue
 		}
 		user, _, reason := g.allows(r, op.Needs)
 		for _, step := range steps[op.Name] {
 			if reason == "" {
-				reason = s.opt.Source.MissingPermission(user, step.key, step.typ, step.name)
+				reason = a.node.Permissions.MissingPermission(user, step.key, step.typ, step.name)
 			}
 		}
 		if reason != "" {

@@ -13,10 +13,28 @@ import (
 	"chronik/internal/client/adminapi"
 )
 
+// Readiness says whether a node serves.
+type Readiness interface {
+	// Ready returns nil if the node serves and its Raft groups make progress. Otherwise the error has the reason.
+	Ready() error
+	// CaughtUp returns nil if the replicas of a ready node have caught up. Otherwise the error has the reason.
+	// final is false if some of them have only been left out, because their partitions have no majority now.
+	CaughtUp(ctx context.Context) (final bool, err error)
+	// Warnings returns problems of a node that serves nevertheless.
+	Warnings() []string
+}
+
+// ReadinessRoutes returns the route for load balancers and Kubernetes.
+func ReadinessRoutes(node Readiness) []Route {
+	return []Route{{adminapi.CheckReady{}, func(a *nodeAPI, w http.ResponseWriter, r *http.Request) {
+		a.ready(w, r, node)
+	}}}
+}
+
 // ready answers whether the node serves clients, and with ?replicas=caught-up also whether the next node may be
 // restarted. The reason and the warnings are only for clients that may see the cluster's state.
-func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
-	_, code, _ := s.guard.allows(r, adminapi.NeedsDescribe)
+func (a *nodeAPI) ready(w http.ResponseWriter, r *http.Request, node Readiness) {
+	_, code, _ := a.guard.allows(r, adminapi.NeedsDescribe)
 	var req adminapi.CheckReady
 	_ = adminapi.Parse(r, &req) // each list is valid
 	replicas := req.Replicas
@@ -24,9 +42,9 @@ func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 		refuse(w, fmt.Sprintf("replicas=%q: want caught-up", replicas[0]), http.StatusBadRequest)
 		return
 	}
-	err := s.opt.Source.Ready()
+	err := node.Ready()
 	if len(replicas) > 0 {
-		err = s.caughtUp.check(r.Context(), s.opt.Source, err)
+		err = a.server.caughtUp.check(r.Context(), node, err)
 	}
 	switch {
 	case err != nil && code == http.StatusOK:
@@ -39,7 +57,7 @@ func (s *Server) ready(w http.ResponseWriter, r *http.Request) {
 	if err != nil || code != http.StatusOK {
 		return
 	}
-	for _, text := range s.opt.Source.Warnings() {
+	for _, text := range node.Warnings() {
 		fmt.Fprintln(w, "warning:", text)
 	}
 }
@@ -54,13 +72,13 @@ type caughtUp struct {
 	err   error // the last answer
 }
 
-// askEvery is the time between two questions to the source. Each may be a question to all nodes, and anybody may send
+// askEvery is the time between two questions to the node. Each may be a question to all nodes, and anybody may send
 // requests.
 const askEvery = time.Second
 
-// check returns notReady, the answer of Source.Ready, if it is an error. Otherwise it returns the reason why the
+// check returns notReady, the answer of Readiness.Ready, if it is an error. Otherwise it returns the reason why the
 // replicas have not caught up.
-func (c *caughtUp) check(ctx context.Context, src Source, notReady error) error {
+func (c *caughtUp) check(ctx context.Context, node Readiness, notReady error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -72,7 +90,7 @@ func (c *caughtUp) check(ctx context.Context, src Source, notReady error) error 
 	case c.done:
 		return nil
 	case time.Since(c.asked) >= askEvery:
-		c.done, c.err = src.CaughtUp(context.WithoutCancel(ctx)) // others get the answer, too
+		c.done, c.err = node.CaughtUp(context.WithoutCancel(ctx)) // others get the answer, too
 		c.asked, c.done = time.Now(), c.done && c.err == nil
 	}
 	return c.err

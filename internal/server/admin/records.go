@@ -21,14 +21,14 @@ import (
 	"chronik/internal/security/acl"
 )
 
-var recordRoutes = []route{
-	handle(withKafka, searchRecords),
-	withRecordBody(handle(withKafka, sendRecord)),
-	handle(withKafka, sendRecordAgain),
-	handle(withKafka, getTopicSchemas),
-	handle(withKafka, getSchemaFields),
-	{adminapi.ReadRegistry{}, (*Server).readRegistry},
-	{adminapi.WriteRegistry{}, (*Server).writeRegistry},
+func recordRoutes(with backend[kafka]) []Route {
+	return []Route{
+		handle(with, searchRecords),
+		withRecordBody(handle(with, sendRecord)),
+		handle(with, sendRecordAgain),
+		handle(with, getTopicSchemas),
+		handle(with, getSchemaFields),
+	}
 }
 
 func searchRecords(ctx context.Context, c kafka, r adminapi.SearchRecords) (*records.Records, error) {
@@ -43,7 +43,7 @@ func searchRecords(ctx context.Context, c kafka, r adminapi.SearchRecords) (*rec
 	query.Table = table
 	if r.Decode || export || table != nil || query.Filter != nil {
 		// The node asks as itself, because the permission to read a record is enough to decode it.
-		query.Decoder = search.NewDecoder(c.server.registryOf(&acl.Client{Local: true}), query.Topic)
+		query.Decoder = search.NewDecoder(c.registryOf(&acl.Client{Local: true}), query.Topic)
 	}
 	found, err := c.Records.Search(ctx, query)
 	if err != nil {
@@ -120,7 +120,7 @@ func getTopicSchemas(ctx context.Context, c kafka, r adminapi.GetTopicSchemas) (
 	}
 	key := schemaclient.Choice{ID: *r.KeySchemaID, Message: r.KeyMessage}
 	value := schemaclient.Choice{ID: *r.ValueSchemaID, Message: r.ValueMessage}
-	return records.SchemasOf(ctx, c.server.registryOf(userOf(ctx)), r.Topic, key, value), nil
+	return records.SchemasOf(ctx, c.registryOf(userOf(ctx)), r.Topic, key, value), nil
 }
 
 func getSchemaFields(ctx context.Context, c kafka, r adminapi.GetSchemaFields) (*schemaclient.SchemaShape, error) {
@@ -132,24 +132,24 @@ func getSchemaFields(ctx context.Context, c kafka, r adminapi.GetSchemaFields) (
 		}
 		choice.Version = int32(n)
 	}
-	return schemaclient.NewEncoder(c.server.registryOf(userOf(ctx))).Describe(ctx, choice)
+	return schemaclient.NewEncoder(c.registryOf(userOf(ctx))).Describe(ctx, choice)
 }
 
 // maxRecordBody limits the JSON of a record that is sent.
 const maxRecordBody = 4 << 20
 
 // withRecordBody limits the size of a request's body and the time for it. A slow client would keep its token otherwise.
-func withRecordBody(inner route) route {
-	return route{inner.request, func(s *Server, w http.ResponseWriter, r *http.Request) {
+func withRecordBody(inner Route) Route {
+	return Route{inner.request, func(a *nodeAPI, w http.ResponseWriter, r *http.Request) {
 		// a test's recorder has no deadline
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(operateTimeout))
 		r.Body = http.MaxBytesReader(w, r.Body, maxRecordBody)
-		inner.serve(s, w, r)
+		inner.serve(a, w, r)
 	}}
 }
 
 func (c kafka) schemaCheck(ctx context.Context, topic string) *records.SchemaCheck {
-	check := records.NewSchemaCheck(topic, c.server.registryOf(userOf(ctx)), nil)
+	check := records.NewSchemaCheck(topic, c.registryOf(userOf(ctx)), nil)
 	check.InBody = true
 	return check
 }

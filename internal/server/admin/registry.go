@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"chronik/internal/client/adminapi"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
 )
@@ -22,26 +23,44 @@ type Registry interface {
 // maxRegistryConnections is higher than maxConnections, because each producer and consumer may keep one.
 const maxRegistryConnections = 4096
 
-// NewRegistryServer returns the server of the schema registry. It needs opt.Access, and neither Source nor Metrics.
-func NewRegistryServer(opt Options, registry func() Registry) *Server {
+// NewRegistryServer returns the server of the schema registry. It does not need opt.Metrics.
+func NewRegistryServer(opt Options) *Server {
 	s := newGuarded(opt, acl.RegistryListener, maxRegistryConnections)
-	s.http.Handler = withoutWriteTimeout(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c, status, reason := s.guard.optionalLogin(r)
-		if status == http.StatusOK {
-			registry().Serve(w, r, c)
-			return
-		}
-		if status == http.StatusUnauthorized {
-			askForLogin(w, r)
-		}
-		registry().Refuse(w, r, status, reason)
-	}))
+	s.handlerOf = func(a *nodeAPI) http.Handler { return http.HandlerFunc(a.serveRegistry) }
 	return s
 }
 
+func (a *nodeAPI) serveRegistry(w http.ResponseWriter, r *http.Request) {
+	c, status, reason := a.guard.optionalLogin(r)
+	if status == http.StatusOK {
+		a.node.Registry.Serve(w, r, c)
+		return
+	}
+
+	if status == http.StatusUnauthorized {
+		askForLogin(w, r)
+	}
+	a.node.Registry.Refuse(w, r, status, reason)
+}
+
+// ReadRegistryFunc sends a GET request to the schema registry with the permissions of c, also without registry.listen.
+// The path and the query are escaped. The body is the registry's JSON, also that of an error.
+type ReadRegistryFunc func(ctx context.Context, c *acl.Client, path, query string) (status int, body []byte)
+
+// RegistryRoutes returns the routes of the schema registry at the admin address. forChanges fails without
+// registry.listen.
+func RegistryRoutes(read ReadRegistryFunc, forChanges func() (Registry, error)) []Route {
+	return []Route{
+		static(adminapi.ReadRegistry{}, func(w http.ResponseWriter, r *http.Request) { readRegistry(w, r, read) }),
+		static(adminapi.WriteRegistry{}, func(w http.ResponseWriter, r *http.Request) {
+			writeRegistry(w, r, forChanges)
+		}),
+	}
+}
+
 // writeRegistry passes a POST request to the registry, which checks the permissions of the user and audits a change.
-func (s *Server) writeRegistry(w http.ResponseWriter, r *http.Request) {
-	registry, err := s.opt.Source.Registry()
+func writeRegistry(w http.ResponseWriter, r *http.Request, forChanges func() (Registry, error)) {
+	registry, err := forChanges()
 	if err != nil {
 		writeError(w, err)
 		return
@@ -73,16 +92,16 @@ func (g *guard) optionalLogin(r *http.Request) (c *acl.Client, status int, reaso
 const registryPath = "/v1/registry"
 
 // registryOf returns the schema registry as a user sees it.
-func (s *Server) registryOf(user *acl.Client) *schemaclient.Client {
+func (c kafka) registryOf(user *acl.Client) *schemaclient.Client {
 	return schemaclient.Within(func(ctx context.Context, path, query string) (int, []byte) {
-		return s.opt.Source.AskRegistry(ctx, user, path, query)
+		return c.gateway.ReadRegistry(ctx, user, path, query)
 	})
 }
 
 // readRegistry answers like the registry's own address, so that 'chronik consume --registry' works on each node.
-func (s *Server) readRegistry(w http.ResponseWriter, r *http.Request) {
+func readRegistry(w http.ResponseWriter, r *http.Request, read ReadRegistryFunc) {
 	path := strings.TrimPrefix(r.URL.EscapedPath(), registryPath)
-	status, body := s.opt.Source.AskRegistry(r.Context(), userOf(r.Context()), path, r.URL.RawQuery)
+	status, body := read(r.Context(), userOf(r.Context()), path, r.URL.RawQuery)
 	w.Header().Set("Content-Type", "application/vnd.schemaregistry.v1+json")
 	w.Header().Set("X-Content-Type-Options", "nosniff") // the text of a schema comes from a user
 	w.WriteHeader(status)

@@ -48,7 +48,9 @@ func TestLoginsOfTheRegistry(t *testing.T) {
 				r.SetBasicAuth("anna", c.password)
 			}
 			w := httptest.NewRecorder()
-			NewRegistryServer(opt, func() Registry { return echoUser{} }).http.Handler.ServeHTTP(w, r)
+			s := NewRegistryServer(opt.Options)
+			s.SetNode(Node{Access: opt.Access, Registry: echoUser{}})
+			s.http.Handler.ServeHTTP(w, r)
 			if got := w.Body.String(); got != want {
 				t.Errorf("%+v, %v: %s", c, refusal, got)
 			}

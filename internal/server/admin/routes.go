@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/pprof"
 	"slices"
@@ -10,40 +11,63 @@ import (
 	"chronik/internal/server/console"
 )
 
-// route is an operation with its handler.
-type route struct {
+// Route is an operation with its handler.
+type Route struct {
 	request adminapi.AnyRequest // an empty one
-	serve   func(*Server, http.ResponseWriter, *http.Request)
+	serve   func(*nodeAPI, http.ResponseWriter, *http.Request)
 }
 
-func allRoutes() []route {
-	return slices.Concat(healthRoutes, clusterRoutes, topicRoutes, recordRoutes, groupRoutes, transactionRoutes,
-		backupRoutes, mirrorRoutes, securityRoutes, clientRoutes, debugRoutes, consoleRoutes)
+// Handle returns the route of the operation R. The handler gets only valid values from users with the permission. It
+// must obey DryRun itself.
+func Handle[R adminapi.Request[A], A any](handler func(context.Context, R) (A, error)) Route {
+	return handle(using(struct{}{}), func(ctx context.Context, _ struct{}, r R) (A, error) { return handler(ctx, r) })
 }
 
-// Operations returns the operations that have a handler.
-func Operations() []*adminapi.Operation {
+// Operations returns the operations that the admin port answers for the node.
+func (n Node) Operations() []*adminapi.Operation {
 	var all []*adminapi.Operation
-	for _, r := range allRoutes() {
+	for _, r := range n.allRoutes() {
 		all = append(all, adminapi.OperationOf(r.request))
 	}
 	return all
 }
 
+func (n Node) allRoutes() []Route { return slices.Concat(ownRoutes(), n.Routes) }
+
+// ownRoutes returns the routes that need no component of the node.
+func ownRoutes() []Route {
+	return []Route{
+		static(adminapi.CheckAlive{}, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }),
+		Handle(explainTopicSettings),
+
+		{adminapi.GetLogin{}, (*nodeAPI).showLogin},
+		{adminapi.GetPermissions{}, (*nodeAPI).showPermissions},
+		{adminapi.LogIn{}, (*nodeAPI).logIn},
+		{adminapi.LogOut{}, (*nodeAPI).logOut},
+
+		static(adminapi.OpenConsole{}, http.RedirectHandler(console.Path, http.StatusFound).ServeHTTP),
+		static(adminapi.GetConsoleFile{}, console.Handler().ServeHTTP),
+		static(adminapi.GetProfile{}, pprof.Index),
+		static(adminapi.RecordProfile{}, pprof.Profile),
+		static(adminapi.RecordTrace{}, pprof.Trace),
+	}
+}
+
 // router returns the handler that checks the permission and the parameters of each route, and serves it.
-func (s *Server) router() http.Handler {
+func (a *nodeAPI) router() http.Handler {
 	mux := http.NewServeMux()
-	for _, row := range allRoutes() {
+	for _, row := range a.node.allRoutes() {
 		op := adminapi.OperationOf(row.request)
-		serve := func(w http.ResponseWriter, r *http.Request) { row.serve(s, w, r) }
-		protected := s.protect(op.Needs, refuseUnknown(op, serve))
+		serve := func(w http.ResponseWriter, r *http.Request) { row.serve(a, w, r) }
+		protected := a.protect(op.Needs, refuseUnknown(op, serve))
 		if op.Changes {
-			protected = s.protectChange(row.request, refuseUnknown(op, serve))
+			protected = a.protectChange(row.request, refuseUnknown(op, serve))
 		}
 		for _, pattern := range op.Patterns() {
 			mux.HandleFunc(pattern, protected)
 		}
 	}
+
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, pattern := mux.Handler(r); pattern == "" {
 			w.Header().Set(adminapi.CodeHeader, string(adminapi.UnknownRoute))
@@ -52,47 +76,41 @@ func (s *Server) router() http.Handler {
 	})
 }
 
-// work is a handler with its request. B is the backend that it uses.
-type work[B any] func(context.Context, B) (answer any, err error)
+// work is a handler with its request. S is the service that it uses.
+type work[S any] func(context.Context, S) (answer any, err error)
 
-// handle returns the route of the operation R. with gives the handler its backend and writes the answer: it is
-// withNode, withKafka or withMirrors.
-func handle[R adminapi.Request[A], A, B any](
-	with func(*Server, http.ResponseWriter, *http.Request, work[B]), handler func(context.Context, B, R) (A, error),
-) route {
+// backend gives a handler its service, and writes the answer.
+type backend[S any] func(*nodeAPI, http.ResponseWriter, *http.Request, work[S])
+
+// handle returns the route of the operation R.
+func handle[R adminapi.Request[A], A, S any](with backend[S], handler func(context.Context, S, R) (A, error)) Route {
 	var empty R
-	return route{empty, func(s *Server, w http.ResponseWriter, r *http.Request) {
-		with(s, w, r, func(ctx context.Context, backend B) (any, error) {
+	return Route{empty, func(a *nodeAPI, w http.ResponseWriter, r *http.Request) {
+		with(a, w, r, func(ctx context.Context, service S) (any, error) {
 			var req R
 			if err := adminapi.Parse(r, &req); err != nil {
 				return nil, err
 			}
-			answer, err := handler(ctx, backend, req)
+			answer, err := handler(ctx, service, req)
 			noteResult(w, answer, err)
 			return answer, err
 		})
 	}}
 }
 
-// withNode lets a handler use the node.
-func withNode(s *Server, w http.ResponseWriter, r *http.Request, do work[Source]) {
-	answer, err := do(r.Context(), s.opt.Source)
-	if err != nil {
-		writeError(w, err)
-		return
+// using returns the backend for a service that is the same for all requests.
+func using[S any](service S) backend[S] {
+	return func(_ *nodeAPI, w http.ResponseWriter, r *http.Request, do work[S]) {
+		answer, err := do(r.Context(), service)
+		if err != nil {
+			writeError(w, err)
+			return
+		}
+		writeJSON(w, answer)
 	}
-	writeJSON(w, answer)
 }
 
-// static returns a route whose handler needs nothing of the node.
-func static(req adminapi.AnyRequest, h http.HandlerFunc) route {
-	return route{req, func(_ *Server, w http.ResponseWriter, r *http.Request) { h(w, r) }}
-}
-
-var consoleRoutes = []route{
-	static(adminapi.OpenConsole{}, http.RedirectHandler(console.Path, http.StatusFound).ServeHTTP),
-	static(adminapi.GetConsoleFile{}, console.Handler().ServeHTTP),
-	static(adminapi.GetProfile{}, pprof.Index),
-	static(adminapi.RecordProfile{}, pprof.Profile),
-	static(adminapi.RecordTrace{}, pprof.Trace),
+// static returns a route whose handler writes its own response, and needs nothing of the Server.
+func static(req adminapi.AnyRequest, h http.HandlerFunc) Route {
+	return Route{req, func(_ *nodeAPI, w http.ResponseWriter, r *http.Request) { h(w, r) }}
 }

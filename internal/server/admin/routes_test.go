@@ -13,9 +13,9 @@ import (
 
 // TestRequestsArrive sets all parameters of each operation. The node must read the request that the client has sent.
 func TestRequestsArrive(t *testing.T) {
-	for _, row := range allRoutes() {
-		op := adminapi.OperationOf(row.request)
-		sent := reflect.New(reflect.TypeOf(row.request)).Elem()
+	for _, request := range declared {
+		op := adminapi.OperationOf(request)
+		sent := reflect.New(reflect.TypeOf(request)).Elem()
 		for _, p := range op.Params {
 			fill(sent.FieldByIndex(p.Index), p)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
@@ -16,28 +17,39 @@ import (
 	"chronik/internal/security/sasl"
 )
 
-var securityRoutes = []route{
-	{adminapi.GetLogin{}, (*Server).showLogin},
-	{adminapi.GetPermissions{}, (*Server).showPermissions},
-	{adminapi.LogIn{}, (*Server).logIn},
-	{adminapi.LogOut{}, (*Server).logOut},
-	handle(withNode, getSecurity),
-	handle(withNode, listDenied),
-	handle(withKafka, listUsers),
-	handle(withKafka, createUser),
-	handle(withNode, disconnectUser),
-	handle(withKafka, listACLs),
-	handle(withKafka, createACLs),
-	handle(withKafka, removeACLs),
-	handle(withKafka, listQuotas),
+// Security knows how the node is protected, and who is connected.
+type Security interface {
+	// Security returns how the node is protected.
+	Security() api.Security
+	// Disconnect closes the connections of a user on all nodes. It returns their number, and the nodes that did not
+	// answer.
+	Disconnect(ctx context.Context, user string) (closed int, silent []ident.NodeID)
 }
 
-func getSecurity(_ context.Context, src Source, _ adminapi.GetSecurity) (api.Security, error) {
-	return src.Security(), nil
+// SecurityRoutes returns the routes about security that Kafka's protocol lacks. denied returns the last requests of
+// clients that the ACLs refuse.
+func SecurityRoutes(security Security, denied func() []audit.Refusal) []Route {
+	return []Route{
+		handle(using(security), getSecurity),
+		handle(using(security), disconnectUser),
+		Handle(func(context.Context, adminapi.ListDenied) ([]audit.Refusal, error) { return denied(), nil }),
+	}
 }
 
-func listDenied(_ context.Context, src Source, _ adminapi.ListDenied) ([]audit.Refusal, error) {
-	return src.Denied(), nil
+func userRoutes(with backend[kafka]) []Route {
+	return []Route{
+		handle(with, listUsers),
+		handle(with, createUser),
+		handle(with, listACLs),
+		handle(with, createACLs),
+		handle(with, removeACLs),
+		handle(with, listQuotas),
+		handle(with, setQuota),
+	}
+}
+
+func getSecurity(_ context.Context, s Security, _ adminapi.GetSecurity) (api.Security, error) {
+	return s.Security(), nil
 }
 
 func listUsers(ctx context.Context, c kafka, _ adminapi.ListUsers) (adminapi.UserList, error) {
@@ -56,8 +68,14 @@ func createUser(ctx context.Context, c kafka, r adminapi.CreateUser) (api.Create
 	return answer, c.CreateUser(ctx, r.User, answer.Password, sasl.GeneratedIterations, r.Superuser)
 }
 
-func disconnectUser(ctx context.Context, src Source, r adminapi.DisconnectUser) (api.Disconnected, error) {
-	return src.Disconnect(ctx, r.User)
+func disconnectUser(ctx context.Context, s Security, r adminapi.DisconnectUser) (api.Disconnected, error) {
+	closed, silent := s.Disconnect(ctx, r.User)
+
+	answer := api.Disconnected{Closed: closed, Silent: make([]int32, 0, len(silent))}
+	for _, node := range silent {
+		answer.Silent = append(answer.Silent, int32(node))
+	}
+	return answer, nil
 }
 
 func listACLs(ctx context.Context, c kafka, _ adminapi.ListACLs) (adminapi.ACLList, error) {

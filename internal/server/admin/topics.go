@@ -14,18 +14,17 @@ import (
 	"chronik/internal/cluster/topicconfig"
 )
 
-var topicRoutes = []route{
-	handle(withKafka, listTopics),
-	handle(withKafka, createTopic),
-	handle(withKafka, getTopic),
-	handle(withKafka, getTopicStorage),
-	handle(withKafka, alterTopic),
-	handle(withKafka, addPartitions),
-	handle(withNode, setReplication),
-	handle(withNode, compactTopic),
-	handle(withNode, explainTopicSettings),
-	handle(withKafka, emptyTopic),
-	handle(withKafka, deleteTopic),
+func topicRoutes(with backend[kafka]) []Route {
+	return []Route{
+		handle(with, listTopics),
+		handle(with, createTopic),
+		handle(with, getTopic),
+		handle(with, getTopicStorage),
+		handle(with, alterTopic),
+		handle(with, addPartitions),
+		handle(with, emptyTopic),
+		handle(with, deleteTopic),
+	}
 }
 
 func listTopics(ctx context.Context, c kafka, _ adminapi.ListTopics) (adminapi.TopicList, error) {
@@ -64,7 +63,7 @@ func getTopicStorage(ctx context.Context, c kafka, r adminapi.GetTopicStorage) (
 	if err := c.CheckTopic(ctx, r.Topic); err != nil { // this also checks the permission
 		return api.TopicStorage{}, err
 	}
-	return c.server.opt.Source.TopicStorage(ctx, r.Topic)
+	return c.gateway.Storage.TopicStorage(ctx, r.Topic)
 }
 
 func alterTopic(ctx context.Context, c kafka, r adminapi.AlterTopic) (api.AlteredTopic, error) {
@@ -93,17 +92,15 @@ func addPartitions(ctx context.Context, c kafka, r adminapi.AddPartitions) (api.
 	return answer, err
 }
 
-func setReplication(ctx context.Context, src Source, r adminapi.SetReplication) (api.Plan, error) {
-	return src.SetReplication(ctx, r.Topic, r.Factor, r.DryRun)
+func setReplication(ctx context.Context, p Placement, r adminapi.SetReplication) (api.Plan, error) {
+	return p.SetReplication(ctx, r.Topic, r.Factor, r.DryRun)
 }
 
-func compactTopic(ctx context.Context, src Source, r adminapi.CompactTopic) (api.Compactions, error) {
-	return src.Compact(ctx, r.Topic, *r.Partition, r.Wait)
+func compactTopic(ctx context.Context, compact CompactFunc, r adminapi.CompactTopic) (api.Compactions, error) {
+	return compact(ctx, r.Topic, *r.Partition, r.Wait)
 }
 
-func explainTopicSettings(
-	_ context.Context, _ Source, _ adminapi.ExplainTopicSettings,
-) (adminapi.TopicSettings, error) {
+func explainTopicSettings(context.Context, adminapi.ExplainTopicSettings) (adminapi.TopicSettings, error) {
 	var all []adminapi.TopicSetting
 	for _, s := range topicconfig.Table {
 		all = append(all, adminapi.TopicSetting{Name: s.Name, Doc: s.Doc, Choices: s.Choices(), NoEffect: s.Ignored})

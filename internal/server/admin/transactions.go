@@ -9,10 +9,20 @@ import (
 	"chronik/internal/client/operate"
 )
 
-var transactionRoutes = []route{
-	handle(withKafka, listTransactions),
-	handle(withKafka, abortTransaction),
-	handle(withNode, listPendingGroups),
+func transactionRoutes(with backend[kafka]) []Route {
+	return []Route{
+		handle(with, listTransactions),
+		handle(with, abortTransaction),
+	}
+}
+
+// PendingGroupsFunc returns the consumer groups that this node coordinates and for which a producer's open transaction
+// has offsets.
+type PendingGroupsFunc func(producer int64) []string
+
+// PendingGroupRoutes returns the route that lists these groups.
+func PendingGroupRoutes(pending PendingGroupsFunc) []Route {
+	return []Route{handle(using(pending), listPendingGroups)}
 }
 
 func listTransactions(ctx context.Context, c kafka, r adminapi.ListTransactions) (adminapi.TransactionList, error) {
@@ -34,10 +44,12 @@ func abortTransaction(ctx context.Context, c kafka, r adminapi.AbortTransaction)
 	return done, err
 }
 
-func listPendingGroups(_ context.Context, src Source, r adminapi.ListPendingGroups) (api.PendingGroups, error) {
+func listPendingGroups(
+	_ context.Context, pending PendingGroupsFunc, r adminapi.ListPendingGroups,
+) (api.PendingGroups, error) {
 	producer, err := r.ProducerID.Int64()
 	if err != nil || producer < 0 {
 		return api.PendingGroups{}, invalidf("want the producer_id of a transaction")
 	}
-	return api.PendingGroups{Groups: append([]string{}, src.PendingGroups(producer)...)}, nil
+	return api.PendingGroups{Groups: append([]string{}, pending(producer)...)}, nil
 }

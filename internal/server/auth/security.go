@@ -10,7 +10,7 @@ import (
 	"chronik/internal/security/certs"
 )
 
-// Security implements admin.Source.
+// Security implements admin.Security.
 func (c *Clients) Security() api.Security {
 	cfg := c.opt.Config
 	got := api.Security{

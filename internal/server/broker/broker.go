@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,16 +12,14 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/nodelog"
 	"chronik/internal/base/vfs"
-	"chronik/internal/coordinator/txn"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/transport"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/auth"
-	"chronik/internal/server/kafka"
+	"chronik/internal/server/lifecycle"
 	"chronik/internal/server/traffic"
 	"chronik/internal/server/wire"
-	"chronik/internal/storage/cleaner"
 )
 
 // Options of a Broker.
@@ -83,41 +80,44 @@ func (n Net) send(s transport.Sender) transport.Sender {
 	return s
 }
 
-// metrics are a node's own metrics. Those of a session's parts are read when they are collected.
-type metrics struct {
-	kafka       *kafka.Metrics
-	quarantines prometheus.Counter
-	damage      *cleaner.Damage
-	txns        *txn.Stats
-	loginCounts *prometheus.CounterVec
+// process has what outlives a node that gets a new identity. Components may use all of it.
+type process struct {
+	// opt has no nil in FS and Wall.
+	opt     Options
+	certs   *auth.Certificates
+	metrics metrics
+	traffic traffic.Traffic
+	// serveAdmin serves the admin API on a further address, until the process ends.
+	serveAdmin func(net.Listener)
 }
+
+// simulated reports whether the node runs on a simulated disk, and so must not depend on its real process.
+func (p *process) simulated() bool { return p.opt.FS != vfs.Default }
 
 // Broker is a running node.
 type Broker struct {
-	opt   Options
-	log   *slog.Logger
-	fs    vfs.FS
-	certs *auth.Certificates
+	process
+	reg   *prometheus.Registry
 	admin *admin.Server
 	// schemas serves registry.listen.
 	schemas *admin.Server
-	reg     *prometheus.Registry
-	metrics
-	traffic traffic.Traffic
 	// clients describes the addresses for Kafka clients, in the order of config.AllListeners.
 	clients []*wire.Listener
 
-	cur    atomic.Pointer[session]
+	// current is the node that runs, or the last one. It is nil until the first one is open.
+	current atomic.Pointer[openNode]
+	// tasks has the goroutines that outlive a node.
+	tasks  *lifecycle.Group
 	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	done   chan struct{} // closed when the node has stopped
+	done   chan struct{} // closed when the node has stopped, and all goroutines have ended
 	err    error         // the reason, nil for a clean stop; set before done is closed
 }
 
 // Stop begins a clean stop. Wait returns when it is complete.
 func (b *Broker) Stop() { b.cancel() }
 
-// Wait returns when the node has stopped: nil after a clean stop. When ctx ends the node is stopped.
+// Wait returns when the node has stopped and its goroutines have ended: nil after a clean stop. When ctx ends the node
+// is stopped.
 func (b *Broker) Wait(ctx context.Context) error {
 	select {
 	case <-b.done:

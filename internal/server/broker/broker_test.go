@@ -127,7 +127,7 @@ func TestFullDiskRefusesRecordsAndRecovers(t *testing.T) {
 	}
 	space(1 << 39)
 	eventually(t, "records are accepted again", func() error { return produce("after") })
-	if err := b.session().rlog.Err(); err != nil {
+	if err := partsOf(b).rlog.Err(); err != nil {
 		t.Errorf("the raftlog failed: %v", err)
 	}
 }
@@ -347,16 +347,16 @@ func TestUnmountedObjectStore(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewCrashableMem()
 	cfg := testConfig(t, map[string]string{"object_store.url": "file:///mnt/store"})
-	run := func(f func(s *session)) {
+	run := func(f func(s *parts)) {
 		t.Helper()
 		c := alone(t, cfg, fs)
 		c.AwaitReady()
-		f(c.session(1))
+		f(c.parts(1))
 		c.Stop(1)
 	}
-	upload := func(s *session) (errs string) {
+	upload := func(s *parts) (errs string) {
 		t.Helper()
-		rows, err := view{s.b}.TakeCheckpoint(t.Context(), "", -1, true)
+		rows, err := s.source.Backups.TakeCheckpoint(t.Context(), "", -1, true)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -365,7 +365,7 @@ func TestUnmountedObjectStore(t *testing.T) {
 		}
 		return errs
 	}
-	run(func(s *session) {
+	run(func(s *parts) {
 		cl := client(t, cfg, kgo.DefaultProduceTopic("full"))
 		if err := cl.ProduceSync(t.Context(), kgo.StringRecord("x")).FirstErr(); err != nil {
 			t.Fatal(err)
@@ -380,11 +380,11 @@ func TestUnmountedObjectStore(t *testing.T) {
 	if err := fs.MkdirAll("/mnt/store", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	run(func(s *session) {
+	run(func(s *parts) {
 		if errs := upload(s); !strings.Contains(errs, "is its disk mounted?") {
 			t.Errorf("uploaded into the mount point: %q", errs)
 		}
-		if st := (view{s.b}).ObjectStore(); !strings.Contains(st.Problem, "is its disk mounted?") {
+		if st := s.source.Backups.ObjectStore(); !strings.Contains(st.Problem, "is its disk mounted?") {
 			t.Errorf("%+v", st)
 		}
 	})
@@ -437,7 +437,7 @@ func TestDefaultsReachPartitions(t *testing.T) {
 	segmentsOf := func(want int64) {
 		t.Helper()
 		eventually(t, "the size of segments", func() error {
-			s := b.session()
+			s := partsOf(b)
 			p := s.served.partitions.Get(s.meta.Image().TopicPartition("t", 0).RaftGroup)
 			if got := p.Config().SegmentBytes; got != want {
 				return fmt.Errorf("%d bytes, want %d", got, want)
@@ -479,19 +479,19 @@ func TestCompactByRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, err := view{b}.Compact(t.Context(), "t", 0, true)
+	got, err := b.Source().Compact(t.Context(), "t", 0, true)
 	if err != nil || len(got.Partitions) != 1 || got.Partitions[0].State != api.CompactionClean ||
 		got.Partitions[0].Last == nil {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	s := b.session()
+	s := partsOf(b)
 	for p, want := range []int64{1, 5} {
 		d, err := s.served.partitions.Get(s.meta.Image().TopicPartition("t", int32(p)).RaftGroup).Digest(-1, -1)
 		if err != nil || d.Records != want || d.To != 5 {
 			t.Errorf("partition %d: %+v, %v, want %d records", p, d, err, want)
 		}
 	}
-	if _, err := (view{b}).Compact(t.Context(), "other", -1, true); !errors.Is(err, api.ErrNotFound) {
+	if _, err := b.Source().Compact(t.Context(), "other", -1, true); !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("unknown topic: %v", err)
 	}
 }

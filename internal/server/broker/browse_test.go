@@ -260,7 +260,7 @@ func (c *trio) browseGroups(adm *kadm.Client) {
 
 // browseWithoutRights turns on the ACLs. Requests without a login then see nothing, on any node.
 func (c *trio) browseWithoutRights() {
-	s := c.session(1)
+	s := c.parts(1)
 	submit(c.t, s, metadata.UserChange{Name: "admin", Superuser: new(true)})
 	if _, err := s.controller.Submit(c.t.Context(), &metadata.SetACLMode{Mode: metadata.ACLOn, At: 1}); err != nil {
 		c.t.Fatal(err)
@@ -340,7 +340,7 @@ func (c *trio) changeSettings() {
 		}
 		eventually(c.t, "all nodes have the settings", func() error { // any of them may answer the next request
 			for _, b := range c.brokers() {
-				configs := b.session().meta.Image().Topic("t").Configs
+				configs := partsOf(b).meta.Image().Topic("t").Configs
 				want := map[string]string{"topic": step.then}[step.source]
 				if got := configs["retention.ms"]; got != want {
 					return fmt.Errorf("%s: a node has %q", step.query, got)
@@ -446,7 +446,7 @@ func (c *trio) as(node int, user string) *operate.Cluster {
 // topics and transactions.
 func (c *trio) changeWithoutRights() {
 	c.begin("mine")
-	submit(c.t, c.session(1), metadata.UserChange{Name: "admin", Superuser: new(true)})
+	submit(c.t, c.parts(1), metadata.UserChange{Name: "admin", Superuser: new(true)})
 	see := func(typ acl.Resource, op acl.Operation) acl.ACL {
 		return acl.ACL{
 			Resource:   typ,

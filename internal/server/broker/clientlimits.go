@@ -3,30 +3,40 @@ package broker
 import (
 	"fmt"
 
+	"chronik/internal/base/api"
+	"chronik/internal/base/config"
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/usage"
 	"chronik/internal/storage/replicas"
 )
 
+// addUsage counts what clients create. Later components add their kinds of things to it.
+func addUsage(n *node) *usage.Node {
+	counts := &usage.Node{}
+	n.addMetrics(counts.Collect)
+	n.health.AddFacts(func(r *api.Replicas) { r.ClientProblems = counts.Problems() })
+	return counts
+}
+
 // coordinatorLimits returns the limits for groups and transactional ids. A restart of clients creates neither, so the
 // bursts need to cover only the first start of a large program.
-func (s *session) coordinatorLimits() kafka.CoordinatorLimits {
+func coordinatorLimits(cfg *config.Config, served *replicaSet, counts *usage.Node) kafka.CoordinatorLimits {
 	return kafka.CoordinatorLimits{
-		Groups: s.usage.Tracker(usage.Kind{
+		Groups: counts.Tracker(usage.Kind{
 			Name: "groups", Noun: "groups", Named: "named", Setting: "group.max_memory", Rate: 20, Burst: 5000,
-			Use:    func() (int64, int64) { return bytesOfShards(&s.served.coordinators), s.cfg.GroupMemory() },
+			Use:    func() (int64, int64) { return bytesOfShards(&served.coordinators), cfg.GroupMemory() },
 			Advice: groupAdvice,
 		}),
-		Members: s.usage.Tracker(usage.Kind{
+		Members: counts.Tracker(usage.Kind{
 			Name: "members", Noun: "members", Named: "in group", Rate: 50, Burst: 20_000,
 			Advice: func(usage.Holder) string {
 				return "make the application keep its consumer; see docs/reference/admission-control.md#groups"
 			},
 		}),
-		TransactionalIDs: s.usage.Tracker(usage.Kind{
+		TransactionalIDs: counts.Tracker(usage.Kind{
 			Name: "transactional_ids", Noun: "transactional ids", Named: "named", Setting: "txn.max_memory",
 			Rate: 50, Burst: 10_000,
-			Use: func() (int64, int64) { return bytesOfShards(&s.served.txnCoordinators), s.cfg.TxnMemory() },
+			Use: func() (int64, int64) { return bytesOfShards(&served.txnCoordinators), cfg.TxnMemory() },
 			Advice: func(usage.Holder) string {
 				return "give each instance of the application one fixed transactional.id; a lower txn.id_retention " +
 					"removes unused ids sooner; see docs/reference/admission-control.md#transactional-ids"

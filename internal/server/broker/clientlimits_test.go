@@ -110,7 +110,7 @@ func TestFloodOfGroupsIsRefusedAndDeleted(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		testkit.NoErr(t, commit(id))
-		if p := c.session(1).usage.Problems(); len(p) > 0 {
+		if p := c.parts(1).usage.Problems(); len(p) > 0 {
 			t.Errorf("after the clean-up: %+v", p)
 		}
 	})
@@ -136,7 +136,7 @@ func TestFloodOfTransactionalIDsIsRefused(t *testing.T) {
 		c.Start(2)
 		c.serving(2)
 		c.env.Eventually(time.Minute, "a restarted node knows the use", func() error {
-			if n := bytesOfShards(&c.session(2).served.txnCoordinators); n < smallCoordinators/2 {
+			if n := bytesOfShards(&c.parts(2).served.txnCoordinators); n < smallCoordinators/2 {
 				return fmt.Errorf("%d bytes", n)
 			}
 			return nil

@@ -227,18 +227,18 @@ func TestChangingAfterADeath(t *testing.T) {
 	inVirtualTime(t, 2, func(t *testing.T, c *trio) {
 		c.Start(1, 2)
 		c.serving(1, 2)
-		s := cluster{c.session(1)}
-		other := c.session(2).leaders
+		s := c.parts(1).exports.leaders
+		other := c.parts(2).leaders
 		other.Set(99, 7, true)
-		if err := s.s.leaders.Merge(2, other.Changes()); err != nil {
+		if err := s.meta.leaders.Merge(2, other.Changes()); err != nil {
 			t.Fatal(err)
 		}
-		if s.Changing(99) || s.s.controller.JustLost(2, time.Hour) {
+		if s.Changing(99) || s.cluster.controller.JustLost(2, time.Hour) {
 			t.Error("its leader lives")
 		}
 		c.Stop(2)
 		eventually(t, "the connection ends", func() error {
-			if !s.s.controller.JustLost(2, time.Hour) {
+			if !s.cluster.controller.JustLost(2, time.Hour) {
 				return errors.New("not yet")
 			}
 			return nil

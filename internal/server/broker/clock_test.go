@@ -36,13 +36,13 @@ type clocks struct {
 
 // partition is a topic's serving side on a node.
 func (c *clocks) partition(node int, topic string) *partition.Partition {
-	return c.session(node).served.partitions.Get(c.groups[topic])
+	return c.parts(node).served.partitions.Get(c.groups[topic])
 }
 
 // create makes a topic of one partition on all nodes.
 func (c *clocks) create(name string, configs map[string]string) {
 	c.t.Helper()
-	s := c.session(1)
+	s := c.parts(1)
 	nt := metadata.NewTopic{
 		Name:        name,
 		ID:          metadata.TopicID{byte(len(c.groups) + 1)},
@@ -64,7 +64,7 @@ func (c *clocks) lead(node int) {
 	c.t.Helper()
 	for topic, g := range c.groups {
 		eventually(c.t, fmt.Sprintf("node %d leads %s", node, topic), func() error {
-			heir := c.session(node).host.Replica(g)
+			heir := c.parts(node).host.Replica(g)
 			switch {
 			case heir == nil:
 				return errors.New("no replica")
@@ -72,7 +72,7 @@ func (c *clocks) lead(node int) {
 				return nil
 			}
 			for i := 1; i <= 3; i++ {
-				if r := c.session(i).host.Replica(g); r != nil && r.IsLeader() {
+				if r := c.parts(i).host.Replica(g); r != nil && r.IsLeader() {
 					r.TransferLeadership(heir.ID())
 				}
 			}
@@ -91,7 +91,7 @@ func (c *clocks) agree(but string) {
 		eventually(c.t, "equal replicas of "+topic, func() error {
 			var seen [4]string
 			for i := 1; i <= 3; i++ {
-				if co := c.session(i).served.coordinators.Get(g); co != nil {
+				if co := c.parts(i).served.coordinators.Get(g); co != nil {
 					st := co.Stats()
 					seen[i] = fmt.Sprint(st.Groups, st.Offsets)
 					continue
@@ -183,7 +183,7 @@ func TestClocksDifferAndStep(t *testing.T) {
 		eventually(t, "a commit", func() error { return adm.CommitAllOffsets(t.Context(), group, os) })
 	}
 	commit("once", 1)
-	for g := range c.session(2).meta.Image().RaftGroups() {
+	for g := range c.parts(2).meta.Image().RaftGroups() {
 		if g.Topic == metadata.OffsetsTopic { // the one shard
 			c.groups[g.Topic] = g.RaftGroup
 		}
@@ -225,7 +225,7 @@ func TestClocksDifferAndStep(t *testing.T) {
 			}
 		}
 
-		s := c.session(leg.leader)
+		s := c.parts(leg.leader)
 		s.upkeep.ApplyRetention(c.t.Context())
 		for _, topic := range []string{"t", "repeated"} {
 			if got := c.partition(leg.leader, topic).LogStartOffset(); got != 0 {

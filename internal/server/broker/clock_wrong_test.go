@@ -33,7 +33,7 @@ func withClocks(t *testing.T, test func(*testing.T, *clocks, *kgo.Client)) {
 		offsets.Add(kadm.Offset{Topic: "t", At: 1, LeaderEpoch: -1})
 		adm := kadm.NewClient(cl)
 		eventually(t, "a commit", func() error { return adm.CommitAllOffsets(t.Context(), "g", offsets) })
-		for _, shard := range c.session(2).meta.Image().Coordinators {
+		for _, shard := range c.parts(2).meta.Image().Coordinators {
 			c.groups[shard.Name()] = shard.RaftGroup
 		}
 		c.lead(3)
@@ -52,7 +52,7 @@ func (c *clocks) startsAt(want int64, when string) {
 
 func (c *clocks) blames(node int, direction string) {
 	c.t.Helper()
-	problems := slices.DeleteFunc(c.session(2).observe.Health(c.t.Context()).Problems,
+	problems := slices.DeleteFunc(c.parts(2).observe.Health(c.t.Context()).Problems,
 		func(p api.Problem) bool { return p.Kind != "clock" })
 	want := fmt.Sprintf("node %d is 720h0m0s %s", node, direction)
 	if len(problems) != 1 || !strings.Contains(problems[0].Text, want) {
@@ -64,7 +64,7 @@ func TestOneClockAheadRemovesNothing(t *testing.T) {
 	withClocks(t, func(t *testing.T, c *clocks, cl *kgo.Client) {
 		testkit.NoErr(t, cl.ProduceSync(t.Context(), kgo.StringRecord("a")).FirstErr())
 		c.date[3].step(30 * day)
-		c.session(3).upkeep.ApplyRetention(c.t.Context())
+		c.parts(3).upkeep.ApplyRetention(c.t.Context())
 		c.startsAt(0, "after the jump")
 		c.blames(3, "ahead of")
 		time.Sleep(10 * time.Minute)

@@ -77,7 +77,7 @@ func (c *trio) brokers() iter.Seq2[int, *Broker] {
 	}
 }
 
-func (c *trio) session(id int) *session { return c.broker(id).session() }
+func (c *trio) parts(id int) *parts { return partsOf(c.broker(id)) }
 
 func (c *trio) config(id int) *config.Config { return c.Node(id).Config }
 
@@ -102,12 +102,12 @@ func (c *trio) serving(nodes ...int) {
 	}
 }
 
-// serves waits until a node serves clients, and returns its session.
-func serves(t *testing.T, b *Broker) (s *session) {
+// serves waits until a node serves clients, and returns its parts.
+func serves(t *testing.T, b *Broker) (s *parts) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("node %d serves", b.opt.Config.Node.ID), func() error {
-		if s = b.session(); !s.serving.Load() {
-			return fmt.Errorf("it is at: %v", s.phase.Load())
+		if s = partsOf(b); !s.serving.Load() {
+			return fmt.Errorf("it is at: %v", s.phaseName())
 		}
 		return nil
 	})
@@ -140,9 +140,9 @@ func (c *trio) produce(from, n int) {
 func (c *trio) records(i, n int) {
 	c.t.Helper()
 	eventually(c.t, fmt.Sprintf("node %d has %d records", i, n), func() error {
-		s := c.session(i)
+		s := c.parts(i)
 		if s == nil {
-			return errors.New("no session")
+			return errors.New("no node")
 		}
 		p := s.meta.Image().TopicPartition("t", 0)
 		if p == nil {

@@ -90,7 +90,7 @@ func TestLongDamageDuringAResponse(t *testing.T) {
 	testkit.Long(t)
 	t.Parallel()
 	c, segment := withFiles(t)
-	p := c.broker(1).Partition(c.session(1).meta.Image().Topic("t").Partitions[0].RaftGroup)
+	p := c.broker(1).Partition(c.parts(1).meta.Image().Topic("t").Partitions[0].RaftGroup)
 	res := testkit.Must(p.Fetch(partition.Query{MaxBytes: 1 << 20, InFile: true}))
 	defer res.Release()
 	f := testkit.Must(os.OpenFile(segment, os.O_WRONLY, 0))
@@ -119,7 +119,7 @@ func TestLongRecordsInFilesCount(t *testing.T) {
 		}
 		return nil
 	})
-	testkit.Must(c.session(1).controller.Submit(t.Context(), &metadata.AlterQuotas{Quotas: []metadata.QuotaChange{
+	testkit.Must(c.parts(1).controller.Submit(t.Context(), &metadata.AlterQuotas{Quotas: []metadata.QuotaChange{
 		{Entity: map[string]string{"client-id": ""}, Limits: map[string]*float64{quota.ConsumerBytes: new(10_000.0)}},
 	}}))
 	if got := c.fetchAll(12, 0); got.ThrottleMillis == 0 {

@@ -18,7 +18,7 @@ func TestFlappingNodeLeadsLater(t *testing.T) {
 			c.Start(3)
 			began := time.Now()
 			c.serving(3)
-			if c.session(1).judge.Flapping(3) {
+			if c.parts(1).judge.Flapping(3) {
 				c.verdict("node 3 is flapping: it was unreachable 3 times")
 			}
 			c.awaitLeaders("t", [3]int{0, 0, 1})

@@ -59,7 +59,7 @@ func TestLongFullNodeLeadsNothing(t *testing.T) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
 		c.produce(0, 5)
-		s := c.session(1)
+		s := c.parts(1)
 		g := s.meta.Image().TopicPartition("t", 0).RaftGroup
 		full := int(s.leaders.Get(g).Node)
 		c.Disk(full).TestingSetDiskUsage(vfs.DiskUsage{
@@ -70,7 +70,7 @@ func TestLongFullNodeLeadsNothing(t *testing.T) {
 		if l := int(s.leaders.Get(g).Node); l == full {
 			t.Errorf("node %d, whose disk is full, still leads", full)
 		}
-		for _, r := range c.session(full).host.Replicas() {
+		for _, r := range c.parts(full).host.Replicas() {
 			eventually(t, "the full node leads nothing", func() error {
 				if r.IsLeader() {
 					return fmt.Errorf("it leads %s", r.Spec().Name)
@@ -144,7 +144,7 @@ func TestRemovedRecordsFreeAFullDisk(t *testing.T) {
 		c.serving(1, 2, 3)
 		adm := c.createSmallSegments(t)
 		c.produce(0, 30)
-		s := c.session(1)
+		s := c.parts(1)
 		full := 1
 		if s.leaders.Get(s.meta.Image().TopicPartition("t", 0).RaftGroup).Node == 1 {
 			full = 2
@@ -152,7 +152,7 @@ func TestRemovedRecordsFreeAFullDisk(t *testing.T) {
 		c.records(full, 30)
 		c.Disk(full).TestingSetDiskUsage(vfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: 0, UsedBytes: 1 << 40})
 		eventually(t, "the disk has no room", func() error {
-			if !c.session(full).disk.Tight() {
+			if !c.parts(full).disk.Tight() {
 				return errors.New("not yet")
 			}
 			return nil
@@ -197,13 +197,13 @@ func TestCheckpointFreesAFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.produce(0, 30)
-		s := c.session(1)
+		s := c.parts(1)
 		full := 1
 		if s.leaders.Get(c.group()).Node == 1 {
 			full = 2
 		}
 		c.records(full, 30)
-		disk := c.session(full).disk
+		disk := c.parts(full).disk
 		c.Disk(full).TestingSetDiskUsage(vfs.DiskUsage{
 			TotalBytes: 1 << 40, AvailBytes: logFile / 2,
 			UsedBytes: 1 << 40,
@@ -249,7 +249,7 @@ func TestRemovedFilesAreDeleted(t *testing.T) {
 			if c.hasFewFiles(i) == nil {
 				t.Fatalf("node %d has few files: this proves nothing", i)
 			}
-			c.session(i).space.DeleteRemoved()
+			c.parts(i).space.DeleteRemoved()
 			eventually(t, "the files are deleted", func() error { return c.hasFewFiles(i) })
 		}
 	})
@@ -277,9 +277,10 @@ func (c *trio) createSmallSegments(t *testing.T) *kadm.Client {
 
 // hasFewFiles returns an error if a node has files for more than a few segments of the partition.
 func (c *trio) hasFewFiles(i int) error {
-	s := c.session(i)
+	s := c.parts(i)
 	spec := s.host.Replica(c.group()).Spec()
-	files, err := vfs.List(c.Disk(i), path.Join(s.replicasDir(), fmt.Sprintf("%s.%d", spec.Key, spec.Replica), "g1"))
+	dir := path.Join(s.store.replicasDir(), fmt.Sprintf("%s.%d", spec.Key, spec.Replica), "g1")
+	files, err := vfs.List(c.Disk(i), dir)
 	if err != nil || len(files) > 8 {
 		return fmt.Errorf("files %v, %w", files, err)
 	}
@@ -288,13 +289,13 @@ func (c *trio) hasFewFiles(i int) error {
 
 // group returns the group of partition 0 of topic t.
 func (c *trio) group() ident.RaftGroupID {
-	return c.session(1).meta.Image().TopicPartition("t", 0).RaftGroup
+	return c.parts(1).meta.Image().TopicPartition("t", 0).RaftGroup
 }
 
 // partition returns a node's replica of partition 0 of topic t, nil if there is none.
 func (c *trio) partition(i int) *partition.Partition {
-	if p := c.session(i).meta.Image().TopicPartition("t", 0); p != nil {
-		return c.session(i).served.partitions.Get(p.RaftGroup)
+	if p := c.parts(i).meta.Image().TopicPartition("t", 0); p != nil {
+		return c.parts(i).served.partitions.Get(p.RaftGroup)
 	}
 	return nil
 }

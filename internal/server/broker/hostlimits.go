@@ -3,47 +3,98 @@ package broker
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
+	"chronik/internal/base/api"
+	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
-	"chronik/internal/cluster/identity"
+	"chronik/internal/server/wire"
 	"chronik/internal/storage/diskguard"
+	"chronik/internal/storage/segment"
 )
 
-// hostLimits has the parts of a session that turn the limits of its host into backpressure (correctness rule 31).
+// hostLimits turns the limits of the node's host into backpressure (correctness rule 31).
 type hostLimits struct {
 	// fs and waitingFS are the file system of the node's own disks. If the process is out of open files, a call of fs
 	// may fail, and a call of waitingFS waits. A part that keeps many files open must not wait for one more.
 	fs, waitingFS vfs.FS
+	handles       *segment.Handles
 	files         fileBudget
 	// noSpace: a call has found a disk full, and the disk guard has not looked yet.
 	noSpace atomic.Bool
 	// waits ends all waits for disk space and open files, so that the node can stop.
-	waits    context.Context
-	endWaits context.CancelFunc
+	waits context.Context
+
+	requests  *wire.Budget // bytes of Kafka requests in flight
+	responses *wire.Budget // bytes of records on their way to Kafka clients
 }
 
-// guardLimits makes the hostLimits. It sets the shares of open files before replicas apply their logs.
-func (s *session) guardLimits() {
-	s.waits, s.endWaits = context.WithCancel(s.life)
-	s.files.handles, s.files.log = s.handles, s.log
-	if s.b.fs == vfs.Default {
-		s.files.divide(openFiles(), 0)
+// addHostLimits sets the shares of open files before replicas apply their logs.
+func addHostLimits(n *node) *hostLimits {
+	budget, disk := n.cfg.Budget(), n.process.opt.FS
+	l := &hostLimits{
+		handles: segment.NewHandles(0), requests: wire.NewBudget(budget.Requests),
+		responses: wire.NewBudget(budget.Responses),
+	}
+	limitOldPages(n, l.handles)
+	l.files.handles = l.handles
+	l.files.log = n.log
+	if !n.process.simulated() {
+		l.files.divide(openFiles(), 0)
 	}
 
-	speculative := &diskguard.Speculative{FS: s.b.fs, Dir: s.cfg.Node.DataDir, Measure: s.handles.BytesBeyondEnds}
+	speculative := &diskguard.Speculative{FS: disk, Dir: n.cfg.Node.DataDir, Measure: l.handles.BytesBeyondEnds}
 	failing := vfs.Guard{
-		FS: s.b.fs, OnNoSpace: func() { s.noSpace.Store(true) }, OnNoFiles: s.files.evict, Usage: speculative.Correct,
+		FS: disk, OnNoSpace: func() { l.noSpace.Store(true) }, OnNoFiles: l.files.evict, Usage: speculative.Correct,
 	}
 	waiting := failing
-	waiting.OnNoFiles = func(err error, failures int) bool { return s.files.await(s.waits, err, failures) }
-	s.fs, s.waitingFS = &failing, &waiting
+	waiting.OnNoFiles = func(err error, failures int) bool { return l.files.await(l.waits, err, failures) }
+	l.fs, l.waitingFS = &failing, &waiting
+
+	n.OnStart(func(context.Context) error {
+		l.files.mayWait.Store(true)
+		return nil
+	})
+
+	// A stop that runs out of time waits for nothing any more.
+	waits, endWaits := context.WithCancel(n.Life())
+	l.waits = waits
+	n.OnStopping(func(ctx context.Context) {
+		n.Spawn(func() {
+			defer endWaits()
+			select {
+			case <-ctx.Done():
+			case <-waits.Done():
+			}
+		})
+	})
+
+	n.health.AddWarning(l.files.problem)
+	n.health.AddFacts(func(r *api.Replicas) { r.OpenFiles = l.files.problem() })
+	return l
 }
 
-// lockDataDir opens the data directory. Each start writes its identity file, for which a ballast may have to make room.
-func (s *session) lockDataDir() (*identity.DataDir, error) {
-	dir, err := openDataDir(s.waitingFS, s.cfg)
-	if vfs.IsNoSpace(err) && diskguard.MakeRoomForStart(s.fs, s.cfg.Node.DataDir) {
-		return openDataDir(s.waitingFS, s.cfg)
+// limitOldPages lets old records take a quarter of the memory in the page cache.
+func limitOldPages(n *node, handles *segment.Handles) {
+	memory := n.process.opt.Memory
+	if memory == 0 {
+		return
 	}
-	return dir, err
+	if err := vfs.CheckIsCached(); err != nil {
+		n.log.Warn("reads are slower, because the node cannot see which records are in the page cache", "err", err,
+			"hint", "allow the system call mincore, for example in SystemCallFilter of systemd")
+		return
+	}
+	handles.LimitOldPages(memory / 4)
+}
+
+// watchFiles divides the open files between the segments and the server's connections, until ctx ends.
+func (l *hostLimits) watchFiles(ctx context.Context, dataDir string, server *wire.Server) {
+	for range task.Every(ctx, time.Second) {
+		// Listeners and dialers retry by themselves, but close no cached file. This call does that for them.
+		if dir, err := l.fs.OpenDir(dataDir); err == nil {
+			_ = dir.Close() // only opened
+		}
+		l.files.divide(openFiles(), server.Stats().Connections)
+	}
 }

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -19,7 +18,6 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/server/health"
-	"chronik/internal/storage/segment"
 )
 
 func TestFileSharesAddUp(t *testing.T) {
@@ -88,7 +86,7 @@ func TestHostLimitIsBackpressure(t *testing.T) {
 
 			// These records need a new file of the raftlog, and the checkpoint needs the directory of the segments.
 			disk.limit.Store(limit)
-			c.session(1).host.Replica(c.group()).TakeCheckpoint(nil)
+			c.parts(1).host.Replica(c.group()).TakeCheckpoint(nil)
 			const records = 2 * logFile / 20_000
 			results := make(chan error, records)
 			for i := range uint64(records) {
@@ -128,16 +126,14 @@ func TestWaitForAFileEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newLimitedDisk()
 		disk.limit.Store(hostLimitsToMeet["open files"])
-		s := &session{b: &Broker{fs: disk}, cfg: testConfig(t, nil), log: slog.New(slog.DiscardHandler)}
-		s.handles = segment.NewHandles(0)
-		s.life, s.cancel = context.WithCancel(t.Context())
-		s.guardLimits()
+		n := newNode(&process{opt: Options{FS: disk, Config: testConfig(t, nil), Log: slog.New(slog.DiscardHandler)}})
+		s := addHostLimits(n)
 		testkit.WantErr(t, vfs.SyncDir(s.waitingFS, "/"), syscall.EMFILE)
 
 		s.files.mayWait.Store(true)
 		testkit.WantErr(t, vfs.SyncDir(s.fs, "/"), syscall.EMFILE)
 		began := time.Now()
-		time.AfterFunc(time.Minute, s.cancel)
+		time.AfterFunc(time.Minute, n.EndLife)
 		if err := vfs.SyncDir(s.waitingFS, "/"); !errors.Is(err, syscall.EMFILE) || time.Since(began) != time.Minute {
 			t.Errorf("%v after %s", err, time.Since(began))
 		}

@@ -37,7 +37,7 @@ func TestJobIsNotBlamedForALostMajority(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
-		self := c.session(1).self
+		self := c.parts(1).self
 		go self.Jobs.Run(self.Life, jobs.Job{
 			Name: "submit", Every: time.Second, Needs: jobs.Majority,
 			Do: func(context.Context) error { return context.DeadlineExceeded },

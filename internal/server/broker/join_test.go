@@ -121,7 +121,7 @@ func foreignPeersOneByOne(t *testing.T, current bool, refusal func(of string) er
 		"raft.listen": addrs[1], "cluster.peers": fmt.Sprintf("1@%s,2@%s,3@%s", addrs[1], addrs[2], addrs[3]),
 	}))
 	if current {
-		close(s.metaCurrent)
+		close(s.exports.meta.current)
 	}
 	s.tr.Start()
 	await := func(n ident.NodeID, what string, has func(transport.PeerStatus) bool) {
@@ -155,7 +155,7 @@ func foreignPeersOneByOne(t *testing.T, current bool, refusal func(of string) er
 	join(2, refusal("2")).tr.Load().Close()
 	await(2, "the peer is gone", func(p transport.PeerStatus) bool { return !p.RefusedLast })
 	join(3, refusal("3"))
-	if err := s.member.CheckForeignCluster(); err != nil || len(s.fatal) > 0 {
+	if err := s.member.CheckForeignCluster(); err != nil || len(s.Failed()) > 0 {
 		t.Fatalf("ends although node 2 is gone: %v", err)
 	}
 	join(2, refusal("2 again"))
@@ -164,7 +164,7 @@ func foreignPeersOneByOne(t *testing.T, current bool, refusal func(of string) er
 	}
 	if !current {
 		select {
-		case err := <-s.fatal:
+		case err := <-s.Failed():
 			if err == nil {
 				t.Error("the node ends without an error")
 			}
@@ -174,21 +174,13 @@ func foreignPeersOneByOne(t *testing.T, current bool, refusal func(of string) er
 	}
 }
 
-// unstarted returns a session with open data directory, log and ports whose work has not begun. It ends with the test.
-func unstarted(t *testing.T, cfg *config.Config) *session {
+// unstarted returns a node with open data directory, log and ports whose work has not begun. It ends with the test.
+func unstarted(t *testing.T, cfg *config.Config) *parts {
 	t.Helper()
 	b := unopened(t, cfg, vfs.NewCrashableMem())
-	ls, err := b.listenAgain()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := b.open(ls)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := openWithoutRunning(t, b)
 	t.Cleanup(func() {
-		s.stop(context.Background())
-		if err := s.dataDir.Close(); err != nil {
+		if err := s.Stop(context.Background()); err != nil {
 			t.Error(err)
 		}
 	})
@@ -204,17 +196,9 @@ func TestFoundingNeedsEveryConsent(t *testing.T) {
 		"node.id": "1", "raft.listen": mine, "cluster.peers": "1@" + mine + ",2@" + other + ",3@" + third,
 	})
 	b := unopened(t, cfg, vfs.NewCrashableMem())
-	ls, err := b.listenAgain()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := b.open(ls)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := openWithoutRunning(t, b)
 	defer func() {
-		s.stop(t.Context())
-		if err := s.dataDir.Close(); err != nil {
+		if err := s.Stop(t.Context()); err != nil {
 			t.Error(err)
 		}
 	}()
@@ -258,8 +242,8 @@ func TestFoundingNeedsEveryConsent(t *testing.T) {
 }
 
 // commit handles the message of a founder that the cluster is founded.
-func (s *session) commit(founder ident.DirectoryID, cluster string) error {
-	_, err := s.methods.Call(s.life, transport.PeerInfo{DirectoryID: founder}, "boot.commit", []byte(cluster))
+func (s *parts) commit(founder ident.DirectoryID, cluster string) error {
+	_, err := s.methods.Call(s.Life(), transport.PeerInfo{DirectoryID: founder}, "boot.commit", []byte(cluster))
 	return err
 }
 
@@ -271,23 +255,23 @@ func TestFoundersHearFromEachOther(t *testing.T) {
 		g := c.prepare()
 		c.Start(2, 3)
 		eventually(t, "2 and 3 have said Hello, prepared", func() error {
-			if !c.session(2).tr.Connected(3) || !c.session(3).tr.Connected(2) {
+			if !c.parts(2).tr.Connected(3) || !c.parts(3).tr.Connected(2) {
 				return errors.New("not yet")
 			}
 			return nil
 		})
-		if err := c.session(2).commit(g.Proposer, g.ClusterID); err != nil {
+		if err := c.parts(2).commit(g.Proposer, g.ClusterID); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "3 is a member", func() error {
-			if st := c.session(3).dataDir.State(); st != identity.Member {
+			if st := c.parts(3).dataDir.State(); st != identity.Member {
 				return fmt.Errorf("it is %s", st)
 			}
 			return nil
 		})
 		c.Start(1)
 		c.serving(1, 2, 3)
-		if err := c.session(3).commit(ident.NewDirectoryID(), g.ClusterID); err == nil {
+		if err := c.parts(3).commit(ident.NewDirectoryID(), g.ClusterID); err == nil {
 			t.Error("a data directory that is no founder commits the genesis")
 		}
 	})
@@ -408,10 +392,10 @@ func fakeThat(
 	return d
 }
 
-// underFakeLeader returns a session for which a fake peer is the metadata leader.
+// underFakeLeader returns a node for which a fake peer is the metadata leader.
 func underFakeLeader(
 	t *testing.T, answer func(*fakePeer, context.Context, string) ([]byte, error),
-) (*session, *fakePeer) {
+) (*parts, *fakePeer) {
 	t.Helper()
 	cfg := testConfig(t, nil)
 	b := standalone(t, cfg, vfs.NewCrashableMem())
@@ -510,14 +494,14 @@ func TestSurvivorRestartsBesideForeignNodes(t *testing.T) {
 		c.Start(1)
 		c.serving(1)
 		eventually(t, "both peers refuse it", func() error {
-			for _, p := range c.session(1).tr.Peers() {
+			for _, p := range c.parts(1).tr.Peers() {
 				if !p.RefusedLast || p.Refusal.Code != refusedForeignCluster {
 					return fmt.Errorf("node %d does not", p.Node)
 				}
 			}
 			return nil
 		})
-		if err := c.session(1).member.CheckForeignCluster(); err != nil {
+		if err := c.parts(1).member.CheckForeignCluster(); err != nil {
 			t.Errorf("it would end: %v", err)
 		}
 		c.Stop(1)
@@ -551,7 +535,7 @@ func TestDrillBesideItsOriginal(t *testing.T) {
 		t.Errorf("Metadata: %+v, %v", md.Brokers, err)
 	}
 	src := drill.broker(1).Source()
-	shown, err := json.Marshal([]any{src.Cluster(), src.Overview(t.Context()), drill.broker(1).image().Brokers()})
+	shown, err := json.Marshal([]any{src.Cluster(), src.Overview(t.Context()), drill.parts(1).meta.Image().Brokers()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,12 +35,12 @@ type Leadership struct {
 	Complete bool
 }
 
-// find returns the Raft group of the subject.
-func (s *session) find(subject Subject) (*metadata.Partition, error) {
-	img := s.meta.Image()
+// findSubject returns the Raft group of the subject.
+func (n *openNode) findSubject(subject Subject) (*metadata.Partition, error) {
+	img := n.exports.meta.Image()
 	topic := img.Topic(subject.Topic)
 	switch {
-	case !s.serving.Load():
+	case !n.serving.Load():
 		return nil, errors.New("the node does not serve clients yet")
 	case subject.Group != "" && len(img.Coordinators) == 0:
 		return nil, noGroup(subject.Group)
@@ -65,20 +65,21 @@ func noGroup(name string) error {
 // Leadership returns who leads the subject. Only its coordinator knows that a group does not exist: it returns its own
 // id together with the error.
 func (b *Broker) Leadership(subject Subject) (Leadership, error) {
-	c := cluster{b.session()}
-	p, err := c.s.find(subject)
+	n := b.current.Load()
+	view := n.exports.leaders
+	p, err := n.findSubject(subject)
 	if err != nil {
 		return Leadership{}, err
 	}
-	leader, _, _ := c.Leader(p.RaftGroup)
-	l := Leadership{Leader: int(leader), Complete: c.complete()}
+	leader, _, _ := view.Leader(p.RaftGroup)
+	l := Leadership{Leader: int(leader), Complete: isComplete(view)}
 	for _, node := range p.ReplicaNodes() {
 		l.Replicas = append(l.Replicas, int(node))
 	}
-	if subject.Group == "" || leader != c.Self() {
+	if subject.Group == "" || leader != n.id {
 		return l, nil
 	}
-	shard := c.Coordinator(p.RaftGroup)
+	shard := n.exports.served.coordinators.Get(p.RaftGroup)
 	if shard == nil {
 		return Leadership{}, kerr.NotCoordinator
 	}
@@ -92,9 +93,9 @@ func (b *Broker) Leadership(subject Subject) (Leadership, error) {
 	return l, nil
 }
 
-// complete returns Leadership.Complete. It ignores a Raft group that has lost its majority, because that stays so.
-func (c cluster) complete() bool {
-	img := c.Image()
+// isComplete returns Leadership.Complete. It ignores a Raft group that has lost its majority, because that stays so.
+func isComplete(view *leaderView) bool {
+	img := view.meta.Image()
 	for p := range img.RaftGroups() {
 		lost := 0
 		for _, r := range p.Replicas {
@@ -106,13 +107,14 @@ func (c cluster) complete() bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(img.JoinedBrokers(), func(b *metadata.Broker) bool { return !c.Alive(b.Node) })
+	return !slices.ContainsFunc(img.JoinedBrokers(), func(b *metadata.Broker) bool { return !view.Alive(b.Node) })
 }
 
 // MoveLeader makes a node the preferred leader of the subject, and hands the leadership to it.
 func (b *Broker) MoveLeader(ctx context.Context, subject Subject, to int) error {
-	s := b.session()
-	p, err := s.find(subject)
+	n := b.current.Load()
+	ctl := n.exports.cluster.controller
+	p, err := n.findSubject(subject)
 	if err != nil {
 		return err
 	}
@@ -122,7 +124,7 @@ func (b *Broker) MoveLeader(ctx context.Context, subject Subject, to int) error 
 		return fmt.Errorf("the replicas of %s are moving to other nodes", p.Name())
 	}
 	nodes[0], nodes[at] = nodes[at], nodes[0]
-	res, err := s.controller.Submit(ctx, &metadata.AssignReplicas{RaftGroups: []metadata.NewAssignment{
+	res, err := ctl.Submit(ctx, &metadata.AssignReplicas{RaftGroups: []metadata.NewAssignment{
 		{RaftGroup: p.RaftGroup, Generation: p.Generation, Nodes: nodes},
 	}})
 	if err != nil {
@@ -131,13 +133,15 @@ func (b *Broker) MoveLeader(ctx context.Context, subject Subject, to int) error 
 	if assigned, ok := res.(*metadata.AssignReplicasResult); ok && assigned.Errors[0] != nil {
 		return assigned.Errors[0]
 	}
-	failed := s.controller.ElectPreferred(ctx, []ident.RaftGroupID{p.RaftGroup})[p.RaftGroup]
+	failed := ctl.ElectPreferred(ctx, []ident.RaftGroupID{p.RaftGroup})[p.RaftGroup]
 	if failed != nil && !errors.Is(failed, controller.ErrElectionNotNeeded) {
 		return failed
 	}
-	s.log.Info("leadership moved by 'chronik dev'", "group", p.Name(), "to", to)
+	n.log.Info("leadership moved by 'chronik dev'", "group", p.Name(), "to", to)
 	return nil
 }
 
 // PauseBalancing keeps this node from choosing other preferred leaders for a time.
-func (b *Broker) PauseBalancing(pause time.Duration) { b.session().controller.PauseBalancing(pause) }
+func (b *Broker) PauseBalancing(pause time.Duration) {
+	b.exports().cluster.controller.PauseBalancing(pause)
+}

@@ -34,15 +34,15 @@ func TestEitherDiskIsLost(t *testing.T) {
 			}
 			c.Start(id)
 			c.write()
-			before := c.session(id).dataDir.ID()
+			before := c.parts(id).dataDir.ID()
 			c.replace(id, loss.dir, older)
-			if c.session(id).dataDir.ID() == before {
+			if c.parts(id).dataDir.ID() == before {
 				t.Fatalf("%+v: the node has opened its replicas with its old id", loss)
 			}
 			c.write()
 			eventually(t, "the old replicas are replaced", func() error {
 				isOld := func(r metadata.Replica) bool { return r.DirectoryID == before }
-				for p := range c.session(id).meta.Image().RaftGroups() {
+				for p := range c.parts(id).meta.Image().RaftGroups() {
 					if slices.ContainsFunc(p.Replicas, isOld) {
 						return fmt.Errorf("%s: %+v", p.Name(), p.Replicas)
 					}
@@ -61,10 +61,10 @@ func TestOneDiskIsCopiedInTheLastRun(t *testing.T) {
 			older := c.Disk(3).CrashClone(vfs.CrashCloneCfg{})
 			c.writeReferences()
 			time.Sleep(time.Second) // the heartbeats carry the LSN
-			before := c.session(3).dataDir.ID()
+			before := c.parts(3).dataDir.ID()
 			c.replace(3, dir, older)
 			eventually(t, "the older copy is noticed", func() error {
-				if c.session(3).dataDir.ID() == before && c.logged("quarantined replica") == 0 {
+				if c.parts(3).dataDir.ID() == before && c.logged("quarantined replica") == 0 {
 					return errors.New("not yet")
 				}
 				return nil
@@ -135,11 +135,11 @@ func (c *twoDisks) write() {
 // batches whole for an election timeout.
 func (c *twoDisks) writeReferences() {
 	c.t.Helper()
-	before := c.session(3).rlog.Stats().PlacedBytes
+	before := c.parts(3).rlog.Stats().PlacedBytes
 	eventually(c.t, "a batch is written once", func() error {
 		time.Sleep(c.config(3).Raft.ElectionTimeout)
 		c.write()
-		if c.session(3).rlog.Stats().PlacedBytes == before {
+		if c.parts(3).rlog.Stats().PlacedBytes == before {
 			return errors.New("all are whole")
 		}
 		return nil

@@ -19,7 +19,7 @@ import (
 func (c *trio) awaitLeaders(topic string, want [3]int) {
 	c.t.Helper()
 	c.env.Eventually(time.Minute, fmt.Sprint("the nodes lead ", want), func() error {
-		s := c.session(1)
+		s := c.parts(1)
 		var got [4]int
 		if t := s.meta.Image().Topic(topic); t != nil {
 			for _, p := range t.Partitions {
@@ -56,7 +56,7 @@ func TestMaintenance(t *testing.T) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
 		c.submit(&metadata.CreateCoordinators{ReplicationFactor: 3})
-		node := int(c.session(1).self.Leaders.Get(ident.MetaRaftGroup).Node)
+		node := int(c.parts(1).self.Leaders.Get(ident.MetaRaftGroup).Node)
 		path := fmt.Sprintf("/v1/cluster/nodes/%d/maintenance", node)
 		c.place(ident.NodeID(node))
 		c.awaitAnswer(path, "blocked:[map[group:t-0 reason:there is no other replica]]")
@@ -106,8 +106,8 @@ func TestLeaderRacks(t *testing.T) {
 		testkit.Must(c.maintain(3, ""))
 		alter("c")
 		c.awaitLeaders("t", [3]int{2, 2, 0})
-		for _, p := range c.session(1).meta.Image().Topic("t").Partitions {
-			err := c.session(1).controller.ElectPreferred(t.Context(), []ident.RaftGroupID{p.RaftGroup})[p.RaftGroup]
+		for _, p := range c.parts(1).meta.Image().Topic("t").Partitions {
+			err := c.parts(1).controller.ElectPreferred(t.Context(), []ident.RaftGroupID{p.RaftGroup})[p.RaftGroup]
 			if err == nil || err.Message != "node 3 is in maintenance" {
 				t.Errorf("the election of the first of %v: %v", p.ReplicaNodes(), err)
 			}

@@ -24,8 +24,8 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, c *trio) {
 		c.Start(1)
 		c.serving(1)
-		s := c.session(1)
-		from := transport.PeerInfo{Node: s.node, DirectoryID: s.dataDir.ID()}
+		s := c.parts(1)
+		from := transport.PeerInfo{Node: s.id, DirectoryID: s.dataDir.ID()}
 		cluster := s.meta.Image().ClusterID
 		versions := "\x00\x00\x00\x0b\x00\x12\x00\x00\x00\x00\x00\x07\x00\x01a" // ApiVersions with correlation id 7
 		for _, m := range []struct{ method, request, answer string }{
@@ -106,7 +106,7 @@ func TestMessagesOfOlderReleases(t *testing.T) {
 			},
 			{"new", "", `error: unknown method "new"`},
 		} {
-			answer, err := peerHandler{s}.Call(t.Context(), from, m.method, []byte(m.request))
+			answer, err := s.network.Call(t.Context(), from, m.method, []byte(m.request))
 			if err != nil {
 				answer = []byte("error: " + err.Error())
 			}
@@ -135,9 +135,9 @@ func TestRequestsToOlderReleases(t *testing.T) {
 		c.Node(2).Net.Receive = func(h transport.Handler) transport.Handler { return recorded{h, &requests} }
 		c.Start(1, 2)
 		c.serving(1, 2)
-		s := c.session(1)
+		s := c.parts(1)
 		_, silent := s.clients.Disconnect(t.Context(), "anna")
-		taken, err := s.backup.TakeCheckpoints(t.Context(), "none", 3, false)
+		taken, err := s.source.Backups.TakeCheckpoints(t.Context(), "none", 3, false)
 		if len(silent)+len(taken.Failed) > 0 || !errors.Is(err, api.ErrNotFound) {
 			t.Errorf("nodes %v do not answer: %+v, %v", silent, taken, err)
 		}
@@ -175,7 +175,7 @@ func TestCheckpointsOnAllNodes(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 		for i := 1; i <= 3; i++ {
-			if !slices.ContainsFunc(c.broker(i).Source().Checkpoints(), func(s api.Checkpoint) bool {
+			if !slices.ContainsFunc(c.broker(i).Source().Backups.Checkpoints(), func(s api.Checkpoint) bool {
 				return s.RaftGroup == "t-0" && s.Index > 0
 			}) {
 				t.Errorf("node %d has no snapshot", i)
@@ -187,7 +187,7 @@ func TestCheckpointsOnAllNodes(t *testing.T) {
 		}
 		c.Stop(3)
 		eventually(t, "node 3 is away", func() error {
-			if c.session(1).tr.Connected(3) {
+			if c.parts(1).tr.Connected(3) {
 				return errors.New("not yet")
 			}
 			return nil

@@ -13,7 +13,16 @@ import (
 	"chronik/internal/storage/cleaner"
 )
 
-// newMetrics registers the metrics that outlive sessions, and a collector for the others.
+// metrics are those that outlive a node. Those of components are read when they are collected.
+type metrics struct {
+	kafka       *kafka.Metrics
+	quarantines prometheus.Counter
+	damage      *cleaner.Damage
+	txns        *txn.Stats
+	loginCounts *prometheus.CounterVec
+}
+
+// newMetrics registers the metrics that outlive a node, and a collector for the others.
 func newMetrics(reg *prometheus.Registry, b *Broker) metrics {
 	m := metrics{
 		txns: &txn.Stats{}, damage: cleaner.NewDamage(reg, b.opt.Config.Node.DataDir, b.opt.Wall),
@@ -36,7 +45,7 @@ func newMetrics(reg *prometheus.Registry, b *Broker) metrics {
 	return m
 }
 
-// collector reads the metrics of the running session when they are asked for.
+// collector reads the metrics of the running node when they are asked for.
 type collector struct{ b *Broker }
 
 // Describe implements prometheus.Collector. Which series there are depends on the state of the node.
@@ -44,40 +53,17 @@ func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c collector) Collect(ch chan<- prometheus.Metric) {
-	s := c.b.session()
-	if s == nil {
+	n := c.b.current.Load()
+	if n == nil {
 		return // it is starting
 	}
+
 	if dropped := c.b.opt.DroppedLines; dropped != nil {
 		metric.Counter(ch, "chronik_broker_log_dropped_lines_total",
 			"Log lines that were dropped because the standard error did not take them.", dropped())
 	}
 	c.b.certs.Collect(ch)
-	s.self.Jobs.Collect(ch)
-	s.observe.Collect(ch)
-	s.controller.Collect(ch)
-	s.member.Collect(ch)
-	s.disk.Collect(ch)
-	s.judge.Collect(ch)
-	s.meter.Collect(ch, s.tr.Peers)
-	s.collectMemory(ch)
-	s.usage.Collect(ch)
-	s.backup.Collect(ch)
-	s.requests.Collect(ch)
-	s.remote.Collect(ch)
-	s.lag.Collect(ch)
-	s.served.groupOptions.Events.Collect(ch)
-	s.txns.Collect(ch)
-	s.shares.Collect(ch)
-	s.shareView.Collect(ch)
-	s.letters.Collect(ch)
-	s.schemas.Collect(ch)
-	s.validator.Collect(ch)
-	s.mirrors.Collect(ch)
-	s.clones.Collect(ch)
-	s.tiers.Collect(ch)
-	s.upkeep.Collect(ch)
-	if s.serving.Load() {
-		s.clients.Collect(ch)
+	for _, collect := range n.collectors {
+		collect(ch)
 	}
 }

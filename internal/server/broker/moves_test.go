@@ -52,7 +52,7 @@ func (c *trio) place(nodes ...ident.NodeID) ident.RaftGroupID {
 	cmd := &metadata.CreateTopics{
 		Topics: []metadata.NewTopic{{Name: "t", ID: metadata.TopicID{1}, Assignments: [][]ident.NodeID{nodes}}},
 	}
-	if _, err := c.session(1).controller.Submit(c.t.Context(), cmd); err != nil {
+	if _, err := c.parts(1).controller.Submit(c.t.Context(), cmd); err != nil {
 		c.t.Fatal(err)
 	}
 	return c.group()
@@ -77,13 +77,13 @@ func (c *trio) moved(nodes ...ident.NodeID) {
 	c.t.Helper()
 	g := c.group()
 	eventually(c.t, fmt.Sprintf("the replicas are on nodes %v", nodes), func() error {
-		p := c.session(1).meta.Image().Partition(g)
+		p := c.parts(1).meta.Image().Partition(g)
 		if p.Move != nil || fmt.Sprint(p.ReplicaNodes()) != fmt.Sprint(nodes) || !p.Settled() {
 			return fmt.Errorf("%+v %+v", p, p.Move)
 		}
 		var on []ident.NodeID
 		for i, b := range c.brokers() {
-			for _, r := range b.session().host.Replicas() {
+			for _, r := range partsOf(b).host.Replicas() {
 				if r.Group() == g && p.Replica(r.ID()) == nil {
 					return fmt.Errorf("replica %d is left on node %d", r.ID(), i)
 				} else if r.Group() == g {
@@ -207,7 +207,7 @@ func TestLongCancelledMovesLeaveNothing(t *testing.T) {
 	}
 	c.submit(&metadata.CreateTopics{Topics: []metadata.NewTopic{topic}})
 	c.fill(partitions)
-	image := func() *metadata.Image { return c.session(1).meta.Image() }
+	image := func() *metadata.Image { return c.parts(1).meta.Image() }
 	move, cancel := &metadata.AssignReplicas{}, &metadata.AssignReplicas{}
 	var begin [2]metadata.BeginMoves
 	for i, p := range image().Topic("t").Partitions {
@@ -257,7 +257,7 @@ func TestLongCancelledMovesLeaveNothing(t *testing.T) {
 func (c *trio) submit(cmd metadata.Command) (res any) {
 	c.t.Helper()
 	eventually(c.t, cmd.Kind()+" is applied", func() (err error) {
-		res, err = c.session(1).controller.Submit(c.t.Context(), cmd)
+		res, err = c.parts(1).controller.Submit(c.t.Context(), cmd)
 		if err != nil && !errors.Is(err, raftgroup.ErrLeadershipLost) && !errors.Is(err, raftgroup.ErrTimeout) {
 			c.t.Fatal(err)
 		}
@@ -284,7 +284,7 @@ func (c *trio) fill(partitions int32) {
 
 // tidy returns an error if the node has a replica, a directory or a pin that its Image does not explain.
 func (c *trio) tidy(i int) error {
-	s := c.session(i)
+	s := c.parts(i)
 	want := map[string]bool{}
 	for p, r := range s.meta.Image().PartitionsOn(ident.NodeID(i)) {
 		if p.Move != nil || !p.Settled() && p.Kind != ident.KindMetadata {
@@ -292,7 +292,7 @@ func (c *trio) tidy(i int) error {
 		}
 		want[fmt.Sprintf("%s.%d", p.Key(), r.ID)] = true
 	}
-	dirs, err := vfs.List(c.Disk(i), s.replicasDir())
+	dirs, err := vfs.List(c.Disk(i), s.store.replicasDir())
 	if err != nil {
 		return err
 	}
@@ -300,7 +300,7 @@ func (c *trio) tidy(i int) error {
 		if !want[d] {
 			return fmt.Errorf("directory %s is left", d)
 		}
-		gens, err := vfs.List(c.Disk(i), path.Join(s.replicasDir(), d))
+		gens, err := vfs.List(c.Disk(i), path.Join(s.store.replicasDir(), d))
 		if err != nil || len(gens) != 1 {
 			return fmt.Errorf("%s has %v, %w", d, gens, err)
 		}
@@ -319,7 +319,7 @@ func TestLeadershipMovesOnce(t *testing.T) {
 		c.Start(1, 2, 3, 4)
 		c.serving(1, 2, 3, 4)
 		group := c.place(1, 2, 3)
-		leaders := c.session(1).leaders
+		leaders := c.parts(1).leaders
 		leads := func(node ident.NodeID) {
 			t.Helper()
 			eventually(t, fmt.Sprintf("node %d leads", node), func() error {
@@ -341,7 +341,7 @@ func TestLeadershipMovesOnce(t *testing.T) {
 }
 
 // uneven makes topic t of nine partitions on nodes 1 and 2, and returns their groups.
-func uneven(t *testing.T, s *session) []ident.RaftGroupID {
+func uneven(t *testing.T, s *parts) []ident.RaftGroupID {
 	t.Helper()
 	nt := metadata.NewTopic{Name: "t", ID: metadata.TopicID{7}}
 	for range 9 {
@@ -371,7 +371,7 @@ func TestRebalanceMovesReplicas(t *testing.T) {
 	}
 	c.Start(1, 2, 3)
 	c.serving(1, 2, 3)
-	s := c.session(1)
+	s := c.parts(1)
 	groups := uneven(t, s)
 	cl := c.client(1, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	spreadRecords(t, cl, 0)
@@ -394,7 +394,7 @@ func TestRebalanceMovesReplicas(t *testing.T) {
 	eventually(t, "all is moved", func() error {
 		spreadRecords(t, cl, records) // each record is acknowledged, and in its place, during the moves
 		records++
-		now, err := (view{c.broker(2)}).Rebalance(t.Context(), true)
+		now, err := c.broker(2).Source().Placement.Rebalance(t.Context(), true)
 		if err == nil && len(now.UnderWay)+len(now.Planned)+len(now.Unreachable) > 0 {
 			err = fmt.Errorf("%d under way, %d planned, nodes %v do not answer", len(now.UnderWay), len(now.Planned),
 				now.Unreachable)
@@ -405,7 +405,7 @@ func TestRebalanceMovesReplicas(t *testing.T) {
 		t.Errorf("%d of %d leaders were handed over", n, len(got.Begun))
 	}
 	for i := 1; i <= 3; i++ {
-		eventually(t, fmt.Sprintf("node %d has six", i), func() error { return holds(c.session(i), groups, 6) })
+		eventually(t, fmt.Sprintf("node %d has six", i), func() error { return holds(c.parts(i), groups, 6) })
 	}
 	for _, g := range groups {
 		eventually(t, "equal replicas", func() error { return equal(c, g, records) })
@@ -416,7 +416,7 @@ func TestRebalanceMovesReplicas(t *testing.T) {
 func rebalance(t *testing.T, b *Broker, dryRun bool) (got api.Rebalance) {
 	t.Helper()
 	eventually(t, "all nodes answer", func() (err error) {
-		if got, err = (view{b}).Rebalance(t.Context(), dryRun); err == nil && len(got.Unreachable) > 0 {
+		if got, err = b.Source().Placement.Rebalance(t.Context(), dryRun); err == nil && len(got.Unreachable) > 0 {
 			err = fmt.Errorf("nodes %v do not", got.Unreachable)
 		}
 		return err
@@ -430,11 +430,11 @@ func leadByMovers(t *testing.T, c *trio, moves []api.Move) {
 	for _, m := range moves {
 		g, id := ident.RaftGroupID(m.RaftGroupID), ident.ReplicaID(m.ReplicaID)
 		eventually(t, m.RaftGroup+" is led by who moves", func() error {
-			if r := c.session(int(m.From)).host.Replica(g); r != nil && r.IsLeader() {
+			if r := c.parts(int(m.From)).host.Replica(g); r != nil && r.IsLeader() {
 				return nil
 			}
 			for i := 1; i <= 3; i++ {
-				if r := c.session(i).host.Replica(g); r != nil && r.IsLeader() {
+				if r := c.parts(i).host.Replica(g); r != nil && r.IsLeader() {
 					r.TransferLeadership(id)
 				}
 			}
@@ -463,7 +463,7 @@ func spreadRecords(t *testing.T, cl *kgo.Client, i int) {
 }
 
 // holds returns nil if the node has n replicas of groups.
-func holds(s *session, groups []ident.RaftGroupID, n int) error {
+func holds(s *parts, groups []ident.RaftGroupID, n int) error {
 	got := 0
 	for _, g := range groups {
 		if s.host.Replica(g) != nil {
@@ -480,7 +480,7 @@ func holds(s *session, groups []ident.RaftGroupID, n int) error {
 func equal(c *trio, g ident.RaftGroupID, records int) error {
 	var seen []string
 	for i := 1; i <= 3; i++ {
-		p := c.session(i).served.partitions.Get(g)
+		p := c.parts(i).served.partitions.Get(g)
 		if p == nil {
 			continue
 		}
@@ -515,7 +515,7 @@ func TestNodeLeaves(t *testing.T) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
 		c.produce(0, 1)
-		ctl := c.session(1).controller
+		ctl := c.parts(1).controller
 		if _, err := ctl.Submit(t.Context(), &metadata.CreateCoordinators{ReplicationFactor: 3}); err != nil {
 			t.Fatal(err)
 		}
@@ -535,7 +535,7 @@ func TestNodeLeaves(t *testing.T) {
 			eventually(t, what, func() error {
 				c.produce(records, 1)
 				records++
-				if !ok(c.session(1).meta.Image()) {
+				if !ok(c.parts(1).meta.Image()) {
 					return errors.New("not yet")
 				}
 				return nil
@@ -547,7 +547,7 @@ func TestNodeLeaves(t *testing.T) {
 		}
 		await("two replicas", func(img *metadata.Image) bool { return len(img.Topic("t").Partitions[0].Replicas) == 2 })
 		if plan, err = ctl.Drain(t.Context(), 3, true, true); err != nil ||
-			c.session(1).meta.Image().Broker(3).Draining {
+			c.parts(1).meta.Image().Broker(3).Draining {
 			t.Fatalf("dry run: %+v %v", plan, err)
 		}
 		if _, err := ctl.Drain(t.Context(), 3, true, false); err != nil {
@@ -579,7 +579,7 @@ func TestFirstNodeLeaves(t *testing.T) {
 	inVirtualTime(t, 2, func(t *testing.T, c *trio) {
 		c.Start(1, 2)
 		c.serving(1, 2)
-		ctl := c.session(2).controller
+		ctl := c.parts(2).controller
 		refused(t, ctl.RemoveNode(t.Context(), 1), "node 1 has the only replica of __meta that votes",
 			"chronik cluster drain 1")
 		if _, err := ctl.Drain(t.Context(), 1, true, false); err != nil {
@@ -605,7 +605,7 @@ func TestRebalanceWithoutMetadata(t *testing.T) {
 		c.Stop(2, 3)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		if _, err := (view{c.broker(1)}).Rebalance(ctx, false); !errors.Is(err, api.ErrUnavailable) {
+		if _, err := c.broker(1).Source().Placement.Rebalance(ctx, false); !errors.Is(err, api.ErrUnavailable) {
 			t.Errorf("%v", err)
 		}
 	})
@@ -620,7 +620,7 @@ func TestNodeIsReplaced(t *testing.T) {
 		}
 		c.Start(1, 2, 3, 4)
 		c.serving(1, 2, 3, 4)
-		s := c.session(1)
+		s := c.parts(1)
 		topic := metadata.NewTopic{Name: "t", ID: metadata.TopicID{7}, Assignments: [][]ident.NodeID{{2, 3, 4}}}
 		if _, err := s.controller.Submit(t.Context(),
 			&metadata.CreateTopics{Topics: []metadata.NewTopic{topic}}); err != nil {
@@ -639,7 +639,7 @@ func TestNodeIsReplaced(t *testing.T) {
 		c.Start(4)
 		c.serving(4)
 		eventually(t, "node 4 is empty", func() error {
-			return holds(c.session(4), []ident.RaftGroupID{part().RaftGroup}, 0)
+			return holds(c.parts(4), []ident.RaftGroupID{part().RaftGroup}, 0)
 		})
 	})
 }
@@ -653,7 +653,7 @@ func TestLeadershipGoesToWhoReachesAll(t *testing.T) {
 		c.produce(0, 4)
 		var leader ident.NodeID
 		eventually(t, "a metadata leader", func() error {
-			leader = c.session(1).leaders.Get(ident.MetaRaftGroup).Node
+			leader = c.parts(1).leaders.Get(ident.MetaRaftGroup).Node
 			if leader == 0 {
 				return errors.New("none")
 			}
@@ -665,7 +665,7 @@ func TestLeadershipGoesToWhoReachesAll(t *testing.T) {
 		c.env.Net.Cut(c.Host(int(leader)), c.RaftAddr(away))
 		c.env.Net.Cut(c.Host(away), c.RaftAddr(int(leader)))
 		c.Start(away)
-		s := c.session(away)
+		s := c.parts(away)
 		eventually(t, "it says what it waits for", func() error {
 			err := c.broker(away).Source().Ready()
 			if err == nil || !strings.Contains(err.Error(), "no leader of it is heard; reachable: nodes ["+

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -61,7 +62,7 @@ func TestOverview(t *testing.T) {
 			t.Errorf("%+v", o)
 		}
 		var b briefly
-		text, err := c.session(2).methods.Call(t.Context(), transport.PeerInfo{}, "admin.brief", nil)
+		text, err := c.parts(2).methods.Call(t.Context(), transport.PeerInfo{}, "admin.brief", nil)
 		if err == nil {
 			err = json.Unmarshal(text, &b)
 		}
@@ -71,7 +72,7 @@ func TestOverview(t *testing.T) {
 
 		c.Stop(3)
 		o = same(false)
-		if h := c.broker(1).Source().History(t.Context(), 0); h.Nodes[2].Error == "" || h.Nodes[1].Error != "" ||
+		if h := c.history(1); h.Nodes[2].Error == "" || h.Nodes[1].Error != "" ||
 			len(h.Times) != int(api.HistoryLength/api.HistoryStep) {
 			t.Errorf("%+v", h.Nodes[2])
 		}
@@ -156,9 +157,9 @@ func TestReplicaBeforeItServes(t *testing.T) {
 		c.serving(1)
 		c.produce(0, 3)
 		c.records(1, 3)
-		s := c.session(1)
+		s := c.parts(1)
 		group := s.meta.Image().TopicPartition("t", 0).RaftGroup
-		s.served.remove(group, s.host.Replica(group).ID())
+		s.served.Forget(group, s.host.Replica(group).ID())
 		rows := c.broker(1).Source().Replicas().Replicas
 		i := slices.IndexFunc(rows, func(r api.Replica) bool { return r.Topic == "t" })
 		if i < 0 || rows[i].State != "running" || rows[i].HighWatermark != 3 || rows[i].SizeBytes == 0 {
@@ -190,7 +191,7 @@ func TestFetchWithoutWait(t *testing.T) {
 			read()
 			<-produced
 			next++
-			longest := slices.Max(c.broker(1).Source().History(t.Context(), 0).Nodes[0].Series["fetch_p99_ms"])
+			longest := slices.Max(c.history(1).Nodes[0].Series["fetch_p99_ms"])
 			if longest >= 500 {
 				t.Fatalf("a fetch took %v ms, of which it waited %v", longest, pause)
 			}
@@ -251,7 +252,7 @@ func (c *quartet) begin(groups ...string) {
 func (c *quartet) lags() map[group.CommittedOffset][]int64 {
 	all := map[group.CommittedOffset][]int64{}
 	for _, b := range c.brokers() {
-		s := b.session()
+		s := partsOf(b)
 		s.lag.Update(c.t.Context())
 		for o, lag := range s.lag.Offsets() {
 			all[o] = append(all[o], lag)
@@ -334,12 +335,12 @@ func TestLeadersThatDoNotAnswer(t *testing.T) {
 		silent := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 		how.Store(&unknown)
 		c.begin("g")
-		var s *session
+		var s *parts
 		eventually(t, "a coordinator", func() error {
 			for _, b := range c.brokers() {
-				for _, co := range b.session().served.coordinators.All() {
+				for _, co := range partsOf(b).served.coordinators.All() {
 					for range co.Committed() {
-						s = b.session()
+						s = partsOf(b)
 						return nil
 					}
 				}
@@ -374,9 +375,15 @@ func TestLeadersThatDoNotAnswer(t *testing.T) {
 			}
 		}
 		for i := ident.NodeID(1); i <= 4; i++ {
-			if i != s.node && !s.tr.Connected(i) {
+			if i != s.id && !s.tr.Connected(i) {
 				t.Errorf("the connection with node %d has ended", i)
 			}
 		}
 	})
+}
+
+func (c *trio) history(node int) (h api.History) {
+	c.t.Helper()
+	c.must(node, http.MethodGet, "/v1/history", &h)
+	return h
 }

@@ -104,17 +104,3 @@ func (b *fileBudget) problem() string {
 	}
 	return fmt.Sprintf("the process is out of open files, and its limit is %d: %v", openFiles(), last.err)
 }
-
-// watchFiles divides the open files again and again, until ctx ends.
-func (s *session) watchFiles(ctx context.Context) {
-	if s.b.fs != vfs.Default {
-		return // a simulated disk takes none
-	}
-	for range task.Every(ctx, time.Second) {
-		// Listeners and dialers retry by themselves, but close no cached file. This call does that for them.
-		if dir, err := s.fs.OpenDir(s.cfg.Node.DataDir); err == nil {
-			_ = dir.Close() // only opened
-		}
-		s.files.divide(openFiles(), s.wire.Stats().Connections)
-	}
-}

@@ -88,7 +88,7 @@ func TestPipelinedRequests(t *testing.T) {
 		t.Errorf("%d of %d requests have failed, so the sessions were not valid", failed, sent)
 	}
 	for key := range kmsg.Key(kmsg.MaxKey + 1) {
-		if _, _, served := c.session(1).kafka.Versions(key.Int16()); served && !covered[key] {
+		if _, _, served := c.parts(1).kafka.Versions(key.Int16()); served && !covered[key] {
 			t.Errorf("no script has %s", key.Name())
 		}
 	}
@@ -105,7 +105,7 @@ func securedNode(t *testing.T, ca *certstest.CA) *trio {
 		"group.initial_rebalance_delay": "0s", "tls.cert": cert, "tls.key": key,
 	}), vfs.NewCrashableMem())
 	c.serving(1)
-	s := c.session(1)
+	s := c.parts(1)
 
 	v := testkit.Must(sasl.NewVerifier(sasl.ScramSHA256, "secret", sasl.GeneratedIterations))
 	password := map[string]metadata.Verifier{sasl.ScramSHA256: metadata.Verifier(v)}
@@ -161,7 +161,7 @@ func newPipelinedClient(t *testing.T, c *trio, conf *tls.Config, name string) *p
 		{kmsg.FindCoordinator, 4, `{"CoordinatorKeys": ["$me"]}`},
 		{kmsg.FindCoordinator, 4, `{"CoordinatorKeys": ["$me"], "CoordinatorType": 1}`},
 	}))
-	p.topicID = c.session(1).meta.Image().Topic(name).ID
+	p.topicID = c.parts(1).meta.Image().Topic(name).ID
 	return p
 }
 

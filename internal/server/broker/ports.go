@@ -4,14 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 
-	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
-	"chronik/internal/cluster/metadata"
 	"chronik/internal/server/wire"
 )
 
@@ -59,33 +55,6 @@ func closeAll(all []kafkaListener) {
 	for _, l := range all {
 		_ = l.Close() // closed already if it was served
 	}
-}
-
-// serveKafka serves clients on all addresses.
-func (s *session) serveKafka() {
-	for _, l := range s.ls.kafka {
-		s.tasks.Go(func() {
-			if err := s.wire.ServeAs(l.Listener, l.as); err != nil && !errors.Is(err, wire.ErrServerClosed) {
-				s.endWith(fmt.Errorf("kafka address %s stopped: %w", l.as.Name, err))
-			}
-		})
-	}
-	for _, l := range s.cfg.AllListeners()[1:] {
-		s.log.Info("serving Kafka clients", "listener", l.Name, "accepts", l.Accepts, "addr", l.Listen, "advertised",
-			l.Advertised)
-	}
-}
-
-// furtherListeners returns the addresses of kafka.listeners for the metadata, in order of their names.
-func furtherListeners(cfg *config.Config) []metadata.Listener {
-	var all []metadata.Listener
-	for _, l := range cfg.AllListeners()[1:] {
-		host, port, _ := net.SplitHostPort(l.Advertised) // valid after Load
-		n, _ := strconv.Atoi(port)
-		all = append(all, metadata.Listener{Name: l.Name, Host: host, Port: int32(n)})
-	}
-	slices.SortFunc(all, func(a, b metadata.Listener) int { return strings.Compare(a.Name, b.Name) })
-	return all
 }
 
 // takeFreePorts opens the addresses with port 0, and writes their ports into the settings. They stay open, so that no
@@ -137,7 +106,7 @@ func (b *Broker) listen() (*listeners, error) {
 	return ls, nil
 }
 
-// listenAgain opens the ports that a session has closed. The HTTP ports stay open.
+// listenAgain opens the ports that a node has closed at its stop. The HTTP ports stay open.
 func (b *Broker) listenAgain() (*listeners, error) {
 	ls := &listeners{}
 	var err error
@@ -167,17 +136,4 @@ func (ls *listeners) close() {
 			_ = l.Close() // no connection was accepted yet
 		}
 	}
-}
-
-// fewFiles is the limit of open files below which a node with many replicas or clients may run out of them.
-const fewFiles = 4096
-
-// maxConns is the limit of concurrent Kafka connections. Clients get only a share of the open files (fileShares).
-func (s *session) maxConns() int {
-	files := openFiles()
-	n := s.cfg.MaxConnections(files)
-	if files > 0 && (files < fewFiles || n > files*3/4) {
-		s.log.Warn("the limit of open files is low (ulimit -n)", "files", files, "connections", n)
-	}
-	return n
 }

@@ -19,9 +19,9 @@ func TestHeldClusterOnlyRefusesProducerIDs(t *testing.T) {
 		c.Start(1)
 		c.serving(1)
 		c.holdAt(feature.V061)
-		cl, limit := c.client(1), c.session(1).producerLimit
+		cl, limit := c.client(1), c.parts(1).producerLimit
 		testkit.Must(kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, nil, "orders"))
-		group := c.broker(1).image().Topic("orders").Partitions[0].RaftGroup
+		group := c.parts(1).meta.Image().Topic("orders").Partitions[0].RaftGroup
 		var last error
 		for id := range int64(1100) {
 			d := limit.Admit(usage.Client{ID: "careless"}, partition.NewProducer{RaftGroup: group, ID: 1e6 + id})

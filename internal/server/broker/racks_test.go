@@ -30,7 +30,7 @@ func (c *trio) startInRacks(balance bool) {
 func (c *trio) awaitSpread(limit time.Duration) {
 	c.t.Helper()
 	c.env.Eventually(limit, "all groups have a voter in rack c", func() error {
-		for p := range c.session(1).meta.Image().RaftGroups() {
+		for p := range c.parts(1).meta.Image().RaftGroups() {
 			if nodes := p.ReplicaNodes(); !slices.Contains(nodes, 4) || !slices.Contains(nodes, 1) {
 				return fmt.Errorf("%s is on %v", p.Name(), nodes)
 			}
@@ -74,7 +74,7 @@ func TestRebalanceRepairsTheSpread(t *testing.T) {
 func TestMetadataLeaderGivesUpItsVote(t *testing.T) {
 	inVirtualTime(t, 4, func(t *testing.T, c *trio) {
 		c.startInRacks(false)
-		s := c.session(4)
+		s := c.parts(4)
 		meta, leader := s.meta.Image().Meta, s.leaders.Get(ident.MetaRaftGroup).Node
 		c.submit(&metadata.SwapMetaVoter{
 			Generation: meta.Generation, Dead: meta.OnNode(leader).ID, With: meta.OnNode(4).ID,

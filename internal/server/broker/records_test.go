@@ -40,7 +40,7 @@ func TestSearchAndSend(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventually(t, "the schema is registered", func() error {
-			a := c.session(1).schemas.Ask(t.Context(), &registry.Request{
+			a := c.parts(1).schemas.Ask(t.Context(), &registry.Request{
 				Method: http.MethodPost, Path: "/subjects/other-value/versions", Body: []byte(`{"schema":"\"int\""}`),
 			})
 			if a.Status != http.StatusOK {
@@ -268,7 +268,7 @@ func (c *trio) watchRecords(cl *kgo.Client) {
 
 // recordsWithReadOnly: a user with Read on the topic gets decoded records, but neither sends nor sees the schema.
 func (c *trio) recordsWithReadOnly() {
-	s := c.session(1)
+	s := c.parts(1)
 	submit(c.t, s, metadata.UserChange{Name: "admin", Superuser: new(true)})
 	read := acl.ACL{
 		Resource: acl.Topic, Name: "t", Pattern: acl.Literal, Principal: acl.Everybody, Host: acl.Wildcard,
@@ -284,7 +284,7 @@ func (c *trio) recordsWithReadOnly() {
 		}
 	}
 	for node := 1; node <= 3; node++ {
-		if err := (cluster{c.session(node)}).ReadMetadata(c.t.Context()); err != nil {
+		if err := c.parts(node).self.ReadMetadata(c.t.Context()); err != nil {
 			c.t.Fatal(err)
 		}
 	}
@@ -400,7 +400,7 @@ func (v viewer) register(subject, format, text string) []byte {
 	v.t.Helper()
 	var answer struct{ ID byte }
 	eventually(v.t, "the schema is registered", func() error {
-		a := v.session(1).schemas.Ask(v.t.Context(), &registry.Request{
+		a := v.parts(1).schemas.Ask(v.t.Context(), &registry.Request{
 			Method: http.MethodPost, Path: "/subjects/" + subject + "/versions",
 			Body: testkit.Must(json.Marshal(map[string]string{"schemaType": format, "schema": text})),
 		})

@@ -52,16 +52,16 @@ func TestReplacedDiskIsStillAVoter(t *testing.T) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
 		c.produce(0, 3)
-		first := c.session(3).dataDir.ID()
+		first := c.parts(3).dataDir.ID()
 		c.Stop(3)
 		successor := ident.DirectoryID{1, 2, 3}
-		reg, err := c.session(1).member.Registration()
+		reg, err := c.parts(1).member.Registration()
 		if err != nil {
 			t.Fatal(err)
 		}
-		reg.ClusterID, reg.Node, reg.RaftAddr = c.session(1).meta.Image().ClusterID, 3, c.RaftAddr(3)
+		reg.ClusterID, reg.Node, reg.RaftAddr = c.parts(1).meta.Image().ClusterID, 3, c.RaftAddr(3)
 		reg.DirectoryID, reg.Previous = successor, first
-		if _, err := c.session(1).controller.Submit(t.Context(), reg); err != nil {
+		if _, err := c.parts(1).controller.Submit(t.Context(), reg); err != nil {
 			t.Fatal(err)
 		}
 		c.Start(3)
@@ -69,7 +69,7 @@ func TestReplacedDiskIsStillAVoter(t *testing.T) {
 		c.produce(3, 3)
 		c.records(3, 6)
 		for n := 1; n <= 3; n++ {
-			if got, own := c.session(n).meta.Image().DirectoryIDOf(3), c.session(3).dataDir.ID(); got != own ||
+			if got, own := c.parts(n).meta.Image().DirectoryIDOf(3), c.parts(3).dataDir.ID(); got != own ||
 				own == first || own == successor {
 				t.Errorf("node %d has directory id %s for node 3, which is %s and was %s", n, got, own, first)
 			}
@@ -94,7 +94,7 @@ func TestSuccessorOutlivesAClaim(t *testing.T) {
 	c.Start(3)
 	eventually(t, "both refuse the successor", func() error {
 		refused := 0
-		for _, p := range c.session(3).tr.Peers() {
+		for _, p := range c.parts(3).tr.Peers() {
 			if p.Refusal.Code == refusedNodeTaken {
 				refused++
 			}
@@ -137,7 +137,7 @@ func TestTakenNodeID(t *testing.T) {
 			}
 			fakeThat(t, refusal, h, addrs[1], nil)
 			select {
-			case err := <-s.fatal:
+			case err := <-s.Failed():
 				if !strings.Contains(hint.Of(err), "choose another node.id") {
 					t.Errorf("ended with %v, hint %q", err, hint.Of(err))
 				}
@@ -156,11 +156,11 @@ func TestRemovedNode(t *testing.T) {
 		c.serving(1, 2, 3)
 		c.produce(0, 3)
 		remove := &metadata.RetireBroker{Node: 3, Forever: true}
-		if _, err := c.session(1).controller.Submit(t.Context(), remove); !errors.Is(err, metadata.ErrBrokerInUse) {
+		if _, err := c.parts(1).controller.Submit(t.Context(), remove); !errors.Is(err, metadata.ErrBrokerInUse) {
 			t.Fatalf("a node with replicas: %v", err)
 		}
 		c.vacate(3, 1, 2)
-		if _, err := c.session(1).controller.Submit(t.Context(), remove); err != nil {
+		if _, err := c.parts(1).controller.Submit(t.Context(), remove); err != nil {
 			t.Fatal(err)
 		}
 		for i, when := range []string{"removed while it runs", "started again"} {
@@ -186,9 +186,9 @@ func TestRemovedNode(t *testing.T) {
 // vacate moves all replicas of a node away: each group keeps those on the other nodes.
 func (c *trio) vacate(node ident.NodeID, others ...ident.NodeID) {
 	c.t.Helper()
-	ctl := c.session(int(others[0])).controller
+	ctl := c.parts(int(others[0])).controller
 	assign, begin := &metadata.AssignReplicas{}, &metadata.BeginMoves{}
-	for p := range c.session(int(others[0])).meta.Image().PartitionsOn(node) {
+	for p := range c.parts(int(others[0])).meta.Image().PartitionsOn(node) {
 		if p.Kind != ident.KindMetadata {
 			assign.RaftGroups = append(assign.RaftGroups, metadata.NewAssignment{RaftGroup: p.RaftGroup, Nodes: others})
 			begin.RaftGroups = append(begin.RaftGroups, p.RaftGroup)
@@ -200,7 +200,7 @@ func (c *trio) vacate(node ident.NodeID, others ...ident.NodeID) {
 		}
 	}
 	eventually(c.t, "the node has no replicas", func() error {
-		for p := range c.session(int(others[0])).meta.Image().PartitionsOn(node) {
+		for p := range c.parts(int(others[0])).meta.Image().PartitionsOn(node) {
 			if p.Kind != ident.KindMetadata {
 				return fmt.Errorf("%s: %+v", p.Name(), p)
 			}
@@ -231,7 +231,7 @@ func damagedMetadataReplica(t *testing.T, c *trio, damage func(t *testing.T, fs 
 	c.serving(1, 2, 3)
 	c.produce(0, 3)
 	c.records(3, 3)
-	before := c.session(3)
+	before := c.parts(3)
 	old := before.host.Replica(ident.MetaRaftGroup).ID()
 	topic := before.host.Replica(before.meta.Image().TopicPartition("t", 0).RaftGroup).ID()
 	c.Stop(3)
@@ -239,9 +239,9 @@ func damagedMetadataReplica(t *testing.T, c *trio, damage func(t *testing.T, fs 
 	c.produce(3, 3)
 	c.Start(3)
 	eventually(t, "node 3's metadata replica is another and votes", func() error {
-		s := c.session(3)
+		s := c.parts(3)
 		if s == nil {
-			return errors.New("no session")
+			return errors.New("no node")
 		}
 		r := s.host.Replica(ident.MetaRaftGroup)
 		if r == nil || r.ID() == old {
@@ -260,7 +260,7 @@ func damagedMetadataReplica(t *testing.T, c *trio, damage func(t *testing.T, fs 
 	c.records(3, 6)
 	c.produce(6, 1)
 	// No other file was changed: unreadable metadata is no reason to delete data (docs/internals/architecture.md).
-	s := c.session(3)
+	s := c.parts(3)
 	p := s.meta.Image().TopicPartition("t", 0)
 	if r := s.host.Replica(p.RaftGroup); r.ID() != topic || r.Status().SnapshotsInstalled != 0 {
 		t.Errorf("the topic's replica is %d, was %d, with %d installs", r.ID(), topic, r.Status().SnapshotsInstalled)
@@ -273,21 +273,21 @@ func TestLostAnswerAboutAMetadataLearner(t *testing.T) {
 	inVirtualTime(t, 2, func(t *testing.T, c *trio) {
 		c.Start(1, 2)
 		c.serving(1, 2)
-		r := c.session(2).host.Replica(ident.MetaRaftGroup)
+		r := c.parts(2).host.Replica(ident.MetaRaftGroup)
 		old, role := r.ID(), r.Status().Role
 		if role != raftgroup.RoleLearner {
 			t.Fatalf("node 2's metadata replica is a %v", role)
 		}
 		c.Stop(2)
 		flip(t, c.Disk(2), fmt.Sprintf("/data/replicas/meta.%d/g1/checkpoint", old), nil)
-		if _, err := c.session(1).controller.Submit(t.Context(),
+		if _, err := c.parts(1).controller.Submit(t.Context(),
 			&metadata.ReplaceReplica{RaftGroup: ident.MetaRaftGroup, Replica: old, Reason: "damaged"}); err != nil {
 			t.Fatal(err)
 		}
 		c.Start(2)
 		c.serving(2)
-		if id, want := c.session(2).host.Replica(ident.MetaRaftGroup).ID(),
-			c.session(1).meta.Image().Meta.OnNode(2).ID; id != want || id == old {
+		if id, want := c.parts(2).host.Replica(ident.MetaRaftGroup).ID(),
+			c.parts(1).meta.Image().Meta.OnNode(2).ID; id != want || id == old {
 			t.Errorf("node 2 has metadata replica %d, the metadata names %d", id, want)
 		}
 	})
@@ -322,9 +322,9 @@ func TestScrubFindsDamage(t *testing.T) {
 		c.serving(1, 2, 3)
 		c.produce(0, 10)
 		c.records(2, 10)
-		s := c.session(2)
+		s := c.parts(2)
 		group := s.meta.Image().TopicPartition("t", 0).RaftGroup
-		flipLastByte(t, c.Disk(2), s.replicasDir())
+		flipLastByte(t, c.Disk(2), s.store.replicasDir())
 		eventually(t, "the repair", func() error {
 			if c.logged("repaired replica") == 0 {
 				return errors.New("not yet")
@@ -338,12 +338,12 @@ func TestScrubFindsDamage(t *testing.T) {
 		if found := damageOf(t, c.broker(2)); found["scrub"] != 1 || len(found) != 6 || found["read"] != 0 {
 			t.Errorf("counted damage: %v", found)
 		}
-		if text := (view{c.broker(2)}).Replicas().Damage; !strings.HasPrefix(text, "once since its start, last at ") ||
+		if text := c.broker(2).Source().Replicas().Damage; !strings.HasPrefix(text, "once since its start, last at ") ||
 			!strings.Contains(text, " in t-0: ") {
 			t.Errorf("the state of the node has %q", text)
 		}
 		if found := damageOf(t, c.broker(1)); len(found) != 6 || found["scrub"] != 0 ||
-			(view{c.broker(1)}).Replicas().Damage != "" {
+			c.broker(1).Source().Replicas().Damage != "" {
 			t.Errorf("another node counted damage: %v", found)
 		}
 	})

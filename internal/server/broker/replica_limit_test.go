@@ -64,12 +64,12 @@ func TestLimitRefusesEachWayToMoreReplicas(t *testing.T) {
 		refused("reassign", moved[0].Err, moved[0].ErrMessage, 11)
 		testkit.NoErr(t, moved[1].Err)
 		for _, dryRun := range []bool{true, false} {
-			_, err := c.session(1).controller.SetReplication(ctx, "beside", 3, dryRun)
+			_, err := c.parts(1).controller.SetReplication(ctx, "beside", 3, dryRun)
 			if !strings.Contains(fmt.Sprint(err), "node.max_replicas") {
 				t.Errorf("a higher replication factor: %v", err)
 			}
 		}
-		if err := c.session(1).kafka.CreateOnDemand(ctx, "letters", nil); !errors.Is(err, metadata.ErrReplicaLimit) {
+		if err := c.parts(1).kafka.CreateOnDemand(ctx, "letters", nil); !errors.Is(err, metadata.ErrReplicaLimit) {
 			t.Errorf("a dead-letter topic: %v", err)
 		}
 		for _, name := range []string{"auto", "auto", registry.Topic} {
@@ -82,7 +82,7 @@ func TestLimitRefusesEachWayToMoreReplicas(t *testing.T) {
 		if n := c.logged("topic not created on demand"); n != 1 {
 			t.Errorf("the refusal on demand is logged %d times", n)
 		}
-		if h := c.session(1).observe.Health(ctx); !strings.Contains(fmt.Sprint(h.Problems), "partitions are refused") {
+		if h := c.parts(1).observe.Health(ctx); !strings.Contains(fmt.Sprint(h.Problems), "partitions are refused") {
 			t.Errorf("health does not name the full node: %+v", h.Problems)
 		}
 		testkit.Must(adm.DeleteTopic(ctx, "a"))
@@ -97,11 +97,11 @@ func TestConcurrentRequestsFillTheLimitExactly(t *testing.T) {
 				Name: fmt.Sprint(i), ID: metadata.NewTopicID(), Partitions: 2, ReplicationFactor: 3,
 			}
 			cmd := &metadata.CreateTopics{Topics: []metadata.NewTopic{topic}}
-			_, err := c.session(1+i%3).controller.Submit(t.Context(), cmd)
+			_, err := c.parts(1+i%3).controller.Submit(t.Context(), cmd)
 			return err
 		}))
 		time.Sleep(time.Second)
-		if n := c.session(1).meta.Image().TopicCount(); n != 5 {
+		if n := c.parts(1).meta.Image().TopicCount(); n != 5 {
 			t.Errorf("%d topics were created", n)
 		}
 	})
@@ -116,7 +116,7 @@ func TestNodeAboveItsLimitReturns(t *testing.T) {
 		c.Start(2)
 		c.serving(2)
 		time.Sleep(time.Minute)
-		h := c.session(1).observe.Health(t.Context())
+		h := c.parts(1).observe.Health(t.Context())
 		if !h.Healthy || !slices.ContainsFunc(h.Problems, func(p api.Problem) bool {
 			return strings.Contains(p.Text, "node 2 has 10 replicas and its limit is 3")
 		}) {

@@ -22,7 +22,7 @@ import (
 )
 
 // states returns the states of a node's replicas, by group.
-func states(s *session) map[ident.RaftGroupID]raftgroup.State {
+func states(s *parts) map[ident.RaftGroupID]raftgroup.State {
 	all := map[ident.RaftGroupID]raftgroup.State{}
 	for _, r := range s.host.Replicas() {
 		all[r.Group()] = r.Status().State
@@ -46,12 +46,12 @@ func TestRestoredCopyGetsANewIdentity(t *testing.T) {
 				c.serving(3)
 				c.produce(5, 5)
 				c.records(3, 10)
-				dirID := c.session(3).dataDir.ID()
+				dirID := c.parts(3).dataDir.ID()
 				c.Stop(1, 2, 3)
 				c.Node(3).Disk = older
 				c.Start(append(witnesses, 3)...)
 				eventually(t, "node 3 has a new identity", func() error {
-					s := c.session(3)
+					s := c.parts(3)
 					if s == nil || s.dataDir.ID() == dirID {
 						return errors.New("the old one")
 					}
@@ -63,7 +63,7 @@ func TestRestoredCopyGetsANewIdentity(t *testing.T) {
 				c.serving(1, 2, 3)
 				c.records(3, 10)
 				eventually(t, "no replica is on the old data directory", func() error {
-					p := c.session(1).meta.Image().TopicPartition("t", 0)
+					p := c.parts(1).meta.Image().TopicPartition("t", 0)
 					if slices.ContainsFunc(p.Replicas,
 						func(r metadata.Replica) bool { return r.DirectoryID == dirID }) {
 						return fmt.Errorf("%+v", p.Replicas)
@@ -85,9 +85,9 @@ func TestReplicasWaitForAMajority(t *testing.T) {
 		c.records(1, 1)
 		c.Stop(1, 2, 3)
 		c.Start(1)
-		s := c.session(1)
+		s := c.parts(1)
 		eventually(t, "node 1 has released what it may", func() error {
-			if p := s.phase.Load(); p != "waiting for the metadata group" {
+			if p := s.phaseName(); p != "waiting for the metadata group" {
 				return fmt.Errorf("%v", p)
 			}
 			return nil
@@ -105,7 +105,7 @@ func TestReplicasWaitForAMajority(t *testing.T) {
 }
 
 // settle returns once every replica has handled all earlier requests.
-func settle(t *testing.T, s *session) {
+func settle(t *testing.T, s *parts) {
 	t.Helper()
 	for range 2 { // the status is published at the end of a pass, and the answer comes during the pass
 		for _, r := range s.host.Replicas() {
@@ -119,7 +119,7 @@ func settle(t *testing.T, s *session) {
 }
 
 // TestRestoredCopyIsNotReleased checks both orders of a verdict and a peer's arrival (correctness rule 18). Between
-// them the session has not ended yet. A late verdict silences the replicas that an earlier arrival released.
+// them the node has not ended yet. A late verdict silences the replicas that an earlier arrival released.
 func TestRestoredCopyIsNotReleased(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
@@ -129,15 +129,8 @@ func TestRestoredCopyIsNotReleased(t *testing.T) {
 	for _, verdict := range []struct{ restored, late bool }{{false, false}, {true, false}, {true, true}} {
 		restored := verdict.restored
 		b := unopened(t, c.config(3), c.copyOfDisk(3))
-		ls, err := b.listenAgain()
-		if err != nil {
-			t.Fatal(err)
-		}
-		s, err := b.open(ls)
-		if err != nil {
-			t.Fatal(err)
-		}
-		h := peerHandler{s}
+		s := openWithoutRunning(t, b)
+		h := s.network
 		hello := identity.Hello{
 			Cluster: s.dataDir.ClusterID(), Node: 1, DirectoryID: ident.NewDirectoryID(),
 			State: identity.Member, Boot: 1, Run: 1,
@@ -170,11 +163,10 @@ func TestRestoredCopyIsNotReleased(t *testing.T) {
 			}
 			return nil
 		})
-		if got := len(s.fatal) > 0; got != restored {
-			t.Errorf("%+v: the session ends: %v", verdict, got)
+		if got := len(s.Failed()) > 0; got != restored {
+			t.Errorf("%+v: the node ends: %v", verdict, got)
 		}
-		s.stop(t.Context())
-		if err := s.dataDir.Close(); err != nil {
+		if err := s.Stop(t.Context()); err != nil {
 			t.Error(err)
 		}
 	}
@@ -185,14 +177,14 @@ func TestAcceptHello(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
-		s := c.session(1)
+		s := c.parts(1)
 		eventually(t, "node 3 is connected", func() error {
 			if !s.tr.Connected(3) {
 				return errors.New("not yet")
 			}
 			return nil
 		})
-		three := c.session(3)
+		three := c.parts(3)
 		good := three.member.Hello()
 		for _, tc := range []struct {
 			name string
@@ -230,7 +222,7 @@ func TestAcceptHello(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = peerHandler{s}.AcceptHello(b)
+			_, err = s.network.AcceptHello(b)
 			if (err == nil) != (tc.want == "") || err != nil && !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("%s: %v, want %q", tc.name, err, tc.want)
 			}
@@ -251,10 +243,11 @@ func TestAcceptHello(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := (peerHandler{s}).AcceptHello(b); err != nil {
+			if _, err := s.network.AcceptHello(b); err != nil {
 				t.Fatal(err)
 			}
-			if got, want := s.upgraded(), entries.Supports(feature.ResumedProducers); got != want {
+			got, want := s.features.Supports(feature.ResumedProducers), entries.Supports(feature.ResumedProducers)
+			if got != want {
 				t.Errorf("node 3 knows entries up to %d: upgraded %v", entries, got)
 			}
 			coordinators := &metadata.CreateTxnCoordinators{Partitions: 1, ReplicationFactor: 1} // rule T22
@@ -280,14 +273,14 @@ func TestAcceptHello(t *testing.T) {
 		})
 		// A durable LSN that a peer reports later counts too, and is in the next Hello.
 		lsn := three.rlog.DurableLSN() + 1<<40
-		s.Saw(3, three.dataDir.ID(), lsn)
+		s.exports.raft.events.Saw(3, three.dataDir.ID(), lsn)
 		h := good
 		h.Boot, h.Run = h.Boot+1, h.Run+2
 		b, err := h.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := (peerHandler{s}).AcceptHello(b); err == nil || !strings.Contains(err.Error(), "durable LSN") {
+		if _, err := s.network.AcceptHello(b); err == nil || !strings.Contains(err.Error(), "durable LSN") {
 			t.Errorf("an older LSN: %v", err)
 		}
 		if !slices.ContainsFunc(s.member.Hello().Seen, func(g identity.Sighting) bool {
@@ -314,18 +307,9 @@ func TestWitnessIsDurable(t *testing.T) {
 	}
 	disk := fs.CrashClone(vfs.CrashCloneCfg{})
 	crashed := unopened(t, testConfig(t, nil), disk)
-	ls, err := crashed.listen()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ls.close()
-	again, err := crashed.open(ls)
-	if err != nil {
-		t.Fatal(err)
-	}
+	again := openWithoutRunning(t, crashed)
 	defer func() {
-		again.stop(t.Context())
-		if err := again.dataDir.Close(); err != nil {
+		if err := again.Stop(t.Context()); err != nil {
 			t.Error(err)
 		}
 	}()
@@ -359,22 +343,13 @@ func TestHelloIsKeptBeforeItCounts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := (peerHandler{s}).AcceptHello(enc); err != nil {
+	if _, err := s.network.AcceptHello(enc); err != nil {
 		t.Fatal(err)
 	}
 	crashed := unopened(t, testConfig(t, nil), fs.CrashClone(vfs.CrashCloneCfg{}))
-	ls, err := crashed.listen()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ls.close()
-	again, err := crashed.open(ls)
-	if err != nil {
-		t.Fatal(err)
-	}
+	again := openWithoutRunning(t, crashed)
 	defer func() {
-		again.stop(t.Context())
-		if err := again.dataDir.Close(); err != nil {
+		if err := again.Stop(t.Context()); err != nil {
 			t.Error(err)
 		}
 	}()
@@ -384,7 +359,7 @@ func TestHelloIsKeptBeforeItCounts(t *testing.T) {
 	}
 	// A known run is not written again when the peer reconnects.
 	before := s.rlog.DurableLSN()
-	if _, err := (peerHandler{s}).AcceptHello(enc); err != nil {
+	if _, err := s.network.AcceptHello(enc); err != nil {
 		t.Fatal(err)
 	}
 	if after := s.rlog.DurableLSN(); after != before {
@@ -425,7 +400,7 @@ func TestSweepDonors(t *testing.T) {
 	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "gone", Value: []byte("x")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	s := b.session()
+	s := partsOf(b)
 	retired := s.meta.Image().TopicPartition("gone", 0).Replicas[0].ID
 	if _, err := s.controller.Submit(t.Context(),
 		&metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: "gone"}}}); err != nil {
@@ -451,7 +426,7 @@ func TestSweepDonors(t *testing.T) {
 		"meta.x":         true,
 	}
 	for name := range dirs {
-		if err := fs.MkdirAll(path.Join(s.replicasDir(), name, "g1"), 0o755); err != nil {
+		if err := fs.MkdirAll(path.Join(s.store.replicasDir(), name, "g1"), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -459,7 +434,7 @@ func TestSweepDonors(t *testing.T) {
 		t.Fatal(err)
 	}
 	left := map[string]bool{}
-	names, err := fs.List(s.replicasDir())
+	names, err := fs.List(s.store.replicasDir())
 	if err != nil {
 		t.Fatal(err)
 	}

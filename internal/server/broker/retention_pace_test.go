@@ -22,7 +22,7 @@ func TestRetentionWakesGroupsInSteps(t *testing.T) {
 			records = append(records, &kgo.Record{Topic: "old", Partition: p, Timestamp: time.Now().Add(-30 * day)})
 		}
 		testkit.NoErr(t, cl.ProduceSync(t.Context(), records...).FirstErr())
-		go c.session(1).upkeep.ApplyRetention(t.Context())
+		go c.parts(1).upkeep.ApplyRetention(t.Context())
 		time.Sleep(time.Millisecond)
 		first := c.logged(proposal)
 		time.Sleep(time.Second)

@@ -11,7 +11,7 @@ import (
 )
 
 // unsettled counts the groups that wait for a change of their members, and those without a leader.
-func unsettled(s *session) (n int) {
+func unsettled(s *parts) (n int) {
 	for p := range s.meta.Image().RaftGroups() {
 		if !p.Settled() || s.leaders.Get(p.RaftGroup).Node == 0 {
 			n++
@@ -26,7 +26,7 @@ func TestManyReplicasReturnTogether(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
-		s := c.session(1)
+		s := c.parts(1)
 		_, err := s.controller.Submit(t.Context(), &metadata.CreateTopics{Topics: []metadata.NewTopic{
 			{Name: "t", ID: metadata.NewTopicID(), Partitions: partitions, ReplicationFactor: 3},
 		}})
@@ -61,7 +61,7 @@ func TestReplicaIsReleasedByItsNewestVoters(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
-		s := c.session(1)
+		s := c.parts(1)
 		submit := func(cmd metadata.Command) {
 			if _, err := s.controller.Submit(t.Context(), cmd); err != nil {
 				t.Fatal(err)
@@ -83,7 +83,7 @@ func TestReplicaIsReleasedByItsNewestVoters(t *testing.T) {
 		c.Crash(3)
 		c.Start(1)
 		time.Sleep(10 * time.Second)
-		if r := c.session(1).host.Replica(p.RaftGroup); !r.IsLeader() {
+		if r := c.parts(1).host.Replica(p.RaftGroup); !r.IsLeader() {
 			t.Errorf("the sole voter does not lead: it is %v", r.Status().State)
 		}
 	})

@@ -97,7 +97,7 @@ func TestListenersHaveOwnAddresses(t *testing.T) {
 			t.Errorf("%s: %v", tc.seed, rs.Err())
 		}
 	}
-	if l := b.session().meta.Image().Broker(1).Listeners; len(l) != 2 || l[0].Name != "host" {
+	if l := partsOf(b).meta.Image().Broker(1).Listeners; len(l) != 2 || l[0].Name != "host" {
 		t.Errorf("registered: %+v", l)
 	}
 }
@@ -173,7 +173,7 @@ func TestClientCertificates(t *testing.T) {
 	if err := cl.ProduceSync(t.Context(), kgo.StringRecord("v")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	if c := b.session().wire.Clients()[0]; c.User != "billing" || !c.TLS || c.Certificate == "" {
+	if c := partsOf(b).wire.Clients()[0]; c.User != "billing" || !c.TLS || c.Certificate == "" {
 		t.Errorf("%+v", c)
 	}
 	refused := func(conf *tls.Config) error { // with TLS 1.3 the client learns it after the handshake
@@ -190,12 +190,12 @@ func TestClientCertificates(t *testing.T) {
 		t.Errorf("without a certificate: %v", err)
 	}
 	serial := certs.Serial(conf.Certificates[0].Leaf)
-	if _, err := b.session().controller.Submit(t.Context(),
+	if _, err := partsOf(b).controller.Submit(t.Context(),
 		&metadata.RevokeCertificates{Serials: []string{serial}}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the connections with the revoked certificate are closed", func() error {
-		for _, c := range b.session().wire.Clients() {
+		for _, c := range partsOf(b).wire.Clients() {
 			if c.Certificate == serial {
 				return errors.New("one is open")
 			}
@@ -264,7 +264,7 @@ func TestLoginsOfANode(t *testing.T) {
 	if topics, err := kadm.NewClient(local).ListTopics(t.Context()); err != nil || !topics.Has("t") {
 		t.Errorf("the local socket: %v, %v", topics, err)
 	}
-	s := b.session()
+	s := partsOf(b)
 	if !slices.ContainsFunc(s.wire.Clients(), func(c *acl.Client) bool { return c.Local && c.User == "" }) {
 		t.Error("no client is local")
 	}
@@ -291,7 +291,7 @@ func TestLoginsOfANode(t *testing.T) {
 	}
 }
 
-func submit(t *testing.T, s *session, change metadata.UserChange) {
+func submit(t *testing.T, s *parts, change metadata.UserChange) {
 	t.Helper()
 	res, err := s.controller.Submit(t.Context(), &metadata.AlterUsers{
 		Users: []metadata.UserChange{change}, Secret: metadata.NewSecret(), At: time.Now().UnixMilli(),
@@ -309,7 +309,7 @@ func TestDisconnectNamesSilentNodes(t *testing.T) {
 	inVirtualTime(t, 3, func(t *testing.T, c *trio) {
 		c.Start(1, 2, 3)
 		c.serving(1, 2, 3)
-		s := c.session(1)
+		s := c.parts(1)
 		eventually(t, "all nodes answer", func() error {
 			if _, silent := s.clients.Disconnect(t.Context(), "alice"); len(silent) > 0 {
 				return fmt.Errorf("nodes %v do not", silent)
@@ -336,7 +336,7 @@ func TestNodesWithTLS(t *testing.T) {
 	c.Start(1, 2)
 	c.serving(1, 2)
 	c.produce(0, 10)
-	s := c.session(1)
+	s := c.parts(1)
 	for _, p := range s.tr.Peers() {
 		if !p.TLS {
 			t.Errorf("node %d is connected without TLS", p.Node)
@@ -396,7 +396,7 @@ func TestAdminPortWithUsers(t *testing.T) {
 	c.Node(1).Config = cfg
 	c.Start(1)
 	c.serving(1)
-	s := c.session(1)
+	s := c.parts(1)
 	v, err := sasl.NewVerifier(sasl.ScramSHA256, "right", sasl.GeneratedIterations)
 	if err != nil {
 		t.Fatal(err)
@@ -518,7 +518,7 @@ func TestForeignCertificateBetweenNodes(t *testing.T) {
 		1: "refuses the TLS certificate of node 2", 2: "refuses the TLS certificate of node 1",
 	} {
 		eventually(t, "the certificate is named as the reason", func() error {
-			node := view{c.broker(i)}
+			node := c.broker(i).Source()
 			text := fmt.Sprint(node.Ready(), node.Warnings()) // the only voter of the metadata stays ready
 			if !strings.Contains(text, want) {
 				return fmt.Errorf("node %d: %s, want %s", i, text, want)

@@ -4,32 +4,41 @@ import (
 	"context"
 	"time"
 
+	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/peers"
+	"chronik/internal/server/admin"
 )
 
 // methodSpeedUp takes a number of seconds. It is no entry of the metadata, so a node forgets it when it restarts.
 var methodSpeedUp = peers.Method[int32, struct{}]{Name: "recovery.speed_up", Timeout: 5 * time.Second}
 
-func (s *session) speedUp(_ context.Context, seconds int32) (struct{}, error) {
-	d := time.Duration(seconds) * time.Second
-	s.b.traffic.SpeedUp(d)
-	if d > 0 {
-		s.log.Info("the recovery of replicas is not throttled for producers", "for", d)
-	} else {
-		s.log.Info("the recovery of replicas is throttled for producers")
-	}
-	return struct{}{}, nil
-}
+// addSpeedUp lets an operator suspend the throttling of the recovery of replicas, on all nodes.
+func addSpeedUp(n *node, self peers.Self) {
+	clients := &n.process.traffic
 
-func (v view) SpeedUp(ctx context.Context, seconds int32) (out adminapi.SpeedUpResult) {
-	out.Seconds = seconds
-	for _, r := range methodSpeedUp.AskAll(ctx, v.b.session().self, seconds) {
-		node := adminapi.SpeedUpNode{Node: int32(r.Node)}
-		if r.Err != nil {
-			node.Error = r.Err.Error()
+	methodSpeedUp.Handle(n.methods, func(_ context.Context, seconds int32) (struct{}, error) {
+		d := time.Duration(seconds) * time.Second
+		clients.SpeedUp(d)
+		if d > 0 {
+			n.log.Info("the recovery of replicas is not throttled for producers", "for", d)
+		} else {
+			n.log.Info("the recovery of replicas is throttled for producers")
 		}
-		out.Nodes = append(out.Nodes, node)
-	}
-	return out
+		return struct{}{}, nil
+	})
+
+	n.addRoutes(admin.Handle(func(ctx context.Context, r adminapi.SpeedUp) (adminapi.SpeedUpResult, error) {
+		result := adminapi.SpeedUpResult{Seconds: *r.Seconds}
+		for _, answer := range methodSpeedUp.AskAll(ctx, self, *r.Seconds) {
+			node := adminapi.SpeedUpNode{Node: int32(answer.Node)}
+			if answer.Err != nil {
+				node.Error = answer.Err.Error()
+			}
+			result.Nodes = append(result.Nodes, node)
+		}
+		return result, nil
+	}))
+
+	n.health.AddFacts(func(r *api.Replicas) { r.SpeedUpSeconds = clients.SpeedUpLeft().Seconds() })
 }

@@ -54,9 +54,9 @@ func TestSpeedUp(t *testing.T) {
 		c.Start(3)
 		c.serving(3)
 		time.Sleep(3 * time.Second)
-		problems := view{c.broker(1)}.Health(t.Context()).Problems
+		problems := c.broker(1).Source().Health(t.Context()).Problems
 		advises := func(p api.Problem) bool { return strings.Contains(p.Advice, "cluster speed-up") }
-		if n := unsettled(c.session(1)); n < partitions/2 || !slices.ContainsFunc(problems, advises) {
+		if n := unsettled(c.parts(1)); n < partitions/2 || !slices.ContainsFunc(problems, advises) {
 			t.Fatalf("%d partitions are left: %+v", n, problems)
 		}
 
@@ -66,7 +66,7 @@ func TestSpeedUp(t *testing.T) {
 			t.Errorf("the answer is %+v", result)
 		}
 		time.Sleep(4 * time.Second)
-		if n := unsettled(c.session(1)); n > 0 {
+		if n := unsettled(c.parts(1)); n > 0 {
 			t.Errorf("%d partitions are left after the command", n)
 		}
 	})

@@ -33,7 +33,7 @@ func inLagScene(t *testing.T, test func(*testing.T, lagScene)) {
 			Name: "t", ID: metadata.NewTopicID(), Assignments: [][]ident.NodeID{{4}},
 		}}})
 		c.produce(0, 1)
-		submit(t, c.session(1), metadata.UserChange{Name: "admin", Superuser: new(true)})
+		submit(t, c.parts(1), metadata.UserChange{Name: "admin", Superuser: new(true)})
 		time.Sleep(10 * time.Second) // node 4 has the user, and a lease
 		test(t, c)
 	})
@@ -41,7 +41,7 @@ func inLagScene(t *testing.T, test func(*testing.T, lagScene)) {
 
 func (c lagScene) change(cmd metadata.Command) {
 	c.t.Helper()
-	_, err := c.session(1).controller.Submit(c.t.Context(), cmd)
+	_, err := c.parts(1).controller.Submit(c.t.Context(), cmd)
 	testkit.NoErr(c.t, err)
 }
 
@@ -146,8 +146,8 @@ func TestLeaseBoundsStaleACLs(t *testing.T) { // rule A30
 func TestPeersRenewOnlyCurrentACLs(t *testing.T) { // rule A30
 	inLagScene(t, func(t *testing.T, c lagScene) {
 		c.partition(1, 2, 3)
-		self := c.session(4).self
-		self.Sender = c.session(1).self.Sender
+		self := c.parts(4).self
+		self.Sender = c.parts(1).self.Sender
 		renew := auth.NewLease(&self).Job().Do
 
 		c.change(&metadata.AllocateProducerIDs{Node: 1})
@@ -177,7 +177,7 @@ func TestHTTPCredentialsAreCheckedAgain(t *testing.T) {
 		c := lagScene{trio}
 		c.Start(1)
 		c.serving(1)
-		s := c.session(1)
+		s := c.parts(1)
 		verifier := testkit.Must(sasl.NewVerifier(sasl.ScramSHA256, "right", sasl.GeneratedIterations))
 		submit(t, s, metadata.UserChange{
 			Name: "anna", Set: map[string]metadata.Verifier{sasl.ScramSHA256: metadata.Verifier(verifier)},
@@ -186,7 +186,7 @@ func TestHTTPCredentialsAreCheckedAgain(t *testing.T) {
 		login := admin.Credentials{Listener: acl.RegistryListener, Basic: true, User: "anna", Password: "right"}
 		anna := testkit.Must(s.clients.Login(t.Context(), login))
 		submit(t, s, metadata.UserChange{Name: "anna", Delete: true})
-		if err := s.kafka.Confirm(t.Context(), anna); !errors.Is(err, acl.ErrCredentialsRevoked) {
+		if err := s.admin.Permissions.Confirm(t.Context(), anna); !errors.Is(err, acl.ErrCredentialsRevoked) {
 			t.Errorf("a change of the deleted user: %v", err)
 		}
 		_, err := s.clients.Login(t.Context(), login)

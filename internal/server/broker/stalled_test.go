@@ -66,7 +66,7 @@ func TestStalledNodeSendsClientsAway(t *testing.T) {
 			}
 			time.Sleep(stay)
 			_, err := conn.Request(req)
-			if unready := c.session(2).observe.Ready(); (err == nil) != welcome || (unready == nil) != welcome {
+			if unready := c.parts(2).observe.Ready(); (err == nil) != welcome || (unready == nil) != welcome {
 				t.Errorf("%s: the second request got %v, and readiness %v", when, err, unready)
 			}
 		}
@@ -105,7 +105,7 @@ func TestElectionWaitsForBusyDisks(t *testing.T) {
 			disks[i].stalled.Store(true)
 			time.AfterFunc(stall, func() { disks[i].stalled.Store(false) })
 		}
-		failed := c.session(1).controller.ElectPreferred(t.Context(), []ident.RaftGroupID{g})[g]
+		failed := c.parts(1).controller.ElectPreferred(t.Context(), []ident.RaftGroupID{g})[g]
 		if took := time.Since(began); failed != nil || took < stall {
 			t.Errorf("after %v: %v", took, failed)
 		}

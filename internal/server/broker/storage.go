@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
+	"math"
 	"path"
 
 	"chronik/internal/base/codec"
@@ -13,8 +15,81 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/identity"
+	"chronik/internal/cluster/membership"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftlog"
+	"chronik/internal/storage/diskguard"
+	"chronik/internal/storage/partition"
 )
+
+// storage is the data directory with the raftlog.
+type storage struct {
+	cfg *config.Config
+	log *slog.Logger
+	// fs is the file system without the guards of hostLimits.
+	fs vfs.FS
+
+	dataDir *identity.DataDir
+	disk    *diskguard.Disk
+	raftlog *raftlog.Log
+	memory  *membership.Memory
+	// renewOnClose gives the data directory a new identity after the log has closed, while it is still locked.
+	renewOnClose bool
+}
+
+// addStorage locks the data directory and recovers the raftlog.
+func addStorage(n *node, meta *metadataState, limits *hostLimits) (_ *storage, err error) {
+	s := &storage{cfg: n.cfg, log: n.log, fs: n.process.opt.FS}
+	if s.dataDir, err = lockDataDir(n.cfg, limits); err != nil {
+		return nil, err
+	}
+	n.OnClose(s.closeDataDir)
+	n.admin.ClusterID = s.dataDir.ClusterID
+
+	maxLog := s.maxLogBytes()
+	s.disk = diskguard.New(limits.fs, n.cfg.Node.DataDir, s.logParent(), limits.requests,
+		raftlog.FileBytes(maxLog, int64(n.cfg.Raftlog.FileBytes)), n.log)
+	s.disk.WriteFailed = func() bool { return limits.noSpace.Swap(false) }
+
+	if s.raftlog, err = s.openLog(meta, limits, maxLog); err != nil {
+		return nil, err
+	}
+	n.OnClose(func() error {
+		// A node that has failed to open has learned nothing.
+		if !n.openedAt.IsZero() && s.raftlog.Err() == nil {
+			s.memory.Save(nil)
+		}
+		if err := s.raftlog.Close(); err != nil {
+			n.log.Error("raftlog closed", "err", err)
+		}
+		return nil
+	})
+	if s.memory, err = membership.OpenMemory(s.raftlog); err != nil {
+		return nil, err
+	}
+
+	_ = s.disk.Look() // its job repeats this, and reports an error
+	n.Go(n.runJob(s.disk.Job()))
+	n.addMetrics(s.disk.Collect)
+	return s, nil
+}
+
+// lockDataDir opens the data directory. Each start writes its identity file, for which a ballast may have to make room.
+func lockDataDir(cfg *config.Config, limits *hostLimits) (*identity.DataDir, error) {
+	dir, err := openDataDir(limits.waitingFS, cfg)
+	if vfs.IsNoSpace(err) && diskguard.MakeRoomForStart(limits.fs, cfg.Node.DataDir) {
+		return openDataDir(limits.waitingFS, cfg)
+	}
+	return dir, err
+}
+
+func (s *storage) closeDataDir() error {
+	var err error
+	if s.renewOnClose {
+		err = s.renewDataDir()
+	}
+	return errors.Join(err, s.dataDir.Close())
+}
 
 // openDataDir opens the data directory. Its errors have advice.
 func openDataDir(fs vfs.FS, cfg *config.Config) (*identity.DataDir, error) {
@@ -42,25 +117,12 @@ func openDataDir(fs vfs.FS, cfg *config.Config) (*identity.DataDir, error) {
 	return nil, &hint.Error{Msg: msg, Err: err, Hint: advice}
 }
 
-// limitOldPages lets old records take a quarter of the memory in the page cache.
-func (s *session) limitOldPages() {
-	if s.b.opt.Memory == 0 {
-		return
-	}
-	if err := vfs.CheckIsCached(); err != nil {
-		s.log.Warn("reads are slower, because the node cannot see which records are in the page cache", "err", err,
-			"hint", "allow the system call mincore, for example in SystemCallFilter of systemd")
-		return
-	}
-	s.handles.LimitOldPages(s.b.opt.Memory / 4)
-}
-
 // maxLogBytes returns the limit of the raftlog: raftlog.max_bytes, and at most a quarter of each disk. On a small disk,
 // the log and the reserve for it would otherwise leave no room for records.
-func (s *session) maxLogBytes() int64 {
+func (s *storage) maxLogBytes() int64 {
 	limit := int64(s.cfg.Raftlog.MaxBytes)
 	for _, dir := range []string{s.cfg.Node.DataDir, s.logParent()} {
-		u, err := s.b.fs.GetDiskUsage(dir)
+		u, err := s.fs.GetDiskUsage(dir)
 		if quarter := int64(u.TotalBytes / 4); err == nil && quarter > 0 && quarter < limit {
 			s.log.Info("the raftlog may take a quarter of this small disk", "bytes", quarter, "raftlog.max_bytes",
 				int64(s.cfg.Raftlog.MaxBytes), "dir", dir)
@@ -72,18 +134,20 @@ func (s *session) maxLogBytes() int64 {
 
 // openLog opens the raftlog. A data directory without its log, or a log of another data directory, is lost (correctness
 // rule 9).
-func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
+func (s *storage) openLog(meta *metadataState, limits *hostLimits, maxBytes int64) (*raftlog.Log, error) {
 	if why := s.dataDir.Mismatch(); why != "" {
 		s.log.Error("the node has a new identity, and waits for its cluster", "err", why)
 	}
+
 	opts := raftlog.Options{
-		FS: s.waitingFS, StopWaiting: s.waits.Done(), Dir: s.dataDir.LogDir(), Root: s.cfg.Node.DataDir,
+		FS: limits.waitingFS, StopWaiting: limits.waits.Done(), Dir: s.dataDir.LogDir(), Root: s.cfg.Node.DataDir,
 		DirectoryID: s.dataDir.ID(), Create: s.dataDir.Blank(),
 		MaxBytes: maxBytes, FileBytes: int64(s.cfg.Raftlog.FileBytes), UseReserve: s.disk.MoveBallast, Logger: s.log,
 		WriteOnce: s.cfg.Raftlog.WriteOnceBytes > 0, LeastRun: int64(s.cfg.Raftlog.WriteOnceBytes), Convert: true,
 		Crowded: s.disk.Tight, CacheBytes: s.cfg.Budget().LogCache,
-		Upgraded: func() bool { return s.features.Supports(feature.RaftlogV3) },
+		Upgraded: func() bool { return meta.Supports(feature.RaftlogV3) },
 	}
+
 	l, err := raftlog.Open(opts)
 	if errors.Is(err, raftlog.ErrMissing) || errors.Is(err, raftlog.ErrForeign) {
 		s.log.Error("raftlog does not belong to the data directory, which is lost and gets a new identity", "err", err)
@@ -96,6 +160,7 @@ func (s *session) openLog(maxBytes int64) (*raftlog.Log, error) {
 	if err != nil {
 		return nil, &hint.Error{Msg: "cannot open the raftlog in " + opts.Dir, Err: err, Hint: raftlogAdvice(err, s.cfg)}
 	}
+
 	rec := l.Recovery()
 	s.log.Info("opened raftlog", "files", rec.Files, "scanned", rec.Scanned, "lsn", rec.LastLSN, "took", rec.Took)
 	if rec.Converted {
@@ -116,19 +181,34 @@ func raftlogAdvice(err error, cfg *config.Config) string {
 }
 
 // logParent returns the directory that has the directory of the raftlog.
-func (s *session) logParent() string { return cmp.Or(s.cfg.Raftlog.Dir, s.cfg.Node.DataDir) }
+func (s *storage) logParent() string { return cmp.Or(s.cfg.Raftlog.Dir, s.cfg.Node.DataDir) }
 
 // renewDataDir gives the data directory a new identity. Its log is renamed, not removed: if this is the last disk of
 // its cluster, 'chronik cluster recover' can still use it. In raftlog.dir, each identity has its own name for the log.
-func (s *session) renewDataDir() error {
+func (s *storage) renewDataDir() error {
 	aside := fmt.Sprintf("%s.lost-%s", s.dataDir.LogDir(), s.dataDir.ID())
 	if err := s.dataDir.Renew(); err != nil || s.cfg.Raftlog.Dir != "" {
 		return err
 	}
-	if err := s.b.fs.Rename(s.dataDir.LogDir(), aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := s.fs.Rename(s.dataDir.LogDir(), aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return vfs.SyncDir(s.b.fs, s.cfg.Node.DataDir)
+	return vfs.SyncDir(s.fs, s.cfg.Node.DataDir)
 }
 
-func (s *session) replicasDir() string { return path.Join(s.cfg.Node.DataDir, "replicas") }
+func (s *storage) replicasDir() string { return path.Join(s.cfg.Node.DataDir, "replicas") }
+
+// diskRoom returns how many more bytes the data directory can take before the node is short of space.
+func (s *storage) diskRoom() int64 {
+	_, free := s.disk.Size()
+	if free < 0 {
+		return math.MaxInt64
+	}
+	return max(0, free-2*s.disk.Reserve())
+}
+
+// ownProducers returns the producer ids of this cluster.
+func (s *storage) ownProducers() (ids partition.IDRange) {
+	ids.From, ids.To = metadata.ProducerRange(s.dataDir.ClusterID())
+	return ids
+}

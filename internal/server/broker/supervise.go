@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"time"
 
@@ -12,8 +14,10 @@ import (
 
 	"chronik/internal/base/vfs"
 	"chronik/internal/cluster/membership"
+	"chronik/internal/cluster/metadata"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/auth"
+	"chronik/internal/server/lifecycle"
 )
 
 // Start opens the ports and the data directory and begins to serve. It returns once these are open. The rest of the
@@ -29,24 +33,137 @@ func Start(ctx context.Context, opt Options) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	ls, err := b.listen()
+
+	// A taken port fails before any file is touched.
+	ports, err := b.listen()
 	if err != nil {
 		return nil, err
 	}
-	s, err := b.open(ls)
+	n, err := b.open(ports)
 	if err != nil {
-		ls.close()
 		return nil, err
 	}
-	b.cur.Store(s)
-	b.admin, b.schemas = admin.NewServer(b.adminOptions()), b.newRegistryServer()
+	b.publish(n)
+
 	ctx, b.cancel = context.WithCancel(ctx)
-	b.wg.Go(func() { b.certs.Reloader.Run(ctx) })
-	b.serveHTTP("admin", b.admin, ls.admin)
-	b.serveHTTP("registry", b.schemas, ls.registry)
+	b.tasks.Spawn(func() { b.certs.Reloader.Run(ctx) })
 	b.serveControl()
-	b.wg.Go(func() { b.supervise(ctx, s) })
+	b.serveHTTP("registry", b.schemas, ports.registry)
+	b.serveHTTP("admin", b.admin, ports.admin)
+	go b.supervise(ctx, n)
 	return b, nil
+}
+
+// newBroker makes the parts that outlive a node.
+func newBroker(opt Options) (*Broker, error) {
+	opt.FS = cmp.Or(opt.FS, vfs.Default)
+	if opt.Wall == nil {
+		opt.Wall = time.Now
+	}
+	b := &Broker{reg: prometheus.NewRegistry(), tasks: lifecycle.New(), done: make(chan struct{})}
+	b.opt = opt
+	b.metrics = newMetrics(b.reg, b)
+
+	var err error
+	image := func() *metadata.Image { return b.exports().meta.Image() }
+	if b.certs, err = auth.OpenCertificates(opt.Config, opt.Log, opt.Wall, image); err != nil {
+		return nil, err
+	}
+
+	b.admin = admin.NewServer(b.adminOptions())
+	b.schemas = admin.NewRegistryServer(b.adminOptions())
+	b.serveAdmin = func(l net.Listener) { b.serveHTTP("admin", b.admin, l) }
+	return b, nil
+}
+
+// open assembles a node and opens its replicas. So it finds all errors that concern this machine alone. After an error,
+// nothing stays open, and neither do the ports.
+func (b *Broker) open(ports *listeners) (*openNode, error) {
+	n := newNode(&b.process)
+	parts, err := assemble(n, ports)
+	if err == nil && len(n.unbound) > 0 {
+		err = fmt.Errorf("no component provides %q", n.unbound)
+	}
+	if err == nil {
+		// Opening a replica raises events, so all components must have registered for them.
+		err = parts.raft.host.OpenAll(parts.served.opener)
+	}
+
+	if err != nil {
+		// There is no leadership to hand over, and no checkpoint is worth a wait.
+		hurried, cancel := context.WithCancel(context.Background())
+		cancel()
+		_ = n.Stop(hurried) // the first error counts
+		ports.close()
+		return nil, err
+	}
+	n.openedAt = time.Now()
+	return &openNode{n, parts}, nil
+}
+
+// publish makes a node the one that the HTTP ports and the metrics show.
+func (b *Broker) publish(n *openNode) {
+	b.current.Store(n)
+
+	// The registry's port accepts logins whether the admin port does or not.
+	shown := n.admin
+	b.schemas.SetNode(shown)
+	if n.cfg.Admin.Security != "users" {
+		shown.Access = nil
+	}
+	b.admin.SetNode(shown)
+}
+
+// stopTimeout bounds a clean stop: leaderships are handed over within it.
+const stopTimeout = 8 * time.Second
+
+// supervise runs one node after another until the process must stop.
+func (b *Broker) supervise(ctx context.Context, n *openNode) {
+	defer close(b.done)
+
+	if err := b.runNodes(ctx, n); ctx.Err() == nil {
+		b.err = err
+	}
+
+	b.cancel() // the certificates are not read any more
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	_ = b.admin.Close(stopCtx) // the process ends
+	_ = b.schemas.Close(stopCtx)
+	_ = b.tasks.Stop(stopCtx) // it has no close steps
+}
+
+// runNodes runs a node, and its successor whenever its data directory turns out to be a restored copy.
+func (b *Broker) runNodes(ctx context.Context, n *openNode) error {
+	for {
+		err := n.Run(ctx)
+		n.stopRequested = ctx.Err() != nil
+		restored := !n.stopRequested && errors.Is(err, membership.ErrRestored)
+		if restored {
+			n.log.Warn("data directory is a restored copy: it gets a new identity", "err", err)
+			n.exports.store.renewOnClose = true
+		}
+
+		stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+		stopErr := n.Stop(stopCtx)
+		cancel()
+		n.log.Info("stopped")
+		if !restored {
+			return cmp.Or(err, stopErr)
+		}
+		if stopErr != nil || ctx.Err() != nil {
+			return stopErr
+		}
+
+		ports, err := b.listenAgain()
+		if err != nil {
+			return err
+		}
+		if n, err = b.open(ports); err != nil {
+			return err
+		}
+		b.publish(n)
+	}
 }
 
 // serveHTTP serves an address, unless it is nil.
@@ -54,81 +171,40 @@ func (b *Broker) serveHTTP(name string, server *admin.Server, l net.Listener) {
 	if l == nil {
 		return
 	}
-	b.wg.Go(func() {
+	serve := func() {
 		if err := server.Serve(l); err != nil {
-			b.log.Error(name+" address stopped", "err", err)
+			b.opt.Log.Error(name+" address stopped", "err", err)
 		}
-	})
+	}
+	if !b.tasks.Spawn(serve) {
+		_ = l.Close() // no connection was accepted yet
+	}
 }
 
-// stopTimeout bounds a clean stop: leaderships are handed over within it.
-const stopTimeout = 8 * time.Second
-
-// newBroker makes the parts that outlive sessions.
-func newBroker(opt Options) (*Broker, error) {
-	b := &Broker{opt: opt, log: opt.Log, fs: opt.FS, done: make(chan struct{}), reg: prometheus.NewRegistry()}
-	b.fs = cmp.Or(b.fs, vfs.Default)
-	if b.opt.Wall == nil {
-		b.opt.Wall = time.Now
+// serveControl answers 'chronik ready' and 'chronik advertise' on a socket in the data directory, until the process
+// ends. The node works without this socket.
+func (b *Broker) serveControl() {
+	if b.simulated() {
+		return // a simulated disk has no sockets
 	}
-	b.metrics = newMetrics(b.reg, b)
-	var err error
-	b.certs, err = auth.OpenCertificates(opt.Config, b.log, b.opt.Wall, b.image)
-	return b, err
-}
-
-// supervise runs one session after another until the node must stop.
-func (b *Broker) supervise(ctx context.Context, s *session) {
-	defer close(b.done)
-	defer b.cancel() // the certificates are not read any more
-	for {
-		err := s.run(ctx)
-		if ctx.Err() != nil { // a node that keeps ending with an error is flapping
-			s.judge.AnnounceStop()
-		}
-		stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
-		s.stop(stopCtx)
-		cancel()
-		if ctx.Err() == nil && errors.Is(err, membership.ErrRestored) {
-			b.log.Warn("data directory is a restored copy: it gets a new identity", "err", err)
-			if s, err = b.renew(s); err == nil {
-				b.cur.Store(s)
-				continue
-			}
-		} else {
-			cerr := s.dataDir.Close()
-			err = cmp.Or(err, cerr)
-		}
-		if ctx.Err() == nil {
-			b.err = err
-		}
-		break
-	}
-	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-	defer cancel()
-	_ = b.admin.Close(stopCtx) // the process ends
-	_ = b.schemas.Close(stopCtx)
-}
-
-// renew gives the data directory of an ended session a new identity and opens it again.
-func (b *Broker) renew(old *session) (*session, error) {
-	if err := errors.Join(old.renewDataDir(), old.dataDir.Close()); err != nil {
-		return nil, err
-	}
-	ls, err := b.listenAgain()
+	l, err := auth.ListenLocal(b.opt.Config.Node.DataDir, auth.ControlSocket)
 	if err != nil {
-		return nil, err
+		b.opt.Log.Warn("no local socket: 'chronik advertise' cannot reach this node", "err", err)
+		return
 	}
-	return b.open(ls)
+
+	route := func(w http.ResponseWriter, r *http.Request) { b.current.Load().control.ServeHTTP(w, r) }
+	server := &http.Server{Handler: http.HandlerFunc(route), ReadHeaderTimeout: 5 * time.Second}
+	b.tasks.Spawn(func() { _ = server.Serve(l) }) // until Close
+	b.tasks.OnStop(func(context.Context) { _ = server.Close() })
 }
 
-// adminOptions returns the options of the admin port. It serves TLS if the node has a certificate.
+// adminOptions returns the options of the HTTP ports. They serve TLS if the node has a certificate.
 func (b *Broker) adminOptions() admin.Options {
 	cfg := b.opt.Config
 	opt := admin.Options{
-		Source: b.Source(), Metrics: b.reg, Log: b.log, TLS: b.certs.ForAdmin(), User: b.certs.User,
+		NodeID: int32(cfg.Node.ID), Metrics: b.reg, Log: b.opt.Log, TLS: b.certs.ForAdmin(), User: b.certs.User,
 		Unauthenticated: func(from netip.Addr, tls bool) error { return auth.AdmitUnauthenticated(cfg, from, tls) },
-		Cluster:         func() string { return b.session().dataDir.ClusterID() },
 		ReadOnly:        b.opt.Drill,
 		ClusterName:     cfg.Cluster.Name,
 	}
@@ -136,17 +212,7 @@ func (b *Broker) adminOptions() admin.Options {
 		opt.Names = append(opt.Names, hostOf(l.Advertised))
 	}
 	opt.Names = append(opt.Names, hostOf(cfg.AdminAddr()), hostOf(cfg.Raft.Listen))
-	if cfg.Admin.Security == "users" {
-		opt.Access = view{b}
-	}
 	return opt
-}
-
-// newRegistryServer returns the server of registry.listen. It accepts logins whether the admin port does or not.
-func (b *Broker) newRegistryServer() *admin.Server {
-	opt := b.adminOptions()
-	opt.Access = view{b}
-	return admin.NewRegistryServer(opt, func() admin.Registry { return b.session().schemas })
 }
 
 func hostOf(addr string) string {

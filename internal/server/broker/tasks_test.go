@@ -173,7 +173,7 @@ func (c tasks) remove() {
 
 // withoutRights turns on the ACLs. A guest may only describe, and a reader may also read.
 func (c tasks) withoutRights() {
-	submit(c.t, c.session(1), metadata.UserChange{Name: "admin", Superuser: new(true)})
+	submit(c.t, c.parts(1), metadata.UserChange{Name: "admin", Superuser: new(true)})
 	var acls []acl.ACL
 	for _, typ := range []acl.Resource{acl.Topic, acl.Group} {
 		one := acl.ACL{Resource: typ, Name: acl.Wildcard, Pattern: acl.Literal, Host: acl.Wildcard}

@@ -1,61 +1,96 @@
 package broker
 
 import (
+	"context"
 	"errors"
-	"math"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/cluster/identity"
+	"chronik/internal/objstore/backup"
+	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/clone"
 	"chronik/internal/objstore/layout"
+	"chronik/internal/objstore/tiering"
 	"chronik/internal/objstore/tiering/remotecache"
+	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
+	"chronik/internal/security/acl"
+	"chronik/internal/server/admin"
+	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
 )
 
-// makeRemote makes the cache for remote segments, if the node has an object store.
-func (s *session) makeRemote() {
-	if s.bucket == nil {
-		return
-	}
-	s.remote = remotecache.New(remotecache.Options{
-		Bytes: int64(s.cfg.ObjectStore.CacheBytes), Cluster: s.ownFolder, Segments: s.segmentsOf, Log: s.log,
-		Usable:  func() error { return s.tiers.Usable() }, // s.tiers and s.clones are made later
-		Cloning: func(g ident.RaftGroupID, i segment.Info) bool { return s.clones.Copying(g, i) },
-		Yield:   snapshot.NewCalmYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond)).Wait,
+// tierService moves old segments to the object store, reads them from there, and copies topics within it.
+type tierService struct {
+	tiers  *tiering.Tiers
+	clones *clone.Clones
+	remote *remotecache.Cache // nil: there is no object store
+	clone  admin.CloneFunc
+}
+
+func addTiers(
+	n *node, cl *cluster, objects *objectStore, store *storage, served *replicaSet, raft *raftGroups,
+	access *clientAccess, backups *backup.Service, upkeep *upkeepService,
+) *tierService {
+	yieldRate := int64(n.cfg.Snapshot.YieldBytesPerSecond)
+	tiers := tiering.New(tiering.Options{
+		Self: cl.self, Bucket: objects.bucket, Host: raft.host, Partitions: &served.partitions,
 	})
+	cl.cutOffChecks = append(cl.cutOffChecks, tiers.CutOff)
+	clones := clone.New(clone.Options{
+		Self: cl.self, Bucket: objects.bucket, Partitions: &served.partitions, Coordinators: &served.coordinators,
+		Tiers: tiers, Rights: access.authorizer, Audit: access.audit, Upload: backups.UploadNow,
+		Swept: upkeep.upkeep.Swept, WriteFailure: backups.WriteFailure, Room: store.diskRoom,
+		Yield: snapshot.NewYield(n.process.traffic.Waits(), yieldRate).Wait,
+	})
+	t := &tierService{tiers: tiers, clones: clones}
+
+	if objects.bucket != nil {
+		t.remote = remotecache.New(remotecache.Options{
+			Bytes: int64(n.cfg.ObjectStore.CacheBytes), Log: n.log, Usable: tiers.Usable, Cloning: clones.Copying,
+			Cluster:  func() (*layout.Cluster, error) { return ownFolder(objects.bucket, store.dataDir) },
+			Segments: func(g ident.RaftGroupID) []segment.Info { return segmentsOf(served.partitions.Get(g)) },
+			Yield:    snapshot.NewCalmYield(n.process.traffic.Waits(), yieldRate).Wait,
+		})
+		n.addMetrics(t.remote.Collect)
+		n.OnStop(func(context.Context) { t.remote.Close() })
+	}
+
+	t.clone = func(ctx context.Context, c *acl.Client, req api.CloneRequest) (api.Cloned, error) {
+		return whileServing(ctx, n, func(ctx context.Context) (api.Cloned, error) { return clones.Clone(ctx, c, req) })
+	}
+	n.addRoutes(admin.CloneRoutes(t.clone)...)
+	tiers.AddMethods(n.methods)
+	clones.AddMethods(n.methods)
+	n.addMetrics(tiers.Collect, clones.Collect)
+	n.health.AddFacts(func(r *api.Replicas) { r.Tiers = tiers.Report() })
+
+	n.Go(tiers.Run)
+	n.Go(clones.Run)
+	return t
 }
 
 // ownFolder returns the cluster's folder in the object store. Replicas open before a new node knows its cluster.
-func (s *session) ownFolder() (*layout.Cluster, error) {
-	id := s.dataDir.ClusterID()
+func ownFolder(objects bucket.Bucket, dataDir *identity.DataDir) (*layout.Cluster, error) {
+	id := dataDir.ClusterID()
 	if id == "" {
 		return nil, errors.New("the node does not know its cluster yet")
 	}
-	return layout.New(s.bucket).Cluster(id)
+	return layout.New(objects).Cluster(id)
 }
 
-func (s *session) segmentsOf(g ident.RaftGroupID) []segment.Info {
-	if p := s.served.partitions.Get(g); p != nil {
-		return p.Segments()
+func segmentsOf(p *partition.Partition) []segment.Info {
+	if p == nil {
+		return nil
 	}
-	return nil
+	return p.Segments()
 }
 
-// makeClones makes the part that copies topics within the object store.
-func (s *session) makeClones() {
-	s.clones = clone.New(clone.Options{
-		Self: s.self, Bucket: s.bucket, Partitions: &s.served.partitions, Coordinators: &s.served.coordinators,
-		Tiers: s.tiers, Rights: s.kafka, Audit: s.audit, Upload: s.backup.UploadNow, Swept: s.upkeep.Swept,
-		WriteFailure: s.backup.WriteFailure, Room: s.diskRoom,
-		Yield: snapshot.NewYield(s.b.traffic.Waits(), int64(s.cfg.Snapshot.YieldBytesPerSecond)).Wait,
-	})
-}
-
-// diskRoom returns how many more bytes the data directory can take before the node is short of space.
-func (s *session) diskRoom() int64 {
-	_, free := s.disk.Size()
-	if free < 0 {
-		return math.MaxInt64
+// remoteStore returns partition.Opener.Store for a replica.
+func (t *tierService) remoteStore(spec raftgroup.Spec) func(wake func()) segment.Store {
+	if t.remote == nil {
+		return nil
 	}
-	return max(0, free-2*s.disk.Reserve())
+	return func(wake func()) segment.Store { return t.remote.Stream(spec.Group, spec.Name, wake) }
 }

@@ -6,22 +6,45 @@ import (
 	"sync"
 
 	"chronik/internal/client/adminapi"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/security/acl"
+	"chronik/internal/server/admin"
+	"chronik/internal/server/kafka"
+	"chronik/internal/server/traffic"
 	"chronik/internal/server/validation"
 )
 
-// Clients implements admin.Source.
-func (v view) Clients(ctx context.Context, c *acl.Client, r adminapi.ListClients) (adminapi.ClientList, error) {
-	s := v.b.session()
-	sees := func(typ acl.Resource, name string) bool { return c == nil || s.kafka.Sees(c, acl.Describe, typ, name) }
+// addTraffic shows who sends and receives how much, now and in the last hour.
+func addTraffic(n *node, self peers.Self, store *storage, access *clientAccess, server *kafkaServer) *clientLister {
+	history := &traffic.History{Self: self, Traffic: &n.process.traffic, DiskSize: store.disk.Size}
+	history.AddMethods(n.methods)
+	n.GoEarly(history.Run)
+
+	clients := &clientLister{self: self, meter: server.meter, authorizer: access.authorizer}
+	n.addRoutes(admin.TrafficRoutes(history.Since, clients.list)...)
+	return clients
+}
+
+// clientLister asks all nodes for their Kafka clients.
+type clientLister struct {
+	self       peers.Self
+	meter      *traffic.Meter
+	authorizer *kafka.Authorizer
+}
+
+// list is an admin.ClientsFunc.
+func (l *clientLister) list(ctx context.Context, c *acl.Client, r adminapi.ListClients) (adminapi.ClientList, error) {
+	sees := func(typ acl.Resource, name string) bool {
+		return c == nil || l.authorizer.Sees(c, acl.Describe, typ, name)
+	}
 
 	// Both questions wait for the same silent nodes, so they run side by side.
 	var invalid adminapi.ClientList
 	var asking sync.WaitGroup
 	if r.Topic != "" && sees(acl.Topic, r.Topic) {
-		asking.Go(func() { invalid = validation.InvalidWriters(ctx, s.self, r) })
+		asking.Go(func() { invalid = validation.InvalidWriters(ctx, l.self, r) })
 	}
-	list, err := s.meter.List(ctx, s.self, r, sees)
+	list, err := l.meter.List(ctx, l.self, r, sees)
 	asking.Wait()
 
 	list.InvalidWriters = invalid.InvalidWriters

@@ -29,7 +29,7 @@ func TestCostOfCounting(t *testing.T) {
 	c.serving(1, 2, 3)
 	c.produce(0, 1)
 	leader := testkit.Must(c.Leader("t", 0))
-	s := c.session(leader)
+	s := c.parts(leader)
 	plain := smallBatches(t, wire.Options{Handler: s.kafka})
 	counted := smallBatches(t, wire.Options{Handler: s.meter, Observe: s.meter.Observe})
 	var without, with, ratios []float64

@@ -103,12 +103,12 @@ func (c *trio) setQuotas() {
 
 // listClientsWithACLs checks that no filter tells a user about the topics and groups of others.
 func (c *trio) listClientsWithACLs() {
-	s := c.session(1)
+	s := c.parts(1)
 	submit(c.t, s, metadata.UserChange{Name: "admin", Superuser: new(true)})
 	testkit.Must(s.controller.Submit(c.t.Context(), &metadata.SetACLMode{Mode: metadata.ACLOn, At: 1}))
 	for _, user := range []string{"admin", "guest"} {
 		for _, r := range []adminapi.ListClients{{Topic: "t", Limit: 9}, {Group: "billing", Limit: 9}} {
-			list := testkit.Must(c.broker(1).Source().Clients(c.t.Context(), &acl.Client{User: user}, r))
+			list := testkit.Must(component[*clientLister](s.exports).list(c.t.Context(), &acl.Client{User: user}, r))
 			if (list.Matching > 0) != (user == "admin") {
 				c.t.Errorf("%s sees %+v", user, list)
 			}
@@ -183,7 +183,7 @@ func TestWipedNodeFetchesFromItsRack(t *testing.T) {
 		c.Start(3)
 		c.serving(3)
 		c.records(3, records)
-		got := c.session(3).receiver.Stats()
+		got := c.parts(3).receiver.Stats()
 		for _, from := range got.From {
 			if from.Source == "node 1" && from.Bytes >= records*size {
 				return

@@ -68,7 +68,7 @@ func newTxnCluster(nodes *trio) *txnCluster {
 func (c *txnCluster) create(name string, nodes ...ident.NodeID) ident.RaftGroupID {
 	c.t.Helper()
 	c.topics++
-	s := c.session(1)
+	s := c.parts(1)
 	nt := metadata.NewTopic{Name: name, ID: metadata.TopicID{c.topics}, Assignments: [][]ident.NodeID{nodes}}
 	res, err := s.controller.Submit(c.t.Context(), &metadata.CreateTopics{Topics: []metadata.NewTopic{nt}})
 	if err != nil {
@@ -84,7 +84,7 @@ func (c *txnCluster) create(name string, nodes ...ident.NodeID) ident.RaftGroupI
 func (c *txnCluster) lead(g ident.RaftGroupID, node int) {
 	c.t.Helper()
 	eventually(c.t, "another leader", func() error {
-		heir := c.session(node).host.Replica(g)
+		heir := c.parts(node).host.Replica(g)
 		switch {
 		case heir == nil:
 			return errors.New("no replica")
@@ -92,7 +92,7 @@ func (c *txnCluster) lead(g ident.RaftGroupID, node int) {
 			return nil
 		}
 		for _, b := range c.brokers() {
-			if r := b.session().host.Replica(g); r != nil && r.IsLeader() {
+			if r := partsOf(b).host.Replica(g); r != nil && r.IsLeader() {
 				r.TransferLeadership(heir.ID())
 			}
 		}
@@ -110,7 +110,7 @@ func (c *txnCluster) client(opts ...kgo.Opt) *kgo.Client {
 func (c *txnCluster) settled(leader int) {
 	c.t.Helper()
 	eventually(c.t, "all transactions are settled", func() error {
-		for _, co := range c.session(leader).served.txnCoordinators.All() {
+		for _, co := range c.parts(leader).served.txnCoordinators.All() {
 			all, err := co.List()
 			if err == nil && !slices.ContainsFunc(all, func(s txn.Status) bool { return s.Phase != txn.PhaseIdle }) {
 				return nil
@@ -218,7 +218,7 @@ func TestLongNextCoordinatorCompletesTheTransaction(t *testing.T) {
 		if err := c.transact(cl, "begin", kgo.TryCommit, "a"); err != nil {
 			t.Fatal(err)
 		}
-		shard := c.session(1).meta.Image().TxnCoordinators[0].RaftGroup
+		shard := c.parts(1).meta.Image().TxnCoordinators[0].RaftGroup
 		want := []string{"begin"}
 		for _, stage := range []struct {
 			name      string
@@ -267,7 +267,7 @@ func TestLongParticipantWithoutALeader(t *testing.T) {
 		if err := c.transact(cl, "1", kgo.TryCommit, "a", "b"); err != nil {
 			t.Fatal(err)
 		}
-		shard := c.session(1).meta.Image().TxnCoordinators[0].RaftGroup
+		shard := c.parts(1).meta.Image().TxnCoordinators[0].RaftGroup
 		c.lead(shard, 1)
 		c.settled(1)
 		c.loseMarkers.Store(true)
@@ -284,7 +284,7 @@ func TestLongParticipantWithoutALeader(t *testing.T) {
 		case <-time.After(2 * time.Second):
 		}
 		if deleted {
-			if _, err := c.session(1).controller.Submit(t.Context(),
+			if _, err := c.parts(1).controller.Submit(t.Context(),
 				&metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: "a"}}}); err != nil {
 				t.Fatal(err)
 			}
@@ -312,8 +312,8 @@ func TestForgottenTransactionsEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.lead(g, 1)
-		c.lead(c.session(1).meta.Image().TxnCoordinators[0].RaftGroup, 2)
-		s := c.session(1)
+		c.lead(c.parts(1).meta.Image().TxnCoordinators[0].RaftGroup, 2)
+		s := c.parts(1)
 		p := s.served.partitions.Get(g)
 		for i, shard := range []int32{0, 7} {
 			b := record.Builder{Transactional: true}

@@ -4,16 +4,21 @@ import (
 	"context"
 
 	"chronik/internal/base/api"
+	"chronik/internal/cluster/peers"
 	"chronik/internal/cluster/upgrade"
+	"chronik/internal/server/admin"
 )
 
-func (s *session) upgrades() upgrade.Service {
-	return upgrade.Service{Self: s.self, Version: s.b.opt.Version}
-}
+// addUpgrades raises the cluster version, unless the operator holds the upgrade.
+func addUpgrades(n *node, self peers.Self) {
+	upgrades := upgrade.Service{Self: self, Version: n.process.opt.Version}
+	upgrades.AddMethods(n.methods)
+	n.Go(upgrades.Run)
 
-// Upgrade implements admin.Source.
-func (v view) Upgrade(ctx context.Context, decide upgrade.Decision, dryRun bool) (api.Upgrade, error) {
-	return whileServing(ctx, v.b.session(), func(ctx context.Context, s *session) (api.Upgrade, error) {
-		return s.upgrades().Decide(ctx, decide, dryRun)
-	})
+	decideUpgrade := func(ctx context.Context, decide upgrade.Decision, dryRun bool) (api.Upgrade, error) {
+		return whileServing(ctx, n, func(ctx context.Context) (api.Upgrade, error) {
+			return upgrades.Decide(ctx, decide, dryRun)
+		})
+	}
+	n.addRoutes(admin.UpgradeRoutes(decideUpgrade)...)
 }

@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
+	"chronik/internal/base/jobs"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
 	"chronik/internal/client/operate"
@@ -30,7 +31,7 @@ func TestUpgradeHold(t *testing.T) {
 		c.serving(1, 2, 3)
 		c.holdAt(feature.V061)
 		for id := 2; id <= 3; id++ {
-			testkit.Must(c.session(id).meta.WaitFor(t.Context(), c.session(1).meta.Image().Index))
+			testkit.Must(c.parts(id).meta.WaitFor(t.Context(), c.parts(1).meta.Image().Index))
 		}
 		c.awaitAnswer("/v1/cluster/upgrade", "can_go_back_to:0.6.1")
 		c.awaitAnswer("/v1/health", "upgrade_held")
@@ -40,7 +41,7 @@ func TestUpgradeHold(t *testing.T) {
 		if !strings.Contains(tried["t"].ErrMessage, "needs a finalized upgrade") {
 			t.Errorf("a dry run ignores the hold: %v", tried.Error())
 		}
-		if c.session(1).cannotCommit() {
+		if c.parts(1).jobResources[jobs.Majority].Lacking() {
 			t.Error("the hold hides failing jobs")
 		}
 		post := func(path, want string) {
@@ -64,12 +65,12 @@ func TestUpgradeHold(t *testing.T) {
 
 		post("upgrade/finalize", "cluster_version:15")
 		for id := 1; id <= 3; id++ {
-			if got := c.session(id).features.Version(); got != feature.Latest {
+			if got := c.parts(id).features.Version(); got != feature.Latest {
 				t.Errorf("after the response, node %d has the cluster version %d", id, got)
 			}
 		}
 		post("upgrade/hold", "can_go_back_to:0.8")
-		if quotas := c.session(1).meta.Image().Security().Quotas; len(quotas) > 0 {
+		if quotas := c.parts(1).meta.Image().Security().Quotas; len(quotas) > 0 {
 			t.Errorf("a hold at a stored version is a quota: %v", quotas)
 		}
 		post("nodes/2/maintenance", "in_maintenance:true")
@@ -88,11 +89,11 @@ func TestTheVersionWaitsForEachNode(t *testing.T) {
 		wantAfterAMinute := func(want feature.Version, when string) {
 			t.Helper()
 			time.Sleep(time.Minute)
-			if got := c.session(1).features.Version(); got != want {
+			if got := c.parts(1).features.Version(); got != want {
 				t.Fatalf("%s, the cluster version is %d, want %d", when, got, want)
 			}
 		}
-		if got := c.session(1).features.Version(); got != feature.Latest {
+		if got := c.parts(1).features.Version(); got != feature.Latest {
 			t.Errorf("a new cluster begins with the version %d", got)
 		}
 
@@ -120,7 +121,7 @@ func TestHoldKeepsTheFormatOfTheRaftlog(t *testing.T) {
 				records = append(records, kgo.KeySliceRecord([]byte("k"), testkit.Noise(seed, 12<<10)))
 			}
 			testkit.NoErr(t, cl.ProduceSync(t.Context(), records...).FirstErr())
-			return c.session(1).rlog.Stats().PlacedBytes%vfs.BlockBytes != 0
+			return c.parts(1).rlog.Stats().PlacedBytes%vfs.BlockBytes != 0
 		}
 		for range 8 {
 			if refersToSharedBlocks() {
@@ -139,7 +140,7 @@ func TestHoldKeepsTheFormatOfTheRaftlog(t *testing.T) {
 func (c *trio) checkHoldIsNoQuota() {
 	cl := c.Client()
 	listed := testkit.Must(kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(c.t.Context(), cl))
-	if len(listed.Entries) > 0 || c.session(1).meta.Image().Security().LimitsClients() {
+	if len(listed.Entries) > 0 || c.parts(1).meta.Image().Security().LimitsClients() {
 		c.t.Errorf("the hold counts as a quota: %+v", listed)
 	}
 	q := &api.Quota{ClientID: feature.HoldClientID}

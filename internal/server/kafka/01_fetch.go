@@ -365,7 +365,7 @@ func (f *fetch) readPart(ctx context.Context, fp *fetchPart) error {
 	offset := fp.ask.offset
 	if isMirrored && offset > fp.p.HighWatermark() {
 		fp.marks()
-		if waits, err := f.h.cluster.Mirrors().Ahead(fp.mp, offset); waits || err != nil { // rule M8
+		if waits, err := f.h.mirrors.Ahead(fp.mp, offset); waits || err != nil { // rule M8
 			return err
 		}
 		if err := f.confirmHigh(ctx, fp); err != nil {

@@ -298,7 +298,7 @@ func (h *topicRequests) leaveToMirrors(
 	for i := range cmd.Topics {
 		names = append(names, cmd.Topics[i].Name)
 	}
-	for _, name := range h.cluster.Mirrors().Claims(ctx, names) {
+	for _, name := range h.mirrors.Claims(ctx, names) {
 		refused[name] = kerr.LeaderNotAvailable // the client asks again
 	}
 	cmd.Topics = slices.DeleteFunc(cmd.Topics, func(t metadata.NewTopic) bool { return refused[t.Name] != nil })

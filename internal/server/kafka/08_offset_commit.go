@@ -94,7 +94,7 @@ func (h *groupRequests) auditReset(r *wire.Request, req *kmsg.OffsetCommitReques
 // tellMirrors reports that a consumer group's offsets of some topics were reset or deleted.
 func (h *groupRequests) tellMirrors(group string, reset func(topic string) bool) {
 	if len(h.cluster.Image().Mirrors()) > 0 {
-		h.cluster.Mirrors().GroupReset(group, reset)
+		h.mirrors.GroupReset(group, reset)
 	}
 }
 

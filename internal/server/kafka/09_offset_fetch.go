@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	baseapi "chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/security/acl"
@@ -28,12 +29,12 @@ import (
 // From version 8 on, a request for all topics also gets the standstills, in the field baseapi.DetailTag. Only tools
 // send such requests.
 
-// Progress knows the past of the offsets of the consumer groups that this node coordinates.
+// Progress knows how far the groups that this node coordinates have come.
 type Progress interface {
 	// Standstill returns for how long a committed offset has not moved although it has lag.
 	Standstill(o group.CommittedOffset) baseapi.Standstill
-	// GroupEvents returns the recent past of a group.
-	GroupEvents(id string) baseapi.GroupEvents
+	// Spans asks the leaders of partitions for their log starts and high watermarks. Unknown ones are left out.
+	Spans(ctx context.Context, partitions []ident.RaftGroupID) map[ident.RaftGroupID][2]int64
 }
 
 func offsetFetch(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg.OffsetFetchRequest) kmsg.Response {
@@ -125,7 +126,7 @@ func (h *groupRequests) addStandstills(id string, topics []kmsg.OffsetFetchRespo
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			o := group.CommittedOffset{Group: id, Topic: t.Topic, Partition: p.Partition, Offset: p.Offset}
-			if still := h.cluster.Standstill(o); still.Seconds > 0 {
+			if still := h.progress.Standstill(o); still.Seconds > 0 {
 				detail, _ := json.Marshal(still) // it has only a number and a flag
 				p.UnknownTags.Set(baseapi.DetailTag, detail)
 			}

@@ -31,7 +31,7 @@ func joinGroup(h *groupRequests, ctx context.Context, r *wire.Request, req *kmsg
 	if err == nil && req.MemberID == "" && len(h.cluster.Image().Mirrors()) > 0 {
 		r.GiveBack()
 		done := waits(ctx)
-		err = h.cluster.Mirrors().AwaitArrival(ctx, req.Group, group.Subscribed(req), joinHold(req))
+		err = h.mirrors.AwaitArrival(ctx, req.Group, group.Subscribed(req), joinHold(req))
 		done()
 	}
 	if err != nil {

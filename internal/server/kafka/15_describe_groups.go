@@ -56,7 +56,7 @@ func describeGroups(
 
 // visibleEvents returns the past of a group as JSON, without the topics that the client may not describe.
 func (h *groupRequests) visibleEvents(r *wire.Request, id string) []byte {
-	events := h.cluster.GroupEvents(id)
+	events := h.groupEvents(id)
 	events.Removed = slices.DeleteFunc(events.Removed, func(lost baseapi.RemovedUnread) bool {
 		return !h.sees(r.Client(), acl.Describe, acl.Topic, lost.Topic)
 	})

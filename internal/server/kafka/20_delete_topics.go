@@ -53,7 +53,7 @@ func deleteTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *k
 			err = failf(kerr.InvalidRequest, "the topic is named more than once")
 		}
 		if err == nil {
-			err = protectSchemas(ctx, h.cluster, t.Name)
+			err = protectSchemas(ctx, h.schemas, t.Name)
 		}
 		if err == nil {
 			err = h.mutates(r, len(t.Partitions))
@@ -71,7 +71,7 @@ func deleteTopics(h *topicRequests, ctx context.Context, r *wire.Request, req *k
 	if len(topics) == 0 {
 		return resp
 	}
-	warnings, err := h.cluster.Deleting(ctx, topics, func() { h.submitDeletes(ctx, r, cmd, slots) })
+	warnings, err := h.backups.Deleting(ctx, topics, func() { h.submitDeletes(ctx, r, cmd, slots) })
 	for i, wt := range slots {
 		if err != nil {
 			h.deleteFailed(r.Key, wt, failf(kerr.RequestTimedOut, "%v", err))

@@ -41,7 +41,7 @@ func deleteRecords(
 			}
 		}
 		if err == nil {
-			err = protectSchemas(ctx, h.cluster, t.Name)
+			err = protectSchemas(ctx, h.schemas, t.Name)
 		}
 		for j := range rt.Partitions {
 			rp, wp := &rt.Partitions[j], &wt.Partitions[j]
@@ -73,7 +73,7 @@ func (h *offsetRequests) deleteBefore(
 	}
 	if t.Mirroring.Live() && !p.MirrorEnded() {
 		defer waits(ctx)()
-		low, err := h.cluster.Mirrors().DeleteRecords(ctx, t, req.Partition, req.Offset)
+		low, err := h.mirrors.DeleteRecords(ctx, t, req.Partition, req.Offset)
 		h.audit(r.Client(), recordsDeleted(t, req.Partition, max(low, req.Offset), err))
 		return low, err
 	}

@@ -107,7 +107,9 @@ func (h *txnRequests) mayInit(r *wire.Request, transactionalID *string) error {
 
 // newProducer returns the id and the epoch of a producer without a transactional id.
 func (h *txnRequests) newProducer(ctx context.Context) (id int64, epoch int16, err error) {
-	id, err = h.cluster.NextProducerID(ctx)
+	resume := waits(ctx)
+	id, err = h.producerIDs.NextProducerID(ctx)
+	resume()
 	if err == nil {
 		return id, 0, nil
 	}

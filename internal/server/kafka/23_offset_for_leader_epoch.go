@@ -39,7 +39,7 @@ func offsetForLeaderEpoch(
 	confirm.run()
 	if len(ofSources) > 0 {
 		done := waits(ctx)
-		h.cluster.Mirrors().EpochEnds(ctx, ofSources)
+		h.mirrors.EpochEnds(ctx, ofSources)
 		done()
 	}
 	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)

@@ -144,7 +144,7 @@ func (h *txnRequests) awaitMarkers(ctx context.Context, led map[ident.RaftGroupI
 			return
 		}
 		if !asked {
-			h.cluster.AskCoordinators(ctx)
+			h.txns.AskAbout(ctx, 0)
 		}
 		if !task.Sleep(ctx, 20*time.Millisecond) {
 			return

@@ -131,7 +131,7 @@ func (h *txnRequests) txnOfOffsets(
 	if t, ok := c.TxnRef(req.ProducerID, req.ProducerEpoch); ok {
 		return t, nil
 	}
-	t, err := h.cluster.Enlist(ctx, txn.Enlist{
+	t, err := h.txns.Enlist(ctx, txn.Enlist{
 		TransactionalID: req.TransactionalID,
 		ProducerID:      req.ProducerID,
 		Epoch:           req.ProducerEpoch,

@@ -26,7 +26,7 @@ func describeLogDirs(
 	}
 	img := h.cluster.Image()
 	dir := kmsg.DescribeLogDirsResponseDir{Dir: h.config.DataDir}
-	dir.TotalBytes, dir.UsableBytes = h.cluster.DiskBytes()
+	dir.TotalBytes, dir.UsableBytes = h.disk.Size()
 	add := func(t *metadata.Topic, wanted []int32) {
 		wt := kmsg.DescribeLogDirsResponseDirTopic{Topic: t.Name}
 		asked := map[int32]bool{}

@@ -37,7 +37,7 @@ func createPartitions(
 			err = failf(kerr.InvalidRequest, "the topic is named more than once")
 		}
 		if err == nil && added > 0 {
-			err = protectSchemas(ctx, h.cluster, rt.Topic)
+			err = protectSchemas(ctx, h.schemas, rt.Topic)
 		}
 		if err == nil {
 			err = claimPartitions(&left, added, int(rt.Count))

@@ -149,7 +149,7 @@ func (h *clusterRequests) electPreferred(ctx context.Context, all []election) fu
 			groups = append(groups, e.mp.RaftGroup)
 		}
 	}
-	failed := h.cluster.ElectPreferred(ctx, groups)
+	failed := h.others.ElectPreferred(ctx, groups)
 	return func(mp *metadata.Partition) error {
 		if err := failed[mp.RaftGroup]; err != nil {
 			return err

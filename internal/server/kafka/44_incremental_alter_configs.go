@@ -36,7 +36,7 @@ func incrementalAlterConfigs(
 		wr := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: all[i].typ, ResourceName: all[i].name}
 		wr.ErrorCode, wr.ErrorMessage = h.code(r.Key, all[i].err), message(all[i].err)
 		if all[i].typ == kmsg.ConfigResourceTypeGroupConfig && all[i].err == nil && !req.ValidateOnly {
-			if problem := h.cluster.Shares().Unfit(all[i].name); problem != "" {
+			if problem := h.queues.Unfit(all[i].name); problem != "" {
 				wr.UnknownTags.Set(baseapi.DetailTag, []byte(problem))
 			}
 		}

@@ -70,7 +70,9 @@ func (h *securityRequests) disconnectIfDeleted(ctx context.Context, name string)
 	}
 	ctx, cancel := context.WithTimeout(ctx, adminTimeout)
 	defer cancel()
-	_, silent := h.cluster.Disconnect(ctx, name)
+	resume := waits(ctx)
+	_, silent := h.disconnect(ctx, name)
+	resume()
 	if len(silent) == 0 {
 		return nil
 	}

@@ -60,7 +60,7 @@ func (h *clusterRequests) metaQuorum(ctx context.Context) (leaders.Quorum, error
 	if !ok {
 		return leaders.Quorum{}, failf(kerr.NotLeaderForPartition, "the metadata has no leader")
 	}
-	q, err := h.cluster.MetaQuorum(ctx, leader)
+	q, err := h.others.MetaQuorum(ctx, leader)
 	switch {
 	case err != nil:
 		return q, failf(kerr.NotLeaderForPartition, "node %d leads the metadata and does not answer: %v", leader, err)

@@ -28,7 +28,7 @@ func unregisterBroker(
 	if err == nil {
 		retire := &metadata.RetireBroker{Node: node, Forever: true}
 		_, err = h.execute(ctx, r.Client(), retire, func(signed metadata.Command) (any, error) {
-			return nil, h.cluster.RemoveNode(ctx, signed, node)
+			return nil, h.others.RemoveNode(ctx, signed, node)
 		})
 	}
 	if err != nil {

@@ -114,5 +114,5 @@ func (h *groupRequests) awaitArrival(ctx context.Context, r *wire.Request, b *gr
 	}
 	r.GiveBack()
 	defer waits(ctx)()
-	return h.cluster.Mirrors().AwaitArrival(ctx, b.Group, topics, heartbeatHold)
+	return h.mirrors.AwaitArrival(ctx, b.Group, topics, heartbeatHold)
 }

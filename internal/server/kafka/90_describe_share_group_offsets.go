@@ -135,7 +135,7 @@ func (h *shareRequests) addQueues(
 		}
 	}
 	defer waits(ctx)()
-	for i, q := range h.cluster.DescribeQueues(ctx, id, in) {
+	for i, q := range h.views.Describe(ctx, id, in) {
 		detail, err := json.Marshal(q)
 		if err != nil {
 			return err
@@ -188,5 +188,5 @@ func (h *shareRequests) spansOf(
 		groups[i] = mp.RaftGroup
 	}
 	defer waits(ctx)()
-	return h.cluster.Spans(ctx, groups)
+	return h.progress.Spans(ctx, groups)
 }

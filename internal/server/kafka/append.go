@@ -27,7 +27,7 @@ type checkedBatch struct {
 
 // checkDisk returns an error if the node takes no records now.
 func (h *produceRequests) checkDisk() error {
-	if h.cluster.Full() {
+	if h.disk.Full() {
 		return failf(kerr.KafkaStorageError, "the disk of node %d has no free space for more records", h.cluster.Self())
 	}
 	return nil
@@ -59,7 +59,7 @@ func (h *produceRequests) appendBatch(
 
 	// A mirror has created the partition. The write may be refused, wait for the cutover, or go to the source.
 	if b.mp.FirstTerm != 0 {
-		return h.cluster.Mirrors().Append(b.mp, batch, b.opt, done)
+		return h.mirrors.Append(b.mp, batch, b.opt, done)
 	}
 	b.p.Append(batch, b.opt, done)
 	return false

@@ -15,7 +15,7 @@ func TestAuditOfValuesAndOffsets(t *testing.T) {
 	f := newFakeCluster(t)
 	prepare(t, f)
 	var lines bytes.Buffer
-	h := NewHandler(Options{Cluster: f, Audit: audit.New(slog.New(slog.NewTextHandler(&lines, nil)))})
+	h := handlerOver(f, Options{Audit: audit.New(slog.New(slog.NewTextHandler(&lines, nil)))})
 	commit := &kmsg.OffsetCommitRequest{
 		Version: 8, Group: "billing", Generation: -1,
 		Topics: []kmsg.OffsetCommitRequestTopic{{

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	baseapi "chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/metadata"
@@ -17,23 +18,35 @@ import (
 	"chronik/internal/storage/txnmarker"
 )
 
-// Cluster is the node that a Handler serves, with its view of the other nodes. Each type in requests.go has only the
-// sides that its requests need. All methods are called from many goroutines.
-type Cluster interface {
-	Metadata
+// Services are the parts of the node that a Handler uses. Each type in requests.go has only those that its requests
+// need. All are required, and are called from many goroutines.
+type Services struct {
+	Metadata     Metadata
+	Leaders      Leaders
+	Replicas     Replicas
+	Disk         Disk
+	Nodes        Nodes
+	Transactions Transactions
+	ProducerIDs  ProducerIDs
+	Mirrors      Mirrors
+	Tiers        Tiers
+	Backups      Backups
+	Schemas      Schemas
+	Shares       Shares
+	ShareViews   ShareViews
+	Progress     Progress
+	// GroupEvents returns the recent past of a group that this node coordinates.
+	GroupEvents func(id string) baseapi.GroupEvents
+	// Disconnect closes a user's connections on all nodes. It returns their number and the nodes that did not answer. A
+	// deleted user cannot log in again.
+	Disconnect func(ctx context.Context, user string) (closed int, silent []ident.NodeID)
+}
+
+// clusterView joins the three services that nearly all requests need.
+type clusterView struct {
+	waitingMetadata
 	Leaders
 	Replicas
-	Transactions
-	Disk
-	Admin
-	Mirroring
-	ShareGroups
-	Progress
-	Tiers
-	Backups
-	Schemas
-	// Config returns the node's settings. They do not change; NewHandler calls it once.
-	Config() Config
 }
 
 // Metadata is the cluster's metadata, which has the topics, nodes, users and ACLs.
@@ -91,21 +104,22 @@ type Transactions interface {
 	// Enlist gets the TxnRef of the open transaction from the coordinator of its transactional id, on any node. It
 	// waits for a moment if no coordinator serves. Errors are of type *kerr.Error.
 	Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRef, error)
-	// AskCoordinators asks whether the transactions that are open in this node's partitions are over. Those that are
-	// get their markers a little later.
-	AskCoordinators(ctx context.Context)
+	// AskAbout asks whether the transactions that are open in this node's partitions for longer than a time are over.
+	// Those that are get their markers a little later.
+	AskAbout(ctx context.Context, olderThan time.Duration)
+}
+
+// ProducerIDs gives out producer ids.
+type ProducerIDs interface {
 	// NextProducerID returns a new producer id. Its errors are those of Submit.
 	NextProducerID(ctx context.Context) (int64, error)
 }
 
-// Admin asks and changes other nodes for an administrator.
-type Admin interface {
+// Nodes asks and changes other nodes for an administrator.
+type Nodes interface {
 	// RemoveNode removes a node from the cluster for good, with the command RetireBroker. While the node has replicas,
 	// the error is one of Refused.
 	RemoveNode(ctx context.Context, retire metadata.Command, node ident.NodeID) error
-	// Disconnect closes a user's connections on all nodes. It returns their number and the nodes that did not answer. A
-	// deleted user cannot log in again.
-	Disconnect(ctx context.Context, user string) (closed int, silent []ident.NodeID)
 	// ElectPreferred hands the leadership of each Raft group to its preferred leader, and waits until these lead or ctx
 	// ends. The result has an error for each one whose leader did not change.
 	ElectPreferred(ctx context.Context, groups []ident.RaftGroupID) map[ident.RaftGroupID]*metadata.Error
@@ -127,9 +141,6 @@ type Backups interface {
 	Deleting(ctx context.Context, topics []*metadata.Topic, remove func()) (map[metadata.TopicID]string, error)
 }
 
-// Mirroring has the mirrors of the node.
-type Mirroring interface{ Mirrors() Mirrors }
-
 // Mirrors answers for topics that are copied from another cluster. Package mirror documents the methods.
 type Mirrors interface {
 	Append(mp *metadata.Partition, batch []byte, opt partition.AppendOptions, done func(partition.AppendResult)) bool
@@ -143,8 +154,8 @@ type Mirrors interface {
 
 // Disk is the disk of this node.
 type Disk interface {
-	// DiskBytes returns the size of the data directory's file system and its free bytes; -1 if they are unknown.
-	DiskBytes() (total, free int64)
+	// Size returns the size of the data directory's file system and its free bytes; -1 if they are unknown.
+	Size() (total, free int64)
 	// Full reports whether only the disk reserve is free. Records are then refused.
 	Full() bool
 }

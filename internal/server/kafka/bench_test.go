@@ -34,7 +34,7 @@ func (o *oneFake) Partition(ident.RaftGroupID) Partition { return o.p }
 func BenchmarkProduce(b *testing.B) {
 	f := newFakeCluster(b)
 	f.topic("orders", 1, nil)
-	h := NewHandler(Options{Cluster: &oneFake{f, nothing{newFakePartition()}}})
+	h := handlerOver(&oneFake{f, nothing{newFakePartition()}}, Options{})
 	builder := record.Builder{}
 	for range 16 {
 		builder.Append(record.Record{Timestamp: now(), Key: []byte("k"), Value: make([]byte, 1000)})
@@ -55,7 +55,7 @@ func BenchmarkProduce(b *testing.B) {
 func BenchmarkRight(b *testing.B) {
 	f := newFakeCluster(b)
 	f.topic("orders", 1, nil)
-	h := NewHandler(Options{Cluster: f})
+	h := handlerOver(f, Options{})
 	cmd := &metadata.AlterACLs{Create: []acl.ACL{right{acl.Write, acl.Topic}.acl()}}
 	for i := range 999 {
 		a := right{acl.Write, acl.Topic}.acl()

@@ -42,7 +42,7 @@ func newChangeScene(t *testing.T) *changeScene {
 	}})
 	log := audit.New(slog.New(slog.NewTextHandler(&s.lines, nil)))
 	t.Cleanup(log.Close)
-	s.h = NewHandler(Options{Cluster: s.f, Audit: log})
+	s.h = handlerOver(s.f, Options{Audit: log})
 	return s
 }
 

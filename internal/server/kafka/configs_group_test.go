@@ -159,7 +159,7 @@ func TestNodeBoundsTheSettingsOfGroups(t *testing.T) {
 		"group.consumer.min.session.timeout.ms": "1000", "group.consumer.session.timeout.ms": "10000",
 	}}))
 	f := newFakeClusterOn(t, metadata.NewNodeCache(groupconfig.NewNode(cfg)))
-	h := NewHandler(Options{Cluster: f})
+	h := handlerOver(f, Options{})
 	tries := "25" // as if a node with wider bounds had accepted it
 	f.apply(&metadata.AlterGroupConfigs{Resources: []metadata.AlterResource{{
 		Type: metadata.ResourceGroup, Name: "g",

@@ -96,7 +96,7 @@ func (h *configRequests) checkNotRemote(ctx context.Context, topics []string) er
 	if len(topics) == 0 {
 		return nil
 	}
-	for _, remote := range h.cluster.RemoteTopics(ctx) {
+	for _, remote := range h.tiers.RemoteTopics(ctx) {
 		if slices.Contains(topics, remote) {
 			return failf(kerr.InvalidConfig, "topic %s cannot be compacted while some of its records are only in the "+
 				"object store; wait until the retention has removed them, or delete them", remote)

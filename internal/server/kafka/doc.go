@@ -16,7 +16,8 @@
 //	api.go            the served APIs with their versions and rights
 //	requests.go       the parts that each kind of request may use
 //	NN_name.go        the handler of API key NN
-//	backend.go        the node, as this package sees it
+//	backend.go        the services of the node that this package uses
+//	authorizer.go     its decisions about permissions, for other protocols
 //	rights.go         the rights of clients
 //	rights_current.go what keeps stale users and ACLs from deciding
 //	audit.go          the audit lines of changes
@@ -31,7 +32,7 @@
 // the handler, which passes a batch on as a slice of them. A handler that answers later never gets the state of its
 // connection (api.go).
 //
-// Crash argument: nothing here is durable, all durable state is behind Cluster. Fetch sessions and the
+// Crash argument: nothing here is durable, all durable state is behind Services. Fetch sessions and the
 // latest connections of transactional producers are of no use after a restart, because all connections end with the
 // process. Clients then have their whole quota again.
 //

@@ -61,6 +61,12 @@ func (f *fakeCluster) Shares() *share.Queues {
 	return s.queues
 }
 
+func (f *fakeCluster) Open(s share.Source, wake func()) (*share.Reader, error) {
+	return f.Shares().Open(s, wake)
+}
+
+func (f *fakeCluster) Unfit(group string) string { return f.Shares().Unfit(group) }
+
 func (p *fakePartition) LeaderSince() time.Time { return p.leaderSince }
 
 func (*fakePartition) CleanOffset() int64 { return 0 }
@@ -92,7 +98,7 @@ func (f *fakeCluster) Spans(_ context.Context, partitions []ident.RaftGroupID) m
 }
 
 // DescribeQueues gives each partition its start offset as the number of waiting jobs.
-func (f *fakeCluster) DescribeQueues(
+func (f *fakeCluster) Describe(
 	_ context.Context, _ string, in []group.PartitionShareState,
 ) (all []baseapi.PartitionQueue) {
 	for _, p := range in {

@@ -235,7 +235,6 @@ func (f *fakeCluster) ReadMetadata(context.Context) error {
 
 func (f *fakeCluster) Image() *metadata.Image { return f.cache.Image() }
 func (f *fakeCluster) Self() ident.NodeID     { return fakeSelf }
-func (f *fakeCluster) Config() Config         { return f.cfg }
 
 func (f *fakeCluster) Leader(g ident.RaftGroupID) (ident.NodeID, int32, bool) {
 	l := f.leaders.Get(g)
@@ -308,8 +307,8 @@ func (f *fakeCluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRe
 	return a.TxnRef, a.err
 }
 
-// AskCoordinators ends the transactions of producer 7, unless they go on.
-func (f *fakeCluster) AskCoordinators(context.Context) {
+// AskAbout ends the transactions of producer 7, unless they go on.
+func (f *fakeCluster) AskAbout(context.Context, time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, p := range f.parts {
@@ -341,12 +340,31 @@ func (f *fakeCluster) mark(g ident.RaftGroupID, ms []txnmarker.Marker, done func
 	done(nil)
 }
 
-func (f *fakeCluster) DiskBytes() (total, free int64) { return 1 << 40, 1 << 39 }
+func (f *fakeCluster) Size() (total, free int64) { return 1 << 40, 1 << 39 }
 
-// Mirrors is never called: internal/mirror has the tests of mirrored topics.
-func (f *fakeCluster) Mirrors() Mirrors { return nil }
+// fakeNode is a fakeCluster, or a type that replaces some of its methods.
+type fakeNode interface {
+	Metadata
+	Replicas
+	fake() *fakeCluster
+}
 
-func (f *fakeCluster) OwnsSchemas(context.Context) (bool, error) { return false, nil }
+func (f *fakeCluster) fake() *fakeCluster { return f }
+
+// handlerOver returns a Handler whose services are fakes. It has no mirrors: internal/mirror has the tests of mirrored
+// topics.
+func handlerOver(node fakeNode, opt Options) *Handler {
+	f := node.fake()
+	opt.Config = f.cfg
+	opt.Services = Services{
+		Metadata: node, Replicas: node, Leaders: f, Disk: f, Nodes: f, Transactions: f, ProducerIDs: f, Tiers: f,
+		Backups: f, Schemas: f, Shares: f, ShareViews: f, Progress: f, GroupEvents: f.GroupEvents,
+		Disconnect: f.Disconnect,
+	}
+	return NewHandler(opt)
+}
+
+func (f *fakeCluster) OwnsTopic(context.Context) (bool, error) { return false, nil }
 
 func (f *fakeCluster) RemoteTopics(context.Context) []string { return f.remoteTopics }
 

@@ -18,7 +18,7 @@ func TestFeaturesFollowTheOldestNode(t *testing.T) {
 	} {
 		f := newFakeCluster(t)
 		f.older = map[ident.NodeID]feature.Version{2: known.Since()}
-		h := NewHandler(Options{Cluster: f})
+		h := handlerOver(f, Options{})
 		req := &kmsg.ApiVersionsRequest{Version: 4, ClientSoftwareName: "a", ClientSoftwareVersion: "1"}
 		levels := map[string]int16{}
 		for _, f := range roundTrip[*kmsg.ApiVersionsResponse](t, h, req).FinalizedFeatures {

@@ -29,7 +29,7 @@ func TestReadersOfABacklogGiveWay(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeCluster(t)
 				asked := 0
-				h := NewHandler(Options{Cluster: f, Yield: func(ctx context.Context, n int) error {
+				h := handlerOver(f, Options{Yield: func(ctx context.Context, n int) error {
 					asked = n
 					select {
 					case <-time.After(c.yield):

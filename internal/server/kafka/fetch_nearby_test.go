@@ -37,7 +37,7 @@ func newRacked(t *testing.T, rack string) *racked {
 	}
 	p := f.topic("orders", 1, nil)[0]
 	appendRecords(t, p, 1, 2, 3)
-	return &racked{newSessionClient(t, NewHandler(Options{Cluster: f, Metrics: m})), f, p, reg, rack}
+	return &racked{newSessionClient(t, handlerOver(f, Options{Metrics: m})), f, p, reg, rack}
 }
 
 // atFollower returns a consumer in the rack of node 1, which follows node 2 in epoch 6.

@@ -11,7 +11,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/security/quota"
 	"chronik/internal/server/producerids"
@@ -21,8 +20,10 @@ import (
 
 // Options configure a Handler.
 type Options struct {
-	// Cluster is the node and, through it, the cluster. Required.
-	Cluster Cluster
+	// Services are the node and, through it, the cluster. Required.
+	Services Services
+	// Config has the settings of the node. Required.
+	Config Config
 	// Metrics counts requests and errors; nil: in a registry that nobody reads.
 	Metrics *Metrics
 	// Wall returns the date, for the limits of timestamps; nil: time.Now.
@@ -78,7 +79,7 @@ type Handler struct {
 
 var _ wire.Handler = (*Handler)(nil)
 
-// NewHandler returns a Handler over a cluster.
+// NewHandler returns a Handler over the services of a node.
 func NewHandler(opt Options) *Handler {
 	wall, log := opt.Wall, opt.Logger
 	if wall == nil {
@@ -91,7 +92,9 @@ func NewHandler(opt Options) *Handler {
 	if opt.Metrics == nil {
 		opt.Metrics, _ = NewMetrics(prometheus.NewRegistry()) // no name is taken in a new registry
 	}
-	cluster, config := waitingCluster{opt.Cluster}, opt.Cluster.Config()
+	node, config := opt.Services, opt.Config
+	cluster := &clusterView{waitingMetadata{node.Metadata}, node.Leaders, node.Replicas}
+	txns := waitingTransactions{node.Transactions}
 
 	rights := &access{cluster, opt.Audit, opt.LeaseExpired}
 	codes := &errorCodes{log, opt.Metrics}
@@ -104,7 +107,10 @@ func NewHandler(opt Options) *Handler {
 	sessions := newFetchSessions(config.MaxFetchSessions, cmp.Or(opt.SessionBytes, maxSessionsBytes), opt.Metrics)
 	shared := &shareSessions{all: map[shareMember]*shareSession{}}
 	recompressions, reads := opt.decompressionSlots(maxRecompressions), make(chan struct{}, maxReads)
-	topics := topicRequests{rights, codes, view, settings, limits, sender, cluster, &config, &noRoom{}}
+	topics := topicRequests{
+		rights, codes, view, settings, limits, sender, cluster, node.Mirrors, node.Backups, node.Schemas, &config,
+		&noRoom{},
+	}
 	streams := &streamsProblems{topics: &topics, coordinators: shards, groups: map[string]*troubled{}}
 	return &Handler{
 		cluster: cluster,
@@ -114,24 +120,32 @@ func NewHandler(opt Options) *Handler {
 		quotas:  limits,
 
 		produce: produceRequests{
-			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime,
+			rights, codes, view, settings, cluster, txns, node.Disk, node.Mirrors, opt.Producers, wall, opt.AppendTime,
 			expiredBatches{},
 			pendingRetries{},
 			recompressions,
 			inspections{opt.Validator, opt.decompressionSlots(maxLargeInspections)},
 		},
 		fetch: fetchRequests{
-			rights, codes, view, settings, limits, cluster, sessions, opt.Metrics, opt.Yield,
+			rights, codes, view, settings, limits, cluster, node.Mirrors, sessions, opt.Metrics, opt.Yield,
 			reads,
 		},
-		offsets:    offsetRequests{rights, codes, view, settings, sender, cluster},
-		topics:     topics,
-		groups:     groupRequests{rights, codes, view, sender, shards, cluster, streams},
-		shares:     shareRequests{rights, codes, view, limits, shards, cluster, shared, reads},
-		txns:       txnRequests{rights, codes, shards, late, cluster, wall},
-		configs:    configRequests{rights, codes, settings, sender, cluster, &config, wall},
-		security:   securityRequests{rights, codes, sender, cluster, wall},
-		admin:      clusterRequests{rights, codes, view, sender, cluster, &config, wall},
+		offsets: offsetRequests{rights, codes, view, settings, sender, cluster, node.Mirrors, node.Schemas},
+		topics:  topics,
+		groups: groupRequests{
+			rights, codes, view, sender, shards, cluster, node.Mirrors, node.Progress, node.GroupEvents, streams,
+		},
+		shares: shareRequests{
+			rights, codes, view, limits, shards, cluster, node.Shares, node.ShareViews, node.Progress, shared, reads,
+		},
+		txns: txnRequests{rights, codes, shards, late, cluster, txns, node.ProducerIDs, wall},
+		configs: configRequests{
+			rights, codes, settings, sender, cluster, node.Tiers, node.Schemas, node.Shares, &config, wall,
+		},
+		security: securityRequests{rights, codes, sender, cluster, node.Disconnect, wall},
+		admin: clusterRequests{
+			rights, codes, view, sender, cluster, node.Disk, waitingNodes{node.Nodes}, &config, wall,
+		},
 		connection: connectionRequests{rights, codes, cluster},
 	}
 }
@@ -144,16 +158,6 @@ func (h *Handler) Versions(key int16) (minVersion, maxVersion int16, ok bool) {
 		return 0, 0, false
 	}
 	return 0, a.newest, true
-}
-
-// May reports whether a client may do something with a resource. It is for requests in other protocols (A18).
-func (h *Handler) May(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
-	return h.access.may(c, op, typ, name)
-}
-
-// Sees is May for an item of a list: a refusal is not recorded.
-func (h *Handler) Sees(c *acl.Client, op acl.Operation, typ acl.Resource, name string) bool {
-	return h.access.sees(c, op, typ, name)
 }
 
 // Admit returns how long a new connection from an address has to wait. It charges the address unless that is longer

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func newHandler(t testing.TB) (*Handler, *fakeCluster) {
 	f := newFakeCluster(t)
-	h := NewHandler(Options{Cluster: f})
+	h := handlerOver(f, Options{})
 	t.Cleanup(func() {
 		if all := h.Panics(); all != nil {
 			t.Errorf("contained panics: %+v", all)
@@ -148,7 +148,7 @@ func TestMetricsCountRequestsAndErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := NewHandler(Options{Cluster: f, Metrics: m})
+	h := handlerOver(f, Options{Metrics: m})
 	req := kmsg.NewPtrMetadataRequest()
 	req.Version = 9
 	topic := kmsg.NewMetadataRequestTopic()
@@ -197,7 +197,7 @@ func prepare(t testing.TB, f *fakeCluster) {
 	parts := f.topicWithID(preparedID, "orders", 2, nil)
 	appendRecords(t, parts[0], 1000, 2000, 3000)
 	withShards(t, f)
-	h := NewHandler(Options{Cluster: f})
+	h := handlerOver(f, Options{})
 	resp := roundTrip[*kmsg.OffsetCommitResponse](t, h, commitOf(9, "sums"))
 	wantCode(t, "prepare", resp.Topics[0].Partitions[0].ErrorCode, nil)
 	f.apply(&metadata.CreateTxnCoordinators{Partitions: 2, ReplicationFactor: 3})

@@ -72,7 +72,7 @@ func TestCutOffNodeSendsClientsAway(t *testing.T) {
 			for _, node := range tc.away {
 				f.down[node] = true
 			}
-			conn, answers := pipe(t, NewHandler(Options{Cluster: f})), 0
+			conn, answers := pipe(t, handlerOver(f, Options{})), 0
 			write := produceOf("here", 1, batchOf(t, record.None, now()))
 			for answers < rounds && (!tc.writes || getsAnswer(conn, write)) && getsAnswer(conn, tc.req) {
 				answers++
@@ -110,7 +110,7 @@ func TestFindCoordinatorWaitsForAnElection(t *testing.T) {
 			time.Sleep(time.Minute) // so this is no hand-over
 			defer time.AfterFunc(c.election, func() { f.ledBy(2, shards...) }).Stop()
 			req := &kmsg.FindCoordinatorRequest{Version: 2, CoordinatorKey: "g"}
-			got := roundTrip[*kmsg.FindCoordinatorResponse](t, NewHandler(Options{Cluster: f}), req)
+			got := roundTrip[*kmsg.FindCoordinatorResponse](t, handlerOver(f, Options{}), req)
 			if got.NodeID != c.want {
 				t.Errorf("with an election after %v: %+v", c.election, got)
 			}

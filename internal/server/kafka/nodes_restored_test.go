@@ -32,7 +32,7 @@ func TestRestoredClusterNamesOnlyItsOwnNodes(t *testing.T) {
 	f.moveLeader("orders", 0, 2, 99)
 	f.ledBy(2, f.Image().Coordinators...)
 	f.down[3] = true
-	h := NewHandler(Options{Cluster: f})
+	h := handlerOver(f, Options{})
 	fetch := fetchOf("orders", 0, 0)
 	fetch.Version, fetch.Topics[0].TopicID = 16, f.Image().Topic("orders").ID
 	naming := func(host string) (keys []int16) {

@@ -38,7 +38,7 @@ func TestPanicEndsOnlyItsConnection(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var log bytes.Buffer
 			f := newFakeCluster(t)
-			h := NewHandler(Options{Cluster: f, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+			h := handlerOver(f, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 			parts := f.topic("orders", 2, nil)
 			parts[0].hold = true
 			parts[1].onAppend, parts[1].onReadIndex = bug, bug

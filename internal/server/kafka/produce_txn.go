@@ -69,7 +69,7 @@ func (c *produce) appendTxn() {
 // batches keep their order. A V1 client has added the partitions before.
 func (c *produce) enlist(groups []ident.RaftGroupID) (txnmarker.TxnRef, error) {
 	first := &c.inTxn[0]
-	t, err := c.h.cluster.Enlist(c.ctx, txn.Enlist{
+	t, err := c.h.txns.Enlist(c.ctx, txn.Enlist{
 		TransactionalID: *c.req.TransactionID, ProducerID: first.ProducerID(), Epoch: first.ProducerEpoch(),
 		RaftGroups: groups, Add: c.req.Version >= joinsByItself,
 	})

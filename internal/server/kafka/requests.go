@@ -4,11 +4,13 @@ import (
 	"context"
 	"time"
 
+	baseapi "chronik/internal/base/api"
+	"chronik/internal/base/ident"
 	"chronik/internal/server/producerids"
 )
 
 // The handlers of requests are functions. Their first parameter is one of the types below, which names all that the
-// requests of its subject may touch: parts with methods of their own, such as access, and sides of the node
+// requests of its subject may touch: parts with methods of their own, such as access, and services of the node
 // (backend.go).
 
 // produceRequests answers Produce.
@@ -21,10 +23,10 @@ type produceRequests struct {
 		Metadata
 		Leaders
 		Replicas
-		Transactions
-		Disk
-		Mirroring
 	}
+	txns             Transactions
+	disk             Disk
+	mirrors          Mirrors
 	producers        *producerids.Limit // nil: there is none
 	wall, appendTime func() time.Time
 	expired          expiredBatches
@@ -44,8 +46,8 @@ type fetchRequests struct {
 	cluster interface {
 		Metadata
 		Leaders
-		Mirroring
 	}
+	mirrors  Mirrors
 	sessions *fetchSessions
 	metrics  *Metrics
 	yield    func(ctx context.Context, n int) error // see Options
@@ -61,11 +63,9 @@ type offsetRequests struct {
 	*nodes
 	*topicSettings
 	*commands
-	cluster interface {
-		Metadata
-		Mirroring
-		Schemas
-	}
+	cluster Metadata
+	mirrors Mirrors
+	schemas Schemas
 }
 
 // topicRequests answers questions about topics, creates, extends and deletes them.
@@ -79,12 +79,12 @@ type topicRequests struct {
 	cluster interface {
 		Metadata
 		Leaders
-		Mirroring
-		Backups
-		Schemas
 	}
-	config *Config
-	noRoom *noRoom
+	mirrors Mirrors
+	backups Backups
+	schemas Schemas
+	config  *Config
+	noRoom  *noRoom
 }
 
 // groupRequests is for consumer groups and their offsets.
@@ -97,10 +97,11 @@ type groupRequests struct {
 	cluster interface {
 		Metadata
 		Replicas
-		Mirroring
-		Progress
 	}
-	streams *streamsProblems
+	mirrors     Mirrors
+	progress    Progress
+	groupEvents func(id string) baseapi.GroupEvents // see Services
+	streams     *streamsProblems
 }
 
 // txnRequests is for producer ids and transactions.
@@ -112,9 +113,10 @@ type txnRequests struct {
 	cluster interface {
 		Metadata
 		Replicas
-		Transactions
 	}
-	wall func() time.Time
+	txns        Transactions
+	producerIDs ProducerIDs
+	wall        func() time.Time
 }
 
 // configRequests shows and alters settings.
@@ -126,12 +128,12 @@ type configRequests struct {
 	cluster interface {
 		Metadata
 		Leaders
-		Tiers
-		Schemas
-		ShareGroups
 	}
-	config *Config
-	wall   func() time.Time
+	tiers   Tiers
+	schemas Schemas
+	queues  Shares
+	config  *Config
+	wall    func() time.Time
 }
 
 // securityRequests is for users, ACLs and quotas.
@@ -139,11 +141,9 @@ type securityRequests struct {
 	*access
 	*errorCodes
 	*commands
-	cluster interface {
-		Metadata
-		Admin
-	}
-	wall func() time.Time
+	cluster    Metadata
+	disconnect func(ctx context.Context, user string) (int, []ident.NodeID) // see Services
+	wall       func() time.Time
 }
 
 // clusterRequests is for nodes and the places of replicas and leaders.
@@ -156,9 +156,9 @@ type clusterRequests struct {
 		Metadata
 		Leaders
 		Replicas
-		Disk
-		Admin
 	}
+	disk   Disk
+	others Nodes
 	config *Config
 	wall   func() time.Time
 }

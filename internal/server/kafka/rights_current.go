@@ -119,7 +119,3 @@ func (a *access) confirm(ctx context.Context, c *acl.Client) error {
 	}
 	return err
 }
-
-// Confirm is for changes in other protocols, which call May afterwards. It returns nil when this node's users and ACLs
-// are current, and the client's credentials are still valid. ctx must have a deadline.
-func (h *Handler) Confirm(ctx context.Context, c *acl.Client) error { return h.access.confirm(ctx, c) }

@@ -16,8 +16,8 @@ var resourceWords = map[acl.Resource]string{
 
 // MissingPermission returns what a client lacks for a request of a served API about a resource, or "". Without a name,
 // any resource of the type is enough. No refusal is recorded.
-func (h *Handler) MissingPermission(c *acl.Client, key kmsg.Key, typ acl.Resource, name string) string {
-	a := &access{cluster: h.access.cluster}
+func (z *Authorizer) MissingPermission(c *acl.Client, key kmsg.Key, typ acl.Resource, name string) string {
+	a := &access{cluster: z.access.cluster}
 	needed := &lookup(key).needs
 	switch key {
 	case kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.AlterUserSCRAMCredentials:

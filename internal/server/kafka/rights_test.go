@@ -231,7 +231,7 @@ func askWith(t *testing.T, c *tested, version int16, rights []right) kmsg.Respon
 	}
 	req := build(version)
 	req.SetVersion(version)
-	return as[kmsg.Response](t, NewHandler(Options{Cluster: f}), userClient, req)
+	return as[kmsg.Response](t, handlerOver(f, Options{}), userClient, req)
 }
 
 // allow gives userClient permissions.
@@ -366,7 +366,7 @@ func TestForbiddenIsLikeMissing(t *testing.T) {
 			req := calls[a.key].req(version)
 			req.SetVersion(version)
 			answers = append(answers,
-				as[kmsg.Response](t, NewHandler(Options{Cluster: f}), userClient, req).AppendTo(nil))
+				as[kmsg.Response](t, handlerOver(f, Options{}), userClient, req).AppendTo(nil))
 		}
 		if !bytes.Equal(answers[0], answers[1]) {
 			t.Errorf("%s version %d: %q with the resources, %q without them", a.name, version, answers[0], answers[1])
@@ -548,7 +548,7 @@ func TestAuditModeRefusesNothing(t *testing.T) {
 		version := max(c.min, c.max)
 		req := calls[c.key].req(version)
 		req.SetVersion(version)
-		if got := refusalsOf(as[kmsg.Response](t, NewHandler(Options{Cluster: f}), userClient, req)); got != nil {
+		if got := refusalsOf(as[kmsg.Response](t, handlerOver(f, Options{}), userClient, req)); got != nil {
 			t.Errorf("%s: %v", lookup(c.key).name, got)
 		}
 	}
@@ -614,7 +614,7 @@ func TestChangesAreRecorded(t *testing.T) {
 		f := newFakeCluster(t)
 		prepare(t, f)
 		var lines bytes.Buffer
-		h := NewHandler(Options{Cluster: f, Audit: audit.New(slog.New(slog.NewTextHandler(&lines, nil)))})
+		h := handlerOver(f, Options{Audit: audit.New(slog.New(slog.NewTextHandler(&lines, nil)))})
 		req := calls[c.key].req(lookup(c.key).newest)
 		req.SetVersion(lookup(c.key).newest)
 		as[kmsg.Response](t, h, userClient, req)
@@ -632,7 +632,7 @@ func TestAuditModeRecordsNamedTopics(t *testing.T) {
 		prepare(t, f)
 		f.secure(metadata.ACLAudit)
 		var lines bytes.Buffer
-		h := NewHandler(Options{Cluster: f, Audit: audit.New(slog.New(slog.NewTextHandler(&lines, nil)))})
+		h := handlerOver(f, Options{Audit: audit.New(slog.New(slog.NewTextHandler(&lines, nil)))})
 		req := calls[key].req(9)
 		req.SetVersion(9)
 		as[kmsg.Response](t, h, userClient, req)

@@ -15,8 +15,8 @@ import (
 
 // Schemas is the schema registry.
 type Schemas interface {
-	// OwnsSchemas reports whether Chronik's registry has taken over its topic.
-	OwnsSchemas(ctx context.Context) (bool, error)
+	// OwnsTopic reports whether Chronik's registry has taken over its topic.
+	OwnsTopic(ctx context.Context) (bool, error)
 }
 
 // protectSchemas returns an error if a topic has the schemas of Chronik's registry, or if nobody can tell.
@@ -25,7 +25,7 @@ func protectSchemas(ctx context.Context, s Schemas, topic string) error {
 		return nil
 	}
 	defer waits(ctx)()
-	owns, err := s.OwnsSchemas(ctx)
+	owns, err := s.OwnsTopic(ctx)
 	if err != nil {
 		return failf(kerr.LeaderNotAvailable, "%v", err)
 	}
@@ -44,9 +44,9 @@ func (h *configRequests) keepSchemasCompacted(ctx context.Context, a *alteration
 		return nil
 	}
 	if slices.ContainsFunc(a.ops, func(op metadata.ConfigAlterOp) bool { return op.Name == policy }) {
-		return protectSchemas(ctx, h.cluster, a.name)
+		return protectSchemas(ctx, h.schemas, a.name)
 	}
-	if r.own[policy] == compact && protectSchemas(ctx, h.cluster, a.name) != nil {
+	if r.own[policy] == compact && protectSchemas(ctx, h.schemas, a.name) != nil {
 		a.ops = append(a.ops, metadata.ConfigAlterOp{Name: policy, Op: metadata.OpSet, Value: new(compact)})
 	}
 	return nil

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	baseapi "chronik/internal/base/api"
-	"chronik/internal/base/ident"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/coordinator/group"
@@ -29,14 +28,16 @@ import (
 // gives up after 5 s.
 const shardWait = 4 * time.Second
 
-// ShareGroups has the records and the lag of share groups.
-type ShareGroups interface {
-	// Shares returns the queues of the partitions that this node leads.
-	Shares() *share.Queues
-	// Spans asks the leaders of partitions for their log starts and high watermarks. Unknown ones are left out.
-	Spans(ctx context.Context, partitions []ident.RaftGroupID) map[ident.RaftGroupID][2]int64
-	// DescribeQueues asks the leaders of partitions for the queue of a group. It returns one for each partition.
-	DescribeQueues(ctx context.Context, id string, in []group.PartitionShareState) []baseapi.PartitionQueue
+// Shares has the queues of the partitions that this node leads. Package share documents the methods.
+type Shares interface {
+	Open(s share.Source, wake func()) (*share.Reader, error)
+	Unfit(group string) string
+}
+
+// ShareViews describes the queues on all nodes.
+type ShareViews interface {
+	// Describe asks the leaders of partitions for the queue of a group. It returns one for each partition.
+	Describe(ctx context.Context, id string, in []group.PartitionShareState) []baseapi.PartitionQueue
 }
 
 // shareRequests is for the records of share groups and for their share-partition state.
@@ -49,8 +50,10 @@ type shareRequests struct {
 	cluster interface {
 		Metadata
 		Leaders
-		ShareGroups
 	}
+	queues   Shares
+	views    ShareViews
+	progress Progress
 	sessions *shareSessions
 	reads    chan struct{} // those of fetchRequests
 }
@@ -214,7 +217,7 @@ func (q *shareRequest) find(a *shareAnswer) {
 		a.part.closeReader()
 	}
 	if shard := shardOf(img.Coordinators, s.group); err == nil && a.part.reader == nil && shard != nil {
-		a.part.reader, err = q.h.cluster.Shares().Open(share.Source{
+		a.part.reader, err = q.h.queues.Open(share.Source{
 			Group: s.group, Member: s.member, Shard: shard.RaftGroup, Of: a.mp, Replica: replica,
 		}, s.wake)
 	}

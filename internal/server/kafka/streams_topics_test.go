@@ -99,7 +99,7 @@ func (c stuckCluster) Submit(ctx context.Context, _ metadata.Command) (any, erro
 func TestHeartbeatsDoNotWaitForInternalTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := stuckCluster{newFakeCluster(t), make(chan struct{}, 2*maxTroubled)}
-		h, began := NewHandler(Options{Cluster: c}), time.Now()
+		h, began := handlerOver(c, Options{}), time.Now()
 		topic := topology.Internal{Name: "log", Partitions: 1}
 		lacking(t, h, "0", topic)
 		for i := range maxTroubled + 1 {

@@ -36,48 +36,43 @@ func waits(ctx context.Context) (done func()) {
 	return func() { w.waited.Add(int64(time.Since(began))) }
 }
 
-// waitingCluster is a Cluster whose answers from other nodes are no working time.
-type waitingCluster struct{ Cluster }
+// The types below wrap the services that ask other nodes, so that the wait for an answer is no working time.
+
+type waitingMetadata struct{ Metadata }
 
 // ReadMetadata is for the questions of administrators.
-func (c waitingCluster) ReadMetadata(ctx context.Context) error {
+func (m waitingMetadata) ReadMetadata(ctx context.Context) error {
 	defer waits(ctx)()
-	return forAdministrator(c.Cluster.ReadMetadata(ctx))
+	return forAdministrator(m.Metadata.ReadMetadata(ctx))
 }
 
-func (c waitingCluster) Submit(ctx context.Context, cmd metadata.Command) (any, error) {
+func (m waitingMetadata) Submit(ctx context.Context, cmd metadata.Command) (any, error) {
 	defer waits(ctx)()
-	return c.Cluster.Submit(ctx, cmd)
+	return m.Metadata.Submit(ctx, cmd)
 }
 
-func (c waitingCluster) RemoveNode(ctx context.Context, retire metadata.Command, node ident.NodeID) error {
+type waitingNodes struct{ nodes Nodes }
+
+func (n waitingNodes) RemoveNode(ctx context.Context, retire metadata.Command, node ident.NodeID) error {
 	defer waits(ctx)()
-	return c.Cluster.RemoveNode(ctx, retire, node)
+	return n.nodes.RemoveNode(ctx, retire, node)
 }
 
-func (c waitingCluster) Disconnect(ctx context.Context, user string) (int, []ident.NodeID) {
-	defer waits(ctx)()
-	return c.Cluster.Disconnect(ctx, user)
-}
-
-func (c waitingCluster) ElectPreferred(
+func (n waitingNodes) ElectPreferred(
 	ctx context.Context, groups []ident.RaftGroupID,
 ) map[ident.RaftGroupID]*metadata.Error {
 	defer waits(ctx)()
-	return c.Cluster.ElectPreferred(ctx, groups)
+	return n.nodes.ElectPreferred(ctx, groups)
 }
 
-func (c waitingCluster) MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quorum, error) {
+func (n waitingNodes) MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quorum, error) {
 	defer waits(ctx)()
-	return c.Cluster.MetaQuorum(ctx, leader)
+	return n.nodes.MetaQuorum(ctx, leader)
 }
 
-func (c waitingCluster) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRef, error) {
-	defer waits(ctx)()
-	return c.Cluster.Enlist(ctx, e)
-}
+type waitingTransactions struct{ Transactions }
 
-func (c waitingCluster) NextProducerID(ctx context.Context) (int64, error) {
+func (t waitingTransactions) Enlist(ctx context.Context, e txn.Enlist) (txnmarker.TxnRef, error) {
 	defer waits(ctx)()
-	return c.Cluster.NextProducerID(ctx)
+	return t.Transactions.Enlist(ctx, e)
 }

@@ -14,7 +14,6 @@ import (
 	"chronik/internal/base/hint"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
-	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/server/health"
 )
@@ -43,7 +42,7 @@ func (v *View) AddMethods(m peers.Methods) {
 	methodQuorum.Handle(m, v.serveQuorum)
 }
 
-// StateOf implements admin.Source.
+// StateOf implements admin.State.
 func (v *View) StateOf(ctx context.Context, node int32) (api.State, error) {
 	ctx, cancel := context.WithTimeout(ctx, v.patience())
 	defer cancel()
@@ -75,7 +74,7 @@ func (s *state) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, (*api.State)(s))
 }
 
-// Health implements admin.Source.
+// Health implements admin.Health.
 func (v *View) Health(context.Context) api.Health {
 	h := v.look().Health
 	h.Problems = slices.Clone(h.Problems) // other callers have the same verdict
@@ -158,8 +157,8 @@ func (v *View) knownCluster() api.Cluster {
 	return cl
 }
 
-// CaughtUp implements admin.Source. The replicas have caught up when they are in sync and 'chronik health' finds none
-// of them missing, damaged or behind. Only these count:
+// CaughtUp implements admin.Readiness. The replicas have caught up when they are in sync and 'chronik health' finds
+// none of them missing, damaged or behind. Only these count:
 //
 //   - Replicas of this node. Another node whose replicas lag for long does not keep this one from being ready.
 //   - Voters. A partition is complete without replicas that are on their way to a node. So a node that is new, or has
@@ -179,17 +178,11 @@ func (v *View) CaughtUp(context.Context) (final bool, err error) {
 		if !r.Voter() {
 			continue
 		}
-		lags := v.Lags(p.RaftGroup, v.opt.Node)
+		lags := v.opt.Lags(p.RaftGroup, v.opt.Node)
 		if lags && !stopped[p.Name()] {
 			return false, fmt.Errorf("the replica of %s has not caught up with its leader", p.Name())
 		}
 		final = final && !lags && !r.Lost
 	}
 	return final, v.look().CaughtUp(v.Node())
-}
-
-// Lags reports whether the replica of a group on a node is not in sync. A leader has all committed records, even if it
-// lagged behind the one before.
-func (v *View) Lags(g ident.RaftGroupID, node ident.NodeID) bool {
-	return v.opt.Leaders.Get(g).Node != node && v.opt.Lagging.Has(leaders.Voter{RaftGroup: g, Node: node})
 }

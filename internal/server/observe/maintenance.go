@@ -31,7 +31,7 @@ func (v *View) collectMaintenance(ch chan<- prometheus.Metric) {
 	metric.Gauge(ch, "chronik_broker_maintenance_seconds", "How long this node has been in maintenance, or 0.", seconds)
 }
 
-// MayStop implements admin.Source.
+// MayStop is an admin.MayStopFunc.
 func (v *View) MayStop(ctx context.Context, nodes []int32, allowFragile bool) (api.StopCheck, error) {
 	ctx, cancel := context.WithTimeout(ctx, v.patience())
 	defer cancel()
@@ -46,7 +46,7 @@ func (v *View) MayStop(ctx context.Context, nodes []int32, allowFragile bool) (a
 	}
 	return v.look().MayStop(health.Stop{
 		Nodes: nodes, AllowFragile: allowFragile, MinInsync: v.minInsync,
-		Lags: func(group uint64, node int32) bool { return v.Lags(ident.RaftGroupID(group), ident.NodeID(node)) },
+		Lags: func(group uint64, node int32) bool { return v.opt.Lags(ident.RaftGroupID(group), ident.NodeID(node)) },
 	}), nil
 }
 

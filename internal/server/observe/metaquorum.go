@@ -13,8 +13,8 @@ import (
 var methodQuorum = peers.Method[struct{}, leaders.Quorum]{Name: "admin.quorum", Timeout: stateTimeout}
 
 // MetaQuorum asks a node for the replication of the metadata group. The answer is empty unless this node leads it.
-func (v *View) MetaQuorum(ctx context.Context, leader ident.NodeID) (leaders.Quorum, error) {
-	return methodQuorum.Ask(ctx, v.opt.Self, leader, struct{}{})
+func MetaQuorum(ctx context.Context, self peers.Self, leader ident.NodeID) (leaders.Quorum, error) {
+	return methodQuorum.Ask(ctx, self, leader, struct{}{})
 }
 
 func (v *View) serveQuorum(context.Context, struct{}) (leaders.Quorum, error) {

@@ -6,6 +6,7 @@
 //	storage.go   where the records of a topic are, on all nodes and in the object store
 //	series.go    the metrics of single replicas
 //	report.go    what a node tells another one for a verdict; brief.go has the form of older releases
+//	checks.go    what the components of the node add to its report
 //	health.go    the reports of all nodes; package health has the verdict
 //	overview.go  the same in few bytes, for the web console and the commands
 //	returning.go the progress of this node after an absence
@@ -22,19 +23,15 @@ package observe
 import (
 	"context"
 	"sync/atomic"
-	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/identity"
-	"chronik/internal/cluster/leaders"
 	"chronik/internal/cluster/membership"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/group/consumerlag"
-	"chronik/internal/coordinator/txn/txnrpc"
 	"chronik/internal/mirror"
 	"chronik/internal/objstore/backup"
 	"chronik/internal/objstore/bucket"
@@ -44,9 +41,6 @@ import (
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
-	"chronik/internal/security/audit"
-	"chronik/internal/server/auth"
-	"chronik/internal/server/usage"
 	"chronik/internal/storage/cleaner"
 	"chronik/internal/storage/diskguard"
 	"chronik/internal/storage/replicas"
@@ -57,50 +51,38 @@ type Options struct {
 	peers.Self
 	// ClusterName is the setting cluster.name.
 	ClusterName string
-
-	Version      string
-	DataDir      *identity.DataDir
-	Raftlog      *raftlog.Log
-	Lagging      *leaders.Lagging
-	Host         *raftgroup.Host
-	Partitions   *replicas.Partitions
-	Coordinators *replicas.Table[*group.Coordinator]
-	Transport    *transport.Transport
-	Server       *snapshot.Server
-	Receiver     *snapshot.Receiver
-	Controller   *controller.Controller
-	Audit        *audit.Log
-	Certificates *auth.Certificates
-	Member       *membership.Member
-	Disk         *diskguard.Disk
-	Damage       *cleaner.Damage
-	Cleaner      *cleaner.Cleaner
-	Backup       *backup.Service
-	Txns         *txnrpc.Link
-	Lag          *consumerlag.Lag
-	Mirrors      *mirror.Mirrors
-	Tiers        *tiering.Tiers
-	Usage        *usage.Node
-	Requests     *bucket.Counter    // nil: there is no object store
-	Remote       *remotecache.Cache // nil: there is no object store
-	// Cloning returns the progress of a group that this node leads and whose remote segments are being copied, or nil.
-	Cloning func(ident.RaftGroupID) *api.CloneProgress
-	// GroupProblems return the problems that parts of the node have found in groups, in a fixed order.
-	GroupProblems []func() []api.GroupProblem
+	Version     string
+	// Checks has the health checks of the node's components, and their fields of its report.
+	Checks *Checks
 	// Starting returns the step of the start that the node waits for, "" if it serves clients.
 	Starting func() string
-	// Unreached returns the addresses about which probes complain.
-	Unreached func() []api.UnreachedAddress
-	// OpenFiles describes a recent lack of file descriptors, or returns "".
-	OpenFiles func() string
-	// UnknownVariables has the warnings about the environment of the node.
-	UnknownVariables []string
-	// SpeedUpLeft returns how long the recovery of replicas will not slow down for producers.
-	SpeedUpLeft func() time.Duration
-	// ClockAhead returns the error of the node's clock.
-	ClockAhead func() time.Duration
+
+	// These know the replicas, and the other nodes.
+	DataDir    *identity.DataDir
+	Raftlog    *raftlog.Log
+	Disk       *diskguard.Disk
+	Host       *raftgroup.Host
+	Partitions *replicas.Partitions
+	Transport  *transport.Transport
+	Server     *snapshot.Server
+	Receiver   *snapshot.Receiver
+	Controller *controller.Controller
+	Member     *membership.Member
+	// Lags reports whether the replica of a group on a node is not in sync.
+	Lags func(ident.RaftGroupID, ident.NodeID) bool
 	// Sickness returns the trouble of a node, or nil.
 	Sickness func(ident.NodeID) *api.Sickness
+
+	// These have columns in the rows of replicas, or figures in the overview.
+	Cleaner  *cleaner.Cleaner
+	Backup   *backup.Service
+	Lag      *consumerlag.Lag
+	Mirrors  *mirror.Mirrors
+	Tiers    *tiering.Tiers
+	Requests *bucket.Counter    // nil: there is no object store
+	Remote   *remotecache.Cache // nil: there is no object store
+	// Cloning returns the progress of a group that this node leads and whose remote segments are being copied, or nil.
+	Cloning func(ident.RaftGroupID) *api.CloneProgress
 }
 
 // View is a node as operators see it.

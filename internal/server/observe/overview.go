@@ -13,7 +13,7 @@ import (
 	"chronik/internal/server/health"
 )
 
-// Sizes implements admin.Source.
+// Sizes implements admin.Storage.
 func (v *View) Sizes(ctx context.Context) records.Sizes {
 	sizes := records.Sizes{}
 	for group, l := range v.askLeaders(ctx, v.opt.Nodes()) {
@@ -24,7 +24,7 @@ func (v *View) Sizes(ctx context.Context) records.Sizes {
 	return sizes
 }
 
-// Status implements admin.Source.
+// Status implements admin.Health.
 func (v *View) Status(allGroups bool) api.Status {
 	s := v.look()
 	out := api.Status{Cluster: *s.Cluster, Health: s.Health, Transfers: s.Transfers, Compacting: []api.Replica{}}
@@ -64,7 +64,7 @@ type lastOverview struct {
 	index ident.Index
 }
 
-// Overview implements admin.Source.
+// Overview implements admin.Health.
 func (v *View) Overview(context.Context) api.Overview {
 	img := v.opt.Metadata.Image()
 	if last := v.overview.Load(); last != nil && time.Now().Before(last.until) {

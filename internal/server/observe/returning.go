@@ -189,7 +189,7 @@ func (v *View) returnStep(group ident.RaftGroupID, voter ident.ReplicaID, lost b
 	}
 	st := r.Status()
 	filled := st.State != raftgroup.StateReceiving && (st.AppliedIndex > 0 || !lost)
-	if filled && !lost && !v.Lags(group, v.opt.Node) {
+	if filled && !lost && !v.opt.Lags(group, v.opt.Node) {
 		return stepDone, 0
 	}
 	if p := v.shownPartition(r, st.State); p != nil {

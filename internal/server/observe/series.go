@@ -85,7 +85,7 @@ func newestByNode(followers []raftgroup.Follower) []raftgroup.Follower {
 	return slices.DeleteFunc(slices.Clone(followers), replaced)
 }
 
-// WriteReplicaMetrics implements admin.Source.
+// WriteReplicaMetrics writes the series of single replicas in the text format of Prometheus.
 func (v *View) WriteReplicaMetrics(w io.Writer) error {
 	return writeSeries(w, v.series.paced(v.readSeries))
 }

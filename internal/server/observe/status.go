@@ -15,15 +15,14 @@ import (
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/snapshot"
-	"chronik/internal/security/audit"
 	"chronik/internal/storage/cleaner"
 	"chronik/internal/storage/partition"
 )
 
-// Node implements admin.Source.
+// Node returns the id of the node.
 func (v *View) Node() int32 { return int32(v.opt.Node) }
 
-// Ready implements admin.Source. A node is ready when its Image is current, clients are served, and every group here
+// Ready implements admin.Readiness. A node is ready when its Image is current, clients are served, and every group here
 // has a leader that can be reached. Partitions without a majority do not count: they wait for another node, and this
 // one serves the rest. Only the metadata must have a majority.
 func (v *View) Ready() error { return v.readiness.paced(v.ready) }
@@ -68,27 +67,25 @@ func (v *View) ready() error {
 	return nil
 }
 
-// Warnings implements admin.Source. A node stays ready with a full disk, and with partitions that lack a majority. It
-// still serves clients, and load balancers and Kubernetes cut off a node that is not ready.
+// Warnings implements admin.Readiness. A node stays ready with a full disk, and with partitions that lack a majority.
+// It still serves clients, and load balancers and Kubernetes cut off a node that is not ready.
 func (v *View) Warnings() []string { return v.warnings.paced(v.findWarnings) }
 
 func (v *View) findWarnings() (warnings []string) {
 	if d := v.opt.Disk.Report(); d.State != api.DiskOK {
 		warnings = append(warnings, d.Problem)
 	}
-	if problem := v.opt.OpenFiles(); problem != "" {
-		warnings = append(warnings, problem)
-	}
+	warnings = v.opt.Checks.appendWarnings(warnings)
 	if short, _ := v.ownShortfalls(v.presence()); len(short) > 0 {
 		warnings = append(warnings, v.quorumText(short))
 	}
 	return warnings
 }
 
-// Cluster implements admin.Source.
+// Cluster returns the cluster as this node knows it.
 func (v *View) Cluster() api.Cluster { return v.ClusterUpTo(math.MaxInt) }
 
-// ClusterUpTo implements admin.Source.
+// ClusterUpTo implements admin.State.
 func (v *View) ClusterUpTo(partitions int) api.Cluster {
 	c := api.Cluster{
 		Node:     int32(v.opt.Node),
@@ -172,7 +169,7 @@ func (v *View) partitionView(p *metadata.Partition) api.Partition {
 	return ap
 }
 
-// Replicas implements admin.Source.
+// Replicas implements admin.State.
 func (v *View) Replicas() api.Replicas {
 	out := v.replicasHead()
 	out.Replicas = make([]api.Replica, 0, len(v.opt.Host.Replicas()))
@@ -189,13 +186,9 @@ func (v *View) Replicas() api.Replicas {
 // replicasHead returns all of api.Replicas but the rows of the replicas.
 func (v *View) replicasHead() api.Replicas {
 	img := v.opt.Metadata.Image()
-	groupProblems := append(outOfBounds(img), v.rackNotes()...)
-	for _, find := range v.opt.GroupProblems {
-		groupProblems = append(groupProblems, find()...)
-	}
 	work := v.opt.Host.Recovery()
 	backlog := api.Backlog{Waiting: work.Waiting, Running: work.Running, LateSeconds: work.Late.Seconds()}
-	return api.Replicas{
+	head := api.Replicas{
 		Node:                v.Node(),
 		Version:             v.opt.Version,
 		Starting:            v.opt.Starting(),
@@ -205,28 +198,19 @@ func (v *View) replicasHead() api.Replicas {
 		Sickness:            v.opt.Sickness(v.opt.Node),
 		Peers:               v.peers(),
 		Disk:                v.opt.Disk.Report(),
-		OpenFiles:           v.opt.OpenFiles(),
-		ObjectStore:         v.opt.Backup.ObjectStore(),
-		Tiers:               v.opt.Tiers.Report(),
-		MirrorProblems:      v.opt.Mirrors.Problems(),
 		GroupSettings:       img.GroupNode().Set,
-		GroupProblems:       groupProblems,
-		ClientProblems:      v.opt.Usage.Problems(),
-		HangingTransactions: v.opt.Txns.Hanging(),
-		Damage:              v.opt.Damage.Recent(),
-		CertificateFiles:    v.opt.Certificates.Files(),
+		GroupProblems:       append(outOfBounds(img), v.rackNotes()...),
 		RefusedCertificates: v.refusedCertificates(),
-		Unreached:           v.opt.Unreached(),
 		TopicReplicas:       img.LimitedReplicas()[v.opt.Node],
 		MaxReplicas:         v.opt.ReplicaLimit(v.opt.Node),
-		UnknownVariables:    v.opt.UnknownVariables,
-		ClockAheadSeconds:   int64(v.opt.ClockAhead().Seconds()),
 		Return:              v.returning.Load(),
 		YieldsToProducers:   v.opt.Controller.YieldsToProducers(),
-		SpeedUpSeconds:      v.opt.SpeedUpLeft().Seconds(),
 		Backlog:             backlog,
 		FailingJobs:         v.opt.Jobs.Failing(),
 	}
+
+	v.opt.Checks.addToReport(&head)
+	return head
 }
 
 // eachRow calls use for each replica here. A retired one waits for its removal. The row is valid only during the call,
@@ -362,7 +346,7 @@ func (v *View) transferView(t snapshot.Status) *api.Transfer {
 	return at
 }
 
-// Transfers implements admin.Source.
+// Transfers implements admin.State.
 func (v *View) Transfers() []api.Transfer {
 	out := []api.Transfer{}
 	for _, t := range append(v.opt.Receiver.Transfers(), v.opt.Server.Transfers()...) {
@@ -371,12 +355,7 @@ func (v *View) Transfers() []api.Transfer {
 	return out
 }
 
-// Denied implements admin.Source.
-func (v *View) Denied() []audit.Refusal {
-	return v.opt.Audit.Denied(v.opt.Metadata.Image().Security().Rules)
-}
-
-// Digest implements admin.Source.
+// Digest implements admin.State.
 func (v *View) Digest(topic string, partition int32, from, to int64) (api.Digest, error) {
 	mp := v.opt.Metadata.Image().TopicPartition(topic, partition)
 	if mp == nil {
@@ -417,16 +396,6 @@ func oldestTxn(p *partition.Partition) *api.OpenTransaction {
 	}
 }
 
-// PendingGroups implements admin.Source.
-func (v *View) PendingGroups(producer int64) []string {
-	var groups []string
-	for _, c := range v.opt.Coordinators.All() {
-		groups = append(groups, c.PendingGroups(producer)...)
-	}
-	slices.Sort(groups)
-	return groups
-}
-
 func assignmentView(m *metadata.Move) *api.Assignment {
 	if m == nil {
 		return nil
@@ -443,5 +412,5 @@ func NodeIDs(nodes []ident.NodeID) []int32 {
 	return out
 }
 
-// Moves implements admin.Source.
+// Moves implements admin.Health.
 func (v *View) Moves(context.Context) api.Moves { return v.look().Moves }

@@ -73,7 +73,7 @@ func (v *View) serveStorage(_ context.Context, id metadata.TopicID) (nodeStorage
 	return out, nil
 }
 
-// TopicStorage implements admin.Source.
+// TopicStorage implements admin.Storage.
 func (v *View) TopicStorage(ctx context.Context, topic string) (api.TopicStorage, error) {
 	img := v.opt.Metadata.Image()
 	t := img.Topic(topic)

@@ -423,7 +423,7 @@ func (c *checker) states() {
 	states := map[point][]byte{}
 	for _, n := range c.w.nodes {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		_, err := n.source().TakeCheckpoint(ctx, "", -1, false)
+		_, err := n.source().Backups.TakeCheckpoint(ctx, "", -1, false)
 		cancel()
 		if err != nil {
 			c.w.fail("converges", "node %d takes no checkpoints: %v", n.id, err)

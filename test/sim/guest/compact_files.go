@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/server/admin"
+	"chronik/internal/server/broker"
 )
 
 // content describes the stored records of a replica: their bytes, and a hash of the batches.
@@ -37,7 +37,7 @@ func (c *compaction) compare(ctx context.Context) {
 }
 
 // hold compares the content of a node's replica with that of others at the same index.
-func (c *compaction) hold(n *node, src admin.Source) {
+func (c *compaction) hold(n *node, src *broker.Source) {
 	before, ok := replicaOf(src)
 	if !ok {
 		return
@@ -66,7 +66,7 @@ func (c *compaction) hold(n *node, src admin.Source) {
 // replicaOf returns the running replica of the topic on a node. Without a high watermark it has not begun to serve, and
 // its row contains zeros. A node that replaces its replica has two for a moment, and a digest contains no replica
 // number.
-func replicaOf(src admin.Source) (api.Replica, bool) {
+func replicaOf(src *broker.Source) (api.Replica, bool) {
 	rows := slices.DeleteFunc(src.Replicas().Replicas, func(r api.Replica) bool { return r.Topic != keys })
 	if len(rows) != 1 {
 		return api.Replica{}, false

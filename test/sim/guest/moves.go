@@ -11,7 +11,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/cluster/metadata"
-	"chronik/internal/server/admin"
+	"chronik/internal/server/broker"
 )
 
 // The faults of this file change on which nodes replicas are, as operators and Kafka's tools do. Requests may fail
@@ -30,8 +30,8 @@ func (f *fault) injectMove(n *node) {
 	case "drain":
 		f.drain(n)
 	case "rebalance":
-		f.request("rebalance", func(ctx context.Context, src admin.Source) error {
-			_, err := src.Rebalance(ctx, false)
+		f.request("rebalance", func(ctx context.Context, src *broker.Source) error {
+			_, err := src.Placement.Rebalance(ctx, false)
 			return err
 		})
 	case "elect":
@@ -43,7 +43,7 @@ func (f *fault) injectMove(n *node) {
 }
 
 // request calls the nodes one after the other, the fault's first, until one has carried out or refused the request.
-func (f *fault) request(what string, call func(context.Context, admin.Source) error) bool {
+func (f *fault) request(what string, call func(context.Context, *broker.Source) error) bool {
 	err := errors.New("no node runs")
 	for i := range f.w.nodes {
 		src := f.w.nodes[(f.node-1+i)%len(f.w.nodes)].source()
@@ -126,8 +126,8 @@ func (f *fault) replication() {
 }
 
 func (f *fault) setReplication(n int) bool {
-	return f.request(fmt.Sprintf("%d replicas", n), func(ctx context.Context, src admin.Source) error {
-		_, err := src.SetReplication(ctx, topic, n, false)
+	return f.request(fmt.Sprintf("%d replicas", n), func(ctx context.Context, src *broker.Source) error {
+		_, err := src.Placement.SetReplication(ctx, topic, n, false)
 		return err
 	})
 }
@@ -135,16 +135,16 @@ func (f *fault) setReplication(n int) bool {
 // drain empties a node. After a while it takes that back, or removes the node from the cluster. Then the node joins
 // again with an empty disk. Without a fourth node, the cluster refuses to drain one.
 func (f *fault) drain(n *node) {
-	if !f.request("drain", func(ctx context.Context, src admin.Source) error {
-		_, err := src.Drain(ctx, int32(n.id), false, false)
+	if !f.request("drain", func(ctx context.Context, src *broker.Source) error {
+		_, err := src.Placement.Drain(ctx, int32(n.id), false, false)
 		return err
 	}) {
 		return
 	}
 	f.last()
 	if f.n%3 == 0 {
-		f.request("end of drain", func(ctx context.Context, src admin.Source) error {
-			_, err := src.Drain(ctx, int32(n.id), true, false)
+		f.request("end of drain", func(ctx context.Context, src *broker.Source) error {
+			_, err := src.Placement.Drain(ctx, int32(n.id), true, false)
 			return err
 		})
 		return
@@ -152,8 +152,8 @@ func (f *fault) drain(n *node) {
 	n.mu.Lock()
 	n.removed = true
 	n.mu.Unlock()
-	for !f.request("removal", func(ctx context.Context, src admin.Source) error {
-		return src.RemoveNode(ctx, int32(n.id))
+	for !f.request("removal", func(ctx context.Context, src *broker.Source) error {
+		return src.Placement.RemoveNode(ctx, int32(n.id))
 	}) {
 		if !f.rest() {
 			return
@@ -174,14 +174,14 @@ func (w *world) home() error {
 	c := src.Cluster()
 	for _, n := range c.Nodes {
 		if n.Draining {
-			_, err := src.Drain(ctx, n.ID, true, false)
+			_, err := src.Placement.Drain(ctx, n.ID, true, false)
 			return fmt.Errorf("node %d was draining: %w", n.ID, err)
 		}
 	}
 	for _, t := range c.Topics { // a clone gets as many replicas as its source has at that time
 		for _, p := range t.Partitions {
 			if p.Move == nil && len(p.Replicas) != replicas && (t.Topic == topic || t.Topic == cloned) {
-				_, err := src.SetReplication(ctx, t.Topic, replicas, false)
+				_, err := src.Placement.SetReplication(ctx, t.Topic, replicas, false)
 				return fmt.Errorf("%s had %d replicas: %w", p.RaftGroup, len(p.Replicas), err)
 			}
 		}

@@ -17,7 +17,6 @@ import (
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/transport"
-	"chronik/internal/server/admin"
 	"chronik/internal/server/broker"
 )
 
@@ -318,7 +317,7 @@ func (n *node) release() {
 }
 
 // source returns the running node's admin source; nil: it does not run.
-func (n *node) source() admin.Source {
+func (n *node) source() *broker.Source {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.run == nil {

@@ -16,7 +16,7 @@ import (
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
 	"chronik/internal/security/acl"
-	"chronik/internal/server/admin"
+	"chronik/internal/server/broker"
 	"chronik/test/operator"
 )
 
@@ -24,7 +24,7 @@ import (
 // them.
 
 // ask sends a request to a random node. The answer is lost if the node dies meanwhile.
-func ask[T any](s *site, request func(admin.Source) (T, error)) (none T, _ error) {
+func ask[T any](s *site, request func(*broker.Source) (T, error)) (none T, _ error) {
 	for _, i := range s.w.rand("asked nodes").Perm(operator.Nodes) {
 		if r := s.w.nodes[i].current(); r != nil {
 			answer, err := request(r.b.Source())
@@ -38,8 +38,8 @@ func ask[T any](s *site, request func(admin.Source) (T, error)) (none T, _ error
 }
 
 // tell is ask for a request without an answer.
-func (s *site) tell(request func(admin.Source) error) error {
-	_, err := ask(s, func(src admin.Source) (struct{}, error) { return struct{}{}, request(src) })
+func (s *site) tell(request func(*broker.Source) error) error {
+	_, err := ask(s, func(src *broker.Source) (struct{}, error) { return struct{}{}, request(src) })
 	return err
 }
 
@@ -52,7 +52,7 @@ func (s *site) client() *kgo.Client {
 func (s *site) archive() *layout.Store { return layout.New(s.w.tiers.link(&run{})) }
 
 func (s *site) Health(ctx context.Context) (api.Health, error) {
-	return ask(s, func(src admin.Source) (api.Health, error) {
+	return ask(s, func(src *broker.Source) (api.Health, error) {
 		h := src.Health(ctx)
 		if !h.Healthy {
 			return h, fmt.Errorf("%s: %+v", h.Summary, h.Problems)
@@ -80,8 +80,8 @@ func (s *site) Verify(context.Context) error {
 }
 
 func (s *site) BackupNow(ctx context.Context, topic string) error {
-	return s.tell(func(src admin.Source) error {
-		taken, err := src.TakeCheckpoints(ctx, topic, -1, true)
+	return s.tell(func(src *broker.Source) error {
+		taken, err := src.Backups.TakeCheckpoints(ctx, topic, -1, true)
 		for _, n := range taken.Failed {
 			err = errors.Join(err, fmt.Errorf("node %d: %s", n.Node, n.Error))
 		}
@@ -98,7 +98,7 @@ func (s *site) VerifyBackup(ctx context.Context) error { return s.Drill(ctx) }
 
 // Drill restores the cluster on a disk that no node uses, and reports damage to a node.
 func (s *site) Drill(ctx context.Context) error {
-	return s.tell(func(src admin.Source) error {
+	return s.tell(func(src *broker.Source) error {
 		rep, err := restore.Restore(ctx, restore.Options{
 			FS: newMem(), Archive: s.archive(), From: src.Cluster().ClusterID, Dir: "data", Node: 1,
 		})
@@ -108,7 +108,7 @@ func (s *site) Drill(ctx context.Context) error {
 		for i := range rep.RaftGroups {
 			if g := &rep.RaftGroups[i]; len(g.Damage()) > 0 {
 				damage := fmt.Errorf("%s: %q", g.RaftGroup, g.Damage())
-				_, unreported := src.NoteDamage([]ident.RaftGroupID{g.ID()}, damage.Error())
+				_, unreported := src.Backups.NoteDamage([]ident.RaftGroupID{g.ID()}, damage.Error())
 				err = errors.Join(err, damage, unreported)
 			}
 		}
@@ -128,7 +128,7 @@ func (s *site) Recover(ctx context.Context, id int) (*restore.Report, error) {
 }
 
 func (s *site) Release(ctx context.Context) error {
-	_, err := ask(s, func(src admin.Source) (api.Release, error) { return src.Release(ctx, nil, false) })
+	_, err := ask(s, func(src *broker.Source) (api.Release, error) { return src.Release(ctx, nil, false) })
 	return err
 }
 
@@ -140,7 +140,7 @@ func (s *site) DeleteTopic(ctx context.Context, topic string) error {
 }
 
 func (s *site) clone(ctx context.Context, req api.CloneRequest) (api.Cloned, error) {
-	return ask(s, func(src admin.Source) (api.Cloned, error) { return src.Clone(ctx, &acl.Client{Local: true}, req) })
+	return ask(s, func(src *broker.Source) (api.Cloned, error) { return src.Clone(ctx, &acl.Client{Local: true}, req) })
 }
 
 func (s *site) RestoreTopic(ctx context.Context, id string, dryRun bool) (api.Cloned, error) {
@@ -179,8 +179,8 @@ func (s *site) handleLetters(ctx context.Context, group string, r *operate.Retry
 
 // Drain fails until the node has no replica of a topic.
 func (s *site) Drain(ctx context.Context, id int, cancel bool) error {
-	return s.tell(func(src admin.Source) error {
-		if _, err := src.Drain(ctx, int32(id), cancel, false); err != nil || cancel {
+	return s.tell(func(src *broker.Source) error {
+		if _, err := src.Placement.Drain(ctx, int32(id), cancel, false); err != nil || cancel {
 			return err
 		}
 		drained := s.node(id).source()
@@ -194,10 +194,10 @@ func (s *site) Drain(ctx context.Context, id int, cancel bool) error {
 
 func (s *site) RemoveNode(ctx context.Context, id int) error {
 	s.hold(id) // it would join again
-	return s.tell(func(src admin.Source) error {
-		if _, err := src.Drain(ctx, int32(id), false, false); err != nil {
+	return s.tell(func(src *broker.Source) error {
+		if _, err := src.Placement.Drain(ctx, int32(id), false, false); err != nil {
 			return err
 		}
-		return src.RemoveNode(ctx, int32(id))
+		return src.Placement.RemoveNode(ctx, int32(id))
 	})
 }

@@ -198,7 +198,7 @@ func (f *fault) injectMore(n *node) {
 		for _, n := range w.nodes {
 			if src := n.source(); src != nil {
 				ctx, cancel := context.WithTimeout(f.ctx, f.span)
-				_, _ = src.TakeCheckpoint(ctx, "", -1, false) // it may fail while other faults are active
+				_, _ = src.Backups.TakeCheckpoint(ctx, "", -1, false) // it may fail while other faults are active
 				cancel()
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/objstore/bucket/buckettest"
-	"chronik/internal/server/admin"
+	"chronik/internal/server/broker"
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/kafkamodel"
 	"chronik/test/harness/testnode"
@@ -138,7 +138,7 @@ func TestLeadersDie(t *testing.T) {
 		s.create("orders", 1, tiered...)
 		s.fill("orders", 0, 2)
 		want, source := s.log("orders", 0), s.folder("orders", 0)
-		nodes := []admin.Source{
+		nodes := []*broker.Source{
 			testnode.Broker(s.Cluster, 1).Source(), testnode.Broker(s.Cluster, 2).Source(),
 			testnode.Broker(s.Cluster, 3).Source(),
 		}

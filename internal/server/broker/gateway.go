@@ -17,11 +17,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/transport"
 	"chronik/internal/security/acl"
+	"chronik/internal/server/admin"
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/wire"
 )
@@ -39,6 +41,33 @@ const (
 	insideFrame   = 16 << 20
 	insideTimeout = 30 * time.Second
 )
+
+// kafkaGateway makes the Kafka clients of the admin address. addKafkaPorts starts and stops its server.
+type kafkaGateway struct {
+	node      *node
+	self      peers.Self
+	transport *transport.Transport
+	inside    *inside
+}
+
+func addGateway(
+	n *node, self peers.Self, nw *network, schemas *schemaService, groups *groupService, requests *kafkaHandler,
+	status *statusService,
+) *kafkaGateway {
+	g := &kafkaGateway{
+		node: n, self: self, transport: nw.transport,
+		inside: newInside(requests.handler, n.cfg.Budget().Responses/2, n.log),
+	}
+	methodKafka.Handle(n.methods, g.serveAsked)
+
+	n.addRoutes(admin.KafkaRoutes(admin.Gateway{
+		Kafka: g.newClient, Storage: status.view, ReadRegistry: schemas.read,
+		LagHistory: func(ctx context.Context, group *string) api.LagHistory {
+			return groups.lag.History(ctx, group, self.Wall())
+		},
+	})...)
+	return g
+}
 
 // asker is a acl.Client for another node.
 type asker struct {
@@ -127,36 +156,35 @@ func (h identified) Serve(ctx context.Context, conn *wire.ConnState, req *wire.R
 	h.Handler.Serve(ctx, conn, req, reply)
 }
 
-// Kafka implements admin.Source.
-func (v view) Kafka(client *acl.Client) (*kgo.Client, error) {
-	s := v.b.session()
-	if !s.serving.Load() {
+// newClient is an admin.KafkaFunc.
+func (g *kafkaGateway) newClient(client *acl.Client) (*kgo.Client, error) {
+	if !g.node.serving.Load() {
 		return nil, errStarting
 	}
 	return kgo.NewClient(
-		kgo.SeedBrokers(s.cfg.AdvertisedAddr()), kgo.ClientID("chronik-admin"), kgo.DisableClientMetrics(),
+		kgo.SeedBrokers(g.node.cfg.AdvertisedAddr()), kgo.ClientID("chronik-admin"), kgo.DisableClientMetrics(),
 		kgo.RequestRetries(3),
 		kgo.MetadataMinAge(100*time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return s.dialInside(ctx, addr, &asker{client.User, client.Addr, client.TLS, client.Certificate})
+			return g.dial(ctx, addr, &asker{client.User, client.Addr, client.TLS, client.Certificate})
 		}),
 	)
 }
 
-// dialInside returns a connection to the node that has this address for Kafka clients.
-func (s *session) dialInside(ctx context.Context, addr string, id *asker) (net.Conn, error) {
-	node := s.node
-	for _, b := range s.meta.Image().JoinedBrokers() {
+// dial returns a connection to the node that has this address for Kafka clients.
+func (g *kafkaGateway) dial(ctx context.Context, addr string, id *asker) (net.Conn, error) {
+	node := g.self.Node
+	for _, b := range g.self.Metadata.Image().JoinedBrokers() {
 		if b.KafkaAddr() == addr {
 			node = b.Node
 		}
 	}
-	if node == s.node {
-		return s.inside.dial(ctx, id.client())
+	if node == g.self.Node {
+		return g.inside.dial(ctx, id.client())
 	}
-	if !s.tr.Connected(node) {
+	if !g.transport.Connected(node) {
 		// Only after an error of this type does the client ask another node.
-		err := fmt.Errorf("node %d is not connected with node %d", node, s.node)
+		err := fmt.Errorf("node %d is not connected with node %d", node, g.self.Node)
 		return nil, &net.OpError{Op: "dial", Err: err}
 	}
 	head, err := json.Marshal(id)
@@ -165,7 +193,10 @@ func (s *session) dialInside(ctx context.Context, addr string, id *asker) (net.C
 	}
 	mine, theirs := net.Pipe()
 	c := &relayed{Conn: mine}
-	go s.relay(c, theirs, node, append(binary.BigEndian.AppendUint16(nil, uint16(len(head))), head...))
+	head = append(binary.BigEndian.AppendUint16(nil, uint16(len(head))), head...)
+	if !g.node.Spawn(func() { g.relay(c, theirs, node, head) }) {
+		return nil, errStarting
+	}
 	return c, nil
 }
 
@@ -190,8 +221,8 @@ func (c *relayed) Read(b []byte) (int, error) {
 }
 
 // relay sends the requests of a connection to a node, one after the other, until the connection is closed.
-func (s *session) relay(c *relayed, from net.Conn, node ident.NodeID, head []byte) {
-	defer context.AfterFunc(s.life, func() { _ = from.Close() })()
+func (g *kafkaGateway) relay(c *relayed, from net.Conn, node ident.NodeID, head []byte) {
+	defer context.AfterFunc(g.self.Life, func() { _ = from.Close() })()
 	defer func() { _ = from.Close() }()
 	for {
 		frame, err := readFrame(from, insideFrame)
@@ -199,7 +230,7 @@ func (s *session) relay(c *relayed, from net.Conn, node ident.NodeID, head []byt
 			return // the client has ended the connection
 		}
 		req := append(head[:len(head):len(head)], frame...)
-		answer, err := methodKafka.Ask(s.life, s.self, node, req)
+		answer, err := methodKafka.Ask(g.self.Life, g.self, node, req)
 		if err != nil {
 			c.mu.Lock()
 			c.cause = fmt.Errorf("node %d: %w", node, err)
@@ -242,14 +273,14 @@ func decodeAsked(b []byte) (id asker, frame []byte, err error) {
 var errAsked = errors.New("malformed request of another node")
 
 // serveAsked answers a Kafka request that another node relays.
-func (s *session) serveAsked(ctx context.Context, req []byte) ([]byte, error) {
+func (g *kafkaGateway) serveAsked(ctx context.Context, req []byte) ([]byte, error) {
 	id, frame, err := decodeAsked(req)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, insideTimeout)
 	defer cancel()
-	c, err := s.inside.dial(ctx, id.client())
+	c, err := g.inside.dial(ctx, id.client())
 	if err != nil {
 		return nil, err
 	}

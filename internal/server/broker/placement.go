@@ -3,53 +3,60 @@ package broker
 import (
 	"context"
 	"errors"
+	"time"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
 	"chronik/internal/cluster/controller"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/server/admin"
 	"chronik/internal/server/observe"
 )
 
-// Drain implements admin.Source.
-func (v view) Drain(ctx context.Context, node int32, cancel, dryRun bool) (api.Plan, error) {
-	return planView(v.b.session().controller.Drain(ctx, ident.NodeID(node), !cancel, dryRun))
+// placement carries out the requests of operators about the places of replicas and leaders. It implements
+// admin.Placement, with the answers and errors of the admin API.
+type placement struct {
+	controller *controller.Controller
+	meta       *metadataState
+	wall       func() time.Time
 }
 
-// SetMaintenance implements admin.Source.
-func (v view) SetMaintenance(ctx context.Context, node int32, cancel, dryRun bool) (api.Leaderships, error) {
-	s := v.b.session()
-	if !(cluster{s}).Current() { // it would take the upgrade for held
+func addPlacement(n *node, meta *metadataState, cl *cluster) *placement {
+	p := &placement{controller: cl.controller, meta: meta, wall: n.process.opt.Wall}
+	n.addRoutes(admin.PlacementRoutes(p)...)
+	return p
+}
+
+// Drain implements admin.Placement.
+func (p *placement) Drain(ctx context.Context, node int32, cancel, dryRun bool) (api.Plan, error) {
+	return planView(p.controller.Drain(ctx, ident.NodeID(node), !cancel, dryRun))
+}
+
+// SetMaintenance implements admin.Placement.
+func (p *placement) SetMaintenance(ctx context.Context, node int32, cancel, dryRun bool) (api.Leaderships, error) {
+	if !p.meta.Current() { // it would take the upgrade for held
 		return api.Leaderships{}, errStarting
 	}
-	c := s.controller
-	if err := c.SetMaintenance(ctx, ident.NodeID(node), v.b.opt.Wall(), !cancel, dryRun); err != nil {
+	if err := p.controller.SetMaintenance(ctx, ident.NodeID(node), p.wall(), !cancel, dryRun); err != nil {
 		return api.Leaderships{}, requestError(err)
 	}
-	return c.KnownLeaderships(ctx, ident.NodeID(node)), nil
+	return p.controller.KnownLeaderships(ctx, ident.NodeID(node)), nil
 }
 
-// Leaderships implements admin.Source.
-func (v view) Leaderships(ctx context.Context, node int32) (api.Leaderships, error) {
-	led, err := v.b.session().controller.Leaderships(ctx, ident.NodeID(node))
+// Leaderships implements admin.Placement.
+func (p *placement) Leaderships(ctx context.Context, node int32) (api.Leaderships, error) {
+	led, err := p.controller.Leaderships(ctx, ident.NodeID(node))
 	return led, requestError(err)
 }
 
-// MayStop implements admin.Source.
-func (v view) MayStop(ctx context.Context, nodes []int32, allowFragile bool) (api.StopCheck, error) {
-	return whileServing(ctx, v.b.session(), func(ctx context.Context, s *session) (api.StopCheck, error) {
-		return s.observe.MayStop(ctx, nodes, allowFragile)
-	})
+// RemoveNode implements admin.Placement.
+func (p *placement) RemoveNode(ctx context.Context, node int32) error {
+	return requestError(p.controller.RemoveNode(ctx, ident.NodeID(node)))
 }
 
-// RemoveNode implements admin.Source.
-func (v view) RemoveNode(ctx context.Context, node int32) error {
-	return requestError(v.b.session().controller.RemoveNode(ctx, ident.NodeID(node)))
-}
-
-// SetReplication implements admin.Source.
-func (v view) SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (api.Plan, error) {
-	return planView(v.b.session().controller.SetReplication(ctx, topic, factor, dryRun))
+// SetReplication implements admin.Placement.
+func (p *placement) SetReplication(ctx context.Context, topic string, factor int, dryRun bool) (api.Plan, error) {
+	return planView(p.controller.SetReplication(ctx, topic, factor, dryRun))
 }
 
 func planView(plan controller.Plan, err error) (api.Plan, error) {
@@ -82,9 +89,9 @@ func requestError(err error) error {
 	return api.Mark(err, api.ErrUnavailable)
 }
 
-// Rebalance implements admin.Source.
-func (v view) Rebalance(ctx context.Context, dryRun bool) (api.Rebalance, error) {
-	moves, err := v.b.session().controller.Rebalance(ctx, dryRun)
+// Rebalance implements admin.Placement.
+func (p *placement) Rebalance(ctx context.Context, dryRun bool) (api.Rebalance, error) {
+	moves, err := p.controller.Rebalance(ctx, dryRun)
 	out := api.Rebalance{
 		Begun:       moveViews(moves.Begun),
 		UnderWay:    moveViews(moves.UnderWay),

@@ -1,0 +1,83 @@
+package broker
+
+// assemble is the list of the components of a node. They start from top to bottom, and stop from bottom to top. The
+// package's documentation gives the reasons for their order. No constructor sends anything.
+func assemble(n *node, ports *listeners) (*exports, error) {
+	// This machine.
+	auditLog := addAuditLog(n)
+	meta := addMetadata(n)
+	limits := addHostLimits(n)
+	objects, err := addObjectStore(n)
+	if err != nil {
+		return nil, err
+	}
+	store, err := addStorage(n, meta, limits)
+	if err != nil {
+		return nil, err
+	}
+
+	// Raft, and the cluster.
+	snapshots := addSnapshots(n, meta, limits)
+	network, err := addNetwork(n, ports.raft, meta, snapshots)
+	if err != nil {
+		return nil, err
+	}
+	served := addReplicas(n, meta)
+	raft, err := addRaft(n, meta, limits, store, snapshots, network, served)
+	if err != nil {
+		return nil, err
+	}
+	cl := addCluster(n, meta, store, network, served, raft)
+	addGossip(n, meta, store, network, raft, cl)
+	addJoin(n, network, served, raft, cl)
+
+	// Services. What they register with Go begins once the node has joined, and its metadata is current.
+	self := cl.self
+	access := addAccess(n, cl, auditLog)
+	moves := addPlacement(n, meta, cl)
+	addUpgrades(n, self)
+	backups := addBackups(n, self, limits, objects, store, snapshots, network, served, raft)
+	addRepairs(n, self, raft, backups)
+	mirrors := addMirrors(n, cl, store, served, raft, backups)
+	upkeep := addUpkeep(n, self, limits, store, network, served, raft, mirrors)
+	schemas := addSchemas(n, self, served, access, mirrors)
+	clientUsage := addUsage(n)
+	producers := addProducers(n, cl, store, served, clientUsage)
+	txns := addTransactions(n, self, store, network, served, producers)
+	shares := addShares(n, cl, served)
+	groups := addGroups(n, cl, meta, served, shares)
+	tiers := addTiers(n, cl, objects, store, served, raft, access, backups, upkeep)
+	addPartitions(n, self, limits, store, served, schemas, producers, tiers)
+
+	// Clients and operators.
+	leaders := &leaderView{meta, raft.host, cl}
+	handler := addKafkaHandler(n, cl, leaders, objects, store, served, access, backups, mirrors, schemas,
+		clientUsage, producers, txns, shares, groups, tiers)
+	server := addKafkaServer(n, meta, limits, network, raft, access, clientUsage, handler)
+	security := addSecurity(n, self, access, handler, server)
+	clients := addTraffic(n, self, store, access, server)
+	probes := addComplaints(n, self, server)
+	judge := addDemotion(n, cl, limits, store, network, raft, server, probes)
+	status := addStatus(n, cl, meta, objects, store, snapshots, network, served, raft, backups, mirrors, upkeep, groups,
+		tiers, judge)
+	addSpeedUp(n, self)
+	addDiagnostics(n, self)
+	addMemoryMetrics(n, limits, store, raft)
+	gateway := addGateway(n, self, network, schemas, groups, handler, status)
+	addKafkaPorts(n, ports.kafka, server, gateway)
+	addAdvertise(n, ports.kafka[0].as, auditLog, cl, server, status)
+	addServing(n, meta)
+
+	return &exports{
+		source: Source{
+			View: status.view, MayStop: status.mayStop, Kafka: gateway.newClient, Backups: backups, Placement: moves,
+			Compact: upkeep.compact, Release: upkeep.release, Clone: tiers.clone, Complain: probes.passOn,
+			Security: security.Security,
+		},
+		meta: meta, store: store, served: served, raft: raft, cluster: cl, leaders: leaders,
+		forTests: []any{
+			snapshots, network, upkeep, schemas, clientUsage, producers, txns, groups, handler, server, security,
+			clients, judge,
+		},
+	}, nil
+}

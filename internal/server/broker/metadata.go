@@ -1,0 +1,113 @@
+package broker
+
+import (
+	"maps"
+	"strconv"
+
+	"chronik/internal/base/config"
+	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
+	"chronik/internal/cluster/feature"
+	"chronik/internal/cluster/groupconfig"
+	"chronik/internal/cluster/leaders"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/topicconfig"
+	"chronik/internal/raft/raftgroup"
+)
+
+// metadataState is what this node knows about its cluster: the Image, and the leaders of the Raft groups. It
+// implements group.Cluster.
+type metadataState struct {
+	cache    *metadata.Cache
+	features *metadata.Features
+	leaders  *leaders.Table
+	lagging  *leaders.Lagging
+	// groupDefaults and topicDefaults are this node's values of the settings of groups and topics.
+	groupDefaults *groupconfig.Node
+	topicDefaults map[string]string
+
+	// current is closed once the Image has been as new as the cluster's.
+	current chan struct{}
+	// changed wakes all that wait for a change of the Image, of replicas or of connections.
+	changed task.Signal
+}
+
+func addMetadata(n *node) *metadataState {
+	m := &metadataState{
+		leaders:       leaders.New(n.id),
+		lagging:       leaders.NewLagging(),
+		groupDefaults: groupconfig.NewNode(n.cfg),
+		topicDefaults: topicSettings(n.cfg),
+		current:       make(chan struct{}),
+	}
+	m.cache = metadata.NewNodeCache(m.groupDefaults)
+	m.features = metadata.NewFeatures(n.id, m.cache.Image, m.current)
+	return m
+}
+
+// Image implements group.Cluster.
+func (m *metadataState) Image() *metadata.Image { return m.cache.Image() }
+
+// Current implements group.Cluster.
+func (m *metadataState) Current() bool {
+	select {
+	case <-m.current:
+		return true
+	default:
+		return false
+	}
+}
+
+// Supports implements group.Cluster.
+func (m *metadataState) Supports(f feature.Feature) bool { return m.features.Supports(f) }
+
+// lags reports whether the replica of a group on a node is not in sync. A leader has all committed records, even if it
+// lagged behind the one before.
+func (m *metadataState) lags(g ident.RaftGroupID, node ident.NodeID) bool {
+	return m.leaders.Get(g).Node != node && m.lagging.Has(leaders.Voter{RaftGroup: g, Node: node})
+}
+
+// minReplicas returns the number of replicas that a write to a partition waits for.
+func (m *metadataState) minReplicas(spec raftgroup.Spec) int {
+	img := m.Image()
+	t, _ := img.TopicOf(spec.Group)
+	if t == nil {
+		return 1
+	}
+	return topicconfig.Effective(m.topicDefaults, img.TopicDefaults(), t.Configs).MinInsyncReplicas
+}
+
+// succession returns the nodes that shall lead a group, in the order of its replicas. The metadata group has no such
+// order.
+func (m *metadataState) succession(group ident.RaftGroupID) []ident.NodeID {
+	p := m.Image().Partition(group)
+	if p == nil || p.Kind == ident.KindMetadata {
+		return nil
+	}
+	return p.ReplicaNodes()
+}
+
+// topicSettings returns the node's values of topic settings, by their names. It leaves out values that
+// are the default.
+func topicSettings(c *config.Config) map[string]string {
+	retention, bytes := int64(-1), int64(-1) // no limit, which is 0 in the configuration
+	if c.Topic.Retention > 0 {
+		retention = max(1, c.Topic.Retention.Milliseconds())
+	}
+	if c.Topic.RetentionBytes > 0 {
+		bytes = int64(c.Topic.RetentionBytes)
+	}
+	numbers := map[string]int64{
+		"max.message.bytes":   int64(c.Topic.MaxMessageBytes),
+		"min.insync.replicas": int64(c.Cluster.MinInsyncReplicas),
+		"retention.bytes":     bytes,
+		"retention.ms":        retention,
+		"segment.bytes":       int64(c.Topic.SegmentBytes),
+	}
+	set := make(map[string]string, len(numbers))
+	for name, n := range numbers {
+		set[name] = strconv.FormatInt(n, 10)
+	}
+	maps.DeleteFunc(set, func(name, value string) bool { return topicconfig.Find(name).Default == value })
+	return set
+}

@@ -1,0 +1,30 @@
+package broker
+
+import (
+	"chronik/internal/objstore/backup"
+	"chronik/internal/objstore/bucket"
+)
+
+// objectStore is the node's object store. Both fields are nil if it has none.
+type objectStore struct {
+	bucket bucket.Bucket
+	// requests counts the requests of bucket.
+	requests *bucket.Counter
+}
+
+func addObjectStore(n *node) (*objectStore, error) {
+	opened, err := backup.OpenBucket(n.cfg.ObjectStore.URL, n.process.opt.FS)
+	if err != nil {
+		return nil, err
+	}
+	if opened == nil {
+		return &objectStore{}, nil
+	}
+	if simulated := n.process.opt.Bucket; simulated != nil {
+		opened = simulated
+	}
+
+	counted := bucket.Counted(opened)
+	n.addMetrics(counted.Collect)
+	return &objectStore{bucket: counted, requests: counted}, nil
+}

@@ -1,0 +1,53 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"chronik/internal/base/api"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/security/audit"
+	"chronik/internal/server/admin"
+	"chronik/internal/server/auth"
+)
+
+// addSecurity authenticates the users of the HTTP ports, creates the first user, and closes the connections of users
+// and certificates that are revoked.
+func addSecurity(
+	n *node, self peers.Self, access *clientAccess, requests *kafkaHandler, server *kafkaServer,
+) *auth.Clients {
+	certs := n.process.certs
+	clients := auth.NewClients(auth.Options{
+		Self: self, Config: n.cfg, Certificates: certs, Logins: server.logins, Audit: access.audit, Wire: server.wire,
+		May: access.authorizer.May,
+	})
+	requests.security.bind(clients)
+	n.admin.Access = clients
+
+	clients.AddMethods(n.methods)
+	n.health.AddFacts(func(r *api.Replicas) { r.CertificateFiles = certs.Files() })
+	n.addMetrics(func(ch chan<- prometheus.Metric) {
+		if n.serving.Load() {
+			clients.Collect(ch)
+		}
+	})
+	denied := func() []audit.Refusal { return access.audit.Denied(self.Metadata.Image().Security().Rules) }
+	n.addRoutes(admin.SecurityRoutes(clients, denied)...)
+
+	// The first clients may be those of the first user, so the ports wait for one attempt to create it.
+	n.Go(clients.Run)
+	n.OnStart(func(ctx context.Context) error {
+		select {
+		case <-clients.FirstUserTried():
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
+	n.OnClose(func() error {
+		clients.Wait()
+		return nil
+	})
+	return clients
+}

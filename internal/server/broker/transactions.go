@@ -1,0 +1,59 @@
+package broker
+
+import (
+	"fmt"
+	"time"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/ident"
+	"chronik/internal/cluster/feature"
+	"chronik/internal/cluster/metadata"
+	"chronik/internal/cluster/peers"
+	"chronik/internal/coordinator/txn"
+	"chronik/internal/coordinator/txn/txnrpc"
+	"chronik/internal/raft/raftgroup"
+	"chronik/internal/raft/transport"
+	"chronik/internal/server/admin"
+)
+
+// txnProposeTimeout bounds how long a client waits for a commit in the log of a transaction coordinator.
+const txnProposeTimeout = 5 * time.Second
+
+// addTransactions runs the transaction coordinators, and connects them with the partitions on all nodes.
+func addTransactions(
+	n *node, self peers.Self, store *storage, nw *network, served *replicaSet, producers *producerService,
+) *txnrpc.Link {
+	stats := n.process.metrics.txns
+	txns := txnrpc.New(txnrpc.Options{
+		Self: self, Partitions: &served.partitions, Coordinators: &served.coordinators,
+		TxnCoordinators: &served.txnCoordinators, Stats: stats,
+		Send: func(node ident.NodeID, frame ...[]byte) bool {
+			return nw.transport.Send(node, transport.Control, frame...)
+		},
+	})
+	nw.unmarkedFrames.bind(txns.Frame)
+	nw.watchPeers(peerWatcher{down: txns.Lost, closed: func() { txns.Lost(0) }})
+
+	opener := func(raftgroup.Spec) raftgroup.OpenFunc { return txn.Open }
+	registerKind(served, ident.KindTxn, opener, func(r *raftgroup.Replica, sm *txn.StateMachine) {
+		shard := r.Spec().Partition
+		served.txnCoordinators.Put(r, txn.New(r, sm, txn.Options{
+			Shard:          shard,
+			Cluster:        store.dataDir.ClusterID(),
+			MaxTimeout:     n.cfg.Txn.MaxTimeout,
+			IDRetention:    n.cfg.Txn.IDRetention,
+			ProposeTimeout: txnProposeTimeout,
+			NextProducerID: producers.ids.NextProducerID,
+			Mark:           txns.Mark,
+			Stats:          stats,
+			MayBeginEarly:  func() bool { return self.Features.Supports(feature.EarlyTransactions) },
+			Logger:         n.log.With("group", fmt.Sprintf("%s-%d", metadata.TxnTopic, shard)),
+		}))
+	})
+
+	n.addRoutes(admin.PendingGroupRoutes(served.pendingGroups)...)
+	n.addMetrics(txns.Collect)
+	n.health.AddFacts(func(r *api.Replicas) { r.HangingTransactions = txns.Hanging() })
+	n.Go(txns.Run)
+	return txns
+}

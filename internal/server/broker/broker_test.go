@@ -278,6 +278,9 @@ func TestDataDirWithoutItsLogIsLost(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	cfg := testConfig(t, nil)
 	const dir = "/data/raftlog"
+	founder := alone(t, cfg, fs) // a blank directory has no log to lose
+	founder.serving(1)
+	founder.Stop(1)
 	run := func() ident.DirectoryID {
 		t.Helper()
 		alone(t, cfg, fs).Stop(1) // a lost directory may only join, so no cluster is awaited

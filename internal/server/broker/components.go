@@ -1,5 +1,7 @@
 package broker
 
+import "chronik/internal/security/audit"
+
 // assemble is the list of the components of a node. They start from top to bottom, and stop from bottom to top. The
 // package's documentation gives the reasons for their order. No constructor sends anything.
 func assemble(n *node, ports *listeners) (*exports, error) {
@@ -31,8 +33,19 @@ func assemble(n *node, ports *listeners) (*exports, error) {
 	addGossip(n, meta, store, network, raft, cl)
 	addJoin(n, network, served, raft, cl)
 
-	// Services. What they register with Go begins once the node has joined, and its metadata is current.
+	e := addServices(n, ports.kafka, auditLog, meta, limits, objects, store, snapshots, network, served, raft, cl)
+	return e, nil
+}
+
+// addServices is the rest of the list, and the place for a new component. What these components register with Go begins
+// once the node has joined, and its metadata is current.
+func addServices(
+	n *node, ports []kafkaListener, auditLog *audit.Log, meta *metadataState, limits *hostLimits, objects *objectStore,
+	store *storage, snapshots *snapshotTransfers, network *network, served *replicaSet, raft *raftGroups, cl *cluster,
+) *exports {
 	self := cl.self
+
+	// Data, and its coordinators.
 	access := addAccess(n, cl, auditLog)
 	moves := addPlacement(n, meta, cl)
 	addUpgrades(n, self)
@@ -64,8 +77,10 @@ func assemble(n *node, ports *listeners) (*exports, error) {
 	addDiagnostics(n, self)
 	addMemoryMetrics(n, limits, store, raft)
 	gateway := addGateway(n, self, network, schemas, groups, handler, status)
-	addKafkaPorts(n, ports.kafka, server, gateway)
-	addAdvertise(n, ports.kafka[0].as, auditLog, cl, server, status)
+	addAdvertise(n, ports[0].as, auditLog, cl, server, status)
+
+	// These stay last: no client may come before a service has started, or stay after one has stopped.
+	addKafkaPorts(n, ports, server, gateway)
 	addServing(n, meta)
 
 	return &exports{
@@ -79,5 +94,5 @@ func assemble(n *node, ports *listeners) (*exports, error) {
 			snapshots, network, upkeep, schemas, clientUsage, producers, txns, groups, handler, server, security,
 			clients, judge,
 		},
-	}, nil
+	}
 }

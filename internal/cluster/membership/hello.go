@@ -48,7 +48,7 @@ func (m *Member) otherDirID(node ident.NodeID, dirID ident.DirectoryID) ident.Di
 }
 
 // checkOwnDataDir compares this data directory with the newest state of it that a peer has seen. If the data directory
-// is older, it is a restored copy and the session ends.
+// is older, it is a restored copy and the node ends.
 func (m *Member) checkOwnDataDir(h identity.Hello) {
 	me := m.opt.DataDir.ID()
 	for _, seen := range h.Seen {
@@ -57,7 +57,7 @@ func (m *Member) checkOwnDataDir(h identity.Hello) {
 		}
 		if behind := seen.Behind(m.opt.DataDir.Boot(), m.opt.DataDir.Run(), m.opt.Memory.opened); behind != "" {
 			m.gate.shut()        // before another peer's connection releases replicas that must not vote
-			m.opt.Host.Silence() // already released replicas must not vote while the session ends
+			m.opt.Host.Silence() // already released replicas must not vote while the node ends
 			m.opt.End(fmt.Errorf("%w: node %d says: %s", ErrRestored, h.Node, behind))
 		}
 	}
@@ -68,7 +68,7 @@ func (m *Member) checkOwnDataDir(h identity.Hello) {
 // successor on another data directory.
 const claimGrace = 5 * time.Second
 
-// watchClaim ends the session if node still refuses it after claimGrace because another process has this node's id.
+// watchClaim ends the node if node still refuses it after claimGrace because another process has this node's id.
 func (m *Member) watchClaim(node ident.NodeID) {
 	var look func()
 	look = func() {

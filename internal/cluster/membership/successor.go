@@ -26,7 +26,7 @@ const (
 )
 
 // AwaitMetadata returns once this node's Image has been as new as the cluster's. A disk that was replaced and then
-// put back has members as peers, but no leader sends to its replica any more. Then the session ends, and the data
+// put back has members as peers, but no leader sends to its replica any more. Then the node ends, and the data
 // directory gets a new identity like any copy.
 func (m *Member) AwaitMetadata(ctx context.Context) error {
 	doubt := time.NewTimer(doubtAfter)
@@ -82,7 +82,7 @@ func (m *Member) MetadataWait() string {
 		m.OneWay())
 }
 
-// WatchSuccessor ends the session when the metadata has another data directory for this node. That happens when another
+// WatchSuccessor ends the node when the metadata has another data directory for this node. That happens when another
 // process took this node's place while this one was frozen or cut off. Without this check the old process would
 // continue: no leader sends to it, and it keeps the node's id from its successor. It asks when its metadata replica
 // has no leader.
@@ -111,7 +111,7 @@ func (m *Member) checkReplaced(ctx context.Context) error {
 	return nil
 }
 
-// replacedError returns the error that ends a session because its node has another data directory. source is the source
+// replacedError returns the error that ends a node because its id has another data directory. source is the source
 // of that information.
 func (m *Member) replacedError(source string, dirID ident.DirectoryID) error {
 	return fmt.Errorf("%w: %s says that node %d has had data directory %s since", ErrRestored, source, m.opt.Node,

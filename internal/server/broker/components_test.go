@@ -2,7 +2,6 @@ package broker
 
 import (
 	"log/slog"
-	"net"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"chronik/internal/client/adminapi"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/server/admin"
+	"chronik/internal/server/lifecycle"
 )
 
 func TestEachOperationHasAHandler(t *testing.T) {
@@ -54,36 +54,25 @@ func TestFailedOpenReleasesEverything(t *testing.T) {
 	testkit.NoErr(t, b.Wait(t.Context()))
 }
 
-// lingeringListener notices its end late.
-type lingeringListener struct {
-	net.Listener
-	accepting *atomic.Int32
-}
-
-func (l lingeringListener) Accept() (net.Conn, error) {
-	l.accepting.Add(1)
-	defer l.accepting.Add(-1)
-	c, err := l.Listener.Accept()
-	if err != nil {
-		time.Sleep(time.Minute) // in a bubble
-	}
-	return c, err
-}
-
 func TestWaitJoinsAllGoroutines(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, c *trio) {
-		var accepting atomic.Int32
-		listen := c.Node(1).Net.Listen
-		c.Node(1).Net.Listen = func(addr string) (net.Listener, error) {
-			l, err := listen(addr)
-			return lingeringListener{l, &accepting}, err
-		}
 		c.Start(1)
 		c.serving(1)
 
+		// One goroutine of the node and one of the process end late, one after the other.
+		var ended atomic.Int32
+		b, n := c.broker(1), c.parts(1)
+		for i, group := range []*lifecycle.Group{n.Group, b.tasks} {
+			group.Spawn(func() {
+				<-n.Life().Done()
+				time.Sleep(time.Duration(i+1) * time.Second) // in a bubble
+				ended.Add(1)
+			})
+		}
+
 		c.Stop(1)
-		if n := accepting.Load(); n > 0 {
-			t.Errorf("%d goroutines still accept connections", n)
+		if got := ended.Load(); got != 2 {
+			t.Errorf("%d of 2 goroutines have ended", got)
 		}
 	})
 }

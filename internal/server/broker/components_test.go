@@ -1,7 +1,12 @@
 package broker
 
 import (
+	"context"
+	"fmt"
 	"log/slog"
+	"net"
+	"net/http"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -12,6 +17,7 @@ import (
 	"chronik/internal/client/adminapi"
 	"chronik/internal/raft/raftgroup"
 	"chronik/internal/server/admin"
+	"chronik/internal/server/auth"
 	"chronik/internal/server/lifecycle"
 )
 
@@ -84,5 +90,41 @@ func TestLateReferenceMustBeBound(t *testing.T) {
 
 	if _, bound := second.lookup(); bound || first.get() != 1 || !slices.Equal(n.unbound, []string{"second"}) {
 		t.Errorf("unbound: %q", n.unbound)
+	}
+}
+
+// Two components have routes on the control socket. It is closed when Wait returns.
+func TestControlSocket(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	cfg := testConfig(t, map[string]string{"node.data_dir": dir})
+	b, err := Start(t.Context(), Options{Config: cfg, Log: slog.New(slog.DiscardHandler)})
+	testkit.NoErr(t, err)
+
+	dial := func(context.Context, string, string) (c net.Conn, err error) {
+		err = vfs.WithShortPath(filepath.Join(dir, "local", auth.ControlSocket), func(short string) error {
+			c, err = net.Dial("unix", short)
+			return err
+		})
+		return c, err
+	}
+	client := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	ask := func(method, path string, want int) error {
+		resp, err := client.Do(testkit.Must(http.NewRequest(method, "http://localhost"+path, nil)))
+		if err != nil {
+			return err
+		}
+		if err := resp.Body.Close(); err != nil || resp.StatusCode != want {
+			return fmt.Errorf("%s: status %d, want %d", path, resp.StatusCode, want)
+		}
+		return nil
+	}
+	eventually(t, "the node is ready", func() error { return ask(http.MethodGet, "/readyz", http.StatusOK) })
+	testkit.NoErr(t, ask(http.MethodPost, "/advertise?kafka=no-port", http.StatusBadRequest))
+
+	b.Stop()
+	testkit.NoErr(t, b.Wait(t.Context()))
+	if c, err := dial(t.Context(), "", ""); err == nil {
+		t.Errorf("the socket is open after the stop: %v", c.Close())
 	}
 }

@@ -23,7 +23,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
 	"chronik/internal/base/vfs"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/objstore/restore"
 	"chronik/test/harness"
 	"chronik/test/operator"
@@ -172,8 +172,8 @@ func (s *site) Clone(ctx context.Context, topic, as string) error {
 	return s.run(ctx, nil, "topic", "clone", topic, as)
 }
 
-func (s *site) Retry(ctx context.Context, group string) ([]operate.RetriedLetter, error) {
-	var done operate.Retried
+func (s *site) Retry(ctx context.Context, group string) ([]adminapi.RetriedLetter, error) {
+	var done adminapi.Retried
 	err := s.run(ctx, &done, "group", "retry", group, "--all", "--json")
 	return done.Letters, err
 }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"chronik/internal/client/adminapi"
-	"chronik/internal/client/operate"
 	"chronik/internal/server/console"
 	"chronik/test/harness"
 )
@@ -80,13 +79,13 @@ func processorTime(t *testing.T, c *harness.Cluster) time.Duration {
 // takes the same time as with a cluster that has them.
 func serveMany(t *testing.T, n int) string {
 	t.Helper()
-	var topics []operate.Topic
+	var topics []adminapi.Topic
 	var groups []map[string]any
 	var subjects []string
 	lags := map[string][]int{}
 	for i := range n {
 		name := fmt.Sprintf("shop-%d-orders-%d", i%50, i)
-		topics = append(topics, operate.Topic{Topic: name, ID: name, Totals: &operate.Totals{Records: int64(i)}})
+		topics = append(topics, adminapi.Topic{Topic: name, ID: name, Totals: &adminapi.Totals{Records: int64(i)}})
 		groups = append(groups, map[string]any{"group": name, "kind": "consumer", "state": "Stable", "lag": i})
 		subjects = append(subjects, name+"-value")
 		lags[name] = slices.Repeat([]int{i, 2 * i, 0}, 10)

@@ -9,7 +9,6 @@ import (
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/groupconfig"
 	"chronik/internal/cluster/topicconfig"
-	"chronik/internal/coordinator/share/deadletter"
 	"chronik/internal/storage/record"
 	"chronik/test/harness/kafkamodel"
 )
@@ -142,20 +141,20 @@ func (d *dlqReader) checkRecord(r kafkamodel.Record) {
 	}
 	jobs := slices.Concat(d.jobs[:]...)
 	at := slices.IndexFunc(jobs, func(j *job) bool {
-		return headers[deadletter.HeaderPartition] == fmt.Sprint(j.partition) &&
-			headers[deadletter.HeaderOffset] == fmt.Sprint(j.offset)
+		return headers[api.LetterHeaderPartition] == fmt.Sprint(j.partition) &&
+			headers[api.LetterHeaderOffset] == fmt.Sprint(j.offset)
 	})
 	if at < 0 || !jobs[at].needsDLQ || jobs[at].inDLQ {
 		d.t.Fatalf("a dead-letter record is a duplicate, or its job has not failed: %v", headers)
 	}
 	j := jobs[at]
 	j.inDLQ = true
-	if headers[deadletter.HeaderDeliveryCount] != fmt.Sprint(j.deliveries) {
+	if headers[api.LetterHeaderDeliveryCount] != fmt.Sprint(j.deliveries) {
 		d.t.Fatalf("%v had %d deliveries, but its dead-letter record has %v", j, j.deliveries, headers)
 	}
 
 	var key, value []byte
-	if headers[deadletter.HeaderOmitted] != "" {
+	if headers[api.LetterHeaderOmitted] != "" {
 		d.events[dlqWithoutCopy] = true
 		if d.audit(); !j.removed {
 			d.t.Fatalf("%v is in the log, but its dead-letter record has %v", j, headers)

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"chronik/internal/client/adminapi"
-	"chronik/internal/server/admin"
 )
 
 // operation is a declaration of package adminapi, with the parts that only its source has.
@@ -27,7 +26,7 @@ type operation struct {
 func readOperations(t *testing.T, m *model) []*operation {
 	t.Helper()
 	served := map[string]*adminapi.Operation{}
-	for _, op := range admin.Operations() {
+	for _, op := range adminapi.Operations() {
 		served[op.Name] = op
 	}
 	var all []*operation

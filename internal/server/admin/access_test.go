@@ -24,7 +24,7 @@ import (
 // patterns returns the operation of each route.
 func patterns() map[string]*adminapi.Operation {
 	all := map[string]*adminapi.Operation{}
-	for _, op := range Operations() {
+	for _, op := range adminapi.Operations() {
 		for _, pattern := range op.Patterns() {
 			all[pattern] = op
 		}

@@ -58,7 +58,7 @@ func (n *auditedNode) ask(ctx context.Context, method, path string) int {
 func eachChange(t *testing.T, test func(*testing.T, *auditedNode, *adminapi.Operation)) {
 	// The registry confirms and audits its own writes.
 	noChanges := []string{"LogIn", "LogOut", "CheckMirror", "VerifyMirror", "WriteRegistry"}
-	for _, op := range Operations() {
+	for _, op := range adminapi.Operations() {
 		if op.Method == http.MethodPost && !slices.Contains(noChanges, op.Name) {
 			t.Run(op.Name, func(t *testing.T) { test(t, newAuditedNode(t), op) })
 		}
@@ -126,7 +126,7 @@ func TestStaleStateAuthorizesNoChange(t *testing.T) { // rule A29
 }
 
 func TestRefusalsOfNonSuperusersAreRecorded(t *testing.T) {
-	for _, op := range Operations() {
+	for _, op := range adminapi.Operations() {
 		if op.Needs != adminapi.NeedsSuperuser && op.Needs != adminapi.NeedsAdministrator {
 			continue
 		}

@@ -97,8 +97,8 @@ func (f *fake) Transfers() []api.Transfer { return nil }
 
 func (f *fake) Disconnect(context.Context, string) (int, []ident.NodeID) { return 0, nil }
 
-func (f *fake) Denied() []audit.Refusal { return nil }
-func (f *fake) Security() api.Security  { return api.Security{} }
+func (f *fake) Denied() []api.Refusal  { return nil }
+func (f *fake) Security() api.Security { return api.Security{} }
 
 func (f *fake) Digest(_ string, partition int32, from, to int64) (api.Digest, error) {
 	if partition < 0 || from < -1 || to < -1 {

@@ -32,7 +32,7 @@ func groupRoutes(with backend[kafka]) []Route {
 }
 
 func listGroups(ctx context.Context, c kafka, r adminapi.ListGroups) (adminapi.GroupList, error) {
-	var list []operate.Group
+	var list []adminapi.Group
 	var err error
 	if r.Topic != "" {
 		list, err = c.GroupsOf(ctx, r.Topic)
@@ -43,12 +43,12 @@ func listGroups(ctx context.Context, c kafka, r adminapi.ListGroups) (adminapi.G
 	return adminapi.GroupList{Groups: list, Partial: gaps}, err
 }
 
-func getGroup(ctx context.Context, c kafka, r adminapi.GetGroup) (*operate.GroupDetail, error) {
+func getGroup(ctx context.Context, c kafka, r adminapi.GetGroup) (*adminapi.GroupDetail, error) {
 	g, err := c.Group(ctx, r.Group)
 	if g == nil {
 		return nil, err
 	}
-	g.Partitions = slices.DeleteFunc(g.Partitions, func(p operate.Committed) bool {
+	g.Partitions = slices.DeleteFunc(g.Partitions, func(p adminapi.Committed) bool {
 		return r.Topic != "" && p.Topic != r.Topic || r.Partition != nil && p.Partition != *r.Partition
 	})
 	c.AddWaiting(ctx, g)
@@ -96,7 +96,7 @@ func alterGroup(ctx context.Context, c kafka, r adminapi.AlterGroup) (api.Altere
 	return answer, err
 }
 
-func listDeadLetters(ctx context.Context, c kafka, r adminapi.ListDeadLetters) (*operate.DeadLetters, error) {
+func listDeadLetters(ctx context.Context, c kafka, r adminapi.ListDeadLetters) (*adminapi.DeadLetters, error) {
 	filter, err := search.ParseConditions(search.Conditions{Where: r.Where})
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func listDeadLetters(ctx context.Context, c kafka, r adminapi.ListDeadLetters) (
 	return c.DeadLetters(ctx, q, by)
 }
 
-func retryDeadLetters(ctx context.Context, c kafka, r adminapi.RetryDeadLetters) (*operate.Retried, error) {
+func retryDeadLetters(ctx context.Context, c kafka, r adminapi.RetryDeadLetters) (*adminapi.Retried, error) {
 	if r.All == (len(r.IDs) > 0) {
 		return nil, invalidf("either id or all is needed")
 	}
@@ -119,7 +119,7 @@ func retryDeadLetters(ctx context.Context, c kafka, r adminapi.RetryDeadLetters)
 	})
 }
 
-func resetOffsets(ctx context.Context, c kafka, r adminapi.ResetOffsets) (*operate.ResetResult, error) {
+func resetOffsets(ctx context.Context, c kafka, r adminapi.ResetOffsets) (*adminapi.ResetResult, error) {
 	reset, err := resetOf(r.OffsetReset, time.Now())
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func resetOffsets(ctx context.Context, c kafka, r adminapi.ResetOffsets) (*opera
 	return c.Reset(ctx, reset)
 }
 
-func resetAllOffsets(ctx context.Context, c kafka, r adminapi.ResetAllOffsets) (*operate.ResetResult, error) {
+func resetAllOffsets(ctx context.Context, c kafka, r adminapi.ResetAllOffsets) (*adminapi.ResetResult, error) {
 	reset, err := resetOf(r.OffsetReset, time.Now())
 	if err != nil {
 		return nil, err
@@ -143,7 +143,7 @@ func resetAllOffsets(ctx context.Context, c kafka, r adminapi.ResetAllOffsets) (
 	return c.Reset(ctx, reset)
 }
 
-func skipRecord(ctx context.Context, c kafka, r adminapi.SkipRecord) (*operate.Skipped, error) {
+func skipRecord(ctx context.Context, c kafka, r adminapi.SkipRecord) (*adminapi.Skipped, error) {
 	if r.Group == nil || r.Topic == "" || r.Partition == nil || r.Offset == nil {
 		return nil, invalidf("group, topic, partition and offset are needed")
 	}
@@ -152,7 +152,7 @@ func skipRecord(ctx context.Context, c kafka, r adminapi.SkipRecord) (*operate.S
 	})
 }
 
-func deleteGroup(ctx context.Context, c kafka, r adminapi.DeleteGroup) (*operate.DeletedGroup, error) {
+func deleteGroup(ctx context.Context, c kafka, r adminapi.DeleteGroup) (*adminapi.DeletedGroup, error) {
 	return c.DeleteGroup(ctx, *r.Group, r.DryRun)
 }
 

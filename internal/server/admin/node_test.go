@@ -57,7 +57,7 @@ func (x fixture) server() *Server {
 	// The handlers that components bring along are not here, but the tests of permissions and audits cover their
 	// routes.
 	served := n.Operations()
-	for _, request := range declared {
+	for _, request := range adminapi.Declared {
 		name := adminapi.OperationOf(request).Name
 		if !slices.ContainsFunc(served, func(op *adminapi.Operation) bool { return op.Name == name }) {
 			answer := func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, struct{}{}) }

@@ -16,7 +16,7 @@ func (f *fake) MissingPermission(*acl.Client, kmsg.Key, acl.Resource, string) st
 // Without its steps, the button of an operation would be offered to each user.
 func TestEachChangeHasItsSteps(t *testing.T) {
 	steps := kafkaSteps(adminapi.GetPermissions{})
-	for _, op := range Operations() {
+	for _, op := range adminapi.Operations() {
 		if op.Method != http.MethodPost || op.Needs != adminapi.NeedsACLs {
 			continue
 		}

@@ -17,6 +17,7 @@ import (
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
 	"chronik/internal/client/search"
+	"chronik/internal/schema"
 	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
 )
@@ -31,7 +32,7 @@ func recordRoutes(with backend[kafka]) []Route {
 	}
 }
 
-func searchRecords(ctx context.Context, c kafka, r adminapi.SearchRecords) (*records.Records, error) {
+func searchRecords(ctx context.Context, c kafka, r adminapi.SearchRecords) (*adminapi.Records, error) {
 	query, queryErr := searchOf(r, time.Now())
 	table, tableErr := tableOf(r)
 	if err := errors.Join(queryErr, tableErr); err != nil {
@@ -49,15 +50,12 @@ func searchRecords(ctx context.Context, c kafka, r adminapi.SearchRecords) (*rec
 	if err != nil {
 		return nil, err
 	}
-	if export {
-		found.Export(ctx, query, table)
-	}
 	known := acceptedBy(adminapi.OperationOf(r))
 	found.Warnings = append(found.Warnings, unusedParams(c.request, known.single, known.lists...)...)
 	return found, nil
 }
 
-func sendRecord(ctx context.Context, c kafka, r adminapi.SendRecord) (*records.Sent, error) {
+func sendRecord(ctx context.Context, c kafka, r adminapi.SendRecord) (*adminapi.Sent, error) {
 	to := records.Destination{Topic: r.Topic, Partition: *r.Partition, DryRun: r.DryRun, Uncommitted: r.Uncommitted}
 	encoding, err := records.EncodingOf(r.Encode)
 	if err != nil {
@@ -74,7 +72,7 @@ func sendRecord(ctx context.Context, c kafka, r adminapi.SendRecord) (*records.S
 	if err != nil {
 		return nil, invalidf(`want a record such as {"key":"a","value":"b"}: %v`, err)
 	}
-	if given.Transaction != records.OutcomeCommitted && !to.Uncommitted {
+	if given.Transaction != adminapi.OutcomeCommitted && !to.Uncommitted {
 		return nil, api.Errorf(api.ErrConflict, "the record belongs to %s: uncommitted=true sends it anyway",
 			given.Transaction.Describe())
 	}
@@ -92,7 +90,7 @@ func sendRecord(ctx context.Context, c kafka, r adminapi.SendRecord) (*records.S
 	return sent, nil
 }
 
-func sendRecordAgain(ctx context.Context, c kafka, r adminapi.SendRecordAgain) (*records.Sent, error) {
+func sendRecordAgain(ctx context.Context, c kafka, r adminapi.SendRecordAgain) (*adminapi.Sent, error) {
 	if r.Partition == nil || r.Offset == nil {
 		return nil, invalidf("partition and offset are needed")
 	}
@@ -113,7 +111,7 @@ func sendRecordAgain(ctx context.Context, c kafka, r adminapi.SendRecordAgain) (
 	return sent, nil
 }
 
-func getTopicSchemas(ctx context.Context, c kafka, r adminapi.GetTopicSchemas) (*records.TopicSchemas, error) {
+func getTopicSchemas(ctx context.Context, c kafka, r adminapi.GetTopicSchemas) (*adminapi.TopicSchemas, error) {
 	// The topic need not exist, because its schemas may be registered first.
 	if err := c.CheckTopic(ctx, r.Topic); errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return nil, err
@@ -123,7 +121,7 @@ func getTopicSchemas(ctx context.Context, c kafka, r adminapi.GetTopicSchemas) (
 	return records.SchemasOf(ctx, c.registryOf(userOf(ctx)), r.Topic, key, value), nil
 }
 
-func getSchemaFields(ctx context.Context, c kafka, r adminapi.GetSchemaFields) (*schemaclient.SchemaShape, error) {
+func getSchemaFields(ctx context.Context, c kafka, r adminapi.GetSchemaFields) (*schema.Shape, error) {
 	choice := schemaclient.Choice{Subject: r.Subject, Message: r.Message}
 	if r.Version != "latest" {
 		n, err := strconv.ParseInt(r.Version, 10, 32)

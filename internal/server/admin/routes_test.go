@@ -13,7 +13,7 @@ import (
 
 // TestRequestsArrive sets all parameters of each operation. The node must read the request that the client has sent.
 func TestRequestsArrive(t *testing.T) {
-	for _, request := range declared {
+	for _, request := range adminapi.Declared {
 		op := adminapi.OperationOf(request)
 		sent := reflect.New(reflect.TypeOf(request)).Elem()
 		for _, p := range op.Params {

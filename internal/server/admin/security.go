@@ -13,7 +13,6 @@ import (
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
-	"chronik/internal/security/audit"
 	"chronik/internal/security/sasl"
 )
 
@@ -28,11 +27,11 @@ type Security interface {
 
 // SecurityRoutes returns the routes about security that Kafka's protocol lacks. denied returns the last requests of
 // clients that the ACLs refuse.
-func SecurityRoutes(security Security, denied func() []audit.Refusal) []Route {
+func SecurityRoutes(security Security, denied func() []api.Refusal) []Route {
 	return []Route{
 		handle(using(security), getSecurity),
 		handle(using(security), disconnectUser),
-		Handle(func(context.Context, adminapi.ListDenied) ([]audit.Refusal, error) { return denied(), nil }),
+		Handle(func(context.Context, adminapi.ListDenied) ([]api.Refusal, error) { return denied(), nil }),
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/param"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/client/operate"
 	"chronik/internal/cluster/topicconfig"
 )
 
@@ -51,7 +50,7 @@ func createTopic(ctx context.Context, c kafka, r adminapi.CreateTopic) (api.Crea
 	}, err
 }
 
-func getTopic(ctx context.Context, c kafka, r adminapi.GetTopic) (*operate.TopicDetail, error) {
+func getTopic(ctx context.Context, c kafka, r adminapi.GetTopic) (*adminapi.TopicDetail, error) {
 	topic, err := c.Topic(ctx, r.Topic)
 	if topic == nil {
 		return nil, err
@@ -108,7 +107,7 @@ func explainTopicSettings(context.Context, adminapi.ExplainTopicSettings) (admin
 	return adminapi.TopicSettings{Settings: all}, nil
 }
 
-func emptyTopic(ctx context.Context, c kafka, r adminapi.EmptyTopic) (*operate.Emptied, error) {
+func emptyTopic(ctx context.Context, c kafka, r adminapi.EmptyTopic) (*adminapi.Emptied, error) {
 	return c.EmptyTopic(ctx, r.Topic, r.DryRun)
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/client/operate"
 )
 
 func transactionRoutes(with backend[kafka]) []Route {
@@ -31,7 +30,7 @@ func listTransactions(ctx context.Context, c kafka, r adminapi.ListTransactions)
 	return adminapi.TransactionList{Transactions: list, Partial: gaps}, err
 }
 
-func abortTransaction(ctx context.Context, c kafka, r adminapi.AbortTransaction) (*operate.Aborted, error) {
+func abortTransaction(ctx context.Context, c kafka, r adminapi.AbortTransaction) (*adminapi.Aborted, error) {
 	since, err := time.Parse(time.RFC3339, r.Since)
 	if r.Since != "" && err != nil {
 		return nil, invalidf("since=%q: want the time at which the transaction began, such as 2026-12-24T18:00:00Z",

@@ -17,6 +17,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/param"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/client/records"
 	"chronik/internal/cluster/metadata"
@@ -97,13 +98,13 @@ func (c *trio) browseLists() {
 }
 
 func (c *trio) browseTopics(records int64) {
-	var list struct{ Topics []operate.Topic }
+	var list struct{ Topics []adminapi.Topic }
 	c.must(2, "GET", "/v1/topics", &list)
 	if len(list.Topics) != 1 || list.Topics[0].Records != records || list.Topics[0].Silent != 0 ||
 		list.Topics[0].SizeBytes == 0 {
 		c.t.Errorf("%+v", list)
 	}
-	var detail operate.TopicDetail
+	var detail adminapi.TopicDetail
 	c.must(3, "GET", "/v1/topics/t", &detail)
 	if len(detail.Partitions) != 6 || detail.Partitions[5].End != 10 || len(detail.Configs) == 0 ||
 		detail.Configs[0].Source == "" {
@@ -115,11 +116,11 @@ func (c *trio) browseTopics(records int64) {
 }
 
 func (c *trio) browseRecords(count int) {
-	var got records.Records
+	var got adminapi.Records
 	seen := map[string]bool{}
 	next := ""
 	for page := 0; !got.End; page++ { // over all nodes
-		got = records.Records{}
+		got = adminapi.Records{}
 		c.must(page%3+1, "GET", "/v1/topics/t/records?from=earliest&limit=7&max_bytes=10&next="+next, (*raw)(&got))
 		if len(got.Errors) > 0 {
 			c.t.Errorf("page %d lacks partitions: %+v", page, got.Errors)
@@ -176,11 +177,11 @@ func (c *trio) browseRecords(count int) {
 	}
 }
 
-// raw decodes records.Records, whose next offsets are text.
-type raw records.Records
+// raw decodes adminapi.Records, whose next offsets are text.
+type raw adminapi.Records
 
 func (r *raw) UnmarshalJSON(b []byte) error {
-	type plain records.Records
+	type plain adminapi.Records
 	in := struct {
 		*plain
 		Next string `json:"next"`
@@ -209,15 +210,15 @@ func (c *trio) browseGroups(adm *kadm.Client) {
 	}
 	name := url.QueryEscape("a/../b ?")
 	var list struct {
-		Groups []operate.Group
+		Groups []adminapi.Group
 		Error  string
 	}
 	c.must(3, "GET", "/v1/groups", &list)
 	if len(list.Groups) != 1 || list.Groups[0].Group != "a/../b ?" || list.Error != "" {
 		c.t.Errorf("%+v", list)
 	}
-	var withLag struct{ Groups []operate.Group }
-	var detail operate.GroupDetail
+	var withLag struct{ Groups []adminapi.Group }
+	var detail adminapi.GroupDetail
 	c.must(2, "GET", "/v1/groups?lag=true", &withLag)
 	c.must(2, "GET", "/v1/groups/describe?group="+name, &detail)
 	if lag := withLag.Groups[0].Lag; list.Groups[0].Lag != nil || lag == nil || *lag != detail.Lag || *lag < 6 {
@@ -228,7 +229,7 @@ func (c *trio) browseGroups(adm *kadm.Client) {
 	}
 	committed := func() int64 {
 		c.t.Helper()
-		var g operate.GroupDetail
+		var g adminapi.GroupDetail
 		c.must(2, "GET", "/v1/groups/describe?group="+name, &g)
 		for _, p := range g.Partitions {
 			if p.Partition == 1 && p.End == 10 && p.Lag == 10-p.Committed {
@@ -242,7 +243,7 @@ func (c *trio) browseGroups(adm *kadm.Client) {
 		c.t.Errorf("committed %d", at)
 	}
 	for _, dry := range []bool{true, false} {
-		var done operate.ResetResult
+		var done adminapi.ResetResult
 		c.must(1, "POST", fmt.Sprintf("/v1/groups/reset?group=%s&topic=t&to=2&partitions=1&dry_run=%v", name, dry),
 			&done)
 		if len(done.Partitions) != 1 || done.Partitions[0].Before != 4 || done.Partitions[0].After != 2 ||
@@ -273,7 +274,7 @@ func (c *trio) browseWithoutRights() {
 			}
 			return nil
 		})
-		var list struct{ Topics []operate.Topic }
+		var list struct{ Topics []adminapi.Topic }
 		c.must(node, "GET", "/v1/topics", &list)
 		if len(list.Topics) > 0 {
 			c.t.Errorf("%+v", list)
@@ -315,7 +316,7 @@ func (c *trio) changeSettings() {
 	c.t.Helper()
 	value := func() (value, source string) {
 		c.t.Helper()
-		var detail operate.TopicDetail
+		var detail adminapi.TopicDetail
 		c.must(2, "GET", "/v1/topics/t", &detail)
 		for _, one := range detail.Configs {
 			if one.Name == "retention.ms" && one.Doc != "" {
@@ -375,7 +376,7 @@ func (c *trio) changeSettings() {
 }
 
 // begin begins a transaction with a record, and returns it as node 1 shows it.
-func (c *trio) begin(id string) operate.Transaction {
+func (c *trio) begin(id string) adminapi.Transaction {
 	c.t.Helper()
 	cl := c.client(1, kgo.TransactionalID(id))
 	if err := cl.BeginTransaction(); err != nil {
@@ -384,7 +385,7 @@ func (c *trio) begin(id string) operate.Transaction {
 	if err := cl.ProduceSync(c.t.Context(), &kgo.Record{Topic: "t", Value: []byte("open")}).FirstErr(); err != nil {
 		c.t.Fatal(err)
 	}
-	var list struct{ Transactions []operate.Transaction }
+	var list struct{ Transactions []adminapi.Transaction }
 	c.must(1, "GET", "/v1/transactions", &list)
 	for _, t := range list.Transactions {
 		if t.ID == id && t.State == "open" && t.Since != nil {
@@ -392,7 +393,7 @@ func (c *trio) begin(id string) operate.Transaction {
 		}
 	}
 	c.t.Fatalf("%q is not open: %+v", id, list)
-	return operate.Transaction{}
+	return adminapi.Transaction{}
 }
 
 func (c *trio) abortTransactions() {
@@ -406,13 +407,13 @@ func (c *trio) abortTransactions() {
 			!strings.Contains(text, "another one has begun") {
 			c.t.Errorf("abort of an earlier transaction: %d %s", code, text)
 		}
-		var done operate.Aborted
+		var done adminapi.Aborted
 		c.must(node, "POST", path+"&since="+url.QueryEscape(begun.Since.Format(time.RFC3339Nano)), &done)
 		if done.ID != id || len(done.Partitions) != 1 || !strings.HasPrefix(done.Partitions[0], "t-") {
 			c.t.Errorf("%+v", done)
 		}
 		eventually(c.t, "the transaction is aborted", func() error {
-			var list struct{ Transactions []operate.Transaction }
+			var list struct{ Transactions []adminapi.Transaction }
 			c.must(node, "GET", "/v1/transactions?all=true", &list)
 			for _, t := range list.Transactions {
 				if t.ID == id && t.State == "aborted" {

@@ -16,7 +16,6 @@ import (
 	"chronik/internal/base/vfs"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/raft/raftgroup"
-	"chronik/internal/server/admin"
 	"chronik/internal/server/auth"
 	"chronik/internal/server/lifecycle"
 )
@@ -29,7 +28,7 @@ func TestEachOperationHasAHandler(t *testing.T) {
 		}
 		return names
 	}
-	served, declared := names(unstarted(t, testConfig(t, nil)).admin.Operations()), names(admin.Operations())
+	served, declared := names(unstarted(t, testConfig(t, nil)).admin.Operations()), names(adminapi.Operations())
 
 	for _, name := range declared {
 		if !slices.Contains(served, name) {

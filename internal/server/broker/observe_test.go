@@ -18,7 +18,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/coordinator/group"
 	"chronik/internal/raft/transport"
 	"chronik/internal/server/health"
@@ -298,7 +298,7 @@ func TestLagWhereverTheCoordinatorIs(t *testing.T) {
 			return nil
 		})
 		for _, g := range groups {
-			var d operate.GroupDetail
+			var d adminapi.GroupDetail
 			c.must(2, "GET", "/v1/groups/describe?group="+url.QueryEscape(g), &d)
 			if d.Lag != sum {
 				t.Errorf("%s: described with lag %d, want %d", g, d.Lag, sum)

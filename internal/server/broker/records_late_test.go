@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/client/records"
+	"chronik/internal/client/adminapi"
 )
 
 // TestLateRecords: records with an old time do not hide the newest ones of their partition, or a warning says so.
@@ -59,7 +59,7 @@ func TestLateRecords(t *testing.T) {
 			"limit=7":                "Partition 0 has newer records",
 			"partition=0&before=59m": "offset 100 of partition 0",
 		} {
-			var page records.Records
+			var page adminapi.Records
 			c.must(2, "GET", "/v1/topics/t/records?order=newest&"+query, (*raw)(&page))
 			if !strings.Contains(fmt.Sprint(page.Warnings), want) || page.Partial != (query == "limit=7") {
 				t.Errorf("%s: partial %v, warnings %q", query, page.Partial, page.Warnings)
@@ -97,7 +97,7 @@ func TestScatteredLateRecords(t *testing.T) {
 		}
 		slices.Reverse(want)
 		for _, limit := range []string{"7", "50"} {
-			got := timesOf(records.Records{Records: c.search("order=newest&limit=" + limit)})
+			got := timesOf(adminapi.Records{Records: c.search("order=newest&limit=" + limit)})
 			got = slices.DeleteFunc(got, func(ms int64) bool { return ms == late.UnixMilli() })
 			if !slices.Equal(got, want) {
 				t.Errorf("pages of %s have %d of %d records, or another order", limit, len(got), len(want))

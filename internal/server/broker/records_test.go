@@ -21,11 +21,12 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/client/records"
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/schema"
 	"chronik/internal/schema/registry"
-	"chronik/internal/schema/schemaclient"
 	"chronik/internal/security/acl"
 )
 
@@ -69,7 +70,7 @@ func TestSearchAndSend(t *testing.T) {
 }
 
 // page returns one answer of a search, and the parameter for the next one.
-func (c *trio) page(query string) (got records.Records, next string) {
+func (c *trio) page(query string) (got adminapi.Records, next string) {
 	c.t.Helper()
 	c.must(2, "GET", "/v1/topics/t/records?"+query, (*raw)(&got))
 	if len(got.Errors)+len(got.Warnings) > 0 || got.End != (got.Left == 0) {
@@ -78,14 +79,14 @@ func (c *trio) page(query string) (got records.Records, next string) {
 	return got, nextOf(&got)
 }
 
-func nextOf(page *records.Records) string {
+func nextOf(page *adminapi.Records) string {
 	return "&next=" + strings.Trim(string(testkit.Must(page.Next.MarshalJSON())), `"`)
 }
 
 // search returns the records of all pages.
-func (c *trio) search(query string) (all []records.Record) {
+func (c *trio) search(query string) (all []adminapi.Record) {
 	c.t.Helper()
-	for got, next := (records.Records{}), ""; !got.End; {
+	for got, next := (adminapi.Records{}), ""; !got.End; {
 		got, next = c.page(query + next)
 		all = append(all, got.Records...)
 	}
@@ -97,12 +98,12 @@ func (c *trio) searchBackwards() {
 	for _, query := range []string{"", "&where=value>=12+and+key!=k20", "&from=3", "&partition=1&from=2"} {
 		want := c.search("order=oldest" + query)
 		got := c.search("order=newest&limit=4" + query)
-		later := func(a, b records.Record) int {
+		later := func(a, b adminapi.Record) int {
 			return cmp.Or(cmp.Compare(b.TimestampMS, a.TimestampMS), cmp.Compare(b.Partition, a.Partition),
 				cmp.Compare(b.Offset, a.Offset))
 		}
 		slices.SortFunc(want, later)
-		if len(want) < 5 || !slices.EqualFunc(got, want, func(a, b records.Record) bool { return later(a, b) == 0 }) {
+		if len(want) < 5 || !slices.EqualFunc(got, want, func(a, b adminapi.Record) bool { return later(a, b) == 0 }) {
 			c.t.Errorf("%s: %+v, want %+v", query, got, want)
 		}
 	}
@@ -153,7 +154,7 @@ func (c *trio) largeRecords(partitions int32) (newestFirst []int64) {
 
 const wholeNewest = "order=newest&max_bytes=1000000"
 
-func timesOf(pages ...records.Records) (times []int64) {
+func timesOf(pages ...adminapi.Records) (times []int64) {
 	for _, page := range pages {
 		for _, r := range page.Records {
 			times = append(times, r.TimestampMS)
@@ -182,7 +183,7 @@ func TestNewestIsPartial(t *testing.T) {
 		if cut, _ := c.page("order=newest&max_bytes=10"); cut.Partial || !slices.Equal(timesOf(cut), want) {
 			t.Errorf("records that are cut: partial %v, times %v", cut.Partial, timesOf(cut))
 		}
-		var first records.Records
+		var first adminapi.Records
 		c.must(2, "GET", "/v1/topics/t/records?"+wholeNewest, (*raw)(&first))
 		if !first.Partial || first.End || !strings.Contains(fmt.Sprint(first.Warnings), "Newer records of other") {
 			t.Errorf("the first page: partial %v, end %v, warnings %q", first.Partial, first.End, first.Warnings)
@@ -219,7 +220,7 @@ func (c *trio) sendRecords(stored []*kgo.Record) {
 	if got := c.search("key=far"); len(got) != 1 || got[0].TimestampMS != 1e15 {
 		c.t.Errorf("a record of the year 33658: %+v", got)
 	}
-	var sent records.Sent
+	var sent adminapi.Sent
 	old := stored[7]
 	again := fmt.Sprintf("/v1/topics/t/records/again?partition=%d&offset=%d", old.Partition, old.Offset)
 	c.must(3, "POST", again+"&dry_run=true", &sent)
@@ -291,7 +292,7 @@ func (c *trio) recordsWithReadOnly() {
 	if code, body := c.ask(2, "GET", "/v1/registry/schemas/ids/1", &text); code != http.StatusNotFound {
 		c.t.Errorf("the schema of another topic: %d %s", code, body)
 	}
-	var schemas records.TopicSchemas
+	var schemas adminapi.TopicSchemas
 	c.must(2, "GET", "/v1/topics/t/schemas?value_schema_id=1", &schemas)
 	if schemas.Value != nil || len(schemas.Warnings) != 1 {
 		c.t.Errorf("the fields of the schema of another topic: %+v", schemas)
@@ -613,9 +614,9 @@ func viewSending(v viewer) {
 
 // sendExample sends the example of the topic's schema, and copies its record to another topic.
 func sendExample(v viewer, id []byte) {
-	var schemas records.TopicSchemas
+	var schemas adminapi.TopicSchemas
 	v.must(1, "GET", "/v1/topics/sending/schemas", &schemas)
-	var shape schemaclient.SchemaShape
+	var shape schema.Shape
 	v.must(1, "GET", "/v1/subjects/sending-value/versions/1/fields", &shape)
 	if schemas.Key != nil || schemas.Warnings != nil || !reflect.DeepEqual(schemas.Value, &shape) ||
 		len(shape.Fields) != 1 {
@@ -624,12 +625,12 @@ func sendExample(v viewer, id []byte) {
 	if code, text := v.post("/records?encode=value", `{"value_decoded":`+shape.Example+`}`); code != http.StatusOK {
 		v.t.Fatalf("the example: %d %s", code, text)
 	}
-	var sent records.Sent
+	var sent adminapi.Sent
 	v.must(1, "POST", "/v1/topics/sending/records/again?partition=0&offset=0&to=searches", &sent)
 	if len(sent.Warnings) != 1 || !strings.Contains(sent.Warnings[0], "the subject searches-value lacks") {
 		v.t.Errorf("a copy to a topic with another schema: %+v", sent)
 	}
-	var plain records.Sent
+	var plain adminapi.Sent
 	v.must(1, "POST", "/v1/topics/sending/records/again?partition=0&offset=0&to=markers", &plain)
 	if plain.Warnings != nil {
 		v.t.Errorf("a copy to a topic without a subject: %+v", plain)

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chronik/internal/base/testkit"
-	"chronik/internal/client/operate"
+	"chronik/internal/client/adminapi"
 )
 
 // TestRemovedRecordsOfAStoppedGroup: the coordinator lacks replicas of some partitions. A single offset may be a marker,
@@ -21,7 +21,7 @@ func TestRemovedRecordsOfAStoppedGroup(t *testing.T) {
 		eventually(t, "the removed records", func() error {
 			c.lags()
 			c.lags()
-			var stopped, sound operate.GroupDetail
+			var stopped, sound adminapi.GroupDetail
 			c.must(2, "GET", "/v1/groups/describe?group=stopped", &stopped)
 			c.must(2, "GET", "/v1/groups/describe?group=sound", &sound)
 			if sound.Events == nil || len(sound.Events.Removed) > 0 {

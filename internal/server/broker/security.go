@@ -7,7 +7,6 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/security/audit"
 	"chronik/internal/server/admin"
 	"chronik/internal/server/auth"
 )
@@ -32,7 +31,7 @@ func addSecurity(
 			clients.Collect(ch)
 		}
 	})
-	denied := func() []audit.Refusal { return access.audit.Denied(self.Metadata.Image().Security().Rules) }
+	denied := func() []api.Refusal { return access.audit.Denied(self.Metadata.Image().Security().Rules) }
 	n.addRoutes(admin.SecurityRoutes(clients, denied)...)
 
 	// The first clients may be those of the first user, so the ports wait for one attempt to create it.

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chronik/internal/base/testkit"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/security/acl"
@@ -35,9 +36,9 @@ func (c tasks) commit(group string, offset int64) {
 	testkit.NoErr(c.t, kadm.NewClient(c.cl).CommitAllOffsets(c.t.Context(), group, offsets))
 }
 
-func (c tasks) place(group string) operate.Committed {
+func (c tasks) place(group string) adminapi.Committed {
 	c.t.Helper()
-	var g operate.GroupDetail
+	var g adminapi.GroupDetail
 	c.must(2, "GET", "/v1/groups/describe?topic=t&partition=0&group="+group, &g)
 	return g.Partitions[0]
 }
@@ -100,7 +101,7 @@ func (c tasks) findStuck() {
 		c.t.Errorf("before the last marker: %+v", p)
 	}
 	for _, query := range []string{"lag=true", "topic=t"} {
-		var list struct{ Groups []operate.Group }
+		var list struct{ Groups []adminapi.Group }
 		c.must(1, "GET", "/v1/groups?"+query, &list)
 		var got []string
 		for _, g := range list.Groups {

@@ -88,7 +88,7 @@ func describedUser(u *metadata.User) kmsg.DescribeUserSCRAMCredentialsResponseRe
 		if v, ok := u.Verifiers[scramMechanisms[number]]; ok {
 			result.CredentialInfos = append(result.CredentialInfos,
 				kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{
-					Mechanism: number, Iterations: int32(v.Iterations), // at most metadata.MaxIterations
+					Mechanism: number, Iterations: int32(v.Iterations), // at most acl.MaxIterations
 				})
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/testkit"
-	"chronik/internal/coordinator/share/deadletter"
 	"chronik/test/harness"
 )
 
@@ -102,7 +102,7 @@ func (q *queue) checkLetters() {
 		return ""
 	}
 	for _, l := range all {
-		letters[header(l, deadletter.HeaderPartition)+"/"+header(l, deadletter.HeaderOffset)] = l
+		letters[header(l, api.LetterHeaderPartition)+"/"+header(l, api.LetterHeaderOffset)] = l
 	}
 	for _, r := range q.read(name) {
 		at := fmt.Sprintf("%d/%d", r.Partition, r.Offset)
@@ -110,7 +110,7 @@ func (q *queue) checkLetters() {
 		case l == nil && want == "":
 		case l == nil:
 			q.t.Fatalf("the record %s has no letter", at)
-		case header(l, deadletter.HeaderMessage) != want || !bytes.Equal(l.Value, r.Value):
+		case header(l, api.LetterHeaderMessage) != want || !bytes.Equal(l.Value, r.Value):
 			q.t.Fatalf("the record %s has the letter %s with the value %x, want %q", at, l.Headers, l.Value, want)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/cluster/topicconfig"
-	"chronik/internal/coordinator/share/deadletter"
 )
 
 const (
@@ -86,14 +86,14 @@ func (s *shares) checkLetter(r *kgo.Record) place {
 		}
 		return n
 	}
-	at := place{int32(number(deadletter.HeaderPartition)), int64(number(deadletter.HeaderOffset))}
-	if h[deadletter.HeaderTopic] != topic || h[deadletter.HeaderGroup] != shareGroup || at.offset < 0 ||
+	at := place{int32(number(api.LetterHeaderPartition)), int64(number(api.LetterHeaderOffset))}
+	if h[api.LetterHeaderTopic] != topic || h[api.LetterHeaderGroup] != shareGroup || at.offset < 0 ||
 		at.partition%s.letters.partitions != r.Partition {
 		s.w.fail("a letter names its record", "partition %d: %v", r.Partition, h)
 		return at
 	}
-	try, hasReason := number(deadletter.HeaderDeliveryCount), false
-	switch h[deadletter.HeaderMessage] {
+	try, hasReason := number(api.LetterHeaderDeliveryCount), false
+	switch h[api.LetterHeaderMessage] {
 	case "Offset rejected by client.":
 		hasReason = s.rejected[delivery{at, try}]
 	case "Offset delivery count exceeded the threshold.":
@@ -102,7 +102,7 @@ func (s *shares) checkLetter(r *kgo.Record) place {
 	if !hasReason {
 		s.w.fail("no letter without a reason", "%v after %d tries: %v", at, s.tries[at], h)
 	}
-	if !s.letters.isCopy(at, r.Value, h[deadletter.HeaderOmitted]) {
+	if !s.letters.isCopy(at, r.Value, h[api.LetterHeaderOmitted]) {
 		s.w.fail("a letter has the value of its record", "%v: %.40q, %v", at, r.Value, h)
 	}
 	return at

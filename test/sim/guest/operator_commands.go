@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
@@ -152,7 +153,7 @@ func (s *site) Clone(ctx context.Context, topic, as string) error {
 	return err
 }
 
-func (s *site) Retry(ctx context.Context, group string) ([]operate.RetriedLetter, error) {
+func (s *site) Retry(ctx context.Context, group string) ([]adminapi.RetriedLetter, error) {
 	return s.handleLetters(ctx, group, &operate.Retry{})
 }
 
@@ -161,7 +162,7 @@ func (s *site) Dismiss(ctx context.Context, group, letter string) error {
 	return err
 }
 
-func (s *site) handleLetters(ctx context.Context, group string, r *operate.Retry) ([]operate.RetriedLetter, error) {
+func (s *site) handleLetters(ctx context.Context, group string, r *operate.Retry) ([]adminapi.RetriedLetter, error) {
 	cl := s.client()
 	defer cl.Close()
 	r.Group = group

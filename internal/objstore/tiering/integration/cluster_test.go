@@ -13,6 +13,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/vfs"
+	"chronik/internal/client/adminapi"
 	"chronik/internal/client/operate"
 	"chronik/internal/objstore/bucket/buckettest"
 	"chronik/internal/server/health"
@@ -115,7 +116,7 @@ func TestQuietPartition(t *testing.T) {
 		s.awaitFiles(7*time.Second, 1, 1, 2, 3)
 		s.awaitFiles(12*time.Second, 0, 1, 2, 3)
 		var got api.TopicStorage
-		var list struct{ Topics []operate.Topic }
+		var list struct{ Topics []adminapi.Topic }
 		s.must(errors.Join(s.c.Get(2, "/v1/topics/t/storage", &got), s.c.Get(2, "/v1/topics", &list)))
 		if !got.Tiered || got.AllDiskBytes != 0 || got.RemoteBytes < 5000 || got.Partitions[0].LocalStartOffset != 5 {
 			s.T.Errorf("the storage is %+v", got)

@@ -1,6 +1,0 @@
-package audit
-
-import "chronik/internal/base/api"
-
-// Refusal is api.Refusal.
-type Refusal = api.Refusal

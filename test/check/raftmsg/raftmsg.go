@@ -28,7 +28,7 @@ type Message struct {
 }
 
 // header is the length of a frame's header, and dirIDAt the place of the sender's data directory in it
-// (internal/raft/raftgroup/frame.go draws both, and the items after them).
+// (internal/raft/raftgroup/raftwire/doc.go draws both, and the items after them).
 const (
 	header  = 30
 	dirIDAt = 6

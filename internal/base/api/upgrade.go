@@ -15,7 +15,7 @@ type UpgradeHold struct {
 // Upgrade says how far the upgrade of a cluster is, and whether it can be undone.
 type Upgrade struct {
 	Nodes []NodeRelease `json:"nodes"`
-	// ClusterVersion is the version in the metadata. It is 0 while the cluster has the formats of 0.7 or earlier.
+	// ClusterVersion decides which formats the nodes write. It is 0 while a node runs a release before 0.6.1.
 	ClusterVersion int `json:"cluster_version"`
 	// Hold is nil if new formats begin by themselves.
 	Hold *UpgradeHold `json:"hold,omitempty"`

@@ -21,8 +21,8 @@ const (
 		"it before you upgrade the first node. For a cluster of 0.6.1, run it with the new binary.\n\n" +
 		"Until `chronik cluster upgrade finalize`, features that need a new format are refused. All nodes must respond." +
 		"\n\nAfter an upgrade without a hold, `--release` is the first step of a downgrade."
-	finalizeLong = "End the hold of an upgrade. The nodes may then write new formats, and cannot go back to the " +
-		"earlier release. All nodes must respond, and be upgraded.\n\n" + ui.ConsentLong
+	finalizeLong = "End the hold of an upgrade. The nodes may then write new formats, so a downgrade has " +
+		"conditions. All nodes must respond, and be upgraded.\n\n" + ui.ConsentLong
 )
 
 // upgradeCommand has the flags of a command below 'chronik cluster upgrade'.
@@ -115,15 +115,15 @@ func (u *upgradeCommand) finalize(c *cobra.Command, _ []string) error {
 		got.DryRun = u.dryRun
 		return u.print(c.OutOrStdout(), got, "nothing to finalize: there is no hold")
 	case u.dryRun:
-		return u.print(c.OutOrStdout(), got, "would finalize the upgrade, after which the nodes cannot go back")
+		return u.print(c.OutOrStdout(), got, "would finalize the upgrade, after which a downgrade has conditions")
 	}
-	if err := u.consent.Get(c, "finalize the upgrade, after which the nodes cannot go back"); err != nil {
+	if err := u.consent.Get(c, "finalize the upgrade, after which a downgrade has conditions"); err != nil {
 		return err
 	}
 	if got, err = u.ask(c, adminapi.FinalizeUpgrade{}, (*upgrade.State).Finalize); err != nil {
 		return err
 	}
-	ui.Warn(c.ErrOrStderr(), "the nodes cannot be downgraded any more")
+	ui.Warn(c.ErrOrStderr(), "from now on, a downgrade has the conditions in docs/reference/downgrades.md")
 	return u.print(c.OutOrStdout(), got, "finalized the upgrade: all features are available")
 }
 

@@ -103,8 +103,8 @@ func (c *Controller) Propose(ctx context.Context, cmd metadata.Command) (*metada
 // tooNew returns the refusal of a command that some nodes cannot apply yet, or nil. It is a reply and not
 // ErrNotProposed, after which the caller would repeat the command.
 func (c *Controller) tooNew(cmd metadata.Command) *metadata.Reply {
-	if err := c.features.Require(metadata.FeatureOf(cmd)); err != nil {
-		return &metadata.Reply{Err: err}
+	if refusal, ok := errors.AsType[*metadata.Error](c.features.Require(metadata.FeatureOf(cmd))); ok {
+		return &metadata.Reply{Err: refusal}
 	}
 	return nil
 }

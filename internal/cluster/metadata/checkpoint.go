@@ -157,6 +157,11 @@ func (i *Image) version() int {
 	if i.ClusterVersion.Version != 0 {
 		return imageVersion
 	}
+	return i.contentVersion()
+}
+
+// contentVersion returns the version that the Image would have without a cluster version.
+func (i *Image) contentVersion() int {
 	if i.hasMaintenance() || i.usesLeaderRacks() || i.usesRecordSettings() {
 		return maintenanceVersion
 	}

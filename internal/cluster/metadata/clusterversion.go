@@ -106,12 +106,10 @@ func (i *Image) UpgradeHold() *feature.Hold {
 	return i.ClusterVersion.hold()
 }
 
-// LeastVersion returns the lowest version at which a cluster can be held whose release reads this Image.
+// LeastVersion returns the lowest version at which a cluster can be held whose release reads the content of this Image.
+// The stored version does not count, because it can be lowered.
 func (i *Image) LeastVersion() feature.Version {
-	switch i.version() {
-	case imageVersion:
-		return i.ClusterVersion.Version
-	case maintenanceVersion:
+	if i.contentVersion() == maintenanceVersion {
 		return feature.V07
 	}
 	return feature.OldestHold

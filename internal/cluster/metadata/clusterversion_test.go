@@ -57,7 +57,7 @@ func TestALoweredVersionLeavesAnImageOfThatRelease(t *testing.T) {
 	m := cluster(t, 3)
 	m.must(m.raise(true))
 	img, err := ReadImage(bytes.NewReader(encoded(t, m.img())))
-	if err != nil || img.ClusterVersion.Version != feature.Latest || img.LeastVersion() != feature.Latest {
+	if err != nil || img.ClusterVersion.Version != feature.Latest {
 		t.Fatalf("read again: %+v, %v", img, err)
 	}
 

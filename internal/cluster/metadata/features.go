@@ -28,8 +28,8 @@ func NewFeatures(node ident.NodeID, image func() *Image, current <-chan struct{}
 // Supports reports whether the formats of a feature may be written.
 func (f *Features) Supports(want feature.Feature) bool { return f.Version().Supports(want) }
 
-// Require returns nil if the formats of a feature may be written, and otherwise the refusal for users.
-func (f *Features) Require(want feature.Feature) *Error {
+// Require returns nil if the formats of a feature may be written, and otherwise an *Error for users.
+func (f *Features) Require(want feature.Feature) error {
 	if f.Supports(want) {
 		return nil
 	}

@@ -84,9 +84,7 @@ func (s Service) Decide(ctx context.Context, decide Decision, dryRun bool) (api.
 		}
 
 		// A node that does not respond learns of the change like of any other one.
-		after := s.Metadata.Image()
-		methodRelease.AskAll(ctx, s.Self, releaseRequest{Index: after.Index})
-		state.Stored, state.Least = after.ClusterVersion.Version, after.LeastVersion()
+		methodRelease.AskAll(ctx, s.Self, releaseRequest{Index: s.Metadata.Image().Index})
 		return nil
 	})
 }

@@ -23,8 +23,7 @@ type State struct {
 // A Decision changes the hold of a State. It is State.Keep, State.Finalize, or a result of HoldAt.
 type Decision func(*State) (changed bool, _ error)
 
-// Decide makes a decision, stores the hold if it has changed, and returns the state after that. store may update the
-// other fields of s.
+// Decide makes a decision, stores the hold if it has changed, and returns the state after that.
 func (s *State) Decide(decide Decision, dryRun bool, store func(*feature.Hold) error) (api.Upgrade, error) {
 	changed, err := decide(s)
 	if changed && !dryRun {
@@ -32,6 +31,17 @@ func (s *State) Decide(decide Decision, dryRun bool, store func(*feature.Hold) e
 	}
 	if err != nil {
 		return api.Upgrade{}, err
+	}
+
+	// The command that stores or ends a hold also sets the version.
+	switch {
+	case !changed:
+	case s.Hold == nil:
+		s.Stored = feature.Latest
+	case s.Hold.Version < feature.FirstStored:
+		s.Stored = 0
+	default:
+		s.Stored = s.Hold.Version
 	}
 
 	u := s.describe()
@@ -154,10 +164,28 @@ func (s *State) below(v feature.Version) (nodes []int32) {
 	return nodes
 }
 
+// clusterVersion returns the stored version, or else the one that the nodes infer.
+func (s *State) clusterVersion() feature.Version {
+	if s.Stored != 0 {
+		return s.Stored
+	}
+
+	version := feature.FirstStored - 1
+	if s.Hold != nil {
+		version = min(version, s.Hold.Version)
+	}
+	for _, n := range s.Nodes {
+		if n.Error == "" {
+			version = min(version, feature.Version(n.Generation))
+		}
+	}
+	return version
+}
+
 // describe returns the state for operators.
 func (s *State) describe() api.Upgrade {
 	const conditions = "the conditions in docs/reference/downgrades.md"
-	u := api.Upgrade{Nodes: s.Nodes, ClusterVersion: int(s.Stored), Hold: DescribeHold(s.Hold, s.Now)}
+	u := api.Upgrade{Nodes: s.Nodes, ClusterVersion: int(s.clusterVersion()), Hold: DescribeHold(s.Hold, s.Now)}
 	previous := (feature.Latest - 1).Release()
 	switch {
 	case s.Hold == nil && s.Stored < feature.Latest:
@@ -167,15 +195,15 @@ func (s *State) describe() api.Upgrade {
 	case s.Hold == nil:
 		u.Text = fmt.Sprintf("the nodes cannot be downgraded to %s now, because the cluster has the formats of %s. "+
 			"See %s", previous, s.Stored.Release(), conditions)
-	case s.Hold.Version < s.Least:
+	case s.Hold.Version < max(s.Least, s.Stored):
 		u.Text = fmt.Sprintf("the nodes cannot be downgraded to %s now, because the metadata has a newer format. "+
 			"See %s", u.Hold.Release, conditions)
 	case s.Hold.Late && s.Hold.Version == feature.OldestHold:
 		u.Text = fmt.Sprintf("the hold began after the upgrade of a node. The nodes can be downgraded to %s if a "+
 			"node of that release was connected all the time until then. Otherwise see %s", u.Hold.Release, conditions)
 	case s.Hold.Late:
-		u.Text = fmt.Sprintf("newer formats were written before the hold. Before you downgrade a node to %s, run "+
-			"'chronik snapshot create', and see %s", u.Hold.Release, conditions)
+		u.Text = fmt.Sprintf("newer formats were written before the hold. The nodes can be downgraded to %s if you have "+
+			"run 'chronik snapshot create' since it began, under %s", u.Hold.Release, conditions)
 	case s.Hold.Version >= feature.Latest:
 		u.CanGoBackTo = u.Hold.Release
 		u.Text = fmt.Sprintf("the hold is for the next upgrade, after which the nodes can be downgraded to %s. It "+

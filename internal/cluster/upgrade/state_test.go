@@ -62,7 +62,7 @@ func TestDecisions(t *testing.T) {
 		"lowered, one silent":   {stored(stateOf(nil, 15, silent)), HoldAt("0.7"), false, "", "node 2 is not known"},
 		"unknown release":       {stateOf(nil, 15), HoldAt("0.6"), false, "", `cannot be held at release "0.6"`},
 
-		"finalized":         {stateOf(inTime, 15, 15), finalize, true, "", ""},
+		"finalized":         {stateOf(inTime, 15, 15), finalize, true, "", "has the formats of 0.8"},
 		"finalized again":   {stored(stateOf(nil, 15, 15)), finalize, false, "", "has the formats of 0.8"},
 		"ended, one silent": {stored(stateOf(nil, 15, silent)), finalize, false, "", "has the formats of 0.8"},
 		"one older":         {stateOf(inTime, 15, 14), finalize, false, "", "nodes [2] run an older"},

@@ -41,10 +41,13 @@ func groupProblems(answers []Answer) (all []api.Problem) {
 		}
 		last := &all[len(all)-1]
 		last.RaftGroups = append(last.RaftGroups, p.RaftGroups...)
+		last.Nodes = append(last.Nodes, p.Nodes...)
 	}
 	for i := range all {
 		slices.Sort(all[i].RaftGroups)
 		all[i].RaftGroups = slices.Compact(all[i].RaftGroups)
+		slices.Sort(all[i].Nodes)
+		all[i].Nodes = slices.Compact(all[i].Nodes)
 	}
 	if more := len(all) - shownGroupProblems; more > 0 {
 		all = all[:shownGroupProblems]

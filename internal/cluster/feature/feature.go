@@ -54,6 +54,7 @@ const (
 	RaftlogV3           Feature = 14 // version 3 of the raftlog's files
 	Demotion            Feature = 14 // the frames with which nodes compare their latencies; they are not stored
 	StoredVersion       Feature = 15 // the cluster version in the metadata
+	CoordinatorRedrive  Feature = 15 // only coordinators write the notes about dead-letter records; no format changes
 )
 
 // Since returns the version that introduced the feature.

@@ -220,6 +220,22 @@ func TestRightsOfARetry(t *testing.T) {
 	o.shows("group retry jobs --all", "redriven as offset 5")
 }
 
+// The coordinator acts as the user who asks.
+func TestRetryNeedsReadOnTheNotes(t *testing.T) {
+	o := withDeadLetters(t)
+	o.produce(madeLetter("jobs", "orders", 0, nil))
+	allow := o.withACLs()
+	allow("all --group jobs --topic orders")
+	allow("read --topic dlq.jobs")
+	o.refuses("group dead-letters jobs", `need the operation Describe on the group "jobs.retried"`)
+
+	allow("describe --group jobs.retried")
+	for _, command := range []string{"dismiss", "retry", "retry --dry-run"} {
+		o.refuses("group "+command+" jobs 0:0", `needs the operation Read on the group "jobs.retried"`)
+	}
+	o.shows("group dead-letters jobs", "0:0 waiting")
+}
+
 // A new topic of the same name has another record at the letter's offset.
 func TestRetryAfterTheQueueWasReplaced(t *testing.T) {
 	o := withDeadLetters(t)

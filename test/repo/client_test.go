@@ -14,9 +14,6 @@ var nodeParts = []string{
 	"internal/server",
 }
 
-// letterNotes is the only exception. A redrive follows the protocol of this package, which imports no part of a node.
-const letterNotes = "internal/coordinator/group/letternotes"
-
 // TestClientImportsNoNode checks that no package of the area client imports a part of a node, also through others.
 func TestClientImportsNoNode(t *testing.T) {
 	t.Chdir(root)
@@ -30,7 +27,7 @@ func TestClientImportsNoNode(t *testing.T) {
 		checked++
 		for _, imported := range dependencies(imports, dir) {
 			isPart := func(part string) bool { return isWithin(imported, part) }
-			if imported != letterNotes && slices.ContainsFunc(nodeParts, isPart) {
+			if slices.ContainsFunc(nodeParts, isPart) {
 				t.Errorf("%s depends on %s: move what both need to a lower package", dir, imported)
 			}
 		}

@@ -19,6 +19,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/task"
 	"chronik/internal/cli/ui"
 	"chronik/internal/client/operate"
@@ -62,7 +63,9 @@ func (b *Bootstrap) Options(ctx context.Context) ([]string, []kgo.Opt, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	base := []kgo.Opt{kgo.ClientID("chronik-cli"), kgo.MetadataMinAge(100 * time.Millisecond)}
+	base := []kgo.Opt{
+		kgo.ClientID("chronik-cli"), kgo.MetadataMinAge(100 * time.Millisecond), kgo.MaxVersions(kafkaext.Versions()),
+	}
 	switch {
 	case b.Local != "":
 		base, seeds = append(base, b.localOptions()...), []string{localSeed}

@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 
 	"chronik/internal/base/hint"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/vfs"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/security/clientconfig"
@@ -41,7 +41,7 @@ func ClientFileOf(ctx context.Context) *clientconfig.File {
 
 // localOptions makes a client send all requests to the socket in a data directory, also those for other nodes.
 func (b *Bootstrap) localOptions() []kgo.Opt {
-	versions := kversion.Stable()
+	versions := kafkaext.Versions()
 	versions.SetMaxKeyVersion(int16(kmsg.ApiVersions), 4) // with version 5, a client names the node that it wants
 	return []kgo.Opt{b.dialer(DialLocal(b.Local, auth.KafkaSocket)), kgo.MaxVersions(versions)}
 }

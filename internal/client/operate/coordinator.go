@@ -47,9 +47,9 @@ func (c *Cluster) atCoordinator(ctx context.Context, group string, ask func() er
 	return ask()
 }
 
-// repeatWhileAway calls ask again as long as it meets a node that is away, for failoverTime after its first failure. ask must
-// be safe to repeat.
-func (c *Cluster) repeatWhileAway(ctx context.Context, ask func() error) error {
+// RepeatWhileAway calls ask again as long as it meets a node that is away, for 10 seconds after its first failure. ask
+// must be safe to repeat.
+func (c *Cluster) RepeatWhileAway(ctx context.Context, ask func() error) error {
 	err := ask()
 	limited, cancel := context.WithTimeout(ctx, failoverTime)
 	defer cancel()

@@ -17,6 +17,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/param"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/records"
@@ -58,19 +59,22 @@ type LetterSearch struct {
 	Pace *records.Pace
 }
 
-// letter is a dead-letter record with the places that a redrive needs.
-type letter struct {
+// Letter is a dead-letter record with the positions that a redrive needs.
+type Letter struct {
 	adminapi.DeadLetter
+	// IDs has the record, and then its duplicates. They are written if a leader fails before it has noted the first.
+	IDs []kafkaext.LetterID
 	// topicID is the id of the original's topic, in hexadecimal.
 	topicID string
-	// at has the letter, and then its duplicates. They are written if a leader fails before it has noted the first.
-	at []letterPlace
 }
 
-func (one *letter) queue() topicPartition { return topicPartition{one.Topic, one.Partition} }
+// Queue returns the partition of the original.
+func (one *Letter) Queue() kafkaext.TopicPartition {
+	return kafkaext.TopicPartition{Topic: one.Topic, Partition: one.Partition}
+}
 
-// readJob returns the letter's job, and sets Transaction. It returns nil if the queue does not have the job any more.
-func (one *letter) readJob(ctx context.Context, queue *records.Reader) (*record.Record, error) {
+// ReadOriginal returns the record that has failed, and sets Transaction. It returns nil if the queue no longer has it.
+func (one *Letter) ReadOriginal(ctx context.Context, queue *records.Reader) (*record.Record, error) {
 	if id := queue.Detail().ID; one.topicID != "" && one.topicID != hex.EncodeToString(id[:]) {
 		return nil, nil
 	}
@@ -81,50 +85,45 @@ func (one *letter) readJob(ctx context.Context, queue *records.Reader) (*record.
 	return r, err
 }
 
-// byQueue returns the letters of each partition of the queues, in the order of their jobs.
-func byQueue(letters []letter) (all [][]*letter) {
-	of := map[topicPartition][]*letter{}
+// ByQueue returns the letters of each partition of the queues, in the order of their originals.
+func ByQueue(letters []Letter) (all [][]*Letter) {
+	of := map[kafkaext.TopicPartition][]*Letter{}
 	for i := range letters {
-		of[letters[i].queue()] = append(of[letters[i].queue()], &letters[i])
+		of[letters[i].Queue()] = append(of[letters[i].Queue()], &letters[i])
 	}
-	for _, p := range slices.SortedFunc(maps.Keys(of), topicPartition.compare) {
-		slices.SortFunc(of[p], func(a, b *letter) int { return cmp.Compare(a.Offset, b.Offset) })
+
+	for _, p := range slices.SortedFunc(maps.Keys(of), kafkaext.TopicPartition.Compare) {
+		slices.SortFunc(of[p], func(a, b *Letter) int { return cmp.Compare(a.Offset, b.Offset) })
 		all = append(all, of[p])
 	}
 	return all
 }
 
-// placesOf returns the places of letters and their duplicates, in the order of byQueue.
-func placesOf(letters []letter) (all []letterPlace) {
-	for _, one := range slices.Concat(byQueue(letters)...) {
-		all = append(all, one.at...)
-	}
-	return all
-}
-
-type letterPlace struct {
-	partition int32
-	offset    int64
-}
-
-func (p letterPlace) String() string { return fmt.Sprintf("%d:%d", p.partition, p.offset) }
-
-// letterScan has what one pass over a dead-letter topic has found.
-type letterScan struct {
+// LetterScan has what one pass over a dead-letter topic has found.
+type LetterScan struct {
 	// DeadLetters is the answer, still without its letters.
 	adminapi.DeadLetters
-	letters []letter
-	// done has the notes of each partition. Offsets without a letter of the group count as handled.
-	done  topicNotes
-	notes *storedNotes
+	Found []Letter
+	// Passed has the offsets that were handled before the scan, and those without a letter of the group.
+	Passed kafkaext.LetterSet
+	// TopicID is that of the dead-letter topic, in hexadecimal.
+	TopicID string
+
+	notes      map[int32]kafkaext.Note
+	unfinished []kafkaext.TopicPartition
 	// queues has the partitions that the group reads, as far as the user may describe them.
-	queues  groupOffsets
-	topicID string
+	queues groupOffsets
+}
+
+// GroupReads reports whether the share group reads a partition.
+func (l *LetterScan) GroupReads(p kafkaext.TopicPartition) bool {
+	_, reads := l.queues[topicPartition{p.Topic, p.Partition}]
+	return reads
 }
 
 // DeadLetters lists the dead letters that a search finds.
 func (c *Cluster) DeadLetters(ctx context.Context, q LetterQuery, by LetterSearch) (*adminapi.DeadLetters, error) {
-	l, err := c.scanLetters(ctx, q, by)
+	l, err := c.ScanLetters(ctx, q, by)
 	if err != nil {
 		return nil, err
 	}
@@ -132,27 +131,27 @@ func (c *Cluster) DeadLetters(ctx context.Context, q LetterQuery, by LetterSearc
 		l.explain(by.Filter)
 	}
 	c.markUncommitted(ctx, l)
-	l.warnOfUnfinished()
+	l.WarnOfUnfinished()
 
-	for i := range l.letters {
-		l.Letters = append(l.Letters, l.letters[i].DeadLetter)
+	for i := range l.Found {
+		l.Letters = append(l.Letters, l.Found[i].DeadLetter)
 	}
 	return &l.DeadLetters, nil
 }
 
 // explain adds the reasons why a filter may have missed letters.
-func (l *letterScan) explain(f *search.Filter) {
+func (l *LetterScan) explain(f *search.Filter) {
 	for _, d := range f.Doubts() {
 		l.warn(d.String())
 	}
 	l.warn(f.Unseen()...)
-	if absent := f.Absent(); len(l.letters) == 0 && len(absent) > 0 {
+	if absent := f.Absent(); len(l.Found) == 0 && len(absent) > 0 {
 		l.warn(absent[0])
 	}
 }
 
 // warn adds the warnings that the list does not have yet.
-func (l *letterScan) warn(warnings ...string) {
+func (l *LetterScan) warn(warnings ...string) {
 	for _, text := range warnings {
 		if !slices.Contains(l.Warnings, text) {
 			l.Warnings = append(l.Warnings, text)
@@ -161,21 +160,21 @@ func (l *letterScan) warn(warnings ...string) {
 }
 
 // markUncommitted sets Transaction in the letters whose jobs can be read soon. A retry looks at each job itself.
-func (c *Cluster) markUncommitted(ctx context.Context, l *letterScan) {
+func (c *Cluster) markUncommitted(ctx context.Context, l *LetterScan) {
 	ctx, cancel := context.WithTimeout(ctx, markTime)
 	defer cancel()
-	for _, letters := range byQueue(l.letters) {
-		p := letters[0].queue()
-		if _, reads := l.queues[p]; !reads {
+	for _, letters := range ByQueue(l.Found) {
+		p := letters[0].Queue()
+		if !l.GroupReads(p) {
 			continue
 		}
-		t, err := c.Records.Topic(kadm.WithAuthorizedOps(ctx), p.topic)
+		t, err := c.Records.Topic(kadm.WithAuthorizedOps(ctx), p.Topic)
 		if err != nil || !slices.Contains(t.AuthorizedOperations, kadm.OpRead) {
 			continue // a fetch would fill the log of refusals
 		}
-		queue, err := c.Records.Reader(ctx, p.topic, p.number)
+		queue, err := c.Records.Reader(ctx, p.Topic, p.Partition)
 		for i := 0; i < len(letters) && err == nil; i++ {
-			_, err = letters[i].readJob(ctx, queue)
+			_, err = letters[i].ReadOriginal(ctx, queue)
 		}
 	}
 }
@@ -186,27 +185,25 @@ func ErrNoDeadLetterTopic(group string) error {
 		"'chronik group dead-letters --help' shows how to give it one")
 }
 
-func (c *Cluster) readLetters(ctx context.Context, q LetterQuery) (*letterScan, error) {
-	return c.scanLetters(ctx, q, LetterSearch{})
-}
-
-func (c *Cluster) scanLetters(ctx context.Context, q LetterQuery, by LetterSearch) (*letterScan, error) {
+// ScanLetters reads the dead-letter records of a group, and asks its coordinator which of them are handled.
+func (c *Cluster) ScanLetters(ctx context.Context, q LetterQuery, by LetterSearch) (*LetterScan, error) {
 	topic, err := c.letterTopic(ctx, q)
-	l := &letterScan{DeadLetters: adminapi.DeadLetters{Group: q.Group, Topic: topic, Letters: []adminapi.DeadLetter{}}}
+	l := &LetterScan{DeadLetters: adminapi.DeadLetters{Group: q.Group, Topic: topic, Letters: []adminapi.DeadLetter{}}}
 	if err != nil || topic == "" {
 		return l, err
 	}
-	if l.notes, err = c.readNotes(ctx, q.Group); err != nil {
+
+	state, err := c.redriveState(ctx, q.Group, topic)
+	if err != nil {
 		return nil, err
 	}
-	if l.done, err = l.notes.about(topic); err != nil {
-		return nil, err
-	}
+	l.setState(state)
 	if l.queues, err = c.offsetsOf(ctx, shareKind, q.Group); err != nil {
 		return nil, err
 	}
 	l.Unwritten, l.Warnings = l.queues.unwritten()
 	c.warnOfRemoved(ctx, l)
+
 	page := &records.Query{
 		Topic: topic, Partition: -1, Next: param.Offsets{}, Limit: lettersPage, MaxBytes: max(previewBytes, len(q.Group)+1),
 		Filter: by.Filter, Pace: by.Pace,
@@ -214,13 +211,14 @@ func (c *Cluster) scanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 	if by.Schemas != nil {
 		page.Decoder = search.NewDecoder(by.Schemas, topic)
 	}
-	for partition, done := range l.done {
+	for partition, handled := range l.Passed {
 		if !q.Handled {
-			page.Next[partition] = done.handled.firstMissing()
+			page.Next[partition] = handled.FirstMissing()
 		}
 	}
-	jobs, limit, late := map[job]int{}, cmp.Or(q.Limit, MaxLetters), afterAThird(ctx)
-	for l.More = true; l.More && len(l.letters) < limit && !late(); {
+
+	jobs, limit, late := map[job]int{}, cmp.Or(q.Limit, MaxLetters), AfterAThird(ctx)
+	for l.More = true; l.More && len(l.Found) < limit && !late(); {
 		found, err := c.Records.Search(ctx, page)
 		if err != nil {
 			err = fmt.Errorf("dead-letter records of %s: %w", q.Group, err)
@@ -234,17 +232,28 @@ func (c *Cluster) scanLetters(ctx context.Context, q LetterQuery, by LetterSearc
 		l.addPage(page.Next, found, jobs, q.Handled)
 		page.Next, l.More = found.Next, !found.End
 	}
-	if len(l.letters) > limit {
-		l.letters, l.More = l.letters[:limit], true
+
+	if len(l.Found) > limit {
+		l.Found, l.More = l.Found[:limit], true
 	}
 	t, err := c.Records.Topic(ctx, topic)
-	l.topicID = hex.EncodeToString(t.ID[:])
+	l.TopicID = hex.EncodeToString(t.ID[:])
 	return l, err
+}
+
+func (l *LetterScan) setState(state kafkaext.RedriveState) {
+	l.unfinished = state.Unfinished
+	l.notes = map[int32]kafkaext.Note{}
+	l.Passed = kafkaext.LetterSet{}
+	for _, note := range state.Notes {
+		l.notes[note.Partition] = note
+		l.Passed[note.Partition] = slices.Clone(note.Handled)
+	}
 }
 
 // warnOfRemoved warns if the dead-letter topic has lost records that nobody has retried or dismissed. Otherwise the
 // list would look as if all were handled.
-func (c *Cluster) warnOfRemoved(ctx context.Context, l *letterScan) {
+func (c *Cluster) warnOfRemoved(ctx context.Context, l *LetterScan) {
 	sizes, err := c.Records.Sizes(ctx, l.Topic)
 	t, missing := c.Records.Topic(ctx, l.Topic)
 	if err != nil || missing != nil {
@@ -254,8 +263,7 @@ func (c *Cluster) warnOfRemoved(ctx context.Context, l *letterScan) {
 	var removed int64
 	for partition := range t.Partitions {
 		size, _ := sizes.Of(l.Topic, partition)
-		done := l.done[partition]
-		removed += max(0, size.Start-done.handled.firstMissing())
+		removed += max(0, size.Start-l.Passed[partition].FirstMissing())
 	}
 	if removed > 0 {
 		l.warn(fmt.Sprintf("Topic %s has lost up to %s that were neither redriven nor dismissed. Check its retention.",
@@ -263,9 +271,9 @@ func (c *Cluster) warnOfRemoved(ctx context.Context, l *letterScan) {
 	}
 }
 
-// afterAThird returns a function that reports whether a third of the time until the context's deadline has passed. The
+// AfterAThird returns a function that reports whether a third of the time until the context's deadline has passed. The
 // rest is for the steps that follow.
-func afterAThird(ctx context.Context) func() bool {
+func AfterAThird(ctx context.Context) func() bool {
 	deadline, ok := ctx.Deadline()
 	until := time.Now().Add(time.Until(deadline) / 3)
 	return func() bool { return ok && time.Now().After(until) }
@@ -302,12 +310,11 @@ type job struct {
 
 // addPage adds the group's letters among the records that follow the offsets from. jobs has the index of each job's
 // letter. Handled letters are left out unless they are wanted.
-func (l *letterScan) addPage(from param.Offsets, page *adminapi.Records, jobs map[job]int, handled bool) {
+func (l *LetterScan) addPage(from param.Offsets, page *adminapi.Records, jobs map[job]int, handled bool) {
 	passed := param.Offsets{}
 	pass := func(partition int32, end int64) {
-		n := l.done[partition]
-		n.handled.add(max(from[partition], passed[partition]), end)
-		l.done[partition], passed[partition] = n, end+1
+		l.Passed.AddRange(partition, max(from[partition], passed[partition]), end)
+		passed[partition] = end + 1
 	}
 	for i := range page.Records {
 		r := &page.Records[i]
@@ -316,27 +323,28 @@ func (l *letterScan) addPage(from param.Offsets, page *adminapi.Records, jobs ma
 			continue
 		}
 		pass(r.Partition, r.Offset)
-		one.Handled, one.Outcome = l.done[r.Partition].of(r.Offset)
+		one.Handled, one.Outcome = l.notes[r.Partition].Outcome(r.Offset)
 		if one.Handled && !handled {
 			continue
 		}
 		of := job{one.topicID, one.Topic, one.Partition, one.Offset}
-		if first, seen := jobs[of]; seen && l.letters[first].Handled == one.Handled {
-			l.letters[first].at = append(l.letters[first].at, one.at...)
+		if first, seen := jobs[of]; seen && l.Found[first].Handled == one.Handled {
+			l.Found[first].IDs = append(l.Found[first].IDs, one.IDs...)
 			continue
 		}
-		jobs[of] = len(l.letters)
-		l.letters = append(l.letters, one)
+		jobs[of] = len(l.Found)
+		l.Found = append(l.Found, one)
 	}
 	for partition, next := range page.Next {
 		pass(partition, next)
 	}
 }
 
-func (l *letterScan) warnOfUnfinished() {
-	for i := range l.letters {
-		if t, err := l.notes.ticket(l.letters[i].queue()); err == nil && t.producer != noProducer {
-			l.Warnings = append(l.Warnings, "A redrive has not finished, so some pending records may have been sent. "+
+// WarnOfUnfinished adds a warning if a redrive may have sent some of the letters without noting them.
+func (l *LetterScan) WarnOfUnfinished() {
+	for i := range l.Found {
+		if slices.Contains(l.unfinished, l.Found[i].Queue()) {
+			l.warn("A redrive has not finished, so some pending records may have been sent. " +
 				"The next redrive finds these, and does not send them again.")
 			return
 		}
@@ -344,7 +352,7 @@ func (l *letterScan) warnOfUnfinished() {
 }
 
 // letterOf returns the letter in a record, if it is one of this group.
-func letterOf(r *adminapi.Record, group string) (letter, bool) {
+func letterOf(r *adminapi.Record, group string) (Letter, bool) {
 	h := map[string]string{}
 	for _, one := range r.Headers {
 		h[one.Key] = string(one.Value)
@@ -352,13 +360,13 @@ func letterOf(r *adminapi.Record, group string) (letter, bool) {
 	partition, partitionErr := strconv.ParseUint(h[api.LetterHeaderPartition], 10, 31)
 	offset, offsetErr := strconv.ParseUint(h[api.LetterHeaderOffset], 10, 62)
 	tries, _ := strconv.Atoi(h[api.LetterHeaderDeliveryCount]) // it is only shown
-	at := letterPlace{r.Partition, r.Offset}
+	at := kafkaext.LetterID{Partition: r.Partition, Offset: r.Offset}
 	listed := adminapi.DeadLetter{
 		ID: at.String(), Time: r.Time, Key: r.Key, Value: r.Value,
 		KeyBytes: r.KeyBytes, ValueBytes: r.ValueBytes, KeyDecoded: r.KeyDecoded, ValueDecoded: r.ValueDecoded,
 		Topic: h[api.LetterHeaderTopic], Partition: int32(partition), Offset: int64(offset),
 		Tries: tries, Rejected: strings.Contains(h[api.LetterHeaderMessage], "rejected"),
 	}
-	one := letter{DeadLetter: listed, topicID: h[api.LetterHeaderTopicID], at: []letterPlace{at}}
+	one := Letter{DeadLetter: listed, topicID: h[api.LetterHeaderTopicID], IDs: []kafkaext.LetterID{at}}
 	return one, h[api.LetterHeaderGroup] == group && partitionErr == nil && offsetErr == nil
 }

@@ -15,10 +15,10 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/records"
-	"chronik/internal/coordinator/group/letternotes"
 	"chronik/internal/security/acl"
 )
 
@@ -38,7 +38,7 @@ func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) ([]Deleted,
 			_, err := c.adm.DeleteGroup(ctx, name)
 			return err
 		})
-		if errors.Is(err, kerr.PolicyViolation) && strings.HasSuffix(name, letternotes.Suffix) {
+		if errors.Is(err, kerr.PolicyViolation) && strings.HasSuffix(name, kafkaext.NotesSuffix) {
 			err = errNotes(name)
 		} else if err != nil {
 			err = c.explainKept(ctx, "delete", name, fmt.Errorf("delete group %s: %w", name, err))

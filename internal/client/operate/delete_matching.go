@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/coordinator/group/letternotes"
 )
 
 const (
@@ -37,7 +37,7 @@ func (c *Cluster) EmptyGroups(ctx context.Context, pattern string) (empty []admi
 	}
 	for _, g := range all {
 		switch {
-		case !matcher.MatchString(g.Group) || strings.HasSuffix(g.Group, letternotes.Suffix):
+		case !matcher.MatchString(g.Group) || strings.HasSuffix(g.Group, kafkaext.NotesSuffix):
 		case g.State == "Empty":
 			empty = append(empty, g)
 		default:

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/base/kafkaext"
 )
 
 type topicPartition struct {
@@ -35,8 +35,6 @@ type place struct {
 	err error
 	// detail is the field api.DetailTag, if the coordinator has sent it.
 	detail []byte
-	// metadata is that of a committed offset.
-	metadata string
 	// note: the offset is a note about dead letters.
 	note bool
 }
@@ -68,19 +66,9 @@ func (c *Cluster) offsetsOf(ctx context.Context, k *kind, group string) (groupOf
 	return a.value, nil
 }
 
-// commits returns the committed offsets of consumer groups.
+// commits returns the committed offsets of consumer groups, without the tickets of redrives. It does not use kadm,
+// which drops the tagged fields.
 func (c *Cluster) commits(ctx context.Context, groups []string) answers[groupOffsets] {
-	all := c.commitsAndTickets(ctx, groups)
-	for group, a := range all {
-		maps.DeleteFunc(a.value, func(_ topicPartition, at place) bool {
-			return letternotes.IsTicket(group, at.metadata)
-		})
-	}
-	return all
-}
-
-// commitsAndTickets does not use kadm, which drops the tagged fields.
-func (c *Cluster) commitsAndTickets(ctx context.Context, groups []string) answers[groupOffsets] {
 	all, req := answers[groupOffsets]{}, kmsg.NewPtrOffsetFetchRequest()
 	for _, group := range groups {
 		asked := kmsg.NewOffsetFetchRequestGroup() // all its topics
@@ -92,10 +80,12 @@ func (c *Cluster) commitsAndTickets(ctx context.Context, groups []string) answer
 			at := groupOffsets{}
 			for _, t := range g.Topics {
 				for _, p := range t.Partitions {
-					note := letternotes.Tagged(&p.UnknownTags)
+					if kafkaext.HasTag(&p.UnknownTags, kafkaext.TicketTag) {
+						continue
+					}
 					at[topicPartition{t.Topic, p.Partition}] = place{
 						offset: p.Offset, lag: -1, err: kerr.ErrorForCode(p.ErrorCode),
-						detail: detailOf(&p.UnknownTags), metadata: valueOf(p.Metadata), note: note,
+						detail: detailOf(&p.UnknownTags), note: kafkaext.HasTag(&p.UnknownTags, kafkaext.NoteTag),
 					}
 				}
 			}

@@ -14,6 +14,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/hint"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/param"
 	"chronik/internal/client/adminapi"
 )
@@ -104,6 +105,8 @@ func (c *Cluster) setOffsets(ctx context.Context, group string, kind *kind, offs
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return api.Errorf(err, "changing offsets needs the operation Read on the topic %q (%s)", topic,
 			kerr.TopicAuthorizationFailed.Message)
+	case errors.Is(err, kerr.UnsupportedVersion) && strings.HasSuffix(group, kafkaext.NotesSuffix):
+		return errNotes(group) // the coordinator takes the trial for that of an older redrive
 	case errors.Is(err, kerr.UnknownMemberID): // a commit without a member needs an empty group
 		return fmt.Errorf("reset group %s: a member has joined: %w", group, kerr.NonEmptyGroup)
 	}

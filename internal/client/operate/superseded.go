@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -9,10 +10,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/api"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/param"
 	"chronik/internal/client/adminapi"
+	"chronik/internal/client/kafkaerr"
 	"chronik/internal/client/records"
 	"chronik/internal/cluster/topicconfig"
 )
@@ -24,8 +28,8 @@ import (
 // supersededPage is the number of records in one read of the log.
 const supersededPage = 10_000
 
-// errCheckTimeout means that the time was over before the end of the log.
-var errCheckTimeout = errors.New("the later records could not be read in time")
+// ErrCheckTimeout means that the time was over before the end of the log.
+var ErrCheckTimeout = errors.New("the later records could not be read in time")
 
 type digest [sha256.Size]byte
 
@@ -37,10 +41,10 @@ type keyVersion struct {
 	tombstone bool
 }
 
-// keyTracker follows the keys of some records to the end of their partition. It reads each record once, and its memory
+// KeyTracker follows the keys of some records to the end of their partition. It reads each record once, and its memory
 // depends only on the number of tracked records.
-type keyTracker struct {
-	partition topicPartition
+type KeyTracker struct {
+	partition kafkaext.TopicPartition
 	// next is the first offset that has not been read.
 	next int64
 	// tracked has nil for a record that has not been read, is not in the log, or has no key.
@@ -49,9 +53,9 @@ type keyTracker struct {
 	latest map[digest]keyVersion
 }
 
-// newKeyTracker needs at least one offset.
-func newKeyTracker(p topicPartition, offsets []int64) *keyTracker {
-	k := &keyTracker{
+// NewKeyTracker needs at least one offset.
+func NewKeyTracker(p kafkaext.TopicPartition, offsets []int64) *KeyTracker {
+	k := &KeyTracker{
 		partition: p, next: slices.Min(offsets), tracked: map[int64]*keyVersion{}, latest: map[digest]keyVersion{},
 	}
 	for _, offset := range offsets {
@@ -60,18 +64,18 @@ func newKeyTracker(p topicPartition, offsets []int64) *keyTracker {
 	return k
 }
 
-// catchUp reads all records that were acknowledged before the call. It can be repeated after any error.
-func (k *keyTracker) catchUp(ctx context.Context, c *Cluster, late func() bool) error {
-	start, end, err := c.boundsOf(ctx, k.partition)
+// CatchUp reads all records that were acknowledged before the call. It can be repeated after any error.
+func (k *KeyTracker) CatchUp(ctx context.Context, c *Cluster, late func() bool) error {
+	start, end, err := c.Bounds(ctx, k.partition)
 	if err != nil {
 		return err
 	}
 
-	name := records.PartitionName(k.partition.topic, k.partition.number)
+	name := records.PartitionName(k.partition.Topic, k.partition.Partition)
 	for k.next = max(k.next, start); k.next < end; {
 		page, err := c.Records.Scan(ctx, &records.Query{
-			Topic: k.partition.topic, Partition: k.partition.number, Limit: supersededPage, Whole: true,
-			Next: param.Offsets{k.partition.number: k.next},
+			Topic: k.partition.Topic, Partition: k.partition.Partition, Limit: supersededPage, Whole: true,
+			Next: param.Offsets{k.partition.Partition: k.next},
 		})
 		if err != nil {
 			return err
@@ -79,7 +83,7 @@ func (k *keyTracker) catchUp(ctx context.Context, c *Cluster, late func() bool) 
 		if len(page.Summary.Errors) > 0 {
 			return api.Errorf(records.ErrNoRecords, "%s: %s", name, page.Summary.Errors[0].Error)
 		}
-		next := page.Summary.Next[k.partition.number]
+		next := page.Summary.Next[k.partition.Partition]
 		if next <= k.next {
 			return fmt.Errorf("%s: %w", name, records.ErrNoRecords)
 		}
@@ -88,13 +92,13 @@ func (k *keyTracker) catchUp(ctx context.Context, c *Cluster, late func() bool) 
 			k.observe(&page.Matches[i])
 		}
 		if k.next = next; k.next < end && late() {
-			return errCheckTimeout
+			return ErrCheckTimeout
 		}
 	}
 	return nil
 }
 
-func (k *keyTracker) observe(r *records.Match) {
+func (k *KeyTracker) observe(r *records.Match) {
 	if r.Whole.Key == nil {
 		return
 	}
@@ -124,7 +128,7 @@ func contentOf(r *kgo.Record) digest {
 	}
 	add(r.Value)
 	for _, header := range r.Headers {
-		if !isRetryHeader(header.Key) {
+		if !IsRetryHeader(header.Key) {
 			add([]byte(header.Key))
 			add(header.Value)
 		}
@@ -132,15 +136,15 @@ func contentOf(r *kgo.Record) digest {
 	return digest(h.Sum(nil))
 }
 
-// removedFromLog is the harm of a record that compaction or retention has removed. The tombstone that has replaced it
+// RemovedFromLog is the harm of a record that compaction or retention has removed. The tombstone that has replaced it
 // may be gone, too.
-const removedFromLog = "the record has been removed, so a copy may overwrite a newer value or restore a deleted key"
+const RemovedFromLog = "the record has been removed, so a copy may overwrite a newer value or restore a deleted key"
 
-// harm says what a copy of a tracked record would undo. It returns "" if the record is the current value of its key.
-func (k *keyTracker) harm(offset int64) string {
+// Harm says what a copy of a tracked record would undo. It returns "" if the record is the current value of its key.
+func (k *KeyTracker) Harm(offset int64) string {
 	own := k.tracked[offset]
 	if own == nil {
-		return removedFromLog
+		return RemovedFromLog
 	}
 	switch latest := k.latest[own.key]; {
 	case latest.offset <= offset || latest.content == own.content:
@@ -152,8 +156,8 @@ func (k *keyTracker) harm(offset int64) string {
 	}
 }
 
-// isCompacted reports whether a topic is compacted. Without the permission to know that, it returns a warning.
-func (c *Cluster) isCompacted(ctx context.Context, topic string) (compacted bool, warning string, _ error) {
+// IsCompacted reports whether a topic is compacted. Without the permission to know that, it returns a warning.
+func (c *Cluster) IsCompacted(ctx context.Context, topic string) (compacted bool, warning string, _ error) {
 	t, err := c.Records.Topic(kadm.WithAuthorizedOps(ctx), topic)
 	if err != nil {
 		return false, "", err
@@ -170,7 +174,7 @@ func (c *Cluster) isCompacted(ctx context.Context, topic string) (compacted bool
 // ResendWarnings says what a copy of a record at the end of its partition would undo. A check that fails is a warning,
 // too: the request for the copy has the better error.
 func (c *Cluster) ResendWarnings(ctx context.Context, topic string, partition int32, offset int64) []string {
-	compacted, warning, err := c.isCompacted(ctx, topic)
+	compacted, warning, err := c.IsCompacted(ctx, topic)
 	switch {
 	case err != nil:
 		return []string{fmt.Sprintf("If topic %s is compacted, a copy overwrites newer values of its key. Its settings "+
@@ -181,9 +185,9 @@ func (c *Cluster) ResendWarnings(ctx context.Context, topic string, partition in
 		return nil
 	}
 
-	keys := newKeyTracker(topicPartition{topic, partition}, []int64{offset})
-	err = keys.catchUp(ctx, c, afterAThird(ctx))
-	harm := keys.harm(offset)
+	keys := NewKeyTracker(kafkaext.TopicPartition{Topic: topic, Partition: partition}, []int64{offset})
+	err = keys.CatchUp(ctx, c, AfterAThird(ctx))
+	harm := keys.Harm(offset)
 	if err != nil {
 		harm = fmt.Sprint("a copy may overwrite a newer value of its key: ", err)
 	}
@@ -193,66 +197,28 @@ func (c *Cluster) ResendWarnings(ctx context.Context, topic string, partition in
 	return []string{fmt.Sprintf("Topic %s is compacted, and %s.", topic, harm)}
 }
 
-// withoutSuperseded returns the jobs of one partition that undo no later write. The others get their result.
-func (s *retryRun) withoutSuperseded(ctx context.Context, jobs []unsentJob) ([]unsentJob, error) {
-	if !slices.ContainsFunc(jobs, func(job unsentJob) bool { return job.record.Key != nil }) {
-		return jobs, nil
-	}
-	p := jobs[0].letter.queue()
-	keys, err := s.trackerOf(ctx, p)
-	if err != nil || keys == nil {
-		return jobs, err
-	}
-
-	// Each batch reads what was written since the last one, which keeps the time between check and write short.
-	err = keys.catchUp(ctx, s.c, s.late)
-	timedOut := errors.Is(err, errCheckTimeout)
-	if err != nil && !timedOut {
-		return nil, err
-	}
-
-	return slices.DeleteFunc(jobs, func(job unsentJob) bool {
-		harm, remedy := keys.harm(job.letter.Offset), "'chronik group redrive --overwrite' sends it anyway"
-		switch {
-		case job.record.Key == nil:
-			return false
-		case job.fromCopy: // a new topic of the same name has another record at the offset
-			harm = removedFromLog
-		case timedOut:
-			harm, remedy = err.Error(), "'chronik group redrive' has no time limit"
-		case harm == "":
-			return false
+// Bounds returns the first offset of a partition, and one after all batches that were acknowledged before the call.
+func (c *Cluster) Bounds(ctx context.Context, p kafkaext.TopicPartition) (start, end int64, _ error) {
+	const earliest, latest = -2, -1
+	var bounds [2]int64
+	for i, timestamp := range []int64{earliest, latest} {
+		asked := kmsg.NewListOffsetsRequestTopicPartition()
+		asked.Partition = p.Partition
+		asked.Timestamp = timestamp
+		req := kmsg.NewPtrListOffsetsRequest()
+		req.Topics = []kmsg.ListOffsetsRequestTopic{
+			{Topic: p.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{asked}},
 		}
-		s.finish(job.letter, -1, fmt.Sprintf("the topic is compacted, and %s; %s", harm, remedy))
-		return true
-	}), nil
-}
 
-// trackerOf returns the tracker for the jobs of a partition, or nil if they need no check.
-func (s *retryRun) trackerOf(ctx context.Context, p topicPartition) (*keyTracker, error) {
-	if keys, known := s.trackers[p]; known {
-		return keys, nil
-	}
-	compacted, warning, err := s.c.isCompacted(ctx, p.topic)
-	if err != nil {
-		return nil, err
-	}
-
-	s.trackers[p] = nil
-	switch {
-	case warning != "":
-		s.warn(warning)
-	case compacted && s.overwrite:
-		s.warn(fmt.Sprintf("Topic %s is compacted, so each redriven record becomes the current value of its key.",
-			p.topic))
-	case compacted:
-		var offsets []int64
-		for _, one := range s.left {
-			if one.queue() == p {
-				offsets = append(offsets, one.Offset)
-			}
+		resp, err := req.RequestWith(ctx, c.client)
+		if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			return 0, 0, cmp.Or(err, records.ErrNoLeader)
 		}
-		s.trackers[p] = newKeyTracker(p, offsets)
+		answer := resp.Topics[0].Partitions[0]
+		if err := kafkaerr.FromCode(records.PartitionName(p.Topic, p.Partition), answer.ErrorCode, nil); err != nil {
+			return 0, 0, err
+		}
+		bounds[i] = answer.Offset
 	}
-	return s.trackers[p], nil
+	return bounds[0], bounds[1], nil
 }

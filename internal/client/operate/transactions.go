@@ -117,7 +117,7 @@ func (c *Cluster) Transaction(ctx context.Context, id string) (*adminapi.Transac
 		return nil, cmp.Or(missing, fmt.Errorf("transactional id %s: %w", id, kerr.TransactionalIDNotFound))
 	}
 	var found kadm.DescribedTransaction
-	err = c.repeatWhileAway(ctx, func() error {
+	err = c.RepeatWhileAway(ctx, func() error {
 		described, err := c.adm.DescribeTransactions(ctx, id)
 		found = described[id]
 		return cmp.Or(err, found.Err)

@@ -33,6 +33,7 @@ var (
 	errProducerEpoch        = kerr.InvalidProducerEpoch.Code
 	errProtected            = kerr.PolicyViolation.Code
 	errChanged              = kerr.InvalidUpdateVersion.Code
+	errUnsupportedVersion   = kerr.UnsupportedVersion.Code
 	errUnstable             = kerr.UnstableOffsetCommit.Code
 )
 

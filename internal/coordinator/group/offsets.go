@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/coordinator/group/letternotes"
 	"chronik/internal/raft/raftgroup"
 )
@@ -20,8 +21,9 @@ type offsetRequests struct {
 	committer
 	sm   *StateMachine
 	live *liveGroups // decides which members may commit and delete
-	// swapping has the groups with a conditional commit on its way.
-	swapping sync.Map
+	// noteWrites has the groups with a change of their notes on its way. The value is closed when that has ended.
+	noteWrites sync.Map
+	legacy     legacyRedrives
 }
 
 // committer proposes the offsets that clients commit.
@@ -44,10 +46,12 @@ func (c *offsetRequests) Commit(
 		answer := func(code int16) { reply(c.commitResponse(req, code)) }
 		switch {
 		case code != 0:
-		case letternotes.IsConditional(req):
-			c.commitNotes(req, accepted, answer)
+		case IsNotesProbe(req):
+			code = c.answerProbe(req)
+		case isConditional(req):
+			c.commitIfUnchanged(req, accepted, answer)
 			return
-		case c.live.changesNotes(req.Group, accepted) && !letternotes.Tagged(&req.UnknownTags):
+		case c.live.changesNotes(req.Group, accepted) && !c.acceptsPlainCommit(req):
 			code = errProtected
 		}
 		e := &txnCommit{generation: req.Generation, group: req.Group, offsets: accepted}
@@ -171,7 +175,10 @@ func (c *offsetRequests) Fetch(
 			t := &resp.Topics[len(resp.Topics)-1]
 			p := answer(k, o)
 			if c.sm.st.isNote(c.live.cluster, k) {
-				p.UnknownTags.Set(letternotes.Tag, nil)
+				p.UnknownTags.Set(kafkaext.NoteTag, nil)
+			}
+			if letternotes.IsTicket(group, o.Metadata) {
+				p.UnknownTags.Set(kafkaext.TicketTag, nil)
 			}
 			t.Partitions = append(t.Partitions, p)
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/security/clientconfig"
 )
 
@@ -56,7 +57,7 @@ func New(opt Options) (c *Client, err error) {
 		}
 	}
 	c = &Client{opt: opt}
-	versions := kversion.Stable()
+	versions := kafkaext.Versions()
 	versions.SetMaxKeyVersion(kmsg.OffsetCommit.Int16(), 9) // later ones have no names of topics
 	versions.SetMaxKeyVersion(kmsg.OffsetFetch.Int16(), 9)
 	c.Kafka, err = kgo.NewClient(

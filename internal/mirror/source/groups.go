@@ -3,11 +3,17 @@ package source
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/kafkaext"
+	"chronik/internal/client/kafkaerr"
 )
 
 // Groups returns the type of each consumer group, by its id: "classic", or that of a newer protocol. With an error,
@@ -254,5 +260,35 @@ func (c *Client) Commit(ctx context.Context, id string, offsets map[Key]Committe
 			err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
 		}
 	}
+
+	queue, isNotes := strings.CutSuffix(id, kafkaext.NotesSuffix)
+	if isNotes && errors.Is(err, kerr.PolicyViolation) {
+		// Another broker has its own reason for the refusal.
+		if copyErr := c.copyRedriveState(ctx, queue, offsets); !errors.Is(kafkaerr.Typed(copyErr), kafkaerr.ErrTooOld) {
+			return copyErr
+		}
+	}
 	return err
+}
+
+// copyRedriveState stores the notes of a share group in a Chronik source, which protects them from commits.
+func (c *Client) copyRedriveState(ctx context.Context, queue string, offsets map[Key]Committed) error {
+	req := &kafkaext.CopyRedriveStateRequest{Group: queue}
+	for key, o := range offsets {
+		req.Offsets = append(req.Offsets, kafkaext.StoredOffset{
+			Topic: key.Topic, Partition: key.Partition, Offset: o.Offset, Metadata: o.Metadata,
+		})
+	}
+
+	notes := queue + kafkaext.NotesSuffix
+	coordinator := kadm.NewClient(c.Kafka).FindGroupCoordinators(ctx, notes)[notes]
+	if coordinator.Err != nil {
+		return cause(coordinator.Err)
+	}
+	answer, err := c.Kafka.Broker(int(coordinator.NodeID)).Request(ctx, req)
+	if err != nil {
+		return cause(err)
+	}
+	resp := answer.(*kafkaext.CopyRedriveStateResponse)
+	return resp.Failure.Err(resp.ErrorCode)
 }

@@ -10,7 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/cluster/metadata"
+	"chronik/internal/coordinator/group"
 	"chronik/internal/coordinator/group/letternotes"
+	"chronik/internal/security/acl"
 	"chronik/internal/security/audit"
 	"chronik/internal/server/wire"
 )
@@ -35,6 +37,8 @@ func offsetCommit(
 	c, err := h.coordinator(r, req.Group)
 	if err == nil {
 		known, refused = h.committable(r, req)
+	}
+	if err == nil && req.Generation < 0 && !h.isExemptFromLimit(r.Client(), req.Group) {
 		err = h.limits.admitCommit(ctx, r, c, known)
 	}
 	if err != nil {
@@ -42,11 +46,8 @@ func offsetCommit(
 		reply(commitAnswer(req, func(int, int) int16 { return code }))
 		return
 	}
-	if req.Generation < 0 && strings.HasSuffix(req.Group, letternotes.Suffix) && writesNotes(r.ClientID) {
-		known.UnknownTags.Set(letternotes.Tag, nil)
-	}
 	c.Commit(ctx, known, func(resp *kmsg.OffsetCommitResponse) {
-		if req.Generation < 0 && r.ClientID == commandLineID {
+		if req.Generation < 0 && r.ClientID == commandLineID && !group.IsNotesProbe(known) {
 			h.auditReset(r, known, resp)
 		}
 		if req.Generation < 0 { // it is not from a member
@@ -65,13 +66,30 @@ func offsetCommit(
 }
 
 // commandLineID is the client id of Chronik's commands. Only this tells their resets from the commits of a consumer
-// that assigns partitions to itself, which would flood the audit log.
+// that assigns partitions to itself, which would flood the audit log. It gives no permission.
 const commandLineID = "chronik-cli"
 
-// writesNotes reports whether a client may change the notes about dead letters with any commit. The commands and the
-// console of release 0.6.1 commit after they have sent the jobs, so a refusal would double these. Mirrors copy notes.
+// writesNotes reports whether admitCommit spares a client id.
 func writesNotes(clientID string) bool {
 	return clientID == commandLineID || clientID == "chronik-admin" || strings.HasPrefix(clientID, "chronik-mirror-")
+}
+
+// isExemptFromLimit reports whether a commit may create a group beyond the limits of groups.
+func (h *groupRequests) isExemptFromLimit(c *acl.Client, id string) bool {
+	// A command of release 0.6.1 commits its notes after it has sent the records, so a refusal would double these.
+	queue, isNotes := strings.CutSuffix(id, letternotes.Suffix)
+	if isNotes && h.cluster.Image().GroupSettings(queue).DeadLetterTopic != "" {
+		return true
+	}
+
+	return h.administersCluster(c)
+}
+
+// administersCluster reports whether a client is an operator, whose resets no limit of groups refuses. Without ACLs,
+// each client has each permission, so only superusers and local clients count.
+func (a *access) administersCluster(c *acl.Client) bool {
+	s := a.cluster.Image().Security()
+	return isSuperuser(s, c) || s.Mode != metadata.ACLOff && a.has(c, acl.Alter, acl.Cluster, acl.ClusterName)
 }
 
 // auditReset records the offsets, with a line for each outcome. The coordinator's answer has the order of the request.
@@ -133,7 +151,7 @@ func (h *groupRequests) committable(
 		rt.Partitions = make([]kmsg.OffsetCommitRequestTopicPartition, 0, len(all))
 		for j := range all {
 			perr := err
-			if err == nil {
+			if err == nil && !group.IsNotesProbe(req) { // the coordinator answers a probe
 				_, perr = findPartition(t, all[j].Partition)
 			}
 			if k := lookupError(perr); k != nil {

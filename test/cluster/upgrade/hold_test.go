@@ -111,6 +111,9 @@ func heldUpgrade(t *testing.T, from release) {
 	}
 	after.useFeatures("second", source)
 	after.checkFeatures("first", "second")
+	before.useQueue("jobs-held") // the command of the release, with coordinators of this build
+	after.has("jobs-held", "a b a")
+	after.await(" retried ", "group dead-letters --handled jobs-held")
 	w.restoreWith(older, backups)
 	checkHeldBackup(before, backups, from)
 
@@ -134,6 +137,9 @@ func heldUpgrade(t *testing.T, from release) {
 	}
 	after.await("cannot be downgraded to", "cluster upgrade status")
 	after.checkFeatures("first", "second", "third")
+	before.until("group retry --all jobs-held", func(_ string, err error) bool {
+		return err != nil && strings.Contains(err.Error(), "UNSUPPORTED_VERSION")
+	})
 	consumers.upgraded()
 	w.finish()
 	checkLogs(t, c)

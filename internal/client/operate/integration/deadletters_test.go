@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/task"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
@@ -75,8 +76,8 @@ func (w watched) Write(b []byte) (int, error) {
 	return w.Conn.Write(b)
 }
 
-// command returns the client of a new command. before may be nil.
-func (q *queue) command(before func(kmsg.Key) error) *operate.Cluster {
+// client returns the client of a new command. before may be nil.
+func (q *queue) client(before func(kmsg.Key) error) *kgo.Client {
 	host := q.r.Net.Host(fmt.Sprint("command-", q.commands.Add(1)))
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
 		conn, err := host.Dial(ctx, addr)
@@ -85,8 +86,12 @@ func (q *queue) command(before func(kmsg.Key) error) *operate.Cluster {
 		}
 		return watched{conn, before}, nil
 	}
-	client := q.Client(kgo.Dialer(dial), kgo.ClientID("chronik-cli"), kgo.MetadataMinAge(100*time.Millisecond))
-	return operate.New(client, nil)
+	return q.Client(kgo.Dialer(dial), kgo.ClientID("chronik-cli"), kgo.MetadataMinAge(100*time.Millisecond),
+		kgo.MaxVersions(kafkaext.Versions()))
+}
+
+func (q *queue) command(before func(kmsg.Key) error) *operate.Cluster {
+	return operate.New(q.client(before), nil)
 }
 
 // fail writes jobs to both partitions in turn, and a letter for each.
@@ -138,15 +143,24 @@ func (q *queue) expectEachOnce() {
 	}
 }
 
-// atEachStep runs a retry of four new letters for each of its writing requests. fault is called before that request. If
-// it returns an error, the command sends nothing more.
+// atEachStep runs a redrive of four new letters for each of its steps: first for each write within a run, and then for
+// each request of a command. fault is called before that step. If it returns an error, no further step follows.
 func (q *queue) atEachStep(fault func() error, ended func(error)) {
+	q.createNotes()
+	q.atEach([]kmsg.Key{kmsg.Produce, kmsg.OffsetCommit}, q.watchedRun, fault, ended)
+	command := func(before func(kmsg.Key) error) error { return q.retry(before) }
+	q.atEach([]kmsg.Key{kafkaext.Redrive}, command, fault, ended)
+}
+
+func (q *queue) atEach(
+	steps []kmsg.Key, redrive func(before func(kmsg.Key) error) error, fault func() error, ended func(error),
+) {
 	for step := int32(1); ; step++ {
 		q.fail(4)
-		var writes atomic.Int32
+		var taken atomic.Int32
 		var killed atomic.Bool
-		err := q.retry(func(key kmsg.Key) error {
-			if (key == kmsg.Produce || key == kmsg.OffsetCommit) && writes.Add(1) == step {
+		err := redrive(func(key kmsg.Key) error {
+			if slices.Contains(steps, key) && taken.Add(1) == step {
 				killed.Store(fault() != nil)
 			}
 			if killed.Load() {
@@ -154,7 +168,11 @@ func (q *queue) atEachStep(fault func() error, ended func(error)) {
 			}
 			return nil
 		})
-		if writes.Load() < step {
+		if taken.Load() < step {
+			testkit.NoErr(q.r.T, err)
+			if step <= 3 {
+				q.r.T.Fatalf("a redrive of two partitions has only %d steps", step-1)
+			}
 			return
 		}
 		ended(err)
@@ -236,9 +254,10 @@ func TestRetryOfInterleavedPartitions(t *testing.T) {
 
 func TestRetryNamesJobsThatItCannotFind(t *testing.T) {
 	withQueue(t, 1, func(t *testing.T, q *queue) {
+		q.createNotes()
 		q.fail(1)
 		var sent atomic.Bool
-		expectError(t, "killed", q.retry(func(key kmsg.Key) error {
+		expectError(t, "killed", q.watchedRun(func(key kmsg.Key) error {
 			if sent.Load() {
 				return errKilled
 			}
@@ -295,9 +314,7 @@ func TestNotesSurviveAdministration(t *testing.T) {
 				if release == "this" {
 					testkit.NoErr(t, q.retry(nil, "0:1"))
 				} else {
-					note := kadm.OffsetsList{{Topic: "dlq.jobs", Metadata: "1+1"}}.Offsets()
-					old := kadm.NewClient(q.Client(kgo.ClientID("chronik-cli")))
-					testkit.NoErr(t, old.CommitAllOffsets(ctx, notes, note))
+					q.commitUnmarkedNote("1+1")
 				}
 				time.Sleep(2 * time.Minute)
 				for _, g := range testkit.Must(c.Groups(ctx, true)) {
@@ -327,6 +344,20 @@ func TestNotesSurviveAdministration(t *testing.T) {
 	}
 }
 
+// commitUnmarkedNote stores a note as release 0.6.1 has done: with a plain commit. That is accepted while the share
+// group has no dead-letter topic.
+func (q *queue) commitUnmarkedNote(metadata string) {
+	ctx, c := q.r.T.Context(), q.command(nil)
+	setting := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: "errors.deadletterqueue.topic.name"}
+	testkit.Must(c.AlterGroup(ctx, "workers", []kadm.AlterConfig{setting}, false))
+
+	note := kadm.OffsetsList{{Topic: "dlq.jobs", Metadata: metadata}}.Offsets()
+	testkit.NoErr(q.r.T, q.adm.CommitAllOffsets(ctx, notes, note))
+
+	setting.Op, setting.Value = kadm.SetConfig, new("dlq.jobs")
+	testkit.Must(c.AlterGroup(ctx, "workers", []kadm.AlterConfig{setting}, false))
+}
+
 func (q *queue) administerNotes() {
 	t, c := q.r.T, q.command(nil)
 	ctx, end := t.Context(), kadm.OffsetsList{{Topic: "dlq.jobs", At: 3}}.Offsets()
@@ -338,7 +369,10 @@ func (q *queue) administerNotes() {
 		_, err = c.DeleteGroup(ctx, notes, dry)
 		expectError(t, "dead-letter records", err)
 	}
-	expectError(t, kerr.PolicyViolation.Message, q.adm.CommitAllOffsets(ctx, notes, end))
+	for _, clientID := range []string{"app", "chronik-cli", "chronik-admin", "chronik-mirror-old"} {
+		adm := kadm.NewClient(q.Client(kgo.ClientID(clientID)))
+		expectError(t, kerr.PolicyViolation.Message, adm.CommitAllOffsets(ctx, notes, end))
+	}
 	deleted, err := q.adm.DeleteOffsets(ctx, notes, end.TopicsSet())
 	expectError(t, kerr.PolicyViolation.Message, errors.Join(err, deleted["dlq.jobs"][0]))
 	_, err = q.adm.DeleteGroup(ctx, notes)

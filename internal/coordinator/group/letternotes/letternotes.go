@@ -1,68 +1,58 @@
-// Package letternotes has the names on which commands and coordinators agree for the notes about dead letters.
+// Package letternotes has the state with which a coordinator redrives each dead-letter record exactly once: its stored
+// form, and the changes that it allows. It does no I/O.
 //
-// A dead-letter topic has only letters, because other programs read it. So the handled letters of a share group GROUP
-// are noted as committed offsets of the consumer group GROUP.retried. docs/internals/formats/group.md has their format.
+// A dead-letter topic has only dead-letter records, because other applications read it. So the state of a share group
+// GROUP is stored as committed offsets of the consumer group GROUP.retried:
+//
+//   - A note says which records in a partition of a dead-letter topic are handled.
+//   - A ticket allows one batch of redriven records in a partition of a queue.
+//
+// docs/internals/formats/group.md has their format. group.Coordinator stores them, and package redrive sends the
+// batches. A transaction could not replace the tickets, because share groups also get aborted records.
 //
 // # Rules
 //
-//   - N1: A note never expires, and only Chronik's own clients change it. It is deleted with its topic.
-//   - N2: A command changes notes by compare-and-swap. The coordinator has one such entry of a group on its way.
-//   - N3: Before jobs are sent to a partition, a ticket with a new producer id is stored beside the notes. Each command
+//   - N1: A note never expires, and only the typed methods of the coordinator change it. It is deleted with its topic.
+//     Until the cluster version has feature.CoordinatorRedrive, the commits of older commands change it, too.
+//   - N2: A change is computed from the state that it replaces. The coordinator has one such entry of a group on its
+//     way, and appends it only in the term in which it has compared the state.
+//   - N3: Before records are sent to a partition, a ticket with a new producer id is stored beside the notes. Each run
 //     sends its batch with that id and the sequence 0, so the partition takes only one batch for a ticket.
-//   - N4: A command sends only jobs whose letters wait in the same answer in which it has read the ticket.
-//   - N5: A ticket is closed only when its batch is in the partition. The same commit notes the letters of that batch.
-//     Any command can do this, because each job names its letter.
+//   - N4: A run sends only records that are pending in the same State in which it has read the ticket.
+//   - N5: A ticket is closed only when its batch is in the partition. The same entry notes the records of that batch.
+//     Any run can do this, because each redriven record names its dead-letter record.
 package letternotes
 
 import (
-	"crypto/sha256"
-	"fmt"
+	"context"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"chronik/internal/base/api"
+	"chronik/internal/base/kafkaext"
 )
 
 // Suffix follows the name of the share group in that of its notes.
-const Suffix = ".retried"
+const Suffix = kafkaext.NotesSuffix
 
-// TicketPrefix begins the metadata of a ticket. The producer id follows, unless the ticket is closed.
-const TicketPrefix = "chronik-retry:"
+// ticketPrefix begins the metadata of a ticket. The producer id follows, unless the ticket is closed.
+const ticketPrefix = "chronik-retry:"
 
 // IsTicket reports whether a committed offset is a ticket.
 func IsTicket(group, metadata string) bool {
-	return strings.HasSuffix(group, Suffix) && strings.HasPrefix(metadata, TicketPrefix)
+	return strings.HasSuffix(group, Suffix) && strings.HasPrefix(metadata, ticketPrefix)
 }
 
-// Tag is an empty tagged field. A partition of an OffsetFetch response for all topics has it if its offset is a note.
-// A node also adds it to an OffsetCommit request that may change notes without a condition.
-const Tag = api.DetailTag + 1
+// IsClosedTicket reports whether the metadata of a committed offset is that of a closed ticket.
+func IsClosedTicket(metadata string) bool { return metadata == ticketPrefix }
 
-// Tagged reports whether Tag is among the fields.
-func Tagged(tags *kmsg.Tags) (ok bool) {
-	tags.Each(func(tag uint32, _ []byte) { ok = ok || tag == Tag })
-	return ok
-}
-
-const conditionPrefix = "chronik-if:"
-
-// Condition returns the member id that makes a commit conditional. It is stored only while OffsetFetch returns the same
-// as before does, for all its partitions. Otherwise the error is INVALID_UPDATE_VERSION. Nodes up to release 0.6.1
-// ignore this member id.
-func Condition(req *kmsg.OffsetCommitRequest, before func(topic string, partition int32) (int64, string)) string {
-	var sum [sha256.Size]byte
-	for _, t := range req.Topics {
-		for _, p := range t.Partitions {
-			offset, metadata := before(t.Topic, p.Partition)
-			sum = sha256.Sum256(fmt.Appendf(sum[:], "%d %s", offset, metadata))
-		}
-	}
-	return fmt.Sprintf("%s%x", conditionPrefix, sum)
-}
-
-// IsConditional reports whether a commit has a Condition.
-func IsConditional(req *kmsg.OffsetCommitRequest) bool {
-	return req.Generation < 0 && strings.HasPrefix(req.MemberID, conditionPrefix) &&
-		strings.HasSuffix(req.Group, Suffix)
+// Store is the state of one share group in its coordinator, with the permissions of one user. After an error, a change
+// may still be stored. Each change is safe to repeat.
+type Store interface {
+	// State has all changes that were acknowledged before the call.
+	State(ctx context.Context) (*State, error)
+	// CheckWritable returns the error that a change of the notes about a topic would have.
+	CheckWritable(topic string) error
+	// ReplaceTicket stores the result of State.ReplaceTicket.
+	ReplaceTicket(ctx context.Context, change TicketChange) error
+	// Dismiss stores the result of State.Dismiss.
+	Dismiss(ctx context.Context, marks Marks) error
 }

@@ -4,12 +4,13 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/operate"
 	"chronik/internal/security/acl"
@@ -30,7 +31,8 @@ func TestCommandsGoOnAfterANodeHasDied(t *testing.T) {
 		defer cancel()
 		alive := s.Running()[0]
 		for i := range 20 {
-			cl := s.r.Client([]string{s.Addr(alive)}, kgo.RetryBackoffFn(func(int) time.Duration { return repeatSoon }))
+			cl := s.r.Client([]string{s.Addr(alive)}, kgo.MaxVersions(kafkaext.Versions()),
+				kgo.RetryBackoffFn(func(int) time.Duration { return repeatSoon }))
 			if i%2 == 1 { // as the console does
 				cl = testkit.Must(testnode.Broker(s.Cluster, alive).Source().Kafka(&acl.Client{User: "anna"}))
 			}
@@ -49,11 +51,11 @@ func TestCommandsGoOnAfterANodeHasDied(t *testing.T) {
 // repeatSoon lets many commands run in the seconds after a failure.
 const repeatSoon = 10 * time.Millisecond
 
-// onProduce is a hook of a client that runs when a produce request is on its way.
-type onProduce func()
+// onRedrive is a hook of a client that runs when a Redrive request is on its way.
+type onRedrive func()
 
-func (f onProduce) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
-	if key == int16(kmsg.Produce) {
+func (f onRedrive) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	if key == kafkaext.Redrive.Int16() {
 		f()
 	}
 }
@@ -68,9 +70,12 @@ func TestInterruptedRetryNotesWhatItHasSent(t *testing.T) {
 		s.expectStart(3, 0)
 		ctx, interrupt := context.WithCancel(s.t.Context())
 		defer interrupt()
-		letters := operate.New(s.Client(kgo.WithHooks(onProduce(func() {
-			interrupt()
-			time.Sleep(time.Millisecond) // the interruption comes before the answer
+		var requests atomic.Int32
+		letters := operate.New(s.Client(kgo.MaxVersions(kafkaext.Versions()), kgo.WithHooks(onRedrive(func() {
+			if requests.Add(1) == 2 { // the first one only starts the run
+				interrupt()
+				time.Sleep(time.Millisecond) // the interruption comes before the answer
+			}
 		}))), nil)
 		all := &operate.Retry{LetterQuery: operate.LetterQuery{Group: "jobs"}}
 		_, err := letters.Retry(ctx, all)

@@ -1,34 +1,36 @@
-package operate
+package letternotes
 
 import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"chronik/internal/base/kafkaext"
 )
 
 func TestOffsetSetIsLikeAList(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
-		var set offsetSet
+		var set kafkaext.OffsetSet
 		var model [41]bool
 		for range random.IntN(12) {
 			first := random.Int64N(37)
 			end := first + random.Int64N(4)
-			set.add(first, end)
+			set.Add(first, end)
 			for o := first; o < end; o++ {
 				model[o] = true
 			}
 		}
 		for o, want := range model {
-			if set.has(int64(o)) != want {
+			if set.Has(int64(o)) != want {
 				t.Fatalf("%v has %d: want %t", set, o, want)
 			}
 		}
-		offset, metadata := set.asCommit()
+		offset, metadata := encodeSet(set)
 		if want := slices.Index(model[:], false); offset != int64(want) {
 			t.Fatalf("%v is committed as %d, want %d", set, offset, want)
 		}
-		if back, ok := offsetSetOf(offset, metadata); !ok || !slices.Equal(back, set) {
+		if back, ok := setOf(offset, metadata); !ok || !slices.Equal(back, set) {
 			t.Fatalf("%v is committed as %d %q, and read as %v", set, offset, metadata, back)
 		}
 	}
@@ -36,11 +38,12 @@ func TestOffsetSetIsLikeAList(t *testing.T) {
 
 // Notes are stored, so their form stays.
 func TestOffsetSetAsCommit(t *testing.T) {
-	if offset, metadata := (offsetSet{{0, 5}, {7, 8}, {20, 30}}).asCommit(); offset != 5 || metadata != "2+1,12+10" {
+	set := kafkaext.OffsetSet{{First: 0, End: 5}, {First: 7, End: 8}, {First: 20, End: 30}}
+	if offset, metadata := encodeSet(set); offset != 5 || metadata != "2+1,12+10" {
 		t.Errorf("%d %q", offset, metadata)
 	}
 	for _, foreign := range []string{"member-1", "2+", "-1+3", "1+99999999999999999999"} {
-		if set, ok := offsetSetOf(5, foreign); ok {
+		if set, ok := setOf(5, foreign); ok {
 			t.Errorf("%q is read as %v", foreign, set)
 		}
 	}
@@ -48,17 +51,18 @@ func TestOffsetSetAsCommit(t *testing.T) {
 
 // A full note forgets how the oldest letters were handled. It never gives a wrong outcome.
 func TestNoteForgetsTheOldestOutcomes(t *testing.T) {
-	var n letterNote
+	var n kafkaext.Note
 	for offset := range int64(10_000) {
-		n.mark(offset, offset%2 == 0)
+		markHandled(&n, offset, offset%2 == 0)
 	}
-	offset, text := n.asCommit()
-	n, ok := letterNoteOf(offset, text)
+	offset, text := encodeNote(n)
+	n, ok := noteOf(offset, text)
 	if !ok || len(text) > maxNoteBytes {
 		t.Fatalf("%d bytes, %t", len(text), ok)
 	}
-	for offset, want := range map[int64]string{0: "", 1: "", 9998: outcomeDismissed, 9999: outcomeRetried} {
-		if handled, got := n.of(offset); !handled || got != want {
+	outcomes := map[int64]string{0: "", 1: "", 9998: kafkaext.OutcomeDismissed, 9999: kafkaext.OutcomeRetried}
+	for offset, want := range outcomes {
+		if handled, got := n.Outcome(offset); !handled || got != want {
 			t.Errorf("offset %d: %t, %q", offset, handled, got)
 		}
 	}

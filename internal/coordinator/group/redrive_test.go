@@ -1,0 +1,170 @@
+package group
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/api"
+	"chronik/internal/base/kafkaext"
+	"chronik/internal/base/testkit"
+	"chronik/internal/coordinator/group/letternotes"
+)
+
+// notesGroup has the notes of the share group g, whose queue is t.
+const notesGroup = "g.retried"
+
+func runNotesScene(t *testing.T, test func(s *scene)) {
+	runScene(t, func(s *scene) {
+		s.cluster.create("dlq.g", 1)
+		s.setGroup("errors.deadletterqueue.topic.name", "dlq.g")
+		test(s)
+	})
+}
+
+func (s *scene) marks(offsets ...int64) letternotes.Marks {
+	marks := letternotes.Marks{Topic: "dlq.g", TopicID: hex.EncodeToString(s.cluster.Image().Topic("dlq.g").ID[:])}
+	for _, offset := range offsets {
+		marks.Letters = append(marks.Letters, kafkaext.LetterID{Offset: offset})
+	}
+	return marks
+}
+
+func (s *scene) replaceTicket(before, producer, from int64, sent ...int64) error {
+	next := letternotes.Ticket{Queue: kafkaext.TopicPartition{Topic: "t"}, Producer: producer, From: from}
+	change := letternotes.TicketChange{Before: before, Next: next, Sent: s.marks(sent...)}
+	_, err := s.c.ReplaceTicket(s.t.Context(), notesGroup, change)
+	return err
+}
+
+// expectStored compares the offsets as release 0.7 would fetch them.
+func (s *scene) expectStored(want string) {
+	s.t.Helper()
+	got := ""
+	for _, t := range s.c.Fetch(s.t.Context(), notesGroup, nil, false).Topics {
+		for _, p := range t.Partitions {
+			got += fmt.Sprintf("[%s %d %s]", t.Topic, p.Offset, *p.Metadata)
+		}
+	}
+	if got != want {
+		s.t.Errorf("stored: %s, want %s", got, want)
+	}
+}
+
+// Rules N3 and N5.
+func TestTicketsHaveTheStoredFormOfRelease07(t *testing.T) {
+	runNotesScene(t, func(s *scene) {
+		const none = letternotes.NoProducer
+		testkit.NoErr(s.t, s.replaceTicket(none, 7, 10))
+		testkit.NoErr(s.t, s.replaceTicket(none, 8, 11))
+		testkit.NoErr(s.t, s.replaceTicket(8, none, 12, 5))
+		s.expectStored("[t 10 chronik-retry:7]")
+
+		s.failOver()
+		testkit.NoErr(s.t, s.replaceTicket(7, none, 12, 0, 2))
+		s.expectStored("[dlq.g 1 1+1][t 12 chronik-retry:]")
+
+		time.Sleep(3 * time.Hour)
+		s.expectStored("[dlq.g 1 1+1]")
+	})
+}
+
+// Rule N2.
+func TestConcurrentChangesOfNotesAreAllKept(t *testing.T) {
+	runNotesScene(t, func(s *scene) {
+		s.set(func() { s.hold = true })
+		errs := make(chan error, 2)
+		for _, offset := range []int64{0, 2} {
+			go func() {
+				_, err := s.c.DismissLetters(s.t.Context(), notesGroup, s.marks(offset))
+				errs <- err
+			}()
+		}
+		synctest.Wait()
+		s.release()
+
+		testkit.NoErr(s.t, <-errs)
+		testkit.NoErr(s.t, <-errs)
+		s.expectStored("[dlq.g 1 1+1;0;1;1+1]")
+	})
+}
+
+func TestRefusedChangesOfNotes(t *testing.T) {
+	runNotesScene(t, func(s *scene) {
+		ctx := s.t.Context()
+		replaced := s.marks(0)
+		replaced.TopicID = "00"
+		_, err := s.c.DismissLetters(ctx, notesGroup, replaced)
+		testkit.WantErr(s.t, err, api.ErrConflict)
+		_, err = s.c.DismissLetters(ctx, "g", s.marks(0))
+		testkit.WantErr(s.t, err, kerr.InvalidGroupID)
+		_, err = s.nodes[1].c.DismissLetters(ctx, notesGroup, s.marks(0))
+		testkit.WantErr(s.t, err, kerr.NotCoordinator)
+
+		_, err = s.c.CopyNotes(ctx, "other.retried", []kafkaext.StoredOffset{{Topic: "dlq.g"}})
+		testkit.WantErr(s.t, err, kerr.PolicyViolation)
+		_, err = s.c.CopyNotes(ctx, notesGroup, []kafkaext.StoredOffset{{Topic: "dlq.g", Metadata: "member-1"}})
+		testkit.WantErr(s.t, err, api.ErrConflict)
+		s.expectStored("")
+	})
+}
+
+// legacyCommit sends a commit as the commands of 0.6.1 and 0.7 do.
+func (s *scene) legacyCommit(member string, partition int32, offset int64) int16 {
+	req := &kmsg.OffsetCommitRequest{
+		Version: 9, Group: notesGroup, Generation: -1, MemberID: member,
+		Topics: []kmsg.OffsetCommitRequestTopic{{
+			Topic: "dlq.g", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Partition: partition, Offset: offset}},
+		}},
+	}
+	a := newAnswer[*kmsg.OffsetCommitResponse](s.t)
+	s.c.Commit(s.t.Context(), req, a.reply)
+	return commitCode(a)
+}
+
+// ifOffsetIs returns the member id with which 0.7 replaces one offset without metadata.
+func ifOffsetIs(offset int64) string {
+	return fmt.Sprintf("chronik-if:%x", sha256.Sum256(fmt.Appendf(make([]byte, sha256.Size), "%d ", offset)))
+}
+
+func TestOlderRedrivesBeforeVersion15(t *testing.T) {
+	runNotesScene(t, func(s *scene) {
+		s.cluster.olders.Store(true)
+		s.wantCode(s.legacyCommit("", 0, 1), nil)
+		s.wantCode(s.legacyCommit("", -1, 0), kerr.UnknownTopicOrPartition)
+		s.wantCode(s.legacyCommit(ifOffsetIs(-1), 0, 9), kerr.InvalidUpdateVersion)
+		s.wantCode(s.legacyCommit(ifOffsetIs(1), 0, 2), nil)
+
+		testkit.Must(s.c.DismissLetters(s.t.Context(), notesGroup, s.marks(3)))
+		s.wantCode(s.legacyCommit(ifOffsetIs(2), 0, 9), kerr.InvalidUpdateVersion)
+		s.expectStored("[dlq.g 2 1+1;0;0;3+1]")
+	})
+}
+
+func TestOlderRedrivesFromVersion15On(t *testing.T) {
+	runNotesScene(t, func(s *scene) {
+		s.wantCode(s.legacyCommit("", -1, 0), kerr.UnsupportedVersion)
+		s.wantCode(s.legacyCommit(ifOffsetIs(-1), 0, 1), kerr.UnsupportedVersion)
+		s.wantCode(s.legacyCommit("", 0, 1), kerr.PolicyViolation)
+		s.expectStored("")
+	})
+}
+
+// A command of 0.6.1 has sent its records before it commits.
+func TestRedriveOfRelease061OutlastsTheFinalization(t *testing.T) {
+	runNotesScene(t, func(s *scene) {
+		s.cluster.olders.Store(true)
+		s.wantCode(s.legacyCommit("", -1, 0), kerr.UnknownTopicOrPartition)
+		s.cluster.olders.Store(false)
+		s.wantCode(s.legacyCommit("", 0, 1), nil)
+
+		time.Sleep(legacyRedriveLasts + time.Second)
+		s.wantCode(s.legacyCommit("", 0, 2), kerr.PolicyViolation)
+	})
+}

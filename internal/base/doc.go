@@ -1,7 +1,8 @@
-// Package base has the small tools and the common types that all other areas use. None of them knows Raft or Kafka's
-// protocol.
+// Package base has the small tools and the common types that all other areas use. None of them knows Raft, and only
+// kafkaext knows Kafka's protocol.
 //
 //	api, ident          the JSON types of the admin API; the ids of nodes, topics and replicas
+//	kafkaext            the requests that Chronik adds to Kafka's protocol
 //	config              the settings of a node
 //	param, rawjson      positions, times and settings as users write them; the JSON in their records
 //	vfs, textfile       files, with a twin in memory that loses unsynced data; text files as editors save them

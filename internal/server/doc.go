@@ -5,6 +5,7 @@
 //	usage              counts what each client creates, and names the one that creates too much
 //	producerids        bounds the producer ids that the replicas of a node remember
 //	validation         checks produced records against the schema registry
+//	redrive            sends dead-letter records to their queues again, on the node of their coordinator
 //	admin, console     the admin API over HTTP; the files of the web console
 //	observe, health    the state and the metrics of a node; the verdict on the cluster
 //	complaints         weighs the reports of probes that clients cannot reach this node

@@ -17,8 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/transport"
 	"chronik/internal/security/acl"
@@ -129,13 +131,17 @@ func (h identified) Serve(ctx context.Context, conn *wire.ConnState, req *wire.R
 
 // Kafka implements admin.Source.
 func (v view) Kafka(client *acl.Client) (*kgo.Client, error) {
-	s := v.b.session()
+	return v.b.session().clientOf(client, "chronik-admin")
+}
+
+// clientOf is a redrive.ConnectFunc.
+func (s *session) clientOf(client *acl.Client, clientID string) (*kgo.Client, error) {
 	if !s.serving.Load() {
 		return nil, errStarting
 	}
 	return kgo.NewClient(
-		kgo.SeedBrokers(s.cfg.AdvertisedAddr()), kgo.ClientID("chronik-admin"), kgo.DisableClientMetrics(),
-		kgo.RequestRetries(3),
+		kgo.SeedBrokers(s.cfg.AdvertisedAddr()), kgo.ClientID(clientID), kgo.DisableClientMetrics(),
+		kgo.RequestRetries(3), kgo.MaxVersions(kafkaext.Versions()),
 		kgo.MetadataMinAge(100*time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return s.dialInside(ctx, addr, &asker{client.User, client.Addr, client.TLS, client.Certificate})
@@ -202,7 +208,8 @@ func (s *session) relay(c *relayed, from net.Conn, node ident.NodeID, head []byt
 		answer, err := methodKafka.Ask(s.life, s.self, node, req)
 		if err != nil {
 			c.mu.Lock()
-			c.cause = fmt.Errorf("node %d: %w", node, err)
+			// By this type, package operate knows that a node is away, as after a broken socket.
+			c.cause = api.Mark(fmt.Errorf("node %d: %w", node, err), &net.OpError{Op: "read", Err: err})
 			c.mu.Unlock()
 			return
 		}

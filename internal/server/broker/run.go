@@ -23,6 +23,7 @@ import (
 	"chronik/internal/server/health"
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/producerids"
+	"chronik/internal/server/redrive"
 	"chronik/internal/server/validation"
 	"chronik/internal/server/wire"
 	"chronik/internal/storage/diskguard"
@@ -116,6 +117,7 @@ func (s *session) makeKafka() {
 		Node: s.node, Logger: s.log,
 		Ask: func(ctx context.Context, r *registry.Request) registry.Answer { return s.schemas.Ask(ctx, r) },
 	})
+	s.redrives = redrive.New(s.clientOf, s.log)
 	s.kafka = kafka.NewHandler(kafka.Options{
 		Cluster: cluster{s}, Metrics: s.b.kafka, Wall: s.b.opt.Wall, AppendTime: s.clock.Now,
 		Logger: s.log, Audit: s.audit, Producers: s.producerLimit, Validator: s.validator,
@@ -124,6 +126,7 @@ func (s *session) makeKafka() {
 		SessionBytes:      budget.Sessions,
 		Decompressions:    budget.Decompressions(),
 		LeaseExpired:      s.accessLease.Expired,
+		Redrives:          s.redrives,
 	})
 	s.meter = s.b.traffic.Measure(s.kafka, s.node, s.meta)
 	s.wire = wire.NewServer(wire.Options{
@@ -252,6 +255,7 @@ func (s *session) stop(ctx context.Context) {
 	defer context.AfterFunc(ctx, s.endWaits)()
 	s.shares.Stopping()
 	short, cancel := context.WithTimeout(ctx, 2*time.Second)
+	s.redrives.Close()
 	_ = s.inside.Close()
 	_ = s.inside.server.Close(short)
 	_ = s.wire.Close(short) // connections that do not end in time are cut

@@ -43,6 +43,7 @@ import (
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/observe"
 	"chronik/internal/server/producerids"
+	"chronik/internal/server/redrive"
 	"chronik/internal/server/traffic"
 	"chronik/internal/server/usage"
 	"chronik/internal/server/validation"
@@ -78,6 +79,7 @@ type clientSide struct {
 	wire        *wire.Server
 	meter       *traffic.Meter
 	inside      *inside
+	redrives    *redrive.Service
 	logins      *auth.Logins
 	clients     *auth.Clients
 	kafka       *kafka.Handler

@@ -69,11 +69,6 @@ func offsetCommit(
 // that assigns partitions to itself, which would flood the audit log. It gives no permission.
 const commandLineID = "chronik-cli"
 
-// writesNotes reports whether admitCommit spares a client id.
-func writesNotes(clientID string) bool {
-	return clientID == commandLineID || clientID == "chronik-admin" || strings.HasPrefix(clientID, "chronik-mirror-")
-}
-
 // isExemptFromLimit reports whether a commit may create a group beyond the limits of groups.
 func (h *groupRequests) isExemptFromLimit(c *acl.Client, id string) bool {
 	// A command of release 0.6.1 commits its notes after it has sent the records, so a refusal would double these.

@@ -22,7 +22,7 @@ func alterShareGroupOffsets(
 ) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
 	c, err := h.coordinator(r, req.GroupID)
-	if err == nil && !writesNotes(r.ClientID) {
+	if err == nil && !h.administersCluster(r.Client()) {
 		err = h.limits.admitGroup(ctx, r, c, req.GroupID, r.Size)
 	}
 	if err == nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/wire"
 )
@@ -16,7 +17,7 @@ import (
 var apis []api
 
 // byKey has the apis by key.
-var byKey [kmsg.MaxKey + 1]*api
+var byKey [kafkaext.MaxKey + 1]*api
 
 // init fills the tables: a literal would refer to itself through ApiVersions.
 //
@@ -88,6 +89,9 @@ func init() {
 		answer(alterShareGroupOffsets, 0, needs{group: acl.Read, topic: acl.Read, administrative: true}),
 		answer(deleteShareGroupOffsets, 0, needs{group: acl.Delete, topic: acl.Read}),
 		answer(streamsGroupTopologyDescriptionUpdate, 0, needs{group: acl.Read}),
+		answer(describeRedriveState, 0, needs{group: acl.Describe, topic: acl.Describe}),
+		answer(redriveLetters, 0, needs{group: acl.Read, topic: acl.Read}),
+		answer(copyRedriveState, 0, needs{group: acl.Read, topic: acl.Read}),
 	})
 	for i := range apis {
 		apis[i].slot = i
@@ -162,7 +166,8 @@ func row[T part, R kmsg.Request](
 		handle(t.in(h).(T), ctx, conn, r, r.Body.(R), reply)
 	}
 	key := kmsg.Key(req.Key())
-	return api{key: key, name: kafkaSpelling.Replace(key.Name()), newest: newest, needs: n, serve: serve}
+	name := kafkaSpelling.Replace(kafkaext.NameForKey(req.Key()))
+	return api{key: key, name: name, newest: newest, needs: n, serve: serve}
 }
 
 // lookup returns an api; nil for a key that is not served.

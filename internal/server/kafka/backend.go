@@ -215,6 +215,7 @@ type Partition interface {
 // *group.Coordinator that the handlers use. It answers NOT_COORDINATOR unless it leads.
 type Coordinator interface {
 	ShareStates
+	RedriveStates
 	BytesIfNew(group string) int64
 	Join(ctx context.Context, req *kmsg.JoinGroupRequest, clientID, clientHost string,
 		reply func(*kmsg.JoinGroupResponse))

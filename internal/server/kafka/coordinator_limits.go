@@ -39,11 +39,11 @@ func (l CoordinatorLimits) admitMember(ctx context.Context, r *wire.Request, c C
 	return delayRequest(ctx, r, l.Members.Add(r.Sender(), id, 1))
 }
 
-// admitCommit spares the tools of operators and mirrors. The commit of a member creates no group.
+// admitCommit is for a commit that may create a group. The commit of a member creates no group.
 func (l CoordinatorLimits) admitCommit(
 	ctx context.Context, r *wire.Request, c Coordinator, req *kmsg.OffsetCommitRequest,
 ) error {
-	if req.Generation >= 0 || writesNotes(r.ClientID) {
+	if req.Generation >= 0 {
 		return nil
 	}
 	bytes := 0

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/testkit"
 	"chronik/internal/cluster/feature"
 	"chronik/internal/cluster/leaders"
@@ -414,7 +415,7 @@ func serve(t testing.TB, h *Handler, req kmsg.Request) kmsg.Response {
 // request returns req in the form in which wire passes it to a handler.
 func request(t testing.TB, req kmsg.Request) *wire.Request {
 	t.Helper()
-	body := kmsg.RequestForKey(req.Key())
+	body := kafkaext.RequestForKey(req.Key())
 	body.SetVersion(req.GetVersion())
 	if err := body.ReadFrom(req.AppendTo(nil)); err != nil {
 		t.Fatalf("%T version %d: request: %v", req, req.GetVersion(), err)

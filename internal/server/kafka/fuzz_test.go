@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/testkit"
 	"chronik/internal/server/wire"
 )
@@ -33,7 +34,7 @@ func FuzzServe(f *testing.F) {
 		if a == nil || version < 0 || version > a.newest {
 			return
 		}
-		req := kmsg.RequestForKey(key)
+		req := kafkaext.RequestForKey(key)
 		req.SetVersion(version)
 		h, c := newHandler(t)
 		prepare(t, c)

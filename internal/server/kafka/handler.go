@@ -47,6 +47,8 @@ type Options struct {
 	Decompressions int
 	// Validator checks the records of topics with schema validation or delivery times. Only such topics need it.
 	Validator *validation.Validator
+	// Redrives runs the redrives that this node coordinates; nil refuses them.
+	Redrives Redrives
 }
 
 // decompressionSlots returns a semaphore for at most so many decompressed batches.
@@ -56,12 +58,13 @@ func (o *Options) decompressionSlots(most int) chan struct{} {
 
 // Handler answers Kafka requests. It implements wire.Handler.
 type Handler struct {
-	cluster Metadata
-	metrics *Metrics
-	log     *slog.Logger
-	access  *access
-	quotas  *quotas
-	panics  panicLog
+	cluster  Metadata
+	metrics  *Metrics
+	log      *slog.Logger
+	access   *access
+	quotas   *quotas
+	panics   panicLog
+	redrives Redrives
 
 	produce    produceRequests
 	fetch      fetchRequests
@@ -107,11 +110,12 @@ func NewHandler(opt Options) *Handler {
 	topics := topicRequests{rights, codes, view, settings, limits, sender, cluster, &config, &noRoom{}}
 	streams := &streamsProblems{topics: &topics, coordinators: shards, groups: map[string]*troubled{}}
 	return &Handler{
-		cluster: cluster,
-		metrics: opt.Metrics,
-		log:     log,
-		access:  rights,
-		quotas:  limits,
+		cluster:  cluster,
+		metrics:  opt.Metrics,
+		log:      log,
+		access:   rights,
+		quotas:   limits,
+		redrives: opt.Redrives,
 
 		produce: produceRequests{
 			rights, codes, view, settings, cluster, opt.Producers, wall, opt.AppendTime,

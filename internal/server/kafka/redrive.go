@@ -165,7 +165,7 @@ func (h *redriveRequests) localNotes(r *wire.Request, notes string) (*userNotes,
 	if err != nil {
 		return nil, err
 	}
-	return &userNotes{h, c.(RedriveStates), r.Client(), notes}, nil
+	return &userNotes{h, c, r.Client(), notes}, nil
 }
 
 // userNotes implements letternotes.Store. A change needs the permissions of an OffsetCommit of the same offsets, and

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/base/testkit"
 )
 
@@ -28,8 +29,8 @@ func TestLongWorstRequests(t *testing.T) {
 		}
 		for _, v := range versions {
 			for _, sound := range []bool{false, true} {
-				for _, path := range arraysOf(reflect.TypeOf(a.key.Request()).Elem(), nil) {
-					req := a.key.Request()
+				for _, path := range arraysOf(reflect.TypeOf(kafkaext.RequestForKey(a.key.Int16())).Elem(), nil) {
+					req := kafkaext.RequestForKey(a.key.Int16())
 					if sound {
 						req = calls[a.key].req(v)
 					}

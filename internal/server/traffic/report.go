@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/cluster/peers"
@@ -72,7 +72,7 @@ func (c *client) report(m *Meter, topic string) adminapi.KafkaClient {
 	}
 	for _, k := range c.kinds {
 		one := adminapi.ClientRequests{
-			Kind: kmsg.NameForKey(k.key), Requests: k.requests.read(now), Errors: k.errors.read(now),
+			Kind: kafkaext.NameForKey(k.key), Requests: k.requests.read(now), Errors: k.errors.read(now),
 		}
 		if err := kerr.TypedErrorForCode(k.lastError); err != nil {
 			one.LastError, one.LastErrorSeconds = err.Message, seconds(now-k.failedAt)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/kafkaext"
 )
 
 const (
@@ -224,9 +226,9 @@ func (c *Conn) checkVersion(f *frame) error {
 	}
 	if f.key != keyAPIVersions {
 		if !ok {
-			return breach("request of key %d (%s) is not served", f.key, kmsg.NameForKey(f.key))
+			return breach("request of key %d (%s) is not served", f.key, kafkaext.NameForKey(f.key))
 		}
-		return breach("%s version %d is not served (%d to %d are)", kmsg.NameForKey(f.key), f.version, lo, hi)
+		return breach("%s version %d is not served (%d to %d are)", kafkaext.NameForKey(f.key), f.version, lo, hi)
 	}
 	// The client does not know this server yet. It gets version 0, which every client can read, with
 	// the range of the key, and asks again.
@@ -295,8 +297,8 @@ func badSize(head [4]byte, size int32, maxFrame int) error {
 
 // decode parses the rest of the header and the body into req. It adds the memory that decoding allocates to p.held.
 func (f *frame) decode(req *Request, maxBytes int, p *pending, memory *Budget) (err error) {
-	name := kmsg.NameForKey(f.key)
-	body := kmsg.RequestForKey(f.key)
+	name := kafkaext.NameForKey(f.key)
+	body := kafkaext.RequestForKey(f.key)
 	if body == nil {
 		return breach("request of key %d is unknown", f.key)
 	}

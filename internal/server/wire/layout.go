@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/kafkaext"
 )
 
 // kmsg trusts a body in two ways that a malicious client can use. The length of an array allocates one Go struct for
@@ -58,7 +60,7 @@ func layoutOf(key, version int16) *layout {
 	if l, ok := layouts.Load(k); ok {
 		return l.(*layout)
 	}
-	req := kmsg.RequestForKey(key)
+	req := kafkaext.RequestForKey(key)
 	req.SetVersion(version)
 	l := &learner{req: req, flexible: req.IsFlexible()}
 	got, _ := layouts.LoadOrStore(k, l.structure(reflect.ValueOf(req).Elem()))

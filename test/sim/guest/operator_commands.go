@@ -12,6 +12,7 @@ import (
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/client/operate"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/restore"
@@ -46,7 +47,7 @@ func (s *site) tell(request func(admin.Source) error) error {
 // client returns a client with the name and the timeouts of a command.
 func (s *site) client() *kgo.Client {
 	return s.w.client(kgo.RetryTimeout(30*time.Second), kgo.RequestTimeoutOverhead(10*time.Second),
-		kgo.MetadataMaxAge(5*time.Minute), kgo.ClientID("chronik-cli"))
+		kgo.MetadataMaxAge(5*time.Minute), kgo.ClientID("chronik-cli"), kgo.MaxVersions(kafkaext.Versions()))
 }
 
 func (s *site) archive() *layout.Store { return layout.New(s.w.tiers.link(&run{})) }

@@ -59,13 +59,14 @@ func addServices(
 	txns := addTransactions(n, self, store, network, served, producers)
 	shares := addShares(n, cl, served)
 	groups := addGroups(n, cl, meta, served, shares)
+	redrives := addRedrives(n)
 	tiers := addTiers(n, cl, objects, store, served, raft, access, backups, upkeep)
 	addPartitions(n, self, limits, store, served, schemas, producers, tiers)
 
 	// Clients and operators.
 	leaders := &leaderView{meta, raft.host, cl}
 	handler := addKafkaHandler(n, cl, leaders, objects, store, served, access, backups, mirrors, schemas,
-		clientUsage, producers, txns, shares, groups, tiers)
+		clientUsage, producers, txns, shares, groups, redrives, tiers)
 	server := addKafkaServer(n, meta, limits, network, raft, access, clientUsage, handler)
 	security := addSecurity(n, self, access, handler, server)
 	clients := addTraffic(n, self, store, access, server)
@@ -76,7 +77,7 @@ func addServices(
 	addSpeedUp(n, self)
 	addDiagnostics(n, self)
 	addMemoryMetrics(n, limits, store, raft)
-	gateway := addGateway(n, self, network, schemas, groups, handler, status)
+	gateway := addGateway(n, self, network, schemas, groups, handler, status, redrives)
 	addAdvertise(n, ports[0].as, auditLog, cl, server, status)
 
 	// These stay last: no client may come before a service has started, or stay after one has stopped.

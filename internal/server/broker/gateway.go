@@ -20,6 +20,7 @@ import (
 	"chronik/internal/base/api"
 	"chronik/internal/base/codec"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/kafkaext"
 	"chronik/internal/cluster/peers"
 	"chronik/internal/raft/transport"
 	"chronik/internal/security/acl"
@@ -42,7 +43,7 @@ const (
 	insideTimeout = 30 * time.Second
 )
 
-// kafkaGateway makes the Kafka clients of the admin address. addKafkaPorts starts and stops its server.
+// kafkaGateway makes the Kafka clients of the admin address and of redrives. addKafkaPorts starts and stops its server.
 type kafkaGateway struct {
 	node      *node
 	self      peers.Self
@@ -52,13 +53,14 @@ type kafkaGateway struct {
 
 func addGateway(
 	n *node, self peers.Self, nw *network, schemas *schemaService, groups *groupService, requests *kafkaHandler,
-	status *statusService,
+	status *statusService, redrives *redriveService,
 ) *kafkaGateway {
 	g := &kafkaGateway{
 		node: n, self: self, transport: nw.transport,
 		inside: newInside(requests.handler, n.cfg.Budget().Responses/2, n.log),
 	}
 	methodKafka.Handle(n.methods, g.serveAsked)
+	redrives.connect.bind(g.connect)
 
 	n.addRoutes(admin.KafkaRoutes(admin.Gateway{
 		Kafka: g.newClient, Storage: status.view, ReadRegistry: schemas.read,
@@ -75,12 +77,16 @@ type asker struct {
 	Addr        netip.Addr `json:"addr"`
 	TLS         bool       `json:"tls"`
 	Certificate string     `json:"certificate,omitempty"`
+	// Local is set for a redrive that was started on the local socket of a node.
+	Local bool `json:"local,omitempty"`
 }
 
 // client returns the client of a request. It has the name of the main listener, because it gets the addresses of the
 // nodes there.
 func (i *asker) client() *acl.Client {
-	return &acl.Client{Listener: acl.MainListener, User: i.User, Addr: i.Addr, TLS: i.TLS, Certificate: i.Certificate}
+	return &acl.Client{
+		Listener: acl.MainListener, User: i.User, Addr: i.Addr, TLS: i.TLS, Certificate: i.Certificate, Local: i.Local,
+	}
 }
 
 // inside serves connections in memory. It implements net.Listener.
@@ -158,15 +164,22 @@ func (h identified) Serve(ctx context.Context, conn *wire.ConnState, req *wire.R
 
 // newClient is an admin.KafkaFunc.
 func (g *kafkaGateway) newClient(client *acl.Client) (*kgo.Client, error) {
+	remote := *client
+	remote.Local = false // no HTTP request comes through the local socket
+	return g.connect(&remote, "chronik-admin")
+}
+
+// connect is a redrive.ConnectFunc.
+func (g *kafkaGateway) connect(client *acl.Client, clientID string) (*kgo.Client, error) {
 	if !g.node.serving.Load() {
 		return nil, errStarting
 	}
 	return kgo.NewClient(
-		kgo.SeedBrokers(g.node.cfg.AdvertisedAddr()), kgo.ClientID("chronik-admin"), kgo.DisableClientMetrics(),
-		kgo.RequestRetries(3),
+		kgo.SeedBrokers(g.node.cfg.AdvertisedAddr()), kgo.ClientID(clientID), kgo.DisableClientMetrics(),
+		kgo.RequestRetries(3), kgo.MaxVersions(kafkaext.Versions()),
 		kgo.MetadataMinAge(100*time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return g.dial(ctx, addr, &asker{client.User, client.Addr, client.TLS, client.Certificate})
+			return g.dial(ctx, addr, &asker{client.User, client.Addr, client.TLS, client.Certificate, client.Local})
 		}),
 	)
 }
@@ -233,7 +246,8 @@ func (g *kafkaGateway) relay(c *relayed, from net.Conn, node ident.NodeID, head 
 		answer, err := methodKafka.Ask(g.self.Life, g.self, node, req)
 		if err != nil {
 			c.mu.Lock()
-			c.cause = fmt.Errorf("node %d: %w", node, err)
+			// By this type, package operate knows that a node is away, as after a broken socket.
+			c.cause = api.Mark(fmt.Errorf("node %d: %w", node, err), &net.OpError{Op: "read", Err: err})
 			c.mu.Unlock()
 			return
 		}

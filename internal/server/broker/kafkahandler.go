@@ -34,7 +34,8 @@ type kafkaHandler struct {
 func addKafkaHandler(
 	n *node, cl *cluster, view *leaderView, objects *objectStore, store *storage, served *replicaSet,
 	access *clientAccess, backups *backup.Service, mirrors *mirrorService, schemas *schemaService, counts *usage.Node,
-	producers *producerService, txns *txnrpc.Link, shares *shareService, groups *groupService, tiers *tierService,
+	producers *producerService, txns *txnrpc.Link, shares *shareService, groups *groupService,
+	redrives *redriveService, tiers *tierService,
 ) *kafkaHandler {
 	security := newLate[*auth.Clients](n, "the connections of users")
 	budget := n.cfg.Budget()
@@ -52,7 +53,7 @@ func addKafkaHandler(
 		Metrics: n.process.metrics.kafka, Wall: n.process.opt.Wall, AppendTime: cl.clock.Now, Logger: n.log,
 		Audit: access.audit, LeaseExpired: access.lease.Expired, Producers: producers.limit,
 		Validator: schemas.validator, CoordinatorLimits: coordinatorLimits(n.cfg, served, counts),
-		SessionBytes: budget.Sessions, Decompressions: budget.Decompressions(),
+		SessionBytes: budget.Sessions, Decompressions: budget.Decompressions(), Redrives: redrives.runs,
 		Yield: snapshot.NewEagerYield(n.process.traffic.Waits(), int64(n.cfg.Kafka.YieldBytesPerSecond)).Wait,
 	})
 	shares.topics.bind(handler)

@@ -48,6 +48,8 @@ type Options struct {
 	Decompressions int
 	// Validator checks the records of topics with schema validation or delivery times. Only such topics need it.
 	Validator *validation.Validator
+	// Redrives runs the redrives that this node coordinates; nil refuses them.
+	Redrives Redrives
 }
 
 // decompressionSlots returns a semaphore for at most so many decompressed batches.
@@ -57,12 +59,13 @@ func (o *Options) decompressionSlots(most int) chan struct{} {
 
 // Handler answers Kafka requests. It implements wire.Handler.
 type Handler struct {
-	cluster Metadata
-	metrics *Metrics
-	log     *slog.Logger
-	access  *access
-	quotas  *quotas
-	panics  panicLog
+	cluster  Metadata
+	metrics  *Metrics
+	log      *slog.Logger
+	access   *access
+	quotas   *quotas
+	panics   panicLog
+	redrives Redrives
 
 	produce    produceRequests
 	fetch      fetchRequests
@@ -113,11 +116,12 @@ func NewHandler(opt Options) *Handler {
 	}
 	streams := &streamsProblems{topics: &topics, coordinators: shards, groups: map[string]*troubled{}}
 	return &Handler{
-		cluster: cluster,
-		metrics: opt.Metrics,
-		log:     log,
-		access:  rights,
-		quotas:  limits,
+		cluster:  cluster,
+		metrics:  opt.Metrics,
+		log:      log,
+		access:   rights,
+		quotas:   limits,
+		redrives: opt.Redrives,
 
 		produce: produceRequests{
 			rights, codes, view, settings, cluster, txns, node.Disk, node.Mirrors, opt.Producers, wall, opt.AppendTime,

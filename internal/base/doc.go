@@ -9,12 +9,10 @@
 //	cgroup              the control groups that limit the process
 //	codec, crc          the reader of binary formats; their checksum
 //	hint, invariant     errors with advice; checks that always run, and the points at which tests cut the power
-//	task, bytepool      tools for goroutines; reused buffers
-//	jobs, backoff       the runner of background jobs; pauses that grow with each failure
+//	task, jobs          tools for goroutines, with backoff; the runner of background jobs
+//	bytepool            reused buffers
 //	ordered, recent     a sorted map with cheap copies; a map that forgets its oldest keys
-//	metric, logsum      metrics; sums of repeated log lines
-//	logqueue            the writer of the log, which never blocks a node
+//	metric, nodelog     metrics; the log of a node, and texts without secrets
 //	printable           texts that cannot control a terminal
-//	nodelog, redact     the level and the recent lines of the log; texts without secrets
 //	testkit             helpers for tests
 package base

@@ -6,5 +6,4 @@
 //	checkpoint   the state of a replica at one index, on its own disk
 //	snapshot     sends a checkpoint to a replica that is too far behind, but only the bytes that it lacks
 //	transport    the connections between nodes
-//	lateness     whether this process is short of processor time
 package raft

@@ -28,7 +28,7 @@ var subjects = []subject{
 	{"test/chaos", "Operator", "client/operate objstore/restore /test/operator"},
 	{"test/chaos", "Kill.*|StopAll|Acks1", "storage/partition raft/raftlog"},
 	{"test/chaos", ".*Transfer.*|DiskFullWhileStaging|.*Rejoin|ReturnBesideACut", "raft/snapshot raft/checkpoint"},
-	{"test/chaos", "SickHosts|LeadersMoveFromFrozenNode", "cluster/demotion cluster/leaders raft/lateness"},
+	{"test/chaos", "SickHosts|LeadersMoveFromFrozenNode", "cluster/demotion cluster/leaders raft/raftgroup/liveness"},
 	{"test/chaos", "SlowLink|AsymmetricPartition|CutOffLeader|IdleGroups", "raft/raftgroup raft/transport"},
 	{"test/chaos", ".*", "cluster/controller cluster/membership cluster/gossip storage/replicas"},
 

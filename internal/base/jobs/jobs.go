@@ -16,7 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/task"
 )
 
@@ -137,7 +136,7 @@ func (r *Runner) attempt(ctx context.Context, s *state) (pause time.Duration, ag
 	default:
 		r.failed(ctx, s, err)
 		first := cmp.Or(s.Retry, s.pauseUpTo(time.Minute))
-		return backoff.After(s.failures, first, max(first, s.MaxRetry)), true
+		return task.BackoffAfter(s.failures, first, max(first, s.MaxRetry)), true
 	}
 }
 

@@ -6,8 +6,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-
-	"chronik/internal/base/redact"
 )
 
 // maxText is the length at which a message or a value is cut. It has room for the stack of a panic.
@@ -41,7 +39,7 @@ func redactedAttr(a slog.Attr) slog.Attr {
 	switch a.Value.Kind() {
 	case slog.KindString:
 	case slog.KindGroup:
-		return slog.String(a.Key, redact.Hidden)
+		return slog.String(a.Key, Hidden)
 	case slog.KindAny:
 		if v := reflect.ValueOf(a.Value.Any()); v.CanInt() || v.CanUint() { // such as an id
 			return a
@@ -51,13 +49,13 @@ func redactedAttr(a slog.Attr) slog.Attr {
 	}
 	_, isBytes := a.Value.Any().([]byte)
 	if isBytes || !slices.Contains(textKeys, a.Key) {
-		return slog.String(a.Key, redact.Hidden)
+		return slog.String(a.Key, Hidden)
 	}
 	return slog.String(a.Key, redactedText(a.Value.String()))
 }
 
 func redactedText(text string) string {
-	text = redact.Sentence(text) // first, because a URL that is cut may not look like one with a login
+	text = RedactSentence(text) // first, because a URL that is cut may not look like one with a login
 	if len(text) > maxText {
 		return text[:maxText] + "..."
 	}

@@ -1,4 +1,5 @@
-// Package nodelog has the level of a node's log, and keeps its recent lines for debug bundles.
+// Package nodelog is the log of a node. Log has its level, and keeps its recent lines for debug bundles. Summarizer
+// sums up repeated lines, and Queue writes them without blocking the node. redact.go removes secrets from texts.
 //
 // A changed level is only in memory and has an end. It needs no majority and no disk, and nobody can forget it. No
 // level, changed or configured, holds back an audit line.

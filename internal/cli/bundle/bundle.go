@@ -22,7 +22,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/redact"
+	"chronik/internal/base/nodelog"
 	"chronik/internal/base/task"
 	"chronik/internal/client/adminapi"
 )
@@ -230,11 +230,11 @@ func redacted(name string, content []byte) []byte {
 	case strings.HasSuffix(name, ".pprof"):
 		return content
 	case name == "status.txt":
-		content = passwordInText.ReplaceAllLiteral(content, []byte(redact.Hidden))
+		content = passwordInText.ReplaceAllLiteral(content, []byte(nodelog.Hidden))
 	case strings.HasSuffix(name, ".json"):
-		content = passwordInJSON.ReplaceAllLiteral(content, []byte(redact.Hidden))
+		content = passwordInJSON.ReplaceAllLiteral(content, []byte(nodelog.Hidden))
 	}
-	return redact.URLs(content)
+	return nodelog.RedactURLs(content)
 }
 
 func reasonOf(err error) string {
@@ -244,5 +244,5 @@ func reasonOf(err error) string {
 	case errors.Is(err, context.Canceled):
 		return "the command was interrupted"
 	}
-	return fmt.Sprintf("%.500s", redact.URLs([]byte(err.Error())))
+	return fmt.Sprintf("%.500s", nodelog.RedactURLs([]byte(err.Error())))
 }

@@ -16,8 +16,6 @@ import (
 
 	"chronik/internal/base/config"
 	"chronik/internal/base/hint"
-	"chronik/internal/base/logqueue"
-	"chronik/internal/base/logsum"
 	"chronik/internal/base/nodelog"
 	"chronik/internal/cli/devcluster"
 	"chronik/internal/cli/devnode"
@@ -77,14 +75,14 @@ func warningsHere(cfg *config.Config) []*hint.Error {
 }
 
 // runNode runs the node until ctx ends. It returns an error if the node had to stop.
-func runNode(ctx context.Context, cfg *config.Config, queue *logqueue.Queue, version string, out io.Writer) error {
+func runNode(ctx context.Context, cfg *config.Config, queue *nodelog.Queue, version string, out io.Writer) error {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(cfg.Log.Level)); err != nil {
 		return fmt.Errorf("log.level: %w", err)
 	}
 	logs := nodelog.New(level)
 	common, audit := queue.Handlers()
-	handler := logsum.New(logs.Wrap(common), logs.Wrap(audit))
+	handler := nodelog.NewSummarizer(logs.Wrap(common), logs.Wrap(audit))
 	defer handler.Close()
 	log := slog.New(handler)
 	free := cfg.HasFreePort()
@@ -124,9 +122,9 @@ func printAddresses(out io.Writer, cfg *config.Config) error {
 	return json.NewEncoder(out).Encode(line)
 }
 
-func newLogQueue(cfg *config.Config) *logqueue.Queue {
+func newLogQueue(cfg *config.Config) *nodelog.Queue {
 	node := []slog.Attr{slog.String("node", strconv.Itoa(int(cfg.Node.ID)))}
-	return logqueue.New(os.Stderr, func(w io.Writer) slog.Handler {
+	return nodelog.NewQueue(os.Stderr, func(w io.Writer) slog.Handler {
 		if cfg.Log.Format == "json" {
 			return slog.NewJSONHandler(w, nil).WithAttrs(node)
 		}

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 )
 
 const (
@@ -47,7 +47,7 @@ func (r *repeats) due(group ident.RaftGroupID, replica ident.ReplicaID) time.Tim
 	}
 	next := repeat{replica: replica, due: now}
 	if again {
-		next.pause = backoff.Next(before.pause, repeatFirst, longest)
+		next.pause = task.NextBackoff(before.pause, repeatFirst, longest)
 		next.due = now.Add(next.pause)
 	}
 	if r.last == nil {

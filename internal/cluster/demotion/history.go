@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 	"chronik/internal/raft/raftgroup"
 )
 
@@ -34,7 +34,7 @@ func (p *probation) begin() {
 	if time.Since(p.recoveredAt) >= forgetAfter {
 		p.wait = 0
 	}
-	p.wait = backoff.Next(p.wait, firstWait, longestWait)
+	p.wait = task.NextBackoff(p.wait, firstWait, longestWait)
 }
 
 // left returns the rest of the wait. It is not positive if the wait is over.

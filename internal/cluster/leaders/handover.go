@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/raft/raftgroup"
 )
@@ -65,7 +65,7 @@ func (h HandOvers) Due(g ident.RaftGroupID, term ident.Term) bool {
 func (h HandOvers) Note(g ident.RaftGroupID, term ident.Term, to ident.ReplicaID) {
 	pause := firstPause
 	if last := h[g]; last.term == term {
-		pause = backoff.Next(last.pause, firstPause, longestPause)
+		pause = task.NextBackoff(last.pause, firstPause, longestPause)
 	}
 	h[g] = attempt{term, to, time.Now(), pause}
 }

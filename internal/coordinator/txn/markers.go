@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/storage/txnmarker"
 )
 
@@ -122,7 +122,7 @@ func (c *Coordinator) applied(n txnmarker.Number) {
 }
 
 func (c *Coordinator) repeatLater(g ident.RaftGroupID, o *outbox, err error) {
-	pause := backoff.Next(o.pause, minMarkPause, maxMarkPause)
+	pause := task.NextBackoff(o.pause, minMarkPause, maxMarkPause)
 	if pause == maxMarkPause && o.pause < pause {
 		c.log.Warn("a participant does not end its transactions yet", "participant", uint64(g), "markers",
 			len(o.waiting), "err", err)

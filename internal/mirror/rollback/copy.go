@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
@@ -170,7 +169,7 @@ func (c *Copy) run(ctx context.Context, term int32) {
 		if err != nil {
 			wake = nil // new records must not shorten the pause
 			failures++
-			pause = backoff.After(failures, link.LayoutSoon, maxBackoff)
+			pause = task.BackoffAfter(failures, link.LayoutSoon, maxBackoff)
 		} else {
 			failures = 0
 		}

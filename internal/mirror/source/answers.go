@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 	"chronik/internal/storage/record"
 )
 
@@ -37,7 +37,9 @@ const (
 const StalledText = "the source sends no records; its tiered storage may be slow, or the mirror's user above its quota"
 
 // LongerWait returns the wait of a fetch after one that has not brought the missing records.
-func LongerWait(last time.Duration) time.Duration { return backoff.Next(last, 2*FetchWait, slowWait) }
+func LongerWait(last time.Duration) time.Duration {
+	return task.NextBackoff(last, 2*FetchWait, slowWait)
+}
 
 // WholeBatches iterates over the batches up to the first one that is incomplete or has no valid header.
 func WholeBatches(b []byte) iter.Seq[record.Batch] {

@@ -9,7 +9,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/metric"
 	"chronik/internal/base/task"
@@ -90,7 +89,7 @@ func (c *copier) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-later:
-			pause = backoff.Next(pause, shortestPause, longestPause)
+			pause = task.NextBackoff(pause, shortestPause, longestPause)
 			continue
 		case <-image:
 		case <-leaders:

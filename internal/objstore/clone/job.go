@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 	"chronik/internal/cluster/metadata"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/objstore/stores"
@@ -198,7 +198,7 @@ func (j *job) note(err error) time.Duration {
 			j.opt.Log.Warn("the copy of a partition fails and is repeated", "partition", j.mp.Name(), "err", err)
 		}
 	}
-	return backoff.After(j.failures+1, shortestRetry, longestRetry)
+	return task.BackoffAfter(j.failures+1, shortestRetry, longestRetry)
 }
 
 // forgetRemoved drops the segments that retention or DeleteRecords have removed.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/hint"
 	"chronik/internal/base/jobs"
 	"chronik/internal/base/task"
@@ -96,7 +95,7 @@ func (p *plan) awaitClosed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
 	reason := "its last records are not in the object store"
-	for pause := askAgain; task.Sleep(ctx, pause); pause = backoff.Next(pause, askAgain, time.Second) {
+	for pause := askAgain; task.Sleep(ctx, pause); pause = task.NextBackoff(pause, askAgain, time.Second) {
 		if err := p.planAside(ctx); err != nil && ctx.Err() == nil {
 			return err
 		} else if err != nil {

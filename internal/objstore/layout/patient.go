@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/bucket"
 )
@@ -34,7 +33,7 @@ type patient struct {
 
 func (p *patient) repeat(ctx context.Context, call func() error) error {
 	began := time.Now()
-	for pause := time.Second; ; pause = backoff.Next(pause, time.Second, 15*time.Second) {
+	for pause := time.Second; ; pause = task.NextBackoff(pause, time.Second, 15*time.Second) {
 		err := call()
 		if err == nil {
 			p.answered.Store(true)

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/objstore/layout"
 )
 
@@ -254,7 +254,7 @@ func (p *pause) lasts() bool { return time.Now().Before(p.until) }
 // extend begins the pause after another failure, and returns its length.
 func (p *pause) extend() time.Duration {
 	p.fails++
-	d := backoff.After(p.fails, backoffFirst, backoffMax)
+	d := task.BackoffAfter(p.fails, backoffFirst, backoffMax)
 	p.until = time.Now().Add(d)
 	return d
 }

@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/bucket"
 )
@@ -94,7 +93,7 @@ type retrier struct {
 func (r *retrier) repeat(ctx context.Context, try func() error) error {
 	err := try()
 	since := time.Now()
-	for pause := firstPause; r.waitsAfter(err, time.Since(since)); pause = backoff.Next(pause, firstPause, maxPause) {
+	for pause := firstPause; r.waitsAfter(err, time.Since(since)); pause = task.NextBackoff(pause, firstPause, maxPause) {
 		last := err
 		if task.Sleep(ctx, pause+rand.N(pause)) {
 			err = try()

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"chronik/internal/base/api"
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/objstore/stores"
@@ -238,7 +237,7 @@ func (u *uploads) ended(l *line, up *upload) (failed bool) {
 	}
 	u.counts.failures++
 	if l.pause == 0 || time.Since(l.failedAt) >= l.pause { // else it has failed together with another upload
-		l.pause = backoff.Next(l.pause, firstPause, longestPause)
+		l.pause = task.NextBackoff(l.pause, firstPause, longestPause)
 		l.failedAt = time.Now()
 	}
 	if l.problem == nil {

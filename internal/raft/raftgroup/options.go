@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
-	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftlog"
 	"chronik/internal/raft/snapshot"
@@ -68,7 +68,7 @@ type Options struct {
 	// ManyReplicas is the number of replicas above which the node leaves out checkpoints that gain little [256].
 	ManyReplicas int
 	// Lateness gets the host's ticks. Other parts of the node may share it [a new one].
-	Lateness *lateness.Meter
+	Lateness *task.Lateness
 	// MaxInflightBytes bounds the entries sent to a follower and not acknowledged [64 MiB].
 	MaxInflightBytes int64
 	// Memory bounds the entries of all groups together.
@@ -159,7 +159,7 @@ func (o *Options) complete() error {
 	if o.NeverQuiesce {
 		o.TickBudget = math.MaxInt
 	}
-	o.Lateness = cmp.Or(o.Lateness, &lateness.Meter{})
+	o.Lateness = cmp.Or(o.Lateness, &task.Lateness{})
 
 	if o.MaxInflightBytes <= 0 {
 		o.MaxInflightBytes = 64 << 20

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/raftwire"
 )
@@ -107,7 +107,7 @@ func (r *raftSide) repairEnded(began time.Time, repaired int, err error) {
 		r.clearCorruption()
 		return
 	}
-	rp.pause = backoff.Next(rp.pause, firstRepairPause, longestRepairPause)
+	rp.pause = task.NextBackoff(rp.pause, firstRepairPause, longestRepairPause)
 	rp.next = time.Now().Add(rp.pause)
 	nextSearch := rp.next.Add(searchPauses * time.Since(began))
 	rp.failed = needsReplacement(err)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 )
 
@@ -48,7 +48,7 @@ func (l *Log) awaitRoom(step func() error) error {
 	l.log.Error("raftlog waits for disk space: this node stores no entries", "err", err)
 
 	for pause := time.Duration(0); errors.Is(err, errNoRoom); err = step() {
-		pause = backoff.Next(pause, firstRoomRetry, longestRoomRetry)
+		pause = task.NextBackoff(pause, firstRoomRetry, longestRoomRetry)
 		select {
 		case <-time.After(pause):
 		case <-l.opts.StopWaiting:

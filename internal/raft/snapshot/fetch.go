@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 	"chronik/internal/base/vfs"
 	"chronik/internal/raft/checkpoint"
 )
@@ -339,7 +339,7 @@ func (t *fetch) retry(try func(source int) error) error {
 		if failures > limit {
 			return err
 		}
-		if err := t.pause(backoff.After(failures, 2*leastPause, 16*leastPause)); err != nil {
+		if err := t.pause(task.BackoffAfter(failures, 2*leastPause, 16*leastPause)); err != nil {
 			return err
 		}
 	}

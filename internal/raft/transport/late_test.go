@@ -8,14 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"chronik/internal/raft/lateness"
+	"chronik/internal/base/task"
 )
 
 func TestRuleB6LateNodeKeepsASilentStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var late lateness.Meter
+		var late task.Lateness
 		late.Tick(time.Millisecond) // the next tick never comes
-		for meter, want := range map[*lateness.Meter]time.Duration{nil: quiet, &late: quiet + 10*time.Second} {
+		for meter, want := range map[*task.Lateness]time.Duration{nil: quiet, &late: quiet + 10*time.Second} {
 			conn, _ := net.Pipe()
 			began := time.Now()
 			_, err := readTimeoutConn{conn, meter}.Read(make([]byte, 1))

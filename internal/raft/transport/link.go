@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 )
 
 const (
@@ -71,7 +71,7 @@ func (l *link) pause(delay *time.Duration) bool {
 	defer pause.Stop()
 	select {
 	case <-pause.C:
-		*delay = backoff.Next(*delay, minBackoff, maxBackoff)
+		*delay = task.NextBackoff(*delay, minBackoff, maxBackoff)
 	case <-l.retry:
 		*delay = minBackoff
 	case <-l.p.ctx.Done():

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chronik/internal/raft/lateness"
+	"chronik/internal/base/task"
 )
 
 // This file has the streams: how they begin at both ends, and those that carry one-way frames. Frames are written
@@ -239,7 +239,7 @@ func (w *watched) Read(b []byte) (int, error) {
 }
 
 // sendSigns sends a sign of life each second until done. It closes the connection if the other end sends none.
-func (w *watched) sendSigns(done <-chan struct{}, late *lateness.Meter) {
+func (w *watched) sendSigns(done <-chan struct{}, late *task.Lateness) {
 	tick := time.NewTicker(keepaliveTime)
 	defer tick.Stop()
 	for {

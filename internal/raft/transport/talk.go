@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"chronik/internal/raft/lateness"
+	"chronik/internal/base/task"
 )
 
 // This file has the streams that carry calls and their answers. Each peer has two, for short and for long messages. The
@@ -29,13 +29,13 @@ const talkHeader = 1 + 8
 // talk is one end of such a stream.
 type talk struct {
 	conn  net.Conn
-	late  *lateness.Meter
+	late  *task.Lateness
 	write func(net.Buffers) error
 	// turn is a lock for write. It is a channel, because a context can end the wait for it.
 	turn chan struct{}
 }
 
-func newTalk(conn net.Conn, late *lateness.Meter) *talk {
+func newTalk(conn net.Conn, late *task.Lateness) *talk {
 	return &talk{conn: conn, late: late, write: writerTo(conn), turn: make(chan struct{}, 1)}
 }
 
@@ -113,7 +113,7 @@ func (s *talk) listen(handle func(kind byte, id uint64, r *frameReader, n int) e
 // readTimeoutConn is a connection from which a read fails if the other end is silent for too long.
 type readTimeoutConn struct {
 	net.Conn
-	late *lateness.Meter
+	late *task.Lateness
 }
 
 // Read implements io.Reader.

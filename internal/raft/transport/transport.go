@@ -15,7 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"chronik/internal/base/ident"
-	"chronik/internal/raft/lateness"
+	"chronik/internal/base/task"
 )
 
 // Class selects the connection of a frame. Frames of one class to one peer keep their order. Classes never wait for
@@ -163,7 +163,7 @@ type Options struct {
 	// TLS protects the connections. nil: it is off.
 	TLS *TLS
 	// Lateness, if set, makes a node that is late itself wait longer for a silent peer.
-	Lateness *lateness.Meter
+	Lateness *task.Lateness
 	// MaxQueueBytes bounds the Append frames queued for one peer; Control
 	// frames have an eighth of it. 0 means 64 MiB.
 	MaxQueueBytes int

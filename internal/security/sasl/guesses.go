@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 )
 
 // Delays of failed logins.
@@ -49,7 +49,7 @@ func (g *Guesses) Failed(addr, user string, now time.Time) time.Duration {
 		g.makeRoom(now)
 	}
 	g.pairs[key] = guess{old.failures + 1, now}
-	return backoff.After(old.failures+1, firstDelay, maxDelay)
+	return task.BackoffAfter(old.failures+1, firstDelay, maxDelay)
 }
 
 // Succeeded forgets the failed logins of a pair.

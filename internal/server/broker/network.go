@@ -9,7 +9,6 @@ import (
 	"chronik/internal/base/ident"
 	"chronik/internal/base/task"
 	"chronik/internal/cluster/membership"
-	"chronik/internal/raft/lateness"
 	"chronik/internal/raft/snapshot"
 	"chronik/internal/raft/transport"
 )
@@ -18,7 +17,7 @@ import (
 // have registered for it, in the order of the list.
 type network struct {
 	transport *transport.Transport
-	lateness  lateness.Meter
+	lateness  task.Lateness
 
 	log       *slog.Logger
 	methods   transport.Methods

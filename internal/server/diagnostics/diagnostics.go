@@ -18,7 +18,6 @@ import (
 	"chronik/internal/base/config"
 	"chronik/internal/base/ident"
 	"chronik/internal/base/nodelog"
-	"chronik/internal/base/redact"
 	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/peers"
 )
@@ -89,7 +88,7 @@ func (s *Service) ownFile(_ context.Context, name string) (text []byte, err erro
 	default:
 		err = api.Errorf(api.ErrNotFound, "there is no file %.100q", name)
 	}
-	return redact.URLs(text), err
+	return nodelog.RedactURLs(text), err
 }
 
 func (s *Service) ownLevel(_ context.Context, req levelRequest) (adminapi.LogLevel, error) {

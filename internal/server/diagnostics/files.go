@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"chronik/internal/base/cgroup"
-	"chronik/internal/base/redact"
+	"chronik/internal/base/nodelog"
 	"chronik/internal/cluster/topicconfig"
 )
 
@@ -56,7 +56,7 @@ func (s *Service) settingsFile() ([]byte, error) {
 		groups[name] = img.GroupConfigs(name)
 	}
 	return json.Marshal(map[string]any{
-		"node": s.Config.Shareable(redact.Hidden), "node_dynamic": shareable(img.NodeConfigs(s.Node)),
+		"node": s.Config.Shareable(nodelog.Hidden), "node_dynamic": shareable(img.NodeConfigs(s.Node)),
 		"cluster": shareable(img.TopicDefaults()), "topics": topics, "groups": groups,
 	})
 }
@@ -67,7 +67,7 @@ func shareable(configs map[string]string) map[string]string {
 	for name, value := range configs {
 		hasEffect := func(s topicconfig.Setting) bool { return s.Name == name && !s.Ignored }
 		if _, err := strconv.ParseFloat(value, 64); err != nil && !slices.ContainsFunc(topicconfig.Table, hasEffect) {
-			value = redact.Hidden
+			value = nodelog.Hidden
 		}
 		out[name] = value
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 	"chronik/internal/security/acl"
 )
 
@@ -197,7 +197,7 @@ func (s *Server) ServeAs(l net.Listener, as *Listener) error {
 			return err
 		}
 		// Out of file descriptors, most likely: others will be closed.
-		pause = backoff.Next(pause, 5*time.Millisecond, time.Second)
+		pause = task.NextBackoff(pause, 5*time.Millisecond, time.Second)
 		s.log.Warn("accept failed, will retry", "took", pause, "err", err)
 		select {
 		case <-time.After(pause):

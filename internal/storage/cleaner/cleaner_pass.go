@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/segment"
 )
@@ -159,7 +159,7 @@ func (p *cleaning) record(err error, now time.Time, pause time.Duration) (failed
 	}
 	p.failures++
 	p.err = err
-	p.retry = now.Add(backoff.After(p.failures, pause, max(longestRetry, pause)))
+	p.retry = now.Add(task.BackoffAfter(p.failures, pause, max(longestRetry, pause)))
 	return true
 }
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"chronik/internal/base/backoff"
+	"chronik/internal/base/task"
 	"chronik/internal/objstore/bucket"
 	"chronik/internal/objstore/layout"
 	"chronik/internal/storage/segment"
@@ -132,7 +132,7 @@ func (c *Cache) ended(at place, i segment.Info, began time.Time, err error) {
 		f = &failure{segment: i, cause: cause, since: began, asked: now}
 		c.failures[at] = f
 	}
-	f.pause = backoff.Next(f.pause, firstPause, maxPause)
+	f.pause = task.NextBackoff(f.pause, firstPause, maxPause)
 	c.errors[cause]++
 	switch cause {
 	case unavailable:

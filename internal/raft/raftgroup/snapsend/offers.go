@@ -9,8 +9,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"chronik/internal/base/backoff"
 	"chronik/internal/base/ident"
+	"chronik/internal/base/task"
 	"chronik/internal/raft/checkpoint"
 	"chronik/internal/raft/raftgroup/etcdraft"
 	"chronik/internal/raft/raftgroup/liveness"
@@ -157,7 +157,7 @@ func (s *Offers) Begin(m *pb.Message) {
 		enqueue()
 		return
 	}
-	s.queue.opt.Timers.After(backoff.After(of.attempts-1, offerBackoff, offerBackoffMax), enqueue)
+	s.queue.opt.Timers.After(task.BackoffAfter(of.attempts-1, offerBackoff, offerBackoffMax), enqueue)
 }
 
 // enqueue lets a snapshot wait for its turn.

@@ -1,4 +1,4 @@
-package logsum
+package nodelog
 
 import (
 	"fmt"
@@ -14,7 +14,7 @@ import (
 func TestSums(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		h := New(slog.NewTextHandler(&out, nil), slog.DiscardHandler)
+		h := NewSummarizer(slog.NewTextHandler(&out, nil), slog.DiscardHandler)
 		log := slog.New(h).With("node", 1)
 		storm := func(lines int) {
 			for i := range lines {
@@ -53,9 +53,9 @@ func TestAuditAndDebugLinesPass(t *testing.T) {
 	for key, level := range map[string]slog.Level{"audit": slog.LevelInfo, "other": slog.LevelDebug} {
 		var out strings.Builder
 		text := slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level})
-		h := New(text, slog.DiscardHandler)
+		h := NewSummarizer(text, slog.DiscardHandler)
 		if key == "audit" {
-			h = New(slog.DiscardHandler, text)
+			h = NewSummarizer(slog.DiscardHandler, text)
 		}
 		for range 2 * burst {
 			slog.New(h).With("node", 1).With(key, true).Info("changed")
@@ -70,7 +70,7 @@ func TestAuditAndDebugLinesPass(t *testing.T) {
 func TestMemoryIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		text := slog.NewTextHandler(io.Discard, nil) //nolint:sloglint // slog.DiscardHandler would get no lines
-		h := New(text, text)
+		h := NewSummarizer(text, text)
 		defer h.Close()
 		for i := range 3 * maxKinds {
 			slog.New(h).Info(string(rune('A' + i)))

@@ -1,4 +1,4 @@
-package redact
+package nodelog
 
 import "testing"
 
@@ -12,14 +12,14 @@ func TestURLs(t *testing.T) {
 		"s3://b?endpoint=http%3A%2F%2Fu%3Ap%40h":        "s3://b?(hidden)",
 		"file:///store#key":                             "file:///store#(hidden)",
 	} {
-		if got := string(URLs([]byte(text))); got != want {
+		if got := string(RedactURLs([]byte(text))); got != want {
 			t.Errorf("%s becomes %s", text, got)
 		}
 	}
 }
 
 func TestSentence(t *testing.T) {
-	got := Sentence(`it begins with "a\"b" at http://h?k and with "cut`)
+	got := RedactSentence(`it begins with "a\"b" at http://h?k and with "cut`)
 	if want := "it begins with (hidden) at http://h?(hidden) and with (hidden)"; got != want {
 		t.Error(got)
 	}

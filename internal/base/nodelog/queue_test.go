@@ -1,4 +1,4 @@
-package logqueue
+package nodelog
 
 import (
 	"fmt"
@@ -38,7 +38,7 @@ func (o *output) want(t *testing.T, n int, part string) {
 
 func open(before func() error) (o *output, q *Queue, log, audit *slog.Logger) {
 	o = &output{before: before}
-	q = New(o, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) })
+	q = NewQueue(o, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) })
 	common, audited := q.Handlers()
 	return o, q, slog.New(common), slog.New(audited)
 }

@@ -1,6 +1,4 @@
-// Package lateness measures whether this process is short of processor time. A node that is late itself must not
-// conclude that its peers are dead (rule B6).
-package lateness
+package task
 
 import (
 	"math"
@@ -20,9 +18,9 @@ const (
 	graceMost   = 10 * time.Second
 )
 
-// Meter measures how late the ticks of a ticker come, and so whether the process is short of processor time. The
-// zero value is on time, and so is nil.
-type Meter struct {
+// Lateness measures how late the ticks of a ticker come, and so whether the process is short of processor time. The
+// zero value is on time, and so is nil. A node that is late itself must not conclude that its peers are dead (rule B6).
+type Lateness struct {
 	mu sync.Mutex
 	// worst is the lateness at the last tick, and lost the sum of the delays. The next tick is late after due.
 	worst, lost time.Duration
@@ -30,7 +28,7 @@ type Meter struct {
 }
 
 // Tick records a tick. Half an interval of delay is normal on a busy machine, and does not count.
-func (l *Meter) Tick(interval time.Duration) {
+func (l *Lateness) Tick(interval time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
@@ -42,7 +40,7 @@ func (l *Meter) Tick(interval time.Duration) {
 	l.due = now.Add(interval + interval/2)
 }
 
-func (l *Meter) at(now time.Time) time.Duration {
+func (l *Lateness) at(now time.Time) time.Duration {
 	if l.ticked.IsZero() {
 		return 0
 	}
@@ -54,7 +52,7 @@ func fade(d, age, halfLife time.Duration) time.Duration {
 }
 
 // Recent returns the longest delay of the last seconds. It includes a tick that is overdue now.
-func (l *Meter) Recent() time.Duration {
+func (l *Lateness) Recent() time.Duration {
 	if l == nil {
 		return 0
 	}
@@ -64,7 +62,7 @@ func (l *Meter) Recent() time.Duration {
 }
 
 // Grace returns the time that this process adds to its timeouts, because it is late itself.
-func (l *Meter) Grace() time.Duration {
+func (l *Lateness) Grace() time.Duration {
 	if l == nil {
 		return 0
 	}

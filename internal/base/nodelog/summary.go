@@ -1,12 +1,4 @@
-// Package logsum sums up repeated log lines. One event can make each of 100,000 replicas log the same.
-//
-// Lines are of one kind if they have the same level and message. Words with digits do not count, so the name of a
-// partition makes no difference. The first lines of a kind pass. After that, each interval has one line: the first one
-// that was held back, with the number of all of them in the attribute "repeated". Lines pass again when their kind has
-// become rare.
-//
-// All lines pass at the debug level, and so do those of a logger with the attribute "audit".
-package logsum
+package nodelog
 
 import (
 	"context"
@@ -30,8 +22,16 @@ const (
 	keyBytes = 128
 )
 
-// Handler is a slog.Handler that passes lines and their sums to another one.
-type Handler struct {
+// Summarizer is a slog.Handler that sums up repeated log lines. One event can make each of 100,000 replicas log the
+// same.
+//
+// Lines are of one kind if they have the same level and message. Words with digits do not count, so the name of a
+// partition makes no difference. The first lines of a kind pass. After that, each interval has one line: the first one
+// that was held back, with the number of all of them in the attribute "repeated". Lines pass again when their kind has
+// become rare.
+//
+// All lines pass at the debug level, and so do those of a logger with the attribute "audit".
+type Summarizer struct {
 	*kinds
 	next, audit slog.Handler
 	// attrs are formatted only for a line that passes, because each replica has a logger.
@@ -57,39 +57,39 @@ type kind struct {
 	to      slog.Handler
 }
 
-// New returns a Handler that writes audit lines to audit, and all others to next. Call Close at the end.
-func New(next, audit slog.Handler) *Handler {
+// NewSummarizer returns a Handler that writes audit lines to audit, and all others to next. Call Close at the end.
+func NewSummarizer(next, audit slog.Handler) *Summarizer {
 	debug := next.Enabled(context.Background(), slog.LevelDebug)
-	return &Handler{kinds: &kinds{byKey: map[string]*kind{}, passAll: debug}, next: next, audit: audit}
+	return &Summarizer{kinds: &kinds{byKey: map[string]*kind{}, passAll: debug}, next: next, audit: audit}
 }
 
 // Enabled implements slog.Handler.
-func (h *Handler) Enabled(ctx context.Context, level slog.Level) bool {
+func (h *Summarizer) Enabled(ctx context.Context, level slog.Level) bool {
 	return h.next.Enabled(ctx, level)
 }
 
 // WithAttrs implements slog.Handler.
-func (h *Handler) WithAttrs(attrs []slog.Attr) slog.Handler {
+func (h *Summarizer) WithAttrs(attrs []slog.Attr) slog.Handler {
 	if len(h.attrs) > 0 {
 		attrs = slices.Concat(h.attrs, attrs)
 	}
 	if slices.ContainsFunc(attrs, func(a slog.Attr) bool { return a.Key == "audit" }) {
 		return h.audit.WithAttrs(attrs)
 	}
-	return &Handler{h.kinds, h.next, h.audit, attrs}
+	return &Summarizer{h.kinds, h.next, h.audit, attrs}
 }
 
 // WithGroup implements slog.Handler.
-func (h *Handler) WithGroup(name string) slog.Handler {
+func (h *Summarizer) WithGroup(name string) slog.Handler {
 	audit := h.audit.WithAttrs(slices.Clone(h.attrs))
-	return &Handler{kinds: h.kinds, next: h.target().WithGroup(name), audit: audit.WithGroup(name)}
+	return &Summarizer{kinds: h.kinds, next: h.target().WithGroup(name), audit: audit.WithGroup(name)}
 }
 
 // target returns the next handler with the attributes of this one.
-func (h *Handler) target() slog.Handler { return h.next.WithAttrs(slices.Clone(h.attrs)) }
+func (h *Summarizer) target() slog.Handler { return h.next.WithAttrs(slices.Clone(h.attrs)) }
 
 // Handle implements slog.Handler.
-func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
+func (h *Summarizer) Handle(ctx context.Context, r slog.Record) error {
 	if !h.passes(r) {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (h *Handler) Handle(ctx context.Context, r slog.Record) error {
 }
 
 // passes counts a line, and reports whether it is to be written now.
-func (h *Handler) passes(r slog.Record) bool {
+func (h *Summarizer) passes(r slog.Record) bool {
 	key := append(make([]byte, 0, keyBytes), byte(r.Level))
 	for word := range strings.SplitSeq(r.Message, " ") {
 		if !strings.ContainsFunc(word, isDigit) {
@@ -161,7 +161,7 @@ func (s *kinds) kindOf(key []byte) *kind {
 }
 
 // Close writes the last sums. All later lines pass.
-func (h *Handler) Close() {
+func (h *Summarizer) Close() {
 	h.mu.Lock()
 	h.passAll = true
 	h.mu.Unlock()

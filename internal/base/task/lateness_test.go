@@ -1,4 +1,4 @@
-package lateness
+package task
 
 import (
 	"testing"
@@ -9,7 +9,7 @@ import (
 func TestGraceFollowsLateTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const interval = 100 * time.Millisecond
-		var m Meter
+		var m Lateness
 		for _, step := range []struct {
 			what         string
 			ticks        int

@@ -1,10 +1,4 @@
-// Package logqueue writes the log of a process to an output that may hang: a file on a frozen disk, or a pipe that
-// nobody reads. A node logs under locks and on its Raft workers, so it would hang, too.
-//
-// Another goroutine writes the lines, in their order. While the output is fast, the caller waits for that, so a kill or
-// a panic loses no line. Otherwise the lines wait in memory. Those that find no room there, or whose write fails, are
-// dropped. A line tells their number when the output works again.
-package logqueue
+package nodelog
 
 import (
 	"bytes"
@@ -26,7 +20,12 @@ const (
 	flushTimeout = 5 * time.Second
 )
 
-// Queue has the lines that are not written yet.
+// Queue writes the log of a process to an output that may hang: a file on a frozen disk, or a pipe that
+// nobody reads. A node logs under locks and on its Raft workers, so it would hang, too.
+//
+// Another goroutine writes the lines, in their order. While the output is fast, the caller waits for that, so a kill or
+// a panic loses no line. Otherwise the lines wait in memory. Those that find no room there, or whose write fails, are
+// dropped. A line tells their number when the output works again.
 type Queue struct {
 	out    io.Writer
 	format func(io.Writer) slog.Handler
@@ -35,7 +34,7 @@ type Queue struct {
 	// Audit lines have their own room, so that a flood of other lines does not displace them.
 	common, audit lane
 	// lines begins with the one that is being written.
-	lines []line
+	lines []queuedLine
 	// idle is closed when the writing goroutine ends. It is nil while there is none.
 	idle chan struct{}
 	// waited is how long callers have waited in the second that began at second.
@@ -52,15 +51,15 @@ type lane struct {
 	bytes, dropped, told int
 }
 
-type line struct {
+type queuedLine struct {
 	text    []byte
 	lane    *lane
 	added   time.Time
 	written chan struct{} // nil: nobody waits
 }
 
-// New returns a Queue for out. format makes a handler that calls Write once for each line. Call Flush at the end.
-func New(out io.Writer, format func(io.Writer) slog.Handler) *Queue {
+// NewQueue returns a Queue for out. format makes a handler that calls Write once for each line. Call Flush at the end.
+func NewQueue(out io.Writer, format func(io.Writer) slog.Handler) *Queue {
 	q := &Queue{out: out, format: format}
 	q.common.q, q.audit.q = q, q
 	return q
@@ -123,7 +122,7 @@ func (q *Queue) add(l *lane, text []byte, now time.Time) (written chan struct{},
 		written = make(chan struct{})
 	}
 	l.bytes += len(text)
-	q.lines = append(q.lines, line{bytes.Clone(text), l, now, written})
+	q.lines = append(q.lines, queuedLine{bytes.Clone(text), l, now, written})
 	if q.idle == nil {
 		q.idle = make(chan struct{})
 		go q.writeAll()
@@ -140,7 +139,7 @@ func (q *Queue) writeAll() {
 		q.mu.Unlock()
 		_, err := q.out.Write(next.text)
 		q.mu.Lock()
-		q.lines[0] = line{}
+		q.lines[0] = queuedLine{}
 		q.lines = q.lines[1:]
 		next.lane.bytes -= len(next.text)
 		if next.written != nil {

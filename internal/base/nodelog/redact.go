@@ -1,5 +1,4 @@
-// Package redact removes from texts the parts that may be secrets, before they go into a debug bundle.
-package redact
+package nodelog
 
 import (
 	"bytes"
@@ -20,8 +19,8 @@ var (
 	quoted = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"?`)
 )
 
-// URLs hides the logins in the URLs of a text, and all parameters but a few known ones. JSON stays valid.
-func URLs(text []byte) []byte {
+// RedactURLs hides the logins in the URLs of a text, and all parameters but a few known ones. JSON stays valid.
+func RedactURLs(text []byte) []byte {
 	return urlRest.ReplaceAllFunc(text, func(url []byte) []byte {
 		url = login.ReplaceAllLiteral(url, []byte("://"+Hidden+"@"))
 		at := bytes.IndexAny(url, "?#")
@@ -39,8 +38,8 @@ func URLs(text []byte) []byte {
 	})
 }
 
-// Sentence is URLs for an error or a message. It also hides all text in double quotes, because that is how errors cite
+// RedactSentence is URLs for an error or a message. It also hides all text in double quotes, because that is how errors cite
 // their input.
-func Sentence(text string) string {
-	return string(URLs(quoted.ReplaceAllLiteral([]byte(text), []byte(Hidden))))
+func RedactSentence(text string) string {
+	return string(RedactURLs(quoted.ReplaceAllLiteral([]byte(text), []byte(Hidden))))
 }

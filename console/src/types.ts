@@ -2499,7 +2499,7 @@ export interface UnreachedAddress {
 /** Upgrade says how far the upgrade of a cluster is, and whether it can be undone. */
 export interface Upgrade {
   nodes: NodeRelease[] | null;
-  /** `cluster_version` is the version in the metadata. It is 0 while the cluster has the formats of 0.7 or earlier. */
+  /** `cluster_version` decides which formats the nodes write. It is 0 while a node runs a release before 0.6.1. */
   cluster_version: number;
   /** `hold` is absent if new formats begin by themselves. */
   hold?: UpgradeHold;

@@ -6983,7 +6983,7 @@ components:
       properties:
         nodes: {type: [array, "null"], items: {$ref: '#/components/schemas/NodeRelease'}}
         cluster_version:
-          description: '`cluster_version` is the version in the metadata. It is 0 while the cluster has the formats of 0.7 or earlier.'
+          description: '`cluster_version` decides which formats the nodes write. It is 0 while a node runs a release before 0.6.1.'
           type: integer
           format: int64
         hold:

@@ -176,8 +176,9 @@ func (l *Log) Denied(rules *acl.Rules) []api.Refusal {
 	for i := range all {
 		r := &all[i]
 		list[i] = api.Refusal{
-			r.principal, addrText(r.addr), r.listener, r.operation.String(), r.resource.String(), r.name, r.enforced,
-			r.byText(), r.count, r.first, r.last,
+			Principal: r.principal, Address: addrText(r.addr), Listener: r.listener, Operation: r.operation.String(),
+			Resource: r.resource.String(), Name: r.name, Enforced: r.enforced, By: r.byText(), Count: r.count,
+			First: r.first, Last: r.last,
 		}
 	}
 	return list

@@ -18,10 +18,10 @@ const (
 	// IdleAfter is the number of ticks without activity after which a leader may quiesce: two, so that one whole
 	// interval was idle.
 	IdleAfter = 2
-	// RecheckLeader and RecheckFollower bound the cost of a lost message or of a bug: an idle replica wakes by itself
-	// after that time. Inequality: leaders come first, even with jitter, so the followers of a healthy group never
-	// reach theirs.
-	RecheckLeader   = 30 * time.Second
+	// RecheckLeader bounds the cost of a lost message or of a bug: an idle leader wakes by itself after that time.
+	RecheckLeader = 30 * time.Second
+	// RecheckFollower is the same for a follower. Leaders come first, even with jitter, so the followers of a healthy
+	// group never reach it.
 	RecheckFollower = 75 * time.Second
 	// recheckReplicas is the number of replicas on a node above which these times grow in proportion. So the cost of
 	// an idle node has a bound.

@@ -10,4 +10,6 @@
 //	clone     makes a topic from the backup of another one; this also restores a topic
 //	catalog   lists the clusters in the store, and removes the backups of those that have ended
 //	restore   makes a new cluster from the store, or from one surviving data directory
+//
+// The folder integration has tests with whole clusters.
 package objstore

@@ -12,4 +12,6 @@
 //	diagnostics        a node's files for a debug bundle, and the level of its log
 //	drill              restores a backup into a node of its own, and compares that with the running cluster
 //	broker, lifecycle  the list of the components of a node; starts them in order, and stops them in reverse
+//
+// The folder integration has tests with whole clusters.
 package server

@@ -11,7 +11,7 @@ import (
 	"chronik/internal/base/testkit"
 )
 
-// The tests with a cluster are in client/operate/integration.
+// The tests with a cluster are in server/integration/operate_redrive_test.go.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // The error of a run must not overtake its results.

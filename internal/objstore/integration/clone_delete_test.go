@@ -1,0 +1,213 @@
+package integration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chronik/internal/base/testkit"
+	"chronik/internal/client/operate"
+	"chronik/internal/objstore/bucket/buckettest"
+	"chronik/test/harness/kafkamodel"
+	"chronik/test/harness/testnode"
+)
+
+// answers sends a request below /v1/topics whose answer must have these texts, and returns the answer.
+func (s *shop) answers(path string, texts ...string) (got string) {
+	s.t.Helper()
+	testkit.NoErr(s.t, s.Post(s.Running()[0], "/v1/topics/"+path, &got))
+	for _, text := range texts {
+		if !strings.Contains(strings.Join(strings.Fields(got), ""), strings.ReplaceAll(text, " ", "")) {
+			s.t.Errorf("%s lacks %q:\n%s", path, text, got)
+		}
+	}
+	return got
+}
+
+// deleteWithin deletes a topic with a timeout in the request, and returns the message in the answer.
+func (s *shop) deleteWithin(topic string, millis int32) string {
+	s.t.Helper()
+	client := kadm.NewClient(s.client)
+	client.SetTimeoutMillis(millis)
+	got, err := client.DeleteTopic(context.Background(), topic)
+	testkit.NoErr(s.t, err)
+	s.client.PurgeTopicsFromClient(topic)
+	return got.ErrMessage
+}
+
+// TestDeletionSavesTheLastState: the topic comes back with the records and offsets of its last seconds.
+func TestDeletionSavesTheLastState(t *testing.T) {
+	withShop(t, 3, func(s *shop) {
+		s.create("orders", 2)
+		s.write("orders", 0, 5)
+		s.commit("billing", "orders", 1, 0)
+		s.restorePoint()
+		s.write("orders", 0, 3)
+		s.write("orders", 1, 2)
+		s.commit("billing", "orders", 7, 1)
+		s.commit("late", "orders", 8)
+		want := s.log("orders", 0)
+		if warning := s.deleteWithin("orders", 0); warning != "" {
+			s.t.Error(warning)
+		}
+		// The cleaning of the store thins the snapshots of the shards after a day.
+		cluster := testnode.Broker(s.Cluster, 1).Source().Cluster()
+		for _, g := range cluster.Internal[1:] {
+			s.lose(fmt.Sprintf("%s/groups/%d/manifests/", cluster.ClusterID, g.RaftGroupID))
+		}
+		if got := s.answers("orders/restore?at=last", `"records": 10`); strings.Contains(got, "gaps") {
+			s.t.Error(got)
+		}
+		s.expectBeginning("orders", 0, want, 0)
+		s.expectOffsets("billing", "orders", 7, 1)
+		s.expectOffsets("late", "orders", 8)
+	})
+}
+
+// TestDeletionUnderAProducer: an open transaction may still write, and the deletion and the restore name its record
+// that came after the last upload. A producer then creates the topic again, and the advice of the restore leads to
+// the old one.
+func TestDeletionUnderAProducer(t *testing.T) {
+	withShop(t, 1, func(s *shop) {
+		s.create("orders", 2)
+		s.write("orders", 0, 5)
+		s.commit("billing", "orders", 4)
+		s.restorePoint()
+		payer := s.Client(kgo.TransactionalID("payer"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		testkit.NoErr(s.t, payer.BeginTransaction())
+		testkit.NoErr(s.t, payer.ProduceSync(context.Background(), &kgo.Record{Topic: "orders"}).FirstErr())
+		id, folder := s.copy("orders/restore?at=last&as=x&dry_run=true").SourceID, s.folder("orders", 0)
+		var written atomic.Bool
+		s.store.Fault(func(op buckettest.Op, name string) error {
+			if op != buckettest.OpList && strings.HasPrefix(name, folder+"manifests/") && !written.Swap(true) {
+				return payer.ProduceSync(context.Background(), &kgo.Record{Topic: "orders"}).FirstErr()
+			}
+			return nil
+		})
+		s.answers("orders/delete", `"warning": "the backup lacks its last record"`)
+
+		producer := s.Client(kgo.AllowAutoTopicCreation())
+		testkit.NoErr(s.t, producer.ProduceSync(context.Background(), &kgo.Record{Topic: "orders"}).FirstErr())
+		producer.Close()
+		for _, text := range []string{"a new topic", "stop them first", "restore -- " + id, "--at last --as NEW"} {
+			s.refuses("orders/restore?at=last", http.StatusConflict, text)
+		}
+		s.delete("orders")
+		s.answers(id+"/restore?at=last", `"missing_records": 1`, "the offsets 6 to 6 in partition 0")
+		s.expectOffsets("billing", "orders", 4)
+	})
+}
+
+// TestDeletionWithADeadStore: the topic is deleted within the timeout, and the restore names the loss.
+func TestDeletionWithADeadStore(t *testing.T) {
+	for name, fault := range map[string]error{"hangs": buckettest.ErrHang, "refuses": errors.New("no")} {
+		t.Run(name, func(t *testing.T) {
+			withShop(t, 1, func(s *shop) {
+				s.create("orders", 1)
+				s.write("orders", 0, 5)
+				s.restorePoint()
+				s.write("orders", 0, 3)
+				s.commit("billing", "orders", 4)
+				s.store.Fault(func(buckettest.Op, string) error { return fault })
+				began := time.Now()
+				warning := s.deleteWithin("orders", 3000)
+				if took := time.Since(began); took > 3*time.Second || !strings.Contains(warning, "may lack its last") {
+					s.t.Errorf("after %v: %q", took, warning)
+				}
+				s.store.Fault(nil)
+				s.answers("orders/restore?at=last&dry_run=true", "may lack records after 2000-", "may repeat records")
+				if name == "hangs" { // the calls that have begun go on hanging
+					return
+				}
+				time.Sleep(time.Minute)
+				s.answers("orders/restore?at=last", `"missing_records": 3`, "the offsets 5 to 7 in partition 0")
+				s.expectOffsets("billing", "orders", 4)
+			})
+		})
+	}
+}
+
+// TestMirrorSavesTheTopicThatItReplaces: also, the dry run of a deletion refuses the copy, as the deletion does.
+func TestMirrorSavesTheTopicThatItReplaces(t *testing.T) {
+	withShop(t, 1, func(s *shop) {
+		old := s.r.Kafka("old", kafkamodel.Options{Brokers: 1})
+		old.CreateTopic("orders", 1).Partition(0).Append("a")
+		s.create("orders", 1)
+		s.restorePoint()
+		s.write("orders", 0, 3)
+		s.commit("billing", "orders", 2)
+		want := s.log("orders", 0)
+		testkit.NoErr(s.t, s.Post(1, "/v1/mirrors/old?replace=true&from="+old.Addrs()[0], nil))
+		s.copy("orders/restore?at=last&as=replaced")
+		s.expectBeginning("replaced", 0, want, 0)
+		s.expectOffsets("billing", "replaced", 2)
+		for _, path := range []string{"orders/delete?dry_run=true", "orders/delete"} {
+			s.refuses(path, http.StatusConflict, "is a mirror")
+		}
+	})
+}
+
+// TestUploadOfATopicHasItsGroups: a share group, too.
+func TestUploadOfATopicHasItsGroups(t *testing.T) {
+	withShop(t, 1, func(s *shop) {
+		s.create("orders", 1)
+		s.restorePoint()
+		s.write("orders", 0, 3)
+		s.commit("billing", "orders", 2)
+		start := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "jobs", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
+			{Topic: "orders", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 1}}},
+		}}
+		_, err := start.RequestWith(context.Background(), s.client)
+		testkit.NoErr(s.t, err)
+		testkit.NoErr(s.t, s.Post(1, "/v1/snapshots?topic=orders&upload=true", nil))
+		s.answers("orders/restore?at=last&as=x", `"groups": ["billing", "jobs"]`)
+	})
+}
+
+// TestDryRunOfAClone has rule K7.
+func TestDryRunOfAClone(t *testing.T) {
+	withShop(t, 1, func(s *shop) {
+		s.create("orders", 1, "retention.ms=600000")
+		s.create("prices", 1, "cleanup.policy=compact")
+		s.create("a.b", 1)
+		s.commit("billing", "prices", 0)
+		for _, dry := range []string{"true", "false"} {
+			s.refuses("orders/clone?as=a_b&dry_run="+dry, http.StatusConflict, "collides")
+			if names := s.store.Names(""); strings.Contains(strings.Join(names, " ")+" ", "/store ") {
+				s.t.Fatal("the store has got its id without a copy")
+			}
+			s.answers("orders/clone?as=x&dry_run="+dry,
+				`{"name": "remote.storage.enable", "before": "", "after": "true"}`,
+				`{"name": "retention.ms", "before": "600000", "after": "-1"}`)
+			s.answers("prices/clone?as=y&dry_run="+dry, `"left_out_groups": [{"group": "billing"`)
+		}
+		s.lose(testnode.Broker(s.Cluster, 1).Source().Cluster().ClusterID + "/store")
+		s.refuses("orders/clone?as=z&dry_run=true", http.StatusConflict, "object store")
+	})
+}
+
+// TestDeletionSparesANewTopic: a client creates the topic again while the command waits for its answer.
+func TestDeletionSparesANewTopic(t *testing.T) {
+	withShop(t, 1, func(s *shop) {
+		s.create("orders", 1)
+		cluster, ctx := operate.New(s.client, nil), context.Background()
+		shown, err := cluster.TopicsToDelete(ctx, "orders")
+		testkit.NoErr(s.t, err)
+		s.delete("orders")
+		s.create("orders", 1)
+		done, err := cluster.DeleteTopics(ctx, shown...)
+		if err != nil || !strings.Contains(fmt.Sprint(done), "topic orders was deleted meanwhile") {
+			s.t.Errorf("%v, %v", done, err)
+		}
+		s.write("orders", 0, 1)
+	})
+}

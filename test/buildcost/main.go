@@ -1,5 +1,6 @@
-// Command buildcost measures what a new checkout costs: the processor time of a build with an empty cache, and that of
-// the first 'go test ./...' after it. It also prints the time to compile, vet, link and run each package.
+// Command buildcost measures what a new checkout costs: the processor time of a build with an empty cache, that of the
+// first 'go test ./...' after it, and that of another one after a change of one admin operation. It also prints the
+// time to compile, vet, link and run each package.
 //
 //	go run ./test/buildcost [COMMIT]
 //
@@ -57,14 +58,42 @@ func run(commit string) error {
 	if err := c.create(ctx, root, hash); err != nil {
 		return err
 	}
+
 	fmt.Println("commit", hash)
-	if err := c.measure(ctx, "build", "-o", "bin/chronik", "./cmd/chronik"); err != nil {
+	if err := c.measure(ctx, "with an empty cache", "build", "-o", "bin/chronik", "./cmd/chronik"); err != nil {
 		return err
 	}
-	return c.measure(ctx, "test", "./...")
+
+	// A failed test does not prevent the next measurement.
+	first := c.measure(ctx, "after the build", "test", "./...")
+	if err := cmp.Or(ctx.Err(), changeOperation(filepath.Join(c.sources(), operationFile))); err != nil {
+		return errors.Join(first, err)
+	}
+	return errors.Join(first, c.measure(ctx, "after a change of an admin operation", "test", "./..."))
 }
 
-// checkout is a temporary directory with the sources, their build cache and the logs of times.
+// operationFile declares the admin operation DrainNode. operationRoute is the first key in its struct tag.
+const (
+	operationFile  = "internal/client/adminapi/cluster.go"
+	operationRoute = `route:"POST /v1/cluster/nodes/{node}/drain" `
+)
+
+// changeOperation doubles a space in the struct tag of an operation. The behaviour stays, but the programs differ, so
+// the go command cannot use the cached results of their tests.
+func changeOperation(file string) error {
+	src, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+
+	changed := strings.Replace(string(src), operationRoute, operationRoute+" ", 1)
+	if changed == string(src) {
+		return fmt.Errorf("%s has no operation with %s", file, operationRoute)
+	}
+	return os.WriteFile(file, []byte(changed), 0o600)
+}
+
+// checkout is a temporary directory with the sources, their build cache and the log of times.
 type checkout struct{ dir string }
 
 func (c checkout) sources() string { return filepath.Join(c.dir, "chronik") }
@@ -94,12 +123,18 @@ func (c checkout) create(ctx context.Context, root, hash string) error {
 }
 
 // measure runs a go command and prints its times. The go command starts each tool and each test through this program.
-func (c checkout) measure(ctx context.Context, verb string, args ...string) error {
+func (c checkout) measure(ctx context.Context, when, verb string, args ...string) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	log := filepath.Join(c.dir, verb+".log")
+
+	// Each measurement begins with an empty log.
+	log := filepath.Join(c.dir, "times.log")
+	if err := os.WriteFile(log, nil, 0o600); err != nil {
+		return err
+	}
+
 	timer := fmt.Sprintf("'%s' -log '%s'", self, log)
 	flags := []string{verb, "-toolexec", timer}
 	if verb == "test" {
@@ -113,13 +148,13 @@ func (c checkout) measure(ctx context.Context, verb string, args ...string) erro
 		return fmt.Errorf("go %s: %w\n%s", verb, errors.Join(failure, err), out)
 	}
 	total := processorSeconds(cmd.ProcessState)
-	fmt.Printf("\ngo %s %s: %.0f s of processor time, in %.0f s\n\n",
-		verb, strings.Join(args, " "), total, time.Since(began).Seconds())
+	fmt.Printf("\ngo %s %s, %s: %.0f s of processor time, in %.0f s\n\n",
+		verb, strings.Join(args, " "), when, total, time.Since(began).Seconds())
 	if err := printTimes(os.Stdout, string(steps), total); err != nil {
 		return err
 	}
 	if failure != nil {
-		return fmt.Errorf("go %s: %w\n%s", verb, failure, failures(out))
+		return fmt.Errorf("go %s, %s: %w\n%s", verb, when, failure, failures(out))
 	}
 	return nil
 }

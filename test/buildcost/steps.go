@@ -22,7 +22,7 @@ func processorSeconds(p *os.ProcessState) float64 { return (p.UserTime() + p.Sys
 
 // timeStep runs a tool of Go or a test binary, adds a line "KIND PACKAGE SECONDS" to the log, and returns the exit code.
 func timeStep(log string, args []string) int {
-	cmd := exec.CommandContext(context.Background(), args[0], args[1:]...)
+	cmd := exec.CommandContext(context.Background(), args[0], cacheable(args[0], args[1:])...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err := cmd.Run(); cmd.ProcessState == nil {
 		fmt.Fprintln(os.Stderr, "buildcost:", err)
@@ -39,6 +39,15 @@ func timeStep(log string, args []string) int {
 		return 1
 	}
 	return cmd.ProcessState.ExitCode()
+}
+
+// cacheable returns the arguments of a program, so that the go command can keep the result of a test. For that, it
+// reads the list of the test's inputs beside the binary. With -exec, it does not ask the test to write this list.
+func cacheable(program string, args []string) []string {
+	if !strings.HasSuffix(program, ".test") {
+		return args
+	}
+	return append([]string{"-test.testlogfile=" + filepath.Join(filepath.Dir(program), "testlog.txt")}, args...)
 }
 
 // classify returns the column and the row of a step. A package that is compiled again for the tests of another one has

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestChangeOfAnOperationAddsOneSpace(t *testing.T) {
+	before, err := os.ReadFile(filepath.Join("../..", operationFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "cluster.go")
+	if err := os.WriteFile(file, before, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	if err := changeOperation(file); err != nil {
+		t.Fatal(err)
+	}
+
+	after, err := os.ReadFile(file)
+	if err != nil || len(after) != len(before)+1 || !strings.Contains(string(after), `/drain"  needs:`) {
+		t.Errorf("the file has %d bytes after %d: %v", len(after), len(before), err)
+	}
+}

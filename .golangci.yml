@@ -37,7 +37,7 @@ formatters:
       module-path: chronik
 run:
   timeout: 60m # .ci/run gives the linter the lowest priority
-  build-tags: [long, bench]
+  build-tags: [integration, long, bench]
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

@@ -10,8 +10,8 @@ AZURITE := azurite@3.35.0
 HELM := kubernetes-helm=4.2.0
 KUBERNETES := kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
 
-# The packages of tests with real processes have the build tag long.
-TEST := go test -tags long -count=1 -v
+# Tests with real processes have the build tag long. Those that link a whole node, and those of tools, have integration.
+TEST := go test -tags long,integration -count=1 -v
 # $(call packages,REGEXP) lists the packages whose tests have such a line.
 packages = $(sort $(dir $(shell grep -rl --include='*_test.go' '$1' ./deploy ./internal ./test)))
 # $(call first,SOME,ALL) lists SOME first. The slowest packages begin first, so that nothing waits for them at the end.
@@ -28,8 +28,12 @@ conda = dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 build: ## build bin/chronik
 	go build -o bin/chronik ./cmd/chronik
 
-test: ## the quick tests of every package, and one real cluster
-	go test ./...
+test.quick = go test ./...
+test.integration = go test -tags integration $(call first,$(addprefix ./internal/,cli/ server/broker/ mirror/), \
+	$(call packages,^//go:build integration))
+test.all = go test -tags integration ./...
+test: ## the quick tests and the integration tests (WHAT=quick|integration)
+	$(call variant,all)
 
 lint: ## golangci-lint, and whether gofumpt would change a file
 	@test -z "$$(go run $(GOFUMPT) -l . | tee /dev/stderr)" || { echo "not gofumpt'd"; exit 1; }
@@ -42,11 +46,11 @@ fmt: ## format all files with gofumpt
 SEQUENTIAL := schema|avro|jsonschema|protobuf|formats|jsontree|nextgen|sharestate|assign|groupconfig|rebalance|acl|record|config|topicconfig|checkpoint|codec|crc|ident|identity|hint|vfs|invariant|bytepool|testkit
 # Under the race detector the tests wait for the processor, so more of them at the same time would only cause timeouts.
 race: ## the packages with goroutines under the race detector
-	go test -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) \
+	go test -tags integration -race -vet=off -timeout 20m -parallel $$(getconf _NPROCESSORS_ONLN) \
 		$(addprefix ./internal/,raft/snapshot raft/raftgroup server/broker mirror) \
 		$$(go list ./internal/... | grep -vE '/($(SEQUENTIAL))$$')
 
-long.packages = CHRONIK_TEST_LONG=1 go test -count=1 -v -vet=off -timeout 30m -run '^TestLong' \
+long.packages = CHRONIK_TEST_LONG=1 go test -tags integration -count=1 -v -vet=off -timeout 30m -run '^TestLong' \
 	$(call first,./test/crash/,$(call packages,^func TestLong[A-Z]))
 # Real processes mostly wait, for elections and timeouts. So three packages run at a time.
 long.processes = $(TEST) -vet=off -p 3 -timeout 30m -skip '^TestRecoveryStorm$$' \
@@ -68,7 +72,7 @@ docs: ## write docs/reference and the console's types again
 # The checks of 'go vet' from the sources: macOS with all tests and tags, and the program for Windows. The vet of our
 # version of Go does not have scannererr.
 systems.vet = go build -C test/systems -o $(CURDIR)/bin/vet . && export CGO_ENABLED=0 && \
-	GOOS=darwin GOARCH=arm64 GOFLAGS="$$GOFLAGS -tags=long,bench" bin/vet -scannererr=false ./... && \
+	GOOS=darwin GOARCH=arm64 GOFLAGS="$$GOFLAGS -tags=integration,long,bench" bin/vet -scannererr=false ./... && \
 	GOOS=windows GOARCH=amd64 bin/vet -scannererr=false -test=false ./cmd/chronik ./internal/cli/...
 # Without optimizations, the compiler needs half the time. No file of ours depends on the architecture.
 systems.build = CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 go build '-gcflags=all=-N -l -dwarf=false' -o /dev/null ./cmd/chronik
@@ -88,7 +92,7 @@ sim: ## deterministic simulation (N=1000, or SEED=17 STEPS=340; WHAT=ci: fixed s
 	$(call variant,seeds)
 
 crash: ## cut the power at every step, leave out every sync in turn; all orders of events in a group
-	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -count=1 -timeout 30m -v \
+	CHRONIK_FULL=1 CHRONIK_TEST_LONG=1 go test -tags integration -count=1 -timeout 30m -v \
 		./test/crash ./internal/objstore/restore ./internal/coordinator/group/nextgen
 
 CHAOS := $(TEST) -timeout 12h ./test/chaos
@@ -176,7 +180,7 @@ compat.schemas = test/compat/run.sh --install schemas-python schemas-kafkajs sch
 	CHRONIK_TEST_CLIENTS='python kafkajs java go franz-go' $(TEST) ./test/compat/schemas -run '^Test(Clients|Encoded)$$'
 # The Helm chart in a real API server, from micromamba. As root, also its pods as processes.
 compat.kubernetes = $(call conda,$(HELM) $(KUBERNETES)) CHRONIK_TEST_HELM=1 \
-	go test -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer|Pods)'
+	go test -tags integration -count=1 -v -timeout 20m ./deploy -run '^Test(Chart|APIServer|Pods)'
 compat: ## with python3, java, mvn, npm (WHAT=azure|clients|connect|groups|kafka|kubernetes|latency|migrating|mirror|queues|registry|s3|schemas|streams)
 	$(call variant,clients)
 
@@ -186,7 +190,7 @@ examples: ## run the examples of the quick start and of the guide to testing (py
 console: ## the types of the web console, and whether the program has its newest build (npm)
 	cd console && npm ci --no-audit --no-fund && npm run check
 
-chart.check = $(call conda,$(HELM)) CHRONIK_TEST_HELM=1 go test -count=1 -vet=off ./deploy -run '^TestChart'
+chart.check = $(call conda,$(HELM)) CHRONIK_TEST_HELM=1 go test -tags integration -count=1 -vet=off ./deploy -run '^TestChart'
 chart.write = export CHRONIK_TEST_UPDATE=1 && $(chart.check)
 chart: ## check the Helm chart with micromamba's Helm (WHAT=write: make deploy/kubernetes.yaml from it)
 	$(call variant,check)
@@ -206,7 +210,7 @@ LEAST_READS := 0.4
 bench.build = go run ./test/buildcost
 bench.console = CHRONIK_TEST_NIGHTLY=1 go test -tags long -count=1 -v -run '^TestNightlyKeys$$' ./test/console
 bench.counting = go test -run '^$$' -bench Meter ./internal/server/traffic && \
-	go test -count=1 -v -run '^TestCostOfCounting$$' ./internal/server/broker -pairs 400
+	go test -tags integration -count=1 -v -run '^TestCostOfCounting$$' ./internal/server/broker -pairs 400
 bench.degraded = $(bench.peers) -part degraded
 bench.disk = $(BENCH) -run '^TestDisk$$'
 bench.fixture = $(BENCH) -run '^TestFixture$$'

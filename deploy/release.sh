@@ -65,7 +65,7 @@ linux_packages() {
   local extra=$work/extra format
   if [ ! -d "$extra" ]; then # the man pages, the shell completions and the unit are the same for every architecture
     mkdir "$extra"
-    CHRONIK_PACKAGE_FILES=$extra go test -count=1 -vet=off -run '^TestPackageFiles$' ./internal/cli >&2
+    CHRONIK_PACKAGE_FILES=$extra go test -tags integration -count=1 -vet=off -run '^TestPackageFiles$' ./internal/cli >&2
     gzip -n -9 "$extra"/man/*
     # The packages install the binary into /usr/bin.
     sed 's|/usr/local/bin/|/usr/bin/|' deploy/chronik.service >"$extra/chronik.service"

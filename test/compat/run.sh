@@ -2,12 +2,18 @@
 # The client matrix: each client produces and consumes numbered records against three
 # nodes. Installs the clients it needs; says plainly what it skips. Args: client names.
 # With --install before the names, it only installs them, for test/cluster/mirror, groups, latency, queues, schemas and streams.
+# With --short before the names, it leaves out the tests of groups, latency and queues, which take minutes.
 set -uo pipefail
 cd "$(dirname "$0")"
 here=$PWD
 root=$(cd ../.. && pwd)
 n=${RECORDS:-10000}
 passed=0 failed=0 skipped=0
+short=false
+if [ "${1:-}" = --short ]; then
+  short=true
+  shift
+fi
 
 venv() { # venv NAME PACKAGE...: makes .venv-NAME, once. A pip of its own would take longer than the packages
   local dir=.venv-$1
@@ -197,7 +203,7 @@ fi
 ! prepared aiokafka || libraries+=(aiokafka)
 ! want go || libraries+=(franz-go sarama)
 if command -v python3 >/dev/null; then # security.py and printed.py need it
-  if want go && (cd "$root" && go build -o "$data/security_go" ./test/compat/security_go); then
+  if want go && (cd "$root" && go build -tags long -o "$data/security_go" ./test/compat/security_go); then
     security franz-go "$data/security_go" franz-go
     security sarama "$data/security_go" sarama
     printed go go -C "$root" run
@@ -241,14 +247,14 @@ fi
 ! prepared flink || check flink java -Xmx512m -XX:TieredStopAtLevel=1 --add-opens=java.base/java.util=ALL-UNNAMED \
   -cp "flink/target/classes:$(cat flink/target/classpath)" Sink "$boot" flink
 ended
-if [ ${#libraries[@]} -gt 0 ]; then # alone, because on a machine that is too busy the heartbeats of librdkafka time out
+if ! $short && [ ${#libraries[@]} -gt 0 ]; then # alone, because on a machine that is too busy the heartbeats of librdkafka time out
   limit=600 check groups env CHRONIK_TEST_CLIENTS="${libraries[*]}" go -C "$root" test -tags long -count=1 -vet=off -run '^Test(OneKill|Streams)$' ./test/compat/groups
 fi
 distant=()
 for name in java confluent-kafka franz-go; do
   [[ " ${libraries[*]} " != *" $name "* ]] || distant+=("$name")
 done
-if [ ${#distant[@]} -gt 0 ]; then # alone, because other work lowers the number of batches in flight
+if ! $short && [ ${#distant[@]} -gt 0 ]; then # alone, because other work lowers the number of batches in flight
   limit=600 check latency env CHRONIK_TEST_CLIENTS="${distant[*]}" go -C "$root" test -tags long -count=1 -vet=off -run '^TestChronik$' ./test/compat/latency
 fi
 workers=()
@@ -256,7 +262,7 @@ workers=()
 for name in confluent-kafka franz-go; do
   [[ " ${libraries[*]} " != *" $name "* ]] || workers+=("$name")
 done
-if [ ${#workers[@]} -gt 0 ]; then # alone, because their locks are short
+if ! $short && [ ${#workers[@]} -gt 0 ]; then # alone, because their locks are short
   check queues env CHRONIK_TEST_CLIENTS="${workers[*]}" go -C "$root" test -tags long -count=1 -vet=off -v -run '^Test(LeaderIsKilled|WaitingJobs)$' ./test/compat/queues
 fi
 serializers=()

@@ -1,12 +1,12 @@
+//go:build integration
+
 package crash
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"path"
-	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"go.uber.org/goleak"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/config"
@@ -23,28 +22,6 @@ import (
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )
-
-func TestMain(m *testing.M) {
-	// The tests mostly wait for elections, not for the processor.
-	if err := flag.Set("test.parallel", "4"); err != nil {
-		panic(err)
-	}
-	debug.SetGCPercent(200) // the disks of the cuts soon become garbage
-	goleak.VerifyTestMain(m)
-}
-
-const (
-	dataDir    = "data"
-	topic      = "load"
-	partitions = 3
-	fileBytes  = 64 << 10 // size of a raftlog file: small, so that files are sealed, freed and reused
-	logBytes   = 1 << 20
-	smallBytes = 8 << 10 // size of a segment, if segments should roll
-	threshold  = 40      // number of entries between two checkpoints
-)
-
-// settle is how long a cluster may take to finish its current work.
-const settle = 3 * time.Minute
 
 // cluster is three nodes of this process on memory disks, or a single one. Its own methods count the nodes from 0.
 type cluster struct {

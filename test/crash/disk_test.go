@@ -479,3 +479,6 @@ func cutLast(s, sep string) (head, tail string, found bool) {
 	}
 	return "", s, false
 }
+
+// isCheckpoint reports whether a path is a replica's checkpoint file.
+func isCheckpoint(name string) bool { return path.Base(name) == "checkpoint" }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package crash
 
 import (
@@ -217,9 +219,6 @@ func only(match func(d *disk, name string, dir bool) bool) func(*disk, string, b
 		return syncNow
 	}
 }
-
-// isCheckpoint reports whether a path is a replica's checkpoint file.
-func isCheckpoint(name string) bool { return path.Base(name) == "checkpoint" }
 
 // isGeneration reports whether a path is a replica's generation directory.
 func isGeneration(name string) bool {

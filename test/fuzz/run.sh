@@ -43,7 +43,7 @@ git ls-files '*_test.go' | xargs grep -oE '^func Fuzz[A-Za-z0-9_]+' | sed 's/fun
   grep -E "${ONLY:-.}" >"$targets"
 cut -d' ' -f1 "$targets" | sort -u >"$work/packages"
 while read -r pkg; do
-  go test -c -fuzz=. -o "$work/${pkg//\//_}.test" "./$pkg" || exit 1
+  go test -tags integration -c -fuzz=. -o "$work/${pkg//\//_}.test" "./$pkg" || exit 1
 done <"$work/packages"
 # The targets that run longest start first.
 { grep -E '^internal/(wire|record|raftlog|segment) ' "$targets"; grep -vE '^internal/(wire|record|raftlog|segment) ' "$targets"; } |

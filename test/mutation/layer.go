@@ -75,7 +75,7 @@ func (l *goTests) run(ctx context.Context, dir string, m *mutation, again []stri
 		pkgs, pattern = narrow(again)
 	}
 	// Paths are trimmed, so that the next run, in another copy, can use the build cache.
-	args := []string{"test", "-tags=long", "-json", "-trimpath", "-vet=off", "-count=1"}
+	args := []string{"test", "-tags=long,integration", "-json", "-trimpath", "-vet=off", "-count=1"}
 	args = append(args, "-timeout", l.limitFor(m, pkgs).String())
 	var until *regexp.Regexp
 	if l.quick && m != nil {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package pairs
 
 import (
@@ -26,7 +28,7 @@ func array(t *testing.T) *coveringArray {
 	return a
 }
 
-// quickRows is the number of rows in the quick tests. The first rows have most of the pairs.
+// quickRows is the number of rows of TestFirstRows. The first rows have most of the pairs.
 const quickRows = 8
 
 func TestFirstRows(t *testing.T) {
@@ -58,7 +60,8 @@ func runRows(t *testing.T, a *coveringArray, rows []row) (seen map[event]int, ra
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			// A panic of a node ends the process, and the test's log is lost unless -v is set.
 			fmt.Fprintf(os.Stderr, "to see the settings of this row and repeat it: "+
-				"CHRONIK_TEST_LONG=1 go test -v -run '^%s$' ./test/pairs\n", strings.ReplaceAll(t.Name(), "/", "$/^"))
+				"CHRONIK_TEST_LONG=1 go test -tags integration -v -run '^%s$' ./test/pairs\n",
+				strings.ReplaceAll(t.Name(), "/", "$/^"))
 			t.Logf("the settings:\n%s", a.settingsOf(r))
 
 			ran++

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestNodeIsCompiledOnce keeps the quick tests quick. A test file without the suffix _test in its package name changes
-// that package. If a test in the same folder starts a node, Go compiles all packages between the two again.
+// TestNodeIsCompiledOnce keeps the integration tests cheap. A test file without the suffix _test in its package name
+// changes that package. If a test in the same folder starts a node, Go compiles all packages between the two again.
 func TestNodeIsCompiledOnce(t *testing.T) {
 	t.Chdir(root)
 	imports := map[string][]string{} // of the product, by folder
@@ -42,7 +42,7 @@ func TestNodeIsCompiledOnce(t *testing.T) {
 		}
 		if !strings.HasSuffix(f.Name.Name, "_test") {
 			t.Errorf("%s makes Go compile the node again: put it into the package %s_test, or move the tests with "+
-				"clusters to %s/integration", file, f.Name.Name, dir)
+				"clusters to a folder integration", file, f.Name.Name)
 		}
 	}
 }

@@ -12,19 +12,17 @@ import (
 )
 
 const (
-	// count is the number of slices. A nightly test is in one of them, and so is a test under the race detector.
+	// count is the number of slices. Each slow test is in one of them.
 	count = 16
-	// longTurns says that a long test or a command is in each eighth slice.
-	longTurns = 8
 	// simTurns divides the simSeeds of 'make sim WHAT=ci'.
 	simTurns = 4
 	simSeeds = 80
-	// raceBatch is how many tests of a package share a turn under the race detector. In larger ones, each file has one.
+	// raceBatch is how many tests of a suite share a turn under the race detector. In larger ones, each file has one.
 	raceBatch = 40
 
 	// budget is the time for all tests but the core. The lot gets what the change leaves of it. The step race has
 	// the same time for itself.
-	budget = 8 * time.Minute
+	budget = 5 * time.Minute
 )
 
 // steps are the parts of a plan. .ci/run has a step for each. The lot of the later ones gives way first.
@@ -32,10 +30,10 @@ var steps = []string{"sim", "long", "processes", "commands", "nightly", "race"}
 
 // goTest has the command of each step that runs Go tests. Real processes mostly wait, so three packages run at a time.
 var goTest = map[string]string{
-	"long":      "CHRONIK_TEST_LONG=1 go test -v",
-	"processes": "CHRONIK_TEST_LONG=1 go test -v -tags long -p 3",
-	"nightly":   "CHRONIK_TEST_NIGHTLY=untimed go test -v -tags long -p 1",
-	"race":      "go test -race -parallel $(getconf _NPROCESSORS_ONLN)",
+	"long":      "CHRONIK_TEST_LONG=1 go test -v -tags integration",
+	"processes": "CHRONIK_TEST_LONG=1 go test -v -tags long,integration -p 3",
+	"nightly":   "CHRONIK_TEST_NIGHTLY=untimed go test -v -tags long,integration -p 1",
+	"race":      "go test -tags integration -race -parallel $(getconf _NPROCESSORS_ONLN)",
 }
 
 // meanCost is a rough estimate of the time that one test adds to its step, on two cores. It is not measured during a
@@ -51,7 +49,7 @@ var meanCost = map[string]time.Duration{
 // cost estimates the time that a test adds to its step.
 func (t test) cost() time.Duration {
 	switch t.name {
-	case heldUpgrade:
+	case "TestHeldUpgrade", "TestRollingUpgradeOfOlderReleases", mainClients:
 		return 2 * time.Minute
 	case "TestLongEachPair":
 		return time.Minute
@@ -59,15 +57,15 @@ func (t test) cost() time.Duration {
 	return meanCost[t.step()]
 }
 
-// core matches the slow tests of each run: upgrades, the check that a power cut meets each durable step, the commands
-// with their references, and pipelined requests under the race detector.
-var core = regexp.MustCompile(`^(test/cluster/upgrade .*|test/crash TestLongEvery.*|test/cli TestCommands|` +
-	`internal/server/broker TestPipelined.*)$`)
+// core matches the slow tests of each run: the upgrade from the last release, the data of all releases, the check that
+// a power cut meets each durable step, the commands with their references, and pipelined requests under the race
+// detector.
+var core = regexp.MustCompile(`^(test/cluster/upgrade Test(RollingUpgrade|Fixture.*)|test/crash TestLongEvery.*|` +
+	`test/cli TestCommands|internal/server/broker TestPipelined.*)$`)
 
-// heldUpgrade needs two minutes, so it is not in the core although it is an upgrade.
-const heldUpgrade = "TestHeldUpgrade"
-
+// Each of these commands includes the ones above it. A run has one of them.
 const (
+	coreClients = "make compat ARGS='--short java confluent-kafka go'"
 	mainClients = "make compat ARGS='java confluent-kafka go'"
 	allClients  = "make compat"
 )
@@ -75,6 +73,7 @@ const (
 // commands are planned like the long tests. Each needs one or two minutes at most.
 var commands = []test{
 	{name: allClients, packages: "/test/compat"},
+	{name: mainClients, packages: producePath + " coordinator raft/raftgroup"},
 	{name: "make examples", packages: "/examples /python"},
 	{name: "make compat WHAT=migrating", packages: "mirror"},
 	{name: "make systems WHAT=portable", packages: "base/vfs"},
@@ -113,10 +112,13 @@ func (s slice) hasAllLong() bool { return s.name == "long" || s.name == "all" }
 
 // has reports whether a turn of a step is in the slice.
 func (s slice) has(step string, turn int) bool {
-	if step == "race" || step == "nightly" {
-		return s.name == "all" || turn%count == s.number-1
+	if turn%count == s.number-1 {
+		return true
 	}
-	return s.hasAllLong() || turn%longTurns == (s.number-1)%longTurns
+	if step == "race" || step == "nightly" {
+		return s.name == "all"
+	}
+	return s.hasAllLong()
 }
 
 func (s slice) simulation() string {
@@ -129,7 +131,8 @@ func (s slice) simulation() string {
 
 var longName = regexp.MustCompile(`^TestLong[A-Z]`)
 
-// step returns the step that runs a test, or "". The quick tests are in the step of the race detector.
+// step returns the step that runs a test, or "". The quick tests and the integration tests are in the step of the
+// race detector.
 func (t test) step() string {
 	switch {
 	case t.isCommand():
@@ -153,8 +156,8 @@ func (t test) turn(step string) int {
 	// -run takes a name for all packages. So slow tests of the same name share a turn, or they would run in several.
 	key := t.name
 	if step == "race" {
-		key = t.dir // so that few packages are linked
-		if t.packageSize > raceBatch {
+		key = suiteOf(t.file) // so that few packages are linked
+		if t.suiteSize > raceBatch {
 			key = t.file
 		}
 	}
@@ -195,7 +198,7 @@ func newPlan(s slice, c change, tests []test) *plan {
 		p.tests[step] = append(p.tests[step], t)
 
 		switch reason := edits.reason(t); {
-		case step != "nightly" && core.MatchString(t.String()) && t.name != heldUpgrade:
+		case step != "nightly" && core.MatchString(t.String()):
 			p.reasons[t] = inCore
 		case slices.Contains(c.retests, t.name):
 			p.add(t, step, retested)
@@ -269,10 +272,13 @@ func (p *plan) commands(step string) (lines []string) {
 		for _, t := range p.chosen(step) {
 			lines = append(lines, t.name)
 		}
-		if !slices.Contains(lines, allClients) {
-			lines = append(lines, mainClients)
+		switch {
+		case slices.Contains(lines, allClients):
+			return slices.DeleteFunc(lines, func(line string) bool { return line == mainClients })
+		case slices.Contains(lines, mainClients):
+			return lines
 		}
-		return lines
+		return append(lines, coreClients)
 	}
 
 	// Linux limits the length of an argument to 128 KiB.

@@ -59,14 +59,16 @@ func runBy(lines []string) map[string]string {
 	return run
 }
 
+var integrationTag = regexp.MustCompile(`-tags \S*integration`)
+
 func TestEachTestHasATurnOrAReason(t *testing.T) {
 	tests := repository(t)
 	slow := runBy(commandsOfAllSlices(tests, "long", "processes", "nightly"))
 	raced := runBy(commandsOfAllSlices(tests, "race"))
 	for _, test := range slices.DeleteFunc(slices.Clone(tests), isException) {
 		need := func(run map[string]string, flag string) {
-			if !strings.Contains(run[test.String()], flag) {
-				t.Errorf("no slice runs %s with %q: give the reason in exceptions.go", test, flag)
+			if flags := run[test.String()]; !strings.Contains(flags, flag) || !integrationTag.MatchString(flags) {
+				t.Errorf("no slice runs %s with %q and the tag integration: give the reason in exceptions.go", test, flag)
 			}
 		}
 		if test.tag == "long" || test.tag == "other" {
@@ -109,6 +111,23 @@ func TestEachSliceHasTheCoreAndAPartOfEachStep(t *testing.T) {
 	}
 }
 
+func TestEachRunHasTheClientsOnce(t *testing.T) {
+	for file, want := range map[string]string{
+		"internal/cli/a.go":          coreClients,
+		"internal/server/kafka/a.go": mainClients,
+		"test/compat/run.sh":         allClients,
+	} {
+		for n := 1; n <= count; n++ {
+			p := newPlan(slice{number: n}, change{files: []string{file}}, nil)
+			order := []string{coreClients, mainClients, allClients}
+			got := slices.DeleteFunc(p.commands("commands"), func(c string) bool { return !slices.Contains(order, c) })
+			if len(got) != 1 || slices.Index(order, got[0]) < slices.Index(order, want) {
+				t.Errorf("%s runs %q in slice %d, want at least %q", file, got, n, want)
+			}
+		}
+	}
+}
+
 func TestEachSlowTestHasASubject(t *testing.T) {
 	tests := repository(t)
 	for _, test := range slices.Concat(tests, commands) {
@@ -132,7 +151,10 @@ func TestEachSlowTestHasASubject(t *testing.T) {
 	}
 }
 
-const broker = "internal/server/broker"
+const (
+	broker   = "internal/server/broker"
+	services = "internal/server/integration"
+)
 
 // examples has a test of each kind.
 var examples = []test{
@@ -140,9 +162,10 @@ var examples = []test{
 	{dir: broker, file: broker + "/b_test.go", name: "TestJoin", goroutines: true},
 	{dir: broker, file: broker + "/c_test.go", name: "TestLongMove", goroutines: true},
 	{dir: broker, file: broker + "/c_test.go", name: "TestNightlyMove", goroutines: true},
-	{dir: "internal/coordinator/share/integration", name: "TestLocks", goroutines: true},
+	{dir: services, file: services + "/share_a_test.go", name: "TestLocks", goroutines: true},
+	{dir: services, file: services + "/validation_test.go", name: "TestKeys", goroutines: true},
 	{dir: "test/secure", file: "test/secure/new_test.go", name: "TestNewLogin", tag: "long"},
-	{dir: "test/chaos", name: "TestFlippedBits", tag: "long"},
+	{dir: "test/chaos", file: "test/chaos/a_test.go", name: "TestFlippedBits", tag: "long"},
 }
 
 func TestChangeChoosesItsTests(t *testing.T) {
@@ -153,7 +176,11 @@ func TestChangeChoosesItsTests(t *testing.T) {
 		"internal/server/broker/testdata/a/b.txt":    "TestJoin TestLongMove",
 		"internal/server/broker/README.md":           "",
 		"internal/server/brokerage/a.go":             "",
-		"internal/coordinator/share/sharestate/a.go": "TestLocks",
+		"internal/coordinator/share/sharestate/a.go": "TestLocks " + mainClients,
+		services + "/share_site_test.go":             "TestLocks",
+		services + "/main_test.go":                   "TestLocks TestKeys",
+		"internal/server/validation/a.go":            "TestKeys " + mainClients,
+		"Makefile":                                   "",
 		"internal/security/acl/a.go":                 "TestNewLogin",
 		"internal/security/acl/a_test.go":            "",
 		"test/secure/new_test.go":                    "TestNewLogin",
@@ -247,6 +274,9 @@ func TestCIRunsEachStepAndSeed(t *testing.T) {
 		if !regexp.MustCompile(`(?m)^(\S+ )?(step|later) .* \./test/slice ` + step + `\b`).MatchString(read(t, ".ci/run")) {
 			t.Errorf(".ci/run lacks the step %s", step)
 		}
+	}
+	if !strings.Contains(read(t, ".ci/run"), "make test WHAT=integration") {
+		t.Error(".ci/run lacks the integration tests")
 	}
 	next := 1
 	for _, command := range commandsOfAllSlices(nil, "sim")[:simTurns] {

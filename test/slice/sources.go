@@ -12,12 +12,13 @@ import (
 // test is a test function of the repository, or a command.
 type test struct {
 	dir, file, name string
-	// tag is the build tag that its file needs on Linux: "", "long", "race", or "other".
+	// tag is the build tag that its file needs on Linux: "", "long", "race", or "other". The tag integration does not
+	// count, because each step sets it.
 	tag string
 	// goroutines says that its package starts goroutines. test/repo makes sure that such a package uses goleak.
 	goroutines bool
-	// packageSize is the number of tests in its directory.
-	packageSize int
+	// suiteSize is the number of tests in its suite.
+	suiteSize int
 	// packages has the subject of a command, as in a row of subjects.
 	packages string
 }
@@ -69,7 +70,7 @@ func findTests() ([]test, error) {
 		}
 		for _, match := range testFunc.FindAllSubmatch(src, -1) {
 			tests = append(tests, test{dir: dir, file: path, name: string(match[1]), tag: tag})
-			sizes[dir]++
+			sizes[suiteOf(path)]++
 		}
 		return nil
 	}
@@ -80,7 +81,7 @@ func findTests() ([]test, error) {
 	}
 	for i := range tests {
 		tests[i].goroutines = goroutines[tests[i].dir]
-		tests[i].packageSize = sizes[tests[i].dir]
+		tests[i].suiteSize = sizes[suiteOf(tests[i].file)]
 	}
 	return tests, nil
 }
@@ -89,7 +90,7 @@ func neededTag(path string) (string, error) {
 	linux := build.Default
 	linux.GOOS = "linux"
 	for _, tag := range []string{"", "long", "race"} {
-		linux.BuildTags = strings.Fields(tag)
+		linux.BuildTags = strings.Fields("integration " + tag)
 		if ok, err := linux.MatchFile(filepath.Split(path)); ok || err != nil {
 			return tag, err
 		}

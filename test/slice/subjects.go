@@ -50,7 +50,11 @@ var subjects = []subject{
 	{"test/cluster/objstore", "FailingStore|.*RemoteSegment|.*LostObject", "objstore/tiering objstore/stores"},
 	{"test/cluster/objstore", ".*", "objstore/backup objstore/scheduler objstore/layout objstore/stores"},
 	{"test/cluster/transfer", ".*", "raft/snapshot raft/transport"},
-	{"test/cluster/upgrade", ".*", "cluster/upgrade cluster/feature cluster/membership cluster/metadata"},
+	{"test/cluster/upgrade", ".*Restore.*", upgradePath + " objstore/restore"},
+	{"test/cluster/upgrade", "Newer.*|Back.*", upgradePath + " raft/raftlog raft/checkpoint storage/segment"},
+	{"test/cluster/upgrade", "GoingBack.*|AnOlder.*", upgradePath + " cluster/identity cluster/peers"},
+	{"test/cluster/upgrade", "RollingUpgrade.*", upgradePath + " cluster/peers raft/transport raft/raftgroup/raftwire"},
+	{"test/cluster/upgrade", ".*", upgradePath},
 
 	{"test/compat", ".*", "server/kafka coordinator/txn"},
 	{"test/compat/compacted", ".*", "storage/cleaner storage/segment"},
@@ -67,10 +71,47 @@ var subjects = []subject{
 // producePath has the packages that decide the response to a producer's batch.
 const producePath = "server/kafka server/wire server/producerids server/validation storage/partition"
 
+// upgradePath has the packages that decide which formats a cluster may write.
+const upgradePath = "cluster/upgrade cluster/feature cluster/membership cluster/metadata"
+
+// integrationSubjects names the package below internal that a file in a folder integration tests. The key is the first
+// word of the file's name. TestEachSlowTestHasASubject fails for a new one.
+var integrationSubjects = map[string]string{
+	"backup":      "objstore/backup",
+	"catalog":     "objstore/catalog",
+	"clone":       "objstore/clone",
+	"operate":     "client/operate",
+	"producerids": "server/producerids",
+	"repair":      "storage/repair",
+	"share":       "coordinator/share",
+	"tiering":     "objstore/tiering",
+	"validation":  "server/validation",
+}
+
+func isIntegrationDir(dir string) bool { return path.Base(dir) == "integration" }
+
+func firstWord(file string) string {
+	word, _, _ := strings.Cut(path.Base(file), "_")
+	return word
+}
+
+// suiteOf names the files that share their helpers with a file of tests. That is its directory, or in a folder
+// integration the files with the same subject.
+func suiteOf(file string) string {
+	dir, word := path.Dir(file), firstWord(file)
+	if isIntegrationDir(dir) && integrationSubjects[word] != "" {
+		return dir + "/" + word
+	}
+	return dir
+}
+
 // subjectDirs returns the directories whose product code a test is about, or nil if no row names them.
 func (t test) subjectDirs() []string {
+	if isIntegrationDir(t.dir) {
+		return dirsOf(integrationSubjects[firstWord(t.file)])
+	}
 	if strings.HasPrefix(t.dir, "internal/") {
-		return []string{strings.TrimSuffix(t.dir, "/integration")}
+		return []string{t.dir}
 	}
 	if t.isCommand() {
 		return dirsOf(t.packages)
@@ -98,7 +139,8 @@ func dirsOf(packages string) (dirs []string) {
 type edits struct {
 	// testFiles have tests, and concern only those.
 	testFiles map[string]bool
-	// testDirs have other changed files, such as helpers and test data. They concern all tests of the directory.
+	// testDirs have other changed files, such as helpers and test data. They concern all tests of the directory
+	// or suite.
 	testDirs map[string]bool
 	// code has the directories with changed product code, in order.
 	code []string
@@ -120,7 +162,7 @@ func sortEdits(files []string, tests []test) edits {
 		case isData:
 			e.testDirs[owner] = true
 		case strings.HasSuffix(file, "_test.go"):
-			e.testDirs[path.Dir(file)] = true
+			e.testDirs[suiteOf(file)] = true
 		default:
 			e.testDirs[path.Dir(file)] = true
 			e.code = appendNew(e.code, path.Dir(file))
@@ -137,7 +179,10 @@ func (e edits) reason(t test) string {
 			return "changed " + dir
 		}
 	}
-	if e.testDirs[t.dir] || e.testFiles[t.file] {
+	if t.isCommand() {
+		return ""
+	}
+	if e.testDirs[t.dir] || e.testDirs[suiteOf(t.file)] || e.testFiles[t.file] {
 		return "changed tests"
 	}
 	return ""

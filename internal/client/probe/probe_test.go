@@ -1,3 +1,5 @@
+//go:build integration
+
 package probe
 
 import (
@@ -14,7 +16,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"go.uber.org/goleak"
 
 	"chronik/internal/base/api"
 	"chronik/internal/base/task"
@@ -23,8 +24,6 @@ import (
 	"chronik/test/harness/inproc"
 	"chronik/test/harness/testnode"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // site is a cluster in virtual time.
 type site struct {

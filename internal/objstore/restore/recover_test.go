@@ -1,3 +1,5 @@
+//go:build integration
+
 package restore
 
 import (
@@ -7,7 +9,6 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,7 +16,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"go.uber.org/goleak"
 
 	"chronik/internal/base/ident"
 	"chronik/internal/base/invariant"
@@ -459,11 +459,6 @@ func TestRecoverPrefersWhatCanBeRead(t *testing.T) {
 			t.Errorf("nothing says that what came after the checkpoint is lost: %+v", g)
 		}
 	}
-}
-
-func TestMain(m *testing.M) {
-	debug.SetGCPercent(400) // the disks of the cuts soon become garbage
-	goleak.VerifyTestMain(m)
 }
 
 // The groups have read records that never reached the survivor. New records get their offsets.

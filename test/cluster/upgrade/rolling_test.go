@@ -29,10 +29,16 @@ import (
 	"chronik/test/harness"
 )
 
-// TestRollingUpgrade restarts three nodes of a release, one after another, as this build, back, and again as this
-// build, under load. No record is lost, duplicated or reordered, and no committed offset of a consumer group goes back.
-func TestRollingUpgrade(t *testing.T) {
-	for _, r := range releases {
+// TestRollingUpgrade restarts three nodes of the last release, one after another, as this build, back, and again as
+// this build, under load. No record is lost, duplicated or reordered, and no committed offset of a consumer group goes
+// back.
+func TestRollingUpgrade(t *testing.T) { rollFrom(t, releases[len(releases)-1:]) }
+
+// TestRollingUpgradeOfOlderReleases does the same with all other releases.
+func TestRollingUpgradeOfOlderReleases(t *testing.T) { rollFrom(t, releases[:len(releases)-1]) }
+
+func rollFrom(t *testing.T, some []release) {
+	for _, r := range some {
 		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()
 			if r.knowsMirrors {

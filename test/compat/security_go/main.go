@@ -1,3 +1,5 @@
+//go:build long
+
 // Command security_go sends one record for each case on standard input. Its argument is the client, franz-go or sarama.
 // See security.py.
 package main

@@ -132,7 +132,7 @@ func CommitPolledInTxn(ctx context.Context, member, producer *kgo.Client) error 
 // mutexGuard keeps the goroutines of one franz-go client from waiting for a mutex whose holder waits for time.
 //
 // Virtual time stands still while a goroutine waits for a sync.Mutex, so such a holder never goes on. franz-go's build
-// tag synctests replaces its mutexes with channels, but a plain 'go test' has no tag. The client holds these mutexes
+// tag synctests replaces its mutexes with channels, but our tests do not set that tag. The client holds these mutexes
 // during requests:
 //
 //	held during                   wanted by                            the guard

@@ -99,7 +99,7 @@ func diagnose(blockers []string, stacks string) string {
 	cause := "A goroutine probably holds a mutex while it waits for a timer or the network, or uses a channel from " +
 		"outside the bubble."
 	if strings.Contains(waits, "franz-go/pkg/kgo.") {
-		cause = "franz-go probably holds a mutex during a request. 'go test -tags synctests' confirms that. Make the " +
+		cause = "franz-go probably holds a mutex during a request. The build tag synctests confirms that. Make the " +
 			"client with Env.Client, and see mutexGuard in test/harness/inproc."
 	}
 	return fmt.Sprintf("virtual time is frozen. %s\n\nThese goroutines stop the clock:\n\n%s\n\nAll goroutines:\n\n%s",

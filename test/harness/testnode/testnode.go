@@ -1,5 +1,5 @@
-// Package testnode starts whole nodes for package inproc. That package cannot import package broker itself, because
-// the tests inside package broker use it too.
+//go:build integration
+
 package testnode
 
 import (

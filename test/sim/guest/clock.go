@@ -1,4 +1,4 @@
-//go:build faketime
+//go:build integration && faketime
 
 package main
 

@@ -1,3 +1,3 @@
-//go:build faketime
+//go:build integration && faketime
 
 // This empty file allows functions without a body.

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Command guest is one simulated run: whole nodes, their disks, the network between them, clients, faults and
 // checks, in one program. Package machine compiles it, and gives it its time and its randomness. The seed determines
 // everything.

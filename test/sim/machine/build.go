@@ -64,8 +64,8 @@ func Build(ctx context.Context, dir, pkg string) (*Guest, error) {
 	g := &Guest{tmp}
 	overlay, err := writeOverlay(ctx, dir, tmp)
 	if err == nil {
-		_, err = goCommand(ctx, dir, "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-tags=faketime",
-			"-overlay="+overlay, "-o", g.path(), pkg)
+		_, err = goCommand(ctx, dir, "build", "-trimpath", "-buildvcs=false", "-ldflags=-w",
+			"-tags=faketime,integration", "-overlay="+overlay, "-o", g.path(), pkg)
 	}
 	if err != nil {
 		return nil, errors.Join(err, g.Close())

@@ -16,7 +16,6 @@ import (
 
 	"chronik/internal/base/testkit"
 	"chronik/internal/client/adminapi"
-	"chronik/internal/client/operate"
 )
 
 // withDeadLetters returns an operator whose share group jobs reads orders, and has a dead-letter topic.
@@ -235,15 +234,6 @@ func TestRetryNeedsReadOnTheNotes(t *testing.T) {
 		o.refuses("group "+command+" jobs 0:0", `needs the operation Read on the group "jobs.retried"`)
 	}
 	o.shows("group dead-letters jobs", "0:0 waiting")
-}
-
-// The local socket needs no ACL, and neither does the run that it starts.
-func TestRetryThroughTheLocalSocket(t *testing.T) {
-	o := withDeadLetters(t)
-	o.produce(madeLetter("jobs", "orders", 0, nil))
-	dir := testkit.Must(operate.New(o.client(), nil).Settings(t.Context(), 1))["log.dirs"]
-	o.withACLs()
-	o.shows("group retry jobs --all --local "+dir, "redriven as offset 5")
 }
 
 // A new topic of the same name has another record at the letter's offset.

@@ -77,16 +77,12 @@ type asker struct {
 	Addr        netip.Addr `json:"addr"`
 	TLS         bool       `json:"tls"`
 	Certificate string     `json:"certificate,omitempty"`
-	// Local is set for a redrive that was started on the local socket of a node.
-	Local bool `json:"local,omitempty"`
 }
 
 // client returns the client of a request. It has the name of the main listener, because it gets the addresses of the
 // nodes there.
 func (i *asker) client() *acl.Client {
-	return &acl.Client{
-		Listener: acl.MainListener, User: i.User, Addr: i.Addr, TLS: i.TLS, Certificate: i.Certificate, Local: i.Local,
-	}
+	return &acl.Client{Listener: acl.MainListener, User: i.User, Addr: i.Addr, TLS: i.TLS, Certificate: i.Certificate}
 }
 
 // inside serves connections in memory. It implements net.Listener.
@@ -164,9 +160,7 @@ func (h identified) Serve(ctx context.Context, conn *wire.ConnState, req *wire.R
 
 // newClient is an admin.KafkaFunc.
 func (g *kafkaGateway) newClient(client *acl.Client) (*kgo.Client, error) {
-	remote := *client
-	remote.Local = false // no HTTP request comes through the local socket
-	return g.connect(&remote, "chronik-admin")
+	return g.connect(client, "chronik-admin")
 }
 
 // connect is a redrive.ConnectFunc.
@@ -179,7 +173,7 @@ func (g *kafkaGateway) connect(client *acl.Client, clientID string) (*kgo.Client
 		kgo.RequestRetries(3), kgo.MaxVersions(kafkaext.Versions()),
 		kgo.MetadataMinAge(100*time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return g.dial(ctx, addr, &asker{client.User, client.Addr, client.TLS, client.Certificate, client.Local})
+			return g.dial(ctx, addr, &asker{client.User, client.Addr, client.TLS, client.Certificate})
 		}),
 	)
 }

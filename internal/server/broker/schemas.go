@@ -13,6 +13,7 @@ import (
 	"chronik/internal/schema/registry/router"
 	"chronik/internal/security/acl"
 	"chronik/internal/server/admin"
+	"chronik/internal/server/traffic"
 	"chronik/internal/server/validation"
 	"chronik/internal/storage/partition"
 	"chronik/internal/storage/replicas"
@@ -40,7 +41,7 @@ func addSchemas(
 	}
 
 	schemas.AddMethods(n.methods)
-	validator.AddMethods(n.methods)
+	traffic.ServeInvalidWriters(n.methods, validator)
 	n.addMetrics(schemas.Collect, validator.Collect)
 	n.health.AddCheck(schemas.Problems, validator.Problems)
 	n.GoEarly(n.runJob(validator.Job()))

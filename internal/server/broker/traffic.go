@@ -11,7 +11,6 @@ import (
 	"chronik/internal/server/admin"
 	"chronik/internal/server/kafka"
 	"chronik/internal/server/traffic"
-	"chronik/internal/server/validation"
 )
 
 // addTraffic shows who sends and receives how much, now and in the last hour.
@@ -42,7 +41,7 @@ func (l *clientLister) list(ctx context.Context, c *acl.Client, r adminapi.ListC
 	var invalid adminapi.ClientList
 	var asking sync.WaitGroup
 	if r.Topic != "" && sees(acl.Topic, r.Topic) {
-		asking.Go(func() { invalid = validation.InvalidWriters(ctx, l.self, r) })
+		asking.Go(func() { invalid = traffic.InvalidWriters(ctx, l.self, r) })
 	}
 	list, err := l.meter.List(ctx, l.self, r, sees)
 	asking.Wait()

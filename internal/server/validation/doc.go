@@ -27,5 +27,5 @@
 //	validator, cache  the questions and answers of the node
 //	lookup            the job that asks the registry
 //	report            metrics, the log, and the clients in 'chronik health'; also for invalid delivery times
-//	list              all clients with invalid records in a topic
+//	senders           all clients with invalid records in a topic
 package validation

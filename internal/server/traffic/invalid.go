@@ -1,4 +1,4 @@
-package validation
+package traffic
 
 import (
 	"cmp"
@@ -10,31 +10,25 @@ import (
 
 	"chronik/internal/client/adminapi"
 	"chronik/internal/cluster/peers"
-	"chronik/internal/security/acl"
 	"chronik/internal/server/usage"
+	"chronik/internal/server/validation"
 )
 
 // methodSenders asks a node for the senders of invalid records to a topic.
 var methodSenders = peers.Method[string, []adminapi.InvalidWriter]{Name: "validation.senders", Timeout: 2 * time.Second}
 
-// AddMethods adds the methods that the Validator answers.
-func (v *Validator) AddMethods(m peers.Methods) { methodSenders.Handle(m, v.sendersTo) }
-
-func (v *Validator) sendersTo(_ context.Context, topic string) ([]adminapi.InvalidWriter, error) {
-	rows := []adminapi.InvalidWriter{}
-	for _, s := range v.report.recent() {
-		if s.topic != topic {
-			continue
+// ServeInvalidWriters lets other nodes ask for the senders of invalid records that a Validator has seen.
+func ServeInvalidWriters(m peers.Methods, v *validation.Validator) {
+	methodSenders.Handle(m, func(_ context.Context, topic string) ([]adminapi.InvalidWriter, error) {
+		rows := []adminapi.InvalidWriter{}
+		for _, s := range v.SendersTo(topic) {
+			rows = append(rows, adminapi.InvalidWriter{
+				ClientName: adminapi.ClientName{User: s.User, Address: s.Address, ClientID: s.ClientID},
+				Action:     s.Action, Records: s.Records, Cause: s.Cause, IdleSeconds: int64(s.Idle / time.Second),
+			})
 		}
-		name := adminapi.ClientName{
-			User: cmp.Or(s.user, acl.UserName(acl.Anonymous)), Address: s.address(), ClientID: s.clientID,
-		}
-		rows = append(rows, adminapi.InvalidWriter{
-			ClientName: name, Action: s.action(), Records: int64(s.records), Cause: s.cause,
-			IdleSeconds: int64(time.Since(s.at) / time.Second),
-		})
-	}
-	return rows, nil
+		return rows, nil
+	})
 }
 
 // InvalidWriters asks all nodes for the senders of invalid records to the topic of a request. It sets the fields

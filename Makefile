@@ -10,7 +10,7 @@ AZURITE := azurite@3.35.0
 HELM := kubernetes-helm=4.2.0
 KUBERNETES := kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16
 
-# Tests with real processes have the build tag long. Those that link a whole node, and those of tools, have integration.
+# Tests with real processes have the build tag long. Those that link a whole node, and other slow ones, have integration.
 TEST := go test -tags long,integration -count=1 -v
 # $(call packages,REGEXP) lists the packages whose tests have such a line.
 packages = $(sort $(dir $(shell grep -rl --include='*_test.go' '$1' ./deploy ./internal ./test)))

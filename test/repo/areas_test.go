@@ -3,8 +3,6 @@
 package repo
 
 import (
-	"go/parser"
-	"go/token"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -97,7 +95,7 @@ func eachImport(t *testing.T, root string, fn func(file, imported string)) {
 		if err != nil || !strings.HasSuffix(path, ".go") {
 			return err
 		}
-		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
+		f, err := parseSource(path)
 		if err != nil {
 			return err
 		}

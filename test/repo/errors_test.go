@@ -2,7 +2,6 @@ package repo
 
 import (
 	"go/ast"
-	"go/parser"
 	"go/token"
 	"go/types"
 	"io/fs"
@@ -32,19 +31,19 @@ var searches = regexp.MustCompile(`^strings\.(Contains|Has|Index|CutPrefix|CutSu
 // TestErrorsHaveTypes finds code that decides by the text of an error. It would break silently after a change of words.
 func TestErrorsHaveTypes(t *testing.T) {
 	t.Chdir(filepath.Join(root, "internal"))
-	unused, fset := maps.Clone(borders), token.NewFileSet()
+	unused := maps.Clone(borders)
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
-		f, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution)
+		f, err := parseSource(path)
 		if err != nil {
 			return err
 		}
 		for _, decl := range f.Decls {
 			for _, at := range searchesInErrors(decl) {
 				if borders[filepath.ToSlash(path)] == "" {
-					t.Errorf("%s searches the text of an error: use errors.Is or errors.AsType", fset.Position(at))
+					t.Errorf("%s searches the text of an error: use errors.Is or errors.AsType", positions.Position(at))
 				}
 				delete(unused, filepath.ToSlash(path))
 			}

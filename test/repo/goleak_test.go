@@ -2,10 +2,7 @@ package repo
 
 import (
 	"go/ast"
-	"go/parser"
-	"go/token"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -73,12 +70,7 @@ func TestGoroutinesAreWatched(t *testing.T) {
 }
 
 func lookForGoroutines(pkgs map[string]*pkgFiles, path string) error {
-	src, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	fset := token.NewFileSet()
-	f, err := parser.ParseFile(fset, path, src, 0)
+	f, err := parseSource(path)
 	if err != nil {
 		return err
 	}
@@ -97,7 +89,7 @@ func lookForGoroutines(pkgs map[string]*pkgFiles, path string) error {
 	}
 	ast.Inspect(f, func(n ast.Node) bool {
 		if startsGoroutine(n) {
-			p.starts = fset.Position(n.Pos()).String()
+			p.starts = positions.Position(n.Pos()).String()
 		}
 		if fn, ok := n.(*ast.FuncDecl); ok && isTest && fn.Name.Name == "TestMain" {
 			p.watched = callsGoleak(fn)

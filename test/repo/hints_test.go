@@ -63,13 +63,13 @@ var (
 func TestNoHintDestroysData(t *testing.T) {
 	t.Chdir(filepath.Join(root, "internal"))
 	reviewed := slices.Concat(slices.Collect(maps.Values(reviewedTexts))...)
-	used, fset := map[string]bool{}, token.NewFileSet()
+	used := map[string]bool{}
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		isSource := strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go")
 		if err != nil || !isSource || filepath.ToSlash(path) == dataHints {
 			return err
 		}
-		f, err := parser.ParseFile(fset, path, nil, parser.SkipObjectResolution)
+		f, err := parseSource(path)
 		if err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func TestNoHintDestroysData(t *testing.T) {
 			}
 			if found := destructive.FindString(text); found != "" {
 				t.Errorf("%s may advise to destroy data (%q in %q): use %s, or add it to reviewedTexts",
-					fset.Position(at), found, text, dataHints)
+					positions.Position(at), found, text, dataHints)
 			}
 		}
 		return nil

@@ -2,8 +2,6 @@ package repo
 
 import (
 	"go/ast"
-	"go/parser"
-	"go/token"
 	"go/types"
 	"os"
 	"strconv"
@@ -45,7 +43,7 @@ func TestJobsAreExplained(t *testing.T) {
 // jobsIn returns the code of the fields of each jobs.Job in a file, by their names.
 func jobsIn(t *testing.T, file string) (jobs []map[string]string) {
 	t.Helper()
-	f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
+	f, err := parseSource(file)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,8 +1,6 @@
 package repo
 
 import (
-	"go/parser"
-	"go/token"
 	"io/fs"
 	"maps"
 	"path/filepath"
@@ -111,7 +109,7 @@ func proseOf(t *testing.T, path string) (texts []string) {
 			texts = append(texts, scriptValues.ReplaceAllString(text, "_"))
 		}
 	case ext == ".go":
-		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		f, err := parseSource(path)
 		if err != nil {
 			t.Fatal(err)
 		}

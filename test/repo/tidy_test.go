@@ -3,8 +3,6 @@ package repo
 import (
 	"bytes"
 	"go/ast"
-	"go/parser"
-	"go/token"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -44,33 +42,32 @@ func TestTidy(t *testing.T) {
 				t.Errorf("%s contains %s", path, word)
 			}
 		}
-		return checkSizes(t, path, src)
+		return checkSizes(t, path)
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func checkSizes(t *testing.T, path string, src []byte) error {
+func checkSizes(t *testing.T, path string) error {
 	t.Helper()
 	if strings.HasSuffix(path, "_test.go") {
 		return nil
 	}
-	fset := token.NewFileSet()
-	f, err := parser.ParseFile(fset, path, src, 0)
+	f, err := parseSource(path)
 	if err != nil {
 		return err
 	}
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncDecl:
-			if lines := fset.Position(n.End()).Line - fset.Position(n.Pos()).Line + 1; lines > maxFuncLines {
-				t.Errorf("%s: %s has %d lines, at most %d are allowed", fset.Position(n.Pos()), n.Name.Name, lines,
+			if lines := positions.Position(n.End()).Line - positions.Position(n.Pos()).Line + 1; lines > maxFuncLines {
+				t.Errorf("%s: %s has %d lines, at most %d are allowed", positions.Position(n.Pos()), n.Name.Name, lines,
 					maxFuncLines)
 			}
 		case *ast.StructType:
 			if fields := n.Fields.NumFields(); fields > maxFields {
-				t.Errorf("%s: a struct has %d fields, at most %d are allowed", fset.Position(n.Pos()), fields,
+				t.Errorf("%s: a struct has %d fields, at most %d are allowed", positions.Position(n.Pos()), fields,
 					maxFields)
 			}
 		}

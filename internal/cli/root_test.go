@@ -187,6 +187,16 @@ func TestClosedPipe(t *testing.T) {
 
 // TestInterrupt checks that Ctrl-C ends a command immediately while it waits for a broker that never answers.
 func TestInterrupt(t *testing.T) {
+	if code, out := interruptRequest(t, "topic", "list"); code != 1 || out != "chronik: error: interrupted\n" {
+		t.Errorf("exit code %d, %q", code, out)
+	}
+	if code, out := interruptRequest(t, "status", "--watch"); code != 0 || out != "" {
+		t.Errorf("a watch: exit code %d, %q", code, out)
+	}
+}
+
+// interruptRequest cancels a command while it waits for a node. It returns the exit code and both outputs.
+func interruptRequest(t *testing.T, args ...string) (int, string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -198,11 +208,10 @@ func TestInterrupt(t *testing.T) {
 			cancel()
 		}
 	}()
-	var errs bytes.Buffer
-	code := Run(ctx, []string{"topic", "list", "--bootstrap", l.Addr().String()}, strings.NewReader(""), &errs, &errs)
-	if code != 1 || errs.String() != "chronik: error: interrupted\n" {
-		t.Errorf("exit code %d, %q", code, errs.String())
-	}
+
+	var out bytes.Buffer
+	code := Run(ctx, append(args, "--bootstrap", l.Addr().String()), strings.NewReader(""), &out, &out)
+	return code, out.String()
 }
 
 // TestConfigPrint checks the values and origins of settings in the JSON output.

@@ -40,7 +40,10 @@ func Status() *cobra.Command {
 			for {
 				began := time.Now()
 				v, err := t.look(c.Context(), ui.Either(l.AsJSON() || l.Wide(), everything, verdictOnly))
-				if err != nil && (!watch || c.Context().Err() != nil) {
+				if watch && c.Context().Err() != nil {
+					return nil // Ctrl-C is the way to end a watch, also during a request
+				}
+				if err != nil && !watch {
 					return err
 				}
 				if watch && !l.AsJSON() && ui.IsTerminal(c.OutOrStdout()) {

@@ -92,6 +92,10 @@ func (s *State) hold(limit feature.Version) (changed bool, _ error) {
 
 	// A stored version proves which formats exist. For an inferred one, only the releases of the nodes do.
 	written := max(s.Stored, min(newest, feature.FirstStored-1))
+	if s.Hold == nil && oldest >= feature.FirstStored {
+		// The version may be raised at any moment, so holdCommand uses an entry that earlier releases cannot apply.
+		written = max(written, feature.FirstStored)
+	}
 	next.Late = next.Version < written
 	if s.Hold != nil && s.Hold.Late && next.Version < newest {
 		next.Late = true // until all nodes run that release, which shows that it reads the data

@@ -55,6 +55,7 @@ func TestDecisions(t *testing.T) {
 
 		"lowered":               {stored(stateOf(nil, 15, 15)), HoldAt("0.7.0"), true, "", "newer formats were written"},
 		"lowered during a hold": {stored(stateOf(at08, 15, 15)), HoldAt("0.7"), true, "", "newer formats were written"},
+		"not yet raised":        {stateOf(nil, 15, 15), HoldAt("0.7"), true, "", "newer formats were written"},
 		"lowered again":         {stateOf(lowered, 15, 15), HoldAt("0.7"), false, "", "newer formats were written"},
 		"lowered, one is back":  {stateOf(lowered, 15, 14), begin, false, "", "newer formats were written"},
 		"lowered further":       {stateOf(at07, 15, 15), HoldAt("0.6.1"), true, "", "began after the upgrade"},
